@@ -18,7 +18,9 @@ sub journal_directory { my ($node) = @_; return $node->data_dir . '/pg_quorum/pg
 
 sub segments { my ($node) = @_; return sort glob(journal_directory($node) . '/segment_*'); }
 
-# Offset and length of each record of a segment, in order.
+use constant ACCEPTED => 2;
+
+# Offset, length and type of each record of a segment, in order.
 sub records
 {
 	my ($path) = @_;
@@ -27,7 +29,7 @@ sub records
 	while ($offset + 72 <= length($bytes) && substr($bytes, $offset, 4) eq 'QREC')
 	{
 		my $length = 72 + unpack('N', substr($bytes, $offset + 8, 4));
-		push @found, { offset => $offset, length => $length };
+		push @found, { offset => $offset, length => $length, type => ord(substr($bytes, $offset + 4, 1)) };
 		$offset += int(($length + 7) / 8) * 8;
 	}
 	return @found;
@@ -210,7 +212,7 @@ foreach my $tear (
 	$cluster->wait_applied;
 	$victim->stop('fast');
 	my ($path, @records) = last_records($victim);
-	my $from = $records[-2]{offset};
+	my $from = (grep { $_->{type} == ACCEPTED } @records)[-1]{offset};    # hints and notes may follow it, which nobody would miss
 	overwrite($path, $from, "\0" x (after($records[-1]) - $from));
 	$victim->start;
 	my $noticed = eval {
