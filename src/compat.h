@@ -166,6 +166,11 @@ extern struct Latch *wal_writer_latch(void);
 extern struct WaitEventSet *create_wait_event_set(int events);	/* lasts until it is freed */
 extern uint32 named_wait_event(const char *name);	/* 15 and 16 have none, and say "Extension" */
 
+/*
+ * The postmaster of 15 decides how long to sleep before it looks at the signals that came while it was busy.  So it may start a worker that ended just then a minute late.
+ */
+#define POSTMASTER_OVERSLEEPS (PG_VERSION_NUM < 160000)
+
 /* A worker without a connection to a database is in pg_stat_activity from now on, as others are by themselves. */
 extern void show_worker(void);
 

@@ -41,6 +41,7 @@
 #include "queue/lease_clock.h"
 #include "queue/proposal_queue.h"
 #include "queue/turn.h"
+#include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
 #include "shared/workers.h"
@@ -230,6 +231,11 @@ compact_once(void)
 static void
 save_clock(void)
 {
+	static int64 saved_at = 0;
+
+	if (saved_at != 0 && ms_since(saved_at) < SAVE_INTERVAL_MS)
+		return;
+	saved_at = monotonic_us();
 	PG_TRY();
 	{
 		lease_clock_save();
@@ -269,6 +275,7 @@ quorum_compactor_main(Datum argument)
 			compact_once();
 		save_clock();
 		MemoryContextReset(context);
-		wait_for_latch(SAVE_INTERVAL_MS);
+		workers_remind_postmaster();
+		wait_for_latch(WORKERS_REMINDER_MS);
 	}
 }

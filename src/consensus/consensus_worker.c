@@ -276,6 +276,7 @@ publish(const PaxosStatus *status)
 	handover_to_preferred(status);
 	note_running_well(now_ms);
 	trimming_publish_lack(status);
+	workers_remind_postmaster();
 }
 
 /*

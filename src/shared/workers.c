@@ -9,9 +9,12 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "port/pg_bitutils.h"
+#include "storage/pmsignal.h"
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "compat.h"
+#include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
 
@@ -58,6 +61,17 @@ worker_note_started(QuorumWorker number)
 {
 	if (pg_atomic_fetch_or_u32(&QuorumShmem->workers_started, 1u << number) == 0)
 		QuorumShmem->workers_since = GetCurrentTimestamp();
+}
+
+void
+workers_remind_postmaster(void)
+{
+	static int64 reminded_at = 0;
+
+	if (!POSTMASTER_OVERSLEEPS || ms_since(reminded_at) < WORKERS_REMINDER_MS)
+		return;
+	reminded_at = monotonic_us();
+	SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
 }
 
 bool

@@ -1,0 +1,25 @@
+/*
+ * held_fork.c
+ *	  LD_PRELOAD: a process that has forked stands still while the file HELD_FORK_FILE exists, as on a busy machine.  Its child goes on.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+pid_t
+fork(void)
+{
+	static pid_t (*real) (void);
+	const struct timespec pause = {.tv_nsec = 1000000};
+	const char *path = getenv("HELD_FORK_FILE");
+	pid_t		child;
+
+	if (real == NULL)
+		*(void **) &real = dlsym(RTLD_NEXT, "fork");
+	child = real();
+	while (child > 0 && path != NULL && access(path, F_OK) == 0)
+		nanosleep(&pause, NULL);
+	return child;
+}
