@@ -40,8 +40,8 @@ struct JournalWriter
 	pthread_mutex_t mutex;
 	const JournalBatch *batch;	/* that is to be made durable; NULL: none */
 	bool		is_durable;		/* it is, and was not taken back */
-	bool		is_idle;		/* the thread does nothing until it is given the next one */
-	uint64		finished_batches;
+	uint64		given_batches;	/* the next one may come during the chore of the last */
+	uint64		finished_batches;	/* with their chores */
 	uint64		total_bytes;
 	JournalFailure failure;
 	JournalFailure preparation_failure; /* to be logged: a disk that is full, say, becomes an error only when the segment is needed */
@@ -76,11 +76,10 @@ await_batch(JournalWriter *writer)
 }
 
 static void
-note_idle(JournalWriter *writer)
+count_finished(JournalWriter *writer)
 {
 	writer->finished_batches++;
 	writer->total_bytes = writer->disk->total_bytes;
-	writer->is_idle = true;
 }
 
 /* From here on the batch is the worker's again. */
@@ -90,7 +89,7 @@ note_durable(JournalWriter *writer, bool has_chore)
 	pthread_mutex_lock(&writer->mutex);
 	writer->is_durable = true;
 	if (!has_chore)
-		note_idle(writer);
+		count_finished(writer);
 	pthread_mutex_unlock(&writer->mutex);
 	tell_worker(writer);
 }
@@ -111,7 +110,7 @@ note_finished(JournalWriter *writer, const JournalFailure *preparation_failure)
 	bool		is_news;
 
 	pthread_mutex_lock(&writer->mutex);
-	note_idle(writer);
+	count_finished(writer);
 	is_news = has_failed && !writer->preparation_has_failed;
 	if (is_news)
 		writer->preparation_failure = *preparation_failure;
@@ -196,7 +195,6 @@ journal_writer_start(JournalDisk *disk)
 	JournalWriter *writer = MemoryContextAllocZero(TopMemoryContext, sizeof(JournalWriter));
 
 	writer->disk = disk;
-	writer->is_idle = true;
 	writer->total_bytes = disk->total_bytes;
 	ReserveExternalFD();
 	ReserveExternalFD();
@@ -220,7 +218,7 @@ journal_writer_give(JournalWriter *writer, const JournalBatch *batch)
 	pthread_mutex_lock(&writer->mutex);
 	Assert(writer->batch == NULL);
 	writer->batch = batch;
-	writer->is_idle = false;
+	writer->given_batches++;
 	pthread_mutex_unlock(&writer->mutex);
 	sem_post(&writer->work);
 }
@@ -231,7 +229,7 @@ journal_writer_is_idle(JournalWriter *writer)
 	bool		is_idle;
 
 	pthread_mutex_lock(&writer->mutex);
-	is_idle = writer->is_idle;
+	is_idle = writer->finished_batches == writer->given_batches;
 	pthread_mutex_unlock(&writer->mutex);
 	return is_idle;
 }
