@@ -9,6 +9,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/pg_class.h"
@@ -124,20 +125,40 @@ insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, 
 #endif
 }
 
+#if PG_VERSION_NUM < 160000
+typedef bool TU_UpdateIndexes;
+#endif
+
+static ConcernedIndexes
+concerned_indexes(TU_UpdateIndexes indexes)
+{
+#if PG_VERSION_NUM < 160000
+	return indexes ? INDEXES_ALL : INDEXES_NONE;
+#else
+	return indexes == TU_None ? INDEXES_NONE : indexes == TU_Summarizing ? INDEXES_SUMMARIZING : INDEXES_ALL;
+#endif
+}
+
 ConcernedIndexes
 update_row_of_table(Relation relation, ItemPointer old_row, TupleTableSlot *row, Snapshot snapshot)
 {
-#if PG_VERSION_NUM < 160000
-	bool		is_new_place;
+	TU_UpdateIndexes indexes;
 
-	simple_table_tuple_update(relation, old_row, row, snapshot, &is_new_place);
-	return is_new_place ? INDEXES_ALL : INDEXES_NONE;
-#else
-	TU_UpdateIndexes concerned;
+	simple_table_tuple_update(relation, old_row, row, snapshot, &indexes);
+	return concerned_indexes(indexes);
+}
 
-	simple_table_tuple_update(relation, old_row, row, snapshot, &concerned);
-	return concerned == TU_None ? INDEXES_NONE : concerned == TU_Summarizing ? INDEXES_SUMMARIZING : INDEXES_ALL;
-#endif
+bool
+try_update_row_of_table(Relation relation, ItemPointer old_row, TupleTableSlot *row, ConcernedIndexes *concerned)
+{
+	TU_UpdateIndexes indexes;
+	TM_FailureData failure;
+	LockTupleMode mode;
+
+	if (table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot, InvalidSnapshot, false, &failure, &mode, &indexes) != TM_Ok)
+		return false;
+	*concerned = concerned_indexes(indexes);
+	return true;
 }
 
 void

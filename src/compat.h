@@ -125,6 +125,9 @@ typedef enum ConcernedIndexes
 /* The row must be there, and nobody else may change it meanwhile. */
 extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, struct SnapshotData *snapshot);
 
+/* False: somebody holds the row, or has changed it. */
+extern bool try_update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, ConcernedIndexes *concerned);
+
 /* Of all indexes that the table has open. */
 extern void insert_index_entries(struct ResultRelInfo *table, struct TupleTableSlot *row, struct EState *estate, bool is_update,
 								 ConcernedIndexes concerned);

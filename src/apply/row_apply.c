@@ -34,6 +34,7 @@
 #include "apply/ahead.h"
 #include "apply/apply_internal.h"
 #include "apply/own_indexes.h"
+#include "apply/quick_update.h"
 #include "apply/whole_row.h"
 #include "compat.h"
 #include "log/sequences.h"
@@ -49,6 +50,7 @@ typedef struct OpenTable
 	uint64		table_id;
 	Relation	relation;
 	Oid			primary_key;	/* InvalidOid: a row is known by all its columns */
+	Relation	primary_index;	/* among those of `result`; or NULL */
 	Oid			owner;
 	bool		is_quarantined; /* it differs from the other nodes' */
 	EState	   *estate;
@@ -107,6 +109,9 @@ make_executor_state(OpenTable *table)
 	table->result = makeNode(ResultRelInfo);
 	InitResultRelInfo(table->result, table->relation, 1, NULL, 0);
 	table->are_own = own_indexes_open(table->result);
+	for (int i = 0; i < table->result->ri_NumIndices; i++)
+		if (RelationGetRelid(table->result->ri_IndexRelationDescs[i]) == table->primary_key)
+			table->primary_index = table->result->ri_IndexRelationDescs[i];
 	table->key_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->new_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->found_slot = table_slot_create(table->relation, &table->estate->es_tupleTable);
@@ -217,12 +222,17 @@ is_there(OpenTable *table)
 		whole_row_find_but_names(table->relation, table->key_slot, table->found_slot);
 }
 
-/* False: it is missing from a table of which that can be expected. */
-static bool
-find_row(OpenTable *table, WriteSetReader *reader)
+static void
+read_key(OpenTable *table, WriteSetReader *reader)
 {
 	writeset_read_key(reader, table->relation, table->key_slot);
 	apply_note_row(table->shown_key, table->key_slot);
+}
+
+/* False: it is missing from a table of which that can be expected. */
+static bool
+find_row(OpenTable *table)
+{
 	if (!is_there(table))
 	{
 		if (table->is_quarantined)
@@ -236,16 +246,18 @@ static void
 update_row(OpenTable *table, WriteSetReader *reader)
 {
 	ConcernedIndexes concerned;
+	bool		is_updated;
 
-	if (!find_row(table, reader))
-	{
-		writeset_read_row(reader, table->relation, table->new_slot);
-		return;
-	}
+	read_key(table, reader);
 	writeset_read_row(reader, table->relation, table->new_slot);
+	is_updated = table->primary_index != NULL &&
+		quick_update(table->relation, table->primary_index, table->key_slot, table->new_slot, table->found_slot, &concerned);
+	if (!is_updated && !find_row(table))
+		return;
 	apply_note_row(table->shown_key, table->new_slot);
+	if (!is_updated)
+		concerned = update_row_of_table(table->relation, &table->found_slot->tts_tid, table->new_slot, table->estate->es_snapshot);
 	service_changes_note(table->relation, table->found_slot, table->new_slot, true);
-	concerned = update_row_of_table(table->relation, &table->found_slot->tts_tid, table->new_slot, table->estate->es_snapshot);
 	if (concerned != INDEXES_NONE)
 		own_indexes_insert(table->result, table->are_own, table->new_slot, table->estate, true, concerned);
 	ExecClearTuple(table->found_slot);
@@ -254,7 +266,8 @@ update_row(OpenTable *table, WriteSetReader *reader)
 static void
 delete_row(OpenTable *table, WriteSetReader *reader)
 {
-	if (!find_row(table, reader))
+	read_key(table, reader);
+	if (!find_row(table))
 		return;
 	service_changes_note(table->relation, table->found_slot, NULL, true);
 	simple_table_tuple_delete(table->relation, &table->found_slot->tts_tid, table->estate->es_snapshot);

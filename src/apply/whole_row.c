@@ -69,9 +69,8 @@ is_same(const Search *search, TupleTableSlot *found)
 
 /* ---- by an index ---- */
 
-/* False: this index can't lead to the row. */
-static bool
-make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys)
+bool
+whole_row_make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys)
 {
 	Form_pg_index form = index->rd_index;
 
@@ -103,7 +102,7 @@ open_leading_index(Relation relation, TupleTableSlot *wanted, ScanKeyData *keys)
 	{
 		Relation	index = index_open(lfirst_oid(cell), RowExclusiveLock);
 
-		if (make_keys(index, wanted, keys))
+		if (whole_row_make_keys(index, wanted, keys))
 		{
 			found = index;
 			break;

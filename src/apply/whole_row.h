@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "access/skey.h"
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
@@ -20,5 +21,8 @@ extern bool whole_row_find(Relation relation, TupleTableSlot *wanted, TupleTable
  * counts for any other then.  Of a table with a primary key `wanted` has values for its columns only.
  */
 extern bool whole_row_find_but_names(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found);
+
+/* For a scan of the index that finds the row.  False: this index can't lead to it. */
+extern bool whole_row_make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys);
 
 #endif							/* QUORUM_WHOLE_ROW_H */
