@@ -26,7 +26,7 @@ DoomedTransaction *doomed_transactions = NULL;
 static int
 slot_of_backend(int pid)
 {
-	for (int i = 0; i < proposal_queue->slot_count; i++)
+	for (int i = 0; i < proposal_queue->slots_used; i++)
 		if (proposal_queue->slots[i].state != PROPOSAL_FREE && proposal_queue->slots[i].pid == pid &&
 			proposal_queue->slots[i].kind != PROPOSAL_PIECE)
 			return i;

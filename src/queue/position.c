@@ -37,7 +37,6 @@
 
 #define APPLIED_INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
-#define UPDATES_PER_PRUNE 32	/* an update by TID does not prune, as a scan would */
 
 static ItemPointerData new_tid;
 static uint64 new_index = 0;
@@ -202,17 +201,13 @@ move_row(uint64 index, uint64 *previous)
 	HeapTuple	successor;
 	Buffer		buffer;
 
-	if (index % UPDATES_PER_PRUNE == 0 && fetch_by_tid(relation, &tuple, &buffer))
-	{
-		heap_page_prune_opt(relation, buffer);	/* moves rows, so it comes before the row is looked at */
-		ReleaseBuffer(buffer);
-	}
 	fetch_row(relation, &tuple, &buffer);
 	*previous = index_of(relation, &tuple);
 	if (*previous < index)
 	{
 		successor = make_successor(relation, &tuple, index);
 		update_heap_row(relation, &tuple.t_self, successor);
+		position_page_prune(relation, buffer);
 		new_tid = successor->t_self;
 		new_index = index;
 		has_new_tid = true;

@@ -21,6 +21,7 @@
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "storage/bufmgr.h"
+#include "storage/smgr.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -32,7 +33,7 @@
 #define PLACE_ATTRIBUTE 1
 #define INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
-#define PAGES 4						/* about; neighbours in the log lie on different ones */
+#define PRUNED_FROM_BYTES (BLCKSZ / 3)	/* in use on a page: some 50 old versions, and room for twice as many that a snapshot may still see */
 
 static int	new_place = -1;		/* of the current transaction; -1: none */
 static ItemPointerData new_tid;
@@ -74,12 +75,21 @@ value_of(Relation relation, HeapTuple tuple, int attribute)
 	return is_null ? 0 : (uint64) DatumGetInt64(value);
 }
 
+/* Mostly without a system call.  The length that this process saw last is never too high: who shortens a table holds its lock until all are told. */
+static bool
+has_page(Relation relation, BlockNumber page)
+{
+	BlockNumber seen = RelationGetSmgr(relation)->smgr_cached_nblocks[MAIN_FORKNUM];
+
+	return (seen != InvalidBlockNumber && page < seen) || page < RelationGetNumberOfBlocks(relation);
+}
+
 /* On success the buffer is pinned. */
 static bool
 fetch_known(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
 {
 	position_get_ring_tid(place, &tuple->t_self);
-	if (!ItemPointerIsValid(&tuple->t_self) || ItemPointerGetBlockNumber(&tuple->t_self) >= RelationGetNumberOfBlocks(relation) ||
+	if (!ItemPointerIsValid(&tuple->t_self) || !has_page(relation, ItemPointerGetBlockNumber(&tuple->t_self)) ||
 		!heap_fetch(relation, SnapshotSelf, tuple, buffer, false))
 		return false;
 	if (value_of(relation, tuple, PLACE_ATTRIBUTE) == place)
@@ -117,19 +127,11 @@ fetch_row(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
 		report_damage(place);
 }
 
-/* An update by TID does not prune, as a scan would.  That moves rows, so it comes before one is looked at. */
-static void
-prune_page(Relation relation, uint32 place)
+void
+position_page_prune(Relation relation, Buffer buffer)
 {
-	ItemPointerData tid;
-	Buffer		buffer;
-
-	position_get_ring_tid(place, &tid);
-	if (!ItemPointerIsValid(&tid) || ItemPointerGetBlockNumber(&tid) >= RelationGetNumberOfBlocks(relation))
-		return;
-	buffer = ReadBuffer(relation, ItemPointerGetBlockNumber(&tid));
-	heap_page_prune_opt(relation, buffer);
-	ReleaseBuffer(buffer);
+	if (PageGetFreeSpace(BufferGetPage(buffer)) < BLCKSZ - PRUNED_FROM_BYTES)	/* a hint, so without a lock */
+		heap_page_prune_opt(relation, buffer);
 }
 
 /* Returns where the new version is. */
@@ -168,8 +170,6 @@ position_ring_update(uint64 index)
 	if (!OidIsValid(position_ring_relid()))
 		AcceptInvalidationMessages();	/* the extension was updated a moment ago */
 	relation = table_open(position_ring_relid(), RowExclusiveLock);
-	if (place < PAGES)			/* each page after some 16 updates */
-		prune_page(relation, place);
 	fetch_row(relation, place, &tuple, &buffer);
 	previous = value_of(relation, &tuple, INDEX_ATTRIBUTE);
 	if (previous >= index)
@@ -179,6 +179,7 @@ position_ring_update(uint64 index)
 						(unsigned long long) index, (unsigned long long) previous)));
 	new_tid = set_index(relation, &tuple, index);
 	new_place = (int) place;
+	position_page_prune(relation, buffer);
 	ReleaseBuffer(buffer);
 	table_close(relation, NoLock);
 }

@@ -16,6 +16,8 @@
 
 #include "postgres.h"
 
+#include "storage/buf.h"
+#include "utils/relcache.h"
 #include "utils/snapshot.h"
 
 #include "queue/turn.h"
@@ -33,6 +35,9 @@ extern Oid	position_ring_relid(void);
 extern void position_ring_update(uint64 index);
 extern void position_ring_at_commit(void);
 extern void position_ring_at_abort(void);
+
+/* After a position row on that page was updated by its TID, which does not prune as a scan would.  The caller has one pin; rows on the page may move. */
+extern void position_page_prune(Relation relation, Buffer buffer);
 
 /* What the newest rows say; also notes where they are.  False: there is no ring. */
 extern bool position_ring_find(PositionRing *ring);

@@ -159,6 +159,7 @@ proposal_reserve_slot(Size length)
 	if (slot == NO_SLOT || (proposal_queue->payload_memory > 0 && proposal_queue->payload_memory + length > PAYLOAD_MEMORY))
 		return NO_SLOT;
 	proposal_queue->free_head = proposal_queue->slots[slot].next;
+	proposal_queue->slots_used = Max(proposal_queue->slots_used, slot + 1);
 	proposal_queue->slots[slot].memory = length;
 	proposal_queue->payload_memory += length;
 	return slot;
@@ -476,7 +477,7 @@ reset_owner(int slot)
 void
 proposal_queue_reset_owner(void)
 {
-	for (int i = 0; i < proposal_queue->slot_count; i++)
+	for (int i = 0; i < proposal_queue->slots_used; i++)
 		reset_owner(i);
 }
 
@@ -545,7 +546,7 @@ proposal_count_at_once(void)
 	int			count = 0;
 
 	SpinLockAcquire(&proposal_queue->mutex);
-	for (int i = 0; i < proposal_queue->slot_count; i++)
+	for (int i = 0; i < proposal_queue->slots_used; i++)
 	{
 		const ProposalSlot *item = &proposal_queue->slots[i];
 
@@ -638,7 +639,7 @@ proposal_refuse_queued(int older_than_ms)
 static int
 slot_of_sequence(uint64 sequence)
 {
-	for (int i = 0; i < proposal_queue->slot_count; i++)
+	for (int i = 0; i < proposal_queue->slots_used; i++)
 	{
 		ProposalSlot *item = &proposal_queue->slots[i];
 

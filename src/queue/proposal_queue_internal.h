@@ -69,6 +69,7 @@ typedef struct ProposalQueue
 {
 	slock_t		mutex;
 	int			slot_count;
+	int			slots_used;		/* those behind have always been free, so no search looks at them */
 	int			free_head;
 	int			queue_head;
 	int			queue_tail;

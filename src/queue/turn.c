@@ -24,7 +24,7 @@
 static Latch *
 detached_waiter_of(uint64 index)
 {
-	for (int i = 0; proposal_queue->detached_waiting > 0 && i < proposal_queue->slot_count; i++)
+	for (int i = 0; proposal_queue->detached_waiting > 0 && i < proposal_queue->slots_used; i++)
 		if (proposal_queue->slots[i].log_index == index && proposal_awaits_apply(proposal_queue->slots[i].kind))
 			return proposal_queue->slots[i].latch;
 	return NULL;
@@ -33,7 +33,7 @@ detached_waiter_of(uint64 index)
 static int
 slot_of_index(uint64 index)
 {
-	for (int i = 0; i < proposal_queue->slot_count; i++)
+	for (int i = 0; i < proposal_queue->slots_used; i++)
 		if (waiting_index[i] == index)
 			return i;
 	return NO_SLOT;
@@ -112,7 +112,7 @@ note_owners(TurnWakeups *wakeups, uint64 old_limit)
 
 	if (limit <= old_limit)
 		return;
-	for (int i = 0; i < proposal_queue->slot_count && wakeups->count < COMMIT_WINDOW; i++)
+	for (int i = 0; i < proposal_queue->slots_used && wakeups->count < COMMIT_WINDOW; i++)
 		if (waiting_index[i] > old_limit && waiting_index[i] <= limit && proposal_queue->slots[i].state == PROPOSAL_CHOSEN)
 			wakeups->latches[wakeups->count++] = proposal_queue->slots[i].latch;
 }
@@ -280,7 +280,7 @@ turn_list_commits(uint64 after_index, LocalCommits *commits)
 	for (uint64 index = after_index + 1; fits && index <= last; index++)
 		if (is_committed(index) && TransactionIdIsValid(proposal_queue->committed[index % COMMITTED_ENTRIES].xid))
 			commits->commits[commits->count++] = (LocalCommit) {index, proposal_queue->committed[index % COMMITTED_ENTRIES].xid, NULL};
-	for (int i = 0; fits && i < proposal_queue->slot_count && commits->count < LOCAL_COMMITS; i++)
+	for (int i = 0; fits && i < proposal_queue->slots_used && commits->count < LOCAL_COMMITS; i++)
 		if (waiting_index[i] > after_index && waiting_index[i] <= last && !proposal_queue->slots[i].in_doubt)
 			commits->commits[commits->count++] =
 				(LocalCommit) {waiting_index[i], proposal_queue->slots[i].xid, proposal_queue->slots[i].process};
@@ -403,7 +403,7 @@ turn_is_initialised(void)
 static bool
 is_granted_to_anyone(void)
 {
-	for (int i = 0; i < proposal_queue->slot_count; i++)
+	for (int i = 0; i < proposal_queue->slots_used; i++)
 		if (proposal_queue->slots[i].state == PROPOSAL_GRANTED)
 			return true;
 	return false;
@@ -417,7 +417,7 @@ turn_suspend(void)
 	SpinLockAcquire(&proposal_queue->mutex);
 	suspended = !is_granted_to_anyone();
 	proposal_queue->turn_suspended = suspended;
-	for (int i = 0; suspended && i < proposal_queue->slot_count; i++)
+	for (int i = 0; suspended && i < proposal_queue->slots_used; i++)
 	{
 		ProposalSlot *item = &proposal_queue->slots[i];
 
@@ -428,7 +428,7 @@ turn_suspend(void)
 	}
 	SpinLockRelease(&proposal_queue->mutex);
 
-	for (int i = 0; suspended && i < proposal_queue->slot_count; i++)
+	for (int i = 0; suspended && i < proposal_queue->slots_used; i++)
 	{
 		Latch	   *latch = proposal_queue->slots[i].latch;
 
