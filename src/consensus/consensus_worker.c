@@ -460,7 +460,7 @@ start(void)
 	memory_check_tables(&identity);
 	recovery_await_kept_rows();
 	links_open(&identity);
-	transport_watch(journal_start_writer(worker.journal));
+	journal_start_writer(worker.journal, transport_watch);
 	paxos_set_silent(worker.core, true);
 
 	worker.started = true;

@@ -2,12 +2,12 @@
  * syncing.c
  *	  Makes what the core wrote down durable, and tells it.  Process: the consensus worker.
  *
- * A thread does it (journal/journal_writer.c), one batch at a time, and what is appended meanwhile is the next one.  So the worker hears and answers others
+ * The kernel or a thread does it (journal/journal_file.c), one batch at a time, and what is appended meanwhile is the next one.  So the worker hears and answers others
  * however long the disk takes.
  *
  * One follower, the first by its number, spares the commit that waits for it the two hops between the threads, and waits for the disk itself, as long as that is a
- * matter of a moment.  When one day the disk takes longer, hardly anybody is held up: the leader and the other followers, whose threads wait, are a majority that hears
- * each other without this node.  That must hold where all disks stop at once, as they do on machines that share one.  From then on the thread does it, until the
+ * matter of a moment.  When one day the disk takes longer, hardly anybody is held up: the leader and the other followers, who do not wait, are a majority that hears
+ * each other without this node.  That must hold where all disks stop at once, as they do on machines that share one.  From then on it does as they do, until the
  * disk has been fast for a while.  That is why the leader never waits itself, and nobody does as some node is not there.
  *
  * Invariant: PERSISTED is given only after fdatasync returned for every record up to that number.
@@ -20,7 +20,7 @@
 #include "shared/monotonic_clock.h"
 
 #define SLOW_US 20000			/* a sync that takes longer … */
-#define WARY_US 10000000		/* … has the thread do those of this time */
+#define WARY_US 10000000		/* … keeps the worker from waiting for one for this time */
 
 static int64 last_slow_us = 0;
 
@@ -52,12 +52,14 @@ tell_core(uint64 record)
 	worker_step(&event);
 }
 
-/* ---- by the thread ---- */
+/* ---- while the worker goes on ---- */
 
 void
 syncing_begin(void)
 {
-	if (!worker.must_sync || !journal_begin_sync(worker.journal))
+	bool		disk_is_fast = pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) < SLOW_US;
+
+	if (!worker.must_sync || !journal_begin_sync(worker.journal, disk_is_fast))
 		return;
 	worker.must_sync = false;
 	worker.is_syncing = true;

@@ -30,6 +30,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "async_sync_shim.h"
 #include "power_loss.h"
 
 #define MAX_DESCRIPTORS 65536

@@ -61,14 +61,15 @@ extern JournalPlace journal_append(Journal *journal, const PaxosRecord *record);
 extern void journal_sync(Journal *journal);
 
 /*
- * From here on a thread of its own syncs, and nobody waits.  Returns a descriptor that is readable when journal_end_sync has something to say.
+ * From here on the kernel or a thread syncs, and nobody waits.  `watch` is given the descriptors that are readable when journal_end_sync has something to say.
  *
- * journal_begin_sync: what was appended so far is on its way to the disk; false: there is nothing, or the last sync is still under way.
+ * journal_begin_sync: what was appended so far is on its way to the disk; false: there is nothing, or the last sync is still under way.  Unless disk_is_fast the caller
+ * touches no file for it.
  * journal_end_sync: true, once, when the sync is over.  All that was appended before it began is durable, and readers in other processes see it.
  * journal_sync_little: does all of it at once, without the thread, if there is little to be done.  False: nothing has happened.
  */
-extern int	journal_start_writer(Journal *journal);
-extern bool journal_begin_sync(Journal *journal);
+extern void journal_start_writer(Journal *journal, void (*watch) (int descriptor));
+extern bool journal_begin_sync(Journal *journal, bool disk_is_fast);
 extern bool journal_end_sync(Journal *journal);
 extern bool journal_sync_little(Journal *journal);
 

@@ -14,6 +14,7 @@
  */
 #include "postgres.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include "storage/fd.h"
@@ -28,25 +29,27 @@
 
 /* ---- one batch ---- */
 
-static bool
-sync_open_segment(JournalDisk *disk, JournalFailure *failure)
+bool
+disk_note_sync(JournalDisk *disk, int error, JournalFailure *failure)
 {
 	char		path[MAXPGPATH];
 
-	if (!disk->fd_is_dirty)
-		return true;
-	if (pg_fdatasync(disk->fd) != 0)
+	if (error != 0)
 	{
-		int			sync_errno = errno;
-
 		journal_segment_path(disk->directory, disk->fd_segment, path, sizeof(path));
-		errno = sync_errno;
+		errno = error;
 		(void) segment_failed(failure, "fdatasync file", path);
 		failure->is_sync = true;
 		return false;
 	}
 	disk->fd_is_dirty = false;
 	return true;
+}
+
+static bool
+sync_open_segment(JournalDisk *disk, JournalFailure *failure)
+{
+	return !disk->fd_is_dirty || disk_note_sync(disk, pg_fdatasync(disk->fd) == 0 ? 0 : errno, failure);
 }
 
 /* Invariant 1. */
@@ -117,7 +120,7 @@ write_span(JournalDisk *disk, const JournalBatch *batch, const JournalSpan *span
 }
 
 bool
-disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure)
+disk_put_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure)
 {
 	if (!make_segments_up_to(disk, batch->end.segment_number, failure))
 		return false;
@@ -125,7 +128,13 @@ disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *f
 		if (!write_span(disk, batch, &batch->spans[i], failure))
 			return false;
 	disk->prepare_credit_bytes += (uint64) batch->used * PREPARE_RATIO;
-	return sync_open_segment(disk, failure);
+	return true;
+}
+
+bool
+disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure)
+{
+	return disk_put_batch(disk, batch, failure) && sync_open_segment(disk, failure);
 }
 
 bool
@@ -142,7 +151,7 @@ disk_has_little_to_do(const JournalDisk *disk, const JournalBatch *batch)
 JournalChore
 disk_chore_of(const JournalBatch *batch)
 {
-	JournalChore chore = {batch->end.segment_number, batch->gone_first, batch->gone_end};
+	JournalChore chore = {batch->end.segment_number, batch->end.offset, batch->gone_first, batch->gone_end};
 
 	return chore;
 }
@@ -151,6 +160,14 @@ bool
 disk_is_chore_due(const JournalDisk *disk, const JournalChore *chore)
 {
 	return chore->gone_end != 0 || disk->prepare_credit_bytes >= PREPARE_STEP_BYTES;
+}
+
+void
+disk_read_ahead(const JournalDisk *disk, const JournalChore *chore)
+{
+#ifdef USE_POSIX_FADVISE
+	(void) posix_fadvise(disk->fd, chore->append_offset, 2 * PREPARE_STEP_BYTES / PREPARE_RATIO, POSIX_FADV_WILLNEED);
+#endif
 }
 
 /* They count no more. */

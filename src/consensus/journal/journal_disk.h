@@ -60,6 +60,7 @@ typedef struct JournalDisk
 typedef struct JournalChore
 {
 	uint64		append_segment; /* the journal ends there */
+	uint32		append_offset;
 	uint64		gone_first;
 	uint64		gone_end;
 } JournalChore;
@@ -67,12 +68,19 @@ typedef struct JournalChore
 /* True: the batch is durable.  An error before the sync leaves it as it was: it can be written again, to the same places. */
 extern bool disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure);
 
+/* The same in two steps, for a caller that has `fd` synced in between.  error: the errno of that sync, or 0. */
+extern bool disk_put_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure);
+extern bool disk_note_sync(JournalDisk *disk, int error, JournalFailure *failure);
+
 /* That takes one write and one sync, and no chore is due afterwards. */
 extern bool disk_has_little_to_do(const JournalDisk *disk, const JournalBatch *batch);
 
 extern JournalChore disk_chore_of(const JournalBatch *batch);
 extern bool disk_is_chore_due(const JournalDisk *disk, const JournalChore *chore);	/* or the next two have nothing to do */
 extern bool disk_drop_segments(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure);
+
+/* Brings the pages into the cache that are written to until the next chore: a write to a part of any other would wait for the disk. */
+extern void disk_read_ahead(const JournalDisk *disk, const JournalChore *chore);
 
 /* Makes a piece of the next segment.  False: that failed, which matters only when the segment is needed. */
 extern bool disk_prepare_next(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure);

@@ -7,7 +7,8 @@
  *
  * The life of a record: journal_append encodes it into a batch and fixes its place.  journal_begin_sync gives the batch to the writer, a thread of its own, which
  * puts it into the files and makes it durable (journal_writer.c, journal_disk.c).  What is appended meanwhile is the next batch.  journal_end_sync takes the first
- * one back.  Until the writer runs, at the start of the worker, journal_sync does the same at once.
+ * one back.  Until the writer runs, at the start of the worker, journal_sync does the same at once.  A small batch need not wake the
+ * writer: the worker puts it into the page cache, and the kernel syncs it (kernel_sync.c).
  *
  * Invariants
  *	 1. durable <= append, and the two batches hold exactly [durable, append).
@@ -24,6 +25,7 @@
 #include "utils/wait_event.h"
 
 #include "consensus/journal/journal_state.h"
+#include "consensus/journal/kernel_sync.h"
 #include "shared/wait_events.h"
 
 #define BATCH_INITIAL_BYTES (256 * 1024)
@@ -287,41 +289,78 @@ journal_sync(Journal *journal)
 		sync_batch(journal, batch);
 }
 
-/* The writer lends its disk. */
+/* For such a batch the writer lends its disk. */
+static bool
+is_little(Journal *journal, const JournalBatch *batch)
+{
+	return journal_writer_is_idle(journal->writer) && disk_has_little_to_do(&journal->disk, batch);
+}
+
 bool
 journal_sync_little(Journal *journal)
 {
-	if (journal->syncing != NULL || journal->filling->used == 0 || !journal_writer_is_idle(journal->writer) ||
-		!disk_has_little_to_do(&journal->disk, journal->filling))
+	if (journal->syncing != NULL || journal->filling->used == 0 || !is_little(journal, journal->filling))
 		return false;
 	sync_batch(journal, close_batch(journal));
 	return true;
 }
 
-pgsocket
-journal_start_writer(Journal *journal)
+void
+journal_start_writer(Journal *journal, void (*watch) (int descriptor))
 {
+	pgsocket	kernel_socket = kernel_sync_open();
+
 	journal->writer = journal_writer_start(&journal->disk);
-	return journal_writer_socket(journal->writer);
+	watch(journal_writer_socket(journal->writer));
+	if (kernel_socket != PGINVALID_SOCKET)
+		watch(kernel_socket);
+}
+
+/* False: it is left to the writer, who writes all of it, and tells what fails. */
+static bool
+give_to_kernel(Journal *journal)
+{
+	JournalFailure failure;
+
+	return kernel_sync_is_usable() && is_little(journal, journal->syncing) && disk_put_batch(&journal->disk, journal->syncing, &failure) &&
+		kernel_sync_begin(journal->disk.fd);
+}
+
+static bool
+take_from_kernel(Journal *journal)
+{
+	JournalFailure failure;
+	int			error;
+
+	if (!kernel_sync_end(&error))
+		return false;
+	if (!disk_note_sync(&journal->disk, error, &failure))
+		segment_report(&failure, ERROR);
+	journal->kernel_syncs = false;
+	return true;
 }
 
 bool
-journal_begin_sync(Journal *journal)
+journal_begin_sync(Journal *journal, bool disk_is_fast)
 {
 	if (journal->syncing != NULL)
 		return false;
 	journal->syncing = close_batch(journal);
 	if (journal->syncing == NULL)
 		return false;
+	journal->kernel_syncs = disk_is_fast && give_to_kernel(journal);
+	if (journal->kernel_syncs)
+		return true;
 	journal->batches_given++;
 	journal_writer_give(journal->writer, journal->syncing);
 	return true;
 }
 
+/* The writer is asked in any case: it may have something to tell of its last chore. */
 bool
 journal_end_sync(Journal *journal)
 {
-	if (!journal_writer_take_back(journal->writer))
+	if (!journal_writer_take_back(journal->writer) && !(journal->kernel_syncs && take_from_kernel(journal)))
 		return false;
 	batch_is_durable(journal, journal->syncing);
 	journal->syncing = NULL;

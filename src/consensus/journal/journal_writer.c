@@ -134,6 +134,7 @@ work_off(JournalWriter *writer, const JournalBatch *batch, JournalFailure *failu
 	note_durable(writer, has_chore);
 	if (!has_chore)
 		return true;
+	disk_read_ahead(writer->disk, &chore);
 	if (!disk_drop_segments(writer->disk, &chore, failure))
 		return false;
 	if (!disk_prepare_next(writer->disk, &chore, &preparation_failure) && preparation_failure.is_sync)

@@ -22,6 +22,8 @@ typedef struct InboundSocket
 	size_t		capacity;
 	size_t		begin;			/* what is not taken yet: from here … */
 	size_t		end;			/* … to here */
+	size_t		peeked;			/* the last bytes that were read are still in the socket, so many */
+	bool		is_busy;		/* the last read brought much */
 	uint8		unsent[MESSAGE_HEAD_BYTES + TRANSPORT_ANSWER_BYTES];	/* the rest of an answer that the socket has taken in part */
 	size_t		unsent_length;
 } InboundSocket;
@@ -40,5 +42,8 @@ extern void inbound_socket_close(InboundSocket *stream);
 
 /* Takes the next message.  A frame is valid until the next call; those that transport_answer_hook answers are answered here. */
 extern InboundResult inbound_socket_next(InboundSocket *stream, uint32 node_id, uint8 **frame, Size *length);
+
+/* Before the socket is waited for: what was read may keep it readable until then. */
+extern void inbound_socket_consume(InboundSocket *stream);
 
 #endif							/* QUORUM_INBOUND_SOCKET_H */

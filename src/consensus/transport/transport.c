@@ -8,7 +8,7 @@
  *
  * Invariants
  *	 1. Callbacks are made from transport_wait() only, when no list of events is being walked: they may change the peers.
- *	 2. wait_set holds the latch, the death of the postmaster, the host's own descriptor, the socket of every peer that has one, and behind them those of the
+ *	 2. wait_set holds the latch, the death of the postmaster, the host's own descriptors, the socket of every peer that has one, and behind them those of the
  *		streams that come in.  A set of Postgres 15 cannot forget a socket, so it is built anew before the next wait whenever one came or went.
  *	 3. The latch is reset before the inbound queues are read, so what arrives after the reading sets it again.
  *	 4. A peer's loss is told (link callback, up = false) before anything of a later connection to it; and that a link is up, with its version, before
@@ -29,7 +29,8 @@
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
 
-#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + 4)
+#define MAX_WATCHED 2
+#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + MAX_WATCHED + 3)
 
 static TransportIdentity self;
 static TransportCallbacks callbacks;
@@ -39,7 +40,8 @@ static int	peer_count = 0;
 static TransportCounters departed_counters;	/* of peers that are no members any more */
 static WaitEventSet *wait_set = NULL;
 static bool wait_set_is_stale = true;
-static pgsocket watched_descriptor = PGINVALID_SOCKET;
+static pgsocket watched[MAX_WATCHED];
+static int	watched_count = 0;
 static int	last_peer_position = 0;	/* in wait_set */
 
 static int64 slept_us = 0;
@@ -225,7 +227,8 @@ transport_reject(uint32 node_id, const char *why)
 void
 transport_watch(pgsocket descriptor)
 {
-	watched_descriptor = descriptor;
+	Assert(watched_count < MAX_WATCHED);
+	watched[watched_count++] = descriptor;
 	wait_set_is_stale = true;
 }
 
@@ -237,8 +240,8 @@ build_wait_set(void)
 	wait_set = create_wait_event_set(WAIT_SET_EVENTS);
 	AddWaitEventToSet(wait_set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
 	last_peer_position = AddWaitEventToSet(wait_set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
-	if (watched_descriptor != PGINVALID_SOCKET)
-		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, watched_descriptor, NULL, NULL);
+	for (int i = 0; i < watched_count; i++)
+		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, watched[i], NULL, NULL);
 	for (int i = 0; i < peer_count; i++)
 	{
 		Peer	   *peer = peers[i];
@@ -430,6 +433,7 @@ transport_wait(long timeout_ms, QuorumWait wait)
 	run_due_timers(now_us);
 	if (tell_links() || inbound_is_pending)
 		timeout_ms = 0;
+	inbound_before_wait();
 	prepare_wait_set();
 	event_count = sleep_until_ready(events, shorten_timeout(timeout_ms, now_us), wait);
 
