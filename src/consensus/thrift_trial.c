@@ -7,10 +7,10 @@
  */
 #include "consensus/thrift_trial.h"
 
-#define WINDOW_US 50000
-#define FEW_COMMITS 8			/* with no more in WINDOW_US there is nothing to spare, nor to measure */
+#define WINDOW_US 100000		/* a container's quota stops it once in such a time: that is to meet both ways alike */
+#define FEW_COMMITS 16			/* with no more in WINDOW_US there is nothing to spare, nor to measure */
 #define LARGEST_BALANCE 4
-#define REST_WINDOWS 30			/* while the way in use goes on winning */
+#define REST_WINDOWS 20			/* while the way in use goes on winning */
 
 static void
 end_pair(ThriftTrial *trial, double wait_us)

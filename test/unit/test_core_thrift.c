@@ -199,12 +199,49 @@ who_is_silent_is_found_out_once(void)
 	stop_cluster();
 }
 
+/* Node 2 answers one commit late. */
+static void
+stall_once(void)
+{
+	cluster.nodes[2].disk_is_held = true;
+	(void) commit_ms();
+	cluster.nodes[2].disk_is_held = false;
+	run(5);
+}
+
+static unsigned
+asked_at_once(void)
+{
+	unsigned	before = accepts();
+	unsigned	count;
+
+	(void) commit_ms();
+	count = accepts() - before;
+	run(2 * DELAY_MS);
+	return count;
+}
+
+static void
+one_late_answer_is_forgiven(void)
+{
+	start_thrifty_cluster(3, DELAY_MS);
+	stall_once();
+	ok(asked_at_once() == 1, "a member that was late once is counted on again when it has answered");
+	stall_once();
+	ok(asked_at_once() == 1, "also the next time, if it was in time between");
+	stall_once();
+	stall_once();
+	ok(asked_at_once() == 2, "but not if it is late twice in a row");
+	stop_cluster();
+}
+
 int
 main(void)
 {
 	who_is_removed_hears_of_it(2);
 	who_is_removed_hears_of_it(3);
 	who_is_silent_is_found_out_once();
+	one_late_answer_is_forgiven();
 	spare_members_are_asked_later();
 	nobody_waits_for_who_is_slow();
 	clients_of_a_spare_member_do_not_wait();

@@ -7,6 +7,7 @@
 
 #define MS 1000
 #define SECOND (1000 * MS)
+#define STALL_EVERY (SECOND / 10)
 
 typedef struct Load
 {
@@ -15,6 +16,7 @@ typedef struct Load
 	uint64_t	commits;
 	uint64_t	waited_us;
 	bool		is_thrifty;
+	uint64_t	stall_us;		/* ten times a second the machine stands still for so long */
 } Load;
 
 /* For how much of that time is a quorum asked first, in per cent?  Commits wait that long under each of the two ways, and each tenth one five times longer. */
@@ -29,6 +31,8 @@ run_for(Load *load, int64_t duration_us, uint64_t thrifty_us, uint64_t all_us)
 		uint64_t	wait_us = load->is_thrifty ? thrifty_us : all_us;
 
 		wait_us *= load->commits % 10 == 0 ? 5 : 1;
+		if (load->now_us / STALL_EVERY != (load->now_us + (int64_t) wait_us) / STALL_EVERY)
+			wait_us += load->stall_us;
 		load->commits++;
 		load->waited_us += wait_us;
 		load->now_us += (int64_t) wait_us;
@@ -43,11 +47,11 @@ the_faster_way_is_used(void)
 {
 	Load		load = {0};
 
-	ok(run_for(&load, SECOND, 400, 500) > 60, "within a second a quorum is asked first where that is faster");
+	ok(run_for(&load, 2 * SECOND, 400, 500) > 60, "within two seconds a quorum is asked first where that is faster");
 	ok(run_for(&load, 20 * SECOND, 400, 500) > 90, "nearly always from then on");
-	ok(run_for(&load, 2 * SECOND, 600, 500) < 80, "if it becomes slower that is found out");
+	ok(run_for(&load, 4 * SECOND, 600, 500) < 80, "if it becomes slower that is found out");
 	ok(run_for(&load, 20 * SECOND, 600, 500) < 10, "and all are asked at once, but for a trial now and then");
-	ok(run_for(&load, 5 * SECOND, 400, 500) > 50, "and back again");
+	ok(run_for(&load, 8 * SECOND, 400, 500) > 50, "and back again");
 }
 
 /* Each commit waits for 20 ms, since its client is alone: there is nothing to spare. */
@@ -62,10 +66,21 @@ all_are_asked_where_there_is_little_to_do(void)
 	ok(!thrift_trial_run(&load.trial, load.now_us, load.commits, load.waited_us), "and so does the first one after a pause");
 }
 
+static void
+a_quota_decides_nothing(void)
+{
+	Load		faster = {.stall_us = 15000};
+	Load		slower = {.stall_us = 15000};
+
+	ok(run_for(&faster, 60 * SECOND, 400, 480) > 90, "on a machine that is stopped ten times a second a quorum is asked first where that is faster");
+	ok(run_for(&slower, 60 * SECOND, 480, 400) < 10, "and not where it is slower");
+}
+
 int
 main(void)
 {
 	the_faster_way_is_used();
 	all_are_asked_where_there_is_little_to_do();
+	a_quota_decides_nothing();
 	return tap_done();
 }

@@ -8,7 +8,8 @@
  * spare_delay_ms later, many in one message, which mostly says as well that they are chosen.  That is one message, one write and one sync instead of one for each commit.
  *
  * Nobody is to wait for that.  So all are asked at once, for an election timeout from then on, if
- *	- a slot was not chosen in that time: a disk, a link or a node is slow, the leader's own perhaps;
+ *	- twice in a row a slot was not chosen in that time: a disk, a link or a node is slow, the leader's own perhaps.  Once may be a machine that stood still for a
+ *	  moment: then a voter is counted on again as soon as it has that slot;
  *	- clients of other nodes write, or read what they have to wait for;
  *	- the leader is to hand over.
  * Who is nearer than those of the quorum is asked at once, too, as is everybody for a large value and for a configuration: who is removed by it hears nothing later.
@@ -42,7 +43,7 @@ is_spare(const PaxosCore *core, const Peer *peer)
 		const Peer *other = &core->peers[i];
 
 		voter_count += (int) i != core->self_index && other->is_voter && other->link_up && other->is_known && other->resends == 0 &&
-			other->round_trip_ms <= peer->round_trip_ms + FARTHER_MS && goes_before(other, peer);
+			other->accepted_slot >= core->late_slot && other->round_trip_ms <= peer->round_trip_ms + FARTHER_MS && goes_before(other, peer);
 	}
 	return voter_count >= config_quorum_size(core);
 }
@@ -56,6 +57,15 @@ may_wait(const PaxosCore *core, const Peer *peer)
 		is_spare(core, peer);
 }
 
+static void
+note_late(PaxosCore *core, PaxosSlot slot)
+{
+	if (core->was_late)
+		thrift_pause(core);
+	core->was_late = true;
+	core->late_slot = slot;
+}
+
 /* Asked at each flush, before slots are sent to it. */
 bool
 thrift_holds_back(PaxosCore *core, Peer *peer)
@@ -63,6 +73,8 @@ thrift_holds_back(PaxosCore *core, Peer *peer)
 	uint64_t	held_until_ms = peer->held_until_ms;
 
 	peer->held_until_ms = 0;
+	if (held_until_ms != 0 && peer->next_send_slot <= core->chosen_slot)
+		core->was_late = false;
 	if (!may_wait(core, peer))
 		return false;
 	if (held_until_ms == 0)
@@ -73,6 +85,6 @@ thrift_holds_back(PaxosCore *core, Peer *peer)
 		return true;
 	}
 	if (peer->next_send_slot > core->chosen_slot)
-		thrift_pause(core);
+		note_late(core, peer->next_send_slot);
 	return false;
 }
