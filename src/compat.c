@@ -155,7 +155,7 @@ try_update_row_of_table(Relation relation, ItemPointer old_row, TupleTableSlot *
 	TM_FailureData failure;
 	LockTupleMode mode;
 
-	if (table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot, InvalidSnapshot, false, &failure, &mode, &indexes) != TM_Ok)
+	if (table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot, InvalidSnapshot, true, &failure, &mode, &indexes) != TM_Ok)
 		return false;
 	*concerned = concerned_indexes(indexes);
 	return true;

@@ -125,7 +125,7 @@ typedef enum ConcernedIndexes
 /* The row must be there, and nobody else may change it meanwhile. */
 extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, struct SnapshotData *snapshot);
 
-/* False: somebody holds the row, or has changed it. */
+/* Waits for whoever holds the row.  False: he has changed it. */
 extern bool try_update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, ConcernedIndexes *concerned);
 
 /* Of all indexes that the table has open. */

@@ -5,7 +5,7 @@
  * It spares two things that the server's own way for replicated rows does.  That locks a row before it changes it, which is one more record in the WAL.  And it prunes a
  * page at each visit once the page is filled up to its fillfactor, to free one old version.  Here a page is pruned when room gets short, which frees several.
  *
- * Locks: the page, while it is looked at.  It stays pinned until the row is changed, so the row's place is given to no other.
+ * Locks: the row.  Its page stays pinned until the row is changed, so the row's place is given to no other.
  */
 #include "postgres.h"
 
