@@ -169,7 +169,8 @@ compact(void)
 static void
 wait_for_latch(long timeout_ms)
 {
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0), timeout_ms, quorum_wait(WAIT_COMPACTOR_MAIN));
+	workers_remind_postmaster();
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, timeout_ms, quorum_wait(WAIT_COMPACTOR_MAIN));
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 	if (ConfigReloadPending)
@@ -197,7 +198,7 @@ handle_error(void)
 	{
 		shmem_set_last_error(psprintf("compactor: %s%s%s", error->message, error->detail ? ": " : "", error->detail ? error->detail : ""));
 		while (!is_of_earlier_log())
-			wait_for_latch(-1);
+			wait_for_latch(WORKERS_REMINDER_MS);
 		proc_exit(1);
 	}
 	wait_for_latch(AFTER_ERROR_MS);
@@ -275,7 +276,6 @@ quorum_compactor_main(Datum argument)
 			compact_once();
 		save_clock();
 		MemoryContextReset(context);
-		workers_remind_postmaster();
 		wait_for_latch(WORKERS_REMINDER_MS);
 	}
 }

@@ -3,9 +3,10 @@
  *	  Makes what the core wrote down durable, and tells it.  Process: the consensus worker.
  *
  * The kernel or a thread does it (journal/journal_file.c), one batch at a time, and what is appended meanwhile is the next one.  So the worker hears and answers others
- * however long the disk takes.
+ * however long a sync takes.  For the kernel the worker writes the batch to the page cache itself, as it does the chosen log.  A file system may hold up even that; then
+ * the thread writes the batches for a while.
  *
- * One follower, the first by its number, spares the commit that waits for it the two hops between the threads, and waits for the disk itself, as long as that is a
+ * One follower, the first by its number, spares the commit that waits for it that detour, and waits for the disk itself, as long as that is a
  * matter of a moment.  When one day the disk takes longer, hardly anybody is held up: the leader and the other followers, who do not wait, are a majority that hears
  * each other without this node.  That must hold where all disks stop at once, as they do on machines that share one.  From then on it does as they do, until the
  * disk has been fast for a while.  That is why the leader never waits itself, and nobody does as some node is not there.
@@ -57,14 +58,22 @@ tell_core(uint64 record)
 void
 syncing_begin(void)
 {
-	bool		disk_is_fast = pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) < SLOW_US;
+	static int64 wary_until_us = 0;
+	int64		began_us;
+	bool		disk_is_fast;
 
-	if (!worker.must_sync || !journal_begin_sync(worker.journal, disk_is_fast))
+	if (!worker.must_sync || worker.is_syncing)
 		return;
+	began_us = monotonic_us();
+	disk_is_fast = began_us >= wary_until_us && pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) < SLOW_US;
+	if (!journal_begin_sync(worker.journal, disk_is_fast))
+		return;
+	if (monotonic_us() - began_us > SLOW_US)
+		wary_until_us = monotonic_us() + WARY_US;
 	worker.must_sync = false;
 	worker.is_syncing = true;
 	worker.syncing_record = worker.last_record;
-	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) monotonic_us());
+	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) began_us);
 }
 
 void

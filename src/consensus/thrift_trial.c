@@ -7,7 +7,7 @@
  */
 #include "consensus/thrift_trial.h"
 
-#define WINDOW_US 100000		/* a container's quota stops it once in such a time: that is to meet both ways alike */
+#define WINDOW_US 100000		/* the period of a container's processor quota, so that each window has one of its stops */
 #define FEW_COMMITS 16			/* with no more in WINDOW_US there is nothing to spare, nor to measure */
 #define LARGEST_BALANCE 4
 #define REST_WINDOWS 20			/* while the way in use goes on winning */

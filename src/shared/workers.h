@@ -31,7 +31,7 @@ extern void worker_fix_settings(const char *isolation);
 /* By each worker that is started with the server, first of all. */
 extern void worker_note_started(QuorumWorker number);
 
-/* Has the postmaster start those that have ended.  The consensus worker and the compactor both call it at least this often, as either may be the one. */
+/* Has the postmaster start those that have ended.  The consensus worker and the compactor both call it about this often, as either may be the one. */
 #define WORKERS_REMINDER_MS 1000
 extern void workers_remind_postmaster(void);
 

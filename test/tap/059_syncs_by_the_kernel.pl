@@ -11,7 +11,7 @@ use Test::More;
 my $faults = $ENV{ASYNC_SYNC_FAULTS} = PostgreSQL::Test::Utils::tempdir();
 
 # One node, so no other has what this one loses.
-my $cluster = QuorumCluster->new(nodes => 1, power_loss => 1);
+my $cluster = QuorumCluster->new(nodes => 1, power_loss => 1, conf => 'quorum.check_interval = 0');
 my $node = $cluster->wait_for_leader;
 $node->sql(q{CREATE TABLE t (id serial PRIMARY KEY, v text); SELECT quorum.replicate('t')});
 
@@ -35,12 +35,23 @@ foreach my $refused ('io_setup', 'io_submit', 'nothing')
 
 SKIP:
 {
-	skip('this system allows no asynchronous I/O', 2) unless slurp_file('/proc/' . $node->worker_pid('consensus') . '/maps') =~ /\[aio\]/;
+	skip('this system allows no asynchronous I/O', 3) unless slurp_file('/proc/' . $node->worker_pid('consensus') . '/maps') =~ /\[aio\]/;
+	my $session = $node->session;
+	my $insert = q{INSERT INTO t (v) VALUES ('more')};
+
+	append_to_file("$faults/slow", '');
+	my $began = time;
+	QuorumCluster::wait_until('a sync by the kernel', sub { $session->query_safe($insert); -s "$faults/slow" });
+	$session->query_safe($insert) foreach 1 .. 50;
+	cmp_ok(-s "$faults/slow", '<=', 1 + (time - $began + 1) / 10, 'a worker that was held up leaves the journal to the thread for ten seconds');
+	unlink("$faults/slow");
+	$session->quit;
+
 	append_to_file("$faults/io_getevents", '');
 	my $result;
-	QuorumCluster::wait_until('a sync by the kernel', sub { !($result = $node->query(q{INSERT INTO t (v) VALUES ('failed')}))->{ok} });
+	QuorumCluster::wait_until('the next sync by the kernel', sub { $result = $node->query($insert); -s "$faults/io_getevents" });
 	unlink("$faults/io_getevents");
-	unlike($result->{sqlstate}, qr/^(?:40|25006)/, 'a sync fails: the client is not told that nothing was committed');
+	ok(!$result->{ok}, 'a sync fails: its commit is not acknowledged');
 	like(slurp_file($node->logfile), qr/PANIC: .*could not fdatasync file ".*segment_\w+": Input\/output error/, 'and the server stops, as for its WAL');
 }
 

@@ -18,11 +18,12 @@ my $hold_file = $node->basedir . '/held_fork';
 	$node->restart;
 }
 
+my @workers = ('logical replication', map { "quorum $_" } 'consensus', 'compactor', 'apply', 'lock watcher', 'check');
 foreach my $worker ('apply', 'compactor', 'consensus')
 {
 	my $title = qr/: quorum $worker\b/;
 	$cluster->wait_for_leader;
-	QuorumCluster::wait_until("the $worker worker", sub { $node->process_pid($title) });
+	QuorumCluster::wait_until('all workers', sub { !grep { !$node->process_pid(qr/: $_/) } @workers });
 	my $pid = $node->process_pid($title);
 
 	append_to_file($hold_file, '');

@@ -45,6 +45,7 @@ cmp_ok(pages($leader, 'quorum.position_ring'), '<=', $before + 2, 'and no more a
 
 # ---- a ring that has become shorter than the session knows it
 $leader->sql('VACUUM FULL quorum.position_ring');
+cmp_ok(pages($leader, 'quorum.position_ring'), '<', $before, 'VACUUM FULL moves the rows to the first pages');
 update(100);
 is($follower->sql('SELECT sum(v) FROM t'), 12100, 'commits find their rows in a ring that was made short');
 

@@ -4,7 +4,8 @@
  *
  * A thread calls it, and submits the request only then.  So the caller goes on meanwhile, and hears of the end from the kernel, as ever.
  *
- * While the file ASYNC_SYNC_FAULTS/io_setup or /io_submit exists that call is refused, and while /io_getevents exists syncs end with EIO.
+ * While the file ASYNC_SYNC_FAULTS/io_setup or /io_submit exists that call is refused, and while /io_getevents exists syncs end with EIO.  While /slow exists a
+ * submission holds its caller up.  Each fault that strikes adds a byte to its file.
  */
 #ifndef ASYNC_SYNC_SHIM_H
 #define ASYNC_SYNC_SHIM_H
@@ -33,11 +34,18 @@ has_fault(const char *call)
 {
 	const char *folder = getenv("ASYNC_SYNC_FAULTS");
 	char		path[PATH_MAX];
+	FILE	   *file;
 
 	if (folder == NULL)
 		return false;
 	snprintf(path, sizeof(path), "%s/%s", folder, call);
-	return access(path, F_OK) == 0;
+	file = fopen(path, "r+");
+	if (file == NULL)
+		return false;
+	fseek(file, 0, SEEK_END);
+	fputc('.', file);
+	fclose(file);
+	return true;
 }
 
 static void *
@@ -90,6 +98,8 @@ syscall(long number,...)
 	}
 	if (number == SYS_io_submit)
 	{
+		if (has_fault("slow"))
+			usleep(50000);
 		submit_later(arguments[0], arguments[2]);
 		return 1;
 	}

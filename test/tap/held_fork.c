@@ -4,6 +4,7 @@
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -14,12 +15,13 @@ fork(void)
 	static pid_t (*real) (void);
 	const struct timespec pause = {.tv_nsec = 1000000};
 	const char *path = getenv("HELD_FORK_FILE");
+	bool		is_held = path != NULL && access(path, F_OK) == 0;	/* not by a file that comes when the child runs already */
 	pid_t		child;
 
 	if (real == NULL)
 		*(void **) &real = dlsym(RTLD_NEXT, "fork");
 	child = real();
-	while (child > 0 && path != NULL && access(path, F_OK) == 0)
+	while (child > 0 && is_held && access(path, F_OK) == 0)
 		nanosleep(&pause, NULL);
 	return child;
 }

@@ -265,7 +265,7 @@ struct PaxosCore
 	uint32_t	spare_delay_ms; /* as its host told: paxos_set_spare_delay */
 	uint64_t	thrifty_from_ms;	/* until then all members are asked at once */
 	PaxosSlot	late_slot;		/* the last that was not chosen while it was held back */
-	bool		was_late;		/* and none has been since */
+	bool		was_late;		/* no slot that was held back has been chosen in time since then */
 	PaxosSlot	large_slot;		/* the last that this node has proposed with a large value */
 	PaxosSlot	untold_slot;	/* was chosen by untold_ms, and is told ANNOUNCE_DELAY_MS later */
 	uint64_t	untold_ms;

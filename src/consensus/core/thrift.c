@@ -60,7 +60,7 @@ may_wait(const PaxosCore *core, const Peer *peer)
 static void
 note_late(PaxosCore *core, PaxosSlot slot)
 {
-	if (core->was_late)
+	if (core->was_late && slot != core->late_slot)	/* several spare members find the same one */
 		thrift_pause(core);
 	core->was_late = true;
 	core->late_slot = slot;

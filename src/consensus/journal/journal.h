@@ -3,7 +3,7 @@
  *	  The acceptor's stable storage: an append-only journal of PaxosRecords in preallocated segment files.
  *
  * journal.c is the format and the recovery logic: pure, it works on buffers.  journal_file.c and what it calls are the files.  Process: the
- * consensus worker alone writes, by a thread.  Any process may read values through log/chosen_log.h, which
+ * consensus worker alone writes, with its thread.  Any process may read values through log/chosen_log.h, which
  * is given each value's place in the files.
  *
  * Numbers on disk are big endian, each record carries a CRC32C that is seeded by the journal's incarnation and its
@@ -61,7 +61,7 @@ extern JournalPlace journal_append(Journal *journal, const PaxosRecord *record);
 extern void journal_sync(Journal *journal);
 
 /*
- * From here on the kernel or a thread syncs, and nobody waits.  `watch` is given the descriptors that are readable when journal_end_sync has something to say.
+ * From here on the kernel or a thread syncs, and nobody waits for that.  `watch` is given the descriptors that are readable when journal_end_sync has something to say.
  *
  * journal_begin_sync: what was appended so far is on its way to the disk; false: there is nothing, or the last sync is still under way.  Unless disk_is_fast the caller
  * touches no file for it.

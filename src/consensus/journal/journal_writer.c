@@ -30,7 +30,7 @@
 
 struct JournalWriter
 {
-	JournalDisk *disk;			/* the thread's */
+	JournalDisk *disk;			/* the thread's, unless it is idle */
 	int			pipe[2];		/* a byte for each piece of news */
 	pg_atomic_uint32 told;		/* bytes that were, or are about to be, written there … */
 	uint32		heard;			/* … and read */

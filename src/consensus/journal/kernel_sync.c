@@ -33,14 +33,23 @@ kernel_sync_is_usable(void)
 static aio_context_t context = 0;
 static int	ended = PGINVALID_SOCKET;
 
+static void
+note_answer(bool is_granted)
+{
+	is_usable = is_granted;
+	if (!is_granted)
+		ereport(LOG,
+				(errmsg("asynchronous syncs of the journal are not available: %m"),
+				 errdetail("A thread syncs it instead, which is as safe and a little slower.")));
+}
+
 pgsocket
 kernel_sync_open(void)
 {
-	if (syscall(SYS_io_setup, 1L, &context) != 0)
-		return PGINVALID_SOCKET;
 	ReserveExternalFD();
-	ended = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	is_usable = ended != PGINVALID_SOCKET;
+	if (syscall(SYS_io_setup, 1L, &context) == 0)
+		ended = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	note_answer(ended != PGINVALID_SOCKET);
 	return ended;
 }
 
@@ -50,7 +59,7 @@ kernel_sync_begin(int fd)
 	struct iocb request = {.aio_lio_opcode = IOCB_CMD_FDSYNC, .aio_fildes = fd, .aio_flags = IOCB_FLAG_RESFD, .aio_resfd = ended};
 	struct iocb *requests[] = {&request};
 
-	is_usable = syscall(SYS_io_submit, context, 1L, requests) == 1;
+	note_answer(syscall(SYS_io_submit, context, 1L, requests) == 1);
 	return is_usable;
 }
 

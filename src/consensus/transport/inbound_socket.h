@@ -22,7 +22,7 @@ typedef struct InboundSocket
 	size_t		capacity;
 	size_t		begin;			/* what is not taken yet: from here … */
 	size_t		end;			/* … to here */
-	size_t		peeked;			/* the last bytes that were read are still in the socket, so many */
+	size_t		peeked;			/* how many of the bytes that were read are still in the socket */
 	bool		is_busy;		/* the last read brought much */
 	uint8		unsent[MESSAGE_HEAD_BYTES + TRANSPORT_ANSWER_BYTES];	/* the rest of an answer that the socket has taken in part */
 	size_t		unsent_length;
