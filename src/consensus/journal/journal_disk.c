@@ -151,7 +151,9 @@ disk_has_little_to_do(const JournalDisk *disk, const JournalBatch *batch)
 JournalChore
 disk_chore_of(const JournalBatch *batch)
 {
-	JournalChore chore = {batch->end.segment_number, batch->end.offset, batch->gone_first, batch->gone_end};
+	JournalChore chore = {
+		.append_segment = batch->end.segment_number, .append_offset = batch->end.offset, .gone_first = batch->gone_first, .gone_end = batch->gone_end
+	};
 
 	return chore;
 }

@@ -228,7 +228,7 @@ static bool
 go_on_at_tail(Journal *journal, const JournalRecovery *recovery, JournalFailure *failure)
 {
 	JournalDisk *disk = &journal->disk;
-	JournalChore chore = {recovery->tail.segment_number, recovery->first_segment, recovery->first_needed_segment};
+	JournalChore chore = {.gone_first = recovery->first_segment, .gone_end = recovery->first_needed_segment};
 	char		path[MAXPGPATH];
 
 	journal->format = recovery->format;
