@@ -24,6 +24,7 @@
 #include "queue/proposal_queue.h"
 #include "queue/rows_to_keep.h"
 #include "queue/turn.h"
+#include "sessions/writer.h"
 #include "shared/generation.h"
 #include "shared/shmem.h"
 
@@ -227,6 +228,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	check_role();
 	require_membership(&identity);
 	refuse_transaction_block();
+	writer_outlive_change();
 	lock_membership();
 	shmem_get_status(&status);
 	refuse_unfit(&status);

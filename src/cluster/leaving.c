@@ -36,6 +36,7 @@
 #include "queue/turn.h"
 #include "sessions/conflicts.h"
 #include "sessions/may_write.h"
+#include "sessions/writer.h"
 #include "shared/replicated_schemas.h"
 #include "shared/replicated_tables.h"
 #include "shared/service_tables.h"
@@ -237,6 +238,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	shmem_get_identity(&identity);
 	if (identity.node_id == 0 && !database_has_remains())
 		require_membership(&identity);
+	writer_outlive_change();
 	lock_membership();
 	if (has_identity_file())
 	{

@@ -28,6 +28,7 @@
 #include "cluster/node_check.h"
 #include "cluster/removal.h"
 #include "sessions/may_write.h"
+#include "sessions/writer.h"
 #include "shared/shmem.h"
 
 #define REMOVAL_TIMEOUT_MS 60000
@@ -340,6 +341,8 @@ quorum_remove_node(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 	node_id = member->node_id;
+	if (node_id == identity.node_id)
+		writer_outlive_change();
 	(void) removal_carry_out(node_id);
 	ereport(NOTICE,
 			(errmsg("node \"%s\" is removed from the cluster", node_name),

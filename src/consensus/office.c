@@ -37,6 +37,7 @@ static uint64 own_opening = 0;		/* the last one of this process that was deliver
 static uint64 last_held = 0;
 static uint32 opened_by = 0;		/* node of the last one that was delivered; 0: not known */
 static uint64 led_until_ms = 0;		/* when this node last led; while it holds the office */
+static bool must_end = false;		/* sessions that are to write no more were in the gate at the last look */
 
 /* ---- what the log says ---- */
 
@@ -134,6 +135,7 @@ static void
 take_office(void)
 {
 	end_readers_with_locks();
+	must_end = false;
 	last_held = own_opening;
 	pg_atomic_write_u64(&OfficeShmem->held_index, own_opening);
 	ereport(LOG, (errmsg("this node is the cluster's writer now, by log index %llu", (unsigned long long) own_opening)));
@@ -194,7 +196,6 @@ longest_absence_ms(void)
 static void
 end_remaining_writers(bool has_lost_office, uint64 opened)
 {
-	static bool must_end = false;
 	static uint64 ended_for = 0;
 	static uint64 next_look_ms = 0;
 	bool		is_others = opened != 0 && opened_by != worker.journal_identity.node_id;
@@ -232,10 +233,10 @@ office_run(const PaxosStatus *status)
 	}
 	if (leads && held == OFFICE_NONE && members_accept_proposals(status))
 		held = open_office(status, opened);
-	if (has_one_writer && held == OFFICE_NONE)
-		end_remaining_writers(is_lost, opened);
 	publish(worker.config.writes, status->has_quorum && (status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
 			was_overdue && leads && status->has_quorum);
+	if (has_one_writer && held == OFFICE_NONE)
+		end_remaining_writers(is_lost, opened);	/* last: what was published tells them why */
 }
 
 /* With the worker: its core is gone, and what its backends have proposed may be lost. */

@@ -33,7 +33,7 @@ extern bool writer_enter_gate(uint64 *base);
 /* It was proposed, and is given up: its locks don't protect it any more. */
 extern void writer_give_up(void);
 
-/* This session asks for another writer: it is not ended for that before its transaction has. */
+/* What this session asks for may change the writer: it is not ended for that before its transaction has. */
 extern void writer_outlive_change(void);
 
 /* At the end of the transaction. */

@@ -1,0 +1,59 @@
+# The sessions of a node that ceases to be the writer are ended.  A call that changes the cluster hears its answer first, and is not left half done.
+use strict;
+use warnings;
+use FindBin;
+use lib $FindBin::Bin;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+# With this timeout a writer without a quorum lets its sessions go after 4 s, and quorum.force_new_cluster() watches for 6 s.
+my $cluster = QuorumCluster->new(nodes => 4, conf => 'quorum.election_timeout = 2s');
+my $writer = $cluster->wait_for_leader;
+$writer->sql(q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t')});
+$writer->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+
+sub next_writer
+{
+	my $found;
+	QuorumCluster::wait_until('a writer', sub { ($found) = grep { $_->sql('SELECT quorum.is_writer()') eq 't' } $cluster->awake_nodes; });
+	$cluster->wait_applied;
+	return $found;
+}
+
+# ---- the_writer_leaves
+$writer = next_writer();
+my $result = $writer->query('SELECT quorum.leave_cluster()', timeout => 60);
+$writer->{outside} = 1;
+ok($result->{ok}, 'the writer leaves the cluster') or diag($result->{stderr});
+is($writer->query('INSERT INTO t VALUES (1)')->{sqlstate}, '', 'and is an ordinary server');
+
+# ---- the_writer_removes_itself
+# The call goes on until another node is the writer, as it does when the others are slow to answer.
+$writer = next_writer();
+my $session = WaitingSession->new($writer);
+my $name = $writer->name;
+$session->run('BEGIN');
+$session->send("SELECT quorum.remove_node('$name')");
+$writer->{outside} = 1;
+QuorumCluster::wait_until('the office to be lost', sub { slurp_file($writer->logfile) =~ /not the cluster's writer any more/ });
+is($session->outcome, '00000', 'the writer removes itself');
+$session->send('COMMIT');
+is($session->outcome, '00000', 'and its transaction ends before its session does');
+$session->finish;
+
+# ---- the_writer_is_the_survivor
+$writer = next_writer();
+$session = WaitingSession->new($writer);
+$session->run('SELECT 1');
+$session->send(q{DO $$ BEGIN
+	WHILE (SELECT has_quorum OR voters_reachable > 1 FROM quorum.status) LOOP PERFORM pg_sleep(0.02); END LOOP;
+	PERFORM quorum.force_new_cluster(accept_data_loss => true);
+END $$});
+QuorumNode::kill_at_once(grep { $_ != $writer } $cluster->awake_nodes);
+is($session->outcome, '00000', 'a writer that has lost its quorum is continued from');
+$session->finish;
+$cluster->write_until_ok('INSERT INTO t VALUES (2) ON CONFLICT DO NOTHING');
+
+done_testing();
