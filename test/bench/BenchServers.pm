@@ -32,7 +32,7 @@ use POSIX qw(sysconf _SC_CLK_TCK);
 use Time::HiRes qw(time usleep);
 
 our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links start sql sql_or_undef run_or_die find_leader wait_caught_up
-  wait_until children_of parse_pgbench allow_connections measure_cpu median);
+  wait_until children_of parse_pgbench allow_connections measure_cpu median stop_follower report_return);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
@@ -256,6 +256,33 @@ sub wait_caught_up
 			wait_until("$name to apply", sub { (sql_or_undef($name, 'SELECT applied_index FROM quorum.status') || 0) >= $chosen });
 		}
 	}
+	return;
+}
+
+# ---- a follower that is away ----------------------------------------------------------------------------------------
+
+# Returns its name.  It is no member in %members until report_return.
+sub stop_follower
+{
+	wait_caught_up('quorum');
+	my ($name) = grep { $_ ne $head{quorum} } @{ $members{quorum} };
+	run_or_die("pg_ctl -s -w -m fast -D $instances{$name}{data} stop");
+	$members{quorum} = [ grep { $_ ne $name } @{ $members{quorum} } ];
+	return $name;
+}
+
+# Starts it again, and says how long it takes to catch up, beside the seconds in which the transactions that it missed were committed.
+sub report_return
+{
+	my ($name, $transactions, $seconds) = @_;
+	my $goal = sql($head{quorum}, 'SELECT chosen_index FROM quorum.status');
+	my $began = time();
+	start($instances{$name});
+	push @{ $members{quorum} }, $name;
+	wait_until("$name to catch up", sub { (sql_or_undef($name, 'SELECT applied_index FROM quorum.status') || 0) >= $goal }, 120 + 10 * $seconds);
+	my $took = time() - $began;
+	printf "%s missed %d transactions, committed in %.0f s; it had them %.1f s after its start, %.1f times as fast\n", $name, $transactions, $seconds, $took,
+	  $seconds / $took;
 	return;
 }
 

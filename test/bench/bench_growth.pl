@@ -3,11 +3,10 @@
 #
 #	bench_growth.pl <folder for data>
 #
-# Each client updates a random row of a table, on the leader and on a plain server with the same settings, in turns.  Large tables cost a plain server more, too,
-# as fewer of their pages are in its cache; so the two stand side by side.  What counts is processor time, of all nodes together.
+# Each client updates a random row of a table, on the leader, on a plain server and under synchronous replication, in turns.  Large tables cost each server
+# more, as fewer of their pages are in its cache; so the three stand side by side.  What counts is processor time, of all nodes together.
 #
-# Then a follower is stopped while clients write, and started again when they have ended: the entries that it performs a second, beside those that the leader
-# committed a second.
+# Then a follower is stopped while clients write, and started again when they have ended: how long it takes to catch up, beside how long they wrote.
 #
 # Environment: BENCH_ROWS ("10000 1000000 10000000"), BENCH_SECONDS (6), BENCH_REPEAT (3), BENCH_CLIENTS (16); BENCH_AWAY_SECONDS (60) with 64 clients.
 use strict;
@@ -16,7 +15,6 @@ use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
 use List::Util qw(sum);
-use Time::HiRes qw(time);
 
 use constant CLIENTS_MEANWHILE => 64;
 
@@ -26,12 +24,11 @@ my $seconds = $ENV{BENCH_SECONDS} || 6;
 my $repeat = $ENV{BENCH_REPEAT} || 3;
 my $clients = $ENV{BENCH_CLIENTS} || 16;
 my $away_seconds = $ENV{BENCH_AWAY_SECONDS} || 60;
-my @systems = qw(plain quorum);
+my @systems = qw(plain sync quorum);
 
 foreach my $system (@systems)
 {
 	make_system($system);
-	allow_connections($system, CLIENTS_MEANWHILE + 50);
 	make_table($system, $_) foreach @sizes;
 }
 compare_sizes();
@@ -43,12 +40,12 @@ sub make_table
 	my $server = $head{$system};
 	sql($server, "CREATE TABLE rows_$rows (id int PRIMARY KEY, value int NOT NULL) WITH (fillfactor = 90)");
 	sql($server, "INSERT INTO rows_$rows SELECT i, 0 FROM generate_series(1, $rows) AS i");
-	if ($system eq 'quorum')
-	{
-		sql($server, "SELECT quorum.replicate('rows_$rows')");
-		wait_caught_up($system);
-	}
-	sql($server, "VACUUM ANALYZE rows_$rows");
+	sql($server, "SELECT quorum.replicate('rows_$rows')") if $system eq 'quorum';
+	wait_caught_up($system);
+
+	# Each node of pg_quorum vacuums for itself; autovacuum would do it during the runs.
+	sql($_, "VACUUM ANALYZE rows_$rows") foreach $system eq 'quorum' ? @{ $members{$system} } : $server;
+	wait_caught_up($system);
 	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
 	return;
 }
@@ -81,10 +78,10 @@ sub compare_sizes
 			push @{ $costs{$_}{$rows} }, cost($_, $rows) foreach $round % 2 ? @systems : reverse @systems;
 		}
 	}
-	print "Processor time of an UPDATE in microseconds, $clients clients, median of $repeat:\n\n| rows | plain | pg_quorum |\n|---|---|---|\n";
+	print "Processor time of an UPDATE in microseconds, $clients clients, median of $repeat:\n\n| rows | plain | synchronous replication | pg_quorum |\n|---|---|---|---|\n";
 	foreach my $rows (@sizes)
 	{
-		printf "| %d | %.0f | %.0f |\n", $rows, map { median(@{ $costs{$_}{$rows} }) } @systems;
+		printf "| %d | %.0f | %.0f | %.0f |\n", $rows, map { median(@{ $costs{$_}{$rows} }) } @systems;
 	}
 	print "\n";
 	return;
@@ -92,26 +89,7 @@ sub compare_sizes
 
 sub measure_return
 {
-	find_leader() or die "bench: there is no leader\n";
-	my ($away) = grep { $_ ne $head{quorum} } @{ $members{quorum} };
-	my $instance = $instances{$away};
-	run_or_die("pg_ctl -s -w -m fast -D $instance->{data} stop");
-	my $result = update('quorum', $sizes[0], CLIENTS_MEANWHILE, $away_seconds);
-	my $goal = sql($head{quorum}, 'SELECT chosen_index FROM quorum.status');
-	start($instance);
-
-	my $first;
-	my $began = time;
-	wait_until(
-		"$away to catch up",
-		sub {
-			my $applied = sql_or_undef($away, 'SELECT applied_index FROM quorum.status') || 0;
-			($first, $began) = ($applied, time) if !$first;
-			return $applied >= $goal;
-		},
-		10 * $away_seconds);
-	my $caught_up = ($goal - $first) / (time - $began);
-	printf "%s was away while %d transactions were committed, %.0f a second; it performed %.0f a second when it was back, %.1f times as many\n",
-	  $away, $result->{transactions}, $result->{tps}, $caught_up, $caught_up / $result->{tps};
+	my $away = stop_follower();
+	report_return($away, update('quorum', $sizes[0], CLIENTS_MEANWHILE, $away_seconds)->{transactions}, $away_seconds);
 	return;
 }

@@ -5,7 +5,8 @@
 # Clients update random rows on the leader, and for a shorter time on a plain server, in turns: so a change of the machine is told from one of pg_quorum.  What
 # counts is processor time, of all nodes together, and the memory that their processes have for themselves between two runs.
 #
-# Environment: BENCH_MINUTES (60), BENCH_CLIENTS (16), BENCH_RATE (transactions a second; as many as there can be).
+# Environment: BENCH_MINUTES (60), BENCH_CLIENTS (16), BENCH_RATE (transactions a second; as many as there can be).  With BENCH_AWAY=1 a follower is stopped
+# for all that time, and catches up at the end.
 use strict;
 use warnings;
 use FindBin;
@@ -57,8 +58,10 @@ sub update
 }
 
 print "UPDATEs by $clients clients: processor time of each in microseconds, and memory between two runs in MB\n\n| minutes | plain | pg_quorum | commits | memory |\n|---|---|---|---|---|\n";
+my $away = $ENV{BENCH_AWAY} && stop_follower();
 my $began = time;
 my $commits = 0;
+my $written_seconds = 0;
 foreach my $part (1 .. PARTS)
 {
 	my %costs;
@@ -71,7 +74,9 @@ foreach my $part (1 .. PARTS)
 			push @{ $costs{$system} }, sum(values %{ $result->{cpu} }) * 1e6 / $result->{transactions};
 			$commits += $result->{transactions} if $system eq 'quorum';
 		}
+		$written_seconds += $seconds{quorum};
 		$memory = private_memory('quorum');
 	} while (time - $began < $part * $part_seconds);
 	printf "| %.0f | %.0f | %.0f | %d | %.0f |\n", (time - $began) / 60, map({ median(@{ $costs{$_} }) } qw(plain quorum)), $commits, $memory;
 }
+report_return($away, $commits, $written_seconds) if $away;
