@@ -236,7 +236,7 @@ office_run(const PaxosStatus *status)
 	publish(worker.config.writes, status->has_quorum && (status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
 			was_overdue && leads && status->has_quorum);
 	if (has_one_writer && held == OFFICE_NONE)
-		end_remaining_writers(is_lost, opened);	/* last: what was published tells them why */
+		end_remaining_writers(is_lost, opened);	/* after publish(): a session words its last message by the mode of writes */
 }
 
 /* With the worker: its core is gone, and what its backends have proposed may be lost. */

@@ -23,16 +23,24 @@ sub next_writer
 }
 
 # ---- the_writer_leaves
+# The call waits for a lock on the extension's schema.  Its holder is ended when another node has become the writer.
 $writer = next_writer();
-my $result = $writer->query('SELECT quorum.leave_cluster()', timeout => 60);
+my $holder = WaitingSession->new($writer);
+my $session = WaitingSession->new($writer);
+$holder->run(q{BEGIN; COMMENT ON SCHEMA quorum IS 'held'});
+$session->send('SELECT quorum.leave_cluster()');
+QuorumCluster::wait_until('the call to wait',
+	sub { $session->is_done; $writer->sql('SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $session->backend_pid) eq 'Lock' });
+($cluster->followers)[0]->sql('SELECT quorum.transfer_leadership()', timeout => 60);
 $writer->{outside} = 1;
-ok($result->{ok}, 'the writer leaves the cluster') or diag($result->{stderr});
+is($session->outcome, '00000', 'the writer leaves the cluster') or diag($session->error);
+$_->finish foreach $holder, $session;
 is($writer->query('INSERT INTO t VALUES (1)')->{sqlstate}, '', 'and is an ordinary server');
 
 # ---- the_writer_removes_itself
-# The call goes on until another node is the writer, as it does when the others are slow to answer.
+# Its transaction stays open until another node is the writer.
 $writer = next_writer();
-my $session = WaitingSession->new($writer);
+$session = WaitingSession->new($writer);
 my $name = $writer->name;
 $session->run('BEGIN');
 $session->send("SELECT quorum.remove_node('$name')");
@@ -41,6 +49,8 @@ QuorumCluster::wait_until('the office to be lost', sub { slurp_file($writer->log
 is($session->outcome, '00000', 'the writer removes itself');
 $session->send('COMMIT');
 is($session->outcome, '00000', 'and its transaction ends before its session does');
+my $pid = $session->backend_pid;
+ok(eval { QuorumCluster::wait_until('the session to end', sub { !-d "/proc/$pid" }, 30); 1 }, 'then it is ended, as all of the former writer are (P11)');
 $session->finish;
 
 # ---- the_writer_is_the_survivor
