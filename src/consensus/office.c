@@ -37,7 +37,7 @@ static uint64 own_opening = 0;		/* the last one of this process that was deliver
 static uint64 last_held = 0;
 static uint32 opened_by = 0;		/* node of the last one that was delivered; 0: not known */
 static uint64 led_until_ms = 0;		/* when this node last led; while it holds the office */
-static bool must_end = false;		/* sessions that are to write no more were in the gate at the last look */
+static bool has_marked = false;	/* some session has an outdated_pid */
 
 /* ---- what the log says ---- */
 
@@ -57,29 +57,42 @@ office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id)
 
 /* ---- sessions ---- */
 
-/* Those that are to write no more.  One that waits for the log's verdict hears it first.  False: there are such ones. */
-static bool
-end_writers(void)
+/* Those that are to write no more. */
+static void
+mark_writers(void)
 {
-	bool		all_ended = true;
-
 	for (int i = 0; i <= MaxBackends; i++)
 	{
 		OfficeSession *session = &OfficeShmem->sessions[i];
-		int			pid = (int) pg_atomic_read_u32(&session->pid);
+		uint32		pid = pg_atomic_read_u32(&session->pid);
 
-		if (pid == 0 || pg_atomic_read_u32(&session->may_write) == 0)
-			continue;
-		if (pg_atomic_read_u32(&session->in_gate) != 0)
-		{
-			all_ended = false;
-			continue;
-		}
-		pg_atomic_write_u32(&session->may_write, 0);
-		pg_atomic_write_u32(&session->pid, 0);
-		(void) kill(pid, SIGTERM);
+		if (pid != 0 && pg_atomic_read_u32(&session->may_write) != 0)
+			pg_atomic_write_u32(&session->outdated_pid, pid);
 	}
-	return all_ended;
+	has_marked = true;
+}
+
+/* One that waits for the log's verdict hears it first. */
+static void
+end_marked_writers(void)
+{
+	has_marked = false;
+	for (int i = 0; i <= MaxBackends; i++)
+	{
+		OfficeSession *session = &OfficeShmem->sessions[i];
+		uint32		pid = pg_atomic_read_u32(&session->outdated_pid);
+
+		if (pid == 0)
+			continue;
+		if (pid != pg_atomic_read_u32(&session->pid))
+			pg_atomic_write_u32(&session->outdated_pid, 0);	/* it has ended */
+		else
+		{
+			has_marked = true;
+			if (pg_atomic_read_u32(&session->in_gate) == 0)
+				office_end_session(session, (int) pid);
+		}
+	}
 }
 
 static bool
@@ -135,7 +148,6 @@ static void
 take_office(void)
 {
 	end_readers_with_locks();
-	must_end = false;
 	last_held = own_opening;
 	pg_atomic_write_u64(&OfficeShmem->held_index, own_opening);
 	ereport(LOG, (errmsg("this node is the cluster's writer now, by log index %llu", (unsigned long long) own_opening)));
@@ -194,18 +206,17 @@ longest_absence_ms(void)
 
 /* Where this node is not the writer, and another one is, or the cluster's has been lost. */
 static void
-end_remaining_writers(bool has_lost_office, uint64 opened)
+mark_remaining_writers(bool has_lost_office, uint64 opened)
 {
-	static uint64 ended_for = 0;
+	static uint64 marked_for = 0;
 	static uint64 next_look_ms = 0;
 	bool		is_others = opened != 0 && opened_by != worker.journal_identity.node_id;
 	uint64		now_ms = office_now_ms();
 
-	must_end |= has_lost_office || (is_others && (opened != ended_for || now_ms >= next_look_ms));
-	if (!must_end)
+	if (!has_lost_office && !(is_others && (opened != marked_for || now_ms >= next_look_ms)))
 		return;
-	must_end = !end_writers();
-	ended_for = opened;
+	mark_writers();
+	marked_for = opened;
 	next_look_ms = now_ms + LOOK_INTERVAL_MS;
 }
 
@@ -236,13 +247,17 @@ office_run(const PaxosStatus *status)
 	publish(worker.config.writes, status->has_quorum && (status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
 			was_overdue && leads && status->has_quorum);
 	if (has_one_writer && held == OFFICE_NONE)
-		end_remaining_writers(is_lost, opened);	/* after publish(): a session words its last message by the mode of writes */
+		mark_remaining_writers(is_lost, opened);	/* after publish(): a session words its last message by the mode of writes */
+	if (has_marked)
+		end_marked_writers();
 }
 
-/* With the worker: its core is gone, and what its backends have proposed may be lost. */
+/* With the worker: its core is gone, and what its backends have proposed may be lost.  A session that makes this node leave, or go on alone, lives on. */
 void
 office_end(void)
 {
+	for (int i = 0; i <= MaxBackends; i++)
+		pg_atomic_write_u32(&OfficeShmem->sessions[i].outdated_pid, 0);
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_atomic_write_u32(&OfficeShmem->is_settled, 0);
 	ConditionVariableBroadcast(&OfficeShmem->changed);

@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "miscadmin.h"
 #include "storage/shmem.h"
 
@@ -45,6 +47,14 @@ uint64
 office_now_ms(void)
 {
 	return (uint64) monotonic_us() / 1000;
+}
+
+void
+office_end_session(OfficeSession *session, int pid)
+{
+	pg_atomic_write_u32(&session->may_write, 0);
+	pg_atomic_write_u32(&session->pid, 0);
+	(void) kill(pid, SIGTERM);
 }
 
 void

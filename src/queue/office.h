@@ -38,6 +38,7 @@ typedef struct OfficeSession
 	pg_atomic_uint32 pid;		/* 0: free.  Its backend writes */
 	pg_atomic_uint32 may_write;	/* 1: it was told so, and is to be ended when that is over.  Its backend writes, the consensus worker clears it when it has ended it */
 	pg_atomic_uint32 in_gate;	/* 1: it waits for the log's verdict, and is left alone until it has heard it.  Its backend writes */
+	pg_atomic_uint32 outdated_pid;	/* the session with this pid ends once it is out of the gate, whoever is the writer by then.  Consensus worker writes */
 } OfficeSession;
 
 typedef struct Office
@@ -61,6 +62,9 @@ extern void office_forget(void);
 
 /* The clock of valid_until_ms. */
 extern uint64 office_now_ms(void);
+
+/* Ends it with 57P01.  By the consensus worker, or the session itself. */
+extern void office_end_session(OfficeSession *session, int pid);
 
 /* By whoever gives up a transaction of that office that may have left this instance, while he still has its locks. */
 extern void office_void(uint64 office);

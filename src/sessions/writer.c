@@ -237,12 +237,23 @@ begin_to_write(void)
 		XactReadOnly = DefaultXactReadOnly;	/* as StartTransaction() would have done */
 }
 
+/* It was spared for its last transaction, and the consensus worker has not looked since.  Its advisory locks may have kept nobody out meanwhile. */
+static void
+end_if_outdated(void)
+{
+	if (session == NULL || pg_atomic_read_u32(&session->outdated_pid) != (uint32) MyProcPid)
+		return;
+	office_end_session(session, MyProcPid);
+	CHECK_FOR_INTERRUPTS();
+}
+
 /* The first statement of a transaction, before it does anything. */
 static void
 transaction_begins(void)
 {
 	bool		is_reader = session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
 
+	end_if_outdated();
 	seen_transaction = LOCAL_XID(MyProc);
 	transaction_office = OFFICE_NONE;
 	if (!has_one_writer())

@@ -53,6 +53,32 @@ my $pid = $session->backend_pid;
 ok(eval { QuorumCluster::wait_until('the session to end', sub { !-d "/proc/$pid" }, 30); 1 }, 'then it is ended, as all of the former writer are (P11)');
 $session->finish;
 
+# ---- the_writer_comes_back
+# An advisory lock kept nobody out while another node was the writer.  So its session ends, whether it is silent after its transaction or goes on at once.
+$writer = next_writer();
+my ($other) = grep { $_ != $writer } $cluster->awake_nodes;
+my ($silent, $busy) = map { WaitingSession->new($writer) } 1, 2;
+$name = $writer->name;
+foreach my $spared ($silent, $busy)
+{
+	$spared->run('SELECT pg_advisory_lock_shared(1)');
+	$spared->run(q{BEGIN; SELECT quorum.set_writes('leader')});
+}
+foreach my $node ($other, $writer)
+{
+	$other->sql(q{SELECT quorum.transfer_leadership('} . $node->name . q{')}, timeout => 60);
+	QuorumCluster::wait_until('the next writer', sub { $node->sql('SELECT quorum.is_writer()') eq 't' });
+}
+$pid = $silent->backend_pid;
+$silent->send('COMMIT');
+is($silent->outcome, '00000', 'a transaction outlives two changes of the writer');
+ok(eval { QuorumCluster::wait_until('the session to end', sub { !-d "/proc/$pid" }, 30); 1 }, 'its session does not (P11)');
+$busy->send('COMMIT; INSERT INTO t VALUES (3)');
+$busy->outcome;
+like($busy->error, qr/not the cluster's writer any more/, 'a session that goes on at once is told why it ends');
+is($writer->sql('SELECT count(*) FROM t WHERE id = 3'), '0', 'and has written nothing');
+$_->finish foreach $silent, $busy;
+
 # ---- the_writer_is_the_survivor
 $writer = next_writer();
 $session = WaitingSession->new($writer);
