@@ -54,7 +54,7 @@
 #define MOMENT_MS 10000			/* what is waited for sets the latch; this is for lost wakeups only */
 #define FAILURE_PREFIX "consensus worker: "
 #define FAILURE_SHOWN_MS 3000
-#define SPARE_DELAY_MS 10		/* apply workers gather entries for longer than that */
+#define SPARE_DELAY_MS 10		/* what a commit loses when a voter of the quorum that was asked first is silent */
 #define CLOCK_DRIFT_PERCENT 10	/* chronyd makes a clock up to 8 % faster or slower while it corrects it */
 
 ConsensusWorker worker;

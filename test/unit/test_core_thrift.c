@@ -5,6 +5,7 @@
 #include "core_cluster.h"
 
 #define DELAY_MS 10
+#define HELD_MS (4 * DELAY_MS)	/* of slots that are chosen in time */
 #define PAUSE_MS 150			/* longer than an election timeout */
 
 /* Their leader has node 3 to spare. */
@@ -57,8 +58,8 @@ spare_members_are_asked_later(void)
 		longest_ms = ms > longest_ms ? ms : longest_ms;
 	}
 	ok(longest_ms < 5, "no commit waits for the spare one");
-	ok(accepts() - before >= 110 && accepts() - before <= 150, "it gets several slots with one message");
-	run(2 * DELAY_MS);
+	ok(accepts() - before >= 102 && accepts() - before <= 112, "it gets many slots with one message");
+	run(HELD_MS + DELAY_MS);
 	ok(same_log(1, 2) && same_log(1, 3), "and has all of them soon");
 	stop_cluster();
 
@@ -66,7 +67,7 @@ spare_members_are_asked_later(void)
 	before = accepts();
 	(void) commit_ms();
 	ok(accepts() - before == 2, "asks two of four at once");
-	run(2 * DELAY_MS);
+	run(HELD_MS + DELAY_MS);
 	ok(accepts() - before == 4, "and then the others");
 	stop_cluster();
 }
@@ -92,6 +93,27 @@ nobody_waits_for_who_is_slow(void)
 	stop_cluster();
 }
 
+/* Whenever that happens, while the spare one waits for slots that are chosen. */
+static void
+nobody_waits_for_who_falls_silent(void)
+{
+	int			longest_ms = 0;
+
+	for (int after_ms = 0; after_ms < HELD_MS + DELAY_MS; after_ms++)
+	{
+		int			ms;
+
+		start_thrifty_cluster(3, DELAY_MS);
+		(void) commit_ms();
+		run(after_ms);
+		isolate(2, true);
+		ms = commit_ms();
+		longest_ms = ms > longest_ms ? ms : longest_ms;
+		stop_cluster();
+	}
+	ok(longest_ms > DELAY_MS && longest_ms < DELAY_MS + 5, "a commit behind slots that are held back waits for the delay, and no longer");
+}
+
 static void
 clients_of_a_spare_member_do_not_wait(void)
 {
@@ -108,7 +130,7 @@ clients_of_a_spare_member_do_not_wait(void)
 	before = accepts();
 	(void) commit_ms();
 	ok(accepts() - before == 1, "until nobody does for a while");
-	run(2 * DELAY_MS);
+	run(HELD_MS + DELAY_MS);
 	before = accepts();
 	propose(1, "to be read");
 	paxos_set_awaited(cluster.nodes[1].core, status_of(1).chosen_slot + 1);
@@ -125,7 +147,7 @@ heartbeats_do_not_put_it_off(void)
 
 	start_thrifty_cluster(3, 25);	/* a heartbeat comes each 20 ms */
 	propose(1, "for all");
-	run(40);
+	run(110);
 	ok(same_log(1, 3), "a spare member has its slots after the delay, though there are heartbeats meanwhile");
 	isolate(2, true);
 	first_ms = commit_ms();
@@ -145,7 +167,7 @@ large_values_do_not_wait(void)
 	propose(1, text);
 	run(2);
 	ok(accepts() - before == 2, "a large value goes to all at once");
-	run(2 * DELAY_MS);
+	run(HELD_MS + DELAY_MS);
 	before = accepts();
 	propose(1, text);
 	propose(1, "small");
@@ -217,7 +239,7 @@ asked_at_once(void)
 
 	(void) commit_ms();
 	count = accepts() - before;
-	run(2 * DELAY_MS);
+	run(HELD_MS + DELAY_MS);
 	return count;
 }
 
@@ -244,6 +266,7 @@ main(void)
 	one_late_answer_is_forgiven();
 	spare_members_are_asked_later();
 	nobody_waits_for_who_is_slow();
+	nobody_waits_for_who_falls_silent();
 	clients_of_a_spare_member_do_not_wait();
 	heartbeats_do_not_put_it_off();
 	large_values_do_not_wait();

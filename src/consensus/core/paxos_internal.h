@@ -110,6 +110,14 @@ typedef enum CandidatePhase
 	PHASE_PREPARE
 } CandidatePhase;
 
+/* How long slots wait for a spare member (thrift.c).  All zero: none do. */
+typedef struct HeldSlots
+{
+	uint64_t	until_ms;		/* at the latest */
+	PaxosSlot	open_slot;		/* the first that was not chosen at the last flush; 0: all were */
+	uint64_t	open_until_ms;	/* by then that one is to be chosen */
+} HeldSlots;
+
 /* peers[i] is config.members[i]; the own entry is there as well, and unused but for its flags. */
 typedef struct Peer
 {
@@ -142,7 +150,7 @@ typedef struct Peer
 	uint32_t	resends;		/* in a row without progress */
 	PaxosSlot	announced_slot; /* chosen_slot as last sent to it */
 	uint64_t	announce_deadline_ms;	/* there is news for it since; 0: none */
-	uint64_t	held_until_ms;	/* slots wait for it so long (thrift.c); 0: none */
+	HeldSlots	held;
 	uint64_t	round_answered; /* of heartbeats, and of probes between them */
 	uint64_t	answered_ms;	/* last message in this ballot */
 	uint64_t	excused_ms;		/* of the time since: this node was busy, and could not hear it */
@@ -428,6 +436,7 @@ extern uint64_t proposer_deadline(const PaxosCore *core);
 
 /* ---- thrift.c ---- */
 extern bool thrift_holds_back(PaxosCore *core, Peer *peer);
+extern uint64_t thrift_deadline(const Peer *peer);
 extern void thrift_pause(PaxosCore *core);	/* somebody waits for more than a quorum */
 
 /* ---- transfer.c ---- */

@@ -47,7 +47,7 @@ begin_peer(PaxosCore *core, Peer *peer)
 	peer->resends = 0;
 	peer->announced_slot = 0;
 	peer->announce_deadline_ms = 0;
-	peer->held_until_ms = 0;
+	peer->held = (HeldSlots) {0};
 	peer->forwards_dropped = false;
 	peer->round_answered = 0;
 	peer->lease_until_ms = 0;
@@ -767,8 +767,8 @@ proposer_deadline(const PaxosCore *core)
 			continue;
 		if (peer->link_up && peer->announce_deadline_ms != 0)
 			deadline_ms = min_u64(deadline_ms, peer->announce_deadline_ms);
-		if (peer->link_up && peer->is_known && peer->held_until_ms != 0)
-			deadline_ms = min_u64(deadline_ms, peer->held_until_ms);
+		if (peer->link_up && peer->is_known)
+			deadline_ms = min_u64(deadline_ms, thrift_deadline(peer));
 		if (peer->link_up && is_waiting_for(core, peer))
 			deadline_ms = min_u64(deadline_ms, resend_deadline_ms(core, peer));
 		if (needs_teaching(core, peer))

@@ -4,8 +4,9 @@
  *
  * Process: consensus worker, tests.  Must never decide anything: a quorum is one whoever is in it, and who is asked later is asked for the same.
  *
- * A commit needs a majority.  So the leader asks as many voters as make one with it, the first of its configuration that hold tables.  The others are spare: they get the same slots up to
- * spare_delay_ms later, many in one message, which mostly says as well that they are chosen.  That is one message, one write and one sync instead of one for each commit.
+ * A commit needs a majority.  So the leader asks as many voters as make one with it, the first of its configuration that hold tables.  The others are spare: they get the same slots
+ * later, many in one message, which mostly says as well that they are chosen.  That is one message, one write and one sync instead of one for each commit.  They are asked when a slot
+ * has stayed the first open one for spare_delay_ms.  As long as slots are chosen in that time no commit needs them, and they wait HELD_DELAYS times as long.
  *
  * Nobody is to wait for that.  So all are asked at once, for an election timeout from then on, if
  *	- twice in a row a slot was not chosen in that time: a disk, a link or a node is slow, the leader's own perhaps.  Once may be a machine that stood still for a
@@ -16,7 +17,8 @@
  */
 #include "paxos_internal.h"
 
-#define HELD_SLOTS 64			/* no more are held back, so that a spare member is never far behind */
+#define HELD_SLOTS 256			/* no more are held back, so that a spare member is never far behind */
+#define HELD_DELAYS 4
 #define FARTHER_MS 3			/* by more than the clock's steps and a busy moment explain */
 
 void
@@ -66,25 +68,46 @@ note_late(PaxosCore *core, PaxosSlot slot)
 	core->late_slot = slot;
 }
 
+/* The first open slot has spare_delay_ms from now on. */
+static void
+watch_open_slot(const PaxosCore *core, HeldSlots *held)
+{
+	held->open_slot = core->chosen_slot + 1 < core->next_slot ? core->chosen_slot + 1 : 0;
+	held->open_until_ms = core->now_ms + core->spare_delay_ms;
+}
+
 /* Asked at each flush, before slots are sent to it. */
 bool
 thrift_holds_back(PaxosCore *core, Peer *peer)
 {
-	uint64_t	held_until_ms = peer->held_until_ms;
+	HeldSlots	held = peer->held;
 
-	peer->held_until_ms = 0;
-	if (held_until_ms != 0 && peer->next_send_slot <= core->chosen_slot)
+	peer->held = (HeldSlots) {0};
+	if (held.open_slot != 0 && held.open_slot <= core->chosen_slot)
 		core->was_late = false;
 	if (!may_wait(core, peer))
 		return false;
-	if (held_until_ms == 0)
-		held_until_ms = core->now_ms + core->spare_delay_ms;
-	if (core->now_ms < held_until_ms)
+	if (held.until_ms == 0)
+		held.until_ms = core->now_ms + HELD_DELAYS * (uint64_t) core->spare_delay_ms;
+	if (held.open_slot <= core->chosen_slot)
+		watch_open_slot(core, &held);
+	if (held.open_slot != 0 && core->now_ms >= held.open_until_ms)
 	{
-		peer->held_until_ms = held_until_ms;
-		return true;
+		note_late(core, held.open_slot);
+		return false;
 	}
-	if (peer->next_send_slot > core->chosen_slot)
-		note_late(core, peer->next_send_slot);
-	return false;
+	if (core->now_ms >= held.until_ms)
+		return false;
+	peer->held = held;
+	return true;
+}
+
+uint64_t
+thrift_deadline(const Peer *peer)
+{
+	const HeldSlots *held = &peer->held;
+
+	if (held->until_ms == 0)
+		return UINT64_MAX;
+	return held->open_slot != 0 ? min_u64(held->open_until_ms, held->until_ms) : held->until_ms;
 }
