@@ -2,13 +2,14 @@
  * thrift_trial.c
  *	  See thrift_trial.h.
  *
- * Two windows of time behind each other are a pair: one for each way.  The way in which commits have waited less wins it.  So neither one slow disk write nor a change of the load
+ * Two windows of time behind each other are a pair: one for each way.  The way in which commits have waited less wins it, and thrift a close one.  So neither one slow disk write nor a change of the load
  * decides anything.  The way that has won more pairs is used in between.
  */
 #include "consensus/thrift_trial.h"
 
 #define WINDOW_US 100000		/* the period of a container's processor quota, so that each window has one of its stops */
 #define FEW_COMMITS 16			/* with no more in WINDOW_US there is nothing to spare, nor to measure */
+#define THRIFT_ALLOWANCE 1.1	/* where processors are short, the work that is spared hardly shows in the wait for the quorum, but in all else */
 #define LARGEST_BALANCE 4
 #define REST_WINDOWS 20			/* while the way in use goes on winning */
 
@@ -16,7 +17,9 @@ static void
 end_pair(ThriftTrial *trial, double wait_us)
 {
 	bool		was_thrifty = trial->balance > 0;
-	bool		thrift_wins = trial->is_thrifty == (wait_us < trial->other_wait_us);
+	double		thrifty_wait_us = trial->is_thrifty ? wait_us : trial->other_wait_us;
+	double		all_wait_us = trial->is_thrifty ? trial->other_wait_us : wait_us;
+	bool		thrift_wins = thrifty_wait_us < all_wait_us * THRIFT_ALLOWANCE;
 
 	if (thrift_wins && trial->balance < LARGEST_BALANCE)
 		trial->balance++;

@@ -54,6 +54,14 @@ the_faster_way_is_used(void)
 	ok(run_for(&load, 8 * SECOND, 400, 500) > 50, "and back again");
 }
 
+static void
+work_is_spared_where_it_is_as_fast(void)
+{
+	Load		load = {0};
+
+	ok(run_for(&load, 20 * SECOND, 520, 500) > 90, "a quorum is asked first where commits wait hardly longer for it");
+}
+
 /* Each commit waits for 20 ms, since its client is alone: there is nothing to spare. */
 static void
 all_are_asked_where_there_is_little_to_do(void)
@@ -80,6 +88,7 @@ int
 main(void)
 {
 	the_faster_way_is_used();
+	work_is_spared_where_it_is_as_fast();
 	all_are_asked_where_there_is_little_to_do();
 	a_quota_decides_nothing();
 	return tap_done();
