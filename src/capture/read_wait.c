@@ -207,6 +207,15 @@ check_can_apply(void)
 				 errhint("Call quorum.create_cluster or quorum.join_cluster first.")));
 }
 
+/* The leader may be holding that entry back, as long as it knows of nobody who waits for it here. */
+static void
+await_index(uint64 index)
+{
+	if (turn_chosen_index() < index)
+		read_round_ask_for_news();
+	read_round_await_index(index);
+}
+
 bool
 read_wait_until_applied(uint64 index, int longest_ms)
 {
@@ -216,7 +225,7 @@ read_wait_until_applied(uint64 index, int longest_ms)
 	if (turn_applied_index() >= index)
 		return true;
 	INSTR_TIME_SET_CURRENT(started);
-	read_round_await_index(index);
+	await_index(index);
 	while (read_round_poll(&read_index) != READER_DONE)
 	{
 		if (apply_has_failed() || elapsed_ms(started) >= (uint64) longest_ms)
@@ -239,7 +248,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 				 errmsg("a log index cannot be negative")));
 	if (turn_applied_index() < (uint64) log_index)
 	{
-		read_round_await_index((uint64) log_index);
+		await_index((uint64) log_index);
 		while (read_round_poll(&index) != READER_DONE)
 		{
 			check_can_apply();

@@ -51,6 +51,7 @@ typedef struct ReadRounds
 	slock_t		mutex;
 	uint64		next_round;		/* whoever asks now is answered by it */
 	bool		in_flight;		/* round next_round - 1 */
+	bool		wants_news;		/* round next_round is to be made though nobody may wait for its index */
 	ReaderList	asked;			/* in the order of their rounds */
 	ReaderList	applying;
 	pg_atomic_uint64 lowest_awaited;	/* UINT64_MAX: nobody waits */
@@ -202,6 +203,15 @@ read_round_ask(void)
 }
 
 void
+read_round_ask_for_news(void)
+{
+	SpinLockAcquire(&rounds->mutex);
+	rounds->wants_news = true;
+	SpinLockRelease(&rounds->mutex);
+	shmem_wake_consensus();
+}
+
+void
 read_round_await_index(uint64 index)
 {
 	SpinLockAcquire(&rounds->mutex);
@@ -241,7 +251,7 @@ read_round_ms_without_quorum(void)
 bool
 read_round_is_wanted(void)
 {
-	return *(volatile int *) &rounds->asked.head != NOBODY && !*(volatile bool *) &rounds->in_flight;
+	return (*(volatile int *) &rounds->asked.head != NOBODY || *(volatile bool *) &rounds->wants_news) && !*(volatile bool *) &rounds->in_flight;
 }
 
 bool
@@ -252,9 +262,10 @@ read_round_begin(uint64 *number)
 	if (!read_round_is_wanted())
 		return false;
 	SpinLockAcquire(&rounds->mutex);
-	if (rounds->asked.head != NOBODY && !rounds->in_flight)
+	if (read_round_is_wanted())
 	{
 		*number = rounds->next_round++;
+		rounds->wants_news = false;
 		rounds->in_flight = begun = true;
 	}
 	SpinLockRelease(&rounds->mutex);

@@ -41,6 +41,9 @@ extern void read_round_shmem_startup(void);
 /* Asks for a read index, and to be woken (MyLatch) once that is applied. */
 extern void read_round_ask(void);
 
+/* A round whose answer the caller does not wait for.  It makes the leader send what it holds back for this node (consensus/core/thrift.c). */
+extern void read_round_ask_for_news(void);
+
 /* As if a round had given this index.  Entries that are gathered for the apply worker are given to it now. */
 extern void read_round_await_index(uint64 index);
 

@@ -351,8 +351,11 @@ foreach my $case (
 	is($reader->run('SELECT quorum.wait_for(0) IS NULL'), 'f', 'what is applied already is not waited for');
 
 	my $future = $leader->sql('SELECT chosen_index FROM quorum.status') + 1;
+	my $rounds = $follower->sql('SELECT read_rounds FROM quorum.stats');
 	$reader->send("SELECT quorum.wait_for($future)");
 	wait_until_reader_waits($reader, 'an index to come');
+	ok(eval { QuorumCluster::wait_until('a round', sub { $follower->sql('SELECT read_rounds FROM quorum.stats') > $rounds }, 30); 1 },
+		'an index to come: the leader is asked, who may be holding it back');
 	write_next();
 	is($reader->outcome, '00000', 'an index to come: wait_for returns when it has come');
 	is($reader->run($one), $written, 'an index to come: and a local read sees it');
