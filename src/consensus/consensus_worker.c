@@ -51,6 +51,8 @@
 #define STATUS_INTERVAL_MS 50		/* status in shared memory is at most this old */
 #define APPLY_DELAY_MS 25			/* entries that nobody here waits for are gathered this long, or this many, for one local transaction */
 #define APPLY_BATCH_ENTRIES 64
+#define BUSY_ENTRIES 16			/* a follower of a writer that commits so many in APPLY_DELAY_MS gathers twice as long, … */
+#define BUSY_BATCH_ENTRIES 256	/* … or this many */
 #define MOMENT_MS 10000			/* what is waited for sets the latch; this is for lost wakeups only */
 #define FAILURE_PREFIX "consensus worker: "
 #define FAILURE_SHOWN_MS 3000
@@ -279,6 +281,19 @@ publish(const PaxosStatus *status)
 	workers_remind_postmaster();
 }
 
+/* Where one node writes, nobody on the others listens or waits for a lock: only readers that are content with older rows notice. */
+static bool
+follows_busy_writer(void)
+{
+	return worker.config.writes == WRITES_LEADER && !worker.leads && worker.entries_to_apply >= BUSY_ENTRIES;
+}
+
+static uint64
+apply_deadline_ms(void)
+{
+	return worker.gathers_entries_since_ms + (follows_busy_writer() ? 2 * APPLY_DELAY_MS : APPLY_DELAY_MS);
+}
+
 /*
  * Backends of this node wait for whatever is before them in the log, and readers for what they are to see.  What nobody waits for is gathered: a local
  * transaction for several entries costs little more than one for a single entry.
@@ -293,12 +308,13 @@ wake_apply_worker(void)
 	if (worker.entries_to_apply == 0)
 		return;
 	now_ms = worker_now_ms();
-	if (worker.apply_deadline_ms == 0)
-		worker.apply_deadline_ms = now_ms + APPLY_DELAY_MS;
-	if (!is_urgent && worker.entries_to_apply < APPLY_BATCH_ENTRIES && now_ms < worker.apply_deadline_ms && !read_round_gather_entries())
+	if (worker.gathers_entries_since_ms == 0)
+		worker.gathers_entries_since_ms = now_ms;
+	if (!is_urgent && worker.entries_to_apply < (follows_busy_writer() ? BUSY_BATCH_ENTRIES : APPLY_BATCH_ENTRIES) && now_ms < apply_deadline_ms() &&
+		!read_round_gather_entries())
 		return;
 	worker.entries_to_apply = 0;
-	worker.apply_deadline_ms = 0;
+	worker.gathers_entries_since_ms = 0;
 	read_round_gave_entries();
 	shmem_wake_apply();
 }
@@ -309,8 +325,8 @@ time_to_deadline_ms(void)
 	uint64		now_ms = worker_now_ms();
 	uint64		deadline_ms = Min(worker.next_deadline_ms, now_ms + STATUS_INTERVAL_MS);
 
-	if (worker.apply_deadline_ms != 0)
-		deadline_ms = Min(deadline_ms, worker.apply_deadline_ms);
+	if (worker.gathers_entries_since_ms != 0)
+		deadline_ms = Min(deadline_ms, apply_deadline_ms());
 	if ((worker.must_sync && !worker.is_syncing) || deadline_ms <= now_ms || read_round_is_wanted())
 		return 0;
 	if (worker.gathers)
