@@ -3,14 +3,15 @@
  *	  Where the cluster has one writer: the numbers of all its sequences travel by name, also of those that feed no column (sequences.c has the others).
  *
  * nextval() and setval() keep ROW EXCLUSIVE on a sequence to the end of the transaction, however they are called.  So whoever commits asks which locks he has.  The log
- * is told of RESERVED_STEPS more numbers than were drawn, so the next ones need nothing.
+ * is told of RESERVED_STEPS more numbers than were drawn, so the next ones need nothing.  Sessions that draw in turns would each find their own reserve used up, so they tell each other
+ * of the latest.
  *
  * A transaction may draw a number and propose nothing: it is rolled back, or its client inserts the row later.  It marks the sequence in shared memory, and the next
  * write set of any session has it.  What was drawn after the writer's last write set, and is used only outside of the database, may come again.
  *
  * Must never move a sequence back, nor fail over one that is missing or somebody else's here.
  *
- * Locks: the spinlock of the marks; ROW EXCLUSIVE on a sequence that is moved.
+ * Locks: the spinlocks of marks and reserves; ROW EXCLUSIVE on a sequence that is moved.
  */
 #include "postgres.h"
 
@@ -38,6 +39,7 @@
 
 #define RESERVED_STEPS 32
 #define MAX_MARKS 256			/* beyond that all are taken for marked */
+#define SHARED_RESERVES 256		/* a sequence has its place by its number, and may lose it to another one */
 
 typedef struct NamedSequence
 {
@@ -57,7 +59,16 @@ typedef struct Marks
 	Oid			relids[MAX_MARKS];
 } Marks;
 
+/* What the last write set with that sequence has put, of whichever session. */
+typedef struct Reserve
+{
+	slock_t		mutex;
+	Oid			relid;
+	int64		reserved;
+} Reserve;
+
 static Marks *marks = NULL;
+static Reserve *reserves = NULL;
 static NamedSequence *sequences = NULL;
 static int	sequence_count = 0;
 static bool are_listed = false;
@@ -65,7 +76,7 @@ static bool are_listed = false;
 Size
 named_sequences_shmem_size(void)
 {
-	return MAXALIGN(sizeof(Marks));
+	return MAXALIGN(sizeof(Marks)) + SHARED_RESERVES * sizeof(Reserve);
 }
 
 void
@@ -73,11 +84,14 @@ named_sequences_shmem_startup(void)
 {
 	bool		found;
 
-	marks = ShmemInitStruct("pg_quorum drawn sequences", sizeof(Marks), &found);
+	marks = ShmemInitStruct("pg_quorum drawn sequences", named_sequences_shmem_size(), &found);
+	reserves = (Reserve *) ((char *) marks + MAXALIGN(sizeof(Marks)));
 	if (found)
 		return;
-	memset(marks, 0, sizeof(Marks));
+	memset(marks, 0, named_sequences_shmem_size());
 	SpinLockInit(&marks->mutex);
+	for (int i = 0; i < SHARED_RESERVES; i++)
+		SpinLockInit(&reserves[i].mutex);
 }
 
 /* ---- marks ---- */
@@ -151,6 +165,34 @@ unmark_put(void)
 	}
 	marks->count = kept;
 	SpinLockRelease(&marks->mutex);
+}
+
+/* ---- reserves ---- */
+
+static void
+share_reserve(const NamedSequence *sequence)
+{
+	Reserve    *shared = &reserves[sequence->relid % SHARED_RESERVES];
+
+	SpinLockAcquire(&shared->mutex);
+	shared->relid = sequence->relid;
+	shared->reserved = sequence->reserved;
+	SpinLockRelease(&shared->mutex);
+}
+
+/* A session trusts the shared one only once it has replaced it, since the sequence was last altered: before that it may be from before a RESTART. */
+static bool
+log_has(const NamedSequence *sequence, int64 value)
+{
+	Reserve    *shared = &reserves[sequence->relid % SHARED_RESERVES];
+	int64		reserved;
+
+	if (!sequence->is_reserved)
+		return false;
+	SpinLockAcquire(&shared->mutex);
+	reserved = shared->relid == sequence->relid ? shared->reserved : sequence->reserved;
+	SpinLockRelease(&shared->mutex);
+	return sequence_is_at_or_past(reserved, value, sequence->increment);
 }
 
 /* ---- which sequences there are ---- */
@@ -274,8 +316,7 @@ named_sequences_put(StringInfo buffer)
 		sequence->is_put = false;
 		if (!is_drawn(sequence->relid) && !is_marked(&marked, sequence->relid))
 			continue;
-		if (!sequence_last_value(sequence->relid, &value) ||
-			(sequence->is_reserved && sequence_is_at_or_past(sequence->reserved, value, sequence->increment)))
+		if (!sequence_last_value(sequence->relid, &value) || log_has(sequence, value))
 			continue;
 		sequence->put = reserve(value, sequence->increment);
 		sequence->is_put = put_sequence(buffer, sequence);
@@ -305,6 +346,7 @@ named_sequences_committed(void)
 		sequences[i].reserved = sequences[i].put;
 		sequences[i].is_reserved = true;
 		sequences[i].is_put = false;
+		share_reserve(&sequences[i]);
 	}
 }
 

@@ -179,6 +179,31 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$cluster->wait_applied;
 }
 
+# ---- sessions that draw in turns share what the log has in reserve, but nothing from before a RESTART
+{
+	my $leader = $cluster->wait_for_leader;
+	my ($follower) = $cluster->followers;
+	my ($one, $other) = map { WaitingSession->new($leader) } 1, 2;
+	my $rows = 0;
+
+	# Returns how far the follower's sequence is afterwards.
+	my $draw = sub {
+		my ($session, $count) = @_;
+		$session->run("INSERT INTO invoice SELECT 'in turns " . ++$rows . "', max(nextval('in_turns')) FROM generate_series(1, $count)");
+		$cluster->wait_applied;
+		return $follower->sql(q{SELECT coalesce(pg_sequence_last_value('in_turns'), 0)});
+	};
+	$_->sql('SET default_transaction_read_only = off; CREATE SEQUENCE in_turns') foreach $cluster->nodes;
+	$draw->($one, 1);
+	my $reserved = $draw->($other, 100);
+	is($draw->($one, 1), $reserved, 'a session draws from the reserve of another one');
+	cmp_ok($draw->($one, 100), '>=', 202, 'and tells the log when that is used up');
+	$_->sql('SET default_transaction_read_only = off; ALTER SEQUENCE in_turns RESTART') foreach $cluster->nodes;
+	cmp_ok($draw->($other, 1), '>=', 1, 'after a RESTART no reserve is left');
+	cmp_ok($draw->($one, 100), '>=', 101, 'for any session');
+	$_->finish foreach $one, $other;
+}
+
 # ---- a node that starts does not pass for the writer, before it knows who that is
 {
 	my ($follower) = $cluster->followers;
