@@ -32,13 +32,10 @@
 bool
 disk_note_sync(JournalDisk *disk, int error, JournalFailure *failure)
 {
-	char		path[MAXPGPATH];
-
 	if (error != 0)
 	{
-		journal_segment_path(disk->directory, disk->fd_segment, path, sizeof(path));
 		errno = error;
-		(void) segment_failed(failure, "fdatasync file", path);
+		(void) segment_failed(failure, "fdatasync file", disk->fd_path);
 		failure->is_sync = true;
 		return false;
 	}
@@ -56,8 +53,6 @@ sync_open_segment(JournalDisk *disk, JournalFailure *failure)
 static bool
 switch_to_segment(JournalDisk *disk, uint64 segment_number, JournalFailure *failure)
 {
-	char		path[MAXPGPATH];
-
 	if (disk->fd >= 0 && disk->fd_segment == segment_number)
 		return true;
 	if (disk->fd >= 0)
@@ -66,18 +61,18 @@ switch_to_segment(JournalDisk *disk, uint64 segment_number, JournalFailure *fail
 			return false;
 		close(disk->fd);
 	}
-	disk->fd = segment_open(disk->directory, segment_number, path, failure);
+	disk->fd = segment_open(disk->directory, segment_number, disk->fd_path, failure);
 	disk->fd_segment = segment_number;
-	return disk->fd >= 0 && segment_file_bytes(disk->fd, path, &disk->fd_bytes, failure);
+	return disk->fd >= 0 && segment_file_bytes(disk->fd, disk->fd_path, &disk->fd_bytes, failure);
 }
 
 /* For a record that is longer than a segment. */
 static bool
-lengthen_open_segment(JournalDisk *disk, const char *path, uint32 segment_bytes, JournalFailure *failure)
+lengthen_open_segment(JournalDisk *disk, uint32 segment_bytes, JournalFailure *failure)
 {
 	if (disk->fd_bytes >= segment_bytes)
 		return true;
-	if (!segment_zero(disk->fd, path, disk->fd_bytes, segment_bytes, failure) || !segment_fsync(disk->fd, path, failure))
+	if (!segment_zero(disk->fd, disk->fd_path, disk->fd_bytes, segment_bytes, failure) || !segment_fsync(disk->fd, disk->fd_path, failure))
 		return false;
 	disk->total_bytes += segment_bytes - disk->fd_bytes;
 	disk->fd_bytes = segment_bytes;
@@ -109,14 +104,10 @@ make_segments_up_to(JournalDisk *disk, uint64 segment_number, JournalFailure *fa
 static bool
 write_span(JournalDisk *disk, const JournalBatch *batch, const JournalSpan *span, JournalFailure *failure)
 {
-	char		path[MAXPGPATH];
-
-	journal_segment_path(disk->directory, span->segment_number, path, sizeof(path));
-	if (!switch_to_segment(disk, span->segment_number, failure) ||
-		!lengthen_open_segment(disk, path, span->segment_bytes, failure))
+	if (!switch_to_segment(disk, span->segment_number, failure) || !lengthen_open_segment(disk, span->segment_bytes, failure))
 		return false;
 	disk->fd_is_dirty = true;
-	return segment_write(disk->fd, path, batch->bytes + span->batch_offset, span->length, span->offset, failure);
+	return segment_write(disk->fd, disk->fd_path, batch->bytes + span->batch_offset, span->length, span->offset, failure);
 }
 
 bool

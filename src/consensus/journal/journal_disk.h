@@ -49,6 +49,7 @@ typedef struct JournalDisk
 
 	int			fd;				/* of the segment that is written to; -1: none */
 	uint64		fd_segment;
+	char		fd_path[MAXPGPATH];
 	uint64		fd_bytes;		/* length of the file */
 	bool		fd_is_dirty;
 

@@ -229,7 +229,6 @@ go_on_at_tail(Journal *journal, const JournalRecovery *recovery, JournalFailure 
 {
 	JournalDisk *disk = &journal->disk;
 	JournalChore chore = {.gone_first = recovery->first_segment, .gone_end = recovery->first_needed_segment};
-	char		path[MAXPGPATH];
 
 	journal->format = recovery->format;
 	journal->start_count = recovery->start_count + 1;
@@ -239,8 +238,8 @@ go_on_at_tail(Journal *journal, const JournalRecovery *recovery, JournalFailure 
 
 	disk->last_segment = recovery->last_segment;
 	disk->fd_segment = recovery->tail.segment_number;
-	disk->fd = segment_open(journal->directory, disk->fd_segment, path, failure);
-	if (disk->fd < 0 || !segment_file_bytes(disk->fd, path, &disk->fd_bytes, failure))
+	disk->fd = segment_open(journal->directory, disk->fd_segment, disk->fd_path, failure);
+	if (disk->fd < 0 || !segment_file_bytes(disk->fd, disk->fd_path, &disk->fd_bytes, failure))
 		return false;
 	journal->append_segment_bytes = (uint32) disk->fd_bytes;
 	return disk_drop_segments(disk, &chore, failure);
