@@ -10,6 +10,7 @@
 #include "storage/shmem.h"
 
 #include "queue/office.h"
+#include "shared/member_config.h"
 #include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
 
@@ -41,6 +42,12 @@ office_forget(void)
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_atomic_write_u64(&OfficeShmem->opened_index, OFFICE_NONE);
 	ConditionVariableBroadcast(&OfficeShmem->changed);
+}
+
+bool
+office_is_elsewhere(void)
+{
+	return pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE;
 }
 
 uint64

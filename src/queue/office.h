@@ -60,6 +60,9 @@ extern void office_shmem_startup(void);
 /* By the consensus worker of an instance that belongs to no cluster, perhaps not any more. */
 extern void office_forget(void);
 
+/* The cluster has one writer, and this node is not it. */
+extern bool office_is_elsewhere(void);
+
 /* The clock of valid_until_ms. */
 extern uint64 office_now_ms(void);
 
