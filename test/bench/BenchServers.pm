@@ -14,7 +14,8 @@ BenchServers - the servers that the benches measure: one plain instance, one wit
 =head1 DESCRIPTION
 
 C<%instances> are all servers by name, C<%members> the names of a system's, C<%head> where the clients of a system go:
-C<find_leader> keeps that of pg_quorum. All settings are PostgreSQL's defaults and the same for all. Servers that still run when the
+C<find_leader> keeps that of pg_quorum. All settings are the same for all: PostgreSQL's defaults, and BENCH_SETTINGS, such as
+C<shared_buffers=1GB max_wal_size=8GB>. Servers that still run when the
 program ends are stopped at once. C<delay_links($ms)>: what the servers of systems that are made from then on send each other is under way for so long. It begins with
 BENCH_DELAY_MS (0). C<drop_system> stops the servers of a system and removes their data.
 
@@ -86,7 +87,7 @@ sub configure
 	my ($instance, $lines) = @_;
 	open(my $file, '>>', "$instance->{data}/postgresql.conf") or die "postgresql.conf: $!";
 	print $file "port = $instance->{port}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = '$folder'\n",
-	  "cluster_name = '$instance->{name}'\n$lines";
+	  "cluster_name = '$instance->{name}'\n$lines", map { "$_\n" } split(' ', $ENV{BENCH_SETTINGS} // '');
 	close($file);
 	return;
 }

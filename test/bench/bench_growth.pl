@@ -8,7 +8,8 @@
 #
 # Then a follower is stopped while clients write, and started again when they have ended: how long it takes to catch up, beside how long they wrote.
 #
-# Environment: BENCH_ROWS ("10000 1000000 10000000"), BENCH_SECONDS (6), BENCH_REPEAT (3), BENCH_CLIENTS (16); BENCH_AWAY_SECONDS (60) with 64 clients.
+# Environment: BENCH_ROWS ("10000 1000000 10000000"), BENCH_SECONDS (6), BENCH_REPEAT (3), BENCH_CLIENTS (16); BENCH_AWAY_SECONDS (60) with 64 clients;
+# BENCH_SETTINGS, for a cache that holds the tables.
 use strict;
 use warnings;
 use FindBin;
@@ -30,6 +31,7 @@ foreach my $system (@systems)
 {
 	make_system($system);
 	make_table($system, $_) foreach @sizes;
+	warm_up($system, $_) foreach @sizes;
 }
 compare_sizes();
 measure_return();
@@ -47,6 +49,15 @@ sub make_table
 	sql($_, "VACUUM ANALYZE rows_$rows") foreach $system eq 'quorum' ? @{ $members{$system} } : $server;
 	wait_caught_up($system);
 	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
+	return;
+}
+
+# Changes a row of each page, found by the index.  So each server has what its cache takes, and has written the images of pages that follow a checkpoint.
+sub warm_up
+{
+	my ($system, $rows) = @_;
+	sql($head{$system}, "SET enable_seqscan = off; UPDATE rows_$rows SET value = 1 WHERE id = ANY (ARRAY(SELECT generate_series(1, $rows, 100)))");
+	wait_caught_up($system);
 	return;
 }
 
