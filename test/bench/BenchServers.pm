@@ -33,7 +33,7 @@ use POSIX qw(sysconf _SC_CLK_TCK);
 use Time::HiRes qw(time usleep);
 
 our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links start sql sql_or_undef run_or_die find_leader wait_caught_up
-  wait_until children_of parse_pgbench allow_connections measure_cpu median stop_follower report_return);
+  wait_until children_of parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
@@ -352,6 +352,15 @@ sub cpu_by_kind
 		}
 	}
 	return \%sum;
+}
+
+# Of a virtual machine: the ticks of all its processors so far, and those of them in which the host ran something else.
+sub machine_ticks
+{
+	my (undef, @ticks) = split ' ', slurp('/proc/stat');
+	my $all = 0;
+	$all += $_ foreach @ticks[ 0 .. 7 ];
+	return ($all, $ticks[7]);
 }
 
 # ---- pgbench --------------------------------------------------------------------------------------------------------

@@ -17,7 +17,8 @@
 #
 # Environment: BENCH_SECONDS (6) per run, BENCH_REPEAT (5), BENCH_CLIENTS ("1 4 16 32 64"), BENCH_WORKLOADS ("update insert read tpcb"; "mixed" is nine
 # reads and a write), BENCH_SYSTEMS ("plain sync quorum"; without "sync" the ratio is that to the plain server), BENCH_LINKS ("0 1") delays in ms, each
-# way, BENCH_FAILOVERS (10), BENCH_DIRECTORY (/var/tmp), BENCH_PROTOCOL (prepared).
+# way, BENCH_FAILOVERS (10), BENCH_DIRECTORY (/var/tmp), BENCH_PROTOCOL (prepared), BENCH_MOST_STOLEN (100): a round is run again if the host of a
+# virtual machine took more per cent of its processors' time; so a row takes three times as long at most.
 use strict;
 use warnings;
 use FindBin;
@@ -36,6 +37,7 @@ my @workloads = split ' ', $ENV{BENCH_WORKLOADS} || 'update insert read tpcb';
 my @systems = split ' ', $ENV{BENCH_SYSTEMS} || 'plain sync quorum';
 my @links = split ' ', $ENV{BENCH_LINKS} // '0 1';
 my $failovers = $ENV{BENCH_FAILOVERS} // 10;
+my $most_stolen = $ENV{BENCH_MOST_STOLEN} // 100;
 my $protocol = $ENV{BENCH_PROTOCOL} || 'prepared';
 my $branches = 64;    # as many as clients, so that TPC-B does not measure the lock on one branch
 my $accounts_per_branch = 5_000;
@@ -141,11 +143,15 @@ sub run_all
 	{
 		foreach my $count (@clients)
 		{
+			my $spare_rounds = 2 * $repeat;
 			foreach my $round (1 .. $repeat)
 			{
-				foreach my $system ($round % 2 ? @measured : reverse @measured)
+				my ($of, $stolen) = run_round($workload, $count, $round % 2 ? @measured : reverse @measured);
+				redo if $stolen > $most_stolen && $spare_rounds-- > 0;
+				push @{ $results{$workload}{$count}{stolen} }, $stolen;
+				foreach my $system (@measured)
 				{
-					my $result = run_once($system, $workload, $count);
+					my $result = $of->{$system};
 					push @{ $results{$workload}{$count}{$system}{tps} }, $result->{tps};
 					$results{$workload}{$count}{$system}{failed} += $result->{failed};
 					my $sum = $results{$workload}{$count}{$system}{cpu} ||= { transactions => 0, kinds => {}, lag => 0 };
@@ -159,6 +165,16 @@ sub run_all
 		}
 	}
 	return \%results;
+}
+
+# Returns the results by system, and how much of the processors' time the machine's host has taken meanwhile, in per cent.
+sub run_round
+{
+	my ($workload, $count, @in_order) = @_;
+	my @before = machine_ticks();
+	my %of = map { $_ => run_once($_, $workload, $count) } @in_order;
+	my @after = machine_ticks();
+	return (\%of, 100 * ($after[1] - $before[1]) / ($after[0] - $before[0]));
 }
 
 sub run_once
@@ -183,8 +199,8 @@ sub print_figures
 	print $delay ? "### $delay ms between the servers, each way\n\n" : "### Servers on one machine\n\n";
 	print "Transactions per second: median, and lowest to highest of $repeat rounds. Processor time in microseconds per transaction, of all servers of a system.\n\n";
 	my $rival = (grep { $_ eq 'sync' } @measured) ? 'sync' : 'plain';
-	print '| | clients | ', join(' | ', map { $name_of{$_} } @measured), ' | pg_quorum / ', $rival eq 'sync' ? 'synchronous' : 'plain', " | processor time | failed |\n";
-	print '|---|---|', '---|' x (@measured + 3), "\n";
+	print '| | clients | ', join(' | ', map { $name_of{$_} } @measured), ' | pg_quorum / ', $rival eq 'sync' ? 'synchronous' : 'plain', " | processor time | failed | stolen |\n";
+	print '|---|---|', '---|' x (@measured + 4), "\n";
 	foreach my $workload (@workloads)
 	{
 		foreach my $count (@clients)
@@ -193,9 +209,9 @@ sub print_figures
 			my %median = map { $_ => median(@{ $of->{$_}{tps} }) } @measured;
 			my $failed = 0;
 			$failed += $of->{$_}{failed} foreach @measured;
-			printf "| %s | %d | %s | %s | %s | %d |\n", $title_of{$workload}, $count,
+			printf "| %s | %d | %s | %s | %s | %d | %.0f %% |\n", $title_of{$workload}, $count,
 			  join(' | ', map { spread($median{$_}, @{ $of->{$_}{tps} }) } @measured),
-			  ratio_of_rounds($of, $rival), join(' / ', map { sprintf '%.0f', total_cpu($of->{$_}{cpu}) } @measured), $failed;
+			  ratio_of_rounds($of, $rival), join(' / ', map { sprintf '%.0f', total_cpu($of->{$_}{cpu}) } @measured), $failed, median(@{ $of->{stolen} });
 		}
 	}
 	print "\n";
