@@ -155,6 +155,30 @@ heartbeats_do_not_put_it_off(void)
 	stop_cluster();
 }
 
+static unsigned
+heartbeats_beside(bool commits)
+{
+	unsigned	before;
+	uint64_t	end_ms;
+
+	start_thrifty_cluster(3, DELAY_MS);
+	before = cluster.nodes[1].sent[PAXOS_MESSAGE_HEARTBEAT];
+	for (end_ms = cluster.now_ms + 400; cluster.now_ms < end_ms; run(1))
+		if (commits)
+			propose(1, "value");
+	before = cluster.nodes[1].sent[PAXOS_MESSAGE_HEARTBEAT] - before;
+	stop_cluster();
+	return before;
+}
+
+static void
+a_spare_member_is_left_alone(void)
+{
+	unsigned	idle = heartbeats_beside(false);
+
+	ok(heartbeats_beside(true) == idle, "no message tells a spare member of chosen slots that it does not have yet");
+}
+
 static void
 large_values_do_not_wait(void)
 {
@@ -269,6 +293,7 @@ main(void)
 	nobody_waits_for_who_falls_silent();
 	clients_of_a_spare_member_do_not_wait();
 	heartbeats_do_not_put_it_off();
+	a_spare_member_is_left_alone();
 	large_values_do_not_wait();
 	who_is_far_away_is_not_waited_for();
 	return tap_done();

@@ -664,7 +664,9 @@ announce_chosen(PaxosCore *core, Peer *peer)
 {
 	if (peer->announced_slot >= core->chosen_slot)
 		return;
-	if (peer->announce_deadline_ms == 0)
+	if (peer->held.until_ms != 0)
+		peer->announce_deadline_ms = 0;	/* the ACCEPT of what is held back will say it */
+	else if (peer->announce_deadline_ms == 0)
 		peer->announce_deadline_ms = core->now_ms + ANNOUNCE_DELAY_MS + core->spare_delay_ms;
 	else if (core->now_ms >= peer->announce_deadline_ms)
 		send_heartbeat(core, peer, false);
