@@ -251,9 +251,10 @@ end_if_outdated(void)
 static void
 transaction_begins(void)
 {
-	bool		is_reader = session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
+	bool		is_reader;
 
 	end_if_outdated();
+	is_reader = session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
 	seen_transaction = LOCAL_XID(MyProc);
 	transaction_office = OFFICE_NONE;
 	if (!has_one_writer())
