@@ -180,7 +180,7 @@ share_reserve(const NamedSequence *sequence)
 	SpinLockRelease(&shared->mutex);
 }
 
-/* A session trusts the shared one only once it has replaced it, since the sequence was last altered: before that it may be from before a RESTART. */
+/* The shared reserve may be from before a RESTART.  So after each change of the sequence a session first puts one of its own, which replaces it. */
 static bool
 log_has(const NamedSequence *sequence, int64 value)
 {
@@ -201,6 +201,15 @@ static void
 invalidate_list(Datum argument, int cache, uint32 hash)
 {
 	are_listed = false;
+}
+
+/* TRUNCATE may have started it again, which leaves pg_sequence as it is. */
+static void
+invalidate_reserve(Datum argument, Oid relid)
+{
+	for (int i = 0; i < sequence_count; i++)
+		if (relid == InvalidOid || sequences[i].relid == relid)
+			sequences[i].is_reserved = false;
 }
 
 static void
@@ -230,7 +239,10 @@ list_sequences(void)
 	if (are_listed)
 		return;
 	if (!is_registered)
+	{
 		CacheRegisterSyscacheCallback(SEQRELID, invalidate_list, (Datum) 0);
+		CacheRegisterRelcacheCallback(invalidate_reserve, (Datum) 0);
+	}
 	is_registered = true;
 	if (sequences != NULL)
 		pfree(sequences);

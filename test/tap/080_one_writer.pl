@@ -172,6 +172,9 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$last = $leader->sql(q{SELECT max(nextval('drawn')) FROM generate_series(1, 100)});
 	$leader->sql(q{INSERT INTO invoice VALUES ('drawn before', 0)});
 	$leader->kill9;
+
+	# A login waits for the election only once its node has noticed that the leader is gone.
+	QuorumCluster::wait_until('the next writer', sub { grep { $_->sql('SELECT quorum.is_writer()') eq 't' } $cluster->awake_nodes; });
 	my ($next) = asked('target_session_attrs=read-write', q{SELECT nextval('drawn')}, 'postgres');
 	cmp_ok($next, '>', $last, 'the next writer draws on behind');
 	cmp_ok($next, '<', $last + 200, 'and not far behind');
@@ -188,10 +191,11 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 
 	# Returns how far the follower's sequence is afterwards.
 	my $draw = sub {
-		my ($session, $count) = @_;
-		$session->run("INSERT INTO invoice SELECT 'in turns " . ++$rows . "', max(nextval('in_turns')) FROM generate_series(1, $count)");
+		my ($session, $count, $sequence) = @_;
+		$sequence //= 'in_turns';
+		$session->run("INSERT INTO invoice SELECT 'in turns " . ++$rows . "', max(nextval('$sequence')) FROM generate_series(1, $count)");
 		$cluster->wait_applied;
-		return $follower->sql(q{SELECT coalesce(pg_sequence_last_value('in_turns'), 0)});
+		return $follower->sql("SELECT coalesce(pg_sequence_last_value('$sequence'), 0)");
 	};
 	$_->sql('SET default_transaction_read_only = off; CREATE SEQUENCE in_turns') foreach $cluster->nodes;
 	$draw->($one, 1);
@@ -201,6 +205,11 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$_->sql('SET default_transaction_read_only = off; ALTER SEQUENCE in_turns RESTART') foreach $cluster->nodes;
 	cmp_ok($draw->($other, 1), '>=', 1, 'after a RESTART no reserve is left');
 	cmp_ok($draw->($one, 100), '>=', 101, 'for any session');
+
+	$leader->sql(q{CREATE TABLE ticket (id serial PRIMARY KEY); SELECT quorum.replicate('ticket')});
+	$draw->($_, 100, 'ticket_id_seq') foreach $one, $other;
+	$leader->sql('TRUNCATE ticket RESTART IDENTITY');
+	cmp_ok($draw->($one, 150, 'ticket_id_seq'), '>=', 150, 'nor after TRUNCATE with RESTART IDENTITY');
 	$_->finish foreach $one, $other;
 }
 
