@@ -2,8 +2,8 @@
  * thrift_trial.c
  *	  See thrift_trial.h.
  *
- * Two windows of time behind each other are a pair: one for each way.  The way in which commits have waited less wins it, and thrift a close one.  So neither one slow disk write nor a change of the load
- * decides anything.  The way that has won more pairs is used in between.
+ * Two windows of time behind each other are a pair: one for each way.  The way in which commits have waited less wins it; if it is close, to ask a quorum first does.
+ * So neither one slow disk write nor a change of the load decides anything.  The way that has won more pairs is used in between.
  */
 #include "consensus/thrift_trial.h"
 

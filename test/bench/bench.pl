@@ -147,13 +147,13 @@ sub run_all
 			foreach my $round (1 .. $repeat)
 			{
 				my ($of, $stolen) = run_round($workload, $count, $round % 2 ? @measured : reverse @measured);
+				$results{$workload}{$count}{$_}{failed} += $of->{$_}{failed} foreach @measured;    # also of a round that is run again
 				redo if $stolen > $most_stolen && $spare_rounds-- > 0;
 				push @{ $results{$workload}{$count}{stolen} }, $stolen;
 				foreach my $system (@measured)
 				{
 					my $result = $of->{$system};
 					push @{ $results{$workload}{$count}{$system}{tps} }, $result->{tps};
-					$results{$workload}{$count}{$system}{failed} += $result->{failed};
 					my $sum = $results{$workload}{$count}{$system}{cpu} ||= { transactions => 0, kinds => {}, lag => 0 };
 					$sum->{transactions} += $result->{transactions};
 					$sum->{lag} = $result->{lag} if $result->{lag} > $sum->{lag};

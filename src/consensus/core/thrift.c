@@ -18,7 +18,7 @@
 #include "paxos_internal.h"
 
 #define HELD_SLOTS 256			/* no more are held back, so that a spare member is never far behind */
-#define HELD_DELAYS 4
+#define HELD_DELAYS 4			/* chosen slots are held back so many times spare_delay_ms */
 #define FARTHER_MS 3			/* by more than the clock's steps and a busy moment explain */
 
 void
