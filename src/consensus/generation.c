@@ -32,6 +32,7 @@
 
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
+#include "queue/office.h"
 #include "shared/wait_events.h"
 
 #define CLAIM_PATIENCE_MS 10000	/* an election, and to be taught what is chosen, take less */
@@ -174,7 +175,10 @@ generation_carry_out_request(void)
 		return;
 	why_not = state == GENERATION_FILE_VALID ? why_not_forced(&generation) : "the request cannot be read";
 	if (why_not == NULL)
+	{
+		office_unmark_sessions();
 		carry_out_request(&generation);
+	}
 	else if (generation_compare(&worker.config.generation, &generation) != GENERATION_SAME)
 		ereport(LOG,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -37,7 +37,7 @@ static uint64 own_opening = 0;		/* the last one of this process that was deliver
 static uint64 last_held = 0;
 static uint32 opened_by = 0;		/* node of the last one that was delivered; 0: not known */
 static uint64 led_until_ms = 0;		/* when this node last led; while it holds the office */
-static bool has_marked = false;	/* some session has an outdated_pid */
+static bool has_marked = true;	/* some session may have an outdated_pid, at first of the worker before */
 
 /* ---- what the log says ---- */
 
@@ -252,12 +252,10 @@ office_run(const PaxosStatus *status)
 		end_marked_writers();
 }
 
-/* With the worker: its core is gone, and what its backends have proposed may be lost.  A session that makes this node leave, or go on alone, lives on. */
+/* With the worker: its core is gone, and what its backends have proposed may be lost.  The marks of sessions stay for the next one. */
 void
 office_end(void)
 {
-	for (int i = 0; i <= MaxBackends; i++)
-		pg_atomic_write_u32(&OfficeShmem->sessions[i].outdated_pid, 0);
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_atomic_write_u32(&OfficeShmem->is_settled, 0);
 	ConditionVariableBroadcast(&OfficeShmem->changed);

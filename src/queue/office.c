@@ -36,8 +36,16 @@ office_shmem_startup(void)
 }
 
 void
+office_unmark_sessions(void)
+{
+	for (int i = 0; i <= MaxBackends; i++)
+		pg_atomic_write_u32(&OfficeShmem->sessions[i].outdated_pid, 0);
+}
+
+void
 office_forget(void)
 {
+	office_unmark_sessions();
 	pg_atomic_write_u32(&OfficeShmem->writes, OFFICE_WRITES_UNKNOWN);
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_atomic_write_u64(&OfficeShmem->opened_index, OFFICE_NONE);

@@ -57,6 +57,9 @@ extern Office *OfficeShmem;
 extern Size office_shmem_size(void);
 extern void office_shmem_startup(void);
 
+/* By the consensus worker: the session that makes this node leave, or go on alone, lives on. */
+extern void office_unmark_sessions(void);
+
 /* By the consensus worker of an instance that belongs to no cluster, perhaps not any more. */
 extern void office_forget(void);
 

@@ -57,9 +57,9 @@ $session->finish;
 # An advisory lock kept nobody out while another node was the writer.  So its session ends, whether it is silent after its transaction or goes on at once.
 $writer = next_writer();
 my ($other) = grep { $_ != $writer } $cluster->awake_nodes;
-my ($silent, $busy) = map { WaitingSession->new($writer) } 1, 2;
+my ($silent, $busy, $slow) = map { WaitingSession->new($writer) } 1 .. 3;
 $name = $writer->name;
-foreach my $spared ($silent, $busy)
+foreach my $spared ($silent, $busy, $slow)
 {
 	$spared->run('SELECT pg_advisory_lock_shared(1)');
 	$spared->run(q{BEGIN; SELECT quorum.set_writes('leader')});
@@ -77,7 +77,18 @@ $busy->send('COMMIT; INSERT INTO t VALUES (3)');
 $busy->outcome;
 like($busy->error, qr/not the cluster's writer any more/, 'a session that goes on at once is told why it ends');
 is($writer->sql('SELECT count(*) FROM t WHERE id = 3'), '0', 'and has written nothing');
-$_->finish foreach $silent, $busy;
+
+# The other node stands still, so the next consensus worker hears of no other writer.
+my ($worker, $others_worker) = map { $_->worker_pid('consensus') } $writer, $other;
+$pid = $slow->backend_pid;
+kill('STOP', $others_worker);
+kill('TERM', $worker);
+QuorumCluster::wait_until('the worker to end', sub { !-d "/proc/$worker" });
+$slow->send('COMMIT');
+is($slow->outcome, '00000', 'a transaction outlives the consensus worker, too');
+ok(eval { QuorumCluster::wait_until('the session to end', sub { !-d "/proc/$pid" }, 30); 1 }, 'the next worker ends its session (P11)');
+kill('CONT', $others_worker);
+$_->finish foreach $silent, $busy, $slow;
 
 # ---- the_writer_is_the_survivor
 $writer = next_writer();
