@@ -52,6 +52,21 @@ lock_is_held(const LOCKTAG *tag, LOCKMODE mode)
 #endif
 }
 
+PROCLOCK *
+next_own_lock(int partition, const PROCLOCK *previous)
+{
+#if PG_VERSION_NUM < 160000
+	const SHM_QUEUE *head = &MyProc->myProcLocks[partition];
+
+	return (PROCLOCK *) SHMQueueNext(head, previous != NULL ? &previous->procLink : head, offsetof(PROCLOCK, procLink));
+#else
+	const dlist_node *head = &MyProc->myProcLocks[partition].head;
+	dlist_node *next = previous != NULL ? previous->procLink.next : head->next;
+
+	return next == head ? NULL : dlist_container(PROCLOCK, procLink, next);
+#endif
+}
+
 void
 stop_transaction_timeout(void)
 {

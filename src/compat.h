@@ -19,6 +19,7 @@
 
 struct EState;
 struct LOCKTAG;
+struct PROCLOCK;
 struct QueryDesc;
 struct ResultRelInfo;
 struct SnapshotData;
@@ -88,6 +89,16 @@ extern void skip_login_triggers(void);
 
 /* Whether this transaction holds the lock in exactly this mode. */
 extern bool lock_is_held(const struct LOCKTAG *tag, int mode);
+
+/* In this process's list of that partition of the shared lock table: the entry behind `previous`, or the first.  NULL: the end. */
+extern struct PROCLOCK *next_own_lock(int partition, const struct PROCLOCK *previous);
+
+/* The length of a process's fpRelId. */
+#if PG_VERSION_NUM < 180000
+#define FAST_PATH_SLOTS FP_LOCK_SLOTS_PER_BACKEND
+#else
+#define FAST_PATH_SLOTS FastPathLockSlotsPerBackend()
+#endif
 
 /* ---- the executor ---- */
 

@@ -78,15 +78,13 @@ register_callbacks(void)
 }
 
 static void
-list_free_sequences(void)
+read_free_sequences(void)
 {
 	Relation	catalog = table_open(SequenceRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	HeapTuple	tuple;
 	MemoryContext old_context;
 
-	register_callbacks();
-	free_sequences_are_listed = true;	/* an invalidation meanwhile says otherwise */
 	listed_sequences = NIL;
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 		listed_sequences = lappend_oid(listed_sequences, ((Form_pg_sequence) GETSTRUCT(tuple))->seqrelid);
@@ -95,8 +93,26 @@ list_free_sequences(void)
 	replicated_tables_visit(leave_out_sequences);
 	old_context = MemoryContextSwitchTo(TopMemoryContext);
 	list_free(free_sequences);
+	free_sequences = NIL;		/* the copy may fail */
 	free_sequences = list_copy(listed_sequences);
 	MemoryContextSwitchTo(old_context);
+}
+
+static void
+list_free_sequences(void)
+{
+	register_callbacks();
+	free_sequences_are_listed = true;	/* an invalidation meanwhile says otherwise */
+	PG_TRY();
+	{
+		read_free_sequences();
+	}
+	PG_CATCH();
+	{
+		free_sequences_are_listed = false;
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 }
 
 /* nextval() and setval() keep their lock to the end of the transaction. */

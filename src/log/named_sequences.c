@@ -24,7 +24,6 @@
 #include "common/int.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
-#include "storage/lmgr.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
 #include "utils/fmgrprotos.h"
@@ -36,6 +35,7 @@
 #include "compat.h"
 #include "log/named_sequences.h"
 #include "log/sequences.h"
+#include "shared/own_locks.h"
 
 #define RESERVED_STEPS 32
 #define MAX_MARKS 256			/* beyond that all are taken for marked */
@@ -47,6 +47,8 @@ typedef struct NamedSequence
 	int64		increment;
 	int64		reserved;		/* the log has it up to there, as far as this session knows */
 	bool		is_reserved;
+	bool		is_selected;	/* it is in the list of first_selected */
+	struct NamedSequence *next_selected;
 	int64		put;			/* in the write set that is being committed */
 	bool		is_put;
 } NamedSequence;
@@ -69,9 +71,10 @@ typedef struct Reserve
 
 static Marks *marks = NULL;
 static Reserve *reserves = NULL;
-static NamedSequence *sequences = NULL;
+static NamedSequence *sequences = NULL;	/* by relid */
 static int	sequence_count = 0;
 static bool are_listed = false;
+static NamedSequence *first_selected = NULL;	/* those that the end of this transaction looks at */
 
 Size
 named_sequences_shmem_size(void)
@@ -92,6 +95,24 @@ named_sequences_shmem_startup(void)
 	SpinLockInit(&marks->mutex);
 	for (int i = 0; i < SHARED_RESERVES; i++)
 		SpinLockInit(&reserves[i].mutex);
+}
+
+static int
+compare_sequences(const void *left, const void *right)
+{
+	Oid			a = ((const NamedSequence *) left)->relid;
+	Oid			b = ((const NamedSequence *) right)->relid;
+
+	return (a > b) - (a < b);
+}
+
+/* NULL: it is no sequence that this session has listed. */
+static NamedSequence *
+find_sequence(Oid relid)
+{
+	NamedSequence key = {.relid = relid};
+
+	return sequences == NULL ? NULL : bsearch(&key, sequences, sequence_count, sizeof(NamedSequence), compare_sequences);
 }
 
 /* ---- marks ---- */
@@ -132,17 +153,6 @@ get_marks(Marks *copy)
 	SpinLockRelease(&marks->mutex);
 }
 
-static bool
-is_marked(const Marks *copy, Oid relid)
-{
-	if (copy->count > MAX_MARKS)
-		return true;
-	for (int i = 0; i < copy->count; i++)
-		if (copy->relids[i] == relid)
-			return true;
-	return false;
-}
-
 /* The log has them. */
 static void
 unmark_put(void)
@@ -156,11 +166,9 @@ unmark_put(void)
 		marks->count = 0;
 	for (int i = 0; i < marks->count; i++)
 	{
-		bool		is_put = false;
+		const NamedSequence *sequence = find_sequence(marks->relids[i]);
 
-		for (int s = 0; s < sequence_count; s++)
-			is_put |= sequences[s].is_put && sequences[s].relid == marks->relids[i];
-		if (!is_put)
+		if (sequence == NULL || !sequence->is_put)
 			marks->relids[kept++] = marks->relids[i];
 	}
 	marks->count = kept;
@@ -207,9 +215,12 @@ invalidate_list(Datum argument, int cache, uint32 hash)
 static void
 invalidate_reserve(Datum argument, Oid relid)
 {
-	for (int i = 0; i < sequence_count; i++)
-		if (relid == InvalidOid || sequences[i].relid == relid)
-			sequences[i].is_reserved = false;
+	NamedSequence *sequence = find_sequence(relid);
+
+	if (sequence != NULL)
+		sequence->is_reserved = false;
+	for (int i = 0; relid == InvalidOid && i < sequence_count; i++)
+		sequences[i].is_reserved = false;
 }
 
 static void
@@ -228,13 +239,35 @@ add_sequence(Form_pg_sequence form, int *capacity)
 }
 
 static void
+read_sequences(void)
+{
+	int			capacity = 0;
+	Relation	relation = table_open(SequenceRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, NULL, 0, NULL);
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		add_sequence((Form_pg_sequence) GETSTRUCT(tuple), &capacity);
+	systable_endscan(scan);
+	table_close(relation, AccessShareLock);
+	if (sequences != NULL)
+		qsort(sequences, sequence_count, sizeof(NamedSequence), compare_sequences);
+}
+
+static void
+forget_sequences(void)
+{
+	if (sequences != NULL)
+		pfree(sequences);
+	sequences = first_selected = NULL;
+	sequence_count = 0;
+	are_listed = false;
+}
+
+static void
 list_sequences(void)
 {
 	static bool is_registered = false;
-	int			capacity = 0;
-	Relation	relation;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
 	if (are_listed)
 		return;
@@ -244,26 +277,61 @@ list_sequences(void)
 		CacheRegisterRelcacheCallback(invalidate_reserve, (Datum) 0);
 	}
 	is_registered = true;
-	if (sequences != NULL)
-		pfree(sequences);
-	sequences = NULL;
-	sequence_count = 0;
+	forget_sequences();
 	are_listed = true;			/* before the scan: what is changed meanwhile makes it false again */
-	relation = table_open(SequenceRelationId, AccessShareLock);
-	scan = systable_beginscan(relation, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		add_sequence((Form_pg_sequence) GETSTRUCT(tuple), &capacity);
-	systable_endscan(scan);
-	table_close(relation, AccessShareLock);
+	PG_TRY();
+	{
+		read_sequences();
+	}
+	PG_CATCH();
+	{
+		forget_sequences();
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 }
 
-static bool
-is_drawn(Oid relid)
-{
-	LOCKTAG		tag;
+/* ---- which of them a transaction has to do with ---- */
 
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	return lock_is_held(&tag, RowExclusiveLock);
+static void
+select_sequence(Oid relid)
+{
+	NamedSequence *sequence = find_sequence(relid);
+
+	if (sequence == NULL || sequence->is_selected)
+		return;
+	sequence->is_selected = true;
+	sequence->next_selected = first_selected;
+	first_selected = sequence;
+}
+
+static void
+select_none(void)
+{
+	for (; first_selected != NULL; first_selected = first_selected->next_selected)
+		first_selected->is_selected = first_selected->is_put = false;
+}
+
+static void
+select_drawn(void)
+{
+	select_none();
+	if (sequences != NULL)
+		own_locks_visit(RowExclusiveLock, select_sequence);
+}
+
+static void
+select_marked(void)
+{
+	Marks		marked;
+
+	get_marks(&marked);
+	if (marked.count > MAX_MARKS)
+		for (int i = 0; i < sequence_count; i++)
+			select_sequence(sequences[i].relid);
+	else
+		for (int i = 0; i < marked.count; i++)
+			select_sequence(marked.relids[i]);
 }
 
 /* ---- writing ---- */
@@ -315,19 +383,15 @@ reserve(int64 value, int64 increment)
 uint32
 named_sequences_put(StringInfo buffer)
 {
-	Marks		marked;
 	uint32		count = 0;
 
 	list_sequences();
-	get_marks(&marked);
-	for (int i = 0; i < sequence_count; i++)
+	select_drawn();
+	select_marked();
+	for (NamedSequence *sequence = first_selected; sequence != NULL; sequence = sequence->next_selected)
 	{
-		NamedSequence *sequence = &sequences[i];
 		int64		value;
 
-		sequence->is_put = false;
-		if (!is_drawn(sequence->relid) && !is_marked(&marked, sequence->relid))
-			continue;
 		if (!sequence_last_value(sequence->relid, &value) || log_has(sequence, value))
 			continue;
 		sequence->put = reserve(value, sequence->increment);
@@ -351,15 +415,15 @@ named_sequences_committed(void)
 	if (!are_listed)
 		return;
 	unmark_put();
-	for (int i = 0; i < sequence_count; i++)
+	for (NamedSequence *sequence = first_selected; sequence != NULL; sequence = sequence->next_selected)
 	{
-		if (!sequences[i].is_put)
+		if (!sequence->is_put)
 			continue;
-		sequences[i].reserved = sequences[i].put;
-		sequences[i].is_reserved = true;
-		sequences[i].is_put = false;
-		share_reserve(&sequences[i]);
+		sequence->reserved = sequence->put;
+		sequence->is_reserved = true;
+		share_reserve(sequence);
 	}
+	select_none();
 }
 
 void
@@ -369,9 +433,9 @@ named_sequences_note_drawn(bool may_look_up)
 		list_sequences();
 	else if (sequences == NULL)
 		mark_all();				/* it may have drawn from any of them */
-	for (int i = 0; sequences != NULL && i < sequence_count; i++)
-		if (is_drawn(sequences[i].relid))
-			mark(sequences[i].relid);
+	select_drawn();
+	for (const NamedSequence *sequence = first_selected; sequence != NULL; sequence = sequence->next_selected)
+		mark(sequence->relid);
 }
 
 /* ---- reading ---- */

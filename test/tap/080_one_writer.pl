@@ -213,6 +213,49 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$_->finish foreach $one, $other;
 }
 
+# ---- a transaction's sequences are found by its locks, wherever the server keeps those
+{
+	my $leader = $cluster->wait_for_leader;
+	my ($follower) = $cluster->followers;
+	my $moved = q{SELECT count(*) FROM pg_sequences WHERE sequencename LIKE 'many\_%' AND last_value IS NOT NULL};
+	my $session = WaitingSession->new($leader);
+	$_->sql('SET default_transaction_read_only = off;' . join('', map { "CREATE SEQUENCE many_$_;" } 1 .. 300)) foreach $cluster->nodes;
+
+	$session->run(q{INSERT INTO invoice SELECT 'many', max(nextval(('many_' || i)::regclass)) FROM generate_series(1, 200) AS i});
+	$cluster->wait_applied;
+	is($follower->sql($moved), 200, 'more sequences than a session has fast-path slots reach a follower, and no other');
+
+	$session->run(q{BEGIN; SELECT nextval(('many_' || i)::regclass) FROM generate_series(201, 299) AS i; ROLLBACK});
+	$leader->sql(q{INSERT INTO invoice VALUES ('many rolled back', 0)});
+	$cluster->wait_applied;
+	is($follower->sql($moved), 299, 'so do those of a transaction that was rolled back');
+
+	# Who asks for a strong lock moves the weak ones of others to the shared table.
+	$session->run(q{BEGIN; INSERT INTO invoice VALUES ('many moved', nextval('many_300'))});
+	is($leader->query(q{SET quorum.ddl = 'local'; SET lock_timeout = '10ms'; ALTER SEQUENCE many_300 CACHE 2})->{sqlstate}, '55P03', 'another session wants the sequence');
+	$session->run('COMMIT');
+	$cluster->wait_applied;
+	is($follower->sql($moved), 300, 'and it is found all the same');
+	$session->finish;
+}
+
+# ---- a session that could not list the sequences tries again
+{
+	my $leader = $cluster->wait_for_leader;
+	my ($follower) = $cluster->followers;
+	my ($session, $blocker) = map { WaitingSession->new($leader) } 1, 2;
+	$_->sql('SET default_transaction_read_only = off; CREATE SEQUENCE listed_late') foreach $cluster->nodes;
+	$session->run("SET lock_timeout = '10ms'");
+	$blocker->run('BEGIN; LOCK pg_sequence');
+	$session->send(q{INSERT INTO invoice VALUES ('not listed', 0)});
+	is($session->outcome, '55P03', 'a commit fails while the catalog of sequences is locked');
+	$blocker->run('ROLLBACK');
+	$session->run(q{INSERT INTO invoice VALUES ('listed late', nextval('listed_late'))});
+	$cluster->wait_applied;
+	isnt($follower->sql(q{SELECT pg_sequence_last_value('listed_late')}), '', 'the next one takes its sequence along');
+	$_->finish foreach $session, $blocker;
+}
+
 # ---- a node that starts does not pass for the writer, before it knows who that is
 {
 	my ($follower) = $cluster->followers;
