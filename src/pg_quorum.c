@@ -30,6 +30,7 @@
 #include "log/named_sequences.h"
 #include "log/token_memory.h"
 #include "queue/bulk_flow.h"
+#include "queue/doorbell.h"
 #include "queue/known_nodes.h"
 #include "queue/lease_clock.h"
 #include "queue/office.h"
@@ -63,6 +64,7 @@ request_hook(void)
 		previous_shmem_request_hook();
 	shmem_request();
 	RequestAddinShmemSpace(proposal_queue_shmem_size());
+	RequestAddinShmemSpace(doorbell_shmem_size());
 	RequestAddinShmemSpace(waiting_line_shmem_size());
 	RequestAddinShmemSpace(ahead_shmem_size());
 	RequestAddinShmemSpace(bulk_flow_shmem_size());
@@ -91,6 +93,7 @@ startup_hook(void)
 	socket_handover_drop();		/* of processes that a crash has ended */
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
 	proposal_queue_shmem_startup();
+	doorbell_shmem_startup();
 	waiting_line_shmem_startup();
 	ahead_shmem_startup();
 	bulk_flow_shmem_startup();
@@ -156,6 +159,7 @@ _PG_init(void)
 	writer_init();
 	published_state_init();
 	socket_handover_init();
+	doorbell_init();
 
 	register_worker(worker_names[WORKER_CONSENSUS], "quorum_consensus_worker_main", false);
 	register_worker(worker_names[WORKER_COMPACTOR], "quorum_compactor_main", false);

@@ -17,6 +17,7 @@
 
 #include "compat.h"
 #include "config.h"
+#include "queue/doorbell.h"
 #include "queue/proposal_queue_internal.h"
 #include "queue/quick_latch.h"
 #include "queue/waiting_line.h"
@@ -258,7 +259,7 @@ wake_worker(Size length)
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.payload_bytes_proposed, length);
 	pg_memory_barrier();
 	if ((uint32) proposal_queued_count() >= pg_atomic_read_u32(&QuorumShmem->proposals_wanted))
-		shmem_wake_consensus();
+		doorbell_ring();
 }
 
 void

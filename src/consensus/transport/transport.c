@@ -8,7 +8,7 @@
  *
  * Invariants
  *	 1. Callbacks are made from transport_wait() only, when no list of events is being walked: they may change the peers.
- *	 2. wait_set holds the latch, the death of the postmaster, the host's own descriptors, the socket of every peer that has one, and behind them those of the
+ *	 2. wait_set holds the latch, the death of the postmaster, the doorbell, the host's own descriptors, the socket of every peer that has one, and behind them those of the
  *		streams that come in.  A set of Postgres 15 cannot forget a socket, so it is built anew before the next wait whenever one came or went.
  *	 3. The latch is reset before the inbound queues are read, so what arrives after the reading sets it again.
  *	 4. A peer's loss is told (link callback, up = false) before anything of a later connection to it; and that a link is up, with its version, before
@@ -26,11 +26,12 @@
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/peer.h"
 #include "consensus/transport/transport.h"
+#include "queue/doorbell.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
 
 #define MAX_WATCHED 2
-#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + MAX_WATCHED + 3)
+#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + MAX_WATCHED + 4)
 
 static TransportIdentity self;
 static TransportCallbacks callbacks;
@@ -240,6 +241,8 @@ build_wait_set(void)
 	wait_set = create_wait_event_set(WAIT_SET_EVENTS);
 	AddWaitEventToSet(wait_set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
 	last_peer_position = AddWaitEventToSet(wait_set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
+	if (doorbell_descriptor() != PGINVALID_SOCKET)
+		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, doorbell_descriptor(), NULL, NULL);
 	for (int i = 0; i < watched_count; i++)
 		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, watched[i], NULL, NULL);
 	for (int i = 0; i < peer_count; i++)
@@ -428,6 +431,7 @@ transport_wait(long timeout_ms, QuorumWait wait)
 	WaitEvent	events[WAIT_SET_EVENTS];
 	int64		now_us = transport_now_us();
 	bool		latch_was_set = false;
+	bool		has_rung = false;
 	int			event_count;
 
 	run_due_timers(now_us);
@@ -435,6 +439,8 @@ transport_wait(long timeout_ms, QuorumWait wait)
 		timeout_ms = 0;
 	inbound_before_wait();
 	prepare_wait_set();
+	if (!doorbell_may_sleep())
+		timeout_ms = 0;
 	event_count = sleep_until_ready(events, shorten_timeout(timeout_ms, now_us), wait);
 
 	now_us = transport_now_us();
@@ -449,7 +455,10 @@ transport_wait(long timeout_ms, QuorumWait wait)
 			inbound_note_readable(events[i].user_data);
 		else if (events[i].user_data != NULL)
 			peer_advance(events[i].user_data, &self, events[i].events, now_us);
+		else
+			has_rung |= events[i].fd == doorbell_descriptor();
 	}
+	doorbell_woke_up(has_rung);
 	run_due_timers(now_us);
 
 	inbound_adopt(stream_arrived);
