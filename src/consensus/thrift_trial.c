@@ -11,7 +11,7 @@
 #define FEW_COMMITS 16			/* with no more in WINDOW_US there is nothing to spare, nor to measure */
 #define THRIFT_ALLOWANCE 1.1	/* where processors are short, the work that is spared hardly shows in the wait for the quorum, but in all else */
 #define LARGEST_BALANCE 4
-#define REST_WINDOWS 20			/* while the way in use goes on winning */
+#define REST_WINDOWS 50			/* while the way in use goes on winning */
 
 static void
 end_pair(ThriftTrial *trial, double wait_us)
@@ -35,7 +35,8 @@ end_window(ThriftTrial *trial, int64_t duration_us, uint64_t commits, uint64_t w
 {
 	double		wait_us = (double) waited_us / (double) (commits > 0 ? commits : 1);
 
-	if (commits <= (uint64_t) (FEW_COMMITS * duration_us / WINDOW_US))
+	trial->is_paused = commits <= (uint64_t) (FEW_COMMITS * duration_us / WINDOW_US);
+	if (trial->is_paused)
 	{
 		trial->is_thrifty = false;
 		trial->other_wait_us = 0;
@@ -54,10 +55,17 @@ end_window(ThriftTrial *trial, int64_t duration_us, uint64_t commits, uint64_t w
 	}
 }
 
+/* After a pause the way that has won is taken up as soon as there is enough to do, not with the next window. */
+static bool
+ends_pause(const ThriftTrial *trial, uint64_t commits)
+{
+	return trial->is_paused && trial->rest > 0 && commits - trial->commits > FEW_COMMITS;
+}
+
 bool
 thrift_trial_run(ThriftTrial *trial, int64_t now_us, uint64_t commits, uint64_t waited_us)
 {
-	if (now_us - trial->began_us < WINDOW_US)
+	if (now_us - trial->began_us < WINDOW_US && !ends_pause(trial, commits))
 		return trial->is_thrifty;
 	end_window(trial, now_us - trial->began_us, commits - trial->commits, waited_us - trial->waited_us);
 	trial->began_us = now_us;

@@ -20,6 +20,7 @@ typedef struct ThriftTrial
 	uint64_t	commits;
 	uint64_t	waited_us;
 	bool		is_thrifty;		/* a quorum is asked first in it */
+	bool		is_paused;		/* the one before had few commits */
 	double		other_wait_us;	/* how long commits waited in the one before, if the two are a pair; 0: they are not */
 	int			balance;		/* pairs that thrift has won, less those that it has lost, within bounds */
 	int			rest;			/* so many windows until the next pair */

@@ -49,9 +49,9 @@ the_faster_way_is_used(void)
 
 	ok(run_for(&load, 2 * SECOND, 400, 500) > 60, "within two seconds a quorum is asked first where that is faster");
 	ok(run_for(&load, 20 * SECOND, 400, 500) > 90, "nearly always from then on");
-	ok(run_for(&load, 4 * SECOND, 600, 500) < 80, "if it becomes slower that is found out");
+	ok(run_for(&load, 8 * SECOND, 600, 500) < 80, "if it becomes slower that is found out");
 	ok(run_for(&load, 20 * SECOND, 600, 500) < 10, "and all are asked at once, but for a trial now and then");
-	ok(run_for(&load, 8 * SECOND, 400, 500) > 50, "and back again");
+	ok(run_for(&load, 12 * SECOND, 400, 500) > 50, "and back again");
 }
 
 static void
@@ -72,6 +72,7 @@ all_are_asked_where_there_is_little_to_do(void)
 	(void) run_for(&load, 2 * SECOND, 400, 500);
 	load.now_us += SECOND;
 	ok(!thrift_trial_run(&load.trial, load.now_us, load.commits, load.waited_us), "and so does the first one after a pause");
+	ok(run_for(&load, 100 * MS, 400, 500) > 80, "many commits behind it ask a quorum first again at once");
 }
 
 static void
