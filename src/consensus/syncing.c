@@ -20,6 +20,7 @@
 #include "consensus/worker_internal.h"
 #include "shared/monotonic_clock.h"
 
+#define AT_ONCE_US 2000			/* a sync that takes less has met no queue */
 #define SLOW_US 20000			/* a sync that takes longer … */
 #define WARY_US 10000000		/* … keeps the worker from waiting for one for this time */
 
@@ -55,18 +56,26 @@ tell_core(uint64 record)
 
 /* ---- while the worker goes on ---- */
 
+static DiskPace
+recent_pace(void)
+{
+	uint64		lately_us = pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us);
+
+	if (lately_us >= SLOW_US)
+		return DISK_SLOW;
+	return lately_us >= AT_ONCE_US ? DISK_FAST : DISK_AT_ONCE;
+}
+
 void
 syncing_begin(void)
 {
 	static int64 wary_until_us = 0;
 	int64		began_us;
-	bool		disk_is_fast;
 
 	if (!worker.must_sync || worker.is_syncing)
 		return;
 	began_us = monotonic_us();
-	disk_is_fast = began_us >= wary_until_us && pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) < SLOW_US;
-	if (!journal_begin_sync(worker.journal, disk_is_fast))
+	if (!journal_begin_sync(worker.journal, began_us < wary_until_us ? DISK_SLOW : recent_pace()))
 		return;
 	if (monotonic_us() - began_us > SLOW_US)
 		wary_until_us = monotonic_us() + WARY_US;

@@ -318,12 +318,15 @@ journal_start_writer(Journal *journal, void (*watch) (int descriptor))
 
 /* False: it is left to the writer, who writes all of it, and tells what fails. */
 static bool
-give_to_kernel(Journal *journal)
+give_to_kernel(Journal *journal, DiskPace pace)
 {
 	JournalFailure failure;
 
-	return kernel_sync_is_usable() && is_little(journal, journal->syncing) && disk_put_batch(&journal->disk, journal->syncing, &failure) &&
-		kernel_sync_begin(journal->disk.fd);
+	if (!kernel_sync_is_usable() || !is_little(journal, journal->syncing) || !disk_put_batch(&journal->disk, journal->syncing, &failure))
+		return false;
+	if (pace == DISK_AT_ONCE)
+		pg_flush_data(journal->disk.fd, 0, 0);	/* the disk writes while the kernel's thread wakes up.  This makes nothing durable */
+	return kernel_sync_begin(journal->disk.fd);
 }
 
 static bool
@@ -341,14 +344,14 @@ take_from_kernel(Journal *journal)
 }
 
 bool
-journal_begin_sync(Journal *journal, bool disk_is_fast)
+journal_begin_sync(Journal *journal, DiskPace pace)
 {
 	if (journal->syncing != NULL)
 		return false;
 	journal->syncing = close_batch(journal);
 	if (journal->syncing == NULL)
 		return false;
-	journal->kernel_syncs = disk_is_fast && give_to_kernel(journal);
+	journal->kernel_syncs = pace != DISK_SLOW && give_to_kernel(journal, pace);
 	if (journal->kernel_syncs)
 		return true;
 	journal->batches_given++;
