@@ -16,9 +16,7 @@
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_sequence.h"
-#include "miscadmin.h"
 #include "replication/origin.h"
-#include "storage/lock.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -26,9 +24,9 @@
 #include "utils/syscache.h"
 
 #include "capture/local_effects.h"
-#include "compat.h"
 #include "hooks.h"
 #include "log/sequences.h"
+#include "shared/own_locks.h"
 #include "shared/replicated_tables.h"
 
 /* pg_logical_emit_message(): its symbols have other names in each release. */
@@ -40,7 +38,7 @@ static bool sends_messages = false;
 static bool moves_sequences = false;
 
 /* Sequences of this database that feed no column of a replicated table. */
-static List *free_sequences = NIL;	/* in TopMemoryContext */
+static List *free_sequences = NIL;	/* sorted, in TopMemoryContext */
 static bool free_sequences_are_listed = false;
 
 /* ---- sequences ---- */
@@ -57,12 +55,26 @@ forget_list_for_relation(Datum argument, Oid relid)
 	free_sequences_are_listed = false;
 }
 
-static List *listed_sequences;	/* while they are listed */
+static int
+compare_cells(const void *a, const void *b)
+{
+	return list_oid_cmp(a, b);
+}
+
+static bool
+sorted_list_has(const List *list, Oid relid)
+{
+	ListCell	key = {.oid_value = relid};
+
+	return list != NIL && bsearch(&key, list->elements, list_length(list), sizeof(ListCell), compare_cells) != NULL;
+}
+
+static List *feeding_sequences;	/* while the free ones are listed */
 
 static void
-leave_out_sequences(Oid relid)
+add_feeding_sequences(Oid relid)
 {
-	listed_sequences = list_difference_oid(listed_sequences, sequences_of_table(relid));
+	feeding_sequences = list_concat(feeding_sequences, sequences_of_table(relid));
 }
 
 static void
@@ -83,18 +95,26 @@ read_free_sequences(void)
 	Relation	catalog = table_open(SequenceRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	HeapTuple	tuple;
+	List	   *listed = NIL;
 	MemoryContext old_context;
 
-	listed_sequences = NIL;
+	feeding_sequences = NIL;
+	replicated_tables_visit(add_feeding_sequences);
+	list_sort(feeding_sequences, list_oid_cmp);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		listed_sequences = lappend_oid(listed_sequences, ((Form_pg_sequence) GETSTRUCT(tuple))->seqrelid);
+	{
+		Oid			relid = ((Form_pg_sequence) GETSTRUCT(tuple))->seqrelid;
+
+		if (!sorted_list_has(feeding_sequences, relid))
+			listed = lappend_oid(listed, relid);
+	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	replicated_tables_visit(leave_out_sequences);
+	list_sort(listed, list_oid_cmp);
 	old_context = MemoryContextSwitchTo(TopMemoryContext);
 	list_free(free_sequences);
 	free_sequences = NIL;		/* the copy may fail */
-	free_sequences = list_copy(listed_sequences);
+	free_sequences = list_copy(listed);
 	MemoryContextSwitchTo(old_context);
 }
 
@@ -115,23 +135,24 @@ list_free_sequences(void)
 	PG_END_TRY();
 }
 
+static bool holds_free_sequence;	/* while the locks are visited */
+
+static void
+note_locked_relation(Oid relid)
+{
+	holds_free_sequence |= sorted_list_has(free_sequences, relid);
+}
+
 /* nextval() and setval() keep their lock to the end of the transaction. */
 static bool
 has_drawn_from_free_sequence(void)
 {
-	ListCell   *cell;
-
 	if (!free_sequences_are_listed)
 		list_free_sequences();
-	foreach(cell, free_sequences)
-	{
-		LOCKTAG		tag;
-
-		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(cell));
-		if (lock_is_held(&tag, RowExclusiveLock))
-			return true;
-	}
-	return false;
+	holds_free_sequence = false;
+	if (free_sequences != NIL)
+		own_locks_visit(RowExclusiveLock, note_locked_relation);
+	return holds_free_sequence;
 }
 
 /* ---- the transaction ---- */

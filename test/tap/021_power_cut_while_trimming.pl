@@ -50,21 +50,6 @@ sub stop_big_writes
 
 sub trimmings { my ($node) = @_; return scalar(() = PostgreSQL::Test::Utils::slurp_file($node->logfile) =~ /log trimmed/g); }
 
-# Where it rests: in the middle of a write it would hold a lock that all others need.
-sub stop_walwriter
-{
-	my ($node) = @_;
-	my $pid = $node->process_pid(qr/walwriter/);
-	QuorumCluster::wait_until('the WAL writer of ' . $node->name . ' to rest', sub {
-		kill('STOP', $pid);
-		QuorumCluster::wait_until('it to stand still', sub { (QuorumNode::process_state($pid) // '') eq 'T' });
-		return 1 if $node->sql(q{SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'walwriter'}) eq 'WalWriterMain';
-		kill('CONT', $pid);
-		return 0;
-	});
-	return;
-}
-
 my $load = FaultLoad->new($cluster, clients => 3);
 my $rounds = FaultRounds->new($cluster, $load, kinds => [ FaultRounds::power_cuts() ]);
 $load->start;
@@ -77,7 +62,7 @@ foreach my $round (0 .. ($ENV{ROUNDS} || 6) - 1)
 	my $keep = $round % 2 ? 'random' : 'none';
 	my $trimmings = trimmings($victims[0]);
 	# Nobody but the compactor flushes the WAL, so the tables lose all that it does not make durable.
-	stop_walwriter($_) foreach @victims;
+	$_->stop_walwriter foreach @victims;
 	start_big_writes($leader);
 	QuorumCluster::wait_until('the log to be trimmed', sub { trimmings($victims[0]) > $trimmings + 2 }, 120);
 	my @done = $cluster->power_cut(\@victims, keep => $keep, seed => $rounds->lot(2**31));

@@ -57,6 +57,18 @@ crash($first);
 cmp_ok($first->sql(q{SELECT nextval('invoice')}), '>', 2, 'a number that a replicated row has is not drawn again after a crash');
 like($first->sql(q{SELECT string_agg(data, ' ') FROM pg_logical_slot_peek_changes('decoder', NULL, NULL)}), qr/acknowledged/, 'a logical message is not lost');
 
+# Nothing but the commit writes the WAL.  The second case has more locks than a process has fast-path slots.
+$first->sql(join(' ', map { "CREATE SEQUENCE number_$_;" } 1 .. 200));
+foreach my $case ([ 'among many sequences', 7, 0 ], [ 'behind many locks', 150, 100 ])
+{
+	my ($name, $number, $locks) = @$case;
+	my $take_locks = join(' ', map { "SELECT FROM number_$_;" } 1 .. $locks);
+	$first->stop_walwriter;
+	$first->sql(qq{BEGIN; $take_locks INSERT INTO bill SELECT nextval('number_$number') + 200 + $number, '$name'; COMMIT});
+	crash($first);
+	cmp_ok($first->sql("SELECT nextval('number_$number')"), '>', 1, "nor is a number drawn again $name");
+}
+
 # ---- truncate_is_decoded, also where it is applied
 $second->sql(q{SELECT pg_create_logical_replication_slot('decoder', 'test_decoding')});
 $first->sql(q{INSERT INTO bill SELECT i, repeat('large', 380) FROM generate_series(1000, 8000) AS i});

@@ -286,6 +286,21 @@ sub without_apply
 	return;
 }
 
+# $node->stop_walwriter, until the node is killed.  It is stopped where it rests: in the middle of a write it would hold a lock that all others need.
+sub stop_walwriter
+{
+	my ($self) = @_;
+	my $pid = $self->process_pid(qr/walwriter/);
+	QuorumCluster::wait_until('the WAL writer of ' . $self->name . ' to rest', sub {
+		kill('STOP', $pid);
+		QuorumCluster::wait_until('it to stand still', sub { (process_state($pid) // '') eq 'T' });
+		return 1 if $self->sql(q{SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'walwriter'}) eq 'WalWriterMain';
+		kill('CONT', $pid);
+		return 0;
+	});
+	return;
+}
+
 sub is_running { my ($self) = @_; return defined $self->{_pid}; }
 
 # Does it run, and not stand still?
