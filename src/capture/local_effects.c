@@ -12,7 +12,6 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/xlog.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_sequence.h"
@@ -28,6 +27,7 @@
 #include "log/sequences.h"
 #include "shared/own_locks.h"
 #include "shared/replicated_tables.h"
+#include "shared/wal_flush.h"
 
 /* pg_logical_emit_message(): its symbols have other names in each release. */
 #define EMIT_TEXT_MESSAGE 3577
@@ -161,7 +161,7 @@ void
 local_effects_flush(void)
 {
 	if (draws_numbers && has_drawn_from_free_sequence())
-		XLogFlush(GetXLogInsertRecPtr());
+		wal_flush_all();
 }
 
 bool

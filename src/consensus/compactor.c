@@ -19,8 +19,6 @@
  */
 #include "postgres.h"
 
-#include "access/xlog.h"
-#include "access/xlog_internal.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -44,6 +42,7 @@
 #include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
+#include "shared/wal_flush.h"
 #include "shared/workers.h"
 
 #define TEMPORARY_PATH LOG_STATE_PATH ".tmp"
@@ -123,22 +122,6 @@ publish_state(void)
 	return is_newer;
 }
 
-/*
- * Where the WAL that was inserted so far ends.  When the last record ends with its page, the server's position is behind the header of the next page, of
- * which nothing exists yet, and to flush up to there is an error.
- */
-static XLogRecPtr
-end_of_wal(void)
-{
-	XLogRecPtr	position = GetXLogInsertRecPtr();
-
-	if (XLogSegmentOffset(position, wal_segment_size) == SizeOfXLogLongPHD)
-		return position - SizeOfXLogLongPHD;
-	if (position % XLOG_BLCKSZ == SizeOfXLogShortPHD)
-		return position - SizeOfXLogShortPHD;
-	return position;
-}
-
 static void
 compact(void)
 {
@@ -147,7 +130,7 @@ compact(void)
 
 	/* What is applied was inserted into the WAL before it was counted as applied, and so before it made the target. */
 	pg_memory_barrier();
-	XLogFlush(end_of_wal());
+	wal_flush_all();
 
 	shmem_get_identity(&identity);
 	if (!has_state || is_of_earlier_log() || state.index < published_index())

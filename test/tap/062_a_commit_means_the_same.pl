@@ -69,6 +69,14 @@ foreach my $case ([ 'among many sequences', 7, 0 ], [ 'behind many locks', 150, 
 	cmp_ok($first->sql("SELECT nextval('number_$number')"), '>', 1, "nor is a number drawn again $name");
 }
 
+# Messages fill the WAL until its last record ends with a page.  The server's position is then behind the 24 bytes of the next page's header.
+my $at_page_end = $first->query(q{DO $$ BEGIN
+	INSERT INTO bill VALUES (nextval('invoice') + 500, 'at the end of a page');
+	WHILE (pg_current_wal_insert_lsn() - '0/0') % 8192 <> 24 LOOP
+		PERFORM pg_logical_emit_message(false, 'filler', repeat('x', (random() * 64)::int));
+	END LOOP; END $$});
+ok($at_page_end->{ok}, 'a transaction that drew a number commits where the WAL ends with a page') or diag($at_page_end->{stderr});
+
 # ---- truncate_is_decoded, also where it is applied
 $second->sql(q{SELECT pg_create_logical_replication_slot('decoder', 'test_decoding')});
 $first->sql(q{INSERT INTO bill SELECT i, repeat('large', 380) FROM generate_series(1000, 8000) AS i});

@@ -1,0 +1,11 @@
+/*
+ * wal_flush.h
+ *	  Makes the server's WAL durable, with the records of asynchronous commits and of other processes.
+ */
+#ifndef QUORUM_WAL_FLUSH_H
+#define QUORUM_WAL_FLUSH_H
+
+/* All that was inserted before the call. */
+extern void wal_flush_all(void);
+
+#endif							/* QUORUM_WAL_FLUSH_H */
