@@ -132,8 +132,8 @@ check-compile:
 check-debian13: export MODE := $(or $(MODE),certified)
 check-debian13: export CASES := $(or $(CASES),same row|inserted twice|on an expression|parent deleted|locked elsewhere|ON CONFLICT|TRUNCATE and an insertion|LOCK TABLE and|write skew)
 check-debian13: export PROVE_TESTS := $(or $(PROVE_TESTS),$(addprefix test/tap/,002_failover.pl 012_local_locks.pl 018_conflicts_between_nodes.pl \
-	037_limits_and_logins_of_newer_servers.pl 045_readme.pl 090_the_schema_is_in_the_log.pl 092_the_database_is_in_the_log.pl 094_indexes_beside_the_log.pl \
-	095_migrations_beside_writers.pl))
+	037_limits_and_logins_of_newer_servers.pl 045_readme.pl 062_a_commit_means_the_same.pl 090_the_schema_is_in_the_log.pl 092_the_database_is_in_the_log.pl \
+	094_indexes_beside_the_log.pl 095_migrations_beside_writers.pl))
 check-debian13:
 	@tools/in-debian13 tools/check regress pgtap tap major-upgrade
 

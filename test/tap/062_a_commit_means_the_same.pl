@@ -151,7 +151,7 @@ SKIP:
 	$first->restart;
 	my $listener = $first->session;
 	$listener->query_safe('LISTEN news; BEGIN; SELECT 1');
-	$first->query(q{SELECT pg_notify('news', repeat('x', 7900)) FROM generate_series(1, 62)});
+	$first->sql(q{SELECT pg_notify('news', repeat('x', 7900) || i) FROM generate_series(1, 62) AS i});	# equal ones would be sent once
 	refuses('a transaction that notifies while the queue is full', $first, q{BEGIN; INSERT INTO bill VALUES (70, 'n'); NOTIFY news; COMMIT}, '54000', qr/too many notifications/);
 	ok($first->query(q{INSERT INTO bill VALUES (71, 'n')})->{ok}, 'one that does not is committed');
 	$listener->quit;
