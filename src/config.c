@@ -23,6 +23,7 @@ int			quorum_election_timeout_ms = 400;
 int			quorum_leader_priority = 0;
 int			quorum_read_lease_ms = 200;
 int			quorum_commit_timeout_ms = 10000;
+bool		quorum_poll_for_commits = true;
 int			quorum_lock_grace_period_ms = 2000;
 int			quorum_copy_lock_timeout_ms = 60 * 1000;
 int			quorum_check_interval_s = 24 * 60 * 60;
@@ -81,6 +82,11 @@ define_timings(void)
 							"The transaction may still be committed by the quorum. 0 waits without end.",
 							&quorum_commit_timeout_ms, 10000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.poll_for_commits",
+							 "While commits come one at a time and within a millisecond, their session and the consensus worker poll instead of sleeping.",
+							 "That client commits faster, and up to two processors that would be idle are busy.",
+							 &quorum_poll_for_commits, true,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_grace_period",
 							"A session whose lock of a table keeps an agreed entry from being applied here is aborted after this time.",
 							"Whoever holds a row is aborted at once; VACUUM FULL, CLUSTER, REINDEX and CREATE INDEX are waited for.",

@@ -31,6 +31,7 @@ extern int	quorum_election_timeout_ms;		/* quorum.election_timeout, postmaster *
 extern int	quorum_leader_priority;			/* quorum.leader_priority, sighup */
 extern int	quorum_read_lease_ms;			/* quorum.read_lease, postmaster; 0: no leases */
 extern int	quorum_commit_timeout_ms;		/* quorum.commit_timeout, user; 0 waits without end */
+extern bool quorum_poll_for_commits;		/* quorum.poll_for_commits, sighup */
 extern int	quorum_lock_grace_period_ms;	/* quorum.lock_grace_period, sighup */
 extern int	quorum_copy_lock_timeout_ms;	/* quorum.copy_lock_timeout, sighup */
 extern int	quorum_check_interval_s;		/* quorum.check_interval, sighup; 0: no checks in the background */

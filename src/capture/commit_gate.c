@@ -54,6 +54,7 @@
 #include "queue/doomed.h"
 #include "queue/given_up.h"
 #include "queue/office.h"
+#include "queue/polling.h"
 #include "queue/proposal_queue.h"
 #include "queue/quick_latch.h"
 #include "queue/service_changes.h"
@@ -344,6 +345,7 @@ wait_for_verdict(bool (*is_settled) (void), long longest_wait_ms)
 	{
 		ProposalOutcome outcome;
 		long		timeout_ms = Min(wait_timeout_ms(), longest_wait_ms);
+		uint32		wait_event;
 
 		ResetLatch(MyLatch);
 		if (is_settled())
@@ -368,7 +370,9 @@ wait_for_verdict(bool (*is_settled) (void), long longest_wait_ms)
 		check_client(&last_client_check);
 		note_progress(&outcome);
 		check_timeout();
-		quick_latch_wait(Min(timeout_ms, SERVER_CHECK_INTERVAL_MS), quorum_wait(outcome.state == PROPOSAL_CHOSEN ? WAIT_TURN : WAIT_QUORUM));
+		wait_event = quorum_wait(outcome.state == PROPOSAL_CHOSEN ? WAIT_TURN : WAIT_QUORUM);
+		polling_wait_for_latch(wait_event);
+		quick_latch_wait(Min(timeout_ms, SERVER_CHECK_INTERVAL_MS), wait_event);
 	}
 }
 

@@ -10,8 +10,11 @@
  */
 #include "postgres.h"
 
+#include "config.h"
+#include "consensus/poll_rule.h"
 #include "consensus/reports.h"
 #include "consensus/worker_internal.h"
+#include "queue/polling.h"
 #include "queue/proposal_queue.h"
 #include "shared/monotonic_clock.h"
 
@@ -92,6 +95,15 @@ offer_at_once(const QueuedProposal *proposals, int count, bool has_room)
 	return waits;
 }
 
+static void
+note_batch(void)
+{
+	static PollRule rule;
+
+	batch_taken_us = monotonic_us();
+	polling_go_on_until(quorum_poll_for_commits ? poll_rule_run(&rule, batch_taken_us, proposal_held_count() == 1, polling_lost_us()) : 0);
+}
+
 /*
  * A transaction is proposed only while that is likely to end well, since from then on its outcome may be unknown; until then it can be refused
  * with certainty.
@@ -135,5 +147,5 @@ proposing_run(const PaxosStatus *status, bool may_write)
 	}
 	worker.gathers = offer_at_once(at_once, at_once_count, has_room) || bytes >= PROPOSED_BYTES_PER_TURN;	/* there may be more, for the next turn */
 	if (bytes > 0)
-		batch_taken_us = monotonic_us();
+		note_batch();
 }

@@ -73,14 +73,25 @@ doorbell_descriptor(void)
 	return descriptor;
 }
 
-bool
-doorbell_may_sleep(void)
+void
+doorbell_before_wait(void)
 {
 	uint64		rings;
 
 	if (must_be_emptied && read(descriptor, &rings, sizeof(rings)) < 0 && errno != EAGAIN)
 		elog(ERROR, "could not read the doorbell of the consensus worker: %m");
 	must_be_emptied = false;
+}
+
+bool
+doorbell_has_rung(void)
+{
+	return pg_atomic_read_u32(state) == DOORBELL_RUNG;
+}
+
+bool
+doorbell_may_sleep(void)
+{
 	return pg_atomic_exchange_u32(state, DOORBELL_ASLEEP) != DOORBELL_RUNG;
 }
 

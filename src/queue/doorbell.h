@@ -25,7 +25,12 @@ extern void doorbell_ring(void);
 /* What to wait for; PGINVALID_SOCKET: the latch does it all. */
 extern pgsocket doorbell_descriptor(void);
 
-/* Before each wait.  False: it has rung since the last one, so the worker must not sleep. */
+extern void doorbell_before_wait(void);
+
+/* Since the last wait?  For a worker that polls, for whom nobody needs to write to the descriptor. */
+extern bool doorbell_has_rung(void);
+
+/* Before each sleep.  False: it has rung since the last wait, so the worker must not sleep. */
 extern bool doorbell_may_sleep(void);
 
 /* After each wait, before the worker looks for news. */

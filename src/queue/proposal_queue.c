@@ -163,6 +163,7 @@ proposal_reserve_slot(Size length)
 	proposal_queue->slots_used = Max(proposal_queue->slots_used, slot + 1);
 	proposal_queue->slots[slot].memory = length;
 	proposal_queue->payload_memory += length;
+	proposal_queue->held_count++;
 	return slot;
 }
 
@@ -182,6 +183,7 @@ proposal_free_slot(int slot)
 	if (item->state == PROPOSAL_CHOSEN && proposal_awaits_apply(item->kind))
 		proposal_queue->detached_waiting--;
 	proposal_queue->payload_memory -= item->memory;
+	proposal_queue->held_count--;
 	memset(item, 0, sizeof(ProposalSlot));
 	waiting_index[slot] = 0;
 	item->next = proposal_queue->free_head;
@@ -446,6 +448,12 @@ int
 proposal_queued_count(void)
 {
 	return *(volatile int *) &proposal_queue->queued_count;
+}
+
+int
+proposal_held_count(void)
+{
+	return *(volatile int *) &proposal_queue->held_count;
 }
 
 /* What the last worker was reading when it ended, and nobody waits for, is freed. */

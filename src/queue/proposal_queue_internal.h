@@ -74,6 +74,7 @@ typedef struct ProposalQueue
 	int			queue_head;
 	int			queue_tail;
 	int			queued_count;
+	int			held_count;		/* slots that are not free */
 	Size		payload_memory; /* sum of what the slots may take */
 	uint64		next_sequence;
 

@@ -27,11 +27,20 @@
 #include "consensus/transport/peer.h"
 #include "consensus/transport/transport.h"
 #include "queue/doorbell.h"
+#include "queue/polling.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
 
 #define MAX_WATCHED 2
 #define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + MAX_WATCHED + 4)
+
+/* What a wait has found. */
+typedef struct Readiness
+{
+	uint32		wait_event;
+	int			count;
+	WaitEvent	events[WAIT_SET_EVENTS];
+} Readiness;
 
 static TransportIdentity self;
 static TransportCallbacks callbacks;
@@ -407,16 +416,37 @@ drain_answers(int64 now_us)
 		}
 }
 
+static void
+look(Readiness *ready, long timeout_ms)
+{
+	ready->count = WaitEventSetWait(wait_set, timeout_ms, ready->events, WAIT_SET_EVENTS, ready->wait_event);
+}
+
+static bool
+has_news(void *argument)
+{
+	Readiness  *ready = argument;
+
+	look(ready, 0);
+	return ready->count > 0 || doorbell_has_rung();
+}
+
 /* What the wait took beyond its timeout is no sleep: others were let run. */
-static int
-sleep_until_ready(WaitEvent *events, long timeout_ms, QuorumWait wait)
+static void
+sleep_until_ready(Readiness *ready, long timeout_ms)
 {
 	int64		began_us = transport_now_us();
-	int			event_count = WaitEventSetWait(wait_set, timeout_ms, events, WAIT_SET_EVENTS, quorum_wait(wait));
-	int64		passed_us = transport_now_us() - began_us;
+	int64		passed_us;
 
+	doorbell_before_wait();
+	if (timeout_ms == 0 || !polling_wait(has_news, ready))
+	{
+		if (!doorbell_may_sleep())
+			timeout_ms = 0;
+		look(ready, timeout_ms);
+	}
+	passed_us = transport_now_us() - began_us;
 	slept_us += timeout_ms < 0 ? passed_us : Min(passed_us, timeout_ms * INT64CONST(1000));
-	return event_count;
 }
 
 int64
@@ -428,23 +458,22 @@ transport_slept_us(void)
 bool
 transport_wait(long timeout_ms, QuorumWait wait)
 {
-	WaitEvent	events[WAIT_SET_EVENTS];
+	Readiness	ready;
+	const WaitEvent *events = ready.events;
 	int64		now_us = transport_now_us();
 	bool		latch_was_set = false;
 	bool		has_rung = false;
-	int			event_count;
 
 	run_due_timers(now_us);
 	if (tell_links() || inbound_is_pending)
 		timeout_ms = 0;
 	inbound_before_wait();
 	prepare_wait_set();
-	if (!doorbell_may_sleep())
-		timeout_ms = 0;
-	event_count = sleep_until_ready(events, shorten_timeout(timeout_ms, now_us), wait);
+	ready.wait_event = quorum_wait(wait);
+	sleep_until_ready(&ready, shorten_timeout(timeout_ms, now_us));
 
 	now_us = transport_now_us();
-	for (int i = 0; i < event_count; i++)
+	for (int i = 0; i < ready.count; i++)
 	{
 		if (events[i].events & WL_LATCH_SET)
 		{

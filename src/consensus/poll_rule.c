@@ -1,0 +1,65 @@
+/*
+ * poll_rule.c
+ *	  See poll_rule.h.
+ */
+#include "consensus/poll_rule.h"
+
+#define POLL_US 1000			/* after a proposal: for its verdict, and for the next one */
+
+#define LEAST_SCORE 16
+#define HIGHEST_SCORE 32
+#define LATE_PENALTY 2
+#define OVERLAP_PENALTY 8
+
+#define WINDOW_US 100000		/* the period of a container's processor quota */
+#define MOST_LOST_US 25000		/* in a window, by the worker and the session together: about what polling gains */
+#define SHORTEST_REST_US 100000
+#define REST_GROWTH 4
+#define LONGEST_REST_US 6400000
+#define CALM_US 1000000			/* a loss that comes so long after a rest has another cause */
+
+static void
+keep_score(PollRule *rule, int64_t now_us, bool is_alone)
+{
+	if (!is_alone)
+		rule->score -= OVERLAP_PENALTY;
+	else if (now_us - rule->proposed_us > POLL_US)
+		rule->score -= LATE_PENALTY;
+	else if (rule->score < HIGHEST_SCORE)
+		rule->score++;
+	if (rule->score < 0)
+		rule->score = 0;
+	rule->proposed_us = now_us;
+}
+
+static void
+begin_rest(PollRule *rule, int64_t now_us)
+{
+	if (rule->rest_us == 0 || now_us - rule->rest_ends_us > CALM_US)
+		rule->rest_us = SHORTEST_REST_US;
+	else if (rule->rest_us < LONGEST_REST_US)
+		rule->rest_us *= REST_GROWTH;
+	rule->rest_ends_us = now_us + rule->rest_us;
+}
+
+static void
+weigh_loss(PollRule *rule, int64_t now_us, uint64_t lost_us)
+{
+	bool		is_too_much = lost_us - rule->lost_us > MOST_LOST_US;
+
+	if (is_too_much && now_us >= rule->rest_ends_us)
+		begin_rest(rule, now_us);
+	if (is_too_much || now_us - rule->window_began_us >= WINDOW_US)
+	{
+		rule->window_began_us = now_us;
+		rule->lost_us = lost_us;
+	}
+}
+
+int64_t
+poll_rule_run(PollRule *rule, int64_t now_us, bool is_alone, uint64_t lost_us)
+{
+	keep_score(rule, now_us, is_alone);
+	weigh_loss(rule, now_us, lost_us);
+	return rule->score >= LEAST_SCORE && now_us >= rule->rest_ends_us ? now_us + POLL_US : 0;
+}
