@@ -8,6 +8,7 @@
  *	 1. map holds, for each key that is in ring, the highest index that it was put in with; for others nothing.
  *	 2. Each pair of key and mode that an entry above the floor took effect with is in the ring.
  *	 3. A verdict does not change anything unless it is CERTIFIER_APPLY.
+ *	 4. No key has a higher index in the map than its bound says.
  */
 #include "log/certifier.h"
 
@@ -18,6 +19,9 @@ typedef struct RecentIndex
 	uint64_t	key;
 	uint64_t	index;
 } RecentIndex;
+
+#define BOUNDS 1024				/* few enough for a processor's cache, which the map is far too large for */
+#define PREFETCH_DISTANCE 16	/* in pairs of the ring */
 
 #define BIT(mode) (1u << (mode))
 
@@ -71,7 +75,7 @@ key_of_fence(uint64_t token)
 static size_t
 recent_size(uint32_t capacity)
 {
-	return 3 * (size_t) capacity * sizeof(RecentIndex);
+	return 3 * (size_t) capacity * sizeof(RecentIndex) + BOUNDS * sizeof(uint64_t);
 }
 
 static void
@@ -81,6 +85,7 @@ recent_init(RecentIndexes *recent, void *memory, uint32_t capacity)
 	recent->put_count = 0;
 	recent->ring = memory;
 	recent->map = recent->ring + capacity;
+	recent->bounds = (uint64_t *) (recent->map + 2 * (size_t) capacity);
 }
 
 static uint32_t
@@ -104,6 +109,23 @@ static uint64_t
 recent_get(const RecentIndexes *recent, uint64_t key)
 {
 	return recent->map[map_place(recent, key)].index;
+}
+
+/* 0: it was not put in after that index.  A base is mostly recent, so the bound spares the look into the map. */
+static uint64_t
+recent_get_after(const RecentIndexes *recent, uint64_t key, uint64_t base)
+{
+	uint64_t	index = recent->bounds[key % BOUNDS] > base ? recent_get(recent, key) : 0;
+
+	return index > base ? index : 0;
+}
+
+static void
+map_set(RecentIndexes *recent, uint64_t key, uint64_t index)
+{
+	recent->map[map_place(recent, key)] = (RecentIndex) {key, index};
+	if (index > recent->bounds[key % BOUNDS])
+		recent->bounds[key % BOUNDS] = index;
 }
 
 /* Deletion without marks: what follows in the run moves up if its own place is not after the gap (Knuth 6.4, algorithm R). */
@@ -133,23 +155,23 @@ recent_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 {
 	RecentIndex *oldest = &recent->ring[recent->put_count & (recent->capacity - 1)];
 	uint64_t	forgotten = 0;
-	uint32_t	place;
 
 	if (recent_get(recent, key) == index)
 		return 0;				/* the entry lists it twice */
 	if (recent->put_count >= recent->capacity)
 	{
+		uint64_t	forgotten_soon = recent->ring[(recent->put_count + PREFETCH_DISTANCE) & (recent->capacity - 1)].key;
+		uint32_t	place = map_place(recent, oldest->key);
+
+		__builtin_prefetch(&recent->map[forgotten_soon & map_mask(recent)]);
 		forgotten = oldest->index;
-		place = map_place(recent, oldest->key);
 		if (recent->map[place].index == oldest->index)
 			map_delete(recent, place);
 	}
 	recent->put_count++;
 	oldest->key = key;
 	oldest->index = index;
-	place = map_place(recent, key);
-	recent->map[place].key = key;
-	recent->map[place].index = index;
+	map_set(recent, key, index);
 	return forgotten;
 }
 
@@ -193,16 +215,13 @@ certifier_refill_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 {
 	uint64_t	previous = recent->ring[(recent->put_count - 1) & (recent->capacity - 1)].index;
 	RecentIndex *pair = &recent->ring[recent->put_count & (recent->capacity - 1)];
-	uint32_t	place;
 
 	if (index == 0 || index < previous || pair->index != 0 || recent_get(recent, key) == index)
 		return false;
 	recent->put_count++;
 	pair->key = key;
 	pair->index = index;
-	place = map_place(recent, key);
-	recent->map[place].key = key;
-	recent->map[place].index = index;
+	map_set(recent, key, index);
 	return true;
 }
 
@@ -283,9 +302,9 @@ conflict_of(const Certifier *certifier, const Key *key)
 	for (int mode = 0; mode < CERTIFIER_READ; mode++)
 		if (conflicting_modes[key->mode] & BIT(mode))
 		{
-			uint64_t	index = recent_get(&certifier->keys, key_of_mode(key->hash, (CertifierMode) mode));
+			uint64_t	index = recent_get_after(&certifier->keys, key_of_mode(key->hash, (CertifierMode) mode), key->base);
 
-			if (index > key->base && index > conflict_index)
+			if (index > conflict_index)
 				conflict_index = index;
 		}
 	return conflict_index;
