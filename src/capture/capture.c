@@ -48,6 +48,7 @@
 #include "log/sequences.h"
 #include "log/writeset.h"
 #include "log/writeset_row.h"
+#include "queue/proposal_queue.h"
 #include "queue/service_changes.h"
 #include "sessions/may_write.h"
 #include "sessions/writer.h"
@@ -692,7 +693,7 @@ capture_inserted_table_count(void)
 uint32
 capture_put_sequences(StringInfo payload)
 {
-	uint32		count = writer_is_one() ? named_sequences_put(payload) : 0;
+	uint32		count = writer_is_one() ? named_sequences_put(payload, proposal_held_count()) : 0;
 
 	for (int i = 0; i < write_set.inserted_table_count; i++)
 	{

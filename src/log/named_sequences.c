@@ -4,7 +4,7 @@
  *
  * nextval() and setval() keep ROW EXCLUSIVE on a sequence to the end of the transaction, however they are called.  So whoever commits asks which locks he has.  The log
  * is told of RESERVED_STEPS more numbers than were drawn, so the next ones need nothing.  Sessions that draw in turns would each find their own reserve used up, so they tell each other
- * of the latest.
+ * of the latest.  A reserve counts only once it is committed, and others draw meanwhile: so it is the larger, the more transactions are committing.
  *
  * A transaction may draw a number and propose nothing: it is rolled back, or its client inserts the row later.  It marks the sequence in shared memory, and the next
  * write set of any session has it.  What was drawn after the writer's last write set, and is used only outside of the database, may come again.
@@ -38,6 +38,8 @@
 #include "shared/own_locks.h"
 
 #define RESERVED_STEPS 32
+#define STEPS_PER_COMMITTING 8	/* more for each other transaction that is committing, … */
+#define MOST_RESERVED_STEPS 1024	/* … up to this */
 #define MAX_MARKS 256			/* beyond that all are taken for marked */
 #define SHARED_RESERVES 256		/* a sequence has its place by its number, and may lose it to another one */
 
@@ -370,18 +372,19 @@ put_sequence(StringInfo buffer, const NamedSequence *sequence)
 
 /* Some steps further than it is; the number itself where these would lead over the end. */
 static int64
-reserve(int64 value, int64 increment)
+reserve(int64 value, int64 increment, int committing)
 {
+	int64		steps = Min(RESERVED_STEPS + (int64) committing * STEPS_PER_COMMITTING, MOST_RESERVED_STEPS);
 	int64		distance;
 	int64		goal;
 
-	if (pg_mul_s64_overflow(increment, RESERVED_STEPS, &distance) || pg_add_s64_overflow(value, distance, &goal))
+	if (pg_mul_s64_overflow(increment, steps, &distance) || pg_add_s64_overflow(value, distance, &goal))
 		return value;
 	return goal;
 }
 
 uint32
-named_sequences_put(StringInfo buffer)
+named_sequences_put(StringInfo buffer, int committing)
 {
 	uint32		count = 0;
 
@@ -394,7 +397,7 @@ named_sequences_put(StringInfo buffer)
 
 		if (!sequence_last_value(sequence->relid, &value) || log_has(sequence, value))
 			continue;
-		sequence->put = reserve(value, sequence->increment);
+		sequence->put = reserve(value, sequence->increment, committing);
 		sequence->is_put = put_sequence(buffer, sequence);
 		count += sequence->is_put ? 1 : 0;
 	}

@@ -16,8 +16,8 @@
 extern Size named_sequences_shmem_size(void);
 extern void named_sequences_shmem_startup(void);
 
-/* Appends an operation WRITESET_NAMED_SEQUENCE for each sequence that the log is to know of; returns how many. */
-extern uint32 named_sequences_put(StringInfo buffer);
+/* Appends an operation WRITESET_NAMED_SEQUENCE for each sequence that the log is to know of; returns how many.  committing: other transactions of this node. */
+extern uint32 named_sequences_put(StringInfo buffer, int committing);
 
 /* The same for one sequence, drawn from or not; false: it was never used. */
 extern bool named_sequence_put(StringInfo buffer, Oid relid);

@@ -77,6 +77,9 @@ typedef struct ProposalOutcome
 extern Size proposal_queue_shmem_size(void);
 extern void proposal_queue_shmem_startup(void);
 
+/* How many proposals this node has, in any state, until their backends have committed.  A hint. */
+extern int	proposal_held_count(void);
+
 /* ---- client backends ---- */
 
 /*
@@ -110,7 +113,6 @@ typedef struct QueuedProposal
 #define PROPOSAL_BATCH 64			/* so many queued ones are proposed at once, whatever is in flight */
 
 extern int	proposal_queued_count(void);
-extern int	proposal_held_count(void);		/* in any state, until their backends have committed */
 extern void proposal_queue_reset_owner(void);	/* worker started: what an earlier worker had PROPOSED is marked lost */
 extern bool proposal_take_queued(QueuedProposal *proposal);	/* oldest QUEUED one -> PROPOSED; its payload stays until … */
 extern void proposal_payload_done(int slot);	/* … here: the core has its copy */
