@@ -216,7 +216,7 @@ SOURCES = $(wildcard src/*.c) \
 	$(wildcard src/cluster/*.c) \
 	$(wildcard src/schema/*.c) \
 	$(wildcard src/consensus/*.c) \
-	$(wildcard src/consensus/core/*.c) \
+	$(filter-out %/crc32c.c,$(wildcard src/consensus/core/*.c)) \
 	$(wildcard src/consensus/journal/*.c) \
 	$(wildcard src/consensus/transport/*.c)
 HEADER_FILES = $(wildcard src/*.h src/*/*.h src/*/*/*.h)

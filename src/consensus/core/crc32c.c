@@ -2,7 +2,7 @@
  * crc32c.c
  *	  CRC-32C, eight bytes per turn of the loop, from constant tables ("slicing by 8", Kounavis and Berry 2005).
  *
- * Process: consensus worker, tests.  Must never know what it sums up.
+ * Process: tests and the simulator.  Must never know what it sums up.
  *
  * Invariants
  *	 1. table[0] is the plain byte table of the reflected polynomial 0x82F63B78; table[k][i] is table[0][i] carried on over k

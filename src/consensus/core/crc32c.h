@@ -1,6 +1,6 @@
 /*
  * crc32c.h
- *	  CRC-32C (Castagnoli) for frames.  The core may not use Postgres' implementation.
+ *	  CRC-32C (Castagnoli) for frames.  The core may not call Postgres, so its host links one of two: crc32c.c, or in the server consensus/frame_checksum.c.
  */
 #ifndef PAXOS_CRC32C_H
 #define PAXOS_CRC32C_H
