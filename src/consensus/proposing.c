@@ -6,6 +6,8 @@
  * most, and nobody wakes this worker for each transaction.  Between machines that are far from each other a round takes longer, and to gather would cost more time than it
  * spares.  There batches overlap, and the more is in flight, the larger they are.
  *
+ * Where a crowd commits and rounds are short, those whose batch has just landed are soon back with their next transactions.  The next batch waits for some of them.
+ *
  * Locks: the proposal queue's spinlock, inside its functions.
  */
 #include "postgres.h"
@@ -21,6 +23,8 @@
 #define PROPOSALS_PER_TURN 512
 #define PROPOSED_BYTES_PER_TURN (1024 * 1024)	/* exceeded by at most one proposal: this node says nothing while it writes them down */
 #define GATHER_US 1000			/* the next batch is gathered at most this long */
+#define CROWD 12				/* transactions that are committing, … */
+#define SHORT_ROUND_US 2000		/* … and the time since their last batch */
 #define OVERLAPPING_BATCHES 4	/* so many, about, are in flight where the quorum is not near */
 
 static int64 batch_taken_us = 0;
@@ -28,7 +32,12 @@ static int64 batch_taken_us = 0;
 static uint32
 size_of_next_batch(const PaxosStatus *status)
 {
-	if (status->outstanding_proposals == 0 || monotonic_us() - batch_taken_us >= GATHER_US)
+	int64		gathered_us = monotonic_us() - batch_taken_us;
+	int			committing = proposal_held_count();
+
+	if (status->outstanding_proposals == 0)
+		return committing >= CROWD && gathered_us < SHORT_ROUND_US ? Min(PROPOSAL_BATCH, committing * 2 / 3) : 1;
+	if (gathered_us >= GATHER_US)
 		return 1;
 	if (reports_quorum_is_near(status))
 		return PROPOSAL_BATCH;
