@@ -21,7 +21,7 @@ typedef struct RecentIndex
 } RecentIndex;
 
 #define BOUNDS 1024				/* few enough for a processor's cache, which the map is far too large for */
-#define PREFETCH_DISTANCE 16	/* in pairs of the ring */
+#define PREFETCH_DISTANCE 16	/* the map's place of the pair that is forgotten so many later is loaded in advance */
 
 #define BIT(mode) (1u << (mode))
 

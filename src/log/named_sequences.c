@@ -39,7 +39,8 @@
 
 #define RESERVED_STEPS 32
 #define STEPS_PER_COMMITTING 8	/* more for each other transaction that is committing, … */
-#define MOST_RESERVED_STEPS 1024	/* … up to this */
+#define MOST_CROWD_STEPS 1000	/* … up to this, … */
+#define MOST_CROWD_SHARE 0.01	/* … and to this part of the numbers that are left: a failover loses the reserve */
 #define MAX_MARKS 256			/* beyond that all are taken for marked */
 #define SHARED_RESERVES 256		/* a sequence has its place by its number, and may lose it to another one */
 
@@ -47,6 +48,7 @@ typedef struct NamedSequence
 {
 	Oid			relid;
 	int64		increment;
+	int64		end;			/* the last number that it can give */
 	int64		reserved;		/* the log has it up to there, as far as this session knows */
 	bool		is_reserved;
 	bool		is_selected;	/* it is in the list of first_selected */
@@ -237,6 +239,7 @@ add_sequence(Form_pg_sequence form, int *capacity)
 	memset(&sequences[sequence_count], 0, sizeof(NamedSequence));
 	sequences[sequence_count].relid = form->seqrelid;
 	sequences[sequence_count].increment = form->seqincrement;
+	sequences[sequence_count].end = form->seqincrement > 0 ? form->seqmax : form->seqmin;
 	sequence_count++;
 }
 
@@ -370,11 +373,19 @@ put_sequence(StringInfo buffer, const NamedSequence *sequence)
 	return is_permanent;
 }
 
+static int64
+crowd_steps(const NamedSequence *sequence, int64 value, int committing)
+{
+	double		steps_left = ((double) sequence->end - (double) value) / (double) sequence->increment;
+	double		steps = Min(committing * STEPS_PER_COMMITTING, MOST_CROWD_STEPS);
+
+	return (int64) Max(0, Min(steps, steps_left * MOST_CROWD_SHARE));
+}
+
 /* Some steps further than it is; the number itself where these would lead over the end. */
 static int64
-reserve(int64 value, int64 increment, int committing)
+reserve(int64 value, int64 increment, int64 steps)
 {
-	int64		steps = Min(RESERVED_STEPS + (int64) committing * STEPS_PER_COMMITTING, MOST_RESERVED_STEPS);
 	int64		distance;
 	int64		goal;
 
@@ -397,7 +408,7 @@ named_sequences_put(StringInfo buffer, int committing)
 
 		if (!sequence_last_value(sequence->relid, &value) || log_has(sequence, value))
 			continue;
-		sequence->put = reserve(value, sequence->increment, committing);
+		sequence->put = reserve(value, sequence->increment, RESERVED_STEPS + crowd_steps(sequence, value, committing));
 		sequence->is_put = put_sequence(buffer, sequence);
 		count += sequence->is_put ? 1 : 0;
 	}

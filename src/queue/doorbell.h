@@ -25,6 +25,7 @@ extern void doorbell_ring(void);
 /* What to wait for; PGINVALID_SOCKET: the latch does it all. */
 extern pgsocket doorbell_descriptor(void);
 
+/* Empties the descriptor, if it has ended the last wait. */
 extern void doorbell_before_wait(void);
 
 /* Since the last wait?  For a worker that polls, for whom nobody needs to write to the descriptor. */

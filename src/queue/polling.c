@@ -15,7 +15,7 @@
 #include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
 
-#define LONGEST_POLL_US 1000
+#define LONGEST_POLL_US 1000	/* of one call, however often the worker prolongs the time: the caller has timeouts to look after */
 #define SHORT_TURN_US 1000		/* what runs for less in place of a polling process is most likely the commit's own work */
 
 bool

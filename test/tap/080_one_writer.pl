@@ -213,18 +213,20 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$_->finish foreach $one, $other;
 }
 
-# ---- many sessions draw at once: the reserve is larger then, and covers all that they have drawn
+# ---- many sessions draw at once: the reserve covers all that they have drawn, and does not use up a sequence that is near its end
 {
 	my $leader = $cluster->wait_for_leader;
 	my ($follower) = $cluster->followers;
 	my ($clients, $each) = (24, 50);
 	my $script = PostgreSQL::Test::Utils::tempdir() . '/crowd.sql';
-	$_->sql('SET default_transaction_read_only = off; CREATE SEQUENCE in_a_crowd') foreach $cluster->nodes;
-	PostgreSQL::Test::Utils::append_to_file($script, "INSERT INTO invoice VALUES ('crowd ' || nextval('in_a_crowd'), 0);\n");
+	$_->sql('SET default_transaction_read_only = off; CREATE SEQUENCE in_a_crowd; CREATE SEQUENCE scarce MAXVALUE 1300') foreach $cluster->nodes;
+	PostgreSQL::Test::Utils::append_to_file($script, "INSERT INTO invoice VALUES ('crowd ' || nextval('in_a_crowd'), nextval('scarce'));\n");
 	ok(PostgreSQL::Test::Utils::run_log([ 'pgbench', '-n', '-c', $clients, '-t', $each, '-f', $script, $leader->connstr('postgres') ]), 'a crowd draws numbers');
 	$cluster->wait_applied;
 	my $ahead = $follower->sql(q{SELECT pg_sequence_last_value('in_a_crowd')}) - $clients * $each;
 	ok($ahead >= 0 && $ahead <= 32 + 8 * $clients, "a follower is past all of them, by $ahead");
+	$ahead = $follower->sql(q{SELECT pg_sequence_last_value('scarce')}) - $clients * $each;
+	ok($ahead >= 0 && $ahead <= 33, "and by $ahead, no more than for one client, where few numbers are left");
 }
 
 # ---- a transaction's sequences are found by its locks, wherever the server keeps those

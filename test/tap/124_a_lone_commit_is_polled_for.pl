@@ -77,6 +77,7 @@ set_clock($now_us);
 # ---- the verdict comes during the poll
 hold_a_commit();
 ok(both_come_to(\&stays_awake), 'the session and the worker poll, and pg_stat_activity shows the wait');
+is($leader->sql(q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM t}), $rows - 1, 'its row is not seen meanwhile');
 kill('CONT', @followers);
 is(answer(), '00000', 'they hear the verdict');
 

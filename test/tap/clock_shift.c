@@ -3,27 +3,17 @@
  *	  LD_PRELOAD: the wall clock of a process is as many seconds ahead as the file CLOCK_SHIFT_FILE says, from one moment to the next.  The monotonic clock is the machine's.
  */
 #define _GNU_SOURCE
-#include <fcntl.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <sys/mman.h>
 #include <sys/time.h>
 #include <time.h>
-#include <unistd.h>
+
+#include "shared_number.h"
 
 static const volatile int64_t *shift;
 
 __attribute__((constructor)) static void
 open_file(void)
 {
-	const char *path = getenv("CLOCK_SHIFT_FILE");
-	int			file = path != NULL ? open(path, O_RDONLY) : -1;
-	void	   *map = file >= 0 ? mmap(NULL, sizeof(*shift), PROT_READ, MAP_SHARED, file, 0) : MAP_FAILED;
-
-	if (map != MAP_FAILED)
-		shift = map;
-	if (file >= 0)
-		close(file);
+	shift = map_shared_number("CLOCK_SHIFT_FILE");
 }
 
 int

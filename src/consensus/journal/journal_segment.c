@@ -23,12 +23,12 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
-#include "port/pg_crc32c.h"
 #include "storage/fd.h"
 
 #include "consensus/journal/journal_segment.h"
 #include "log/chosen_log.h"
 #include "log/log_state_file.h"
+#include "shared/file_bytes.h"
 
 #define SPARE_FILE_NAME "spare"
 #define ZERO_BLOCK_BYTES (128 * 1024)
@@ -38,12 +38,7 @@ static const uint8 zero_block[ZERO_BLOCK_BYTES];
 uint32_t
 segment_crc32c(const void *bytes, size_t length)
 {
-	pg_crc32c	crc;
-
-	INIT_CRC32C(crc);
-	COMP_CRC32C(crc, bytes, length);
-	FIN_CRC32C(crc);
-	return crc;
+	return crc_of(bytes, length);
 }
 
 /* ---- failures ---- */
