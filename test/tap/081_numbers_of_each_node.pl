@@ -73,9 +73,12 @@ all_insert('two nodes, tables with rows');
 
 # ---- a third one joins under load, is removed, and joins again ---------------------------------------------------------
 
+# A node has 8,191 numbers of the smallserial.  The rate keeps the two loads at half of them, however fast the machine is.
+my @for_a_while = ('--time', 8, '--rate', 250);
+
 my $n3 = $cluster->add_instance('n3');
 $n3->{outside} = 1;
-my @clients = start_clients([ '-T', 8 ], $n1, $n2);
+my @clients = start_clients(\@for_a_while, $n1, $n2);
 $cluster->join_node($n3, $n1);
 no_client_has_an_error('while another node joins', @clients);
 all_insert('three nodes');
@@ -91,7 +94,7 @@ $n3->{outside} = 1;
 $n3->sql('SELECT quorum.leave_cluster()', timeout => 60);
 is(increments($n3), '1', 'a node that left has ordinary sequences');
 $n3->sql(q{INSERT INTO ordinary (v) VALUES ('of its own')});
-@clients = start_clients([ '-T', 8 ], $n1, $n2);
+@clients = start_clients(\@for_a_while, $n1, $n2);
 $n3->sql("SELECT quorum.join_cluster('n3', '" . $n3->peer_conninfo . "', via => '" . $n1->peer_conninfo(user => 'quorum_operator') . "', keep_rows => true)", timeout => 120);
 delete $n3->{outside};
 no_client_has_an_error('while it joins again', @clients);
