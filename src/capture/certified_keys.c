@@ -37,7 +37,7 @@
 #include "shared/log_format.h"
 #include "shared/replicated_tables.h"
 
-#define INITIAL_KEYS 32
+#define INITIAL_KEYS 8			/* so the lists of a small transaction fit into the first block of its memory */
 #define VERSION_BITS 16
 
 /* More rows that were locked, or read: the tables as a whole. */

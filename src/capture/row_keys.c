@@ -321,14 +321,17 @@ create_cache(void)
 static TableKeys *
 keys_of(Relation relation)
 {
+	static TableKeys *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
 	Oid			relid = RelationGetRelid(relation);
 	TableKeys  *table;
 	TableKeys	built;
-	bool		found;
+	bool		found = true;
 
 	if (cache == NULL)
 		create_cache();
-	table = hash_search(cache, &relid, HASH_ENTER, &found);
+	if (latest == NULL || latest->relid != relid)
+		latest = hash_search(cache, &relid, HASH_ENTER, &found);
+	table = latest;
 	if (!found)
 		table->context = NULL;
 	if (found && table->valid)

@@ -260,19 +260,19 @@ certifier_put_key(uint8_t *bytes, uint64_t hash, CertifierMode mode, uint32_t ba
 		bytes[9 + i] = (uint8_t) (base_offset >> (24 - 8 * i));
 }
 
-static Key
+/* Without a loop, so that the compiler makes it one load. */
+static inline uint32_t
+read_uint32(const uint8_t *bytes)
+{
+	return (uint32_t) bytes[0] << 24 | (uint32_t) bytes[1] << 16 | (uint32_t) bytes[2] << 8 | bytes[3];
+}
+
+static inline Key
 read_key(const CertifierEntry *entry, uint32_t number)
 {
 	const uint8_t *bytes = entry->keys + (size_t) number * CERTIFIER_KEY_BYTES;
-	uint32_t	base_offset = 0;
-	Key			key = {0, bytes[8], 0};
 
-	for (int i = 0; i < 8; i++)
-		key.hash = key.hash << 8 | bytes[i];
-	for (int i = 0; i < 4; i++)
-		base_offset = base_offset << 8 | bytes[9 + i];
-	key.base = entry->base + base_offset;
-	return key;
+	return (Key) {(uint64_t) read_uint32(bytes) << 32 | read_uint32(bytes + 4), bytes[8], entry->base + read_uint32(bytes + 9)};
 }
 
 /* ---- the verdict ---- */

@@ -168,12 +168,15 @@ create_cache(void)
 static SequencesOfTable *
 sequences_of(Oid relid)
 {
+	static SequencesOfTable *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
 	SequencesOfTable *table;
-	bool		found;
+	bool		found = true;
 
 	if (tables == NULL)
 		create_cache();
-	table = hash_search(tables, &relid, HASH_ENTER, &found);
+	if (latest == NULL || latest->relid != relid)
+		latest = hash_search(tables, &relid, HASH_ENTER, &found);
+	table = latest;
 	if (!found)
 	{
 		table->valid = false;

@@ -275,13 +275,16 @@ create_codecs(void)
 static RelationCodec *
 get_codec(Relation relation)
 {
+	static RelationCodec *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
 	Oid			relid = RelationGetRelid(relation);
 	RelationCodec *codec;
-	bool		found;
+	bool		found = true;
 
 	if (codecs == NULL)
 		create_codecs();
-	codec = hash_search(codecs, &relid, HASH_ENTER, &found);
+	if (latest == NULL || latest->relid != relid)
+		latest = hash_search(codecs, &relid, HASH_ENTER, &found);
+	codec = latest;
 	if (!found)
 	{
 		codec->valid = false;

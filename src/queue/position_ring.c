@@ -140,16 +140,15 @@ set_index(Relation relation, HeapTuple tuple, uint64 index)
 {
 	Datum		values[ATTRIBUTE_COUNT] = {0};
 	bool		nulls[ATTRIBUTE_COUNT] = {false};
-	bool		replaces[ATTRIBUTE_COUNT] = {false};
 	ItemPointerData old_tid = tuple->t_self;
 	ItemPointerData tid;
 	HeapTuple	successor;
 
 	if (RelationGetDescr(relation)->natts != ATTRIBUTE_COUNT)
 		elog(ERROR, "table quorum.position_ring has %d columns", RelationGetDescr(relation)->natts);
+	values[PLACE_ATTRIBUTE - 1] = Int64GetDatum((int64) value_of(relation, tuple, PLACE_ATTRIBUTE));
 	values[INDEX_ATTRIBUTE - 1] = Int64GetDatum((int64) index);
-	replaces[INDEX_ATTRIBUTE - 1] = true;
-	successor = heap_modify_tuple(tuple, RelationGetDescr(relation), values, nulls, replaces);
+	successor = heap_form_tuple(RelationGetDescr(relation), values, nulls);
 	update_heap_row(relation, &old_tid, successor);
 	tid = successor->t_self;
 	heap_freetuple(successor);

@@ -233,6 +233,8 @@ const ReplicatedTable *
 replicated_table_by_id(uint64 table_id)
 {
 	ensure_loaded();
+	if (latest_table != NULL && latest_table->table_id == table_id)
+		return latest_table;
 	return hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
 }
 
