@@ -36,7 +36,7 @@ size_of_next_batch(const PaxosStatus *status)
 	int			committing = proposal_held_count();
 
 	if (status->outstanding_proposals == 0)
-		return committing >= CROWD && gathered_us < SHORT_ROUND_US ? Min(PROPOSAL_BATCH, committing * 2 / 3) : 1;
+		return committing >= CROWD && gathered_us < SHORT_ROUND_US ? Min(PROPOSAL_BATCH, committing * 3 / 4) : 1;
 	if (gathered_us >= GATHER_US)
 		return 1;
 	if (reports_quorum_is_near(status))
