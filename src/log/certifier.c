@@ -5,10 +5,10 @@
  * Must never look at anything but its arguments: every node has to come to the same verdict, at each replay.
  *
  * Invariants
- *	 1. map holds, for each key that is in ring, the highest index that it was put in with; for others nothing.
+ *	 1. map holds, for each key that is in ring, the highest index that it was put in with; for others nothing.  The newest pairs don't count for that yet: see unmapped_count().
  *	 2. Each pair of key and mode that an entry above the floor took effect with is in the ring.
  *	 3. A verdict does not change anything unless it is CERTIFIER_APPLY.
- *	 4. No key has a higher index in the map than its bound says.
+ *	 4. No key has a higher index in the ring than its bound says.
  */
 #include "log/certifier.h"
 
@@ -22,6 +22,7 @@ typedef struct RecentIndex
 
 #define BOUNDS 1024				/* few enough for a processor's cache, which the map is far too large for */
 #define PREFETCH_DISTANCE 16	/* the map's place of the pair that is forgotten so many later is loaded in advance */
+#define MOST_UNMAPPED 8
 
 #define BIT(mode) (1u << (mode))
 
@@ -105,9 +106,26 @@ map_place(const RecentIndexes *recent, uint64_t key)
 	return place;
 }
 
+/* So many of the newest pairs are in the ring alone.  Their places in the map are being loaded: a new key's place is hardly ever in a processor's cache. */
+static uint32_t
+unmapped_count(const RecentIndexes *recent)
+{
+	return recent->capacity > MOST_UNMAPPED ? MOST_UNMAPPED : recent->capacity - 1;
+}
+
+/* Age 0 is the newest.  Its index is 0 if there are not so many yet. */
+static RecentIndex *
+pair_of_age(const RecentIndexes *recent, uint32_t age)
+{
+	return &recent->ring[(recent->put_count - 1 - age) & (recent->capacity - 1)];
+}
+
 static uint64_t
 recent_get(const RecentIndexes *recent, uint64_t key)
 {
+	for (uint32_t age = 0; age < unmapped_count(recent); age++)
+		if (pair_of_age(recent, age)->key == key)
+			return pair_of_age(recent, age)->index;
 	return recent->map[map_place(recent, key)].index;
 }
 
@@ -120,10 +138,18 @@ recent_get_after(const RecentIndexes *recent, uint64_t key, uint64_t base)
 	return index > base ? index : 0;
 }
 
+/* Into the place of the oldest pair, which the map has forgotten. */
 static void
-map_set(RecentIndexes *recent, uint64_t key, uint64_t index)
+recent_append(RecentIndexes *recent, uint64_t key, uint64_t index)
 {
-	recent->map[map_place(recent, key)] = (RecentIndex) {key, index};
+	const RecentIndex *due;
+
+	recent->put_count++;
+	*pair_of_age(recent, 0) = (RecentIndex) {key, index};
+	__builtin_prefetch(&recent->map[key & map_mask(recent)]);
+	due = pair_of_age(recent, unmapped_count(recent));
+	if (due->index != 0)
+		recent->map[map_place(recent, due->key)] = *due;
 	if (index > recent->bounds[key % BOUNDS])
 		recent->bounds[key % BOUNDS] = index;
 }
@@ -156,7 +182,7 @@ recent_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 	RecentIndex *oldest = &recent->ring[recent->put_count & (recent->capacity - 1)];
 	uint64_t	forgotten = 0;
 
-	if (recent_get(recent, key) == index)
+	if (recent_get_after(recent, key, index - 1) == index)
 		return 0;				/* the entry lists it twice */
 	if (recent->put_count >= recent->capacity)
 	{
@@ -168,10 +194,7 @@ recent_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 		if (recent->map[place].index == oldest->index)
 			map_delete(recent, place);
 	}
-	recent->put_count++;
-	oldest->key = key;
-	oldest->index = index;
-	map_set(recent, key, index);
+	recent_append(recent, key, index);
 	return forgotten;
 }
 
@@ -216,12 +239,9 @@ certifier_refill_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 	uint64_t	previous = recent->ring[(recent->put_count - 1) & (recent->capacity - 1)].index;
 	RecentIndex *pair = &recent->ring[recent->put_count & (recent->capacity - 1)];
 
-	if (index == 0 || index < previous || pair->index != 0 || recent_get(recent, key) == index)
+	if (index == 0 || index < previous || pair->index != 0 || recent_get_after(recent, key, index - 1) == index)
 		return false;
-	recent->put_count++;
-	pair->key = key;
-	pair->index = index;
-	map_set(recent, key, index);
+	recent_append(recent, key, index);
 	return true;
 }
 
