@@ -137,10 +137,16 @@ list_free_sequences(void)
 
 static bool holds_free_sequence;	/* while the locks are visited */
 
-static void
-note_locked_relation(Oid relid)
+static bool
+is_free_sequence(Oid relid)
 {
-	holds_free_sequence |= sorted_list_has(free_sequences, relid);
+	return sorted_list_has(free_sequences, relid);
+}
+
+static void
+note_free_sequence(Oid relid)
+{
+	holds_free_sequence = true;
 }
 
 /* nextval() and setval() keep their lock to the end of the transaction. */
@@ -151,7 +157,7 @@ has_drawn_from_free_sequence(void)
 		list_free_sequences();
 	holds_free_sequence = false;
 	if (free_sequences != NIL)
-		own_locks_visit(RowExclusiveLock, note_locked_relation);
+		own_locks_visit(RowExclusiveLock, is_free_sequence, note_free_sequence);
 	return holds_free_sequence;
 }
 

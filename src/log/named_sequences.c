@@ -298,6 +298,12 @@ list_sequences(void)
 
 /* ---- which of them a transaction has to do with ---- */
 
+static bool
+is_sequence(Oid relid)
+{
+	return find_sequence(relid) != NULL;
+}
+
 static void
 select_sequence(Oid relid)
 {
@@ -322,7 +328,7 @@ select_drawn(void)
 {
 	select_none();
 	if (sequences != NULL)
-		own_locks_visit(RowExclusiveLock, select_sequence);
+		own_locks_visit(RowExclusiveLock, is_sequence, select_sequence);
 }
 
 static void

@@ -19,32 +19,32 @@
 #include "shared/own_locks.h"
 
 static void
-visit_if_held(Oid relid, LOCKMODE mode, void (*visit) (Oid relid))
+visit_if_held(Oid relid, LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid))
 {
 	LOCKTAG		tag;
 
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	if (lock_is_held(&tag, mode))
+	if (counts(relid) && lock_is_held(&tag, mode))
 		visit(relid);
 }
 
 static void
-visit_partition(int partition, LOCKMODE mode, void (*visit) (Oid relid))
+visit_partition(int partition, LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid))
 {
 	LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
 	for (PROCLOCK *own = next_own_lock(partition, NULL); own != NULL; own = next_own_lock(partition, own))
 		if (own->tag.myLock->tag.locktag_type == LOCKTAG_RELATION)
-			visit_if_held(own->tag.myLock->tag.locktag_field2, mode, visit);
+			visit_if_held(own->tag.myLock->tag.locktag_field2, mode, counts, visit);
 	LWLockRelease(LockHashPartitionLockByIndex(partition));
 }
 
 void
-own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid))
+own_locks_visit(LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid))
 {
 	for (int slot = 0; slot < FAST_PATH_SLOTS; slot++)
 		if (OidIsValid(MyProc->fpRelId[slot]))
-			visit_if_held(MyProc->fpRelId[slot], mode, visit);
+			visit_if_held(MyProc->fpRelId[slot], mode, counts, visit);
 	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
 		if (next_own_lock(partition, NULL) != NULL)	/* what comes into an empty list now was in a slot */
-			visit_partition(partition, mode, visit);
+			visit_partition(partition, mode, counts, visit);
 }

@@ -11,8 +11,8 @@
 
 /*
  * Calls `visit` for each relation of this database that the process has locked in exactly that mode, for some more than once.  Also while a transaction aborts.
- * `visit` may run under a lock of the lock manager: it must be short, and must neither fail nor look at catalogs.
+ * Only for those that `counts` accepts, which is asked before the lock is looked up.  Both may run under a lock of the lock manager: they must be short, and must neither fail nor look at catalogs.
  */
-extern void own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid));
+extern void own_locks_visit(LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid));
 
 #endif							/* QUORUM_OWN_LOCKS_H */
