@@ -5,7 +5,7 @@
  * Must never look at anything but its arguments: every node has to come to the same verdict, at each replay.
  *
  * Invariants
- *	 1. map holds, for each key that is in ring, the highest index that it was put in with; for others nothing.  The newest pairs don't count for that yet: see unmapped_count().
+ *	 1. map covers all pairs of ring but the newest unmapped_count().  For each key among them it holds the highest index; for others nothing.
  *	 2. Each pair of key and mode that an entry above the floor took effect with is in the ring.
  *	 3. A verdict does not change anything unless it is CERTIFIER_APPLY.
  *	 4. No key has a higher index in the ring than its bound says.
@@ -22,7 +22,7 @@ typedef struct RecentIndex
 
 #define BOUNDS 1024				/* few enough for a processor's cache, which the map is far too large for */
 #define PREFETCH_DISTANCE 16	/* the map's place of the pair that is forgotten so many later is loaded in advance */
-#define MOST_UNMAPPED 8
+#define MOST_UNMAPPED 8			/* a new pair is written into the map so many pairs later */
 
 #define BIT(mode) (1u << (mode))
 
@@ -138,7 +138,7 @@ recent_get_after(const RecentIndexes *recent, uint64_t key, uint64_t base)
 	return index > base ? index : 0;
 }
 
-/* Into the place of the oldest pair, which the map has forgotten. */
+/* Overwrites the ring's oldest pair.  The caller has taken that out of the map. */
 static void
 recent_append(RecentIndexes *recent, uint64_t key, uint64_t index)
 {

@@ -11,7 +11,8 @@
 
 /*
  * Calls `visit` for each relation of this database that the process has locked in exactly that mode, for some more than once.  Also while a transaction aborts.
- * Only for those that `counts` accepts, which is asked before the lock is looked up.  Both may run under a lock of the lock manager: they must be short, and must neither fail nor look at catalogs.
+ * It skips relations for which `counts` is false, without looking up their locks.
+ * Both functions may run under a lock of the lock manager: they must be short, and must neither fail nor look at catalogs.
  */
 extern void own_locks_visit(LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid));
 
