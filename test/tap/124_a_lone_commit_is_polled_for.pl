@@ -103,10 +103,21 @@ ok(both_come_to(\&is_asleep), 'with quorum.poll_for_commits off both sleep at on
 kill('CONT', @followers);
 is(answer(), '00000', 'and the commit succeeds');
 
+# ---- the node dies during the poll
+$leader->sql('ALTER SYSTEM RESET quorum.poll_for_commits');
+$leader->sql('SELECT pg_reload_conf()');
+QuorumCluster::wait_until('the reload', sub { $leader->sql('SHOW quorum.poll_for_commits') eq 'on' }, 30);
+hold_a_commit();
+ok(both_come_to(\&stays_awake), 'with the setting on they poll again');
+$leader->kill9;
 set_clock(0);
-$session->quit;
-$cluster->wait_for_leader;
-is($leader->sql('SELECT count(*) FROM t'), $rows, 'all rows are there, that of the cancelled commit too');
+ok(eval { $leader->wait_for_remains; 1 }, 'they end when their postmaster is killed');
+kill('CONT', @followers);
+eval { $session->quit };	# psql may have ended with its server
+
+my $count = $cluster->wait_for_leader->sql('SELECT count(*) FROM t');
+ok($count == $rows || $count == $rows - 1, 'the others have all rows, that of the cancelled commit too; only the last one is in doubt') or diag("$count of $rows");
+$leader->start;
 $cluster->assert_same_digest('t');
 $cluster->cleanup;
 done_testing();
