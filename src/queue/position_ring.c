@@ -21,7 +21,6 @@
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "storage/bufmgr.h"
-#include "storage/smgr.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -29,6 +28,7 @@
 
 #include "compat.h"
 #include "queue/position_ring.h"
+#include "shared/table_pages.h"
 
 #define PLACE_ATTRIBUTE 1
 #define INDEX_ATTRIBUTE 2
@@ -75,21 +75,12 @@ value_of(Relation relation, HeapTuple tuple, int attribute)
 	return is_null ? 0 : (uint64) DatumGetInt64(value);
 }
 
-/* Mostly without a system call.  The length that this process saw last is never too high: who shortens a table holds its lock until all are told. */
-static bool
-has_page(Relation relation, BlockNumber page)
-{
-	BlockNumber seen = RelationGetSmgr(relation)->smgr_cached_nblocks[MAIN_FORKNUM];
-
-	return (seen != InvalidBlockNumber && page < seen) || page < RelationGetNumberOfBlocks(relation);
-}
-
 /* On success the buffer is pinned. */
 static bool
 fetch_known(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
 {
 	position_get_ring_tid(place, &tuple->t_self);
-	if (!ItemPointerIsValid(&tuple->t_self) || !has_page(relation, ItemPointerGetBlockNumber(&tuple->t_self)) ||
+	if (!ItemPointerIsValid(&tuple->t_self) || !table_has_page(relation, ItemPointerGetBlockNumber(&tuple->t_self)) ||
 		!heap_fetch(relation, SnapshotSelf, tuple, buffer, false))
 		return false;
 	if (value_of(relation, tuple, PLACE_ATTRIBUTE) == place)

@@ -1,0 +1,92 @@
+# A follower tries the place where it found a row last time, before it asks the index (src/apply/quick_update.c).  Here rows leave their places in all ways that
+# there are, and other rows take them.  Each update must still reach its own row.
+use strict;
+use warnings;
+use FindBin;
+use lib $FindBin::Bin;
+use QuorumCluster;
+use Test::More;
+
+use constant ROWS => 500;
+
+my $cluster = QuorumCluster->new(nodes => 2, conf => "autovacuum = off\nquorum.check_interval = 0");
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+
+# Keys differ in their second column only, which is no value of fixed length.
+$leader->sql(q{
+	CREATE TABLE t (v int NOT NULL, tenant int, name text, PRIMARY KEY (tenant, name)) WITH (fillfactor = 30);
+	SELECT quorum.replicate('t')});
+
+sub apply
+{
+	my ($sql) = @_;
+	$leader->sql($sql);
+	$cluster->wait_applied;
+	return;
+}
+
+sub insert
+{
+	my ($first, $last) = @_;
+	return apply("INSERT INTO t SELECT 1000 * i, -1, 'n' || i FROM generate_series($first, $last) AS i");
+}
+
+# A follower that cannot apply the update stops, and the wait for it fails.
+sub check_update
+{
+	my ($where, $name) = @_;
+	my $rows = q{SELECT string_agg(name || '=' || v, ' ' ORDER BY name) FROM t};
+	my $has_come = eval { apply("UPDATE t SET v = v + 1 WHERE $where"); 1 };
+
+	return ok($has_come && $follower->sql($rows) eq $leader->sql($rows), $name);
+}
+
+sub place_of { my ($name) = @_; return $follower->sql("SELECT ctid FROM t WHERE name = '$name'"); }
+sub pages { return $follower->sql(q{SELECT pg_relation_size('t') / 8192}); }
+
+# ---- another row has the place
+insert(1, 1);
+my $place = place_of('n1');
+check_update('true', 'a row is updated');
+apply('DELETE FROM t');
+$follower->sql('VACUUM (TRUNCATE off, INDEX_CLEANUP on) t');
+insert(2, 2);
+is(place_of('n2'), $place, 'another row has taken its place');
+insert(1, 1);
+check_update(q{name = 'n1'}, 'the row at a known place has another key');
+
+# ---- the row's dead version has it
+apply(q{DELETE FROM t WHERE name = 'n1'});
+insert(1, 1);
+check_update(q{name = 'n1'}, 'the row at a known place is dead');
+
+# ---- the table is shorter
+insert(3, ROWS);
+check_update('true', 'all rows are updated');
+check_update('true', 'and once more');
+my $before = pages();
+apply('DELETE FROM t');
+$follower->sql('VACUUM (INDEX_CLEANUP on) t');
+insert(ROWS, ROWS);
+cmp_ok(pages(), '<', $before, 'VACUUM has cut off pages');
+check_update('true', 'a known place is behind the end of the table');
+
+# ---- the table is written anew
+insert(1, ROWS - 1);
+check_update('true', 'all rows are updated again');
+$follower->sql('CLUSTER t USING t_pkey');
+check_update('true', 'CLUSTER has moved the rows');
+apply(q{BEGIN; TRUNCATE t; INSERT INTO t SELECT i, -1, 'n' || i FROM generate_series(500, 400, -1) AS i; UPDATE t SET v = v + 1; COMMIT});
+check_update('true', 'TRUNCATE and updates share a transaction');
+
+# ---- rows exchange their keys
+apply(q{
+	BEGIN;
+	UPDATE t SET name = 'between' WHERE name = 'n400';
+	UPDATE t SET name = 'n400' WHERE name = 'n401';
+	UPDATE t SET name = 'n401' WHERE name = 'between';
+	COMMIT});
+check_update(q{name = 'n400'}, 'two rows have exchanged their keys');
+
+done_testing();
