@@ -1,5 +1,5 @@
-# A follower tries the place where it found a row last time, before it asks the index (src/apply/quick_update.c).  Here rows leave their places in all ways that
-# there are, and other rows take them.  Each update must still reach its own row.
+# A follower tries the place where it found a row last time, before it asks the index (src/apply/quick_update.c).  Here rows are deleted, moved or given
+# another key, and other rows take their places.  Each update must still reach its own row.
 use strict;
 use warnings;
 use FindBin;
