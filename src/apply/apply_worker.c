@@ -753,17 +753,9 @@ is_time_to_apply(void)
 
 /* -1: until the latch is set. */
 static long
-wait_timeout_ms(long statistics_ms)
+wait_timeout_ms(void)
 {
-	long		timeout_ms = statistics_ms > 0 ? statistics_ms : -1;
-
-	if (state.retry_delay_ms > 0)
-	{
-		long		retry_ms = Max(0, -ms_since(state.retry_at)) + 1;
-
-		timeout_ms = timeout_ms < 0 ? retry_ms : Min(timeout_ms, retry_ms);
-	}
-	return timeout_ms;
+	return state.retry_delay_ms > 0 ? Max(0, -ms_since(state.retry_at)) + 1 : -1;
 }
 
 /*
@@ -793,7 +785,7 @@ apply_loop(void)
 		if (is_time_to_apply() && try_to_go_on())
 			continue;
 		lock_checks_stop();
-		timeout_ms = wait_timeout_ms(pgstat_report_stat(false));
+		timeout_ms = worker_report_statistics(wait_timeout_ms());
 		pgstat_report_activity(STATE_IDLE, NULL);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0),
 						 timeout_ms, quorum_wait(WAIT_APPLY_MAIN));

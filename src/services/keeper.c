@@ -555,7 +555,7 @@ quorum_keeper_main(Datum argument)
 			ConfigReloadPending = false;
 			ProcessConfigFile(PGC_SIGHUP);
 		}
-		pause_ms = one_turn(&is_ready, &ended_looks, &swept_us);
+		pause_ms = worker_report_statistics(one_turn(&is_ready, &ended_looks, &swept_us));
 		pgstat_report_activity(STATE_IDLE, NULL);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms, quorum_wait(WAIT_KEEPER_MAIN));
 	}

@@ -8,6 +8,7 @@
 
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "port/pg_bitutils.h"
 #include "storage/pmsignal.h"
 #include "utils/guc.h"
@@ -20,6 +21,7 @@
 
 #define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
 #define FIRST_PATIENCE_MS 60000	/* the first one waits until recovery is finished, as clients do */
+#define STATISTICS_DELAY_MS 1000	/* the server takes them no more often */
 
 const char *const worker_names[WORKER_COUNT] = {
 	[WORKER_CONSENSUS] = "quorum consensus",
@@ -54,6 +56,22 @@ worker_fix_settings(const char *isolation)
 	SetConfigOption("row_security", "off", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("quorum.read_consistency", "local", PGC_USERSET, PGC_S_OVERRIDE);
 	SetConfigOption("idle_in_transaction_session_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+/* The server measures its delay by the end of the last transaction.  So for a worker that has nothing more to do it never runs out, and the report must be forced. */
+long
+worker_report_statistics(long sleep_ms)
+{
+	static int64 held_back_since = 0;
+
+	if (pgstat_report_stat(held_back_since != 0 && ms_since(held_back_since) >= STATISTICS_DELAY_MS) == 0)
+	{
+		held_back_since = 0;
+		return sleep_ms;
+	}
+	if (held_back_since == 0)
+		held_back_since = monotonic_us();
+	return sleep_ms < 0 ? STATISTICS_DELAY_MS : Min(sleep_ms, STATISTICS_DELAY_MS);
 }
 
 void

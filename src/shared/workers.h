@@ -28,6 +28,12 @@ extern void worker_describe(BackgroundWorker *worker, const char *name, const ch
 /* For one that reads and writes tables: no setting of the server, the database or the role changes what its statements do. */
 extern void worker_fix_settings(const char *isolation);
 
+/*
+ * For one that writes tables, between its transactions: tells the server's statistics, by which autovacuum goes.  Takes the time for which the caller is about to
+ * sleep (-1: no limit), and returns a shorter one if something is left to tell.
+ */
+extern long worker_report_statistics(long sleep_ms);
+
 /* By each worker that is started with the server, first of all. */
 extern void worker_note_started(QuorumWorker number);
 
