@@ -45,10 +45,26 @@ sub check_update
 sub place_of { my ($name) = @_; return $follower->sql("SELECT ctid FROM t WHERE name = '$name'"); }
 sub pages { return $follower->sql(q{SELECT pg_relation_size('t') / 8192}); }
 
-# ---- another row has the place
+# Of the follower's primary key, once its statistics tell of that many updates.
+sub index_scans_after
+{
+	my ($updates) = @_;
+	my $of_table = q{FROM pg_stat_user_tables WHERE relname = 't'};
+
+	QuorumCluster::wait_until("$updates updates to be counted", sub { $follower->sql("SELECT n_tup_upd $of_table") == $updates });
+	return $follower->sql("SELECT idx_scan $of_table");
+}
+
+# ---- a row stays where it is
 insert(1, 1);
 my $place = place_of('n1');
 check_update('true', 'a row is updated');
+my $scans = index_scans_after(1);
+cmp_ok($scans, '>', 0, 'the index leads to it');
+check_update('true', 'it is updated again');
+is(index_scans_after(2), $scans, 'without the index');
+
+# ---- another row has the place
 apply('DELETE FROM t');
 $follower->sql('VACUUM (TRUNCATE off, INDEX_CLEANUP on) t');
 insert(2, 2);
@@ -88,5 +104,11 @@ apply(q{
 	UPDATE t SET name = 'n401' WHERE name = 'between';
 	COMMIT});
 check_update(q{name = 'n400'}, 'two rows have exchanged their keys');
+
+# ---- keys are stored compressed, and differ in their last letter
+apply(q{INSERT INTO t SELECT i, -1, repeat('long', 1000) || i FROM generate_series(1, 2) AS i});
+is($follower->sql(q{SELECT count(pg_column_compression(name)) FROM t}), 2, 'two keys are stored compressed');
+check_update(q{name LIKE 'long%'}, 'their rows are updated');
+check_update(q{name LIKE 'long%2'}, 'and one of them once more');
 
 done_testing();
