@@ -34,6 +34,7 @@
 #include "queue/position_ring.h"
 #include "queue/proposal_queue.h"
 #include "queue/turn.h"
+#include "shared/table_pages.h"
 
 #define APPLIED_INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
@@ -71,7 +72,7 @@ static bool
 fetch_by_tid(Relation relation, HeapTuple tuple, Buffer *buffer)
 {
 	return position_get_tid(&tuple->t_self) &&
-		ItemPointerGetBlockNumber(&tuple->t_self) < RelationGetNumberOfBlocks(relation) &&
+		table_has_page(relation, ItemPointerGetBlockNumber(&tuple->t_self)) &&
 		heap_fetch(relation, SnapshotSelf, tuple, buffer, false);
 }
 
@@ -319,7 +320,7 @@ newest_is_visible(Relation relation, Snapshot snapshot, uint64 *index)
 	bool		visible;
 
 	if (!position_get_tid(&tuple.t_self) ||
-		ItemPointerGetBlockNumber(&tuple.t_self) >= RelationGetNumberOfBlocks(relation) ||
+		!table_has_page(relation, ItemPointerGetBlockNumber(&tuple.t_self)) ||
 		!heap_fetch(relation, SnapshotAny, &tuple, &buffer, false))
 		return false;
 	visible = is_visible(&tuple, snapshot, buffer);
