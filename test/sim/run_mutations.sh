@@ -92,12 +92,13 @@ try_schedules()
 	fi
 }
 
-# The schedules that took long to find.
+# The schedules that took long to find.  One that has served again stays.
 remember_seeds()
 {
 	local name
 	for name in "${names[@]}"
 	do
+		! grep -q "is caught after 1 schedules" "$work/results/$name" || continue
 		sed -i "/^$name /d" "$here/mutations/seeds"
 		sed -n "s/^ok - mutation $name is caught after [0-9][0-9][0-9][0-9]* schedules .*SEED=\([0-9]*\))$/$name \1/p" "$work/results/$name" >>"$here/mutations/seeds"
 	done
