@@ -48,7 +48,8 @@ build_and_run_unit_tests()
 	do
 		compile_unit -o "$tree/$test" "$work/unit_tests/$test.o" "${objects[@]}" >"$tree/build.log" 2>&1 || return 2
 		# A test computes for a few seconds; a search may never end in a map that is full.  Processor time, of which a busy machine takes more, so that is no finding.
-		{ (ulimit -t 30; exec "$tree/$test" 2>&1) >"$tree/run.log"; } 2>/dev/null || return 1	# the shell need not say who was killed
+		# After its first failure nobody listens any more, which ends it.
+		{ (ulimit -t 30; exec "$tree/$test" 2>&1) | sed '/^not ok/q' >"$tree/run.log"; } 2>/dev/null || return 1	# the shell need not say who was killed
 	done
 }
 
