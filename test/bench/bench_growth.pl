@@ -4,11 +4,12 @@
 #	bench_growth.pl <folder for data>
 #
 # Each client updates a random row of a table, on the leader, on a plain server and under synchronous replication, in turns.  Large tables cost each server
-# more, as fewer of their pages are in its cache; so the three stand side by side.  What counts is processor time, of all nodes together.
+# more, as fewer of their pages are in its cache; so the three stand side by side.  What counts is processor time, of all nodes together; that of pg_quorum
+# is also given by kind of process.
 #
 # Then a follower is stopped while clients write, and started again when they have ended: how long it takes to catch up, beside how long they wrote.
 #
-# Environment: BENCH_ROWS ("10000 1000000 10000000"), BENCH_SECONDS (6), BENCH_REPEAT (3), BENCH_CLIENTS (16); BENCH_AWAY_SECONDS (60) with 64 clients;
+# Environment: BENCH_ROWS ("10000 1000000 10000000"), BENCH_SECONDS (6), BENCH_REPEAT (7), BENCH_CLIENTS (16); BENCH_AWAY_SECONDS (60) with 64 clients;
 # BENCH_SETTINGS, for a cache that holds the tables.
 use strict;
 use warnings;
@@ -22,7 +23,7 @@ use constant CLIENTS_MEANWHILE => 64;
 use_folder(shift or die "usage: bench_growth.pl <folder for data>\n");
 my @sizes = split ' ', $ENV{BENCH_ROWS} || '10000 1000000 10000000';
 my $seconds = $ENV{BENCH_SECONDS} || 6;
-my $repeat = $ENV{BENCH_REPEAT} || 3;
+my $repeat = $ENV{BENCH_REPEAT} || 7;
 my $clients = $ENV{BENCH_CLIENTS} || 16;
 my $away_seconds = $ENV{BENCH_AWAY_SECONDS} || 60;
 my @systems = qw(plain sync quorum);
@@ -72,28 +73,48 @@ sub update
 		$count, $duration, $script, $folder, $instances{ $head{$system} }{port})));
 }
 
+# Microseconds of processor time for one UPDATE, by kind of process.
 sub cost
 {
 	my ($system, $rows) = @_;
 	my $result = measure_cpu($system, sub { update($system, $rows, $clients, $seconds) });
-	return sum(values %{ $result->{cpu} }) * 1e6 / $result->{transactions};
+	return { map { $_ => $result->{cpu}{$_} * 1e6 / $result->{transactions} } keys %{ $result->{cpu} } };
 }
 
-sub compare_sizes
+# Of one system.  Only the given kinds of processes count; without any, all do.
+sub print_line
 {
-	my %costs;
-	foreach my $round (1 .. $repeat)
-	{
-		foreach my $rows ($round % 2 ? @sizes : reverse @sizes)
-		{
-			push @{ $costs{$_}{$rows} }, cost($_, $rows) foreach $round % 2 ? @systems : reverse @systems;
-		}
-	}
-	print "Processor time of an UPDATE in microseconds, $clients clients, median of $repeat:\n\n| rows | plain | synchronous replication | pg_quorum |\n|---|---|---|---|\n";
+	my ($name, $rounds, @kinds) = @_;
+	my $part = sub { my ($cost) = @_; return sum(@kinds ? @$cost{@kinds} : values %$cost) };
+	my @cells;
 	foreach my $rows (@sizes)
 	{
-		printf "| %d | %.0f | %.0f | %.0f |\n", $rows, map { median(@{ $costs{$_}{$rows} }) } @systems;
+		my $ratio = median(map { $part->($_->{$rows}) / $part->($_->{ $sizes[0] }) } @$rounds);
+		push @cells, sprintf('%.0f', median(map { $part->($_->{$rows}) } @$rounds)) . ($rows == $sizes[0] ? '' : sprintf(' (%.2f)', $ratio));
 	}
+	print '| ', join(' | ', $name, @cells), " |\n";
+	return;
+}
+
+# The sizes of one system follow each other, so a slow moment of the machine is one for all of them.
+sub compare_sizes
+{
+	my %rounds;
+	foreach my $round (1 .. $repeat)
+	{
+		foreach my $system (@systems)
+		{
+			push @{ $rounds{$system} }, { map { $_ => cost($system, $_) } $round % 2 ? @sizes : reverse @sizes };
+		}
+	}
+	print "Processor time of an UPDATE in microseconds, $clients clients, and its ratio to the smallest table in the same round; medians of $repeat:\n\n";
+	print '| ', join(' | ', 'rows', @sizes), " |\n", '|---' x (@sizes + 1), "|\n";
+	print_line('plain', $rounds{plain});
+	print_line('synchronous replication', $rounds{sync});
+	print_line('pg_quorum', $rounds{quorum});
+	print_line('of that: sessions', $rounds{quorum}, 'client backends');
+	print_line('apply workers', $rounds{quorum}, 'quorum apply');
+	print_line('consensus workers', $rounds{quorum}, 'quorum consensus');
 	print "\n";
 	return;
 }
