@@ -83,8 +83,8 @@ define_timings(void)
 							&quorum_commit_timeout_ms, 10000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomBoolVariable("quorum.poll_for_commits",
-							 "While commits come one at a time and within a millisecond, their session and the consensus worker poll instead of sleeping.",
-							 "That client commits faster, and up to two processors that would be idle are busy.",
+							 "While a few clients commit close behind each other, the consensus worker polls instead of sleeping, and so does a lone client's session.",
+							 "They commit faster, and up to two processors that would be idle are busy.",
 							 &quorum_poll_for_commits, true,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_grace_period",

@@ -4,12 +4,13 @@
  */
 #include "consensus/poll_rule.h"
 
-#define POLL_US 1000			/* after a proposal: for its verdict, and for the next one */
+#define POLL_US 2000			/* after a proposal: for its verdict, and for the next one */
+#define FEW 16					/* transactions that are committing */
 
 #define LEAST_SCORE 16
 #define HIGHEST_SCORE 32
 #define LATE_PENALTY 2
-#define OVERLAP_PENALTY 8
+#define CROWD_PENALTY 8
 
 #define WINDOW_US 100000		/* the period of a container's processor quota */
 #define MOST_LOST_US 25000		/* in a window, by the worker and the session together: about what polling gains */
@@ -18,18 +19,16 @@
 #define LONGEST_REST_US 6400000
 #define CALM_US 1000000			/* a loss that comes so long after a rest has another cause */
 
-static void
-keep_score(PollRule *rule, int64_t now_us, bool is_alone)
+static int
+next_score(int score, bool are_too_many, bool is_late)
 {
-	if (!is_alone)
-		rule->score -= OVERLAP_PENALTY;
-	else if (now_us - rule->proposed_us > POLL_US)
-		rule->score -= LATE_PENALTY;
-	else if (rule->score < HIGHEST_SCORE)
-		rule->score++;
-	if (rule->score < 0)
-		rule->score = 0;
-	rule->proposed_us = now_us;
+	if (are_too_many)
+		score -= CROWD_PENALTY;
+	else if (is_late)
+		score -= LATE_PENALTY;
+	else if (score < HIGHEST_SCORE)
+		score++;
+	return score < 0 ? 0 : score;
 }
 
 static void
@@ -56,10 +55,20 @@ weigh_loss(PollRule *rule, int64_t now_us, uint64_t lost_us)
 	}
 }
 
-int64_t
-poll_rule_run(PollRule *rule, int64_t now_us, bool is_alone, uint64_t lost_us)
+static int64_t
+end_of_poll(const PollRule *rule, int64_t now_us, int score)
 {
-	keep_score(rule, now_us, is_alone);
+	return score >= LEAST_SCORE && now_us >= rule->rest_ends_us ? now_us + POLL_US : 0;
+}
+
+PollTimes
+poll_rule_run(PollRule *rule, int64_t now_us, int committing, uint64_t lost_us)
+{
+	bool		is_late = now_us - rule->proposed_us > POLL_US;
+
+	rule->proposed_us = now_us;
+	rule->worker_score = next_score(rule->worker_score, committing > FEW, is_late);
+	rule->session_score = next_score(rule->session_score, committing > 1, is_late);
 	weigh_loss(rule, now_us, lost_us);
-	return rule->score >= LEAST_SCORE && now_us >= rule->rest_ends_us ? now_us + POLL_US : 0;
+	return (PollTimes) {.worker_us = end_of_poll(rule, now_us, rule->worker_score), .session_us = end_of_poll(rule, now_us, rule->session_score)};
 }

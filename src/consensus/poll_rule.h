@@ -2,8 +2,8 @@
  * poll_rule.h
  *	  When is it worth polling for a commit (queue/polling.h)?
  *
- * It is while commits come one at a time and close behind each other.  Then a client waits for nothing else, and the processors would be idle.  Where commits overlap there is
- * other work for them.  Where commits are far apart, or the quorum is far away, a poll would end in vain.
+ * It is while a few clients commit close behind each other.  Then they all wait for the consensus worker, and the processors would be idle.  A session polls, too, only if it is
+ * alone: several would take the processors from each other.  A crowd leaves none idle.  Where commits are far apart, or the quorum is far away, a poll would end in vain.
  *
  * Who polls lets others run first.  Beside a program that always computes that costs a whole time slice, and a container's quota is used up sooner.  Both show as time
  * without a processor.  Then polling rests, and longer each time.
@@ -20,17 +20,22 @@
 typedef struct PollRule
 {
 	int64_t		proposed_us;	/* the last time */
-	int			score;			/* grows with each proposal that a poll would have met, within bounds */
+	int			worker_score;	/* grows with each batch that a poll would have met, within bounds */
+	int			session_score;	/* the same, for batches of one */
 	int64_t		window_began_us;	/* the current window of time; lost_us is of its beginning */
 	uint64_t	lost_us;
 	int64_t		rest_us;		/* the length of the last rest, … */
 	int64_t		rest_ends_us;	/* … and its end */
 } PollRule;
 
-/*
- * For each batch that is proposed.  is_alone: it is one proposal, and no other transaction of this node is committing.  lost_us: for how long polling processes have had no processor, in sum.
- * Returns until when to poll; 0: not at all.
- */
-extern int64_t poll_rule_run(PollRule *rule, int64_t now_us, bool is_alone, uint64_t lost_us);
+/* Until when each is to poll; 0: not at all. */
+typedef struct PollTimes
+{
+	int64_t		worker_us;
+	int64_t		session_us;
+} PollTimes;
+
+/* For each batch that is proposed.  committing: transactions of this node, with those of the batch.  lost_us: for how long polling processes have had no processor, in sum. */
+extern PollTimes poll_rule_run(PollRule *rule, int64_t now_us, int committing, uint64_t lost_us);
 
 #endif							/* QUORUM_POLL_RULE_H */

@@ -108,9 +108,12 @@ static void
 note_batch(void)
 {
 	static PollRule rule;
+	PollTimes	times = {0};
 
 	batch_taken_us = monotonic_us();
-	polling_go_on_until(quorum_poll_for_commits ? poll_rule_run(&rule, batch_taken_us, proposal_held_count() == 1, polling_lost_us()) : 0);
+	if (quorum_poll_for_commits)
+		times = poll_rule_run(&rule, batch_taken_us, proposal_held_count(), polling_lost_us());
+	polling_go_on_until(times.worker_us, times.session_us);
 }
 
 /*

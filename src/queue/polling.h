@@ -11,16 +11,16 @@
 
 #include "postgres.h"
 
-/* True: has_come() said so.  False: the caller is to sleep; at once where nobody is to poll, else within a millisecond. */
-extern bool polling_wait(bool (*has_come) (void *argument), void *argument);
-
-/* Until the own latch is set. */
+/* A session, until its latch is set.  It returns at once if sessions are not to poll, else within milliseconds. */
 extern void polling_wait_for_latch(uint32 wait_event);
 
 /* ---- consensus worker ---- */
 
-/* In monotonic_us(); 0: nobody is to poll. */
-extern void polling_go_on_until(int64 until_us);
+/* True: has_come() said so.  False: it is to sleep for what is left of its timeout (-1: none). */
+extern bool polling_wait(bool (*has_come) (void *argument), void *argument, long timeout_ms);
+
+/* In monotonic_us(); 0: not at all. */
+extern void polling_go_on_until(int64 worker_us, int64 session_us);
 
 /* For how long polling processes have been kept from running, in sum. */
 extern uint64 polling_lost_us(void);

@@ -76,7 +76,8 @@ shmem_startup(void)
 		pg_atomic_init_u64(&QuorumShmem->journal_sync_began, 0);
 		pg_atomic_init_u64(&QuorumShmem->journal_sync_ended, 0);
 		pg_atomic_init_u64(&QuorumShmem->journal_sync_lately_us, 0);
-		pg_atomic_init_u64(&QuorumShmem->poll_until_us, 0);
+		pg_atomic_init_u64(&QuorumShmem->worker_polls_until_us, 0);
+		pg_atomic_init_u64(&QuorumShmem->session_polls_until_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->poll_lost_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->wal_writer_woken_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->wal_writer_woken_at, 0);

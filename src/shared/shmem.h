@@ -219,7 +219,8 @@ typedef struct QuorumShared
 	pg_atomic_uint64 journal_sync_ended;	/* the last one */
 	pg_atomic_uint64 journal_sync_lately_us;	/* how long one takes; a long one fades with those that follow */
 
-	pg_atomic_uint64 poll_until_us; /* queue/polling.h: monotonic_us(); consensus worker writes */
+	pg_atomic_uint64 worker_polls_until_us; /* queue/polling.h: monotonic_us(); consensus worker writes */
+	pg_atomic_uint64 session_polls_until_us;
 	pg_atomic_uint64 poll_lost_us;	/* whoever polls adds to it */
 
 	pg_atomic_uint64 wal_writer_woken_us;	/* wal_writer.h: monotonic_us(), … */

@@ -32,7 +32,7 @@ use FindBin;
 use POSIX qw(sysconf _SC_CLK_TCK);
 use Time::HiRes qw(time usleep);
 
-our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links start sql sql_or_undef run_or_die find_leader wait_caught_up
+our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links without_polling start sql sql_or_undef run_or_die find_leader wait_caught_up
   wait_until children_of parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return);
 
 our $folder;
@@ -44,6 +44,9 @@ my $ticks = sysconf(_SC_CLK_TCK);
 my $delay_ms = $ENV{BENCH_DELAY_MS} || 0;
 
 sub delay_links { ($delay_ms) = @_; return; }
+
+# For the systems that are made from now on, where the work of a commit is to be measured: to poll takes what processor time is left.
+sub without_polling { $ENV{BENCH_SETTINGS} = ($ENV{BENCH_SETTINGS} // '') . ' quorum.poll_for_commits=off'; return; }
 
 sub use_folder
 {

@@ -19,6 +19,7 @@ use constant ROWS => 10_000;
 use constant PARTS => 6;
 
 use_folder(shift or die "usage: bench_hour.pl <folder for data>\n");
+without_polling();
 my $part_seconds = ($ENV{BENCH_MINUTES} || 60) * 60 / PARTS;
 my $clients = $ENV{BENCH_CLIENTS} || 16;
 my $rate = $ENV{BENCH_RATE} ? "-R $ENV{BENCH_RATE}" : '';

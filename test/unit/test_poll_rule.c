@@ -1,6 +1,6 @@
 /*
  * test_poll_rule.c
- *	  A client that commits alone and fast is polled for.  Nobody else is, and nobody on a machine that has no processor to spare.
+ *	  The worker polls for a few clients that commit fast, and a session if it is alone.  Nobody does on a machine that has no processor to spare.
  */
 #include "consensus/poll_rule.h"
 #include "tap.h"
@@ -12,29 +12,34 @@ typedef struct Load
 {
 	PollRule	rule;
 	int64_t		now_us;
-	int64_t		until_us;
+	PollTimes	until;
 	uint64_t	lost_us;
 	int64_t		commits;
-	int			overlaps_each;	/* every so many commits one meets another; 0: none does */
+	int			others;			/* so many other transactions are committing … */
+	int			overlaps_each;	/* … beside every so many commits; 0: beside none */
+	int			session_share;	/* of the last run's commits, those that a session polled for, in per cent */
 	int			loses_each;		/* every so many commits a process that polls … */
 	int64_t		loses_us;		/* … has no processor for so long */
 } Load;
 
-/* Commits follow each other at that distance.  How many of them are polled for, in per cent? */
+/* Commits follow each other at that distance.  For how many of them does the worker poll, in per cent? */
 static int
 run_for(Load *load, int64_t duration_us, int64_t distance_us)
 {
 	int64_t		end_us = load->now_us + duration_us;
 	int64_t		before = load->commits;
-	int64_t		polled = 0;
+	int64_t		by_worker = 0;
+	int64_t		by_session = 0;
+	int64_t		count;
 
 	while (load->now_us < end_us)
 	{
 		bool		is_alone = load->overlaps_each == 0 || load->commits % load->overlaps_each != 0;
 
-		load->until_us = poll_rule_run(&load->rule, load->now_us, is_alone, load->lost_us);
-		polled += load->until_us > load->now_us;
-		if (load->until_us > load->now_us && load->loses_each != 0 && load->commits % load->loses_each == 0)
+		load->until = poll_rule_run(&load->rule, load->now_us, is_alone ? 1 : 1 + load->others, load->lost_us);
+		by_worker += load->until.worker_us > load->now_us;
+		by_session += load->until.session_us > load->now_us;
+		if (load->until.worker_us > load->now_us && load->loses_each != 0 && load->commits % load->loses_each == 0)
 		{
 			load->lost_us += (uint64_t) load->loses_us;
 			load->now_us += load->loses_us;
@@ -42,7 +47,9 @@ run_for(Load *load, int64_t duration_us, int64_t distance_us)
 		load->commits++;
 		load->now_us += distance_us;
 	}
-	return (int) (100 * polled / (load->commits > before ? load->commits - before : 1));
+	count = load->commits > before ? load->commits - before : 1;
+	load->session_share = (int) (100 * by_session / count);
+	return (int) (100 * by_worker / count);
 }
 
 static void
@@ -52,22 +59,27 @@ a_lone_fast_client_is_polled_for(void)
 
 	ok(run_for(&load, 4 * MS, 400) == 0, "a few commits are not polled for");
 	(void) run_for(&load, 10 * MS, 400);
-	ok(run_for(&load, 10 * SECOND, 400) == 100, "many that follow each other closely are");
-	ok(load.until_us <= load.now_us + MS, "for no longer than a millisecond after the last");
+	ok(run_for(&load, 10 * SECOND, 400) == 100 && load.session_share == 100, "many that follow each other closely are, by their session too");
+	ok(run_for(&load, 10 * SECOND, 1800) == 100 && load.session_share == 100, "also where each takes nearly two milliseconds");
+	ok(load.until.worker_us <= load.now_us + 2 * MS && load.until.session_us <= load.now_us + 2 * MS, "for no longer than that after the last");
 	load.now_us += SECOND;
 	ok(run_for(&load, 4 * MS, 400) == 100, "one pause changes nothing");
 	ok(run_for(&load, SECOND, 3 * MS) <= 3, "if they come more slowly it ends soon");
-	ok(run_for(&load, 10 * SECOND, 3 * MS) == 0, "and for good");
+	ok(run_for(&load, 10 * SECOND, 3 * MS) == 0 && load.session_share == 0, "and for good");
 }
 
 static void
-commits_that_overlap_are_not(void)
+commits_that_overlap_leave_it_to_the_worker(void)
 {
-	Load		often = {.now_us = SECOND, .overlaps_each = 8};
-	Load		seldom = {.now_us = SECOND, .overlaps_each = 500};
+	Load		often = {.now_us = SECOND, .others = 1, .overlaps_each = 8};
+	Load		seldom = {.now_us = SECOND, .others = 1, .overlaps_each = 500};
+	Load		few = {.now_us = SECOND, .others = 15, .overlaps_each = 1};
+	Load		crowd = {.now_us = SECOND, .others = 16, .overlaps_each = 8};
 
-	ok(run_for(&often, 10 * SECOND, 300) == 0, "nobody polls where every eighth commit meets another");
-	ok(run_for(&seldom, 10 * SECOND, 300) >= 99, "but a commit of somebody else now and then does no harm");
+	ok(run_for(&often, 10 * SECOND, 300) >= 99 && often.session_share == 0, "no session polls where every eighth commit meets another");
+	ok(run_for(&seldom, 10 * SECOND, 300) >= 99 && seldom.session_share >= 99, "but a commit of somebody else now and then does no harm");
+	ok(run_for(&few, 10 * SECOND, 300) >= 99 && few.session_share == 0, "the worker polls for sixteen");
+	ok(run_for(&crowd, 10 * SECOND, 300) == 0 && crowd.session_share == 0, "nobody does where there are often more");
 }
 
 /* Of a minute, how much does polling lose, in per cent? */
@@ -101,7 +113,7 @@ int
 main(void)
 {
 	a_lone_fast_client_is_polled_for();
-	commits_that_overlap_are_not();
+	commits_that_overlap_leave_it_to_the_worker();
 	polling_rests_where_processors_are_short();
 	return tap_done();
 }

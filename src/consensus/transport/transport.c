@@ -439,11 +439,13 @@ sleep_until_ready(Readiness *ready, long timeout_ms)
 	int64		passed_us;
 
 	doorbell_before_wait();
-	if (timeout_ms == 0 || !polling_wait(has_news, ready))
+	if (timeout_ms == 0 || !polling_wait(has_news, ready, timeout_ms))
 	{
+		long		left_ms = timeout_ms <= 0 ? timeout_ms : Max(0, timeout_ms - (transport_now_us() - began_us) / 1000);
+
 		if (!doorbell_may_sleep())
-			timeout_ms = 0;
-		look(ready, timeout_ms);
+			timeout_ms = left_ms = 0;
+		look(ready, left_ms);
 	}
 	passed_us = transport_now_us() - began_us;
 	slept_us += timeout_ms < 0 ? passed_us : Min(passed_us, timeout_ms * INT64CONST(1000));

@@ -1,4 +1,4 @@
-# While commits come one at a time and close behind each other, their session and the consensus worker poll (src/queue/polling.h).  Both hear all that they would hear
+# While commits come close behind each other the consensus worker polls, and so does a session that is alone (src/queue/polling.h).  Both hear all that they would hear
 # asleep, and both go to sleep when their time is over.  The nodes' clock is held, so the machine's speed decides nothing.
 use strict;
 use warnings;
@@ -9,6 +9,7 @@ use PowerLoss;
 use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(clock_gettime usleep);
+use WaitingSession;
 
 use constant CLOCK_BOOTTIME => 7;
 
@@ -57,16 +58,22 @@ sub both_come_to
 	return eval { QuorumCluster::wait_until('the session and the worker', sub { $state->($backend) && $state->($worker) }, 20); 1 };
 }
 
-# The last of many commits waits, since the followers stand still.
+sub wait_for_commit_of
+{
+	my ($pid) = @_;
+	return QuorumCluster::wait_until('the commit to wait',
+		sub { $leader->sql("SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid") eq 'Extension' }, 30);
+}
+
+# A commit waits, since the followers stand still.  It follows many of the same session, unless another number is given.
 sub hold_a_commit
 {
-	$session->query_safe("INSERT INTO t DEFAULT VALUES;\n" x 40);
-	$rows += 41;
+	my $before = shift // 40;
+	$session->query_safe("INSERT INTO t DEFAULT VALUES;\n" x $before) if $before > 0;
+	$rows += $before + 1;
 	kill('STOP', @followers);
 	$session->query_until(qr/sent/, "\\echo sent\nINSERT INTO t DEFAULT VALUES;\n\\echo state :SQLSTATE\n");
-	QuorumCluster::wait_until('the commit to wait',
-		sub { $leader->sql("SELECT wait_event_type FROM pg_stat_activity WHERE pid = $backend") eq 'Extension' }, 30);
-	return;
+	return wait_for_commit_of($backend);
 }
 
 sub answer { return ($session->query_until(qr/state \w+\n/, '') =~ /state (\w+)/)[0]; }
@@ -86,6 +93,24 @@ hold_a_commit();
 ok(both_come_to(sub { set_clock($now_us += 500); is_asleep(@_) }), 'when the clock goes on both sleep');
 kill('CONT', @followers);
 is(answer(), '00000', 'and the verdict wakes them');
+
+# ---- commits overlap: two others queue up behind the one that waits
+my @others = map { WaitingSession->new($leader) } 1 .. 2;
+my @their_pids = map { $_->backend_pid } @others;
+foreach my $round (1 .. 4)
+{
+	hold_a_commit($round == 1 ? undef : 0);
+	$_->send('INSERT INTO t DEFAULT VALUES') foreach @others;
+	wait_for_commit_of($_) foreach @their_pids;
+	$rows += @others;
+	kill('CONT', @followers);
+	is(join(' ', answer(), map { $_->outcome } @others), '00000 00000 00000', "three commits overlap, round $round");
+}
+$_->finish foreach @others;
+hold_a_commit(0);
+ok(both_come_to(sub { $_[0] == $worker ? stays_awake(@_) : is_asleep(@_) }), 'then the worker polls, and the session sleeps');
+kill('CONT', @followers);
+is(answer(), '00000', 'until the verdict wakes it');
 
 # ---- a cancel
 hold_a_commit();
