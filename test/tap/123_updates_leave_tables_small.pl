@@ -49,6 +49,26 @@ cmp_ok(pages($leader, 'quorum.position_ring'), '<', $before, 'VACUUM FULL moves 
 update(100);
 is($follower->sql('SELECT sum(v) FROM t'), 12100, 'commits find their rows in a ring that was made short');
 
+# ---- the same for a follower's position row: a read has each entry applied by itself, which moves the row once
+$reader = $follower->session;
+my $asker = $follower->session;
+$reader->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+foreach (1 .. 300)
+{
+	$writer->query_safe('UPDATE t SET v = v + 1 WHERE id = 0');
+	$asker->query_safe('SELECT v FROM t WHERE id = 0');
+}
+$reader->quit;
+cmp_ok($follower->sql('SELECT (ctid::text::point)[0] FROM quorum.position'), '>', 0, 'the position row has left its first page');
+my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET v = v + 1 WHERE id = 1; COMMIT;';    # asks the row for its snapshot's log index
+$asker->query_safe($serializable);
+$follower->sql('VACUUM FULL quorum.position');
+is(pages($follower, 'quorum.position'), 1, 'VACUUM FULL brings it back');
+is($asker->query("$serializable SELECT sum(v) FROM t"), 12402, 'a session finds it there');
+$asker->quit;
+update(1);
+is($follower->sql('SELECT sum(v) FROM t'), 12403, 'and so does the apply worker');
+
 # ---- rows that leave their page, their key, and their index entries, several times in one transaction
 $writer->query_safe(q{
 	BEGIN;

@@ -51,7 +51,9 @@ sub index_scans_after
 	my ($updates) = @_;
 	my $of_table = q{FROM pg_stat_user_tables WHERE relname = 't'};
 
-	QuorumCluster::wait_until("$updates updates to be counted", sub { $follower->sql("SELECT n_tup_upd $of_table") == $updates });
+	# Those of table and index arrive one after the other.
+	QuorumCluster::wait_until("$updates updates and a scan to be counted",
+		sub { $follower->sql("SELECT n_tup_upd = $updates AND idx_scan > 0 $of_table") eq 't' });
 	return $follower->sql("SELECT idx_scan $of_table");
 }
 

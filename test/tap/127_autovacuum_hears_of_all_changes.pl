@@ -15,7 +15,7 @@ sub comes_to_hold
 	my ($node, $table, $condition, $name) = @_;
 	my $question = "SELECT $condition FROM pg_stat_all_tables WHERE relid = '$table'::regclass";
 
-	return ok(eval { QuorumCluster::wait_until($condition, sub { $node->sql($question) eq 't' }, 30) }, $name);
+	return ok(eval { QuorumCluster::wait_until($condition, sub { $node->sql($question) eq 't' }, 30) }, $name) || diag($@);
 }
 
 # ---- the apply worker: the server takes statistics once a second, and these changes follow each other more closely
