@@ -3,7 +3,7 @@
  *	  When is it worth polling for a commit (queue/polling.h)?
  *
  * It is while a few clients commit close behind each other.  Then they all wait for the consensus worker, and the processors would be idle.  A session polls, too, only if it is
- * alone: several would take the processors from each other.  A crowd leaves none idle.  Where commits are far apart, or the quorum is far away, a poll would end in vain.
+ * alone: several would take the processors from each other.  A crowd leaves none idle.  Where batches are far apart, a poll would end in vain.
  *
  * Who polls lets others run first.  Beside a program that always computes that costs a whole time slice, and a container's quota is used up sooner.  Both show as time
  * without a processor.  Then polling rests, and longer each time.
