@@ -26,7 +26,7 @@
 #include "cluster/one_writer.h"
 #include "shared/replicated_tables.h"
 
-/* The new log begins at a multiple of this; the distance fits the 32 bits that a write set has for one (docs/PROTOCOL.md). */
+/* The new log begins at a multiple of this; the distance fits the 32 bits that a write set has for one (docs/internals/PROTOCOL.md). */
 #define PLACES_LEFT_OUT UINT64CONST(1000000000)
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster_from_backup);

@@ -3,7 +3,7 @@
  *	  The file log_state as bytes: head, checksums, durable replacement; and the incoming one of another node.
  *
  * What the body says is consensus/log_state.h's.  The whole has a head of LOG_STATE_HEAD_BYTES, the body, and u32 CRC32C of all before; see
- * docs/journal-format.md.  Bytes come from disk or from a peer: each function that reads checks them.
+ * docs/internals/journal-format.md.  Bytes come from disk or from a peer: each function that reads checks them.
  */
 #ifndef QUORUM_LOG_STATE_FILE_H
 #define QUORUM_LOG_STATE_FILE_H

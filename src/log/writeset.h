@@ -2,7 +2,7 @@
  * writeset.h
  *	  The payload of a DATA entry: what one transaction changed in replicated tables, in the order of the changes.
  *
- * Bytes (network order, written with pqformat; see docs/PROTOCOL.md):
+ * Bytes (network order, written with pqformat; see docs/internals/PROTOCOL.md):
  *	 u8 version, u64 base, u8 flags, u64 token, u32 change count, u32 key count, the keys (certifier.h), with WRITESET_PIECES the group of pieces that
  *	 its changes begin in, then the changes: u8 operation and its body.  A payload comes from a peer or from disk: the reader checks every length and raises ERRCODE_DATA_CORRUPTED.  Rows and keys: writeset_row.h.
  */

@@ -7,7 +7,7 @@
  * raises the format from the next index on, once all members understand the newer one (consensus/members.c).  It never goes back.
  *
  *	 2	what extension 1.0 was released with
- *	 3	the next release's; what needs it is listed in docs/PROTOCOL.md
+ *	 3	the next release's; what needs it is listed in docs/internals/PROTOCOL.md
  */
 #ifndef QUORUM_LOG_FORMAT_H
 #define QUORUM_LOG_FORMAT_H

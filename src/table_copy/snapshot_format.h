@@ -6,7 +6,7 @@
  *
  *	 B	begin: u32 version, u64 cluster id, u32 node id of the donor, u64 log index of the snapshot, text encoding of its database,
  *		u32 number of tables, u64 size of the tables in bytes (an estimate)
- *	 L	a piece of the log state at that index (docs/journal-format.md), to its end; at least one
+ *	 L	a piece of the log state at that index (docs/internals/journal-format.md), to its end; at least one
  *	 T	a table, as many as said: u64 table id, text schema, text name, u8 state, u32 origin node, u64 activated index (0: not known),
  *		u64 row count when it became active (PG_UINT64_MAX: not known), text shape, text definition.  One comes after those it refers to.
  *	 Then, in version 1 only, for each of them, in the same order:

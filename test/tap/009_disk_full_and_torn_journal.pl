@@ -12,7 +12,7 @@ use Time::HiRes qw(time);
 
 my $journal_megabytes = 250;    # room for all that this test writes
 
-# ---- the journal as it lies on disk; docs/journal-format.md --------------------------------------------------------
+# ---- the journal as it lies on disk; docs/internals/journal-format.md --------------------------------------------------------
 
 sub journal_directory { my ($node) = @_; return $node->data_dir . '/pg_quorum/pgsql_tmp_journal'; }
 

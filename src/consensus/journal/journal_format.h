@@ -3,7 +3,7 @@
  *	  The bytes of a journal segment, and recovery from them.  Private to this folder (and to its unit test).
  *
  * Pure like journal.c: works on buffers that the caller owns, allocates nothing, and gets CRC32C as a function, so that the host's
- * fast one can be used.  docs/journal-format.md has the same bytes as a table, and the states of recovery as a picture.
+ * fast one can be used.  docs/internals/journal-format.md has the same bytes as a table, and the states of recovery as a picture.
  */
 #ifndef QUORUM_JOURNAL_FORMAT_H
 #define QUORUM_JOURNAL_FORMAT_H

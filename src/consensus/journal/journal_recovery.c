@@ -3,7 +3,7 @@
  *	  Opens the journal: finds out from its segment files what it holds, makes that durable, and cuts a torn tail.
  *
  * Process: the consensus worker alone, at its start.  It must never change a file before recovery has found the whole journal sound.  What is read is
- * judged in journal.c, which is pure; the states are a picture in docs/journal-format.md.
+ * judged in journal.c, which is pure; the states are a picture in docs/internals/journal-format.md.
  *
  * Locks: none.
  */

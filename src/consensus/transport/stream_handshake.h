@@ -27,7 +27,7 @@ typedef struct StreamHandshake
 /* The arguments of quorum.peer_stream(); ERROR if they are not what they should be. */
 extern void handshake_read(FunctionCallInfo fcinfo, StreamHandshake *said);
 
-/* Role, version, identities, generation, memory, in this order; ERROR with the SQLSTATE that docs/transport.md lists. */
+/* Role, version, identities, generation, memory, in this order; ERROR with the SQLSTATE that docs/internals/transport.md lists. */
 extern void handshake_check(const StreamHandshake *said);
 
 /* Once more, of the worker that has taken the stream up. */

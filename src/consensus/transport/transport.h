@@ -11,7 +11,7 @@
  * This folder knows nothing of Paxos: a frame is bytes from a node id.  A frame that the worker finds malformed makes it call
  * transport_reject(), which closes that link with a log line and hurts nothing else.
  *
- * docs/transport.md describes handshake, frames, states and error cases.
+ * docs/internals/transport.md describes handshake, frames, states and error cases.
  */
 #ifndef QUORUM_TRANSPORT_H
 #define QUORUM_TRANSPORT_H
