@@ -7,7 +7,10 @@
  * raises the format from the next index on, once all members understand the newer one (consensus/members.c).  It never goes back.
  *
  *	 2	what extension 1.0 was released with
- *	 3	the next release's; what needs it is listed in docs/internals/PROTOCOL.md
+ *	 3	extension 1.1
+ *	 4	extension 1.2
+ *
+ * docs/internals/PROTOCOL.md lists what needs each format.
  */
 #ifndef QUORUM_LOG_FORMAT_H
 #define QUORUM_LOG_FORMAT_H
@@ -19,7 +22,7 @@
 #define LOG_FORMAT_CHECK_BUT_NAMES 3
 #define LOG_FORMAT_WITNESS 3	/* members that vote and hold no tables */
 #ifndef LOG_FORMAT_NEWEST			/* a test builds one that knows more */
-#define LOG_FORMAT_NEWEST 3
+#define LOG_FORMAT_NEWEST 4
 #endif
 
 /*
