@@ -26,6 +26,7 @@
 #include "hooks.h"
 #include "log/sequences.h"
 #include "shared/own_locks.h"
+#include "shared/relcache_callbacks.h"
 #include "shared/replicated_tables.h"
 #include "shared/wal_flush.h"
 
@@ -85,7 +86,7 @@ register_callbacks(void)
 	if (are_registered)
 		return;
 	CacheRegisterSyscacheCallback(SEQRELID, forget_list, (Datum) 0);
-	CacheRegisterRelcacheCallback(forget_list_for_relation, (Datum) 0);
+	relcache_callback_add(forget_list_for_relation);
 	are_registered = true;
 }
 

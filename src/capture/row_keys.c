@@ -34,7 +34,6 @@
 #include "utils/datum.h"
 #include "utils/fmgrprotos.h"
 #include "utils/hsearch.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -48,6 +47,7 @@
 #include "log/writeset_row.h"
 #include "shared/as_other_node.h"
 #include "shared/given_up_index.h"
+#include "shared/relcache_callbacks.h"
 #include "shared/shmem.h"
 
 #define TABLE_SEED UINT64CONST(0x7AB1E5EED0000001)
@@ -311,7 +311,7 @@ create_cache(void)
 	control.entrysize = sizeof(TableKeys);
 	control.hcxt = CacheMemoryContext;
 	cache = hash_create("pg_quorum row keys", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	CacheRegisterRelcacheCallback(invalidate, (Datum) 0);
+	relcache_callback_add(invalidate);
 }
 
 /*

@@ -36,6 +36,7 @@
 #include "log/named_sequences.h"
 #include "log/sequences.h"
 #include "shared/own_locks.h"
+#include "shared/relcache_callbacks.h"
 
 #define RESERVED_STEPS 32
 #define STEPS_PER_COMMITTING 8	/* more for each other transaction that is committing, … */
@@ -279,7 +280,7 @@ list_sequences(void)
 	if (!is_registered)
 	{
 		CacheRegisterSyscacheCallback(SEQRELID, invalidate_list, (Datum) 0);
-		CacheRegisterRelcacheCallback(invalidate_reserve, (Datum) 0);
+		relcache_callback_add(invalidate_reserve);
 	}
 	is_registered = true;
 	forget_sequences();

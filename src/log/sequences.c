@@ -33,7 +33,6 @@
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/hsearch.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -44,6 +43,7 @@
 #include "log/sequence_place.h"
 #include "log/sequences.h"
 #include "log/writeset.h"
+#include "shared/relcache_callbacks.h"
 
 #define MAX_SEQUENCES_PER_TABLE 16
 #define STEPS_AHEAD 32			/* one change of a sequence here for so many of its steps elsewhere */
@@ -162,7 +162,7 @@ create_cache(void)
 	control.entrysize = sizeof(SequencesOfTable);
 	control.hcxt = CacheMemoryContext;
 	tables = hash_create("pg_quorum sequences of tables", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	CacheRegisterRelcacheCallback(invalidate_tables, (Datum) 0);
+	relcache_callback_add(invalidate_tables);
 }
 
 static SequencesOfTable *

@@ -24,7 +24,6 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/hsearch.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -38,6 +37,7 @@
 #include "log/value_doubt.h"
 #include "log/writeset_row.h"
 #include "shared/fixed_settings.h"
+#include "shared/relcache_callbacks.h"
 
 #define NO_GUC_LEVEL 0
 
@@ -265,7 +265,7 @@ create_codecs(void)
 	control.entrysize = sizeof(RelationCodec);
 	control.hcxt = CacheMemoryContext;
 	codecs = hash_create("pg_quorum row codecs", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	CacheRegisterRelcacheCallback(invalidate_codecs, (Datum) 0);
+	relcache_callback_add(invalidate_codecs);
 }
 
 /*

@@ -28,6 +28,7 @@
 
 #include "compat.h"
 #include "queue/position_ring.h"
+#include "shared/relcache_callbacks.h"
 #include "shared/table_pages.h"
 
 #define PLACE_ATTRIBUTE 1
@@ -55,7 +56,7 @@ position_ring_relid(void)
 	static bool is_registered = false;
 
 	if (!is_registered)
-		CacheRegisterRelcacheCallback(forget_relid, (Datum) 0);
+		relcache_callback_add(forget_relid);
 	is_registered = true;
 	if (!OidIsValid(known_relid))
 	{

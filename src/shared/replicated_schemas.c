@@ -28,6 +28,7 @@
 
 #include "compat.h"
 #include "shared/local_objects.h"
+#include "shared/relcache_callbacks.h"
 #include "shared/replicated_schemas.h"
 
 #define NAME_ATTRIBUTE 1
@@ -110,7 +111,7 @@ ensure_listed(void)
 		return;
 	if (!is_registered)
 	{
-		CacheRegisterRelcacheCallback(note_relation_change, (Datum) 0);
+		relcache_callback_add(note_relation_change);
 		CacheRegisterSyscacheCallback(NAMESPACEOID, note_schema_change, (Datum) 0);
 		is_registered = true;
 	}

@@ -42,6 +42,7 @@
 
 #include "compat.h"
 #include "shared/internal_identity.h"
+#include "shared/relcache_callbacks.h"
 #include "shared/replicated_tables.h"
 
 #define TABLE_ID_ATTRIBUTE 1
@@ -102,14 +103,9 @@ forget_latest(void)
 static void
 create_cache(void)
 {
-	static bool registered = false;
 	HASHCTL		control;
 
-	if (!registered)
-	{
-		CacheRegisterRelcacheCallback(note_invalidation, (Datum) 0);
-		registered = true;
-	}
+	relcache_callback_add(note_invalidation);
 	if (cache_context == NULL)
 		cache_context = AllocSetContextCreate(CacheMemoryContext, "pg_quorum replicated tables", ALLOCSET_SMALL_SIZES);
 	else
