@@ -215,7 +215,8 @@ check_elements(const CheckedColumn *column, Oid element_type, Datum array)
 static void
 check_row(const CheckedColumn *column, Datum value)
 {
-	HeapTupleHeader row = DatumGetHeapTupleHeader(value);
+	/* Not DatumGetHeapTupleHeader(), which older minor releases do not export. */
+	HeapTupleHeader row = (HeapTupleHeader) PG_DETOAST_DATUM(value);
 	TupleDesc	descriptor = lookup_rowtype_tupdesc(HeapTupleHeaderGetTypeId(row), HeapTupleHeaderGetTypMod(row));
 	Datum	   *values = palloc(descriptor->natts * sizeof(Datum));
 	bool	   *nulls = palloc(descriptor->natts * sizeof(bool));
