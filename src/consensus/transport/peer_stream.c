@@ -3,7 +3,7 @@
  *	  The receiving end of a link: CALL quorum.peer_stream(…), whose connection becomes a one-way stream of frames.
  *
  * Runs in the stream backend: an ordinary backend, whose client is the consensus worker of another member.  It must never look into a frame, hold a
- * snapshot or a lock while it waits, or keep the server from stopping.
+ * transaction, a snapshot or a lock while it waits, or keep the server from stopping.
  *
  * It hands its socket over to the consensus worker, which then reads the frames itself, and keeps the session: who is shown in pg_stat_activity, who may be
  * terminated, and who notices that the stream is not wanted any more.  Under TLS only the backend can read the connection, so it passes the frames on.
@@ -37,6 +37,7 @@
 
 #include <sys/socket.h>
 
+#include "access/xact.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "libpq/libpq.h"
@@ -53,6 +54,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
+#include "utils/portal.h"
 #include "utils/ps_status.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
@@ -119,22 +121,15 @@ install_log_hook(void)
 
 /* ---- CHECKING ---- */
 
-/*
- * The CALL's snapshot would hold back vacuum for as long as the stream lives.  A commit drops it, with all locks; that is only
- * possible for a CALL outside of a transaction block.
- */
+/* Only a CALL that the client sent by itself can end its transaction without beginning another. */
 static void
-leave_transaction(FunctionCallInfo fcinfo)
+check_top_level_call(FunctionCallInfo fcinfo)
 {
-	if (fcinfo->context == NULL || !IsA(fcinfo->context, CallContext) || castNode(CallContext, fcinfo->context)->atomic)
+	if (fcinfo->context == NULL || !IsA(fcinfo->context, CallContext) || castNode(CallContext, fcinfo->context)->atomic ||
+		SPI_inside_nonatomic_context())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("quorum.peer_stream can only be called outside of a transaction block")));
-	if (SPI_connect_ext(SPI_OPT_NONATOMIC) != SPI_OK_CONNECT)
-		elog(ERROR, "could not connect to SPI");
-	SPI_commit();
-	if (SPI_finish() != SPI_OK_FINISH)
-		elog(ERROR, "could not finish SPI");
 }
 
 /*
@@ -613,6 +608,17 @@ run_stream(PeerStream *stream)
 	pq_putemptymessage('c');
 }
 
+static void
+serve_stream(PeerStream *stream)
+{
+	PG_ENSURE_ERROR_CLEANUP(retract_stream, PointerGetDatum(stream));
+	{
+		run_stream(stream);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(retract_stream, PointerGetDatum(stream));
+	retract_stream(0, PointerGetDatum(stream));
+}
+
 Datum
 quorum_peer_stream(PG_FUNCTION_ARGS)
 {
@@ -621,24 +627,37 @@ quorum_peer_stream(PG_FUNCTION_ARGS)
 	MemoryContext stream_context;
 
 	install_log_hook();
+	check_top_level_call(fcinfo);
 	handshake_read(fcinfo, &stream.said);
 	handshake_check(&stream.said);
-	leave_transaction(fcinfo);
 	set_session_limits(&stream);
 
 	stream.is_encrypted = MyBEEntry->st_ssl || MyBEEntry->st_gss;
+
+	/*
+	 * The stream runs outside any transaction, as VACUUM does between tables.  A snapshot would hold back
+	 * vacuum, and even an empty transaction blocks tools that wait for all running ones, such as pg_repack.
+	 */
+	ForgetPortalSnapshots();
+	CommitTransactionCommand();
+
 	/* Lives as long as the CALL, whatever ends that; the transaction's contexts have just gone. */
 	stream_context = AllocSetContextCreate(PortalContext, "peer stream", ALLOCSET_DEFAULT_SIZES);
 	old_context = MemoryContextSwitchTo(stream_context);
 	initStringInfo(&stream.frame);
 
-	PG_ENSURE_ERROR_CLEANUP(retract_stream, PointerGetDatum(&stream));
+	PG_TRY();
 	{
-		run_stream(&stream);
+		serve_stream(&stream);
 	}
-	PG_END_ENSURE_ERROR_CLEANUP(retract_stream, PointerGetDatum(&stream));
+	PG_FINALLY();
+	{
+		/* The CALL ends by committing a transaction, and an error is cleaned up by aborting one. */
+		if (!IsTransactionOrTransactionBlock())
+			StartTransactionCommand();
+	}
+	PG_END_TRY();
 
-	retract_stream(0, PointerGetDatum(&stream));
 	MemoryContextSwitchTo(old_context);
 	MemoryContextDelete(stream_context);
 	PG_RETURN_VOID();
