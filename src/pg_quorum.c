@@ -48,6 +48,7 @@
 #include "sessions/writer.h"
 #include "shared/local_objects.h"
 #include "shared/shmem.h"
+#include "shared/worker_failures.h"
 #include "shared/workers.h"
 
 PG_MODULE_MAGIC;
@@ -79,6 +80,7 @@ request_hook(void)
 	RequestAddinShmemSpace(service_changes_shmem_size());
 	RequestAddinShmemSpace(keeper_shmem_size());
 	RequestAddinShmemSpace(messages_shmem_size());
+	RequestAddinShmemSpace(worker_failures_shmem_size());
 	lease_clock_shmem_request();
 	known_nodes_shmem_request();
 	session_signal_shmem_request();
@@ -108,6 +110,7 @@ startup_hook(void)
 	service_changes_shmem_startup();
 	keeper_shmem_startup();
 	messages_shmem_startup();
+	worker_failures_shmem_startup();
 	lease_clock_shmem_startup();
 	known_nodes_shmem_startup();
 	session_signal_shmem_startup();

@@ -41,6 +41,7 @@
 #include "shared/owner_rights.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
+#include "shared/workers.h"
 
 #define PATIENCE_MS 30000			/* without a piece, or for a lock: its sender may be gone, and others wait for what is locked here */
 #define INITIAL_PIECES 64
@@ -262,7 +263,7 @@ quorum_ahead_worker_main(Datum argument)
 	if (!ahead_begin(argument, &ahead.task))
 		return;
 	lock_checks_init();
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	worker_connect();
 	apply_fix_settings();
 	owner_rights_watch_process();
 	writeset_trust_domains();

@@ -25,7 +25,6 @@
 #include <sched.h>
 
 #include "access/xact.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -638,25 +637,10 @@ apply_fix_settings(void)
 {
 	fix_setting("session_replication_role", "replica");
 	fix_setting("synchronous_commit", "off");
-	fix_setting("search_path", "pg_catalog");
-	fix_setting("client_encoding", GetDatabaseEncodingName());
-	fix_setting("datestyle", "ISO, YMD");
-	fix_setting("intervalstyle", "postgres");
-	fix_setting("extra_float_digits", "3");
-	fix_setting("lc_monetary", "C");
-	fix_setting("array_nulls", "on");
-	fix_setting("xmloption", "content");
-	fix_setting("row_security", "off");
 	fix_setting("check_function_bodies", "off");
-	fix_setting("default_transaction_isolation", "read committed");
-	fix_setting("default_transaction_read_only", "off");
-	fix_setting("default_transaction_deferrable", "off");
 	fix_setting("default_tablespace", "");
 	fix_setting("default_toast_compression", "pglz");
 	fix_setting("default_table_access_method", "heap");
-	fix_setting("statement_timeout", "0");
-	fix_setting("lock_timeout", "0");
-	fix_setting("idle_in_transaction_session_timeout", "0");
 }
 
 /*
@@ -803,7 +787,7 @@ quorum_apply_worker_main(Datum argument)
 	memset(&state, 0, sizeof(state));
 	lock_checks_init();
 
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	worker_connect();
 	apply_fix_settings();
 	let_lock_watcher_come_first();
 	owner_rights_watch_process();

@@ -318,8 +318,7 @@ quorum_index_builder_main(Datum argument)
 		return;
 	am_apply_worker = true;		/* what it drops is this node's own */
 	before_shmem_exit(leave, (Datum) 0);
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
-	SetConfigOption("default_transaction_read_only", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	worker_connect();
 	owner_rights_watch_process();
 	context = AllocSetContextCreate(TopMemoryContext, "quorum index builder", ALLOCSET_DEFAULT_SIZES);
 	before_shmem_exit(end_maintenance, (Datum) 0);

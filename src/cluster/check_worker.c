@@ -27,6 +27,7 @@
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "tcop/tcopprot.h"
+#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -526,8 +527,8 @@ quorum_check_worker_main(Datum argument)
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 	worker_note_started(WORKER_CHECK);
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
-	worker_fix_settings("repeatable read");
+	worker_connect();
+	SetConfigOption("default_transaction_isolation", "repeatable read", PGC_SUSET, PGC_S_OVERRIDE);
 	owner_rights_watch_process();
 	started_at = GetCurrentTimestamp();
 	before_shmem_exit(at_exit, (Datum) 0);

@@ -16,6 +16,7 @@
 #include "shared/log_format.h"
 #include "shared/monotonic_clock.h"
 #include "shared/version.h"
+#include "shared/worker_failures.h"
 #include "shared/workers.h"
 
 #define LOST_AFTER_MS 2000
@@ -105,6 +106,8 @@ own_last_error(char *text, Size size)
 	strlcpy(quarantine, QuorumShmem->quarantine, sizeof(quarantine));
 	strlcpy(shortage, QuorumShmem->shortage, sizeof(shortage));
 	LWLockRelease(QuorumShmem->lock);
+	if (text[0] == '\0')
+		worker_failures_describe(turn_applied_index(), text, size);
 	if (text[0] == '\0' && maintenance_pid != 0)
 		snprintf(text, size, "applying the log waits for a lock that process %d holds, which rebuilds a table or an index", maintenance_pid);
 	if (text[0] == '\0' && (missing = workers_missing_text()) != NULL)

@@ -22,6 +22,7 @@
 
 #include "cluster/internal_query.h"
 #include "schema/schema_dump.h"
+#include "shared/fixed_settings.h"
 #include "shared/local_objects.h"
 
 #define LOCK_PATIENCE "10s"
@@ -77,7 +78,8 @@ own_conninfo(void)
 	append_parameter(&conninfo, "port", psprintf("%d", PostPortNumber));
 	append_parameter(&conninfo, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
 	append_parameter(&conninfo, "dbname", get_database_name(MyDatabaseId));
-	append_parameter(&conninfo, "options", "-c quorum.read_consistency=local");
+	append_parameter(&conninfo, "application_name", INTERNAL_APPLICATION_PREFIX "dump");
+	append_parameter(&conninfo, "options", fixed_settings_of_dump());
 	return conninfo.data;
 }
 

@@ -534,8 +534,7 @@ quorum_keeper_main(Datum argument)
 	BackgroundWorkerUnblockSignals();
 	if (runs())
 		proc_exit(0);			/* another one was asked for while this one was to be started again */
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
-	worker_fix_settings("read committed");
+	worker_connect();
 	SetConfigOption("quorum.commit_timeout", "2s", PGC_USERSET, PGC_S_OVERRIDE);	/* sessions whose locks can't be kept must hear of it in time */
 	before_shmem_exit(at_exit, (Datum) 0);
 	publish(MyLatch);

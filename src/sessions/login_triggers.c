@@ -18,6 +18,7 @@
 #include "compat.h"
 #include "config.h"
 #include "sessions/login_triggers.h"
+#include "shared/fixed_settings.h"
 #include "shared/identity.h"
 #include "shared/shmem.h"
 
@@ -45,7 +46,10 @@ look_at_login(XactEvent event, void *argument)
 	if (is_done || event != XACT_EVENT_PRE_COMMIT)
 		return;
 	is_done = true;
-	if (MyProcPort == NULL || !login_triggers_will_fire())
+	if (MyProcPort == NULL)
+		return;
+	fix_settings_at_login();
+	if (!login_triggers_will_fire())
 		return;
 	database = get_database_name(MyDatabaseId);
 	if (database == NULL || strcmp(database, quorum_database) != 0)

@@ -15,8 +15,11 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "config.h"
+#include "shared/fixed_settings.h"
 #include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
+#include "shared/worker_failures.h"
 #include "shared/workers.h"
 
 #define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
@@ -45,17 +48,13 @@ worker_describe(BackgroundWorker *worker, const char *name, const char *function
 }
 
 void
-worker_fix_settings(const char *isolation)
+worker_connect(void)
 {
-	SetConfigOption("default_transaction_isolation", isolation, PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("default_transaction_read_only", "off", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("search_path", "pg_catalog", PGC_SUSET, PGC_S_OVERRIDE);
+	worker_failures_watch(false);
+	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	fix_worker_settings();
 	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("statement_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("row_security", "off", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("quorum.read_consistency", "local", PGC_USERSET, PGC_S_OVERRIDE);
-	SetConfigOption("idle_in_transaction_session_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
+	worker_failures_note_running();
 }
 
 /* The server measures its delay by the end of the last transaction.  So for a worker that has nothing more to do it never runs out, and the report must be forced. */
@@ -79,6 +78,14 @@ worker_note_started(QuorumWorker number)
 {
 	if (pg_atomic_fetch_or_u32(&QuorumShmem->workers_started, 1u << number) == 0)
 		QuorumShmem->workers_since = GetCurrentTimestamp();
+	worker_failures_watch(true);
+
+	/* The others get there in worker_connect(). */
+	if ((MyBgworkerEntry->bgw_flags & BGWORKER_BACKEND_DATABASE_CONNECTION) == 0)
+	{
+		fix_worker_settings();
+		worker_failures_note_running();
+	}
 }
 
 void

@@ -25,8 +25,8 @@ extern const char *const worker_names[WORKER_COUNT];
 /* To be registered: it connects to the database, and starts again so many seconds after a failure. */
 extern void worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds);
 
-/* For one that reads and writes tables: no setting of the server, the database or the role changes what its statements do. */
-extern void worker_fix_settings(const char *isolation);
+/* Connects to the database.  No default of the server, the database or the role changes what the worker's statements do. */
+extern void worker_connect(void);
 
 /*
  * For one that writes tables, between its transactions: tells the server's statistics, by which autovacuum goes.  Takes the time for which the caller is about to
