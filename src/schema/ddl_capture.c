@@ -340,7 +340,7 @@ put_statement(NotedStatement *noted)
 	else if (IsA(noted->node, CreateExtensionStmt) || IsA(noted->node, AlterExtensionStmt))
 	{
 		ddl_check_packages(ddl_extension_in(noted->node));
-		noted->record.statement = ddl_text_of_extension(ddl_extension_in(noted->node), IsA(noted->node, CreateExtensionStmt));
+		noted->record.statement = ddl_text_of_extension(ddl_extension_in(noted->node), noted->node);
 	}
 	else if (ddl_is_of_roles(noted->node))
 		noted->record.statement = ddl_text_of_role(noted->node, noted->record.statement, noted->location);

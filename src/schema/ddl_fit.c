@@ -5,17 +5,25 @@
  * The origin has run it, so what it looked at need not be looked at again: that would run code of users (CHECK), or take long.  All of it is done at one place of the log,
  * so nothing is concurrent.  What only this node has, and what rests on something that is dropped, is dropped too.
  *
- * Locks: none.
+ * Locks: ACCESS SHARE on objects that DROP names.
  */
 #include "postgres.h"
 
+#include "access/relation.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
+#include "utils/guc.h"
 
+#include "schema/ddl_effects.h"
 #include "schema/ddl_fit.h"
+#include "schema/ddl_session.h"
+#include "schema/ddl_text.h"
+#include "shared/replicated_schemas.h"
 #include "shared/table_definition.h"
 
 /* ---- roles ---- */
@@ -73,6 +81,19 @@ fit_grantees(List **roles, const DdlRecord *record)
 		return false;
 	*roles = found;
 	return true;
+}
+
+/* A policy is created or changed even if none of its roles exists here: later statements name it. */
+static void
+fit_policy_roles(List **roles, const DdlRecord *record)
+{
+	RoleSpec   *role;
+
+	if (fit_grantees(roles, record))
+		return;
+	role = linitial_node(RoleSpec, *roles);
+	role->rolename = GetUserNameFromId(role_of_nobody(), false);
+	*roles = list_make1(role);
 }
 
 static bool
@@ -134,6 +155,21 @@ fit_default_privileges(AlterDefaultPrivilegesStmt *statement, const DdlRecord *r
 	return found != NIL && fit_grant(statement->action, record);
 }
 
+static void
+fit_schema(CreateSchemaStmt *statement, const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	/* A schema without a name gets that of its owner at the origin, who may be replaced here. */
+	fit_role(statement->authrole, record);
+	if (statement->schemaname == NULL && statement->authrole != NULL)
+		statement->schemaname = statement->authrole->rolename;
+	fit_owner(statement->authrole, record);
+	foreach(cell, statement->schemaElts)
+		if (IsA(lfirst(cell), GrantStmt) && !fit_grant(lfirst(cell), record))
+			statement->schemaElts = foreach_delete_current(statement->schemaElts, cell);
+}
+
 static bool
 fit_roles(Node *statement, const DdlRecord *record)
 {
@@ -146,9 +182,11 @@ fit_roles(Node *statement, const DdlRecord *record)
 		case T_AlterDefaultPrivilegesStmt:
 			return fit_default_privileges((AlterDefaultPrivilegesStmt *) statement, record);
 		case T_CreatePolicyStmt:
-			return fit_grantees(&((CreatePolicyStmt *) statement)->roles, record);
+			fit_policy_roles(&((CreatePolicyStmt *) statement)->roles, record);
+			break;
 		case T_AlterPolicyStmt:
-			return fit_grantees(&((AlterPolicyStmt *) statement)->roles, record);
+			fit_policy_roles(&((AlterPolicyStmt *) statement)->roles, record);
+			break;
 		case T_GrantRoleStmt:
 			return fit_membership((GrantRoleStmt *) statement, record);
 		case T_DropOwnedStmt:
@@ -175,7 +213,7 @@ fit_roles(Node *statement, const DdlRecord *record)
 			fit_owner(((AlterOwnerStmt *) statement)->newowner, record);
 			break;
 		case T_CreateSchemaStmt:
-			fit_owner(((CreateSchemaStmt *) statement)->authrole, record);
+			fit_schema((CreateSchemaStmt *) statement, record);
 			break;
 		case T_AlterTableStmt:
 			foreach(cell, ((AlterTableStmt *) statement)->cmds)
@@ -301,14 +339,61 @@ fit_alter_table(AlterTableStmt *statement, const DdlRecord *record)
 		if (own_default != NULL)
 			defaults = lappend(defaults, own_default);
 	}
-	statement->cmds = list_concat(statement->cmds, defaults);
+
+	/*
+	 * PostgreSQL runs each SET DEFAULT after all ADD COLUMN commands, in the order of the list.  Ours
+	 * come first, so that one which the user wrote has the last word.
+	 */
+	statement->cmds = list_concat(defaults, statement->cmds);
 }
 
 /* ---- all ---- */
 
-static void
-fit_drop(DropStmt *statement)
+static bool
+is_local_object(ObjectType type, Node *name)
 {
+	Relation	relation = NULL;
+	Oid			schema;
+	ObjectAddress object;
+
+	if (ddl_is_relation(type))
+	{
+		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(castNode(List, name)), NoLock, true);
+
+		return OidIsValid(relid) && !relation_has_replicated_schema(relid);
+	}
+	object = get_object_address(type, name, &relation, AccessShareLock, true);
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	schema = OidIsValid(object.objectId) ? ddl_schema_of(object.classId, object.objectId) : InvalidOid;
+	return OidIsValid(schema) && !schema_is_replicated(schema);
+}
+
+/* In DROP IF EXISTS a, b, a name that meant nothing at the origin may be that of a local object here. */
+static void
+spare_local_objects(DropStmt *statement, const DdlRecord *record)
+{
+	int			level = NewGUCNestLevel();
+	List	   *others = NIL;
+	ListCell   *cell;
+
+	ddl_session_assume(record, InvalidOid);
+	ddl_session_name_user(record);
+	foreach(cell, statement->objects)
+		if (!is_local_object(statement->removeType, lfirst(cell)))
+			others = lappend(others, lfirst(cell));
+	AtEOXact_GUC(true, level);
+
+	/* If a local object hides the replicated one, the comparison of the effects will report it. */
+	if (others != NIL)
+		statement->objects = others;
+}
+
+static void
+fit_drop(DropStmt *statement, const DdlRecord *record)
+{
+	if (statement->missing_ok && list_length(statement->objects) > 1)
+		spare_local_objects(statement, record);
 	statement->concurrent = false;
 	statement->behavior = DROP_CASCADE;
 	statement->missing_ok = true;	/* an index may have failed here, a function over a temporary table was never made; the effects tell whether a table is missing */
@@ -329,7 +414,7 @@ ddl_fit(Node *statement, const DdlRecord *record)
 			fit_alter_table((AlterTableStmt *) statement, record);
 			break;
 		case T_DropStmt:
-			fit_drop((DropStmt *) statement);
+			fit_drop((DropStmt *) statement, record);
 			break;
 		case T_IndexStmt:
 			((IndexStmt *) statement)->concurrent = false;

@@ -15,11 +15,13 @@
 #include "access/tableam.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/heap.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_attribute.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
 #include "commands/tablecmds.h"
 #include "executor/tuptable.h"
 #include "libpq/pqformat.h"
@@ -41,12 +43,16 @@
 #include "utils/syscache.h"
 
 #include "capture/capture.h"
+#include "log/type_parts.h"
 #include "log/writeset_row.h"
 #include "schema/ddl_rows.h"
 #include "shared/fixed_settings.h"
+#include "shared/log_format.h"
 #include "shared/owner_rights.h"
 #include "shared/replicated_schemas.h"
 #include "shared/replicated_tables.h"
+
+#define LOG_FORMAT_LAST_DEFAULT 4	/* all members let SET DEFAULT override that of ADD COLUMN */
 
 typedef struct TableFile
 {
@@ -166,6 +172,50 @@ list_files(Oid relid)
 	return files;
 }
 
+static bool
+has_name(const List *names, const char *name)
+{
+	ListCell   *cell;
+
+	foreach(cell, names)
+		if (strcmp(lfirst(cell), name) == 0)
+			return true;
+	return false;
+}
+
+/* How many commands of that kind the statement has for the column. */
+static int
+count_commands(const AlteredTable *table, AlterTableType subtype, const char *column)
+{
+	int			count = 0;
+	ListCell   *cell;
+
+	foreach(cell, table->statement->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		if (command->subtype == subtype &&
+			strcmp(subtype == AT_AddColumn ? castNode(ColumnDef, command->def)->colname : command->name, column) == 0)
+			count++;
+	}
+	return count;
+}
+
+static void
+note_new_column(AlteredTable *table, char *name)
+{
+	ListCell   *cell;
+
+	/* DROP COLUMN runs first, wherever it stands in the statement. */
+	if (has_name(table->columns, name) ||
+		(get_attnum(table->relid, name) != InvalidAttrNumber && count_commands(table, AT_DropColumn, name) == 0))
+		return;
+	table->columns = lappend(table->columns, name);
+	foreach(cell, find_all_inheritors(table->relid, NoLock, NULL))
+		if (lfirst_oid(cell) != table->relid && get_attnum(lfirst_oid(cell), name) != InvalidAttrNumber)
+			table->merged = list_append_unique_ptr(table->merged, name);
+}
+
 void
 ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement, const char *query)
 {
@@ -190,8 +240,12 @@ ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement, const char
 			table->changes_type = true;
 			table->has_own_values |= converts_its_own_way(relation, command, query);
 		}
-		else if (command->subtype == AT_AddColumn && get_attnum(table->relid, castNode(ColumnDef, command->def)->colname) == InvalidAttrNumber)
-			table->columns = lappend(table->columns, castNode(ColumnDef, command->def)->colname);
+		else if (command->subtype == AT_AddColumn)
+			note_new_column(table, castNode(ColumnDef, command->def)->colname);
+#if PG_VERSION_NUM >= 170000
+		else if (command->subtype == AT_SetExpression)
+			table->has_own_values = true;
+#endif
 	}
 	table_close(relation, NoLock);
 }
@@ -233,59 +287,111 @@ find_constant(Oid relid, const char *column, char **value)
 	return false;
 }
 
-static bool
-has_default(const ColumnDef *column)
+/* The DEFAULT clause of ADD COLUMN, or NULL. */
+static Node *
+default_clause(const ColumnDef *column)
 {
 	ListCell   *cell;
 
-	if (column->raw_default != NULL)
-		return true;
 	foreach(cell, column->constraints)
 		if (lfirst_node(Constraint, cell)->contype == CONSTR_DEFAULT)
-			return true;
-	return false;
+			return lfirst_node(Constraint, cell)->raw_expr;
+	return column->raw_default;
+}
+
+/* What filled the existing rows.  The catalog does not have it if the statement also has SET DEFAULT. */
+static Node *
+first_default(const AlteredTable *table, const ColumnDef *column, AttrNumber number)
+{
+	Relation	relation = table_open(table->relid, AccessShareLock);
+	Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(relation), number - 1);
+	Node	   *expression;
+
+	if (count_commands(table, AT_ColumnDefault, column->colname) == 0)
+		expression = build_column_default(relation, number);
+	else if (default_clause(column) != NULL)
+		expression = cookDefault(make_parsestate(NULL), copyObject(default_clause(column)),
+								 attribute->atttypid, attribute->atttypmod, column->colname, '\0');
+	else
+		expression = get_typdefault(attribute->atttypid);
+	table_close(relation, NoLock);
+	return expression;
+}
+
+/* A constant is printed with fixed settings, but the other nodes read it with those of this session. */
+static bool
+is_misread(Oid type, void *context)
+{
+	return (type == MONEYOID && strcmp(GetConfigOption("lc_monetary", false, false), "C") != 0) ||
+		(type == XMLOID && strcmp(GetConfigOption("xmloption", false, false), "content") != 0) ||
+		(!Array_nulls && type_is_array(type));
+}
+
+/*
+ * Given a constant, the other nodes add the column with it and then run SET DEFAULT (ddl_fit.c).  That
+ * would also replace the default of a child that had the column, or use that of a skipped ADD COLUMN.
+ */
+static bool
+can_replace_default(const AlteredTable *table, const ColumnDef *column)
+{
+	return default_clause(column) != NULL && !has_name(table->merged, column->colname) &&
+		count_commands(table, AT_AddColumn, column->colname) == 1 &&
+		(count_commands(table, AT_ColumnDefault, column->colname) == 0 ||
+		 log_format_in_force() >= LOG_FORMAT_LAST_DEFAULT);
 }
 
 static void
 note_column(AlteredTable *table, DdlRecord *record, const ColumnDef *column)
 {
-	Relation	relation = table_open(table->relid, AccessShareLock);
 	AttrNumber	number = get_attnum(table->relid, column->colname);
-	Node	   *expression = number > 0 ? build_column_default(relation, number) : NULL;
+	Node	   *expression = number > 0 ? first_default(table, column, number) : NULL;
+	bool		is_own_value;
+	int			level;
 	char	   *value;
 
-	table_close(relation, NoLock);
+	/* A serial column has no DEFAULT clause, and SET DEFAULT has replaced its call of nextval(). */
 	if (expression == NULL)
+	{
+		table->has_own_values |= count_commands(table, AT_ColumnDefault, column->colname) > 0;
 		return;
-	if (is_own((Node *) expression_planner((Expr *) expression), NULL))
-		table->has_own_values = true;
-	if (!has_default(column) || contain_volatile_functions(expression))
+	}
+	is_own_value = is_own((Node *) expression_planner((Expr *) expression), NULL);
+	table->has_own_values |= is_own_value;
+	if (contain_volatile_functions(expression) || !can_replace_default(table, column) ||
+		type_contains(get_atttype(table->relid, number), is_misread, NULL))
+	{
+		table->needs_rows |= is_own_value && get_attgenerated(table->relid, number) == '\0';
 		return;
+	}
+	level = NewGUCNestLevel();
+	fix_text_settings();
 	if (find_constant(table->relid, column->colname, &value))
 		record->constants = lappend(lappend(record->constants, column->colname), value);
 	else
 		record->nulls = lappend(record->nulls, column->colname);
+	AtEOXact_GUC(true, level);
 }
 
+/* Of several ADD COLUMN IF NOT EXISTS with one name, the first takes effect. */
 static void
 note_columns(AlteredTable *table, DdlRecord *record)
 {
-	int			level = NewGUCNestLevel();
+	List	   *noted = NIL;
 	ListCell   *cell;
 
-	fix_text_settings();
 	foreach(cell, table->statement->cmds)
 	{
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
-		ListCell   *name;
+		ColumnDef  *column = (ColumnDef *) command->def;
 
-		if (command->subtype != AT_AddColumn)
+		if (command->subtype != AT_AddColumn || !has_name(table->columns, column->colname) ||
+			has_name(noted, column->colname))
 			continue;
-		foreach(name, table->columns)
-			if (strcmp(lfirst(name), castNode(ColumnDef, command->def)->colname) == 0)
-				note_column(table, record, (ColumnDef *) command->def);
+		note_column(table, record, column);
+		noted = lappend(noted, column->colname);
+		if (can_replace_default(table, column))
+			table->replaceable = lappend(table->replaceable, column->colname);
 	}
-	AtEOXact_GUC(true, level);
 }
 
 List *
@@ -306,11 +412,19 @@ ddl_rows_after(AlteredTable *table, DdlRecord *record)
 	}
 	if (table->columns != NIL && get_rel_name(table->relid) != NULL)
 		note_columns(table, record);
-	if (rewritten != NIL)
+	if (rewritten != NIL || table->needs_rows)
 		record->constants = record->nulls = NIL;	/* the rows have them */
-	if (!table->has_own_values || rewritten == NIL)
+	if (!table->needs_rows && (!table->has_own_values || rewritten == NIL))
 		return NIL;
-	record->nulls = table->columns; /* there are no rows when they are made elsewhere: nothing needs to be computed */
+
+	/* A new column is in all children, also in those that were not rewritten with their parent. */
+	if (table->columns != NIL)
+		foreach(cell, table->files)
+			rewritten = list_append_unique_oid(rewritten, ((TableFile *) lfirst(cell))->relid);
+
+	/* The tables are empty when the other nodes add the columns, so nothing needs to be computed. */
+	if (rewritten != NIL)
+		record->nulls = table->replaceable;
 	foreach(cell, rewritten)
 	{
 		uint64	   *id = palloc(sizeof(uint64));

@@ -24,6 +24,9 @@ typedef struct AlteredTable
 	List	   *columns;		/* char *: that ADD COLUMN will make */
 	bool		changes_type;	/* of a column */
 	bool		has_own_values;	/* other nodes might compute them otherwise */
+	List	   *merged;			/* char *: of those columns, the ones that a child already has */
+	List	   *replaceable;	/* char *: the ones whose default other nodes may replace with a constant */
+	bool		needs_rows;		/* it has such values, and no constant can stand for them */
 } AlteredTable;
 
 extern void ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement, const char *query);

@@ -15,6 +15,7 @@
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
@@ -118,8 +119,19 @@ append_column(StringInfo text, Form_pg_attribute column)
 					 format_type_extended(column->atttypid, column->atttypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
 	if (OidIsValid(column->attcollation) && column->attcollation != get_typcollation(column->atttypid))
 		appendStringInfo(text, " COLLATE %s", collation_name(column->attcollation));
-	if (column->attnotnull)
-		appendStringInfoString(text, " NOT NULL");
+	if (!column->attnotnull)
+		return;
+#if PG_VERSION_NUM >= 180000
+	{
+		/* LIKE has copied the constraint with its name, which later statements may use. */
+		HeapTuple	constraint = findNotNullConstraintAttnum(column->attrelid, column->attnum);
+
+		if (constraint != NULL)
+			appendStringInfo(text, " CONSTRAINT %s",
+							 quote_identifier(NameStr(((Form_pg_constraint) GETSTRUCT(constraint))->conname)));
+	}
+#endif
+	appendStringInfoString(text, " NOT NULL");
 }
 
 static void
@@ -223,14 +235,41 @@ ddl_text_of_drop(const DropStmt *statement)
 
 /* ---- extensions ---- */
 
-char *
-ddl_text_of_extension(const char *name, bool is_new)
-{
-	char	   *text = internal_query_value(psprintf("SELECT pg_catalog.format(%s, e.extname, n.nspname, e.extversion)"
-													 " FROM pg_catalog.pg_extension AS e JOIN pg_catalog.pg_namespace AS n ON n.oid = e.extnamespace WHERE e.extname = %s",
-													 is_new ? "'CREATE EXTENSION IF NOT EXISTS %1$I SCHEMA %2$I VERSION %3$L CASCADE'" : "'ALTER EXTENSION %1$I UPDATE TO %3$L'",
-													 quote_literal_cstr(name)), 0, NULL, NULL);
+/*
+ * A schema that the control file prescribes is left out unless the user named one: it may not exist yet,
+ * and CASCADE would put the required extensions there, too.
+ */
+static const char create_extension_query[] =
+	"SELECT format('CREATE EXTENSION IF NOT EXISTS %I%s VERSION %L CASCADE', extname,"
+	" ' SCHEMA ' || coalesce(quote_ident(nullif($2, '')), (SELECT extnamespace::regnamespace::text WHERE NOT EXISTS ("
+	"  SELECT FROM pg_available_extension_versions WHERE name = extname AND schema IS NOT NULL))), extversion)"
+	" FROM pg_extension WHERE extname = $1";
 
+static const char update_extension_query[] =
+	"SELECT format('ALTER EXTENSION %I UPDATE TO %L', extname, extversion) FROM pg_extension WHERE extname = $1";
+
+static const char *
+schema_option(const CreateExtensionStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->options)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, "schema") == 0)
+			return defGetString(lfirst_node(DefElem, cell));
+	return "";
+}
+
+char *
+ddl_text_of_extension(const char *name, Node *statement)
+{
+	bool		is_new = IsA(statement, CreateExtensionStmt);
+	Oid			types[2] = {TEXTOID, TEXTOID};
+	Datum		values[2];
+	char	   *text;
+
+	values[0] = CStringGetTextDatum(name);
+	values[1] = CStringGetTextDatum(is_new ? schema_option((CreateExtensionStmt *) statement) : "");
+	text = internal_query_value(is_new ? create_extension_query : update_extension_query, 2, types, values);
 	if (text == NULL)
 		elog(ERROR, "extension \"%s\" is not there", name);
 	return text;

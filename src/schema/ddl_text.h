@@ -30,6 +30,6 @@ extern char *ddl_text_of_drop(const DropStmt *statement);
 extern bool ddl_is_relation(ObjectType type);	/* that it can tell apart */
 
 /* CREATE EXTENSION or ALTER EXTENSION UPDATE, after it has run: in the same version. */
-extern char *ddl_text_of_extension(const char *name, bool is_new);
+extern char *ddl_text_of_extension(const char *name, Node *statement);
 
 #endif							/* QUORUM_DDL_TEXT_H */
