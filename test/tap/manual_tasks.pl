@@ -110,11 +110,9 @@ foreach my $trusted ([ 'old_ca', 'new_ca' ], ['new_ca'])
 }
 
 # ---- one table from a backup
-$n1->sql('ALTER SYSTEM SET quorum.leader_priority = 1');
-$n1->reload;
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{SELECT quorum.transfer_leadership('n1')}) if $leader != $n1;
-QuorumCluster::wait_until('n1 to accept writes', sub { ($n1->query('SELECT quorum.is_writer()')->{stdout} // '') eq 't' });
+QuorumCluster::wait_until('n1 to accept writes', sub { $n1->query('SELECT quorum.is_writer()')->{rows} eq 't' });
 
 my $restored = do { local $cluster->{nodes} = [ $cluster->nodes ]; Manual::machine($cluster, 'n4', '', '') };
 system_or_bail('pg_basebackup', '--checkpoint=fast', '--no-sync', '-d', $n1->connstr('app'), '-D', $restored->data_dir);
@@ -133,7 +131,6 @@ is($_->sql('SELECT sum(balance) FROM account'), '300', $_->name . ' has the rest
 # ---- back to a plain server
 follow($n1, $operations->block(qr/DROP EXTENSION/));
 $_->stop foreach $n2, $n3;
-$n1->sql('ALTER SYSTEM RESET ALL');
 $n1->adjust_conf('postgresql.conf', $_, undef) foreach 'shared_preload_libraries', 'quorum.database';
 $n1->restart;
 is($n1->sql('SHOW shared_preload_libraries'), '', 'the library is no longer loaded');
