@@ -1,4 +1,4 @@
-# What the README says under "Use it" works as written, on three new servers with the addresses that it names.
+# What the README says under "Set up a cluster" works as written, on three new servers with the addresses that it names.
 use strict;
 use warnings;
 use FindBin;
