@@ -1,4 +1,4 @@
-# A cluster of the first release with a history (all types, sequences, tokens, an open outcome, a removed node, a trimmed log) is upgraded node by node under
+# A cluster of release 1.0 (or UPGRADE_FROM) with a history (all types, sequences, tokens, an open outcome, a removed node, a trimmed log) is upgraded node by node under
 # load, with a bulk load beside small transactions.  What was stored is there, what was named answers as before, and no outage is longer than a failover.
 use strict;
 use warnings;
@@ -25,7 +25,7 @@ my $surface = q{
 		UNION ALL
 		SELECT name || ' ' || vartype || ' ' || context FROM pg_settings WHERE name LIKE 'quorum.%') AS lines};
 
-my $released = OlderBuild->released;
+my $released = OlderBuild->released($ENV{UPGRADE_FROM} || '1.0');
 my $cluster = QuorumCluster->new(
 	nodes => 4,
 	form => 0,
@@ -82,6 +82,13 @@ $cluster->write_until_ok(qq{SET quorum.commit_timeout = '9s'; INSERT INTO long_a
 QuorumCluster::wait_until('the log to be trimmed', sub { !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= 1 } $first, $second, $third }, 180);
 my %was = map { $_ => $first->sql($_) } $surface, q{SELECT * FROM quorum.outcome('kept')};
 
+sub missing_names
+{
+	my ($node) = @_;
+	my %has = map { $_ => 1 } split(/\n/, $node->sql($surface));
+	return join("\n", grep { !$has{$_} } split(/\n/, $was{$surface}));
+}
+
 # ---- node by node, under load ---------------------------------------------------------------------------------------
 
 # Portion after portion, each in one transaction, on whatever node takes it; none is tried again.  Those that were acknowledged are listed in a file.
@@ -132,8 +139,7 @@ foreach my $node ($first, $second, $third)
 	$cluster->wait_applied;
 	$load->wait_for_writes(100);
 	wait_for_portions(3);
-	my %has = map { $_ => 1 } split(/\n/, $node->sql($surface));
-	is(join("\n", grep { !$has{$_} } split(/\n/, $was{$surface})), '', $node->name . ' has all names as they were');
+	is(missing_names($node), '', $node->name . ' has all names as they were');
 }
 kill('TERM', $bulk_load);
 waitpid($bulk_load, 0);
@@ -149,13 +155,15 @@ $load->check(least_acknowledged => 400);
 
 # ---- all is there ---------------------------------------------------------------------------------------------------
 $_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $cluster->nodes;
+is(missing_names($first), '', 'the updated extension has all names as they were');
 QuorumCluster::wait_until('the newer log format', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
 is($second->sql(q{SELECT * FROM quorum.outcome('kept')}), $was{q{SELECT * FROM quorum.outcome('kept')}}, 'a token of the release is known');
 is($third->query(q{BEGIN; SET LOCAL quorum.token = 'kept'; INSERT INTO long_ago VALUES (-100, 'again'); COMMIT})->{sqlstate}, '23505', 'and takes effect once');
 QuorumCluster::wait_until('tokens to be kept in a table', sub { $third->sql(q{SELECT count(*) FROM quorum.tables WHERE table_name = 'transaction_token' AND state = 'active'}) eq '1' });
+my $kept_tokens = $third->sql('SELECT count(*) FROM quorum.transaction_token WHERE is_committed');
 $third->sql(q{BEGIN; SET LOCAL quorum.token = 'after the upgrade'; INSERT INTO long_ago VALUES (-101, 'once'); COMMIT});
 $cluster->wait_applied;
-is($_->sql('SELECT count(*) FROM quorum.transaction_token WHERE is_committed'), '1', 'a new one is kept, on ' . $_->name) foreach $cluster->nodes;
+is($_->sql('SELECT count(*) FROM quorum.transaction_token WHERE is_committed'), $kept_tokens + 1, 'a new one is kept, on ' . $_->name) foreach $cluster->nodes;
 my $outcome = $third->sql("SELECT outcome FROM quorum.outcome('open $open')");
 is($outcome, $third->sql("SELECT CASE WHEN count(*) = 1 THEN 'committed' ELSE 'rejected' END FROM long_ago WHERE id = -$open"), "what was open is told: $outcome");
 foreach my $table ('every_type', 'long_ago', 'bulk', $load->tables)

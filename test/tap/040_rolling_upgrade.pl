@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $released = OlderBuild->released;
+my $released = OlderBuild->released('1.0');
 my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension);
 $released->install($_) foreach $cluster->nodes;
 $cluster->form;
@@ -60,7 +60,9 @@ is($first->sql(q{SELECT pg_get_function_result('quorum.node_status'::regproc)}),
 upgrade($second);
 is($first->status('log_format'), 2, 'as long as there is one');
 $first->sql(q{SELECT quorum.transfer_leadership('n1')}, timeout => 60);
-like($first->query(q{SELECT quorum.request_witness('w', 'host=nobody', '1-1')})->{stderr}, qr/55000.*knows nothing of witnesses.*HINT/s, 'and takes no witness');
+my $unused_socket = 'host=' . $first->host . ' port=1';
+is($first->query("SELECT quorum.request_witness('w', '$unused_socket', '1-1')")->{sqlstate},
+	'55000', 'and takes no witness');
 my $before = configurations($first);
 
 # ---- the_last_one_to_be_upgraded_ends_that

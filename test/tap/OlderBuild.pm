@@ -5,7 +5,7 @@ OlderBuild - other builds of the extension than the one that is tested, and inst
 
 =head1 SYNOPSIS
 
-  my $released = OlderBuild->released;    # the first release; skips the test where there is none
+  my $released = OlderBuild->released('1.0');    # or '1.1'; skips the test where there is none
   my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension);
   $released->install($_) foreach $cluster->nodes;    # stops the node, and starts it with that build
   $released->remove($node);                          # and with the one that is tested again
@@ -15,11 +15,11 @@ OlderBuild - other builds of the extension than the one that is tested, and inst
 
 =head1 DESCRIPTION
 
-The first release is built by tools/released-build from the history of the repository. The others come from the sources that are tested, with macros; C<of> tells
+Releases are built by tools/released-build from the history of the repository; tools/check-tap builds those that a test names. The others come from the sources that are tested, with macros; C<of> tells
 which files name these, if no header depends on them: then only those are compiled.
 
 Which library an instance loads is decided by its dynamic_library_path; for that the functions name the library without a path. The files of the extension are
-those of the newest version in any case, so an instance of the release is told to create version 1.0.
+those of the newest version in any case, so an instance of a release is told to create that release's version.
 
 =cut
 
@@ -35,10 +35,11 @@ use Test::More;
 
 sub released
 {
-	my ($class) = @_;
-	plan(skip_all => $ENV{QUORUM_NO_RELEASED_BUILD} || 'tools/check-tap has made no build of the first release')
-	  unless $ENV{QUORUM_RELEASED_BUILD};
-	return bless { folder => $ENV{QUORUM_RELEASED_BUILD} }, $class;
+	my ($class, $version) = @_;
+	plan(skip_all => $ENV{QUORUM_NO_RELEASED_BUILD}) if $ENV{QUORUM_NO_RELEASED_BUILD};
+	my $folder = "$ENV{QUORUM_RELEASED_BUILDS}/$version";
+	-e "$folder/pg_quorum.so" or die "tools/check-tap has not built release $version";
+	return bless { folder => $folder, version => $version }, $class;
 }
 
 sub new
@@ -47,7 +48,27 @@ sub new
 	return bless { folder => _build(%options) }, $class;
 }
 
-sub extension { return q{VERSION '1.0'}; }
+sub extension { my ($self) = @_; return "VERSION '$self->{version}'"; }
+
+# OlderBuild::make_leader($cluster, $node): a switchover, whichever releases the nodes run.
+sub make_leader
+{
+	my ($cluster, $node) = @_;
+	my $result;
+	QuorumCluster::wait_until(
+		$node->name . ' to lead',
+		sub {
+			my $leader = $cluster->wait_for_leader;
+			return 1 if $leader == $node;
+
+			# This is refused while the node is still catching up after its restart.
+			$result = $leader->query("SELECT quorum.transfer_leadership('" . $node->name . "')", timeout => 60);
+			return 0;
+		},
+		120,
+		sub { $result->{stderr} });
+	return;
+}
 
 sub _run
 {
@@ -81,7 +102,7 @@ sub _restart_with
 {
 	my ($self, $node, $path) = @_;
 	$node->sql(q{SET allow_system_table_mods = on; UPDATE pg_proc SET probin = 'pg_quorum' WHERE probin = '$libdir/pg_quorum'})
-	  unless $self->{prepared}{ $node->name }++;
+	  unless $node->{names_library_without_path}++;
 	$node->stop('fast') if $node->is_running;
 	$node->append_conf('postgresql.conf', "dynamic_library_path = '$path'");
 	$node->start;
