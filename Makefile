@@ -2,12 +2,12 @@
 #
 # Two halves, chosen by the goals on the command line.  The first half needs no PostgreSQL to be installed: its goals
 # (check, demo, bench, ...) install what is missing and then call the second half, which is plain PGXS
-# (all, install, uninstall, clean).  `make help` lists the goals.
+# (all, install, installcheck, uninstall, clean).  `make help` lists the goals.
 
 PG_CONFIG ?= pg_config
 
-DRIVER_GOALS = help check check-layers check-docs check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-monitoring check-debian13 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
+DRIVER_GOALS = help check check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
+	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -17,11 +17,12 @@ ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 
-.PHONY: $(DRIVER_GOALS) all install uninstall clean
+.PHONY: $(DRIVER_GOALS) all install installcheck uninstall clean
 
 help:
 	@echo 'make                     build pg_quorum.so (PGXS)'
 	@echo 'make install             install it into the server found by PG_CONFIG=$(PG_CONFIG)'
+	@echo 'make installcheck        pg_regress on a running server that preloads the installed pg_quorum'
 	@echo 'make deb                 Debian packages, in build/deb/, for each PostgreSQL whose headers are installed'
 	@echo 'make demo                three instances: one writer, a migration, a lock, a failover; make demo-stop ends them'
 	@echo 'make check               everything below, in this order'
@@ -29,6 +30,7 @@ help:
 	@echo '  make check-checkers    the checkers of histories: planted anomalies must be found'
 	@echo '  make check-layers      who may include and call whom; purity of the core'
 	@echo '  make check-docs        commands of the manual that no test runs, links and names that lead nowhere'
+	@echo '  make check-released-sql the SQL scripts of released versions are unchanged'
 	@echo '  make check-sim         10,000 simulated schedules'
 	@echo '  make check-model       ballots and membership changes as a Promela model, searched by spin, and bugs planted in it'
 	@echo '  make check-mutations   bugs planted in the protocol and in certification, each of which a test must find'
@@ -36,7 +38,7 @@ help:
 	@echo '  make check-pgtap       pgTAP, the SQL surface'
 	@echo '  make check-lint        clang-tidy and shellcheck on what is new since the first release, mypy on Python'
 	@echo '  make check-tap         three real instances with faults; PROVE_TESTS="test/tap/002_*.pl" for some'
-	@echo 'make check-upgrade       from the first release to this build, node by node under load, and the tests of its SQL surface'
+	@echo 'make check-upgrade       from each release to this build, node by node under load, and each release'\''s own SQL tests'
 	@echo 'make check-clients       drivers retry on 40001 and keep their connections, and find the one writer after each change of leader'
 	@echo 'make check-application   a Django application while the leader is killed four times; APPLICATION_SECONDS=n for less than ten minutes'
 	@echo 'make check-migrations    Django, Redmine, Unleash and pg-boss make and upgrade their schemas on three nodes; large tables are changed under load'
@@ -45,6 +47,7 @@ help:
 	@echo 'make check-monitoring    Prometheus beside a running cluster: each fault has its alarm, which fires and clears'
 	@echo 'make check-compile       against the headers of other servers: PG_CONFIGS="/usr/lib/postgresql/17/bin/pg_config ..."'
 	@echo 'make check-debian13      with PostgreSQL 17, in a Debian 13 root that it makes: pg_regress, pgTAP, some TAP files, and the next one'
+	@echo 'make check-pg18          with PostgreSQL 18 from conda-forge: pg_regress, pgTAP, and the TAP tests for failover and DDL'
 	@echo 'make check-major-upgrade a cluster of PostgreSQL 15 becomes one of 17 by pg_upgrade, node by node, under load'
 	@echo 'make sim RUNS=n SEED=n   more schedules; SEED=n alone replays one with its trace'
 	@echo 'make model               the model within larger bounds: minutes, and some GB of memory'
@@ -82,6 +85,10 @@ check-layers: dependencies
 
 check-docs:
 	@tools/check-docs
+
+check-released-sql:
+	@sha256sum --check test/upgrade/released_scripts.sha256 || \
+		{ echo 'check-released-sql: a released script must not change; put the change into the newest update script' >&2; exit 1; }
 
 check-lint: dependencies
 	@tools/check-lint
@@ -137,6 +144,12 @@ check-debian13: export PROVE_TESTS := $(or $(PROVE_TESTS),$(addprefix test/tap/,
 check-debian13:
 	@tools/in-debian13 tools/check regress pgtap tap major-upgrade
 
+# Failover, DDL, the features that only newer servers have, and a cluster with this machine's server as the older member.
+PG18_TESTS = $(wildcard $(patsubst %,test/tap/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 ddl_between))
+check-pg18: export PROVE_TESTS := $(or $(PROVE_TESTS),$(PG18_TESTS))
+check-pg18: installed
+	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config tools/with-conda-postgresql 18 tools/check regress pgtap tap
+
 check-major-upgrade:
 	@tools/check-major-upgrade
 
@@ -188,7 +201,7 @@ demo-stop:
 	@tools/demo stop
 
 # So that `make clean check` works: the PGXS goals in a process of their own.
-all install uninstall clean:
+all install installcheck uninstall clean:
 	@$(MAKE) --no-print-directory $@
 
 else
@@ -238,6 +251,10 @@ ifneq ($(notdir $(shell $(CC) -print-file-name=libanl.a)),$(shell $(CC) -print-f
 SHLIB_LINK += -lanl
 endif
 
+REGRESS = $(sort $(filter-out pg_quorum--%,$(basename $(notdir $(wildcard sql/*.sql)))))
+REGRESS_OPTS = --encoding=UTF8 --no-locale
+REGRESS_PREP = prepare-installcheck
+
 EXTRA_CLEAN = build results regression.diffs regression.out
 
 # Bitcode for the JIT would be of no use here: nothing of this is called per row from an expression.
@@ -245,6 +262,10 @@ override with_llvm = no
 
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
+
+.PHONY: prepare-installcheck
+prepare-installcheck:
+	@$(srcdir)/tools/prepare-installcheck '$(bindir)'
 
 # For tools that read the sources as the compiler does.
 .PHONY: preprocessor-flags warning-flags

@@ -1,8 +1,8 @@
 -- The extension, the views of a node that is in no cluster, what create_cluster refuses, and the first node of a cluster.
 
 -- creating_it_in_another_database_is_refused
-CREATE DATABASE elsewhere;
-\c elsewhere
+CREATE DATABASE regression_elsewhere;
+\c regression_elsewhere
 \set SHOW_CONTEXT never
 CREATE EXTENSION pg_quorum;
 \set SHOW_CONTEXT errors
@@ -10,9 +10,9 @@ CREATE EXTENSION pg_quorum;
 CREATE EXTENSION pg_quorum;
 
 -- Every address in this file is this instance's own, or one in its folder of sockets at which nobody listens.
-SELECT format('host=%s port=%s dbname=%s', current_setting('unix_socket_directories'), current_setting('port'), current_database()) AS own_conninfo,
-       format('host=%s port=%s dbname=%s', current_setting('unix_socket_directories'), current_setting('port'), 'elsewhere') AS elsewhere,
-       format('host=%s port=1 dbname=%s', current_setting('unix_socket_directories'), 'app') AS nobody
+SELECT format('host=%s port=%s dbname=%s', split_part(current_setting('unix_socket_directories'), ',', 1), current_setting('port'), current_database()) AS own_conninfo,
+       format('host=%s port=%s dbname=%s', split_part(current_setting('unix_socket_directories'), ',', 1), current_setting('port'), 'regression_elsewhere') AS elsewhere,
+       format('host=%s port=1 dbname=%s', split_part(current_setting('unix_socket_directories'), ',', 1), 'app') AS nobody
 \gset
 
 -- a_node_outside_a_cluster_says_so
@@ -90,3 +90,4 @@ CREATE ROLE regress_stranger LOGIN;
 SELECT * FROM quorum.request_membership('n2', :'own_conninfo' || ' user=regress_stranger', '1-1');
 DROP ROLE regress_stranger;
 SELECT node_name FROM quorum.nodes;
+DROP DATABASE regression_elsewhere WITH (FORCE);

@@ -31,7 +31,7 @@ SELECT quorum.leave_cluster();
 SELECT quorum.remove_node('n1');
 
 -- it_can_be_the_first_of_another_cluster
-SELECT format('host=%s port=%s dbname=%s', current_setting('unix_socket_directories'), current_setting('port'), current_database()) AS own_conninfo
+SELECT format('host=%s port=%s dbname=%s', split_part(current_setting('unix_socket_directories'), ',', 1), current_setting('port'), current_database()) AS own_conninfo
 \gset
 SELECT quorum.create_cluster('again', :'own_conninfo');
 SELECT quorum.replicate('kept');
