@@ -9,6 +9,10 @@
  * hash their OIDs, which differ between nodes: here their labels are hashed.  Where there is no such function, or its result could depend on
  * OIDs (object identifier types, containers of types that travel as text), all values of the key have one hash.
  *
+ * Such a *coarse* key would make unrelated rows conflict.  In single-primary mode the whole table is listed instead: the transactions of one node, which
+ * PostgreSQL's locks keep apart, do not conflict on it (log/certifier.h), and it conflicts with whatever another node lists for that table, so the write
+ * mode may change at any time.  An exclusion constraint has no equal keys at all, so it always stands for the whole table.
+ *
  * Texts that a nondeterministic collation takes for equal have one hash only by the same version of the collation, and an upgrade of the operating system
  * changes that on one node after the other.  So such keys are listed with the version (certified_keys.c).
  *
@@ -45,6 +49,7 @@
 #include "compat.h"
 #include "log/writeset.h"
 #include "log/writeset_row.h"
+#include "sessions/writer.h"
 #include "shared/as_other_node.h"
 #include "shared/given_up_index.h"
 #include "shared/relcache_callbacks.h"
@@ -69,7 +74,10 @@ typedef struct UniqueKey
 	Oid			index;
 	bool		is_primary;
 	bool		is_plain;		/* neither expressions nor a predicate: foreign keys may refer to it */
+	bool		is_unique;
+	bool		is_exclusion;	/* a key WITHOUT OVERLAPS is both */
 	bool		can_be_hashed;
+	bool		shares_seed;	/* with another index of the table: see invariant 2 */
 	bool		nulls_not_distinct;
 	bool		is_deferrable;	/* whoever inserts a value does not wait for another one who has it, until his commit */
 	uint64		seed;
@@ -196,7 +204,9 @@ build_key(UniqueKey *key, Relation relation, Relation index, MemoryContext conte
 	key->calls_users = !key->is_plain && index_calls_functions_of_users(index);
 	key->table_owner = relation->rd_rel->relowner;
 	key->name = pstrdup(RelationGetRelationName(index));
-	key->can_be_hashed = true;
+	key->is_unique = form->indisunique;
+	key->is_exclusion = form->indisexclusion;
+	key->can_be_hashed = !key->is_exclusion;
 	key->is_deferrable = !form->indimmediate;
 	key->seed = key->is_primary ? PRIMARY_SEED : UNIQUE_SEED;
 	key->column_count = IndexRelationGetNumberOfKeyAttributes(index);
@@ -264,6 +274,15 @@ check_unique_indexes(Relation relation, List *indexes)
 }
 
 static void
+find_shared_seeds(TableKeys *table)
+{
+	for (int i = 0; i < table->count; i++)
+		for (int j = 0; j < i; j++)
+			if (table->keys[i].seed == table->keys[j].seed && !(table->keys[i].is_plain && table->keys[j].is_plain))
+				table->keys[i].shares_seed = table->keys[j].shares_seed = true;
+}
+
+static void
 build_keys(TableKeys *table, Relation relation)
 {
 	List	   *indexes = RelationGetIndexList(relation);
@@ -283,10 +302,11 @@ build_keys(TableKeys *table, Relation relation)
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 
-		if (index->rd_index->indisunique && index->rd_index->indisvalid)
+		if ((index->rd_index->indisunique || index->rd_index->indisexclusion) && index->rd_index->indisvalid)
 			build_key(&table->keys[table->count++], relation, index, table->context);
 		index_close(index, NoLock);
 	}
+	find_shared_seeds(table);
 	MemoryContextSwitchTo(old_context);
 }
 
@@ -439,11 +459,24 @@ hash_of_key(const UniqueKey *key, uint64 table_id, TupleTableSlot *row, uint64 *
 	return hash_of_values(key, table_id, values, nulls, hash);
 }
 
+/* Of a row without a key, in that mode. */
+static void
+add_table_lock(Relation relation, uint64 table_id, CertifierMode mode)
+{
+	bool		is_shared = mode == CERTIFIER_SHARE || mode == CERTIFIER_KEY_SHARE;
+
+	certified_keys_add_table_lock(row_keys_table_hash(table_id), is_shared ? CERTIFIER_TABLE_SHARE : CERTIFIER_TABLE_EXCLUSIVE, table_id,
+								  RelationGetRelid(relation));
+}
+
 static void
 add_lock(const UniqueKey *key, Relation relation, uint64 table_id, TupleTableSlot *row, uint64 hash, CertifierMode mode)
 {
-	certified_keys_add_versioned_lock(hash, mode, table_id, RelationGetRelid(relation), key->index, &row->tts_tid,
-									  key->versioned.hash != 0 ? &key->versioned : NULL);
+	if (key->is_exclusion || ((!key->can_be_hashed || key->shares_seed) && writer_is_one()))
+		add_table_lock(relation, table_id, mode);
+	else
+		certified_keys_add_versioned_lock(hash, mode, table_id, RelationGetRelid(relation), key->index, &row->tts_tid,
+										  key->versioned.hash != 0 ? &key->versioned : NULL);
 	if (key->is_deferrable)
 		certified_keys_lower_base(turn_applied_index());
 }
@@ -470,16 +503,6 @@ void
 row_keys_add_insert(Relation relation, uint64 table_id, TupleTableSlot *new_row)
 {
 	add_all_keys(relation, table_id, new_row);
-}
-
-/* Of a row without a key, in that mode. */
-static void
-add_table_lock(Relation relation, uint64 table_id, CertifierMode mode)
-{
-	bool		is_shared = mode == CERTIFIER_SHARE || mode == CERTIFIER_KEY_SHARE;
-
-	certified_keys_add_table_lock(row_keys_table_hash(table_id), is_shared ? CERTIFIER_TABLE_SHARE : CERTIFIER_TABLE_EXCLUSIVE, table_id,
-								  RelationGetRelid(relation));
 }
 
 void
@@ -540,7 +563,7 @@ row_keys_add_update(Relation relation, uint64 table_id, TupleTableSlot *old_row,
 		bool		is_same = is_same_image(key, relation, old_row, new_row);
 		bool		is_changed = had_key != has_key || (had_key && (old_hash != new_hash || (!key->can_be_hashed && !is_same)));
 
-		if (!is_same && key->is_plain)
+		if (!is_same && key->is_plain && key->is_unique)
 			mode = CERTIFIER_UPDATE;
 		if (is_changed && has_key)
 			add_lock(key, relation, table_id, new_row, new_hash, CERTIFIER_UPDATE);
