@@ -304,6 +304,18 @@ certified_keys_add_table_read(uint64 table_id, Oid relid)
 		(void) add_key(&reads, row_keys_table_hash(table_id), CERTIFIER_TABLE_READ, table_id, relid, InvalidOid);
 }
 
+bool
+certified_keys_have_reads(void)
+{
+	return reads.count > 0;
+}
+
+void
+certified_keys_forget_reads(void)
+{
+	reads.count = 0;
+}
+
 void
 certified_keys_add_epoch(uint64 hash, CertifierMode mode, uint64 base)
 {

@@ -57,6 +57,9 @@ extern void certified_keys_add_table_lock(uint64 hash, CertifierMode mode, uint6
 extern void certified_keys_add_read(uint64 hash, uint64 table_id, Oid relid, Oid index);
 extern void certified_keys_add_table_read(uint64 table_id, Oid relid);
 
+extern bool certified_keys_have_reads(void);
+extern void certified_keys_forget_reads(void);	/* they need no certification */
+
 /* A key of no table, of the commit that is being prepared: the office (certifier.h). */
 extern void certified_keys_add_epoch(uint64 hash, CertifierMode mode, uint64 base);
 

@@ -40,6 +40,7 @@
 #include "capture/lock_guard.h"
 #include "capture/notifications.h"
 #include "capture/pieces.h"
+#include "capture/serializable.h"
 #include "capture/write_set.h"
 #include "compat.h"
 #include "capture/written_tables.h"
@@ -191,6 +192,7 @@ static void
 abandon(void)
 {
 	writer_give_up();
+	serializable_note_abandoned();
 	proposal_abandon(gate.slot);
 	forget_slot();
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_abandoned, 1);
@@ -466,7 +468,10 @@ check_before_proposing(void)
 	gate_check_may_write();
 	token_promise_check();
 	if (writer_enter_gate(&base))
+	{
 		certified_keys_add_epoch(OFFICE_KEY, CERTIFIER_TABLE_READ, base);
+		serializable_choose_keys(base);
+	}
 }
 
 /* Also if the session does without: a subscription's worker does, and relies on it that rows and progress are lost together. */
@@ -577,6 +582,7 @@ pre_commit(void)
 
 	if (am_apply_worker)
 		return;
+	serializable_check_reads();
 	if (local_effects_move_sequences() && in_quorum_database())
 		settle_sequences();
 	notifications_capture();

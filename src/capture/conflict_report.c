@@ -168,6 +168,12 @@ report_conflict(uint64 log_index, const CertifierVerdict *verdict)
 
 	if (key != NULL && key->hash == OFFICE_KEY)
 		writer_report_change();
+	if (key != NULL && key->hash == CERTIFIER_LOG_ORDER_KEY)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to concurrent transactions on another node"),
+				 errdetail("During COMMIT a serializable transaction began on a follower, or the write mode changed."),
+				 errhint("Retry the transaction.")));
 	if (key != NULL && key->mode == CERTIFIER_KEY_SHARE)
 		lock_guard_report(key->hash);
 	if (key != NULL && key->hash == SCHEMA_KEY)

@@ -20,6 +20,7 @@
 #include "capture/capture.h"
 #include "capture/give_way.h"
 #include "capture/read_barrier.h"
+#include "capture/serializable.h"
 #include "config.h"
 #include "queue/position.h"
 #include "queue/proposal_queue.h"
@@ -118,6 +119,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 	if (has_index && is_applied_soon(*read_index))
 	{
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
+		serializable_before_snapshot();
 		return true;
 	}
 	INSTR_TIME_SET_CURRENT(started);
@@ -139,6 +141,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		has_waited = true;
 	}
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
+	serializable_before_snapshot();
 	return true;
 }
 

@@ -29,11 +29,13 @@
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "apply/apply.h"
 #include "capture/capture.h"
 #include "capture/certified_keys.h"
 #include "capture/row_keys.h"
+#include "capture/serializable.h"
 #include "capture/unwritten_rows.h"
 #include "capture/written_tables.h"
 #include "hooks.h"
@@ -292,6 +294,8 @@ note_query(QueryDesc *query)
 		.is_serializable = IsolationIsSerializable()
 	};
 
+	if (plan_walk.is_serializable)
+		serializable_note_snapshot();
 	if (!note_tables(plan))
 		return;
 	if (plan_walk.is_serializable && plan->parallelModeNeeded)
@@ -374,6 +378,8 @@ locks_utility(UtilityCall *call)
 	if (!am_apply_worker && IsTransactionState() && may_lock_tables(call->statement->utilityStmt) && in_quorum_database())
 	{
 		certified_keys_note_all_tables();
+		if (IsolationIsSerializable() && FirstSnapshotSet)
+			serializable_note_snapshot();
 		if (IsA(call->statement->utilityStmt, CopyStmt))
 			note_copied_table((CopyStmt *) call->statement->utilityStmt);
 	}

@@ -155,6 +155,7 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	item->verdict = verdict_of(chosen, verdict);
 	if (item->verdict == LOG_VERDICT_APPLY)
 		office_note_entry(get_certifier(), chosen->slot, value->id);
+	office_note_serial_order(get_certifier(), chosen->slot);
 	item->reason = (uint8) verdict->reason;
 	item->conflict_index = verdict->conflict_index;
 	item->value_kind = (uint8) value->kind;

@@ -55,6 +55,40 @@ office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id)
 	pg_atomic_write_u64(&OfficeShmem->opened_index, index);
 }
 
+static bool
+has_written(const Certifier *certifier, uint64 index, uint64 key)
+{
+	return certifier_last_index(certifier, key, CERTIFIER_TABLE_ROW_EXCLUSIVE) == index;
+}
+
+/* See capture/serializable.c.  Backends learn of the entry only after this. */
+void
+office_note_serial_order(const Certifier *certifier, uint64 index)
+{
+	static uint64 previous_index = 0;
+
+	/* After a restart or a log snapshot, nothing is known about the entries in between. */
+	if (index != previous_index + 1)
+	{
+		pg_atomic_write_u64(&OfficeShmem->ordered_since, 0);
+		pg_atomic_write_u64(&OfficeShmem->ssi_since, 0);
+	}
+	previous_index = index;
+
+	if (has_written(certifier, index, CERTIFIER_LOG_ORDER_KEY))
+	{
+		pg_atomic_write_u64(&OfficeShmem->order_requested_ms, office_now_ms());
+		pg_atomic_write_u64(&OfficeShmem->ssi_since, 0);
+		if (pg_atomic_read_u64(&OfficeShmem->ordered_since) == 0)
+			pg_atomic_write_u64(&OfficeShmem->ordered_since, index);
+	}
+	else if (has_written(certifier, index, OFFICE_KEY) || has_written(certifier, index, CERTIFIER_RESUME_SSI_KEY))
+	{
+		pg_atomic_write_u64(&OfficeShmem->ordered_since, 0);
+		pg_atomic_write_u64(&OfficeShmem->ssi_since, index);
+	}
+}
+
 /* ---- sessions ---- */
 
 /* Those that are to write no more. */

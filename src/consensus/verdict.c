@@ -10,6 +10,8 @@
 #include "consensus/verdict.h"
 #include "log/piece.h"
 #include "log/writeset.h"
+#include "shared/log_format.h"
+#include "shared/member_config.h"
 
 
 
@@ -75,6 +77,22 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 	return verdict->reason == CERTIFIER_APPLY ? LOG_VERDICT_APPLY : LOG_VERDICT_REJECTED;
 }
 
+/*
+ * Once all nodes take writes, SSI on the former primary no longer sees them all.  So such a
+ * configuration is a request for log order (capture/serializable.c).
+ */
+static void
+note_multi_primary(Certifier *certifier, uint64 index)
+{
+	uint8		key[CERTIFIER_KEY_BYTES];
+	CertifierEntry entry = {.index = index, .base = index - 1, .key_count = 1, .keys = key};
+	CertifierVerdict verdict;
+
+	certifier_put_key(key, CERTIFIER_LOG_ORDER_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0);
+	certify(certifier, &entry, &verdict);
+	Assert(verdict.reason == CERTIFIER_APPLY);
+}
+
 LogVerdict
 entry_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId id, PaxosValueKind kind, bool duplicate,
 			  const uint8 *bytes, uint32 length, CertifierVerdict *verdict)
@@ -92,6 +110,8 @@ entry_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalI
 		case PAXOS_VALUE_NOOP:
 			return LOG_VERDICT_NOOP;
 		case PAXOS_VALUE_CONFIG:
+			if (log_format >= LOG_FORMAT_SSI && member_config_writes((const char *) bytes, length) == WRITES_ANY)
+				note_multi_primary(certifier, index);
 			return LOG_VERDICT_CONFIG;
 		case PAXOS_VALUE_DATA:
 			return data_verdict(certifier, log_format, index, id, bytes, length, verdict);

@@ -172,6 +172,7 @@ extern bool members_may_write(const PaxosStatus *status);
 
 /* ---- office.c ---- */
 extern void office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id);	/* that takes effect */
+extern void office_note_serial_order(const Certifier *certifier, uint64 index);	/* for every entry */
 extern void office_run(const PaxosStatus *status);	/* once in each turn */
 extern void office_end(void);
 

@@ -360,6 +360,13 @@ is_table_lock(uint8_t mode)
 	return mode >= CERTIFIER_TABLE_ROW_SHARE && mode <= CERTIFIER_TABLE_EXCLUSIVE;
 }
 
+/* A key that stands for a state of the cluster, not for data. */
+static bool
+is_cluster_key(uint64_t hash)
+{
+	return hash == CERTIFIER_OFFICE_KEY || hash == CERTIFIER_LOG_ORDER_KEY;
+}
+
 /* By the locks of its node, which don't protect what was only read. */
 static bool
 is_kept_apart(const Certifier *certifier, const CertifierEntry *entry)
@@ -370,7 +377,7 @@ is_kept_apart(const Certifier *certifier, const CertifierEntry *entry)
 	{
 		Key			key = read_key(entry, i);
 
-		if (!is_recorded((CertifierMode) key.mode) && key.hash != CERTIFIER_OFFICE_KEY)
+		if (!is_recorded((CertifierMode) key.mode) && !is_cluster_key(key.hash))
 			return false;
 	}
 	return true;
@@ -396,7 +403,7 @@ may_be_old(const Certifier *certifier, const CertifierEntry *entry)
 	{
 		Key			key = read_key(entry, i);
 
-		if (key.hash == CERTIFIER_OFFICE_KEY)
+		if (is_cluster_key(key.hash))
 		{
 			if (!is_unused_since(certifier, entry, key.hash, key.base))
 				return false;

@@ -44,6 +44,10 @@
  */
 #define CERTIFIER_OFFICE_KEY UINT64_C(0x6F66666963653031)
 
+/* Of no table either, see capture/serializable.c.  Reading the first does not count as a read of data. */
+#define CERTIFIER_LOG_ORDER_KEY UINT64_C(0x6F72646572303031)
+#define CERTIFIER_RESUME_SSI_KEY UINT64_C(0x726573756D653031)
+
 typedef enum CertifierMode
 {
 	CERTIFIER_KEY_SHARE = 0,

@@ -200,6 +200,12 @@ exact_snapshot_make(Snapshot snapshot, uint64 applied_index)
 		return true;
 	if (!find_hidden(snapshot, applied_index, &hidden))
 		return false;
+	if (hidden.count > 0 && IsolationIsSerializable())
+	{
+		/* SSI may have forgotten a committed transaction, and would miss conflicts with it. */
+		exact_snapshot_await_commits();
+		return false;
+	}
 	if (hidden.count > 0)
 		put_hidden(snapshot, MemoryContextAlloc(TopTransactionContext, (snapshot->xcnt + hidden.count) * sizeof(TransactionId)), &hidden);
 	return true;

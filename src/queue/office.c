@@ -49,6 +49,7 @@ office_forget(void)
 	pg_atomic_write_u32(&OfficeShmem->writes, OFFICE_WRITES_UNKNOWN);
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_atomic_write_u64(&OfficeShmem->opened_index, OFFICE_NONE);
+	pg_atomic_write_u64(&OfficeShmem->ordered_since, 0);
 	ConditionVariableBroadcast(&OfficeShmem->changed);
 }
 

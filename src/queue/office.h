@@ -49,6 +49,13 @@ typedef struct Office
 	pg_atomic_uint64 valid_until_ms;	/* monotonic clock: until then no other node can have a writer.  Consensus worker writes */
 	pg_atomic_uint32 is_settled;	/* 1: it is known who writes, and this node hears of it; consensus worker writes */
 	ConditionVariable changed;	/* any of these */
+
+	/* For capture/serializable.c.  The consensus worker writes the first three. */
+	pg_atomic_uint64 ordered_since; /* log order is in force from this request on, or 0 */
+	pg_atomic_uint64 ssi_since; /* SSI alone is allowed from this entry on, or 0 */
+	pg_atomic_uint64 order_requested_ms;	/* when the last request was delivered */
+	pg_atomic_uint64 abandoned_ssi_count;	/* abandoned commits that relied on SSI alone */
+
 	OfficeSession sessions[FLEXIBLE_ARRAY_MEMBER];
 } Office;
 

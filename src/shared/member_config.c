@@ -301,6 +301,16 @@ member_config_log_format(const char *bytes, Size length)
 	return log_format;
 }
 
+WritesMode
+member_config_writes(const char *bytes, Size length)
+{
+	MemberConfig *config = palloc(sizeof(MemberConfig));
+	WritesMode	writes = member_config_decode(config, bytes, length) ? config->writes : WRITES_ANY;
+
+	pfree(config);
+	return writes;
+}
+
 const MemberConfigItem *
 member_config_find(const MemberConfig *config, uint32 node_id)
 {

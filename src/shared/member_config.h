@@ -65,6 +65,9 @@ pg_noreturn extern void member_config_refuse(const MemberConfig *config, uint64 
 /* The log format that a well-formed configuration puts in force behind it. */
 extern int	member_config_log_format(const char *bytes, Size length);
 
+/* The write mode of a well-formed configuration. */
+extern WritesMode member_config_writes(const char *bytes, Size length);
+
 /* NULL: not a member. */
 extern const MemberConfigItem *member_config_find(const MemberConfig *config, uint32 node_id);
 
