@@ -41,6 +41,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
+	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	definition_utility,			/* sees the statement as the client wrote it */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
@@ -186,6 +187,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		others_access(access, class_id, object_id, sub_id, argument);
 	if (access == OAT_DROP)
 	{
+		extension_guard_note_drop(class_id, object_id);
 		guard_note_drop(class_id, object_id);
 		type_note_drop(class_id, object_id, sub_id);
 	}
@@ -238,6 +240,7 @@ message_hook(ErrorData *error)
 {
 	writer_word_message(error);
 	doom_word_message(error);
+	secrets_word_message(error);
 	if (others_message != NULL)
 		others_message(error);
 }

@@ -44,6 +44,7 @@ extern void writer_utility(UtilityCall *call);
 extern void idle_abort_utility(UtilityCall *call);
 extern void quarantine_utility(UtilityCall *call);
 extern void barrier_utility(UtilityCall *call);
+extern void extension_guard_utility(UtilityCall *call);
 extern void definition_utility(UtilityCall *call);
 extern void building_utility(UtilityCall *call);
 extern void maintenance_utility(UtilityCall *call);
@@ -96,6 +97,7 @@ extern void advisory_locks_note_function(Oid function);
 extern void barrier_note_function(Oid function);
 
 /* Before an object is dropped, and after one was altered. */
+extern void extension_guard_note_drop(Oid class_id, Oid object_id);
 extern void guard_note_drop(Oid class_id, Oid object_id);
 extern void type_note_drop(Oid class_id, Oid object_id, int sub_id);
 extern void local_effects_note_change(Oid class_id, Oid object_id);
@@ -119,5 +121,6 @@ extern void writer_note_login(struct Port *port, int status);
 /* A message is on its way to log and client, and can be worded otherwise. */
 extern void writer_word_message(ErrorData *error);
 extern void doom_word_message(ErrorData *error);
+extern void secrets_word_message(ErrorData *error);
 
 #endif							/* QUORUM_HOOKS_H */

@@ -10,7 +10,6 @@
 
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "parser/scanner.h"
 #include "utils/acl.h"
@@ -90,7 +89,9 @@ replace_password(const char *text, int place, const char *secret)
 
 	while (to < 0 && core_yylex(&value, &location, scanner) != 0)
 	{
-		if (from >= 0)
+		if (from >= 0 && is_word(text + place + location, "uescape"))
+			(void) core_yylex(&value, &location, scanner);	/* it and its string belong to U&'...' */
+		else if (from >= 0)
 			to = location;
 		else if (!is_word(text + place + location, "encrypted") && !is_word(text + place + location, "password"))
 			from = location;
@@ -129,52 +130,14 @@ find_option(const List *options, const char *name)
 	return NULL;
 }
 
-/* What CREATE ROLE says, and what it means by saying nothing. */
-static List *
-attributes_of_new_role(const CreateRoleStmt *statement)
+bool
+ddl_sets_stored_password(const AlterRoleStmt *statement)
 {
-	static const char *const known[] = {"superuser", "createdb", "createrole", "isreplication", "bypassrls", "inherit", "canlogin", "connectionlimit", "validUntil", "password"};
-	List	   *attributes = NIL;
+	DefElem    *password = find_option(statement->options, "password");
+	char	   *stored = stored_password(get_rolespec_name(statement->role));
 
-	for (int i = 0; i < lengthof(known); i++)
-	{
-		DefElem    *option = find_option(statement->options, known[i]);
-		bool		is_on = strcmp(known[i], "inherit") == 0 || (strcmp(known[i], "canlogin") == 0 && statement->stmt_type == ROLESTMT_USER);
-
-		if (option != NULL)
-			attributes = lappend(attributes, option);
-		else if (i < 7)
-			attributes = lappend(attributes, makeDefElem(pstrdup(known[i]), (Node *) makeBoolean(is_on), -1));
-	}
-	return attributes;
-}
-
-static RoleSpec *
-make_role_name(char *name)
-{
-	RoleSpec   *role = makeNode(RoleSpec);
-
-	role->roletype = ROLESPEC_CSTRING;
-	role->rolename = name;
-	role->location = -1;
-	return role;
-}
-
-Node *
-ddl_fit_role(Node *statement)
-{
-	Oid			role = IsA(statement, CreateRoleStmt) ? get_role_oid(((CreateRoleStmt *) statement)->role, true) : InvalidOid;
-	AlterRoleStmt *alter;
-
-	if (!OidIsValid(role))
-		return statement;
-	if (role == BOOTSTRAP_SUPERUSERID)
-		return NULL;
-	alter = makeNode(AlterRoleStmt);
-	alter->role = make_role_name(((CreateRoleStmt *) statement)->role);
-	alter->options = attributes_of_new_role((CreateRoleStmt *) statement);
-	alter->action = 1;
-	return (Node *) alter;
+	return password != NULL && password->arg != NULL && stored != NULL &&
+		strcmp(strVal(password->arg), stored) == 0;
 }
 
 /* As the connection string says that the other nodes have. */
@@ -194,17 +157,23 @@ login_of_peers(void)
 	return user;
 }
 
+bool
+ddl_is_login_of_peers(const char *role)
+{
+	char	   *login = login_of_peers();
+
+	return login != NULL && strcmp(login, role) == 0;
+}
+
 void
 ddl_keep_own_password(Node *statement)
 {
 	AlterRoleStmt *alter = (AlterRoleStmt *) statement;
 	DefElem    *password;
-	char	   *login;
 
 	if (!IsA(statement, AlterRoleStmt))
 		return;
-	login = login_of_peers();
 	password = find_option(alter->options, "password");
-	if (password != NULL && (get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID || (login != NULL && strcmp(login, get_rolespec_name(alter->role)) == 0)))
+	if (password != NULL && (get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID || ddl_is_login_of_peers(get_rolespec_name(alter->role))))
 		alter->options = list_delete_ptr(alter->options, password);
 }

@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "nodes/parsenodes.h"
 
 extern bool ddl_is_of_roles(Node *statement);
 
@@ -17,8 +17,11 @@ extern bool ddl_is_of_roles(Node *statement);
  */
 extern char *ddl_text_of_role(Node *statement, const char *text, int location);
 
-/* Apply worker: CREATE ROLE of one that is here becomes an ALTER ROLE that makes it the same.  NULL: nothing is to be done. */
-extern Node *ddl_fit_role(Node *statement);
+/* Does the statement give its role, which must exist, the password verifier that it has already? */
+extern bool ddl_sets_stored_password(const AlterRoleStmt *statement);
+
+/* Do the other nodes log in here as this role? */
+extern bool ddl_is_login_of_peers(const char *role);
 
 /* From a script: the role by which the other nodes log in here keeps its password. */
 extern void ddl_keep_own_password(Node *statement);

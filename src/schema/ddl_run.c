@@ -43,6 +43,7 @@
 #include "schema/ddl_needed_indexes.h"
 #include "schema/ddl_roles.h"
 #include "schema/ddl_run.h"
+#include "schema/ddl_secrets.h"
 #include "schema/ddl_session.h"
 #include "sessions/writer.h"
 #include "shared/attempt.h"
@@ -114,15 +115,21 @@ calls_nothing_as_superuser(Node *statement)
 		(IsA(statement, CreateStmt) && ((CreateStmt *) statement)->partspec != NULL && ((CreateStmt *) statement)->partbound == NULL);
 }
 
+static void
+run_with_rights(void *argument)
+{
+	if (calls_nothing_as_superuser(((ParsedStatement *) argument)->statement->stmt))
+		owner_rights_look_into_functions(run_parsed, argument);
+	else
+		run_parsed(argument);
+}
+
 void
 ddl_run_parsed(RawStmt *statement, const char *text)
 {
 	ParsedStatement parsed = {statement, text};
 
-	if (calls_nothing_as_superuser(statement->stmt))
-		owner_rights_look_into_functions(run_parsed, &parsed);
-	else
-		run_parsed(&parsed);
+	ddl_guard_secrets(statement->stmt, run_with_rights, &parsed);
 }
 
 /* ---- as its role ---- */

@@ -38,7 +38,9 @@
 #include "schema/ddl_record.h"
 #include "schema/ddl_roles.h"
 #include "schema/ddl_run.h"
+#include "schema/ddl_secrets.h"
 #include "schema/ddl_session.h"
+#include "schema/local_roles.h"
 #include "schema/schema_apply.h"
 #include "schema/schema_tables.h"
 #include "shared/fixed_settings.h"
@@ -159,9 +161,9 @@ register_tables(const DdlRecord *record, uint32 origin_node)
 	}
 }
 
-/* What a backslash means is a setting. */
+/* What a backslash means is a setting.  Afterwards the record's text holds no secret. */
 static RawStmt *
-parse_one(const DdlRecord *record)
+parse_one(DdlRecord *record)
 {
 	int			level = NewGUCNestLevel();
 	List	   *statements;
@@ -171,6 +173,7 @@ parse_one(const DdlRecord *record)
 	AtEOXact_GUC(true, level);
 	if (list_length(statements) != 1)
 		writeset_malformed("not one statement");
+	record->statement = ddl_text_without_secrets(record->statement, statements);
 	if (IsA(linitial_node(RawStmt, statements)->stmt, ExplainStmt))
 		linitial_node(RawStmt, statements)->stmt = ((ExplainStmt *) linitial_node(RawStmt, statements)->stmt)->query;
 	return linitial_node(RawStmt, statements);
@@ -216,7 +219,7 @@ changes_sequence(Node *statement)
 }
 
 static void
-apply_statement(const DdlRecord *record, uint32 origin_node)
+apply_statement(DdlRecord *record, uint32 origin_node)
 {
 	RawStmt    *statement = parse_one(record);
 	DdlEffects	effects;
@@ -225,8 +228,7 @@ apply_statement(const DdlRecord *record, uint32 origin_node)
 
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);
-	statement->stmt = ddl_fit_role(statement->stmt);
-	if (statement->stmt == NULL || !ddl_fit(statement->stmt, record))
+	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record))
 		return;
 	if (IsA(statement->stmt, CreateTableAsStmt))
 	{
@@ -360,18 +362,23 @@ run_script(void *argument)
 	char	   *own_role = GetUserNameFromId(GetUserId(), false);
 	DdlRecord	facts = {.role = own_role, .session_role = own_role, .ordinary_roles = record->ordinary_roles};
 	Oid			grantor = InvalidOid;
+	List	   *statements;
+	char	   *text;
 	ListCell   *cell;
 
 	fix_text_settings();
 	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	foreach(cell, pg_parse_query(record->script))
+	statements = pg_parse_query(record->script);
+	text = ddl_text_without_secrets(record->script, statements);
+	statements = local_roles_fit_script(statements, record);
+	foreach(cell, statements)
 	{
 		RawStmt    *statement = lfirst_node(RawStmt, cell);
 
 		if (!IsA(statement->stmt, VariableSetStmt))
 		{
 			if (fit_to_script(statement->stmt, &facts))
-				run_statement(statement, record->script, grantor);
+				run_statement(statement, text, grantor);
 		}
 		else if (!is_grantor((VariableSetStmt *) statement->stmt, &grantor))
 			assume_setting((VariableSetStmt *) statement->stmt);

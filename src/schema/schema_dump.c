@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "commands/dbcommands.h"
@@ -21,14 +22,18 @@
 #include "utils/memutils.h"
 
 #include "cluster/internal_query.h"
+#include "schema/extension_guard.h"
+#include "schema/local_roles.h"
 #include "schema/schema_dump.h"
 #include "shared/fixed_settings.h"
 #include "shared/local_objects.h"
+#include "shared/log_format.h"
 
 #define LOCK_PATIENCE "10s"
 #define DATABASE_SCRIPT_MARK "-- definitions\n"	/* behind what belongs to no schema */
 #define START_LINE "    START WITH "	/* of a sequence; the next one follows it */
 #define INCREMENT_LINE "    INCREMENT BY "
+#define OWN_EXTENSION_LINE "CREATE EXTENSION IF NOT EXISTS pg_quorum WITH SCHEMA "
 #define RESTRICT "\\restrict "
 #define UNRESTRICT "\\unrestrict "
 
@@ -269,6 +274,19 @@ ask(const char *query)
 	return text != NULL ? text : "";
 }
 
+/*
+ * pg_dump assumes that the target has schema public as initdb made it, but either node may have
+ * dropped it.  The receiver skips CREATE SCHEMA, with its GRANT, if the schema exists.
+ */
+static const char *
+statement_for_public(void)
+{
+	if (OidIsValid(get_namespace_oid("public", true)))
+		return "CREATE SCHEMA public AUTHORIZATION pg_database_owner"
+			" GRANT USAGE ON SCHEMA public TO PUBLIC;";
+	return log_format_in_force() >= LOG_FORMAT_EXTENSION_GUARD ? "DROP SCHEMA public;" : "";
+}
+
 char *
 schema_dump(const char *schema_name)
 {
@@ -276,7 +294,8 @@ schema_dump(const char *schema_name)
 
 	if (schema_name[0] != '\0')
 		return script;
-	return psprintf("%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", run_command(make_command_for_roles()), ask(extensions_query), ask(database_query), script);
+	return psprintf("%s\n%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", run_command(make_command_for_roles()),
+					local_roles_describe(), statement_for_public(), ask(extensions_query), ask(database_query), script);
 }
 
 const char *
@@ -297,6 +316,13 @@ is_start_of_share(const char *line)
 		atoi(next + 1 + strlen(INCREMENT_LINE)) > 1;
 }
 
+/* Each node has the extension in a schema of its own choice. */
+static bool
+is_own_extension(const char *line)
+{
+	return strncmp(line, OWN_EXTENSION_LINE, strlen(OWN_EXTENSION_LINE)) == 0;
+}
+
 bool
 schema_dump_is_same(const char *one, const char *other)
 {
@@ -305,7 +331,8 @@ schema_dump_is_same(const char *one, const char *other)
 		size_t		length = strcspn(one, "\n");
 		size_t		other_length = strcspn(other, "\n");
 
-		if ((length != other_length || memcmp(one, other, length) != 0) && !(is_start_of_share(one) && is_start_of_share(other)))
+		if ((length != other_length || memcmp(one, other, length) != 0) && !(is_start_of_share(one) && is_start_of_share(other)) &&
+			!(is_own_extension(one) && is_own_extension(other)))
 			return false;
 		one += length + (one[length] == '\n' ? 1 : 0);
 		other += other_length + (other[other_length] == '\n' ? 1 : 0);

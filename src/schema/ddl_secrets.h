@@ -1,0 +1,21 @@
+/*
+ * ddl_secrets.h
+ *	  Keeps passwords and the options of user mappings out of server logs and views.
+ */
+#ifndef QUORUM_DDL_SECRETS_H
+#define QUORUM_DDL_SECRETS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/*
+ * A copy of the text in which each statement with a secret is reduced to its command tag.  All
+ * other statements keep their offsets.  `statements` is the text's list of RawStmt.
+ */
+extern char *ddl_text_without_secrets(const char *text, const List *statements);
+
+/* Calls the action, which runs the statement.  An error that it raises quotes no secret of it. */
+extern void ddl_guard_secrets(Node *statement, void (*action) (void *argument), void *argument);
+
+#endif							/* QUORUM_DDL_SECRETS_H */

@@ -1,0 +1,16 @@
+/*
+ * extension_guard.h
+ *	  Keeps statements on other objects from dropping the extension.  Its hooks are in hooks.h.
+ */
+#ifndef QUORUM_EXTENSION_GUARD_H
+#define QUORUM_EXTENSION_GUARD_H
+
+#include "postgres.h"
+
+/* From this log format on, every member protects its extension from replicated statements. */
+#define LOG_FORMAT_EXTENSION_GUARD 4
+
+/* Is this one of the roles that CREATE EXTENSION creates, and the library finds by name? */
+extern bool is_extension_role(const char *name);
+
+#endif							/* QUORUM_EXTENSION_GUARD_H */
