@@ -26,8 +26,6 @@
 #include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
-#include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
 #include "apply/apply.h"
@@ -40,6 +38,7 @@
 #include "capture/lock_guard.h"
 #include "capture/notifications.h"
 #include "capture/pieces.h"
+#include "capture/replan.h"
 #include "capture/serializable.h"
 #include "capture/write_set.h"
 #include "compat.h"
@@ -99,30 +98,6 @@ typedef struct GateState
 } GateState;
 
 static GateState gate = {.slot = NO_SLOT};
-
-/*
- * Held from before it proposes until its commit is visible.  So the server keeps what transactions replace that commit beside this one, and a reader can take them
- * for not committed yet (exact_snapshot.c).
- */
-static Snapshot horizon = NULL;
-
-static void
-hold_horizon(void)
-{
-	if (turn_is_shared())
-		horizon = RegisterSnapshotOnOwner(GetLatestSnapshot(), TopTransactionResourceOwner);
-}
-
-/* The transaction has ended in the eyes of others.  If one is registered still, the snapshot manager would have this session go on holding back VACUUM. */
-static void
-release_horizon(void)
-{
-	if (horizon == NULL)
-		return;
-	UnregisterSnapshotFromOwner(horizon, TopTransactionResourceOwner);
-	MyProc->xmin = InvalidTransactionId;
-	horizon = NULL;
-}
 
 /* ---- outcomes ---- */
 
@@ -600,7 +575,6 @@ pre_commit(void)
 	write_set_vouch_for_locks(payload.data);
 	stop_transaction_timeout();	/* as the server does before it waits for standbys */
 	CHECK_FOR_INTERRUPTS();		/* it may have run out just before: nothing has left this node yet */
-	hold_horizon();
 	enter(PROPOSAL_WRITE_SET, payload.data, payload.len);
 	pfree(payload.data);
 	if (certified_keys_have_whole_table())
@@ -629,7 +603,7 @@ static void
 at_commit(void)
 {
 	restore_synchronous_commit();
-	release_horizon();
+	replan_at_transaction_end();
 	if (gate.granted)
 	{
 		position_at_commit();
@@ -656,7 +630,7 @@ static void
 at_abort(void)
 {
 	restore_synchronous_commit();
-	horizon = NULL;				/* it goes with the transaction's resources */
+	replan_at_transaction_end();
 	note_drawn_numbers(false);
 	if (gate.slot != NO_SLOT && !proposal_withdraw(gate.slot))
 		abandon();

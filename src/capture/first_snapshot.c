@@ -25,10 +25,11 @@
 
 #include "capture/first_snapshot.h"
 #include "compat.h"
+#include "config.h"
 #include "queue/exact_snapshot.h"
-#include "queue/turn.h"
 
 static LocalTransactionId settled_transaction = InvalidLocalTransactionId;
+static LocalTransactionId transaction_with_gap = InvalidLocalTransactionId;
 
 bool
 first_snapshot_is_open(void)
@@ -125,37 +126,39 @@ enter_transaction_id(void)
 	RegisterPredicateLockingXid(transaction);
 }
 
-/* False: it has a gap that can't be hidden. */
-static bool
+static Snapshot
 take_anew(void)
 {
-	uint64		applied_index;
-
 	if (IsolationIsSerializable())
 		ReleasePredicateLocks(false, false);
 	AtEOXact_Snapshot(false, true);
-	applied_index = turn_applied_index();
-	return exact_snapshot_make(GetTransactionSnapshot(), applied_index);
+	return GetTransactionSnapshot();
 }
 
 /* All references have been taken back.  False: somebody else has one. */
 static bool
-replace_snapshot(void)
+replace_snapshot(int patience_ms)
 {
 	if (!only_the_managers_is_left())
 		return false;
-	while (!take_anew())
-		CHECK_FOR_INTERRUPTS();
+	if (exact_snapshot_try(take_anew, patience_ms) == NULL)
+		transaction_with_gap = LOCAL_XID(MyProc);
 	if (IsolationIsSerializable())
 		enter_transaction_id();
 	return true;
 }
 
+pg_attribute_hot bool
+first_snapshot_has_gap(void)
+{
+	return transaction_with_gap == LOCAL_XID(MyProc) && transaction_with_gap != InvalidLocalTransactionId;
+}
+
 bool
-first_snapshot_renew(QueryDesc *query)
+first_snapshot_renew(QueryDesc *query, int patience_ms)
 {
 	References	references = take_back_references(query);
-	bool		is_replaced = replace_snapshot();
+	bool		is_replaced = replace_snapshot(patience_ms);
 
 	give_references(&references, query, GetTransactionSnapshot());
 	first_snapshot_settle();
@@ -184,7 +187,7 @@ first_snapshot_renew_in_procedure(QueryDesc *query, Portal caller)
 		caller->portalSnapshot = NULL;
 		PopActiveSnapshot();
 	}
-	is_replaced = replace_snapshot();
+	is_replaced = replace_snapshot(quorum_commit_timeout_ms);
 	if (has_callers)
 	{
 		PushActiveSnapshotWithLevel(GetTransactionSnapshot(), caller->createLevel);

@@ -23,9 +23,12 @@ extern void first_snapshot_settle(void);
 
 /*
  * Takes it again, and settles it.  `query` is about to start; NULL: a utility statement or a function call.  False: something else holds the old snapshot
- * (an exported one, a cursor), and the transaction goes on with it.
+ * (an exported one, a cursor), and the transaction goes on with it.  patience_ms: as for exact_snapshot_try().
  */
-extern bool first_snapshot_renew(QueryDesc *query);
+extern bool first_snapshot_renew(QueryDesc *query, int patience_ms);
+
+/* That patience ran out: the transaction goes on, but must not read replicated tables. */
+extern bool first_snapshot_has_gap(void);
 
 /* The same for the first query behind a COMMIT in a procedure or a DO block, which `caller` runs. */
 extern bool first_snapshot_renew_in_procedure(QueryDesc *query, Portal caller);

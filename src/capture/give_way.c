@@ -7,69 +7,34 @@
  *
  * Only a SELECT of the client that is the first statement of its transaction: others may rely on the locks that they hold.  They are aborted after the grace period.
  *
- * Locks: gives back all locks on relations, and takes those of the new plan.
+ * Locks: gives back all locks on relations.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "executor/executor.h"
 #include "miscadmin.h"
-#include "nodes/parsenodes.h"
-#include "nodes/plannodes.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "tcop/pquery.h"
-#include "tcop/tcopprot.h"
 #include "utils/portal.h"
 #include "utils/resowner.h"
-#include "utils/snapmgr.h"
 
 #include "capture/give_way.h"
+#include "capture/replan.h"
 #include "compat.h"
 #include "shared/shmem.h"
 
 static LocalTransactionId transaction_with_statements = InvalidLocalTransactionId;
 static QueryDesc *waiting_query = NULL; /* that may be planned again */
+static LocalTransactionId waiting_transaction = InvalidLocalTransactionId;
 static bool has_given_way = false;
 
 pg_attribute_hot void
 give_way_note_statement(void)
 {
 	transaction_with_statements = LOCAL_XID(MyProc);
-}
-
-/* ---- from its text ---- */
-
-/* NULL: it is in another statement, as with EXECUTE, whose locks it has. */
-static RawStmt *
-parse_again(const QueryDesc *query)
-{
-	ListCell   *cell;
-
-	foreach(cell, pg_parse_query(query->sourceText))
-	{
-		RawStmt    *statement = lfirst_node(RawStmt, cell);
-
-		if (statement->stmt_location == query->plannedstmt->stmt_location)
-			return IsA(statement->stmt, SelectStmt) ? statement : NULL;
-	}
-	return NULL;
-}
-
-static PlannedStmt *
-plan_again(const QueryDesc *query)
-{
-	ParamListInfo params = query->params;
-	int			count = params != NULL ? params->numParams : 0;
-	Oid		   *types = palloc0((count + 1) * sizeof(Oid));
-	List	   *queries;
-
-	for (int i = 0; i < count; i++)
-		types[i] = params->params[i].ptype;
-	queries = pg_analyze_and_rewrite_fixedparams(parse_again(query), query->sourceText, types, count, NULL);
-	return pg_plan_query(linitial_node(Query, queries), query->sourceText, ActivePortal->cursorOptions | CURSOR_OPT_PARALLEL_OK, params);
 }
 
 /* ---- locks ---- */
@@ -115,6 +80,7 @@ pg_attribute_hot void
 give_way_begin(QueryDesc *query)
 {
 	has_given_way = false;
+	waiting_transaction = LOCAL_XID(MyProc);
 	waiting_query = query->operation == CMD_SELECT && query->instrument_options == 0 && ActivePortal != NULL && MyBackendType == B_BACKEND &&
 		!IsSubTransaction() && transaction_with_statements != LOCAL_XID(MyProc) ? query : NULL;
 }
@@ -122,9 +88,10 @@ give_way_begin(QueryDesc *query)
 void
 give_way_if_needed(void)
 {
-	if (waiting_query == NULL || !is_in_the_way())
+	/* An error in the wait leaves waiting_query behind, but it also ends the transaction. */
+	if (waiting_query == NULL || waiting_transaction != LOCAL_XID(MyProc) || !is_in_the_way())
 		return;
-	if (parse_again(waiting_query) != NULL)
+	if (replan_is_plain_select(waiting_query))
 	{
 		release_relations();
 		has_given_way = true;
@@ -132,27 +99,9 @@ give_way_if_needed(void)
 	waiting_query = NULL;
 }
 
-/* Its client may have been told of the columns. */
-static void
-check_columns(const PlannedStmt *before, const PlannedStmt *now)
-{
-	if (ActivePortal->cplan != NULL && !equalTupleDescs(ExecCleanTypeFromTL(before->planTree->targetlist), ExecCleanTypeFromTL(now->planTree->targetlist)))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cached plan must not change result type")));
-}
-
 pg_attribute_hot bool
-give_way_end(QueryDesc *query)
+give_way_end(void)
 {
-	PlannedStmt *plan;
-
 	waiting_query = NULL;
-	if (!has_given_way)
-		return false;
-	has_given_way = false;
-	plan = plan_again(query);
-	check_columns(query->plannedstmt, plan);
-	query->plannedstmt = plan;
-	return true;
+	return has_given_way;
 }

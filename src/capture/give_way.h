@@ -19,7 +19,7 @@ extern void give_way_begin(QueryDesc *query);
 /* Whenever it wakes: lets go of its locks if the apply worker waits for one of them. */
 extern void give_way_if_needed(void);
 
-/* It has waited.  True: it has another plan now, and needs a snapshot taken after this. */
-extern bool give_way_end(QueryDesc *query);
+/* It has waited.  True: it has released its locks, and must be planned again (replan.h). */
+extern bool give_way_end(void);
 
 #endif							/* QUORUM_GIVE_WAY_H */

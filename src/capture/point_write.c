@@ -31,6 +31,7 @@
 #include "utils/snapmgr.h"
 
 #include "capture/read_barrier.h"
+#include "capture/replan.h"
 #include "compat.h"
 
 /* ---- the shape of the plan ---- */
@@ -91,11 +92,12 @@ point_write_has_shape(const PlannedStmt *plan)
 static uint64
 run_once_more(QueryDesc *first)
 {
+	PlannedStmt *plan = replan_is_needed() ? replan_query(first) : first->plannedstmt;
 	QueryDesc  *second;
 	uint64		processed;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
-	second = CreateQueryDesc(first->plannedstmt, first->sourceText, GetActiveSnapshot(), InvalidSnapshot, None_Receiver,
+	second = CreateQueryDesc(plan, first->sourceText, GetActiveSnapshot(), InvalidSnapshot, None_Receiver,
 							 first->params, first->queryEnv, 0);
 	ExecutorStart(second, 0);
 	run_to_end(second);
@@ -114,6 +116,7 @@ point_write_repeat(QueryDesc *query)
 
 	if (query->estate->es_processed != 0)
 		return;
+	replan_note_wait();
 	if (!read_wait_for_quorum(READ_ACKNOWLEDGED, &read_index))
 		report_no_linearizable_read();
 	query->estate->es_processed = run_once_more(query);

@@ -24,6 +24,7 @@
 
 #include "apply/apply.h"
 #include "capture/capture.h"
+#include "capture/read_barrier.h"
 #include "capture/written_tables.h"
 #include "hooks.h"
 #include "shared/replicated_tables.h"
@@ -72,10 +73,17 @@ check_tables(List *range_table)
 }
 
 pg_attribute_hot void
+quarantine_check_plan(const PlannedStmt *plan)
+{
+	if (plan->rtable != NIL && may_be_quarantined())
+		check_tables(plan->rtable);
+}
+
+pg_attribute_hot void
 quarantine_start(QueryCall *call)
 {
-	if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && call->query->plannedstmt->rtable != NIL && may_be_quarantined())
-		check_tables(call->query->plannedstmt->rtable);
+	if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+		quarantine_check_plan(call->query->plannedstmt);
 	start_goes_on(call);
 }
 

@@ -9,6 +9,9 @@
  * snapshot.  The snapshot is taken again after the wait (first_snapshot.c).  One that can't be replaced (it is imported, or comes from a background worker)
  * is compared with what was acknowledged, and refused with 40001 if it is too old.
  *
+ * The rule: a statement's plan and snapshot are both made after this node has applied its read index.  The plan is made again if definitions may have
+ * changed (replan.c).  Snapshots are always the server's own, and none with a gap in the log is used (exact_snapshot.c).
+ *
  * Must never run in the apply worker, in parallel workers, or for statements below the client's own.
  *
  * Invariants
@@ -21,6 +24,7 @@
 
 #include "access/parallel.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/objectaccess.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -36,6 +40,7 @@
 #include "capture/first_snapshot.h"
 #include "capture/give_way.h"
 #include "capture/read_barrier.h"
+#include "capture/replan.h"
 #include "capture/written_tables.h"
 #include "compat.h"
 #include "config.h"
@@ -47,6 +52,8 @@
 #include "shared/replicated_tables.h"
 #include "shared/shmem.h"
 
+/* A statement that reads nothing replicated, such as a query of quorum.status, waits no longer than this for a snapshot without a gap. */
+#define STATUS_PATIENCE_MS 1000
 
 static int	nesting_level = 0;
 static Portal calling_portal = NULL;	/* that of the utility statement which runs; it may be a CALL */
@@ -55,13 +62,30 @@ static LocalTransactionId covered_transaction = InvalidLocalTransactionId;	/* wh
 
 /*
  * Without a portal there is no statement of the client: deferred triggers at the end of a transaction without COMMIT.  A background
- * worker has none for any of its statements.
+ * worker has none for any of its statements.  A physical standby is no member: it shows what it has replayed, as any hot standby does.
  */
 pg_attribute_hot static bool
 may_need_barrier(void)
 {
 	return nesting_level == 0 && quorum_read_consistency == READ_LINEARIZABLE && !am_apply_worker && !IsParallelWorker() &&
-		(ActivePortal != NULL || MyBackendType == B_BG_WORKER) && IsTransactionState() && in_quorum_database();
+		(ActivePortal != NULL || MyBackendType == B_BG_WORKER) && IsTransactionState() && in_quorum_database() && !RecoveryInProgress();
+}
+
+/* Functions that the planner evaluates are part of the statement, and have waited with it. */
+static void
+plan_again(QueryDesc *query)
+{
+	nesting_level++;
+	PG_TRY();
+	{
+		query->plannedstmt = replan_query(query);
+	}
+	PG_FINALLY();
+	{
+		nesting_level--;
+	}
+	PG_END_TRY();
+	quarantine_check_plan(query->plannedstmt);
 }
 
 /* ---- the wait ---- */
@@ -96,18 +120,25 @@ first_statement_barrier(QueryDesc *query, bool stands_alone)
 {
 	uint64		read_index;
 
-	if (!replicated_tables_exist())
-		first_snapshot_settle();
-	else if (stands_alone || !read_wait_for_quorum(READ_CHOSEN, &read_index))
+	if (!replicated_tables_exist() || RecoveryInProgress())
 	{
-		exact_snapshot_await_commits();
-		if (turn_is_shared())
-			(void) first_snapshot_renew(query);
-		else
-			first_snapshot_settle();
+		first_snapshot_settle();
+		return;
 	}
-	else if (first_snapshot_renew(query))
-		covered_transaction = LOCAL_XID(MyProc);
+	replan_note_wait();
+	if (!stands_alone && read_wait_for_quorum(READ_CHOSEN, &read_index))
+	{
+		if (query != NULL && replan_is_needed())
+			plan_again(query);
+		if (first_snapshot_renew(query, quorum_commit_timeout_ms))
+			covered_transaction = LOCAL_XID(MyProc);
+	}
+	else if (!turn_is_shared())
+		first_snapshot_settle();
+	else if (query != NULL && !IsTransactionBlock() && query_read_scope(query) == READS_NOTHING)
+		(void) first_snapshot_renew(query, STATUS_PATIENCE_MS);
+	else
+		(void) first_snapshot_renew(query, quorum_commit_timeout_ms);
 }
 
 static void
@@ -123,9 +154,13 @@ wait_before_snapshot(void)
 static void
 renew_portal_snapshot(void)
 {
+	/* Taken first, because that may raise an error; registered, or the pop would reset this backend's xmin. */
+	Snapshot	snapshot = RegisterSnapshot(exact_snapshot_take());
+
 	PopActiveSnapshot();
-	PushActiveSnapshotWithLevel(exact_snapshot_take(), ActivePortal->createLevel);
+	PushActiveSnapshotWithLevel(snapshot, ActivePortal->createLevel);
 	ActivePortal->portalSnapshot = GetActiveSnapshot();
+	UnregisterSnapshot(snapshot);
 }
 
 static bool
@@ -138,49 +173,81 @@ portal_snapshot_is_active(void)
 static void
 renew_query_snapshot(QueryDesc *query)
 {
-	bool		is_active = ActiveSnapshotSet() && query->snapshot == GetActiveSnapshot();
+	Snapshot	old = query->snapshot;
+	CommandId	command = old->curcid;
 
-	UnregisterSnapshot(query->snapshot);
 	if (portal_snapshot_is_active())
 		renew_portal_snapshot();
-	else if (is_active)
+	else if (ActiveSnapshotSet() && old == GetActiveSnapshot())
 	{
+		Snapshot	snapshot = exact_snapshot_take();
+
 		PopActiveSnapshot();
-		PushCopiedSnapshot(exact_snapshot_take());
+		PushCopiedSnapshot(snapshot);
 	}
 	query->snapshot = RegisterSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : exact_snapshot_take());
+	query->snapshot->curcid = command;	/* it sees as much of its own transaction as before */
+	UnregisterSnapshot(old);
 }
 
 /*
- * A query of a function, or of a client that reads what this node has, does not wait for a quorum.  What it sees is to be a prefix of the log all the same.  Not what
- * changes or locks rows that are there, like the checks of foreign keys: that looks for the newest ones.  Nor what reads under the snapshot of the statement around it.
+ * The queries of a STABLE function share one snapshot, so only the first of them may replace it.  The
+ * mark is a field that MVCC snapshots do not use: it is zero in a new snapshot, and copies inherit it.
  */
+static void
+mark_as_used(Snapshot snapshot)
+{
+	if (snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
+		snapshot->speculativeToken = 1;
+}
+
+static bool
+is_unused(Snapshot snapshot)
+{
+	return ActiveSnapshotSet() && snapshot == GetActiveSnapshot() && snapshot->snapshot_type == SNAPSHOT_MVCC &&
+		snapshot->speculativeToken == 0 && snapshot->active_count == 1 && snapshot->regd_count == 1;
+}
+
+/* Like the check of a foreign key: it acts on the newest version of each row, whatever its snapshot shows. */
+static bool
+only_locks_rows_of_one_table(const PlannedStmt *plan)
+{
+	return list_length(plan->relationOids) == 1 &&
+		(plan->rowMarks != NIL || plan->commandType == CMD_UPDATE || plan->commandType == CMD_DELETE);
+}
+
+/* A query of a function, or of a client that reads what this node has, does not wait for a quorum.  What it sees is to be a prefix of the log all the same. */
 static bool
 may_see_a_gap(const QueryDesc *query)
 {
 	const PlannedStmt *plan = query->plannedstmt;
 
-	return turn_is_shared() && turn_highest_granted() != 0 && (query->operation == CMD_SELECT || query->operation == CMD_INSERT) && plan->rowMarks == NIL && !plan->hasModifyingCTE &&
-		plan->relationOids != NIL && !IsolationUsesXactSnapshot() && !am_apply_worker && !IsParallelWorker() && IsTransactionState() &&
-		ActiveSnapshotSet() && query->snapshot == GetActiveSnapshot() && query->snapshot->active_count == 1 && query->snapshot->regd_count == 1 &&
-		in_quorum_database() && replicated_tables_exist() && plan_reads_replicated_table(plan);
+	return turn_is_shared() && turn_highest_granted() != 0 && plan->relationOids != NIL && !only_locks_rows_of_one_table(plan) &&
+		!IsolationUsesXactSnapshot() && !am_apply_worker && !IsInParallelMode() && IsTransactionState() && is_unused(query->snapshot) &&
+		!exact_snapshot_is_newest(query->snapshot) && in_quorum_database() && replicated_tables_exist() && plan_reads_replicated_table(plan);
 }
 
 static void
 query_barrier(QueryDesc *query)
 {
+	replan_note_wait();
 	if (IsolationUsesXactSnapshot())
 	{
 		if (first_snapshot_is_open())
 			first_statement_barrier(query, false);
+		else if (replan_is_needed())	/* a utility statement around the query may have waited */
+			plan_again(query);
 		check_snapshot(query->snapshot);
 		return;
 	}
 	give_way_begin(query);
 	wait_before_snapshot();
+	if (give_way_end() || replan_is_needed())
+	{
+		renew_query_snapshot(query);	/* the planner may evaluate functions */
+		plan_again(query);
+	}
 	if (!exact_snapshot_is_newest(query->snapshot))
-		renew_query_snapshot(query);
-	if (give_way_end(query))
 		renew_query_snapshot(query);
 }
 
@@ -230,7 +297,6 @@ is_first_statement(void)
 static void
 first_statement_in_procedure(QueryDesc *query)
 {
-	exact_snapshot_await_commits();
 	if (first_snapshot_renew_in_procedure(query, calling_portal))
 		return;
 	first_snapshot_settle();
@@ -262,10 +328,10 @@ barrier_start(QueryCall *call)
 	else if (is_first_in_procedure())
 		first_statement_in_procedure(call->query);
 	else if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && may_see_a_gap(call->query))
-	{
-		exact_snapshot_await_commits();
 		renew_query_snapshot(call->query);
-	}
+	if (first_snapshot_has_gap() && plan_reads_replicated_table(call->query->plannedstmt))
+		exact_snapshot_report_gap();
+	mark_as_used(call->query->snapshot);
 	if (nesting_level == 0)
 		give_way_note_statement();
 	start_goes_on(call);
@@ -327,6 +393,22 @@ merely_starts_a_query(Node *statement)
 }
 
 static void
+run_query_in_utility(UtilityCall *call)
+{
+	const UtilityCall *previous = replan_set_utility(call);
+
+	PG_TRY();
+	{
+		utility_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		(void) replan_set_utility(previous);
+	}
+	PG_END_TRY();
+}
+
+static void
 run_nested_utility(UtilityCall *call)
 {
 	if (nesting_level == 0 && !IsA(call->statement->utilityStmt, TransactionStmt) && !IsA(call->statement->utilityStmt, VariableSetStmt))
@@ -354,15 +436,18 @@ barrier_utility(UtilityCall *call)
 	if (is_first_statement() && portal_snapshot_is_active())
 		first_statement_barrier(NULL, quorum_read_consistency != READ_LINEARIZABLE);
 	if (may_need_barrier() && utility_needs_read_barrier(call->statement->utilityStmt))
-		utility_barrier();
-	else if (turn_is_shared() && !am_apply_worker && !IsolationUsesXactSnapshot() && IsTransactionState() && IsA(call->statement->utilityStmt, CopyStmt) &&
-			 portal_snapshot_is_active() && in_quorum_database() && replicated_tables_exist())
 	{
-		exact_snapshot_await_commits();
-		renew_portal_snapshot();
+		utility_barrier();
+		if (replan_is_needed())
+			replan_utility(call);
 	}
+	else if (turn_is_shared() && !am_apply_worker && !IsolationUsesXactSnapshot() && IsTransactionState() && IsA(call->statement->utilityStmt, CopyStmt) &&
+			 portal_snapshot_is_active() && in_quorum_database() && utility_needs_read_barrier(call->statement->utilityStmt))
+		renew_portal_snapshot();
+	if (first_snapshot_has_gap() && IsA(call->statement->utilityStmt, CopyStmt) && utility_needs_read_barrier(call->statement->utilityStmt))
+		exact_snapshot_report_gap();
 	if (merely_starts_a_query(call->statement->utilityStmt))
-		utility_goes_on(call);
+		run_query_in_utility(call);
 	else
 		run_nested_utility(call);
 	if (is_import)

@@ -40,6 +40,11 @@ extern bool point_write_has_shape(const PlannedStmt *plan);
 /* After such a query has run without a barrier: if it found no row, it runs again behind one.  Not among the client's statements. */
 extern void point_write_repeat(QueryDesc *query);
 
+/* ---- quarantine.c ---- */
+
+/* Raises an error if the plan uses a table whose rows are known to differ on this node. */
+extern void quarantine_check_plan(const PlannedStmt *plan);
+
 /* ---- read_wait.c ---- */
 
 typedef enum ReadExtent

@@ -36,6 +36,7 @@
 #include "utils/syscache.h"
 
 #include "capture/read_barrier.h"
+#include "shared/replicated_schemas.h"
 #include "shared/replicated_tables.h"
 
 static bool
@@ -201,6 +202,33 @@ insert_reads_replicated_table(const PlannedStmt *plan)
 	return false;
 }
 
+/*
+ * The plan names no replicated table, but a migration can change its result all the same: it has a
+ * partitioned table whose partitions were all pruned, a materialized view, or nothing but views.  A
+ * view over anything else, such as quorum.status, must answer without a quorum.
+ */
+static bool
+depends_on_replicated_definition(const PlannedStmt *plan)
+{
+	bool		has_only_views = plan->relationOids != NIL;
+	ListCell   *cell;
+
+	if (!replicated_schemas_exist())
+		return false;
+	foreach(cell, plan->relationOids)
+	{
+		Oid			relid = lfirst_oid(cell);
+		char		kind = get_rel_relkind(relid);
+		bool		is_defined = (kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_MATVIEW || kind == RELKIND_VIEW) &&
+			relation_has_replicated_schema(relid);
+
+		if (is_defined && kind != RELKIND_VIEW)
+			return true;
+		has_only_views &= is_defined;
+	}
+	return has_only_views;
+}
+
 pg_attribute_hot bool
 plan_reads_replicated_table(const PlannedStmt *plan)
 {
@@ -270,7 +298,7 @@ query_read_scope(const QueryDesc *query)
 	if (calls_user_function(plan) || plan_fires_reading_trigger(plan))
 		return READS_TABLES;
 	if (!plan_reads_replicated_table(plan))
-		return READS_NOTHING;
+		return !is_plain_insert(plan) && depends_on_replicated_definition(plan) ? READS_TABLES : READS_NOTHING;
 	return point_write_has_shape(plan) ? READS_WRITTEN_ROW : READS_TABLES;
 }
 
@@ -281,9 +309,11 @@ copy_needs_read_barrier(const CopyStmt *statement)
 
 	if (statement->relation == NULL)
 		return false;			/* a query: seen when the executor starts it */
-	relid = RangeVarGetRelid(statement->relation, statement->is_from ? RowExclusiveLock : AccessShareLock, true);
+
+	/* COPY TO takes no lock here, which would block the migration that it may have to wait for. */
+	relid = RangeVarGetRelid(statement->relation, statement->is_from ? RowExclusiveLock : NoLock, true);
 	if (!OidIsValid(relid))
-		return false;
+		return replicated_schemas_exist();	/* the wait may bring the table */
 	return statement->is_from ? fires_reading_trigger(relid, CMD_INSERT) : is_replicated(relid);
 }
 

@@ -2,14 +2,14 @@
  * exact_snapshot.c
  *	  See exact_snapshot.h.
  *
- * What makes it safe to hide a transaction that has committed
- *	- The row versions that it has replaced are still there.  Each backend holds a snapshot from before it proposes until its commit is visible (commit_gate.c).  So while
- *	  the first missing entry is under way, its backend keeps what any later one has replaced.  The reader takes over that horizon from it.
- *	- Nobody misses what was acknowledged to him.  Only what commits at this moment is hidden: a reader has waited before, for what he is to see.
+ * The rule: a snapshot is never changed.  It is used as the server took it, or not at all.
  *
- * Invariants
- *	 1. Nothing was read under a snapshot before it is changed.
- *	 2. Entries of other nodes, and those that workers perform, are applied before any later one is let commit.  So only those of turn_list_commits() can be missing.
+ * So a query sees every commit that it would see on a plain server, whatever lock or signal made
+ * the session depend on that commit, and SSI and VACUUM work with snapshots that they know.  The
+ * only price is a wait, and a wait that runs out is an error.
+ *
+ * Why only this node's own commits can make a gap: a worker applies an entry only when all earlier
+ * ones are visible, and no later entry is granted before it has finished (proposal_queue.h).
  *
  * Locks: none.  Interrupts are served while waiting.
  */
@@ -18,122 +18,133 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
-#include "storage/proc.h"
-#include "storage/procarray.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
+#include "config.h"
 #include "queue/exact_snapshot.h"
 #include "queue/quick_latch.h"
 #include "queue/read_round.h"
 #include "queue/turn.h"
 #include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
+#include "shared/wait_events.h"
 
 #define CHECK_INTERVAL_MS 100
-#define PATIENCE_MS 2000			/* for an entry that a crash has left missing, on a node that hears no quorum */
 
-/* ---- waiting ---- */
+/* ---- gaps ---- */
 
-/* A node that can't go on shows what it has, and lets nobody wait for the same twice. */
-static void
-await_index(uint64 index)
+/* Time counts only while nothing is applied: the missing entry may be a large one that a worker redoes. */
+static bool
+await_index(uint64 index, int patience_ms)
 {
-	static uint64 awaited_in_vain = 0;
-	int64		started = monotonic_us();
+	uint64		seen_progress = 0;
+	int64		stalled_since = monotonic_us();
 	uint64		reached;
 
-	if (turn_applied_index() >= index || index == awaited_in_vain)
-		return;
+	if (turn_applied_index() >= index)
+		return true;
 	read_round_await_index(index);
-	while (read_round_poll(&reached) != READER_DONE && ms_since(started) < PATIENCE_MS && pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0)
+	while (read_round_poll(&reached) != READER_DONE)
 	{
-		quick_latch_wait(CHECK_INTERVAL_MS, PG_WAIT_EXTENSION);
+		uint64		progress = turn_applied_index() + pg_atomic_read_u64(&QuorumShmem->apply_steps);
+
+		if (progress != seen_progress)
+			stalled_since = monotonic_us();
+		seen_progress = progress;
+		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 || (patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
+			return turn_applied_index() >= index;
+		quick_latch_wait(CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
-	if (turn_applied_index() < index)
-		awaited_in_vain = index;
+	return true;
+}
+
+/*
+ * Returns the last entry that the snapshot may see after one that it may miss; 0 if there is none.
+ * applied_index was read before the snapshot was taken, so the snapshot sees everything up to it.
+ */
+static uint64
+last_after_gap(Snapshot snapshot, uint64 applied_index)
+{
+	LocalCommit commits[LOCAL_COMMITS];
+	int			count;
+	bool		misses_one = false;
+	uint64		last = 0;
+
+	if (turn_highest_granted() <= applied_index + 1)
+		return 0;
+	count = turn_list_commits(applied_index, commits);
+	if (count < 0)
+		return turn_highest_granted();	/* too many have committed since to tell */
+	for (int i = 0; i < count; i++)
+	{
+		bool		has_ended = TransactionIdIsValid(commits[i].xid) && !XidInMVCCSnapshot(commits[i].xid, snapshot);
+
+		if (has_ended && misses_one)
+			last = applied_index + 1 + i;
+		misses_one |= !has_ended || commits[i].in_doubt;
+	}
+	return last;
+}
+
+static void
+release_order(int code, Datum argument)
+{
+	turn_release_order();
+}
+
+/*
+ * A busy node may always have some gap.  So commits are put in log order for a moment: once those
+ * that were granted before have finished, every snapshot is a prefix.
+ */
+static Snapshot
+take_in_order(Snapshot (*take) (void), int patience_ms)
+{
+	volatile Snapshot snapshot = NULL;
+
+	turn_hold_order();
+	PG_ENSURE_ERROR_CLEANUP(release_order, (Datum) 0);
+	{
+		if (await_index(turn_highest_granted(), patience_ms))
+			snapshot = take();
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(release_order, (Datum) 0);
+	turn_release_order();
+	return snapshot;
+}
+
+Snapshot
+exact_snapshot_try(Snapshot (*take) (void), int patience_ms)
+{
+	for (int attempt = 0; attempt < 2; attempt++)
+	{
+		uint64		applied_index = turn_applied_index();
+		Snapshot	snapshot = take();
+		uint64		last = last_after_gap(snapshot, applied_index);
+
+		if (last == 0)
+			return snapshot;
+		if (!await_index(last, patience_ms))
+			return NULL;
+	}
+	return take_in_order(take, patience_ms);
 }
 
 void
-exact_snapshot_await_commits(void)
+exact_snapshot_report_gap(void)
 {
-	if (turn_is_shared())
-		await_index(turn_highest_committed());
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("could not take a consistent snapshot of the replicated tables"),
+			 errdetail("A later transaction committed on this node before an earlier log entry, which was not applied in time."),
+			 errhint("Retry the transaction, or connect to another node if quorum.status shows a last_error.")));
 }
 
-/* ---- what is to be hidden ---- */
-
-typedef struct Hidden
-{
-	int			count;
-	TransactionId xids[LOCAL_COMMITS];
-	TransactionId oldest;
-} Hidden;
-
-static void
-hide(Hidden *hidden, TransactionId xid)
-{
-	if (hidden->count == 0 || TransactionIdPrecedes(xid, hidden->oldest))
-		hidden->oldest = xid;
-	hidden->xids[hidden->count++] = xid;
-}
-
-/* The server is to keep what the hidden ones have replaced.  False: it may be gone already. */
-static bool
-keep_replaced(const Hidden *hidden, PGPROC *keeper)
-{
-	if (TransactionIdIsValid(MyProc->xmin) && TransactionIdPrecedesOrEquals(MyProc->xmin, hidden->oldest))
-		return true;
-	return keeper != NULL && ProcArrayInstallRestoredXmin(hidden->oldest, keeper);
-}
-
-/* False: the snapshot is too old to tell, has no room (parallel workers take it over), or nobody keeps what would have to be seen instead. */
-static bool
-find_hidden(Snapshot snapshot, uint64 applied_index, Hidden *hidden)
-{
-	static LocalCommits commits;
-	const LocalCommit *missing = NULL;
-
-	hidden->count = 0;
-	if (turn_highest_granted() <= applied_index)
-		return true;			/* nothing can have been committed ahead of another one */
-	if (!turn_list_commits(applied_index, &commits))
-		return false;
-	if (commits.failed_index > applied_index)
-	{
-		await_index(commits.failed_index);
-		return turn_applied_index() < commits.failed_index;	/* else another snapshot is better */
-	}
-	for (int i = 0; i < commits.count; i++)
-		if (XidInMVCCSnapshot(commits.commits[i].xid, snapshot) && (missing == NULL || commits.commits[i].index < missing->index))
-			missing = &commits.commits[i];
-	for (int i = 0; missing != NULL && i < commits.count; i++)
-		if (commits.commits[i].index > missing->index && !XidInMVCCSnapshot(commits.commits[i].xid, snapshot))
-			hide(hidden, commits.commits[i].xid);
-	return hidden->count == 0 ||
-		(snapshot->xcnt + hidden->count <= GetMaxSnapshotXidCount() && keep_replaced(hidden, missing->process));
-}
-
-/* With room for the hidden ones.  Their subtransactions are found by their parents. */
-static void
-put_hidden(Snapshot snapshot, TransactionId *xids, const Hidden *hidden)
-{
-	memcpy(xids, snapshot->xip, snapshot->xcnt * sizeof(TransactionId));
-	memcpy(xids + snapshot->xcnt, hidden->xids, hidden->count * sizeof(TransactionId));
-	snapshot->xip = xids;
-	snapshot->xcnt += hidden->count;
-	snapshot->suboverflowed = true;
-	if (TransactionIdPrecedes(hidden->oldest, snapshot->xmin))
-		snapshot->xmin = hidden->oldest;
-	snapshot->snapXactCompletionCount = 0;
-}
-
-/* ---- snapshots ---- */
+/* ---- READ COMMITTED ---- */
 
 static Snapshot latest = NULL;	/* where the server keeps the one that it has taken last; READ COMMITTED */
 
@@ -167,46 +178,10 @@ exact_snapshot_is_newest(Snapshot snapshot)
 Snapshot
 exact_snapshot_take(void)
 {
-	static SnapshotData exact;
-	static TransactionId *xids = NULL;
-	static Hidden hidden;
-	Snapshot	snapshot;
-	uint64		applied_index;
+	Snapshot	snapshot = exact_snapshot_try(GetTransactionSnapshot, quorum_commit_timeout_ms);
 
-	if (!turn_is_shared())
-		return GetTransactionSnapshot();
-	do
-	{
-		CHECK_FOR_INTERRUPTS();
-		applied_index = turn_applied_index();
-		snapshot = GetTransactionSnapshot();
-		latest = IsolationUsesXactSnapshot() ? NULL : snapshot;
-	} while (!find_hidden(snapshot, applied_index, &hidden));
-	if (hidden.count == 0)
-		return snapshot;
-	if (xids == NULL)
-		xids = MemoryContextAlloc(TopMemoryContext, GetMaxSnapshotXidCount() * sizeof(TransactionId));
-	exact = *snapshot;
-	put_hidden(&exact, xids, &hidden);
-	return &exact;
-}
-
-bool
-exact_snapshot_make(Snapshot snapshot, uint64 applied_index)
-{
-	static Hidden hidden;
-
-	if (!turn_is_shared())
-		return true;
-	if (!find_hidden(snapshot, applied_index, &hidden))
-		return false;
-	if (hidden.count > 0 && IsolationIsSerializable())
-	{
-		/* SSI may have forgotten a committed transaction, and would miss conflicts with it. */
-		exact_snapshot_await_commits();
-		return false;
-	}
-	if (hidden.count > 0)
-		put_hidden(snapshot, MemoryContextAlloc(TopTransactionContext, (snapshot->xcnt + hidden.count) * sizeof(TransactionId)), &hidden);
-	return true;
+	if (snapshot == NULL)
+		exact_snapshot_report_gap();
+	latest = IsolationUsesXactSnapshot() ? NULL : snapshot;
+	return snapshot;
 }

@@ -1,9 +1,11 @@
 /*
  * exact_snapshot.h
- *	  Snapshots that are an exact prefix of the log, though this node's transactions commit side by side.  Process: client backend.
+ *	  Snapshots that are a prefix of the log, although this node's transactions commit concurrently.
  *
- * A snapshot as the server takes it may have an entry and lack an earlier one, which is committed a moment later.  Then what is behind the gap is hidden in it: it is
- * as old as if these transactions had not ended yet.  So nobody waits.
+ * A snapshot may see an entry and miss an earlier one that commits a moment later.  A snapshot with
+ * such a gap is discarded, and another is taken once the gap is closed.
+ *
+ * Process: client backend.
  */
 #ifndef QUORUM_EXACT_SNAPSHOT_H
 #define QUORUM_EXACT_SNAPSHOT_H
@@ -12,24 +14,21 @@
 
 #include "utils/snapshot.h"
 
+#include "compat.h"
+
 /*
- * READ COMMITTED: as GetTransactionSnapshot().  It sees what was applied before the call.
+ * Calls `take`, three times at most, until it returns a snapshot without a gap.  Returns NULL if this
+ * node has stopped applying the log, or made no progress for patience_ms (0: no limit).
  */
+extern Snapshot exact_snapshot_try(Snapshot (*take) (void), int patience_ms);
+
+/* The error for that NULL. */
+pg_noreturn extern void exact_snapshot_report_gap(void);
+
+/* READ COMMITTED: GetTransactionSnapshot() without a gap, or that error. */
 extern Snapshot exact_snapshot_take(void);
 
-/* The same: would the one above be equal to `snapshot`, which the server has taken for the statement that begins?  False: perhaps. */
+/* Would exact_snapshot_take() return a snapshot equal to this one?  False: perhaps not. */
 extern bool exact_snapshot_is_newest(Snapshot snapshot);
-
-/*
- * REPEATABLE READ and SERIALIZABLE.  `snapshot` is the transaction's, just taken and not used; applied_index is turn_applied_index() as it was before.  It is
- * changed where it is.  False: another one is to be taken.
- */
-extern bool exact_snapshot_make(Snapshot snapshot, uint64 applied_index);
-
-/*
- * Waits until all is applied that this node's transactions have committed by now.  Who was let go by one of them, because it gave up a lock, then sees what it
- * did.  Not needed behind a read barrier, which waits for more.
- */
-extern void exact_snapshot_await_commits(void);
 
 #endif							/* QUORUM_EXACT_SNAPSHOT_H */

@@ -33,6 +33,7 @@
 #include "queue/position.h"
 #include "queue/position_ring.h"
 #include "queue/proposal_queue.h"
+#include "queue/read_round.h"
 #include "queue/turn.h"
 #include "shared/table_pages.h"
 
@@ -263,8 +264,11 @@ tell_catalog_changes(void)
 	bool		concerns_init_file;
 	int			count = xactGetCommittedInvalidationMessages(&messages, &concerns_init_file);
 
-	if (count > 0)
-		SendSharedInvalidMessages(messages, count);
+	if (count == 0)
+		return;
+	SendSharedInvalidMessages(messages, count);
+	if (own_index == 0)			/* a worker's commit */
+		read_round_note_catalog_change();
 }
 
 void

@@ -313,7 +313,6 @@ put_into_slot(int slot, ProposalKind kind, dsa_pointer payload, Size length, uin
 	{
 		put_into_queue(slot, kind, payload, length, now);
 		*sequence = proposal_queue->slots[slot].sequence;
-		proposal_queue->slots[slot].process = MyProc;
 		proposal_queue->slots[slot].xid = xid;
 	}
 	SpinLockRelease(&proposal_queue->mutex);

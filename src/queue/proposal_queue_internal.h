@@ -35,8 +35,7 @@ typedef struct ProposalSlot
 	bool		lost;
 	bool		must_yield;
 	bool		has_whole_table;	/* given_up.h */
-	PGPROC	   *process;		/* of a write set, … */
-	TransactionId xid;			/* … and its transaction */
+	TransactionId xid;			/* of a write set */
 	bool		in_doubt;		/* an error was raised: its locks may be gone at any moment */
 	int			next;			/* in the list of queued ones (oldest first) or of free ones */
 	int			previous;
@@ -60,7 +59,7 @@ typedef enum GivenUpKind
 typedef struct CommittedEntry
 {
 	uint64		index;
-	TransactionId xid;			/* of the backend that has committed it; invalid: a worker has, or it was there at start */
+	TransactionId xid;			/* of the backend that has committed it; invalid: a worker has; frozen: it was there at start */
 } CommittedEntry;
 
 #define COMMITTED_ENTRIES 1024	/* remembered; more than are let go at a time */
@@ -82,6 +81,7 @@ typedef struct ProposalQueue
 	bool		turn_initialised;
 	bool		turn_suspended;
 	int			commit_window;	/* so far behind applied_index an entry may be committed */
+	int			order_holders;	/* readers between turn_hold_order() and turn_release_order() */
 	uint64		applied_index;
 	uint64		open_index;		/* all in (applied_index, open_index] are committed, or their backends hold their locks */
 	uint64		highest_granted;

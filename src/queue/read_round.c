@@ -57,6 +57,7 @@ typedef struct ReadRounds
 	pg_atomic_uint64 lowest_awaited;	/* UINT64_MAX: nobody waits */
 	pg_atomic_uint64 no_quorum_since_ms;	/* 0: there is one */
 	pg_atomic_uint32 gathers_entries;	/* 1: the apply worker has not been told yet of some that are chosen.  Consensus worker writes */
+	pg_atomic_uint64 catalog_changes;
 	Reader		readers[FLEXIBLE_ARRAY_MEMBER];
 } ReadRounds;
 
@@ -95,6 +96,7 @@ read_round_shmem_startup(void)
 	pg_atomic_init_u64(&rounds->lowest_awaited, PG_UINT64_MAX);
 	pg_atomic_init_u64(&rounds->no_quorum_since_ms, monotonic_ms());
 	pg_atomic_init_u32(&rounds->gathers_entries, 0);
+	pg_atomic_init_u64(&rounds->catalog_changes, 0);
 }
 
 static void
@@ -244,6 +246,27 @@ read_round_ms_without_quorum(void)
 	uint64		now_ms = monotonic_ms();
 
 	return since_ms == 0 || now_ms < since_ms ? 0 : Max(now_ms - since_ms, 1);
+}
+
+void
+read_round_hurry(uint64 index)
+{
+	if (turn_chosen_index() < index)
+		read_round_ask_for_news();
+	else if (turn_applied_index() < index)
+		shmem_wake_apply();
+}
+
+pg_attribute_hot uint64
+read_round_catalog_changes(void)
+{
+	return pg_atomic_read_u64(&rounds->catalog_changes);
+}
+
+void
+read_round_note_catalog_change(void)
+{
+	pg_atomic_fetch_add_u64(&rounds->catalog_changes, 1);
 }
 
 /* ---- consensus worker ---- */

@@ -53,6 +53,16 @@ extern ReaderState read_round_poll(uint64 *index);
 /* Since when this node has had no quorum, in ms; 0 if it has one. */
 extern uint64 read_round_ms_without_quorum(void);
 
+/*
+ * The node is asked to apply the log up to `index` without delay, because a session of another node
+ * waits for that.  For any process.
+ */
+extern void read_round_hurry(uint64 index);
+
+/* How many transactions with catalog changes the workers have committed (capture/replan.c). */
+extern uint64 read_round_catalog_changes(void);
+extern void read_round_note_catalog_change(void);
+
 /* ---- consensus worker ---- */
 
 /* Worker started: whoever asked an earlier one is told that it failed. */

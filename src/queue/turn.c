@@ -57,7 +57,10 @@ is_held(uint64 index)
 static uint64
 grant_limit(void)
 {
-	return Min(proposal_queue->open_index, proposal_queue->applied_index + proposal_queue->commit_window);
+	uint64		limit = Min(proposal_queue->open_index, proposal_queue->applied_index + proposal_queue->commit_window);
+
+	/* The gaps that exist are filled, and no new one is opened. */
+	return proposal_queue->order_holders > 0 ? Min(limit, proposal_queue->highest_granted) : limit;
 }
 
 /* One that is in doubt for no reason (somebody has logged an error, and gone on) has its turn when all before it are applied. */
@@ -117,6 +120,15 @@ note_owners(TurnWakeups *wakeups, uint64 old_limit)
 			wakeups->latches[wakeups->count++] = proposal_queue->slots[i].latch;
 }
 
+/* After the mutex is released. */
+static void
+wake_owners(const TurnWakeups *wakeups)
+{
+	for (int i = 0; i < wakeups->count; i++)
+		if (wakeups->latches[i] != NULL)
+			quick_latch_set(wakeups->latches[i]);
+}
+
 /* False: it was applied already, or may not have been committed yet. */
 static bool
 note_applied(uint64 index, TransactionId xid, TurnWakeups *wakeups)
@@ -162,9 +174,7 @@ finish_move(uint64 index, TransactionId xid, int slot)
 
 	if (!is_right)
 		elog(PANIC, "log index %llu committed while %llu is applied", (unsigned long long) index, (unsigned long long) move.applied);
-	for (int i = 0; i < move.wakeups.count; i++)
-		if (move.wakeups.latches[i] != NULL)
-			quick_latch_set(move.wakeups.latches[i]);
+	wake_owners(&move.wakeups);
 	if (move.applied == move.old_applied)
 		return;
 	if (move.is_others && QuorumShmem->apply_pid != MyProcPid && pg_atomic_read_u64(&QuorumShmem->chosen_index) > move.applied)
@@ -266,26 +276,49 @@ turn_is_shared(void)
 	return *(volatile int *) &proposal_queue->commit_window > 1;
 }
 
-bool
-turn_list_commits(uint64 after_index, LocalCommits *commits)
+int
+turn_list_commits(uint64 after_index, LocalCommit *commits)
 {
 	uint64		last;
-	bool		fits;
+	int			count;
 
-	commits->count = 0;
 	SpinLockAcquire(&proposal_queue->mutex);
-	last = proposal_queue->highest_granted;
-	commits->failed_index = proposal_queue->failed_index;
-	fits = last <= after_index || last - after_index <= LOCAL_COMMITS - COMMIT_WINDOW;
-	for (uint64 index = after_index + 1; fits && index <= last; index++)
-		if (is_committed(index) && TransactionIdIsValid(proposal_queue->committed[index % COMMITTED_ENTRIES].xid))
-			commits->commits[commits->count++] = (LocalCommit) {index, proposal_queue->committed[index % COMMITTED_ENTRIES].xid, NULL};
-	for (int i = 0; fits && i < proposal_queue->slots_used && commits->count < LOCAL_COMMITS; i++)
-		if (waiting_index[i] > after_index && waiting_index[i] <= last && !proposal_queue->slots[i].in_doubt)
-			commits->commits[commits->count++] =
-				(LocalCommit) {waiting_index[i], proposal_queue->slots[i].xid, proposal_queue->slots[i].process};
+	last = Max(proposal_queue->highest_granted, after_index);
+	count = last - after_index <= LOCAL_COMMITS ? (int) (last - after_index) : -1;
+	for (int i = 0; i < count; i++)
+	{
+		uint64		index = after_index + 1 + i;
+
+		commits[i].xid = is_committed(index) ? proposal_queue->committed[index % COMMITTED_ENTRIES].xid : InvalidTransactionId;
+		commits[i].in_doubt = false;
+	}
+	for (int i = 0; count > 0 && i < proposal_queue->slots_used; i++)
+		if (waiting_index[i] > after_index && waiting_index[i] <= last)
+			commits[waiting_index[i] - after_index - 1] = (LocalCommit) {proposal_queue->slots[i].xid, proposal_queue->slots[i].in_doubt};
 	SpinLockRelease(&proposal_queue->mutex);
-	return fits;
+	return count;
+}
+
+void
+turn_hold_order(void)
+{
+	SpinLockAcquire(&proposal_queue->mutex);
+	proposal_queue->order_holders++;
+	SpinLockRelease(&proposal_queue->mutex);
+}
+
+void
+turn_release_order(void)
+{
+	TurnWakeups wakeups = {0};
+	uint64		old_limit;
+
+	SpinLockAcquire(&proposal_queue->mutex);
+	old_limit = grant_limit();
+	proposal_queue->order_holders--;
+	note_owners(&wakeups, old_limit);
+	SpinLockRelease(&proposal_queue->mutex);
+	wake_owners(&wakeups);
 }
 
 uint64
@@ -323,7 +356,7 @@ void
 turn_found_committed(uint64 index)
 {
 	SpinLockAcquire(&proposal_queue->mutex);
-	proposal_queue->committed[index % COMMITTED_ENTRIES] = (CommittedEntry) {.index = index};
+	proposal_queue->committed[index % COMMITTED_ENTRIES] = (CommittedEntry) {.index = index, .xid = FrozenTransactionId};
 	proposal_queue->failed_index = Max(proposal_queue->failed_index, index);
 	proposal_queue->highest_granted = Max(proposal_queue->highest_granted, index);
 	proposal_queue->highest_committed = Max(proposal_queue->highest_committed, index);

@@ -12,8 +12,6 @@
 
 #include "storage/itemptr.h"
 
-struct PGPROC;
-
 #define COMMIT_WINDOW 64			/* so far behind applied_index may be committed; rows of quorum.position_ring */
 
 /* `index`, the next one, is committed and visible here (or had nothing to do): lets those go that may go now. */
@@ -74,22 +72,14 @@ extern bool turn_is_suspended(void);
 
 /* ---- for exact_snapshot.c ---- */
 
-/* An entry of this node that is committed, or may be so at any moment. */
+/* What is known of the transaction of one entry. */
 typedef struct LocalCommit
 {
-	uint64		index;
-	TransactionId xid;
-	struct PGPROC *process;		/* NULL: it has committed */
+	TransactionId xid;			/* invalid: no backend commits it.  Frozen: it was there at the start */
+	bool		in_doubt;		/* it has raised an error, and may have aborted */
 } LocalCommit;
 
-#define LOCAL_COMMITS 512
-
-typedef struct LocalCommits
-{
-	uint64		failed_index;	/* up to there entries may be missing that are not listed; until they are applied */
-	int			count;
-	LocalCommit commits[LOCAL_COMMITS];
-} LocalCommits;
+#define LOCAL_COMMITS 256
 
 /* Do entries of this node commit side by side? */
 extern bool turn_is_shared(void);
@@ -100,14 +90,18 @@ extern uint64 turn_highest_committed(void);
 
 /*
  * Up to where clients of this node may have been told of entries that a new snapshot lacks: those of other nodes, those that a backend gave up after they were chosen, and what
- * turn_note_told() was called for.  And those that a backend was let commit: it may have done so ahead of an earlier one, behind which snapshots show nothing
- * (exact_snapshot.h).  Of those that wait for their turn nobody has heard.  Without the mutex: whoever was told something before the call is covered.
+ * turn_note_told() was called for.  And those that a backend was let commit: its commit
+ * may be visible already.  Of those that wait for their turn nobody has heard.  Without the mutex: whoever was told something before the call is covered.
  */
 extern uint64 turn_told_index(void);
 extern void turn_note_told(uint64 index);
 
-/* All behind `after_index`.  False: they are too many. */
-extern bool turn_list_commits(uint64 after_index, LocalCommits *commits);
+/* Fills in the entries after `after_index`, up to the last that was granted.  Returns their number; -1: more than LOCAL_COMMITS. */
+extern int	turn_list_commits(uint64 after_index, LocalCommit *commits);
+
+/* Between these calls, entries after turn_highest_granted() commit one by one, in log order. */
+extern void turn_hold_order(void);
+extern void turn_release_order(void);
 
 /* ---- consensus worker ---- */
 

@@ -28,7 +28,9 @@ sub rows
 sub local_rows
 {
 	my ($level) = @_;
-	return $node->sql(qq{SET quorum.read_consistency = 'local'; BEGIN ISOLATION LEVEL $level; SELECT string_agg(id || '=' || v, ' ' ORDER BY id) FROM t});
+	my $result = $node->query(qq{SET quorum.read_consistency = 'local'; SET quorum.commit_timeout = 100; BEGIN ISOLATION LEVEL $level;
+		SELECT string_agg(id || '=' || v, ' ' ORDER BY id) FROM t});
+	return $result->{sqlstate} || $result->{rows};
 }
 
 sub waits
@@ -74,7 +76,7 @@ sub second_is_ahead
 # ---- what others see meanwhile -----------------------------------------------------------------------------------------------------------------
 
 my ($first, $second) = second_is_ahead('UPDATE t SET v = 1 WHERE id = 1', 'UPDATE t SET v = 2 WHERE id = 2');
-is(local_rows($_), '1=0 2=0 3=0', "$_: nobody sees the later one without the earlier one") foreach 'READ COMMITTED', 'REPEATABLE READ';
+is(local_rows($_), '25006', "$_: nobody sees the later one without the earlier one") foreach 'READ COMMITTED', 'REPEATABLE READ';
 my $reader = WaitingSession->new($node);
 $reader->send('SELECT sum(v) FROM t');
 my $follower = WaitingSession->new($node);
