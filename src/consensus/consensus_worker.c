@@ -325,6 +325,7 @@ time_to_deadline_ms(void)
 	uint64		now_ms = worker_now_ms();
 	uint64		deadline_ms = Min(worker.next_deadline_ms, now_ms + STATUS_INTERVAL_MS);
 
+	deadline_ms = Min(deadline_ms, reports_deadline_ms());
 	if (worker.gathers_entries_since_ms != 0)
 		deadline_ms = Min(deadline_ms, apply_deadline_ms());
 	if ((worker.must_sync && !worker.is_syncing) || deadline_ms <= now_ms || read_round_is_wanted())

@@ -21,6 +21,7 @@
 #define FEW_MEMBERS 5				/* more of them tell each other less often, as each tells all */
 #define NEAR_US 500				/* a node is near that answers sooner than this */
 #define SLOWLY 32				/* an answer that took longer adds such a part of the difference: one late answer says little */
+#define QUESTION_INTERVAL_MS 2
 #define LONGEST_SILENCE 5			/* so many reports without an answer, and the link is of no use */
 
 typedef struct Listener
@@ -33,6 +34,7 @@ typedef struct Listener
 } Listener;
 
 static uint64 next_round_ms = 0;
+static uint64 next_question_ms = 0;
 static Listener listeners[QUORUM_MAX_MEMBERS];
 static IndexTimes chosen_times;		/* when each index was known to be chosen */
 
@@ -94,11 +96,38 @@ tell(uint32 node_id)
 		listener->told_at = monotonic_us();
 }
 
+/* A session waits for the others to apply an entry: ask them often, with one question at a time. */
+static void
+ask_for_progress(uint64 now_ms)
+{
+	uint64		awaited_index = known_nodes_awaited_index();
+
+	if (awaited_index == 0 || now_ms < next_question_ms)
+		return;
+	next_question_ms = now_ms + QUESTION_INTERVAL_MS;
+	for (int i = 0; i < worker.config.member_count; i++)
+	{
+		uint32		node_id = worker.config.members[i].node_id;
+		KnownNode	node;
+
+		if (known_nodes_find(node_id, &node) && node.report.applied_index < awaited_index &&
+			!worker.config.members[i].is_witness && find_listener(node_id)->unanswered == 0)
+			tell(node_id);
+	}
+}
+
+uint64
+reports_deadline_ms(void)
+{
+	return known_nodes_awaited_index() != 0 ? next_question_ms : PG_UINT64_MAX;
+}
+
 void
 reports_exchange(void)
 {
 	uint64		now_ms = worker_now_ms();
 
+	ask_for_progress(now_ms);
 	if (now_ms < next_round_ms)
 		return;
 	next_round_ms = now_ms + REPORT_INTERVAL_MS * Max(1, worker.config.member_count / FEW_MEMBERS);

@@ -12,6 +12,7 @@
 
 /* ---- consensus worker ---- */
 extern void reports_exchange(void); /* in each turn, before the links are flushed */
+extern uint64 reports_deadline_ms(void);	/* when it must be called at the latest */
 extern bool reports_take_answer(uint32 from, const uint8 *frame, size_t length);	/* false: malformed */
 extern void reports_note_chosen(const PaxosStatus *status);	/* before the next, so that it knows since when entries are chosen */
 extern void reports_fill_member(MemberState *member);	/* what is in its tables, how far behind that is, and whether its link is of use */

@@ -7,15 +7,18 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "storage/condition_variable.h"
 #include "storage/shmem.h"
 #include "utils/timestamp.h"
 
 #include "config.h"
 #include "queue/known_nodes.h"
+#include "queue/read_round.h"
 #include "queue/turn.h"
 #include "shared/log_format.h"
 #include "shared/monotonic_clock.h"
 #include "shared/version.h"
+#include "shared/wait_events.h"
 #include "shared/worker_failures.h"
 #include "shared/workers.h"
 
@@ -28,6 +31,8 @@ typedef struct KnownNodes
 {
 	LWLock	   *lock;
 	volatile int leader_priority;	/* this node's, as its consensus worker has read it: a stream's backend keeps that of its login */
+	pg_atomic_uint64 awaited_index; /* written under the lock */
+	ConditionVariable report_came;
 	KnownNode	nodes[QUORUM_MAX_MEMBERS];
 } KnownNodes;
 
@@ -50,6 +55,8 @@ known_nodes_shmem_startup(void)
 		return;
 	memset(known, 0, sizeof(KnownNodes));
 	known->lock = &(GetNamedLWLockTranche(TRANCHE))[0].lock;
+	pg_atomic_init_u64(&known->awaited_index, 0);
+	ConditionVariableInit(&known->report_came);
 }
 
 void
@@ -206,6 +213,7 @@ make_own_report(NodeReport *report)
 	report->chosen_index = turn_chosen_index();
 	report->has_applied_index = turn_is_initialised();
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
+	report->awaited_index = known_nodes_awaited_index();
 	report->blocked_by = (uint32) QuorumShmem->apply_blocked_by;
 	report->journal_sync_us = (uint32) Min(journal_sync_us(), PG_UINT32_MAX);
 	report->journal_syncs = pg_atomic_read_u64(&QuorumShmem->counters.journal_syncs);
@@ -250,6 +258,71 @@ known_nodes_get(KnownNode *nodes)
 			nodes[count++] = known->nodes[i];
 	LWLockRelease(known->lock);
 	return count;
+}
+
+/* ---- waiting for the others ---- */
+
+uint64
+known_nodes_awaited_index(void)
+{
+	return pg_atomic_read_u64(&known->awaited_index);
+}
+
+/* The caller holds the lock. */
+static bool
+is_worth_waiting_for(const KnownNode *node, const NodeStatus *status, uint64 index, int64 began_at)
+{
+	const NodeReport *report = &node->report;
+
+	if (!known_node_is_fresh(node) || !report->has_applied_index || report->applied_index >= index ||
+		report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING)
+		return false;
+	if (node->said_at >= began_at && report->applied_index < node->overdue_index)
+		return false;			/* an older report would not show that it has caught up */
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id == report->node_id)
+			return status->members[i].link.state == LINK_UP && !status->members[i].is_witness;
+	return false;
+}
+
+/* One look at the reports.  Returns whether to go on waiting, and tells the consensus worker. */
+static bool
+must_await(uint64 index, int64 began_at, bool is_last_look)
+{
+	NodeStatus	status;
+	bool		waits = false;
+
+	shmem_get_status(&status);
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		if (!is_worth_waiting_for(&known->nodes[i], &status, index, began_at))
+			continue;
+		if (is_last_look)
+			known->nodes[i].overdue_index = index;
+		else
+			waits = true;
+	}
+
+	/* A session that waits for a lower index sets that again at its next look. */
+	if (known_nodes_awaited_index() <= index)
+		pg_atomic_write_u64(&known->awaited_index, waits ? index : 0);
+	LWLockRelease(known->lock);
+	return waits;
+}
+
+void
+known_nodes_await_applied(uint64 index, int patience_ms)
+{
+	int64		began_at = monotonic_us();
+
+	ConditionVariablePrepareToSleep(&known->report_came);
+	while (must_await(index, began_at, ms_since(began_at) >= patience_ms || QueryCancelPending || ProcDiePending))
+	{
+		shmem_wake_consensus();
+		(void) ConditionVariableTimedSleep(&known->report_came, REPORT_INTERVAL_MS / 4, quorum_wait(WAIT_OTHER_NODE));
+	}
+	ConditionVariableCancelSleep();
 }
 
 /* ---- statistics ---- */
@@ -348,6 +421,7 @@ typedef struct Sender
 	uint32		node_id;
 	bool		is_login;
 	uint32		own_node_id;
+	uint64		awaited_index;	/* of its own report */
 } Sender;
 
 static bool
@@ -361,7 +435,7 @@ is_newer(const NodeReport *report, const NodeReport *known_report)
 static void
 take_report(void *context, const NodeReport *report, uint32 age_ms)
 {
-	const Sender *sender = context;
+	Sender	   *sender = context;
 	bool		is_own_word = sender->is_login && sender->node_id == report->node_id;
 	KnownNode  *node;
 
@@ -375,7 +449,10 @@ take_report(void *context, const NodeReport *report, uint32 age_ms)
 		node->said_at = monotonic_us() - (int64) age_ms * 1000;
 	}
 	if (is_own_word)
+	{
 		node->own_priority = report->leader_priority;
+		sender->awaited_index = report->awaited_index;
+	}
 }
 
 bool
@@ -389,5 +466,8 @@ known_nodes_read(uint32 from, bool is_login, const uint8 *frame, size_t length)
 	LWLockAcquire(known->lock, LW_EXCLUSIVE);
 	is_valid = report_frame_read(frame, length, take_report, &sender);
 	LWLockRelease(known->lock);
+	if (sender.awaited_index != 0)
+		read_round_hurry(sender.awaited_index);
+	ConditionVariableBroadcast(&known->report_came);
 	return is_valid;
 }

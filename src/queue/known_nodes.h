@@ -24,6 +24,8 @@ typedef struct KnownNode
 	int64		said_at;		/* monotonic_us() of this machine; a little later than it was really said */
 	int			own_priority;	/* leader_priority, as the node itself has told this one on a link that it had to log in for; -1: it has not */
 
+	uint64		overdue_index;	/* the last that known_nodes_await_applied() waited for in vain */
+
 	/* for quorum.peers, since quorum.reset_stats() */
 	uint64		round_trips;	/* of reports and answers, which wait for no slow disk */
 	uint64		round_trips_us;
@@ -52,6 +54,17 @@ extern int	known_nodes_get(KnownNode *nodes);
 
 /* As quorum.status shows it; empty: nothing is wrong. */
 extern void own_last_error(char *text, Size size);
+
+/* ---- waiting for the others ---- */
+
+/*
+ * Waits until the other nodes have applied the log up to `index`, at most patience_ms.  It passes over
+ * nodes that are down, and those still behind an index that was awaited in vain.  Raises no error.
+ */
+extern void known_nodes_await_applied(uint64 index, int patience_ms);
+
+/* The highest index that a session waits for in that way; 0: none. */
+extern uint64 known_nodes_awaited_index(void);
 
 /* ---- statistics ---- */
 

@@ -133,6 +133,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->link_count, 1);
 	for (int i = 0; i < report->link_count; i++)
 		put_link(cursor, &report->links[i]);
+	put(cursor, report->awaited_index, 8);
 }
 
 static void
@@ -163,6 +164,8 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	cursor->fits = cursor->fits && report->node_id != 0 && report->link_count <= QUORUM_MAX_MEMBERS;
 	for (int i = 0; cursor->fits && i < report->link_count; i++)
 		get_link(cursor, &report->links[i]);
+	if (cursor->at < cursor->end)	/* extension 1.1 ends here */
+		report->awaited_index = get(cursor, 8) & PG_INT64_MAX;
 }
 
 /* ---- frames ---- */

@@ -56,6 +56,7 @@ typedef struct NodeReport
 	uint64		chosen_index;
 	uint64		applied_index;
 	bool		has_applied_index;	/* false: the apply worker has not found it yet */
+	uint64		awaited_index;	/* a session there waits for the others to apply this; 0: none, or extension 1.1 */
 	uint32		blocked_by;		/* process that keeps the next entry from being applied; 0: none */
 	uint32		journal_sync_us;	/* how long its journal takes to be durable, of late; 0: not known */
 	uint64		journal_syncs;	/* since its server was started, … */

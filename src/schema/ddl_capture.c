@@ -43,6 +43,7 @@
 #include "schema/ddl_session.h"
 #include "schema/ddl_targets.h"
 #include "schema/ddl_text.h"
+#include "schema/ddl_wait.h"
 #include "schema/schema_tables.h"
 #include "sessions/may_write.h"
 #include "sessions/writer.h"
@@ -349,6 +350,8 @@ put_statement(NotedStatement *noted)
 	ddl_record_put(&bytes, &noted->record);
 	capture_add_at(noted->effects.first_place != DDL_NOT_PLACED ? noted->effects.first_place : capture_place(), bytes.data, bytes.len);
 	pfree(bytes.data);
+	if (!writer_is_each_node())	/* there the connections of cluster_locks.c wait */
+		ddl_wait_at_commit();
 }
 
 static void
