@@ -22,6 +22,7 @@
 #include "libpq/pqcomm.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "replication/syncrep.h"
 #include "storage/predicate.h"
 #include "storage/proc.h"
 #include "utils/builtins.h"
@@ -68,6 +69,7 @@
 #include "shared/replicated_tables.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
+#include "shared/wal_flush.h"
 #include "shared/wal_writer.h"
 
 #define CLIENT_CHECK_INTERVAL_MS 1000
@@ -85,6 +87,7 @@ typedef struct GateState
 	uint64		nonce;			/* of a write set without a token */
 	bool		granted;
 	bool		interrupts_held;
+	bool		was_sole_voter; /* when it was queued */
 	bool		override_sync;
 	int			saved_synchronous_commit;
 	int64		queued_at;		/* monotonic_us(), as the next ones */
@@ -400,11 +403,28 @@ check_entry_size(Size length)
 				 errhint("Split it into transactions that use fewer tables.")));
 }
 
+static bool
+has_one_voter(void)
+{
+	return *(volatile int *) &QuorumShmem->status.voter_count <= 1;
+}
+
+/*
+ * May the entry be on one machine only?  Then the quorum replaces neither the local WAL nor a synchronous
+ * standby.  Voters can be added or removed while it waits, so both ends of the wait count.
+ */
+static bool
+may_have_one_copy(void)
+{
+	return gate.was_sole_voter || has_one_voter();
+}
+
 static void
 enter(ProposalKind kind, char *payload, Size length)
 {
 	check_entry_size(length);
 	put_nonce(kind, payload, length);
+	gate.was_sole_voter = has_one_voter();
 	gate.after_index = turn_chosen_index();
 	gate.began_at = monotonic_us();
 	gate.chosen_at = 0;
@@ -469,7 +489,7 @@ relax_local_commit(void)
 		flush_local_commit();
 		return;
 	}
-	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF || capture_wrote_local_tables())
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF || capture_wrote_local_tables() || may_have_one_copy())
 		return;
 	gate.saved_synchronous_commit = synchronous_commit;
 	gate.override_sync = true;
@@ -721,11 +741,30 @@ submit_and_wait(ProposalKind kind, char *payload, Size length, bool (*is_settled
 	return outcome;
 }
 
+/* The apply worker has committed the entry asynchronously, so the caller's synchronous_commit is honored here. */
+static void
+wait_as_for_a_commit(void)
+{
+	XLogRecPtr	end_of_wal;
+
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
+		return;
+	end_of_wal = wal_flush_all();
+	HOLD_INTERRUPTS();
+	SyncRepWaitForLSN(end_of_wal, false);
+	RESUME_INTERRUPTS();
+}
+
 static ProposalOutcome
 propose_and_wait(ProposalKind kind, char *payload, Size length, bool (*is_settled) (void))
 {
+	ProposalOutcome outcome;
+
 	gate_check_may_write();
-	return submit_and_wait(kind, payload, length, is_settled);
+	outcome = submit_and_wait(kind, payload, length, is_settled);
+	if (kind != PROPOSAL_MEMBER_CHANGE && may_have_one_copy())
+		wait_as_for_a_commit();
+	return outcome;
 }
 
 uint64

@@ -27,8 +27,11 @@ end_of_wal(void)
 	return position;
 }
 
-void
+XLogRecPtr
 wal_flush_all(void)
 {
-	XLogFlush(end_of_wal());
+	XLogRecPtr	end = end_of_wal();
+
+	XLogFlush(end);
+	return end;
 }

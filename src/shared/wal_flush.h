@@ -5,7 +5,9 @@
 #ifndef QUORUM_WAL_FLUSH_H
 #define QUORUM_WAL_FLUSH_H
 
-/* All that was inserted before the call. */
-extern void wal_flush_all(void);
+#include "access/xlogdefs.h"
+
+/* All that was inserted before the call.  Returns where that ends. */
+extern XLogRecPtr wal_flush_all(void);
 
 #endif							/* QUORUM_WAL_FLUSH_H */
