@@ -17,6 +17,7 @@
 #include "storage/shmem.h"
 #include "storage/spin.h"
 
+#include "shared/identity.h"
 #include "shared/monotonic_clock.h"
 #include "shared/shmem.h"
 #include "shared/worker_failures.h"
@@ -109,6 +110,10 @@ static void
 publish_failure(int code, Datum argument)
 {
 	if (code == 0 || own_failure.message[0] == '\0')
+		return;
+
+	/* Before an instance joins a cluster its workers have no job, and their database may not exist yet. */
+	if (!identity_exists())
 		return;
 	own_failure.identity_generation = pg_atomic_read_u64(&QuorumShmem->identity_generation);
 
