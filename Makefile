@@ -7,7 +7,7 @@
 PG_CONFIG ?= pg_config
 
 DRIVER_GOALS = help check check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
+	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -46,6 +46,7 @@ help:
 	@echo 'make check-bulk          transactions of 2,000,000 rows and of 1 GB beside small ones, and over slow links, with figures; 15 GB of disk'
 	@echo 'make check-monitoring    Prometheus beside a running cluster: each fault has its alarm, which fires and clears'
 	@echo 'make check-compile       against the headers of other servers: PG_CONFIGS="/usr/lib/postgresql/17/bin/pg_config ..."'
+	@echo 'make check-symbols       the build loads into an early minor release of PostgreSQL, from conda-forge or OLD_POSTGRES=/path/to/postgres'
 	@echo 'make check-debian13      with PostgreSQL 17, in a Debian 13 root that it makes: pg_regress, pgTAP, some TAP files, and the next one'
 	@echo 'make check-pg18          with PostgreSQL 18 from conda-forge: pg_regress, pgTAP, and the TAP tests for failover and DDL'
 	@echo 'make check-major-upgrade a cluster of PostgreSQL 15 becomes one of 17 by pg_upgrade, node by node, under load'
@@ -135,6 +136,9 @@ check-monitoring: installed
 check-compile:
 	@tools/check-compile $(PG_CONFIGS)
 
+check-symbols: installed
+	@tools/check-symbols $(OLD_POSTGRES)
+
 # Failover, certification and locks, what only newer servers have, what the README says, and the statements that change schemas; the rest hardly depends on the server's version.
 check-debian13: export MODE := $(or $(MODE),certified)
 check-debian13: export CASES := $(or $(CASES),same row|inserted twice|on an expression|parent deleted|locked elsewhere|ON CONFLICT|TRUNCATE and an insertion|LOCK TABLE and|write skew)
@@ -145,7 +149,7 @@ check-debian13:
 	@tools/in-debian13 tools/check regress pgtap tap major-upgrade
 
 # Failover, DDL, the features that only newer servers have, and a cluster with this machine's server as the older member.
-PG18_TESTS = $(wildcard $(patsubst %,test/tap/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 ddl_between))
+PG18_TESTS = $(wildcard $(patsubst %,test/tap/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor ddl_between))
 check-pg18: export PROVE_TESTS := $(or $(PROVE_TESTS),$(PG18_TESTS))
 check-pg18: installed
 	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config tools/with-conda-postgresql 18 tools/check regress pgtap tap
