@@ -5,7 +5,7 @@
  *
  * Locks, in the order in which they may be taken (never two spinlocks at once):
  *	 1. QuorumShared->lock (LWLock): identity, members, texts.  Short; never held while waiting.
- *	 2. TurnState->mutex (spinlock): order of commits and the proposals' states (proposal_queue.h).
+ *	 2. ProposalQueue->mutex (spinlock): order of commits and the proposals' states (proposal_queue.h).
  *	 3. ReadRounds->mutex (spinlock): who waits for a read index (read_round.h).
  * Single 64-bit numbers that many read are atomics; each says who writes it.
  */
