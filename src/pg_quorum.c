@@ -27,7 +27,7 @@
 #include "consensus/published_state.h"
 #include "consensus/transport/socket_handover.h"
 #include "hooks.h"
-#include "log/named_sequences.h"
+#include "log/sequence_reserves.h"
 #include "log/token_memory.h"
 #include "queue/bulk_flow.h"
 #include "queue/doorbell.h"
@@ -76,7 +76,7 @@ request_hook(void)
 	RequestAddinShmemSpace(current_entry_shmem_size());
 	RequestAddinShmemSpace(conflicts_shmem_size());
 	RequestAddinShmemSpace(office_shmem_size());
-	RequestAddinShmemSpace(named_sequences_shmem_size());
+	RequestAddinShmemSpace(sequence_reserves_shmem_size());
 	RequestAddinShmemSpace(service_changes_shmem_size());
 	RequestAddinShmemSpace(keeper_shmem_size());
 	RequestAddinShmemSpace(messages_shmem_size());
@@ -106,7 +106,7 @@ startup_hook(void)
 	current_entry_shmem_startup();
 	conflicts_shmem_startup();
 	office_shmem_startup();
-	named_sequences_shmem_startup();
+	sequence_reserves_shmem_startup();
 	service_changes_shmem_startup();
 	keeper_shmem_startup();
 	messages_shmem_startup();

@@ -186,7 +186,7 @@ is_row_operation(WriteSetOperation operation)
 {
 	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
 		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
-		operation == WRITESET_NOTIFICATION;
+		operation == WRITESET_NOTIFICATION || operation == WRITESET_SEQUENCE_MOVE;
 }
 
 static bool
@@ -203,9 +203,9 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 		row_apply_sequence(reader, table_id);
 		return;
 	}
-	if (operation == WRITESET_NAMED_SEQUENCE)
+	if (operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SEQUENCE_MOVE)
 	{
-		named_sequence_apply(reader);
+		named_sequence_apply(reader, operation);
 		return;
 	}
 	if (operation == WRITESET_TOKEN_OWNER)

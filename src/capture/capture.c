@@ -48,7 +48,6 @@
 #include "log/sequences.h"
 #include "log/writeset.h"
 #include "log/writeset_row.h"
-#include "queue/proposal_queue.h"
 #include "queue/service_changes.h"
 #include "sessions/may_write.h"
 #include "sessions/writer.h"
@@ -690,10 +689,32 @@ capture_inserted_table_count(void)
 	return (uint32) write_set.inserted_table_count;
 }
 
+/* After a wraparound, a position that is late in the log would move the other nodes forward again. */
+static bool
+rows_carry_cycling_sequences(void)
+{
+	return !writer_is_one() || write_set.makes_table || log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES;
+}
+
+List *
+capture_carried_sequences(void)
+{
+	List	   *sequences = NIL;
+
+	for (int i = 0; i < write_set.inserted_table_count; i++)
+	{
+		const ReplicatedTable *table = replicated_table_by_id(write_set.inserted_tables[i]);
+
+		if (table != NULL)
+			sequences = list_concat_unique_oid(sequences, sequences_carried(table->relid, rows_carry_cycling_sequences()));
+	}
+	return sequences;
+}
+
 uint32
 capture_put_sequences(StringInfo payload)
 {
-	uint32		count = writer_is_one() ? named_sequences_put(payload, proposal_held_count()) : 0;
+	uint32		count = 0;
 
 	for (int i = 0; i < write_set.inserted_table_count; i++)
 	{
@@ -701,7 +722,8 @@ capture_put_sequences(StringInfo payload)
 		const ReplicatedTable *table = replicated_table_by_id(table_id);
 
 		if (table != NULL)
-			count += sequences_put(payload, table_id, table->relid, write_set.makes_table || write_set.fills_table);
+			count += sequences_put(payload, table_id, table->relid, write_set.makes_table || write_set.fills_table,
+								   rows_carry_cycling_sequences());
 	}
 	return count;
 }

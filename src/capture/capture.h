@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
 
 #include "capture/written_tables.h"
 #include "compat.h"
@@ -63,6 +64,7 @@ extern void capture_check_completeness(void);
 extern uint32 *capture_order(void); /* of the runs of change_store.h, palloc'd; NULL: as they were put in */
 extern uint32 capture_inserted_table_count(void);
 extern uint32 capture_put_sequences(StringInfo payload);	/* how far those of inserted tables are; returns their number */
+extern List *capture_carried_sequences(void);	/* the OIDs of those sequences */
 extern bool capture_sequences_go_last(void);	/* see write_set.c */
 extern bool capture_makes_table(void);	/* it has the definition and the rows of one */
 

@@ -35,6 +35,7 @@
 #include "queue/turn.h"
 #include "sessions/shown_keys.h"
 #include "shared/log_format.h"
+#include "shared/own_locks.h"
 #include "shared/replicated_tables.h"
 
 #define INITIAL_KEYS 8			/* so the lists of a small transaction fit into the first block of its memory */
@@ -440,7 +441,13 @@ static void
 add_table_keys(void)
 {
 	if (all_noted)
-		replicated_tables_visit(add_table_key);
+	{
+		List	   *locked = own_locks_list(NoLock);
+		ListCell   *cell;
+
+		foreach(cell, locked)
+			add_table_key(lfirst_oid(cell));
+	}
 	else
 		for (int i = 0; i < noted_count; i++)
 			add_table_key(noted_tables[i]);

@@ -40,15 +40,13 @@
 #include "capture/notifications.h"
 #include "capture/pieces.h"
 #include "capture/replan.h"
+#include "capture/sequence_commit.h"
 #include "capture/serializable.h"
 #include "capture/write_set.h"
 #include "compat.h"
 #include "capture/written_tables.h"
 #include "config.h"
 #include "log/commit_token.h"
-#include "log/named_sequences.h"
-#include "log/number_shares.h"
-#include "log/sequences.h"
 #include "log/token_rows.h"
 #include "log/writeset.h"
 #include "queue/position.h"
@@ -511,33 +509,6 @@ send_ahead(WriteSetHeader *pieces)
 	return in_pieces;
 }
 
-/* A transaction that proposes nothing may have drawn a number, which its client uses later. */
-static void
-note_drawn_numbers(bool may_look_them_up)
-{
-	if (writer_is_one() && TransactionIdIsValid(GetTopTransactionIdIfAny()) && in_quorum_database())
-		named_sequences_note_drawn(may_look_them_up);
-}
-
-/* Else the other nodes would draw the numbers of rows that were restored from a dump, one by one, and get a conflict for each. */
-static void
-tell_moved_sequences(Oid relid)
-{
-	const ReplicatedTable *table = replicated_table_by_relid(relid);
-
-	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE)
-		sequences_tell_moved(relid, table->table_id, capture_add_rows);
-}
-
-/* After setval() or ALTER SEQUENCE.  Where one node writes all of them travel by name. */
-static void
-settle_sequences(void)
-{
-	number_shares_settle();
-	if (log_format_in_force() >= LOG_FORMAT_NUMBER_SHARES && !writer_is_one() && (!capture_is_empty() || gate_is_open()))
-		replicated_tables_visit(tell_moved_sequences);
-}
-
 static void
 note_waits(uint64 log_index)
 {
@@ -578,18 +549,15 @@ pre_commit(void)
 	if (am_apply_worker)
 		return;
 	serializable_check_reads();
-	if (local_effects_move_sequences() && in_quorum_database())
-		settle_sequences();
 	notifications_capture();
+	sequence_commit_prepare();
 	if (capture_is_empty() && !lock_guard_exists())
 	{
 		change_store_close_file();	/* all of it was rolled back */
-		note_drawn_numbers(true);
 		return;
 	}
 	in_pieces = send_ahead(&pieces);
 	check_before_proposing();
-	local_effects_flush();
 	initStringInfo(&payload);
 	write_set_encode(&payload, in_pieces ? &pieces : NULL);
 	write_set_vouch_for_locks(payload.data);
@@ -624,10 +592,10 @@ at_commit(void)
 {
 	restore_synchronous_commit();
 	replan_at_transaction_end();
+	sequence_commit_done();
 	if (gate.granted)
 	{
 		position_at_commit();
-		named_sequences_committed();
 		proposal_finish(gate.slot);
 		wal_writer_commit_done();
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_committed, 1);
@@ -651,7 +619,7 @@ at_abort(void)
 {
 	restore_synchronous_commit();
 	replan_at_transaction_end();
-	note_drawn_numbers(false);
+	sequence_commit_abort();
 	if (gate.slot != NO_SLOT && !proposal_withdraw(gate.slot))
 		abandon();
 	forget_slot();
@@ -682,6 +650,7 @@ pre_prepare(void)
 				 errmsg("cannot PREPARE a transaction that has called quorum.require_lock()"),
 				 errdetail("Whether the lock is still held is decided at COMMIT.")));
 	change_store_close_file();
+	sequence_commit_check_two_phase();
 	if (!am_apply_worker && replicated_table_is_locked_here())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -708,6 +677,7 @@ transaction_callback(XactEvent event, void *argument)
 		case XACT_EVENT_PREPARE:
 			if (!am_apply_worker)
 				capture_reset();	/* savepoints that were rolled back may have left something */
+			local_effects_forget();
 			break;
 		case XACT_EVENT_ABORT:
 			if (!am_apply_worker)

@@ -1,8 +1,8 @@
 /*
  * named_sequences.h
- *	  Where the cluster has one writer: the numbers of all its sequences, by name, so that the next writer hands out none of them again.
+ *	  The write set operations that move a sequence by name, whether or not it feeds a column.
  *
- * Process: client backends of the writer, and the apply worker; inside a transaction.
+ * Process: client backends write them and the apply worker applies them, inside a transaction.
  */
 #ifndef QUORUM_NAMED_SEQUENCES_H
 #define QUORUM_NAMED_SEQUENCES_H
@@ -11,24 +11,25 @@
 
 #include "lib/stringinfo.h"
 
+#include "log/sequences.h"
 #include "log/writeset.h"
 
-extern Size named_sequences_shmem_size(void);
-extern void named_sequences_shmem_startup(void);
+#define LOG_FORMAT_SEQUENCE_MOVES 4 /* WRITESET_SEQUENCE_MOVE, and sequences in a table copy */
 
-/* Appends an operation WRITESET_NAMED_SEQUENCE for each sequence that the log is to know of; returns how many.  committing: other transactions of this node. */
-extern uint32 named_sequences_put(StringInfo buffer, int committing);
+/*
+ * Appends one operation.  An older log format can only move a sequence forward to a value that was
+ * drawn.  Returns false, and appends nothing, if the format cannot express any of the move.
+ */
+extern bool named_sequence_put_move(StringInfo buffer, Oid sequence, const SequenceMove *move);
 
-/* The same for one sequence, drawn from or not; false: it was never used. */
-extern bool named_sequence_put(StringInfo buffer, Oid relid);
+/* The same for the current position of a sequence that the other nodes have just created. */
+extern bool named_sequence_put(StringInfo buffer, Oid sequence);
 
-/* The transaction with what was put last took effect. */
-extern void named_sequences_committed(void);
+/* Applies the body of such an operation, unless the sequence is missing or is another role's. */
+extern void named_sequence_apply(WriteSetReader *reader, WriteSetOperation operation);
 
-/* At the end of a transaction that proposes nothing: the next one that does takes along what this one has drawn.  One that is aborted may look nothing up. */
-extern void named_sequences_note_drawn(bool may_look_up);
-
-/* The body of such an operation: moves that sequence forward, if this node has it. */
-extern void named_sequence_apply(WriteSetReader *reader);
+/* For a table copy: the positions of all sequences, to the end of the buffer. */
+extern void named_sequences_put_all(StringInfo buffer, bool is_multi_primary);
+extern void named_sequences_apply_all(WriteSetReader *reader);
 
 #endif							/* QUORUM_NAMED_SEQUENCES_H */

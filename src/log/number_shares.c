@@ -21,7 +21,6 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
-#include "storage/lock.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -36,7 +35,7 @@
 #include "shared/replicated_tables.h"
 #include "shared/shmem.h"
 
-#define STEPS_BEHIND 32			/* so far a sequence may stay behind the others' */
+#define STEPS_BEHIND NUMBER_SHARE_STEPS_BEHIND
 #define ROOM_MIN 1024			/* of a sequence that is shared out, in numbers */
 #define RETRY_MS 1000
 #define TABLES_AT_ONCE 64		/* that follow in one transaction: it locks each of them */
@@ -360,15 +359,6 @@ number_shares_end(Oid relid)
 	}
 }
 
-static bool
-is_altered_here(Oid sequence)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, sequence);
-	return lock_is_held(&tag, ShareRowExclusiveLock);
-}
-
 /* ALTER SEQUENCE … AS raises a MAXVALUE that is the highest of the earlier type.  A share's is just below that. */
 static void
 raise_maximum(Form_pg_sequence form)
@@ -404,29 +394,26 @@ put_definition_right(Oid sequence)
 	write_definition(sequence, &numbers, share);
 }
 
-static void
-settle(Oid relid)
-{
-	ListCell   *cell;
-
-	if (get_rel_name(relid) == NULL)
-		return;
-	foreach(cell, sequences_of_table(relid))
-	{
-		SharedNumbers numbers;
-
-		if (is_altered_here(lfirst_oid(cell)))
-			put_definition_right(lfirst_oid(cell));
-		if (sequence_is_moved_here(lfirst_oid(cell)) && find_definition(lfirst_oid(cell), &numbers) && numbers.share.count > 1)
-			(void) move(lfirst_oid(cell), 0);
-	}
-}
-
 void
 number_shares_settle(void)
 {
+	List	   *locked;
+	ListCell   *cell;
+
 	CommandCounterIncrement();	/* ALTER SEQUENCE may have been the last statement */
-	replicated_tables_visit(settle);
+	locked = sequences_locked_here();
+	foreach(cell, locked)
+	{
+		Oid			sequence = lfirst_oid(cell);
+		SharedNumbers numbers;
+
+		if (!OidIsValid(sequence_fed_table(sequence)))
+			continue;
+		if (sequence_is_altered_here(sequence))
+			put_definition_right(sequence);
+		if (find_definition(sequence, &numbers) && numbers.share.count > 1)
+			(void) move(sequence, 0);
+	}
 }
 
 static Share wanted;			/* while the tables are visited, as the next ones */

@@ -19,6 +19,8 @@
 
 #include "catalog/pg_sequence.h"
 
+#define NUMBER_SHARE_STEPS_BEHIND 32	/* so far a sequence may stay behind the others' */
+
 /* Consensus worker: which place this node has, from 1 on, and the highest of all members. */
 extern void number_share_publish(int highest_place, int place);
 

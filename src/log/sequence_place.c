@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/bufpage.h"
+#include "storage/lock.h"
 #include "utils/rel.h"
 
 #include "compat.h"
@@ -57,14 +58,55 @@ write_place(Relation relation, Buffer buffer, ItemId item, const SequencePlace *
 	END_CRIT_SECTION();
 }
 
+/* The page must be locked. */
+static ItemId
+item_of(Oid sequence, Buffer buffer)
+{
+	if (PageGetMaxOffsetNumber(BufferGetPage(buffer)) < FirstOffsetNumber)
+		elog(ERROR, "sequence %u is empty", sequence);
+	return PageGetItemId(BufferGetPage(buffer), FirstOffsetNumber);
+}
+
+static Form_pg_sequence_data
+data_of(Buffer buffer, ItemId item)
+{
+	HeapTupleHeader row = (HeapTupleHeader) PageGetItem(BufferGetPage(buffer), item);
+
+	return (Form_pg_sequence_data) ((char *) row + row->t_hoff);
+}
+
 static SequencePlace
 read_place(Buffer buffer, ItemId item)
 {
-	HeapTupleHeader row = (HeapTupleHeader) PageGetItem(BufferGetPage(buffer), item);
-	Form_pg_sequence_data data = (Form_pg_sequence_data) ((char *) row + row->t_hoff);
-	SequencePlace place = {data->last_value, data->is_called};
+	SequencePlace place = {data_of(buffer, item)->last_value, data_of(buffer, item)->is_called};
 
 	return place;
+}
+
+bool
+sequence_state_read(Oid sequence, SequenceState *state)
+{
+	LOCKTAG		tag;
+	LOCKMODE	mode;
+	Relation	relation;
+	Buffer		buffer;
+	ItemId		item;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, sequence);
+	mode = lock_is_held(&tag, RowExclusiveLock) ? NoLock : AccessShareLock;
+	relation = try_relation_open(sequence, mode);
+	if (relation == NULL)
+		return false;
+	buffer = ReadBuffer(relation, 0);
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	item = item_of(sequence, buffer);
+	state->place = read_place(buffer, item);
+	state->logged_ahead = data_of(buffer, item)->log_cnt;
+	state->lsn = RelationNeedsWAL(relation) ? BufferGetLSNAtomic(buffer) : InvalidXLogRecPtr;
+	state->file = relation->rd_rel->relfilenode;
+	UnlockReleaseBuffer(buffer);
+	relation_close(relation, mode);
+	return true;
 }
 
 SequencePlace
@@ -76,9 +118,7 @@ sequence_place_change(Oid sequence, SequenceChange change, void *context)
 	ItemId		item;
 
 	LockBuffer(buffer, BUFFER_LOCK_EXCLUSIVE);
-	if (PageGetMaxOffsetNumber(BufferGetPage(buffer)) < FirstOffsetNumber)
-		elog(ERROR, "sequence %u is empty", sequence);
-	item = PageGetItemId(BufferGetPage(buffer), FirstOffsetNumber);
+	item = item_of(sequence, buffer);
 	place = read_place(buffer, item);
 	if (change(&place, context))
 		write_place(relation, buffer, item, &place);

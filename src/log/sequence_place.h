@@ -9,11 +9,24 @@
 
 #include "postgres.h"
 
+#include "access/xlogdefs.h"
+
 typedef struct SequencePlace
 {
 	int64		value;			/* the last number that was drawn, or else the one to be drawn first */
 	bool		is_called;		/* one was drawn */
 } SequencePlace;
+
+typedef struct SequenceState
+{
+	SequencePlace place;
+	int64		logged_ahead;	/* how many further values the last WAL record covers */
+	XLogRecPtr	lsn;			/* the end of that record; invalid if the sequence is not logged */
+	Oid			file;			/* relfilenode */
+} SequenceState;
+
+/* Needs no privilege, and holds ACCESS SHARE only while it reads.  False: it has been dropped. */
+extern bool sequence_state_read(Oid sequence, SequenceState *state);
 
 /* Called with the sequence's page locked, so it only computes.  False: the place stays as it is. */
 typedef bool (*SequenceChange) (SequencePlace *place, void *context);

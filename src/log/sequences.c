@@ -6,10 +6,13 @@
  * columns are on the node that proposes it; who applies it moves its own ones as far at least, or nearly so where each has numbers of its own (number_shares.h).  So a new
  * leader hands out values that are not in the tables yet, and so does a node whose crash lost the last steps of a sequence.
  *
- * Process: client backend (writer), apply worker (reader).  Must never move a sequence back, nor fail over one that is missing or smaller
+ * Process: client backend (writer), apply worker (reader).  Must never move a sequence back, except by an exact SequenceMove, nor fail over one that is missing or smaller
  * here: a sequence is no part of what the nodes agree on.
  *
- * Locks: ROW EXCLUSIVE on the sequence, as nextval() takes.  ACCESS SHARE on a table while its sequences are looked up: who asks for those of all tables must not hold them all.
+ * The one cache of this file holds both the sequences of a table and the scope of a sequence.  An
+ * entry is made when it is first needed, so a session looks only at relations that it uses.
+ *
+ * Locks: ROW EXCLUSIVE on the sequence, as nextval() takes.  ACCESS SHARE on a table while its sequences are looked up.
  */
 #include "postgres.h"
 
@@ -20,18 +23,16 @@
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_attrdef.h"
-#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_sequence.h"
 #include "common/int.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
-#include "utils/acl.h"
 #include "utils/fmgroids.h"
-#include "utils/fmgrprotos.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -43,7 +44,11 @@
 #include "log/sequence_place.h"
 #include "log/sequences.h"
 #include "log/writeset.h"
+#include "shared/local_objects.h"
+#include "shared/own_locks.h"
 #include "shared/relcache_callbacks.h"
+#include "shared/replicated_schemas.h"
+#include "shared/replicated_tables.h"
 
 #define MAX_SEQUENCES_PER_TABLE 16
 #define STEPS_AHEAD 32			/* one change of a sequence here for so many of its steps elsewhere */
@@ -62,9 +67,16 @@ typedef struct SequencesOfTable
 	bool		valid;
 	int			count;
 	TableSequence sequences[MAX_SEQUENCES_PER_TABLE];
+
+	/* if the relation is itself a sequence */
+	uint64		scope_version;	/* the scope is valid while this equals catalog_version */
+	SequenceScope scope;
 } SequencesOfTable;
 
 static HTAB *tables = NULL;
+
+/* Counts invalidations: a change of any table or schema can change the scope of a sequence. */
+static uint64 catalog_version = 1;
 
 /* ---- which sequences ---- */
 
@@ -142,6 +154,7 @@ invalidate_tables(Datum argument, Oid relid)
 	HASH_SEQ_STATUS scan;
 	SequencesOfTable *table;
 
+	catalog_version++;
 	hash_seq_init(&scan, tables);
 	while ((table = hash_seq_search(&scan)) != NULL)
 	{
@@ -166,7 +179,7 @@ create_cache(void)
 }
 
 static SequencesOfTable *
-sequences_of(Oid relid)
+cache_entry(Oid relid)
 {
 	static SequencesOfTable *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
 	SequencesOfTable *table;
@@ -181,7 +194,16 @@ sequences_of(Oid relid)
 	{
 		table->valid = false;
 		table->count = 0;		/* an invalidation may come before its sequences are found */
+		table->scope_version = 0;
 	}
+	return table;
+}
+
+static SequencesOfTable *
+sequences_of(Oid relid)
+{
+	SequencesOfTable *table = cache_entry(relid);
+
 	if (!table->valid)
 	{
 		find_sequences(table);
@@ -201,29 +223,197 @@ sequences_of_table(Oid relid)
 	return sequences;
 }
 
+/* The table itself, or one of its partitions, if that is replicated. */
+static Oid
+replicated_part_of(Oid relid)
+{
+	List	   *parts = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+		find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
+	ListCell   *cell;
+
+	foreach(cell, parts)
+		if (replicated_table_by_relid(lfirst_oid(cell)) != NULL)
+			return lfirst_oid(cell);
+	return InvalidOid;
+}
+
+/* InvalidOid: no column owns it. */
+static Oid
+owning_table(Oid sequence)
+{
+	Oid			table;
+	int32		column;
+
+	return sequenceIsOwned(sequence, DEPENDENCY_INTERNAL, &table, &column) ||
+		sequenceIsOwned(sequence, DEPENDENCY_AUTO, &table, &column) ? table : InvalidOid;
+}
+
+/* A replicated table with a default that refers to the sequence.  Notes if another table has one. */
+static Oid
+table_with_default(Oid sequence, bool *feeds_other_table)
+{
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	Oid			found = InvalidOid;
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(RelationRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(sequence));
+	scan = systable_beginscan(depend, DependReferenceIndexId, true, NULL, 2, keys);
+	while (!OidIsValid(found) && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		Oid			table;
+
+		if (form->classid != AttrDefaultRelationId)
+			continue;
+		table = GetAttrDefaultColumnAddress(form->objid).objectId;
+		if (replicated_table_by_relid(table) != NULL)
+			found = table;
+		else
+			*feeds_other_table = true;
+	}
+	systable_endscan(scan);
+	table_close(depend, AccessShareLock);
+	return found;
+}
+
+Oid
+sequence_fed_table(Oid sequence)
+{
+	bool		feeds_other_table = false;
+	Oid			table = table_with_default(sequence, &feeds_other_table);
+	Oid			owner = OidIsValid(table) ? InvalidOid : owning_table(sequence);
+
+	return OidIsValid(owner) ? replicated_part_of(owner) : table;
+}
+
+static bool
+is_temporary(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		is_temp;
+
+	if (!HeapTupleIsValid(tuple))
+		return true;			/* dropped meanwhile */
+	is_temp = ((Form_pg_class) GETSTRUCT(tuple))->relpersistence == RELPERSISTENCE_TEMP;
+	ReleaseSysCache(tuple);
+	return is_temp;
+}
+
+static SequenceScope
+find_scope(Oid sequence)
+{
+	bool		feeds_other_table = false;
+	Oid			owner;
+
+	if (is_temporary(sequence))
+		return SEQUENCE_LOCAL;
+	if (OidIsValid(table_with_default(sequence, &feeds_other_table)))
+		return SEQUENCE_REPLICATED;
+	if (object_is_local(RelationRelationId, sequence))
+		return SEQUENCE_LOCAL;
+	owner = owning_table(sequence);
+	if (OidIsValid(owner) && OidIsValid(replicated_part_of(owner)))
+		return SEQUENCE_REPLICATED;
+
+	/* A replicated schema may hold tables whose rows are not replicated, such as unlogged ones. */
+	if (OidIsValid(owner) && get_rel_relkind(owner) != RELKIND_PARTITIONED_TABLE)
+		return SEQUENCE_OF_LOCAL_TABLE;
+	if (relation_has_replicated_schema(sequence))
+		return SEQUENCE_REPLICATED;
+	return OidIsValid(owner) || feeds_other_table ? SEQUENCE_OF_LOCAL_TABLE : SEQUENCE_UNDECLARED;
+}
+
+SequenceScope
+sequence_scope(Oid sequence)
+{
+	SequencesOfTable *entry = cache_entry(sequence);
+	uint64		version = catalog_version;	/* an invalidation may come during the search */
+
+	if (entry->scope_version != version)
+	{
+		entry->scope = find_scope(sequence);
+		entry->scope_version = version;
+	}
+	return entry->scope;
+}
+
+bool
+sequence_definition(Oid sequence, FormData_pg_sequence *definition)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	memcpy(definition, GETSTRUCT(tuple), offsetof(FormData_pg_sequence, seqcycle) + sizeof(bool));
+	ReleaseSysCache(tuple);
+	return true;
+}
+
+/* ---- what the transaction has used ---- */
+
+static bool
+holds_lock(Oid relid, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	return lock_is_held(&tag, mode);
+}
+
+List *
+sequences_locked_here(void)
+{
+	List	   *locked = own_locks_list(RowExclusiveLock);
+	ListCell   *cell;
+
+	foreach(cell, locked)
+		if (get_rel_relkind(lfirst_oid(cell)) != RELKIND_SEQUENCE)
+			locked = foreach_delete_current(locked, cell);
+	return locked;
+}
+
+bool
+sequence_is_altered_here(Oid sequence)
+{
+	return holds_lock(sequence, ShareRowExclusiveLock) || holds_lock(sequence, AccessExclusiveLock);
+}
+
+/*
+ * For COMMIT, which must not wait for a table that the transaction has only used in a savepoint that
+ * was rolled back.  NULL: another transaction has locked it, so this one has no rows there.
+ */
+static SequencesOfTable *
+sequences_without_waiting(Oid relid)
+{
+	SequencesOfTable *table = cache_entry(relid);
+
+	if (table->valid)
+		return table;
+
+	/* A conditional request fails behind a waiter, even one that waits for this transaction. */
+	if (!holds_lock(relid, RowExclusiveLock) && !holds_lock(relid, AccessExclusiveLock) &&
+		!holds_lock(relid, ShareRowExclusiveLock) && !ConditionalLockRelationOid(relid, AccessShareLock))
+		return NULL;
+	return sequences_of(relid);
+}
+
 /* ---- their values ---- */
 
-/* False, and the value as it was: never used, or gone.  An identity column's user needs no privilege for its sequence, so this asks as the superuser. */
-bool
+/* False, and the value as it was: never used, or gone. */
+static bool
 sequence_last_value(Oid sequence, int64 *value)
 {
-	LOCAL_FCINFO(call, 1);
-	Oid			saved_user;
-	int			saved_security_context;
-	Datum		result;
+	SequenceState state;
 
-	if (!SearchSysCacheExists1(SEQRELID, ObjectIdGetDatum(sequence)))
+	if (!sequence_state_read(sequence, &state) || !state.place.is_called)
 		return false;
-	GetUserIdAndSecContext(&saved_user, &saved_security_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, saved_security_context | SECURITY_LOCAL_USERID_CHANGE);
-	InitFunctionCallInfoData(*call, NULL, 1, InvalidOid, NULL, NULL);
-	call->args[0].value = ObjectIdGetDatum(sequence);
-	call->args[0].isnull = false;
-	result = pg_sequence_last_value(call);
-	SetUserIdAndSecContext(saved_user, saved_security_context);
-	if (!call->isnull)
-		*value = DatumGetInt64(result);
-	return !call->isnull;
+	*value = state.place.value;
+	return true;
 }
 
 static void
@@ -235,53 +425,84 @@ put_value(StringInfo buffer, uint64 table_id, uint16 column, int64 value)
 	pq_sendint64(buffer, value);
 }
 
-uint32
-sequences_put(StringInfo buffer, uint64 table_id, Oid relid, bool has_all_rows)
+static bool
+is_carried(Oid sequence, bool with_cycling)
 {
-	SequencesOfTable *table = sequences_of(relid);
+	FormData_pg_sequence definition;
+
+	return with_cycling || (sequence_definition(sequence, &definition) && !definition.seqcycle);
+}
+
+List *
+sequences_carried(Oid relid, bool with_cycling)
+{
+	SequencesOfTable *table = sequences_without_waiting(relid);
+	List	   *sequences = NIL;
+
+	for (int i = 0; table != NULL && i < table->count; i++)
+		if (is_carried(table->sequences[i].sequence, with_cycling))
+			sequences = lappend_oid(sequences, table->sequences[i].sequence);
+	return sequences;
+}
+
+uint32
+sequences_put(StringInfo buffer, uint64 table_id, Oid relid, bool has_all_rows, bool with_cycling)
+{
+	SequencesOfTable *table = sequences_without_waiting(relid);
 	uint32		count = 0;
 
-	for (int i = 0; i < table->count; i++)
+	for (int i = 0; table != NULL && i < table->count; i++)
 	{
+		Oid			sequence = table->sequences[i].sequence;
 		int64		value;
 
-		if (!sequence_last_value(table->sequences[i].sequence, &value))
+		if (!is_carried(sequence, with_cycling))
 			continue;
-		value = number_share_keep(table->sequences[i].sequence, value);
+
+		/*
+		 * A transaction that has drawn holds this lock already.  Others do without the sequence
+		 * rather than wait for ALTER SEQUENCE, unless they bring a whole table.
+		 */
 		if (has_all_rows)
-			value = number_share_beyond_all(table->sequences[i].sequence, value);
+			LockRelationOid(sequence, RowExclusiveLock);
+		else if (!ConditionalLockRelationOid(sequence, RowExclusiveLock))
+			continue;
+		if (!sequence_last_value(sequence, &value))
+			continue;
+		value = number_share_keep(sequence, value);
+		if (has_all_rows)
+			value = number_share_beyond_all(sequence, value);
 		put_value(buffer, table_id, table->sequences[i].column, value);
 		count++;
 	}
 	return count;
 }
 
-bool
-sequence_is_moved_here(Oid sequence)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, sequence);
-	return lock_is_held(&tag, RowExclusiveLock) || lock_is_held(&tag, ShareRowExclusiveLock);
-}
-
 void
-sequences_tell_moved(Oid relid, uint64 table_id, void (*tell) (const char *operation, Size length))
+sequence_tell_moved(Oid sequence, void (*tell) (const char *operation, Size length))
 {
-	SequencesOfTable *table = sequences_of(relid);
-	StringInfoData operation;
+	Oid			relid = sequence_fed_table(sequence);
+	SequencesOfTable *table = OidIsValid(relid) ? sequences_without_waiting(relid) : NULL;
+	const ReplicatedTable *replicated = table != NULL ? replicated_table_by_relid(relid) : NULL;
+	uint64		table_id;
 	int64		value;
 
-	initStringInfo(&operation);
+	if (replicated == NULL || replicated->state != REPLICATED_TABLE_ACTIVE)
+		return;
+	table_id = replicated->table_id;
+	if (!sequence_last_value(sequence, &value))
+		return;
 	for (int i = 0; i < table->count; i++)
 	{
-		if (!sequence_is_moved_here(table->sequences[i].sequence) || !sequence_last_value(table->sequences[i].sequence, &value))
+		StringInfoData operation;
+
+		if (table->sequences[i].sequence != sequence)
 			continue;
-		resetStringInfo(&operation);
-		put_value(&operation, table_id, table->sequences[i].column, number_share_beyond_all(table->sequences[i].sequence, value));
+		initStringInfo(&operation);
+		put_value(&operation, table_id, table->sequences[i].column, number_share_beyond_all(sequence, value));
 		tell(operation.data, operation.len);
+		pfree(operation.data);
 	}
-	pfree(operation.data);
 }
 
 uint32
@@ -412,29 +633,51 @@ sequence_advance(Oid relid, uint16 column, int64 value)
 	}
 }
 
+/* Another node's move, and the definition here. */
+typedef struct MoveHere
+{
+	Form_pg_sequence form;
+	const SequenceMove *move;
+} MoveHere;
+
+/* Will the sequence give none of the values that one at `other` has given? */
+static bool
+is_as_far(const SequencePlace *place, const SequencePlace *other, int64 increment)
+{
+	if (place->value == other->value)
+		return place->is_called || !other->is_called;
+	return sequence_is_at_or_past(place->value, other->value, increment);
+}
+
 static bool
 move_place(SequencePlace *place, void *context)
 {
-	const Goal *goal = context;
+	const SequenceMove *move = ((const MoveHere *) context)->move;
+	Form_pg_sequence form = ((const MoveHere *) context)->form;
+	SequencePlace to = move->to;
 
-	if (place->is_called && sequence_is_at_or_past(place->value, goal->value, goal->form->seqincrement))
+	to.value = Max(form->seqmin, Min(form->seqmax, to.value));
+	if (move->is_multi_primary && !move->is_exact && to.is_called)
+		return advance_place(place, &(Goal) {form, to.value});
+	if (number_share_is_part(form))
+		to.value = number_share_next(form, to.value);
+	else if (move->is_multi_primary)
+		to.value = own_step_at(to.value, place->value, form);
+	if (!move->is_exact && is_as_far(place, &to, form->seqincrement))
 		return false;
-	place->value = Max(goal->form->seqmin, Min(goal->form->seqmax, goal->value));
-	place->is_called = true;
+	*place = to;
 	return true;
 }
 
 void
-sequence_move_to(Oid sequence, const char *owner, int64 value)
+sequence_move(Oid sequence, const SequenceMove *move)
 {
-	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
-	Goal		goal;
+	FormData_pg_sequence definition;
 
-	if (!HeapTupleIsValid(tuple))
+	LockRelationOid(sequence, RowExclusiveLock);
+	if (!sequence_definition(sequence, &definition))
 		return;
-	goal.form = (Form_pg_sequence) GETSTRUCT(tuple);
-	goal.value = number_share_is_part(goal.form) ? number_share_next(goal.form, value) : value;
-	if (owns_table(get_role_oid(owner, true), sequence))
-		(void) sequence_place_change(sequence, move_place, &goal);
-	ReleaseSysCache(tuple);
+	(void) sequence_place_change(sequence, move_place, &(MoveHere) {&definition, move});
+	if (move->is_exact && tables != NULL)
+		invalidate_tables((Datum) 0, sequence); /* known_value may be too high now */
 }

@@ -341,6 +341,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_TRUNCATE:
 		case WRITESET_SEQUENCE:
 		case WRITESET_NAMED_SEQUENCE:
+		case WRITESET_SEQUENCE_MOVE:
 		case WRITESET_TABLE_CHECK:
 		case WRITESET_CHECK_RESULT:
 		case WRITESET_TABLE_COMPARE:

@@ -42,6 +42,7 @@ typedef enum WriteSetOperation
 	WRITESET_TRUNCATE = 't',	/* u64 table_id, u8 1 if its sequences start again */
 	WRITESET_SEQUENCE = 'S',	/* u64 table_id, u16 live column from 0, u64 value: how far the sequence of that column is */
 	WRITESET_NAMED_SEQUENCE = 'Q',	/* u64 0, text schema, name and owner, u64 value: how far a sequence of the one writer is.  From log format 3 on */
+	WRITESET_SEQUENCE_MOVE = 'Y',	/* the same, then u8 flags (named_sequences.c): any move of a sequence.  From log format 4 on */
 	WRITESET_TABLE_CHECK = 'V', /* u64 table_id, u8 flags: each node sums the table's rows up as they are at this index */
 	WRITESET_CHECK_RESULT = 'W',	/* u64 table_id, u64 index of the check, u8 CheckOutcome, u64 row count, u64 high, u64 low: its origin's sum */
 	WRITESET_TABLE_COMPARE = 'X',	/* u64 table_id, u32 node that differs, u32 donor, u64 nonce: their rows at this index are compared */

@@ -445,6 +445,12 @@ writer_is_one(void)
 	return has_one_writer() && transaction_office != OFFICE_NONE;
 }
 
+uint64
+writer_term(void)
+{
+	return writer_is_one() ? transaction_office : OFFICE_NONE;
+}
+
 bool
 writer_is_each_node(void)
 {

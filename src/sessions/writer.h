@@ -16,6 +16,9 @@ extern void writer_init(void);
 /* Is it that one node at a time takes writes, and this transaction began where it was this one? */
 extern bool writer_is_one(void);
 
+/* The leader term in which such a transaction began; otherwise 0. */
+extern uint64 writer_term(void);
+
 /* Does each node take writes? */
 extern bool writer_is_each_node(void);
 

@@ -19,32 +19,54 @@
 #include "shared/own_locks.h"
 
 static void
-visit_if_held(Oid relid, LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid))
+visit_if_held(Oid relid, LOCKMODE mode, void (*visit) (Oid relid))
 {
 	LOCKTAG		tag;
 
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	if (counts(relid) && lock_is_held(&tag, mode))
-		visit(relid);
+	for (LOCKMODE held = Max(mode, AccessShareLock); held <= (mode == NoLock ? MaxLockMode : mode); held++)
+		if (lock_is_held(&tag, held))
+		{
+			visit(relid);
+			return;
+		}
 }
 
 static void
-visit_partition(int partition, LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid))
+visit_partition(int partition, LOCKMODE mode, void (*visit) (Oid relid))
 {
 	LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
 	for (PROCLOCK *own = next_own_lock(partition, NULL); own != NULL; own = next_own_lock(partition, own))
 		if (own->tag.myLock->tag.locktag_type == LOCKTAG_RELATION)
-			visit_if_held(own->tag.myLock->tag.locktag_field2, mode, counts, visit);
+			visit_if_held(own->tag.myLock->tag.locktag_field2, mode, visit);
 	LWLockRelease(LockHashPartitionLockByIndex(partition));
 }
 
 void
-own_locks_visit(LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid))
+own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid))
 {
 	for (int slot = 0; slot < FAST_PATH_SLOTS; slot++)
 		if (OidIsValid(MyProc->fpRelId[slot]))
-			visit_if_held(MyProc->fpRelId[slot], mode, counts, visit);
+			visit_if_held(MyProc->fpRelId[slot], mode, visit);
 	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
 		if (next_own_lock(partition, NULL) != NULL)	/* what comes into an empty list now was in a slot */
-			visit_partition(partition, mode, counts, visit);
+			visit_partition(partition, mode, visit);
+}
+
+static List *listed;			/* while the locks are visited */
+
+static void
+add_to_list(Oid relid)
+{
+	listed = lappend_oid(listed, relid);
+}
+
+List *
+own_locks_list(LOCKMODE mode)
+{
+	listed = NIL;
+	own_locks_visit(mode, add_to_list);
+	list_sort(listed, list_oid_cmp);
+	list_deduplicate_oid(listed);
+	return listed;
 }

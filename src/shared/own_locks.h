@@ -7,13 +7,16 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
 #include "storage/lockdefs.h"
 
 /*
  * Calls `visit` for each relation of this database that the process has locked in exactly that mode, for some more than once.  Also while a transaction aborts.
- * It skips relations for which `counts` is false, without looking up their locks.
- * Both functions may run under a lock of the lock manager: they must be short, and must neither fail nor look at catalogs.
+ * NoLock stands for any mode.  `visit` may run under a lock of the lock manager: it must be short, and must not look at catalogs.
  */
-extern void own_locks_visit(LOCKMODE mode, bool (*counts) (Oid relid), void (*visit) (Oid relid));
+extern void own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid));
+
+/* The same relations as a sorted list without duplicates. */
+extern List *own_locks_list(LOCKMODE mode);
 
 #endif							/* QUORUM_OWN_LOCKS_H */

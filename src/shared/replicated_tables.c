@@ -42,6 +42,7 @@
 
 #include "compat.h"
 #include "shared/internal_identity.h"
+#include "shared/own_locks.h"
 #include "shared/relcache_callbacks.h"
 #include "shared/replicated_tables.h"
 
@@ -266,32 +267,15 @@ replicated_tables_quarantined(void)
 	return any_is_quarantined;
 }
 
-static bool
-is_locked_here(Oid relid)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; mode++)
-		if (lock_is_held(&tag, mode))
-			return true;
-	return false;
-}
-
 bool
 replicated_table_is_locked_here(void)
 {
-	HASH_SEQ_STATUS scan;
-	TableOfRelation *entry;
+	List	   *locked = own_locks_list(NoLock);
+	ListCell   *cell;
 
-	ensure_loaded();
-	hash_seq_init(&scan, tables_by_relid);
-	while ((entry = hash_seq_search(&scan)) != NULL)
-		if (is_locked_here(entry->relid))
-		{
-			hash_seq_term(&scan);
+	foreach(cell, locked)
+		if (replicated_table_by_relid(lfirst_oid(cell)) != NULL)
 			return true;
-		}
 	return false;
 }
 

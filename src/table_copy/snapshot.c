@@ -33,6 +33,7 @@
 #include "config.h"
 #include "log/chosen_log.h"
 #include "log/log_state_file.h"
+#include "log/named_sequences.h"
 #include "log/table_rows.h"
 #include "queue/position.h"
 #include "queue/position_ring.h"
@@ -268,15 +269,17 @@ check_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
 	check_index(incoming, head.index);
 }
 
-/* If there are no tables, it has been read already. */
+/* If there are no tables, it has been read already.  The sequences in it may not exist here yet. */
 static void
-receive_end(SnapshotReceiver *receiver, List *tables)
+receive_end(SnapshotReceiver *receiver, List *tables, WriteSetReader *sequences)
 {
+	const StringInfoData *frame = &receiver->reader.data;
+
 	if (tables != NIL)
 		snapshot_expect_frame(receiver, SNAPSHOT_FRAME_END);
 	if (writeset_read_u64(&receiver->reader) != receiver->frames - 1)
 		snapshot_malformed("Frames are missing.");
-	snapshot_check_frame_end(receiver);
+	writeset_read_rows_begin(sequences, frame->data + frame->cursor, frame->len - frame->cursor);
 	snapshot_check_answer_end(receiver);
 }
 
@@ -286,6 +289,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 {
 	NodeIdentity identity;
 	SnapshotFrameKind next;
+	WriteSetReader sequences;
 	List	   *tables;
 
 	shmem_get_identity(&identity);
@@ -297,14 +301,15 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	if (receiver->in_parts)
-		receive_end(receiver, tables);
+		receive_end(receiver, tables, &sequences);
 	if (!identity.is_witness)
 	{
 		snapshot_prepare_tables(receiver, tables, identity.node_id);
 		snapshot_enter_phase(SNAPSHOT_ROWS);
 		snapshot_install_rows(receiver, tables, incoming->index);
 		if (!receiver->in_parts)
-			receive_end(receiver, tables);
+			receive_end(receiver, tables, &sequences);
+		named_sequences_apply_all(&sequences);
 	}
 	position_record(incoming->index);	/* tables from a backup may be as new already */
 	position_ring_forget(incoming->index);

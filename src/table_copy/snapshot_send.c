@@ -46,12 +46,15 @@
 
 #include "cluster/internal_query.h"
 #include "compat.h"
+#include "log/named_sequences.h"
 #include "log/sequences.h"
 #include "log/writeset.h"
 #include "log/writeset_row.h"
+#include "queue/office.h"
 #include "queue/position.h"
 #include "queue/proposal_queue.h"
 #include "queue/turn.h"
+#include "shared/member_config.h"
 #include "shared/replicated_tables.h"
 #include "shared/shmem.h"
 #include "shared/wait_events.h"
@@ -491,6 +494,7 @@ send_everything(Sender *sender)
 		send_tables_whole(sender);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_END);
 	pq_sendint64(&frame, sender->stream.frames);
+	named_sequences_put_all(&frame, pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER);
 	send_frame(&sender->stream, &frame);
 	send_stream_end();
 	for (int i = 0; i < sender->table_count; i++)

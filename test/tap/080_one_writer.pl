@@ -255,16 +255,17 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$session->finish;
 }
 
-# ---- a session that could not list the sequences tries again
+# ---- a session that could not look up a sequence tries again
 {
 	my $leader = $cluster->wait_for_leader;
 	my ($follower) = $cluster->followers;
 	my ($session, $blocker) = map { WaitingSession->new($leader) } 1, 2;
 	$_->sql('SET default_transaction_read_only = off; CREATE SEQUENCE listed_late') foreach $cluster->nodes;
 	$session->run("SET lock_timeout = '10ms'");
-	$blocker->run('BEGIN; LOCK pg_sequence');
-	$session->send(q{INSERT INTO invoice VALUES ('not listed', 0)});
-	is($session->outcome, '55P03', 'a commit fails while the catalog of sequences is locked');
+	$session->run(q{BEGIN; INSERT INTO invoice VALUES ('not listed', nextval('listed_late'))});
+	$blocker->run('BEGIN; LOCK pg_depend');
+	$session->send('COMMIT');
+	is($session->outcome, '55P03', 'a commit fails while the catalog of dependencies is locked');
 	$blocker->run('ROLLBACK');
 	$session->run(q{INSERT INTO invoice VALUES ('listed late', nextval('listed_late'))});
 	$cluster->wait_applied;
