@@ -2,7 +2,7 @@
  * commit_gate.c
  *	  The gate before COMMIT: queues the write set, waits for the quorum's verdict and until it may commit.  Process: client backend.
  *
- * Runs as the last PRE_COMMIT callback, so that deferred triggers are done.  Never commits anything that the quorum did not
+ * Runs as a PRE_COMMIT callback: after deferred triggers, but not last (invariant 4).  Never commits anything that the quorum did not
  * choose, and never reports "not committed" (class 40, 25006) for something that may have left this instance.
  *
  * Invariants
