@@ -13,6 +13,11 @@
 #include "apply/current_entry.h"
 #include "log/writeset.h"
 
+/* ---- apply_worker.c ---- */
+
+/* Did the previous attempt at this entry fail because the name of a new object was taken? */
+extern bool apply_found_name_taken(void);
+
 /* ---- row_apply.c: inside the worker's transaction, with an active snapshot ---- */
 
 /* INSERT, UPDATE or DELETE, whose body is read from the reader. */

@@ -34,6 +34,7 @@
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -82,7 +83,8 @@
 #define READY_POLL_MS 1000
 #define RETRY_FIRST_MS 10
 #define RETRY_LONGEST_MS 5000
-#define TAKEN_NAME_PATIENCE_MS 100
+#define MOST_FAILURES 2			/* of one entry in a row, before the node stops applying */
+#define MOST_TAKEN_NAMES 8
 #define DEADLOCK_BEHIND_GRACE_MS 1000
 
 bool		am_apply_worker = false;
@@ -106,6 +108,8 @@ typedef struct WorkerState
 	uint64		one_by_one_until;	/* a batch failed: entries up to here are performed singly, to find out which */
 	int			retry_delay_ms; /* 0: the last attempt succeeded */
 	int64		retry_at;		/* monotonic_us() */
+	int			failures;		/* of the next entry, not counting retryable errors */
+	bool		name_was_taken; /* the last of them */
 	bool		error_shown;	/* last_error is ours */
 	bool		failed;			/* invariant 3 */
 	bool		copies;			/* it copies all tables from another node, rather than to apply the log */
@@ -481,17 +485,30 @@ is_retryable(int sqlerrcode)
 	return sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || sqlerrcode == ERRCODE_OBJECT_IN_USE;
 }
 
-/*
- * A name that was free a moment ago is taken: a session here has just made something.  The next attempt sees whose it is, and sets that aside.  What does not pass soon is told like
- * any other failure; where the server has found the name itself, and not only its row in the catalogs, that need not be such a race at all.
- */
 static bool
 is_taken_name(const ErrorData *error)
 {
-	if (error->sqlerrcode == ERRCODE_DUPLICATE_TABLE || error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT)
-		return state.retry_delay_ms < TAKEN_NAME_PATIENCE_MS;
-	return error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION && error->schema_name != NULL && strcmp(error->schema_name, "pg_catalog") == 0 &&
-		state.retry_delay_ms < RETRY_LONGEST_MS;
+	return error->sqlerrcode == ERRCODE_DUPLICATE_TABLE || error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT ||
+		(error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION && error->schema_name != NULL && strcmp(error->schema_name, "pg_catalog") == 0);
+}
+
+bool
+apply_found_name_taken(void)
+{
+	return state.name_was_taken && !state.failed;
+}
+
+/*
+ * Any error may come from a race with a local session that changes the catalogs.  Its commit is
+ * visible before it sends its invalidations, and on a busy machine that may take any time.  So
+ * forget the caches instead of waiting: then a retry fails only if it loses a new race.
+ */
+static bool
+deserves_fresh_attempt(const ErrorData *error)
+{
+	InvalidateSystemCaches();
+	state.name_was_taken = is_taken_name(error);
+	return !state.failed && ++state.failures < (state.name_was_taken ? MOST_TAKEN_NAMES : MOST_FAILURES);
 }
 
 static void
@@ -509,7 +526,7 @@ handle_error(const ErrorData *error, uint64 first_index)
 	QuorumShmem->apply_blocked_by = 0;
 	if (own_indexes_blame(error, is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
 		return;
-	if (is_retryable(error->sqlerrcode) || is_taken_name(error))
+	if (is_retryable(error->sqlerrcode) || (is_single && deserves_fresh_attempt(error)))
 	{
 		show_error(describe_error("", error));
 		schedule_retry();
@@ -559,7 +576,8 @@ go_on(void)
 	number_shares_follow();
 	record_position();
 	progressed = apply_next();
-	state.retry_delay_ms = 0;
+	state.retry_delay_ms = state.failures = 0;
+	state.name_was_taken = false;
 	if ((progressed || had_trouble) && state.error_shown)
 		show_error(NULL);
 	if (state.failed)

@@ -24,6 +24,7 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
 #include "executor/spi.h"
@@ -75,6 +76,14 @@ find_table(const NewTable *new_table)
 static Oid
 hold_table(const NewTable *new_table)
 {
+	Oid			schema = apply_found_name_taken() ? get_namespace_oid(new_table->schema_name, true) : InvalidOid;
+
+	/*
+	 * A free name cannot be locked, but whoever creates a relation holds a lock on its schema.  That
+	 * is too coarse for the first attempt.  After a lost race it rules out another one.
+	 */
+	if (OidIsValid(schema))
+		LockDatabaseObject(NamespaceRelationId, schema, 0, AccessExclusiveLock);
 	return RangeVarGetRelid(makeRangeVar(new_table->schema_name, new_table->table_name, -1), AccessExclusiveLock, true);
 }
 

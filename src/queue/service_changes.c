@@ -3,7 +3,7 @@
  *	  Tells who waits that rows of the coordination services have changed; see the header.
  *
  * The server sends notifications under a lock of its own, which a commit may hold for as long as it waits for a synchronous standby.  The apply worker must not wait for that, so it
- * takes the lock beforehand, if it is to be had soon.
+ * takes the lock beforehand.  It waits for a commit that is merely slow.
  *
  * Locks: that one, by the apply worker, from just before its commit to its end.
  */
@@ -14,10 +14,12 @@
 #include "commands/async.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
+#include "replication/syncrep.h"
 #include "storage/condition_variable.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "storage/proc.h"
 #include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
@@ -190,6 +192,15 @@ service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot 
 /* ---- the apply worker's commit ---- */
 
 static bool
+commit_waits_for_standby(void)
+{
+	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
+		if (*(volatile int *) &ProcGlobal->allProcs[i].syncRepState == SYNC_REP_WAITING)
+			return true;
+	return false;
+}
+
+static bool
 take_notification_lock(void)
 {
 	LOCKTAG		tag;
@@ -197,7 +208,7 @@ take_notification_lock(void)
 	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, InvalidOid, 0);	/* as PreCommit_Notify() does */
 	for (int waited_ms = 0; LockAcquire(&tag, AccessExclusiveLock, false, true) == LOCKACQUIRE_NOT_AVAIL; waited_ms++)
 	{
-		if (waited_ms == LOCK_PATIENCE_MS)
+		if (waited_ms >= LOCK_PATIENCE_MS && commit_waits_for_standby())
 			return false;
 		CHECK_FOR_INTERRUPTS();
 		pg_usleep(1000);
@@ -215,7 +226,7 @@ report_untold(void)
 	reported_at = monotonic_us();
 	ereport(LOG,
 			(errmsg("sessions that listen are not told of changes of locks, messages or settings"),
-			 errdetail("The queue of notifications is full, or a commit that notifies does not end.")));
+			 errdetail("The queue of notifications is full, or a commit that notifies waits for a synchronous standby.")));
 }
 
 void

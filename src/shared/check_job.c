@@ -18,6 +18,7 @@
 #include "shared/wait_events.h"
 
 #define TAKE_PATIENCE_MS 1000	/* taking a snapshot takes far less; a check worker that is busy with its last report, a little longer */
+#define REQUESTED_PATIENCE_MS 5000	/* for a free check worker to get a processor, if a user waits for the result */
 #define LOOK_INTERVAL_MS 100
 
 #define job (&QuorumShmem->check_job)
@@ -126,7 +127,7 @@ check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid,
 	while (!offer(kind, index, table_id, relid, gently))
 		if (!wait_for_holder(deadline))
 			return false;
-	deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TAKE_PATIENCE_MS);
+	deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), gently ? TAKE_PATIENCE_MS : REQUESTED_PATIENCE_MS);
 	PG_TRY();
 	{
 		CheckJobState state;
