@@ -71,7 +71,8 @@ $pivot->run("$begin; SELECT sum(n) FROM account");
 $leader->sql('INSERT INTO account VALUES (3, 0)');
 is(outcome($pivot, 'INSERT INTO fee VALUES (3, 0); COMMIT'), '00000', 'nor does a writer in READ COMMITTED');
 
-$pivot->run("$begin; SELECT n FROM account WHERE id = 2; INSERT INTO fee SELECT g, 0 FROM generate_series(100, 13000) g");
+$pivot->run("$begin; SET LOCAL quorum.token = 'load'; SELECT n FROM account WHERE id = 2");
+$pivot->run("INSERT INTO fee SELECT g, 0 FROM generate_series(100, 13000) g");
 $leader->sql('INSERT INTO fee VALUES (4, 0)');
 is(outcome($pivot, 'COMMIT'), '00000', 'nor a writer beside more rows than an entry lists');
 $leader->sql('TRUNCATE fee; INSERT INTO fee VALUES (1, 0), (2, 0)');
