@@ -64,7 +64,9 @@ sub start
 	my ($self, %options) = @_;
 	my $seconds = delete $options{seconds};
 	my $seed = $ENV{SEED} || int(rand(2**30));
-	my @conninfos = map { 'host=' . $_->host . ' port=' . $_->port . " dbname=postgres options='-c quorum.commit_timeout=2s'" } $self->{cluster}->nodes;
+	my $leader = $self->{cluster}->wait_for_leader;
+	my @writers = $leader->status('writes') eq 'leader' ? ($leader) : $self->{cluster}->nodes;
+	my @conninfos = map { 'host=' . $_->host . ' port=' . $_->port . " dbname=postgres options='-c quorum.commit_timeout=2s'" } @writers;
 	diag("seed of the clients: $seed");
 	foreach my $mode (sort keys %options)
 	{
