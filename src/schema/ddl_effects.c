@@ -60,7 +60,10 @@
 #include "schema/ddl_effects.h"
 #include "shared/index_remains.h"
 #include "shared/local_objects.h"
+#include "shared/log_format.h"
 #include "shared/replicated_schemas.h"
+
+#define LOG_FORMAT_EFFECTS_WITHOUT_NOT_NULL 4
 
 #define TEMPORARY_PREFIX "pg_temp_"
 #define TEMPORARY_TOAST_PREFIX "pg_toast_temp_"
@@ -245,6 +248,17 @@ is_remade(const char *index_name)
 	return false;
 }
 
+static bool
+is_not_null_constraint(Oid class_id, Oid object_id)
+{
+	Datum		type;
+
+	/* 'n' is CONSTRAINT_NOTNULL, which older servers do not define. */
+	return class_id == ConstraintRelationId &&
+		column_of_object(class_id, object_id, Anum_pg_constraint_contype, &type) &&
+		DatumGetChar(type) == 'n';
+}
+
 /*
  * Names that the server makes up must come out the same everywhere; but not those of files that a table is written into, which are called pg_temp_ and a number.  An
  * index that goes with its table may be one node's own; and so is what an interrupted build has left, also if it is made anew with its table.
@@ -254,6 +268,7 @@ note_name(char sign, Oid class_id, Oid object_id)
 {
 	bool		is_of_index = class_id == RelationRelationId && is_index(object_id);
 	Datum		name;
+	List	  **names;
 
 	if ((class_id != RelationRelationId && class_id != ConstraintRelationId) || creating_extension ||
 		!column_of_object(class_id, object_id, get_object_attnum_name(class_id), &name))
@@ -262,8 +277,10 @@ note_name(char sign, Oid class_id, Oid object_id)
 		current->dropped_remains = lappend(current->dropped_remains, DatumGetCString(name));
 	if (is_of_index && (sign == '-' || is_remade(DatumGetCString(name))))
 		return;
-	if (strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) != 0)
-		current->names = lappend(current->names, psprintf("%c%s", sign, DatumGetCString(name)));
+	if (strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0)
+		return;
+	names = is_not_null_constraint(class_id, object_id) ? &current->not_null_names : &current->names;
+	*names = lappend(*names, psprintf("%c%s", sign, DatumGetCString(name)));
 }
 
 static List *
@@ -405,10 +422,10 @@ compare_names(const ListCell *left, const ListCell *right)
 	return strcmp(lfirst(left), lfirst(right));
 }
 
-char *
-ddl_effects_text(const DdlEffects *effects)
+static char *
+names_as_text(const DdlEffects *effects, bool with_not_null)
 {
-	List	   *names = list_copy(effects->names);
+	List	   *names = list_concat_copy(effects->names, with_not_null ? effects->not_null_names : NIL);
 	StringInfoData text;
 	ListCell   *cell;
 
@@ -417,4 +434,22 @@ ddl_effects_text(const DdlEffects *effects)
 	foreach(cell, names)
 		appendStringInfo(&text, "%s\n", (char *) lfirst(cell));
 	return text.data;
+}
+
+/*
+ * NOT NULL is a named constraint for domains from PostgreSQL 17 on, and for tables from 18 on.  Members
+ * may run different major versions, so these names are left out, unless a node with pg_quorum 1.1 may
+ * apply the statement: that release expects all names that its own server reports.
+ */
+char *
+ddl_effects_text(const DdlEffects *effects)
+{
+	return names_as_text(effects, log_format_in_force() < LOG_FORMAT_EFFECTS_WITHOUT_NOT_NULL);
+}
+
+bool
+ddl_effects_match(const DdlEffects *effects, const char *origin_text)
+{
+	return strcmp(names_as_text(effects, false), origin_text) == 0 ||
+		strcmp(names_as_text(effects, true), origin_text) == 0;
 }

@@ -30,6 +30,7 @@ typedef struct DdlEffects
 	List	   *dropped_schemas;	/* char * */
 	List	   *dropped_remains;	/* char *, of index_remains.h */
 	List	   *names;			/* char *: "+name" and "-name" of relations and constraints in replicated schemas */
+	List	   *not_null_names; /* the same for NOT NULL constraints, which are not in `names` */
 } DdlEffects;
 
 /* Around the statement.  An error in between leaves nothing behind if end is called in PG_FINALLY. */
@@ -41,6 +42,9 @@ extern void ddl_effects_note(Oid class_id, Oid object_id);
 
 /* The names in the order of the alphabet, one a line; the same wherever the statement did the same. */
 extern char *ddl_effects_text(const DdlEffects *effects);
+
+/* Did the statement do here what ddl_effects_text() reported on its origin? */
+extern bool ddl_effects_match(const DdlEffects *effects, const char *origin_text);
 
 /* A column of an object's row in its catalog, also if this very command has just written it; false: there is no such row, or it is null. */
 extern bool ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id, AttrNumber column, Datum *value);

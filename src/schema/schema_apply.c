@@ -115,16 +115,12 @@ forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
 static void
 check_effects(const DdlRecord *record, DdlEffects *effects)
 {
-	char	   *here;
-
 	forget_more_indexes(record, effects);
-	here = ddl_effects_text(effects);
-
-	if (strcmp(here, record->effects) != 0)
+	if (!ddl_effects_match(effects, record->effects))
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("a statement of another node makes or drops other objects here"),
-				 errdetail("There: %s. Here: %s.", record->effects, here),
+				 errdetail("There: %s. Here: %s.", record->effects, ddl_effects_text(effects)),
 				 errhint("An object of this node alone has a name that is needed. Rename or drop it; then this node goes on by itself.")));
 }
 
