@@ -14,3 +14,20 @@
  * There is one section per subject, in alphabetical order, with its objects, comments and privileges.
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.2'" to load this file. \quit
+
+/* ---- backups ---- */
+
+CREATE TABLE quorum.write_mode
+(
+	writes		 text
+);
+INSERT INTO quorum.write_mode SELECT writes FROM quorum.status;
+REVOKE ALL ON quorum.write_mode FROM PUBLIC;
+COMMENT ON TABLE quorum.write_mode
+	IS 'internal: one row, from which create_cluster_from_backup() restores the write mode';
+COMMENT ON COLUMN quorum.write_mode.writes IS 'leader or any; NULL if it is not known';
+
+CREATE OR REPLACE FUNCTION quorum.create_cluster_from_backup(node_name text, conninfo text,
+															 writes text DEFAULT 'unchanged')
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_create_cluster_from_backup' LANGUAGE C VOLATILE STRICT;

@@ -122,6 +122,16 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		serializable_before_snapshot();
 		return true;
 	}
+
+	/*
+	 * A restored backup is in no cluster, so its tables are all there is.  The file is looked at
+	 * because a member that has just started has not published its identity yet.
+	 */
+	if (QuorumShmem->identity.node_id == 0 && !identity_exists())
+	{
+		*read_index = 0;
+		return true;
+	}
 	INSTR_TIME_SET_CURRENT(started);
 	if (is_hopeless(READER_IDLE, 0, 0))
 		return false;

@@ -37,6 +37,7 @@
 #include "capture/capture.h"
 #include "cluster/check_worker.h"
 #include "cluster/verify.h"
+#include "cluster/write_mode.h"
 #include "config.h"
 #include "log/table_rows.h"
 #include "log/writeset.h"
@@ -514,6 +515,7 @@ check_loop(MemoryContext loop_context)
 			lost_are_noted = lost_are_noted || try_to(note_lost_checks);
 			all_sent = lost_are_noted && try_to(send_results) && try_to(schedule_check);
 		}
+		all_sent = try_to(write_mode_record) && all_sent;
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))
 			wait_for_latch(time_to_next_ms(all_sent));

@@ -70,18 +70,39 @@ first_place(void)
 	return (position / PLACES_LEFT_OUT + 2) * PLACES_LEFT_OUT;
 }
 
+/* The default of the argument is 'unchanged' from extension 1.2 on, and 'any' before. */
+static WritesMode
+choose_write_mode(const char *argument)
+{
+	char	   *recorded = NULL;
+
+	if (strcmp(argument, "unchanged") != 0)
+		return writes_mode_of(argument);
+	if (internal_query_value("SELECT to_regclass('quorum.write_mode')", 0, NULL, NULL) != NULL)
+		recorded = internal_query_value("SELECT writes FROM quorum.write_mode", 0, NULL, NULL);
+	if (recorded != NULL)
+		return writes_mode_of(recorded);
+	ereport(WARNING,
+			(errmsg("the backup does not record the write mode of its cluster"),
+			 errdetail("It was taken before the extension was updated to version 1.2."),
+			 errhint("For single-primary mode, call quorum.set_writes('leader').")));
+	return WRITES_ANY;
+}
+
 Datum
 quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 {
 	char	   *node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	char	   *conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
-	WritesMode	writes = writes_mode_of(text_to_cstring(PG_GETARG_TEXT_PP(2)));
+	WritesMode	writes;
 
 	begin_first_node(node_name, conninfo);
 	refuse_new_database();
 	replicated_tables_visit(check_table);
+	writes = choose_write_mode(text_to_cstring(PG_GETARG_TEXT_PP(2)));
 	create_first_node(node_name, conninfo, first_place());
 	if (writes != WRITES_ANY)
 		one_writer_set(writes);
+	ereport(NOTICE, (errmsg("the write mode of the new cluster is \"%s\"", writes_mode_name(writes))));
 	PG_RETURN_VOID();
 }

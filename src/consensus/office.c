@@ -227,6 +227,8 @@ publish(uint32 writes, bool is_settled, bool was_overdue)
 {
 	bool		has_changed = pg_atomic_exchange_u32(&OfficeShmem->writes, writes) != writes;
 
+	if (has_changed)
+		shmem_wake_checker();	/* it records the mode for backups */
 	has_changed |= pg_atomic_exchange_u32(&OfficeShmem->is_settled, is_settled ? 1 : 0) != (is_settled ? 1 : 0);
 	if (has_changed || was_overdue)
 		ConditionVariableBroadcast(&OfficeShmem->changed);

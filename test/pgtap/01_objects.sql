@@ -9,7 +9,7 @@ SELECT has_role('quorum_peer');
 SELECT has_role('quorum_client');
 
 SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health',
-	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'replicated_schema']);
+	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'replicated_schema']);
 SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
 	'locks', 'messages', 'settings']);
 SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'node_snapshot', 'node_token_memory', 'token_samples', 'instance_id', 'table_shape', 'table_definition',

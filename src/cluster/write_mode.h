@@ -1,0 +1,14 @@
+/*
+ * write_mode.h
+ *	  Copies the cluster's write mode into the table quorum.write_mode.
+ *
+ * The mode is part of the cluster's configuration, which a backup leaves out with the journal.  The
+ * table lets quorum.create_cluster_from_backup() restore it.
+ */
+#ifndef QUORUM_WRITE_MODE_H
+#define QUORUM_WRITE_MODE_H
+
+/* Check worker, outside a transaction.  Does nothing unless the mode has changed. */
+extern void write_mode_record(void);
+
+#endif							/* QUORUM_WRITE_MODE_H */
