@@ -388,6 +388,10 @@ ddl_ordinary_roles(Node *statement)
 
 	if (IsA(statement, AlterOwnerStmt))
 		return add_ordinary_role(NIL, ((AlterOwnerStmt *) statement)->newowner);
+	if (IsA(statement, CreateSchemaStmt))
+		return add_ordinary_role(NIL, ((CreateSchemaStmt *) statement)->authrole);
+	if (IsA(statement, ReassignOwnedStmt))
+		return add_ordinary_role(NIL, ((ReassignOwnedStmt *) statement)->newrole);
 	if (IsA(statement, AlterDefaultPrivilegesStmt))
 	{
 		roles = superuser() ? NIL : list_make1(GetUserNameFromId(GetUserId(), false));

@@ -45,7 +45,8 @@ is($n2->sql(q{SELECT pg_has_role('rescue', 'pg_monitor', 'MEMBER')}), 't', 'with
 like(slurp_file($n2->logfile), qr/local role "rescue" was renamed to "rescue_local"/, 'it is logged');
 
 # hr may do all of this on n1, where admin is an ordinary role.
-$n1->sql(q{GRANT admin TO hr WITH ADMIN OPTION});
+$n1->sql(q{GRANT admin TO hr WITH ADMIN OPTION; CREATE SCHEMA one AUTHORIZATION admin;
+	CREATE SCHEMA two AUTHORIZATION hr; REASSIGN OWNED BY hr TO admin});
 $cluster->wait_applied;
 locally($n2, 'REVOKE admin FROM hr');
 $n1->sql(q{SET ROLE hr; ALTER ROLE admin PASSWORD 'Secret3'; GRANT admin TO rescue;
@@ -54,6 +55,8 @@ $cluster->wait_applied;
 is(role_of($n2, 'admin'), $before{admin}, 'an ordinary role changes no superuser of another node');
 is($n2->sql(q{SELECT pg_has_role('rescue', 'admin', 'MEMBER'), pg_has_role('helper', 'admin', 'MEMBER')}),
 	'f|f', 'nor grants one');
+is($n2->sql(q{SELECT nspowner::regrole FROM pg_namespace WHERE nspname IN ('one', 'two')}),
+	"quorum_nobody\nquorum_nobody", 'and that superuser gets no objects of its namesake');
 
 # ---- secrets
 locally($n1, 'CREATE ROLE someone');
