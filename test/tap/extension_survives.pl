@@ -25,6 +25,7 @@ sub assert_replicates
 	my ($name) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$n1->sql('CREATE TABLE probe (id int PRIMARY KEY); INSERT INTO probe VALUES (1)');
+	$cluster->wait_applied;
 	is($n2->query('SELECT count(*) FROM probe')->{rows}, '1', $name);
 	$n1->sql('DROP TABLE probe');
 	return;
@@ -101,6 +102,7 @@ $n3->sql('DROP TABLE kept; DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum'
 $n1->sql('DROP SCHEMA public CASCADE');
 $cluster->join_node($n3, $n1);
 $n1->sql('CREATE SCHEMA public; CREATE TABLE kept (id int PRIMARY KEY)');
+$cluster->wait_applied;
 is($n3->sql($public), "$superuser|f|0", 'a node joins while the cluster has no schema public');
 
 $cluster->cleanup;

@@ -23,6 +23,7 @@ $released->remove($old);
 QuorumCluster::wait_until('log format 4', sub { ($upgraded->status('log_format') || 0) >= 4 });
 $cluster->wait_applied;
 $upgraded->sql("$reset; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
+$cluster->wait_applied;
 is($old->query('SELECT id FROM t')->{rows}, '1', 'and can be dropped afterwards');
 
 $cluster->cleanup;

@@ -66,6 +66,7 @@ CREATE EXTENSION postgres_fdw; CREATE SERVER far FOREIGN DATA WRAPPER postgres_f
 CREATE USER MAPPING FOR hr SERVER far OPTIONS (user 'hr', password 'Secret5');
 ALTER USER MAPPING FOR hr SERVER far OPTIONS (SET password 'Secret6');
 SQL
+$cluster->wait_applied;
 is($n2->sql(q{SELECT umoptions FROM pg_user_mappings WHERE usename = 'hr'}),
 	'{user=hr,password=Secret6}', 'options of a user mapping are replicated');
 like(slurp_file($n2->logfile), qr/role "someone" does not exist/, 'a failed statement is logged');
