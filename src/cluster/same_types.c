@@ -17,7 +17,7 @@
 /* What a row of pg_type is made of, as a list of texts. */
 #define PARTS(t) \
 	"CASE " t ".typtype WHEN 'e' THEN (SELECT pg_catalog.jsonb_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_catalog.pg_enum AS e WHERE e.enumtypid = " t ".oid) " \
-	"WHEN 'c' THEN (SELECT pg_catalog.jsonb_agg(pg_catalog.format_type(a.atttypid, a.atttypmod) ORDER BY a.attnum) FROM pg_catalog.pg_attribute AS a " \
+	"WHEN 'c' THEN (SELECT pg_catalog.jsonb_agg(pg_catalog.format('%I %s', a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod)) ORDER BY a.attnum) FROM pg_catalog.pg_attribute AS a " \
 	"WHERE a.attrelid = " t ".typrelid AND a.attnum > 0 AND NOT a.attisdropped) " \
 	"WHEN 'd' THEN pg_catalog.jsonb_build_array(pg_catalog.format_type(" t ".typbasetype, " t ".typtypmod)) " \
 	"WHEN 'r' THEN (SELECT pg_catalog.jsonb_build_array(pg_catalog.format_type(r.rngsubtype, NULL)) FROM pg_catalog.pg_range AS r WHERE r.rngtypid = " t ".oid) END"

@@ -314,6 +314,49 @@ check_of(const NodeCheck *checks, int count, uint32 node_id)
 	return NULL;
 }
 
+/*
+ * Equal checksums prove equal values by position only, so each node that has one is asked for its column
+ * order.  One that has another order gets another checksum; one that cannot be asked gets no verdict.
+ * Returns the differences, or NULL.
+ *
+ * Nothing of this enters the log, and no node is quarantined: a majority says nothing here, because
+ * release 1.1 swapped the values on all nodes that it copied the table to.
+ */
+static char *
+compare_column_orders(Oid relid, const NodeStatus *status, NodeCheck *checks, int count, List **unasked)
+{
+	char	   *differences = NULL;
+
+	for (int i = 0; i < count; i++)
+	{
+		const MemberState *member = verify_member(status, checks[i].node_id);
+		PeerConnection *peer;
+		char	   *why_not;
+		char	   *difference;
+		RowHash		order;
+
+		if (member == NULL || member->node_id == QuorumShmem->identity.node_id || checks[i].outcome != CHECK_DONE)
+			continue;
+		peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
+		if (peer == NULL)
+		{
+			ereport(NOTICE,
+					(errmsg("could not compare the column order with that of node \"%s\"", member->node_name),
+					 errdetail_internal("%s", why_not)));
+			*unasked = lappend_int(*unasked, (int) member->node_id);
+			continue;
+		}
+		difference = column_order_difference(relid, peer, member->node_name, &order);
+		peer_close(peer);
+		if (difference == NULL)
+			continue;
+		checks[i].sum.hash.high ^= order.high;
+		checks[i].sum.hash.low ^= order.low;
+		differences = differences == NULL ? difference : psprintf("%s\n%s", differences, difference);
+	}
+	return differences;
+}
+
 Datum
 quorum_verify(PG_FUNCTION_ARGS)
 {
@@ -325,6 +368,9 @@ quorum_verify(PG_FUNCTION_ARGS)
 	ReplicatedTable table;
 	uint64		index;
 	int			count;
+	NodeCheck	shown[QUORUM_MAX_MEMBERS];
+	List	   *unasked = NIL;
+	char	   *other_orders;
 
 	require_membership(&identity);
 	table = verify_table(PG_GETARG_OID(0));
@@ -332,15 +378,29 @@ quorum_verify(PG_FUNCTION_ARGS)
 	deadline = DatumGetTimestampTz(DirectFunctionCall2(timestamptz_pl_interval, TimestampTzGetDatum(GetCurrentTimestamp()), PG_GETARG_DATUM(1)));
 	index = verify_run(table.table_id, deadline, checks, &count);
 	shmem_get_status(status);
+	memcpy(shown, checks, count * sizeof(NodeCheck));
+	other_orders = compare_column_orders(table.relid, status, shown, count, &unasked);
 	for (int i = 0; i < status->member_count; i++)
 	{
 		uint32		node_id = status->members[i].node_id;
+		const NodeCheck *check = check_of(shown, count, node_id);
+		CheckVerdict verdict = check_verdict(checks, count, status->quorum_size, node_id);
 
 		if (status->members[i].is_witness)
 			continue;
-		put_row(result, &status->members[i], index, check_of(checks, count, node_id),
-				check_verdict(checks, count, status->quorum_size, node_id));
+		if (other_orders != NULL && check != NULL && check->outcome == CHECK_DONE)
+			verdict = CHECK_DIFFERS;
+		else if (verdict == CHECK_MATCHES && list_member_int(unasked, (int) node_id))
+			verdict = CHECK_UNDECIDED;
+		put_row(result, &status->members[i], index, check, verdict);
 	}
+	if (other_orders != NULL)
+		ereport(WARNING,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the nodes have the values of table \"%s\" in different columns", get_rel_name(table.relid)),
+				 errdetail_internal("%s", other_orders),
+				 errhint("Find the node with the right values, and restore the table from a pg_dump of that node. "
+						 "See \"Tables that version 1.1 copied wrongly\" in UPGRADE.md.")));
 	warn_without_majority(checks, count, status->quorum_size);
 	return (Datum) 0;
 }

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "cluster/column_check.h"
 #include "shared/replicated_tables.h"
 #include "shared/shmem.h"
 #include "shared/table_checksum.h"

@@ -213,8 +213,8 @@ try_to(const Run *run, void (*action) (const Run *run))
 }
 
 /* What fails by itself would again; not what passes, as a lock that was not to be had. */
-static bool
-is_passing(const ErrorData *error)
+bool
+ddl_error_is_transient(const ErrorData *error)
 {
 	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
 
@@ -343,7 +343,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 	error = is_here ? try_to(&run, run_as_role) : NULL;
 	if (!is_here || (error != NULL && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE))
 		error = try_to(&run, run_as_superuser);
-	if (error != NULL && IsA(statement->stmt, IndexStmt) && !is_passing(error))
+	if (error != NULL && IsA(statement->stmt, IndexStmt) && !ddl_error_is_transient(error))
 	{
 		run.reason = error;
 		owner_rights_forget_failed_function();
@@ -354,7 +354,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 		index_remains_drop_rebuilt(remains);
 		return true;
 	}
-	if (!can_be_done_without(statement->stmt, error) || is_passing(error))
+	if (!can_be_done_without(statement->stmt, error) || ddl_error_is_transient(error))
 		ReThrowError(error);
 	owner_rights_forget_failed_function();
 	ereport(WARNING,

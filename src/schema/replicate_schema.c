@@ -36,6 +36,7 @@
 #include "log/named_sequences.h"
 #include "log/number_shares.h"
 #include "schema/cluster_locks.h"
+#include "schema/column_order.h"
 #include "schema/ddl_locks.h"
 #include "schema/ddl_record.h"
 #include "schema/ddl_targets.h"
@@ -381,7 +382,7 @@ begin_replication(char *name)
 	(void) lock_tables(schema);
 	if (is_database)
 		let_members_connect();
-	record.script = schema_dump(name);
+	record.script = psprintf("%s\n%s", schema_dump(name), column_order_statements(name));
 	record.ordinary_roles = query_texts("SELECT rolname FROM pg_roles WHERE NOT rolsuper AND $1 IS NOT NULL", schema);
 	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();

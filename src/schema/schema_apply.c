@@ -31,6 +31,7 @@
 #include "apply/apply_internal.h"
 #include "cluster/internal_query.h"
 #include "log/number_shares.h"
+#include "schema/column_order.h"
 #include "schema/ddl_checked.h"
 #include "schema/ddl_effects.h"
 #include "schema/ddl_fit.h"
@@ -359,12 +360,14 @@ run_script(void *argument)
 	DdlRecord	facts = {.role = own_role, .session_role = own_role, .ordinary_roles = record->ordinary_roles};
 	Oid			grantor = InvalidOid;
 	List	   *statements;
+	List	   *orders;
 	char	   *text;
 	ListCell   *cell;
 
 	fix_text_settings();
 	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	statements = pg_parse_query(record->script);
+	orders = column_orders_in(statements);
 	text = ddl_text_without_secrets(record->script, statements);
 	statements = local_roles_fit_script(statements, record);
 	foreach(cell, statements)
@@ -373,12 +376,13 @@ run_script(void *argument)
 
 		if (!IsA(statement->stmt, VariableSetStmt))
 		{
-			if (fit_to_script(statement->stmt, &facts))
+			if (fit_to_script(statement->stmt, &facts) && !column_order_create_child(statement, text, orders))
 				run_statement(statement, text, grantor);
 		}
 		else if (!is_grantor((VariableSetStmt *) statement->stmt, &grantor))
 			assume_setting((VariableSetStmt *) statement->stmt);
 	}
+	column_order_check(orders);
 }
 
 static bool

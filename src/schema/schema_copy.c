@@ -9,9 +9,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/dependency.h"
 #include "catalog/namespace.h"
-#include "catalog/objectaddress.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -28,13 +26,13 @@
 #include "cluster/internal_query.h"
 #include "cluster/join_check.h"
 #include "queue/rows_to_keep.h"
-#include "schema/ddl_effects.h"
+#include "schema/column_order.h"
 #include "schema/ddl_record.h"
 #include "schema/schema_apply.h"
 #include "schema/schema_copy.h"
 #include "schema/schema_dump.h"
-#include "schema/schema_tables.h"
-#include "shared/local_objects.h"
+#include "schema/schema_rebuild.h"
+#include "schema/schema_script.h"
 #include "shared/replicated_schemas.h"
 #include "shared/replicated_tables.h"
 #include "shared/wait_events.h"
@@ -170,10 +168,13 @@ schema_copy_ask(PeerConnection *peer)
 	for (int i = 0; i < found->row_count; i++)
 	{
 		SchemaRecord *schema = palloc0(sizeof(SchemaRecord));
+		const char *name = found->rows[i][0];
 
 		schema->begins = true;
 		schema->schema_name = found->rows[i][0];
-		schema->script = found->rows[i][1];
+
+		/* From its catalog, under the snapshot of the script: so a donor of any release gives the order. */
+		schema->script = psprintf("%s\n%s", found->rows[i][1], peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
 		schema->ordinary_roles = ordinary_roles;
 		schemas = lappend(schemas, schema);
 	}
@@ -181,66 +182,6 @@ schema_copy_ask(PeerConnection *peer)
 }
 
 /* ---- installing ---- */
-
-/*
- * All but what extensions have there, or is of this node alone, and what rests on it.  Extensions themselves go only with the whole database, whose script has them; never our
- * own, which each database has.
- */
-static const char contents_query[] =
-	"SELECT d.classid, d.objid FROM pg_depend AS d WHERE d.refclassid = 'pg_namespace'::regclass AND d.deptype = 'n'"
-	" AND d.refobjid IN (SELECT oid FROM pg_namespace WHERE nspname = $1 OR ($1 = '' AND nspname !~ '^pg_' AND nspname NOT IN ('quorum', 'information_schema')))"
-	" AND (d.classid <> 'pg_extension'::regclass OR ($1 = '' AND d.objid NOT IN (SELECT oid FROM pg_extension WHERE extname = 'pg_quorum')))"
-	" AND NOT EXISTS (SELECT FROM pg_depend AS e WHERE e.classid = d.classid AND e.objid = d.objid AND e.deptype = 'e')"
-	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.provider = '" LOCAL_OBJECT_PROVIDER "' AND (l.classoid, l.objoid) IN ((d.classid, d.objid), (d.refclassid, d.refobjid)))";
-
-/* Of the database, what has no schema, and empty schemas. */
-static const char others_query[] =
-	"SELECT o.classid::oid, o.objid FROM (SELECT 'pg_foreign_data_wrapper'::regclass AS classid, oid AS objid FROM pg_foreign_data_wrapper UNION ALL SELECT 'pg_foreign_server'::regclass, oid FROM pg_foreign_server"
-	" UNION ALL SELECT 'pg_event_trigger'::regclass, oid FROM pg_event_trigger UNION ALL SELECT 'pg_publication'::regclass, oid FROM pg_publication"
-	" UNION ALL SELECT 'pg_cast'::regclass, oid FROM pg_cast UNION ALL SELECT 'pg_transform'::regclass, oid FROM pg_transform UNION ALL SELECT 'pg_language'::regclass, oid FROM pg_language"
-	" UNION ALL SELECT 'pg_am'::regclass, oid FROM pg_am UNION ALL SELECT 'pg_namespace'::regclass, n.oid FROM pg_namespace AS n WHERE nspname !~ '^pg_'"
-	"  AND NOT EXISTS (SELECT FROM pg_depend AS d WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid)) AS o"
-	" WHERE o.objid >= 16384 AND NOT EXISTS (SELECT FROM pg_depend AS e WHERE e.classid = o.classid AND e.objid = o.objid AND e.deptype = 'e')"
-	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.provider = '" LOCAL_OBJECT_PROVIDER "' AND l.classoid = o.classid AND l.objoid = o.objid)";
-
-static void
-drop_all(List *found)
-{
-	ObjectAddresses *objects = new_object_addresses();
-
-	for (int i = 0; i < list_length(found); i += 2)
-	{
-		ObjectAddress object = {(Oid) strtoul(list_nth(found, i), NULL, 10), (Oid) strtoul(list_nth(found, i + 1), NULL, 10), 0};
-
-		add_exact_object_address(&object, objects);
-	}
-	performMultipleDeletions(objects, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
-	free_object_addresses(objects);
-	CommandCounterIncrement();
-}
-
-static void
-drop_contents(const char *name)
-{
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(name);
-
-	drop_all(internal_query_texts(contents_query, 1, &type, &value));
-	if (name[0] == '\0')
-		drop_all(internal_query_texts(others_query, 0, NULL, NULL));
-}
-
-static void
-make_schema(SchemaRecord *record)
-{
-	DdlEffects	effects;
-
-	ddl_effects_begin(&effects, NULL);
-	drop_contents(record->schema_name);
-	ddl_effects_end(&effects);
-	schema_tables_forget(effects.dropped_tables, NIL);
-	schema_apply_script(record);
-}
 
 static bool
 is_known(const char *name)
@@ -260,16 +201,36 @@ may_be_the_same(const char *name)
 	return is_known(name) || (rows_to_keep_pending() && internal_query_value(schema_contents_query, 1, &type, &value) != NULL);
 }
 
+/*
+ * Equal dumps can hide that: a child's column was dropped and added again meanwhile, or release 1.1
+ * copied the child to one of the two nodes.  In the second case this node's values may be the right ones.
+ */
+static bool
+has_other_column_order(const SchemaScript *theirs)
+{
+	List	   *relids = column_order_differences(column_orders_in(theirs->statements));
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		ereport(WARNING,
+				(errmsg("resync replaces table \"%s\", whose columns are in another order on the donor",
+						get_rel_name(lfirst_oid(cell))),
+				 errhint("Unless the table was altered meanwhile, check that its values are in the right columns.")));
+	return relids != NIL;
+}
+
 /* Where all schemas are the same, there may still be other roles, rights and settings. */
 static void
 install(SchemaRecord *record)
 {
 	const char *definitions = schema_dump_definitions(record->script);
+	SchemaScript *theirs = schema_script_parse(definitions);
+	SchemaScript *ours = schema_script_parse(schema_dump_definitions(schema_dump(record->schema_name)));
 	SchemaRecord others = *record;
 
-	if (!schema_dump_is_same(schema_dump_definitions(schema_dump(record->schema_name)), definitions))
+	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs))
 	{
-		make_schema(record);
+		schema_rebuild(record, true);
 		return;
 	}
 	others.script = pnstrdup(record->script, definitions - record->script);
@@ -291,7 +252,7 @@ schema_copy_install(List *schemas)
 		if (may_be_the_same(record->schema_name))
 			install(record);
 		else
-			make_schema(record);
+			schema_rebuild(record, false);
 		if (!is_known(record->schema_name))
 			schema_apply_note(record->schema_name, true);
 	}

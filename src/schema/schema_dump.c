@@ -31,9 +31,6 @@
 
 #define LOCK_PATIENCE "10s"
 #define DATABASE_SCRIPT_MARK "-- definitions\n"	/* behind what belongs to no schema */
-#define START_LINE "    START WITH "	/* of a sequence; the next one follows it */
-#define INCREMENT_LINE "    INCREMENT BY "
-#define OWN_EXTENSION_LINE "CREATE EXTENSION IF NOT EXISTS pg_quorum WITH SCHEMA "
 #define RESTRICT "\\restrict "
 #define UNRESTRICT "\\unrestrict "
 
@@ -306,36 +303,9 @@ schema_dump_definitions(const char *script)
 	return mark != NULL ? mark : script;
 }
 
-/* Where each node draws numbers of its own (log/number_shares.h) its sequences have a start of their own, too. */
-static bool
-is_start_of_share(const char *line)
+/* --verbose also reports its progress, object by object.  Errors have shown in the run without it. */
+char *
+schema_dump_with_oids(const char *schema_name)
 {
-	const char *next = strchr(line, '\n');
-
-	return strncmp(line, START_LINE, strlen(START_LINE)) == 0 && next != NULL && strncmp(next + 1, INCREMENT_LINE, strlen(INCREMENT_LINE)) == 0 &&
-		atoi(next + 1 + strlen(INCREMENT_LINE)) > 1;
-}
-
-/* Each node has the extension in a schema of its own choice. */
-static bool
-is_own_extension(const char *line)
-{
-	return strncmp(line, OWN_EXTENSION_LINE, strlen(OWN_EXTENSION_LINE)) == 0;
-}
-
-bool
-schema_dump_is_same(const char *one, const char *other)
-{
-	while (*one != '\0' && *other != '\0')
-	{
-		size_t		length = strcspn(one, "\n");
-		size_t		other_length = strcspn(other, "\n");
-
-		if ((length != other_length || memcmp(one, other, length) != 0) && !(is_start_of_share(one) && is_start_of_share(other)) &&
-			!(is_own_extension(one) && is_own_extension(other)))
-			return false;
-		one += length + (one[length] == '\n' ? 1 : 0);
-		other += other_length + (other[other_length] == '\n' ? 1 : 0);
-	}
-	return *one == *other;
+	return run_command(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name)));
 }

@@ -16,7 +16,7 @@ extern char *schema_dump(const char *schema_name);	/* an empty name: the databas
 /* What in that script makes the schemas.  What is before it can be run again where that is all there. */
 extern const char *schema_dump_definitions(const char *script);
 
-/* Do two such scripts of nodes make the same? */
-extern bool schema_dump_is_same(const char *one, const char *other);
+/* The definitions alone, with each object's OID in the comment above it.  Call schema_dump() first. */
+extern char *schema_dump_with_oids(const char *schema_name);
 
 #endif							/* QUORUM_SCHEMA_DUMP_H */

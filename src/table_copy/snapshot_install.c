@@ -114,6 +114,12 @@ let_table_go(List *tables, const ReplicatedTable *here)
 	char	   *name = exists ? qualified_name_of(here->relid) : NULL;
 	bool		must_go = exists && is_name_wanted(tables, here->relid);
 
+	/* In a replicated schema it already has the donor's definition, and only gets another number. */
+	if (must_go && relation_has_replicated_schema(here->relid))
+	{
+		replicated_table_forget_locally(here->table_id);
+		return;
+	}
 	table_apply_forget(here->table_id, true);
 	if (must_go && get_rel_name(here->relid) != NULL)
 		internal_query_run(psprintf("DROP TABLE %s", name));

@@ -72,6 +72,7 @@ connect_to_donor(Comparison *comparison)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	TableSum	agreed;
 	int			count = 0;
+	char	   *other_order = NULL;
 	bool		exists = table_check_last_agreed(comparison->table.table_id, checks, QUORUM_MAX_MEMBERS, &count, &agreed) != 0;
 
 	shmem_get_status(status);
@@ -84,9 +85,21 @@ connect_to_donor(Comparison *comparison)
 			continue;
 		comparison->donor = try_to_connect(member);
 		comparison->donor_name = pstrdup(member->node_name);
-		if (comparison->donor != NULL)
+		if (comparison->donor == NULL)
+			continue;
+
+		/* Its rows come by column position. */
+		other_order = column_order_difference(comparison->table.relid, comparison->donor, member->node_name, NULL);
+		if (other_order == NULL)
 			return member->node_id;
+		peer_close(comparison->donor);
 	}
+	if (other_order != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot compare rows with a node that has the columns in another order"),
+				 errdetail_internal("%s", other_order),
+				 errhint("See \"Tables that version 1.1 copied wrongly\" in UPGRADE.md.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("no node with a copy that is known to be right can be reached"),

@@ -32,7 +32,7 @@ sub replicate { my ($table, $columns) = @_; $first->sql("CREATE TABLE $table ($c
 
 # ---- types_of_one_name_that_differ
 foreach my $case (
-	[ 'a composite type', 'CREATE TYPE differs AS (a int, b text)', 'CREATE TYPE differs AS (a int)', qr/is made of \["integer", "text"\] on one node and \["integer"\] on the other/ ],
+	[ 'a composite type', 'CREATE TYPE differs AS (a int, b text)', 'CREATE TYPE differs AS (a int)', qr/is made of \["a integer", "b text"\] on one node and \["a integer"\] on the other/ ],
 	[ 'a domain', 'CREATE DOMAIN differs AS int', 'CREATE DOMAIN differs AS bigint', qr/is made of \["integer"\] on one node and \["bigint"\]/ ],
 	[ 'a range', 'CREATE TYPE differs AS RANGE (subtype = int)', 'CREATE TYPE differs AS RANGE (subtype = bigint)', qr/is made of \["integer"\] on one node and \["bigint"\]/ ])
 {
