@@ -16,6 +16,7 @@
 #include "apply/ahead.h"
 #include "apply/apply.h"
 #include "apply/current_entry.h"
+#include "capture/active_snapshot.h"
 #include "capture/capture.h"
 #include "capture/certified_keys.h"
 #include "capture/foreign_tables.h"
@@ -154,6 +155,7 @@ _PG_init(void)
 	notifications_init();
 	foreign_tables_init();
 	maintenance_scope_init();
+	active_snapshot_init();
 	held_peers_init();
 	commit_gate_init();
 	token_promise_on_use = services_note_use;

@@ -16,7 +16,6 @@
  *
  * Invariants
  *	 1. nesting_level is 0 iff no query, and no utility statement but those that merely start a query, runs in this backend.
- *	 2. The stack of active snapshots is as high after the barrier as before, and its levels are the same.
  *
  * Locks: see read_wait.c.
  */
@@ -36,6 +35,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
+#include "capture/active_snapshot.h"
 #include "capture/capture.h"
 #include "capture/first_snapshot.h"
 #include "capture/give_way.h"
@@ -150,64 +150,6 @@ wait_before_snapshot(void)
 		report_no_linearizable_read();
 }
 
-/* The snapshot that PortalRunUtility took. */
-static void
-renew_portal_snapshot(void)
-{
-	/* Taken first, because that may raise an error; registered, or the pop would reset this backend's xmin. */
-	Snapshot	snapshot = RegisterSnapshot(exact_snapshot_take());
-
-	PopActiveSnapshot();
-	PushActiveSnapshotWithLevel(snapshot, ActivePortal->createLevel);
-	ActivePortal->portalSnapshot = GetActiveSnapshot();
-	UnregisterSnapshot(snapshot);
-}
-
-static bool
-portal_snapshot_is_active(void)
-{
-	return ActivePortal != NULL && ActivePortal->portalSnapshot != NULL && ActiveSnapshotSet() &&
-		ActivePortal->portalSnapshot == GetActiveSnapshot();
-}
-
-static void
-renew_query_snapshot(QueryDesc *query)
-{
-	Snapshot	old = query->snapshot;
-	CommandId	command = old->curcid;
-
-	if (portal_snapshot_is_active())
-		renew_portal_snapshot();
-	else if (ActiveSnapshotSet() && old == GetActiveSnapshot())
-	{
-		Snapshot	snapshot = exact_snapshot_take();
-
-		PopActiveSnapshot();
-		PushCopiedSnapshot(snapshot);
-	}
-	query->snapshot = RegisterSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : exact_snapshot_take());
-	query->snapshot->curcid = command;	/* it sees as much of its own transaction as before */
-	UnregisterSnapshot(old);
-}
-
-/*
- * The queries of a STABLE function share one snapshot, so only the first of them may replace it.  The
- * mark is a field that MVCC snapshots do not use: it is zero in a new snapshot, and copies inherit it.
- */
-static void
-mark_as_used(Snapshot snapshot)
-{
-	if (snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
-		snapshot->speculativeToken = 1;
-}
-
-static bool
-is_unused(Snapshot snapshot)
-{
-	return ActiveSnapshotSet() && snapshot == GetActiveSnapshot() && snapshot->snapshot_type == SNAPSHOT_MVCC &&
-		snapshot->speculativeToken == 0 && snapshot->active_count == 1 && snapshot->regd_count == 1;
-}
-
 /* Like the check of a foreign key: it acts on the newest version of each row, whatever its snapshot shows. */
 static bool
 only_locks_rows_of_one_table(const PlannedStmt *plan)
@@ -223,7 +165,7 @@ may_see_a_gap(const QueryDesc *query)
 	const PlannedStmt *plan = query->plannedstmt;
 
 	return turn_is_shared() && turn_highest_granted() != 0 && plan->relationOids != NIL && !only_locks_rows_of_one_table(plan) &&
-		!IsolationUsesXactSnapshot() && !am_apply_worker && !IsInParallelMode() && IsTransactionState() && is_unused(query->snapshot) &&
+		!IsolationUsesXactSnapshot() && !am_apply_worker && !IsInParallelMode() && IsTransactionState() && snapshot_is_unused(query->snapshot) &&
 		!exact_snapshot_is_newest(query->snapshot) && in_quorum_database() && replicated_tables_exist() && plan_reads_replicated_table(plan);
 }
 
@@ -331,7 +273,7 @@ barrier_start(QueryCall *call)
 		renew_query_snapshot(call->query);
 	if (first_snapshot_has_gap() && plan_reads_replicated_table(call->query->plannedstmt))
 		exact_snapshot_report_gap();
-	mark_as_used(call->query->snapshot);
+	snapshot_mark_used(call->query->snapshot);
 	if (nesting_level == 0)
 		give_way_note_statement();
 	start_goes_on(call);

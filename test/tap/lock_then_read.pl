@@ -163,6 +163,20 @@ wait_until_waiting($waiter, qr/Lock/);
 $holder->value('COMMIT');
 is($waiter->answer . ' ' . substr($waiter->{rows}[0], 6), '00000 I 0', 'a STABLE function sees no commit between its queries');
 
+# ---- The snapshot that a STABLE function inherits survives the function's EXCEPTION block.
+
+$leader->sql(q{
+	CREATE FUNCTION lookup(k int) RETURNS int STABLE LANGUAGE plpgsql AS $$
+		BEGIN
+			SELECT id INTO STRICT k FROM account WHERE id = k;
+			RETURN k;
+		EXCEPTION WHEN no_data_found THEN
+			RETURN (SELECT count(*) FROM account);
+		END $$;
+	CREATE FUNCTION call_lookup(k int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN k := lookup(k); RETURN lookup(k); END $$});
+is(session(q{SET quorum.read_consistency = 'local'})->value('SELECT call_lookup(0)'), 40, 'an EXCEPTION block, in a local read');
+is(($cluster->followers)[0]->sql('PREPARE p(int) AS SELECT $1; EXECUTE p(call_lookup(0))'), 40, 'and in an argument of EXECUTE');
+
 # ---- The workload: clients book in all ways, and commits stall for longer than two seconds.
 
 $leader->sql('DELETE FROM booking');

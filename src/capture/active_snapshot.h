@@ -1,0 +1,29 @@
+/*
+ * active_snapshot.h
+ *	  READ COMMITTED: replaces the snapshot of a query or utility statement that is about to start.
+ *	  first_snapshot.h does the same for the other isolation levels.
+ *
+ * Process: client backend.
+ */
+#ifndef QUORUM_ACTIVE_SNAPSHOT_H
+#define QUORUM_ACTIVE_SNAPSHOT_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+
+/* In _PG_init. */
+extern void active_snapshot_init(void);
+
+/* Is the active snapshot the one that PortalRunUtility() took? */
+extern bool portal_snapshot_is_active(void);
+
+/* These put a new snapshot without a gap (exact_snapshot.h) in place of the old one. */
+extern void renew_portal_snapshot(void);
+extern void renew_query_snapshot(QueryDesc *query);
+
+/* The queries of a STABLE function share one snapshot, so only the first of them may replace it. */
+extern void snapshot_mark_used(Snapshot snapshot);
+extern bool snapshot_is_unused(Snapshot snapshot);
+
+#endif							/* QUORUM_ACTIVE_SNAPSHOT_H */
