@@ -64,6 +64,7 @@
 #include "log/named_sequences.h"
 #include "log/number_shares.h"
 #include "log/sequence_reserves.h"
+#include "queue/office.h"
 #include "queue/proposal_queue.h"
 #include "sessions/may_write.h"
 #include "sessions/writer.h"
@@ -186,7 +187,8 @@ add_marked(List *sequences)
 		const SequenceMark *mark = lfirst(cell);
 		UsedSequence *own = find_used(sequences, mark->relid);
 
-		if (get_rel_relkind(mark->relid) != RELKIND_SEQUENCE)
+		/* A local sequence may be a temporary one, which only its own session can read. */
+		if (get_rel_relkind(mark->relid) != RELKIND_SEQUENCE || sequence_scope(mark->relid) == SEQUENCE_LOCAL)
 			continue;
 		if (own != NULL)
 			own->is_set |= mark->is_set;
@@ -381,7 +383,8 @@ replicate(UsedSequence *used, int calls)
 		if (log_format_in_force() >= LOG_FORMAT_SEQUENCE_MOVES)
 			replicate_as_peer(used, calls);
 	}
-	else if (has_only_drawn(calls))
+	else if (has_only_drawn(calls) ||
+			 (office_is_elsewhere() && (calls & (SEQUENCE_CALL_NEXTVAL | SEQUENCE_CALL_SETVAL)) != 0))
 	{
 		/* The leader gives out the same values.  One of these two raises 25006. */
 		writer_check();

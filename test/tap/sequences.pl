@@ -63,7 +63,7 @@ $session->value('RESET quorum.token');
 
 is($follower->query(q{BEGIN READ WRITE; SELECT nextval('free'); COMMIT})->{sqlstate}, '25006',
 	'a follower cannot commit a value that the leader will give, too');
-ok($follower->query(q{BEGIN READ WRITE; CREATE TEMP TABLE seen (id serial, last bigint);
+ok($follower->query(q{BEGIN READ WRITE; CREATE TEMP TABLE seen (last bigint);
 	INSERT INTO seen (last) SELECT last_value FROM pg_sequences; COMMIT})->{ok}, 'but it can look at sequences');
 is($session->query(q{BEGIN; SELECT nextval('free'); PREPARE TRANSACTION 'drawn'}), '0A000 I', 'PREPARE is refused');
 $session->query(q{ROLLBACK PREPARED 'drawn'});
@@ -162,6 +162,21 @@ is(next_on($follower, 'ring'), 6, 'followers wrap around with a cycling sequence
 	is(next_on($joiner, 'moved'), 4000, 'a new node gets the positions of free sequences');
 	$value = draw('copied', 1);
 	cmp_ok(next_on($joiner, 'copied'), '>', $value, 'and is past values that were reserved before it joined');
+}
+
+# ---- sequences that the cluster must leave alone, and followers
+
+{
+	$leader = SequenceLoad::writer($cluster);
+	my $other = WireClient->new($leader);
+	$other->value('CREATE TEMP TABLE scratch (id serial, v int CHECK (v > 0))');
+	is($other->query('INSERT INTO scratch (v) VALUES (0)'), '23514 I', 'an INSERT draws from a temporary sequence and fails');
+	is($leader->query('INSERT INTO numbers VALUES (1)')->{sqlstate}, '', 'other sessions can still write');
+	$other->close;
+
+	($follower) = $cluster->followers;
+	is($follower->query("SET default_transaction_read_only = off; $_")->{sqlstate}, '25006', "a follower refuses $_")
+	  foreach q{SELECT setval('free', 5000)}, q{SELECT nextval('free'), (SELECT count(last_value) FROM pg_sequences)};
 }
 
 # ---- multi-primary mode
