@@ -40,6 +40,7 @@
 #include "schema/ddl_locks.h"
 #include "schema/ddl_record.h"
 #include "schema/ddl_targets.h"
+#include "schema/ddl_wait.h"
 #include "schema/schema_dump.h"
 #include "schema/schema_tables.h"
 #include "sessions/may_write.h"
@@ -245,6 +246,7 @@ put_schema(const SchemaRecord *record)
 	initStringInfo(&bytes);
 	schema_record_put(&bytes, record);
 	capture_add_at(capture_place(), bytes.data, bytes.len);
+	ddl_wait_at_commit();
 	pfree(bytes.data);
 }
 
