@@ -81,7 +81,7 @@ check-unit: dependencies
 check-checkers: dependencies
 	@$(MAKE) --no-print-directory -j$(JOBS) -C test/consistency check
 
-check-layers: dependencies
+check-layers: installed
 	@tools/check-layers
 
 check-docs:
@@ -220,22 +220,8 @@ DATA = $(wildcard sql/pg_quorum--*.sql)
 SCRIPTS = tools/quorum-top
 PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
-# One line per folder of src; see src/README for what each may know.
-SOURCES = $(wildcard src/*.c) \
-	$(wildcard src/shared/*.c) \
-	$(wildcard src/log/*.c) \
-	$(wildcard src/queue/*.c) \
-	$(wildcard src/sessions/*.c) \
-	$(wildcard src/capture/*.c) \
-	$(wildcard src/apply/*.c) \
-	$(wildcard src/table_copy/*.c) \
-	$(wildcard src/services/*.c) \
-	$(wildcard src/cluster/*.c) \
-	$(wildcard src/schema/*.c) \
-	$(wildcard src/consensus/*.c) \
-	$(filter-out %/crc32c.c,$(wildcard src/consensus/core/*.c)) \
-	$(wildcard src/consensus/journal/*.c) \
-	$(wildcard src/consensus/transport/*.c)
+# src/README says what each folder may use.  The server provides the CRC, so the core's own is only for tests.
+SOURCES = $(filter-out %/crc32c.c,$(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c)))
 HEADER_FILES = $(wildcard src/*.h src/*/*.h src/*/*/*.h)
 
 OBJS = $(SOURCES:.c=.o)

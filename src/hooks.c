@@ -8,7 +8,7 @@
  * What each SELECT runs through is marked pg_attribute_hot, here and wherever it stands.  So the linker puts it side by side, into few pages of memory.  Where many sessions take
  * turns on a processor, to find a page again costs more than what is done there.
  *
- * Not here: shared memory (pg_quorum.c), callbacks of transactions (each module's init function has its own; commit_gate.c must be the last), the setting in_hot_standby (sessions/writer.c), and what a peer's
+ * Not here: shared memory (pg_quorum.c), callbacks of transactions (each module's init function has its own; commit_gate.c must be the last), the setting in_hot_standby (transaction/sessions/writer.c), and what a peer's
  * stream leaves out of the log (consensus/transport/peer_stream.c).
  */
 #include "postgres.h"
@@ -19,8 +19,8 @@
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
 
-#include "compat.h"
-#include "hooks.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
 static ExecutorStart_hook_type others_start = NULL;
@@ -32,7 +32,6 @@ static planner_hook_type others_planner = NULL;
 static needs_fmgr_hook_type others_claims = NULL;
 static ClientAuthentication_hook_type others_login = NULL;
 static emit_log_hook_type others_message = NULL;
-fmgr_hook_type others_function_hook = NULL;
 
 /* ---- statements without a plan ---- */
 
@@ -54,8 +53,8 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	capture_utility				/* counts what the server does, and nothing else */
 };
 
-void
-utility_goes_on(const UtilityCall *call)
+static void
+utility_rest(const UtilityCall *call)
 {
 	UtilityCall next = *call;
 
@@ -71,9 +70,9 @@ static void
 utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree, ProcessUtilityContext context, ParamListInfo parameters,
 			 QueryEnvironment *environment, DestReceiver *destination, QueryCompletion *completion)
 {
-	const UtilityCall call = {statement, query, read_only_tree, context, parameters, environment, destination, completion, -1};
+	const UtilityCall call = {statement, query, read_only_tree, context, parameters, environment, destination, completion, -1, utility_rest};
 
-	utility_goes_on(&call);
+	utility_rest(&call);
 }
 
 /* ---- queries ---- */
@@ -108,8 +107,8 @@ only_reads(const QueryDesc *query)
 	return query->operation == CMD_SELECT && !query->plannedstmt->hasModifyingCTE;
 }
 
-pg_attribute_hot void
-start_goes_on(const QueryCall *call)
+pg_attribute_hot static void
+start_rest(const QueryCall *call)
 {
 	QueryCall	next = *call;
 
@@ -123,13 +122,13 @@ start_goes_on(const QueryCall *call)
 pg_attribute_hot static void
 start_hook(QueryDesc *query, int flags)
 {
-	const QueryCall call = {.query = query, .flags = flags, .step = -1};
+	const QueryCall call = {.query = query, .flags = flags, .step = -1, .rest = start_rest};
 
-	start_goes_on(&call);
+	start_rest(&call);
 }
 
 static void
-run_rest(EXECUTOR_RUN_PARAMETERS)
+run_in_server(EXECUTOR_RUN_PARAMETERS)
 {
 	if (others_run != NULL)
 		others_run(EXECUTOR_RUN_ARGUMENTS);
@@ -137,8 +136,8 @@ run_rest(EXECUTOR_RUN_PARAMETERS)
 		standard_ExecutorRun(EXECUTOR_RUN_ARGUMENTS);
 }
 
-pg_attribute_hot void
-run_goes_on(const QueryCall *call)
+pg_attribute_hot static void
+run_rest(const QueryCall *call)
 {
 	QueryCall	next = *call;
 
@@ -146,19 +145,19 @@ run_goes_on(const QueryCall *call)
 	if (next.step < (only_reads(next.query) ? RUN_STEPS_OF_READS : lengthof(run_steps)))
 		run_steps[next.step] (&next);
 	else
-		run_rest(EXECUTOR_RUN_OF(next));
+		run_in_server(EXECUTOR_RUN_OF(next));
 }
 
 pg_attribute_hot static void
 run_hook(EXECUTOR_RUN_PARAMETERS)
 {
-	const QueryCall call = {.query = query, .direction = direction, .count = count, .execute_once = EXECUTOR_RUN_ONCE, .step = -1};
+	const QueryCall call = {.query = query, .direction = direction, .count = count, .execute_once = EXECUTOR_RUN_ONCE, .step = -1, .rest = run_rest};
 
-	run_goes_on(&call);
+	run_rest(&call);
 }
 
-pg_attribute_hot void
-finish_goes_on(const QueryCall *call)
+pg_attribute_hot static void
+finish_rest(const QueryCall *call)
 {
 	QueryCall	next = *call;
 
@@ -172,9 +171,9 @@ finish_goes_on(const QueryCall *call)
 pg_attribute_hot static void
 finish_hook(QueryDesc *query)
 {
-	const QueryCall call = {.query = query, .step = only_reads(query) ? lengthof(finish_steps) : -1};
+	const QueryCall call = {.query = query, .step = only_reads(query) ? lengthof(finish_steps) : -1, .rest = finish_rest};
 
-	finish_goes_on(&call);
+	finish_rest(&call);
 }
 
 /* ---- what is only looked at ---- */

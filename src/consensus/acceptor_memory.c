@@ -2,7 +2,7 @@
  * acceptor_memory.c
  *	  Does this node's journal hold all that it ever promised?  Its peers tell, before its first vote.  Process: consensus worker.
  *
- * The other half is shared/acceptor_mark.h: what this node remembers of its peers' journals, told by their messages and kept in its own journal.
+ * The other half is base/node/acceptor_mark.h: what this node remembers of its peers' journals, told by their messages and kept in its own journal.
  *
  * A voter is silent before as many other voters have let it in as it needs for a quorum: each compares what this node's recovery found with the
  * mark that it keeps.  It could not do anything without them anyhow, so that costs nothing but the handshakes.  A silent node votes for nothing, but it
@@ -25,13 +25,13 @@
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
+#include "base/node/acceptor_mark.h"
 #include "consensus/published_state.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "queue/proposal_queue.h"
-#include "queue/read_round.h"
-#include "queue/turn.h"
-#include "shared/acceptor_mark.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/read_round.h"
+#include "ipc/turn.h"
 
 #define NOTE_INTERVAL_MS 1000	/* the marks in the journal are at most this much older than those in memory */
 #define SILENT_WAIT_MS 1000		/* only a longer wait for the peers is worth a word in the status */

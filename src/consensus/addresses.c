@@ -15,9 +15,9 @@
  */
 #include "postgres.h"
 
+#include "base/node/moved_address.h"
 #include "consensus/worker_internal.h"
-#include "queue/proposal_queue.h"
-#include "shared/moved_address.h"
+#include "ipc/proposal_queue.h"
 
 static MovedAddress moved[QUORUM_MAX_MOVED];
 static int	moved_count = 0;

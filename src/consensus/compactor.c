@@ -3,7 +3,7 @@
  *	  The worker "quorum compactor": makes the log state, so that the log before it can go.
  *
  * One per instance, without a database connection.  It sleeps until the consensus worker finds that the journal has grown enough since the last
- * state, but for a moment now and then, when it saves the clock of leases (queue/lease_clock.h).  Must never hold up the consensus worker, nor let a state
+ * state, but for a moment now and then, when it saves the clock of leases (ipc/lease_clock.h).  Must never hold up the consensus worker, nor let a state
  * become durable that is ahead of the tables after a crash.
  *
  * Invariants
@@ -31,19 +31,19 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
-#include "compat.h"
-#include "config.h"
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/wait_events.h"
+#include "base/util/wal_flush.h"
 #include "consensus/consensus_worker.h"
 #include "consensus/log_state_store.h"
-#include "log/chosen_log.h"
-#include "queue/lease_clock.h"
-#include "queue/proposal_queue.h"
-#include "queue/turn.h"
-#include "shared/monotonic_clock.h"
-#include "shared/shmem.h"
-#include "shared/wait_events.h"
-#include "shared/wal_flush.h"
-#include "shared/workers.h"
+#include "ipc/lease_clock.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
 
 #define TEMPORARY_PATH LOG_STATE_PATH ".tmp"
 #define AFTER_ERROR_MS 10000

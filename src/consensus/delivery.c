@@ -12,15 +12,15 @@
 
 #include "utils/memutils.h"
 
+#include "base/node/log_format.h"
 #include "consensus/transport/transport.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
-#include "log/chosen_log.h"
-#include "log/token_memory.h"
-#include "log/writeset.h"
-#include "queue/proposal_queue.h"
-#include "queue/turn.h"
-#include "shared/log_format.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+#include "log/entries/token_memory.h"
+#include "log/entries/writeset.h"
 
 #define ITEMS_PER_WRITE 256
 #define CATCH_UP_ENTRIES PAXOS_MAX_ENTRIES_PER_MESSAGE

@@ -16,9 +16,9 @@
 
 #include "storage/fd.h"
 
+#include "base/node/member_config.h"
 #include "consensus/log_state_store.h"
 #include "consensus/worker_internal.h"
-#include "shared/member_config.h"
 
 #define FIRST_STATE_TEMPORARY_PATH LOG_STATE_PATH ".first"
 

@@ -6,8 +6,8 @@
  */
 #include "postgres.h"
 
+#include "base/util/file_bytes.h"
 #include "consensus/core/crc32c.h"
-#include "shared/file_bytes.h"
 
 uint32_t
 crc32c_compute(const uint8_t *bytes, size_t length)

@@ -30,10 +30,10 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 
+#include "base/util/wait_events.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "queue/office.h"
-#include "shared/wait_events.h"
+#include "ipc/office.h"
 
 #define CLAIM_PATIENCE_MS 10000	/* an election, and to be taught what is chosen, take less */
 

@@ -17,9 +17,9 @@
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 
-#include "config.h"
+#include "base/node/config.h"
 #include "consensus/worker_internal.h"
-#include "queue/known_nodes.h"
+#include "ipc/known_nodes.h"
 
 #define FIRST_PATIENCE_MS 5000
 #define LONGEST_PATIENCE_MS (10 * 60 * 1000)

@@ -13,7 +13,7 @@
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "queue/node_report.h"
+#include "ipc/node_report.h"
 
 /* Longer ones are of a time when log entries had no bound. */
 #define FRAME_KEPT_BYTES (4 * 1024 * 1024)

@@ -5,7 +5,7 @@
  * Pure C: no Postgres, no files.  Process: consensus worker, compactor, backends in quorum.log_state(); tests.  Must never trust the bytes
  * that it decodes: they come from disk or from another node.
  *
- * The body, numbers big endian; index and last_applied stand in the head (log/log_state_file.h):
+ * The body, numbers big endian; index and last_applied stand in the head (log/entries/log_state_file.h):
  *
  *	 u64 slot of the configuration, u32 length, its CONFIG value
  *	 u32 length, the origins (core/origins.h)
@@ -14,8 +14,8 @@
  *
  * From log format 3 on (version 2 of the file) behind that stand
  *
- *	 uses of tables (log/table_uses.h): u64 floor, u32 count, and per table, in the order of their places, u64 table, u64 user, u64 last index, u64 other index
- *	 groups of pieces (log/piece_groups.h): u64 place, u32 count, and per group u32 origin, u64 incarnation, u64 number, u32 pieces, u64 first index,
+ *	 uses of tables (log/entries/table_uses.h): u64 floor, u32 count, and per table, in the order of their places, u64 table, u64 user, u64 last index, u64 other index
+ *	 groups of pieces (log/entries/piece_groups.h): u64 place, u32 count, and per group u32 origin, u64 incarnation, u64 number, u32 pieces, u64 first index,
  *	 u64 newest index, u64 newest place
  *
  * Invariants of a decoded state

@@ -9,7 +9,7 @@
 #define QUORUM_LOG_STATE_H
 
 #include "consensus/core/origins.h"
-#include "log/certifier.h"
+#include "log/entries/certifier.h"
 
 #define LOG_STATE_MAX_CONFIG_BYTES (64 * 1024)
 #define LOG_STATE_MAX_ORIGINS_BYTES (64 * 1024 * 1024)

@@ -15,14 +15,14 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
+#include "base/node/identity.h"
+#include "base/node/log_format.h"
+#include "base/node/member_config.h"
 #include "consensus/core/base.h"
 #include "consensus/log_state_store.h"
 #include "consensus/verdict.h"
-#include "queue/proposal_queue.h"
-#include "queue/turn.h"
-#include "shared/identity.h"
-#include "shared/log_format.h"
-#include "shared/member_config.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
 
 PG_FUNCTION_INFO_V1(quorum_log_state);
 

@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "consensus/log_state.h"
-#include "log/log_state_file.h"
+#include "log/entries/log_state_file.h"
 
 typedef enum LogStateFound
 {

@@ -19,19 +19,19 @@
 
 #include "utils/timestamp.h"
 
-#include "config.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/member_change.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "log/number_shares.h"
-#include "queue/known_nodes.h"
-#include "queue/office.h"
-#include "queue/proposal_queue.h"
-#include "queue/read_round.h"
-#include "queue/rows_to_keep.h"
-#include "queue/turn.h"
-#include "shared/log_format.h"
-#include "shared/member_change.h"
+#include "ipc/known_nodes.h"
+#include "ipc/office.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/read_round.h"
+#include "ipc/rows_to_keep.h"
+#include "ipc/turn.h"
+#include "log/sequences/number_shares.h"
 
 #define LAST_RESORT_ELECTIONS 20	/* in so many election timeouts another node would have come forward */
 #define PATIENCE_ELECTIONS 4		/* long enough for a new leader to be elected */

@@ -1,6 +1,6 @@
 /*
  * office.c
- *	  Opens the office of the cluster's writer, and ends it (queue/office.h).  Process: consensus worker.
+ *	  Opens the office of the cluster's writer, and ends it (ipc/office.h).  Process: consensus worker.
  *
  * The office is the entry, not the ballot: who leads again before anybody else has opened one goes on as if nothing had been.  Who has led no more for two election
  * timeouts, without hearing of another one, lets its sessions go all the same: they could do nothing.
@@ -19,13 +19,13 @@
 #include "miscadmin.h"
 #include "storage/lock.h"
 
-#include "config.h"
+#include "base/node/config.h"
+#include "base/node/shmem.h"
 #include "consensus/worker_internal.h"
-#include "log/writeset.h"
-#include "queue/office.h"
-#include "queue/proposal_queue.h"
-#include "queue/turn.h"
-#include "shared/shmem.h"
+#include "ipc/office.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "log/entries/writeset.h"
 
 #define LOST_AFTER_ELECTIONS 2
 #define LOST_AFTER_MS 4000			/* at least: a machine that is busy for a moment keeps its sessions */
@@ -61,7 +61,7 @@ has_written(const Certifier *certifier, uint64 index, uint64 key)
 	return certifier_last_index(certifier, key, CERTIFIER_TABLE_ROW_EXCLUSIVE) == index;
 }
 
-/* See capture/serializable.c.  Backends learn of the entry only after this. */
+/* See transaction/capture/serializable.c.  Backends learn of the entry only after this. */
 void
 office_note_serial_order(const Certifier *certifier, uint64 index)
 {

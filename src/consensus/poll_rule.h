@@ -1,6 +1,6 @@
 /*
  * poll_rule.h
- *	  When is it worth polling for a commit (queue/polling.h)?
+ *	  When is it worth polling for a commit (ipc/polling.h)?
  *
  * It is while a few clients commit close behind each other.  Then they all wait for the consensus worker, and the processors would be idle.  A session polls, too, only if it is
  * alone: several would take the processors from each other.  A crowd leaves none idle.  Where batches are far apart, a poll would end in vain.

@@ -12,13 +12,13 @@
  */
 #include "postgres.h"
 
-#include "config.h"
+#include "base/node/config.h"
+#include "base/util/monotonic_clock.h"
 #include "consensus/poll_rule.h"
 #include "consensus/reports.h"
 #include "consensus/worker_internal.h"
-#include "queue/polling.h"
-#include "queue/proposal_queue.h"
-#include "shared/monotonic_clock.h"
+#include "ipc/polling.h"
+#include "ipc/proposal_queue.h"
 
 #define PROPOSALS_PER_TURN 512
 #define PROPOSED_BYTES_PER_TURN (1024 * 1024)	/* exceeded by at most one proposal: this node says nothing while it writes them down */

@@ -27,8 +27,8 @@
 #include "consensus/published_state.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
-#include "queue/node_report.h"
-#include "queue/read_lease.h"
+#include "ipc/node_report.h"
+#include "ipc/read_lease.h"
 
 typedef struct PublishedState
 {

@@ -25,14 +25,14 @@
 #include "storage/lwlock.h"
 #include "utils/memutils.h"
 
+#include "base/node/acceptor_mark.h"
 #include "consensus/log_state_store.h"
 #include "consensus/worker_internal.h"
-#include "log/chosen_log.h"
-#include "log/token_memory.h"
-#include "queue/proposal_queue.h"
-#include "queue/rows_to_keep.h"
-#include "queue/turn.h"
-#include "shared/acceptor_mark.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/rows_to_keep.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+#include "log/entries/token_memory.h"
 
 /* An acceptance is never so far ahead of what is delivered. */
 #define MAX_SLOTS_AHEAD (64 * WINDOW_SLOTS)

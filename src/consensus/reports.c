@@ -1,6 +1,6 @@
 /*
  * reports.c
- *	  Tells the other nodes how this one is, and hears how they are: what quorum.nodes shows (queue/known_nodes.h).
+ *	  Tells the other nodes how this one is, and hears how they are: what quorum.nodes shows (ipc/known_nodes.h).
  *
  * A report goes to each member several times a second, and whoever reads the link there answers with its node's own.  So each link is tried out in both directions, also between
  * followers, who have nothing else to say to each other; one that takes reports and answers none is shown as down.
@@ -9,13 +9,13 @@
  */
 #include "postgres.h"
 
+#include "base/util/monotonic_clock.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "log/index_times.h"
-#include "queue/known_nodes.h"
-#include "queue/turn.h"
-#include "shared/monotonic_clock.h"
+#include "ipc/known_nodes.h"
+#include "ipc/turn.h"
+#include "log/entries/index_times.h"
 
 #define REPORTS_VERSION 5			/* of the handshake: who speaks that understands reports */
 #define FEW_MEMBERS 5				/* more of them tell each other less often, as each tells all */

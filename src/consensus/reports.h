@@ -7,8 +7,8 @@
 
 #include "postgres.h"
 
+#include "base/node/shmem.h"
 #include "consensus/core/paxos.h"
-#include "shared/shmem.h"
 
 /* ---- consensus worker ---- */
 extern void reports_exchange(void); /* in each turn, before the links are flushed */

@@ -10,8 +10,8 @@
 #include "postgres.h"
 
 #include "consensus/worker_internal.h"
-#include "log/writeset.h"
-#include "queue/proposal_queue.h"
+#include "ipc/proposal_queue.h"
+#include "log/entries/writeset.h"
 
 /* As long as nobody leads it waits; if it is lost on the way, whoever asked asks again. */
 void

@@ -17,8 +17,8 @@
  */
 #include "postgres.h"
 
+#include "base/util/monotonic_clock.h"
 #include "consensus/worker_internal.h"
-#include "shared/monotonic_clock.h"
 
 #define AT_ONCE_US 2000			/* a sync that takes less has met no queue */
 #define SLOW_US 20000			/* a sync that takes longer … */

@@ -26,11 +26,11 @@
 
 #include "utils/memutils.h"
 
-#include "config.h"
+#include "base/node/config.h"
 #include "consensus/worker_internal.h"
-#include "log/chosen_log.h"
-#include "queue/proposal_queue.h"
-#include "queue/turn.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
 
 #define LOOK_INTERVAL_MS 250
 #define SEGMENTS_AT_ONCE 4		/* each costs this worker a rename or removal that is waited for */
@@ -124,7 +124,7 @@ state_target(void)
 	return target;
 }
 
-/* The position row is to say that all of it is in the tables: without the log nothing else does (queue/position_ring.h). */
+/* The position row is to say that all of it is in the tables: without the log nothing else does (ipc/position_ring.h). */
 static void
 want_log_state(uint64 state_index)
 {

@@ -7,11 +7,11 @@
  */
 #include "postgres.h"
 
+#include "base/node/log_format.h"
+#include "base/node/member_config.h"
 #include "consensus/verdict.h"
-#include "log/piece.h"
-#include "log/writeset.h"
-#include "shared/log_format.h"
-#include "shared/member_config.h"
+#include "log/entries/piece.h"
+#include "log/entries/writeset.h"
 
 
 
@@ -79,7 +79,7 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 
 /*
  * Once all nodes take writes, SSI on the former primary no longer sees them all.  So such a
- * configuration is a request for log order (capture/serializable.c).
+ * configuration is a request for log order (transaction/capture/serializable.c).
  */
 static void
 note_multi_primary(Certifier *certifier, uint64 index)

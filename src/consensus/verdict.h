@@ -8,11 +8,11 @@
 #include "postgres.h"
 
 #include "consensus/core/paxos.h"
-#include "log/certifier.h"
-#include "log/chosen_log.h"
+#include "log/entries/certifier.h"
+#include "log/entries/chosen_log.h"
 
 /*
- * Entries come in log order.  log_format: in force at this entry (shared/log_format.h); what the release before judges otherwise is judged as there until
+ * Entries come in log order.  log_format: in force at this entry (base/node/log_format.h); what the release before judges otherwise is judged as there until
  * that is higher.  `duplicate`: the same id took effect before (core/origins.h).  *verdict says why an entry is rejected, and is zero for all that
  * certification has not looked at.
  */

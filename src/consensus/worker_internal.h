@@ -9,13 +9,13 @@
 
 #include "postgres.h"
 
+#include "base/node/identity.h"
+#include "base/node/member_change.h"
+#include "base/node/member_config.h"
+#include "base/node/shmem.h"
 #include "consensus/core/paxos.h"
 #include "consensus/journal/journal.h"
-#include "log/certifier.h"
-#include "shared/identity.h"
-#include "shared/member_change.h"
-#include "shared/member_config.h"
-#include "shared/shmem.h"
+#include "log/entries/certifier.h"
 
 #define WINDOW_SLOTS 4096			/* a power of two */
 #define WINDOW_BYTES (32 * 1024 * 1024)	/* a larger value, as older logs have them, has it to itself */

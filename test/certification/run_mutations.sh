@@ -41,7 +41,7 @@ build_and_run_unit_tests()
 	local tree=$1 test part objects=()
 	for part in "${unit_parts[@]}"
 	do
-		compile_unit "-I$tree/src" -c -o "$tree/$part.o" "$tree/src/log/$part.c" >"$tree/build.log" 2>&1 || return 2
+		compile_unit "-I$tree/src" -c -o "$tree/$part.o" "$tree/src/log/entries/$part.c" >"$tree/build.log" 2>&1 || return 2
 		objects+=("$tree/$part.o")
 	done
 	for test in "${unit_tests[@]}"
@@ -113,14 +113,14 @@ test_of()
 copy_of_tree()
 {
 	local part
-	mkdir -p "$1/src/log"
+	mkdir -p "$1/src/log/entries"
 	if [ "$2" = with_server ]
 	then
 		cp -a "$work/unmutated/." "$1/"
 	else
 		for part in "${unit_parts[@]}"
 		do
-			cp "$root/src/log/$part".[ch] "$1/src/log/"
+			cp "$root/src/log/entries/$part".[ch] "$1/src/log/entries/"
 		done
 	fi
 }

@@ -60,7 +60,7 @@ SELECT is(pg_temp.shape_of('quorum.check_result'),
 	'check_index bigint, node_id integer, outcome "char", row_count bigint, checksum text', 'quorum.check_result');
 SELECT is(pg_temp.shape_of('quorum.table_health'),
 	'table_id bigint, verified_index bigint, reason text, quarantined_index bigint, quarantined_at timestamp with time zone', 'quorum.table_health');
--- as shared/replicated_tables.c reads it
+-- as base/catalog/replicated_tables.c reads it
 SELECT is((SELECT attnum FROM pg_attribute WHERE attrelid = 'quorum.table_health'::regclass AND attname = 'quarantined_index'), 4::smallint,
 	'the cache of replicated tables finds the quarantine in its place');
 

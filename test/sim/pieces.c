@@ -2,7 +2,7 @@
  * pieces.c
  *	  Large transactions: groups of pieces and the last entry that names them, and a host that keeps its log for them.
  *
- * To the core they are values like any others.  What is put to the test is the rule by which every host finds the same groups (log/piece_groups.h, the product's own
+ * To the core they are values like any others.  What is put to the test is the rule by which every host finds the same groups (log/entries/piece_groups.h, the product's own
  * code), and up to where it may make a log state.  A node applies behind what it has delivered, and a crash throws back what it has applied.
  *
  * Invariants

@@ -33,9 +33,9 @@ report()
 # Of what can be mutated.  Times are kept, or all would be compiled again.
 copy_tree()
 {
-	mkdir -p "$work/$1/src/consensus/core" "$work/$1/src/log" "$work/$1/test/sim"
+	mkdir -p "$work/$1/src/consensus/core" "$work/$1/src/log/entries" "$work/$1/test/sim"
 	cp -p "$root"/src/consensus/core/*.[ch] "$work/$1/src/consensus/core/"
-	cp -p "$root"/src/log/piece_groups.[ch] "$work/$1/src/log/"
+	cp -p "$root"/src/log/entries/piece_groups.[ch] "$work/$1/src/log/entries/"
 	cp -p "$here"/*.[ch] "$here/Makefile" "$work/$1/test/sim/"
 }
 

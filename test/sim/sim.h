@@ -38,7 +38,7 @@
 
 #include "consensus/core/base.h"
 #include "consensus/core/paxos.h"
-#include "log/piece_groups.h"
+#include "log/entries/piece_groups.h"
 
 #define SIM_MAX_NODES 9			/* node ids are 1 to 9 */
 #define SIM_MILLION 1000000u

@@ -2,7 +2,7 @@
  * slow_readers.c
  *	  On each node a client backend that reads under the lease, and may stand still between any two of its steps (rule 12 of consensus/core/lease.c).
  *
- * It does what queue/read_lease.c does: it looks at the lease, then at the index beside it, then at the clock.  Its pauses follow from the seed and the step alone, so
+ * It does what ipc/read_lease.c does: it looks at the lease, then at the index beside it, then at the clock.  Its pauses follow from the seed and the step alone, so
  * that the schedule is the same with and without it.
  *
  * Invariant

@@ -1,4 +1,4 @@
-# A small write set waits beside its slot of the proposal queue, a larger one in a shared area (src/queue/proposal_queue.c).  Sessions commit rows of each length around
+# A small write set waits beside its slot of the proposal queue, a larger one in a shared area (src/ipc/proposal_queue.c).  Sessions commit rows of each length around
 # that limit at the same time, so a write set that reaches into its neighbour's place damages it.  Each row must arrive whole on each node.
 use strict;
 use warnings;

@@ -20,10 +20,10 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
-#include "log/writeset.h"
-#include "log/writeset_row.h"
-#include "schema/ddl_record.h"
-#include "shared/replicated_tables.h"
+#include "log/entries/writeset.h"
+#include "log/rows/writeset_row.h"
+#include "replica/schema/ddl_record.h"
+#include "base/catalog/replicated_tables.h"
 
 PG_MODULE_MAGIC;
 PG_FUNCTION_INFO_V1(fuzz_writesets);

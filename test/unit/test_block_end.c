@@ -2,7 +2,7 @@
  * test_block_end.c
  *	  Which statements end their transaction block, as they may be written.
  */
-#include "sessions/block_end.h"
+#include "transaction/sessions/block_end.h"
 #include "tap.h"
 
 int

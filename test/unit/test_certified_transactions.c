@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "random.h"
-#include "log/certifier.h"
+#include "log/entries/certifier.h"
 #include "tap.h"
 
 #define NODES 3

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "random.h"
-#include "log/certifier.h"
+#include "log/entries/certifier.h"
 #include "tap.h"
 
 #define LOG_LENGTH 120

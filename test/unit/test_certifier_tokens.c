@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/certifier.h"
+#include "log/entries/certifier.h"
 #include "tap.h"
 
 #define CAPACITY 8
@@ -81,7 +81,7 @@ an_overtaken_attempt_takes_no_effect(void)
 	end();
 }
 
-/* The base says how far back the first attempt may stand (log/token_memory.h). */
+/* The base says how far back the first attempt may stand (log/entries/token_memory.h). */
 static void
 a_retry_is_rejected_if_its_first_attempt_may_be_forgotten(void)
 {

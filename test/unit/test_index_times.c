@@ -1,8 +1,8 @@
 /*
  * test_index_times.c
- *	  How old an entry of the log looks (src/log/index_times.h): never older than it is, and younger by a bounded part, however many there were and however long ago.
+ *	  How old an entry of the log looks (src/log/entries/index_times.h): never older than it is, and younger by a bounded part, however many there were and however long ago.
  */
-#include "log/index_times.h"
+#include "log/entries/index_times.h"
 #include "random.h"
 #include "tap.h"
 

@@ -6,7 +6,7 @@
  */
 #define PIECE_GROUPS_CAPACITY 5
 #define PIECE_GROUPS_DISTANCE 4000
-#include "log/piece_groups.c"		/* NOLINT(bugprone-suspicious-include) */
+#include "log/entries/piece_groups.c"		/* NOLINT(bugprone-suspicious-include) */
 
 #include <string.h>
 

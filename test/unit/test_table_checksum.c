@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "shared/table_checksum.h"
+#include "base/catalog/table_checksum.h"
 #include "tap.h"
 
 static RowHash

@@ -5,7 +5,7 @@
  * There is one set of places only, so that tables are forgotten all the time.
  */
 #define TABLE_USES_SETS 1
-#include "log/table_uses.c"		/* NOLINT(bugprone-suspicious-include) */
+#include "log/entries/table_uses.c"		/* NOLINT(bugprone-suspicious-include) */
 
 #include <string.h>
 

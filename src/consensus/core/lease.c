@@ -23,9 +23,9 @@
  *	 9. Before HAND_OVER goes out the lease is over, and all are released.  If the leader goes on after all, only answers to later heartbeats count.
  *	10. The leader itself may promise another ballot at any time: it steps down in that very step, which ends the lease.
  *	11. The host publishes whatever ends a lease before any message of that step leaves (published_state.c).
- *	12. A reader looks at the lease, then at the index beside it, then at the clock (queue/read_lease.h).
+ *	12. A reader looks at the lease, then at the index beside it, then at the clock (ipc/read_lease.h).
  *	13. That index covers what other nodes may know to be chosen (told_slot), and what an earlier leader may have told them (ready_slot).  What this node alone knows need not be
- *		waited for: only its own clients can have heard of it, and for them the host looks itself (turn_told_index in queue/turn.h).
+ *		waited for: only its own clients can have heard of it, and for them the host looks itself (turn_told_index in ipc/turn.h).
  *
  * Proof that nothing new is chosen behind the leader's back meanwhile.  Ballot b leads under configuration c, and of c's voters a majority Q is bound to b.  Something
  * new can be chosen in a higher ballot only in a slot behind what b has chosen.  So it is chosen under c, or under the one configuration that b may have proposed after c.

@@ -3,7 +3,7 @@
  *	  The acceptor's stable storage: an append-only journal of PaxosRecords in preallocated segment files.
  *
  * journal.c is the format and the recovery logic: pure, it works on buffers.  journal_file.c and what it calls are the files.  Process: the
- * consensus worker alone writes, with its thread.  Any process may read values through log/chosen_log.h, which
+ * consensus worker alone writes, with its thread.  Any process may read values through log/entries/chosen_log.h, which
  * is given each value's place in the files.
  *
  * Numbers on disk are big endian, each record carries a CRC32C that is seeded by the journal's incarnation and its

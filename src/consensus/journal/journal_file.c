@@ -24,9 +24,9 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "base/util/wait_events.h"
 #include "consensus/journal/journal_state.h"
 #include "consensus/journal/kernel_sync.h"
-#include "shared/wait_events.h"
 
 #define BATCH_INITIAL_BYTES (256 * 1024)
 #define BATCH_KEPT_BYTES (8 * 1024 * 1024)	/* more memory is given back once it is written */

@@ -17,8 +17,8 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "base/util/wait_events.h"
 #include "consensus/journal/journal_state.h"
-#include "shared/wait_events.h"
 
 #define SEGMENT_MAX_BYTES (JOURNAL_MAX_VALUE_BYTES + JOURNAL_SEGMENT_BYTES)
 #define REWRITE_BLOCK_BYTES (1024 * 1024)

@@ -25,10 +25,10 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 
+#include "base/util/file_bytes.h"
 #include "consensus/journal/journal_segment.h"
-#include "log/chosen_log.h"
-#include "log/log_state_file.h"
-#include "shared/file_bytes.h"
+#include "log/entries/chosen_log.h"
+#include "log/entries/log_state_file.h"
 
 #define SPARE_FILE_NAME "spare"
 #define ZERO_BLOCK_BYTES (128 * 1024)

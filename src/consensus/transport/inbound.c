@@ -30,12 +30,12 @@
 #include "storage/shm_mq.h"
 #include "utils/memutils.h"
 
+#include "base/node/shmem.h"
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/inbound_socket.h"
 #include "consensus/transport/socket_handover.h"
 #include "consensus/transport/stream_segment.h"
 #include "consensus/transport/transport.h"
-#include "shared/shmem.h"
 
 /* Of one stream in one call, so that a stream which never ends does not starve the others, the clock or the journal. */
 #define DRAIN_FRAMES 256

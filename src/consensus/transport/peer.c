@@ -24,10 +24,10 @@
 #include "storage/fd.h"
 #include "utils/memutils.h"
 
+#include "base/node/log_format.h"
+#include "base/util/conninfo.h"
+#include "base/util/monotonic_clock.h"
 #include "consensus/transport/peer.h"
-#include "shared/conninfo.h"
-#include "shared/log_format.h"
-#include "shared/monotonic_clock.h"
 
 /* Until the other host takes the connection. */
 #define CONNECT_TIMEOUT_US (2 * INT64CONST(1000000))

@@ -16,8 +16,8 @@
 
 #include "lib/stringinfo.h"
 
+#include "base/util/fixed_settings.h"
 #include "consensus/transport/peer_login.h"
-#include "shared/fixed_settings.h"
 
 #define SQLSTATE_LENGTH 5
 

@@ -60,14 +60,14 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
-#include "compat.h"
+#include "base/node/shmem.h"
+#include "base/util/compat.h"
+#include "base/util/wait_events.h"
 #include "consensus/transport/socket_handover.h"
 #include "consensus/transport/stream_farewell.h"
 #include "consensus/transport/stream_handshake.h"
 #include "consensus/transport/stream_segment.h"
 #include "consensus/transport/transport.h"
-#include "shared/shmem.h"
-#include "shared/wait_events.h"
 
 /* A buffer that grew beyond this for one huge frame is given back. */
 #define BUFFER_KEPT_BYTES (1024 * 1024)

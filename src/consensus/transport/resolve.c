@@ -22,8 +22,8 @@
 #include "libpq-fe.h"
 #include "storage/fd.h"
 
+#include "base/node/shmem.h"
 #include "consensus/transport/resolve.h"
-#include "shared/shmem.h"
 
 #define ADDRESSES_PATH QUORUM_DIRECTORY "/addresses"
 #define ADDRESSES_TEMPORARY_PATH QUORUM_DIRECTORY "/addresses.tmp"

@@ -27,9 +27,9 @@
 #include "utils/pidfile.h"
 #include "utils/timeout.h"
 
-#include "compat.h"
+#include "base/node/shmem.h"
+#include "base/util/compat.h"
 #include "consensus/transport/stream_farewell.h"
-#include "shared/shmem.h"
 
 /* The postmaster's lock file, as miscinit.c names it. */
 #define POSTMASTER_LOCK_FILE "postmaster.pid"

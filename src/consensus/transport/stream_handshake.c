@@ -15,10 +15,10 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
 #include "consensus/transport/stream_handshake.h"
 #include "consensus/transport/transport.h"
-#include "shared/log_format.h"
-#include "shared/shmem.h"
 
 static uint64
 parse_uint64(const char *text, int base, const char *argument_name)

@@ -9,8 +9,8 @@
 
 #include "fmgr.h"
 
-#include "shared/acceptor_mark.h"
-#include "shared/generation.h"
+#include "base/node/acceptor_mark.h"
+#include "base/node/generation.h"
 
 typedef struct StreamHandshake
 {

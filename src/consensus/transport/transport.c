@@ -22,14 +22,14 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
-#include "compat.h"
+#include "base/node/shmem.h"
+#include "base/util/compat.h"
+#include "base/util/wait_events.h"
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/peer.h"
 #include "consensus/transport/transport.h"
-#include "queue/doorbell.h"
-#include "queue/polling.h"
-#include "shared/shmem.h"
-#include "shared/wait_events.h"
+#include "ipc/doorbell.h"
+#include "ipc/polling.h"
 
 #define MAX_WATCHED 2
 #define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + MAX_WATCHED + 4)

@@ -17,13 +17,13 @@
 #define QUORUM_TRANSPORT_H
 
 #include "postgres.h"
-#include "shared/generation.h"
-#include "shared/link_report.h"
-#include "shared/wait_events.h"
+#include "base/node/generation.h"
+#include "base/node/link_report.h"
+#include "base/util/wait_events.h"
 #include "storage/latch.h"
 
 /*
- * Versions of the handshake.  Who speaks version 5 understands frames of version 6 (core/message.h) and log format 3 (shared/log_format.h), who speaks version 4 only
+ * Versions of the handshake.  Who speaks version 5 understands frames of version 6 (core/message.h) and log format 3 (base/node/log_format.h), who speaks version 4 only
  * frames of version 5 and log format 2.  Version 6 differs from 5 only in that it announces log format 4.
  * Whoever connects offers the newest that it knows, and the next older one if that is refused with 08P01; whoever is connected to takes each that it knows.
  */
@@ -49,7 +49,7 @@
 /* This node was left behind itself, or both were continued apart: there is no use in asking again soon. */
 #define TRANSPORT_SQLSTATE_OTHER_GENERATION MAKE_SQLSTATE('Q', 'U', '0', '0', '3')
 
-/* Of the link of a node whose journal holds less than that member knows it had held (shared/acceptor_mark.h). */
+/* Of the link of a node whose journal holds less than that member knows it had held (base/node/acceptor_mark.h). */
 #define TRANSPORT_SQLSTATE_FORGOTTEN MAKE_SQLSTATE('Q', 'U', '0', '0', '4')
 
 /* Of the link of a node whose build does not understand the format of the cluster's log. */
@@ -61,7 +61,7 @@
 /* A peer's queue takes one more frame as long as it holds less than this, so it is bounded by this plus one frame. */
 #define TRANSPORT_QUEUE_LIMIT_BYTES (8 * 1024 * 1024)
 
-/* What a node says of itself in each handshake.  The three before the last are what its peers' marks are compared with (shared/acceptor_mark.h). */
+/* What a node says of itself in each handshake.  The three before the last are what its peers' marks are compared with (base/node/acceptor_mark.h). */
 typedef struct TransportIdentity
 {
 	uint64		cluster_id;
@@ -140,7 +140,7 @@ extern void transport_flush(void);
 /*
  * Waits until a socket, the worker's latch or its doorbell is ready or the timeout passes (0: only looks; negative: no end), moves connections
  * on, and calls back for every frame that has arrived, up to a bound per call.  Does not sleep if something is left to do.
- * May poll for a moment before the timeout begins (queue/polling.h).  Returns true if the latch was set (and resets it).  wait: what pg_stat_activity says meanwhile.
+ * May poll for a moment before the timeout begins (ipc/polling.h).  Returns true if the latch was set (and resets it).  wait: what pg_stat_activity says meanwhile.
  */
 extern bool transport_wait(long timeout_ms, QuorumWait wait);
 

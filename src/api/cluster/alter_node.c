@@ -1,0 +1,251 @@
+/*
+ * alter_node.c
+ *	  quorum.alter_node(): a member is reached at another address from now on.
+ *
+ * Runs in client backends.  Must never let a copy of a node take the original's place: whoever answers at an address is asked who he is.
+ *
+ * With a leader the address is an entry of the log, like every change of members, whichever node is asked and whether the member runs or not.  When all machines have
+ * moved no node reaches another, and there is none: then the address is noted on this node alone (consensus/addresses.c), and the next leader tells the log.  That
+ * changes where links go and nothing else, so it makes no second cluster of one.  What could is a copy of all disks that is started beside the originals; so it is refused
+ * as long as the member answers where it was.
+ *
+ * Locks: see membership.c; the lock is given back before anything is waited for that another node does.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/timestamp.h"
+
+#include "api/cluster/leadership.h"
+#include "api/cluster/membership.h"
+#include "base/node/shmem.h"
+#include "transaction/capture/capture.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+
+#define LEADER_PATIENCE_MS 5000		/* an election takes less */
+#define CHANGE_TIMEOUT_MS 60000
+#define RETRY_MS 200
+#define STATUS_INTERVAL_MS 20
+#define CHANGE_GOES_ON "the change may still take place; see quorum.nodes"
+
+PG_FUNCTION_INFO_V1(quorum_alter_node);
+PG_FUNCTION_INFO_V1(quorum_request_address);
+
+static const char *new_conninfo = NULL; /* of the call that is under way, for leader_try() */
+
+/* ---- who answers there ---- */
+
+/* The name that the node there has in its cluster, empty if it is in none; NULL: nobody answers.  Whoever it is, he is asked only what any server can answer at first. */
+static char *
+name_at(const char *conninfo, const char *target, const char **instance_id)
+{
+	char	   *why_not = NULL;
+	PeerConnection *peer = peer_connect(conninfo, NULL, target, &why_not);
+	PeerResult *answer;
+
+	*instance_id = "";
+	if (peer == NULL)
+		return NULL;
+	answer = peer_query(peer, "SELECT pg_catalog.to_regclass('quorum.status')", 0, NULL);
+	if (answer->rows[0][0] == NULL)
+	{
+		peer_close(peer);
+		return pstrdup("");
+	}
+	check_is_quorum_node(peer, target, "quorum_peer");
+	answer = peer_query(peer, "SELECT coalesce(node_name, ''), quorum.instance_id() FROM quorum.status", 0, NULL);
+	peer_close(peer);
+	*instance_id = answer->rows[0][1];
+	return answer->rows[0][0];
+}
+
+static void
+check_new_address(const NodeStatus *status, const MemberState *member, const char *conninfo)
+{
+	const char *instance_id;
+	char	   *name;
+
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id != member->node_id && strcmp(status->members[i].conninfo, conninfo) == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_DUPLICATE_OBJECT),
+					 errmsg("the conninfo is already that of node \"%s\"", status->members[i].node_name),
+					 errhint("Give the host and port at which node \"%s\" itself is reached.", member->node_name)));
+	name = name_at(conninfo, "the server at the new address", &instance_id);
+	if (name == NULL)
+		ereport(NOTICE,
+				(errmsg("nobody answers at the new address of node \"%s\" yet", member->node_name)));
+	else if (strcmp(name, member->node_name) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the conninfo leads to another server than node \"%s\"", member->node_name),
+				 name[0] != '\0' ? errdetail("Node \"%s\" answers there.", name) : errdetail("That server is in no cluster."),
+				 errhint("Give the host and port at which the other nodes reach node \"%s\".", member->node_name)));
+}
+
+/* ---- by the log ---- */
+
+/* On the leader. */
+static void
+request_address_here(uint32 node_id)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	MemberChange change = {.kind = MEMBER_MOVE, .node_id = node_id};
+	const MemberState *member;
+
+	require_leadership();
+	gate_check_may_write();
+	shmem_get_status(status);
+	member = status_member(status, node_id);
+	if (member == NULL || strcmp(member->conninfo, new_conninfo) == 0)
+		return;
+	check_new_address(status, member, new_conninfo);
+	strlcpy(change.conninfo, new_conninfo, sizeof(change.conninfo));
+	lock_membership();
+	PG_TRY();
+	{
+		(void) gate_propose_member_change(&change);
+	}
+	PG_FINALLY();
+	{
+		unlock_membership();
+	}
+	PG_END_TRY();
+	pfree(status);
+}
+
+Datum
+quorum_request_address(PG_FUNCTION_ARGS)
+{
+	NodeIdentity identity;
+
+	require_membership(&identity);
+	new_conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	check_conninfo(new_conninfo, "conninfo");
+	request_address_here((uint32) PG_GETARG_INT32(0));
+	PG_RETURN_VOID();
+}
+
+/* The members as this node has them, which is what it goes by. */
+static bool
+is_known_here(uint32 node_id)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const MemberState *member;
+	bool		is_known;
+
+	shmem_get_status(status);
+	member = status_member(status, node_id);
+	if (member == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("the node was removed from the cluster meanwhile")));
+	is_known = strcmp(member->conninfo, new_conninfo) == 0;
+	pfree(status);
+	return is_known;
+}
+
+/* False: there is no leader. */
+static bool
+change_by_log(uint32 node_id)
+{
+	char	   *sql = psprintf("SELECT quorum.request_address($1, %s)", quote_literal_cstr(new_conninfo));
+	TimestampTz start = GetCurrentTimestamp();
+	bool		was_asked = false;
+	ErrorData  *why_not = NULL;
+
+	while (!is_known_here(node_id))
+	{
+		TimestampTz now = GetCurrentTimestamp();
+
+		if (!was_asked && TimestampDifferenceExceeds(start, now, LEADER_PATIENCE_MS))
+			return false;
+		if (TimestampDifferenceExceeds(start, now, CHANGE_TIMEOUT_MS))
+			ereport(ERROR,
+					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+					 errmsg("the new address is not known on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
+					 errhint("It may still come. See quorum.nodes, and call the function again.")));
+		if (!was_asked)
+			was_asked = leader_try(request_address_here, sql, node_id, &why_not);
+		wait_for_change(was_asked ? STATUS_INTERVAL_MS : RETRY_MS, CHANGE_GOES_ON);
+	}
+	return true;
+}
+
+/* ---- without a leader ---- */
+
+static void
+check_old_address(const MemberState *member, uint32 own_node_id)
+{
+	const char *instance_id;
+	char	   *name = name_at(member->conninfo, "the server at the old address", &instance_id);
+
+	if (name == NULL || strcmp(name, member->node_name) != 0 ||
+		(member->node_id == own_node_id && strcmp(instance_id, own_instance_id()) == 0))
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("node \"%s\" still answers at its old address", member->node_name),
+			 errdetail("There is no leader, and two servers with the data of one node could make two clusters."),
+			 errhint("If the node has moved, end the old server for good. If it has not, find out why the nodes do not reach each other: see quorum.nodes.")));
+}
+
+static void
+change_on_this_node(const NodeIdentity *identity, uint32 node_id)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const MemberState *member;
+	TimestampTz start = GetCurrentTimestamp();
+
+	lock_membership();
+	shmem_get_status(status);
+	member = status_member(status, node_id);
+	check_new_address(status, member, new_conninfo);
+	check_old_address(member, identity->node_id);
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	strlcpy(QuorumShmem->address_request.conninfo, new_conninfo, sizeof(QuorumShmem->address_request.conninfo));
+	QuorumShmem->address_request.node_id = node_id;
+	LWLockRelease(QuorumShmem->lock);
+	shmem_wake_consensus();
+	while (!is_known_here(node_id))
+	{
+		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), CHANGE_TIMEOUT_MS))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the consensus worker has not taken the address"),
+					 errhint("See last_error in quorum.status and the server log.")));
+		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);
+	}
+	ereport(NOTICE,
+			(errmsg("the cluster has no leader, so the new address of node \"%s\" is known on this node only", member->node_name),
+			 errhint("Call quorum.alter_node() on each node for each one that has moved. When a majority reach each other they elect a leader, and it tells the others.")));
+	pfree(status);
+}
+
+Datum
+quorum_alter_node(PG_FUNCTION_ARGS)
+{
+	char	   *node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	NodeIdentity identity;
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const MemberState *member;
+
+	new_conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	check_conninfo(new_conninfo, "conninfo");
+	require_membership(&identity);
+	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
+		gate_check_may_write(); /* says why */
+	shmem_get_status(status);
+	member = status_member_by_name(status, node_name);
+	if (member == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("the cluster has no node named \"%s\"", node_name),
+				 errhint("quorum.nodes lists its members.")));
+	if (!change_by_log(member->node_id))
+		change_on_this_node(&identity, member->node_id);
+	PG_RETURN_VOID();
+}

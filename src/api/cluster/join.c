@@ -1,0 +1,399 @@
+/*
+ * join.c
+ *	  quorum.join_cluster() and join_as_witness(): an instance asks the leader of a cluster to take it in, and waits until it votes.
+ *
+ * Runs in a client backend of the joining instance.  Must never guess anything about the cluster: number, configuration and cluster id
+ * come from the leader's answer, and everything after that from the log.
+ *
+ * Invariants
+ *	 1. What could make the join fail later is checked before the leader is asked: afterwards the cluster has a member more.
+ *	 2. Asking again after an interruption gives a new membership in the place of the last one (request_membership sees to that).  So what passes by
+ *		itself, an election, is waited for, also one in which the leader lost sight of what it had proposed.
+ *	 3. Once the identity file is written the join goes on in the background, whether somebody waits or not.  That rows are to be kept is durable before.
+ *	 4. Rows of a table are given up only if the caller says so (keep_rows), and only for those of the cluster: by the copy, in one transaction.
+ *
+ * Locks: see membership.c.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+
+#include "api/cluster/join_check.h"
+#include "api/cluster/leadership.h"
+#include "api/cluster/membership.h"
+#include "base/node/member_config.h"
+#include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
+#include "base/util/progress.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/rows_to_keep.h"
+#include "ipc/turn.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/writer.h"
+
+#define STATUS_INTERVAL_MS 50
+#define PROGRESS_INTERVAL_MS 1000
+#define TAKE_IN_PATIENCE_MS 10000	/* for an election, or another change of the members, to pass */
+#define RETRY_MS 200
+#define STOPPED_PATIENCE_MS 15000
+#define COPIES_TRIED 12			/* in some 15 seconds */
+
+#define JOIN_GOES_ON "the node goes on joining in the background; see quorum.status"
+
+PG_FUNCTION_INFO_V1(quorum_join_cluster);
+PG_FUNCTION_INFO_V1(quorum_join_as_witness);
+
+/* As what the caller has this node join. */
+typedef struct Wishes
+{
+	bool		as_voter;
+	bool		keep_rows;
+	bool		as_witness;
+} Wishes;
+
+/* ---- asking ---- */
+
+/*
+ * A connection to the leader: the one that `via` gives, or on from there, as the same role.
+ */
+static PeerConnection *
+connect_to_leader(const char *via)
+{
+	PeerConnection *peer = peer_connect(via, NULL, "the node that via leads to", NULL);
+	PeerConnection *leader;
+	PeerResult *status;
+	char	   *target;
+
+	check_is_quorum_node(peer, "the node that via leads to", "quorum_admin");
+	status = peer_query(peer,
+						"SELECT s.node_name, s.role, n.node_name, n.conninfo "
+						"FROM quorum.status AS s LEFT JOIN quorum.nodes AS n ON n.is_leader", 0, NULL);
+	if (status->rows[0][0] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the node that via leads to is not a member of a cluster"),
+				 errhint("Let via lead to a member of the cluster; the first one is made with quorum.create_cluster().")));
+	if (strcmp(status->rows[0][1], "leader") == 0)
+		return peer;
+	if (status->rows[0][3] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("the cluster has no leader at the moment"),
+				 errdetail("Node \"%s\" was asked.", status->rows[0][0]),
+				 errhint("Retry when a majority of its nodes is running.")));
+
+	target = psprintf("the leader, node \"%s\"", status->rows[0][2]);
+	leader = peer_connect(status->rows[0][3], peer_user(peer), target, NULL);
+	peer_close(peer);
+	check_is_quorum_node(leader, target, "quorum_admin");
+	return leader;
+}
+
+/*
+ * A backup from before quorum.force_new_cluster(), or of a node that was left behind, may hold what the log of this cluster does not, and its
+ * position cannot tell.  So may one of the cluster that this one was made from a backup of.  That it was is known only now; the membership is given back.
+ */
+static void
+refuse_other_history(PeerConnection *leader, uint32 node_id)
+{
+	const char *parameters[1] = {psprintf("%u", node_id)};
+
+	(void) peer_query(leader, "SELECT quorum.request_removal($1)", 1, parameters);
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("a cluster that was made from a backup or continued by quorum.force_new_cluster() takes in no node that was made from a backup"),
+			 errdetail("That backup may hold transactions of which the log of this cluster knows nothing."),
+			 errhint("SELECT quorum.leave_cluster() makes its tables ordinary ones. Then quorum.join_cluster(..., keep_rows => true) keeps those rows "
+					 "that are the same in the cluster, and DELETES all others.")));
+}
+
+static void
+ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes *wishes)
+{
+	const char *parameters[3] = {identity->node_name, identity->conninfo, own_instance_id()};
+	PeerResult *answer = peer_query(leader,
+									psprintf("SELECT cluster_id, node_id, config_slot, pg_catalog.encode(config, 'hex') FROM quorum.%s($1, $2, $3%s)",
+											 wishes->as_witness ? "request_witness" : "request_membership", wishes->as_voter ? "" : ", false"),
+									3, parameters);
+	MemberConfig *config = palloc(sizeof(MemberConfig));
+	const char *hex;
+
+	if (answer->row_count != 1 || answer->rows[0][3] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION),
+				 errmsg("the leader gave no usable answer to the request for membership")));
+	hex = answer->rows[0][3];
+	identity->cluster_id = strtou64(answer->rows[0][0], NULL, 10);
+	identity->node_id = strtoul(answer->rows[0][1], NULL, 10);
+	identity->config_slot = strtou64(answer->rows[0][2], NULL, 10);
+	identity->config_length = strlen(hex) / 2;
+	identity->config_bytes = palloc(identity->config_length + 1);
+	(void) hex_decode(hex, strlen(hex), identity->config_bytes);
+	if (identity->cluster_id == 0 || identity->node_id == 0 ||
+		!member_config_decode(config, identity->config_bytes, identity->config_length))
+		ereport(ERROR,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION),
+				 errmsg("the leader gave no usable answer to the request for membership"),
+				 errhint("Check that all nodes run the same version of pg_quorum.")));
+	if (config->generation.number > 0 && database_has_remains())
+		refuse_other_history(leader, identity->node_id);
+	pfree(config);
+}
+
+static void
+ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
+{
+	PeerConnection *leader = connect_to_leader(via);
+
+	if (wishes->as_witness)
+		check_before_witness(leader);
+	else
+		check_before_join(leader, wishes->keep_rows, rows);
+	ask_for_membership(leader, identity, wishes);
+	peer_close(leader);
+}
+
+/* Not an address at which nobody answers: it may well be a wrong one. */
+static bool
+is_worth_another_try(int sqlstate)
+{
+	return is_passing_error(sqlstate) && sqlstate != ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION;
+}
+
+/*
+ * False: not now, for a reason that passes, in *why_not.  What the request leaves in the child context is referred to by its results, so that is
+ * deleted with the caller's.
+ */
+static bool
+was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows, ErrorData **why_not)
+{
+	MemoryContext caller_context = CurrentMemoryContext;
+	MemoryContext call_context = AllocSetContextCreate(caller_context, "request for membership", ALLOCSET_DEFAULT_SIZES);
+	volatile bool taken_in = false;
+
+	MemoryContextSwitchTo(call_context);
+	PG_TRY();
+	{
+		ask_to_be_taken_in(via, wishes, identity, rows);
+		taken_in = true;
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(caller_context);
+		*why_not = CopyErrorData();
+		if (!is_worth_another_try((*why_not)->sqlerrcode))
+			PG_RE_THROW();
+		FlushErrorState();
+		MemoryContextDelete(call_context);	/* closes the connection */
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(caller_context);
+	return taken_in;
+}
+
+/* Whoever adds nodes one after the other, on a machine that is busy with it, is not to be told of each election. */
+static void
+be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
+{
+	TimestampTz start = GetCurrentTimestamp();
+	ErrorData  *why_not = NULL;
+
+	while (!was_taken_in(via, wishes, identity, rows, &why_not))
+	{
+		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), TAKE_IN_PATIENCE_MS))
+			ReThrowError(why_not);
+		wait_for_change(RETRY_MS, "whether the cluster has taken the node in is not known; call the function again");
+	}
+}
+
+/* ---- waiting ---- */
+
+/* It votes, if it is to; a learner follows a leader. */
+static bool
+has_its_role(const NodeStatus *status, uint32 node_id, bool as_voter)
+{
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id == node_id)
+			return as_voter ? status->members[i].is_voter : status->has_quorum;
+	return false;
+}
+
+/* A donor that dies, or a lock there, passes in less time than these attempts take, whose pauses grow to five seconds. */
+static bool
+cannot_copy_tables(void)
+{
+	SnapshotProgress progress;
+
+	shmem_get_snapshot_progress(&progress);
+	return progress.phase == SNAPSHOT_WAITING && progress.attempts + 1 >= COPIES_TRIED;
+}
+
+static void
+refuse_failed_apply(void)
+{
+	bool		cannot_copy = cannot_copy_tables();
+
+	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 && !cannot_copy)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 cannot_copy ? errmsg("this node has joined the cluster, but cannot copy its tables") :
+			 errmsg("this node has joined the cluster, but cannot apply its log"),
+			 errdetail_internal("%s", shmem_last_error()),
+			 errhint("Remove the cause; the node goes on by itself.")));
+}
+
+/* What will not end by waiting.  A worker that starts, or starts anew, takes less time than that. */
+static void
+refuse_if_out(const NodeStatus *status, TimestampTz *out_since)
+{
+	char	   *last_error = shmem_last_error();
+	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (!is_removed && (status->role != NODE_STOPPED || last_error[0] == '\0'))
+		*out_since = now;
+	if (is_removed || TimestampDifferenceExceeds(*out_since, now, STOPPED_PATIENCE_MS))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node was taken in, but takes no part in the cluster"),
+				 errdetail_internal("%s", last_error),
+				 errhint("Call quorum.leave_cluster() here, with force => true if it cannot be carried out, and on a member quorum.remove_node() for this node.")));
+	pfree(last_error);
+}
+
+/* False: the tables come by the log. */
+static bool
+report_copy(void)
+{
+	SnapshotProgress progress;
+
+	shmem_get_snapshot_progress(&progress);
+	if (progress.phase == SNAPSHOT_NONE || progress.phase == SNAPSHOT_DONE)
+		return false;
+	if (progress.phase == SNAPSHOT_WAITING)
+		ereport(NOTICE,
+				(errmsg("an attempt to copy the tables failed; the next one follows by itself"),
+				 errdetail_internal("%s", shmem_last_error())));
+	else
+		ereport(NOTICE,
+				(errmsg("copying tables from node \"%s\", %s: %u of %u tables, " UINT64_FORMAT " rows, " UINT64_FORMAT " of about " UINT64_FORMAT " MB",
+					progress.donor, snapshot_phase_name(progress.phase), progress.tables_done, progress.tables_total, progress.rows_copied,
+					progress.bytes_received / (1024 * 1024), progress.bytes_estimated / (1024 * 1024))));
+	return true;
+}
+
+static void
+report_progress(uint64 target_index, TimestampTz *last_report)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	uint64		applied_index = turn_is_initialised() ? turn_applied_index() : 0;
+	uint64		chosen_index = Max(pg_atomic_read_u64(&QuorumShmem->chosen_index), applied_index);	/* a copy may be ahead of the worker, which starts anew behind it */
+
+	progress_note_total(Max(target_index, chosen_index));
+	progress_note(applied_index);
+	if (!TimestampDifferenceExceeds(*last_report, now, PROGRESS_INTERVAL_MS))
+		return;
+	*last_report = now;
+	if (report_copy())
+		return;
+	ereport(NOTICE,
+			(errmsg("received " UINT64_FORMAT " of " UINT64_FORMAT " entries, applied " UINT64_FORMAT,
+					chosen_index, Max(target_index, chosen_index), applied_index)));
+}
+
+/* It has its role, and in its tables what the log held when it was taken in. */
+static void
+wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
+{
+	TimestampTz last_report = GetCurrentTimestamp();
+	TimestampTz out_since = last_report;
+
+	for (;;)
+	{
+		NodeStatus	status;
+
+		shmem_get_status(&status);
+		if (has_its_role(&status, node_id, as_voter) && turn_applied_index() >= target_index)
+			return;
+		refuse_failed_apply();
+		refuse_if_out(&status, &out_since);
+		report_progress(target_index, &last_report);
+		wait_for_change(STATUS_INTERVAL_MS, JOIN_GOES_ON);
+	}
+}
+
+static void
+report_kept_rows(void)
+{
+	SnapshotProgress progress;
+
+	shmem_get_snapshot_progress(&progress);
+	ereport(NOTICE,
+			(errmsg("the tables of node \"%s\" were taken over: " UINT64_FORMAT " rows kept, " UINT64_FORMAT " copied, " UINT64_FORMAT " deleted",
+					progress.donor, progress.rows_kept, progress.rows_copied, progress.rows_deleted),
+			 errdetail("The server log says so of each table.")));
+}
+
+static void
+join(FunctionCallInfo fcinfo, const Wishes *wishes)
+{
+	char	   *node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	char	   *via = text_to_cstring(PG_GETARG_TEXT_PP(2));
+	IdentityFile identity;
+	RowsToKeep	rows = {0};
+
+	require_shared_state();
+	check_node_name(node_name);
+	check_conninfo(conninfo, "conninfo");
+	check_conninfo(via, "via");
+	lock_membership();
+	writer_outlive_change();	/* the cluster may have one, and it is not this node */
+	refuse_if_member();
+	require_workers();
+	check_leads_to_instance(conninfo, "this node", own_instance_id());
+
+	memset(&identity, 0, sizeof(identity));
+	strlcpy(identity.node_name, node_name, sizeof(identity.node_name));
+	strlcpy(identity.conninfo, conninfo, sizeof(identity.conninfo));
+	be_taken_in(via, wishes, &identity, &rows);
+	rows_to_keep_write(&identity, &rows);
+	adopt_identity(&identity);
+	ereport(NOTICE,
+			(errmsg("node \"%s\" is a member now, and receives the log up to index " UINT64_FORMAT,
+					node_name, identity.config_slot)));
+
+	progress_begin(LONG_JOIN, InvalidOid, identity.config_slot);
+	wait_until_in(identity.node_id, identity.config_slot, wishes->as_voter);
+	progress_end();
+	if (rows.table_count > 0)
+		report_kept_rows();
+	ereport(NOTICE,
+			(wishes->as_witness ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
+			 : wishes->as_voter ? errmsg("node \"%s\" has caught up and votes", node_name)
+			 : errmsg("node \"%s\" has caught up, and is a learner that never votes", node_name)));
+}
+
+Datum
+quorum_join_cluster(PG_FUNCTION_ARGS)
+{
+	Wishes		wishes = {.as_voter = PG_GETARG_BOOL(3), .keep_rows = PG_GETARG_BOOL(4)};
+
+	join(fcinfo, &wishes);
+	PG_RETURN_VOID();
+}
+
+Datum
+quorum_join_as_witness(PG_FUNCTION_ARGS)
+{
+	Wishes		wishes = {.as_voter = true, .as_witness = true};
+
+	join(fcinfo, &wishes);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,327 @@
+/*
+ * join_check.c
+ *	  What is looked at before the leader is asked to take this node in: afterwards the cluster has a member more, and its log comes.
+ *
+ * Runs in a client backend of the joining instance.  Must never change anything for good: what is tried out is rolled back.
+ *
+ * Locks: ACCESS SHARE on tables in the way, ACCESS EXCLUSIVE while one is compared, and what the tables of the cluster take while they are tried out.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "utils/builtins.h"
+
+#include "api/cluster/join_check.h"
+#include "api/cluster/membership.h"
+#include "api/replicate/table_check.h"
+#include "base/util/internal_query.h"
+#include "transaction/remote/catalog_difference.h"
+#include "transaction/remote/same_types.h"
+#include "transaction/remote/same_values.h"
+
+/* ---- the extension ---- */
+
+/* 1.10 is above 1.9. */
+static int
+compare_versions(const char *one, const char *other)
+{
+	int			major[2] = {0, 0};
+	int			minor[2] = {0, 0};
+
+	(void) sscanf(one, "%d.%d", &major[0], &minor[0]);
+	(void) sscanf(other, "%d.%d", &major[1], &minor[1]);
+	return major[0] != major[1] ? major[0] - major[1] : minor[0] - minor[1];
+}
+
+/* What the cluster has in its schema by now may be written to by any member.  (Members are upgraded one after the other; that is not the time to join with less.) */
+static void
+check_extension(PeerConnection *leader)
+{
+	static const char query[] = "SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'";
+	const char *here = internal_query_value(query, 0, NULL, NULL);
+	PeerResult *there = peer_query(leader, query, 0, NULL);
+
+	if (here != NULL && there->row_count == 1 && compare_versions(here, there->rows[0][0]) < 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the extension pg_quorum of this database is older than the cluster's"),
+				 errdetail("It has version %s; the leader's has version %s.", here, there->rows[0][0]),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE here. If that knows no newer version, install the one that the members run.")));
+}
+
+static void
+check_key_collations(PeerConnection *leader)
+{
+	char	   *difference = different_key_collation_there(leader);
+
+	if (difference != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node would take other values of a replicated table's key for equal than the cluster"),
+				 errdetail_internal("%s", difference),
+				 errhint("Let this node have the same release of ICU as the members, and the same collations.")));
+}
+
+static void
+check_types(PeerConnection *leader)
+{
+	char	   *difference = different_type_there(leader);
+
+	if (difference != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node cannot take all values of the cluster's tables"),
+				 errdetail_internal("%s", difference),
+				 errhint(TYPES_HINT)));
+}
+
+/* ---- schemas ---- */
+
+/* A replicated database brings its extensions along, but not their files. */
+static void
+check_packages(PeerConnection *leader)
+{
+	PeerResult *packages = peer_query(leader,
+									  "SELECT pg_catalog.string_agg(extname || ' ' || extversion, E'\\n') FROM pg_catalog.pg_extension"
+									  " WHERE extname NOT IN ('pg_quorum', 'plpgsql') AND EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name = '')", 0, NULL);
+	Oid			type = TEXTOID;
+	Datum		value;
+	char	   *missing;
+
+	if (packages->rows[0][0] == NULL)
+		return;
+	value = CStringGetTextDatum(packages->rows[0][0]);
+	missing = internal_query_value(missing_packages_query, 1, &type, &value);
+	if (missing != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server does not have the package of extension %s", missing),
+				 errdetail("The cluster replicates its database with all extensions, in the same version."),
+				 errhint("Install the package here, and call quorum.join_cluster() again.")));
+}
+
+/* They come with the copy, with all that is in them. */
+static void
+check_schemas(PeerConnection *leader)
+{
+	PeerResult *schemas = peer_query(leader, "SELECT schema_name FROM quorum.replicated_schema", 0, NULL);
+
+	for (int i = 0; i < schemas->row_count; i++)
+	{
+		Oid			type = TEXTOID;
+		Datum		value = CStringGetTextDatum(schemas->rows[i][0]);
+		char	   *contents = internal_query_value(schema_contents_query, 1, &type, &value);
+
+		if (contents != NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 schemas->rows[i][0][0] == '\0' ? errmsg("this database is not empty, and the cluster replicates one as a whole") :
+					 errmsg("schema \"%s\" of this database is in the way of a replicated one", schemas->rows[i][0]),
+					 errdetail("It has, among others: %s.", contents),
+					 errhint("quorum.join_cluster(..., keep_rows => true) keeps those rows that are the same in the cluster, and DELETES all else. "
+							 "Or drop that here; the cluster's comes by itself.")));
+	}
+}
+
+/*
+ * The log may lead through tables and types from before the schema was replicated, and nobody has them here.  So this node begins with a copy, whatever the log still
+ * holds, and that is at the leader's position at least.
+ */
+static void
+begin_with_copy(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
+{
+	PeerResult *tables = peer_query(leader,
+									"SELECT greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring)), r.table_id FROM quorum.position AS p"
+									" LEFT JOIN quorum.replicated_table AS r ON r.state = 'a' AND r.schema_name <> 'quorum'"
+									"  AND EXISTS (SELECT FROM quorum.replicated_schema AS s WHERE s.schema_name IN (r.schema_name, ''))"
+									" WHERE EXISTS (SELECT FROM quorum.replicated_schema)", 0, NULL);
+
+	if (tables->row_count == 0)
+		return;
+	rows->index = strtou64(tables->rows[0][0], NULL, 10);
+	if (!keep_rows)
+		return;
+	rows->table_ids = repalloc(rows->table_ids, (rows->table_count + tables->row_count) * sizeof(uint64));
+	for (int i = 0; i < tables->row_count; i++)
+		if (tables->rows[i][1] != NULL)
+			rows->table_ids[rows->table_count++] = (uint64) strtoi64(tables->rows[i][1], NULL, 10);
+}
+
+/* ---- tables ---- */
+
+/* The number of a table is drawn at random when it is replicated, so whoever knows the same number has the same table. */
+static bool
+is_known_here(const char *table_id)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(table_id);
+
+	return internal_query_value("SELECT 1 FROM quorum.replicated_table WHERE table_id = $1::pg_catalog.int8", 1, &type, &value) != NULL;
+}
+
+/* An instance that was made from a backup of a node of this cluster is welcome (but see refuse_other_history): its tables are brought to where they should be. */
+static void
+check_remains(PeerConnection *leader)
+{
+	PeerResult *tables;
+
+	if (!database_has_remains())
+		return;
+	tables = peer_query(leader, "SELECT table_id FROM quorum.replicated_table", 0, NULL);
+	for (int i = 0; i < tables->row_count; i++)
+		if (is_known_here(tables->rows[i][0]))
+		{
+			ereport(NOTICE,
+					(errmsg("this database is from a backup of a node of the cluster; its replicated tables are brought up to date")));
+			return;
+		}
+	refuse_remains();
+}
+
+static void
+refuse_table(const char *schema_name, const char *table_name, const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("table \"%s.%s\" of this database is in the way of a replicated one", schema_name, table_name),
+			 errdetail_internal("%s", reason),
+			 errhint("Drop, rename or empty it here; the cluster's rows come by the log.")));
+}
+
+/* Its rows are the cluster's from now on, which only the caller can allow. */
+static void
+check_table_with_rows(const char *schema_name, const char *table_name, bool is_active, bool keep_rows)
+{
+	if (!keep_rows)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s.%s\" of this database is in the way of a replicated one", schema_name, table_name),
+				 errdetail("It has rows."),
+				 errhint("quorum.join_cluster(..., keep_rows => true) keeps those rows that are the same in the cluster, and DELETES all others. "
+						 "Or drop, rename or empty the table here.")));
+	if (!is_active)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s.%s\" of this database is in the way of one that is being replicated just now", schema_name, table_name),
+				 errdetail("It has rows."),
+				 errhint("Retry when quorum.replicate() has ended in the cluster, or drop, rename or empty the table here.")));
+}
+
+/* NULL: it is gone there by now. */
+static char *
+definition_there(PeerConnection *leader, const char *table_id)
+{
+	PeerResult *answer = peer_query(leader, "SELECT quorum.table_definition(relation) FROM quorum.replicated_table WHERE table_id = $1", 1, &table_id);
+
+	return answer->row_count == 1 ? answer->rows[0][0] : NULL;
+}
+
+/* Of a table that is here; one that is not is noted, to be tried out together with the others of its kind. */
+static char *
+differs_reason(PeerConnection *leader, char *const *row, List **missing)
+{
+	char	   *definition = definition_there(leader, row[3]);
+	IncomingTable *table;
+
+	if (definition == NULL)
+		return NULL;
+	if (table_exists(row[0], row[1]))
+		return table_differs_reason(row[0], row[1], definition);
+	table = palloc(sizeof(IncomingTable));
+	table->schema_name = row[0];
+	table->table_name = row[1];
+	table->shape = row[2];
+	table->definition = definition;
+	*missing = lappend(*missing, table);
+	return NULL;
+}
+
+/* A type, a function or an extension that is missing here would stop this node in the middle of the log. */
+static void
+check_missing_tables(List *missing)
+{
+	const IncomingTable *table;
+	char	   *reason = tables_unmakeable_reason(missing, &table);
+
+	if (reason != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node cannot make table \"%s.%s\" of the cluster", table->schema_name, table->table_name),
+				 errdetail_internal("%s", reason),
+				 errhint("Create here what it needs, as it is on the members, and call quorum.join_cluster() again.")));
+}
+
+/*
+ * A table here that is in the way of a replicated one would stop this node in the middle of the log.  Notes those that have rows which are to be kept, and the
+ * log index that the leader's tables are at.
+ */
+static void
+check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows, RowsToKeep *rows)
+{
+	/* Up to the last entry that took effect: tables that are copied later on are known to be as new by that alone. */
+	const char *position = has_schemas ? "greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring))" : "p.applied_index";
+	PeerResult *tables = peer_query(leader,
+									psprintf("SELECT r.schema_name, r.table_name, quorum.table_shape(r.relation), r.table_id, r.state = 'a', %s "
+											 "FROM quorum.replicated_table AS r, quorum.position AS p%s", position,
+											 has_schemas ? " WHERE r.schema_name = 'quorum' OR NOT EXISTS (SELECT FROM quorum.replicated_schema AS s WHERE s.schema_name IN (r.schema_name, ''))" : ""),
+									0, NULL);
+	List	   *missing = NIL;
+
+	rows->index = 0;
+	rows->table_count = 0;
+	rows->table_ids = palloc(Max(tables->row_count, 1) * sizeof(uint64));
+	for (int i = 0; i < tables->row_count; i++)
+	{
+		const char *schema_name = tables->rows[i][0];
+		const char *table_name = tables->rows[i][1];
+		bool		is_fit = tables->rows[i][2] == NULL || is_known_here(tables->rows[i][3]);
+		bool		has_rows = false;
+		const char *reason = is_fit ? NULL : table_unfit_reason(schema_name, table_name, tables->rows[i][2], &has_rows);
+
+		if (reason == NULL && !is_fit)
+			reason = differs_reason(leader, tables->rows[i], &missing);
+		if (reason != NULL)
+			refuse_table(schema_name, table_name, reason);
+		if (!has_rows)
+			continue;
+		check_table_with_rows(schema_name, table_name, tables->rows[i][4][0] == 't', keep_rows);
+		rows->index = strtou64(tables->rows[i][5], NULL, 10);
+		rows->table_ids[rows->table_count++] = (uint64) strtoi64(tables->rows[i][3], NULL, 10);
+	}
+	check_missing_tables(missing);
+}
+
+void
+check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
+{
+	bool		has_schemas = peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0, NULL)->rows[0][0] != NULL;
+	bool		is_new = !database_has_remains();
+
+	check_same_values(leader, "this node", false);
+	check_extension(leader);
+	check_key_collations(leader);
+	check_remains(leader);
+	if (has_schemas)
+		check_packages(leader);
+	if (has_schemas && is_new && !keep_rows)
+		check_schemas(leader);
+	check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
+	if (has_schemas && is_new)
+		begin_with_copy(leader, keep_rows, rows);
+	check_types(leader);
+}
+
+/* It makes no tables, so only what the copy of the log's state looks at has to fit.  What an earlier cluster has left would be taken for this one's. */
+void
+check_before_witness(PeerConnection *leader)
+{
+	if (peer_query(leader, "SELECT pg_catalog.to_regprocedure('quorum.request_witness(text, text, text)')", 0, NULL)->rows[0][0] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the cluster knows nothing of witnesses"),
+				 errdetail("The extension pg_quorum of the leader is older than this one."),
+				 errhint("Upgrade all nodes, and run ALTER EXTENSION pg_quorum UPDATE on each.")));
+	check_same_values(leader, "this node", false);
+	check_extension(leader);
+	refuse_remains();
+}

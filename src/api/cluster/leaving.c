@@ -1,0 +1,267 @@
+/*
+ * leaving.c
+ *	  quorum.leave_cluster(): a node becomes an ordinary instance again.
+ *
+ * Runs in a client backend of that node.  Must never take away a journal that the others may still need, nor leave tables that look replicated and
+ * are not.
+ *
+ * What it does, in order, and what an interruption leaves
+ *	 1. removes this node by the log, unless that was done: a removed node, or a member; call it again
+ *	 2. renames the folder with identity and journal, and deletes it if nobody may need it: a node without an identity whose tables are still
+ *		marked.  They cannot be written to; call it again, and it goes on with 3
+ *	 3. restarts the workers, which find no identity and wait for one
+ *	 4. drops the triggers, empties quorum.replicated_table, sets the position back, in the caller's transaction: all or nothing
+ *
+ * Locks: see membership.c; ACCESS EXCLUSIVE on each table that was replicated.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+#include <unistd.h>
+
+#include "access/xact.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/lmgr.h"
+#include "utils/timestamp.h"
+
+#include "api/cluster/membership.h"
+#include "api/cluster/removal.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/service_tables.h"
+#include "base/node/shmem.h"
+#include "base/util/internal_query.h"
+#include "ipc/position_ring.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "log/sequences/number_shares.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/conflicts.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define WORKER_TIMEOUT_MS 30000
+#define STATUS_INTERVAL_MS 50
+#define CALL_AGAIN "the node has left the cluster, but its tables are not ordinary yet; call quorum.leave_cluster() again"
+
+PG_FUNCTION_INFO_V1(quorum_leave_cluster);
+
+/* Step 2 is not undone by a rollback, so what is decided by the end of the transaction must not have to wait for the user. */
+static void
+refuse_transaction_block(void)
+{
+	if (IsTransactionBlock() || IsSubTransaction())
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("quorum.leave_cluster() cannot run inside a transaction block")));
+}
+
+/* ---- out of the log ---- */
+
+static bool
+is_only_member(const NodeIdentity *identity)
+{
+	NodeStatus	status;
+
+	shmem_get_status(&status);
+	return status.member_count == 1 && status.members[0].node_id == identity->node_id;
+}
+
+/* Returns whether the others surely need nothing of this node's journal, nor does who wants to know what was not applied here. */
+static bool
+leave_log(const NodeIdentity *identity)
+{
+	if (is_only_member(identity))
+		return turn_is_initialised() && turn_applied_index() == turn_chosen_index();
+	if (pg_atomic_read_u32(&QuorumShmem->removed) == 0)
+	{
+		if (!identity->is_witness)
+			gate_check_may_write();
+		return removal_carry_out(identity->node_id);
+	}
+	if (!removal_wait_until_known(identity->node_id))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node was removed, but it cannot be found out whether a majority of the others knows"),
+				 errdetail("Until they do, they may need the journal of this node."),
+				 errhint("Retry when they can be reached; if they are gone, use quorum.leave_cluster(force => true).")));
+	return pg_atomic_read_u32(&QuorumShmem->removed) != REMOVED_LEFT_BEHIND;
+}
+
+/* ---- files and workers ---- */
+
+/* An old copy of this very node may have left before. */
+static void
+choose_name_aside(const NodeIdentity *identity, const char *parent, char *aside)
+{
+	int			length = snprintf(aside, MAXPGPATH, "%s/pgsql_tmp_left_%016llX_%u", parent,
+								  (unsigned long long) identity->cluster_id, identity->node_id);
+
+	for (int i = 2; access(aside, F_OK) == 0; i++)
+		snprintf(aside + length, MAXPGPATH - length, "_%d", i);
+}
+
+/* From here on the instance has no identity.  The compactor may be about to put a file there. */
+static void
+rename_journal(const char *aside, const char *parent)
+{
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	if (rename(QUORUM_DIRECTORY, aside) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not rename file \"%s\" to \"%s\": %m", QUORUM_DIRECTORY, aside)));
+	pg_atomic_fetch_add_u64(&QuorumShmem->identity_generation, 1);
+	LWLockRelease(QuorumShmem->log_state_lock);
+	fsync_fname(parent, true);
+	shmem_wake_compactor();
+	shmem_wake_checker();
+}
+
+static void
+set_journal_aside(const NodeIdentity *identity, bool is_needed)
+{
+	char		aside[MAXPGPATH];
+	char		parent[MAXPGPATH];
+
+	strlcpy(parent, QUORUM_DIRECTORY, sizeof(parent));
+	get_parent_directory(parent);
+	choose_name_aside(identity, parent, aside);
+	rename_journal(aside, parent);
+	if (!is_needed && rmtree(aside, true))
+		return;
+	ereport(NOTICE,
+			(errmsg("identity and journal of the node are set aside in \"%s\"", aside),
+			 errhint("This node does not need them any more; delete the folder when you are sure that nobody misses what only this node had.")));
+}
+
+static int
+worker_pid(const int *pid)
+{
+	int			value;
+
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	value = *pid;
+	LWLockRelease(QuorumShmem->lock);
+	return value;
+}
+
+/* Ends a worker; the postmaster starts it again. */
+static void
+restart_worker(const int *pid)
+{
+	TimestampTz start = GetCurrentTimestamp();
+	int			old_pid = worker_pid(pid);
+
+	if (old_pid != 0)
+		(void) kill(old_pid, SIGTERM);
+	while (worker_pid(pid) == old_pid || worker_pid(pid) == 0)
+	{
+		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), WORKER_TIMEOUT_MS))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("a worker of pg_quorum was not started again within %d seconds", WORKER_TIMEOUT_MS / 1000),
+					 errhint("See the server log, and call quorum.leave_cluster() again.")));
+		wait_for_change(STATUS_INTERVAL_MS, CALL_AGAIN);
+	}
+}
+
+/* The consensus worker first: it forgets who this node is, and the apply worker then waits until there is somebody again. */
+static void
+restart_workers(void)
+{
+	restart_worker(&QuorumShmem->consensus_pid);
+	restart_worker(&QuorumShmem->apply_pid);
+	turn_forget();
+	conflicts_forget();
+}
+
+/* ---- tables ---- */
+
+static void
+forget_table(Oid relid)
+{
+	const ReplicatedTable *table;
+
+	LockRelationOid(relid, AccessExclusiveLock);
+	table = replicated_table_by_relid(relid);
+	if (table == NULL)
+		return;
+	replicated_table_forget_locally(table->table_id);
+	number_shares_end(relid);
+}
+
+/* Schemas first: what changes their tables would be for all nodes. */
+static void
+forget_tables(void)
+{
+	if (replicated_schemas_exist())
+	{
+		internal_query_run("DELETE FROM quorum.replicated_schema");
+		replicated_schemas_invalidate();
+	}
+	replicated_tables_visit(forget_table);
+	internal_query_run("DELETE FROM quorum.table_health");
+	internal_query_run("DELETE FROM quorum.check_result");
+	internal_query_run("DELETE FROM quorum.table_check");
+	internal_query_run("UPDATE quorum.position SET applied_index = 0 WHERE applied_index <> 0");
+	position_ring_forget(0);
+}
+
+/* The cluster's locks and queues go on without this node: here they would be handed out once more. */
+static void
+empty_service_tables(void)
+{
+	for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
+		internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
+}
+
+/* Nobody else has them.  Locks end with their cluster.  Messages stay in their order; but places in its log say nothing in the next one, which begins at 1. */
+static void
+end_service_tables(void)
+{
+	internal_query_run("DELETE FROM quorum.lease");
+	internal_query_run("DELETE FROM quorum.lease_keeper");
+	internal_query_run("UPDATE quorum.message SET sent = sent - (SELECT max(sent) FROM quorum.message), renewed = renewed - renewed");
+}
+
+Datum
+quorum_leave_cluster(PG_FUNCTION_ARGS)
+{
+	bool		force = PG_GETARG_BOOL(0);
+	bool		others_go_on = false;
+	NodeIdentity identity;
+
+	require_shared_state();
+	refuse_transaction_block();
+	shmem_get_identity(&identity);
+	if (identity.node_id == 0 && !database_has_remains())
+		require_membership(&identity);
+	writer_outlive_change();
+	lock_membership();
+	if (has_identity_file())
+	{
+		bool		is_needed;
+
+		require_membership(&identity);
+		others_go_on = !force && !is_only_member(&identity);
+		is_needed = force || !leave_log(&identity);
+		set_journal_aside(&identity, is_needed);
+	}
+	if (identity.node_id != 0)
+		restart_workers();
+	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
+	forget_tables();
+	if (OidIsValid(service_table_relid(SERVICE_LEASE)))
+	{
+		if (others_go_on)
+			empty_service_tables();
+		else
+			end_service_tables();
+	}
+	ereport(NOTICE,
+			(errmsg("this instance belongs to no cluster any more"),
+			 errdetail("Its tables keep their rows and are ordinary tables.")));
+	PG_RETURN_VOID();
+}

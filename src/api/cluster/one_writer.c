@@ -1,0 +1,239 @@
+/*
+ * one_writer.c
+ *	  quorum.set_writes(), and what clients, poolers and probes ask: is_writer(), is_ready(), connection_string().
+ *
+ * Runs in client backends.  Who writes is a property of the cluster, in its configuration: the leader proposes the change, whichever node is asked.  The health
+ * functions must never wait for anything.
+ *
+ * Locks: see membership.c; QuorumShmem->lock shortly.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "lib/stringinfo.h"
+#include "utils/builtins.h"
+#include "utils/timestamp.h"
+
+#include "api/cluster/leadership.h"
+#include "api/cluster/membership.h"
+#include "api/cluster/one_writer.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/util/conninfo.h"
+#include "ipc/office.h"
+#include "ipc/turn.h"
+#include "transaction/capture/capture.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define CHANGE_TIMEOUT_MS 20000
+#define ASK_AGAIN_MS 500
+#define STATUS_INTERVAL_MS 20
+#define CHANGE_GOES_ON "the leader was asked to change who takes writes, and may still do so"
+
+PG_FUNCTION_INFO_V1(quorum_set_writes);
+PG_FUNCTION_INFO_V1(quorum_request_writes);
+PG_FUNCTION_INFO_V1(quorum_is_writer);
+PG_FUNCTION_INFO_V1(quorum_is_ready);
+PG_FUNCTION_INFO_V1(quorum_connection_string);
+
+/* ---- the change ---- */
+
+WritesMode
+writes_mode_of(const char *text)
+{
+	if (strcmp(text, "any") == 0)
+		return WRITES_ANY;
+	if (strcmp(text, "leader") == 0)
+		return WRITES_LEADER;
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("writes cannot be \"%s\"", text),
+			 errhint("\"leader\": one node at a time takes writes, as one server does. \"any\": each node does.")));
+}
+
+const char *
+writes_mode_name(WritesMode writes)
+{
+	return writes == WRITES_LEADER ? "leader" : "any";
+}
+
+static void
+request_writes_here(uint32 writes)
+{
+	MemberChange change = {.kind = MEMBER_SET_WRITES, .writes = (WritesMode) writes};
+
+	require_leadership();
+	gate_check_may_write();
+	if (log_format_in_force() < LOG_FORMAT_ONE_WRITER)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a member of the cluster runs a build that knows nothing of one writer"),
+				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), LOG_FORMAT_ONE_WRITER),
+				 errhint("Upgrade all nodes; the format is raised by itself then.")));
+	(void) gate_propose_member_change(&change);
+}
+
+Datum
+quorum_request_writes(PG_FUNCTION_ARGS)
+{
+	NodeIdentity identity;
+
+	require_membership(&identity);
+	if (PG_GETARG_INT32(0) != WRITES_ANY && PG_GETARG_INT32(0) != WRITES_LEADER)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("no such way to write: %d", PG_GETARG_INT32(0))));
+	request_writes_here((uint32) PG_GETARG_INT32(0));
+	PG_RETURN_VOID();
+}
+
+/* In force, and if there is to be one writer, there is one. */
+static bool
+is_in_force(WritesMode writes)
+{
+	return pg_atomic_read_u32(&OfficeShmem->writes) == (uint32) writes &&
+		(writes == WRITES_ANY || pg_atomic_read_u32(&OfficeShmem->is_settled) != 0);
+}
+
+void
+one_writer_set(WritesMode writes)
+{
+	TimestampTz start = GetCurrentTimestamp();
+	TimestampTz next_question = start;
+	ErrorData  *why_not = NULL;
+
+	while (!is_in_force(writes))
+	{
+		TimestampTz now = GetCurrentTimestamp();
+
+		if (TimestampDifferenceExceeds(start, now, CHANGE_TIMEOUT_MS))
+		{
+			if (why_not != NULL)
+				ReThrowError(why_not);
+			ereport(ERROR,
+					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+					 errmsg("the change is not in force on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
+					 errhint("It may still come. See quorum.status, and call the function again.")));
+		}
+		if (now >= next_question && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
+		{
+			(void) leader_try(request_writes_here, "SELECT quorum.request_writes($1)", (uint32) writes, &why_not);
+			next_question = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), ASK_AGAIN_MS);
+			continue;
+		}
+		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);
+	}
+}
+
+Datum
+quorum_set_writes(PG_FUNCTION_ARGS)
+{
+	WritesMode	writes = writes_mode_of(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	NodeIdentity identity;
+
+	require_membership(&identity);
+	gate_check_may_write();
+	writer_outlive_change();
+	one_writer_set(writes);
+	PG_RETURN_VOID();
+}
+
+/* ---- health ---- */
+
+Datum
+quorum_is_writer(PG_FUNCTION_ARGS)
+{
+	if (QuorumShmem == NULL)
+		PG_RETURN_BOOL(false);
+	PG_RETURN_BOOL(pg_atomic_read_u32(&QuorumShmem->may_write) != 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 &&
+				   (pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER || pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE));
+}
+
+Datum
+quorum_is_ready(PG_FUNCTION_ARGS)
+{
+	NodeStatus *status;
+
+	if (QuorumShmem == NULL)
+		PG_RETURN_BOOL(false);
+	status = palloc(sizeof(NodeStatus));
+	shmem_get_status(status);
+	PG_RETURN_BOOL(status->has_quorum && !shmem_is_witness() && turn_is_initialised() && !turn_is_suspended() &&
+				   pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0 && pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 &&
+				   pg_atomic_read_u32(&QuorumShmem->removed) == 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0);
+}
+
+/* ---- how to connect ---- */
+
+/* Clients have no business with a witness. */
+static void
+leave_witnesses_out(NodeStatus *status)
+{
+	int			kept = 0;
+
+	for (int i = 0; i < status->member_count; i++)
+		if (!status->members[i].is_witness)
+			status->members[kept++] = status->members[i];
+	status->member_count = kept;
+}
+
+static char *
+libpq_string(const NodeStatus *status)
+{
+	StringInfoData hosts;
+	StringInfoData ports;
+
+	initStringInfo(&hosts);
+	initStringInfo(&ports);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		char	   *host;
+		char	   *port;
+
+		conninfo_get_address(status->members[i].conninfo, &host, &port);
+		appendStringInfo(&hosts, "%s%s", i > 0 ? "," : "", host);
+		appendStringInfo(&ports, "%s%s", i > 0 ? "," : "", port);
+	}
+	return psprintf("host=%s port=%s dbname=%s target_session_attrs=read-write connect_timeout=2 tcp_user_timeout=2000 keepalives_idle=2 keepalives_interval=1",
+					hosts.data, ports.data, quorum_database);
+}
+
+static char *
+jdbc_string(const NodeStatus *status)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	appendStringInfoString(&text, "jdbc:postgresql://");
+	for (int i = 0; i < status->member_count; i++)
+	{
+		char	   *host;
+		char	   *port;
+
+		conninfo_get_address(status->members[i].conninfo, &host, &port);
+		appendStringInfo(&text, strchr(host, ':') != NULL ? "%s[%s]:%s" : "%s%s:%s", i > 0 ? "," : "", host, port);
+	}
+	appendStringInfo(&text, "/%s?targetServerType=primary&hostRecheckSeconds=0&connectTimeout=2", quorum_database);
+	return text.data;
+}
+
+Datum
+quorum_connection_string(PG_FUNCTION_ARGS)
+{
+	char	   *format = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+
+	require_membership(&identity);
+	shmem_get_status(status);
+	leave_witnesses_out(status);
+	if (strcmp(format, "libpq") == 0)
+		PG_RETURN_TEXT_P(cstring_to_text(libpq_string(status)));
+	if (strcmp(format, "jdbc") == 0)
+		PG_RETURN_TEXT_P(cstring_to_text(jdbc_string(status)));
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("no such format of a connection string: \"%s\"", format),
+			 errhint("There are \"libpq\", which most drivers take, and \"jdbc\".")));
+}

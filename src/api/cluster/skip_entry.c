@@ -1,0 +1,251 @@
+/*
+ * skip_entry.c
+ *	  quorum.skip_entry(): the way past an entry of the log that cannot be applied.
+ *
+ * Runs in a client backend of a node that stands still at it.  Must work while reads and writes are refused, on all nodes if need be.  Must never let an entry be skipped
+ * that this node could apply, nor without saying what is lost.
+ *
+ * A majority agrees on it, as on everything else in the log.  Nodes that stand at the entry pass it; those that have applied it keep its effect, and differ until their
+ * tables are repaired.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/timestamp.h"
+#include "utils/tuplestore.h"
+
+#include "api/cluster/membership.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+#include "log/entries/writeset.h"
+#include "log/rows/writeset_row.h"
+#include "transaction/remote/node_check.h"
+
+PG_FUNCTION_INFO_V1(quorum_skip_entry);
+
+#define SKIP_FORMAT 3			/* of the log, that knows such entries */
+#define SKIP_TIMEOUT_MS 60000
+#define STATUS_INTERVAL_MS 100
+#define ASK_INTERVAL_MS 5000
+#define MAX_TABLES 1000
+#define RESULT_COLUMNS 5
+
+/* ---- what is lost ---- */
+
+typedef struct LostRows
+{
+	uint64		table_id;
+	int64		inserted;
+	int64		updated;
+	int64		deleted;
+	bool		is_other;		/* something else than rows: a table that was to be made, say */
+} LostRows;
+
+typedef struct Loss
+{
+	LostRows	tables[MAX_TABLES];
+	int			count;
+	int64		rows;
+} Loss;
+
+static LostRows *
+lost_of_table(Loss *loss, uint64 table_id)
+{
+	for (int i = 0; i < loss->count; i++)
+		if (loss->tables[i].table_id == table_id)
+			return &loss->tables[i];
+	if (loss->count == MAX_TABLES)
+		return &loss->tables[MAX_TABLES - 1];
+	memset(&loss->tables[loss->count], 0, sizeof(LostRows));
+	loss->tables[loss->count].table_id = table_id;
+	return &loss->tables[loss->count++];
+}
+
+/* False: what follows cannot be read past. */
+static bool
+add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint64 table_id)
+{
+	switch (operation)
+	{
+		case WRITESET_INSERT:
+			writeset_skip_row(reader);
+			lost_of_table(loss, table_id)->inserted++;
+			break;
+		case WRITESET_UPDATE:
+			writeset_skip_row(reader);
+			writeset_skip_row(reader);
+			lost_of_table(loss, table_id)->updated++;
+			break;
+		case WRITESET_DELETE:
+			writeset_skip_row(reader);
+			lost_of_table(loss, table_id)->deleted++;
+			break;
+		case WRITESET_SEQUENCE:
+			(void) writeset_read_u16(reader);
+			(void) writeset_read_u64(reader);
+			return true;
+		case WRITESET_TOKEN_OWNER:
+			(void) writeset_read_u64(reader);
+			return true;
+		case WRITESET_NOTIFICATION:
+			(void) writeset_read_text(reader);
+			(void) writeset_read_text(reader);
+			return true;
+		default:
+			lost_of_table(loss, table_id)->is_other = true;
+			return false;
+	}
+	loss->rows++;
+	return true;
+}
+
+static void
+read_loss(Loss *loss, const LogItem *item)
+{
+	WriteSetReader reader;
+	WriteSetOperation operation;
+	uint64		table_id;
+
+	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
+	while (writeset_read_operation(&reader, &operation, &table_id))
+		if (!add_change(loss, &reader, operation, table_id))
+			return;
+}
+
+/* NULL: it is not here. */
+static char *
+name_of_table(uint64 table_id)
+{
+	const ReplicatedTable *table = replicated_table_by_id(table_id);
+	char	   *name = table != NULL ? get_rel_name(table->relid) : NULL;
+
+	return name != NULL ? quote_qualified_identifier(get_namespace_name(get_rel_namespace(table->relid)), name) : NULL;
+}
+
+static char *
+describe_loss(const Loss *loss)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	for (int i = 0; i < loss->count; i++)
+	{
+		const LostRows *lost = &loss->tables[i];
+		char	   *name = name_of_table(lost->table_id);
+
+		appendStringInfo(&text, "%s%s: ", i > 0 ? "; " : "", name != NULL ? name : psprintf("table number " UINT64_FORMAT, lost->table_id));
+		if (lost->is_other)
+			appendStringInfoString(&text, "a change of the table itself");
+		else
+			appendStringInfo(&text, INT64_FORMAT " rows inserted, " INT64_FORMAT " updated, " INT64_FORMAT " deleted", lost->inserted, lost->updated,
+							 lost->deleted);
+	}
+	return text.data;
+}
+
+static void
+put_result(ReturnSetInfo *result, const Loss *loss)
+{
+	for (int i = 0; i < loss->count; i++)
+	{
+		const LostRows *lost = &loss->tables[i];
+		char	   *name = name_of_table(lost->table_id);
+		Datum		values[RESULT_COLUMNS];
+		bool		nulls[RESULT_COLUMNS] = {false};
+
+		values[0] = Int64GetDatum((int64) lost->table_id);
+		values[1] = name != NULL ? CStringGetTextDatum(name) : (Datum) 0;
+		nulls[1] = name == NULL;
+		values[2] = Int64GetDatum(lost->inserted);
+		values[3] = Int64GetDatum(lost->updated);
+		values[4] = Int64GetDatum(lost->deleted);
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	}
+}
+
+/* ---- the call ---- */
+
+/* Only the one that this node stands at, and cannot apply. */
+static void
+check_entry(uint64 index, LogItem *item)
+{
+	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node does not stand still at an entry of the log"),
+				 errhint("Call it on a node whose last_error in quorum.status names the entry.")));
+	if (index != turn_applied_index() + 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("this node does not stand still at log index " UINT64_FORMAT, index),
+				 errdetail("It stands at " UINT64_FORMAT ".", turn_applied_index() + 1)));
+	if (log_format_in_force() < SKIP_FORMAT)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the format of the log knows no entries that are skipped"),
+				 errhint("Upgrade all nodes; see log_format in quorum.status.")));
+	chosen_log_read_item(index, item);
+}
+
+static void
+skip_and_wait(uint64 index)
+{
+	TimestampTz start = GetCurrentTimestamp();
+	TimestampTz asked_at = 0;
+
+	while (turn_applied_index() < index)
+	{
+		TimestampTz now = GetCurrentTimestamp();
+
+		if (TimestampDifferenceExceeds(start, now, SKIP_TIMEOUT_MS))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("log index " UINT64_FORMAT " was not skipped within %d seconds", index, SKIP_TIMEOUT_MS / 1000),
+					 errdetail("A majority of the voters has to agree."),
+					 errhint("See quorum.nodes, and call it again when they can be reached.")));
+		if (TimestampDifferenceExceeds(asked_at, now, ASK_INTERVAL_MS))
+		{
+			pg_atomic_write_u64(&QuorumShmem->skip_request, index);
+			shmem_wake_consensus();
+			asked_at = now;
+		}
+		shmem_wake_apply();
+		wait_for_change(STATUS_INTERVAL_MS, "the entry may still be skipped");
+	}
+}
+
+Datum
+quorum_skip_entry(PG_FUNCTION_ARGS)
+{
+	uint64		index = (uint64) PG_GETARG_INT64(0);
+	Loss	   *loss = palloc0(sizeof(Loss));
+	NodeIdentity identity;
+	LogItem		item;
+
+	require_membership(&identity);
+	check_entry(index, &item);
+	read_loss(loss, &item);
+	if (!PG_GETARG_BOOL(1))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("to skip log index " UINT64_FORMAT " is to lose what a client was told to be committed", index),
+				 errdetail("%s.", describe_loss(loss)),
+				 errhint("Put the cause right if you can: see last_error in quorum.status. If not: SELECT * FROM quorum.skip_entry(" UINT64_FORMAT
+						 ", accept_data_loss => true).", index)));
+	InitMaterializedSRF(fcinfo, 0);
+	put_result((ReturnSetInfo *) fcinfo->resultinfo, loss);
+	skip_and_wait(index);
+	ereport(NOTICE,
+			(errmsg("log index " UINT64_FORMAT " takes no effect on nodes that had not applied it", index),
+			 errhint("Call quorum.verify() for its tables: a node that has its effect differs, and can be repaired.")));
+	return (Datum) 0;
+}

@@ -1,0 +1,478 @@
+/*
+ * replicate_schema.c
+ *	  quorum.replicate_schema() and quorum.replicate_database(), and back.
+ *
+ * The database stands under an empty name, with InvalidOid for all of its schemas.
+ *
+ * Runs in a client backend, of the writer if there is one.  Must never let anything slip between what is there and what comes: nobody changes the schema, or rows in it, from before it is
+ * read to the end of the transaction.
+ *
+ * The other nodes run the script of pg_dump, get the rows of each table as those that quorum.replicate() copies, and the places of sequences.  All of it is one
+ * transaction: an interruption leaves nothing.
+ *
+ * Locks: SHARE ROW EXCLUSIVE of quorum.replicated_schema, and of each table.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "commands/dbcommands.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "api/replicate/table_copy.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/util/internal_query.h"
+#include "log/sequences/named_sequences.h"
+#include "log/sequences/number_shares.h"
+#include "replica/schema/cluster_locks.h"
+#include "replica/schema/column_order.h"
+#include "replica/schema/ddl_locks.h"
+#include "replica/schema/ddl_record.h"
+#include "replica/schema/ddl_targets.h"
+#include "replica/schema/ddl_wait.h"
+#include "replica/schema/schema_dump.h"
+#include "replica/schema/schema_tables.h"
+#include "transaction/capture/capture.h"
+#include "transaction/remote/catalog_difference.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define SCHEMA_FORMAT 3			/* of the log, that knows statements */
+
+PG_FUNCTION_INFO_V1(quorum_replicate_schema);
+PG_FUNCTION_INFO_V1(quorum_unreplicate_schema);
+PG_FUNCTION_INFO_V1(quorum_replicate_database);
+PG_FUNCTION_INFO_V1(quorum_unreplicate_database);
+
+/* ---- queries ---- */
+
+/* For queries whose $1 is the schema, or 0 for all that a replicated database has. */
+#define IS_WANTED(column) \
+	"(" column " = $1 OR ($1 = 0 AND " column " IN (SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname NOT IN ('quorum', 'information_schema'))))"
+
+static List *
+query_texts(const char *sql, Oid schema)
+{
+	Oid			type = OIDOID;
+	Datum		value = ObjectIdGetDatum(schema);
+
+	return internal_query_texts(sql, 1, &type, &value);
+}
+
+static Oid
+to_oid(const ListCell *cell)
+{
+	return (Oid) strtoul(lfirst(cell), NULL, 10);
+}
+
+/* ---- checks ---- */
+
+static void
+check_writer(void)
+{
+	NodeIdentity identity;
+
+	require_membership(&identity);
+	gate_check_may_write();
+	writer_check();
+	if (log_format_in_force() < SCHEMA_FORMAT)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("schemas are replicated only when all members run this release")));
+	cluster_locks_take(NIL);
+}
+
+static Oid
+find_schema(const char *name, bool is_replicated)
+{
+	Oid			schema = get_namespace_oid(name, false);
+
+	if (IsCatalogNamespace(schema) || IsToastNamespace(schema) || isAnyTempNamespace(schema) || strcmp(name, "information_schema") == 0 || strcmp(name, "quorum") == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
+				 errmsg("schema \"%s\" cannot be replicated", name),
+				 errdetail("It belongs to the server, or to the extension.")));
+	if (schema_is_replicated(schema) != is_replicated)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg(is_replicated ? "schema \"%s\" is not replicated" : "schema \"%s\" is already replicated", name)));
+	return schema;
+}
+
+static void
+check_no_single_tables(Oid schema)
+{
+	List	   *tables = query_texts("SELECT c.oid::regclass FROM quorum.replicated_table AS r JOIN pg_class AS c ON c.oid = r.relation WHERE " IS_WANTED("c.relnamespace") " LIMIT 1", schema);
+
+	if (tables != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table %s is replicated by itself", (char *) linitial(tables)),
+				 errhint("Call quorum.unreplicate() for it, drop its copies on the other nodes, and call this function again.")));
+}
+
+static void
+check_member(const MemberState *member, const char *schema_name)
+{
+	char	   *why_not = NULL;
+	PeerConnection *peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
+	PeerResult *answer;
+
+	if (peer == NULL)
+	{
+		ereport(NOTICE,
+				(errmsg("node \"%s\" cannot be reached and gets the schema when it is back", member->node_name),
+				 errdetail_internal("%s", why_not)));
+		return;
+	}
+	answer = peer_query(peer, schema_contents_query, 1, &schema_name);
+	peer_close(peer);
+	if (answer->rows[0][0] != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 schema_name[0] == '\0' ? errmsg("the database of node \"%s\" is not empty", member->node_name) :
+				 errmsg("schema \"%s\" of node \"%s\" is not empty", schema_name, member->node_name),
+				 errdetail("It has, among others: %s.", answer->rows[0][0]),
+				 errhint("Drop that there; it gets all that is here.")));
+}
+
+static void
+check_members(const char *schema_name)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness)
+			check_member(&status->members[i], schema_name);
+	pfree(status);
+}
+
+/* Rows of such a partition would stay on this node.  The other way round the child depends on its parent, see below. */
+static void
+check_children(Oid schema, const char *name)
+{
+	List	   *children = query_texts("SELECT c.oid::regclass FROM pg_inherits AS i JOIN pg_class AS p ON p.oid = i.inhparent JOIN pg_class AS c ON c.oid = i.inhrelid"
+									   " JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE p.relnamespace = $1 AND c.relnamespace <> $1 AND c.relpersistence <> 't'"
+									   " AND n.nspname NOT IN (SELECT schema_name FROM quorum.replicated_schema) LIMIT 1", schema);
+
+	if (children != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("table \"%s\" belongs to one of schema \"%s\", and is in a schema that is not replicated", (char *) linitial(children), name),
+				 errhint("Move it there by ALTER TABLE … SET SCHEMA, and call this function again.")));
+}
+
+/* Everything in the schema, and what belongs to that: constraints, defaults, rules, triggers. */
+static const char objects_query[] =
+	"WITH RECURSIVE object(classid, objid) AS (SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND " IS_WANTED("refobjid")
+	" UNION SELECT d.classid, d.objid FROM object AS o JOIN pg_depend AS d ON d.refclassid = o.classid AND d.refobjid = o.objid AND d.deptype IN ('a', 'i'))"
+	" SELECT classid::oid, objid FROM object AS o WHERE NOT EXISTS (SELECT FROM pg_depend AS e WHERE e.classid = o.classid AND e.objid = o.objid AND e.deptype = 'e')";
+
+static void
+check_objects(Oid schema)
+{
+	List	   *numbers = query_texts(objects_query, schema);
+	List	   *objects = NIL;
+
+	for (int i = 0; i < list_length(numbers); i += 2)
+	{
+		ObjectAddress *object = palloc(sizeof(ObjectAddress));
+
+		ObjectAddressSet(*object, to_oid(list_nth_cell(numbers, i)), to_oid(list_nth_cell(numbers, i + 1)));
+		objects = lappend(objects, object);
+	}
+	(void) ddl_check_dependencies(objects);
+}
+
+/* ---- what the others get ---- */
+
+static void
+run_query(void *argument)
+{
+	internal_query_run(argument);
+}
+
+static List *
+lock_tables(Oid schema)
+{
+	List	   *tables = NIL;
+	ListCell   *cell;
+
+	foreach(cell, query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'r' ORDER BY oid", schema))
+	{
+		Relation	relation = try_table_open(to_oid(cell), ShareRowExclusiveLock);
+
+		if (relation == NULL)
+			continue;
+		table_close(relation, NoLock);
+		if (schema_table_has_rows(to_oid(cell)))
+			tables = lappend_oid(tables, to_oid(cell));
+	}
+	return tables;
+}
+
+static DdlTable *
+make_table(Oid relid, uint32 own_node_id)
+{
+	DdlTable   *table = palloc(sizeof(DdlTable));
+
+	table->table_id = replicated_table_draw_id(own_node_id);
+	table->schema_name = get_namespace_name(get_rel_namespace(relid));
+	table->table_name = get_rel_name(relid);
+	return table;
+}
+
+static void
+put_schema(const SchemaRecord *record)
+{
+	StringInfoData bytes;
+
+	initStringInfo(&bytes);
+	schema_record_put(&bytes, record);
+	capture_add_at(capture_place(), bytes.data, bytes.len);
+	ddl_wait_at_commit();
+	pfree(bytes.data);
+}
+
+typedef struct TableToCopy
+{
+	Oid			relid;
+	uint64		table_id;
+	uint32		own_node_id;
+	uint64		row_count;
+} TableToCopy;
+
+static void
+copy_table(void *argument)
+{
+	TableToCopy *table = argument;
+	Relation	relation = table_open(table->relid, ShareRowExclusiveLock);
+
+	table->row_count = table_copy_capture_rows(relation, table->table_id);
+	table_close(relation, NoLock);
+	replicated_table_note_copying(table->relid, table->table_id, table->own_node_id, true);
+	table_copy_activate(table->relid, table->table_id, table->row_count);
+}
+
+static void
+put_sequences(Oid schema)
+{
+	ListCell   *cell;
+
+	foreach(cell, query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'S'", schema))
+	{
+		StringInfoData bytes;
+
+		initStringInfo(&bytes);
+		if (named_sequence_put(&bytes, to_oid(cell)))
+			capture_add_rows(bytes.data, bytes.len);
+		pfree(bytes.data);
+	}
+}
+
+/* pg_dump leaves them empty. */
+static void
+put_views(Oid schema)
+{
+	List	   *views = query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
+									" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_roles AS r ON r.oid = c.relowner"
+									" WHERE " IS_WANTED("c.relnamespace") " AND c.relkind = 'm' AND c.relispopulated ORDER BY c.oid", schema);
+
+	for (int i = 0; i < list_length(views); i += 3)
+	{
+		DdlRecord	record = {.statement = list_nth(views, i), .role = list_nth(views, i + 1), .effects = ""};
+		StringInfoData bytes;
+
+		record.session_role = record.role;
+		record.role_is_superuser = ((char *) list_nth(views, i + 2))[0] == 't';
+		record.transaction_start = GetCurrentTransactionStartTimestamp();
+		record.statement_start = GetCurrentStatementStartTimestamp();
+		initStringInfo(&bytes);
+		ddl_record_put(&bytes, &record);
+		capture_add_rows(bytes.data, bytes.len);
+		pfree(bytes.data);
+	}
+}
+
+static void
+copy_schema(Oid schema, SchemaRecord *record, List *relids)
+{
+	NodeIdentity identity;
+	uint64		row_count = 0;
+	ListCell   *cell;
+
+	shmem_get_identity(&identity);
+	foreach(cell, relids)
+		record->tables = lappend(record->tables, make_table(lfirst_oid(cell), identity.node_id));
+	capture_begin_table();
+	put_schema(record);
+	foreach(cell, relids)
+	{
+		DdlTable   *table = list_nth(record->tables, foreach_current_index(cell));
+		TableToCopy copy = {lfirst_oid(cell), table->table_id, identity.node_id, 0};
+
+		schema_do_own_work(copy_table, &copy);
+		row_count += copy.row_count;
+	}
+	put_sequences(schema);
+	put_views(schema);
+	ereport(NOTICE,
+			(record->schema_name[0] == '\0' ? errmsg("the database is replicated from the commit of this transaction on") :
+			 errmsg("schema \"%s\" is replicated from the commit of this transaction on", record->schema_name),
+			 errdetail("%d tables with " UINT64_FORMAT " rows were copied.", list_length(relids), row_count)));
+}
+
+/* They would run on the other nodes, too, where what they do has come by the log. */
+static void
+check_event_triggers(void)
+{
+	List	   *triggers = internal_query_texts("SELECT evtname FROM pg_event_trigger WHERE evtenabled IN ('A', 'R') LIMIT 1", 0, NULL, NULL);
+
+	if (triggers != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("event trigger \"%s\" would fire on all nodes", (char *) linitial(triggers)),
+				 errhint("Run ALTER EVENT TRIGGER %s ENABLE, and call this function again.", quote_identifier(linitial(triggers)))));
+}
+
+/* Whoever takes CONNECT from PUBLIC does so on all nodes, and must not part them from each other by that. */
+static void
+let_members_connect(void)
+{
+	schema_do_own_work(run_query, psprintf("GRANT CONNECT ON DATABASE %s TO quorum_peer, quorum_admin", quote_identifier(get_database_name(MyDatabaseId))));
+}
+
+static void
+begin_replication(char *name)
+{
+	SchemaRecord record = {.begins = true, .schema_name = name};
+	bool		is_database = name[0] == '\0';
+	Oid			schema = InvalidOid;
+
+	if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("a schema must begin to be replicated before the transaction changes anything"),
+				 errdetail("pg_dump reads the schema, and sees only what is committed.")));
+	check_writer();
+	(void) replicated_schemas_lock(ShareRowExclusiveLock);
+	if (!is_database)
+		schema = find_schema(name, false);
+	else if (replicated_schemas_exist())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg(database_is_replicated() ? "the database is already replicated" : "some schemas of the database are already replicated"),
+				 errhint("Schemas: call quorum.unreplicate_schema() for them, drop their copies on the other nodes, and call this function again.")));
+	check_no_single_tables(schema);
+	check_members(name);
+	(void) lock_tables(schema);
+	if (is_database)
+		let_members_connect();
+	record.script = psprintf("%s\n%s", schema_dump(name), column_order_statements(name));
+	record.ordinary_roles = query_texts("SELECT rolname FROM pg_roles WHERE NOT rolsuper AND $1 IS NOT NULL", schema);
+	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
+	replicated_schemas_invalidate();
+	check_objects(schema);
+	if (is_database)
+		check_event_triggers();
+	else
+		check_children(schema, name);
+	copy_schema(schema, &record, lock_tables(schema));
+}
+
+Datum
+quorum_replicate_schema(PG_FUNCTION_ARGS)
+{
+	begin_replication(pstrdup(NameStr(*PG_GETARG_NAME(0))));
+	PG_RETURN_VOID();
+}
+
+Datum
+quorum_replicate_database(PG_FUNCTION_ARGS)
+{
+	begin_replication(pstrdup(""));
+	PG_RETURN_VOID();
+}
+
+/* ---- and back ---- */
+
+static void
+forget_table(void *argument)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(*(Oid *) argument);
+	uint64		table_id = table->table_id;
+	StringInfoData control;
+
+	initStringInfo(&control);
+	writeset_put_table_forget(&control, table_id);
+	replicated_table_forget_locally(table_id);
+	number_shares_end(*(Oid *) argument);
+	capture_add_control(control.data, control.len, table_id, *(Oid *) argument);
+	pfree(control.data);
+}
+
+static void
+end_replication(char *name, Oid schema)
+{
+	SchemaRecord record = {.begins = false, .schema_name = name, .script = ""};
+	ListCell   *cell;
+
+	cluster_locks_take(ddl_table_locks_of_schema(schema, ShareRowExclusiveLock));
+	foreach(cell, lock_tables(schema))
+	{
+		Oid			relid = lfirst_oid(cell);
+
+		if (replicated_table_by_relid(relid) != NULL)
+			schema_do_own_work(forget_table, &relid);
+	}
+	put_schema(&record);
+	schema_do_own_work(run_query, psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
+	replicated_schemas_invalidate();
+}
+
+Datum
+quorum_unreplicate_schema(PG_FUNCTION_ARGS)
+{
+	char	   *name = pstrdup(NameStr(*PG_GETARG_NAME(0)));
+	Oid			schema;
+
+	check_writer();
+	(void) replicated_schemas_lock(ShareRowExclusiveLock);
+	schema = find_schema(name, true);
+	if (database_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("schema \"%s\" is replicated with the database", name),
+				 errhint("Call quorum.unreplicate_database() to end that for all schemas.")));
+	end_replication(name, schema);
+	PG_RETURN_VOID();
+}
+
+Datum
+quorum_unreplicate_database(PG_FUNCTION_ARGS)
+{
+	check_writer();
+	(void) replicated_schemas_lock(ShareRowExclusiveLock);
+	if (!database_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the database is not replicated")));
+	end_replication(pstrdup(""), InvalidOid);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,312 @@
+/*
+ * table_incoming.c
+ *	  Can this node take a table that another node replicates?
+ *
+ * Runs in client backends: of a joining node, and of any member that quorum.replicate() asks through quorum.check_replicate().  Must never
+ * change anything for good: the definition that is tried out is rolled back.
+ *
+ * What is found here keeps a node from standing still later, when the same comes to it by the log.  What the table needs stays as it is until the caller's transaction
+ * ends.  Somebody may still make a table of its name; that is moved out of the way then.
+ *
+ * Locks: ACCESS SHARE on a table of that name; ACCESS EXCLUSIVE while it is compared with the definition, for which it does not wait long; what the definition
+ * takes, until it is rolled back.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/relation.h"
+#include "access/tableam.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "api/replicate/table_check.h"
+#include "api/replicate/table_needs.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/shmem.h"
+#include "base/util/attempt.h"
+#include "base/util/internal_identity.h"
+#include "base/util/internal_query.h"
+#include "replica/tables/defined_table.h"
+#include "replica/tables/table_definition.h"
+#include "transaction/remote/node_check.h"
+
+#define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
+
+PG_FUNCTION_INFO_V1(quorum_check_replicate);
+
+/* Straight from the heap: row-level security and missing privileges must not make it look empty. */
+static bool
+holds_rows(Relation relation)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	TupleTableSlot *slot = table_slot_create(relation, NULL);
+	bool		found = table_scan_getnextslot(scan, ForwardScanDirection, slot);
+
+	ExecDropSingleTupleTableSlot(slot);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	return found;
+}
+
+/* A copy that was begun and not finished is replaced when it begins again; not so on the node that it was made from. */
+static bool
+is_unfinished_copy(const ReplicatedTable *table)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != identity.node_id;
+}
+
+/* The same for a table that is there already. */
+static char *
+existing_unfit_reason(Relation relation, const char *shape, bool *has_rows)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(RelationGetRelid(relation));
+	char	   *found;
+
+	if (relation->rd_rel->relkind != RELKIND_RELATION || relation->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
+		return pstrdup("Something of that name exists there and is not an ordinary table.");
+	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE)
+		return pstrdup("A table of that name is replicated there already.");
+	if (table != NULL && is_unfinished_copy(table))
+		return NULL;
+	found = table_shape(RelationGetRelid(relation));
+	if (found == NULL || !same_shape(shape, found))
+		return psprintf("It exists there with another shape. %s", first_difference(shape, found ? found : ""));
+	if (table == NULL && table_unshared_property(relation) != NULL)
+		return pstrdup(table_unshared_property(relation));
+	if (!holds_rows(relation))
+		return NULL;
+	if (has_rows == NULL)
+		return pstrdup("It exists there with rows.");
+	*has_rows = true;
+	return NULL;
+}
+
+static Oid
+find_table(const char *schema_name, const char *table_name)
+{
+	Oid			schema_id = get_namespace_oid(schema_name, true);
+
+	return OidIsValid(schema_id) ? get_relname_relid(table_name, schema_id) : InvalidOid;
+}
+
+char *
+table_unfit_reason(const char *schema_name, const char *table_name, const char *shape, bool *has_rows)
+{
+	Oid			relation_id = find_table(schema_name, table_name);
+	Relation	relation = OidIsValid(relation_id) ? try_relation_open(relation_id, AccessShareLock) : NULL;
+	char	   *reason;
+
+	if (relation == NULL)
+		return NULL;
+	reason = existing_unfit_reason(relation, shape, has_rows);
+	relation_close(relation, AccessShareLock);
+	return reason;
+}
+
+bool
+table_exists(const char *schema_name, const char *table_name)
+{
+	return OidIsValid(find_table(schema_name, table_name));
+}
+
+/* A copy that was begun, and is to be made anew, is of that definition. */
+static char *
+difference_as_superuser(Oid relation_id, const char *definition)
+{
+	InternalIdentity saved;
+	char	   *difference;
+
+	if (replicated_table_by_relid(relation_id) != NULL)
+		return NULL;
+	internal_query_run("SET LOCAL lock_timeout = '" LOCK_PATIENCE "'");
+	internal_identity_assume(&saved);
+	difference = defined_table_difference(relation_id, definition);
+	internal_identity_restore(&saved);
+	return difference;
+}
+
+char *
+table_differs_reason(const char *schema_name, const char *table_name, const char *definition)
+{
+	Attempt		attempt;
+	char	   *volatile reason = NULL;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		Oid			relation_id = find_table(schema_name, table_name);
+		char	   *difference = defined_table_wrong_owner(relation_id, definition);
+
+		if (difference != NULL)
+			reason = psprintf("It exists there. %s", difference);
+		else if ((difference = difference_as_superuser(relation_id, definition)) != NULL)
+			reason = psprintf("It exists there with other constraints. %s", difference);
+		attempt_take_back(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		reason = error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ?
+			pstrdup("It exists there with another definition, and is in use, so that the two cannot be compared.") :
+			psprintf("It exists there, and cannot be compared with its definition: %s.", error->message);
+	}
+	PG_END_TRY();
+	return reason;
+}
+
+/* Only what makes that table is run, and none of it with more rights than its owner has. */
+static void
+run_definition(const IncomingTable *table)
+{
+	InternalIdentity saved;
+
+	internal_identity_assume(&saved);
+	table_definition_run(table->definition, table->schema_name, table->table_name);
+	internal_identity_restore(&saved);
+}
+
+/* Makes the table; returns why it could not be made, or is not what it should be: then it is not there. */
+static char *
+make_table(const IncomingTable *table)
+{
+	Attempt		attempt;
+	char	   *volatile reason = NULL;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		char	   *made;
+
+		run_definition(table);
+		made = table_shape(get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, false)));
+		if (made == NULL || !same_shape(table->shape, made))
+			reason = psprintf("Its definition gives another shape there. %s", first_difference(table->shape, made ? made : ""));
+		if (reason == NULL)
+			attempt_keep(&attempt);
+		else
+			attempt_take_back(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		reason = psprintf("It cannot be created there: %s.", error->message);
+	}
+	PG_END_TRY();
+	return reason;
+}
+
+/* Those that a foreign key refers to come first, whatever the order in the list; so it is gone through until no more can be made. */
+static char *
+make_tables(List *tables, const IncomingTable **which)
+{
+	List	   *left = list_copy(tables);
+	char	   *reason = NULL;
+
+	while (left != NIL)
+	{
+		List	   *failed = NIL;
+		ListCell   *cell;
+
+		foreach(cell, left)
+		{
+			char	   *why_not = make_table(lfirst(cell));
+
+			if (why_not == NULL)
+				continue;
+			if (failed == NIL)
+			{
+				reason = why_not;
+				*which = lfirst(cell);
+			}
+			failed = lappend(failed, lfirst(cell));
+		}
+		if (list_length(failed) == list_length(left))
+			return reason;
+		left = failed;
+	}
+	return NULL;
+}
+
+char *
+tables_unmakeable_reason(List *tables, const IncomingTable **which)
+{
+	Attempt		attempt;
+	char	   *reason;
+
+	if (tables == NIL)
+		return NULL;
+	attempt_begin(&attempt);
+	reason = make_tables(tables, which);	/* an error that gets out of it takes back all of the transaction */
+	attempt_take_back(&attempt);
+	return reason;
+}
+
+/* Makes it, and takes it back. */
+static char *
+try_definition(const IncomingTable *table, char **needs)
+{
+	Attempt		attempt;
+	char	   *reason;
+
+	attempt_begin(&attempt);
+	reason = make_table(table);
+	if (reason == NULL)
+		*needs = table_needs(find_table(table->schema_name, table->table_name));
+	attempt_take_back(&attempt);
+	return reason;
+}
+
+static char *
+unfit_reason(const IncomingTable *table, char **needs)
+{
+	char	   *reason = table_unfit_reason(table->schema_name, table->table_name, table->shape, NULL);
+
+	if (reason != NULL)
+		return reason;
+	if (!table_exists(table->schema_name, table->table_name))
+		return try_definition(table, needs);
+	*needs = table_needs(find_table(table->schema_name, table->table_name));
+	return table_differs_reason(table->schema_name, table->table_name, table->definition);
+}
+
+Datum
+quorum_check_replicate(PG_FUNCTION_ARGS)
+{
+	IncomingTable table;
+	char	   *needs = NULL;
+	char	   *reason;
+
+	require_shared_state();
+	for (int i = 0; i < 4; i++)
+		if (PG_ARGISNULL(i))
+			ereport(ERROR,
+					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+					 errmsg("arguments of quorum.check_replicate() must not be null")));
+	table.schema_name = NameStr(*PG_GETARG_NAME(0));
+	table.table_name = NameStr(*PG_GETARG_NAME(1));
+	table.shape = text_to_cstring(PG_GETARG_TEXT_PP(2));
+	table.definition = text_to_cstring(PG_GETARG_TEXT_PP(3));
+
+	/* Whoever is changing some of what it needs is waited for, and may have changed it: then the second answer is the right one, and says what is missing. */
+	reason = unfit_reason(&table, &needs);
+	table_needs_hold(needs);
+	if (reason == NULL ? needs != NULL : !table_exists(table.schema_name, table.table_name))
+		reason = unfit_reason(&table, &needs);
+	if (reason == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(reason));
+}

@@ -1,0 +1,79 @@
+/*
+ * table_needs.c
+ *	  Lists and locks what a table's definition names.  See the header.
+ *
+ * The server itself locks nothing of it: CREATE TABLE and DROP TYPE at the same moment leave a table without its type.
+ *
+ * Must never lock a replicated table, for which the apply worker could have to wait.  It has no need to: such a table is changed by the log alone.
+ *
+ * Locks: on types SHARE, which new labels of an enum wait for; on relations and all else ACCESS SHARE.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "storage/lmgr.h"
+
+#include "api/replicate/table_needs.h"
+#include "base/util/internal_query.h"
+
+/*
+ * part: the table, and what was made for it.  need: what these refer to, and what that is made of in turn, as an array type is of its elements and a composite type of its
+ * columns.  On most of what came with the server nothing depends by name: it stays anyhow.
+ */
+static const char needs_query[] =
+	"WITH RECURSIVE part(class, id) AS ("
+	"SELECT 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid, $1 "
+	"UNION SELECT d.classid, d.objid FROM part JOIN pg_catalog.pg_depend AS d ON d.refclassid = class AND d.refobjid = id WHERE d.deptype IN ('a', 'i')"
+	"), need(class, id) AS ("
+	"SELECT d.refclassid, d.refobjid FROM part JOIN pg_catalog.pg_depend AS d ON d.classid = class AND d.objid = id "
+	"UNION SELECT other.class, other.id FROM need, LATERAL ("
+	"SELECT d.refclassid, d.refobjid FROM pg_catalog.pg_depend AS d WHERE d.classid = need.class AND d.objid = need.id "
+	"UNION ALL SELECT d.classid, d.objid FROM pg_catalog.pg_depend AS d WHERE d.refclassid = need.class AND d.refobjid = need.id AND d.deptype = 'i'"
+	") AS other(class, id) "
+	"WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = need.id AND need.class = 'pg_catalog.pg_class'::pg_catalog.regclass)"
+	"), role(class, id) AS ("
+	"SELECT d.refclassid, d.refobjid FROM part JOIN pg_catalog.pg_shdepend AS d ON d.classid = class AND d.objid = id "
+	"JOIN pg_catalog.pg_database AS b ON b.oid = d.dbid AND b.datname = pg_catalog.current_database() WHERE d.deptype = 'r'"
+	") "
+	"SELECT pg_catalog.string_agg(pg_catalog.format('%s %s', class, id), ' ' ORDER BY class, id) FROM (SELECT * FROM need UNION SELECT * FROM role EXCEPT SELECT * FROM part) AS held "
+	"WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = id AND class = 'pg_catalog.pg_class'::pg_catalog.regclass)";
+
+char *
+table_needs(Oid relid)
+{
+	Oid			type = OIDOID;
+	Datum		value = ObjectIdGetDatum(relid);
+
+	return internal_query_value(needs_query, 1, &type, &value);
+}
+
+static void
+hold(Oid class, Oid id)
+{
+	switch (class)
+	{
+		case RelationRelationId:
+			LockRelationOid(id, AccessShareLock);
+			break;
+		case AuthIdRelationId:
+			LockSharedObject(class, id, 0, AccessShareLock);
+			break;
+		default:
+			LockDatabaseObject(class, id, 0, class == TypeRelationId ? ShareLock : AccessShareLock);
+	}
+}
+
+void
+table_needs_hold(const char *needs)
+{
+	char	   *rest = (char *) needs;
+
+	while (rest != NULL && *rest != '\0')
+	{
+		Oid			class = (Oid) strtoul(rest, &rest, 10);
+
+		hold(class, (Oid) strtoul(rest, &rest, 10));
+	}
+}

@@ -1,0 +1,561 @@
+/*
+ * keeper.c
+ *	  The process that looks after the coordination services of one node; see the header.
+ *
+ * Processes: client backends (ask for it), the keeper itself, which writes as a client does.
+ *
+ * Locks: those of its transactions.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "port/atomics.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/shmem.h"
+#include "storage/spin.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "api/services/keeper.h"
+#include "base/catalog/service_tables.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/wait_events.h"
+#include "ipc/lease_clock.h"
+#include "ipc/position.h"
+#include "ipc/turn.h"
+#include "log/entries/piece.h"
+#include "transaction/reads/read_barrier.h"
+#include "transaction/remote/peer_query.h"
+#include "transaction/sessions/may_write.h"
+
+#define READY_PATIENCE_MS 30000
+#define FORMAT_PATIENCE_MS 5000	/* a new cluster raises it within a second */
+#define START_PATIENCE_MS 3000
+#define SHOW_PATIENCE_MS 5000
+#define POLL_MS 20
+#define RETRY_MS 250
+#define RENEWAL_MS 1000
+#define FRESH_MS 2500			/* so old a renewal lets a session take a lock: the next one comes before KEEPER_LIFE_MS */
+#define LONGEST_STEP_MS 1500	/* of its work while sessions' locks are to be kept */
+#define LOST_MS 3000			/* without a renewal; one more step ends before KEEPER_LIFE_MS */
+#define AGAIN_MS 100
+#define SWEEP_MS 60000
+#define IDLE_LIFE_MS (10 * 60 * 1000)
+#define ENDED_LOOKS 10			/* a session that ends is seen for some milliseconds after it has said so */
+#define ENDED_LOOK_MS 40
+
+typedef struct Keeper
+{
+	slock_t		mutex;			/* for the latch */
+	Latch	   *latch;			/* NULL: it does not run */
+	pg_atomic_uint64 started_at_ms;	/* when it was asked for; monotonic clock */
+	pg_atomic_uint64 used_at_ms;	/* the services were used */
+	pg_atomic_uint32 is_preparing;	/* 1: the tables are being replicated, or are on their way to the others */
+	pg_atomic_uint32 sessions_wanted;	/* 1: a session is about to take a lock for its life */
+	pg_atomic_uint64 renewed_at_ms; /* when the keeper began to say so in the log, the last time that it was agreed on; 0: never */
+	pg_atomic_uint32 sessions_ended;	/* counts them */
+	char		error[256];		/* why the tables are not replicated; by the keeper, read without a lock */
+} Keeper;
+
+static Keeper *shared = NULL;
+static bool session_is_watched = false;
+
+Size
+keeper_shmem_size(void)
+{
+	return MAXALIGN(sizeof(Keeper));
+}
+
+void
+keeper_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum keeper", keeper_shmem_size(), &found);
+	if (found)
+		return;
+	memset(shared, 0, sizeof(Keeper));
+	SpinLockInit(&shared->mutex);
+	pg_atomic_init_u64(&shared->started_at_ms, 0);
+	pg_atomic_init_u64(&shared->used_at_ms, 0);
+	pg_atomic_init_u32(&shared->is_preparing, 0);
+	pg_atomic_init_u32(&shared->sessions_wanted, 0);
+	pg_atomic_init_u64(&shared->renewed_at_ms, 0);
+	pg_atomic_init_u32(&shared->sessions_ended, 0);
+}
+
+static uint64
+now_ms(void)
+{
+	return (uint64) (monotonic_us() / 1000);
+}
+
+static uint64
+ms_since_renewal(void)
+{
+	return now_ms() - pg_atomic_read_u64(&shared->renewed_at_ms);
+}
+
+/* ---- client backends ---- */
+
+/* False: it does not run. */
+static bool
+wake(void)
+{
+	Latch	   *latch;
+
+	SpinLockAcquire(&shared->mutex);
+	latch = shared->latch;
+	SpinLockRelease(&shared->mutex);
+	if (latch != NULL)
+		SetLatch(latch);
+	return latch != NULL;
+}
+
+static bool
+runs(void)
+{
+	return *(Latch *volatile *) &shared->latch != NULL;
+}
+
+/* One that was asked for a moment ago may be on its way.  False: there is no place for it. */
+static bool
+start(void)
+{
+	uint64		asked_at = pg_atomic_read_u64(&shared->started_at_ms);
+	BackgroundWorker worker;
+
+	if (runs() || (asked_at != 0 && now_ms() - asked_at < START_PATIENCE_MS) ||
+		!pg_atomic_compare_exchange_u64(&shared->started_at_ms, &asked_at, now_ms()))
+		return true;
+	pg_atomic_write_u64(&shared->used_at_ms, now_ms());
+	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);	/* it is not started again once it has ended by itself */
+	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+		return true;
+	pg_atomic_write_u64(&shared->started_at_ms, 0);
+	return false;
+}
+
+static void
+require_start(void)
+{
+	if (!start())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+				 errmsg("the process that keeps locks and queues could not be started"),
+				 errdetail("All %d background workers are in use.", max_worker_processes),
+				 errhint("Raise max_worker_processes, and restart the server.")));
+}
+
+static void
+wait_a_moment(void)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS, quorum_wait(WAIT_KEEPER_MAIN));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+static void
+check_log_format(int64 began_us)
+{
+	if (log_format_in_force() >= LOG_FORMAT_PIECES || ms_since(began_us) < FORMAT_PATIENCE_MS)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("locks, queues and settings need log format %d; the cluster's is %d", LOG_FORMAT_PIECES, log_format_in_force()),
+			 errhint("Upgrade all members, or remove those that are gone: then the format is raised by itself.")));
+}
+
+static bool
+are_ready(void)
+{
+	return service_tables_are_ready() && pg_atomic_read_u32(&shared->is_preparing) == 0;
+}
+
+static void
+wait_until_ready(void)
+{
+	int64		began_us = monotonic_us();
+
+	while (!are_ready())
+	{
+		gate_check_may_write();
+		check_log_format(began_us);
+		require_start();
+		if (ms_since(began_us) > READY_PATIENCE_MS)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the tables of locks, queues and settings are not replicated yet"),
+					 shared->error[0] != '\0' ? errdetail_internal("%s", shared->error) : errdetail("They are made at the first use, which is still under way."),
+					 errhint("Retry.")));
+		wait_a_moment();
+		AcceptInvalidationMessages();
+	}
+}
+
+void
+services_note_use(void)
+{
+	pg_atomic_write_u64(&shared->used_at_ms, now_ms());
+	if (!runs())
+		(void) start();
+}
+
+/* Once the tables are there the keeper is missed by nobody for a while, so it does not matter if there is no room for it. */
+void
+services_require_ready(void)
+{
+	if (!are_ready())
+		wait_until_ready();
+	services_note_use();
+}
+
+static void
+tell_end(int code, Datum argument)
+{
+	pg_atomic_fetch_add_u32(&shared->sessions_ended, 1);
+	(void) wake();
+}
+
+/* The keeper may have found no locks just before, and stopped to keep any. */
+void
+keeper_note_lock(void)
+{
+	pg_atomic_write_u32(&shared->sessions_wanted, 1);
+	(void) wake();
+}
+
+void
+keeper_watch_session(void)
+{
+	int64		began_us = monotonic_us();
+
+	if (!session_is_watched)
+		on_shmem_exit(tell_end, (Datum) 0);
+	session_is_watched = true;
+	while (ms_since_renewal() >= FRESH_MS)
+	{
+		gate_check_may_write();
+		require_start();
+		keeper_note_lock();
+		if (ms_since(began_us) > READY_PATIENCE_MS)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("no process looks after locks that last as long as a session"),
+					 errhint("Retry; the server log says more.")));
+		wait_a_moment();
+	}
+}
+
+/* ---- the keeper ---- */
+
+static bool try_to(void (*action) (void), int longest_ms);
+
+static int	kept_sessions = 0;		/* locks of them, by the last look */
+static bool look_failed = false;
+static int	swept = 0;				/* rows, by the last sweep */
+
+/* Who waits is told; the server log says it once.  That another node was quicker is no error. */
+static void
+note_error(const ErrorData *error)
+{
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK && strncmp(shared->error, error->message, sizeof(shared->error) - 1) != 0)
+		ereport(LOG,
+				(errcode(error->sqlerrcode),
+				 errmsg("locks, queues and settings: %s", error->message),
+				 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+				 error->hint != NULL ? errhint("%s", error->hint) : 0));
+	strlcpy(shared->error, error->message, sizeof(shared->error));
+}
+
+/* The first column of the first row, an integer; 0: none. */
+static int
+run(const char *sql, int parameter_count, Oid *types, Datum *values)
+{
+	int			result = 0;
+	bool		is_null = true;
+	Datum		value = (Datum) 0;
+
+	if (SPI_connect() != SPI_OK_CONNECT)
+		elog(ERROR, "SPI_connect failed");
+	if (SPI_execute_with_args(sql, parameter_count, types, values, NULL, false, 1) < 0)
+		elog(ERROR, "statement failed: %s", sql);
+	if (SPI_processed == 1 && SPI_tuptable != NULL)
+		value = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null);
+	if (!is_null)
+		result = DatumGetInt32(value);
+	SPI_finish();
+	return result;
+}
+
+static void
+begin_transaction(void)
+{
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+}
+
+static void
+end_transaction(void)
+{
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/* All in one transaction, so that whoever finds one table finds all.  Another node's keeper may be at the same: then its tables come by the log. */
+static void
+replicate_tables(void)
+{
+	begin_transaction();
+	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_PIECES)
+	{
+		pg_atomic_write_u32(&shared->is_preparing, 1);
+		for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
+			(void) run(psprintf("SELECT 1 FROM quorum.replicate('quorum.%s')", service_table_names[i]), 0, NULL, NULL);
+	}
+	end_transaction();
+	shared->error[0] = '\0';
+}
+
+/*
+ * Whoever reads on a node that does not know yet that they are replicated would not wait for what was acknowledged.  So the first use ends when the members that can
+ * be reached know.
+ */
+static void
+show_others(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const char *parameters[1] = {psprintf(UINT64_FORMAT, position_last_committed())};
+
+	shmem_get_status(status);
+	begin_transaction();
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *member = &status->members[i];
+		char	   *why_not;
+		PeerConnection *peer = member->node_id != QuorumShmem->identity.node_id && member->reachable && !member->is_witness ?
+			peer_connect(member->conninfo, NULL, member->node_name, &why_not) : NULL;
+
+		if (peer == NULL)
+			continue;
+		peer_set_query_timeout(peer, SHOW_PATIENCE_MS);
+		(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, parameters);
+		peer_close(peer);
+	}
+	end_transaction();
+}
+
+static bool
+prepare(void)
+{
+	bool		is_done = try_to(replicate_tables, 0) && log_format_in_force() >= LOG_FORMAT_PIECES;
+
+	if (is_done && pg_atomic_read_u32(&shared->is_preparing) != 0)
+		(void) try_to(show_others, 0);
+	pg_atomic_write_u32(&shared->is_preparing, 0);
+	return is_done;
+}
+
+/* Frees the locks of sessions that have ended, and says now and then that the others' are kept. */
+static void
+keep_sessions(void)
+{
+	bool		is_wanted = pg_atomic_exchange_u32(&shared->sessions_wanted, 0) != 0;
+	bool		renews = is_wanted || ms_since_renewal() >= RENEWAL_MS;
+	uint64		began_ms = now_ms();
+	Oid			types[3] = {INT4OID, INT8OID, BOOLOID};
+	Datum		values[3];
+	uint64		read_index;
+
+	if (renews && !read_wait_for_quorum(READ_CHOSEN, &read_index))
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("no quorum: locks of sessions cannot be renewed")));
+	begin_transaction();
+	values[0] = Int32GetDatum((int32) QuorumShmem->identity.node_id);
+	values[1] = Int64GetDatum(renews ? (int64) turn_applied_index() + 1 : 0);
+	values[2] = BoolGetDatum(is_wanted);
+	kept_sessions = run("SELECT quorum.keep_sessions($1, $2, $3)", 3, types, values);
+	end_transaction();
+	if (renews && kept_sessions > 0)
+		pg_atomic_write_u64(&shared->renewed_at_ms, began_ms);
+}
+
+static void
+end_sessions(void)
+{
+	Oid			types[1] = {INT4OID};
+	Datum		values[1] = {Int32GetDatum((int32) QuorumShmem->identity.node_id)};
+	int			ended;
+
+	begin_transaction();
+	ended = run("SELECT count(pg_terminate_backend(l.pid))::int FROM quorum.lease AS l JOIN pg_stat_activity AS a ON a.pid = l.pid AND a.backend_start = l.session_start "
+				"WHERE l.node_id = $1 AND l.ttl_ms IS NULL AND l.server_start = pg_postmaster_start_time()", 1, types, values);
+	end_transaction();
+	kept_sessions = 0;
+	look_failed = false;
+	if (ended == 0)
+		return;
+	ereport(LOG,
+			(errmsg("sessions that hold locks for as long as they live were ended"),
+			 errdetail("Without a quorum their locks could not be kept, and other nodes take them to be free soon.")));
+}
+
+/* The clock notes where the log is: so it knows later how old tokens are, though nobody else asks it about them. */
+static void
+sweep(void)
+{
+	begin_transaction();
+	lease_clock_note(turn_applied_index());
+	swept = run("SELECT quorum.sweep_services(500)", 0, NULL, NULL);
+	end_transaction();
+}
+
+/* Returns whether it succeeded.  longest_ms: then it is cancelled; 0: never. */
+static bool
+try_to(void (*action) (void), int longest_ms)
+{
+	MemoryContext context = CurrentMemoryContext;
+	volatile bool succeeded = false;
+
+	PG_TRY();
+	{
+		if (longest_ms > 0)
+			enable_timeout_after(STATEMENT_TIMEOUT, longest_ms);
+		action();
+		succeeded = true;
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+
+		HOLD_INTERRUPTS();
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		AbortOutOfAnyTransaction();
+		FlushErrorState();
+		MemoryContextSwitchTo(context);
+		note_error(error);
+		RESUME_INTERRUPTS();
+	}
+	PG_END_TRY();
+	disable_timeout(STATEMENT_TIMEOUT, false);
+	QueryCancelPending = false; /* it may have come at the very end */
+	MemoryContextSwitchTo(context);
+	return succeeded;
+}
+
+static void
+publish(Latch *latch)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->latch = latch;
+	SpinLockRelease(&shared->mutex);
+}
+
+static void
+at_exit(int code, Datum argument)
+{
+	publish(NULL);
+	pg_atomic_write_u32(&shared->is_preparing, 0);
+	pg_atomic_write_u64(&shared->started_at_ms, 0);
+}
+
+/* What there is to do now; returns for how long nothing is. */
+static long
+one_turn(bool *is_ready, int *ended_looks, int64 *swept_us)
+{
+	static uint32 seen_ended = 0;
+	uint32		ended = pg_atomic_read_u32(&shared->sessions_ended);
+	bool		is_wanted = pg_atomic_read_u32(&shared->sessions_wanted) != 0;
+
+	if (!*is_ready)
+	{
+		*is_ready = prepare();
+		if (!*is_ready)
+			return RETRY_MS;
+		kept_sessions = 1;		/* an earlier life of the server may have left some */
+	}
+	if (ended != seen_ended)
+		*ended_looks = ENDED_LOOKS;
+	seen_ended = ended;
+	if (kept_sessions > 0 || is_wanted || look_failed)
+	{
+		look_failed = !try_to(keep_sessions, LONGEST_STEP_MS);
+		if (look_failed && ms_since_renewal() < LOST_MS)
+			return AGAIN_MS;
+		if (look_failed)
+			(void) try_to(end_sessions, LONGEST_STEP_MS);
+	}
+	if (ms_since(*swept_us) >= SWEEP_MS)
+	{
+		if (try_to(sweep, LONGEST_STEP_MS) && swept > 0)
+			return 0;			/* there is more, but locks of sessions come first */
+		*swept_us = monotonic_us();
+	}
+	if (*ended_looks > 0)
+	{
+		(*ended_looks)--;
+		return ENDED_LOOK_MS;
+	}
+	return kept_sessions > 0 || look_failed ? RENEWAL_MS / 2 : SWEEP_MS / 2;
+}
+
+void
+quorum_keeper_main(Datum argument)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum keeper", ALLOCSET_DEFAULT_SIZES);
+	uint64		generation = pg_atomic_read_u64(&QuorumShmem->identity_generation);
+	bool		is_ready = false;
+	int			ended_looks = 0;
+	int64		swept_us = 0;
+
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	if (runs())
+		proc_exit(0);			/* another one was asked for while this one was to be started again */
+	worker_connect();
+	SetConfigOption("quorum.commit_timeout", "2s", PGC_USERSET, PGC_S_OVERRIDE);	/* sessions whose locks can't be kept must hear of it in time */
+	before_shmem_exit(at_exit, (Datum) 0);
+	publish(MyLatch);
+
+	/* Until nobody has used the services for a while, or the node has left its cluster. */
+	while (pg_atomic_read_u64(&QuorumShmem->identity_generation) == generation &&
+		   (kept_sessions > 0 || now_ms() - pg_atomic_read_u64(&shared->used_at_ms) < IDLE_LIFE_MS))
+	{
+		long		pause_ms;
+
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(context);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
+		pause_ms = worker_report_statistics(one_turn(&is_ready, &ended_looks, &swept_us));
+		pgstat_report_activity(STATE_IDLE, NULL);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms, quorum_wait(WAIT_KEEPER_MAIN));
+	}
+}

@@ -1,0 +1,38 @@
+/*
+ * keeper.h
+ *	  The process that looks after the coordination services of one node: "quorum keeper".
+ *
+ * It is started when somebody uses the services, and ends when nobody has for a while, so a cluster that does not use them has neither the process nor the tables'
+ * traffic.  What it does:
+ *	 - With the first use in the cluster it replicates the services' tables.
+ *	 - It keeps the locks of this node's sessions (ttl NULL), and frees those of sessions that have ended.  If it can't keep them for want of a quorum, it ends the sessions before
+ *	   others take the locks to be free.
+ *	 - It deletes what has run out.
+ */
+#ifndef QUORUM_KEEPER_H
+#define QUORUM_KEEPER_H
+
+#include "postgres.h"
+
+#include "base/util/compat.h"
+
+#define KEEPER_LIFE_MS 5000		/* so long locks of sessions outlive the last word of their node */
+
+extern Size keeper_shmem_size(void);
+extern void keeper_shmem_startup(void);
+
+extern PGDLLEXPORT void quorum_keeper_main(Datum argument);
+
+/* Returns once the tables are replicated here; 55000 or 53000 says why they are not. */
+extern void services_require_ready(void);
+
+/* For who does not need them at once: that they be made, and looked after. */
+extern void services_note_use(void);
+
+/* This session is about to take a lock for as long as it lives: returns once somebody looks after it. */
+extern void keeper_watch_session(void);
+
+/* It has taken it. */
+extern void keeper_note_lock(void);
+
+#endif							/* QUORUM_KEEPER_H */

@@ -1,0 +1,151 @@
+/*
+ * names.c
+ *	  Names of locks, queues and settings, and who may use them; see the header.
+ *
+ * The functions in PL/pgSQL run as the extension's owner, so whose rights count is the outer role: that of the session, or of SET ROLE.  It is nobody's where the server runs code of
+ * a table's owner in the session of somebody else, or in a process of its own: for ANALYZE, say, or an index while the log is applied.
+ *
+ * Locks: those of base/catalog/name_rules.c.
+ */
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/timestamp.h"
+
+#include "api/services/keeper.h"
+#include "api/services/names.h"
+#include "base/catalog/name_rules.h"
+#include "base/node/shmem.h"
+#include "ipc/lease_clock.h"
+#include "ipc/turn.h"
+#include "transaction/sessions/may_write.h"
+
+#define LONGEST_MS (100000.0 * DAYS_PER_YEAR * SECS_PER_DAY * 1000.0)	/* the view of locks shows it as an interval, in microseconds */
+
+PG_FUNCTION_INFO_V1(quorum_use_name);
+PG_FUNCTION_INFO_V1(quorum_use_services);
+PG_FUNCTION_INFO_V1(quorum_may_use_name);
+PG_FUNCTION_INFO_V1(quorum_place);
+PG_FUNCTION_INFO_V1(quorum_place_age);
+
+void
+service_report_null(const char *argument)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+			 errmsg("%s cannot be NULL", argument)));
+}
+
+static void
+check_name(const char *name, const char *what)
+{
+	if (name[0] == '\0' || strlen(name) > SERVICE_NAME_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the name of a %s has 1 to %d bytes", what, SERVICE_NAME_MAX),
+				 errdetail("This one has %zu.", strlen(name))));
+}
+
+static bool
+may_use_name(List *rules, const char *name)
+{
+	if (InSecurityRestrictedOperation())
+		return !name_is_reserved(rules, name);
+	return name_may_be_used(rules, name, GetOuterUserId());
+}
+
+void
+service_use_name(const char *name, const char *what)
+{
+	check_name(name, what);
+	services_require_ready();
+	if (!may_use_name(name_rules_read(), name))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied for %s \"%s\"", what, name),
+				 errhint("An administrator can allow it: see quorum.reserve_names().")));
+}
+
+int64
+service_interval_or_zero_ms(Datum datum, const char *argument)
+{
+	const Interval *interval = DatumGetIntervalP(datum);
+
+	return interval->month == 0 && interval->day == 0 && interval->time == 0 ? 0 : service_interval_ms(datum, argument);
+}
+
+int64
+service_interval_ms(Datum datum, const char *argument)
+{
+	const Interval *interval = DatumGetIntervalP(datum);
+	double		ms = ((double) interval->month * DAYS_PER_MONTH + interval->day) * SECS_PER_DAY * 1000.0 + (double) interval->time / 1000.0;
+
+	if (ms < 1 || ms > LONGEST_MS)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("%s must be a positive interval of at most 100000 years", argument)));
+	return (int64) ms;
+}
+
+/* ---- for the functions in PL/pgSQL, and the views ---- */
+
+Datum
+quorum_use_name(PG_FUNCTION_ARGS)
+{
+	char	   *what = PG_ARGISNULL(1) ? "name" : text_to_cstring(PG_GETARG_TEXT_PP(1));
+
+	if (PG_ARGISNULL(0))
+		service_report_null(psprintf("the name of a %s", what));
+	service_use_name(text_to_cstring(PG_GETARG_TEXT_PP(0)), what);
+	PG_RETURN_DATUM(PG_GETARG_DATUM(0));
+}
+
+Datum
+quorum_use_services(PG_FUNCTION_ARGS)
+{
+	services_require_ready();
+	PG_RETURN_VOID();
+}
+
+/* Asked for each row of a view: the rules are read once for each statement. */
+Datum
+quorum_may_use_name(PG_FUNCTION_ARGS)
+{
+	typedef struct Rules
+	{
+		List	   *rules;
+	} Rules;
+	Rules	   *known = fcinfo->flinfo->fn_extra;
+
+	if (known == NULL)
+	{
+		if (shmem_is_witness())
+			gate_report_witness();
+		MemoryContext old_context = MemoryContextSwitchTo(fcinfo->flinfo->fn_mcxt);
+
+		known = palloc(sizeof(Rules));
+		known->rules = name_rules_read();
+		fcinfo->flinfo->fn_extra = known;
+		MemoryContextSwitchTo(old_context);
+	}
+	PG_RETURN_BOOL(known->rules == NIL || may_use_name(known->rules, text_to_cstring(PG_GETARG_TEXT_PP(0))));
+}
+
+/* The next one in the log, as far as this node has applied it. */
+Datum
+quorum_place(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64((int64) turn_applied_index() + 1);
+}
+
+Datum
+quorum_place_age(PG_FUNCTION_ARGS)
+{
+	Interval   *age = palloc0(sizeof(Interval));
+
+	age->time = lease_clock_age_ms((uint64) PG_GETARG_INT64(0)) * 1000;
+	PG_RETURN_INTERVAL_P(age);
+}

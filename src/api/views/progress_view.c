@@ -1,0 +1,133 @@
+/*
+ * progress_view.c
+ *	  quorum.progress: long work that is under way on this node, how fast it goes, and how long it may still take.
+ *
+ * Process: client backends.  Must never wait.  Locks: QuorumShmem->lock, shared, for a copy.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "utils/backend_status.h"
+#include "utils/lsyscache.h"
+#include "utils/timestamp.h"
+#include "utils/tuplestore.h"
+
+#include "api/views/view_row.h"
+#include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
+#include "base/util/compat.h"
+#include "base/util/progress.h"
+#include "transaction/remote/node_check.h"
+
+PG_FUNCTION_INFO_V1(quorum_node_progress);
+
+typedef struct Progress
+{
+	int			pid;
+	const char *command;
+	const char *phase;
+	const char *table_name;		/* NULL: none */
+	const char *unit;
+	int64		done;
+	int64		total;			/* 0: not known */
+	TimestampTz started_at;
+} Progress;
+
+static void
+put_progress(ReturnSetInfo *result, const Progress *progress)
+{
+	RowBuilder	row = {0};
+	int64		passed_us = Max(GetCurrentTimestamp() - progress->started_at, 1);
+	int64		left = progress->total - progress->done;
+
+	put(&row, Int32GetDatum(progress->pid));
+	put_text(&row, progress->command);
+	put_text(&row, progress->phase);
+	put_text(&row, progress->table_name);
+	put_uint64(&row, progress->done);
+	if (progress->total > 0)
+		put_uint64(&row, Max(progress->total, progress->done));
+	else
+		put_null(&row);
+	put_text(&row, progress->unit);
+	put(&row, Float8GetDatum((double) progress->done * 1000000 / (double) passed_us));
+	put_interval(&row, progress->done > 0 && left >= 0 ? (int64) ((double) left * (double) passed_us / (double) progress->done) : -1);
+	put_time(&row, progress->started_at);
+	tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+}
+
+/* False: it is at no such command. */
+static bool
+describe_command(LongCommand command, Progress *progress)
+{
+	switch (command)
+	{
+		case LONG_JOIN:
+			progress->command = "join_cluster";
+			progress->phase = "applying the log";
+			progress->unit = "entries";
+			return true;
+		case LONG_REPLICATE:
+			progress->command = "replicate";
+			progress->phase = "copying rows";
+			progress->unit = "rows";
+			return true;
+		case LONG_REPAIR:
+			progress->command = "repair";
+			progress->phase = "comparing rows";
+			progress->unit = "parts";
+			return true;
+	}
+	return false;
+}
+
+static void
+put_sessions(ReturnSetInfo *result)
+{
+	int			count = pgstat_fetch_stat_numbackends();
+
+	for (int i = 1; i <= count; i++)
+	{
+		const LocalPgBackendStatus *backend = pgstat_get_local_beentry_by_index(i);
+		const PgBackendStatus *status = backend != NULL ? &backend->backendStatus : NULL;
+		Progress	progress = {0};
+
+		if (status == NULL || !describe_command((LongCommand) status->st_progress_command, &progress))
+			continue;
+		progress.pid = status->st_procpid;
+		progress.table_name = get_rel_name(status->st_progress_command_target);
+		progress.done = status->st_progress_param[PROGRESS_DONE];
+		progress.total = status->st_progress_param[PROGRESS_TOTAL];
+		progress.started_at = status->st_progress_param[PROGRESS_STARTED];
+		put_progress(result, &progress);
+	}
+}
+
+/* Of the tables from another node, by the apply worker. */
+static void
+put_copy(ReturnSetInfo *result)
+{
+	SnapshotProgress copy;
+	Progress	progress = {.pid = QuorumShmem->apply_pid, .command = "copy of the tables", .unit = "bytes"};
+
+	shmem_get_snapshot_progress(&copy);
+	if (copy.phase == SNAPSHOT_NONE || copy.phase == SNAPSHOT_DONE)
+		return;
+	progress.phase = snapshot_phase_name(copy.phase);
+	progress.table_name = copy.table_name;
+	progress.done = (int64) copy.bytes_received;
+	progress.total = (int64) copy.bytes_estimated;
+	progress.started_at = copy.started_at;
+	put_progress(result, &progress);
+}
+
+Datum
+quorum_node_progress(PG_FUNCTION_ARGS)
+{
+	require_shared_state();
+	InitMaterializedSRF(fcinfo, 0);
+	put_sessions((ReturnSetInfo *) fcinfo->resultinfo);
+	put_copy((ReturnSetInfo *) fcinfo->resultinfo);
+	return (Datum) 0;
+}

@@ -1,0 +1,169 @@
+/*
+ * stats_view.c
+ *	  quorum.stats and quorum.peers: sums and counts since quorum.reset_stats(), or since the server was started.
+ *
+ * Process: client backends.  The counters go on for ever; what they were at the last reset is taken off when they are shown.  Locks: QuorumShmem->lock and those of known_nodes.h, shared or for a copy.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "utils/timestamp.h"
+#include "utils/tuplestore.h"
+
+#include "api/views/view_row.h"
+#include "base/node/shmem.h"
+#include "ipc/known_nodes.h"
+#include "transaction/remote/node_check.h"
+
+PG_FUNCTION_INFO_V1(quorum_node_counters);
+PG_FUNCTION_INFO_V1(quorum_node_counters_1_1);
+PG_FUNCTION_INFO_V1(quorum_node_peers);
+PG_FUNCTION_INFO_V1(quorum_reset_stats);
+
+static uint64
+counted(pg_atomic_uint64 *counter)
+{
+	size_t		place = counter - (pg_atomic_uint64 *) &QuorumShmem->counters;
+
+	return pg_atomic_read_u64(counter) - QuorumShmem->counters_at_reset[place];
+}
+
+/* Those that the consensus worker keeps begin anew with it. */
+static void
+list_status_counters(const NodeStatus *status, uint64 *numbers)
+{
+	numbers[0] = status->elections_started;
+	numbers[1] = status->ballots_won;
+	numbers[2] = status->frames_sent;
+	numbers[3] = status->frames_received;
+}
+
+static void
+put_milliseconds(RowBuilder *row, uint64 microseconds)
+{
+	put(row, Float8GetDatum((double) microseconds / 1000.0));
+}
+
+/* The columns of extension 1.0. */
+static void
+put_counters(RowBuilder *row)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	QuorumCounters *counters = &QuorumShmem->counters;
+	uint64		committed = counted(&counters->transactions_committed);
+	uint64		of_worker[STATUS_COUNTERS];
+
+	shmem_get_status(status);
+	list_status_counters(status, of_worker);
+	for (int i = 0; i < STATUS_COUNTERS; i++)
+		if (of_worker[i] >= QuorumShmem->status_at_reset[i])
+			of_worker[i] -= QuorumShmem->status_at_reset[i];
+
+	put_uint64(row, committed);
+	put_uint64(row, counted(&counters->transactions_rejected));
+	put_uint64(row, counted(&counters->transactions_refused));
+	put_uint64(row, counted(&counters->transactions_abandoned));
+	put_interval(row, committed > 0 ? (int64) (counted(&counters->commit_wait_us) / committed) : -1);
+	put_uint64(row, counted(&counters->payload_bytes_proposed));
+	put_uint64(row, counted(&counters->entries_applied));
+	put_uint64(row, counted(&counters->rows_applied));
+	put_uint64(row, counted(&counters->apply_transactions));
+	put_uint64(row, counted(&counters->blockers_aborted));
+	put_uint64(row, counted(&counters->linearizable_reads));
+	put_uint64(row, counted(&counters->read_rounds));
+	put_uint64(row, of_worker[0]);
+	put_uint64(row, of_worker[1]);
+	put_uint64(row, status->journal_bytes);
+	put_uint64(row, counted(&counters->journal_syncs));
+	put_uint64(row, of_worker[2]);
+	put_uint64(row, of_worker[3]);
+	put_uint64(row, pg_atomic_read_u64(&QuorumShmem->first_held_index));
+	put_uint64(row, pg_atomic_read_u64(&QuorumShmem->log_state_index));
+}
+
+Datum
+quorum_node_counters(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+
+	require_shared_state();
+	put_counters(&row);
+	return row_datum(fcinfo, &row);
+}
+
+Datum
+quorum_node_counters_1_1(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+	QuorumCounters *counters;
+	uint64		turn_wait_us;
+	uint64		commit_wait_us;
+
+	require_shared_state();
+	counters = &QuorumShmem->counters;
+	put_counters(&row);
+	turn_wait_us = counted(&counters->turn_wait_us);	/* before the sum that it is a part of */
+	commit_wait_us = counted(&counters->commit_wait_us);
+	put_milliseconds(&row, counted(&counters->queue_wait_us));
+	put_milliseconds(&row, commit_wait_us > turn_wait_us ? commit_wait_us - turn_wait_us : 0);
+	put_milliseconds(&row, turn_wait_us);
+	put_milliseconds(&row, counted(&counters->journal_sync_us));
+	put_time(&row, QuorumShmem->stats_reset);
+	return row_datum(fcinfo, &row);
+}
+
+/* ---- quorum.peers ---- */
+
+/* A server that was started anew counts from 0. */
+static uint64
+since(uint64 number, uint64 at_reset)
+{
+	return number >= at_reset ? number - at_reset : number;
+}
+
+Datum
+quorum_node_peers(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	KnownNode  *node = palloc(sizeof(KnownNode));
+
+	require_shared_state();
+	InitMaterializedSRF(fcinfo, 0);
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		RowBuilder	row = {0};
+
+		if (!known_nodes_find(status->members[i].node_id, node))
+			continue;
+		put_text(&row, status->members[i].node_name);
+		put_uint64(&row, node->round_trips);
+		put_milliseconds(&row, node->round_trips_us);
+		put_uint64(&row, since(node->report.journal_syncs, node->journal_syncs_at_reset));
+		put_milliseconds(&row, since(node->report.journal_syncs_us, node->journal_syncs_us_at_reset));
+		put_time(&row, QuorumShmem->stats_reset);
+		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+	}
+	return (Datum) 0;
+}
+
+/* ---- reset ---- */
+
+Datum
+quorum_reset_stats(PG_FUNCTION_ARGS)
+{
+	pg_atomic_uint64 *counters;
+
+	require_shared_state();
+	counters = (pg_atomic_uint64 *) &QuorumShmem->counters;
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	for (size_t i = 0; i < QUORUM_COUNTERS; i++)
+		QuorumShmem->counters_at_reset[i] = pg_atomic_read_u64(&counters[i]);
+	list_status_counters(&QuorumShmem->status, QuorumShmem->status_at_reset);
+	QuorumShmem->stats_reset = GetCurrentTimestamp();
+	LWLockRelease(QuorumShmem->lock);
+	known_nodes_reset_stats();
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,87 @@
+/*
+ * local_objects.c
+ *	  Objects that stay on this node; see the header.
+ *
+ * Locks: those on pg_seclabel.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_seclabel.h"
+#include "commands/seclabel.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/util/compat.h"
+
+#define LABEL "local"
+
+/* For scripts of pg_dump alone: what the other nodes have must not be taken for this node's own. */
+static void
+check_label(const ObjectAddress *object, const char *label)
+{
+	if (superuser() && label != NULL && strcmp(label, LABEL) == 0 &&
+		(IsBinaryUpgrade || object->classId != RelationRelationId || replicated_table_by_relid(object->objectId) == NULL))
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("pg_quorum sets its security labels itself"),
+			 errhint("What is created after SET quorum.ddl = 'local' stays on this node.")));
+}
+
+void
+local_objects_init(void)
+{
+	register_label_provider(LOCAL_OBJECT_PROVIDER, check_label);
+}
+
+bool
+object_is_local(Oid class_id, Oid object_id)
+{
+	ObjectAddress object = {class_id, object_id, 0};
+
+	return GetSecurityLabel(&object, LOCAL_OBJECT_PROVIDER) != NULL;
+}
+
+void
+object_make_local(Oid class_id, Oid object_id)
+{
+	ObjectAddress object = {class_id, object_id, 0};
+
+	SetSecurityLabel(&object, LOCAL_OBJECT_PROVIDER, LABEL);
+	CommandCounterIncrement();
+}
+
+List *
+local_schemas(void)
+{
+	Relation	catalog = table_open(SecLabelRelationId, AccessShareLock);
+	List	   *schemas = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_seclabel_classoid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(NamespaceRelationId));
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool		is_null;
+		Datum		provider = column_of_row(tuple, Anum_pg_seclabel_provider, RelationGetDescr(catalog), &is_null);
+
+		if (strcmp(TextDatumGetCString(provider), LOCAL_OBJECT_PROVIDER) == 0)
+			schemas = lappend_oid(schemas, ((const FormData_pg_seclabel *) GETSTRUCT(tuple))->objoid);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return schemas;
+}

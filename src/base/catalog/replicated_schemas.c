@@ -1,0 +1,206 @@
+/*
+ * replicated_schemas.c
+ *	  Which schemas are replicated as a whole; see the header.
+ *
+ * The list is short and changes rarely: it is read anew when the table, or the name of any schema, may have changed.
+ *
+ * Locks: AccessShareLock on quorum.replicated_schema while it is read.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "nodes/pg_list.h"
+#include "storage/lmgr.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/util/compat.h"
+#include "base/util/relcache_callbacks.h"
+
+#define NAME_ATTRIBUTE 1
+#define TURN_OBJECT 1			/* of quorum.replicated_schema: a lock of its own */
+
+static List *schemas = NIL;		/* Oid, in TopMemoryContext */
+static bool has_database = false;	/* then these are all but those */
+static List *own_schemas = NIL; /* Oid, in TopMemoryContext: of this node alone */
+static bool are_listed = false;
+static Oid	listed_relid = InvalidOid;	/* InvalidOid: there is no such table, so far */
+
+static Oid
+find_relation(void)
+{
+	Oid			schema = get_namespace_oid("quorum", true);
+
+	return OidIsValid(schema) ? get_relname_relid("replicated_schema", schema) : InvalidOid;
+}
+
+static void
+note_relation_change(Datum argument, Oid relid)
+{
+	if (relid == InvalidOid || !OidIsValid(listed_relid) || relid == listed_relid)
+		are_listed = false;
+}
+
+static void
+note_schema_change(Datum argument, int cache_id, uint32 hash)
+{
+	are_listed = false;
+}
+
+static void
+add_schema(Relation relation, HeapTuple tuple)
+{
+	bool		is_null;
+	Datum		name = column_of_row(tuple, NAME_ATTRIBUTE, RelationGetDescr(relation), &is_null);
+	Oid			schema = get_namespace_oid(NameStr(*DatumGetName(name)), true);
+	MemoryContext old_context;
+
+	has_database |= NameStr(*DatumGetName(name))[0] == '\0';
+	if (!OidIsValid(schema))
+		return;
+	old_context = MemoryContextSwitchTo(TopMemoryContext);
+	schemas = lappend_oid(schemas, schema);
+	MemoryContextSwitchTo(old_context);
+}
+
+static void
+read_list(void)
+{
+	Relation	relation = table_open(listed_relid, AccessShareLock);
+	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(listed_relid));	/* fresh, and not the transaction's own */
+	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	HeapTuple	tuple;
+
+	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+		add_schema(relation, tuple);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(relation, AccessShareLock);
+}
+
+static void
+read_own_schemas(void)
+{
+	List	   *found = local_schemas();
+	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
+
+	own_schemas = list_copy(found);
+	MemoryContextSwitchTo(old_context);
+}
+
+static void
+ensure_listed(void)
+{
+	static bool is_registered = false;
+
+	if (are_listed)
+		return;
+	if (!is_registered)
+	{
+		relcache_callback_add(note_relation_change);
+		CacheRegisterSyscacheCallback(NAMESPACEOID, note_schema_change, (Datum) 0);
+		is_registered = true;
+	}
+	list_free(schemas);
+	list_free(own_schemas);
+	schemas = own_schemas = NIL;
+	has_database = false;
+	are_listed = true;			/* an invalidation meanwhile makes it false again */
+	listed_relid = find_relation();
+	if (!OidIsValid(listed_relid))
+		return;
+	PG_TRY();
+	{
+		read_list();
+		if (has_database)
+			read_own_schemas();
+	}
+	PG_CATCH();
+	{
+		are_listed = false;
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+bool
+replicated_schemas_exist(void)
+{
+	ensure_listed();
+	return schemas != NIL || has_database;
+}
+
+bool
+database_is_replicated(void)
+{
+	ensure_listed();
+	return has_database;
+}
+
+/* Neither the server's, nor the extension's, nor a session's. */
+static bool
+is_of_users(Oid schema)
+{
+	return schema == PG_PUBLIC_NAMESPACE || (schema >= FirstNormalObjectId && schema != get_namespace_oid("quorum", true) && !isAnyTempNamespace(schema));
+}
+
+bool
+schema_is_replicated(Oid schema)
+{
+	ensure_listed();
+	return list_member_oid(schemas, schema) || (has_database && is_of_users(schema) && !list_member_oid(own_schemas, schema));
+}
+
+bool
+relation_has_replicated_schema(Oid relid)
+{
+	return replicated_schemas_exist() && schema_is_replicated(get_rel_namespace(relid)) && !object_is_local(RelationRelationId, relid);
+}
+
+bool
+replicated_schemas_lock(LOCKMODE mode)
+{
+	ensure_listed();
+	if (!OidIsValid(listed_relid))
+		return false;
+	LockRelationOid(listed_relid, mode);
+	return true;
+}
+
+void
+replicated_schemas_take_turn(LOCKMODE mode)
+{
+	ResourceOwner saved = CurrentResourceOwner;
+
+	ensure_listed();
+	if (!OidIsValid(listed_relid))
+		return;
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	LockDatabaseObject(RelationRelationId, listed_relid, TURN_OBJECT, mode);
+	CurrentResourceOwner = saved;
+}
+
+void
+replicated_schemas_invalidate(void)
+{
+	Oid			relid = find_relation();
+
+	if (OidIsValid(relid))
+		CacheInvalidateRelcacheByRelid(relid);
+	CommandCounterIncrement();
+	are_listed = false;
+}

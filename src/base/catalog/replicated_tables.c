@@ -1,0 +1,534 @@
+/*
+ * replicated_tables.c
+ *	  Which tables are replicated: a cache of quorum.replicated_table in each process, and the changes of that table.
+ *
+ * Process: client backends, the apply worker.  Must never be called outside a transaction.
+ *
+ * Invariants
+ *	 1. Each change of quorum.replicated_table sends a relcache invalidation for it, so that a process which has locked a table since
+ *		then knows whether it is replicated.
+ *	 2. The cache is thrown away as a whole: it is small, and changes are rare.
+ *
+ * Locks: AccessShareLock on quorum.replicated_table while loading.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_trigger.h"
+#include "commands/trigger.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/hsearch.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/util/compat.h"
+#include "base/util/internal_identity.h"
+#include "base/util/own_locks.h"
+#include "base/util/relcache_callbacks.h"
+
+#define TABLE_ID_ATTRIBUTE 1
+#define RELATION_ATTRIBUTE 2
+#define STATE_ATTRIBUTE 5
+#define ORIGIN_NODE_ATTRIBUTE 6
+#define ROW_COUNT_ATTRIBUTE 8
+#define HEALTH_TABLE_ID_ATTRIBUTE 1
+#define HEALTH_QUARANTINED_INDEX_ATTRIBUTE 4
+
+/* One entry per replicated table; two ways to find it. */
+typedef struct TableOfRelation
+{
+	Oid			relid;			/* hash key */
+	ReplicatedTable *table;
+} TableOfRelation;
+
+static HTAB *tables_by_id = NULL;
+static HTAB *tables_by_relid = NULL;
+static MemoryContext cache_context = NULL;
+static bool cache_is_valid = false;
+static bool any_exists = false;
+static bool any_is_quarantined = false;
+static Oid	latest_relid = InvalidOid;	/* asked for last, and most likely the next time */
+static const ReplicatedTable *latest_table = NULL;
+static Oid	catalog_relid = InvalidOid; /* InvalidOid: not known, so every invalidation may be of it */
+
+/* ---- cache ---- */
+
+static Oid
+find_table_of_ours(const char *name)
+{
+	Oid			schema = get_namespace_oid("quorum", true);
+
+	return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
+}
+
+static Oid
+find_catalog(void)
+{
+	return find_table_of_ours("replicated_table");
+}
+
+static void
+note_invalidation(Datum argument, Oid relid)
+{
+	if (relid == InvalidOid || catalog_relid == InvalidOid || relid == catalog_relid)
+		cache_is_valid = false;
+}
+
+static void
+forget_latest(void)
+{
+	latest_relid = InvalidOid;
+	latest_table = NULL;
+}
+
+static void
+create_cache(void)
+{
+	HASHCTL		control;
+
+	relcache_callback_add(note_invalidation);
+	if (cache_context == NULL)
+		cache_context = AllocSetContextCreate(CacheMemoryContext, "pg_quorum replicated tables", ALLOCSET_SMALL_SIZES);
+	else
+		MemoryContextReset(cache_context);
+
+	any_exists = false;
+	forget_latest();
+	control.hcxt = cache_context;
+	control.keysize = sizeof(uint64);
+	control.entrysize = sizeof(ReplicatedTable);
+	tables_by_id = hash_create("pg_quorum tables by number", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	control.keysize = sizeof(Oid);
+	control.entrysize = sizeof(TableOfRelation);
+	tables_by_relid = hash_create("pg_quorum tables by oid", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+}
+
+static void
+add_to_cache(Relation catalog, HeapTuple tuple)
+{
+	TupleDesc	descriptor = RelationGetDescr(catalog);
+	bool		is_null;
+	uint64		table_id = (uint64) DatumGetInt64(column_of_row(tuple, TABLE_ID_ATTRIBUTE, descriptor, &is_null));
+	ReplicatedTable *table = hash_search(tables_by_id, &table_id, HASH_ENTER, NULL);
+	TableOfRelation *entry;
+	Datum		origin_node;
+
+	table->relid = DatumGetObjectId(column_of_row(tuple, RELATION_ATTRIBUTE, descriptor, &is_null));
+	table->state = DatumGetChar(column_of_row(tuple, STATE_ATTRIBUTE, descriptor, &is_null));
+	origin_node = column_of_row(tuple, ORIGIN_NODE_ATTRIBUTE, descriptor, &is_null);
+	table->origin_node = is_null ? 0 : (uint32) DatumGetInt32(origin_node);
+	(void) column_of_row(tuple, ROW_COUNT_ATTRIBUTE, descriptor, &is_null);
+	table->was_here = !is_null && table->state == REPLICATED_TABLE_COPYING;
+	table->quarantined_index = 0;
+	entry = hash_search(tables_by_relid, &table->relid, HASH_ENTER, NULL);
+	entry->table = table;
+	any_exists = true;
+	forget_latest();			/* the load itself may have asked */
+}
+
+/* What this node knows of its own copy. */
+static void
+add_health(Relation health, HeapTuple tuple)
+{
+	TupleDesc	descriptor = RelationGetDescr(health);
+	bool		is_null;
+	uint64		table_id = (uint64) DatumGetInt64(column_of_row(tuple, HEALTH_TABLE_ID_ATTRIBUTE, descriptor, &is_null));
+	Datum		quarantined_index = column_of_row(tuple, HEALTH_QUARANTINED_INDEX_ATTRIBUTE, descriptor, &is_null);
+	ReplicatedTable *table = hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
+
+	if (table == NULL || is_null)
+		return;
+	table->quarantined_index = (uint64) DatumGetInt64(quarantined_index);
+	any_is_quarantined = true;
+}
+
+static void
+load_rows(Oid relid, void (*add) (Relation relation, HeapTuple tuple))
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(relid));	/* fresh, and not the transaction's own */
+	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	HeapTuple	tuple;
+
+	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+		add(relation, tuple);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(relation, AccessShareLock);
+}
+
+static void
+load_cache(void)
+{
+	Oid			health_relid;
+
+	create_cache();
+	any_is_quarantined = false;
+	cache_is_valid = true;		/* an invalidation while loading makes it invalid again */
+	catalog_relid = find_catalog();
+	if (!OidIsValid(catalog_relid))
+		return;
+	load_rows(catalog_relid, add_to_cache);
+	health_relid = find_table_of_ours("table_health");
+	if (OidIsValid(health_relid))
+		load_rows(health_relid, add_health);
+}
+
+pg_attribute_hot static void
+ensure_loaded(void)
+{
+	if (cache_is_valid)
+		return;
+	PG_TRY();
+	{
+		load_cache();
+	}
+	PG_CATCH();
+	{
+		cache_is_valid = false;
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+pg_attribute_hot const ReplicatedTable *
+replicated_table_by_relid(Oid relid)
+{
+	TableOfRelation *entry;
+
+	ensure_loaded();
+	if (relid != latest_relid)
+	{
+		entry = hash_search(tables_by_relid, &relid, HASH_FIND, NULL);
+		latest_table = entry != NULL ? entry->table : NULL;
+		latest_relid = relid;
+	}
+	return latest_table;
+}
+
+const ReplicatedTable *
+replicated_table_by_id(uint64 table_id)
+{
+	ensure_loaded();
+	if (latest_table != NULL && latest_table->table_id == table_id)
+		return latest_table;
+	return hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
+}
+
+/* The visitor may look tables up: what is visited are those of now. */
+void
+replicated_tables_visit(void (*visitor) (Oid relid))
+{
+	HASH_SEQ_STATUS scan;
+	TableOfRelation *entry;
+	List	   *relids = NIL;
+	ListCell   *cell;
+
+	ensure_loaded();
+	hash_seq_init(&scan, tables_by_relid);
+	while ((entry = hash_seq_search(&scan)) != NULL)
+		relids = lappend_oid(relids, entry->relid);
+	foreach(cell, relids)
+		visitor(lfirst_oid(cell));
+	list_free(relids);
+}
+
+pg_attribute_hot bool
+replicated_tables_exist(void)
+{
+	ensure_loaded();
+	return any_exists;
+}
+
+pg_attribute_hot bool
+replicated_tables_quarantined(void)
+{
+	ensure_loaded();
+	return any_is_quarantined;
+}
+
+bool
+replicated_table_is_locked_here(void)
+{
+	List	   *locked = own_locks_list(NoLock);
+	ListCell   *cell;
+
+	foreach(cell, locked)
+		if (replicated_table_by_relid(lfirst_oid(cell)) != NULL)
+			return true;
+	return false;
+}
+
+/* ---- changes ---- */
+
+/*
+ * Whoever is allowed to call quorum.replicate() need not own the table or the catalog.  Nor does it matter what his transaction sees, which under REPEATABLE READ is
+ * older than what the apply worker has noted meanwhile.  Returns the number of rows that the statement touched.
+ */
+static uint64
+run_as_superuser(const char *sql)
+{
+	InternalIdentity saved;
+	SPIPlanPtr	plan;
+	Snapshot	newest;
+	uint64		row_count;
+
+	internal_identity_assume(&saved);
+	if (SPI_connect() != SPI_OK_CONNECT)
+		elog(ERROR, "SPI_connect failed");
+	newest = RegisterSnapshot(GetLatestSnapshot());
+	plan = SPI_prepare(sql, 0, NULL);
+	if (plan == NULL || SPI_execute_snapshot(plan, NULL, NULL, newest, InvalidSnapshot, false, true, 0) < 0)
+		elog(ERROR, "statement failed: %s", sql);
+	row_count = SPI_processed;
+	UnregisterSnapshot(newest);
+	SPI_finish();
+	internal_identity_restore(&saved);
+	return row_count;
+}
+
+static char *
+qualified_name(Oid relid)
+{
+	char	   *name = get_rel_name(relid);
+
+	if (name == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("replicated table with OID %u does not exist", relid)));
+	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), name);
+}
+
+void
+replicated_tables_invalidate(void)
+{
+	Oid			relid = find_catalog();
+
+	if (OidIsValid(relid))
+		CacheInvalidateRelcacheByRelid(relid);
+	CommandCounterIncrement();
+	cache_is_valid = false;
+}
+
+/* Unique without asking anybody: this node's number and 31 random bits, tried again if this node has used them. */
+uint64
+replicated_table_draw_id(uint32 own_node_id)
+{
+	uint32		random_bits;
+	uint64		table_id;
+
+	do
+	{
+		if (!pg_strong_random(&random_bits, sizeof(random_bits)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INTERNAL_ERROR),
+					 errmsg("could not draw a random number for the table")));
+		table_id = ((uint64) (own_node_id & PG_INT32_MAX) << 32) | (random_bits & PG_INT32_MAX);
+	} while (replicated_table_by_id(table_id) != NULL);
+	return table_id;
+}
+
+void
+replicated_table_note_copying(Oid relid, uint64 table_id, uint32 origin_node, bool was_here)
+{
+	char	   *schema_name = quote_literal_cstr(get_namespace_name(get_rel_namespace(relid)));
+	char	   *table_name = quote_literal_cstr(get_rel_name(relid));
+
+	run_as_superuser(psprintf("INSERT INTO quorum.replicated_table (table_id, relation, schema_name, table_name, state, origin_node, row_count)"
+							  " VALUES (%lld, %u::oid::regclass, %s, %s, 'c', %u, %s)",
+							  (long long) table_id, relid, schema_name, table_name, origin_node, was_here ? "0" : "NULL"));
+	replicated_tables_invalidate();
+}
+
+static void
+drop_trigger(Oid relid, const char *trigger_name)
+{
+	if (OidIsValid(get_trigger_oid(relid, trigger_name, true)))
+		run_as_superuser(psprintf("DROP TRIGGER %s ON %s", quote_identifier(trigger_name), qualified_name(relid)));
+}
+
+/* Not by ALTER TABLE, which refuses a table that its caller has open. */
+static void
+enable_always(Oid relid, const char *trigger_name)
+{
+	Relation	relation = table_open(relid, ShareRowExclusiveLock);
+
+	enable_trigger_always(relation, trigger_name);
+	table_close(relation, NoLock);
+	CommandCounterIncrement();
+}
+
+/*
+ * As one that the server has made for itself: pg_dump leaves it out, so that the dump can be restored anywhere, and DISABLE TRIGGER USER does not concern it.  False: it
+ * is not there.
+ */
+static bool
+hide_trigger(Oid relid, const char *trigger_name)
+{
+	Oid			trigger = get_trigger_oid(relid, trigger_name, true);
+	Relation	catalog = table_open(TriggerRelationId, RowExclusiveLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_trigger_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(trigger));
+	scan = systable_beginscan(catalog, TriggerOidIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple) && !((Form_pg_trigger) GETSTRUCT(tuple))->tgisinternal)
+	{
+		tuple = heap_copytuple(tuple);
+		((Form_pg_trigger) GETSTRUCT(tuple))->tgisinternal = true;
+		CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+		CacheInvalidateRelcacheByRelid(relid);
+	}
+	systable_endscan(scan);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+	return OidIsValid(trigger);
+}
+
+static void
+create_trigger(Oid relid, const char *name, const char *events, const char *function)
+{
+	drop_trigger(relid, name);
+	run_as_superuser(psprintf("CREATE TRIGGER \"%s\" %s ON %s %s", name, events, qualified_name(relid), function));
+	CommandCounterIncrement();
+	enable_always(relid, name);
+	(void) hide_trigger(relid, name);
+}
+
+static void
+create_triggers(Oid relid)
+{
+	drop_trigger(relid, COPY_TRIGGER_NAME);
+	create_trigger(relid, CAPTURE_TRIGGER_NAME, "AFTER INSERT OR UPDATE OR DELETE", "FOR EACH ROW EXECUTE FUNCTION quorum.capture()");
+	create_trigger(relid, TRUNCATE_TRIGGER_NAME, "BEFORE TRUNCATE", "FOR EACH STATEMENT EXECUTE FUNCTION quorum.capture_truncate()");
+}
+
+static void
+mend_triggers(Oid relid)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+
+	if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE || get_rel_name(relid) == NULL)
+		return;
+	if (!hide_trigger(relid, CAPTURE_TRIGGER_NAME) || !hide_trigger(relid, TRUNCATE_TRIGGER_NAME))
+		create_triggers(relid);
+}
+
+void
+replicated_tables_mend_triggers(void)
+{
+	replicated_tables_visit(mend_triggers);
+}
+
+void
+replicated_table_leave_copy(Oid relid)
+{
+	create_trigger(relid, COPY_TRIGGER_NAME, "BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE", "FOR EACH STATEMENT EXECUTE FUNCTION quorum.capture_truncate('copy')");
+}
+
+bool
+replicated_table_end_copy(Oid relid)
+{
+	bool		is_copy = OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true));
+
+	drop_trigger(relid, COPY_TRIGGER_NAME);
+	return is_copy;
+}
+
+/*
+ * What a failed CREATE UNIQUE INDEX CONCURRENTLY has left is unknown to the other nodes.  Valid, it would refuse here what they take; and TRUNCATE would make it so, if it
+ * were not dead.
+ */
+static void
+bury_invalid_unique_indexes(Oid relid)
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	List	   *indexes = RelationGetIndexList(relation);
+	ListCell   *cell;
+
+	foreach(cell, indexes)
+	{
+		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(cell)));
+		bool		is_remains;
+
+		if (!HeapTupleIsValid(tuple))
+			elog(ERROR, "cache lookup failed for index %u", lfirst_oid(cell));
+		is_remains = ((Form_pg_index) GETSTRUCT(tuple))->indisunique && !((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
+		ReleaseSysCache(tuple);
+		if (!is_remains)
+			continue;
+		index_set_state_flags(lfirst_oid(cell), INDEX_DROP_CLEAR_VALID);
+		CommandCounterIncrement();
+		index_set_state_flags(lfirst_oid(cell), INDEX_DROP_SET_DEAD);
+		CacheInvalidateRelcache(relation);
+	}
+	list_free(indexes);
+	table_close(relation, NoLock);
+	CommandCounterIncrement();
+}
+
+void
+replicated_table_activate_locally(Oid relid, uint64 table_id, int64 row_count)
+{
+	create_triggers(relid);
+	bury_invalid_unique_indexes(relid);
+	if (run_as_superuser(psprintf("UPDATE quorum.replicated_table SET state = 'a', row_count = %lld WHERE table_id = %lld",
+								  (long long) row_count, (long long) table_id)) != 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("table %s is not being replicated under the number %llu",
+						qualified_name(relid), (unsigned long long) table_id),
+				 errhint("Let no other session replicate the same table.")));
+	replicated_tables_invalidate();
+}
+
+void
+replicated_table_set_activated_index(uint64 table_id, uint64 log_index)
+{
+	run_as_superuser(psprintf("UPDATE quorum.replicated_table SET activated_index = %lld WHERE table_id = %lld",
+							  (long long) log_index, (long long) table_id));
+}
+
+void
+replicated_table_forget_locally(uint64 table_id)
+{
+	const ReplicatedTable *table = replicated_table_by_id(table_id);
+	Oid			relid;
+
+	if (table == NULL)
+		return;
+	relid = table->relid;
+	/* The row first: the guard lets our triggers be dropped only from a table that is not replicated any more. */
+	run_as_superuser(psprintf("DELETE FROM quorum.replicated_table WHERE table_id = %lld", (long long) table_id));
+	run_as_superuser(psprintf("DELETE FROM quorum.table_health WHERE table_id = %lld", (long long) table_id));
+	run_as_superuser(psprintf("WITH gone AS (DELETE FROM quorum.table_check WHERE table_id = %lld RETURNING check_index)"
+							  " DELETE FROM quorum.check_result r USING gone WHERE r.check_index = gone.check_index", (long long) table_id));
+	replicated_tables_invalidate();
+	if (get_rel_name(relid) != NULL)	/* else it was dropped without being asked */
+	{
+		drop_trigger(relid, CAPTURE_TRIGGER_NAME);
+		drop_trigger(relid, TRUNCATE_TRIGGER_NAME);
+	}
+}

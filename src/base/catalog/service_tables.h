@@ -1,0 +1,92 @@
+/*
+ * service_tables.h
+ *	  The tables of the coordination services (docs/COORDINATION.md).  They belong to the extension, and are replicated like any others once somebody uses the services.
+ *
+ * Process: any with a database connection, inside a transaction.
+ */
+#ifndef QUORUM_SERVICE_TABLES_H
+#define QUORUM_SERVICE_TABLES_H
+
+#include "postgres.h"
+
+#include "utils/relcache.h"
+
+typedef enum ServiceTable
+{
+	SERVICE_LEASE,				/* locks */
+	SERVICE_KEEPER,				/* which nodes keep locks of their sessions */
+	SERVICE_MESSAGE,
+	SERVICE_SETTING,
+	SERVICE_RULE,				/* who may use which names */
+	SERVICE_TOKEN,				/* what became of transactions with a token (log/entries/token_rows.h) */
+	SERVICE_TABLE_COUNT			/* none of them */
+} ServiceTable;
+
+extern const char *const service_table_names[SERVICE_TABLE_COUNT];	/* in the schema quorum */
+
+extern ServiceTable service_table_of(Relation relation);
+
+/* InvalidOid: the extension is of an earlier version here. */
+extern Oid	service_table_relid(ServiceTable table);
+
+/* All of them are replicated here. */
+extern bool service_tables_are_ready(void);
+
+/* ---- columns, as attribute numbers ---- */
+
+typedef enum LeaseColumn
+{
+	LEASE_NAME = 1,
+	LEASE_TOKEN,
+	LEASE_RENEWED,				/* place in the log, by which its age is known */
+	LEASE_TTL_MS,				/* NULL: as long as the session below lives */
+	LEASE_DATA,
+	LEASE_NODE_ID,
+	LEASE_SERVER_START,
+	LEASE_PID,
+	LEASE_SESSION_START,
+	LEASE_COLUMNS = LEASE_SESSION_START
+} LeaseColumn;
+
+typedef enum KeeperColumn
+{
+	KEEPER_NODE_ID = 1,
+	KEEPER_SERVER_START,
+	KEEPER_RENEWED
+} KeeperColumn;
+
+typedef enum MessageColumn
+{
+	MESSAGE_QUEUE = 1,
+	MESSAGE_ID,
+	MESSAGE_STATE,
+	MESSAGE_PRIORITY,
+	MESSAGE_SENT,
+	MESSAGE_NOT_BEFORE,
+	MESSAGE_TOKEN,
+	MESSAGE_RENEWED,
+	MESSAGE_TTL_MS,
+	MESSAGE_ATTEMPT,
+	MESSAGE_MAX_ATTEMPTS,
+	MESSAGE_BODY,
+	MESSAGE_COLUMNS = MESSAGE_BODY
+} MessageColumn;
+
+typedef enum RuleColumn
+{
+	RULE_PREFIX = 1,
+	RULE_ROLE
+} RuleColumn;
+
+#define SETTING_KEY 1
+
+typedef enum TokenColumn
+{
+	TOKEN_HASH = 1,
+	TOKEN_LOG_INDEX,
+	TOKEN_OWNER,
+	TOKEN_IS_COMMITTED,
+	TOKEN_COLUMNS = TOKEN_IS_COMMITTED
+} TokenColumn;
+
+#endif							/* QUORUM_SERVICE_TABLES_H */

@@ -1,0 +1,125 @@
+/*
+ * workers.c
+ *	  What all background workers have in common, and which of them have come to life; see the header.
+ *
+ * Process: each worker (notes), client backends (ask), whoever starts a worker.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "port/pg_bitutils.h"
+#include "storage/pmsignal.h"
+#include "utils/guc.h"
+#include "utils/timestamp.h"
+
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/node/worker_failures.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/monotonic_clock.h"
+
+#define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
+#define FIRST_PATIENCE_MS 60000	/* the first one waits until recovery is finished, as clients do */
+#define STATISTICS_DELAY_MS 1000	/* the server takes them no more often */
+
+bool		am_apply_worker = false;
+bool		am_ahead_worker = false;
+
+const char *const worker_names[WORKER_COUNT] = {
+	[WORKER_CONSENSUS] = "quorum consensus",
+	[WORKER_COMPACTOR] = "quorum compactor",
+	[WORKER_APPLY] = "quorum apply",
+	[WORKER_LOCK_WATCHER] = "quorum lock watcher",
+	[WORKER_CHECK] = "quorum check"
+};
+
+void
+worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds)
+{
+	memset(worker, 0, sizeof(*worker));
+	worker->bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
+	worker->bgw_start_time = BgWorkerStart_RecoveryFinished;
+	worker->bgw_restart_time = restart_seconds;
+	strlcpy(worker->bgw_library_name, "pg_quorum", BGW_MAXLEN);
+	strlcpy(worker->bgw_function_name, function, BGW_MAXLEN);
+	strlcpy(worker->bgw_name, name, BGW_MAXLEN);
+	strlcpy(worker->bgw_type, name, BGW_MAXLEN);
+}
+
+void
+worker_connect(void)
+{
+	worker_failures_watch(false);
+	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	fix_worker_settings();
+	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_SUSET, PGC_S_OVERRIDE);
+	worker_failures_note_running();
+}
+
+/* The server measures its delay by the end of the last transaction.  So for a worker that has nothing more to do it never runs out, and the report must be forced. */
+long
+worker_report_statistics(long sleep_ms)
+{
+	static int64 held_back_since = 0;
+
+	if (pgstat_report_stat(held_back_since != 0 && ms_since(held_back_since) >= STATISTICS_DELAY_MS) == 0)
+	{
+		held_back_since = 0;
+		return sleep_ms;
+	}
+	if (held_back_since == 0)
+		held_back_since = monotonic_us();
+	return sleep_ms < 0 ? STATISTICS_DELAY_MS : Min(sleep_ms, STATISTICS_DELAY_MS);
+}
+
+void
+worker_note_started(QuorumWorker number)
+{
+	if (pg_atomic_fetch_or_u32(&QuorumShmem->workers_started, 1u << number) == 0)
+		QuorumShmem->workers_since = GetCurrentTimestamp();
+	worker_failures_watch(true);
+
+	/* The others get there in worker_connect(). */
+	if ((MyBgworkerEntry->bgw_flags & BGWORKER_BACKEND_DATABASE_CONNECTION) == 0)
+	{
+		fix_worker_settings();
+		worker_failures_note_running();
+	}
+}
+
+void
+workers_remind_postmaster(void)
+{
+	static int64 reminded_at = 0;
+
+	if (!POSTMASTER_OVERSLEEPS || ms_since(reminded_at) < WORKERS_REMINDER_MS)
+		return;
+	reminded_at = monotonic_us();
+	SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
+}
+
+bool
+workers_are_complete(void)
+{
+	return pg_atomic_read_u32(&QuorumShmem->workers_started) == (1u << WORKER_COUNT) - 1;
+}
+
+char *
+workers_missing_text(void)
+{
+	uint32		started = pg_atomic_read_u32(&QuorumShmem->workers_started);
+	char	   *names = NULL;
+
+	if (workers_are_complete() ||
+		!TimestampDifferenceExceeds(QuorumShmem->workers_since, GetCurrentTimestamp(), started != 0 ? START_PATIENCE_MS : FIRST_PATIENCE_MS))
+		return NULL;
+	for (int i = 0; i < WORKER_COUNT; i++)
+		if ((started & (1u << i)) == 0)
+			names = names == NULL ? pstrdup(worker_names[i]) : psprintf("%s, %s", names, worker_names[i]);
+	return psprintf("not all workers of pg_quorum run: %s; max_worker_processes is %d, raise it by %d at least and restart the server",
+					names, max_worker_processes, WORKER_COUNT - pg_popcount32(started));
+}

@@ -1,0 +1,25 @@
+/*
+ * as_other_node.h
+ *	  Computes an index for a moment as the other nodes do when they apply a row: as the table's owner, with fixed settings.
+ *
+ * What fails there would stop them; so it fails here, before anything is proposed.  Process: client backend.
+ */
+#ifndef QUORUM_AS_OTHER_NODE_H
+#define QUORUM_AS_OTHER_NODE_H
+
+#include "postgres.h"
+
+#include "base/util/owner_rights.h"
+
+typedef struct AsOtherNode
+{
+	const char *index_name;
+	OwnerRights rights;
+	ErrorContextCallback on_error;
+} AsOtherNode;
+
+/* An error in between says which index it is, and what helps. */
+extern void as_other_node_begin(AsOtherNode *saved, Oid table_owner, const char *index_name);
+extern void as_other_node_end(AsOtherNode *saved);
+
+#endif							/* QUORUM_AS_OTHER_NODE_H */

@@ -1,0 +1,51 @@
+/*
+ * attempt.c
+ *	  See attempt.h.  An attempt is a subtransaction.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "base/util/attempt.h"
+
+void
+attempt_begin(Attempt *attempt)
+{
+	attempt->context = CurrentMemoryContext;
+	attempt->owner = CurrentResourceOwner;
+	BeginInternalSubTransaction(NULL);
+	MemoryContextSwitchTo(attempt->context);
+}
+
+static void
+go_on_as_before(const Attempt *attempt)
+{
+	MemoryContextSwitchTo(attempt->context);
+	CurrentResourceOwner = attempt->owner;
+}
+
+void
+attempt_keep(const Attempt *attempt)
+{
+	ReleaseCurrentSubTransaction();
+	go_on_as_before(attempt);
+}
+
+void
+attempt_take_back(const Attempt *attempt)
+{
+	RollbackAndReleaseCurrentSubTransaction();
+	go_on_as_before(attempt);
+}
+
+ErrorData *
+attempt_failed(const Attempt *attempt)
+{
+	ErrorData  *error;
+
+	MemoryContextSwitchTo(attempt->context);
+	error = CopyErrorData();
+	FlushErrorState();
+	attempt_take_back(attempt);
+	return error;
+}

@@ -1,0 +1,353 @@
+/*
+ * owner_rights.c
+ *	  Runs code of users as the owner of their table.  See the header.
+ *
+ * Process: any with a database connection.  Must never let code that an ordinary role wrote or chose run as a superuser.
+ *
+ * How a function is caught: the server asks owner_rights_claims() when it looks a function up, and calls owner_rights_around_function() before and after each call of one that was
+ * claimed.  Functions of the server itself are not looked up that way.  They are watched by the hook that the executor calls for each function of an expression,
+ * and only immutable ones, which do nothing but compute, may be evaluated while a definition is made.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "storage/latch.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "base/util/hook_call.h"
+#include "base/util/owner_rights.h"
+
+
+fmgr_hook_type others_function_hook = NULL;
+
+static bool process_is_watched = false;
+static Oid	watched_owner = InvalidOid; /* of the definition that is being made */
+static bool looks_into_functions = false;
+
+static volatile int functions_under_way = 0;
+static volatile uint32 function_calls = 0;
+static Oid	failed_function = InvalidOid;
+
+static bool
+is_watching(void)
+{
+	return process_is_watched || OidIsValid(watched_owner);
+}
+
+/* ---- the owner for a while ---- */
+
+static void
+become(OwnerRights *saved, Oid role)
+{
+	GetUserIdAndSecContext(&saved->user_id, &saved->security_context);
+	saved->read_only = XactReadOnly;
+	SetUserIdAndSecContext(role, saved->security_context | SECURITY_RESTRICTED_OPERATION | SECURITY_LOCAL_USERID_CHANGE);
+	XactReadOnly = true;
+}
+
+static void
+return_from(const OwnerRights *saved)
+{
+	XactReadOnly = saved->read_only;
+	SetUserIdAndSecContext(saved->user_id, saved->security_context);
+}
+
+void
+owner_rights_assume(OwnerRights *saved, Oid owner)
+{
+	become(saved, owner);
+	saved->guc_nest_level = NewGUCNestLevel();
+}
+
+void
+owner_rights_restore(const OwnerRights *saved)
+{
+	AtEOXact_GUC(false, saved->guc_nest_level);
+	return_from(saved);
+}
+
+/* ---- functions ---- */
+
+typedef struct FunctionFacts
+{
+	Oid			owner;
+	Oid			language;
+	bool		is_security_definer;
+	bool		is_event_trigger;
+	bool		is_immutable;
+} FunctionFacts;
+
+static bool
+look_up_function(Oid function, FunctionFacts *facts)
+{
+	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	Form_pg_proc form;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	form = (Form_pg_proc) GETSTRUCT(tuple);
+	facts->owner = form->proowner;
+	facts->language = form->prolang;
+	facts->is_security_definer = form->prosecdef;
+	facts->is_event_trigger = form->prorettype == EVENT_TRIGGEROID;
+	facts->is_immutable = form->provolatile == PROVOLATILE_IMMUTABLE;
+	ReleaseSysCache(tuple);
+	return true;
+}
+
+/* Only a superuser can make a function in C: while rows are applied, calls of those need not be slowed down. */
+static bool
+is_to_be_caught(Oid function)
+{
+	FunctionFacts facts;
+
+	if (function < FirstNormalObjectId || !look_up_function(function, &facts) || facts.is_security_definer)
+		return false;
+	if (looks_into_functions && facts.language == SQLlanguageId && !facts.is_immutable)
+		return false;
+	return OidIsValid(watched_owner) || (facts.language != ClanguageId && facts.language != INTERNALlanguageId);
+}
+
+bool
+owner_rights_claims(Oid function)
+{
+	return is_watching() && is_to_be_caught(function);
+}
+
+/* A call for which something was changed. */
+typedef struct ChangedCall
+{
+	struct ChangedCall *outer;	/* of the same function, which may call itself */
+	int			depth;
+	Oid			watched_owner;
+	bool		has_other_role;
+	OwnerRights saved;
+} ChangedCall;
+
+/* Kept with what the server knows of the function, from its first call on that matters here. */
+typedef struct FunctionState
+{
+	Datum		previous_state; /* of the hook before this one */
+	int			depth;			/* calls that are under way */
+	ChangedCall *changed;
+} FunctionState;
+
+/* What a superuser has decided himself, an event trigger or a function that runs as its owner, does what it likes; all else runs as somebody else. */
+static void
+change_call(ChangedCall *call, const FunctionFacts *function)
+{
+	Oid			role = function->owner;
+
+	call->watched_owner = watched_owner;
+	call->has_other_role = !function->is_security_definer;
+	if (function->is_security_definer || function->is_event_trigger)
+		watched_owner = InvalidOid;
+	else if (OidIsValid(watched_owner) && !superuser_arg(watched_owner))
+		role = watched_owner;
+	if (call->has_other_role && !superuser_arg(role))
+		become(&call->saved, role);
+	else
+		call->has_other_role = false;
+}
+
+static void
+begin_call(FunctionState *state, FmgrInfo *function)
+{
+	FunctionFacts facts;
+	ChangedCall *call;
+
+	state->depth++;
+	if (!is_watching() || !superuser() || function->fn_oid < FirstNormalObjectId || !look_up_function(function->fn_oid, &facts))
+		return;
+	call = MemoryContextAlloc(function->fn_mcxt, sizeof(ChangedCall));
+	call->outer = state->changed;
+	call->depth = state->depth;
+	change_call(call, &facts);
+	state->changed = call;
+}
+
+static void
+end_call(FunctionState *state)
+{
+	ChangedCall *call = state->changed;
+
+	if (state->depth == 0)
+		return;					/* it began before there was a state */
+	if (call != NULL && call->depth == state->depth)
+	{
+		if (call->has_other_role)
+			return_from(&call->saved);
+		watched_owner = call->watched_owner;
+		state->changed = call->outer;
+		pfree(call);
+	}
+	state->depth--;
+}
+
+/* The innermost one is the first to see an error. */
+static void
+note_call(FmgrHookEventType event, Oid function)
+{
+	if (event == FHET_START)
+	{
+		failed_function = InvalidOid;
+		function_calls++;
+		functions_under_way++;
+		return;
+	}
+	functions_under_way = Max(functions_under_way - 1, 0);
+	if (event == FHET_ABORT && !OidIsValid(failed_function))
+		failed_function = function;
+}
+
+Oid
+owner_rights_failed_function(void)
+{
+	return failed_function;
+}
+
+void
+owner_rights_forget_failed_function(void)
+{
+	failed_function = InvalidOid;
+	functions_under_way = 0;
+}
+
+/* The same as a cancel does, in a signal handler. */
+void
+owner_rights_stop_long_function(int interval_ms)
+{
+	static uint32 last_call = 0;
+	static int	running_ms = 0;
+
+	running_ms = functions_under_way > 0 && last_call == function_calls ? running_ms + interval_ms : 0;
+	last_call = function_calls;
+	if (running_ms < OWNER_RIGHTS_LONGEST_FUNCTION_MS)
+		return;
+	InterruptPending = true;
+	QueryCancelPending = true;
+	SetLatch(MyLatch);
+}
+
+void
+owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum *datum)
+{
+	FunctionState *state = (FunctionState *) DatumGetPointer(*datum);
+
+	if (state == NULL && (event != FHET_START || !(is_watching() || others_function_hook)))
+		return;
+	if (state == NULL)
+	{
+		state = MemoryContextAllocZero(function->fn_mcxt, sizeof(FunctionState));
+		*datum = PointerGetDatum(state);
+	}
+	if (process_is_watched && function->fn_oid >= FirstNormalObjectId)
+		note_call(event, function->fn_oid);
+	if (event == FHET_START)
+		begin_call(state, function);
+	if (others_function_hook)
+		others_function_hook(event, function, &state->previous_state);
+	if (event != FHET_START)
+		end_call(state);
+}
+
+/* ---- what is computed while a definition is made ---- */
+
+pg_attribute_hot void
+owner_rights_note_function(Oid function)
+{
+	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() &&
+		func_volatile(function) != PROVOLATILE_IMMUTABLE)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("function %s() would be run as a superuser to make the table", get_func_name(function)),
+				 errdetail("A default value in its definition is of a type with a domain, whose check calls that function."),
+				 errhint("Write the default value as a function call, or drop the check.")));
+}
+
+void
+owner_rights_watch(Oid owner, void (*action) (void *argument), void *argument)
+{
+	Oid			outer_owner = watched_owner;
+
+	PG_TRY();
+	{
+		watched_owner = owner;
+		action(argument);
+	}
+	PG_FINALLY();
+	{
+		watched_owner = outer_owner;
+	}
+	PG_END_TRY();
+}
+
+void
+owner_rights_look_into_functions(void (*action) (void *argument), void *argument)
+{
+	bool		before = looks_into_functions;
+
+	PG_TRY();
+	{
+		looks_into_functions = true;
+		action(argument);
+	}
+	PG_FINALLY();
+	{
+		looks_into_functions = before;
+	}
+	PG_END_TRY();
+}
+
+static bool
+is_of_user(Oid function, void *context)
+{
+	return function >= FirstNormalObjectId;
+}
+
+static bool
+calls_functions_of_users(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	return check_functions_in_node(node, is_of_user, context) || expression_tree_walker(node, calls_functions_of_users, context);
+}
+
+bool
+index_calls_functions_of_users(Relation index)
+{
+	static const AttrNumber columns[] = {Anum_pg_index_indexprs, Anum_pg_index_indpred};
+
+	for (int i = 0; i < lengthof(columns); i++)
+	{
+		bool		is_null;
+		Datum		stored = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, columns[i], &is_null);
+
+		if (!is_null && calls_functions_of_users(stringToNode(TextDatumGetCString(stored)), NULL))
+			return true;
+	}
+	return false;
+}
+
+void
+owner_rights_watch_process(void)
+{
+	process_is_watched = true;
+}

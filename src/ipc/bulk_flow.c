@@ -1,0 +1,193 @@
+/*
+ * bulk_flow.c
+ *	  Places and portions for the pieces of large transactions; see bulk_flow.h.
+ *
+ * A portion grows as long as pieces take hardly longer than the quickest of late, and shrinks if they take much longer: then they queue, on a link or before a
+ * disk, and so does everybody else's commit.  What is compared is what they take *longer*: on a busy machine, or over a long way, smaller portions would be no
+ * quicker.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "storage/shmem.h"
+#include "storage/spin.h"
+
+#include "base/node/config.h"
+#include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
+#include "ipc/bulk_flow.h"
+#include "log/entries/piece.h"
+
+#define PLACES PIECES_SIDE_BY_SIDE
+#define SMALLEST_BYTES (16 * 1024)
+#define FIRST_BYTES (64 * 1024)
+#define LARGEST_BYTES (LOG_ENTRY_MAX_BYTES - PIECE_HEAD_BYTES)
+#define QUICK_US ((int64) quorum_election_timeout_ms * 1000 / 8)
+#define SLOW_US ((int64) quorum_election_timeout_ms * 1000 / 4)
+#define STANDSTILL_US INT64CONST(3000000)	/* somebody's lock may be in the way there, for long */
+
+typedef struct BulkFlow
+{
+	slock_t		mutex;
+	int			taken;
+	int			waiting;		/* backends that have no place and want one */
+	Size		piece_bytes;
+	int64		quickest_us;	/* of late: it grows a little with each piece that takes longer */
+	uint64		performed_index;	/* by all members; 0: nobody performs anything */
+	int64		performed_since_us; /* … */
+	int			latch_count;
+	Latch	   *latches[FLEXIBLE_ARRAY_MEMBER];	/* of whoever found no place since the last one became free, by backend id */
+} BulkFlow;
+
+static BulkFlow *flow = NULL;
+static bool is_waiting = false; /* this backend is counted */
+
+Size
+bulk_flow_shmem_size(void)
+{
+	return MAXALIGN(add_size(offsetof(BulkFlow, latches), mul_size(MaxBackends + 1, sizeof(Latch *))));	/* backend ids start at 1 */
+}
+
+void
+bulk_flow_shmem_startup(void)
+{
+	bool		found;
+
+	flow = ShmemInitStruct("pg_quorum bulk flow", bulk_flow_shmem_size(), &found);
+	if (found)
+		return;
+	memset(flow, 0, bulk_flow_shmem_size());
+	SpinLockInit(&flow->mutex);
+	flow->piece_bytes = FIRST_BYTES;
+}
+
+/* ---- who is to be woken; the caller holds the mutex ---- */
+
+static void
+put_latch(int id, Latch *latch)
+{
+	flow->latch_count += (latch != NULL) - (flow->latches[id] != NULL);
+	flow->latches[id] = latch;
+}
+
+static Latch *
+take_latch(int id)
+{
+	Latch	   *latch = flow->latches[id];
+
+	put_latch(id, NULL);
+	return latch;
+}
+
+/* ---- places ---- */
+
+/* Each of them looks once, and says anew that it wants to be woken.  Nearly always there is none. */
+static void
+wake_all(void)
+{
+	for (int id = 1; id <= MaxBackends && *(volatile int *) &flow->latch_count > 0; id++)
+	{
+		Latch	   *latch;
+
+		SpinLockAcquire(&flow->mutex);
+		latch = take_latch(id);
+		SpinLockRelease(&flow->mutex);
+		if (latch != NULL)
+			SetLatch(latch);
+	}
+}
+
+/* That no place is free and that the latch is to be set are one step, so that no place becomes free in between. */
+Size
+bulk_flow_take(int held)
+{
+	Size		piece_bytes = 0;
+
+	SpinLockAcquire(&flow->mutex);
+	if (flow->taken < PLACES && (held == 0 || flow->waiting == 0))
+	{
+		flow->taken++;
+		piece_bytes = flow->piece_bytes;
+		flow->waiting -= is_waiting ? 1 : 0;
+		is_waiting = false;
+	}
+	else
+	{
+		put_latch(MyBackendId, MyLatch);
+		flow->waiting += held == 0 && !is_waiting ? 1 : 0;
+		is_waiting |= held == 0;
+	}
+	SpinLockRelease(&flow->mutex);
+	return piece_bytes;
+}
+
+void
+bulk_flow_stop_waiting(void)
+{
+	bool		was_waiting = is_waiting;
+
+	SpinLockAcquire(&flow->mutex);
+	(void) take_latch(MyBackendId);
+	flow->waiting -= is_waiting ? 1 : 0;
+	is_waiting = false;
+	SpinLockRelease(&flow->mutex);
+	if (was_waiting)
+		wake_all();				/* those that have a place may take another one */
+}
+
+/* ---- those who perform them ---- */
+
+uint64
+bulk_flow_performed_index(bool wake_me)
+{
+	uint64		index;
+
+	SpinLockAcquire(&flow->mutex);
+	index = flow->performed_index;
+	if (index == 0 || monotonic_us() - flow->performed_since_us > STANDSTILL_US)
+		index = BULK_FLOW_NOBODY_PERFORMS;
+	if (wake_me)
+		put_latch(MyBackendId, MyLatch);
+	SpinLockRelease(&flow->mutex);
+	return index;
+}
+
+void
+bulk_flow_note_performed(uint64 index)
+{
+	if (*(volatile uint64 *) &flow->performed_index == index)
+		return;					/* nobody else writes it */
+	SpinLockAcquire(&flow->mutex);
+	flow->performed_index = index;
+	flow->performed_since_us = monotonic_us();
+	SpinLockRelease(&flow->mutex);
+	wake_all();
+}
+
+/* ---- portions ---- */
+
+/* The caller holds the mutex. */
+static void
+adapt(int64 took_us)
+{
+	if (flow->quickest_us == 0 || took_us < flow->quickest_us)
+		flow->quickest_us = took_us;
+	else
+		flow->quickest_us += 1 + flow->quickest_us / 64;
+	if (took_us < flow->quickest_us + QUICK_US)
+		flow->piece_bytes = Min(flow->piece_bytes * 2, LARGEST_BYTES);
+	else if (took_us > flow->quickest_us + SLOW_US)
+		flow->piece_bytes = Max(flow->piece_bytes / 2, SMALLEST_BYTES);
+}
+
+void
+bulk_flow_give_back(int64 took_us)
+{
+	SpinLockAcquire(&flow->mutex);
+	flow->taken--;
+	if (took_us > 0)
+		adapt(took_us);
+	SpinLockRelease(&flow->mutex);
+	wake_all();
+}

@@ -1,0 +1,137 @@
+/*
+ * doomed.c
+ *	  Local transactions that stand in the way of an agreed entry.  See doomed.h.
+ *
+ * Runs in the lock watcher and in client backends.  Locks: the proposal queue's spinlock; no latch is set inside.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "port/atomics.h"
+#include "storage/proc.h"
+#include "utils/timestamp.h"
+
+#include "ipc/doomed.h"
+#include "ipc/proposal_queue_internal.h"
+#include "ipc/quick_latch.h"
+
+#define SIGNAL_AGAIN_US 10000
+#define CAUGHT_AFTER_US 1000000 /* one that was told by an error, and is still in the way, has caught it */
+
+DoomedTransaction *doomed_transactions = NULL;
+
+/* ---- lock watcher ---- */
+
+/* The slot that a backend waits for, or NO_SLOT.  Who sends pieces has proposed nothing yet that decides.  The caller holds the mutex. */
+static int
+slot_of_backend(int pid)
+{
+	for (int i = 0; i < proposal_queue->slots_used; i++)
+		if (proposal_queue->slots[i].state != PROPOSAL_FREE && proposal_queue->slots[i].pid == pid &&
+			proposal_queue->slots[i].kind != PROPOSAL_PIECE)
+			return i;
+	return NO_SLOT;
+}
+
+/* Nothing of it has left this node.  The caller holds the mutex. */
+static bool
+doom_unproposed(DoomedTransaction *known, DoomedTransaction *doomed)
+{
+	int64		now = doomed->doomed_at;
+
+	if (known->transaction != doomed->transaction)
+	{
+		*known = *doomed;
+		known->signal_at = now;
+	}
+	if (now < known->signal_at)
+		return false;
+	known->signal_at = now + SIGNAL_AGAIN_US;
+	*doomed = *known;
+	return true;
+}
+
+/* Returns the latch to set, or NULL.  The caller holds the mutex. */
+static Latch *
+doom_proposal(int slot, DoomedTransaction *known, const DoomedTransaction *doomed)
+{
+	ProposalSlot *item = &proposal_queue->slots[slot];
+
+	if (item->transaction != doomed->transaction)
+		return NULL;			/* that one is over, and the backend's next one stands in nobody's way */
+	if (item->state == PROPOSAL_QUEUED)
+	{
+		proposal_reject_queued(slot);
+		*known = *doomed;		/* what it is told */
+		known->signal_at = doomed->doomed_at + CAUGHT_AFTER_US;
+		return item->latch;
+	}
+	if (item->state != PROPOSAL_CHOSEN)
+		return NULL;
+	item->must_yield = true;
+	return item->latch;
+}
+
+bool
+proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed)
+{
+	DoomedTransaction *known = &doomed_transactions[backend_id];
+	Latch	   *latch = NULL;
+	bool		must_signal = false;
+	int			slot;
+
+	SpinLockAcquire(&proposal_queue->mutex);
+	slot = slot_of_backend(pid);
+	if (slot == NO_SLOT)
+		must_signal = doom_unproposed(known, doomed);
+	else
+		latch = doom_proposal(slot, known, doomed);
+	SpinLockRelease(&proposal_queue->mutex);
+	if (latch != NULL)
+		quick_latch_set(latch);
+	return must_signal;
+}
+
+/* ---- client backends ---- */
+
+/* A look without the mutex is enough to find that nobody has doomed it, which is nearly always so. */
+static bool
+is_doomed(LocalTransactionId transaction)
+{
+	return MyBackendId != InvalidBackendId && LocalTransactionIdIsValid(transaction) &&
+		*(volatile LocalTransactionId *) &doomed_transactions[MyBackendId].transaction == transaction;
+}
+
+static void
+copy_own(DoomedTransaction *doomed, bool forget)
+{
+	SpinLockAcquire(&proposal_queue->mutex);
+	*doomed = doomed_transactions[MyBackendId];
+	if (forget)
+		doomed_transactions[MyBackendId].transaction = InvalidLocalTransactionId;
+	SpinLockRelease(&proposal_queue->mutex);
+}
+
+bool
+proposal_own_doom(DoomedTransaction *doomed)
+{
+	if (MyProc == NULL || !is_doomed(LOCAL_XID(MyProc)))
+		return false;
+	if (doomed != NULL)
+		copy_own(doomed, false);
+	return true;
+}
+
+/*
+ * Its number stands in the lock of the transaction for a moment longer.  The barrier: whoever dooms it from here on finds that it has left the array of
+ * processes, and does not signal.
+ */
+pg_attribute_hot bool
+proposal_take_doom_of_ended(DoomedTransaction *doomed)
+{
+	pg_memory_barrier();
+	if (MyProc == NULL || !is_doomed(MyProc->fpLocalTransactionId))
+		return false;
+	copy_own(doomed, true);
+	return true;
+}

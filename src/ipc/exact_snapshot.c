@@ -1,0 +1,187 @@
+/*
+ * exact_snapshot.c
+ *	  See exact_snapshot.h.
+ *
+ * The rule: a snapshot is never changed.  It is used as the server took it, or not at all.
+ *
+ * So a query sees every commit that it would see on a plain server, whatever lock or signal made
+ * the session depend on that commit, and SSI and VACUUM work with snapshots that they know.  The
+ * only price is a wait, and a wait that runs out is an error.
+ *
+ * Why only this node's own commits can make a gap: a worker applies an entry only when all earlier
+ * ones are visible, and no later entry is granted before it has finished (proposal_queue.h).
+ *
+ * Locks: none.  Interrupts are served while waiting.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "utils/snapmgr.h"
+
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/wait_events.h"
+#include "ipc/exact_snapshot.h"
+#include "ipc/quick_latch.h"
+#include "ipc/read_round.h"
+#include "ipc/turn.h"
+
+#define CHECK_INTERVAL_MS 100
+
+/* ---- gaps ---- */
+
+/* Time counts only while nothing is applied: the missing entry may be a large one that a worker redoes. */
+static bool
+await_index(uint64 index, int patience_ms)
+{
+	uint64		seen_progress = 0;
+	int64		stalled_since = monotonic_us();
+	uint64		reached;
+
+	if (turn_applied_index() >= index)
+		return true;
+	read_round_await_index(index);
+	while (read_round_poll(&reached) != READER_DONE)
+	{
+		uint64		progress = turn_applied_index() + pg_atomic_read_u64(&QuorumShmem->apply_steps);
+
+		if (progress != seen_progress)
+			stalled_since = monotonic_us();
+		seen_progress = progress;
+		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 || (patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
+			return turn_applied_index() >= index;
+		quick_latch_wait(CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	return true;
+}
+
+/*
+ * Returns the last entry that the snapshot may see after one that it may miss; 0 if there is none.
+ * applied_index was read before the snapshot was taken, so the snapshot sees everything up to it.
+ */
+static uint64
+last_after_gap(Snapshot snapshot, uint64 applied_index)
+{
+	LocalCommit commits[LOCAL_COMMITS];
+	int			count;
+	bool		misses_one = false;
+	uint64		last = 0;
+
+	if (turn_highest_granted() <= applied_index + 1)
+		return 0;
+	count = turn_list_commits(applied_index, commits);
+	if (count < 0)
+		return turn_highest_granted();	/* too many have committed since to tell */
+	for (int i = 0; i < count; i++)
+	{
+		bool		has_ended = TransactionIdIsValid(commits[i].xid) && !XidInMVCCSnapshot(commits[i].xid, snapshot);
+
+		if (has_ended && misses_one)
+			last = applied_index + 1 + i;
+		misses_one |= !has_ended || commits[i].in_doubt;
+	}
+	return last;
+}
+
+static void
+release_order(int code, Datum argument)
+{
+	turn_release_order();
+}
+
+/*
+ * A busy node may always have some gap.  So commits are put in log order for a moment: once those
+ * that were granted before have finished, every snapshot is a prefix.
+ */
+static Snapshot
+take_in_order(Snapshot (*take) (void), int patience_ms)
+{
+	volatile Snapshot snapshot = NULL;
+
+	turn_hold_order();
+	PG_ENSURE_ERROR_CLEANUP(release_order, (Datum) 0);
+	{
+		if (await_index(turn_highest_granted(), patience_ms))
+			snapshot = take();
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(release_order, (Datum) 0);
+	turn_release_order();
+	return snapshot;
+}
+
+Snapshot
+exact_snapshot_try(Snapshot (*take) (void), int patience_ms)
+{
+	for (int attempt = 0; attempt < 2; attempt++)
+	{
+		uint64		applied_index = turn_applied_index();
+		Snapshot	snapshot = take();
+		uint64		last = last_after_gap(snapshot, applied_index);
+
+		if (last == 0)
+			return snapshot;
+		if (!await_index(last, patience_ms))
+			return NULL;
+	}
+	return take_in_order(take, patience_ms);
+}
+
+void
+exact_snapshot_report_gap(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("could not take a consistent snapshot of the replicated tables"),
+			 errdetail("A later transaction committed on this node before an earlier log entry, which was not applied in time."),
+			 errhint("Retry the transaction, or connect to another node if quorum.status shows a last_error.")));
+}
+
+/* ---- READ COMMITTED ---- */
+
+static Snapshot latest = NULL;	/* where the server keeps the one that it has taken last; READ COMMITTED */
+
+/* Transactions only leave the list of those that run, as long as the end of the snapshot is the same. */
+static bool
+is_copy_of_latest(Snapshot snapshot)
+{
+	return snapshot->xmax == latest->xmax && snapshot->xmin == latest->xmin && snapshot->xcnt == latest->xcnt && snapshot->subxcnt == latest->subxcnt &&
+		snapshot->suboverflowed == latest->suboverflowed && snapshot->curcid == GetCurrentCommandId(false);
+}
+
+/*
+ * The server counts the transactions that have ended, and asks the same question under a lock.  The order does without: an entry's transaction is counted before it is known as
+ * applied, and known as let go before it is counted.
+ */
+pg_attribute_hot bool
+exact_snapshot_is_newest(Snapshot snapshot)
+{
+#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
+	uint64		applied_index = turn_applied_index();
+
+	if (latest == NULL || latest->snapXactCompletionCount != *(volatile uint64 *) &TransamVariables->xactCompletionCount || !is_copy_of_latest(snapshot))
+		return false;
+	pg_read_barrier();
+	return turn_highest_granted() <= applied_index;
+#else
+	return false;
+#endif
+}
+
+Snapshot
+exact_snapshot_take(void)
+{
+	Snapshot	snapshot = exact_snapshot_try(GetTransactionSnapshot, quorum_commit_timeout_ms);
+
+	if (snapshot == NULL)
+		exact_snapshot_report_gap();
+	latest = IsolationUsesXactSnapshot() ? NULL : snapshot;
+	return snapshot;
+}

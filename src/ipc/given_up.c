@@ -1,0 +1,72 @@
+/*
+ * given_up.c
+ *	  Write sets that were given up after they had been proposed; see given_up.h.
+ *
+ * Runs in client backends and the consensus worker.  Of those that may still take effect only the newest is remembered: when all up to its sequence are
+ * delivered, and all that was delivered by then is applied here, there is none any more.  A worker that starts anew begins with nothing proposed.  What its
+ * predecessor's entries still do is certified as another node's.
+ */
+#include "postgres.h"
+
+#include "ipc/given_up.h"
+#include "ipc/proposal_queue_internal.h"
+#include "ipc/turn.h"
+
+void
+given_up_note_whole_table(int slot)
+{
+	SpinLockAcquire(&proposal_queue->mutex);
+	proposal_queue->slots[slot].has_whole_table = true;
+	SpinLockRelease(&proposal_queue->mutex);
+}
+
+/* The caller holds the mutex. */
+void
+given_up_note(const ProposalSlot *item)
+{
+	for (int i = 0; i < GIVEN_UP_KINDS; i++)
+	{
+		GivenUp    *given_up = &proposal_queue->given_up[i];
+
+		if (item->kind != PROPOSAL_WRITE_SET || (i == GIVEN_UP_WHOLE_TABLE && !item->has_whole_table))
+			continue;
+		if (item->state == PROPOSAL_PROPOSED)
+			given_up->sequence = Max(given_up->sequence, item->sequence);
+		else
+			given_up->index = Max(given_up->index, item->log_index);
+	}
+}
+
+bool
+given_up_is_under_way(bool only_whole_tables)
+{
+	const GivenUp *given_up = &proposal_queue->given_up[only_whole_tables ? GIVEN_UP_WHOLE_TABLE : GIVEN_UP_ANY];
+	bool		is_under_way;
+
+	SpinLockAcquire(&proposal_queue->mutex);
+	is_under_way = given_up->sequence != 0 || given_up->index > proposal_queue->applied_index;
+	SpinLockRelease(&proposal_queue->mutex);
+	return is_under_way;
+}
+
+/* Asked in each turn of the loop.  What is read without the mutex may be old: then it is settled in the next one. */
+void
+given_up_settle(uint64 oldest_sequence)
+{
+	uint64		chosen_index;
+
+	if (*(volatile uint64 *) &proposal_queue->given_up[GIVEN_UP_ANY].sequence == 0)
+		return;
+	chosen_index = turn_chosen_index();
+	SpinLockAcquire(&proposal_queue->mutex);
+	for (int i = 0; i < GIVEN_UP_KINDS; i++)
+	{
+		GivenUp    *given_up = &proposal_queue->given_up[i];
+
+		if (given_up->sequence == 0 || (oldest_sequence != 0 && oldest_sequence <= given_up->sequence))
+			continue;
+		given_up->sequence = 0;
+		given_up->index = Max(given_up->index, chosen_index);
+	}
+	SpinLockRelease(&proposal_queue->mutex);
+}

@@ -1,0 +1,473 @@
+/*
+ * known_nodes.c
+ *	  See known_nodes.h.
+ *
+ * The report of this node is made when it is asked for, out of shared memory, by whoever needs it.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/condition_variable.h"
+#include "storage/shmem.h"
+#include "utils/timestamp.h"
+
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/worker_failures.h"
+#include "base/node/workers.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/version.h"
+#include "base/util/wait_events.h"
+#include "ipc/known_nodes.h"
+#include "ipc/read_round.h"
+#include "ipc/turn.h"
+
+#define LOST_AFTER_MS 2000
+#define TRANCHE "pg_quorum known nodes"
+#define SLOW_SYNC_US (100 * 1000)	/* some disks take 10 ms; nobody is content with ten times that */
+#define SYNC_REMEMBERED_US (10 * INT64CONST(1000000))
+
+typedef struct KnownNodes
+{
+	LWLock	   *lock;
+	volatile int leader_priority;	/* this node's, as its consensus worker has read it: a stream's backend keeps that of its login */
+	pg_atomic_uint64 awaited_index; /* written under the lock */
+	ConditionVariable report_came;
+	KnownNode	nodes[QUORUM_MAX_MEMBERS];
+} KnownNodes;
+
+static KnownNodes *known = NULL;
+
+void
+known_nodes_shmem_request(void)
+{
+	RequestNamedLWLockTranche(TRANCHE, 1);
+	RequestAddinShmemSpace(MAXALIGN(sizeof(KnownNodes)));
+}
+
+void
+known_nodes_shmem_startup(void)
+{
+	bool		found;
+
+	known = ShmemInitStruct(TRANCHE, sizeof(KnownNodes), &found);
+	if (found)
+		return;
+	memset(known, 0, sizeof(KnownNodes));
+	known->lock = &(GetNamedLWLockTranche(TRANCHE))[0].lock;
+	pg_atomic_init_u64(&known->awaited_index, 0);
+	ConditionVariableInit(&known->report_came);
+}
+
+void
+known_nodes_forget(void)
+{
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	memset(known->nodes, 0, sizeof(known->nodes));
+	LWLockRelease(known->lock);
+}
+
+void
+known_nodes_set_priority(int leader_priority)
+{
+	known->leader_priority = leader_priority;
+}
+
+bool
+known_node_is_fresh(const KnownNode *node)
+{
+	return node->report.node_id != 0 && ms_since(node->said_at) < REPORT_FRESH_MS;
+}
+
+bool
+known_node_is_lost(uint32 node_id)
+{
+	int64		newest = 0;
+	int64		said_at = 0;
+
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		const volatile KnownNode *node = &known->nodes[i];
+
+		if (node->report.node_id == 0)
+			continue;
+		newest = Max(newest, node->said_at);
+		if (node->report.node_id == node_id)
+			said_at = node->said_at;
+	}
+	return newest - said_at > LOST_AFTER_MS * INT64CONST(1000);
+}
+
+/* ---- this node ---- */
+
+void
+own_last_error(char *text, Size size)
+{
+	char		shortage[sizeof(QuorumShmem->shortage)];
+	char		quarantine[sizeof(QuorumShmem->quarantine)];
+	int			maintenance_pid = QuorumShmem->apply_waits_for_pid;
+	char	   *missing;
+
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	strlcpy(text, QuorumShmem->last_error, size);
+	strlcpy(quarantine, QuorumShmem->quarantine, sizeof(quarantine));
+	strlcpy(shortage, QuorumShmem->shortage, sizeof(shortage));
+	LWLockRelease(QuorumShmem->lock);
+	if (text[0] == '\0')
+		worker_failures_describe(turn_applied_index(), text, size);
+	if (text[0] == '\0' && maintenance_pid != 0)
+		snprintf(text, size, "applying the log waits for a lock that process %d holds, which rebuilds a table or an index", maintenance_pid);
+	if (text[0] == '\0' && (missing = workers_missing_text()) != NULL)
+	{
+		strlcpy(text, missing, size);
+		pfree(missing);
+	}
+	if (text[0] == '\0' && shortage[0] != '\0')
+		snprintf(text, size, "no other node can link to this one, for lack of shared memory: %s", shortage);
+	if (text[0] == '\0')
+		strlcpy(text, quarantine, size);
+}
+
+/* How long the journal takes to be durable, of late; a sync that is under way counts with the time that it has taken so far.  0: there was none lately. */
+static int64
+journal_sync_us(void)
+{
+	int64		now = monotonic_us();
+	int64		began = (int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_began);
+	int64		ended = (int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_ended);
+	int64		lately = now - ended < SYNC_REMEMBERED_US ? (int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) : 0;
+
+	return began != 0 ? Max(lately, now - began) : lately;
+}
+
+static bool
+takes_part(const NodeReport *report)
+{
+	return report->role != NODE_STOPPED && report->role != NODE_REMOVED;
+}
+
+static NodeTrouble
+own_trouble(const NodeReport *report, bool worker_has_failed)
+{
+	bool		is_behind = report->has_applied_index && report->applied_index < report->chosen_index;
+
+	if (!takes_part(report) || worker_has_failed)
+		return TROUBLE_STOPPED;
+	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
+		return TROUBLE_NOT_APPLYING;
+	if (report->blocked_by != 0)
+		return TROUBLE_BLOCKED;
+	if (report->last_error[0] != '\0')
+		return is_behind ? TROUBLE_NOT_APPLYING : TROUBLE_IMPAIRED;
+	return report->journal_sync_us >= SLOW_SYNC_US ? TROUBLE_SLOW_DISK : TROUBLE_NONE;
+}
+
+static void
+fill_links(NodeReport *report, const NodeStatus *status)
+{
+	TimestampTz now = GetCurrentTimestamp();
+
+	report->link_count = 0;
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *member = &status->members[i];
+		ReportedLink *link = &report->links[report->link_count];
+
+		if (member->node_id == report->node_id || member->link.state == LINK_NONE)
+			continue;
+		link->node_id = member->node_id;
+		link->state = member->link.state;
+		link->is_ordinary = member->link.is_ordinary;
+		link->node_has_stopped = member->link.node_has_stopped;
+		link->age_ms = (uint32) Min(Max(0, now - member->link.since) / 1000, PG_UINT32_MAX);
+		strlcpy(link->error, member->link.error, sizeof(link->error));
+		report->link_count++;
+	}
+}
+
+/* False: this instance is in no cluster, or does not know yet who it is. */
+static bool
+make_own_report(NodeReport *report)
+{
+	bool		worker_runs;
+	bool		worker_has_failed;
+
+	memset(report, 0, sizeof(NodeReport));
+	own_last_error(report->last_error, sizeof(report->last_error));
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	report->node_id = QuorumShmem->identity.node_id;
+	report->incarnation = QuorumShmem->identity.incarnation;
+	report->role = QuorumShmem->status.role;
+	worker_runs = QuorumShmem->consensus_pid != 0;
+	worker_has_failed = QuorumShmem->consensus_failed_at != 0;
+	fill_links(report, &QuorumShmem->status);
+	LWLockRelease(QuorumShmem->lock);
+	if (report->node_id == 0)
+		return false;
+	if (!worker_runs)
+		report->role = NODE_STOPPED;
+	report->said_us = monotonic_us();
+	report->newest_log_format = LOG_FORMAT_NEWEST;
+	report->server_version = PG_VERSION_NUM;
+	report->leader_priority = known->leader_priority;
+	report->chosen_index = turn_chosen_index();
+	report->has_applied_index = turn_is_initialised();
+	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
+	report->awaited_index = known_nodes_awaited_index();
+	report->blocked_by = (uint32) QuorumShmem->apply_blocked_by;
+	report->journal_sync_us = (uint32) Min(journal_sync_us(), PG_UINT32_MAX);
+	report->journal_syncs = pg_atomic_read_u64(&QuorumShmem->counters.journal_syncs);
+	report->journal_syncs_us = pg_atomic_read_u64(&QuorumShmem->counters.journal_sync_us);
+	strlcpy(report->version, QUORUM_VERSION, sizeof(report->version));
+	report->trouble = own_trouble(report, worker_has_failed);
+	return true;
+}
+
+/* ---- the others ---- */
+
+bool
+known_nodes_find(uint32 node_id, KnownNode *node)
+{
+	bool		found = false;
+
+	LWLockAcquire(known->lock, LW_SHARED);
+	for (int i = 0; i < QUORUM_MAX_MEMBERS && !found; i++)
+		if (node_id != 0 && known->nodes[i].report.node_id == node_id)
+		{
+			*node = known->nodes[i];
+			found = true;
+		}
+	LWLockRelease(known->lock);
+	return found;
+}
+
+int
+known_nodes_get(KnownNode *nodes)
+{
+	int			count = 0;
+
+	if (make_own_report(&nodes[0].report))
+	{
+		nodes[0].said_at = nodes[0].report.said_us;
+		nodes[0].own_priority = nodes[0].report.leader_priority;
+		count++;
+	}
+	LWLockAcquire(known->lock, LW_SHARED);
+	for (int i = 0; i < QUORUM_MAX_MEMBERS && count < QUORUM_MAX_MEMBERS; i++)
+		if (known->nodes[i].report.node_id != 0)
+			nodes[count++] = known->nodes[i];
+	LWLockRelease(known->lock);
+	return count;
+}
+
+/* ---- waiting for the others ---- */
+
+uint64
+known_nodes_awaited_index(void)
+{
+	return pg_atomic_read_u64(&known->awaited_index);
+}
+
+/* The caller holds the lock. */
+static bool
+is_worth_waiting_for(const KnownNode *node, const NodeStatus *status, uint64 index, int64 began_at)
+{
+	const NodeReport *report = &node->report;
+
+	if (!known_node_is_fresh(node) || !report->has_applied_index || report->applied_index >= index ||
+		report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING)
+		return false;
+	if (node->said_at >= began_at && report->applied_index < node->overdue_index)
+		return false;			/* an older report would not show that it has caught up */
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id == report->node_id)
+			return status->members[i].link.state == LINK_UP && !status->members[i].is_witness;
+	return false;
+}
+
+/* One look at the reports.  Returns whether to go on waiting, and tells the consensus worker. */
+static bool
+must_await(uint64 index, int64 began_at, bool is_last_look)
+{
+	NodeStatus	status;
+	bool		waits = false;
+
+	shmem_get_status(&status);
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		if (!is_worth_waiting_for(&known->nodes[i], &status, index, began_at))
+			continue;
+		if (is_last_look)
+			known->nodes[i].overdue_index = index;
+		else
+			waits = true;
+	}
+
+	/* A session that waits for a lower index sets that again at its next look. */
+	if (known_nodes_awaited_index() <= index)
+		pg_atomic_write_u64(&known->awaited_index, waits ? index : 0);
+	LWLockRelease(known->lock);
+	return waits;
+}
+
+void
+known_nodes_await_applied(uint64 index, int patience_ms)
+{
+	int64		began_at = monotonic_us();
+
+	ConditionVariablePrepareToSleep(&known->report_came);
+	while (must_await(index, began_at, ms_since(began_at) >= patience_ms || QueryCancelPending || ProcDiePending))
+	{
+		shmem_wake_consensus();
+		(void) ConditionVariableTimedSleep(&known->report_came, REPORT_INTERVAL_MS / 4, quorum_wait(WAIT_OTHER_NODE));
+	}
+	ConditionVariableCancelSleep();
+}
+
+/* ---- statistics ---- */
+
+void
+known_nodes_note_round_trip(uint32 node_id, int64 microseconds)
+{
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+		if (known->nodes[i].report.node_id == node_id)
+		{
+			known->nodes[i].round_trips++;
+			known->nodes[i].round_trips_us += microseconds;
+		}
+	LWLockRelease(known->lock);
+}
+
+void
+known_nodes_reset_stats(void)
+{
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		KnownNode  *node = &known->nodes[i];
+
+		node->round_trips = node->round_trips_us = 0;
+		node->journal_syncs_at_reset = node->report.journal_syncs;
+		node->journal_syncs_us_at_reset = node->report.journal_syncs_us;
+	}
+	LWLockRelease(known->lock);
+}
+
+/* ---- exchange ---- */
+
+/* Whoever can reach that node sends it his report himself. */
+static bool
+may_lack(uint32 to, const KnownNode *node)
+{
+	if (node->report.node_id == to)
+		return false;
+	for (int i = 0; i < node->report.link_count; i++)
+		if (node->report.links[i].node_id == to)
+			return node->report.links[i].state != LINK_UP || !known_node_is_fresh(node);
+	return true;
+}
+
+size_t
+known_nodes_write(uint32 to, uint8 *buffer, size_t capacity)
+{
+	NodeReport *own = palloc(sizeof(NodeReport));
+	static int	first = 0;		/* another one each time, where there is not room for all */
+	ReportWriter writer;
+	bool		exists = make_own_report(own);
+
+	report_frame_begin(&writer, buffer, capacity);
+	if (exists)
+		(void) report_frame_add(&writer, own, 0);
+	pfree(own);
+	if (!exists)
+		return 0;
+	LWLockAcquire(known->lock, LW_SHARED);
+	first++;
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		const KnownNode *node = &known->nodes[(first + i) % QUORUM_MAX_MEMBERS];
+
+		if (node->report.node_id != 0 && may_lack(to, node))
+			(void) report_frame_add(&writer, &node->report, (uint32) Min(ms_since(node->said_at), PG_UINT32_MAX));
+	}
+	LWLockRelease(known->lock);
+	return report_frame_end(&writer);
+}
+
+/* Where that node's report stands, or is to stand: a free place, or that of whoever was not heard for longest. */
+static KnownNode *
+place_of(uint32 node_id)
+{
+	KnownNode  *place = &known->nodes[0];
+
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		KnownNode  *node = &known->nodes[i];
+
+		if (node->report.node_id == node_id)
+			return node;
+		if (place->report.node_id != 0 && (node->report.node_id == 0 || node->said_at < place->said_at))
+			place = node;
+	}
+	memset(place, 0, sizeof(KnownNode));
+	place->own_priority = -1;
+	return place;
+}
+
+typedef struct Sender
+{
+	uint32		node_id;
+	bool		is_login;
+	uint32		own_node_id;
+	uint64		awaited_index;	/* of its own report */
+} Sender;
+
+static bool
+is_newer(const NodeReport *report, const NodeReport *known_report)
+{
+	if (known_report->node_id == 0 || report->incarnation != known_report->incarnation)
+		return known_report->node_id == 0 || report->incarnation > known_report->incarnation;
+	return report->said_us > known_report->said_us;
+}
+
+static void
+take_report(void *context, const NodeReport *report, uint32 age_ms)
+{
+	Sender	   *sender = context;
+	bool		is_own_word = sender->is_login && sender->node_id == report->node_id;
+	KnownNode  *node;
+
+	if (report->node_id == sender->own_node_id)
+		return;
+	node = place_of(report->node_id);
+	/* Whatever somebody has made up for a node is over once it speaks for itself. */
+	if (is_own_word || is_newer(report, &node->report))
+	{
+		node->report = *report;
+		node->said_at = monotonic_us() - (int64) age_ms * 1000;
+	}
+	if (is_own_word)
+	{
+		node->own_priority = report->leader_priority;
+		sender->awaited_index = report->awaited_index;
+	}
+}
+
+bool
+known_nodes_read(uint32 from, bool is_login, const uint8 *frame, size_t length)
+{
+	Sender		sender = {.node_id = from, .is_login = is_login, .own_node_id = QuorumShmem->identity.node_id};
+	bool		is_valid;
+
+	if (sender.own_node_id == 0)
+		return true;
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	is_valid = report_frame_read(frame, length, take_report, &sender);
+	LWLockRelease(known->lock);
+	if (sender.awaited_index != 0)
+		read_round_hurry(sender.awaited_index);
+	ConditionVariableBroadcast(&known->report_came);
+	return is_valid;
+}

@@ -1,0 +1,252 @@
+/*
+ * node_report.c
+ *	  See node_report.h.  Pure: no shared memory, no clock, no locks, no errors raised.
+ */
+#include "postgres.h"
+
+#include "base/util/file_bytes.h"
+#include "ipc/node_report.h"
+
+#define MAGIC 0x514E
+#define FRAME_VERSION 1
+#define HEADER_BYTES 8
+#define CRC_BYTES 4
+
+/* A part of a frame that is written or read from its beginning; `fits` tells in the end whether all of it could be. */
+typedef struct Cursor
+{
+	uint8	   *at;
+	uint8	   *end;
+	bool		fits;
+} Cursor;
+
+static bool
+has_room(Cursor *cursor, size_t bytes)
+{
+	cursor->fits = cursor->fits && (size_t) (cursor->end - cursor->at) >= bytes;
+	return cursor->fits;
+}
+
+static void
+put(Cursor *cursor, uint64 number, int bytes)
+{
+	if (!has_room(cursor, bytes))
+		return;
+	for (int i = bytes - 1; i >= 0; i--)
+		*cursor->at++ = (uint8) (number >> (8 * i));
+}
+
+static uint64
+get(Cursor *cursor, int bytes)
+{
+	uint64		number = 0;
+
+	if (!has_room(cursor, bytes))
+		return 0;
+	for (int i = 0; i < bytes; i++)
+		number = number << 8 | *cursor->at++;
+	return number;
+}
+
+/* What is higher than `highest` counts as that. */
+static int
+get_limited(Cursor *cursor, int highest)
+{
+	int			number = (int) get(cursor, 1);
+
+	return number < highest ? number : highest;
+}
+
+/* No text here has more than 255 bytes. */
+static void
+put_text(Cursor *cursor, const char *text)
+{
+	size_t		length = strlen(text);
+
+	put(cursor, length, 1);
+	if (!has_room(cursor, length))
+		return;
+	memcpy(cursor->at, text, length);
+	cursor->at += length;
+}
+
+static void
+get_text(Cursor *cursor, char *text, size_t size)
+{
+	size_t		length = (size_t) get(cursor, 1);
+
+	text[0] = '\0';
+	if (!has_room(cursor, length))
+		return;
+	memcpy(text, cursor->at, Min(length, size - 1));
+	text[Min(length, size - 1)] = '\0';
+	cursor->at += length;
+}
+
+/* ---- one report ---- */
+
+static void
+put_link(Cursor *cursor, const ReportedLink *link)
+{
+	put(cursor, link->node_id, 4);
+	put(cursor, link->state, 1);
+	put(cursor, (link->is_ordinary ? 1 : 0) | (link->node_has_stopped ? 2 : 0), 1);
+	put(cursor, link->age_ms, 4);
+	put_text(cursor, link->error);
+}
+
+static void
+get_link(Cursor *cursor, ReportedLink *link)
+{
+	uint64		flags;
+
+	link->node_id = (uint32) get(cursor, 4);
+	link->state = (LinkState) get_limited(cursor, LINK_REFUSED);
+	flags = get(cursor, 1);
+	link->is_ordinary = (flags & 1) != 0;
+	link->node_has_stopped = (flags & 2) != 0;
+	link->age_ms = (uint32) get(cursor, 4);
+	get_text(cursor, link->error, sizeof(link->error));
+}
+
+static void
+put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
+{
+	put(cursor, report->node_id, 4);
+	put(cursor, report->incarnation, 8);
+	put(cursor, (uint64) report->said_us, 8);
+	put(cursor, age_ms, 4);
+	put(cursor, report->role, 1);
+	put(cursor, report->trouble, 1);
+	put(cursor, report->newest_log_format, 1);
+	put(cursor, report->server_version, 4);
+	put(cursor, report->leader_priority, 1);
+	put(cursor, report->chosen_index, 8);
+	put(cursor, report->has_applied_index ? 1 : 0, 1);
+	put(cursor, report->applied_index, 8);
+	put(cursor, report->blocked_by, 4);
+	put(cursor, report->journal_sync_us, 4);
+	put(cursor, report->journal_syncs, 8);
+	put(cursor, report->journal_syncs_us, 8);
+	put_text(cursor, report->version);
+	put_text(cursor, report->last_error);
+	put(cursor, report->link_count, 1);
+	for (int i = 0; i < report->link_count; i++)
+		put_link(cursor, &report->links[i]);
+	put(cursor, report->awaited_index, 8);
+}
+
+static void
+get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
+{
+	memset(report, 0, sizeof(NodeReport));
+	report->node_id = (uint32) get(cursor, 4);
+	report->incarnation = get(cursor, 8);
+	report->said_us = (int64) get(cursor, 8);
+	*age_ms = (uint32) get(cursor, 4);
+	report->role = (NodeRole) get_limited(cursor, NODE_WITNESS);
+	report->trouble = (NodeTrouble) get(cursor, 1);
+	if (report->trouble > TROUBLE_SLOW_DISK)
+		report->trouble = TROUBLE_IMPAIRED; /* a newer build knows more kinds */
+	report->newest_log_format = (int) get(cursor, 1);
+	report->server_version = (int) (get(cursor, 4) & PG_INT32_MAX);
+	report->leader_priority = (int) get(cursor, 1);
+	report->chosen_index = get(cursor, 8) & PG_INT64_MAX;
+	report->has_applied_index = get(cursor, 1) != 0;
+	report->applied_index = get(cursor, 8) & PG_INT64_MAX;
+	report->blocked_by = (uint32) get(cursor, 4);
+	report->journal_sync_us = (uint32) get(cursor, 4);
+	report->journal_syncs = get(cursor, 8) & PG_INT64_MAX;
+	report->journal_syncs_us = get(cursor, 8) & PG_INT64_MAX;
+	get_text(cursor, report->version, sizeof(report->version));
+	get_text(cursor, report->last_error, sizeof(report->last_error));
+	report->link_count = (int) get(cursor, 1);
+	cursor->fits = cursor->fits && report->node_id != 0 && report->link_count <= QUORUM_MAX_MEMBERS;
+	for (int i = 0; cursor->fits && i < report->link_count; i++)
+		get_link(cursor, &report->links[i]);
+	if (cursor->at < cursor->end)	/* extension 1.1 ends here */
+		report->awaited_index = get(cursor, 8) & PG_INT64_MAX;
+}
+
+/* ---- frames ---- */
+
+void
+report_frame_begin(ReportWriter *writer, uint8 *buffer, size_t capacity)
+{
+	Assert(capacity >= HEADER_BYTES + CRC_BYTES);
+	writer->buffer = buffer;
+	writer->capacity = capacity - CRC_BYTES;
+	writer->length = HEADER_BYTES;
+	writer->count = 0;
+}
+
+bool
+report_frame_add(ReportWriter *writer, const NodeReport *report, uint32 age_ms)
+{
+	uint8	   *start = writer->buffer + writer->length;
+	Cursor		length = {.at = start, .end = writer->buffer + writer->capacity, .fits = true};
+	Cursor		body = length;
+
+	put(&body, 0, 2);
+	put_report(&body, report, age_ms);
+	if (!body.fits || writer->count == PG_UINT8_MAX)
+		return false;
+	put(&length, body.at - start - 2, 2);
+	writer->length += body.at - start;
+	writer->count++;
+	return true;
+}
+
+size_t
+report_frame_end(ReportWriter *writer)
+{
+	Cursor		header = {.at = writer->buffer, .end = writer->buffer + HEADER_BYTES, .fits = true};
+
+	put(&header, MAGIC, 2);
+	put(&header, FRAME_VERSION, 1);
+	put(&header, writer->count, 1);
+	put(&header, writer->length + CRC_BYTES, 4);
+	put_uint32(writer->buffer + writer->length, crc_of(writer->buffer, writer->length));
+	return writer->length + CRC_BYTES;
+}
+
+bool
+report_frame_is_one(const uint8 *frame, size_t length)
+{
+	return length >= HEADER_BYTES + CRC_BYTES && frame[0] == MAGIC >> 8 && frame[1] == (MAGIC & 0xFF);
+}
+
+/* Counts the reports, and gives them on if there is somebody. */
+static bool
+read_reports(Cursor frame, int count, ReportTaker take, void *context)
+{
+	for (int i = 0; i < count; i++)
+	{
+		size_t		length = (size_t) get(&frame, 2);
+		Cursor		body = frame;
+		NodeReport	report;
+		uint32		age_ms;
+
+		if (!has_room(&frame, length))
+			return false;
+		body.end = body.at + length;
+		frame.at += length;
+		get_report(&body, &report, &age_ms);
+		if (!body.fits)
+			return false;
+		if (take != NULL)
+			take(context, &report, age_ms);
+	}
+	return frame.at == frame.end;
+}
+
+bool
+report_frame_read(const uint8 *frame, size_t length, ReportTaker take, void *context)
+{
+	Cursor		reports = {.at = (uint8 *) frame + HEADER_BYTES, .end = (uint8 *) frame + length - CRC_BYTES, .fits = true};
+
+	if (!report_frame_is_one(frame, length) || frame[2] != FRAME_VERSION || get_uint32(frame + 4) != length ||
+		get_uint32(frame + length - CRC_BYTES) != crc_of(frame, length - CRC_BYTES))
+		return false;
+	return read_reports(reports, frame[3], NULL, NULL) && read_reports(reports, frame[3], take, context);
+}

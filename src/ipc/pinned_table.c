@@ -1,0 +1,108 @@
+/*
+ * pinned_table.c
+ *	  What a session asks the apply worker for, and what that has; see the header.
+ *
+ * Two numbers in shared memory, each a ticket and a table, so that no answer is taken for that to another question.
+ *
+ * Locks, of the apply worker beyond its transactions: ACCESS SHARE, ROW SHARE and ROW EXCLUSIVE on the table.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "storage/lock.h"
+
+#include "base/node/shmem.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/wait_events.h"
+#include "ipc/pinned_table.h"
+
+#define PATIENCE_MS 2000
+#define LOOK_INTERVAL_MS 1
+
+static uint64 asked = 0;		/* by this backend; 0: nothing */
+
+/* ---- sessions ---- */
+
+static void
+wait_a_moment(void)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TURN));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+void
+pinned_table_ask(Oid relid)
+{
+	uint64		question = (uint64) (pg_atomic_fetch_add_u32(&QuorumShmem->pin_tickets, 1) + 1) << 32 | relid;
+	uint64		free_place = 0;
+	int64		asked_at;
+
+	while (!pg_atomic_compare_exchange_u64(&QuorumShmem->pin_wanted, &free_place, question))
+	{
+		free_place = 0;
+		wait_a_moment();
+	}
+	asked = question;
+	asked_at = monotonic_us();
+	while (pg_atomic_read_u64(&QuorumShmem->pin_held) != question && ms_since(asked_at) < PATIENCE_MS)
+	{
+		shmem_wake_apply();
+		wait_a_moment();
+	}
+}
+
+void
+pinned_table_let_go(void)
+{
+	if (asked == 0)
+		return;
+	asked = 0;
+	pg_atomic_write_u64(&QuorumShmem->pin_wanted, 0);
+	shmem_wake_apply();
+}
+
+/* ---- apply worker ---- */
+
+static const LOCKMODE modes[] = {AccessShareLock, RowShareLock, RowExclusiveLock};
+
+static void
+unlock(Oid relid, int count)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (int i = 0; i < count; i++)
+		(void) LockRelease(&tag, modes[i], true);
+}
+
+/* Without waiting: it is asked again in a moment. */
+static bool
+try_to_lock(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (int i = 0; i < lengthof(modes); i++)
+		if (LockAcquire(&tag, modes[i], true, true) == LOCKACQUIRE_NOT_AVAIL)
+		{
+			unlock(relid, i);
+			return false;
+		}
+	return true;
+}
+
+void
+pinned_table_follow(void)
+{
+	static uint64 held = 0;
+	uint64		wanted = pg_atomic_read_u64(&QuorumShmem->pin_wanted);
+
+	if (wanted == held)
+		return;
+	if (held != 0)
+		unlock((Oid) held, lengthof(modes));
+	held = wanted != 0 && try_to_lock((Oid) wanted) ? wanted : 0;
+	pg_atomic_write_u64(&QuorumShmem->pin_held, held);
+}

@@ -1,0 +1,421 @@
+/*
+ * position.c
+ *	  The position row, and what it says together with the ring.  See position.h.
+ *
+ * Process: client backends in the gate, after the grant, and the apply worker.  Must never raise a serialization failure there, nor wait.
+ *
+ * Invariants
+ *	 1. The row is updated by a worker, or by the one backend that may commit where there is no ring.  So the newest version is committed or its own.
+ *	 2. The row's index only grows.
+ *	 3. The TID in shared memory is that of a version that was committed and the newest when it was published.  VACUUM FULL may have
+ *		moved it since: what is found there is verified, and searched for if it is not the row.
+ *	 4. It is scanned with SnapshotSelf and SnapshotAny only, which are no MVCC snapshots.  Such reads take no predicate locks, so an update
+ *		finds nobody to conflict with.
+ *
+ * Locks: RowExclusiveLock on quorum.position to the end of the transaction.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "storage/bufmgr.h"
+#include "storage/sinval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "base/util/compat.h"
+#include "base/util/table_pages.h"
+#include "ipc/position.h"
+#include "ipc/position_ring.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/read_round.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+
+#define APPLIED_INDEX_ATTRIBUTE 2
+#define ATTRIBUTE_COUNT 2
+
+static ItemPointerData new_tid;
+static uint64 new_index = 0;
+static bool has_new_tid = false;
+static uint64 own_index = 0;	/* of the client's transaction that is about to commit; 0: none */
+static bool has_new_ring = false;	/* the extension was updated since this node has started */
+static uint64 last_committed_index = 0;
+
+Oid
+position_relid(void)
+{
+	Oid			schema = get_namespace_oid("quorum", true);
+
+	return OidIsValid(schema) ? get_relname_relid("position", schema) : InvalidOid;
+}
+
+static Relation
+open_position(LOCKMODE lock_mode)
+{
+	Oid			relid = position_relid();
+
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("table quorum.position does not exist"),
+				 errhint("The extension pg_quorum has been dropped from this database; create it and join the cluster as a new node.")));
+	return table_open(relid, lock_mode);
+}
+
+/* By its published place; the buffer is pinned on success. */
+static bool
+fetch_by_tid(Relation relation, HeapTuple tuple, Buffer *buffer)
+{
+	return position_get_tid(&tuple->t_self) &&
+		table_has_page(relation, ItemPointerGetBlockNumber(&tuple->t_self)) &&
+		heap_fetch(relation, SnapshotSelf, tuple, buffer, false);
+}
+
+static bool
+fetch_by_scan(Relation relation, HeapTuple tuple, Buffer *buffer)
+{
+	TableScanDesc scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	HeapTuple	found;
+	ItemPointerData tid;
+	int			count = 0;
+
+	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		tid = found->t_self;
+		count++;
+	}
+	table_endscan(scan);
+	if (count != 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("table quorum.position has %d rows instead of one", count),
+				 errhint("It must not be written to. Remove this node from the cluster and let it join as a new one.")));
+	tuple->t_self = tid;
+	return heap_fetch(relation, SnapshotSelf, tuple, buffer, false);
+}
+
+static void
+fetch_row(Relation relation, HeapTuple tuple, Buffer *buffer)
+{
+	if (!fetch_by_tid(relation, tuple, buffer) && !fetch_by_scan(relation, tuple, buffer))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the row of quorum.position cannot be read")));
+}
+
+static uint64
+index_of(Relation relation, HeapTuple tuple)
+{
+	bool		is_null;
+	Datum		value = column_of_row(tuple, APPLIED_INDEX_ATTRIBUTE, RelationGetDescr(relation), &is_null);
+
+	return is_null ? 0 : (uint64) DatumGetInt64(value);
+}
+
+/* ---- what row and ring say together ---- */
+
+/* The log knows, unless it was trimmed there. */
+static bool
+takes_no_effect(uint64 index, bool if_trimmed)
+{
+	LogItem		item;
+
+	if (index < chosen_log_first_held() || !chosen_log_try_read_item(index, &item))
+		return if_trimmed;
+	return item.verdict != LOG_VERDICT_APPLY;
+}
+
+/*
+ * Up to which index all is there.  If the log is asked, entries without effect count as there.  It is trimmed only behind what the position row says, so a
+ * snapshot that lacks something there has been shown to be exact, and it is nothing with an effect.
+ */
+static uint64
+prefix_of(uint64 recorded_index, const PositionRing *ring, bool asks_log)
+{
+	uint64		index = Max(recorded_index, ring->highest > COMMIT_WINDOW ? ring->highest - COMMIT_WINDOW : 0);
+
+	while (index < ring->highest && (position_ring_has(ring, index + 1) || (asks_log && takes_no_effect(index + 1, true))))
+		index++;
+	return index;
+}
+
+static uint64
+find_recorded_index(void)
+{
+	Relation	relation = open_position(AccessShareLock);
+	HeapTupleData tuple;
+	Buffer		buffer;
+	uint64		index;
+
+	if (!fetch_by_scan(relation, &tuple, &buffer))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the row of quorum.position cannot be read")));
+	index = index_of(relation, &tuple);
+	ReleaseBuffer(buffer);
+	position_set_tid(&tuple.t_self, index);
+	table_close(relation, AccessShareLock);
+	return index;
+}
+
+uint64
+position_find(void)
+{
+	PositionRing ring;
+	uint64		index = find_recorded_index();
+
+	turn_set_window(position_ring_find(&ring) ? COMMIT_WINDOW : 1);
+	index = prefix_of(index, &ring, false);
+	for (uint64 later = Max(index, 1); later <= ring.highest; later++)
+		if (position_ring_has(&ring, later))
+			turn_found_committed(later);
+	return index;
+}
+
+/* ---- updates ---- */
+
+static HeapTuple
+make_successor(Relation relation, HeapTuple tuple, uint64 index)
+{
+	Datum		values[ATTRIBUTE_COUNT] = {0};
+	bool		nulls[ATTRIBUTE_COUNT] = {false};
+	bool		replaces[ATTRIBUTE_COUNT] = {false};
+
+	if (RelationGetDescr(relation)->natts != ATTRIBUTE_COUNT)
+		elog(ERROR, "table quorum.position has %d columns", RelationGetDescr(relation)->natts);
+	values[APPLIED_INDEX_ATTRIBUTE - 1] = Int64GetDatum((int64) index);
+	replaces[APPLIED_INDEX_ATTRIBUTE - 1] = true;
+	return heap_modify_tuple(tuple, RelationGetDescr(relation), values, nulls, replaces);
+}
+
+/* False: the row says so already, or more. */
+static bool
+move_row(uint64 index, uint64 *previous)
+{
+	Relation	relation = open_position(RowExclusiveLock);
+	HeapTupleData tuple;
+	HeapTuple	successor;
+	Buffer		buffer;
+
+	fetch_row(relation, &tuple, &buffer);
+	*previous = index_of(relation, &tuple);
+	if (*previous < index)
+	{
+		successor = make_successor(relation, &tuple, index);
+		update_heap_row(relation, &tuple.t_self, successor);
+		position_page_prune(relation, buffer);
+		new_tid = successor->t_self;
+		new_index = index;
+		has_new_tid = true;
+		heap_freetuple(successor);
+	}
+	ReleaseBuffer(buffer);
+	table_close(relation, NoLock);
+	return *previous < index;
+}
+
+void
+position_update(uint64 index)
+{
+	uint64		previous;
+
+	if (!move_row(index, &previous))
+		ereport(ERROR,
+				(errcode(ERRCODE_INTERNAL_ERROR),
+				 errmsg("log index %llu cannot be applied: the tables are at %llu already",
+						(unsigned long long) index, (unsigned long long) previous)));
+}
+
+void
+position_record(uint64 index)
+{
+	uint64		previous;
+
+	(void) move_row(index, &previous);
+}
+
+void
+position_note_own(uint64 index)
+{
+	if (turn_is_shared())
+		position_ring_update(index);
+	else
+	{
+		position_update(index);
+		has_new_ring = OidIsValid(position_ring_relid());
+	}
+	own_index = index;
+}
+
+/*
+ * The server tells other processes what has changed in the catalogs after it has called back, when the next index may be under way already: the apply worker would not know a table
+ * that began to be replicated a moment ago.  So they are told here first; that they hear it twice does no harm.
+ */
+static void
+tell_catalog_changes(void)
+{
+	SharedInvalidationMessage *messages;
+	bool		concerns_init_file;
+	int			count = xactGetCommittedInvalidationMessages(&messages, &concerns_init_file);
+
+	if (count == 0)
+		return;
+	SendSharedInvalidMessages(messages, count);
+	if (own_index == 0)			/* a worker's commit */
+		read_round_note_catalog_change();
+}
+
+void
+position_at_commit(void)
+{
+	if (has_new_tid || own_index != 0)
+		tell_catalog_changes();
+	if (has_new_tid)
+		position_set_tid(&new_tid, new_index);
+	has_new_tid = false;
+	position_ring_at_commit();
+	if (has_new_ring)
+		turn_set_window(COMMIT_WINDOW);
+	has_new_ring = false;
+	if (own_index != 0)
+		last_committed_index = own_index;
+	own_index = 0;
+}
+
+void
+position_at_abort(void)
+{
+	has_new_tid = has_new_ring = false;
+	own_index = 0;
+	position_ring_at_abort();
+}
+
+uint64
+position_last_committed(void)
+{
+	return last_committed_index;
+}
+
+/* ---- under a snapshot ---- */
+
+static bool
+is_visible(HeapTuple tuple, Snapshot snapshot, Buffer buffer)
+{
+	bool		visible;
+
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	visible = HeapTupleSatisfiesVisibility(tuple, snapshot, buffer);
+	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+	return visible;
+}
+
+/* The newest committed version, whose place is known: what a snapshot that was just taken nearly always sees. */
+static bool
+newest_is_visible(Relation relation, Snapshot snapshot, uint64 *index)
+{
+	HeapTupleData tuple;
+	Buffer		buffer;
+	bool		visible;
+
+	if (!position_get_tid(&tuple.t_self) ||
+		!table_has_page(relation, ItemPointerGetBlockNumber(&tuple.t_self)) ||
+		!heap_fetch(relation, SnapshotAny, &tuple, &buffer, false))
+		return false;
+	visible = is_visible(&tuple, snapshot, buffer);
+	if (visible)
+		*index = index_of(relation, &tuple);
+	ReleaseBuffer(buffer);
+	return visible;
+}
+
+/* What the snapshot sees can't be pruned while it is registered or active. */
+static bool
+any_is_visible(Relation relation, Snapshot snapshot, uint64 *index)
+{
+	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
+	HeapTuple	tuple;
+	bool		visible = false;
+
+	while (!visible && (tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		visible = is_visible(tuple, snapshot, ((HeapScanDesc) scan)->rs_cbuf);
+		if (visible)
+			*index = index_of(relation, tuple);
+	}
+	table_endscan(scan);
+	return visible;
+}
+
+static uint64
+recorded_under_snapshot(Snapshot snapshot, bool *is_newest)
+{
+	Relation	relation = open_position(AccessShareLock);
+	uint64		index = 0;
+
+	*is_newest = newest_is_visible(relation, snapshot, &index);
+	if (!*is_newest && !any_is_visible(relation, snapshot, &index))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("no row of quorum.position is visible under a snapshot"),
+				 errhint("It must not be written to. Remove this node from the cluster and let it join as a new one.")));
+	table_close(relation, AccessShareLock);
+	return index;
+}
+
+/* *has_gap: it sees more than that. */
+static uint64
+prefix_under_snapshot(Snapshot snapshot, bool *has_gap)
+{
+	PositionRing ring;
+	bool		is_newest;
+	uint64		index = recorded_under_snapshot(snapshot, &is_newest);
+
+	position_ring_under_snapshot(snapshot, &ring);
+	index = prefix_of(index, &ring, true);
+	*has_gap = index < ring.highest;
+	return index;
+}
+
+uint64
+position_under_snapshot(Snapshot snapshot)
+{
+	bool		has_gap;
+
+	return prefix_under_snapshot(snapshot, &has_gap);
+}
+
+uint64
+position_of_copy(Snapshot snapshot)
+{
+	bool		has_gap;
+	uint64		index = prefix_under_snapshot(snapshot, &has_gap);
+
+	if (has_gap)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("the snapshot is not that of any log index"),
+				 errdetail("It lacks the entry behind log index %llu, and has a later one.", (unsigned long long) index),
+				 errhint("Retry.")));
+	return index;
+}
+
+/* What took no effect does not move the rows.  So where there is no ring a row that is the newest is current whatever index it has. */
+bool
+position_is_current(Snapshot snapshot, uint64 index, uint64 *position)
+{
+	bool		is_newest;
+
+	*position = recorded_under_snapshot(snapshot, &is_newest);
+	if (*position >= index || (is_newest && !turn_is_shared()))
+		return true;
+	*position = turn_index_of_position(position_under_snapshot(snapshot));
+	while (*position < index && takes_no_effect(*position + 1, false))
+		++*position;
+	return *position >= index;
+}

@@ -1,0 +1,277 @@
+/*
+ * position_ring.c
+ *	  See position_ring.h.
+ *
+ * Must never raise a serialization failure in the gate, nor wait there.
+ *
+ * Invariants
+ *	 1. A row is written to by one transaction at a time: that of the next index for its place is let go only after the one before is committed.
+ *	 2. Its index only grows, but in position_ring_forget().
+ *	 3. Where shared memory says that a row is, it was when it was last committed.  VACUUM FULL may have moved it since, so its number is verified, and it is searched
+ *		for if it is not there.
+ *	 4. Rows are read with SnapshotSelf and SnapshotAny only, which take no predicate locks.
+ *
+ * Locks: RowExclusiveLock on quorum.position_ring to the end of the transaction.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "catalog/namespace.h"
+#include "storage/bufmgr.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "base/util/compat.h"
+#include "base/util/relcache_callbacks.h"
+#include "base/util/table_pages.h"
+#include "ipc/position_ring.h"
+
+#define PLACE_ATTRIBUTE 1
+#define INDEX_ATTRIBUTE 2
+#define ATTRIBUTE_COUNT 2
+#define PRUNED_FROM_BYTES (BLCKSZ / 3)	/* in use on a page: some 50 old versions, and room for twice as many that a snapshot may still see */
+
+static int	new_place = -1;		/* of the current transaction; -1: none */
+static ItemPointerData new_tid;
+
+/* ---- the table ---- */
+
+static Oid	known_relid = InvalidOid;
+
+static void
+forget_relid(Datum argument, Oid relid)
+{
+	if (relid == InvalidOid || relid == known_relid)
+		known_relid = InvalidOid;
+}
+
+Oid
+position_ring_relid(void)
+{
+	static bool is_registered = false;
+
+	if (!is_registered)
+		relcache_callback_add(forget_relid);
+	is_registered = true;
+	if (!OidIsValid(known_relid))
+	{
+		Oid			schema = get_namespace_oid("quorum", true);
+
+		known_relid = OidIsValid(schema) ? get_relname_relid("position_ring", schema) : InvalidOid;
+	}
+	return known_relid;
+}
+
+static uint64
+value_of(Relation relation, HeapTuple tuple, int attribute)
+{
+	bool		is_null;
+	Datum		value = column_of_row(tuple, attribute, RelationGetDescr(relation), &is_null);
+
+	return is_null ? 0 : (uint64) DatumGetInt64(value);
+}
+
+/* On success the buffer is pinned. */
+static bool
+fetch_known(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
+{
+	position_get_ring_tid(place, &tuple->t_self);
+	if (!ItemPointerIsValid(&tuple->t_self) || !table_has_page(relation, ItemPointerGetBlockNumber(&tuple->t_self)) ||
+		!heap_fetch(relation, SnapshotSelf, tuple, buffer, false))
+		return false;
+	if (value_of(relation, tuple, PLACE_ATTRIBUTE) == place)
+		return true;
+	ReleaseBuffer(*buffer);
+	return false;
+}
+
+pg_noreturn static void
+report_damage(uint32 place)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_DATA_CORRUPTED),
+			 errmsg("row %u of quorum.position_ring cannot be read", place),
+			 errhint("It must not be written to. Remove this node from the cluster and let it join as a new one.")));
+}
+
+static void
+fetch_row(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
+{
+	TableScanDesc scan;
+	HeapTuple	found;
+	ItemPointerData tid;
+
+	if (fetch_known(relation, place, tuple, buffer))
+		return;
+	ItemPointerSetInvalid(&tid);
+	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
+		if (value_of(relation, found, PLACE_ATTRIBUTE) == place)
+			tid = found->t_self;
+	table_endscan(scan);
+	tuple->t_self = tid;
+	if (!ItemPointerIsValid(&tid) || !heap_fetch(relation, SnapshotSelf, tuple, buffer, false))
+		report_damage(place);
+}
+
+void
+position_page_prune(Relation relation, Buffer buffer)
+{
+	if (PageGetFreeSpace(BufferGetPage(buffer)) < BLCKSZ - PRUNED_FROM_BYTES)	/* a hint, so without a lock */
+		heap_page_prune_opt(relation, buffer);
+}
+
+/* Returns where the new version is. */
+static ItemPointerData
+set_index(Relation relation, HeapTuple tuple, uint64 index)
+{
+	Datum		values[ATTRIBUTE_COUNT] = {0};
+	bool		nulls[ATTRIBUTE_COUNT] = {false};
+	ItemPointerData old_tid = tuple->t_self;
+	ItemPointerData tid;
+	HeapTuple	successor;
+
+	if (RelationGetDescr(relation)->natts != ATTRIBUTE_COUNT)
+		elog(ERROR, "table quorum.position_ring has %d columns", RelationGetDescr(relation)->natts);
+	values[PLACE_ATTRIBUTE - 1] = Int64GetDatum((int64) value_of(relation, tuple, PLACE_ATTRIBUTE));
+	values[INDEX_ATTRIBUTE - 1] = Int64GetDatum((int64) index);
+	successor = heap_form_tuple(RelationGetDescr(relation), values, nulls);
+	update_heap_row(relation, &old_tid, successor);
+	tid = successor->t_self;
+	heap_freetuple(successor);
+	return tid;
+}
+
+/* ---- writing ---- */
+
+void
+position_ring_update(uint64 index)
+{
+	Relation	relation;
+	uint32		place = index % COMMIT_WINDOW;
+	HeapTupleData tuple;
+	Buffer		buffer;
+	uint64		previous;
+
+	if (!OidIsValid(position_ring_relid()))
+		AcceptInvalidationMessages();	/* the extension was updated a moment ago */
+	relation = table_open(position_ring_relid(), RowExclusiveLock);
+	fetch_row(relation, place, &tuple, &buffer);
+	previous = value_of(relation, &tuple, INDEX_ATTRIBUTE);
+	if (previous >= index)
+		ereport(ERROR,
+				(errcode(ERRCODE_INTERNAL_ERROR),
+				 errmsg("log index %llu cannot be applied: the tables have index %llu already",
+						(unsigned long long) index, (unsigned long long) previous)));
+	new_tid = set_index(relation, &tuple, index);
+	new_place = (int) place;
+	position_page_prune(relation, buffer);
+	ReleaseBuffer(buffer);
+	table_close(relation, NoLock);
+}
+
+void
+position_ring_at_commit(void)
+{
+	if (new_place >= 0)
+		position_set_ring_tid((uint32) new_place, &new_tid);
+	new_place = -1;
+}
+
+void
+position_ring_at_abort(void)
+{
+	new_place = -1;
+}
+
+void
+position_ring_forget(uint64 after_index)
+{
+	Relation	relation;
+	TableScanDesc scan;
+	HeapTuple	found;
+
+	if (!OidIsValid(position_ring_relid()))
+		return;
+	relation = table_open(position_ring_relid(), RowExclusiveLock);
+	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
+		if (value_of(relation, found, INDEX_ATTRIBUTE) > after_index)
+			(void) set_index(relation, found, 0);	/* found there by the next one that looks for it */
+	table_endscan(scan);
+	table_close(relation, NoLock);
+}
+
+/* ---- reading ---- */
+
+static void
+note_index(PositionRing *ring, uint64 index)
+{
+	uint64	   *known = &ring->indexes[index % COMMIT_WINDOW];
+
+	*known = Max(*known, index);
+	ring->highest = Max(ring->highest, index);
+}
+
+bool
+position_ring_has(const PositionRing *ring, uint64 index)
+{
+	return ring->indexes[index % COMMIT_WINDOW] == index;
+}
+
+bool
+position_ring_find(PositionRing *ring)
+{
+	Relation	relation;
+	TableScanDesc scan;
+	HeapTuple	found;
+
+	memset(ring, 0, sizeof(*ring));
+	if (!OidIsValid(position_ring_relid()))
+		return false;
+	relation = table_open(position_ring_relid(), AccessShareLock);
+	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		uint64		place = value_of(relation, found, PLACE_ATTRIBUTE);
+
+		note_index(ring, value_of(relation, found, INDEX_ATTRIBUTE));
+		if (place < COMMIT_WINDOW)
+			position_set_ring_tid((uint32) place, &found->t_self);
+	}
+	table_endscan(scan);
+	table_close(relation, AccessShareLock);
+	return true;
+}
+
+void
+position_ring_under_snapshot(Snapshot snapshot, PositionRing *ring)
+{
+	Relation	relation;
+	TableScanDesc scan;
+	HeapTuple	found;
+
+	memset(ring, 0, sizeof(*ring));
+	if (!OidIsValid(position_ring_relid()))
+		return;
+	relation = table_open(position_ring_relid(), AccessShareLock);
+	scan = table_beginscan(relation, SnapshotAny, 0, NULL);
+	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		Buffer		buffer = ((HeapScanDesc) scan)->rs_cbuf;
+		bool		is_visible;
+
+		LockBuffer(buffer, BUFFER_LOCK_SHARE);
+		is_visible = HeapTupleSatisfiesVisibility(found, snapshot, buffer);
+		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+		if (is_visible)
+			note_index(ring, value_of(relation, found, INDEX_ATTRIBUTE));
+	}
+	table_endscan(scan);
+	table_close(relation, AccessShareLock);
+}

@@ -1,0 +1,63 @@
+/*
+ * read_lease.c
+ *	  See read_lease.h for the order in which both sides write and read, and why.
+ *
+ * Process: consensus worker, client backends.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "port/atomics.h"
+#include "storage/shmem.h"
+
+#include "base/util/monotonic_clock.h"
+#include "ipc/read_lease.h"
+
+typedef struct ReadLease
+{
+	pg_atomic_uint64 until_ms;
+	pg_atomic_uint64 index;
+} ReadLease;
+
+static ReadLease *lease = NULL;
+
+Size
+read_lease_shmem_size(void)
+{
+	return CACHELINEALIGN(sizeof(ReadLease));
+}
+
+void
+read_lease_shmem_startup(void)
+{
+	bool		found;
+
+	lease = ShmemInitStruct("pg_quorum read lease", read_lease_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u64(&lease->until_ms, 0);
+	pg_atomic_init_u64(&lease->index, 0);
+}
+
+void
+read_lease_publish(uint64 until_ms, uint64 index)
+{
+	if (until_ms != 0)
+	{
+		pg_atomic_write_u64(&lease->index, index);
+		pg_write_barrier();
+	}
+	pg_atomic_write_u64(&lease->until_ms, until_ms);
+	pg_memory_barrier();
+}
+
+pg_attribute_hot bool
+read_lease_index(uint64 *index)
+{
+	uint64		until_ms = pg_atomic_read_u64(&lease->until_ms);
+
+	if (until_ms == 0)
+		return false;
+	pg_read_barrier();
+	*index = pg_atomic_read_u64(&lease->index);
+	return (uint64) monotonic_us() / 1000 < until_ms;
+}

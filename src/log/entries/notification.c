@@ -1,0 +1,70 @@
+/*
+ * notification.c
+ *	  The operation that carries a notification.  See the header.
+ *
+ * Must never keep an entry from being applied: a session here that listens, and does not end its transaction, lets the server's queue fill up.  Then the listeners of this node miss
+ * notifications, and the server log says so.
+ *
+ * Locks: the queue's, shortly.
+ */
+#include "postgres.h"
+
+#include "commands/async.h"
+#include "libpq/pqformat.h"
+#include "utils/fmgrprotos.h"
+
+#include "base/util/monotonic_clock.h"
+#include "log/entries/notification.h"
+
+#define QUEUE_LIMIT 0.95
+#define LONGEST_PAYLOAD (BLCKSZ - NAMEDATALEN - 128 - 1)	/* the server's limit */
+#define REPORT_INTERVAL_MS 60000
+
+bool
+notification_queue_is_full(void)
+{
+	return DatumGetFloat8(DirectFunctionCall1(pg_notification_queue_usage, (Datum) 0)) > QUEUE_LIMIT;
+}
+
+static void
+put_text(StringInfo buffer, const char *text)
+{
+	pq_sendint32(buffer, strlen(text));
+	appendBinaryStringInfo(buffer, text, strlen(text));
+}
+
+void
+notification_put(StringInfo buffer, const char *channel, const char *payload)
+{
+	pq_sendbyte(buffer, WRITESET_NOTIFICATION);
+	pq_sendint64(buffer, 0);	/* it is of no table */
+	put_text(buffer, channel);
+	put_text(buffer, payload);
+}
+
+static void
+report_full_queue(void)
+{
+	static int64 reported_at = 0;
+
+	if (reported_at != 0 && ms_since(reported_at) < REPORT_INTERVAL_MS)
+		return;
+	reported_at = monotonic_us();
+	ereport(WARNING,
+			(errmsg("notifications of other nodes are lost here: the NOTIFY queue is full"),
+			 errdetail("A session that listens, and does not end its transaction, keeps them.")));
+}
+
+void
+notification_apply(WriteSetReader *reader)
+{
+	char	   *channel = writeset_read_text(reader);
+	char	   *payload = writeset_read_text(reader);
+
+	if (channel[0] == '\0' || strlen(channel) >= NAMEDATALEN || strlen(payload) > LONGEST_PAYLOAD)
+		writeset_malformed("a notification has a wrong length");
+	if (notification_queue_is_full())
+		report_full_queue();
+	else
+		Async_Notify(channel, payload);
+}

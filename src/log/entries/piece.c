@@ -1,0 +1,34 @@
+/*
+ * piece.c
+ *	  The head of a piece; see piece.h.  Process: client backends write, consensus worker and compactor peek, apply workers read.
+ */
+#include "postgres.h"
+
+#include "base/util/file_bytes.h"
+#include "log/entries/piece.h"
+
+bool
+piece_peek(const char *payload, Size length, PieceHead *head)
+{
+	const uint8 *bytes = (const uint8 *) payload;
+
+	if (length < PIECE_HEAD_BYTES || bytes[0] != PIECE_MARK || bytes[1] > PIECE_GIVEN_UP)
+		return false;
+	head->kind = (PieceKind) bytes[1];
+	head->group = get_uint64(bytes + 2);
+	head->number = get_uint32(bytes + 10);
+	head->earlier_index = get_uint64(bytes + 14);
+	return true;
+}
+
+void
+piece_encode_head(char *bytes, const PieceHead *head)
+{
+	uint8	   *place = (uint8 *) bytes;
+
+	place[0] = PIECE_MARK;
+	place[1] = (uint8) head->kind;
+	put_uint64(place + 2, head->group);
+	put_uint32(place + 10, head->number);
+	put_uint64(place + 14, head->earlier_index);
+}

@@ -1,0 +1,66 @@
+/*
+ * subscription_progress.c
+ *	  Carries a subscription's progress with its rows.  See the header.
+ *
+ * Must never move a subscription back.  Its worker may be running again, with the progress of before: it is ended, and starts anew behind what is here.
+ *
+ * Locks: as pg_replication_origin_advance().
+ */
+#include "postgres.h"
+
+#include "catalog/pg_replication_origin.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "libpq/pqformat.h"
+#include "replication/origin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+
+#include "base/node/log_format.h"
+#include "log/entries/subscription_progress.h"
+
+#define SUBSCRIPTION_FORMAT 3	/* of the log, that knows this operation */
+
+uint32
+subscription_progress_put(StringInfo buffer)
+{
+	char	   *name;
+
+	if (replorigin_session_origin == InvalidRepOriginId || replorigin_session_origin == DoNotReplicateId ||
+		log_format_in_force() < SUBSCRIPTION_FORMAT || !replorigin_by_oid(replorigin_session_origin, true, &name))
+		return 0;
+	pq_sendbyte(buffer, WRITESET_SUBSCRIPTION);
+	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendint64(buffer, replorigin_session_origin_lsn);
+	pq_sendint32(buffer, strlen(name));
+	appendBinaryStringInfo(buffer, name, strlen(name));
+	return 1;
+}
+
+static void
+end_worker(const char *origin_name)
+{
+	Oid			type = TEXTOID;
+	Datum		name = CStringGetTextDatum(origin_name);
+
+	if (SPI_connect() != SPI_OK_CONNECT)
+		elog(ERROR, "SPI_connect failed");
+	if (SPI_execute_with_args("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE pid IS NOT NULL AND 'pg_' || subid = $1",
+							  1, &type, &name, NULL, false, 0) != SPI_OK_SELECT)
+		elog(ERROR, "the worker of a subscription could not be ended");
+	SPI_finish();
+}
+
+void
+subscription_progress_apply(WriteSetReader *reader, bool is_own)
+{
+	XLogRecPtr	reached = writeset_read_u64(reader);
+	char	   *name = writeset_read_text(reader);
+	RepOriginId origin = is_own ? replorigin_by_name(name, true) : InvalidRepOriginId;
+
+	if (origin == InvalidRepOriginId || replorigin_get_progress(origin, false) >= reached)
+		return;
+	end_worker(name);
+	LockRelationOid(ReplicationOriginRelationId, RowExclusiveLock);
+	replorigin_advance(origin, reached, InvalidXLogRecPtr, false, true);	/* fails as long as the worker is there: then the entry is tried again */
+}

@@ -1,0 +1,89 @@
+/*
+ * token_memory.c
+ *	  What is shared about the tokens that certification remembers.  See the header.
+ *
+ * Invariant: within the life of the server, and in one cluster, no number falls.  Somebody may hold a verdict, or have applied an entry, that is newer than the log as
+ * a worker that was started anew knows it at first.
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "port/atomics.h"
+#include "storage/shmem.h"
+
+#include "base/node/identity.h"
+#include "log/entries/token_memory.h"
+
+#define RELEASED_FILE QUORUM_DIRECTORY "/token_ages"	/* the first release kept the ages of tokens there */
+
+typedef struct TokenMemory
+{
+	uint64		cluster_id;		/* for the consensus worker alone, as the next; 0: nothing was begun */
+	uint32		node_id;
+	pg_atomic_uint64 put_count;
+	pg_atomic_uint64 floor;
+	pg_atomic_uint32 has_fences;
+} TokenMemory;
+
+static TokenMemory *memory = NULL;
+
+Size
+token_memory_shmem_size(void)
+{
+	return MAXALIGN(sizeof(TokenMemory));
+}
+
+void
+token_memory_shmem_startup(void)
+{
+	bool		found;
+
+	memory = ShmemInitStruct("pg_quorum tokens", token_memory_shmem_size(), &found);
+	if (found)
+		return;
+	memset(memory, 0, sizeof(TokenMemory));
+	pg_atomic_init_u64(&memory->put_count, 0);
+	pg_atomic_init_u64(&memory->floor, 0);
+	pg_atomic_init_u32(&memory->has_fences, 0);
+}
+
+uint64
+token_memory_floor(void)
+{
+	return pg_atomic_read_u64(&memory->floor);
+}
+
+uint64
+token_memory_count(void)
+{
+	return Min(pg_atomic_read_u64(&memory->put_count), CERTIFIER_TOKEN_CAPACITY);
+}
+
+bool
+token_memory_needs_fence(void)
+{
+	return pg_atomic_read_u32(&memory->has_fences) == 0 && pg_atomic_read_u64(&memory->put_count) >= CERTIFIER_TOKEN_CAPACITY / 2;
+}
+
+void
+token_memory_begin(uint64 cluster_id, uint32 node_id)
+{
+	if (memory->cluster_id == cluster_id && memory->node_id == node_id)
+		return;
+	(void) unlink(RELEASED_FILE);
+	memory->cluster_id = cluster_id;
+	memory->node_id = node_id;
+	pg_atomic_write_u64(&memory->floor, 0);
+	pg_atomic_write_u64(&memory->put_count, 0);
+	pg_atomic_write_u32(&memory->has_fences, 0);
+}
+
+void
+token_memory_publish(const Certifier *certifier)
+{
+	pg_atomic_write_u64(&memory->floor, Max(token_memory_floor(), certifier->token_floor));
+	if (certifier->has_fences)
+		pg_atomic_write_u32(&memory->has_fences, 1);
+	pg_atomic_write_u64(&memory->put_count, Max(pg_atomic_read_u64(&memory->put_count), certifier->tokens.put_count));
+}

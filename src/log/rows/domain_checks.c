@@ -1,0 +1,85 @@
+/*
+ * domain_checks.c
+ *	  Leaves out checks of domains by way of the server's type cache.  See the header.
+ *
+ * Must never leave them out for longer than asked: whoever changes a domain sends an invalidation, upon which the server reads its checks again.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "storage/sinval.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+#include "utils/typcache.h"
+
+#include "log/rows/domain_checks.h"
+#include "log/rows/type_parts.h"
+
+struct HiddenChecks
+{
+	HiddenChecks *next;
+	TypeCacheEntry *domain;
+	DomainConstraintCache *checks;
+	uint64		invalidations;	/* that had come by then */
+};
+
+/* To a list.  False, so that it is asked about the whole of the type. */
+static bool
+note_domain(Oid type, void *domains)
+{
+	if (get_typtype(type) == TYPTYPE_DOMAIN)
+		*(List **) domains = list_append_unique_oid(*(List **) domains, type);
+	return false;
+}
+
+List *
+domains_within(Oid type)
+{
+	List	   *domains = NIL;
+
+	(void) type_contains(type, note_domain, &domains);
+	return domains;
+}
+
+void
+domain_checks_ignore(List *domains)
+{
+	ListCell   *cell;
+
+	foreach(cell, domains)
+		lookup_type_cache(lfirst_oid(cell), TYPECACHE_DOMAIN_CONSTR_INFO)->domainData = NULL;
+}
+
+HiddenChecks *
+domain_checks_hide(List *domains)
+{
+	HiddenChecks *all = NULL;
+	ListCell   *cell;
+
+	foreach(cell, domains)
+	{
+		HiddenChecks *hidden = palloc(sizeof(HiddenChecks));
+
+		hidden->next = all;
+		hidden->domain = lookup_type_cache(lfirst_oid(cell), TYPECACHE_DOMAIN_CONSTR_INFO);
+		hidden->checks = hidden->domain->domainData;
+		hidden->invalidations = SharedInvalidMessageCounter;
+		hidden->domain->domainData = NULL;
+		all = hidden;
+	}
+	return all;
+}
+
+void
+domain_checks_show(HiddenChecks *hidden)
+{
+	for (; hidden != NULL; hidden = hidden->next)
+	{
+		hidden->domain->domainData = hidden->checks;
+		if (hidden->invalidations != SharedInvalidMessageCounter)
+			CallSyscacheCallbacks(CONSTROID, 0);	/* they may have changed meanwhile: the server is to read them again */
+	}
+}

@@ -1,0 +1,152 @@
+/*
+ * type_labels.c
+ *	  Carries changes of an enum's labels from node to node.  See the header.
+ *
+ * Must never fail because a node has the label: a migration that was run on each node has made it there by itself.
+ *
+ * Locks: those of ALTER TYPE.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_enum.h"
+#include "catalog/pg_type.h"
+#include "libpq/pqformat.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "log/rows/type_labels.h"
+#include "log/rows/type_parts.h"
+
+#define IS_AFTER 1
+#define IS_RENAMED 2
+
+/* ---- who uses it ---- */
+
+static Oid	wanted_type;		/* or else */
+static Oid	wanted_schema;
+static List *found_tables;
+
+static bool
+is_wanted(Oid type, void *context)
+{
+	HeapTuple	tuple;
+	Oid			schema;
+
+	if (!OidIsValid(wanted_schema))
+		return type == wanted_type;
+	tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	schema = ((Form_pg_type) GETSTRUCT(tuple))->typnamespace;
+	ReleaseSysCache(tuple);
+	return schema == wanted_schema;
+}
+
+static void
+look_into_table(Oid relid)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+	Relation	relation = table != NULL && table->state == REPLICATED_TABLE_ACTIVE ? try_table_open(relid, AccessShareLock) : NULL;
+
+	if (relation == NULL)
+		return;
+	for (int i = 0; i < RelationGetDescr(relation)->natts; i++)
+		if (!TupleDescAttr(RelationGetDescr(relation), i)->attisdropped &&
+			type_contains(TupleDescAttr(RelationGetDescr(relation), i)->atttypid, is_wanted, NULL))
+			found_tables = list_append_unique_oid(found_tables, relid);
+	table_close(relation, AccessShareLock);
+}
+
+List *
+tables_that_use_type(Oid type)
+{
+	wanted_type = type;
+	wanted_schema = InvalidOid;
+	found_tables = NIL;
+	replicated_tables_visit(look_into_table);
+	return found_tables;
+}
+
+Oid
+table_that_uses_type(Oid type)
+{
+	List	   *tables = tables_that_use_type(type);
+
+	return tables != NIL ? llast_oid(tables) : InvalidOid;
+}
+
+Oid
+table_that_uses_types_of(Oid schema)
+{
+	wanted_schema = schema;
+	found_tables = NIL;
+	replicated_tables_visit(look_into_table);
+	return found_tables != NIL ? llast_oid(found_tables) : InvalidOid;
+}
+
+/* ---- from node to node ---- */
+
+static void
+put_text(StringInfo buffer, const char *text)
+{
+	pq_sendint32(buffer, text != NULL ? strlen(text) : 0);
+	appendStringInfoString(buffer, text != NULL ? text : "");
+}
+
+static char *
+name_of_type(Oid type, Oid *schema)
+{
+	HeapTuple	tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
+	char	   *name;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for type %u", type);
+	name = pstrdup(NameStr(((Form_pg_type) GETSTRUCT(tuple))->typname));
+	*schema = ((Form_pg_type) GETSTRUCT(tuple))->typnamespace;
+	ReleaseSysCache(tuple);
+	return name;
+}
+
+void
+type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement)
+{
+	Oid			schema;
+	char	   *name = name_of_type(type, &schema);
+
+	pq_sendbyte(buffer, WRITESET_TYPE_LABEL);
+	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendbyte(buffer, (statement->newValIsAfter ? IS_AFTER : 0) | (statement->oldVal != NULL ? IS_RENAMED : 0));
+	put_text(buffer, get_namespace_name(schema));
+	put_text(buffer, name);
+	put_text(buffer, statement->newVal);
+	put_text(buffer, statement->oldVal != NULL ? statement->oldVal : statement->newValNeighbor);
+}
+
+static bool
+has_label(Oid type, const char *label)
+{
+	return SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(type), CStringGetDatum(label));
+}
+
+void
+type_label_apply(WriteSetReader *reader)
+{
+	uint8		flags = writeset_read_u8(reader);
+	Oid			schema = get_namespace_oid(writeset_read_text(reader), true);
+	char	   *name = writeset_read_text(reader);
+	char	   *label = writeset_read_text(reader);
+	char	   *other = writeset_read_text(reader);	/* the old label, or a neighbour */
+	Oid			type = GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum(name), ObjectIdGetDatum(schema));
+
+	if (!OidIsValid(type) || get_typtype(type) != TYPTYPE_ENUM || has_label(type, label))
+		return;
+	if ((flags & IS_RENAMED) == 0)
+		AddEnumLabel(type, label, has_label(type, other) ? other : NULL, (flags & IS_AFTER) != 0, true);
+	else if (has_label(type, other))
+		RenameEnumLabel(type, other, label);
+}

@@ -1,0 +1,698 @@
+/*
+ * writeset_row.c
+ *	  Rows and keys of a write set: a table's columns to bytes and back.  The bytes are described in writeset.h.
+ *
+ * Process: client backends write, the apply worker reads.  Must never put into the bytes what means something on this node only: OIDs of
+ * user objects, the session's DateStyle or client encoding.
+ *
+ * Invariants
+ *	 1. Reader and writer look at a column in the same way, because its way follows from its type alone.
+ *	 2. What is stored by the reader equals what the writer saw: type modifiers and domain constraints held there and are not
+ *		applied once more, since that could round or refuse what the log has decided.
+ *	 3. A codec is not freed while a call uses it, though an invalidation may come in the middle of that call.
+ *	 4. What is new can be read by the others: a value that was computed, not read, may be one that the type's own function refuses (a text in the encoding of another
+ *		database, XML or JSON of many levels).  Where that cannot be excluded it is read here once, and the error is the writer's.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "catalog/pg_type.h"
+#include "fmgr.h"
+#include "libpq/pqformat.h"
+#include "mb/pg_wchar.h"
+#include "tsearch/ts_type.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+#include "utils/typcache.h"
+
+#include "base/util/compat.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/relcache_callbacks.h"
+#include "log/rows/domain_checks.h"
+#include "log/rows/name_reader.h"
+#include "log/rows/object_names.h"
+#include "log/rows/value_doubt.h"
+#include "log/rows/writeset_row.h"
+
+#define NO_GUC_LEVEL 0
+
+typedef struct ColumnCodec
+{
+	AttrNumber	attribute;
+	Oid			type;			/* below any domains */
+	bool		as_text;
+	bool		needs_settings; /* its text depends on settings of the session */
+	FmgrInfo	write;			/* send, or output function */
+	FmgrInfo	read;			/* receive, or input function */
+	Oid			read_parameter;
+	bool		names_objects;	/* object_names.h */
+	List	   *domains;		/* within the type, whose checks reading would run */
+	ValueDoubt	doubt;
+} ColumnCodec;
+
+typedef struct RelationCodec
+{
+	Oid			relid;			/* hash key */
+	bool		valid;
+	int			users;			/* calls that use it right now */
+	bool		names_objects;	/* in some column */
+	MemoryContext context;		/* of all that follows */
+	int			column_count;
+	ColumnCodec *columns;		/* live columns in order of attribute number */
+	int			key_count;
+	ColumnCodec **key_columns;	/* into columns, in index order */
+} RelationCodec;
+
+static HTAB *codecs = NULL;
+static bool domains_are_trusted = false;
+
+/* ---- how a type travels ---- */
+
+static bool
+has_binary_form(Oid type)
+{
+	HeapTuple	tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
+	Form_pg_type form;
+	bool		result;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for type %u", type);
+	form = (Form_pg_type) GETSTRUCT(tuple);
+	result = OidIsValid(form->typsend) && OidIsValid(form->typreceive);
+	ReleaseSysCache(tuple);
+	return result;
+}
+
+/*
+ * An array's binary form names its element type by OID, which is the same everywhere only if it was assigned by hand.  The receive
+ * functions of int2vector and oidvector refuse what their send functions make of an empty one.
+ */
+bool
+writeset_type_travels_as_text(Oid type)
+{
+	Oid			element_type;
+
+	type = getBaseType(type);
+	if (type_names_objects(type) || type == XMLOID || type == INT2VECTOROID || type == OIDVECTOROID ||
+		!has_binary_form(type))
+		return true;
+	element_type = get_element_type(type);
+	if (OidIsValid(element_type))
+		return element_type >= FirstGenbkiObjectId || writeset_type_travels_as_text(element_type);
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_BASE:
+			return false;
+		case TYPTYPE_RANGE:
+			return writeset_type_travels_as_text(get_range_subtype(type));
+		case TYPTYPE_MULTIRANGE:
+			return writeset_type_travels_as_text(get_range_subtype(get_multirange_range(type)));
+		default:
+			return true;
+	}
+}
+
+void
+writeset_trust_domains(void)
+{
+	domains_are_trusted = true;
+}
+
+/* ---- empty tsqueries ---- */
+
+/* tsqueryrecv(), which in some minor releases refuses the binary form of an empty one. */
+static Datum
+receive_tsquery(PG_FUNCTION_ARGS)
+{
+	StringInfo	source = (StringInfo) PG_GETARG_POINTER(0);
+	TSQuery		query;
+
+	if (source->len - source->cursor != sizeof(uint32) || memcmp(source->data + source->cursor, "\0\0\0\0", sizeof(uint32)) != 0)
+		return tsqueryrecv(fcinfo);
+	source->cursor = source->len;
+	query = palloc0(HDRSIZETQ);
+	SET_VARSIZE(query, HDRSIZETQ);
+	return TSQueryGetDatum(query);
+}
+
+/* Has array_recv() read its elements by the function above: this is what it would note at its first call. */
+static void
+receive_array_of_tsquery(FmgrInfo *array_recv, MemoryContext context)
+{
+	ArrayMetaState *elements = MemoryContextAllocZero(context, sizeof(ArrayMetaState));
+
+	get_type_io_data(TSQUERYOID, IOFunc_receive, &elements->typlen, &elements->typbyval, &elements->typalign, &elements->typdelim,
+					 &elements->typioparam, &elements->typiofunc);
+	fmgr_info_cxt(elements->typiofunc, &elements->proc, context);
+	elements->proc.fn_addr = receive_tsquery;
+	elements->element_type = TSQUERYOID;
+	array_recv->fn_extra = elements;
+}
+
+/* ---- cache of codecs ---- */
+
+static void
+build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext context)
+{
+	Oid			write_function;
+	Oid			read_function;
+	bool		is_varlena;
+	MemoryContext old_context;
+
+	column->attribute = attribute->attnum;
+	column->type = getBaseType(attribute->atttypid);
+	column->as_text = writeset_type_travels_as_text(column->type);
+	column->needs_settings = column->as_text && get_typtype(column->type) != TYPTYPE_ENUM;
+	if (column->as_text)
+	{
+		getTypeOutputInfo(column->type, &write_function, &is_varlena);
+		getTypeInputInfo(column->type, &read_function, &column->read_parameter);
+	}
+	else
+	{
+		getTypeBinaryOutputInfo(column->type, &write_function, &is_varlena);
+		getTypeBinaryInputInfo(column->type, &read_function, &column->read_parameter);
+	}
+	fmgr_info_cxt(write_function, &column->write, context);
+	fmgr_info_cxt(read_function, &column->read, context);
+	if (column->type == TSQUERYOID)
+		column->read.fn_addr = receive_tsquery;
+	else if (column->type == TSQUERYARRAYOID)
+		receive_array_of_tsquery(&column->read, context);
+	column->names_objects = type_names_objects(column->type);
+	name_reader_install(&column->read, column->type, context);
+	old_context = MemoryContextSwitchTo(context);
+	column->domains = domains_within(column->type);
+	MemoryContextSwitchTo(old_context);
+	column->doubt = value_doubt(column->type, column->as_text);
+}
+
+static ColumnCodec *
+find_column(RelationCodec *codec, AttrNumber attribute)
+{
+	for (int i = 0; i < codec->column_count; i++)
+		if (codec->columns[i].attribute == attribute)
+			return &codec->columns[i];
+	elog(ERROR, "primary key has no column %d in its table", attribute);
+}
+
+/* A table without a primary key tells its rows apart by all their columns. */
+static void
+build_key(RelationCodec *codec, Relation relation)
+{
+	Oid			index_oid = primary_key_index(relation);
+	Relation	index;
+
+	if (!OidIsValid(index_oid))
+	{
+		codec->key_count = codec->column_count;
+		codec->key_columns = MemoryContextAlloc(codec->context, Max(codec->key_count, 1) * sizeof(ColumnCodec *));
+		for (int i = 0; i < codec->key_count; i++)
+			codec->key_columns[i] = &codec->columns[i];
+		return;
+	}
+	index = RelationIdGetRelation(index_oid);
+	if (!RelationIsValid(index))
+		elog(ERROR, "could not open primary key %u", index_oid);
+	codec->key_count = IndexRelationGetNumberOfKeyAttributes(index);
+	codec->key_columns = MemoryContextAlloc(codec->context, codec->key_count * sizeof(ColumnCodec *));
+	for (int i = 0; i < codec->key_count; i++)
+		codec->key_columns[i] = find_column(codec, index->rd_index->indkey.values[i]);
+	RelationClose(index);
+}
+
+static void
+build_codec(RelationCodec *codec, Relation relation)
+{
+	TupleDesc	descriptor = RelationGetDescr(relation);
+
+	codec->context = AllocSetContextCreate(CacheMemoryContext, "pg_quorum row codec", ALLOCSET_SMALL_SIZES);
+	codec->column_count = 0;
+	codec->names_objects = false;
+	codec->columns = MemoryContextAllocZero(codec->context, Max(descriptor->natts, 1) * sizeof(ColumnCodec));
+	for (int i = 0; i < descriptor->natts; i++)
+		if (!TupleDescAttr(descriptor, i)->attisdropped)
+		{
+			build_column(&codec->columns[codec->column_count++], TupleDescAttr(descriptor, i), codec->context);
+			codec->names_objects |= codec->columns[codec->column_count - 1].names_objects;
+		}
+	build_key(codec, relation);
+}
+
+static void
+invalidate_codecs(Datum argument, Oid relid)
+{
+	HASH_SEQ_STATUS scan;
+	RelationCodec *codec;
+
+	hash_seq_init(&scan, codecs);
+	while ((codec = hash_seq_search(&scan)) != NULL)
+		if (relid == InvalidOid || codec->relid == relid)
+			codec->valid = false;
+}
+
+static void
+create_codecs(void)
+{
+	HASHCTL		control;
+
+	control.keysize = sizeof(Oid);
+	control.entrysize = sizeof(RelationCodec);
+	control.hcxt = CacheMemoryContext;
+	codecs = hash_create("pg_quorum row codecs", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	relcache_callback_add(invalidate_codecs);
+}
+
+/*
+ * The codec of a relation that the caller has open and locked; put_codec() gives it back.  A replaced one that is in use (or whose user
+ * raised an error) is left to leak: that takes an invalidation in the middle of a type's own function.
+ */
+static RelationCodec *
+get_codec(Relation relation)
+{
+	static RelationCodec *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
+	Oid			relid = RelationGetRelid(relation);
+	RelationCodec *codec;
+	bool		found = true;
+
+	if (codecs == NULL)
+		create_codecs();
+	if (latest == NULL || latest->relid != relid)
+		latest = hash_search(codecs, &relid, HASH_ENTER, &found);
+	codec = latest;
+	if (!found)
+	{
+		codec->valid = false;
+		codec->users = 0;
+		codec->context = NULL;
+	}
+	if (!codec->valid)
+	{
+		if (codec->context != NULL && codec->users == 0)
+			MemoryContextDelete(codec->context);
+		codec->context = NULL;
+		codec->users = 0;
+		codec->valid = true;	/* an invalidation while it is built makes it invalid again */
+		PG_TRY();
+		{
+			build_codec(codec, relation);
+		}
+		PG_CATCH();
+		{
+			codec->valid = false;
+			PG_RE_THROW();
+		}
+		PG_END_TRY();
+	}
+	codec->users++;
+	return codec;
+}
+
+static void
+put_codec(RelationCodec *codec)
+{
+	if (codec->users > 0)
+		codec->users--;
+}
+
+/* ---- settings ---- */
+
+/* Returns what restore_settings() wants.  An error in between is undone by the end of the (sub)transaction. */
+static int
+fix_settings(bool needs_text_settings)
+{
+	bool		wrong_encoding = pg_get_client_encoding() != GetDatabaseEncoding();
+	int			level;
+
+	if (!needs_text_settings && !wrong_encoding)
+		return NO_GUC_LEVEL;
+	level = NewGUCNestLevel();
+	if (wrong_encoding)			/* send functions convert text to the client's encoding */
+		(void) set_config_option("client_encoding", GetDatabaseEncodingName(), PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	/* Any would be read right; but a row must give the same bytes on all nodes, or its checksums would differ. */
+	if (needs_text_settings)
+		fix_text_settings();
+	return level;
+}
+
+static void
+restore_settings(int level)
+{
+	if (level != NO_GUC_LEVEL)
+		AtEOXact_GUC(true, level);
+}
+
+/* ---- writer ---- */
+
+static void
+put_bytes(StringInfo buffer, const char *bytes, Size length)
+{
+	pq_sendint32(buffer, (uint32) length);
+	appendBinaryStringInfo(buffer, bytes, (int) length);
+}
+
+/* The most frequent types without their send functions; the bytes are the same. */
+static bool
+put_common_type(StringInfo buffer, Oid type, Datum value)
+{
+	switch (type)
+	{
+		case INT4OID:
+			pq_sendint32(buffer, sizeof(int32));
+			pq_sendint32(buffer, DatumGetInt32(value));
+			return true;
+		case INT8OID:
+			pq_sendint32(buffer, sizeof(int64));
+			pq_sendint64(buffer, DatumGetInt64(value));
+			return true;
+		case TEXTOID:
+		case VARCHAROID:
+		case BPCHAROID:
+		case BYTEAOID:
+			{
+				struct varlena *plain = PG_DETOAST_DATUM_PACKED(value);
+
+				put_bytes(buffer, VARDATA_ANY(plain), VARSIZE_ANY_EXHDR(plain));
+				return true;
+			}
+		default:
+			return false;
+	}
+}
+
+static void
+put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
+{
+	int			i = column->attribute - 1;
+
+	if (slot->tts_isnull[i])
+	{
+		pq_sendbyte(buffer, WRITESET_COLUMN_NULL);
+		return;
+	}
+	pq_sendbyte(buffer, column->as_text ? WRITESET_COLUMN_TEXT : WRITESET_COLUMN_BINARY);
+	if (column->as_text)
+	{
+		char	   *text = OutputFunctionCall(&column->write, slot->tts_values[i]);
+
+		put_bytes(buffer, text, strlen(text));
+	}
+	else if (!put_common_type(buffer, column->type, slot->tts_values[i]))
+	{
+		bytea	   *bytes = SendFunctionCall(&column->write, slot->tts_values[i]);
+
+		put_bytes(buffer, VARDATA(bytes), VARSIZE(bytes) - VARHDRSZ);
+	}
+}
+
+static void check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 length);
+
+/* Its format and length stand before the value. */
+static void
+check_column(StringInfo buffer, int start, Relation relation, ColumnCodec *column)
+{
+	int			value = start + 1 + (int) sizeof(uint32);
+
+	if (buffer->len > value && value_may_be_refused(column->doubt, buffer->data + value, buffer->len - value))
+		check_readable(relation, column, buffer->data + value, buffer->len - value);
+}
+
+static void
+put_row(StringInfo buffer, Relation relation, RelationCodec *codec, TupleTableSlot *slot, bool is_new)
+{
+	bool		needs_settings = false;
+	int			level;
+
+	slot_getallattrs(slot);
+	for (int i = 0; i < codec->column_count; i++)
+		needs_settings |= codec->columns[i].needs_settings;
+	level = fix_settings(needs_settings);
+	pq_sendint16(buffer, codec->column_count);
+	for (int i = 0; i < codec->column_count; i++)
+	{
+		int			start = buffer->len;
+
+		put_column(buffer, &codec->columns[i], slot);
+		if (is_new)
+			check_column(buffer, start, relation, &codec->columns[i]);
+	}
+	restore_settings(level);
+}
+
+void
+writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlot *slot)
+{
+	RelationCodec *codec = get_codec(relation);
+
+	put_row(buffer, relation, codec, slot, false);
+	put_codec(codec);
+}
+
+void
+writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot, TupleTableSlot *old_slot)
+{
+	RelationCodec *codec = get_codec(relation);
+	bool		names_objects = codec->names_objects;
+
+	put_codec(codec);
+	if (names_objects)
+		object_names_check(relation, slot, old_slot);
+	codec = get_codec(relation);
+	put_row(buffer, relation, codec, slot, true);
+	put_codec(codec);
+}
+
+void
+writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot)
+{
+	RelationCodec *codec = get_codec(relation);
+	bool		needs_settings = false;
+	int			level;
+
+	slot_getallattrs(slot);
+	for (int i = 0; i < codec->key_count; i++)
+		needs_settings |= codec->key_columns[i]->needs_settings;
+	level = fix_settings(needs_settings);
+	pq_sendint16(buffer, codec->key_count);
+	for (int i = 0; i < codec->key_count; i++)
+		put_column(buffer, codec->key_columns[i], slot);
+	restore_settings(level);
+	put_codec(codec);
+}
+
+/* ---- comparison ---- */
+
+/* Of what names objects it is kept only whether it is NULL. */
+static void
+take_comparable(StringInfo result, WriteSetReader *reader, const ColumnCodec *column)
+{
+	int			start = reader->data.cursor;
+	uint8		format = writeset_read_u8(reader);
+
+	if (format != WRITESET_COLUMN_NULL)
+		(void) writeset_take(reader, writeset_read_u32(reader));
+	if (column->names_objects)
+		pq_sendbyte(result, format);
+	else
+		appendBinaryStringInfo(result, reader->data.data + start, reader->data.cursor - start);
+}
+
+static const char *
+comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_key)
+{
+	RelationCodec *codec = get_codec(relation);
+	int			count = is_key ? codec->key_count : codec->column_count;
+	WriteSetReader reader;
+	StringInfoData result;
+
+	if (codec->names_objects)
+	{
+		initStringInfo(&result);
+		writeset_read_rows_begin(&reader, bytes, *length);
+		if (writeset_read_u16(&reader) != count)
+			writeset_malformed("a row to compare has another number of columns");
+		for (int i = 0; i < count; i++)
+			take_comparable(&result, &reader, is_key ? codec->key_columns[i] : &codec->columns[i]);
+		pfree(reader.data.data);
+		bytes = result.data;
+		*length = (uint32) result.len;
+	}
+	put_codec(codec);
+	return bytes;
+}
+
+RowHash
+writeset_hash_row(Relation relation, const char *bytes, uint32 length)
+{
+	const char *comparable = comparable_bytes(relation, bytes, &length, false);
+
+	return row_hash(comparable, length);
+}
+
+uint32
+writeset_bucket(Relation relation, const char *key, uint32 length, uint32 bucket_count)
+{
+	const char *comparable = comparable_bytes(relation, key, &length, true);
+
+	return row_bucket(comparable, length, bucket_count);
+}
+
+/* ---- reader ---- */
+
+static void
+report_mismatch(Relation relation, AttrNumber attribute, const char *what)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_DATATYPE_MISMATCH),
+			 errmsg("column \"%s\" of table \"%s\" differs from the log's",
+					NameStr(TupleDescAttr(RelationGetDescr(relation), attribute - 1)->attname),
+					RelationGetRelationName(relation)),
+			 errdetail_internal("%s", what)));
+}
+
+/* `bytes` has one byte to spare; receive functions of containers rely on a zero there, as text input does. */
+static Datum
+read_value(Relation relation, ColumnCodec *column, char *bytes, uint32 length)
+{
+	char		saved = bytes[length];
+	Datum		value;
+
+	bytes[length] = '\0';
+	if (column->as_text)
+	{
+		(void) pg_verifymbstr(bytes, length, false);
+		value = InputFunctionCall(&column->read, bytes, column->read_parameter, -1);
+	}
+	else
+	{
+		StringInfoData source;
+
+		source.data = bytes;
+		source.len = length;
+		source.maxlen = length + 1;
+		source.cursor = 0;
+		value = ReceiveFunctionCall(&column->read, &source, column->read_parameter, -1);
+		if (source.cursor != source.len)
+			report_mismatch(relation, column->attribute, "Bytes are left after reading the value in its binary form.");
+	}
+	bytes[length] = saved;
+	return value;
+}
+
+typedef struct ReadingBack
+{
+	Relation	relation;
+	ColumnCodec *column;
+} ReadingBack;
+
+static void
+explain_reading_back(void *argument)
+{
+	const ReadingBack *reading = argument;
+
+	errcontext("reading column \"%s\" of replicated table \"%s\" as the other nodes do",
+			   NameStr(TupleDescAttr(RelationGetDescr(reading->relation), reading->column->attribute - 1)->attname),
+			   RelationGetRelationName(reading->relation));
+}
+
+/* The other nodes would stand still at the error.  Checks of domains were done when the value was made, with the settings of the session. */
+static void
+check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 length)
+{
+	ReadingBack reading = {relation, column};
+	ErrorContextCallback on_error = {error_context_stack, explain_reading_back, &reading};
+	HiddenChecks *hidden = domain_checks_hide(column->domains);
+
+	error_context_stack = &on_error;
+	PG_TRY();
+	{
+		(void) read_value(relation, column, bytes, length);
+	}
+	PG_FINALLY();
+	{
+		domain_checks_show(hidden);
+	}
+	PG_END_TRY();
+	error_context_stack = on_error.previous;
+}
+
+static void
+read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, TupleTableSlot *slot)
+{
+	int			i = column->attribute - 1;
+	uint8		format = writeset_read_u8(reader);
+	uint32		length;
+
+	if (format == WRITESET_COLUMN_NULL)
+		return;
+	if (format != WRITESET_COLUMN_BINARY && format != WRITESET_COLUMN_TEXT)
+		writeset_malformed("unknown format of a column");
+	if ((format == WRITESET_COLUMN_TEXT) != column->as_text)
+		report_mismatch(relation, column->attribute, "Its type travels in another form here.");
+	length = writeset_read_u32(reader);
+	if (domains_are_trusted && column->domains != NIL)
+		domain_checks_ignore(column->domains);
+	slot->tts_values[i] = read_value(relation, column, writeset_take(reader, length), length);
+	slot->tts_isnull[i] = false;
+}
+
+static void
+check_column_count(WriteSetReader *reader, Relation relation, int expected, const char *what)
+{
+	uint16		count = writeset_read_u16(reader);
+
+	if (count != expected)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATATYPE_MISMATCH),
+				 errmsg("table \"%s\" differs from the log's", RelationGetRelationName(relation)),
+				 errdetail("Its %s has %d columns here and %d in the log.", what, expected, count)));
+}
+
+static void
+clear_slot(TupleTableSlot *slot)
+{
+	ExecClearTuple(slot);
+	memset(slot->tts_values, 0, slot->tts_tupleDescriptor->natts * sizeof(Datum));
+	memset(slot->tts_isnull, true, slot->tts_tupleDescriptor->natts * sizeof(bool));
+}
+
+void
+writeset_read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot)
+{
+	RelationCodec *codec = get_codec(relation);
+
+	clear_slot(slot);
+	check_column_count(reader, relation, codec->column_count, "row");
+	for (int i = 0; i < codec->column_count; i++)
+		read_column(reader, relation, &codec->columns[i], slot);
+	ExecStoreVirtualTuple(slot);
+	put_codec(codec);
+}
+
+void
+writeset_skip_row(WriteSetReader *reader)
+{
+	uint16		count = writeset_read_u16(reader);
+
+	for (int i = 0; i < count; i++)
+		if (writeset_read_u8(reader) != WRITESET_COLUMN_NULL)
+			(void) writeset_take(reader, writeset_read_u32(reader));
+}
+
+void
+writeset_read_key(WriteSetReader *reader, Relation relation, TupleTableSlot *slot)
+{
+	RelationCodec *codec = get_codec(relation);
+
+	clear_slot(slot);
+	check_column_count(reader, relation, codec->key_count, "primary key");
+	for (int i = 0; i < codec->key_count; i++)
+		read_column(reader, relation, codec->key_columns[i], slot);
+	ExecStoreVirtualTuple(slot);
+	put_codec(codec);
+}

@@ -1,0 +1,508 @@
+/*
+ * number_shares.c
+ *	  Sets sequences to this node's share of their numbers.  See the header.
+ *
+ * Nodes don't wait for each other here: a share that changes is taken by each one when it hears of it.  So whoever gets numbers that others had begins behind all that they can
+ * have drawn.  As a rule a sequence is at most STEPS_BEHIND steps behind the others' (number_share_least).
+ *
+ * Must never wait for those who draw: ALTER SEQUENCE does, so the definition is changed in the catalog.  Whoever is in the middle of a transaction goes on with the old one, and
+ * puts the sequence right before his commit (number_share_keep).  Nor keep the log from being applied: a sequence that cannot be changed stays as it is.
+ *
+ * Locks: ROW EXCLUSIVE on a sequence, which keeps ALTER SEQUENCE out.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_type.h"
+#include "common/int.h"
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/shmem.h"
+#include "base/util/attempt.h"
+#include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
+#include "log/sequences/number_shares.h"
+#include "log/sequences/sequence_place.h"
+#include "log/sequences/sequences.h"
+
+#define STEPS_BEHIND NUMBER_SHARE_STEPS_BEHIND
+#define ROOM_MIN 1024			/* of a sequence that is shared out, in numbers */
+#define RETRY_MS 1000
+#define TABLES_AT_ONCE 64		/* that follow in one transaction: it locks each of them */
+
+typedef struct Share
+{
+	int			count;			/* 0: not known; 1: there is one, with all numbers */
+	int			number;			/* what is left of its numbers when they are divided by the count */
+} Share;
+
+/* What a definition says. */
+typedef struct SharedNumbers
+{
+	Share		share;
+	int64		first;			/* START WITH of the whole */
+	int64		highest;		/* of its type */
+} SharedNumbers;
+
+/* ---- which share this node has ---- */
+
+void
+number_share_publish(int highest_place, int place)
+{
+	int			count = 1;
+	uint32		share;
+
+	while (count < highest_place)
+		count *= 2;
+	share = (uint32) count << 16 | (uint32) (place % count);
+	if (pg_atomic_exchange_u32(&QuorumShmem->number_share, share) != share)
+		shmem_wake_apply();
+}
+
+static Share
+unpack(uint32 share)
+{
+	Share		unpacked = {(int) (share >> 16), (int) (share & 0xFFFF)};
+
+	return unpacked;
+}
+
+/* ---- definitions ---- */
+
+/* As one counts, also below zero. */
+static int64
+remainder_of(int64 value, int64 divisor)
+{
+	return (value % divisor + divisor) % divisor;
+}
+
+static int64
+highest_of_type(Oid type)
+{
+	return type == INT2OID ? PG_INT16_MAX : type == INT4OID ? PG_INT32_MAX : PG_INT64_MAX;
+}
+
+static bool
+is_number_of_shares(int64 count)
+{
+	return count >= 2 && count <= QUORUM_MAX_MEMBERS && (count & (count - 1)) == 0;
+}
+
+/* How far the value is behind the last one before it that leaves what the other one does. */
+static int64
+distance_behind(int64 value, int64 other, int64 count)
+{
+	return remainder_of(remainder_of(value, count) - remainder_of(other, count), count);
+}
+
+/* The last number below the highest one that is whole steps from the first. */
+static int64
+last_number(int64 first, int64 highest, int64 count)
+{
+	return highest - 1 - distance_behind(highest - 1, first, count);
+}
+
+static bool
+is_last_number(int64 value, int64 highest, int64 count)
+{
+	return value < highest && value >= highest - count;
+}
+
+/* False: it is not one that is shared out. */
+static bool
+read_definition(Form_pg_sequence form, SharedNumbers *numbers)
+{
+	int64		room;
+
+	numbers->highest = highest_of_type(form->seqtypid);
+	numbers->first = form->seqstart;
+	numbers->share.count = 1;
+	numbers->share.number = 0;
+	if (form->seqcycle || (!pg_sub_s64_overflow(numbers->highest, form->seqstart, &room) && room < ROOM_MIN))
+		return false;
+	if (form->seqincrement == 1)
+		return form->seqmax == numbers->highest;
+	if (!is_number_of_shares(form->seqincrement))
+		return false;
+	numbers->share.count = (int) form->seqincrement;
+	numbers->share.number = (int) remainder_of(form->seqstart, form->seqincrement);
+	if (pg_sub_s64_overflow(form->seqstart, distance_behind(form->seqstart, form->seqmax, form->seqincrement), &numbers->first) ||
+		numbers->first < form->seqmin)
+		numbers->first = form->seqmin;	/* somebody has given it another START WITH */
+	return is_last_number(form->seqmax, numbers->highest, form->seqincrement);
+}
+
+static void
+write_definition(Oid sequence, const SharedNumbers *numbers, Share share)
+{
+	Relation	catalog = table_open(SequenceRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
+	Form_pg_sequence form;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for sequence %u", sequence);
+	form = (Form_pg_sequence) GETSTRUCT(tuple);
+	form->seqincrement = share.count;
+	form->seqstart = numbers->first + distance_behind(share.number, numbers->first, share.count);
+	form->seqmax = share.count == 1 ? numbers->highest : last_number(numbers->first, numbers->highest, share.count);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	heap_freetuple(tuple);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
+bool
+number_share_is_part(Form_pg_sequence form)
+{
+	SharedNumbers numbers;
+
+	return form->seqincrement > 1 && read_definition(form, &numbers);
+}
+
+static bool
+is_own(Form_pg_sequence form, int64 value)
+{
+	return remainder_of(value, form->seqincrement) == remainder_of(form->seqstart, form->seqincrement);
+}
+
+int64
+number_share_next(Form_pg_sequence form, int64 value)
+{
+	int64		distance = distance_behind(form->seqstart, value, form->seqincrement);
+	int64		next;
+
+	return pg_add_s64_overflow(value, distance, &next) || next > form->seqmax ? value : next;
+}
+
+/* What this share had in the hands of an earlier holder, or before a crash, counts to the last number. */
+int64
+number_share_least(Form_pg_sequence form, int64 value)
+{
+	int64		least;
+
+	if (is_own(form, value))
+		return value;
+	return pg_sub_s64_overflow(value, STEPS_BEHIND * form->seqincrement, &least) ? PG_INT64_MIN : least;
+}
+
+/* ---- where a sequence is ---- */
+
+typedef struct Move
+{
+	Form_pg_sequence form;
+	int64		ahead;
+} Move;
+
+static bool
+move_place(SequencePlace *place, void *context)
+{
+	const Move *move = context;
+	int64		goal;
+
+	if (pg_add_s64_overflow(place->value, move->ahead, &goal) || goal > move->form->seqmax)
+		goal = place->value;
+	goal = number_share_next(move->form, goal);
+	if (goal == place->value || goal > move->form->seqmax)
+		return false;
+	place->value = goal;
+	return true;
+}
+
+/* So far ahead, and to its own numbers, if there are any.  Returns where it is then. */
+static int64
+move(Oid sequence, int64 ahead)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+	Move		to_own = {.ahead = ahead};
+	SequencePlace place;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for sequence %u", sequence);
+	to_own.form = (Form_pg_sequence) GETSTRUCT(tuple);
+	place = sequence_place_change(sequence, move_place, &to_own);
+	ReleaseSysCache(tuple);
+	return place.value;
+}
+
+static int64
+next_own_number(Oid sequence, int64 value)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+	int64		next = value;
+
+	if (!HeapTupleIsValid(tuple))
+		return value;
+	if (number_share_is_part((Form_pg_sequence) GETSTRUCT(tuple)))
+		next = number_share_next((Form_pg_sequence) GETSTRUCT(tuple), value);
+	ReleaseSysCache(tuple);
+	return next;
+}
+
+int64
+number_share_keep(Oid sequence, int64 value)
+{
+	return next_own_number(sequence, value) == value ? value : move(sequence, 0);
+}
+
+int64
+number_share_beyond_all(Oid sequence, int64 value)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+	int64		beyond = value;
+
+	if (!HeapTupleIsValid(tuple))
+		return value;
+	if (number_share_is_part((Form_pg_sequence) GETSTRUCT(tuple)) &&
+		(pg_add_s64_overflow(value, (STEPS_BEHIND + 1) * ((Form_pg_sequence) GETSTRUCT(tuple))->seqincrement, &beyond) ||
+		 beyond > ((Form_pg_sequence) GETSTRUCT(tuple))->seqmax))
+		beyond = value;
+	ReleaseSysCache(tuple);
+	return beyond;
+}
+
+/* ---- changes of the share ---- */
+
+/* Others may have drawn what becomes this node's, unless that is a part of what it had. */
+static bool
+had_it_before(Share earlier, Share share)
+{
+	return earlier.count > 1 && share.count % earlier.count == 0 && share.number % earlier.count == earlier.number;
+}
+
+static void
+set_share(Oid sequence, const SharedNumbers *numbers, Share share, bool begins)
+{
+	int			steps = begins || had_it_before(numbers->share, share) ? 0 : STEPS_BEHIND + 1;
+
+	write_definition(sequence, numbers, share);
+	(void) move(sequence, (int64) steps * Max(numbers->share.count, share.count));
+}
+
+static bool
+find_definition(Oid sequence, SharedNumbers *numbers)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+	bool		is_shared;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	is_shared = read_definition((Form_pg_sequence) GETSTRUCT(tuple), numbers);
+	ReleaseSysCache(tuple);
+	return is_shared;
+}
+
+/* Does the sequence have another share, and may have one? */
+static bool
+is_to_change(Oid sequence, Share share, SharedNumbers *numbers)
+{
+	return find_definition(sequence, numbers) && (numbers->share.count != share.count || numbers->share.number != share.number);
+}
+
+/* ---- tables ---- */
+
+bool
+number_shares_begin(Oid relid)
+{
+	Share		share = unpack(pg_atomic_read_u32(&QuorumShmem->number_share));
+	bool		has_changed = false;
+	SharedNumbers numbers;
+	ListCell   *cell;
+
+	if (share.count == 0)
+		return false;
+	foreach(cell, sequences_of_table(relid))
+	{
+		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
+		if (!is_to_change(lfirst_oid(cell), share, &numbers))
+			continue;
+		set_share(lfirst_oid(cell), &numbers, share, true);
+		has_changed = true;
+	}
+	return has_changed;
+}
+
+static List *shared_with_others;	/* while the tables are visited */
+
+static void
+note_sequences(Oid relid)
+{
+	if (get_rel_name(relid) != NULL)	/* else it was dropped without being asked */
+		shared_with_others = list_concat(shared_with_others, sequences_of_table(relid));
+}
+
+void
+number_shares_end(Oid relid)
+{
+	const Share all = {1, 0};
+	SharedNumbers numbers;
+	ListCell   *cell;
+
+	if (get_rel_name(relid) == NULL)
+		return;
+	shared_with_others = NIL;
+	replicated_tables_visit(note_sequences);
+	foreach(cell, list_difference_oid(sequences_of_table(relid), shared_with_others))
+	{
+		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
+		if (is_to_change(lfirst_oid(cell), all, &numbers))
+			set_share(lfirst_oid(cell), &numbers, all, false);
+	}
+}
+
+/* ALTER SEQUENCE … AS raises a MAXVALUE that is the highest of the earlier type.  A share's is just below that. */
+static void
+raise_maximum(Form_pg_sequence form)
+{
+	const int64 earlier[] = {PG_INT16_MAX, PG_INT32_MAX};
+
+	for (int i = 0; i < lengthof(earlier); i++)
+		if (earlier[i] < highest_of_type(form->seqtypid) && is_last_number(form->seqmax, earlier[i], form->seqincrement))
+		{
+			form->seqmax = last_number(form->seqmax, highest_of_type(form->seqtypid), form->seqincrement);
+			return;
+		}
+}
+
+/* With another START WITH it has the numbers of another node. */
+static void
+put_definition_right(Oid sequence)
+{
+	Share		share = unpack(pg_atomic_read_u32(&QuorumShmem->number_share));
+	HeapTuple	tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
+	Form_pg_sequence form = HeapTupleIsValid(tuple) ? (Form_pg_sequence) GETSTRUCT(tuple) : NULL;
+	SharedNumbers numbers;
+
+	if (form == NULL || !is_number_of_shares(form->seqincrement))
+		return;
+	raise_maximum(form);
+	if (!read_definition(form, &numbers))
+		return;
+	if (numbers.share.count == share.count && numbers.share.number != share.number)
+		numbers.first = form->seqstart;
+	else
+		share = numbers.share;
+	write_definition(sequence, &numbers, share);
+}
+
+void
+number_shares_settle(void)
+{
+	List	   *locked;
+	ListCell   *cell;
+
+	CommandCounterIncrement();	/* ALTER SEQUENCE may have been the last statement */
+	locked = sequences_locked_here();
+	foreach(cell, locked)
+	{
+		Oid			sequence = lfirst_oid(cell);
+		SharedNumbers numbers;
+
+		if (!OidIsValid(sequence_fed_table(sequence)))
+			continue;
+		if (sequence_is_altered_here(sequence))
+			put_definition_right(sequence);
+		if (find_definition(sequence, &numbers) && numbers.share.count > 1)
+			(void) move(sequence, 0);
+	}
+}
+
+static Share wanted;			/* while the tables are visited, as the next ones */
+static bool all_follow;
+static int	changed_tables;
+
+/* One of a damaged disk, say, stays as it is. */
+static void
+try_to_follow(Oid sequence, const SharedNumbers *numbers)
+{
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		set_share(sequence, numbers, wanted, false);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		ereport(WARNING,
+				(errcode(error->sqlerrcode),
+				 errmsg("sequence \"%s\" could not be given numbers of this node's own", get_rel_name(sequence)),
+				 errdetail_internal("%s", error->message)));
+	}
+	PG_END_TRY();
+}
+
+/* Who changes a sequence has his turn first. */
+static bool
+follow_with_sequences(Oid relid)
+{
+	bool		has_changed = false;
+	SharedNumbers numbers;
+	ListCell   *cell;
+
+	foreach(cell, sequences_of_table(relid))
+	{
+		if (!is_to_change(lfirst_oid(cell), wanted, &numbers))
+			continue;
+		has_changed = true;
+		if (ConditionalLockRelationOid(lfirst_oid(cell), RowExclusiveLock))
+			try_to_follow(lfirst_oid(cell), &numbers);
+		else
+			all_follow = false;
+	}
+	return has_changed;
+}
+
+/* The same for a table. */
+static void
+follow(Oid relid)
+{
+	const ReplicatedTable *table;
+
+	if (changed_tables == TABLES_AT_ONCE || !ConditionalLockRelationOid(relid, RowExclusiveLock))
+	{
+		all_follow = false;
+		return;
+	}
+	table = replicated_table_by_relid(relid);
+	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE && get_rel_name(relid) != NULL && follow_with_sequences(relid))
+		changed_tables++;
+	else
+		UnlockRelationOid(relid, RowExclusiveLock);
+}
+
+void
+number_shares_follow(void)
+{
+	static uint32 followed = 0;
+	static int64 tried_at = 0;
+	uint32		share = pg_atomic_read_u32(&QuorumShmem->number_share);
+
+	if (share == followed || share == 0 || (tried_at != 0 && ms_since(tried_at) < RETRY_MS))
+		return;
+	tried_at = monotonic_us();
+	wanted = unpack(share);
+	all_follow = true;
+	changed_tables = 0;
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	replicated_tables_visit(follow);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	followed = all_follow ? share : followed;
+	tried_at = all_follow || changed_tables == TABLES_AT_ONCE ? 0 : monotonic_us();
+	if (!all_follow && tried_at == 0)
+		SetLatch(MyLatch);		/* the next ones follow at once */
+}

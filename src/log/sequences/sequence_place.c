@@ -1,0 +1,128 @@
+/*
+ * sequence_place.c
+ *	  Changes the one row of a sequence under the lock of its page.  See the header.
+ *
+ * The server has no function that does so: between a look at the sequence and setval() a large INSERT draws many numbers, and would be given them once more.
+ *
+ * Must never wait for anybody while the page is locked, except for the WAL.
+ *
+ * Locks: ROW EXCLUSIVE on the sequence, to the end of the transaction, as nextval() takes; its page.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/xact.h"
+#include "access/xloginsert.h"
+#include "commands/sequence.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/bufpage.h"
+#include "storage/lock.h"
+#include "utils/rel.h"
+
+#include "base/util/compat.h"
+#include "log/sequences/sequence_place.h"
+
+/* As the server logs a setval(). */
+static void
+log_row(Relation relation, Buffer buffer, HeapTupleHeader row, Size length)
+{
+	xl_seq_rec	record;
+	XLogRecPtr	end;
+
+	name_sequence_file(&record, relation);
+	XLogBeginInsert();
+	XLogRegisterBuffer(0, buffer, REGBUF_WILL_INIT);
+	XLogRegisterData((char *) &record, sizeof(record));
+	XLogRegisterData((char *) row, length);
+	end = XLogInsert(RM_SEQ_ID, XLOG_SEQ_LOG);
+	PageSetLSN(BufferGetPage(buffer), end); /* the macro looks at it twice */
+}
+
+static void
+write_place(Relation relation, Buffer buffer, ItemId item, const SequencePlace *place)
+{
+	HeapTupleHeader row = (HeapTupleHeader) PageGetItem(BufferGetPage(buffer), item);
+	Form_pg_sequence_data data = (Form_pg_sequence_data) ((char *) row + row->t_hoff);
+
+	if (RelationNeedsWAL(relation))
+		(void) GetTopTransactionId();	/* so that the commit has the WAL flushed */
+	START_CRIT_SECTION();
+	data->last_value = place->value;
+	data->is_called = place->is_called;
+	data->log_cnt = 0;
+	MarkBufferDirty(buffer);
+	if (RelationNeedsWAL(relation))
+		log_row(relation, buffer, row, ItemIdGetLength(item));
+	END_CRIT_SECTION();
+}
+
+/* The page must be locked. */
+static ItemId
+item_of(Oid sequence, Buffer buffer)
+{
+	if (PageGetMaxOffsetNumber(BufferGetPage(buffer)) < FirstOffsetNumber)
+		elog(ERROR, "sequence %u is empty", sequence);
+	return PageGetItemId(BufferGetPage(buffer), FirstOffsetNumber);
+}
+
+static Form_pg_sequence_data
+data_of(Buffer buffer, ItemId item)
+{
+	HeapTupleHeader row = (HeapTupleHeader) PageGetItem(BufferGetPage(buffer), item);
+
+	return (Form_pg_sequence_data) ((char *) row + row->t_hoff);
+}
+
+static SequencePlace
+read_place(Buffer buffer, ItemId item)
+{
+	SequencePlace place = {data_of(buffer, item)->last_value, data_of(buffer, item)->is_called};
+
+	return place;
+}
+
+bool
+sequence_state_read(Oid sequence, SequenceState *state)
+{
+	LOCKTAG		tag;
+	LOCKMODE	mode;
+	Relation	relation;
+	Buffer		buffer;
+	ItemId		item;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, sequence);
+	mode = lock_is_held(&tag, RowExclusiveLock) ? NoLock : AccessShareLock;
+	relation = try_relation_open(sequence, mode);
+	if (relation == NULL)
+		return false;
+	buffer = ReadBuffer(relation, 0);
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	item = item_of(sequence, buffer);
+	state->place = read_place(buffer, item);
+	state->logged_ahead = data_of(buffer, item)->log_cnt;
+	state->lsn = RelationNeedsWAL(relation) ? BufferGetLSNAtomic(buffer) : InvalidXLogRecPtr;
+	state->file = relation->rd_rel->relfilenode;
+	UnlockReleaseBuffer(buffer);
+	relation_close(relation, mode);
+	return true;
+}
+
+SequencePlace
+sequence_place_change(Oid sequence, SequenceChange change, void *context)
+{
+	Relation	relation = relation_open(sequence, RowExclusiveLock);
+	Buffer		buffer = ReadBuffer(relation, 0);
+	SequencePlace place;
+	ItemId		item;
+
+	LockBuffer(buffer, BUFFER_LOCK_EXCLUSIVE);
+	item = item_of(sequence, buffer);
+	place = read_place(buffer, item);
+	if (change(&place, context))
+		write_place(relation, buffer, item, &place);
+	UnlockReleaseBuffer(buffer);
+	relation_close(relation, NoLock);
+	return place;
+}

@@ -1,0 +1,683 @@
+/*
+ * sequences.c
+ *	  Sequences that feed columns of replicated tables: identity columns and defaults with nextval().
+ *
+ * Sequences are not transactional, and each node has its own.  A write set that inserts into a table says how far the sequences of its
+ * columns are on the node that proposes it; who applies it moves its own ones as far at least, or nearly so where each has numbers of its own (number_shares.h).  So a new
+ * leader hands out values that are not in the tables yet, and so does a node whose crash lost the last steps of a sequence.
+ *
+ * Process: client backend (writer), apply worker (reader).  Must never move a sequence back, except by an exact SequenceMove, nor fail over one that is missing or smaller
+ * here: a sequence is no part of what the nodes agree on.
+ *
+ * The one cache of this file holds both the sequences of a table and the scope of a sequence.  An
+ * entry is made when it is first needed, so a session looks only at relations that it uses.
+ *
+ * Locks: ROW EXCLUSIVE on the sequence, as nextval() takes.  ACCESS SHARE on a table while its sequences are looked up.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_attrdef.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_sequence.h"
+#include "common/int.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/lock.h"
+#include "utils/fmgroids.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/util/compat.h"
+#include "base/util/own_locks.h"
+#include "base/util/relcache_callbacks.h"
+#include "log/entries/writeset.h"
+#include "log/sequences/number_shares.h"
+#include "log/sequences/sequence_place.h"
+#include "log/sequences/sequences.h"
+
+#define MAX_SEQUENCES_PER_TABLE 16
+#define STEPS_AHEAD 32			/* one change of a sequence here for so many of its steps elsewhere */
+
+typedef struct TableSequence
+{
+	uint16		column;			/* live columns in order, from 0 */
+	Oid			sequence;
+	bool		is_known;
+	int64		known_value;	/* the sequence here is there or further */
+} TableSequence;
+
+typedef struct SequencesOfTable
+{
+	Oid			relid;			/* hash key */
+	bool		valid;
+	int			count;
+	TableSequence sequences[MAX_SEQUENCES_PER_TABLE];
+
+	/* if the relation is itself a sequence */
+	uint64		scope_version;	/* the scope is valid while this equals catalog_version */
+	SequenceScope scope;
+} SequencesOfTable;
+
+static HTAB *tables = NULL;
+
+/* Counts invalidations: a change of any table or schema can change the scope of a sequence. */
+static uint64 catalog_version = 1;
+
+/* ---- which sequences ---- */
+
+/* The sequence that the default expression of a column refers to, or InvalidOid. */
+static Oid
+sequence_of_default(Oid relid, AttrNumber attribute)
+{
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	Oid			sequence = InvalidOid;
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(AttrDefaultRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(GetAttrDefaultOid(relid, attribute)));
+	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+
+		if (form->refclassid == RelationRelationId && get_rel_relkind(form->refobjid) == RELKIND_SEQUENCE)
+			sequence = form->refobjid;
+	}
+	systable_endscan(scan);
+	table_close(depend, AccessShareLock);
+	return sequence;
+}
+
+static Oid
+sequence_of_column(Relation relation, Form_pg_attribute attribute)
+{
+	if (attribute->attidentity != '\0')
+		return identity_sequence(relation, attribute->attnum);
+	if (attribute->atthasdef && attribute->attgenerated == '\0')
+		return sequence_of_default(RelationGetRelid(relation), attribute->attnum);
+	return InvalidOid;
+}
+
+static void
+find_sequences(SequencesOfTable *table)
+{
+	Relation	relation = try_relation_open(table->relid, AccessShareLock);
+	TupleDesc	descriptor;
+	uint16		column = 0;
+
+	table->count = 0;
+	if (relation == NULL)
+		return;					/* somebody has just dropped it */
+	descriptor = RelationGetDescr(relation);
+	for (int i = 0; i < descriptor->natts && table->count < MAX_SEQUENCES_PER_TABLE; i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
+		Oid			sequence;
+
+		if (attribute->attisdropped)
+			continue;
+		sequence = sequence_of_column(relation, attribute);
+		if (OidIsValid(sequence))
+		{
+			TableSequence *entry = &table->sequences[table->count++];
+
+			memset(entry, 0, sizeof(TableSequence));
+			entry->column = column;
+			entry->sequence = sequence;
+		}
+		column++;
+	}
+	relation_close(relation, AccessShareLock);
+}
+
+static void
+invalidate_tables(Datum argument, Oid relid)
+{
+	HASH_SEQ_STATUS scan;
+	SequencesOfTable *table;
+
+	catalog_version++;
+	hash_seq_init(&scan, tables);
+	while ((table = hash_seq_search(&scan)) != NULL)
+	{
+		if (relid == InvalidOid || table->relid == relid)
+			table->valid = false;
+		for (int i = 0; i < table->count; i++)
+			if (table->sequences[i].sequence == relid)
+				table->sequences[i].is_known = false;	/* TRUNCATE may have started it again */
+	}
+}
+
+static void
+create_cache(void)
+{
+	HASHCTL		control;
+
+	control.keysize = sizeof(Oid);
+	control.entrysize = sizeof(SequencesOfTable);
+	control.hcxt = CacheMemoryContext;
+	tables = hash_create("pg_quorum sequences of tables", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	relcache_callback_add(invalidate_tables);
+}
+
+static SequencesOfTable *
+cache_entry(Oid relid)
+{
+	static SequencesOfTable *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
+	SequencesOfTable *table;
+	bool		found = true;
+
+	if (tables == NULL)
+		create_cache();
+	if (latest == NULL || latest->relid != relid)
+		latest = hash_search(tables, &relid, HASH_ENTER, &found);
+	table = latest;
+	if (!found)
+	{
+		table->valid = false;
+		table->count = 0;		/* an invalidation may come before its sequences are found */
+		table->scope_version = 0;
+	}
+	return table;
+}
+
+static SequencesOfTable *
+sequences_of(Oid relid)
+{
+	SequencesOfTable *table = cache_entry(relid);
+
+	if (!table->valid)
+	{
+		find_sequences(table);
+		table->valid = true;
+	}
+	return table;
+}
+
+List *
+sequences_of_table(Oid relid)
+{
+	SequencesOfTable *table = sequences_of(relid);
+	List	   *sequences = NIL;
+
+	for (int i = 0; i < table->count; i++)
+		sequences = lappend_oid(sequences, table->sequences[i].sequence);
+	return sequences;
+}
+
+/* The table itself, or one of its partitions, if that is replicated. */
+static Oid
+replicated_part_of(Oid relid)
+{
+	List	   *parts = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+		find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
+	ListCell   *cell;
+
+	foreach(cell, parts)
+		if (replicated_table_by_relid(lfirst_oid(cell)) != NULL)
+			return lfirst_oid(cell);
+	return InvalidOid;
+}
+
+/* InvalidOid: no column owns it. */
+static Oid
+owning_table(Oid sequence)
+{
+	Oid			table;
+	int32		column;
+
+	return sequenceIsOwned(sequence, DEPENDENCY_INTERNAL, &table, &column) ||
+		sequenceIsOwned(sequence, DEPENDENCY_AUTO, &table, &column) ? table : InvalidOid;
+}
+
+/* A replicated table with a default that refers to the sequence.  Notes if another table has one. */
+static Oid
+table_with_default(Oid sequence, bool *feeds_other_table)
+{
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	Oid			found = InvalidOid;
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(RelationRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(sequence));
+	scan = systable_beginscan(depend, DependReferenceIndexId, true, NULL, 2, keys);
+	while (!OidIsValid(found) && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		Oid			table;
+
+		if (form->classid != AttrDefaultRelationId)
+			continue;
+		table = GetAttrDefaultColumnAddress(form->objid).objectId;
+		if (replicated_table_by_relid(table) != NULL)
+			found = table;
+		else
+			*feeds_other_table = true;
+	}
+	systable_endscan(scan);
+	table_close(depend, AccessShareLock);
+	return found;
+}
+
+Oid
+sequence_fed_table(Oid sequence)
+{
+	bool		feeds_other_table = false;
+	Oid			table = table_with_default(sequence, &feeds_other_table);
+	Oid			owner = OidIsValid(table) ? InvalidOid : owning_table(sequence);
+
+	return OidIsValid(owner) ? replicated_part_of(owner) : table;
+}
+
+static bool
+is_temporary(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		is_temp;
+
+	if (!HeapTupleIsValid(tuple))
+		return true;			/* dropped meanwhile */
+	is_temp = ((Form_pg_class) GETSTRUCT(tuple))->relpersistence == RELPERSISTENCE_TEMP;
+	ReleaseSysCache(tuple);
+	return is_temp;
+}
+
+static SequenceScope
+find_scope(Oid sequence)
+{
+	bool		feeds_other_table = false;
+	Oid			owner;
+
+	if (is_temporary(sequence))
+		return SEQUENCE_LOCAL;
+	if (OidIsValid(table_with_default(sequence, &feeds_other_table)))
+		return SEQUENCE_REPLICATED;
+	if (object_is_local(RelationRelationId, sequence))
+		return SEQUENCE_LOCAL;
+	owner = owning_table(sequence);
+	if (OidIsValid(owner) && OidIsValid(replicated_part_of(owner)))
+		return SEQUENCE_REPLICATED;
+
+	/* A replicated schema may hold tables whose rows are not replicated, such as unlogged ones. */
+	if (OidIsValid(owner) && get_rel_relkind(owner) != RELKIND_PARTITIONED_TABLE)
+		return SEQUENCE_OF_LOCAL_TABLE;
+	if (relation_has_replicated_schema(sequence))
+		return SEQUENCE_REPLICATED;
+	return OidIsValid(owner) || feeds_other_table ? SEQUENCE_OF_LOCAL_TABLE : SEQUENCE_UNDECLARED;
+}
+
+SequenceScope
+sequence_scope(Oid sequence)
+{
+	SequencesOfTable *entry = cache_entry(sequence);
+	uint64		version = catalog_version;	/* an invalidation may come during the search */
+
+	if (entry->scope_version != version)
+	{
+		entry->scope = find_scope(sequence);
+		entry->scope_version = version;
+	}
+	return entry->scope;
+}
+
+bool
+sequence_definition(Oid sequence, FormData_pg_sequence *definition)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	memcpy(definition, GETSTRUCT(tuple), offsetof(FormData_pg_sequence, seqcycle) + sizeof(bool));
+	ReleaseSysCache(tuple);
+	return true;
+}
+
+/* ---- what the transaction has used ---- */
+
+static bool
+holds_lock(Oid relid, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	return lock_is_held(&tag, mode);
+}
+
+List *
+sequences_locked_here(void)
+{
+	List	   *locked = own_locks_list(RowExclusiveLock);
+	ListCell   *cell;
+
+	foreach(cell, locked)
+		if (get_rel_relkind(lfirst_oid(cell)) != RELKIND_SEQUENCE)
+			locked = foreach_delete_current(locked, cell);
+	return locked;
+}
+
+bool
+sequence_is_altered_here(Oid sequence)
+{
+	return holds_lock(sequence, ShareRowExclusiveLock) || holds_lock(sequence, AccessExclusiveLock);
+}
+
+/*
+ * For COMMIT, which must not wait for a table that the transaction has only used in a savepoint that
+ * was rolled back.  NULL: another transaction has locked it, so this one has no rows there.
+ */
+static SequencesOfTable *
+sequences_without_waiting(Oid relid)
+{
+	SequencesOfTable *table = cache_entry(relid);
+
+	if (table->valid)
+		return table;
+
+	/* A conditional request fails behind a waiter, even one that waits for this transaction. */
+	if (!holds_lock(relid, RowExclusiveLock) && !holds_lock(relid, AccessExclusiveLock) &&
+		!holds_lock(relid, ShareRowExclusiveLock) && !ConditionalLockRelationOid(relid, AccessShareLock))
+		return NULL;
+	return sequences_of(relid);
+}
+
+/* ---- their values ---- */
+
+/* False, and the value as it was: never used, or gone. */
+static bool
+sequence_last_value(Oid sequence, int64 *value)
+{
+	SequenceState state;
+
+	if (!sequence_state_read(sequence, &state) || !state.place.is_called)
+		return false;
+	*value = state.place.value;
+	return true;
+}
+
+static void
+put_value(StringInfo buffer, uint64 table_id, uint16 column, int64 value)
+{
+	pq_sendbyte(buffer, WRITESET_SEQUENCE);
+	pq_sendint64(buffer, table_id);
+	pq_sendint16(buffer, column);
+	pq_sendint64(buffer, value);
+}
+
+static bool
+is_carried(Oid sequence, bool with_cycling)
+{
+	FormData_pg_sequence definition;
+
+	return with_cycling || (sequence_definition(sequence, &definition) && !definition.seqcycle);
+}
+
+List *
+sequences_carried(Oid relid, bool with_cycling)
+{
+	SequencesOfTable *table = sequences_without_waiting(relid);
+	List	   *sequences = NIL;
+
+	for (int i = 0; table != NULL && i < table->count; i++)
+		if (is_carried(table->sequences[i].sequence, with_cycling))
+			sequences = lappend_oid(sequences, table->sequences[i].sequence);
+	return sequences;
+}
+
+uint32
+sequences_put(StringInfo buffer, uint64 table_id, Oid relid, bool has_all_rows, bool with_cycling)
+{
+	SequencesOfTable *table = sequences_without_waiting(relid);
+	uint32		count = 0;
+
+	for (int i = 0; table != NULL && i < table->count; i++)
+	{
+		Oid			sequence = table->sequences[i].sequence;
+		int64		value;
+
+		if (!is_carried(sequence, with_cycling))
+			continue;
+
+		/*
+		 * A transaction that has drawn holds this lock already.  Others do without the sequence
+		 * rather than wait for ALTER SEQUENCE, unless they bring a whole table.
+		 */
+		if (has_all_rows)
+			LockRelationOid(sequence, RowExclusiveLock);
+		else if (!ConditionalLockRelationOid(sequence, RowExclusiveLock))
+			continue;
+		if (!sequence_last_value(sequence, &value))
+			continue;
+		value = number_share_keep(sequence, value);
+		if (has_all_rows)
+			value = number_share_beyond_all(sequence, value);
+		put_value(buffer, table_id, table->sequences[i].column, value);
+		count++;
+	}
+	return count;
+}
+
+void
+sequence_tell_moved(Oid sequence, void (*tell) (const char *operation, Size length))
+{
+	Oid			relid = sequence_fed_table(sequence);
+	SequencesOfTable *table = OidIsValid(relid) ? sequences_without_waiting(relid) : NULL;
+	const ReplicatedTable *replicated = table != NULL ? replicated_table_by_relid(relid) : NULL;
+	uint64		table_id;
+	int64		value;
+
+	if (replicated == NULL || replicated->state != REPLICATED_TABLE_ACTIVE)
+		return;
+	table_id = replicated->table_id;
+	if (!sequence_last_value(sequence, &value))
+		return;
+	for (int i = 0; i < table->count; i++)
+	{
+		StringInfoData operation;
+
+		if (table->sequences[i].sequence != sequence)
+			continue;
+		initStringInfo(&operation);
+		put_value(&operation, table_id, table->sequences[i].column, number_share_beyond_all(sequence, value));
+		tell(operation.data, operation.len);
+		pfree(operation.data);
+	}
+}
+
+uint32
+sequences_put_values(StringInfo buffer, Oid relid)
+{
+	SequencesOfTable *table = sequences_of(relid);
+	uint32		count = 0;
+
+	for (int i = 0; i < table->count; i++)
+	{
+		int64		value;
+
+		if (!sequence_last_value(table->sequences[i].sequence, &value))
+			continue;
+		pq_sendint16(buffer, table->sequences[i].column);
+		pq_sendint64(buffer, number_share_beyond_all(table->sequences[i].sequence, value));
+		count++;
+	}
+	return count;
+}
+
+bool
+sequence_is_at_or_past(int64 value, int64 goal, int64 increment)
+{
+	return increment > 0 ? value >= goal : value <= goal;
+}
+
+/* Some steps further than asked for, within the sequence's bounds. */
+static int64
+goal_ahead(int64 value, Form_pg_sequence form)
+{
+	int64		ahead;
+
+	if (form->seqcycle || pg_mul_s64_overflow(form->seqincrement, STEPS_AHEAD, &ahead) ||
+		pg_add_s64_overflow(value, ahead, &ahead) || ahead < form->seqmin || ahead > form->seqmax)
+		return value;
+	return ahead;
+}
+
+/*
+ * The first value at the goal or past it that is whole steps away from where the sequence is: nodes whose sequences start differently and have one
+ * increment never draw the same number.  The goal itself if there is none within the bounds.
+ */
+static int64
+own_step_at(int64 goal, int64 from, Form_pg_sequence form)
+{
+	int64		distance;
+	int64		beyond;
+	int64		step;
+
+	if (form->seqincrement == 1 || form->seqincrement == -1 || pg_sub_s64_overflow(goal, from, &distance))
+		return goal;			/* the remainder of the least number by -1 is more than the processor can do */
+	beyond = distance % form->seqincrement;
+	if (beyond == 0)
+		return goal;
+	if (pg_add_s64_overflow(goal - beyond, form->seqincrement, &step) || step < form->seqmin || step > form->seqmax)
+		return goal;
+	return step;
+}
+
+/* Where the sequence has to be at least. */
+static int64
+least_for(int64 value, Form_pg_sequence form)
+{
+	return number_share_is_part(form) ? number_share_least(form, value) : value;
+}
+
+/* Another node's value, and the definition here. */
+typedef struct Goal
+{
+	Form_pg_sequence form;
+	int64		value;
+} Goal;
+
+/*
+ * One that was never used starts at its first value, which may be past what is asked for.  As long as it stays so it is not known to be there: it has not
+ * handed that value out.
+ */
+static bool
+advance_place(SequencePlace *place, void *context)
+{
+	const Goal *goal = context;
+	Form_pg_sequence form = goal->form;
+
+	if (sequence_is_at_or_past(place->value, least_for(goal->value, form), form->seqincrement) && (place->is_called || place->value != goal->value))
+		return false;
+	place->value = number_share_is_part(form) ? number_share_next(form, goal->value) : own_step_at(goal_ahead(goal->value, form), place->value, form);
+	place->is_called = true;
+	return true;
+}
+
+/*
+ * Whoever alters the sequence here is not waited for: his own entry may be behind this one, and he waits for its turn.  The next insertion says again how far the sequence is.
+ */
+static void
+advance(TableSequence *entry, int64 value, Form_pg_sequence form)
+{
+	Goal		goal = {form, value};
+	SequencePlace place;
+
+	if (value < form->seqmin || value > form->seqmax || !ConditionalLockRelationOid(entry->sequence, RowExclusiveLock))
+		return;
+	place = sequence_place_change(entry->sequence, advance_place, &goal);
+	entry->known_value = place.value;
+	entry->is_known = place.is_called;
+}
+
+void
+sequence_advance(Oid relid, uint16 column, int64 value)
+{
+	SequencesOfTable *table = sequences_of(relid);
+
+	for (int i = 0; i < table->count; i++)
+	{
+		TableSequence *entry = &table->sequences[i];
+		HeapTuple	tuple;
+		Form_pg_sequence form;
+
+		if (entry->column != column)
+			continue;
+		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(entry->sequence));
+		if (!HeapTupleIsValid(tuple))
+			continue;
+		form = (Form_pg_sequence) GETSTRUCT(tuple);
+		if (!entry->is_known || !sequence_is_at_or_past(entry->known_value, least_for(value, form), form->seqincrement))
+			advance(entry, value, form);
+		ReleaseSysCache(tuple);
+	}
+}
+
+/* Another node's move, and the definition here. */
+typedef struct MoveHere
+{
+	Form_pg_sequence form;
+	const SequenceMove *move;
+} MoveHere;
+
+/* Will the sequence give none of the values that one at `other` has given? */
+static bool
+is_as_far(const SequencePlace *place, const SequencePlace *other, int64 increment)
+{
+	if (place->value == other->value)
+		return place->is_called || !other->is_called;
+	return sequence_is_at_or_past(place->value, other->value, increment);
+}
+
+static bool
+move_place(SequencePlace *place, void *context)
+{
+	const SequenceMove *move = ((const MoveHere *) context)->move;
+	Form_pg_sequence form = ((const MoveHere *) context)->form;
+	SequencePlace to = move->to;
+
+	to.value = Max(form->seqmin, Min(form->seqmax, to.value));
+	if (move->is_multi_primary && !move->is_exact && to.is_called)
+		return advance_place(place, &(Goal) {form, to.value});
+	if (number_share_is_part(form))
+		to.value = number_share_next(form, to.value);
+	else if (move->is_multi_primary)
+		to.value = own_step_at(to.value, place->value, form);
+	if (!move->is_exact && is_as_far(place, &to, form->seqincrement))
+		return false;
+	*place = to;
+	return true;
+}
+
+void
+sequence_move(Oid sequence, const SequenceMove *move)
+{
+	FormData_pg_sequence definition;
+
+	LockRelationOid(sequence, RowExclusiveLock);
+	if (!sequence_definition(sequence, &definition))
+		return;
+	(void) sequence_place_change(sequence, move_place, &(MoveHere) {&definition, move});
+	if (move->is_exact && tables != NULL)
+		invalidate_tables((Datum) 0, sequence); /* known_value may be too high now */
+}

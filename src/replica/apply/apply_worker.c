@@ -1,0 +1,827 @@
+/*
+ * apply_worker.c
+ *	  Performs the log's entries that no local backend commits: those of other nodes, and orphans of this one.
+ *
+ * Process: one background worker per instance, connected to quorum.database.  Must never skip an entry, nor commit one that
+ * a local backend owns.
+ *
+ * Each local transaction performs one entry or, when the worker is behind, several; the position row moves with them.  The order of commits is
+ * kept by taking turns: the worker performs index applied + 1 and those that follow as long as no local backend owns them.
+ *
+ * A witness holds no tables.  There an entry is performed by moving the position row past it, so all that rests on how far this node is goes on as on others.
+ *
+ * Invariants
+ *	 1. An index <= chosen_index that is found without an owner stays without one: proposal_learned() made its owner known before the
+ *		index was published, and an owner can only be lost.  That applied_index is still below it is looked at after that.
+ *	 2. The turn is passed on at XACT_EVENT_COMMIT, when the changes are visible and interrupts are held: never without a commit, never
+ *		twice.
+ *	 3. An entry that cannot be performed stops this node (apply_failed, last_error) until it can: it is tried again every few seconds, and at once after a reload of
+ *		the configuration.  For what passes by itself (deadlock, disk full, out of memory, …) the node is not taken to have stopped.
+ *
+ * Locks: none between transactions.
+ */
+#include "postgres.h"
+
+#include <sched.h>
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/proc.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/table_health.h"
+#include "base/node/check_job.h"
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/node/wal_writer.h"
+#include "base/node/workers.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/owner_rights.h"
+#include "base/util/wait_events.h"
+#include "ipc/office.h"
+#include "ipc/pinned_table.h"
+#include "ipc/position.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/read_round.h"
+#include "ipc/service_changes.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+#include "log/entries/notification.h"
+#include "log/entries/subscription_progress.h"
+#include "log/entries/token_rows.h"
+#include "log/rows/writeset_row.h"
+#include "log/sequences/named_sequences.h"
+#include "log/sequences/number_shares.h"
+#include "replica/apply/ahead.h"
+#include "replica/apply/apply.h"
+#include "replica/apply/key_compression.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/apply/piece_reader.h"
+#include "replica/apply/public_error.h"
+#include "replica/apply/skipped_entry.h"
+#include "replica/schema/schema_apply.h"
+#include "replica/table_copy/snapshot.h"
+#include "replica/tables/apply_internal.h"
+#include "replica/tables/index_builder.h"
+#include "replica/tables/own_indexes.h"
+
+#define BATCH_MAX_ENTRIES 256
+#define BATCH_MAX_BYTES (4 * 1024 * 1024)
+#define ENTRIES_PER_YIELD 8
+#define YIELDING_MS 10			/* at the beginning of a batch: so a busy machine delays it little */
+#define READY_POLL_MS 1000
+#define RETRY_FIRST_MS 10
+#define RETRY_LONGEST_MS 5000
+#define MOST_FAILURES 2			/* of one entry in a row, before the node stops applying */
+#define MOST_TAKEN_NAMES 8
+#define DEADLOCK_BEHIND_GRACE_MS 1000
+
+/* What the current local transaction performs: entries first_index to last_index. */
+typedef struct Batch
+{
+	uint64		first_index;
+	uint64		last_index;
+	Size		bytes;
+	uint64		applied_entries;
+} Batch;
+
+typedef struct WorkerState
+{
+	uint32		node_id;
+	bool		is_witness;
+	MemoryContext loop_context; /* reset with each turn of the loop */
+	MemoryContext entry_context;	/* reset after each entry */
+	uint64		goal;			/* chosen when it was woken last: it goes that far before it sleeps */
+	uint64		one_by_one_until;	/* a batch failed: entries up to here are performed singly, to find out which */
+	int			retry_delay_ms; /* 0: the last attempt succeeded */
+	int64		retry_at;		/* monotonic_us() */
+	int			failures;		/* of the next entry, not counting retryable errors */
+	bool		name_was_taken; /* the last of them */
+	bool		error_shown;	/* last_error is ours */
+	bool		failed;			/* invariant 3 */
+	bool		copies;			/* it copies all tables from another node, rather than to apply the log */
+} WorkerState;
+
+static WorkerState state;
+static Batch batch;
+
+/* ---- presence in shared memory ---- */
+
+static void
+publish_worker(Latch *latch, int pid)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	QuorumShmem->apply_latch = latch;
+	QuorumShmem->apply_pid = pid;
+	LWLockRelease(QuorumShmem->lock);
+}
+
+static void
+show_error(const char *message)
+{
+	shmem_set_last_error(message);
+	state.error_shown = message != NULL;
+}
+
+static void
+set_failed(bool failed)
+{
+	state.failed = failed;
+	pg_atomic_write_u32(&QuorumShmem->apply_failed, failed ? 1 : 0);
+	shmem_wake_consensus();		/* it must not lead, nor stay out, for longer than needed */
+}
+
+/* No timer may find a process that is half gone: an exit takes its time. */
+static void
+withdraw_worker(int code, Datum argument)
+{
+	lock_checks_stop();
+	QuorumShmem->apply_blocked_by = 0;
+	publish_worker(NULL, 0);
+}
+
+/* ---- messages ---- */
+
+static void
+error_context(void *argument)
+{
+	apply_add_error_context();
+}
+
+static char *
+describe_error(const char *prefix, const ErrorData *error)
+{
+	return psprintf("%s%s%s", prefix, apply_describe_place(), public_error_text(error));
+}
+
+/* ---- one local transaction ---- */
+
+/* At the commit of the worker's transactions: invariant 2. */
+static void
+transaction_callback(XactEvent event, void *argument)
+{
+	if (event == XACT_EVENT_ABORT)
+		position_at_abort();
+	if (event != XACT_EVENT_COMMIT)
+		return;
+	position_at_commit();
+	if (batch.first_index == 0)
+		return;
+	for (uint64 index = batch.first_index; index <= batch.last_index; index++)
+		turn_pass(index);
+	batch.first_index = 0;
+}
+
+static bool
+is_row_operation(WriteSetOperation operation)
+{
+	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
+		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
+		operation == WRITESET_NOTIFICATION || operation == WRITESET_SEQUENCE_MOVE;
+}
+
+static bool
+is_check_operation(WriteSetOperation operation)
+{
+	return operation == WRITESET_TABLE_CHECK || operation == WRITESET_CHECK_RESULT || operation == WRITESET_TABLE_COMPARE;
+}
+
+static void
+perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
+{
+	if (operation == WRITESET_SEQUENCE)
+	{
+		row_apply_sequence(reader, table_id);
+		return;
+	}
+	if (operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SEQUENCE_MOVE)
+	{
+		named_sequence_apply(reader, operation);
+		return;
+	}
+	if (operation == WRITESET_TOKEN_OWNER)
+	{
+		token_rows_apply(reader, index);
+		return;
+	}
+	if (operation == WRITESET_NOTIFICATION)
+	{
+		notification_apply(reader);
+		return;
+	}
+	if (operation == WRITESET_SUBSCRIPTION)
+	{
+		subscription_progress_apply(reader, origin == state.node_id);
+		return;
+	}
+	if (is_row_operation(operation))
+	{
+		row_apply_change(reader, operation, table_id);
+		return;
+	}
+	row_apply_close_tables();	/* what follows may need stronger locks than an open table allows */
+	apply_name_was_taken = state.name_was_taken && !state.failed;
+	if (is_check_operation(operation))
+		check_apply_operation(reader, operation, table_id, index, origin);
+	else if (operation == WRITESET_DDL || operation == WRITESET_SCHEMA)
+	{
+		ForceSyncCommit();		/* as in table_apply_operation() */
+		schema_apply_operation(reader, operation, origin);
+	}
+	else
+		table_apply_operation(reader, operation, table_id, index, is_origin, origin);
+}
+
+/* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */
+void
+apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin)
+{
+	pg_atomic_fetch_add_u64(&QuorumShmem->apply_steps, 1);
+	while (changes->data.cursor < changes->data.len)
+	{
+		WriteSetOperation operation;
+		uint64		table_id;
+
+		CHECK_FOR_INTERRUPTS();
+		(void) writeset_read_operation(changes, &operation, &table_id);
+		perform(changes, operation, table_id, index, origin, false);
+	}
+}
+
+/* A large transaction's. */
+static void
+perform_pieces(const WriteSetHeader *header, uint64 index, uint32 origin)
+{
+	PieceReader pieces;
+	WriteSetReader changes;
+
+	piece_reader_begin(&pieces, header);
+	while (piece_reader_next(&pieces, &changes))
+		apply_perform_changes(&changes, index, origin);
+}
+
+/*
+ * Performs one entry with verdict APPLY.  False: it begins with a control operation, or is large, and is to have a transaction of its own, because
+ * this one has performed others already.  *is_last: no other one is to follow it in this transaction.  So it is behind notifications: the server would send what two entries say alike
+ * only once.
+ */
+static bool
+perform_entry(uint64 index, const LogItem *item, bool *is_last)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(state.entry_context);
+	WriteSetReader reader;
+	WriteSetOperation operation;
+	uint64		table_id;
+	bool		performed = true;
+
+	apply_note_entry(index, item->origin);
+	*is_last = false;
+	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
+	if (reader.header.piece_count > 0)
+	{
+		*is_last = true;
+		performed = batch.applied_entries == 0;
+		if (performed)
+			perform_pieces(&reader.header, index, item->origin);
+	}
+	while (performed && writeset_read_operation(&reader, &operation, &table_id))
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (!is_row_operation(operation) && reader.changes_read == 1 && batch.applied_entries > 0)
+			performed = false;
+		else
+			perform(&reader, operation, table_id, index, item->origin, item->origin == state.node_id);
+		*is_last |= !is_row_operation(operation) || operation == WRITESET_NOTIFICATION;
+	}
+	MemoryContextSwitchTo(old_context);
+	MemoryContextReset(state.entry_context);
+	return performed;
+}
+
+static bool
+batch_has_room(uint64 index)
+{
+	if (batch.applied_entries == 0)
+		return true;
+	return index > state.one_by_one_until && batch.first_index > state.one_by_one_until &&
+		index - batch.first_index < BATCH_MAX_ENTRIES && batch.bytes < BATCH_MAX_BYTES && !turn_is_owned(index);
+}
+
+/*
+ * Gathered entries take milliseconds.  The scheduler may keep the consensus worker behind them for that long, though another core is idle, and the writer's commits
+ * wait for that one.  So this worker steps aside now and then, unless it is behind or somebody here waits for it.
+ */
+static void
+let_others_run(uint64 backlog, int64 began_us)
+{
+	if (backlog < 2 * BATCH_MAX_ENTRIES && office_is_elsewhere() && !read_round_is_awaited() && ms_since(began_us) < YIELDING_MS)
+		sched_yield();
+}
+
+/* The first entry has verdict APPLY and no owner; others follow it as long as there is room. */
+static void
+fill_batch(uint64 first_index, uint64 chosen_index)
+{
+	int64		began_us = monotonic_us();
+
+	memset(&batch, 0, sizeof(batch));
+	for (uint64 index = first_index; index <= chosen_index && batch_has_room(index); index++)
+	{
+		LogItem		item;
+		bool		is_last = false;
+
+		chosen_log_read_item(index, &item);
+		if (item.verdict == LOG_VERDICT_APPLY)
+		{
+			if (!state.is_witness && !perform_entry(index, &item, &is_last))
+				break;
+			batch.applied_entries++;
+			batch.bytes += item.length;
+		}
+		else if (!state.is_witness)
+			ahead_note_piece(&item);
+		batch.first_index = first_index;
+		batch.last_index = index;
+		if (is_last)
+			break;
+		if ((index - first_index + 1) % ENTRIES_PER_YIELD == 0)
+			let_others_run(chosen_index - first_index, began_us);
+	}
+}
+
+static void
+report_activity(uint64 index)
+{
+	char		text[64];
+
+	snprintf(text, sizeof(text), "applying the log from index %llu on", (unsigned long long) index);
+	pgstat_report_activity(STATE_RUNNING, text);
+}
+
+static void
+count_batch(void)
+{
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied, batch.applied_entries);
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count());
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
+}
+
+static void
+perform_batch(uint64 first_index, uint64 chosen_index)
+{
+	uint64		last_index;
+
+	report_activity(first_index);
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	fill_batch(first_index, chosen_index);
+	apply_note_entry(batch.last_index, 0);
+	position_update(batch.last_index);
+	row_apply_close_tables();
+	service_changes_notify();
+	last_index = batch.last_index;
+	PopActiveSnapshot();
+	wal_writer_let_sleep();
+	CommitTransactionCommand();
+	wal_writer_commit_done();
+	service_changes_committed(last_index);
+	own_indexes_note_commit();
+	index_builder_note_commit();
+	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
+	ahead_wake();
+	count_batch();
+	memset(&batch, 0, sizeof(batch));
+	apply_note_entry(0, 0);
+	(void) pgstat_report_stat(false);
+}
+
+/* It counts as applied, and changes nothing. */
+static void
+skip_entry(uint64 index)
+{
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	memset(&batch, 0, sizeof(batch));
+	batch.first_index = batch.last_index = index;
+	position_update(index);
+	PopActiveSnapshot();
+	ForceSyncCommit();
+	CommitTransactionCommand();
+	memset(&batch, 0, sizeof(batch));
+	ereport(WARNING, (errmsg("log index %llu was not applied: a majority has agreed to skip it", (unsigned long long) index)));
+}
+
+/*
+ * If that was asked for: then the log before it may go, which tells what is in the tables as long as the row does not.  Whoever performs an entry for this worker is
+ * about to move the row.
+ */
+static void
+record_position(void)
+{
+	int			place = 0;
+	uint64		index = turn_take_record();
+
+	if (index == 0 || ahead_next_in_turn(&place) != 0)
+		return;
+	StartTransactionCommand();
+	position_record(index);
+	CommitTransactionCommand();
+}
+
+/* ---- progress and trouble ---- */
+
+/* Does the next thing there is to do; false: nothing, or it is a local backend's turn. */
+static bool
+apply_next(void)
+{
+	uint64		applied_index = turn_applied_index();
+	uint64		index = applied_index + 1;
+	LogItem		item;
+
+	if (applied_index >= state.goal || turn_is_owned(index))
+		return false;
+	if (turn_applied_index() != applied_index)
+		return true;			/* its owner has committed it between the two looks */
+	pg_read_barrier();			/* the item was written before chosen_index */
+	chosen_log_read_item(index, &item);
+	if (item.verdict != LOG_VERDICT_APPLY)
+	{
+		if (!state.is_witness)
+			ahead_note_piece(&item);
+		turn_pass(index);
+		ahead_wake();
+		return true;
+	}
+	if (!state.is_witness && ahead_finish(&item))
+		return true;
+	lock_checks_start();
+	if (state.failed && skipped_entry_find(index, state.goal))
+		skip_entry(index);
+	else
+		perform_batch(index, state.goal);
+	return true;
+}
+
+/* Conditions that pass by themselves, or when somebody makes room; never the entry's own fault. */
+static bool
+is_retryable(int sqlerrcode)
+{
+	switch (ERRCODE_TO_CATEGORY(sqlerrcode))
+	{
+		case ERRCODE_TRANSACTION_ROLLBACK:
+		case ERRCODE_INSUFFICIENT_RESOURCES:
+		case ERRCODE_OPERATOR_INTERVENTION:
+		case ERRCODE_SYSTEM_ERROR:
+			return true;
+	}
+	return sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || sqlerrcode == ERRCODE_OBJECT_IN_USE;
+}
+
+static bool
+is_taken_name(const ErrorData *error)
+{
+	return error->sqlerrcode == ERRCODE_DUPLICATE_TABLE || error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT ||
+		(error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION && error->schema_name != NULL && strcmp(error->schema_name, "pg_catalog") == 0);
+}
+
+/*
+ * Any error may come from a race with a local session that changes the catalogs.  Its commit is
+ * visible before it sends its invalidations, and on a busy machine that may take any time.  So
+ * forget the caches instead of waiting: then a retry fails only if it loses a new race.
+ */
+static bool
+deserves_fresh_attempt(const ErrorData *error)
+{
+	InvalidateSystemCaches();
+	state.name_was_taken = is_taken_name(error);
+	return !state.failed && ++state.failures < (state.name_was_taken ? MOST_TAKEN_NAMES : MOST_FAILURES);
+}
+
+static void
+schedule_retry(void)
+{
+	state.retry_delay_ms = state.retry_delay_ms == 0 ? RETRY_FIRST_MS : Min(state.retry_delay_ms * 2, RETRY_LONGEST_MS);
+	state.retry_at = monotonic_us() + (int64) state.retry_delay_ms * 1000;
+}
+
+static void
+handle_error(const ErrorData *error, uint64 first_index)
+{
+	bool		is_single = batch.applied_entries == 0 || first_index <= state.one_by_one_until;
+
+	QuorumShmem->apply_blocked_by = 0;
+	if (own_indexes_blame(error, is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
+		return;
+	if (is_retryable(error->sqlerrcode) || (is_single && deserves_fresh_attempt(error)))
+	{
+		show_error(describe_error("", error));
+		schedule_retry();
+	}
+	else if (!is_single)
+		state.one_by_one_until = first_index + BATCH_MAX_ENTRIES;
+	else
+	{
+		show_error(describe_error("", error));
+		state.retry_delay_ms = RETRY_LONGEST_MS;
+		schedule_retry();
+		if (!state.failed)
+			ereport(LOG,
+					(errmsg("this node has stopped applying the log"),
+					 errdetail_internal("%s", describe_error("", error)),
+					 errhint("Put the cause right: it tries again every %d seconds.", RETRY_LONGEST_MS / 1000)));
+		set_failed(true);
+	}
+}
+
+/* What the log no longer leads to; false: it can't begin just now. */
+static bool
+copy_tables(void)
+{
+	bool		copied;
+
+	state.copies = true;
+	lock_checks_start();
+	copied = snapshot_copy();
+	state.copies = false;
+	shmem_wake_apply();			/* the log leads on from another index */
+	if (!copied)
+		schedule_retry();
+	return copied;
+}
+
+/* The log, entry by entry; what it lacks is copied. */
+static bool
+go_on(void)
+{
+	bool		had_trouble = state.retry_delay_ms > 0;
+	bool		progressed;
+
+	pinned_table_follow();
+	if (snapshot_is_due())
+		return copy_tables();
+	number_shares_follow();
+	record_position();
+	progressed = apply_next();
+	state.retry_delay_ms = state.failures = 0;
+	state.name_was_taken = false;
+	if ((progressed || had_trouble) && state.error_shown)
+		show_error(NULL);
+	if (state.failed)
+	{
+		set_failed(false);
+		ereport(LOG, (errmsg("this node applies the log again")));
+	}
+	return progressed;
+}
+
+static void
+handle_failed_copy(const ErrorData *error)
+{
+	snapshot_after_error(error->sqlerrcode);
+	(void) key_compression_try_other(error, 0);
+	state.copies = false;
+	show_error(describe_error("copying the tables from another node: ", error));
+	schedule_retry();
+}
+
+/* As go_on(), but survives errors. */
+static bool
+try_to_go_on(void)
+{
+	ErrorContextCallback callback = {.previous = error_context_stack, .callback = error_context};
+	volatile bool progressed = false;
+
+	error_context_stack = &callback;
+	PG_TRY();
+	{
+		progressed = go_on();
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+		uint64		first_index = turn_applied_index() + 1;
+
+		HOLD_INTERRUPTS();
+		MemoryContextSwitchTo(state.loop_context);
+		error = CopyErrorData();
+		public_error_log(error, state.failed ? turn_applied_index() + 1 : 0);
+		AbortOutOfAnyTransaction();
+		FlushErrorState();
+		row_apply_forget_tables();
+		service_changes_forget();
+		(void) row_apply_take_count();
+		MemoryContextSwitchTo(state.loop_context);
+		MemoryContextReset(state.entry_context);
+		if (state.copies)
+			handle_failed_copy(error);
+		else
+			handle_error(error, first_index);
+		memset(&batch, 0, sizeof(batch));
+		apply_note_entry(0, 0);
+		owner_rights_forget_failed_function();
+		QueryCancelPending = false;
+		RESUME_INTERRUPTS();
+		progressed = !state.failed && state.retry_delay_ms == 0;	/* a batch is taken apart at once */
+	}
+	PG_END_TRY();
+	error_context_stack = callback.previous;
+	return progressed;
+}
+
+/* ---- start ---- */
+
+static void
+fix_setting(const char *name, const char *value)
+{
+	SetConfigOption(name, value, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+void
+apply_fix_settings(void)
+{
+	fix_setting("session_replication_role", "replica");
+	fix_setting("synchronous_commit", "off");
+	fix_setting("check_function_bodies", "off");
+	fix_setting("default_tablespace", "");
+	fix_setting("default_toast_compression", "pglz");
+	fix_setting("default_table_access_method", "heap");
+}
+
+/*
+ * Who is in the way of the log gives way, not the log.  The server's own look for deadlocks would have this worker give up, and begin to wait anew, before the others' grace
+ * period is over; it remains for those who can't be aborted.
+ */
+static void
+let_lock_watcher_come_first(void)
+{
+	char		after[12];
+
+	snprintf(after, sizeof(after), "%d", Min(quorum_lock_grace_period_ms, INT_MAX - DEADLOCK_BEHIND_GRACE_MS) + DEADLOCK_BEHIND_GRACE_MS);
+	fix_setting("deadlock_timeout", after);
+}
+
+static void
+handle_signals(void)
+{
+	CHECK_FOR_INTERRUPTS();
+	if (!ConfigReloadPending)
+		return;
+	ConfigReloadPending = false;
+	ProcessConfigFile(PGC_SIGHUP);
+	let_lock_watcher_come_first();
+	if (state.failed)
+		state.retry_at = monotonic_us();
+}
+
+static bool
+extension_exists(void)
+{
+	bool		exists;
+
+	StartTransactionCommand();
+	exists = OidIsValid(position_relid());
+	CommitTransactionCommand();
+	return exists;
+}
+
+/* Until this instance is a member of a cluster and the extension is there. */
+static void
+wait_until_ready(void)
+{
+	for (;;)
+	{
+		NodeIdentity identity;
+
+		ResetLatch(MyLatch);
+		handle_signals();
+		shmem_get_identity(&identity);
+		state.node_id = identity.node_id;
+		state.is_witness = identity.is_witness;
+		if (identity.node_id != 0 && extension_exists())
+			return;
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, READY_POLL_MS, quorum_wait(WAIT_APPLY_MAIN));
+	}
+}
+
+/* If only this worker was restarted, the turn and the place of the row are in shared memory, and backends may be about to move them. */
+static void
+find_position(void)
+{
+	uint64		index;
+
+	if (turn_is_initialised())
+		return;
+	StartTransactionCommand();
+	index = turn_index_of_position(position_find());
+	PushActiveSnapshot(GetTransactionSnapshot());
+	table_health_publish();		/* before anybody can be told by this node to lead */
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	turn_set_applied(index);
+	ereport(LOG, (errmsg("applying the log after index %llu", (unsigned long long) index)));
+}
+
+static void
+mend_triggers(void)
+{
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	replicated_tables_mend_triggers();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/* ---- loop ---- */
+
+static bool
+is_time_to_apply(void)
+{
+	return state.retry_delay_ms == 0 || monotonic_us() >= state.retry_at;
+}
+
+/* -1: until the latch is set. */
+static long
+wait_timeout_ms(void)
+{
+	return state.retry_delay_ms > 0 ? Max(0, -ms_since(state.retry_at)) + 1 : -1;
+}
+
+/*
+ * What is chosen meanwhile is gathered until somebody wakes this process for it: one by one entries would cost a transaction each.  The latch alone does not tell, as the timer of
+ * lock_checks.c sets it, too.
+ */
+static void
+set_goal(void)
+{
+	if (pg_atomic_exchange_u32(&QuorumShmem->apply_is_wanted, 0) != 0)
+		state.goal = pg_atomic_read_u64(&QuorumShmem->chosen_index);
+}
+
+static void
+apply_loop(void)
+{
+	state.goal = pg_atomic_read_u64(&QuorumShmem->chosen_index);
+	for (;;)
+	{
+		long		timeout_ms;
+
+		MemoryContextSwitchTo(state.loop_context);
+		MemoryContextReset(state.loop_context);
+		ResetLatch(MyLatch);
+		set_goal();
+		handle_signals();
+		if (is_time_to_apply() && try_to_go_on())
+			continue;
+		lock_checks_stop();
+		timeout_ms = worker_report_statistics(wait_timeout_ms());
+		pgstat_report_activity(STATE_IDLE, NULL);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0),
+						 timeout_ms, quorum_wait(WAIT_APPLY_MAIN));
+	}
+}
+
+void
+quorum_apply_worker_main(Datum argument)
+{
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	worker_note_started(WORKER_APPLY);
+	am_apply_worker = true;
+	memset(&state, 0, sizeof(state));
+	lock_checks_init();
+
+	worker_connect();
+	apply_fix_settings();
+	let_lock_watcher_come_first();
+	owner_rights_watch_process();
+	writeset_trust_domains();
+	RegisterXactCallback(transaction_callback, NULL);
+	before_shmem_exit(withdraw_worker, (Datum) 0);
+	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (replica/schema/held_tables.c) */
+	publish_worker(MyLatch, MyProcPid);
+	state.entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
+	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);
+	set_failed(false);
+	check_job_reset();
+	snapshot_reset();
+
+	wait_until_ready();
+	find_position();
+	mend_triggers();
+	index_builder_look();
+	apply_loop();
+}

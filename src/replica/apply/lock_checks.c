@@ -1,0 +1,89 @@
+/*
+ * lock_checks.c
+ *	  A timer that calls the lock watcher; see lock_checks.h.
+ *
+ * Who sleeps in the lock manager can't do anything himself.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "storage/lock.h"
+#include "storage/proc.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
+
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/util/owner_rights.h"
+#include "replica/apply/ahead.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/tables/current_entry.h"
+
+#define LOCK_CHECK_INTERVAL_MS 5
+#define LOOK_EVERY_CHECKS 100	/* within the grace period quorum.nodes tells who is waited for */
+#define WAKE_AFTER_CHECKS 1		/* who waits for this entry himself (transaction/reads/give_way.h) */
+
+static TimeoutId timer;
+static bool is_running = false;
+
+/* While a file grows, say, and never by somebody who waits: it is free before its holder could have rolled back. */
+static bool
+is_held_for_a_moment(const LOCK *lock)
+{
+	return lock->tag.locktag_type == LOCKTAG_RELATION_EXTEND || lock->tag.locktag_type == LOCKTAG_PAGE;
+}
+
+/*
+ * Runs in the signal handler of a timer, every few milliseconds while entries are performed.  MyProc->waitLock may go at any time, but what it
+ * points to stays in the lock table's memory: at worst a check comes too early.
+ */
+static void
+check_for_blocked_wait(void)
+{
+	static LOCK *last_lock = NULL;
+	static uint64 last_wait = 0;
+	static int	checks = 0;
+	LOCK	   *lock = MyProc != NULL ? *(LOCK *volatile *) &MyProc->waitLock : NULL;	/* NULL: about to exit */
+	uint64		wait = lock != NULL ? pg_atomic_read_u64(&MyProc->waitStart) : 0;	/* the next entry may need the same lock at once */
+
+	owner_rights_stop_long_function(LOCK_CHECK_INTERVAL_MS);
+	checks = (lock != NULL && lock == last_lock && wait == last_wait) ? checks + 1 : 0;
+	last_lock = lock;
+	last_wait = wait;
+	if (lock == NULL || is_held_for_a_moment(lock) || ahead_is_before_turn()) /* who is only ahead waits as any client does */
+		return;
+	if (lock->tag.locktag_type == LOCKTAG_RELATION && checks < quorum_lock_grace_period_ms / LOCK_CHECK_INTERVAL_MS)
+	{
+		if (checks == WAKE_AFTER_CHECKS || checks % LOOK_EVERY_CHECKS == LOOK_EVERY_CHECKS - 1)
+		{
+			pg_atomic_write_u32(&QuorumShmem->watcher_only_looks, checks == WAKE_AFTER_CHECKS ? WATCHER_WAKES : WATCHER_LOOKS);
+			shmem_wake_watcher();
+		}
+		return;
+	}
+	pg_atomic_write_u32(&QuorumShmem->watcher_only_looks, 0);
+	apply_publish_place();
+	shmem_wake_watcher();
+}
+
+void
+lock_checks_init(void)
+{
+	timer = RegisterTimeout(USER_TIMEOUT, check_for_blocked_wait);
+}
+
+void
+lock_checks_start(void)
+{
+	if (is_running)
+		return;
+	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOCK_CHECK_INTERVAL_MS), LOCK_CHECK_INTERVAL_MS);
+	is_running = true;
+}
+
+void
+lock_checks_stop(void)
+{
+	if (is_running)
+		disable_timeout(timer, false);
+	is_running = false;
+}

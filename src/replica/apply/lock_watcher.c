@@ -1,0 +1,345 @@
+/*
+ * lock_watcher.c
+ *	  Frees the apply worker's way: aborts local transactions that hold a lock which an agreed entry needs.  Their sessions live on (session_signal.c), but for
+ *	  one whose client is silent inside COPY, or does not read its result, for half a second.
+ *
+ * A background worker without a database connection.  The apply worker cannot do this itself while it sleeps in the lock manager; its timer
+ * (armed for each entry) sets this process's latch.  Whoever is found in the way gets SQLSTATE 40001, which is true: what blocks the
+ * apply worker was based on a state older than the entry that it applies, so it could not commit.
+ *
+ * Sessions that lock tables here for another node's statement (replica/schema/held_tables.c) belong to the apply worker's lock group, since it is to run that statement in spite of them.  Each
+ * process is looked at by itself all the same: they have more patience than it.
+ *
+ * Must never signal a backend that has proposed: its verdict comes from the log (proposal_doom sees to that).  Locks: the lock
+ * manager's partition locks, the proposal queue's spinlock.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "storage/procsignal.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+
+#include "base/node/config.h"
+#include "base/node/maintenance.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/wait_events.h"
+#include "ipc/doomed.h"
+#include "ipc/quick_latch.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+#include "replica/apply/ahead.h"
+#include "replica/apply/apply.h"
+#include "replica/tables/current_entry.h"
+#include "transaction/sessions/session_signal.h"
+
+#define SILENT_CLIENT_MS 500
+
+/* If the apply worker has not said what it is at, that is the next entry, or one of those after it that are applied together with it. */
+static void
+describe_doom(DoomedTransaction *doomed, LocalTransactionId transaction)
+{
+	LogItem		item;
+
+	memset(doomed, 0, sizeof(DoomedTransaction));
+	doomed->transaction = transaction;
+	doomed->doomed_at = monotonic_us();
+	doomed->log_index = turn_applied_index() + 1;
+	if (doomed->log_index > turn_chosen_index())
+		return;					/* it has just been applied */
+	if (chosen_log_try_read_item(doomed->log_index, &item))
+		shmem_member_name(item.origin, doomed->node_name, NAMEDATALEN);
+	apply_describe_wanted_lock(doomed);
+}
+
+typedef struct Blocker
+{
+	int			pid;
+	VirtualTransactionId vxid;	/* invalid: none */
+} Blocker;
+
+/* A prepared transaction has no process: pid 0, no one to signal. */
+static VirtualTransactionId
+transaction_of(int pid)
+{
+	PGPROC	   *proc = pid != 0 ? BackendPidGetProc(pid) : NULL;
+	VirtualTransactionId vxid = {InvalidBackendId, InvalidLocalTransactionId};
+
+	if (proc != NULL)
+		GET_VXID_FROM_PGPROC(vxid, *proc);
+	return vxid;
+}
+
+/* is_for_entry: the log is in need of its locks, else a statement of another node that has not proposed yet. */
+static void
+abort_transaction(int pid, VirtualTransactionId vxid, bool is_for_entry)
+{
+	DoomedTransaction doomed;
+	int64		found_at;
+
+	if (is_for_entry)
+		describe_doom(&doomed, vxid.localTransactionId);
+	else
+		doomed = (DoomedTransaction) {.transaction = vxid.localTransactionId, .doomed_at = monotonic_us()};
+	found_at = doomed.doomed_at;
+	if (!proposal_doom(pid, VXID_BACKEND_ID(vxid), &doomed))
+		return;
+	session_signal_abort(pid, vxid);
+	if (found_at - doomed.doomed_at >= SILENT_CLIENT_MS * 1000)
+		session_signal_end_if_silent(pid, vxid);
+	if (doomed.doomed_at == found_at)
+	{
+		pg_atomic_fetch_add_u64(&QuorumShmem->counters.blockers_aborted, 1);
+		ereport(quorum_log_level,
+				(is_for_entry ? errmsg("aborting the transaction of process %d, which blocks an entry that a quorum agreed on", pid) :
+				 errmsg("aborting the transaction of process %d, which blocks a change of the schema by another node", pid)));
+	}
+}
+
+static bool
+waits_before(const BlockedProcsData *data, const BlockedProcData *blocked, int pid)
+{
+	for (int i = 0; i < blocked->num_waiters; i++)
+		if (data->waiter_pids[blocked->first_waiter + i] == pid)
+			return true;
+	return false;
+}
+
+/* It holds what the process waits for, or stands before it in the queue with a request that does not go with its own. */
+static bool
+is_in_the_way(const BlockedProcsData *data, const BlockedProcData *blocked, const LockInstanceData *own, const LockInstanceData *other)
+{
+	LOCKMASK	conflicts = GetLockTagsMethodTable(&own->locktag)->conflictTab[own->waitLockMode];
+
+	return other->leaderPid != own->leaderPid &&
+		((conflicts & other->holdMask) != 0 ||
+		 (other->waitLockMode != NoLock && (conflicts & LOCKBIT_ON(other->waitLockMode)) != 0 && waits_before(data, blocked, other->pid)));
+}
+
+/* Not pg_blocking_pids(), which takes in those who are in the way of others of its lock group. */
+static Blocker *
+find_blockers(int pid, int *count)
+{
+	BlockedProcsData *data = GetBlockerStatusData(pid);
+	Blocker    *blockers = palloc(Max(data->nlocks, 1) * sizeof(Blocker));
+
+	*count = 0;
+	for (int i = 0; i < data->nprocs; i++)
+	{
+		const BlockedProcData *blocked = &data->procs[i];
+		const LockInstanceData *locks = &data->locks[blocked->first_lock];
+		const LockInstanceData *own = NULL;
+
+		for (int j = 0; blocked->pid == pid && j < blocked->num_locks; j++)
+			if (locks[j].pid == pid)
+				own = &locks[j];
+		for (int j = 0; own != NULL && j < blocked->num_locks; j++)
+			if (is_in_the_way(data, blocked, own, &locks[j]))
+			{
+				int			blocker = locks[j].leaderPid != 0 ? locks[j].leaderPid : locks[j].pid;	/* 0: the leader has ended */
+
+				blockers[*count].pid = blocker;
+				blockers[*count].vxid = transaction_of(blocker);
+				(*count)++;
+			}
+	}
+	return blockers;
+}
+
+/*
+ * Maintenance is waited for, so nobody may keep it waiting for long: a transaction that its client has forgotten would hold up the log, or whoever misses an index.  Who is in
+ * its way is given the grace period from when he is first found there.
+ */
+static void
+free_maintenance(int pid)
+{
+	static VirtualTransactionId patient_with;
+	static int64 found_at = 0;
+	int			count;
+	Blocker    *blockers = find_blockers(pid, &count);
+
+	if (count == 0 || blockers[0].pid == QuorumShmem->apply_pid || !VirtualTransactionIdIsValid(blockers[0].vxid))
+		return;
+	if (!VirtualTransactionIdEquals(blockers[0].vxid, patient_with))
+	{
+		patient_with = blockers[0].vxid;
+		found_at = monotonic_us();
+	}
+	if (monotonic_us() - found_at >= quorum_lock_grace_period_ms * INT64CONST(1000) && !maintenance_is_under_way(VXID_BACKEND_ID(blockers[0].vxid)))
+		abort_transaction(blockers[0].pid, blockers[0].vxid, true);
+}
+
+/* It begins anew in a few seconds. */
+static bool
+index_builder_give_way(int pid)
+{
+	if (pid <= 0 || pid != (int) pg_atomic_read_u32(&QuorumShmem->index_builder_pid))
+		return false;
+	(void) kill(pid, SIGTERM);
+	return true;
+}
+
+static void
+abort_blocker(int pid, VirtualTransactionId vxid)
+{
+	if (ahead_give_way(pid) || index_builder_give_way(pid))
+		return;
+	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
+	{
+		QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = pid;
+		free_maintenance(pid);
+		return;
+	}
+	abort_transaction(pid, vxid, true);
+}
+
+/* Of one that locks tables for another node.  Maintenance is waited for, as on one server. */
+static void
+abort_holder_of_table(int pid, VirtualTransactionId vxid)
+{
+	if (pid != QuorumShmem->apply_pid && !index_builder_give_way(pid) && !maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
+		abort_transaction(pid, vxid, false);
+}
+
+/*
+ * A backend that was in the way may have ended its transaction, and begun another, before it is asked which it is in.  So two looks are taken: one that
+ * stands in the way in both, in the same transaction, did so in that one.
+ */
+static void
+abort_blockers_of(int blocked_pid, void (*abort_one) (int pid, VirtualTransactionId vxid))
+{
+	int			before_count;
+	int			count;
+	Blocker    *before = find_blockers(blocked_pid, &before_count);
+	Blocker    *blockers = before_count > 0 ? find_blockers(blocked_pid, &count) : NULL;
+
+	for (int i = 0; blockers != NULL && i < count; i++)
+		for (int j = 0; j < before_count; j++)
+			if (before[j].pid == blockers[i].pid && VirtualTransactionIdIsValid(blockers[i].vxid) &&
+				VirtualTransactionIdEquals(before[j].vxid, blockers[i].vxid))
+			{
+				abort_one(blockers[i].pid, blockers[i].vxid);
+				break;
+			}
+}
+
+/* The tables that its transaction changes are locked for that very transaction: only the apply worker gets past that. */
+static void
+free_performer(int pid)
+{
+	int			count;
+	Blocker    *blockers = find_blockers(pid, &count);
+
+	for (int i = 0; i < count; i++)
+		if (blockers[i].pid == QuorumShmem->apply_pid)
+		{
+			(void) kill(pid, SIGINT);
+			return;
+		}
+	abort_blockers_of(pid, abort_blocker);
+}
+
+/* As it does where a session waits for it: the server's own look for deadlocks comes later in the apply worker. */
+static void
+autovacuum_give_way(const PGPROC *process)
+{
+	uint8		flags = *(volatile const uint8 *) &process->statusFlags;
+
+	if ((flags & PROC_IS_AUTOVACUUM) != 0 && (flags & PROC_VACUUM_FOR_WRAPAROUND) == 0)
+		(void) kill(process->pid, SIGINT);
+}
+
+/* The apply worker is to wait a while longer.  A reader that waits for it can give way (transaction/reads/give_way.h), and whoever looks at quorum.nodes may want to know for whom. */
+static void
+look_at_blockers_of(int apply_pid, bool notes)
+{
+	int			count;
+	Blocker    *blockers = find_blockers(apply_pid, &count);
+
+	for (int i = 0; i < count; i++)
+	{
+		PGPROC	   *proc = blockers[i].pid != 0 ? BackendPidGetProc(blockers[i].pid) : NULL;
+
+		if (index_builder_give_way(blockers[i].pid) || proc == NULL)
+			continue;
+		quick_latch_set(&proc->procLatch);
+		if (notes)
+			autovacuum_give_way(proc);
+	}
+	if (notes)
+		QuorumShmem->apply_blocked_by = count > 0 ? blockers[0].pid : 0;
+}
+
+static void
+forget_latch(int code, Datum argument)
+{
+	QuorumShmem->watcher_latch = NULL;
+}
+
+void
+quorum_lock_watcher_main(Datum argument)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum lock watcher", ALLOCSET_DEFAULT_SIZES);
+
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	worker_note_started(WORKER_LOCK_WATCHER);
+	show_worker();
+	before_shmem_exit(forget_latch, (Datum) 0);
+	QuorumShmem->watcher_latch = MyLatch;
+	MemoryContextSwitchTo(context);
+
+	for (;;)
+	{
+		uint32		only_looks;
+		int			builder_pid;
+		int			impatient_pid;
+
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, quorum_wait(WAIT_LOCK_WATCHER_MAIN));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		builder_pid = (int) pg_atomic_read_u32(&QuorumShmem->index_builder_pid);
+		if (pg_atomic_exchange_u32(&QuorumShmem->index_is_missed, 0) != 0 && builder_pid > 0)
+			free_maintenance(builder_pid);
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
+		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
+		if (impatient_pid != 0)
+		{
+			abort_blockers_of(impatient_pid, abort_holder_of_table);
+			MemoryContextReset(context);
+			continue;			/* the apply worker may have called too: it does so again in a moment */
+		}
+		only_looks = pg_atomic_exchange_u32(&QuorumShmem->watcher_only_looks, 0);
+		if (only_looks != 0)
+		{
+			if (QuorumShmem->apply_pid != 0)
+				look_at_blockers_of(QuorumShmem->apply_pid, only_looks == WATCHER_LOOKS);
+			MemoryContextReset(context);
+			continue;
+		}
+		if (QuorumShmem->apply_pid != 0)
+			abort_blockers_of(QuorumShmem->apply_pid, abort_blocker);
+		for (int place = 0, pid; (pid = ahead_next_in_turn(&place)) != 0;)
+			free_performer(pid);
+		MemoryContextReset(context);
+	}
+}

@@ -1,0 +1,181 @@
+/*
+ * piece_reader.c
+ *	  Reads the changes of a large transaction from its pieces; see piece_reader.h.  Process: apply worker and its helpers.
+ *
+ * In memory are one piece and one change at most, and eight bytes for each piece.  Must never trust the bytes: they come from a peer.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "port/pg_bswap.h"
+#include "utils/memutils.h"
+
+#include "log/entries/piece.h"
+#include "replica/apply/piece_reader.h"
+
+/* ---- the stream ---- */
+
+void
+change_stream_begin(ChangeStream *stream)
+{
+	initStringInfo(&stream->bytes);
+	stream->is_ended = false;
+}
+
+/* What was taken makes room. */
+void
+change_stream_put(ChangeStream *stream, const char *piece, uint32 length)
+{
+	StringInfo	bytes = &stream->bytes;
+
+	bytes->len -= bytes->cursor;
+	memmove(bytes->data, bytes->data + bytes->cursor, bytes->len);
+	bytes->cursor = 0;
+	appendBinaryStringInfo(bytes, piece + PIECE_HEAD_BYTES, (int) (length - PIECE_HEAD_BYTES));
+}
+
+/* The length of the change at that place, which is behind the cursor; false: it is not all there. */
+static bool
+look_at_change(const ChangeStream *stream, Size place, uint32 *length)
+{
+	Size		left = stream->bytes.len - place;
+
+	if (left < sizeof(uint32))
+		return false;
+	memcpy(length, stream->bytes.data + place, sizeof(uint32));
+	*length = pg_ntoh32(*length);
+	if (*length == 0)
+		writeset_malformed("a change in its pieces has no bytes");
+	return left - sizeof(uint32) >= *length;
+}
+
+/*
+ * Tables of a foreign key are truncated by one statement, so TRUNCATEs that follow each other are given out together: the lengths between them are taken out.
+ * False: the next change has to be seen first.
+ */
+static bool
+join_truncates(ChangeStream *stream, uint32 *length)
+{
+	StringInfo	bytes = &stream->bytes;
+	char	   *first = bytes->data + bytes->cursor + sizeof(uint32);
+
+	while (first[0] == WRITESET_TRUNCATE)
+	{
+		char	   *next = first + *length;
+		uint32		next_length;
+
+		if (!look_at_change(stream, next - bytes->data, &next_length))
+			return stream->is_ended;
+		if (next[sizeof(uint32)] != WRITESET_TRUNCATE)
+			break;
+		memmove(next, next + sizeof(uint32), bytes->data + bytes->len - (next + sizeof(uint32)));
+		bytes->len -= sizeof(uint32);
+		*length += next_length;
+		next_length = pg_hton32(*length);
+		memcpy(bytes->data + bytes->cursor, &next_length, sizeof(uint32));
+	}
+	return true;
+}
+
+bool
+change_stream_take(ChangeStream *stream, WriteSetReader *changes)
+{
+	StringInfo	bytes = &stream->bytes;
+	uint32		length;
+
+	if (!look_at_change(stream, bytes->cursor, &length) || !join_truncates(stream, &length))
+	{
+		if (stream->is_ended && bytes->cursor != bytes->len)
+			writeset_malformed("its pieces end within a change");
+		return false;
+	}
+	memset(changes, 0, sizeof(*changes));
+	changes->header.change_count = PG_UINT32_MAX;	/* as many as there are bytes for */
+	changes->data.data = bytes->data + bytes->cursor + sizeof(uint32);
+	changes->data.len = (int) length;
+	changes->data.maxlen = (int) length + 1;	/* there is always a byte behind it */
+	bytes->cursor += (int) (sizeof(uint32) + length);
+	return true;
+}
+
+void
+change_stream_put_back(ChangeStream *stream, const WriteSetReader *changes)
+{
+	stream->bytes.cursor -= (int) sizeof(uint32) + changes->data.len;
+}
+
+/* ---- an entry's pieces ---- */
+
+bool
+piece_read_head(const LogItem *item, uint64 group, PieceHead *head)
+{
+	char		bytes[PIECE_HEAD_BYTES];
+
+	if (item->verdict != LOG_VERDICT_PIECE || item->length < sizeof(bytes))
+		return false;
+	chosen_log_read_head(item, bytes, sizeof(bytes));
+	return piece_peek(bytes, sizeof(bytes), head) && head->group == group;
+}
+
+static void
+check_piece(const PieceReader *reader, uint32 number, const LogItem *item, PieceHead *head)
+{
+	if (!piece_read_head(item, reader->group, head) || head->kind != PIECE_DATA || head->number != number)
+		writeset_malformed("it names a piece that is none of its own");
+}
+
+/* Backwards: each piece names the one that was sent from its place before it. */
+static void
+find_pieces(PieceReader *reader, const WriteSetHeader *header)
+{
+	for (uint32 i = 0; i < reader->piece_count; i++)
+	{
+		uint32		number = reader->piece_count - 1 - i;
+		LogItem		item;
+		PieceHead	head;
+
+		if (i < PIECES_SIDE_BY_SIDE)
+			reader->indexes[number] = header->newest_pieces[i];
+		CHECK_FOR_INTERRUPTS();
+		chosen_log_read_item(reader->indexes[number], &item);
+		check_piece(reader, number, &item, &head);
+		if (number >= PIECES_SIDE_BY_SIDE)
+			reader->indexes[number - PIECES_SIDE_BY_SIDE] = head.earlier_index;
+	}
+}
+
+void
+piece_reader_begin(PieceReader *reader, const WriteSetHeader *header)
+{
+	memset(reader, 0, sizeof(*reader));
+	reader->group = header->piece_group;
+	reader->piece_count = header->piece_count;
+	reader->indexes = palloc_extended((Size) header->piece_count * sizeof(uint64), MCXT_ALLOC_HUGE);
+	reader->context = AllocSetContextCreate(CurrentMemoryContext, "quorum piece", ALLOCSET_DEFAULT_SIZES);
+	find_pieces(reader, header);
+	change_stream_begin(&reader->stream);
+}
+
+bool
+piece_reader_next(PieceReader *reader, WriteSetReader *changes)
+{
+	while (!change_stream_take(&reader->stream, changes))
+	{
+		MemoryContext old_context;
+		LogItem		item;
+
+		if (reader->pieces_read == reader->piece_count)
+		{
+			if (reader->stream.is_ended)
+				return false;
+			reader->stream.is_ended = true;
+			continue;
+		}
+		chosen_log_read_item(reader->indexes[reader->pieces_read++], &item);
+		old_context = MemoryContextSwitchTo(reader->context);
+		change_stream_put(&reader->stream, chosen_log_read_payload(&item), item.length);
+		MemoryContextSwitchTo(old_context);
+		MemoryContextReset(reader->context);
+	}
+	return true;
+}

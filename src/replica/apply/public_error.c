@@ -1,0 +1,142 @@
+/*
+ * public_error.c
+ *	  Leaves out of an error's text what may be a value of a row, and adds what helps.  See the header.
+ *
+ * Process: apply worker, after an error.  Must never hand on a value: the server log has all of the error, and who may read that may read more.
+ *
+ * Values stand in the detail of violations, in the message behind the name of a type that cannot read them, and anywhere in what a function of a user says.
+ */
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+
+#include "base/util/owner_rights.h"
+#include "replica/apply/public_error.h"
+
+/* ---- what helps ---- */
+
+typedef struct Remedy
+{
+	int			sqlerrcode;
+	const char *text;
+} Remedy;
+
+static const Remedy remedies[] = {
+	{ERRCODE_DISK_FULL, "Make room on the disk."},
+	{ERRCODE_INVALID_TEXT_REPRESENTATION, "Make the type of the column the same as on the other nodes: a label of an enum, say, is added by ALTER TYPE ... ADD VALUE."},
+	{ERRCODE_DATATYPE_MISMATCH, "Make the types of the columns the same as on the other nodes."},
+	{ERRCODE_CHECK_VIOLATION, "Make the domain that the column uses the same as on the other nodes."},
+	{ERRCODE_UNDEFINED_OBJECT, "Make it here as it is on the other nodes."},
+	{ERRCODE_UNDEFINED_FUNCTION, "Make it here as it is on the other nodes."},
+	{ERRCODE_UNDEFINED_TABLE, "Make it here as it is on the other nodes."},
+	{ERRCODE_UNDEFINED_FILE, "Install the package that it belongs to."},
+	{ERRCODE_LOCK_NOT_AVAILABLE, "See pg_locks for who holds it."}
+};
+
+static const char *
+remedy_for(const ErrorData *error)
+{
+	if (error->hint != NULL)
+		return error->hint;
+	for (int i = 0; i < lengthof(remedies); i++)
+		if (remedies[i].sqlerrcode == error->sqlerrcode)
+			return remedies[i].text;
+	return NULL;
+}
+
+/* ---- what is wrong ---- */
+
+/* "PL/pgSQL function public.key(text) line 3 at RAISE", "SQL function "key" during inlining": the function's name and no more. */
+static char *
+failed_function(const ErrorData *error)
+{
+	static const char before[] = "function ";
+	const char *name = error->context != NULL ? strstr(error->context, before) : NULL;
+	size_t		length = 0;
+	int			parentheses = 0;
+
+	if (name == NULL)
+		return pstrdup("a function of this database");
+	name += strlen(before);
+	for (; name[length] != '\0' && name[length] != '\n' && (name[length] != ' ' || parentheses > 0); length++)
+		parentheses += name[length] == '(' ? 1 : name[length] == ')' ? -1 : 0;
+	return psprintf("function %.*s", (int) length, name);
+}
+
+static bool
+is_cancelled_function(const ErrorData *error)
+{
+	return error->sqlerrcode == ERRCODE_QUERY_CANCELED && OidIsValid(owner_rights_failed_function());
+}
+
+/* Up to what could not be read as a value of the type: invalid input value for enum mood: "glad". */
+static char *
+without_value(const char *message)
+{
+	StringInfoData text;
+	bool		in_quotes = false;
+
+	initStringInfo(&text);
+	for (const char *c = message; *c != '\0'; c++)
+	{
+		if (*c == '"')
+		{
+			in_quotes = !in_quotes;
+			appendStringInfoString(&text, in_quotes ? "\"..." : "\"");
+		}
+		else if (!in_quotes)
+			appendStringInfoChar(&text, *c);
+	}
+	return text.data;
+}
+
+/* Details about definitions and the host say nothing of rows. */
+static bool
+detail_is_public(int sqlerrcode)
+{
+	switch (ERRCODE_TO_CATEGORY(sqlerrcode))
+	{
+		case ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION:
+		case ERRCODE_INSUFFICIENT_RESOURCES:
+		case ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE:
+		case ERRCODE_SYSTEM_ERROR:
+		case ERRCODE_CONNECTION_EXCEPTION:
+			return true;
+		default:
+			return false;
+	}
+}
+
+static char *
+what_is_wrong(const ErrorData *error)
+{
+	if (is_cancelled_function(error))
+		return psprintf("%s ran for too long", failed_function(error));
+	if (OidIsValid(owner_rights_failed_function()))
+		return psprintf("%s failed with SQLSTATE %s; the server log says more", failed_function(error), unpack_sql_state(error->sqlerrcode));
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION)
+		return without_value(error->message);
+	if (error->detail != NULL && detail_is_public(error->sqlerrcode))
+		return psprintf("%s: %s", error->message, error->detail);
+	return pstrdup(error->message);
+}
+
+char *
+public_error_text(const ErrorData *error)
+{
+	const char *remedy = remedy_for(error);
+
+	return psprintf("%s%s%s", what_is_wrong(error), remedy != NULL ? ". " : "", remedy != NULL ? remedy : "");
+}
+
+void
+public_error_log(const ErrorData *error, uint64 failed_index)
+{
+	static uint64 last_index = 0;
+	static int	last_code = 0;
+
+	if (failed_index == 0 || last_index != failed_index || last_code != error->sqlerrcode)
+		EmitErrorReport();
+	last_index = failed_index;
+	last_code = error->sqlerrcode;
+}

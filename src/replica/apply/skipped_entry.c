@@ -1,0 +1,53 @@
+/*
+ * skipped_entry.c
+ *	  Searches the log for the entry that quorum.skip_entry() has put into it.  See the header.
+ *
+ * Nodes that could apply the entry have its effect, the others have not: the call says so, and the next check of its tables finds it.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "utils/memutils.h"
+
+#include "log/entries/chosen_log.h"
+#include "log/entries/writeset.h"
+#include "replica/apply/skipped_entry.h"
+
+#define LONGEST_SKIP 64			/* bytes: others need not be read */
+
+static bool
+skips(const LogItem *item, uint64 index)
+{
+	WriteSetReader reader;
+	WriteSetOperation operation;
+	uint64		table_id;
+	uint64		skipped_index = 0;
+
+	if (item->verdict != LOG_VERDICT_APPLY || item->length > LONGEST_SKIP)
+		return false;
+	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
+	if (writeset_next_is(&reader, WRITESET_SKIP) && writeset_read_operation(&reader, &operation, &table_id))
+		skipped_index = writeset_read_u64(&reader);
+	return skipped_index == index;
+}
+
+bool
+skipped_entry_find(uint64 index, uint64 chosen_index)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "quorum skipped entry", ALLOCSET_SMALL_SIZES);
+	MemoryContext old_context = MemoryContextSwitchTo(context);
+	bool		found = false;
+
+	for (uint64 i = index + 1; i <= chosen_index && !found; i++)
+	{
+		LogItem		item;
+
+		chosen_log_read_item(i, &item);
+		found = skips(&item, index);
+		MemoryContextReset(context);
+	}
+	MemoryContextSwitchTo(old_context);
+	MemoryContextDelete(context);
+	return found;
+}

@@ -1,0 +1,441 @@
+/*
+ * ddl_capture.c
+ *	  Statements that change a replicated schema go into the write set; see the header.
+ *
+ * Process: client backend.  Only what a statement did tells whether the other nodes need it (ddl_effects.h), so it runs first.  What can't travel is an error then,
+ * which takes the statement back.
+ *
+ * What runs inside of other statements (DO, CALL, functions, event triggers) comes here by itself.  CREATE SCHEMA with elements and CREATE EXTENSION are one statement.
+ *
+ * The server's own locks keep a change of the schema and the rows of others apart: on the one writer, or, where each node writes, on all of them (cluster_locks.h).
+ *
+ * Locks: ROW EXCLUSIVE of quorum.replicated_schema, to the end of the transaction.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "commands/extension.h"
+#include "nodes/parsenodes.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/hook_call.h"
+#include "replica/schema/cluster_locks.h"
+#include "replica/schema/ddl_effects.h"
+#include "replica/schema/ddl_local.h"
+#include "replica/schema/ddl_locks.h"
+#include "replica/schema/ddl_packages.h"
+#include "replica/schema/ddl_record.h"
+#include "replica/schema/ddl_roles.h"
+#include "replica/schema/ddl_rows.h"
+#include "replica/schema/ddl_session.h"
+#include "replica/schema/ddl_targets.h"
+#include "replica/schema/ddl_text.h"
+#include "replica/schema/ddl_wait.h"
+#include "replica/schema/schema_tables.h"
+#include "transaction/capture/capture.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+typedef struct NotedStatement
+{
+	Node	   *node;			/* a copy: the server writes into its own */
+	CreateTableAsStmt *by_query;
+	int			location;		/* of its text, in what the client has sent */
+	bool		is_local;		/* its effect stays on this node */
+	bool		is_concurrent;	/* CREATE INDEX CONCURRENTLY */
+	AlteredTable altered;
+	DdlRecord	record;
+	DdlEffects	effects;
+	Oid			left_schema;	/* replicated, by an extension */
+	RowCounts	uncaptured;
+	List	   *filled;			/* Oid: tables whose rows go along */
+} NotedStatement;
+
+/* ---- which statements ---- */
+
+/* Databases, what lies on the machine's own disks, and subscriptions, of which one node alone is to have each.  An upgrade of pg_quorum itself goes from node to node. */
+static bool
+is_of_this_server(Node *statement)
+{
+	ObjectType	renamed = IsA(statement, RenameStmt) ? ((RenameStmt *) statement)->renameType : OBJECT_TABLE;
+	const char *extension = ddl_extension_in(statement);
+
+	switch (nodeTag(statement))
+	{
+		case T_CreatedbStmt:
+		case T_DropdbStmt:
+		case T_AlterDatabaseStmt:
+		case T_AlterDatabaseRefreshCollStmt:
+		case T_CreateTableSpaceStmt:
+		case T_DropTableSpaceStmt:
+		case T_AlterTableSpaceOptionsStmt:
+		case T_CreateSubscriptionStmt:
+		case T_AlterSubscriptionStmt:
+		case T_DropSubscriptionStmt:
+			return true;
+		default:
+			return renamed == OBJECT_DATABASE || renamed == OBJECT_TABLESPACE || renamed == OBJECT_SUBSCRIPTION ||
+				(extension != NULL && strcmp(extension, "pg_quorum") == 0);
+	}
+}
+
+/* Those that contain others, and those that are each node's own. */
+static bool
+is_definition(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_ExplainStmt:
+		case T_ExecuteStmt:
+			return ddl_made_by_query(statement) != NULL;
+		case T_DoStmt:
+		case T_CallStmt:
+		case T_PrepareStmt:
+		case T_AlterSystemStmt:
+		case T_ClusterStmt:
+		case T_ReindexStmt:
+		case T_VacuumStmt:
+			return false;
+		default:
+			return GetCommandLogLevel(statement) == LOGSTMT_DDL && !is_of_this_server(statement);
+	}
+}
+
+/* Applications make many of them, and they are never for other nodes. */
+static bool
+makes_temporary_table(Node *statement)
+{
+	if (IsA(statement, CreateTableAsStmt))
+		return ((CreateTableAsStmt *) statement)->into->rel->relpersistence == RELPERSISTENCE_TEMP;
+	return IsA(statement, CreateStmt) && ((CreateStmt *) statement)->relation->relpersistence == RELPERSISTENCE_TEMP;
+}
+
+/* The lock is for quorum.replicate_schema(), which must not miss what is just being made. */
+static bool
+is_concerned(Node *statement, ProcessUtilityContext context)
+{
+	if (am_apply_worker || schema_at_own_work() || context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !IsTransactionState() ||
+		IsAbortedTransactionBlockState() || RecoveryInProgress() || !in_quorum_database() || !is_definition(statement) ||
+		makes_temporary_table(statement))
+		return false;
+	return replicated_schemas_lock(RowExclusiveLock) && replicated_schemas_exist();
+}
+
+static bool
+is_replicated(const RangeVar *relation)
+{
+	Oid			relid = relation != NULL ? RangeVarGetRelid(relation, NoLock, true) : InvalidOid;
+
+	return OidIsValid(relid) && relation_has_replicated_schema(relid);
+}
+
+/* ---- CONCURRENTLY ---- */
+
+static bool *
+concurrency_of(Node *statement)
+{
+	ListCell   *cell;
+
+	if (IsA(statement, IndexStmt) && ((IndexStmt *) statement)->unique && is_replicated(((IndexStmt *) statement)->relation))
+		return &((IndexStmt *) statement)->concurrent;
+	if (IsA(statement, DropStmt) && ((DropStmt *) statement)->concurrent &&
+		is_replicated(makeRangeVarFromNameList(linitial_node(List, ((DropStmt *) statement)->objects))))
+		return &((DropStmt *) statement)->concurrent;
+	if (IsA(statement, AlterTableStmt) && is_replicated(((AlterTableStmt *) statement)->relation))
+		foreach(cell, ((AlterTableStmt *) statement)->cmds)
+			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_DetachPartition)
+				return &castNode(PartitionCmd, lfirst_node(AlterTableCmd, cell)->def)->concurrent;
+	return NULL;
+}
+
+/* In several transactions: the others could not do it at one place of the log, or would not know of a unique key that this node relies on. */
+static PlannedStmt *
+without_concurrency(PlannedStmt *statement)
+{
+	bool	   *is_concurrent = concurrency_of(statement->utilityStmt);
+
+	if (is_concurrent == NULL || !*is_concurrent)
+		return statement;
+	statement = copyObject(statement);
+	*concurrency_of(statement->utilityStmt) = false;
+	ereport(NOTICE, (errmsg("this runs without CONCURRENTLY, in a replicated schema")));
+	return statement;
+}
+
+static bool
+is_concurrent_index(Node *statement)
+{
+	return IsA(statement, IndexStmt) && ((IndexStmt *) statement)->concurrent && is_replicated(((IndexStmt *) statement)->relation);
+}
+
+/* ---- before ---- */
+
+/* What others write has the old label in its text, and that is not to come behind the new one. */
+static void
+lock_users_of_label(Node *node, const List *tables)
+{
+	ListCell   *cell;
+
+	if (IsA(node, AlterEnumStmt))
+		foreach(cell, tables)
+			LockRelationOid(((TableLock *) lfirst(cell))->relid, ((TableLock *) lfirst(cell))->mode);
+}
+
+/* One that is built concurrently needs nobody to wait until it is there. */
+static void
+lock_tables(const NotedStatement *noted)
+{
+	List	   *tables;
+
+	if (noted->is_concurrent || (!writer_is_each_node() && !IsA(noted->node, AlterEnumStmt)) || !ddl_is_for_all(noted->node))
+		return;
+	tables = ddl_table_locks(noted->node);
+	if (writer_is_each_node())
+		cluster_locks_take(tables);
+	lock_users_of_label(noted->node, tables);
+}
+
+static void
+begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char *query)
+{
+	memset(noted, 0, sizeof(NotedStatement));
+	noted->node = copyObject(statement->utilityStmt);
+	noted->by_query = ddl_table_by_query(noted->node);
+	noted->is_local = ddl_is_local(noted->node);
+	noted->is_concurrent = is_concurrent_index(noted->node);
+	if (noted->is_local)
+		return;
+	lock_tables(noted);
+	noted->left_schema = ddl_check_move(noted->node);
+	ddl_check_names(noted->node);
+	ddl_session_note(&noted->record);
+	noted->record.ordinary_roles = ddl_ordinary_roles(noted->node);
+	if (IsA(noted->node, DropStmt))
+		noted->record.statement = ddl_text_of_drop((DropStmt *) noted->node);
+	if (noted->record.statement == NULL)
+		noted->record.statement = ddl_text(statement, query, &noted->location);
+	if (IsA(noted->node, AlterTableStmt))
+		ddl_rows_before(&noted->altered, (AlterTableStmt *) noted->node, query);
+	noted->uncaptured = capture_uncaptured();
+}
+
+/* ---- after ---- */
+
+/* Its names may not have told that it is for all nodes. */
+static void
+check_is_writer(const NotedStatement *noted)
+{
+	List	   *tables = noted->is_concurrent && writer_is_each_node() ? ddl_table_locks(noted->node) : NIL;
+	ListCell   *cell;
+
+	writer_check();
+	if (!cluster_locks_are_held() || tables != NIL)
+		cluster_locks_take(tables);
+	foreach(cell, tables)
+	{
+		const ReplicatedTable *table = replicated_table_by_relid(((TableLock *) lfirst(cell))->relid);
+
+		if (table != NULL)
+			capture_note_new_index(table->table_id, table->relid);
+	}
+}
+
+static uint32
+own_node_id(void)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return identity.node_id;
+}
+
+static bool
+has_rows(Oid relid)
+{
+	Relation	relation = RelationIdGetRelation(relid);
+	bool		result = RelationGetNumberOfBlocks(relation) > 0;
+
+	RelationClose(relation);
+	return result;
+}
+
+static void
+register_table(NotedStatement *noted, Oid relid)
+{
+	DdlTable   *table = palloc(sizeof(DdlTable));
+
+	table->table_id = replicated_table_draw_id(own_node_id());
+	table->schema_name = get_namespace_name(get_rel_namespace(relid));
+	table->table_name = get_rel_name(relid);
+	schema_table_register(relid, table->table_id, own_node_id());
+	noted->record.tables = lappend(noted->record.tables, table);
+	if (has_rows(relid))
+		noted->filled = lappend_oid(noted->filled, relid);
+}
+
+/* Where there is one writer they travel by name. */
+static void
+tell_sequences(const List *relids)
+{
+	ListCell   *cell;
+
+	if (writer_is_each_node())
+		foreach(cell, relids)
+			capture_note_filled_table(replicated_table_by_relid(lfirst_oid(cell))->table_id);
+}
+
+/* New ones get their numbers here; one that has become unlogged has none any more. */
+static void
+follow_tables(NotedStatement *noted)
+{
+	ListCell   *cell;
+
+	schema_tables_forget(noted->effects.dropped_tables, noted->effects.dropped_schemas);
+	foreach(cell, noted->effects.touched)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		if (object->classId == RelationRelationId && schema_table_has_rows(object->objectId) && replicated_table_by_relid(object->objectId) == NULL)
+			register_table(noted, object->objectId);
+	}
+	schema_tables_forget_unfit(noted->effects.touched);
+	schema_tables_follow(noted->node);
+	tell_sequences(list_union_oid(schema_tables_share_numbers(noted->effects.touched), noted->filled));
+}
+
+static Oid
+new_table_of(const NotedStatement *noted)
+{
+	ListCell   *cell;
+
+	foreach(cell, noted->effects.touched)
+		if (((ObjectAddress *) lfirst(cell))->classId == RelationRelationId && get_rel_relkind(((ObjectAddress *) lfirst(cell))->objectId) == RELKIND_RELATION)
+			return ((ObjectAddress *) lfirst(cell))->objectId;
+	elog(ERROR, "the statement has made no table");
+}
+
+static void
+put_statement(NotedStatement *noted)
+{
+	StringInfoData bytes;
+
+	if (noted->by_query != NULL)
+		noted->record.statement = ddl_text_of_table(new_table_of(noted), noted->by_query->into);
+	else if (ddl_copies_own_table(noted->node))
+		noted->record.statement = ddl_text_of_table(new_table_of(noted), NULL);
+	else if (IsA(noted->node, CreateExtensionStmt) || IsA(noted->node, AlterExtensionStmt))
+	{
+		ddl_check_packages(ddl_extension_in(noted->node));
+		noted->record.statement = ddl_text_of_extension(ddl_extension_in(noted->node), noted->node);
+	}
+	else if (ddl_is_of_roles(noted->node))
+		noted->record.statement = ddl_text_of_role(noted->node, noted->record.statement, noted->location);
+	noted->record.effects = ddl_effects_text(&noted->effects);
+	initStringInfo(&bytes);
+	ddl_record_put(&bytes, &noted->record);
+	capture_add_at(noted->effects.first_place != DDL_NOT_PLACED ? noted->effects.first_place : capture_place(), bytes.data, bytes.len);
+	pfree(bytes.data);
+	if (!writer_is_each_node())	/* there the connections of cluster_locks.c wait */
+		ddl_wait_at_commit();
+}
+
+static void
+end_statement(NotedStatement *noted)
+{
+	ListCell   *cell;
+
+	if (noted->is_local)
+	{
+		ddl_keep_local(&noted->effects);
+		return;
+	}
+	ddl_check_parents(noted->node);
+	if (noted->effects.replicated == 0)
+		return;
+	check_is_writer(noted);
+	ddl_check_travels(noted->node);
+	if (!ddl_check_dependencies(noted->effects.touched))
+		return;					/* it goes with the session, as what it rests on */
+	noted->filled = IsA(noted->node, AlterTableStmt) ? ddl_rows_after(&noted->altered, &noted->record) : NIL;
+	follow_tables(noted);
+	put_statement(noted);
+	capture_keep_uncaptured(noted->uncaptured, noted->effects.dropped_tables != NIL);
+	foreach(cell, noted->filled)
+		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id);
+}
+
+/* ---- the hook ---- */
+
+/* It ends in another transaction than it began in, which is still open; but its strings live as long as the statement. */
+static void
+begin_concurrent_index(NotedStatement *noted)
+{
+	if (!noted->is_local)
+	{
+		gate_check_may_write();
+		writer_check();
+	}
+	noted->uncaptured = (RowCounts) {0, 0, 0};
+}
+
+static void
+run_noted(const UtilityCall *call)
+{
+	MemoryContext statement_context = CurrentMemoryContext;
+	NotedStatement *noted = palloc(sizeof(NotedStatement));
+	CommandId	command;
+
+	begin_statement(noted, call->statement, call->query);
+	if (noted->is_concurrent)
+		begin_concurrent_index(noted);
+	else
+		CommandCounterIncrement();
+	command = GetCurrentCommandId(false);
+	ddl_effects_begin(&noted->effects, capture_place);
+	PG_TRY();
+	{
+		utility_goes_on(call);
+		MemoryContextSwitchTo(statement_context);
+		CommandCounterIncrement();
+		if (noted->is_concurrent || GetCurrentCommandId(false) != command)	/* else nothing has happened, as with IF NOT EXISTS */
+			ddl_note_targets(noted->node);
+		else
+			noted->effects.replicated = 0;
+	}
+	PG_FINALLY();
+	{
+		ddl_effects_end(&noted->effects);
+	}
+	PG_END_TRY();
+	if (OidIsValid(noted->left_schema))
+		noted->effects.replicated++;
+	end_statement(noted);
+}
+
+void
+definition_utility(UtilityCall *call)
+{
+	if (!is_concerned(call->statement->utilityStmt, call->context))
+	{
+		utility_goes_on(call);
+		return;
+	}
+	if (quorum_ddl != DDL_LOCAL)
+		call->statement = without_concurrency(call->statement);
+	run_noted(call);
+}

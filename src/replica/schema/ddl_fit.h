@@ -1,0 +1,20 @@
+/*
+ * ddl_fit.h
+ *	  Changes in a parsed statement of another node before it runs here.  Process: apply worker.
+ */
+#ifndef QUORUM_DDL_FIT_H
+#define QUORUM_DDL_FIT_H
+
+#include "postgres.h"
+
+#include "nodes/nodes.h"
+
+#include "replica/schema/ddl_record.h"
+
+/* Is that role here, and no superuser if it is none at the origin?  Else what it has there belongs to quorum_nobody here. */
+extern bool ddl_role_fits(const char *name, const List *ordinary_roles);
+
+/* False: nothing is left of it, since it is for roles that are not here. */
+extern bool ddl_fit(Node *statement, const DdlRecord *record);
+
+#endif							/* QUORUM_DDL_FIT_H */

@@ -1,0 +1,64 @@
+/*
+ * ddl_record.h
+ *	  A statement that changes the schema, as it travels in a write set; and what begins with a schema that is replicated from then on.
+ *
+ * WRITESET_DDL: u8 flags (1: its role is a superuser), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
+ * statement, list constants (column, value, …), list nulls (column, …), tables that are emptied before it runs (u32 count, u64 ids), new tables, text effects.
+ *
+ * WRITESET_SCHEMA: u8 1 if it begins, text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
+ *
+ * A list is u32 count and the texts; tables are u32 count and for each u64 id, text schema and text name.  The bytes come from a peer or a disk: the reader checks them.
+ */
+#ifndef QUORUM_DDL_RECORD_H
+#define QUORUM_DDL_RECORD_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
+
+#include "log/entries/writeset.h"
+
+typedef struct DdlTable
+{
+	uint64		table_id;
+	char	   *schema_name;
+	char	   *table_name;
+} DdlTable;
+
+typedef struct DdlRecord
+{
+	char	   *role;			/* that ran it */
+	char	   *session_role;	/* that logged in: SESSION_USER */
+	bool		role_is_superuser;
+	List	   *ordinary_roles;	/* char *: that it gives something to, and that are no superusers */
+	List	   *settings;		/* char *: name, value, … of those that differ from ddl_session.c's list */
+	TimestampTz transaction_start;
+	TimestampTz statement_start;
+	char	   *statement;
+	List	   *constants;		/* char *: column, value, …: what the default of a new column gave for the rows that were there */
+	List	   *nulls;			/* char *: columns of which it gave none */
+	List	   *emptied;		/* uint64 *: tables whose rows the statement computes in its own way: they follow */
+	List	   *tables;			/* DdlTable *: that it made */
+	char	   *effects;		/* ddl_effects.h */
+} DdlRecord;
+
+typedef struct SchemaRecord
+{
+	bool		begins;
+	char	   *schema_name;
+	char	   *script;
+	List	   *ordinary_roles;	/* char * */
+	List	   *tables;			/* DdlTable * */
+} SchemaRecord;
+
+/* With the operation byte. */
+extern void ddl_record_put(StringInfo buffer, const DdlRecord *record);
+extern void schema_record_put(StringInfo buffer, const SchemaRecord *record);
+
+/* Behind operation and table id. */
+extern void ddl_record_read(WriteSetReader *reader, DdlRecord *record);
+extern void schema_record_read(WriteSetReader *reader, SchemaRecord *record);
+
+#endif							/* QUORUM_DDL_RECORD_H */

@@ -1,0 +1,496 @@
+/*
+ * schema_apply.c
+ *	  Changes of the schema that stand in the log, performed here; see the header.
+ *
+ * A statement is run again, and its effects are compared by name: where an object of this node alone makes the server choose another name for a sequence, say, the next
+ * statement would change the wrong one.
+ *
+ * The node where a statement comes from performs it too, if its session died after proposing it, or a crash took its local commit: then nothing of it is here.  Only a
+ * schema that begins to be replicated is there already.
+ *
+ * Locks: the statements'; ROW EXCLUSIVE of quorum.replicated_schema.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "storage/bufmgr.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgrprotos.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/shmem.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/internal_query.h"
+#include "base/util/owner_rights.h"
+#include "log/sequences/number_shares.h"
+#include "replica/schema/column_order.h"
+#include "replica/schema/ddl_checked.h"
+#include "replica/schema/ddl_effects.h"
+#include "replica/schema/ddl_fit.h"
+#include "replica/schema/ddl_local.h"
+#include "replica/schema/ddl_record.h"
+#include "replica/schema/ddl_roles.h"
+#include "replica/schema/ddl_run.h"
+#include "replica/schema/ddl_secrets.h"
+#include "replica/schema/ddl_session.h"
+#include "replica/schema/local_roles.h"
+#include "replica/schema/schema_apply.h"
+#include "replica/schema/schema_tables.h"
+#include "replica/tables/apply_internal.h"
+#include "replica/tables/table_definition.h"
+
+static Oid
+find_table(const DdlTable *table)
+{
+	Oid			schema = get_namespace_oid(table->schema_name, true);
+	Oid			relid = OidIsValid(schema) ? get_relname_relid(table->table_name, schema) : InvalidOid;
+
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("the log makes table \"%s.%s\", and it is not here afterwards", table->schema_name, table->table_name)));
+	return relid;
+}
+
+/* ---- a statement ---- */
+
+static void
+empty_tables(const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	foreach(cell, record->emptied)
+	{
+		const ReplicatedTable *table = replicated_table_by_id(*(uint64 *) lfirst(cell));
+
+		if (table == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_TABLE),
+					 errmsg("the log fills table number " UINT64_FORMAT ", which is not known here", *(uint64 *) lfirst(cell))));
+		table_apply_renew(table->relid);
+	}
+}
+
+static bool
+is_new_index(const DdlEffects *effects, const char *name)
+{
+	ListCell   *cell;
+
+	foreach(cell, effects->made)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_INDEX && strcmp(get_rel_name(object->objectId), name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* That of a partitioned table takes indexes which the partitions have; at the origin also one that CREATE INDEX CONCURRENTLY left behind there when it failed. */
+static void
+forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
+{
+	ListCell   *cell;
+
+	foreach(cell, effects->names)
+	{
+		const char *name = lfirst(cell);
+
+		if (name[0] == '+' && strstr(record->effects, psprintf("%s\n", name)) == NULL && is_new_index(effects, name + 1))
+			effects->names = foreach_delete_current(effects->names, cell);
+	}
+}
+
+static void
+check_effects(const DdlRecord *record, DdlEffects *effects)
+{
+	forget_more_indexes(record, effects);
+	if (!ddl_effects_match(effects, record->effects))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("a statement of another node makes or drops other objects here"),
+				 errdetail("There: %s. Here: %s.", record->effects, ddl_effects_text(effects)),
+				 errhint("An object of this node alone has a name that is needed. Rename or drop it; then this node goes on by itself.")));
+}
+
+static bool
+has_rows(Oid relid)
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	bool		result = RelationGetNumberOfBlocks(relation) > 0;
+
+	table_close(relation, AccessShareLock);
+	return result;
+}
+
+void
+schema_apply_empty_table(Oid relid)
+{
+	if (has_rows(relid))
+		table_apply_renew(relid);
+}
+
+/* One that was unlogged until now may have rows of this node. */
+static void
+register_tables(const DdlRecord *record, uint32 origin_node)
+{
+	ListCell   *cell;
+
+	foreach(cell, record->tables)
+	{
+		const DdlTable *table = lfirst(cell);
+		Oid			relid = find_table(table);
+
+		schema_apply_empty_table(relid);
+		schema_table_register(relid, table->table_id, origin_node);
+	}
+}
+
+/* What a backslash means is a setting.  Afterwards the record's text holds no secret. */
+static RawStmt *
+parse_one(DdlRecord *record)
+{
+	int			level = NewGUCNestLevel();
+	List	   *statements;
+
+	ddl_session_assume(record, InvalidOid);
+	statements = pg_parse_query(record->statement);
+	AtEOXact_GUC(true, level);
+	if (list_length(statements) != 1)
+		writeset_malformed("not one statement");
+	record->statement = ddl_text_without_secrets(record->statement, statements);
+	if (IsA(linitial_node(RawStmt, statements)->stmt, ExplainStmt))
+		linitial_node(RawStmt, statements)->stmt = ((ExplainStmt *) linitial_node(RawStmt, statements)->stmt)->query;
+	return linitial_node(RawStmt, statements);
+}
+
+/* Its query runs apart: it may fail here, and the log does not wait for that. */
+static void
+fill_view(const DdlRecord *record, const CreateTableAsStmt *statement)
+{
+	DdlRecord	refresh = *record;
+	DdlEffects	effects;
+	RangeVar   *view = statement->into->rel;
+
+	refresh.statement = psprintf("REFRESH MATERIALIZED VIEW %s", view->schemaname != NULL ? quote_qualified_identifier(view->schemaname, view->relname) :
+								 quote_identifier(view->relname));
+	(void) ddl_run_record(&refresh, parse_one(&refresh), &effects);
+}
+
+static bool
+begin_checked(const DdlRecord *record, Node *statement, List **checked)
+{
+	int			level = NewGUCNestLevel();
+	bool		is_left;
+
+	ddl_session_assume(record, InvalidOid);
+	ddl_session_name_user(record);
+	is_left = ddl_checked_begin(statement, checked);
+	AtEOXact_GUC(true, level);
+	return is_left;
+}
+
+/* What it says of numbers is said to each node alike, and each has its own. */
+static bool
+changes_sequence(Node *statement)
+{
+	ListCell   *cell;
+
+	if (IsA(statement, AlterTableStmt))
+		foreach(cell, ((AlterTableStmt *) statement)->cmds)
+			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_SetIdentity)
+				return true;
+	return IsA(statement, AlterSeqStmt);
+}
+
+static void
+apply_statement(DdlRecord *record, uint32 origin_node)
+{
+	RawStmt    *statement = parse_one(record);
+	DdlEffects	effects;
+	List	   *checked;
+	bool		fills_view = false;
+
+	empty_tables(record);
+	ddl_set_locals_aside(record->effects);
+	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record))
+		return;
+	if (IsA(statement->stmt, CreateTableAsStmt))
+	{
+		fills_view = !((CreateTableAsStmt *) statement->stmt)->into->skipData;
+		((CreateTableAsStmt *) statement->stmt)->into->skipData = true;
+	}
+	if (!begin_checked(record, statement->stmt, &checked) || !ddl_run_record(record, statement, &effects))
+		return;
+	ddl_checked_end(checked, effects.touched);
+	check_effects(record, &effects);
+	schema_tables_forget(effects.dropped_tables, effects.dropped_schemas);
+	register_tables(record, origin_node);
+	schema_tables_forget_unfit(effects.touched);
+	schema_tables_follow(statement->stmt);
+	(void) schema_tables_share_numbers(effects.touched);
+	if (changes_sequence(statement->stmt))
+		number_shares_settle();
+	if (fills_view)
+		fill_view(record, (CreateTableAsStmt *) statement->stmt);
+}
+
+/* ---- a schema ---- */
+
+/* pg_dump sets what its statements need. */
+static void
+assume_setting(VariableSetStmt *statement)
+{
+	if (statement->kind == VAR_SET_VALUE)
+		(void) set_config_option(statement->name, ExtractSetVariableArgs(statement), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
+}
+
+/*
+ * Rights that somebody else than the owner has granted stand between SET and RESET SESSION AUTHORIZATION.  The setting itself is not for a worker, which has no value to
+ * return to.
+ */
+static bool
+is_grantor(const VariableSetStmt *statement, Oid *grantor)
+{
+	if (strcmp(statement->name, "session_authorization") != 0)
+		return false;
+	*grantor = statement->kind == VAR_SET_VALUE ? get_role_oid(ExtractSetVariableArgs((VariableSetStmt *) statement), true) : InvalidOid;
+	return true;
+}
+
+static void
+run_as(Oid role, RawStmt *statement, const char *script)
+{
+	Oid			saved_user;
+	int			saved_context;
+
+	GetUserIdAndSecContext(&saved_user, &saved_context);
+	SetUserIdAndSecContext(role, saved_context | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+	ddl_run_parsed(statement, script);
+	SetUserIdAndSecContext(saved_user, saved_context);
+}
+
+/* What it makes, if that has a name among relations; NULL: nothing. */
+static const char *
+new_relation_in(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+			return ((CreateStmt *) statement)->relation->relname;
+		case T_CreateTableAsStmt:
+			return ((CreateTableAsStmt *) statement)->into->rel->relname;
+		case T_ViewStmt:
+			return ((ViewStmt *) statement)->view->relname;
+		case T_CreateSeqStmt:
+			return ((CreateSeqStmt *) statement)->sequence->relname;
+		case T_IndexStmt:
+			return ((IndexStmt *) statement)->idxname;
+		default:
+			return NULL;
+	}
+}
+
+/* False: there is nothing to do. */
+static bool
+fit_to_script(Node *statement, const DdlRecord *facts)
+{
+	const char *name = new_relation_in(statement);
+
+	if (IsA(statement, SelectStmt))
+		return false;			/* it sets the search path, as the caller has */
+	if (IsA(statement, CreateRoleStmt) && OidIsValid(get_role_oid(((CreateRoleStmt *) statement)->role, true)))
+		return false;			/* what follows makes it the same */
+	if (IsA(statement, CreateSchemaStmt))
+		((CreateSchemaStmt *) statement)->if_not_exists = true;
+	if (name != NULL)
+		ddl_set_local_aside(name);
+	ddl_keep_own_password(statement);
+	return ddl_fit(statement, facts);
+}
+
+typedef struct ScriptStatement
+{
+	RawStmt    *statement;
+	const char *script;
+} ScriptStatement;
+
+static void
+run_watched(void *argument)
+{
+	const ScriptStatement *run = argument;
+
+	ddl_run_parsed(run->statement, run->script);
+}
+
+/* Bounds of a partition are computed here, perhaps with the check of a domain: it is code of the table's owner. */
+static void
+run_statement(RawStmt *statement, const char *script, Oid grantor)
+{
+	ScriptStatement run = {statement, script};
+	Oid			relid = IsA(statement->stmt, AlterTableStmt) ? RangeVarGetRelid(((AlterTableStmt *) statement->stmt)->relation, NoLock, true) : InvalidOid;
+	Oid			owner = OidIsValid(relid) ? owner_of_relation(relid) : InvalidOid;
+
+	if (OidIsValid(grantor) && IsA(statement->stmt, GrantStmt))
+		run_as(grantor, statement, script);
+	else if (OidIsValid(owner) && !superuser_arg(owner))
+		owner_rights_watch(owner, run_watched, &run);
+	else
+		ddl_run_parsed(statement, script);
+}
+
+static void
+run_script(void *argument)
+{
+	const SchemaRecord *record = argument;
+	char	   *own_role = GetUserNameFromId(GetUserId(), false);
+	DdlRecord	facts = {.role = own_role, .session_role = own_role, .ordinary_roles = record->ordinary_roles};
+	Oid			grantor = InvalidOid;
+	List	   *statements;
+	List	   *orders;
+	char	   *text;
+	ListCell   *cell;
+
+	fix_text_settings();
+	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	statements = pg_parse_query(record->script);
+	orders = column_orders_in(statements);
+	text = ddl_text_without_secrets(record->script, statements);
+	statements = local_roles_fit_script(statements, record);
+	foreach(cell, statements)
+	{
+		RawStmt    *statement = lfirst_node(RawStmt, cell);
+
+		if (!IsA(statement->stmt, VariableSetStmt))
+		{
+			if (fit_to_script(statement->stmt, &facts) && !column_order_create_child(statement, text, orders))
+				run_statement(statement, text, grantor);
+		}
+		else if (!is_grantor((VariableSetStmt *) statement->stmt, &grantor))
+			assume_setting((VariableSetStmt *) statement->stmt);
+	}
+	column_order_check(orders);
+}
+
+static bool
+is_own_node(uint32 node_id)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return identity.node_id == node_id;
+}
+
+void
+schema_apply_script(SchemaRecord *record)
+{
+	schema_do_own_work(run_script, record);
+}
+
+void
+schema_apply_note(const char *name, bool begins)
+{
+	internal_query_run(psprintf(begins ? "INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)" :
+								"DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
+	replicated_schemas_invalidate();
+}
+
+void
+schema_apply_forget_others(const List *records)
+{
+	StringInfoData names;
+	ListCell   *cell;
+
+	initStringInfo(&names);
+	foreach(cell, records)
+		appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_literal_cstr(((SchemaRecord *) lfirst(cell))->schema_name));
+	internal_query_run(psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name <> ALL (ARRAY[%s]::name[])", names.data));
+	replicated_schemas_invalidate();
+}
+
+/*
+ * Copies that quorum.unreplicate() left here while this node was away: elsewhere they had to be dropped before.  Like other things of this node alone, what rests on them goes
+ * with them.
+ */
+static void
+drop_copies(void *schema_name)
+{
+	Oid			type = NAMEOID;
+	Datum		value = DirectFunctionCall1(namein, CStringGetDatum(schema_name));
+	List	   *copies = internal_query_texts("SELECT format('%I.%I', n.nspname, c.relname) FROM pg_trigger AS t JOIN pg_class AS c ON c.oid = t.tgrelid"
+											  " JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE t.tgname = '" COPY_TRIGGER_NAME "' AND $1 IN (n.nspname, '')", 1, &type, &value);
+	ListCell   *cell;
+
+	foreach(cell, copies)
+	{
+		internal_query_run(psprintf("DROP TABLE %s CASCADE", (char *) lfirst(cell)));
+		ereport(LOG, (errmsg("the copy of table %s that quorum.unreplicate() left here was dropped: its schema is replicated now", (char *) lfirst(cell))));
+	}
+}
+
+/* Its rows follow as those of a table that quorum.replicate() was called for. */
+static void
+begin_schema(SchemaRecord *record, uint32 origin_node)
+{
+	bool		is_own = is_own_node(origin_node);
+	ListCell   *cell;
+
+	if (!is_own)
+	{
+		schema_do_own_work(drop_copies, record->schema_name);
+		schema_apply_script(record);
+	}
+	schema_apply_note(record->schema_name, true);
+	foreach(cell, record->tables)
+	{
+		const DdlTable *table = lfirst(cell);
+		Oid			relid = find_table(table);
+
+		if (is_own)
+			table_apply_renew(relid);
+		replicated_table_note_copying(relid, table->table_id, origin_node, false);
+	}
+}
+
+void
+schema_apply_lock(void)
+{
+	if (!replicated_schemas_lock(RowExclusiveLock))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the cluster has replicated schemas, which the extension of this database does not know"),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE here; then this node goes on by itself.")));
+}
+
+void
+schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint32 origin_node)
+{
+	DdlRecord	statement;
+	SchemaRecord schema;
+
+	schema_apply_lock();
+	if (operation == WRITESET_DDL)
+	{
+		ddl_record_read(reader, &statement);
+		apply_statement(&statement, origin_node);
+		return;
+	}
+	schema_record_read(reader, &schema);
+	if (schema.begins)
+		begin_schema(&schema, origin_node);
+	else
+		schema_apply_note(schema.schema_name, false);
+}

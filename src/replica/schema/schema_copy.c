@@ -1,0 +1,274 @@
+/*
+ * schema_copy.c
+ *	  Replicated schemas for a node that copies the tables; see the header.
+ *
+ * A snapshot does not protect from changes of the schema: pg_dump reads definitions as they are now.  So they are locked before the donor's transaction has a snapshot.
+ *
+ * Locks: there SHARE ROW EXCLUSIVE of quorum.replicated_schema until they are read, then ACCESS SHARE of the tables; here what DROP and CREATE take.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "storage/lmgr.h"
+#include "storage/lock.h"
+#include "utils/builtins.h"
+#include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
+#include "utils/timestamp.h"
+#include "utils/varlena.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/util/internal_query.h"
+#include "base/util/wait_events.h"
+#include "ipc/rows_to_keep.h"
+#include "replica/schema/column_order.h"
+#include "replica/schema/ddl_record.h"
+#include "replica/schema/schema_apply.h"
+#include "replica/schema/schema_copy.h"
+#include "replica/schema/schema_dump.h"
+#include "replica/schema/schema_rebuild.h"
+#include "replica/schema/schema_script.h"
+#include "transaction/remote/catalog_difference.h"
+
+#define HOLD_PATIENCE_MS 3000
+#define HOLD_LOOK_MS 20
+
+PG_FUNCTION_INFO_V1(quorum_hold_schemas);
+PG_FUNCTION_INFO_V1(quorum_schema_scripts);
+
+static bool is_held = false;	/* by this session, beyond its transaction */
+
+/* ---- the donor ---- */
+
+static LockRelId
+lock_of_schemas(void)
+{
+	LockRelId	id = {get_relname_relid("replicated_schema", get_namespace_oid("quorum", false)), MyDatabaseId};
+
+	return id;
+}
+
+/* Without standing in the queue, where others who change the schema would have to wait behind it. */
+static bool
+try_to_hold(void)
+{
+	LockRelId	id = lock_of_schemas();
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, id.dbId, id.relId);
+	return LockAcquire(&tag, ShareRowExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
+}
+
+/*
+ * Until quorum_schema_scripts() has read them.  Where no schema is replicated nobody is to be waited for.  A transaction may stay open for long after it has changed the
+ * schema; then the copy asks another node.
+ */
+Datum
+quorum_hold_schemas(PG_FUNCTION_ARGS)
+{
+	TimestampTz start = GetCurrentTimestamp();
+
+	if (is_held || !replicated_schemas_exist())
+		PG_RETURN_VOID();
+	while (!try_to_hold())
+	{
+		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), HOLD_PATIENCE_MS))
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("a transaction on that node has changed the schema and does not end")));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, HOLD_LOOK_MS, quorum_wait(WAIT_TABLE_COPY));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	is_held = true;
+	PG_RETURN_VOID();
+}
+
+static void
+lock_table(Oid relid)
+{
+	LockRelationOid(relid, AccessShareLock);
+}
+
+/* The copy takes as long as the rows do.  Meanwhile only the tables themselves must stay what they are: whoever makes others does not wait. */
+static void
+hold_tables_instead(void)
+{
+	LockRelId	id = lock_of_schemas();
+
+	replicated_tables_visit(lock_table);
+	UnlockRelationIdForSession(&id, ShareRowExclusiveLock);
+	is_held = false;
+}
+
+static char *
+names_of_schemas(void)
+{
+	return internal_query_value("SELECT string_agg(quote_ident(schema_name), ',' ORDER BY schema_name) FROM quorum.replicated_schema", 0, NULL, NULL);
+}
+
+Datum
+quorum_schema_scripts(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	char	   *list = names_of_schemas();
+	List	   *names = NIL;
+	ListCell   *cell;
+
+	InitMaterializedSRF(fcinfo, 0);
+	if (list != NULL && !is_held)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("a schema has begun to be replicated meanwhile"),
+				 errhint("Call quorum.hold_schemas() before the transaction.")));
+	if (list != NULL && !SplitIdentifierString(list, ',', &names))
+		elog(ERROR, "the names of the schemas could not be read");
+	foreach(cell, names)
+	{
+		Datum		values[2] = {DirectFunctionCall1(namein, CStringGetDatum(lfirst(cell))), CStringGetTextDatum(schema_dump(lfirst(cell)))};
+		bool		nulls[2] = {false, false};
+
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	}
+	if (is_held)
+		hold_tables_instead();
+	return (Datum) 0;
+}
+
+/* ---- asking it ---- */
+
+bool
+schema_copy_hold(PeerConnection *peer)
+{
+	if (peer_query(peer, "SELECT pg_catalog.to_regproc('quorum.hold_schemas')", 0, NULL)->rows[0][0] == NULL)
+		return false;
+	(void) peer_query(peer, "SELECT quorum.hold_schemas()", 0, NULL);
+	return true;
+}
+
+List *
+schema_copy_ask(PeerConnection *peer)
+{
+	PeerResult *found;
+	PeerResult *roles;
+	List	   *ordinary_roles = NIL;
+	List	   *schemas = NIL;
+
+	found = peer_query(peer, "SELECT schema_name, script FROM quorum.schema_scripts()", 0, NULL);
+	roles = peer_query(peer, "SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper", 0, NULL);
+	for (int i = 0; i < roles->row_count; i++)
+		ordinary_roles = lappend(ordinary_roles, roles->rows[i][0]);
+	for (int i = 0; i < found->row_count; i++)
+	{
+		SchemaRecord *schema = palloc0(sizeof(SchemaRecord));
+		const char *name = found->rows[i][0];
+
+		schema->begins = true;
+		schema->schema_name = found->rows[i][0];
+
+		/* From its catalog, under the snapshot of the script: so a donor of any release gives the order. */
+		schema->script = psprintf("%s\n%s", found->rows[i][1], peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
+		schema->ordinary_roles = ordinary_roles;
+		schemas = lappend(schemas, schema);
+	}
+	return schemas;
+}
+
+/* ---- installing ---- */
+
+static bool
+is_known(const char *name)
+{
+	Oid			schema = get_namespace_oid(name, true);
+
+	return name[0] == '\0' ? database_is_replicated() : OidIsValid(schema) && schema_is_replicated(schema);
+}
+
+/* A new node may have come with rows that are to be kept. */
+static bool
+may_be_the_same(const char *name)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(name);
+
+	return is_known(name) || (rows_to_keep_pending() && internal_query_value(schema_contents_query, 1, &type, &value) != NULL);
+}
+
+/*
+ * Equal dumps can hide that: a child's column was dropped and added again meanwhile, or release 1.1
+ * copied the child to one of the two nodes.  In the second case this node's values may be the right ones.
+ */
+static bool
+has_other_column_order(const SchemaScript *theirs)
+{
+	List	   *relids = column_order_differences(column_orders_in(theirs->statements));
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		ereport(WARNING,
+				(errmsg("resync replaces table \"%s\", whose columns are in another order on the donor",
+						get_rel_name(lfirst_oid(cell))),
+				 errhint("Unless the table was altered meanwhile, check that its values are in the right columns.")));
+	return relids != NIL;
+}
+
+/* Where all schemas are the same, there may still be other roles, rights and settings. */
+static void
+install(SchemaRecord *record)
+{
+	const char *definitions = schema_dump_definitions(record->script);
+	SchemaScript *theirs = schema_script_parse(definitions);
+	SchemaScript *ours = schema_script_parse(schema_dump_definitions(schema_dump(record->schema_name)));
+	SchemaRecord others = *record;
+
+	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs))
+	{
+		schema_rebuild(record, true);
+		return;
+	}
+	others.script = pnstrdup(record->script, definitions - record->script);
+	schema_apply_script(&others);
+}
+
+void
+schema_copy_install(List *schemas)
+{
+	ListCell   *cell;
+
+	if (schemas == NIL && !replicated_schemas_exist())
+		return;
+	schema_apply_lock();
+	foreach(cell, schemas)
+	{
+		SchemaRecord *record = lfirst(cell);
+
+		if (may_be_the_same(record->schema_name))
+			install(record);
+		else
+			schema_rebuild(record, false);
+		if (!is_known(record->schema_name))
+			schema_apply_note(record->schema_name, true);
+	}
+	schema_apply_forget_others(schemas);
+}
+
+Oid
+schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id, uint32 origin_node)
+{
+	Oid			schema = get_namespace_oid(schema_name, true);
+	Oid			relid = OidIsValid(schema) && schema_is_replicated(schema) ? get_relname_relid(table_name, schema) : InvalidOid;
+
+	if (OidIsValid(relid) && replicated_table_by_relid(relid) == NULL)
+	{
+		schema_apply_empty_table(relid);
+		replicated_table_note_copying(relid, table_id, origin_node, false);
+	}
+	return relid;
+}

@@ -1,0 +1,311 @@
+/*
+ * schema_dump.c
+ *	  What a schema or the database holds, as a script of pg_dump; see the header.
+ *
+ * The server has no other way to tell that sorted by what needs what.  pg_dump logs in by the server's socket as the bootstrap superuser, as whoever may run the server
+ * does; so no password is needed where pg_hba.conf has "peer" or "trust" for that, and else the passfile has it.
+ *
+ * Locks: pg_dump takes ACCESS SHARE on the tables.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_type.h"
+#include "commands/dbcommands.h"
+#include "lib/stringinfo.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "storage/fd.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/node/log_format.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/internal_query.h"
+#include "replica/schema/extension_guard.h"
+#include "replica/schema/local_roles.h"
+#include "replica/schema/schema_dump.h"
+
+#define LOCK_PATIENCE "10s"
+#define DATABASE_SCRIPT_MARK "-- definitions\n"	/* behind what belongs to no schema */
+#define RESTRICT "\\restrict "
+#define UNRESTRICT "\\unrestrict "
+
+/* ---- the command ---- */
+
+/* For the shell, which leaves what stands in single quotes as it is. */
+static void
+append_argument(StringInfo command, const char *argument)
+{
+	appendStringInfoString(command, " '");
+	for (const char *c = argument; *c != '\0'; c++)
+		appendStringInfoString(command, *c == '\'' ? "'\\''" : (char[]) {*c, '\0'});
+	appendStringInfoChar(command, '\'');
+}
+
+/* For libpq, which knows a backslash. */
+static void
+append_parameter(StringInfo conninfo, const char *name, const char *value)
+{
+	appendStringInfo(conninfo, "%s='", name);
+	for (const char *c = value; *c != '\0'; c++)
+	{
+		if (*c == '\'' || *c == '\\')
+			appendStringInfoChar(conninfo, '\\');
+		appendStringInfoChar(conninfo, *c);
+	}
+	appendStringInfoString(conninfo, "' ");
+}
+
+/* The first folder for sockets; a server without one is asked on loopback. */
+static char *
+own_host(void)
+{
+	char	   *host = pnstrdup(Unix_socket_directories, strcspn(Unix_socket_directories, ","));
+
+	return host[0] != '\0' ? host : pstrdup("localhost");
+}
+
+/* Definitions are read as they are on this node.  To wait for the log would be to wait for ever, if the apply worker asks. */
+static char *
+own_conninfo(void)
+{
+	StringInfoData conninfo;
+
+	initStringInfo(&conninfo);
+	append_parameter(&conninfo, "host", own_host());
+	append_parameter(&conninfo, "port", psprintf("%d", PostPortNumber));
+	append_parameter(&conninfo, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
+	append_parameter(&conninfo, "dbname", get_database_name(MyDatabaseId));
+	append_parameter(&conninfo, "application_name", INTERNAL_APPLICATION_PREFIX "dump");
+	append_parameter(&conninfo, "options", fixed_settings_of_dump());
+	return conninfo.data;
+}
+
+static void
+append_program(StringInfo command, const char *program)
+{
+	initStringInfo(command);
+	append_argument(command, psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, program));
+	append_argument(command, psprintf("--encoding=%s", GetDatabaseEncodingName()));
+	append_argument(command, psprintf("--dbname=%s", own_conninfo()));
+	appendStringInfo(command, " --no-password --lock-wait-timeout=" LOCK_PATIENCE);
+}
+
+/* With what is stored for their passwords. */
+static char *
+make_command_for_roles(void)
+{
+	StringInfoData command;
+
+	append_program(&command, "pg_dumpall");
+	append_argument(&command, psprintf("--database=%s", get_database_name(MyDatabaseId)));
+	appendStringInfoString(&command, " --roles-only");
+	return command.data;
+}
+
+/* A name is a pattern unless it stands in double quotes. */
+static void
+append_pattern(StringInfo pattern, const char *name)
+{
+	appendStringInfoChar(pattern, '"');
+	for (const char *c = name; *c != '\0'; c++)
+		appendStringInfoString(pattern, *c == '"' ? "\"\"" : (char[]) {*c, '\0'});
+	appendStringInfoChar(pattern, '"');
+}
+
+/* What is of this node alone.  Indexes can't be left out here: see own_indexes_query. */
+static void
+append_exclusions(StringInfo command)
+{
+	List	   *found = internal_query_texts("SELECT n.nspname, c.relname FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid JOIN pg_namespace AS n ON n.oid = c.relnamespace"
+											 " WHERE l.classoid = 'pg_class'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relkind NOT IN ('i', 'I')"
+											 " UNION ALL SELECT n.nspname, NULL FROM pg_seclabel AS l JOIN pg_namespace AS n ON n.oid = l.objoid"
+											 " WHERE l.classoid = 'pg_namespace'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "'", 0, NULL, NULL);
+
+	for (int i = 0; i < list_length(found); i += 2)
+	{
+		StringInfoData argument;
+
+		initStringInfo(&argument);
+		appendStringInfo(&argument, "--exclude-%s=", list_nth(found, i + 1) != NULL ? "table" : "schema");
+		append_pattern(&argument, list_nth(found, i));
+		if (list_nth(found, i + 1) != NULL)
+		{
+			appendStringInfoChar(&argument, '.');
+			append_pattern(&argument, list_nth(found, i + 1));
+		}
+		append_argument(command, argument.data);
+	}
+}
+
+static char *
+make_command(const char *schema_name)
+{
+	StringInfoData command;
+	StringInfoData pattern;
+
+	initStringInfo(&pattern);
+	appendStringInfoString(&pattern, "--schema=");
+	append_pattern(&pattern, schema_name);
+
+	append_program(&command, "pg_dump");
+	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces --no-security-labels");
+	if (schema_name[0] != '\0')
+	{
+		appendStringInfoString(&command, " --no-publications");
+		append_argument(&command, pattern.data);
+	}
+	else
+		appendStringInfoString(&command, " --exclude-schema=quorum");	/* which each database has by CREATE EXTENSION */
+	append_exclusions(&command);
+	return command.data;
+}
+
+/* ---- its output ---- */
+
+/* Newer minor releases tell psql that nothing in the script is a command for it: one line at the beginning, one at the end. */
+static char *
+without_commands_of_psql(char *script)
+{
+	char	   *begin = strncmp(script, RESTRICT, strlen(RESTRICT)) == 0 ? script : strstr(script, "\n" RESTRICT);
+	char	   *end = NULL;
+
+	if (begin == NULL)
+		return script;
+	begin += *begin == '\n' ? 1 : 0;
+	memset(begin, ' ', strcspn(begin, "\n"));
+	for (char *found = strstr(begin, "\n" UNRESTRICT); found != NULL; found = strstr(found + 1, "\n" UNRESTRICT))
+		end = found + 1;
+	if (end != NULL)
+		memset(end, ' ', strcspn(end, "\n"));
+	return script;
+}
+
+static char *
+run_command(const char *command)
+{
+	FILE	   *pipe = OpenPipeStream(command, PG_BINARY_R);
+	StringInfoData script;
+	char		part[8192];
+	size_t		length;
+	int			status;
+
+	if (pipe == NULL)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not run pg_dump: %m")));
+	initStringInfo(&script);
+	while ((length = fread(part, 1, sizeof(part), pipe)) > 0)
+	{
+		CHECK_FOR_INTERRUPTS();
+		appendBinaryStringInfo(&script, part, (int) length);
+	}
+	status = ClosePipeStream(pipe);
+	if (status != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
+				 errmsg("pg_dump could not read the schema"),
+				 errdetail_internal("%s", status == -1 ? "its end is not known" : wait_result_to_str(status)),
+				 errhint("Its message is in the server log. It logs in by the server's socket as \"%s\": pg_hba.conf must let the server's account in without a password, or its passfile have one.",
+						 GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false))));
+	return without_commands_of_psql(script.data);
+}
+
+/* ---- what pg_dump leaves out ---- */
+
+/* In the version that is here: CREATE EXTENSION alone makes the newest one. */
+static const char extensions_query[] =
+	"SELECT string_agg(CASE WHEN n.nspname ~ '^pg_' OR m.objid IS NOT NULL THEN '' ELSE format('CREATE SCHEMA IF NOT EXISTS %I; ', n.nspname) END"
+	" || format('CREATE EXTENSION IF NOT EXISTS %I %sVERSION %L CASCADE;', e.extname, CASE WHEN m.objid IS NULL THEN format('SCHEMA %I ', n.nspname) END, e.extversion), E'\n' ORDER BY e.oid)"
+	" FROM pg_extension AS e JOIN pg_namespace AS n ON n.oid = e.extnamespace"
+	" LEFT JOIN pg_depend AS m ON m.classid = 'pg_namespace'::regclass AND m.objid = n.oid AND m.deptype = 'e'"
+	" WHERE e.extname NOT IN ('pg_quorum', 'plpgsql')";
+
+/* Owner, rights and settings of the database. */
+static const char database_query[] =
+	"WITH d AS (SELECT * FROM pg_database WHERE datname = current_database()),"
+	" s AS (SELECT r.setrole, r.setdatabase, split_part(c, '=', 1) AS name, substr(c, strpos(c, '=') + 1) AS value FROM pg_db_role_setting AS r, unnest(r.setconfig) AS c"
+	"  WHERE r.setdatabase = (SELECT oid FROM d) OR (r.setdatabase = 0 AND r.setrole = 0))"
+	" SELECT string_agg(statement || ';', E'\n' ORDER BY place) FROM ("
+	"SELECT 1 AS place, format('ALTER DATABASE %I OWNER TO %I', datname, pg_get_userbyid(datdba)) AS statement FROM d"
+	" UNION ALL SELECT 2, format('REVOKE ALL ON DATABASE %I FROM PUBLIC', datname) FROM d WHERE datacl IS NOT NULL"
+	" UNION ALL SELECT 3, format('GRANT %s ON DATABASE %I TO %s%s', a.privilege_type, datname, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END,"
+	"  CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END) FROM d, aclexplode(d.datacl) AS a"
+	" UNION ALL SELECT 4, format('ALTER %s SET %I TO %s', CASE WHEN setrole = 0 AND setdatabase = 0 THEN 'ROLE ALL' WHEN setrole = 0 THEN format('DATABASE %I', current_database())"
+	"  ELSE format('ROLE %I IN DATABASE %I', pg_get_userbyid(setrole), current_database()) END, name,"
+	"  CASE WHEN name IN ('search_path', 'temp_tablespaces', 'local_preload_libraries', 'session_preload_libraries') AND value <> '' THEN replace(value, '\"\"', quote_literal('')) ELSE quote_literal(value) END) FROM s"
+	") AS statements";
+
+/* Indexes of this node alone: nothing is built, since the tables are empty where the script runs. */
+static const char own_indexes_query[] =
+	"SELECT string_agg(format('DROP INDEX IF EXISTS %I.%I;', n.nspname, c.relname), E'\n' ORDER BY c.oid)"
+	" FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_index AS i ON i.indexrelid = c.oid"
+	" WHERE l.classoid = 'pg_class'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "'"
+	" AND NOT EXISTS (SELECT FROM pg_seclabel AS t WHERE t.classoid = l.classoid AND t.objoid = i.indrelid AND t.provider = l.provider)";
+
+/* pg_dump takes those for remains of CREATE INDEX CONCURRENTLY which are given up, or not built yet, on this node. */
+static const char unbuilt_indexes_query[] =
+	"SELECT string_agg(pg_get_indexdef(i.indexrelid) || ';', E'\\n' ORDER BY c.relname) FROM pg_index AS i JOIN pg_class AS c ON c.oid = i.indexrelid JOIN pg_namespace AS n ON n.oid = c.relnamespace"
+	" WHERE NOT i.indisready AND i.indislive AND c.relkind = 'i' AND c.relname !~ '_cc(new|old)[0-9]*$' AND n.nspname !~ '^pg_' AND (n.nspname = $1 OR ($1 = '' AND n.nspname <> 'quorum'))"
+	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.classoid = 'pg_class'::regclass AND l.objoid IN (c.oid, i.indrelid) AND l.provider = '" LOCAL_OBJECT_PROVIDER "')";
+
+static const char *
+ask_of_schema(const char *query, const char *schema_name)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(schema_name);
+	const char *text = internal_query_value(query, 1, &type, &value);
+
+	return text != NULL ? text : "";
+}
+
+static const char *
+ask(const char *query)
+{
+	const char *text = internal_query_value(query, 0, NULL, NULL);
+
+	return text != NULL ? text : "";
+}
+
+/*
+ * pg_dump assumes that the target has schema public as initdb made it, but either node may have
+ * dropped it.  The receiver skips CREATE SCHEMA, with its GRANT, if the schema exists.
+ */
+static const char *
+statement_for_public(void)
+{
+	if (OidIsValid(get_namespace_oid("public", true)))
+		return "CREATE SCHEMA public AUTHORIZATION pg_database_owner"
+			" GRANT USAGE ON SCHEMA public TO PUBLIC;";
+	return log_format_in_force() >= LOG_FORMAT_EXTENSION_GUARD ? "DROP SCHEMA public;" : "";
+}
+
+char *
+schema_dump(const char *schema_name)
+{
+	char	   *script = psprintf("%s\n%s\n%s", run_command(make_command(schema_name)), ask(own_indexes_query), ask_of_schema(unbuilt_indexes_query, schema_name));
+
+	if (schema_name[0] != '\0')
+		return script;
+	return psprintf("%s\n%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", run_command(make_command_for_roles()),
+					local_roles_describe(), statement_for_public(), ask(extensions_query), ask(database_query), script);
+}
+
+const char *
+schema_dump_definitions(const char *script)
+{
+	const char *mark = strstr(script, DATABASE_SCRIPT_MARK);
+
+	return mark != NULL ? mark : script;
+}
+
+/* --verbose also reports its progress, object by object.  Errors have shown in the run without it. */
+char *
+schema_dump_with_oids(const char *schema_name)
+{
+	return run_command(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name)));
+}

@@ -1,0 +1,20 @@
+/*
+ * schema_rebuild.h
+ *	  Replaces the definitions of a replicated schema, or of the database, with a donor's.
+ *
+ * Process: apply worker, in the transaction of a resync.
+ */
+#ifndef QUORUM_SCHEMA_REBUILD_H
+#define QUORUM_SCHEMA_REBUILD_H
+
+#include "postgres.h"
+
+#include "replica/schema/ddl_record.h"
+
+/*
+ * Local objects survive unless a definition that they depend on has changed; each one that is dropped
+ * is logged.  If the schema is not a copy of the donor's, nothing in it is kept for their sake.
+ */
+extern void schema_rebuild(const SchemaRecord *record, bool is_copy);
+
+#endif							/* QUORUM_SCHEMA_REBUILD_H */

@@ -1,0 +1,39 @@
+/*
+ * schema_tables.h
+ *	  The tables of replicated schemas: each ordinary one has a number and our triggers from the statement on that makes it.
+ *
+ * Process: the client backend that runs a statement, and the apply workers that run it again; inside its transaction.
+ */
+#ifndef QUORUM_SCHEMA_TABLES_H
+#define QUORUM_SCHEMA_TABLES_H
+
+#include "postgres.h"
+
+#include "nodes/nodes.h"
+#include "nodes/pg_list.h"
+
+/*
+ * Are rows of that relation to travel?  Not those of unlogged tables, which a crash empties on one node alone, nor of an extension's, which each node's CREATE EXTENSION
+ * makes, nor those of this node alone.
+ */
+extern bool schema_table_has_rows(Oid relid);
+
+extern void schema_table_register(Oid relid, uint64 table_id, uint32 origin_node);
+
+/* After a statement that has dropped these relations and schemas (names). */
+extern void schema_tables_forget(List *relids, List *schema_names);
+
+/* Of objects (ObjectAddress *) that a statement has altered: tables whose rows no longer travel. */
+extern void schema_tables_forget_unfit(const List *objects);
+
+/* Of the same objects: new sequences of replicated tables give this node's share of their numbers (log/sequences/number_shares.h).  Returns the tables (Oid) that have such ones. */
+extern List *schema_tables_share_numbers(const List *objects);
+
+/* After any statement, as the server parsed it: names that it has changed, triggers that it has switched on or off. */
+extern void schema_tables_follow(Node *statement);
+
+/* True while this module itself runs statements: they are not noted, and no event trigger of a user sees them. */
+extern bool schema_at_own_work(void);
+extern void schema_do_own_work(void (*action) (void *argument), void *argument);
+
+#endif							/* QUORUM_SCHEMA_TABLES_H */

@@ -1,0 +1,199 @@
+/*
+ * type_changes.c
+ *	  ALTER TYPE of a type that replicated tables use: new labels of an enum go to all nodes, other changes are refused.  Process: client backend.
+ *
+ * So what one node stores in a column of such a type can be read by the others.
+ *
+ * Must never make a migration fail that is run on each node: where a label has come by the log already, ADD VALUE says so and goes on.
+ *
+ * Locks: those of the statement, a moment earlier; ACCESS EXCLUSIVE on a type that gets another name.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "nodes/parsenodes.h"
+#include "parser/parse_type.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "log/rows/type_labels.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/written_tables.h"
+
+#define LABEL_FORMAT 3			/* of the log, that knows labels */
+
+
+/* So that quorum.replicate() is not under way for a table that needs the type (api/replicate/table_needs.h). */
+static void
+lock_type(Oid type, LOCKMODE lock_mode)
+{
+	if (OidIsValid(type) && owns_type(GetUserId(), type))
+		LockDatabaseObject(TypeRelationId, type, 0, lock_mode);
+}
+
+/* ---- enums ---- */
+
+static Oid
+type_of_names(List *names)
+{
+	return LookupTypeNameOid(NULL, makeTypeNameFromNameList(names), true);
+}
+
+/* Two nodes that change labels of one type at the same moment: the second is rejected, or their order could differ. */
+static void
+propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+	StringInfoData bytes;
+	char	   *name = format_type_be_qualified(type);
+
+	initStringInfo(&bytes);
+	type_label_put(&bytes, type, statement);
+	capture_add_entry(bytes.data, bytes.len, hash_bytes_extended((unsigned char *) name, strlen(name), 0), table->table_id, relid);
+	pfree(bytes.data);
+}
+
+/* ---- the hook ---- */
+
+/* A replicated schema has its types with it. */
+static void
+refuse_if_used(Oid table, const char *what)
+{
+	if (OidIsValid(table) && !relation_has_replicated_schema(table))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot alter %s, which replicated table \"%s\" uses", what, get_rel_name(table)),
+				 errdetail("It has to be the same on all nodes."),
+				 errhint("Call quorum.unreplicate first, change the type on all nodes, drop the table on the others, and call quorum.replicate again.")));
+}
+
+static bool
+changes_columns(const AlterTableStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->cmds)
+		switch (lfirst_node(AlterTableCmd, cell)->subtype)
+		{
+			case AT_AddColumn:
+			case AT_DropColumn:
+			case AT_AlterColumnType:
+				return true;
+			default:
+				break;
+		}
+	return false;
+}
+
+/* A table's row type may be that of a column, too; its children get what it gets. */
+static void
+refuse_change_of_columns(const AlterTableStmt *statement)
+{
+	Oid			relid = changes_columns(statement) ? RangeVarGetRelid(statement->relation, NoLock, true) : InvalidOid;
+	ListCell   *cell;
+
+	if (!OidIsValid(relid))
+		return;
+	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
+		refuse_if_used(table_that_uses_type(get_rel_type_id(lfirst_oid(cell))), psprintf("type \"%s\"", get_rel_name(lfirst_oid(cell))));
+}
+
+static void
+refuse_other_name(Node *object)
+{
+	Oid			type = type_of_names(castNode(List, object));
+
+	lock_type(type, AccessExclusiveLock);
+	if (OidIsValid(type))
+		refuse_if_used(table_that_uses_type(type), psprintf("the name of type \"%s\"", format_type_be(type)));
+}
+
+static void
+refuse_other_name_of_schema(const char *name)
+{
+	Oid			schema = get_namespace_oid(name, true);
+
+	if (OidIsValid(schema))
+		refuse_if_used(table_that_uses_types_of(schema), psprintf("the name of schema \"%s\", with a type", name));
+}
+
+/* Other nodes know a type by its name: a label that is added later would not come to them, and the first row with it would stop them. */
+static void
+refuse_other_names(Node *node)
+{
+	if (IsA(node, RenameStmt))
+	{
+		RenameStmt *statement = (RenameStmt *) node;
+
+		if (statement->renameType == OBJECT_TYPE || statement->renameType == OBJECT_DOMAIN)
+			refuse_other_name(statement->object);
+		if (statement->renameType == OBJECT_SCHEMA)
+			refuse_other_name_of_schema(statement->subname);
+	}
+	else if (IsA(node, AlterObjectSchemaStmt))
+	{
+		AlterObjectSchemaStmt *statement = (AlterObjectSchemaStmt *) node;
+
+		if (statement->objectType == OBJECT_TYPE || statement->objectType == OBJECT_DOMAIN)
+			refuse_other_name(statement->object);
+	}
+}
+
+/* DROP TYPE … CASCADE takes the columns of that type out of composite types, which tables may go on using. */
+void
+type_note_drop(Oid class_id, Oid object_id, int sub_id)
+{
+	if (!am_apply_worker && class_id == RelationRelationId && sub_id > 0 && get_rel_relkind(object_id) == RELKIND_COMPOSITE_TYPE)
+		refuse_if_used(table_that_uses_type(get_rel_type_id(object_id)), psprintf("type \"%s\"", get_rel_name(object_id)));
+}
+
+void
+type_utility(UtilityCall *call)
+{
+	Node	   *node = call->statement->utilityStmt;
+	bool		is_concerned = !am_apply_worker && (IsA(node, AlterEnumStmt) || IsA(node, AlterTableStmt) || IsA(node, RenameStmt) ||
+												IsA(node, AlterObjectSchemaStmt)) && IsTransactionState() && in_quorum_database();
+	AlterEnumStmt *label;
+	Oid			type;
+	Oid			relid;
+	bool		is_new;
+
+	if (is_concerned && IsA(node, AlterTableStmt))
+		refuse_change_of_columns((AlterTableStmt *) node);
+	if (is_concerned)
+		refuse_other_names(node);
+	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_in_force() < LABEL_FORMAT)
+	{
+		utility_goes_on(call);
+		return;
+	}
+	call->statement = copyObject(call->statement);
+	label = castNode(AlterEnumStmt, call->statement->utilityStmt);
+	type = type_of_names(label->typeName);
+	lock_type(type, ExclusiveLock);
+	relid = OidIsValid(type) ? table_that_uses_type(type) : InvalidOid;
+	if (OidIsValid(relid) && relation_has_replicated_schema(relid))
+		relid = InvalidOid;		/* the statement itself travels */
+	is_new = OidIsValid(relid) && !SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(type), CStringGetDatum(label->newVal));
+	if (OidIsValid(relid) && label->oldVal == NULL)
+		label->skipIfNewValExists = true;
+	utility_goes_on(call);
+	if (is_new)
+		propose_label(type, relid, label);
+}

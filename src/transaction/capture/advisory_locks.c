@@ -1,0 +1,73 @@
+/*
+ * advisory_locks.c
+ *	  Warns who takes an advisory lock where each node takes writes: there it keeps out the sessions of one node only.  Process: client backend.
+ *
+ * Must never keep a lock from being taken.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "utils/fmgroids.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/member_config.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/hook_call.h"
+#include "ipc/office.h"
+#include "transaction/capture/written_tables.h"
+
+static bool has_warned = false;
+
+static bool
+takes_advisory_lock(Oid function)
+{
+	switch (function)
+	{
+		case F_PG_ADVISORY_LOCK_INT8:
+		case F_PG_ADVISORY_LOCK_SHARED_INT8:
+		case F_PG_TRY_ADVISORY_LOCK_INT8:
+		case F_PG_TRY_ADVISORY_LOCK_SHARED_INT8:
+		case F_PG_ADVISORY_LOCK_INT4_INT4:
+		case F_PG_ADVISORY_LOCK_SHARED_INT4_INT4:
+		case F_PG_TRY_ADVISORY_LOCK_INT4_INT4:
+		case F_PG_TRY_ADVISORY_LOCK_SHARED_INT4_INT4:
+		case F_PG_ADVISORY_XACT_LOCK_INT8:
+		case F_PG_ADVISORY_XACT_LOCK_SHARED_INT8:
+		case F_PG_TRY_ADVISORY_XACT_LOCK_INT8:
+		case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT8:
+		case F_PG_ADVISORY_XACT_LOCK_INT4_INT4:
+		case F_PG_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
+		case F_PG_TRY_ADVISORY_XACT_LOCK_INT4_INT4:
+		case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
+			return true;
+	}
+	return false;
+}
+
+/* Does it keep out only some of those who write the same rows? */
+static bool
+is_for_one_node(void)
+{
+	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_ANY && *(volatile int *) &QuorumShmem->status.member_count > 1 &&
+		!am_apply_worker && in_quorum_database() && replicated_tables_exist();
+}
+
+static void
+warn_once(void)
+{
+	if (has_warned || !is_for_one_node())
+		return;
+	has_warned = true;
+	ereport(WARNING,
+			(errmsg("advisory locks keep out the sessions of this node only"),
+			 errdetail("Each node of the cluster takes writes, and has advisory locks of its own."),
+			 errhint("With quorum.set_writes('leader') they hold for the whole cluster. Or lock a row of a replicated table.")));
+}
+
+/* Called each time that an expression with the function is made ready. */
+pg_attribute_hot void
+advisory_locks_note_function(Oid function)
+{
+	if (takes_advisory_lock(function))
+		warn_once();
+}

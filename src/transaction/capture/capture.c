@@ -1,0 +1,804 @@
+/*
+ * capture.c
+ *	  The write set of the current transaction: row triggers put changes in, savepoints take them out, the gate encodes it.
+ *
+ * Process: client backend.  Must never lose a change: what the server counts as written to a replicated table and what was
+ * captured are compared before a commit.
+ *
+ * Order: see change_order.h.
+ *
+ * Insertions that the server takes back (ON CONFLICT that met a concurrent insertion) stay counted, as inserted and deleted.  They are found when
+ * a statement ends that no other changing statement surrounds, because nothing can be uncaptured then.  Only if such a statement contained inner
+ * ones as well, the order is lost, and the transaction has to be tried again.
+ *
+ * Invariants
+ *	 1. The changes are in change_store.c in the order of capture; marks[] say where that was when a savepoint's changes began.
+ *	 2. counted rows - skew - captured rows = rows changed and not captured yet; zero while no changing statement runs.
+ *	 3. TRUNCATE makes the server's counts of the table's earlier changes disappear, of those outside of its savepoint when that is released: from then
+ *		on the counts prove nothing (counts_are_known).
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/trigger.h"
+#include "executor/executor.h"
+#include "fmgr.h"
+#include "libpq/pqformat.h"
+#include "pgstat.h"
+#include "tcop/utility.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/commit_token.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "ipc/service_changes.h"
+#include "log/entries/piece.h"
+#include "log/entries/writeset.h"
+#include "log/rows/writeset_row.h"
+#include "log/sequences/named_sequences.h"
+#include "log/sequences/sequences.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/change_order.h"
+#include "transaction/capture/change_store.h"
+#include "transaction/capture/foreign_tables.h"
+#include "transaction/capture/row_keys.h"
+#include "transaction/capture/truncated_tables.h"
+#include "transaction/capture/written_tables.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+PG_FUNCTION_INFO_V1(quorum_capture_trigger);
+PG_FUNCTION_INFO_V1(quorum_capture_truncate);
+
+#define INITIAL_MARKS 8
+#define INITIAL_TABLES 8
+#define NOT_REPLICATED 0		/* no table has this number */
+#define STATEMENT_OPEN PG_UINT32_MAX	/* places_before of a change whose statement has not ended */
+#define MOST_BYTES_IN_MEMORY (128 * 1024)	/* from log format 3 on */
+#define RELEASED_LIMIT_KB (16 * 1024)	/* of a transaction, by default, as long as it is one entry of the log */
+#define RELEASED_MOST_KB (64 * 1024)	/* … and at most */
+
+/* State at the first change within a subtransaction. */
+typedef struct SavepointMark
+{
+	int			nest_level;
+	ChangePlace place;
+	RowCounts	captured;
+	RowCounts	skew;
+} SavepointMark;
+
+typedef struct WriteSet
+{
+	bool		begun;			/* all below is valid, and lives in TopTransactionContext */
+	bool		has_gaps;		/* in the order of the outermost statement that runs now: each of its changes has a place of its own */
+	SavepointMark *marks;
+	int			mark_count;
+	int			mark_capacity;
+	RowCounts	captured;
+	RowCounts	skew;			/* counted, and not to be captured: taken back; before replicate() or after unreplicate() */
+	bool		order_is_lost;
+	bool		counts_are_known;
+	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
+	bool		fills_table;	/* see capture_note_filled_table() */
+	bool		sequences_go_last;	/* a TRUNCATE restarts identity, or a table is made here; either may have been rolled back */
+	uint64	   *inserted_tables;	/* whose sequences may have moved; their insertions may have been rolled back */
+	int			inserted_table_count;
+	int			inserted_table_capacity;
+} WriteSet;
+
+static WriteSet write_set;
+
+/* Changing statements (not plain SELECT) that are being executed right now, one within the other. */
+static int	changing_statements = 0;
+
+/* Of the TRUNCATE that is being executed. */
+static bool truncate_restarts_identity = false;
+
+
+/* ---- beginning and end ---- */
+
+static void
+begin_write_set(void)
+{
+	MemoryContext old_context;
+
+	if (write_set.begun)
+		return;
+	gate_check_may_write();
+	if (!pgstat_track_counts)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("replicated tables cannot be written while track_counts is off"),
+				 errhint("Set track_counts to on.")));
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	memset(&write_set, 0, sizeof(write_set));
+	change_store_begin();
+	write_set.mark_capacity = INITIAL_MARKS;
+	write_set.marks = palloc(INITIAL_MARKS * sizeof(SavepointMark));
+	write_set.inserted_table_capacity = INITIAL_TABLES;
+	write_set.inserted_tables = palloc(INITIAL_TABLES * sizeof(uint64));
+	MemoryContextSwitchTo(old_context);
+	write_set.counts_are_known = true;
+	write_set.begun = true;
+}
+
+pg_attribute_hot void
+capture_reset(void)
+{
+	memset(&write_set, 0, sizeof(write_set));	/* its memory goes with the transaction */
+	change_store_forget();
+	truncated_tables_set(NIL);
+	certified_keys_reset();
+}
+
+pg_attribute_hot bool
+gate_is_open(void)
+{
+	return pg_atomic_read_u32(&QuorumShmem->may_write) != 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 &&
+		pgstat_track_counts && !foreign_tables_are_written();
+}
+
+bool
+capture_is_empty(void)
+{
+	return change_store_run_count() == 0;
+}
+
+/* ---- savepoints ---- */
+
+/* Before the first change within a subtransaction: what to go back to. */
+static void
+mark_savepoint(void)
+{
+	int			nest_level = GetCurrentTransactionNestLevel();
+	SavepointMark *mark;
+
+	if (nest_level <= 1 ||
+		(write_set.mark_count > 0 && write_set.marks[write_set.mark_count - 1].nest_level >= nest_level))
+		return;
+	if (write_set.mark_count == write_set.mark_capacity)
+	{
+		write_set.mark_capacity *= 2;
+		write_set.marks = repalloc(write_set.marks, write_set.mark_capacity * sizeof(SavepointMark));
+	}
+	mark = &write_set.marks[write_set.mark_count++];
+	mark->nest_level = nest_level;
+	mark->place = change_store_place();
+	mark->captured = write_set.captured;
+	mark->skew = write_set.skew;
+}
+
+static void
+roll_back_to(const SavepointMark *mark)
+{
+	change_store_go_back(&mark->place);
+	write_set.captured = mark->captured;
+	write_set.skew = mark->skew;
+}
+
+/* The changes of a released savepoint belong to the level above, which keeps its own mark if it has one. */
+static void
+release_savepoint(int nest_level)
+{
+	SavepointMark *top = &write_set.marks[write_set.mark_count - 1];
+	int			level_below = write_set.mark_count > 1 ? top[-1].nest_level : 1;
+
+	if (top->nest_level != nest_level)
+		return;
+	if (level_below == nest_level - 1)
+		write_set.mark_count--;
+	else
+		top->nest_level = nest_level - 1;
+}
+
+static void
+subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+{
+	int			nest_level = GetCurrentTransactionNestLevel();
+
+	if (!write_set.begun || write_set.mark_count == 0)
+		return;
+	if (event == SUBXACT_EVENT_COMMIT_SUB)
+		release_savepoint(nest_level);
+	else if (event == SUBXACT_EVENT_ABORT_SUB)
+		while (write_set.mark_count > 0 && write_set.marks[write_set.mark_count - 1].nest_level >= nest_level)
+			roll_back_to(&write_set.marks[--write_set.mark_count]);
+}
+
+/* ---- putting changes in ---- */
+
+/* 0: none. */
+static uint64
+size_limit_kb(bool in_pieces)
+{
+	if (in_pieces)
+		return (uint64) quorum_max_transaction_kb;
+	return quorum_max_transaction_kb == 0 ? RELEASED_LIMIT_KB : Min(quorum_max_transaction_kb, RELEASED_MOST_KB);
+}
+
+static void
+check_size(bool in_pieces)
+{
+	uint64		limit_kb = size_limit_kb(in_pieces);
+
+	if (limit_kb == 0 || change_store_length() <= limit_kb * 1024)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+			 errmsg("transaction is too large to be replicated"),
+			 errdetail("Its write set has more than " UINT64_FORMAT " kB; %s " UINT64_FORMAT " kB.", change_store_length() / 1024,
+					   limit_kb == (uint64) quorum_max_transaction_kb ? "quorum.max_transaction_size is" :
+					   "until all members run this release the limit is", limit_kb),
+			 errhint("Split it into smaller transactions, or raise the limit.")));
+}
+
+/* The outermost statement's changes follow each other, unless a statement within it has left places for some of them. */
+static void
+end_change(uint32 places_before)
+{
+	bool		joins = changing_statements <= 1 && !write_set.has_gaps;
+	bool		in_pieces = log_format_in_force() >= LOG_FORMAT_PIECES;
+
+	change_store_end_change(joins ? 0 : places_before, joins);
+	check_size(in_pieces);
+	if (in_pieces && change_store_length() > MOST_BYTES_IN_MEMORY)
+		change_store_move_to_file();
+}
+
+static void
+note_inserted_table(uint64 table_id)
+{
+	for (int i = write_set.inserted_table_count - 1; i >= 0; i--)
+		if (write_set.inserted_tables[i] == table_id)
+			return;
+	if (write_set.inserted_table_count == write_set.inserted_table_capacity)
+	{
+		write_set.inserted_table_capacity *= 2;
+		write_set.inserted_tables = repalloc(write_set.inserted_tables,
+											 write_set.inserted_table_capacity * sizeof(uint64));
+	}
+	write_set.inserted_tables[write_set.inserted_table_count++] = table_id;
+}
+
+void
+capture_add_rows(const char *bytes, Size length)
+{
+	begin_write_set();
+	mark_savepoint();
+	appendBinaryStringInfo(change_store_begin_change(), bytes, length);
+	end_change(0);
+}
+
+uint32
+capture_place(void)
+{
+	return write_set.begun ? change_store_place().run_count : 0;
+}
+
+void
+capture_add_at(uint32 place, const char *bytes, Size length)
+{
+	bool		is_behind;
+
+	begin_write_set();
+	is_behind = change_store_place().run_count > place;	/* and nothing before it is joined */
+	capture_add_rows(bytes, length);
+	write_set.sequences_go_last = true; /* it may be what makes them */
+	if (is_behind)
+		change_store_run(change_store_run_count() - 1)->goes_before = place;
+	(void) change_store_place();
+}
+
+void
+capture_begin_table(void)
+{
+	begin_write_set();
+	write_set.makes_table = write_set.sequences_go_last = true;
+}
+
+void
+capture_add_entry(const char *bytes, Size length, uint64 key, uint64 table_id, Oid relid)
+{
+	capture_add_rows(bytes, length);
+	certified_keys_add_lock(key, CERTIFIER_UPDATE, table_id, relid, InvalidOid, NULL);
+}
+
+void
+capture_reserve_name(uint64 name_hash, uint64 table_id, Oid relid)
+{
+	certified_keys_add_lock(name_hash, CERTIFIER_TABLE_EXCLUSIVE, table_id, relid, InvalidOid, NULL);
+}
+
+void
+capture_note_schema_change(void)
+{
+	certified_keys_note_schema_change();
+}
+
+void
+capture_note_dropped_table(uint64 table_id, Oid relid)
+{
+	certified_keys_add_lock(row_keys_table_hash(table_id), CERTIFIER_TABLE_EXCLUSIVE, table_id, relid, InvalidOid, NULL);
+}
+
+void
+capture_note_new_index(uint64 table_id, Oid relid)
+{
+	certified_keys_add_lock(row_keys_table_hash(table_id), CERTIFIER_TABLE_SHARE, table_id, relid, InvalidOid, NULL);
+}
+
+void
+capture_note_filled_table(uint64 table_id)
+{
+	begin_write_set();
+	write_set.fills_table = true;
+	note_inserted_table(table_id);
+}
+
+void
+capture_add_control(const char *bytes, Size length, uint64 table_id, Oid relid)
+{
+	capture_add_rows(bytes, length);
+	if (bytes[0] == WRITESET_TABLE_CREATE)
+		write_set.makes_table = write_set.sequences_go_last = true;
+	certified_keys_add_lock(row_keys_table_hash(table_id), CERTIFIER_TABLE_EXCLUSIVE, table_id, relid, InvalidOid, NULL);
+	if (bytes[0] == WRITESET_TABLE_ACTIVATE)	/* it brings its rows, hence the state of its sequences */
+		note_inserted_table(table_id);
+	write_set.skew = row_counts_minus(written_row_counts(), write_set.captured);
+}
+
+/* A table that was restored from a dump may have our triggers, and is an ordinary one. */
+static uint64
+id_of_table(Relation relation)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(RelationGetRelid(relation));
+
+	if (table == NULL)
+	{
+		replicated_tables_invalidate();
+		table = replicated_table_by_relid(RelationGetRelid(relation));
+	}
+	return table == NULL || table->state != REPLICATED_TABLE_ACTIVE ? NOT_REPLICATED : table->table_id;
+}
+
+static void
+capture_row(const TriggerData *trigger)
+{
+	Relation	relation = trigger->tg_relation;
+	StringInfo	data;
+	uint64		table_id = id_of_table(relation);
+
+	if (table_id == NOT_REPLICATED)
+		return;
+	writer_check();
+	begin_write_set();
+	mark_savepoint();
+	truncated_tables_check(relation);
+	certified_keys_note_table(RelationGetRelid(relation));	/* who writes without a plan, as logical replication does */
+	data = change_store_begin_change();
+	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
+	{
+		pq_sendbyte(data, WRITESET_INSERT);
+		pq_sendint64(data, table_id);
+		writeset_put_new_row(data, relation, trigger->tg_trigslot, NULL);
+		row_keys_add_insert(relation, table_id, trigger->tg_trigslot);
+		write_set.captured.inserted++;
+		note_inserted_table(table_id);
+	}
+	else if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
+	{
+		pq_sendbyte(data, WRITESET_UPDATE);
+		pq_sendint64(data, table_id);
+		writeset_put_key(data, relation, trigger->tg_trigslot);
+		writeset_put_new_row(data, relation, trigger->tg_newslot, trigger->tg_trigslot);
+		row_keys_add_update(relation, table_id, trigger->tg_trigslot, trigger->tg_newslot);
+		write_set.captured.updated++;
+	}
+	else
+	{
+		pq_sendbyte(data, WRITESET_DELETE);
+		pq_sendint64(data, table_id);
+		writeset_put_key(data, relation, trigger->tg_trigslot);
+		row_keys_add_delete(relation, table_id, trigger->tg_trigslot);
+		write_set.captured.deleted++;
+	}
+	end_change(STATEMENT_OPEN);
+	service_changes_note(relation, TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? NULL : trigger->tg_trigslot,
+						 TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? trigger->tg_trigslot :
+						 TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL, false);
+}
+
+Datum
+quorum_capture_trigger(PG_FUNCTION_ARGS)
+{
+	TriggerData *trigger = (TriggerData *) fcinfo->context;
+
+	if (!CALLED_AS_TRIGGER(fcinfo) ||
+		!TRIGGER_FIRED_AFTER(trigger->tg_event) || !TRIGGER_FIRED_FOR_ROW(trigger->tg_event))
+		ereport(ERROR,
+				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+				 errmsg("quorum.capture() must be called as an AFTER ROW trigger"),
+				 errhint("quorum.replicate() makes that trigger.")));
+	if (!am_apply_worker)
+		capture_row(trigger);
+	return PointerGetDatum(NULL);
+}
+
+/* The lock of the table that TRUNCATE has is found when the keys are encoded. */
+static void
+capture_truncate(Relation relation)
+{
+	uint64		table_id = id_of_table(relation);
+
+	if (table_id == NOT_REPLICATED)
+		return;
+	writer_check();
+	begin_write_set();
+	mark_savepoint();
+	writeset_put_truncate(change_store_begin_change(), table_id, truncate_restarts_identity);
+	write_set.sequences_go_last |= truncate_restarts_identity;
+	end_change(0);
+	truncated_tables_note(relation);
+	if (GetCurrentTransactionNestLevel() > 1)
+		write_set.counts_are_known = false;
+}
+
+/* The trigger that replicated_table_leave_copy() makes. */
+static void
+refuse_copy(Relation relation)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("table \"%s\" takes no writes on this node", RelationGetRelationName(relation)),
+			 errdetail("It is the copy that quorum.unreplicate() left here; the table goes on where that was called."),
+			 errhint("Write to it there. Drop this copy before the table is replicated again; or call quorum.unreplicate() here, which makes it an ordinary table.")));
+}
+
+Datum
+quorum_capture_truncate(PG_FUNCTION_ARGS)
+{
+	TriggerData *trigger = (TriggerData *) fcinfo->context;
+
+	if (CALLED_AS_TRIGGER(fcinfo) && trigger->tg_trigger->tgnargs > 0)
+		refuse_copy(trigger->tg_relation);
+	if (!CALLED_AS_TRIGGER(fcinfo) || !TRIGGER_FIRED_BY_TRUNCATE(trigger->tg_event))
+		ereport(ERROR,
+				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+				 errmsg("quorum.capture_truncate() must be called as a TRUNCATE trigger")));
+	if (!am_apply_worker)
+		capture_truncate(trigger->tg_relation);
+	return PointerGetDatum(NULL);
+}
+
+/* ---- the end of a statement ---- */
+
+static bool
+is_out_of_order(uint32 first_run)
+{
+	for (uint32 i = first_run; i < change_store_run_count(); i++)
+		if (change_store_run(i)->places_before != 0 && change_store_run(i)->places_before != STATEMENT_OPEN)
+			return true;
+	return false;
+}
+
+/* Counted, and neither captured nor known to be no change. */
+static RowCounts
+uncaptured_rows(void)
+{
+	return row_counts_minus(row_counts_minus(written_row_counts(), write_set.skew), write_set.captured);
+}
+
+RowCounts
+capture_uncaptured(void)
+{
+	return uncaptured_rows();
+}
+
+/* Within a savepoint the counts of a table that was dropped disappear later, as after TRUNCATE. */
+void
+capture_keep_uncaptured(RowCounts before, bool has_dropped)
+{
+	begin_write_set();
+	mark_savepoint();
+	write_set.skew = row_counts_minus(row_counts_minus(written_row_counts(), write_set.captured), before);
+	if (has_dropped && GetCurrentTransactionNestLevel() > 1)
+		write_set.counts_are_known = false;
+}
+
+static bool
+are_taken_back(RowCounts counts)
+{
+	return counts.updated == 0 && counts.inserted > 0 && counts.inserted == counts.deleted;
+}
+
+/* Nothing should be uncaptured now.  What else than taken-back insertions is, makes the commit fail. */
+static void
+end_outermost_statement(uint32 first_run)
+{
+	RowCounts	uncaptured = uncaptured_rows();
+
+	if (!are_taken_back(uncaptured))
+		return;
+	mark_savepoint();
+	write_set.skew.inserted += uncaptured.inserted;
+	write_set.skew.deleted += uncaptured.deleted;
+	if (is_out_of_order(first_run))
+		write_set.order_is_lost = true;
+}
+
+/* Everything that the statement changed is captured; what is changed and not captured belongs to statements around it. */
+static void
+end_statement(uint32 first_run)
+{
+	uint32		places_before = 0;
+
+	if (!write_set.begun)
+		return;
+	if (changing_statements == 0)
+		end_outermost_statement(first_run);
+	else if (change_store_run_count() > first_run)
+	{
+		places_before = (uint32) Max(row_counts_total(uncaptured_rows()), 0);
+		write_set.order_is_lost |= !write_set.counts_are_known;
+	}
+	for (uint32 i = first_run; i < change_store_run_count(); i++)
+		if (change_store_run(i)->places_before == STATEMENT_OPEN)
+			change_store_run(i)->places_before = places_before;
+	write_set.has_gaps = changing_statements > 0 && (write_set.has_gaps || places_before > 0);
+}
+
+void
+capture_run(QueryCall *call)
+{
+	changing_statements++;
+	PG_TRY();
+	{
+		query_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		changing_statements--;
+	}
+	PG_END_TRY();
+}
+
+void
+capture_finish(QueryCall *call)
+{
+	uint32		first_run = change_store_run_count();
+
+	changing_statements++;
+	PG_TRY();
+	{
+		query_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		changing_statements--;
+	}
+	PG_END_TRY();
+	end_statement(first_run);
+}
+
+/* COPY is the only other statement that fires row triggers at its end. */
+static void
+run_copy(UtilityCall *call)
+{
+	uint32		first_run = change_store_run_count();
+
+	changing_statements++;
+	PG_TRY();
+	{
+		utility_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		changing_statements--;
+	}
+	PG_END_TRY();
+	end_statement(first_run);
+}
+
+/* The rows that it does away with are counted no more, what its triggers write is.  One of them may run another TRUNCATE. */
+static void
+run_truncate(UtilityCall *call)
+{
+	RowCounts	uncaptured = write_set.begun ? uncaptured_rows() : (RowCounts) {0, 0, 0};
+	bool		outer_restarts_identity = truncate_restarts_identity;
+	List	   *outer_tables = truncated_tables_get();
+
+	truncate_restarts_identity = castNode(TruncateStmt, call->statement->utilityStmt)->restart_seqs;
+	PG_TRY();
+	{
+		utility_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		truncate_restarts_identity = outer_restarts_identity;
+		truncated_tables_set(outer_tables);
+	}
+	PG_END_TRY();
+	if (write_set.begun)
+		capture_keep_uncaptured(uncaptured, false);
+}
+
+void
+capture_utility(UtilityCall *call)
+{
+	if (IsA(call->statement->utilityStmt, CopyStmt))
+		run_copy(call);
+	else if (IsA(call->statement->utilityStmt, TruncateStmt))
+		run_truncate(call);
+	else
+		utility_goes_on(call);
+}
+
+/* ---- taking it out ---- */
+
+static void
+report_uncaptured(RowCounts missing)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("replicated tables were changed without being captured"),
+			 errdetail("Rows inserted, updated and deleted that are missing from the write set: %lld, %lld and %lld.",
+					   (long long) missing.inserted, (long long) missing.updated, (long long) missing.deleted),
+			 errhint("A trigger \"" CAPTURE_TRIGGER_NAME "\" is disabled or missing, or track_counts was changed within the transaction.")));
+}
+
+/* A disabled trigger must not let nodes diverge, nor an unknown order. */
+void
+capture_check_completeness(void)
+{
+	RowCounts	missing = uncaptured_rows();
+
+	check_no_uncaptured_writes(true);
+	if (write_set.counts_are_known && (missing.inserted != 0 || missing.updated != 0 || missing.deleted != 0))
+		report_uncaptured(missing);
+	if (write_set.order_is_lost)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not commit: the order of this transaction's changes is not known"),
+				 errdetail("A concurrent insertion, or TRUNCATE after a savepoint, disturbed it within a statement that makes others change rows."),
+				 errhint("Retry the transaction; use TRUNCATE outside of savepoints.")));
+}
+
+static uint32
+places_before_run(uint32 number)
+{
+	uint32		places = change_store_run(number)->places_before;
+
+	return places == STATEMENT_OPEN ? 0 : places;
+}
+
+bool
+capture_makes_table(void)
+{
+	return write_set.makes_table;
+}
+
+bool
+capture_sequences_go_last(void)
+{
+	return write_set.sequences_go_last;
+}
+
+uint32
+capture_inserted_table_count(void)
+{
+	return (uint32) write_set.inserted_table_count;
+}
+
+/* After a wraparound, a position that is late in the log would move the other nodes forward again. */
+static bool
+rows_carry_cycling_sequences(void)
+{
+	return !writer_is_one() || write_set.makes_table || log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES;
+}
+
+List *
+capture_carried_sequences(void)
+{
+	List	   *sequences = NIL;
+
+	for (int i = 0; i < write_set.inserted_table_count; i++)
+	{
+		const ReplicatedTable *table = replicated_table_by_id(write_set.inserted_tables[i]);
+
+		if (table != NULL)
+			sequences = list_concat_unique_oid(sequences, sequences_carried(table->relid, rows_carry_cycling_sequences()));
+	}
+	return sequences;
+}
+
+uint32
+capture_put_sequences(StringInfo payload)
+{
+	uint32		count = 0;
+
+	for (int i = 0; i < write_set.inserted_table_count; i++)
+	{
+		uint64		table_id = write_set.inserted_tables[i];
+		const ReplicatedTable *table = replicated_table_by_id(table_id);
+
+		if (table != NULL)
+			count += sequences_put(payload, table_id, table->relid, write_set.makes_table || write_set.fills_table,
+								   rows_carry_cycling_sequences());
+	}
+	return count;
+}
+
+/* The place in `order` of the first run with such a number. */
+static uint32
+find_first(const uint32 *order, uint32 count, uint32 least, uint32 below)
+{
+	uint32		place = 0;
+
+	while (place < count && (order[place] < least || order[place] >= below))
+		place++;
+	return place;
+}
+
+/* Statements that change the schema, before what came of them: there are few. */
+static uint32 *
+move_runs(uint32 *order)
+{
+	uint32		count = change_store_run_count();
+
+	for (uint32 run = 0; run < count; run++)
+	{
+		uint32		least = change_store_run(run)->goes_before;
+		uint32		from;
+		uint32		to;
+
+		if (least == CHANGE_RUN_STAYS)
+			continue;
+		if (order == NULL)
+		{
+			order = palloc_extended((Size) count * sizeof(uint32), MCXT_ALLOC_HUGE);
+			for (uint32 i = 0; i < count; i++)
+				order[i] = i;
+		}
+		from = find_first(order, count, run, run + 1);
+		to = find_first(order, count, least, run);
+		if (to >= from)
+			continue;
+		memmove(order + to + 1, order + to, (Size) (from - to) * sizeof(uint32));
+		order[to] = run;
+	}
+	return order;
+}
+
+uint32 *
+capture_order(void)
+{
+	return move_runs(is_out_of_order(0) ? order_by_places(change_store_run_count(), places_before_run) : NULL);
+}
+
+/* ---- set-up ---- */
+
+/* A transaction without a write set must not have changed replicated tables either. */
+pg_attribute_hot static void
+transaction_callback(XactEvent event, void *argument)
+{
+	if ((event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE) || am_apply_worker ||
+		!capture_is_empty() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) || !in_quorum_database())
+		return;
+	check_no_uncaptured_writes(false);
+}
+
+void
+capture_init(void)
+{
+	RegisterXactCallback(transaction_callback, NULL);
+	RegisterSubXactCallback(subtransaction_callback, NULL);
+}

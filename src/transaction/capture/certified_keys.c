@@ -1,0 +1,639 @@
+/*
+ * certified_keys.c
+ *	  The keys that the current transaction will be certified by: rows and unique keys that it wrote, rows that it locked, tables that it
+ *	  holds locks of, and, if it is serializable, what it read; if it has a token, epochs of tokens.
+ *
+ * Process: client backend.  Must never leave out a lock that could block the apply worker: whoever waits for its turn with such a lock must
+ * be rejected by the log if an entry before it needs that lock, or both would wait for each other.  (What is left out all the same
+ * is found by the lock watcher, and ends with 08007: see must_yield in proposal_queue.h.)
+ *
+ * Invariants
+ *	 1. The base of a lock is an index that was read while the lock was held, and up to which all is committed here.  No entry that needs the
+ *		lock has been applied between the moment it was taken and that one, so none is missed; and what was committed before was seen.
+ *	 2. The base of what a serializable transaction read is the exact log index of its snapshot.
+ *	 3. locks[] is in the order in which they were taken, so what a savepoint took stands at its end.  What was read stays read.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/lock.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
+#include "base/util/compat.h"
+#include "base/util/own_locks.h"
+#include "ipc/position.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "log/entries/piece.h"
+#include "log/entries/writeset.h"
+#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/row_keys.h"
+#include "transaction/sessions/shown_keys.h"
+
+#define INITIAL_KEYS 8			/* so the lists of a small transaction fit into the first block of its memory */
+#define VERSION_BITS 16
+
+/* More rows that were locked, or read: the tables as a whole. */
+#define MOST_LOCKS 12288
+#define MOST_READS 4096
+#define RELEASED_MOST_KEYS 32768	/* of each, before log format 3 bounds an entry */
+
+typedef struct KeyList
+{
+	CertifiedKey *keys;			/* in TopTransactionContext; NULL: none yet */
+	uint32		count;
+	uint32		capacity;
+} KeyList;
+
+static KeyList locks;
+static KeyList reads;
+static KeyList epochs;
+static KeyList encoded;
+static uint32 merge_at_count = 0;	/* grows if there are so many savepoints that merging leaves much */
+static Oid *noted_tables = NULL;	/* in TopTransactionContext */
+static int	noted_count = 0;
+static int	noted_capacity = 0;
+static bool all_noted = false;
+static bool changes_schema = false;
+
+static uint32
+most_locks(void)
+{
+	return log_format_in_force() >= LOG_FORMAT_PIECES ? MOST_LOCKS : RELEASED_MOST_KEYS;
+}
+
+static uint32
+most_reads(void)
+{
+	return log_format_in_force() >= LOG_FORMAT_PIECES ? MOST_READS : RELEASED_MOST_KEYS;
+}
+
+static CertifiedKey *
+append_key(KeyList *list)
+{
+	if (list->keys == NULL)
+	{
+		list->capacity = INITIAL_KEYS;
+		list->keys = MemoryContextAlloc(TopTransactionContext, INITIAL_KEYS * sizeof(CertifiedKey));
+	}
+	else if (list->count == list->capacity)
+	{
+		list->capacity *= 2;
+		list->keys = repalloc_huge(list->keys, (Size) list->capacity * sizeof(CertifiedKey));
+	}
+	return memset(&list->keys[list->count++], 0, sizeof(CertifiedKey));
+}
+
+/* ---- putting in ---- */
+
+static CertifiedKey *
+add_key(KeyList *list, uint64 hash, CertifierMode mode, uint64 table_id, Oid relid, Oid index)
+{
+	CertifiedKey *key = append_key(list);
+
+	key->hash = hash;
+	key->mode = mode;
+	key->base = turn_seen_index();
+	key->nest_level = GetCurrentTransactionNestLevel();
+	key->table_id = table_id;
+	key->relid = relid;
+	key->index = index;
+	ItemPointerSetInvalid(&key->tid);
+	return key;
+}
+
+static void
+make_table_key(CertifiedKey *key)
+{
+	key->hash = row_keys_table_hash(key->table_id);
+	key->mode = CERTIFIER_TABLE_EXCLUSIVE;
+	key->index = InvalidOid;
+	key->versioned = NULL;
+}
+
+/* ---- rows that are too many to be listed ---- */
+
+typedef struct TableRows
+{
+	uint64		table_id;
+	uint32		rows;			/* among the locks */
+	bool		is_whole;		/* these become one key, the table's */
+	CertifiedKey *key;			/* the last such key, while they are merged; NULL: there is none yet */
+} TableRows;
+
+static TableRows *
+find_table(TableRows *tables, int count, uint64 table_id)
+{
+	for (int i = 0; i < count; i++)
+		if (tables[i].table_id == table_id)
+			return &tables[i];
+	return NULL;
+}
+
+static int
+compare_rows(const void *left, const void *right)
+{
+	uint32		left_rows = ((const TableRows *) left)->rows;
+	uint32		right_rows = ((const TableRows *) right)->rows;
+
+	return left_rows > right_rows ? -1 : left_rows < right_rows;
+}
+
+/*
+ * The tables of all locked rows.  Those with the most rows are whole ones, as few as will do for at most `most` rows to be left of the others.  NULL: none has
+ * to be.
+ */
+static TableRows *
+choose_whole_tables(uint32 most, int *count)
+{
+	int			capacity = INITIAL_KEYS;
+	TableRows  *tables;
+	uint32		left = 0;
+
+	*count = 0;
+	if (locks.count <= most)
+		return NULL;
+	tables = palloc(capacity * sizeof(TableRows));
+	for (uint32 i = 0; i < locks.count; i++)
+	{
+		TableRows  *table;
+
+		if (!OidIsValid(locks.keys[i].index))
+			continue;
+		table = find_table(tables, *count, locks.keys[i].table_id);
+		if (table == NULL)
+		{
+			if (*count == capacity)
+				tables = repalloc(tables, (capacity *= 2) * sizeof(TableRows));
+			table = &tables[(*count)++];
+			*table = (TableRows) {.table_id = locks.keys[i].table_id};
+		}
+		table->rows++;
+		left++;
+	}
+	qsort(tables, *count, sizeof(TableRows), compare_rows);
+	for (int i = 0; i < *count && left > most; i++)
+	{
+		tables[i].is_whole = true;
+		left -= tables[i].rows;
+	}
+	return tables;
+}
+
+/* The table that a row's key, or such a key of a table, is to become a part of; NULL: it stays as it is. */
+static TableRows *
+whole_table_of(const CertifiedKey *key, TableRows *tables, int count)
+{
+	TableRows  *table = NULL;
+
+	if (tables != NULL && (OidIsValid(key->index) || key->mode == CERTIFIER_TABLE_EXCLUSIVE))
+		table = find_table(tables, count, key->table_id);
+	return table != NULL && table->is_whole ? table : NULL;
+}
+
+/* What would not be listed in the end becomes its table at once, apart for each savepoint (invariant 3), so that memory does not grow with each locked row. */
+static void
+merge_locks_of_tables(void)
+{
+	int			count;
+	TableRows  *tables = choose_whole_tables(most_locks(), &count);
+	uint32		kept = 0;
+
+	for (uint32 i = 0; i < locks.count; i++)
+	{
+		CertifiedKey key = locks.keys[i];
+		TableRows  *table = whole_table_of(&key, tables, count);
+
+		if (table != NULL && OidIsValid(key.index))
+			make_table_key(&key);
+		if (table != NULL && table->key != NULL && table->key->nest_level == key.nest_level && table->key->hash == key.hash)
+		{
+			table->key->base = Min(table->key->base, key.base);
+			continue;
+		}
+		locks.keys[kept] = key;
+		if (table != NULL)
+			table->key = &locks.keys[kept];
+		kept++;
+	}
+	if (tables != NULL)
+		pfree(tables);
+	locks.count = kept;
+	merge_at_count = Max(2 * most_locks(), 2 * kept);
+}
+
+void
+certified_keys_add_lock(uint64 hash, CertifierMode mode, uint64 table_id, Oid relid, Oid index, ItemPointer row)
+{
+	certified_keys_add_versioned_lock(hash, mode, table_id, relid, index, row, NULL);
+}
+
+void
+certified_keys_add_versioned_lock(uint64 hash, CertifierMode mode, uint64 table_id, Oid relid, Oid index, ItemPointer row,
+								  const VersionedKeys *versioned)
+{
+	CertifiedKey *key;
+
+	if (locks.count >= Max(merge_at_count, 2 * most_locks()))
+		merge_locks_of_tables();
+	if (OidIsValid(index))
+		certified_keys_note_table(relid);	/* whoever locks a row has its table among the keys: certification counts on it */
+	key = add_key(&locks, hash, mode, table_id, relid, index);
+	key->versioned = versioned;
+	if (row != NULL)
+		key->tid = *row;
+}
+
+void
+certified_keys_lower_base(uint64 base)
+{
+	locks.keys[locks.count - 1].base = Min(locks.keys[locks.count - 1].base, base);
+}
+
+/* With its table, which stands for rows that are too many to be listed. */
+void
+certified_keys_add_unlocked(uint64 hash, CertifierMode mode, uint64 base, uint64 table_id, Oid relid, Oid index)
+{
+	add_key(&locks, hash, mode, table_id, relid, index)->base = base;
+	add_key(&locks, row_keys_table_hash(table_id), CERTIFIER_TABLE_ROW_SHARE, table_id, relid, InvalidOid)->base = base;
+}
+
+/* Most rows follow others of their table: one key is enough for them. */
+void
+certified_keys_add_table_lock(uint64 hash, CertifierMode mode, uint64 table_id, Oid relid)
+{
+	const CertifiedKey *last = locks.count > 0 ? &locks.keys[locks.count - 1] : NULL;
+
+	certified_keys_note_table(relid);
+	if (last == NULL || last->hash != hash || last->mode != mode || last->nest_level != GetCurrentTransactionNestLevel())
+		certified_keys_add_lock(hash, mode, table_id, relid, InvalidOid, NULL);
+}
+
+/* A table that was read as a whole needs no rows. */
+static bool
+is_table_read(uint64 table_id)
+{
+	for (uint32 i = 0; i < reads.count; i++)
+		if (reads.keys[i].mode == CERTIFIER_TABLE_READ && reads.keys[i].table_id == table_id)
+			return true;
+	return false;
+}
+
+void
+certified_keys_add_read(uint64 hash, uint64 table_id, Oid relid, Oid index)
+{
+	if (reads.count > 0 && reads.keys[reads.count - 1].hash == hash)
+		return;
+	if (reads.count >= most_reads())
+		certified_keys_add_table_read(table_id, relid);
+	else
+		(void) add_key(&reads, hash, CERTIFIER_READ, table_id, relid, index);
+}
+
+void
+certified_keys_add_table_read(uint64 table_id, Oid relid)
+{
+	if (!is_table_read(table_id))
+		(void) add_key(&reads, row_keys_table_hash(table_id), CERTIFIER_TABLE_READ, table_id, relid, InvalidOid);
+}
+
+bool
+certified_keys_have_reads(void)
+{
+	return reads.count > 0;
+}
+
+void
+certified_keys_forget_reads(void)
+{
+	reads.count = 0;
+}
+
+void
+certified_keys_add_epoch(uint64 hash, CertifierMode mode, uint64 base)
+{
+	add_key(&epochs, hash, mode, 0, InvalidOid, InvalidOid)->base = base;
+}
+
+pg_attribute_hot void
+certified_keys_note_table(Oid relid)
+{
+	for (int i = 0; i < noted_count; i++)
+		if (noted_tables[i] == relid)
+			return;
+	if (noted_tables == NULL)
+	{
+		noted_capacity = INITIAL_KEYS;
+		noted_tables = MemoryContextAlloc(TopTransactionContext, INITIAL_KEYS * sizeof(Oid));
+	}
+	else if (noted_count == noted_capacity)
+	{
+		noted_capacity *= 2;
+		noted_tables = repalloc(noted_tables, noted_capacity * sizeof(Oid));
+	}
+	noted_tables[noted_count++] = relid;
+	shown_keys_note_table(relid);
+}
+
+void
+certified_keys_note_all_tables(void)
+{
+	all_noted = true;
+}
+
+void
+certified_keys_note_schema_change(void)
+{
+	changes_schema = all_noted = true;
+}
+
+/* ---- savepoints ---- */
+
+static void
+subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+{
+	int			nest_level = GetCurrentTransactionNestLevel();
+
+	if (event == SUBXACT_EVENT_ABORT_SUB)
+		while (locks.count > 0 && locks.keys[locks.count - 1].nest_level >= nest_level)
+			locks.count--;
+	if (event == SUBXACT_EVENT_COMMIT_SUB)
+		for (uint32 i = locks.count; i > 0 && locks.keys[i - 1].nest_level >= nest_level; i--)
+			locks.keys[i - 1].nest_level = nest_level - 1;
+}
+
+void
+certified_keys_init(void)
+{
+	RegisterSubXactCallback(subtransaction_callback, NULL);
+}
+
+pg_attribute_hot void
+certified_keys_reset(void)
+{
+	memset(&locks, 0, sizeof(locks));
+	merge_at_count = 0;
+	memset(&reads, 0, sizeof(reads));
+	memset(&epochs, 0, sizeof(epochs));
+	memset(&encoded, 0, sizeof(encoded));
+	noted_tables = NULL;
+	noted_count = 0;
+	all_noted = changes_schema = false;
+}
+
+/* ---- tables ---- */
+
+/* The strongest lock of the table that this transaction holds, as certification sees it; false: none. */
+static bool
+table_lock_mode(Oid relid, CertifierMode *mode)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (LOCKMODE lock_mode = AccessExclusiveLock; lock_mode >= AccessShareLock; lock_mode--)
+	{
+		if (!lock_is_held(&tag, lock_mode))
+			continue;
+		if (lock_mode >= ShareRowExclusiveLock)
+			*mode = CERTIFIER_TABLE_EXCLUSIVE;
+		else if (lock_mode == ShareLock)
+			*mode = CERTIFIER_TABLE_SHARE;
+		else if (lock_mode == RowExclusiveLock)
+			*mode = CERTIFIER_TABLE_ROW_EXCLUSIVE;
+		else if (lock_mode == ShareUpdateExclusiveLock && lock_is_held(&tag, RowExclusiveLock))
+			*mode = CERTIFIER_TABLE_ROW_EXCLUSIVE;	/* the one mode that is above it and does not include it */
+		else
+			*mode = CERTIFIER_TABLE_ROW_SHARE;
+		return true;
+	}
+	return false;
+}
+
+/*
+ * SHARE is weaker than SHARE ROW EXCLUSIVE, but one who holds SHARE and ROW EXCLUSIVE (LOCK TABLE … IN SHARE MODE, then UPDATE) excludes
+ * other writers and writes itself: both are listed.
+ */
+static void
+add_table_key(Oid relid)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+	LOCKTAG		tag;
+	CertifierMode mode;
+
+	if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE || !table_lock_mode(relid, &mode))
+		return;
+	certified_keys_add_lock(row_keys_table_hash(table->table_id), mode, table->table_id, relid, InvalidOid, NULL);
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	if (mode == CERTIFIER_TABLE_SHARE && lock_is_held(&tag, RowExclusiveLock))
+		certified_keys_add_lock(row_keys_table_hash(table->table_id), CERTIFIER_TABLE_ROW_EXCLUSIVE, table->table_id, relid,
+								InvalidOid, NULL);
+}
+
+static void
+add_table_keys(void)
+{
+	if (all_noted)
+	{
+		List	   *locked = own_locks_list(NoLock);
+		ListCell   *cell;
+
+		foreach(cell, locked)
+			add_table_key(lfirst_oid(cell));
+	}
+	else
+		for (int i = 0; i < noted_count; i++)
+			add_table_key(noted_tables[i]);
+}
+
+/* ---- taking out ---- */
+
+static int
+compare_keys(const void *left_pointer, const void *right_pointer)
+{
+	const CertifiedKey *left = left_pointer;
+	const CertifiedKey *right = right_pointer;
+
+	if (left->hash != right->hash)
+		return left->hash < right->hash ? -1 : 1;
+	if (left->mode != right->mode)
+		return left->mode < right->mode ? -1 : 1;
+	return left->base < right->base ? -1 : left->base > right->base;
+}
+
+static int
+compare_places(const void *left, const void *right)
+{
+	uint32		left_place = ((const CertifiedKey *) left)->place;
+	uint32		right_place = ((const CertifiedKey *) right)->place;
+
+	return left_place < right_place ? -1 : left_place > right_place;
+}
+
+/* Rows that are too many to be listed become their tables. */
+static void
+gather_locks(void)
+{
+	int			count;
+	TableRows  *tables = choose_whole_tables(most_locks(), &count);
+
+	for (uint32 i = 0; i < locks.count; i++)
+	{
+		CertifiedKey *key = append_key(&encoded);
+
+		*key = locks.keys[i];
+		if (OidIsValid(key->index) && whole_table_of(key, tables, count) != NULL)
+			make_table_key(key);
+	}
+	if (tables != NULL)
+		pfree(tables);
+}
+
+/*
+ * Nodes whose versions of a collation differ don't hash a text alike, so between them any two keys of the index count as the same.  Each bit of the version
+ * is a key of its own, in one of two modes that conflict with each other and not with themselves: two versions differ in one bit at least.  (If all bits are
+ * the same all the same, they are taken for one.)
+ */
+static void
+add_bits_of_version(const CertifiedKey *lock)
+{
+	for (int bit = 0; bit < VERSION_BITS; bit++)
+	{
+		CertifiedKey *key = append_key(&encoded);
+
+		*key = *lock;
+		key->hash = hash_combine64(hash_combine64(lock->versioned->hash, lock->table_id), bit);
+		key->mode = (lock->versioned->version >> bit) & 1 ? CERTIFIER_TABLE_ROW_EXCLUSIVE : CERTIFIER_TABLE_SHARE;
+	}
+}
+
+/* Once for each index: of its keys the one with the oldest base. */
+static void
+gather_versions(void)
+{
+	uint32		lock_count = encoded.count;
+
+	for (uint32 i = 0; i < lock_count; i++)
+	{
+		CertifiedKey lock = encoded.keys[i];
+		uint32		known = lock_count;
+
+		if (lock.versioned == NULL)
+			continue;
+		while (known < encoded.count && encoded.keys[known].versioned != lock.versioned)
+			known += VERSION_BITS;
+		if (known == encoded.count)
+			add_bits_of_version(&lock);
+		else
+			for (int bit = 0; bit < VERSION_BITS; bit++)
+				encoded.keys[known + bit].base = Min(encoded.keys[known + bit].base, lock.base);
+	}
+}
+
+/* Of a row that was read: whoever changed too many rows to list them has only the table as a whole among its keys. */
+static void
+add_table_of_read_row(const CertifiedKey *read, uint64 base)
+{
+	CertifiedKey *key = append_key(&encoded);
+
+	*key = *read;
+	key->hash = row_keys_table_hash(read->table_id);
+	key->mode = CERTIFIER_TABLE_ROW_SHARE;
+	key->base = base;
+	key->index = InvalidOid;
+}
+
+static void
+gather_reads(void)
+{
+	uint64		base;
+
+	if (reads.count == 0)
+		return;
+	base = position_under_snapshot(GetTransactionSnapshot());
+	for (uint32 i = 0; i < reads.count; i++)
+	{
+		CertifiedKey *key = append_key(&encoded);
+
+		*key = reads.keys[i];
+		key->base = base;
+		if (reads.keys[i].mode == CERTIFIER_READ && (i == 0 || reads.keys[i - 1].table_id != reads.keys[i].table_id))
+			add_table_of_read_row(&reads.keys[i], base);
+	}
+}
+
+/* The last, so that a conflict of rows is told first. */
+static void
+gather_epochs(void)
+{
+	for (uint32 i = 0; i < epochs.count; i++)
+		*append_key(&encoded) = epochs.keys[i];
+}
+
+/* Of the same key in the same mode the one with the oldest base is kept.  The order is that in which a conflict is looked for, and told. */
+static void
+drop_duplicates(void)
+{
+	uint32		kept = 0;
+
+	for (uint32 i = 0; i < encoded.count; i++)
+		encoded.keys[i].place = i;
+	qsort(encoded.keys, encoded.count, sizeof(CertifiedKey), compare_keys);
+	for (uint32 i = 0; i < encoded.count; i++)
+		if (kept == 0 || encoded.keys[kept - 1].hash != encoded.keys[i].hash ||
+			encoded.keys[kept - 1].mode != encoded.keys[i].mode)
+			encoded.keys[kept++] = encoded.keys[i];
+	encoded.count = kept;
+	qsort(encoded.keys, encoded.count, sizeof(CertifiedKey), compare_places);
+}
+
+uint32
+certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
+{
+	encoded.count = 0;
+	add_table_keys();
+	if (changes_schema)
+		certified_keys_add_lock(SCHEMA_KEY, CERTIFIER_TABLE_EXCLUSIVE, 0, InvalidOid, InvalidOid, NULL);
+	gather_locks();
+	gather_versions();
+	gather_reads();
+	gather_epochs();
+	if (encoded.count > 0)
+		drop_duplicates();
+	*base = Min(turn_applied_index(), highest_base);
+	for (uint32 i = 0; i < encoded.count; i++)
+		*base = Min(*base, encoded.keys[i].base);
+	for (uint32 i = 0; i < encoded.count; i++)
+		writeset_put_certified_key(payload, encoded.keys[i].hash, encoded.keys[i].mode, encoded.keys[i].base - *base);
+	return encoded.count;
+}
+
+Size
+certified_keys_most_bytes(void)
+{
+	return (Size) (Min(locks.count, most_locks()) + 2 * reads.count + noted_count + epochs.count) * CERTIFIER_KEY_BYTES;
+}
+
+/* The bits of a version only look so: they conflict with other nodes' alone. */
+bool
+certified_keys_have_whole_table(void)
+{
+	for (uint32 i = 0; i < encoded.count; i++)
+		if (encoded.keys[i].versioned == NULL &&
+			(encoded.keys[i].mode == CERTIFIER_TABLE_SHARE || encoded.keys[i].mode == CERTIFIER_TABLE_EXCLUSIVE))
+			return true;
+	return false;
+}
+
+const CertifiedKey *
+certified_keys_get(uint32 number)
+{
+	return number < encoded.count ? &encoded.keys[number] : NULL;
+}

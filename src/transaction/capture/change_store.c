@@ -1,0 +1,319 @@
+/*
+ * change_store.c
+ *	  The stream of the current transaction's changes, in memory or in a temporary file; see change_store.h.  Process: client backend.
+ *
+ * Must never give back other bytes than were put in: after a write that failed the file's own buffer may not know where it stands, and a savepoint can
+ * survive that; so nothing is read from such a file, nor written to it.
+ *
+ * Invariants
+ *	 1. The runs lie in the stream one behind the other, without gaps, and end where it ends.
+ *	 2. Without a file `data` is the whole stream; with one it holds the change that is being put in.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "commands/tablespace.h"
+#include "port/pg_bswap.h"
+#include "storage/buffile.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+
+#include "log/entries/piece.h"
+#include "transaction/capture/change_store.h"
+
+#define INITIAL_RUNS 64
+#define MOST_CHANGE_BYTES (MaxAllocSize - 4 * LOG_ENTRY_MAX_BYTES)	/* a reader needs room for the pieces that it begins and ends in */
+
+typedef struct ChangeStore
+{
+	StringInfoData data;
+	int			change_begin;	/* in data, of the change that is being put in */
+	ChangeRun  *runs;
+	uint32		run_count;
+	uint32		run_capacity;
+	uint32		change_count;
+	BufFile    *file;			/* NULL: none */
+	uint64		file_length;
+	bool		must_seek;		/* the file's own position is not at file_length */
+	bool		is_writing;		/* or a write failed */
+} ChangeStore;
+
+typedef struct ChangeReader
+{
+	const uint32 *order;
+	uint32		run;
+	uint64		offset;			/* in that run */
+} ChangeReader;
+
+static ChangeStore store;
+static ChangeReader reader;
+
+void
+change_store_begin(void)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
+
+	memset(&store, 0, sizeof(store));
+	initStringInfo(&store.data);
+	MemoryContextSwitchTo(old_context);
+}
+
+pg_attribute_hot void
+change_store_forget(void)
+{
+	memset(&store, 0, sizeof(store));	/* its memory goes with the transaction */
+}
+
+/* ---- the file ---- */
+
+static void
+check_file(void)
+{
+	if (store.is_writing)
+		ereport(ERROR,
+				(errcode(ERRCODE_IO_ERROR),
+				 errmsg("the temporary file of this transaction's changes is not whole"),
+				 errdetail("An earlier statement of the transaction failed while it wrote to the file."),
+				 errhint("Roll the transaction back and retry it.")));
+}
+
+static void
+seek(uint64 offset)
+{
+	if (BufFileSeek(store.file, 0, (off_t) offset, SEEK_SET) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not find offset " UINT64_FORMAT " in the temporary file of this transaction's changes", offset)));
+}
+
+static void
+write_data(void)
+{
+	check_file();
+	store.is_writing = true;
+	if (store.must_seek)
+		seek(store.file_length);
+	store.must_seek = false;
+	BufFileWrite(store.file, store.data.data, store.data.len);
+	store.is_writing = false;
+	store.file_length += store.data.len;
+	resetStringInfo(&store.data);
+}
+
+/* The file belongs to the transaction, not to the statement or savepoint that runs now. */
+void
+change_store_move_to_file(void)
+{
+	ResourceOwner old_owner = CurrentResourceOwner;
+	MemoryContext old_context;
+
+	if (store.file != NULL)
+		return;
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	PG_TRY();
+	{
+		PrepareTempTablespaces();
+		store.file = BufFileCreateTemp(false);
+	}
+	PG_FINALLY();
+	{
+		CurrentResourceOwner = old_owner;
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(old_context);
+	write_data();
+}
+
+bool
+change_store_is_in_file(void)
+{
+	return store.file != NULL;
+}
+
+pg_attribute_hot void
+change_store_close_file(void)
+{
+	if (store.file != NULL)
+		BufFileClose(store.file);
+	store.file = NULL;
+}
+
+/* ---- putting in ---- */
+
+StringInfo
+change_store_begin_change(void)
+{
+	if (store.file != NULL)
+		resetStringInfo(&store.data);	/* what a statement left that failed */
+	store.change_begin = store.data.len;
+	appendStringInfoSpaces(&store.data, sizeof(uint32));
+	return &store.data;
+}
+
+/* At the change that is being put in. */
+static ChangeRun *
+add_run(uint32 places_before)
+{
+	ChangeRun  *run;
+
+	if (store.runs == NULL)
+	{
+		store.run_capacity = INITIAL_RUNS;
+		store.runs = MemoryContextAlloc(TopTransactionContext, INITIAL_RUNS * sizeof(ChangeRun));
+	}
+	else if (store.run_count == store.run_capacity)
+	{
+		store.run_capacity *= 2;
+		store.runs = repalloc_huge(store.runs, (Size) store.run_capacity * sizeof(ChangeRun));
+	}
+	run = &store.runs[store.run_count++];
+	run->offset = store.file != NULL ? store.file_length : (uint64) store.change_begin;
+	run->length = 0;
+	run->places_before = places_before;
+	run->goes_before = CHANGE_RUN_STAYS;
+	run->is_closed = false;
+	return run;
+}
+
+void
+change_store_end_change(uint32 places_before, bool joins)
+{
+	uint32		length = store.data.len - store.change_begin - sizeof(uint32);
+	uint32		prefix = pg_hton32(length);
+	ChangeRun  *run = store.run_count > 0 ? &store.runs[store.run_count - 1] : NULL;
+
+	if (length > MOST_CHANGE_BYTES)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("a row is too large to be replicated"),
+				 errdetail("It has %u bytes in the form in which it travels, and may have %zu.", length, (Size) MOST_CHANGE_BYTES)));
+	memcpy(store.data.data + store.change_begin, &prefix, sizeof(prefix));
+	if (!joins || run == NULL || run->is_closed)
+	{
+		run = add_run(places_before);
+		run->is_closed = !joins;
+	}
+	run->length += sizeof(uint32) + length;
+	store.change_count++;
+	if (store.file != NULL)
+		write_data();
+}
+
+/* ---- savepoints ---- */
+
+ChangePlace
+change_store_place(void)
+{
+	ChangePlace place = {store.run_count, store.change_count, change_store_length()};
+
+	if (store.run_count > 0)
+		store.runs[store.run_count - 1].is_closed = true;
+	return place;
+}
+
+void
+change_store_go_back(const ChangePlace *place)
+{
+	store.run_count = place->run_count;
+	store.change_count = place->change_count;
+	if (store.file == NULL)
+		store.data.len = (int) place->length;
+	else
+	{
+		store.file_length = place->length;
+		store.must_seek = true; /* no file is touched in an abort */
+	}
+}
+
+/* ---- what there is ---- */
+
+pg_attribute_hot uint32
+change_store_run_count(void)
+{
+	return store.run_count;
+}
+
+ChangeRun *
+change_store_run(uint32 number)
+{
+	return &store.runs[number];
+}
+
+uint64
+change_store_length(void)
+{
+	return store.file != NULL ? store.file_length : (uint64) store.data.len;
+}
+
+/* ---- taking out ---- */
+
+uint32
+change_store_put_all(StringInfo payload, const uint32 *order)
+{
+	Assert(store.file == NULL);
+	for (uint32 i = 0; i < store.run_count; i++)
+	{
+		const ChangeRun *run = &store.runs[order != NULL ? order[i] : i];
+		const char *change = store.data.data + run->offset;
+		const char *end = change + run->length;
+
+		while (change < end)
+		{
+			uint32		length;
+
+			memcpy(&length, change, sizeof(length));
+			length = pg_ntoh32(length);
+			appendBinaryStringInfo(payload, change + sizeof(length), (int) length);
+			change += sizeof(length) + length;
+		}
+	}
+	return store.change_count;
+}
+
+void
+change_store_read_begin(const uint32 *order)
+{
+	memset(&reader, 0, sizeof(reader));
+	reader.order = order;
+}
+
+static void
+read_part(char *buffer, uint64 offset, Size size)
+{
+	if (store.file == NULL)
+	{
+		memcpy(buffer, store.data.data + offset, size);
+		return;
+	}
+	check_file();
+	store.must_seek = true;
+	seek(offset);
+	if (BufFileRead(store.file, buffer, size) != size)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not read the temporary file of this transaction's changes at offset " UINT64_FORMAT, offset)));
+}
+
+Size
+change_store_read(char *buffer, Size size)
+{
+	Size		done = 0;
+
+	while (done < size && reader.run < store.run_count)
+	{
+		const ChangeRun *run = &store.runs[reader.order != NULL ? reader.order[reader.run] : reader.run];
+		Size		part = (Size) Min((uint64) (size - done), run->length - reader.offset);
+
+		read_part(buffer + done, run->offset + reader.offset, part);
+		done += part;
+		reader.offset += part;
+		if (reader.offset == run->length)
+		{
+			reader.run++;
+			reader.offset = 0;
+		}
+	}
+	return done;
+}

@@ -1,0 +1,135 @@
+/*
+ * foreign_tables.c
+ *	  Refuses the statement by which a transaction would have written both replicated and foreign tables.  See the header.
+ *
+ * Must never let such a transaction come to its COMMIT: the hook of postgres_fdw is called before ours there.  What the statement has sent is rolled back by the
+ * error, on the foreign server too.
+ *
+ * A foreign partition is found when the statement has run, since only the rows tell which partitions are written.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "executor/executor.h"
+#include "nodes/parsenodes.h"
+#include "tcop/utility.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "base/util/hook_call.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/foreign_tables.h"
+
+#define NOT_WRITTEN 0
+
+static int	written_at_level = NOT_WRITTEN; /* nest level of the (sub)transaction that first wrote a foreign table */
+static char foreign_table[NAMEDATALEN];
+
+static void
+note_foreign(const char *name)
+{
+	if (written_at_level != NOT_WRITTEN)
+		return;
+	written_at_level = GetCurrentTransactionNestLevel();
+	strlcpy(foreign_table, name, sizeof(foreign_table));
+}
+
+static void
+refuse_both(void)
+{
+	if (written_at_level == NOT_WRITTEN || capture_is_empty())
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot write replicated tables and foreign table \"%s\" in one transaction", foreign_table),
+			 errdetail("The foreign server would commit before the quorum has agreed."),
+			 errhint("Write them in two transactions.")));
+}
+
+/* ---- statements ---- */
+
+static void
+note_relations(List *results)
+{
+	ListCell   *cell;
+
+	foreach(cell, results)
+	{
+		Relation	relation = lfirst_node(ResultRelInfo, cell)->ri_RelationDesc;
+
+		if (relation->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
+			note_foreign(RelationGetRelationName(relation));
+	}
+}
+
+void
+foreign_finish(QueryCall *call)
+{
+	const QueryDesc *query = call->query;
+
+	query_goes_on(call);
+	note_relations(query->estate->es_opened_result_relations);
+	note_relations(query->estate->es_tuple_routing_result_relations);
+	refuse_both();
+}
+
+static void
+note_named(const RangeVar *relation)
+{
+	Oid			relid = relation != NULL ? RangeVarGetRelid(relation, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_FOREIGN_TABLE)
+		note_foreign(relation->relname);
+}
+
+void
+foreign_utility(UtilityCall *call)
+{
+	Node	   *node = call->statement->utilityStmt;
+	bool		writes = (IsA(node, CopyStmt) && ((CopyStmt *) node)->is_from) || IsA(node, TruncateStmt);
+	ListCell   *cell;
+
+	if (IsA(node, CopyStmt) && writes)
+		note_named(((CopyStmt *) node)->relation);
+	else if (writes)
+		foreach(cell, ((TruncateStmt *) node)->relations)
+			note_named(lfirst_node(RangeVar, cell));
+	utility_goes_on(call);
+	if (writes)
+		refuse_both();
+}
+
+/* ---- transactions ---- */
+
+static void
+subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+{
+	if (written_at_level < GetCurrentTransactionNestLevel())
+		return;
+	if (event == SUBXACT_EVENT_COMMIT_SUB)
+		written_at_level = GetCurrentTransactionNestLevel() - 1;
+	else if (event == SUBXACT_EVENT_ABORT_SUB)
+		written_at_level = NOT_WRITTEN;
+}
+
+bool
+foreign_tables_are_written(void)
+{
+	return written_at_level != NOT_WRITTEN;
+}
+
+pg_attribute_hot void
+foreign_tables_forget(void)
+{
+	written_at_level = NOT_WRITTEN;
+}
+
+void
+foreign_tables_init(void)
+{
+	RegisterSubXactCallback(subtransaction_callback, NULL);
+}

@@ -1,0 +1,84 @@
+/*
+ * local_effects.c
+ *	  Notes what a transaction does beside its rows.  See the header.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "replication/origin.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+
+#include "base/util/hook_call.h"
+#include "transaction/capture/local_effects.h"
+
+/* pg_logical_emit_message(): its symbols have other names in each release. */
+#define EMIT_TEXT_MESSAGE 3577
+#define EMIT_BINARY_MESSAGE 3578
+
+static bool sends_messages = false;
+static bool changes_names = false;
+static int	sequence_calls = 0;
+
+bool
+local_effects_need_flushed_commit(void)
+{
+	return sends_messages || (replorigin_session_origin != InvalidRepOriginId && replorigin_session_origin != DoNotReplicateId);
+}
+
+pg_attribute_hot int
+local_effects_sequence_calls(void)
+{
+	return sequence_calls;
+}
+
+bool
+local_effects_change_names(void)
+{
+	return changes_names;
+}
+
+pg_attribute_hot void
+local_effects_forget(void)
+{
+	sends_messages = changes_names = false;
+	sequence_calls = 0;
+}
+
+/* Called each time that an expression with the function is made ready. */
+pg_attribute_hot void
+local_effects_note_function(Oid function)
+{
+	if (function >= FirstGenbkiObjectId)
+		sequence_calls |= SEQUENCE_CALL_UNKNOWN;
+	else
+		switch (function)
+		{
+			case F_SETVAL_REGCLASS_INT8:
+			case F_SETVAL_REGCLASS_INT8_BOOL:
+				sequence_calls |= SEQUENCE_CALL_SETVAL;
+				break;
+			case F_NEXTVAL:
+				sequence_calls |= SEQUENCE_CALL_NEXTVAL;
+				break;
+			case F_PG_SEQUENCE_LAST_VALUE:
+				sequence_calls |= SEQUENCE_CALL_INSPECT;
+				break;
+			case EMIT_TEXT_MESSAGE:
+			case EMIT_BINARY_MESSAGE:
+				sends_messages = true;
+				break;
+		}
+}
+
+void
+local_effects_note_change(Oid class_id, Oid object_id)
+{
+	if (class_id == RelationRelationId && get_rel_relkind(object_id) == RELKIND_SEQUENCE)
+		sequence_calls |= SEQUENCE_CALL_ALTER;
+	if (class_id == NamespaceRelationId || class_id == AuthIdRelationId)
+		changes_names = true;
+}

@@ -1,0 +1,69 @@
+/*
+ * lock_guard.c
+ *	  quorum.require_lock(): what the current transaction rests on; see the header.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+#include "utils/memutils.h"
+
+#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/lock_guard.h"
+
+typedef struct LockGuard
+{
+	uint64		hash;
+	char	   *name;
+	int64		token;
+} LockGuard;
+
+static List *guards = NIL;		/* in TopTransactionContext */
+
+void
+lock_guard_add(const char *name, int64 token, uint64 hash, uint64 base, uint64 table_id, Oid relid, Oid index)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
+	LockGuard  *guard = palloc(sizeof(LockGuard));
+
+	guard->hash = hash;
+	guard->name = pstrdup(name);
+	guard->token = token;
+	guards = lappend(guards, guard);
+	MemoryContextSwitchTo(old_context);
+	certified_keys_add_unlocked(hash, CERTIFIER_KEY_SHARE, base, table_id, relid, index);
+}
+
+pg_attribute_hot bool
+lock_guard_exists(void)
+{
+	return guards != NIL;
+}
+
+void
+lock_guard_report(uint64 hash)
+{
+	ListCell   *cell;
+
+	foreach(cell, guards)
+	{
+		const LockGuard *guard = lfirst(cell);
+
+		if (guard->hash == hash)
+			report_stale_lock(guard->name, guard->token);
+	}
+}
+
+pg_attribute_hot void
+lock_guard_forget(void)
+{
+	guards = NIL;
+}
+
+void
+report_stale_lock(const char *name, int64 token)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_STALE_TOKEN),
+			 errmsg("lock \"%s\" is no longer held with token %lld", name, (long long) token),
+			 errhint("Somebody else has it by now, or it was given back. Stop what depends on it; do not just try again.")));
+}

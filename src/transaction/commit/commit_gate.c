@@ -1,0 +1,833 @@
+/*
+ * commit_gate.c
+ *	  The gate before COMMIT: queues the write set, waits for the quorum's verdict and until it may commit.  Process: client backend.
+ *
+ * Runs as a PRE_COMMIT callback: after deferred triggers, but not last (invariant 4).  Never commits anything that the quorum did not
+ * choose, and never reports "not committed" (class 40, 25006) for something that may have left this instance.
+ *
+ * Invariants
+ *	 1. Whatever can still fail is checked before proposing: the serializable check here, NOTIFY's queue space.
+ *	 2. Interrupts are held from queueing to the end of the commit; cancel and terminate are polled for while waiting.
+ *	 3. Once PROPOSED the only ways out are the grant, a rejection from the log, and giving up with 08007.
+ *	 4. An error while the slot is held, whoever raises it, gives it up: the apply worker performs the entry.  Such an error says
+ *		08007, never what class it had: the client must not take it for "not committed".
+ *
+ * Locks: none held while waiting but those of the transaction.
+ */
+#include "postgres.h"
+
+#include <sched.h>
+
+#include "access/xact.h"
+#include "libpq/pqcomm.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "replication/syncrep.h"
+#include "storage/predicate.h"
+#include "storage/proc.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/wait_event.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/commit_token.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/node/wal_writer.h"
+#include "base/node/workers.h"
+#include "base/util/client_connection.h"
+#include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/wait_events.h"
+#include "base/util/wal_flush.h"
+#include "ipc/doomed.h"
+#include "ipc/given_up.h"
+#include "ipc/office.h"
+#include "ipc/polling.h"
+#include "ipc/position.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/quick_latch.h"
+#include "ipc/service_changes.h"
+#include "ipc/turn.h"
+#include "ipc/waiting_line.h"
+#include "log/entries/token_rows.h"
+#include "log/entries/writeset.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/change_store.h"
+#include "transaction/capture/foreign_tables.h"
+#include "transaction/capture/local_effects.h"
+#include "transaction/capture/lock_guard.h"
+#include "transaction/capture/notifications.h"
+#include "transaction/capture/sequence_commit.h"
+#include "transaction/capture/serializable.h"
+#include "transaction/capture/written_tables.h"
+#include "transaction/commit/conflict_report.h"
+#include "transaction/commit/pieces.h"
+#include "transaction/commit/write_set.h"
+#include "transaction/reads/replan.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define CLIENT_CHECK_INTERVAL_MS 1000
+#define SERVER_CHECK_INTERVAL_MS 100	/* a dead postmaster is noticed as late as that */
+#define RANDOM_NUMBERS_AT_ONCE 256
+#define RELEASED_ENTRY_MAX_BYTES ((Size) 65 * 1024 * 1024)	/* before log format 3 a transaction of up to 64 MB is one entry */
+
+#define NO_SLOT (-1)
+
+typedef struct GateState
+{
+	int			slot;			/* NO_SLOT outside the gate */
+	uint64		sequence;
+	uint64		after_index;	/* chosen before it was queued, so not its own */
+	uint64		nonce;			/* of a write set without a token */
+	bool		granted;
+	bool		interrupts_held;
+	bool		was_sole_voter; /* when it was queued */
+	bool		override_sync;
+	int			saved_synchronous_commit;
+	int64		queued_at;		/* monotonic_us(), as the next ones */
+	int64		began_at;		/* before it waited for a place in the queue */
+	int64		chosen_at;		/* 0: not yet, as far as is known here */
+	int64		granted_at;
+	uint64		log_index;		/* once granted */
+	int64		waits_since;	/* what quorum.commit_timeout counts from */
+	uint64		seen_progress;	/* of this node with the log, when that was last looked at */
+	ErrorContextCallback error_context;	/* on the stack while the slot is held */
+} GateState;
+
+static GateState gate = {.slot = NO_SLOT};
+
+/* ---- outcomes ---- */
+
+/*
+ * The incarnation is the one that proposed it, whatever the worker's is by now.  The node's number never changes.
+ */
+static const char *
+token_text(void)
+{
+	ProposalOutcome outcome;
+	ProposalToken token;
+
+	if (quorum_token[0] != '\0')
+		return pstrdup(quorum_token);
+	proposal_poll(gate.slot, &outcome);
+	token.origin = QuorumShmem->identity.node_id;
+	token.incarnation = outcome.incarnation;
+	token.sequence = gate.sequence;
+	token.nonce = gate.nonce;
+	token.after_index = gate.after_index;
+	return commit_token_text(&token);
+}
+
+/* A token of our own tells itself behind which index its entry is to be looked for. */
+static uint64
+token_after_index(void)
+{
+	return quorum_token[0] == '\0' ? 0 : token_promise_after_index();
+}
+
+static void
+put_unknown_outcome(const char *token, uint64 after_index)
+{
+	char	   *behind = after_index != 0 ? psprintf(", " UINT64_FORMAT, after_index) : "";
+
+	errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
+	errdetail("It was proposed to the quorum and may still be committed. Transaction token: %s.", token);
+	errhint("SELECT * FROM quorum.outcome(%s%s) on any node tells, within an hour at least, and makes it final.", quote_literal_cstr(token), behind);
+}
+
+/*
+ * Called for each message that is made while the slot is held.  Its level cannot be asked for; a log message with the code of an error is
+ * taken for one, which does no harm.
+ */
+static void
+error_context(void *argument)
+{
+	int			category = ERRCODE_TO_CATEGORY(geterrcode());
+
+	if (gate.slot == NO_SLOT || category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING)
+		return;
+	proposal_doubt(gate.slot);	/* the transaction is about to give up its locks */
+	put_unknown_outcome(token_text(), token_after_index());
+}
+
+/* Before an error: it resets the count of held interrupts, and whoever catches it the stack of error contexts. */
+static void
+forget_slot(void)
+{
+	gate.slot = NO_SLOT;
+	gate.granted = false;
+	gate.interrupts_held = false;
+}
+
+/* Gives the slot up.  Afterwards the outcome is the log's alone. */
+static void
+abandon(void)
+{
+	writer_give_up();
+	serializable_note_abandoned();
+	proposal_abandon(gate.slot);
+	forget_slot();
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_abandoned, 1);
+}
+
+static void
+report_unknown_outcome(int level, const char *why)
+{
+	const char *token = token_text();
+	uint64		after_index = token_after_index();
+
+	abandon();
+	ereport(level,
+			(errmsg("the outcome of the transaction is not known: %s", why), put_unknown_outcome(token, after_index)));
+}
+
+static void
+report_rejected(const ProposalOutcome *outcome)
+{
+	if (outcome->log_index != 0 && outcome->verdict.reason == CERTIFIER_APPLY)
+		report_unknown_outcome(ERROR, "the log has it by another index");
+	proposal_release(gate.slot);
+	forget_slot();
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_rejected, 1);
+	conflict_report(outcome->log_index, &outcome->verdict);
+}
+
+/* The regular way out. */
+static void
+leave(void)
+{
+	bool		held = gate.interrupts_held;
+
+	forget_slot();
+	error_context_stack = gate.error_context.previous;
+	if (held)
+		RESUME_INTERRUPTS();
+}
+
+/* Cancel and terminate while nothing has left this instance are plain ones: the caller's CHECK_FOR_INTERRUPTS raises them. */
+static void
+check_interrupts(void)
+{
+	if (!ProcDiePending && !QueryCancelPending)
+		return;
+	if (proposal_withdraw(gate.slot))
+	{
+		leave();
+		CHECK_FOR_INTERRUPTS();
+		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
+	}
+	if (ProcDiePending)
+		report_unknown_outcome(FATAL, "the session was terminated while it waited for the quorum");
+	report_unknown_outcome(ERROR, "the statement was cancelled while it waited for the quorum");
+}
+
+static void
+check_client(int64 *last_check)
+{
+	if (ms_since(*last_check) < CLIENT_CHECK_INTERVAL_MS)
+		return;
+	*last_check = monotonic_us();
+	if (client_is_connected())
+		return;
+	if (proposal_withdraw(gate.slot))
+	{
+		forget_slot();
+		ereport(FATAL,
+				(errcode(ERRCODE_CONNECTION_FAILURE),
+				 errmsg("client disconnected before its transaction was proposed")));
+	}
+	report_unknown_outcome(FATAL, "the client disconnected while its transaction waited for the quorum");
+}
+
+/*
+ * Once it is chosen the outcome is known, and the transaction waits for its turn alone: behind a large one of another node that may take long.  Then only the
+ * time counts in which this node gets nowhere.
+ */
+static void
+note_progress(const ProposalOutcome *outcome)
+{
+	uint64		progress = turn_applied_index() + pg_atomic_read_u64(&QuorumShmem->apply_steps);
+
+	if (outcome->state != PROPOSAL_CHOSEN || progress == gate.seen_progress)
+		return;
+	gate.seen_progress = progress;
+	gate.waits_since = monotonic_us();
+}
+
+static void
+check_timeout(void)
+{
+	if (quorum_commit_timeout_ms == 0 || ms_since(gate.waits_since) < quorum_commit_timeout_ms)
+		return;
+	if (proposal_withdraw(gate.slot))
+	{
+		forget_slot();
+		gate_report_no_writes();
+	}
+	report_unknown_outcome(ERROR, "quorum.commit_timeout has passed");
+}
+
+/* ---- waiting ---- */
+
+static long
+wait_timeout_ms(void)
+{
+	long		left_ms;
+
+	if (quorum_commit_timeout_ms == 0)
+		return CLIENT_CHECK_INTERVAL_MS;
+	left_ms = quorum_commit_timeout_ms - ms_since(gate.waits_since);
+	return Max(1, Min(left_ms + 1, CLIENT_CHECK_INTERVAL_MS));
+}
+
+/*
+ * The predecessor in the log was woken just before, so it often runs right now, or is next on this CPU: letting it go first is cheaper than
+ * to sleep and be woken again.
+ */
+static bool
+write_set_is_settled(void)
+{
+	ProposalOutcome outcome;
+
+	for (int yields = 0; !proposal_take_turn(gate.slot); yields++)
+	{
+		proposal_poll(gate.slot, &outcome);
+		if (outcome.state != PROPOSAL_CHOSEN || yields == MAX_YIELDS)
+			return false;
+		sched_yield();
+	}
+	return true;
+}
+
+/* A detached proposal is settled once this node has applied it; a configuration once it is chosen. */
+static bool
+detached_is_settled(void)
+{
+	ProposalOutcome outcome;
+
+	proposal_poll(gate.slot, &outcome);
+	return outcome.state == PROPOSAL_CHOSEN && turn_applied_index() >= outcome.log_index;
+}
+
+/* Returns once `is_settled`; raises every other end. */
+static void
+wait_for_verdict(bool (*is_settled) (void), long longest_wait_ms)
+{
+	int64		last_client_check = gate.queued_at;
+
+	for (;;)
+	{
+		ProposalOutcome outcome;
+		long		timeout_ms = Min(wait_timeout_ms(), longest_wait_ms);
+		uint32		wait_event;
+
+		ResetLatch(MyLatch);
+		if (is_settled())
+			return;
+		proposal_poll(gate.slot, &outcome);
+		if (outcome.state == PROPOSAL_CHOSEN && gate.chosen_at == 0)
+			gate.chosen_at = monotonic_us();
+		if (outcome.state == PROPOSAL_REJECTED)
+			report_rejected(&outcome);
+		if (outcome.state == PROPOSAL_REFUSED)
+		{
+			proposal_release(gate.slot);
+			forget_slot();
+			pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_refused, 1);
+			gate_report_no_writes();
+		}
+		if (outcome.lost)
+			report_unknown_outcome(ERROR, "the consensus worker was restarted, or leads no more");
+		if (outcome.must_yield)
+			report_unknown_outcome(ERROR, "it held a lock that an earlier entry of the log needs");
+		check_interrupts();
+		check_client(&last_client_check);
+		note_progress(&outcome);
+		check_timeout();
+		wait_event = quorum_wait(outcome.state == PROPOSAL_CHOSEN ? WAIT_TURN : WAIT_QUORUM);
+		polling_wait_for_latch(wait_event);
+		quick_latch_wait(Min(timeout_ms, SERVER_CHECK_INTERVAL_MS), wait_event);
+	}
+}
+
+/* Never 0.  Drawn in advance, as each call of the system's generator costs more than the number. */
+static uint64
+random_number(void)
+{
+	static uint64 drawn[RANDOM_NUMBERS_AT_ONCE];
+	static int	left = 0;
+	uint64		number = 0;
+
+	while (number == 0)
+	{
+		if (left == 0 && !pg_strong_random(drawn, sizeof(drawn)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INTERNAL_ERROR),
+					 errmsg("could not draw a random number for the transaction")));
+		left = left == 0 ? RANDOM_NUMBERS_AT_ONCE : left;
+		number = drawn[--left];
+	}
+	return number;
+}
+
+/* A write set whose client chose no token gets a random one. */
+static void
+put_nonce(ProposalKind kind, char *payload, Size length)
+{
+	WriteSetHeader header;
+
+	gate.nonce = 0;
+	if (kind == PROPOSAL_MEMBER_CHANGE || !writeset_peek_header(payload, length, &header) || header.token != 0)
+		return;
+	gate.nonce = random_number();
+	writeset_set_nonce(payload, gate.nonce);
+}
+
+/* What is larger travels in pieces; what can't, locks thousands of tables, as only their names are in the entry itself. */
+static void
+check_entry_size(Size length)
+{
+	Size		limit = log_format_in_force() >= LOG_FORMAT_PIECES ? LOG_ENTRY_MAX_BYTES : RELEASED_ENTRY_MAX_BYTES;
+
+	if (length > limit)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("transaction is too large to be replicated"),
+				 errdetail("Beside the changes of rows its write set has %zu kB, and may have %zu kB.", length / 1024, limit / 1024),
+				 errhint("Split it into transactions that use fewer tables.")));
+}
+
+static bool
+has_one_voter(void)
+{
+	return *(volatile int *) &QuorumShmem->status.voter_count <= 1;
+}
+
+/*
+ * May the entry be on one machine only?  Then the quorum replaces neither the local WAL nor a synchronous
+ * standby.  Voters can be added or removed while it waits, so both ends of the wait count.
+ */
+static bool
+may_have_one_copy(void)
+{
+	return gate.was_sole_voter || has_one_voter();
+}
+
+static void
+enter(ProposalKind kind, char *payload, Size length)
+{
+	check_entry_size(length);
+	put_nonce(kind, payload, length);
+	gate.was_sole_voter = has_one_voter();
+	gate.after_index = turn_chosen_index();
+	gate.began_at = monotonic_us();
+	gate.chosen_at = 0;
+	gate.slot = proposal_submit(kind, payload, length, &gate.sequence);
+	if (gate.slot == NO_SLOT && proposal_own_doom(NULL))
+		conflict_report_in_the_way();
+	if (gate.slot == NO_SLOT)
+		gate_report_no_writes();
+	gate.queued_at = gate.waits_since = monotonic_us();
+	gate.seen_progress = 0;
+	gate.granted = false;
+	gate.interrupts_held = true;
+	HOLD_INTERRUPTS();
+	gate.error_context.callback = error_context;
+	gate.error_context.previous = error_context_stack;
+	error_context_stack = &gate.error_context;
+}
+
+/* ---- the transaction's own gate ---- */
+
+/* All that may fail later in CommitTransaction and can be tried now. */
+static void
+check_before_proposing(void)
+{
+	uint64		base;
+
+	PreCommit_CheckForSerializationFailure();
+	notifications_check_room();
+	gate_check_may_write();
+	token_promise_check();
+	if (writer_enter_gate(&base))
+	{
+		certified_keys_add_epoch(OFFICE_KEY, CERTIFIER_TABLE_READ, base);
+		serializable_choose_keys(base);
+	}
+}
+
+/* Also if the session does without: a subscription's worker does, and relies on it that rows and progress are lost together. */
+static void
+flush_local_commit(void)
+{
+	if (synchronous_commit != SYNCHRONOUS_COMMIT_OFF)
+		return;
+	gate.saved_synchronous_commit = synchronous_commit;
+	gate.override_sync = true;
+	synchronous_commit = SYNCHRONOUS_COMMIT_LOCAL_FLUSH;
+}
+
+/* Durability is the quorum's journal: the local WAL need not be flushed, unless local tables depend on it. */
+static void
+relax_local_commit(void)
+{
+	if (local_effects_need_flushed_commit())
+	{
+		flush_local_commit();
+		return;
+	}
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF || capture_wrote_local_tables() || may_have_one_copy())
+		return;
+	gate.saved_synchronous_commit = synchronous_commit;
+	gate.override_sync = true;
+	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
+}
+
+/* What is too much for one entry goes ahead in pieces; returns whether it did. */
+static bool
+send_ahead(WriteSetHeader *pieces)
+{
+	bool		in_pieces = write_set_needs_pieces();
+
+	if (in_pieces)
+	{
+		gate_check_may_write();
+		pieces_send(pieces);
+	}
+	change_store_close_file();
+	return in_pieces;
+}
+
+static void
+note_waits(uint64 log_index)
+{
+	QuorumCounters *counters = &QuorumShmem->counters;
+
+	gate.log_index = log_index;
+	gate.granted_at = monotonic_us();
+	if (gate.chosen_at == 0)	/* its turn had come by then */
+		gate.chosen_at = gate.granted_at;
+	pg_atomic_fetch_add_u64(&counters->commit_wait_us, gate.granted_at - gate.queued_at);
+	pg_atomic_fetch_add_u64(&counters->turn_wait_us, gate.granted_at - gate.chosen_at);
+	pg_atomic_fetch_add_u64(&counters->queue_wait_us, gate.queued_at - gate.began_at);
+}
+
+/* quorum.log_min_commit_duration.  After the commit, when nobody waits for this process any more. */
+static void
+log_slow_commit(void)
+{
+	int64		took_us = monotonic_us() - gate.began_at;
+
+	if (quorum_log_min_commit_duration_ms < 0 || took_us < quorum_log_min_commit_duration_ms * INT64CONST(1000))
+		return;
+	ereport(LOG,
+			(errmsg("COMMIT took %.3f ms: %.3f ms for a place in the queue, %.3f ms for the quorum, %.3f ms for its turn",
+					took_us / 1000.0, (gate.queued_at - gate.began_at) / 1000.0, (gate.chosen_at - gate.queued_at) / 1000.0,
+					(gate.granted_at - gate.chosen_at) / 1000.0),
+			 errdetail("Log index %llu.", (unsigned long long) gate.log_index)));
+}
+
+static void
+pre_commit(void)
+{
+	StringInfoData payload;
+	ProposalOutcome outcome;
+	WriteSetHeader pieces;
+	bool		in_pieces;
+
+	if (am_apply_worker)
+		return;
+	serializable_check_reads();
+	notifications_capture();
+	sequence_commit_prepare();
+	if (capture_is_empty() && !lock_guard_exists())
+	{
+		change_store_close_file();	/* all of it was rolled back */
+		return;
+	}
+	in_pieces = send_ahead(&pieces);
+	check_before_proposing();
+	initStringInfo(&payload);
+	write_set_encode(&payload, in_pieces ? &pieces : NULL);
+	write_set_vouch_for_locks(payload.data);
+	stop_transaction_timeout();	/* as the server does before it waits for standbys */
+	CHECK_FOR_INTERRUPTS();		/* it may have run out just before: nothing has left this node yet */
+	enter(PROPOSAL_WRITE_SET, payload.data, payload.len);
+	pfree(payload.data);
+	if (certified_keys_have_whole_table())
+		given_up_note_whole_table(gate.slot);
+	wait_for_verdict(write_set_is_settled, CLIENT_CHECK_INTERVAL_MS);
+	gate.granted = true;
+	proposal_poll(gate.slot, &outcome);
+	note_waits(outcome.log_index);
+	position_note_own(outcome.log_index);
+	relax_local_commit();
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
+		wal_writer_let_sleep();
+	if (quorum_token[0] != '\0')
+		token_rows_add_own(commit_token_hash(quorum_token), outcome.log_index);
+}
+
+static void
+restore_synchronous_commit(void)
+{
+	if (gate.override_sync)
+		synchronous_commit = gate.saved_synchronous_commit;
+	gate.override_sync = false;
+}
+
+static void
+at_commit(void)
+{
+	restore_synchronous_commit();
+	replan_at_transaction_end();
+	sequence_commit_done();
+	if (gate.granted)
+	{
+		position_at_commit();
+		proposal_finish(gate.slot);
+		wal_writer_commit_done();
+		pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_committed, 1);
+		leave();
+		log_slow_commit();
+		service_changes_committed(position_last_committed());
+	}
+	pieces_committed();
+	service_changes_forget();
+	lock_guard_forget();
+	capture_reset();
+	writer_leave_gate();
+	notifications_forget();
+	local_effects_forget();
+	foreign_tables_forget();
+}
+
+/* The error has reset the count of held interrupts already, so none is resumed here. */
+static void
+at_abort(void)
+{
+	restore_synchronous_commit();
+	replan_at_transaction_end();
+	sequence_commit_abort();
+	if (gate.slot != NO_SLOT && !proposal_withdraw(gate.slot))
+		abandon();
+	forget_slot();
+	waiting_line_leave();		/* a session that was terminated while it waited for a slot */
+	pieces_give_up();
+	position_at_abort();
+	service_changes_forget();
+	lock_guard_forget();
+	capture_reset();
+	writer_leave_gate();
+	notifications_forget();
+	local_effects_forget();
+	foreign_tables_forget();
+}
+
+/* A prepared transaction cannot be aborted, so none may hold what the apply worker could have to wait for: locks of rows, or of tables. */
+static void
+pre_prepare(void)
+{
+	if (!capture_is_empty())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that has written replicated tables"),
+				 errhint("Use COMMIT: it already is agreed on by a quorum.")));
+	if (lock_guard_exists())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that has called quorum.require_lock()"),
+				 errdetail("Whether the lock is still held is decided at COMMIT.")));
+	change_store_close_file();
+	sequence_commit_check_two_phase();
+	if (!am_apply_worker && replicated_table_is_locked_here())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that has used replicated tables"),
+				 errdetail("Its locks would stand in the way of what a quorum agrees on."),
+				 errhint("Use COMMIT, or read replicated tables in a transaction of their own.")));
+}
+
+pg_attribute_hot static void
+transaction_callback(XactEvent event, void *argument)
+{
+	switch (event)
+	{
+		case XACT_EVENT_PRE_COMMIT:
+			pre_commit();
+			break;
+		case XACT_EVENT_PRE_PREPARE:
+			pre_prepare();
+			break;
+		case XACT_EVENT_COMMIT:
+			if (!am_apply_worker)
+				at_commit();
+			break;
+		case XACT_EVENT_PREPARE:
+			if (!am_apply_worker)
+				capture_reset();	/* savepoints that were rolled back may have left something */
+			local_effects_forget();
+			break;
+		case XACT_EVENT_ABORT:
+			if (!am_apply_worker)
+				at_abort();
+			break;
+		default:
+			break;
+	}
+}
+
+void
+commit_gate_init(void)
+{
+	RegisterXactCallback(transaction_callback, NULL);
+}
+
+/* ---- entries that do not ride on the local transaction ---- */
+
+static ProposalOutcome
+submit_and_wait(ProposalKind kind, char *payload, Size length, bool (*is_settled) (void))
+{
+	ProposalOutcome outcome;
+
+	if (pg_atomic_read_u32(&QuorumShmem->may_write) == 0)
+		gate_report_no_writes();
+	enter(kind, payload, length);
+	wait_for_verdict(is_settled, CLIENT_CHECK_INTERVAL_MS);
+	proposal_poll(gate.slot, &outcome);
+	proposal_release(gate.slot);
+	leave();
+	return outcome;
+}
+
+/* The apply worker has committed the entry asynchronously, so the caller's synchronous_commit is honored here. */
+static void
+wait_as_for_a_commit(void)
+{
+	XLogRecPtr	end_of_wal;
+
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
+		return;
+	end_of_wal = wal_flush_all();
+	HOLD_INTERRUPTS();
+	SyncRepWaitForLSN(end_of_wal, false);
+	RESUME_INTERRUPTS();
+}
+
+static ProposalOutcome
+propose_and_wait(ProposalKind kind, char *payload, Size length, bool (*is_settled) (void))
+{
+	ProposalOutcome outcome;
+
+	gate_check_may_write();
+	outcome = submit_and_wait(kind, payload, length, is_settled);
+	if (kind != PROPOSAL_MEMBER_CHANGE && may_have_one_copy())
+		wait_as_for_a_commit();
+	return outcome;
+}
+
+uint64
+gate_propose_detached(char *payload, Size length)
+{
+	return propose_and_wait(PROPOSAL_DETACHED, payload, length, detached_is_settled).log_index;
+}
+
+static bool
+check_is_settled(void)
+{
+	ProposalOutcome outcome;
+
+	proposal_poll(gate.slot, &outcome);
+	return outcome.state == PROPOSAL_CHOSEN;
+}
+
+uint64
+gate_propose_check(char *payload, Size length)
+{
+	return submit_and_wait(PROPOSAL_DETACHED, payload, length, check_is_settled).log_index;
+}
+
+/*
+ * A rejection by the log is an answer too.  But not that this transaction stands in the way, for then the entry was never proposed; nor that the log has the
+ * entry by another index, for what was found there is not known here.
+ */
+static bool
+verdict_is_settled(void)
+{
+	ProposalOutcome outcome;
+
+	proposal_poll(gate.slot, &outcome);
+	return (outcome.state == PROPOSAL_REJECTED && outcome.verdict.reason != CERTIFIER_APPLY) || detached_is_settled();
+}
+
+uint64
+gate_propose_at_once(char *payload, Size length, CertifierVerdict *verdict)
+{
+	ProposalOutcome outcome = propose_and_wait(PROPOSAL_AT_ONCE, payload, length, verdict_is_settled);
+
+	*verdict = outcome.verdict;
+	return outcome.log_index;
+}
+
+static void
+encode_fence(StringInfo payload, uint64 token, bool is_chosen)
+{
+	uint32		change_count = 0;
+
+	initStringInfo(payload);
+	writeset_begin(payload);
+	if (is_chosen)
+		change_count += token_rows_put_owner(payload);
+	writeset_finish(payload, 0, WRITESET_FENCE, token, 0, change_count);
+}
+
+uint64
+gate_propose_fence(uint64 token, bool is_chosen, CertifierVerdict *verdict)
+{
+	StringInfoData payload;
+	ProposalOutcome outcome;
+
+	encode_fence(&payload, token, is_chosen);
+	outcome = propose_and_wait(PROPOSAL_DETACHED, payload.data, payload.len, verdict_is_settled);
+	*verdict = outcome.verdict;
+	return outcome.log_index;
+}
+
+/* Not waited for until it is applied: the caller's transaction may stand in the way of that. */
+void
+gate_put_fence_of_nothing(void)
+{
+	StringInfoData payload;
+	uint64		token;
+
+	if (!pg_strong_random(&token, sizeof(token)))
+		ereport(ERROR,
+				(errcode(ERRCODE_INTERNAL_ERROR),
+				 errmsg("could not draw a random number for the transaction")));
+	encode_fence(&payload, Max(token, 1), false);
+	(void) submit_and_wait(PROPOSAL_DETACHED, payload.data, payload.len, check_is_settled);
+	pfree(payload.data);
+}
+
+/* That the worker finds it impossible is an answer too. */
+static bool
+change_is_settled(void)
+{
+	ProposalOutcome outcome;
+
+	proposal_poll(gate.slot, &outcome);
+	return (outcome.state == PROPOSAL_REJECTED && !proposal_own_doom(NULL)) || detached_is_settled();
+}
+
+uint64
+gate_propose_member_change(const MemberChange *change)
+{
+	MemberChange payload = *change;
+	ProposalOutcome outcome = propose_and_wait(PROPOSAL_MEMBER_CHANGE, (char *) &payload, sizeof(payload), change_is_settled);
+
+	return outcome.state == PROPOSAL_REJECTED ? 0 : outcome.log_index;
+}

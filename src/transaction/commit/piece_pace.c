@@ -1,0 +1,103 @@
+/*
+ * piece_pace.c
+ *	  How far the sender of pieces may be ahead of those who perform them; see piece_pace.h.
+ *
+ * Locks: none of its own.
+ */
+#include "postgres.h"
+
+#include "base/util/monotonic_clock.h"
+#include "ipc/bulk_flow.h"
+#include "log/entries/piece.h"
+#include "transaction/commit/piece_pace.h"
+
+#define LEAST_AHEAD 2
+#define MOST_AHEAD 64
+#define QUICK_US INT64CONST(250000)
+#define SLOW_US INT64CONST(500000)
+
+typedef struct SentPiece
+{
+	uint64		log_index;		/* 0: not chosen yet */
+	int64		chosen_us;
+} SentPiece;
+
+typedef struct Pace
+{
+	uint32		performed;		/* all pieces below this number are */
+	uint32		ahead;			/* so many more may be on their way */
+	int64		shrunk_us;		/* when that was made less: what was chosen before says nothing new */
+	SentPiece	pieces[MOST_AHEAD]; /* by number, a ring */
+} Pace;
+
+static Pace pace;
+
+static SentPiece *
+sent_piece(uint32 number)
+{
+	return &pace.pieces[number % MOST_AHEAD];
+}
+
+void
+piece_pace_begin(void)
+{
+	memset(&pace, 0, sizeof(pace));
+	pace.ahead = PIECES_SIDE_BY_SIDE;
+}
+
+void
+piece_pace_note_chosen(uint32 number, uint64 log_index)
+{
+	sent_piece(number)->log_index = log_index;
+	sent_piece(number)->chosen_us = monotonic_us();
+}
+
+static void
+adapt(const SentPiece *piece, int64 now_us)
+{
+	int64		took_us = now_us - piece->chosen_us;
+
+	if (took_us < QUICK_US)
+		pace.ahead = Min(pace.ahead + 1, MOST_AHEAD);
+	else if (took_us > SLOW_US && piece->chosen_us > pace.shrunk_us)
+	{
+		pace.ahead = Max(pace.ahead / 2, LEAST_AHEAD);
+		pace.shrunk_us = now_us;
+	}
+}
+
+static void
+note_performed(uint32 sent, uint64 performed_index)
+{
+	int64		now_us = monotonic_us();
+
+	for (; pace.performed < sent; pace.performed++)
+	{
+		const SentPiece *piece = sent_piece(pace.performed);
+
+		if (piece->log_index == 0 || piece->log_index > performed_index)
+			return;
+		adapt(piece, now_us);
+	}
+}
+
+bool
+piece_pace_allows(uint32 number)
+{
+	for (int look = 0; look < 2; look++)
+	{
+		/* Who has to wait looks once more, from when on the latch is set. */
+		uint64		performed_index = bulk_flow_performed_index(look > 0);
+
+		if (performed_index == BULK_FLOW_NOBODY_PERFORMS)
+			pace.performed = number;
+		else
+			note_performed(number, performed_index);
+		if (number - pace.performed < pace.ahead)
+		{
+			sent_piece(number)->log_index = 0;
+			return true;
+		}
+	}
+	return false;
+}

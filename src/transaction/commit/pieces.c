@@ -1,0 +1,278 @@
+/*
+ * pieces.c
+ *	  The sender of pieces; see pieces.h and log/entries/piece.h.  Process: client backend, before its gate.
+ *
+ * A few pieces are under way at a time (ipc/bulk_flow.h), each in a place of a small ring.  A place is free again when its piece is chosen: then its index is
+ * known, which the next piece in that place names.
+ *
+ * Must never send a piece again whose fate is not known: the log would have it twice.
+ *
+ * Locks: none held while waiting but those of the transaction.  Interrupts are not held, so the lock watcher can abort it.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "base/node/config.h"
+#include "base/util/client_connection.h"
+#include "base/util/wait_events.h"
+#include "ipc/bulk_flow.h"
+#include "ipc/doomed.h"
+#include "ipc/proposal_queue.h"
+#include "transaction/capture/capture.h"
+#include "transaction/commit/conflict_report.h"
+#include "transaction/commit/piece_pace.h"
+#include "transaction/commit/pieces.h"
+#include "transaction/commit/write_set.h"
+#include "transaction/sessions/may_write.h"
+
+#define CLIENT_CHECK_INTERVAL_MS 1000
+#define NO_SLOT (-1)
+
+typedef struct PlaceInRing
+{
+	int			slot;			/* NO_SLOT: free */
+	uint32		number;			/* of the piece */
+	TimestampTz sent_at;
+	uint64		log_index;		/* of the last piece that was chosen from here; 0: none */
+} PlaceInRing;
+
+typedef struct Sender
+{
+	uint64		group;			/* 0: nothing was sent */
+	uint32		piece_count;
+	int			under_way;
+	uint64		incarnation;	/* of this node's start that takes them; 0: not known yet */
+	PlaceInRing ring[PIECES_SIDE_BY_SIDE];
+	StringInfoData payload;
+	TimestampTz client_checked_at;
+} Sender;
+
+static Sender sender;
+
+static void
+begin_group(void)
+{
+	memset(&sender, 0, sizeof(sender));
+	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+		sender.ring[i].slot = NO_SLOT;
+	while (sender.group == 0)
+		if (!pg_strong_random(&sender.group, sizeof(sender.group)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INTERNAL_ERROR),
+					 errmsg("could not draw a random number for the transaction")));
+	initStringInfo(&sender.payload);
+	sender.client_checked_at = GetCurrentTimestamp();
+}
+
+/* ---- what becomes of those under way ---- */
+
+static void
+free_place(PlaceInRing *place, int64 took_us)
+{
+	place->slot = NO_SLOT;
+	sender.under_way--;
+	bulk_flow_give_back(took_us);
+}
+
+pg_noreturn static void
+report_rejected(const ProposalOutcome *outcome)
+{
+	if (outcome->verdict.reason != CERTIFIER_NO_PIECES)
+		conflict_report(outcome->log_index, &outcome->verdict);
+	ereport(ERROR,
+			(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+			 errmsg("too many large transactions are being committed in the cluster"),
+			 errhint("Retry with backoff.")));
+}
+
+pg_noreturn static void
+report_restarted(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not commit: this node's consensus worker was restarted while the transaction's changes were sent"),
+			 errhint("Retry the transaction.")));
+}
+
+/* What is still under way after an error is given up at the abort. */
+static void
+look_at(PlaceInRing *place)
+{
+	ProposalOutcome outcome;
+	int64		took_us = GetCurrentTimestamp() - place->sent_at;
+
+	proposal_poll(place->slot, &outcome);
+	if (outcome.state == PROPOSAL_REJECTED)
+		report_rejected(&outcome);
+	if (outcome.state == PROPOSAL_REFUSED ||
+		(outcome.state != PROPOSAL_CHOSEN && quorum_commit_timeout_ms > 0 && took_us > (int64) quorum_commit_timeout_ms * 1000))
+		gate_report_no_writes();
+	if (outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 && outcome.incarnation != sender.incarnation))
+		report_restarted();
+	if (outcome.state != PROPOSAL_CHOSEN)
+		return;
+	sender.incarnation = outcome.incarnation;
+	place->log_index = outcome.log_index;
+	piece_pace_note_chosen(place->number, outcome.log_index);
+	proposal_release(place->slot);
+	free_place(place, took_us);
+}
+
+static void
+look_at_all(void)
+{
+	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+		if (sender.ring[i].slot != NO_SLOT)
+			look_at(&sender.ring[i]);
+}
+
+/* ---- sending ---- */
+
+/* False: that was all. */
+static bool
+fill(const PlaceInRing *place, Size size)
+{
+	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index};
+	Size		length;
+
+	resetStringInfo(&sender.payload);
+	enlargeStringInfo(&sender.payload, (int) (PIECE_HEAD_BYTES + size));
+	piece_encode_head(sender.payload.data, &head);
+	length = write_set_read(sender.payload.data + PIECE_HEAD_BYTES, size);
+	sender.payload.len = (int) (PIECE_HEAD_BYTES + length);
+	return length > 0;
+}
+
+static void
+send_piece(PlaceInRing *place)
+{
+	uint64		sequence;
+
+	place->sent_at = GetCurrentTimestamp();
+	place->slot = proposal_submit(PROPOSAL_PIECE, sender.payload.data, sender.payload.len, &sequence);
+	if (place->slot == NO_SLOT && proposal_own_doom(NULL))
+		conflict_report_in_the_way();
+	if (place->slot == NO_SLOT)
+		gate_report_no_writes();
+	place->number = sender.piece_count++;
+}
+
+/* False: there is no place now, or (*at_end) nothing left to send. */
+static bool
+send_next(bool *at_end)
+{
+	PlaceInRing *place = &sender.ring[sender.piece_count % PIECES_SIDE_BY_SIDE];
+	Size		size;
+
+	if (place->slot != NO_SLOT || !piece_pace_allows(sender.piece_count))
+		return false;
+	size = bulk_flow_take(sender.under_way);
+	if (size == 0)
+		return false;
+	sender.under_way++;
+	*at_end = !fill(place, size);
+	if (*at_end)
+		free_place(place, 0);
+	else
+		send_piece(place);
+	return !*at_end;
+}
+
+/* A COPY whose client has gone would else be committed minutes later. */
+static void
+check_client(void)
+{
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (!TimestampDifferenceExceeds(sender.client_checked_at, now, CLIENT_CHECK_INTERVAL_MS))
+		return;
+	sender.client_checked_at = now;
+	if (!client_is_connected())
+		ereport(FATAL,
+				(errcode(ERRCODE_CONNECTION_FAILURE),
+				 errmsg("client disconnected before its transaction was proposed")));
+}
+
+static void
+name_pieces(WriteSetHeader *last)
+{
+	memset(last, 0, sizeof(WriteSetHeader));
+	last->piece_group = sender.group;
+	last->piece_count = sender.piece_count;
+	for (uint32 i = 0; i < PIECES_SIDE_BY_SIDE && i < sender.piece_count; i++)
+		last->newest_pieces[i] = sender.ring[(sender.piece_count - 1 - i) % PIECES_SIDE_BY_SIDE].log_index;
+}
+
+void
+pieces_send(WriteSetHeader *last)
+{
+	bool		at_end = false;
+
+	write_set_read_begin();
+	begin_group();
+	piece_pace_begin();
+	for (;;)
+	{
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		check_client();
+		look_at_all();
+		while (!at_end && send_next(&at_end))
+			;
+		if (at_end && sender.under_way == 0)
+			break;
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CLIENT_CHECK_INTERVAL_MS, quorum_wait(WAIT_QUORUM));
+	}
+	bulk_flow_stop_waiting();
+	pfree(sender.payload.data);
+	name_pieces(last);
+}
+
+/* ---- the end ---- */
+
+pg_attribute_hot void
+pieces_committed(void)
+{
+	sender.group = 0;
+}
+
+static void
+tell_given_up(void)
+{
+	PieceHead	head = {.kind = PIECE_GIVEN_UP, .group = sender.group};
+	char		bytes[PIECE_HEAD_BYTES];
+
+	piece_encode_head(bytes, &head);
+	proposal_submit_note(bytes, sizeof(bytes));
+}
+
+void
+pieces_give_up(void)
+{
+	if (sender.group == 0)
+		return;
+	bulk_flow_stop_waiting();
+	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	{
+		PlaceInRing *place = &sender.ring[i];
+
+		if (place->slot == NO_SLOT)
+			continue;
+		if (!proposal_withdraw(place->slot))
+			proposal_abandon(place->slot);
+		free_place(place, 0);
+	}
+	while (sender.under_way > 0)	/* an error came between taking a place and sending */
+	{
+		sender.under_way--;
+		bulk_flow_give_back(0);
+	}
+	if (sender.piece_count > 0)
+		tell_given_up();
+	sender.group = 0;
+}

@@ -1,0 +1,149 @@
+/*
+ * write_set.c
+ *	  The write set of the current transaction as it leaves this node; see write_set.h.  Process: client backend, before its commit.
+ *
+ * Order of the changes: see change_order.h.  How far sequences are stands before the rows: where these are applied nextval() is past them by then.  But
+ * behind a TRUNCATE that starts the sequences again, which would do so with what was said before it; and behind the definition of a table that begins to be
+ * replicated, since its sequences are not there before.
+ *
+ * Must never leave before it is known that all changes are in it.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "port/pg_bswap.h"
+#include "storage/latch.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "base/node/commit_token.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/util/wait_events.h"
+#include "ipc/given_up.h"
+#include "log/entries/subscription_progress.h"
+#include "log/entries/token_rows.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/change_store.h"
+#include "transaction/commit/write_set.h"
+
+#define ROOM_FOR_HEADER (32 * 1024)	/* and for the keys of collations, 16 for each index that has one */
+#define GIVEN_UP_POLL_MS 10
+#define BYTES_OF_SEQUENCES 100	/* of a table, as a rule; what is beside the rule has the room for the header, too */
+
+/* As one more change of the stream. */
+static StringInfoData sequences;
+
+/* The rows of a table that begins to be replicated always travel in pieces, in which each change has its length: some nodes pass them over. */
+bool
+write_set_needs_pieces(void)
+{
+	if (change_store_is_in_file() || capture_makes_table())
+		return true;
+	return log_format_in_force() >= LOG_FORMAT_PIECES &&
+		change_store_length() + certified_keys_most_bytes() + (uint64) capture_inserted_table_count() * BYTES_OF_SEQUENCES + ROOM_FOR_HEADER >
+		LOG_ENTRY_MAX_BYTES;
+}
+
+/* ---- in pieces ---- */
+
+void
+write_set_read_begin(void)
+{
+	uint32		prefix = 0;
+
+	capture_check_completeness();
+	change_store_move_to_file();
+	change_store_read_begin(capture_order());
+	initStringInfo(&sequences);
+	appendBinaryStringInfo(&sequences, (char *) &prefix, sizeof(prefix));
+	if (capture_put_sequences(&sequences) == 0)
+	{
+		resetStringInfo(&sequences);
+		return;
+	}
+	prefix = pg_hton32((uint32) (sequences.len - sizeof(prefix)));
+	memcpy(sequences.data, &prefix, sizeof(prefix));
+}
+
+static Size
+read_sequences(char *buffer, Size size)
+{
+	Size		part = Min(size, (Size) (sequences.len - sequences.cursor));
+
+	memcpy(buffer, sequences.data + sequences.cursor, part);
+	sequences.cursor += (int) part;
+	return part;
+}
+
+Size
+write_set_read(char *buffer, Size size)
+{
+	Size		done = 0;
+
+	if (!capture_sequences_go_last())
+		done = read_sequences(buffer, size);
+	done += change_store_read(buffer + done, size - done);
+	if (capture_sequences_go_last())
+		done += read_sequences(buffer + done, size - done);
+	return done;
+}
+
+/* ---- the entry that decides ---- */
+
+static uint32
+put_changes(StringInfo payload)
+{
+	uint32	   *order = capture_order();
+	uint32		count = 0;
+
+	if (!capture_sequences_go_last())
+		count += capture_put_sequences(payload);
+	count += change_store_put_all(payload, order);
+	if (capture_sequences_go_last())
+		count += capture_put_sequences(payload);
+	if (order != NULL)
+		pfree(order);
+	return count;
+}
+
+void
+write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
+{
+	uint32		key_count;
+	uint32		change_count = 0;
+	uint64		base;
+
+	capture_check_completeness();
+	writeset_begin(payload);
+	key_count = certified_keys_encode(payload, token_promise_highest_base(), &base);
+	if (pieces != NULL)
+		writeset_put_pieces(payload, pieces);
+	if (quorum_token[0] != '\0')
+		change_count += token_rows_put_owner(payload);
+	if (pieces == NULL)
+		change_count += put_changes(payload);
+	change_count += subscription_progress_put(payload);
+	writeset_finish(payload, base, pieces != NULL ? WRITESET_PIECES : 0, quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,
+					key_count, change_count);
+}
+
+void
+write_set_vouch_for_locks(char *payload)
+{
+	bool		has_whole_table = certified_keys_have_whole_table();
+	TimestampTz deadline = has_whole_table ? TimestampTzPlusMilliseconds(GetCurrentTimestamp(), quorum_election_timeout_ms) : 0;
+
+	if (log_format_in_force() < LOG_FORMAT_PIECES)
+		return;
+	while (given_up_is_under_way(!has_whole_table))
+	{
+		if (!has_whole_table || GetCurrentTimestamp() > deadline)
+			return;
+		CHECK_FOR_INTERRUPTS();
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, GIVEN_UP_POLL_MS, quorum_wait(WAIT_TURN));
+		ResetLatch(MyLatch);
+	}
+	writeset_set_flag(payload, WRITESET_APART);
+}

@@ -1,0 +1,111 @@
+/*
+ * active_snapshot.c
+ *	  See active_snapshot.h.
+ *
+ * Invariant: the stack of active snapshots keeps its height, and each element keeps its transaction
+ * level.  An abort pops the elements of its own level, so with a wrong level a function's EXCEPTION
+ * block would take away the snapshot of its caller.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "tcop/pquery.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "ipc/exact_snapshot.h"
+#include "transaction/reads/active_snapshot.h"
+
+/*
+ * The snapshot manager does not tell the level of an element.  So this has, for each open level, the
+ * snapshot that was active when it began.
+ */
+static Snapshot *inherited = NULL;
+static int	inherited_capacity = 0;
+
+static void
+note_subtransaction(SubXactEvent event, SubTransactionId own, SubTransactionId parent, void *argument)
+{
+	int			level = GetCurrentTransactionNestLevel();
+
+	if (event != SUBXACT_EVENT_START_SUB)
+		return;
+	if (level >= inherited_capacity)
+	{
+		Size		size = 2 * (Size) level * sizeof(Snapshot);
+
+		inherited = inherited == NULL ? MemoryContextAlloc(TopMemoryContext, size) : repalloc(inherited, size);
+		inherited_capacity = 2 * level;
+	}
+	inherited[level] = ActiveSnapshotSet() ? GetActiveSnapshot() : NULL;
+}
+
+void
+active_snapshot_init(void)
+{
+	RegisterSubXactCallback(note_subtransaction, NULL);
+}
+
+/* The old snapshot must be registered, or the pop would reset this backend's xmin. */
+static void
+replace_active(Snapshot snapshot)
+{
+	int			current = GetCurrentTransactionNestLevel();
+	int			level = current;
+
+	while (level > 1 && inherited[level] == GetActiveSnapshot())
+		level--;
+	PopActiveSnapshot();
+	PushActiveSnapshotWithLevel(snapshot, level);
+	while (++level <= current)
+		inherited[level] = GetActiveSnapshot();
+}
+
+void
+renew_portal_snapshot(void)
+{
+	/* Taken first, because that may raise an error; registered, or the pop would reset this backend's xmin. */
+	Snapshot	snapshot = RegisterSnapshot(exact_snapshot_take());
+
+	PopActiveSnapshot();
+	PushActiveSnapshotWithLevel(snapshot, ActivePortal->createLevel);
+	ActivePortal->portalSnapshot = GetActiveSnapshot();
+	UnregisterSnapshot(snapshot);
+}
+
+bool
+portal_snapshot_is_active(void)
+{
+	return ActivePortal != NULL && ActivePortal->portalSnapshot != NULL && ActiveSnapshotSet() &&
+		ActivePortal->portalSnapshot == GetActiveSnapshot();
+}
+
+void
+renew_query_snapshot(QueryDesc *query)
+{
+	Snapshot	old = query->snapshot;
+	CommandId	command = old->curcid;
+
+	if (portal_snapshot_is_active())
+		renew_portal_snapshot();
+	else if (ActiveSnapshotSet() && old == GetActiveSnapshot())
+		replace_active(exact_snapshot_take());
+	query->snapshot = RegisterSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : exact_snapshot_take());
+	query->snapshot->curcid = command;	/* it sees as much of its own transaction as before */
+	UnregisterSnapshot(old);
+}
+
+/* The mark is a field that MVCC snapshots do not use: it is zero in a new snapshot, and copies inherit it. */
+pg_attribute_hot void
+snapshot_mark_used(Snapshot snapshot)
+{
+	if (snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
+		snapshot->speculativeToken = 1;
+}
+
+bool
+snapshot_is_unused(Snapshot snapshot)
+{
+	return ActiveSnapshotSet() && snapshot == GetActiveSnapshot() && snapshot->snapshot_type == SNAPSHOT_MVCC &&
+		snapshot->speculativeToken == 0 && snapshot->active_count == 1 && snapshot->regd_count == 1;
+}

@@ -1,0 +1,201 @@
+/*
+ * first_snapshot.c
+ *	  Replaces the one snapshot of a REPEATABLE READ or SERIALIZABLE transaction before anything was read under it.
+ *
+ * Process: client backend, at the start of the client's own statements, and of the first one behind a COMMIT in a procedure (read_barrier.c).
+ *
+ * The snapshot manager makes that snapshot once and keeps a reference of its own.  AtEOXact_Snapshot() lets go of it, and leaves the manager as at the
+ * begin of a transaction.  So all other references are taken back first: that of the query, and those of the portal.  They are made anew afterwards.
+ * If one is left that is not ours to take (a portal that was bound before), the old snapshot stays.
+ *
+ * A parallel worker and a walsender have their snapshot from somebody else, and keep it.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/lwlock.h"
+#include "storage/predicate.h"
+#include "storage/predicate_internals.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
+#include "utils/portal.h"
+#include "utils/snapmgr.h"
+
+#include "base/node/config.h"
+#include "base/util/compat.h"
+#include "ipc/exact_snapshot.h"
+#include "transaction/reads/first_snapshot.h"
+
+static LocalTransactionId settled_transaction = InvalidLocalTransactionId;
+static LocalTransactionId transaction_with_gap = InvalidLocalTransactionId;
+
+bool
+first_snapshot_is_open(void)
+{
+	return IsolationUsesXactSnapshot() && settled_transaction != LOCAL_XID(MyProc) && MyBackendType == B_BACKEND && !IsParallelWorker();
+}
+
+void
+first_snapshot_settle(void)
+{
+	settled_transaction = LOCAL_XID(MyProc);
+}
+
+/* What refers to the snapshot at the start of a statement. */
+typedef struct References
+{
+	bool		is_active;
+	bool		is_of_portal;	/* PortalRunUtility() has made it active */
+	bool		is_held;		/* by the portal, for its results */
+} References;
+
+static References
+take_back_references(QueryDesc *query)
+{
+	References	references = {.is_active = ActiveSnapshotSet()};
+
+	if (query)
+	{
+		UnregisterSnapshot(query->snapshot);
+		query->snapshot = InvalidSnapshot;
+	}
+	if (ActivePortal && ActivePortal->holdSnapshot)
+	{
+		references.is_held = true;
+		UnregisterSnapshotFromOwner(ActivePortal->holdSnapshot, ActivePortal->resowner);
+		ActivePortal->holdSnapshot = NULL;
+	}
+	if (references.is_active)
+	{
+		if (ActivePortal && ActivePortal->portalSnapshot == GetActiveSnapshot())
+		{
+			references.is_of_portal = true;
+			ActivePortal->portalSnapshot = NULL;
+		}
+		PopActiveSnapshot();
+	}
+	return references;
+}
+
+static void
+give_references(const References *references, QueryDesc *query, Snapshot snapshot)
+{
+	if (references->is_held)
+		ActivePortal->holdSnapshot = RegisterSnapshotOnOwner(snapshot, ActivePortal->resowner);
+	if (references->is_of_portal)
+	{
+		PushActiveSnapshotWithLevel(snapshot, ActivePortal->createLevel);
+		ActivePortal->portalSnapshot = GetActiveSnapshot();
+	}
+	else if (references->is_active)
+		PushCopiedSnapshot(snapshot);
+	if (query)
+		query->snapshot = RegisterSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : snapshot);
+}
+
+/* The manager keeps its own in the heap of registered snapshots: is that the only one, without a node above or below it? */
+static bool
+only_the_managers_is_left(void)
+{
+	const pairingheap_node *node;
+
+	InvalidateCatalogSnapshot();
+	if (ActiveSnapshotSet() || !FirstSnapshotSet)
+		return false;
+	node = &GetTransactionSnapshot()->ph_node;
+	return node->prev_or_parent == NULL && node->first_child == NULL;
+}
+
+/*
+ * predicate.c finds the writer of a row by its transaction id, and enters that when it is assigned.  One that was assigned before the
+ * SERIALIZABLEXACT was made is entered here, or write skew would pass.  (LOCK TABLE ... IN ACCESS EXCLUSIVE MODE assigns one.)
+ */
+static void
+enter_transaction_id(void)
+{
+	SERIALIZABLEXACT *own = (SERIALIZABLEXACT *) ShareSerializableXact();
+	TransactionId transaction = GetTopTransactionIdIfAny();
+
+	if (own == NULL || !TransactionIdIsValid(transaction))
+		return;
+	LWLockAcquire(SerializableXactHashLock, LW_EXCLUSIVE);
+	own->topXid = InvalidTransactionId;
+	LWLockRelease(SerializableXactHashLock);
+	RegisterPredicateLockingXid(transaction);
+}
+
+static Snapshot
+take_anew(void)
+{
+	if (IsolationIsSerializable())
+		ReleasePredicateLocks(false, false);
+	AtEOXact_Snapshot(false, true);
+	return GetTransactionSnapshot();
+}
+
+/* All references have been taken back.  False: somebody else has one. */
+static bool
+replace_snapshot(int patience_ms)
+{
+	if (!only_the_managers_is_left())
+		return false;
+	if (exact_snapshot_try(take_anew, patience_ms) == NULL)
+		transaction_with_gap = LOCAL_XID(MyProc);
+	if (IsolationIsSerializable())
+		enter_transaction_id();
+	return true;
+}
+
+pg_attribute_hot bool
+first_snapshot_has_gap(void)
+{
+	return transaction_with_gap == LOCAL_XID(MyProc) && transaction_with_gap != InvalidLocalTransactionId;
+}
+
+bool
+first_snapshot_renew(QueryDesc *query, int patience_ms)
+{
+	References	references = take_back_references(query);
+	bool		is_replaced = replace_snapshot(patience_ms);
+
+	give_references(&references, query, GetTransactionSnapshot());
+	first_snapshot_settle();
+	return is_replaced;
+}
+
+/*
+ * The active ones are the caller's, if it has one yet, and above it one for each cursor, function or expression on the way to the query.  All belong to the transaction itself,
+ * so they can be pushed anew: nobody keeps a pointer to his own.
+ */
+bool
+first_snapshot_renew_in_procedure(QueryDesc *query, Portal caller)
+{
+	int			others = 0;
+	bool		has_callers;
+	bool		is_replaced;
+
+	if (IsSubTransaction())
+		return false;
+	UnregisterSnapshot(query->snapshot);
+	for (; ActiveSnapshotSet() && GetActiveSnapshot() != caller->portalSnapshot; others++)
+		PopActiveSnapshot();
+	has_callers = ActiveSnapshotSet();
+	if (has_callers)
+	{
+		caller->portalSnapshot = NULL;
+		PopActiveSnapshot();
+	}
+	is_replaced = replace_snapshot(quorum_commit_timeout_ms);
+	if (has_callers)
+	{
+		PushActiveSnapshotWithLevel(GetTransactionSnapshot(), caller->createLevel);
+		caller->portalSnapshot = GetActiveSnapshot();
+	}
+	while (others-- > 0)
+		PushCopiedSnapshot(GetTransactionSnapshot());
+	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+	first_snapshot_settle();
+	return is_replaced;
+}

@@ -1,0 +1,56 @@
+/*
+ * catalog_difference.c
+ *	  See catalog_difference.h.  One node tells its facts, the other one compares them with its own: neither reads the other's tables.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "utils/builtins.h"
+
+#include "base/util/internal_query.h"
+#include "transaction/remote/catalog_difference.h"
+
+#define IN_SCHEMA "(n.nspname = $1 OR ($1 = '' AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('quorum', 'information_schema')))"
+
+const char schema_contents_query[] =
+	"SELECT pg_catalog.string_agg(name, ', ') FROM (SELECT pg_catalog.format('%I.%I', n.nspname, c.relname) AS name FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace"
+	" WHERE " IN_SCHEMA " AND c.relkind NOT IN ('i', 'I', 't') AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')"
+	" UNION ALL SELECT pg_catalog.format('%I.%I()', n.nspname, p.proname) FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace"
+	" WHERE " IN_SCHEMA " AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid = 'pg_proc'::regclass AND objid = p.oid AND deptype = 'e')"
+	" UNION ALL SELECT pg_catalog.format('%I.%I', n.nspname, t.typname) FROM pg_catalog.pg_type AS t JOIN pg_catalog.pg_namespace AS n ON n.oid = t.typnamespace"
+	" WHERE " IN_SCHEMA " AND t.typtype IN ('d', 'e', 'r') AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid = 'pg_type'::regclass AND objid = t.oid AND deptype = 'e')"
+	" LIMIT 5) AS found";
+
+/* $1: "name version" or names, a line each. */
+const char missing_packages_query[] =
+	"SELECT pg_catalog.string_agg(package, ', ') FROM pg_catalog.regexp_split_to_table($1, E'\\n') AS package"
+	" WHERE package NOT IN (SELECT name || ' ' || version FROM pg_catalog.pg_available_extension_versions UNION SELECT name FROM pg_catalog.pg_available_extensions)";
+
+char *
+catalog_difference_there(PeerConnection *peer, const char *facts_query, const char *difference_query)
+{
+	PeerResult *answer = peer_query(peer, facts_query, 0, NULL);
+	Oid			type = TEXTOID;
+	Datum		value;
+
+	if (answer->row_count != 1 || answer->rows[0][0] == NULL)
+		return NULL;
+	value = CStringGetTextDatum(answer->rows[0][0]);
+	return internal_query_value(difference_query, 1, &type, &value);
+}
+
+char *
+catalog_difference_of(PeerConnection *peer, const char *facts_query, Oid relid, const char *difference_query)
+{
+	Oid			type = OIDOID;
+	Datum		value = ObjectIdGetDatum(relid);
+	const char *facts = internal_query_value(facts_query, 1, &type, &value);
+	PeerResult *answer;
+
+	if (facts == NULL)
+		return NULL;
+	answer = peer_query(peer, difference_query, 1, &facts);
+	return answer->row_count == 1 ? answer->rows[0][0] : NULL;
+}

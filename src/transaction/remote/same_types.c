@@ -1,0 +1,56 @@
+/*
+ * same_types.c
+ *	  Compares the types that users made between two nodes: labels of enums, columns of composite types, what domains and ranges rest on.
+ *
+ * A row that a node's types cannot hold would stop that node.  Once a table is replicated new labels go through the log (log/rows/type_labels.h), and other changes of its types
+ * are refused, so they are compared when it is replicated, and when a node joins.  The order of labels counts too: CHECK constraints and ranges rest on it.
+ *
+ * Runs in client backends.  Must never change anything, nor ask the other server for more than its catalogs.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "transaction/remote/catalog_difference.h"
+#include "transaction/remote/same_types.h"
+
+/* What a row of pg_type is made of, as a list of texts. */
+#define PARTS(t) \
+	"CASE " t ".typtype WHEN 'e' THEN (SELECT pg_catalog.jsonb_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_catalog.pg_enum AS e WHERE e.enumtypid = " t ".oid) " \
+	"WHEN 'c' THEN (SELECT pg_catalog.jsonb_agg(pg_catalog.format('%I %s', a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod)) ORDER BY a.attnum) FROM pg_catalog.pg_attribute AS a " \
+	"WHERE a.attrelid = " t ".typrelid AND a.attnum > 0 AND NOT a.attisdropped) " \
+	"WHEN 'd' THEN pg_catalog.jsonb_build_array(pg_catalog.format_type(" t ".typbasetype, " t ".typtypmod)) " \
+	"WHEN 'r' THEN (SELECT pg_catalog.jsonb_build_array(pg_catalog.format_type(r.rngsubtype, NULL)) FROM pg_catalog.pg_range AS r WHERE r.rngtypid = " t ".oid) END"
+
+/* An object with the parts of each type in the columns of these tables that did not come with the server: also within arrays, domains, composite types and ranges. */
+#define TYPES(tables) \
+	"WITH RECURSIVE used(type) AS (" \
+	"SELECT a.atttypid FROM pg_catalog.pg_attribute AS a WHERE a.attnum > 0 AND NOT a.attisdropped AND a.attrelid " tables " " \
+	"UNION SELECT part.type FROM used JOIN pg_catalog.pg_type AS t ON t.oid = used.type, LATERAL (" \
+	"SELECT t.typelem UNION ALL SELECT t.typbasetype " \
+	"UNION ALL SELECT r.rngsubtype FROM pg_catalog.pg_range AS r WHERE t.oid IN (r.rngtypid, r.rngmultitypid) " \
+	"UNION ALL SELECT a.atttypid FROM pg_catalog.pg_attribute AS a WHERE a.attrelid = t.typrelid AND a.attnum > 0 AND NOT a.attisdropped" \
+	") AS part(type) WHERE part.type <> 0) " \
+	"SELECT pg_catalog.jsonb_object_agg(pg_catalog.format('%I.%I', n.nspname, t.typname), " PARTS("t") ") " \
+	"FROM used JOIN pg_catalog.pg_type AS t ON t.oid = used.type JOIN pg_catalog.pg_namespace AS n ON n.oid = t.typnamespace " \
+	"WHERE t.typtype IN ('e', 'c', 'd', 'r') AND t.oid >= 16384"
+
+/* $1: what the query above gave on the other node.  Whoever runs it may have no rights in the schemas, so it does not look names up as the server does. */
+static const char difference_query[] =
+	"SELECT pg_catalog.format('Type %s %s %s on one node and %s on the other.', name, CASE t.typtype WHEN 'e' THEN 'has the labels' ELSE 'is made of' END, there, here) "
+	"FROM pg_catalog.jsonb_each($1::pg_catalog.jsonb) AS other(name, there) "
+	"JOIN (pg_catalog.pg_type AS t JOIN pg_catalog.pg_namespace AS n ON n.oid = t.typnamespace) ON pg_catalog.format('%I.%I', n.nspname, t.typname) = name, "
+	"LATERAL (SELECT " PARTS("t") ") AS own(here) "
+	"WHERE here IS DISTINCT FROM nullif(there, 'null') ORDER BY name LIMIT 1";
+
+char *
+different_type_there(PeerConnection *peer)
+{
+	return catalog_difference_there(peer, TYPES("IN (SELECT relation FROM quorum.replicated_table)"), difference_query);
+}
+
+char *
+different_type_of(PeerConnection *peer, Oid relid)
+{
+	return catalog_difference_of(peer, TYPES("= $1"), relid, difference_query);
+}

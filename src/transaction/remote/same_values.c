@@ -1,0 +1,179 @@
+/*
+ * same_values.c
+ *	  Do the databases of two nodes take the same values for equal, and have them in one order?
+ *
+ * Runs in client backends: of a joining node, of the leader that is asked to take one in, and of quorum.replicate().  Must never change anything, nor ask the
+ * other server for more than its catalogs, which every version has.
+ *
+ * Why each trait has to be the same
+ *	 encoding		a text travels in the bytes of the database; what one of them cannot hold would stop it
+ *	 LC_CTYPE		lower(), and what rests on it: a unique index on lower(name) has a duplicate on one node only
+ *	 LC_COLLATE		a range of texts is valid in one order and not in the other, and a partition or a page of a list holds other rows
+ *	 hashes			certification compares keys by their hashes, which are those of the machine's byte order
+ * A collation's version changes with the operating system, which is upgraded node by node.  Then some texts may stand in another order, and equal ones stay equal: that
+ * is told, not refused.  Not so where the collation itself takes different texts for equal (deterministic = false).
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include <ctype.h>
+
+#include "base/util/internal_query.h"
+#include "transaction/remote/catalog_difference.h"
+#include "transaction/remote/same_values.h"
+
+#define SEPARATOR '\x1F'
+
+typedef enum Trait
+{
+	TRAIT_ENCODING,
+	TRAIT_PROVIDER,
+	TRAIT_COLLATE,
+	TRAIT_CTYPE,
+	TRAIT_LOCALE,
+	TRAIT_RULES,
+	TRAIT_HASHES,
+	TRAIT_VERSION,				/* of the default collation, here and now; not refused */
+	TRAIT_COUNT
+} Trait;
+
+static const char *const trait_names[TRAIT_COUNT] = {
+	"encoding", "locale provider", "LC_COLLATE", "LC_CTYPE", "ICU locale", "ICU rules", "way to hash values", "version of the default collation"
+};
+
+/* As one text.  The columns of pg_database have other names in each version. */
+static const char traits_query[] =
+	"SELECT pg_catalog.concat_ws(pg_catalog.chr(31), pg_catalog.pg_encoding_to_char(d.encoding), d.datlocprovider, d.datcollate, d.datctype, "
+	"coalesce(j ->> 'datlocale', j ->> 'daticulocale', ''), coalesce(j ->> 'daticurules', ''), "
+	"pg_catalog.hashtextextended('pg_quorum hashes', 0), "
+	"coalesce(pg_catalog.pg_database_collation_actual_version(d.oid), '')) "
+	"FROM pg_catalog.pg_database AS d, LATERAL pg_catalog.to_jsonb(d) AS j WHERE d.datname = pg_catalog.current_database()";
+
+/* Cuts the text into its traits, and leaves the last ones empty if there are less. */
+static void
+split_traits(char *text, char **traits)
+{
+	for (int i = 0; i < TRAIT_COUNT; i++)
+	{
+		char	   *end = strchr(text, SEPARATOR);
+
+		traits[i] = text;
+		text += strlen(text);
+		if (end != NULL)
+		{
+			*end = '\0';
+			text = end + 1;
+		}
+	}
+}
+
+/* en_US.UTF-8 is en_US.utf8, and POSIX is C. */
+static char *
+plain_locale(const char *name)
+{
+	char	   *plain = palloc(strlen(name) + 2);
+	char	   *at = plain;
+	bool		in_codeset = false;
+
+	if (strcmp(name, "POSIX") == 0)
+		return pstrdup("c");
+	for (; *name != '\0'; name++)
+	{
+		in_codeset = *name == '.' || (in_codeset && *name != '@');
+		if (in_codeset && *name != '.' && !isalnum((unsigned char) *name))
+			continue;
+		*at++ = *name == '-' ? '_' : pg_tolower((unsigned char) *name);
+	}
+	*at = '\0';
+	return plain;
+}
+
+static bool
+is_same_trait(Trait trait, const char *one, const char *other)
+{
+	if (trait == TRAIT_COLLATE || trait == TRAIT_CTYPE || trait == TRAIT_LOCALE)
+		return strcmp(plain_locale(one), plain_locale(other)) == 0;
+	return strcmp(one, other) == 0;
+}
+
+static void
+refuse_trait(Trait trait, const char *joiner, char *const *joining, char *const *present)
+{
+	if (trait == TRAIT_HASHES)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s hashes values otherwise than the cluster", joiner),
+				 errhint("All nodes of a cluster need machines of the same byte order.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the %s of the database of %s is not that of the cluster", trait_names[trait], joiner),
+			 errdetail("It is \"%s\"; the cluster's is \"%s\". Some values would be equal on one node only, or in another order.", joining[trait], present[trait]),
+			 errhint("Make the database anew: CREATE DATABASE ... TEMPLATE template0 ENCODING '%s' LC_COLLATE '%s' LC_CTYPE '%s'%s; "
+					 "let quorum.database name it, restart the server, and create the extension there.",
+					 present[TRAIT_ENCODING], present[TRAIT_COLLATE], present[TRAIT_CTYPE],
+					 present[TRAIT_PROVIDER][0] == 'i' ? psprintf(" LOCALE_PROVIDER icu ICU_LOCALE '%s'", present[TRAIT_LOCALE]) : "")));
+}
+
+void
+check_same_values(PeerConnection *peer, const char *joiner, bool peer_joins)
+{
+	char	   *here = internal_query_value(traits_query, 0, NULL, NULL);
+	PeerResult *answer = peer_query(peer, traits_query, 0, NULL);
+	char	   *traits_here[TRAIT_COUNT];
+	char	   *traits_there[TRAIT_COUNT];
+	char	  **joining = peer_joins ? traits_there : traits_here;
+	char	  **present = peer_joins ? traits_here : traits_there;
+
+	if (here == NULL || answer->row_count != 1 || answer->rows[0][0] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION),
+				 errmsg("the databases of the two nodes cannot be compared")));
+	split_traits(here, traits_here);
+	split_traits(answer->rows[0][0], traits_there);
+	for (int trait = 0; trait < TRAIT_VERSION; trait++)
+		if (!is_same_trait((Trait) trait, joining[trait], present[trait]))
+			refuse_trait((Trait) trait, joiner, joining, present);
+	if (strcmp(joining[TRAIT_VERSION], present[TRAIT_VERSION]) != 0)
+		ereport(WARNING,
+				(errmsg("the default collation of %s has another version than the cluster's", joiner),
+				 errdetail("It is %s; the cluster's is %s. The same texts are equal, but some may stand in another order.",
+						   joining[TRAIT_VERSION], present[TRAIT_VERSION]),
+				 errhint("Let all nodes run the same release of the operating system.")));
+}
+
+/* ---- collations that take different texts for equal ---- */
+
+/* What texts it takes for equal.  The columns of pg_collation have other names in each version. */
+#define EQUALITY(c) \
+	"CASE WHEN " c ".collisdeterministic THEN 'only those of the same bytes' ELSE pg_catalog.format('what locale %s of version %s does', " \
+	"coalesce(pg_catalog.to_jsonb(" c ") ->> 'colllocale', pg_catalog.to_jsonb(" c ") ->> 'colliculocale', " c ".collcollate), " \
+	"pg_catalog.pg_collation_actual_version(" c ".oid)) END"
+
+/* Each that somebody made and a key has, a line each; NULL: there is none. */
+#define KEY_COLLATIONS(tables) \
+	"SELECT pg_catalog.string_agg(DISTINCT pg_catalog.format('%I.%I', n.nspname, c.collname) || pg_catalog.chr(31) || " EQUALITY("c") ", pg_catalog.chr(10)) " \
+	"FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_collation AS c ON c.oid = ANY (i.indcollation) " \
+	"JOIN pg_catalog.pg_namespace AS n ON n.oid = c.collnamespace " \
+	"WHERE i.indisunique AND c.oid >= 16384 AND i.indrelid " tables
+
+/* The first of them that is another one where this is asked. */
+static const char difference_query[] =
+	"SELECT pg_catalog.format('Collation %s of a key takes for equal %s on one node, and %s on the other.', name, here, coalesce(there, 'is missing')) "
+	"FROM pg_catalog.unnest(pg_catalog.string_to_array($1, pg_catalog.chr(10))) AS line, "
+	"LATERAL (SELECT pg_catalog.split_part(line, pg_catalog.chr(31), 1) AS name, pg_catalog.split_part(line, pg_catalog.chr(31), 2) AS here) AS a, "
+	"LATERAL (SELECT (SELECT " EQUALITY("c") " FROM pg_catalog.pg_collation AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.collnamespace "
+	"WHERE pg_catalog.format('%I.%I', n.nspname, c.collname) = name AND c.collencoding IN (-1, pg_catalog.pg_char_to_encoding(pg_catalog.getdatabaseencoding()))) AS there) AS b "
+	"WHERE there IS DISTINCT FROM here LIMIT 1";
+
+char *
+different_key_collation_there(PeerConnection *peer)
+{
+	return catalog_difference_there(peer, KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"), difference_query);
+}
+
+char *
+different_key_collation_of(PeerConnection *peer, Oid relid)
+{
+	return catalog_difference_of(peer, KEY_COLLATIONS("= $1"), relid, difference_query);
+}

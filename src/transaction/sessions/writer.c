@@ -1,0 +1,497 @@
+/*
+ * writer.c
+ *	  What sessions are told of the one writer of a cluster, so that each driver's own list of hosts finds it.  Process: client backends.
+ *
+ * On the other nodes a session reports in_hot_standby = on, and default_transaction_read_only = on unless its database, role or client says otherwise: as of a
+ * standby, but it can be written there to what is not replicated.  When its node becomes the writer it hears of that with its next ReadyForQuery, as of a
+ * promotion.  When its node ceases to be, it is ended (57P01), as when a server stops: a pool would keep it, and get errors for ever.
+ *
+ * A login waits while nobody knows who writes, so a client that has lost its connection finds the new writer with one connect().  Members of quorum_writer are
+ * refused with 57P03 wherever they could not write: a pooler or a load balancer, which can't choose, goes on to the next host.
+ *
+ * Exempt from being told and ended: peers, administrators, walsenders, other databases.  Not from writer_enter_gate(), which holds for each process that writes
+ * through the executor.
+ *
+ * Invariant: transaction_office is the office that stood when the transaction's first statement began.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+#undef ENABLE_GSS				/* libpq-be.h: its headers are not there, and Port is the same without */
+
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_authid.h"
+#include "executor/executor.h"
+#include "libpq/auth.h"
+#include "libpq/libpq-be.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "postmaster/bgworker.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "tcop/utility.h"
+#include "utils/acl.h"
+#include "utils/guc.h"
+#include "utils/guc_tables.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
+#include "base/node/identity.h"
+#include "base/node/log_format.h"
+#include "base/node/member_config.h"
+#include "base/node/shmem.h"
+#include "base/util/compat.h"
+#include "base/util/conninfo.h"
+#include "base/util/hook_call.h"
+#include "base/util/wait_events.h"
+#include "ipc/office.h"
+#include "ipc/turn.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define ELECTION_PATIENCE_MS 3000
+#define WAKE_UP_MS 100			/* what is waited for is broadcast; but valid_until_ms just passes */
+#define DEFAULT_SOURCE PGC_S_ARGV	/* above postgresql.conf, below what database, role and client say */
+#define WRITER_ROLE "quorum_writer"
+
+static GucShowHook previous_show_hook = NULL;
+
+static OfficeSession *session = NULL;	/* NULL: this process is not told of the writer */
+static bool configured_read_only = false;	/* what the default would be without us */
+
+static LocalTransactionId seen_transaction = InvalidLocalTransactionId;
+static uint64 transaction_office = OFFICE_NONE;
+static bool writes_rows = false;
+
+/* ---- the state of the office ---- */
+
+static bool
+has_one_writer(void)
+{
+	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER;
+}
+
+/* The consensus worker has not read in the log who writes since the server's start: this node must not pass for one that does. */
+static bool
+is_without_log(void)
+{
+	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == OFFICE_WRITES_UNKNOWN && identity_exists();
+}
+
+/* It is about to.  One that has told of its trouble will not. */
+static bool
+is_starting(void)
+{
+	return is_without_log() && *(volatile char *) QuorumShmem->last_error == '\0';
+}
+
+static void
+wait_for_change(int longest_ms)
+{
+	(void) ConditionVariableTimedSleep(&OfficeShmem->changed, longest_ms, quorum_wait(WAIT_WRITER));
+}
+
+/* Until it is known who writes.  Not for ever: without a quorum nobody does. */
+static void
+wait_for_election(void)
+{
+	TimestampTz start = GetCurrentTimestamp();
+
+	while ((is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0)) &&
+		   !TimestampDifferenceExceeds(start, GetCurrentTimestamp(), ELECTION_PATIENCE_MS))
+		wait_for_change(WAKE_UP_MS);
+	ConditionVariableCancelSleep();
+}
+
+static bool
+office_is_overdue(void)
+{
+	return transaction_office != OFFICE_NONE && pg_atomic_read_u64(&OfficeShmem->held_index) == transaction_office &&
+		office_now_ms() > pg_atomic_read_u64(&OfficeShmem->valid_until_ms);
+}
+
+/*
+ * The consensus worker has not heard a majority for long.  Others may have a writer already, so nothing begins here until that is known: a lock that was taken
+ * now would be worth nothing.  What is written is judged by the log in any case.
+ */
+static void
+wait_for_renewal(void)
+{
+	if (!office_is_overdue())
+		return;
+	while (office_is_overdue())
+		wait_for_change(WAKE_UP_MS);
+	ConditionVariableCancelSleep();
+}
+
+/* ---- what is said of the writer ---- */
+
+char *
+writer_address(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	char	   *text = NULL;
+
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		char	   *host;
+		char	   *port;
+
+		if (status->leader_id == 0 || status->members[i].node_id != status->leader_id)
+			continue;
+		conninfo_get_address(status->members[i].conninfo, &host, &port);
+		text = psprintf("node \"%s\", host=%s port=%s", status->members[i].node_name, host, port);
+	}
+	pfree(status);
+	return text;
+}
+
+static int
+put_writer_address(void)
+{
+	char	   *address = writer_address();
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+
+	if (address != NULL)
+		return errdetail("The leader is %s.", address);
+	shmem_get_status(status);
+	if (status->voters_reachable >= status->quorum_size)
+		return errdetail("There is no leader at the moment.");
+	return errdetail("There is no leader at the moment: %d of %d voters can be reached from this node; %d are needed.",
+					 status->voters_reachable, status->voter_count, status->quorum_size);
+}
+
+pg_noreturn static void
+report_not_writer(void)
+{
+	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
+		gate_report_no_writes();
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("only the leader takes writes to replicated tables, and this node does not lead"),
+			 put_writer_address(),
+			 errhint("Connect with all nodes in the connection string and target_session_attrs=read-write; quorum.connection_string() has one.")));
+}
+
+void
+writer_report_change(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not commit: the cluster has changed its writer since the transaction began"),
+			 put_writer_address(),
+			 errhint("Retry the transaction, on a new connection if this one is ended.")));
+}
+
+/* ---- what the session is told ---- */
+
+static const char *
+show_in_hot_standby(void)
+{
+	if (session != NULL && pg_atomic_read_u32(&session->may_write) == 0)
+		return "on";
+	return previous_show_hook != NULL ? previous_show_hook() : RecoveryInProgress() ? "on" : "off";
+}
+
+static void
+set_default(bool read_only)
+{
+	SetConfigOption("default_transaction_read_only", read_only ? "on" : "off", PGC_USERSET, DEFAULT_SOURCE);
+	/* marks it as changed: what is reported comes from show_in_hot_standby() */
+	SetConfigOption("in_hot_standby", "false", PGC_INTERNAL, PGC_S_OVERRIDE);
+}
+
+/* First the mark, then the look: whoever ends the office looks for marks afterwards. */
+static uint64
+look_at_office(bool as_writer)
+{
+	uint64		held;
+
+	if (session != NULL && as_writer)
+		pg_atomic_write_u32(&session->may_write, 1);
+	pg_memory_barrier();
+	held = pg_atomic_read_u64(&OfficeShmem->held_index);
+	if (session != NULL && as_writer && held == OFFICE_NONE)
+		pg_atomic_write_u32(&session->may_write, 0);
+	return held;
+}
+
+/*
+ * This node has become the writer, or all nodes are.  A statement outside of a block has its snapshot already, which may be older than that: it stays one that reads.
+ */
+static void
+begin_to_write(void)
+{
+	pg_atomic_write_u32(&session->may_write, 1);
+	set_default(configured_read_only);
+	if (!FirstSnapshotSet)
+		XactReadOnly = DefaultXactReadOnly;	/* as StartTransaction() would have done */
+}
+
+/* It was spared for its last transaction, and the consensus worker has not looked since.  Its advisory locks may have kept nobody out meanwhile. */
+static void
+end_if_outdated(void)
+{
+	if (session == NULL || pg_atomic_read_u32(&session->outdated_pid) != (uint32) MyProcPid)
+		return;
+	office_end_session(session, MyProcPid);
+	CHECK_FOR_INTERRUPTS();
+}
+
+/* The first statement of a transaction, before it does anything. */
+static void
+transaction_begins(void)
+{
+	bool		is_reader;
+
+	end_if_outdated();
+	is_reader = session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
+	seen_transaction = LOCAL_XID(MyProc);
+	transaction_office = OFFICE_NONE;
+	if (!has_one_writer())
+	{
+		if (is_reader)
+			begin_to_write();
+		return;
+	}
+	if (session != NULL && !is_reader && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
+		wait_for_election();	/* it may just be opened anew */
+	transaction_office = look_at_office(!is_reader);
+	if (is_reader && transaction_office != OFFICE_NONE)
+		begin_to_write();
+}
+
+/* The apply worker and its like write what the log says, whoever leads.  The keeper of the coordination services writes as clients do. */
+static bool
+is_own_worker(void)
+{
+	return MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0 &&
+		strcmp(MyBgworkerEntry->bgw_type, "quorum keeper") != 0;
+}
+
+pg_attribute_hot static void
+statement_begins(void)
+{
+	if (OfficeShmem == NULL || IsParallelWorker() || MyProc == NULL || is_own_worker())
+		return;
+	if (seen_transaction != LOCAL_XID(MyProc))
+		transaction_begins();
+	if (transaction_office != OFFICE_NONE)
+		wait_for_renewal();
+}
+
+/* ---- login ---- */
+
+static bool
+has_role(const char *user, const char *role)
+{
+	Oid			user_id = get_role_oid(user, true);
+	Oid			role_id = get_role_oid(role, true);
+
+	return OidIsValid(user_id) && OidIsValid(role_id) && is_member_of_role_nosuper(user_id, role_id);
+}
+
+static void
+leave_session(int code, Datum argument)
+{
+	pg_atomic_write_u32(&session->may_write, 0);
+	pg_atomic_write_u32(&session->in_gate, 0);
+	pg_atomic_write_u32(&session->pid, 0);
+}
+
+static void
+enter_session(void)
+{
+	session = &OfficeShmem->sessions[MyBackendId];
+	pg_atomic_write_u32(&session->may_write, 0);
+	pg_atomic_write_u32(&session->in_gate, 0);
+	pg_atomic_write_u32(&session->pid, (uint32) MyProcPid);
+	on_shmem_exit(leave_session, (Datum) 0);
+}
+
+/* A health check names no database that is there, and wants its answer at once. */
+static void
+refuse_where_none_writes(const char *database)
+{
+	if (strcmp(database, quorum_database) == 0)
+		wait_for_election();
+	if ((has_one_writer() || is_without_log()) && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("this node takes no writes now"),
+				 put_writer_address()));
+}
+
+void
+writer_note_login(Port *port, int status)
+{
+	if (status != STATUS_OK || am_walsender || OfficeShmem == NULL)
+		return;
+	if ((has_one_writer() || is_without_log()) && has_role(port->user_name, WRITER_ROLE))
+		refuse_where_none_writes(port->database_name);
+	if (strcmp(port->database_name, quorum_database) != 0 || has_role(port->user_name, "quorum_peer") ||
+		has_role(port->user_name, "quorum_admin"))
+		return;
+	wait_for_election();
+	enter_session();
+	configured_read_only = DefaultXactReadOnly;
+	if (!has_one_writer())
+		pg_atomic_write_u32(&session->may_write, 1);
+	else if (look_at_office(true) == OFFICE_NONE)
+		set_default(true);
+}
+
+/* ---- statements ---- */
+
+/* Before the server says that the transaction is read-only, and nothing of where to go. */
+static void
+check_written_tables(const QueryDesc *query)
+{
+	ListCell   *cell;
+
+	if (!XactReadOnly || !has_one_writer() || transaction_office != OFFICE_NONE || session == NULL)
+		return;
+	foreach(cell, query->plannedstmt->resultRelations)
+	{
+		RangeTblEntry *entry = list_nth_node(RangeTblEntry, query->plannedstmt->rtable, lfirst_int(cell) - 1);
+
+		if (replicated_table_by_relid(entry->relid) != NULL)
+			report_not_writer();
+	}
+}
+
+void
+writer_check_channel(const char *statement)
+{
+	if (session != NULL && has_one_writer() && transaction_office == OFFICE_NONE)
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("%s is for the leader, where listeners and notifications meet, and this node does not lead", statement),
+				 put_writer_address()));
+}
+
+pg_attribute_hot void
+writer_start(QueryCall *call)
+{
+	statement_begins();
+	if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+		check_written_tables(call->query);
+	query_goes_on(call);
+}
+
+void
+writer_utility(UtilityCall *call)
+{
+	statement_begins();
+	if (IsA(call->statement->utilityStmt, ListenStmt))
+		writer_check_channel("LISTEN");
+	utility_goes_on(call);
+}
+
+/* ---- the gate ---- */
+
+void
+writer_check(void)
+{
+	if (writes_rows)
+		return;
+	statement_begins();			/* logical replication writes without the executor's start */
+	if (has_one_writer() && transaction_office == OFFICE_NONE)
+		report_not_writer();
+	writes_rows = true;
+}
+
+/*
+ * The index is read first: what is applied had been delivered, and openings in it noted.  So if the office still stands afterwards, no other one was opened up
+ * to the base.
+ */
+bool
+writer_enter_gate(uint64 *base)
+{
+	*base = turn_applied_index();
+	pg_memory_barrier();
+	if (!writes_rows || log_format_in_force() < LOG_FORMAT_ONE_WRITER)
+		return false;
+	if (!has_one_writer())
+		return true;
+	if (session != NULL)
+		pg_atomic_write_u32(&session->in_gate, 1);
+	pg_memory_barrier();
+	if (transaction_office == OFFICE_NONE || pg_atomic_read_u64(&OfficeShmem->held_index) != transaction_office ||
+		pg_atomic_read_u64(&OfficeShmem->opened_index) != transaction_office)
+		writer_report_change();
+	return true;
+}
+
+void
+writer_give_up(void)
+{
+	if (writes_rows && has_one_writer())
+		office_void(transaction_office);
+}
+
+pg_attribute_hot bool
+writer_is_one(void)
+{
+	return has_one_writer() && transaction_office != OFFICE_NONE;
+}
+
+uint64
+writer_term(void)
+{
+	return writer_is_one() ? transaction_office : OFFICE_NONE;
+}
+
+bool
+writer_is_each_node(void)
+{
+	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_ANY;
+}
+
+void
+writer_outlive_change(void)
+{
+	if (session != NULL)
+		pg_atomic_write_u32(&session->in_gate, 1);
+}
+
+pg_attribute_hot void
+writer_leave_gate(void)
+{
+	writes_rows = false;
+	if (session != NULL)
+		pg_atomic_write_u32(&session->in_gate, 0);
+}
+
+/* ---- the end of a session ---- */
+
+void
+writer_word_message(ErrorData *error)
+{
+	if (error->elevel == FATAL && error->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && session != NULL && has_one_writer() &&
+		pg_atomic_read_u32(&session->may_write) == 0 && pg_atomic_read_u32(&session->pid) == 0)
+	{
+		error->message = MemoryContextStrdup(error->assoc_context, "terminating connection: this node is not the cluster's writer any more");
+		error->hint = MemoryContextStrdup(error->assoc_context, "Connect again, to the leader.");
+	}
+}
+
+/* ---- set-up ---- */
+
+void
+writer_init(void)
+{
+	struct config_bool *in_hot_standby = (struct config_bool *) find_setting("in_hot_standby");
+
+	previous_show_hook = in_hot_standby->show_hook;
+	in_hot_standby->show_hook = show_in_hot_standby;
+}
