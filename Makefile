@@ -216,7 +216,7 @@ else
 
 MODULE_big = pg_quorum
 EXTENSION = pg_quorum
-DATA = $(wildcard sql/pg_quorum--*.sql)
+DATA = $(wildcard extension/pg_quorum--*.sql)
 SCRIPTS = tools/quorum-top
 PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
@@ -241,7 +241,7 @@ ifneq ($(notdir $(shell $(CC) -print-file-name=libanl.a)),$(shell $(CC) -print-f
 SHLIB_LINK += -lanl
 endif
 
-REGRESS = $(sort $(filter-out pg_quorum--%,$(basename $(notdir $(wildcard sql/*.sql)))))
+REGRESS = $(sort $(basename $(notdir $(wildcard sql/*.sql))))
 REGRESS_OPTS = --encoding=UTF8 --no-locale
 REGRESS_PREP = prepare-installcheck
 

@@ -89,7 +89,7 @@ sub _build
 	my (%options) = @_;
 	my $folder = PostgreSQL::Test::Utils::tempdir('older');
 	my $sources = getcwd();
-	_run('cp', '-r', "$sources/src", "$sources/sql", "$sources/Makefile", "$sources/pg_quorum.control", $folder);
+	_run('cp', '-r', "$sources/src", "$sources/extension", "$sources/Makefile", "$sources/pg_quorum.control", $folder);
 	my @objects = glob("$folder/src/*.o $folder/src/*/*.o $folder/src/*/*/*.o");
 	my @stale = grep { my $source = s/o\z/c/r; !$options{of} || !-e $source || _names($source, $options{of}) } @objects;
 	unlink(@stale);
