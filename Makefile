@@ -37,7 +37,7 @@ help:
 	@echo '  make check-regress     pg_regress'
 	@echo '  make check-pgtap       pgTAP, the SQL surface'
 	@echo '  make check-lint        clang-tidy and shellcheck on what is new since the first release, mypy on Python'
-	@echo '  make check-tap         three real instances with faults; PROVE_TESTS="test/tap/002_*.pl" for some'
+	@echo '  make check-tap         three real instances with faults; PROVE_TESTS="test/tap/consensus/*.pl" for some'
 	@echo 'make check-upgrade       from each release to this build, node by node under load, and each release'\''s own SQL tests'
 	@echo 'make check-clients       drivers retry on 40001 and keep their connections, and find the one writer after each change of leader'
 	@echo 'make check-application   a Django application while the leader is killed four times; APPLICATION_SECONDS=n for less than ten minutes'
@@ -142,14 +142,14 @@ check-symbols: installed
 # Failover, certification and locks, what only newer servers have, what the README says, and the statements that change schemas; the rest hardly depends on the server's version.
 check-debian13: export MODE := $(or $(MODE),certified)
 check-debian13: export CASES := $(or $(CASES),same row|inserted twice|on an expression|parent deleted|locked elsewhere|ON CONFLICT|TRUNCATE and an insertion|LOCK TABLE and|write skew)
-check-debian13: export PROVE_TESTS := $(or $(PROVE_TESTS),$(addprefix test/tap/,002_failover.pl 012_local_locks.pl 018_conflicts_between_nodes.pl \
+check-debian13: export PROVE_TESTS := $(or $(PROVE_TESTS),$(wildcard $(addprefix test/tap/*/,002_failover.pl 012_local_locks.pl 018_conflicts_between_nodes.pl \
 	037_limits_and_logins_of_newer_servers.pl 045_readme.pl 062_a_commit_means_the_same.pl 090_the_schema_is_in_the_log.pl 092_the_database_is_in_the_log.pl \
-	094_indexes_beside_the_log.pl 095_migrations_beside_writers.pl))
+	094_indexes_beside_the_log.pl 095_migrations_beside_writers.pl)))
 check-debian13:
 	@tools/in-debian13 tools/check regress pgtap tap major-upgrade
 
 # Failover, DDL, the features that only newer servers have, and a cluster with this machine's server as the older member.
-PG18_TESTS = $(wildcard $(patsubst %,test/tap/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor ddl_between))
+PG18_TESTS = $(wildcard $(patsubst %,test/tap/*/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor ddl_between))
 check-pg18: export PROVE_TESTS := $(or $(PROVE_TESTS),$(PG18_TESTS))
 check-pg18: installed
 	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config tools/with-conda-postgresql 18 tools/check regress pgtap tap
@@ -161,14 +161,14 @@ soak: installed
 	@ROUNDS=$(or $(ROUNDS),200) tools/check-tap test/soak/*.pl
 
 rejoins: installed
-	@ROUNDS=$(or $(ROUNDS),100) $(if $(SEED),SEED=$(SEED)) tools/check-tap test/tap/074_machines_change_clusters.pl
+	@ROUNDS=$(or $(ROUNDS),100) $(if $(SEED),SEED=$(SEED)) tools/check-tap test/tap/membership/074_machines_change_clusters.pl
 
 random-life: installed
-	@LIFE_SECONDS=$(or $(LIFE_SECONDS),600) $(if $(SEED),SEED=$(SEED)) tools/check-tap test/tap/067_random_life.pl
+	@LIFE_SECONDS=$(or $(LIFE_SECONDS),600) $(if $(SEED),SEED=$(SEED)) tools/check-tap test/tap/tables/067_random_life.pl
 
 fuzz: installed
 	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) tools/check-unit --fuzz
-	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) tools/check-tap test/tap/065_wrong_write_sets.pl
+	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) tools/check-tap test/tap/transactions/065_wrong_write_sets.pl
 
 sim: dependencies
 	@$(MAKE) --no-print-directory -C test/sim run $(if $(RUNS),RUNS=$(RUNS)) $(if $(SEED),SEED=$(SEED))

@@ -13,7 +13,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 jobs=${JOBS:-$(($(nproc) + 1))}
-usual_test=018_conflicts_between_nodes.pl
+usual_test=conflicts/018_conflicts_between_nodes.pl
 work=
 unset MAKEFLAGS MFLAGS MAKELEVEL CASES MODE PROVE_TESTS PROVE_FLAGS
 
@@ -234,7 +234,7 @@ patches=("${names[@]/#/$here/mutations/}")
 if grep -q '^Cases: ' "${patches[@]/%/.patch}"
 then
 	mkdir "$work/unmutated"
-	(cd "$root" && cp -a --parents src test/tap tools extension sql expected Makefile pg_quorum.control README.md docs monitoring "$work/unmutated/")
+	(cd "$root" && cp -a --parents src test/tap test/lib test/programs tools extension sql expected Makefile pg_quorum.control README.md docs monitoring "$work/unmutated/")
 	build_extension "$work/unmutated" || { cat "$work/unmutated/build.log" >&2; exit 1; }
 	copy_installation "$work/server"
 	make_data_templates

@@ -1,6 +1,6 @@
 /*
  * history.h
- *	  A history: what clients asked and what they were told, as test/tap/consistency_client.c writes it down.
+ *	  A history: what clients asked and what they were told, as test/programs/consistency_client.c writes it down.
  *
  * One line is one transaction, or one statement that commits by itself:
  *

@@ -6,7 +6,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../tap";
+use lib "$FindBin::Bin/../lib";
 use List::Util qw(max sum0);
 use POSIX qw(_exit);
 use PostgreSQL::Test::Utils;

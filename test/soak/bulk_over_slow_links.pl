@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../tap";
+use lib "$FindBin::Bin/../lib";
 use IPC::Run;
 use List::Util qw(sum0);
 use PostgreSQL::Test::Utils;

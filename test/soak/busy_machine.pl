@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../tap";
+use lib "$FindBin::Bin/../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;

@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../tap";
+use lib "$FindBin::Bin/../lib";
 use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;

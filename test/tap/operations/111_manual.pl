@@ -1,0 +1,106 @@
+# The commands in the manual work as written, page by page, on three machines with the addresses that the README names.  Those of docs/BACKUP.md are followed by
+# 110_backup_and_restore.pl.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use Manual;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+QuorumCluster->skip_all_without_namespaces;
+
+my $cluster = QuorumCluster->new(nodes => [], namespaces => 1, network => '10.0.0', form => 0);
+my $settings = "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'app'\nlisten_addresses = '*'\nwal_level = replica\nmax_wal_senders = 10\n";
+my ($n1, $n2, $n3) = map { Manual::machine($cluster, $_, $settings, "host all all 10.0.0.0/24 trust\n") } 'n1', 'n2', 'n3';
+foreach my $node ($cluster->nodes)
+{
+	Manual::set_up($node);
+	$node->sql('CREATE EXTENSION pg_quorum; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer, quorum_admin; CREATE ROLE app; CREATE ROLE payroll');
+	my $self = "'" . $node->name . "', 'host=$node->{peer_address} dbname=app user=quorum_link'";
+	$node->sql($node == $n1 ? "SELECT quorum.create_cluster($self)" :
+		"SELECT quorum.join_cluster($self, via => 'host=10.0.0.1 dbname=app user=quorum_link')", timeout => 60);
+}
+$cluster->wait_for_leader;
+$n1->sql('CREATE TABLE account (id int PRIMARY KEY, balance numeric, owner text); INSERT INTO account VALUES (1, 100, $$Ada Lovelace$$); CREATE TABLE orders (id int PRIMARY KEY, what text);'
+	. 'CREATE TABLE sent_mail (id int PRIMARY KEY)');
+
+# Where the reader is to run it; else on the first node.
+sub node_for
+{
+	my ($block) = @_;
+	return $n3 if $block =~ /leave_cluster|quorum\.repair/;
+	return $cluster->wait_for_leader if $block =~ /set_writes|replicate_database|quorum\.ddl/;
+	return $n1;
+}
+
+# As a disk does that lies.
+sub change_on_disk
+{
+	my ($node, $table, $from, $to) = @_;
+	$node->sql('CHECKPOINT');
+	my $path = $node->data_dir . '/' . $node->sql("SELECT pg_relation_filepath('$table')");
+	$node->stop;
+	my $bytes = slurp_file($path);
+	$bytes =~ s/$from/$to/g or die "$from is not in $path";
+	open(my $file, '+<:raw', $path) or die "$path: $!";
+	print $file $bytes;
+	close($file) or die "$path: $!";
+	$node->start;
+	$cluster->wait_for_leader;
+	QuorumCluster::wait_until('the leader to reach it', sub { ($cluster->wait_for_leader->status('voters_reachable') // '') eq '3' });
+	return;
+}
+
+# What the page says must be so before.
+sub prepare
+{
+	my ($block) = @_;
+	if ($block =~ /quorum\.repair/)
+	{
+		change_on_disk($n3, 'account', 'Ada Lovelace', 'Ada Lavelace');
+		$n1->sql(q{SELECT count(*) FROM quorum.verify('account')}, timeout => 60);
+		QuorumCluster::wait_until('n3 to know that its copy differs', sub { ($n3->status('last_error') || '') =~ /account/ });
+	}
+	$cluster->wait_for_leader->sql('CREATE SCHEMA app; CREATE TABLE app.orders (id int PRIMARY KEY, placed_at timestamptz)') if $block =~ /quorum\.ddl/;
+	if ($block =~ /replicate_database/)
+	{
+		my $leader = $cluster->wait_for_leader;
+		$leader->sql(join('; ', map { "SELECT quorum.unreplicate('$_')" } 'account', 'orders', 'sent_mail'));
+		$cluster->wait_applied;
+		$_->sql('SET default_transaction_read_only = off; DROP TABLE account, orders, sent_mail') foreach grep { $_ != $leader } $cluster->awake_nodes;
+	}
+	return;
+}
+
+sub follow_page
+{
+	my ($path) = @_;
+	note("==== $path");
+	my %numbers;
+	foreach my $block (Manual->new($path, '111_manual')->all_blocks)
+	{
+		prepare($block);
+		my $session = node_for($block)->session;
+		Manual::follow($session, $block, \%numbers);
+		$session->quit;
+	}
+	return;
+}
+
+follow_page($_) foreach 'README.md', 'docs/GETTING-STARTED.md', 'docs/MONITORING.md';
+is($n2->sql('SELECT balance FROM account'), '90', 'the first UPDATE of the README');
+$n1->sql("SELECT quorum.replicate('orders'); SELECT quorum.replicate('sent_mail')");
+follow_page('docs/COORDINATION.md');
+$cluster->wait_applied;
+follow_page('docs/TROUBLESHOOTING.md');
+$cluster->wait_for_leader;
+is($n3->sql('SELECT balance FROM account'), '80', 'the node that joined anew has the rows');
+follow_page('docs/OPERATIONS.md');
+$n3->{outside} = 1;
+$cluster->wait_for_leader;
+follow_page('docs/APPLICATIONS.md');
+is($cluster->wait_for_leader->sql('SELECT what FROM orders WHERE id = 4712'), 'a book', 'the transaction with a token');
+follow_page('docs/SCHEMA.md');
+done_testing();

@@ -1,0 +1,103 @@
+# Where each node takes writes, listeners hear of what is notified on any of them: as on one server, that is once for each transaction, in the order of commits, and only if it
+# was committed.  Nor is a notification lost if its backend gives the transaction up and the log commits it.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use WaitingSession;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 3);
+my $leader = $cluster->wait_for_leader;
+my ($node, $other) = $cluster->followers;
+$_->sql(q{
+	CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_notify('news', 'row ' || new.id); RETURN NULL; END $$;
+	CREATE FUNCTION tell_in_sql(text) RETURNS void LANGUAGE sql AS $$ SELECT pg_notify('news', $1) $$;
+	CREATE FUNCTION tell_in_body(text) RETURNS void BEGIN ATOMIC SELECT pg_notify('news', $1); END}) foreach $cluster->nodes;
+$leader->sql(q{
+	CREATE TABLE t (id int PRIMARY KEY, v text);
+	CREATE TRIGGER tell AFTER INSERT ON t FOR EACH ROW WHEN (new.v = 'told') EXECUTE FUNCTION tell();
+	SELECT quorum.replicate('t')});
+$cluster->wait_applied;
+
+my @listeners = map { WaitingSession->new($_) } $leader, $node, $other;
+$_->run('LISTEN news') foreach @listeners;
+
+my $marks = 0;
+
+# What these listeners have heard since the last call: all that comes before a mark which the node notifies now.
+sub heard
+{
+	my ($notifier, @hearing) = @_;
+	my $mark = 'mark ' . ++$marks;
+	my @heard;
+	$notifier->sql("NOTIFY news, '$mark'");
+	foreach my $listener (@hearing)
+	{
+		my @payloads;
+		QuorumCluster::wait_until($mark, sub {
+			$listener->run('SELECT 1');    # psql shows what has come behind a statement
+			push @payloads, $listener->output =~ /^Asynchronous notification "news" with payload "(.*)" received/mg;
+			return @payloads && $payloads[-1] eq $mark;
+		}, 30, sub { "heard: @payloads" });
+		pop @payloads;
+		push @heard, join(' / ', @payloads);
+	}
+	return join("\n", @heard);
+}
+
+sub all_hear
+{
+	my ($sql, $expected, $name) = @_;
+	my $result = $node->query($sql);
+	diag($result->{stderr}) if !$result->{ok};
+	is(heard($node, @listeners), join("\n", ($expected) x 3), $name);
+	return;
+}
+
+all_hear(q{NOTIFY news, 'hello'}, 'hello', 'NOTIFY');
+all_hear(q{SELECT pg_notify('news', v) FROM (VALUES ('one'), ('two')) AS s (v)}, 'one / two', 'pg_notify() in a query');
+all_hear(q{SELECT tell_in_sql('in SQL')}, 'in SQL', 'a function in SQL');
+all_hear(q{SELECT tell_in_body('in a body')}, 'in a body', 'a function whose body was parsed before');
+all_hear(q{DO $$ BEGIN EXECUTE 'NOTIFY news, ''dynamic'''; PERFORM * FROM pg_notify('news', 'as a table'); END $$}, 'dynamic / as a table', 'a block');
+all_hear(q{INSERT INTO t VALUES (1, 'told'), (2, 'told')}, 'row 1 / row 2', 'a trigger, with rows');
+all_hear(q{BEGIN; NOTIFY news, 'a'; SAVEPOINT s; NOTIFY news, 'b'; ROLLBACK TO s; NOTIFY news, 'c'; SAVEPOINT s; NOTIFY news, 'd'; RELEASE s; NOTIFY news, 'a'; COMMIT}, 'a / c / d',
+	'savepoints, and each once');
+all_hear(q{BEGIN; NOTIFY news, 'no'; INSERT INTO t VALUES (3); ROLLBACK}, '', 'nothing of a transaction that is rolled back');
+all_hear(q{BEGIN READ ONLY; NOTIFY news, 'read only'; COMMIT}, 'read only', 'a transaction that only reads');
+all_hear(q{BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM t; NOTIFY news, 'serializable'; COMMIT}, 'serializable', 'a serializable one');
+is($node->query(q{SELECT pg_notify('', 'x')})->{sqlstate}, '22023', 'a wrong channel is refused as by the server');
+is($node->query(q{SELECT pg_notify('news', repeat('x', 8000))})->{sqlstate}, '22023', 'and too long a text');
+
+# Two transactions that say the same are two notifications, also where they are applied together.
+$other->without_apply(sub { $node->sql(q{NOTIFY news, 'again'}) foreach 1 .. 3; });
+all_hear('SELECT 1', 'again / again / again', 'what three transactions say alike comes three times');
+
+# ---- what its backend gives up and the log commits
+my $session = WaitingSession->new($leader);
+my @workers = map { $_->worker_pid('consensus') } $node, $other;
+$session->run(q{SET quorum.commit_timeout = '300ms'});
+$session->run(q{BEGIN; INSERT INTO t VALUES (10, 'told')});
+kill('STOP', @workers);
+$session->send('COMMIT');
+my $outcome = $session->outcome;
+kill('CONT', @workers);
+is($outcome, '08007', 'the backend gives up');
+QuorumCluster::wait_until('the row', sub { $leader->query('SELECT count(*) FROM t WHERE id = 10')->{rows} eq '1' });
+all_hear('SELECT 1', 'row 10', 'its notification comes with the row, on its own node, too');
+$session->finish;
+
+# ---- one writer: nobody would hear it elsewhere
+$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+$leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+is($follower->query(q{SELECT pg_notify('news', 'x')})->{sqlstate}, '25006', 'where one node writes the others refuse to notify');
+my $listener = WaitingSession->new($leader);
+$listener->run('LISTEN news');
+$leader->sql(q{NOTIFY news, 'here'; INSERT INTO t VALUES (20, 'told')});
+is(heard($leader, $listener), 'here / row 20', 'and on the writer it is as on one server');
+
+$cluster->assert_same_digest('t');
+$_->finish foreach @listeners, $listener;
+done_testing();
