@@ -73,26 +73,26 @@ installed: dependencies
 
 # Each phase is run even if an earlier one failed; the summary at the end says which.
 check: installed
-	@tools/check
+	@test/run/check
 
 check-unit: dependencies
-	@tools/check-unit
+	@test/run/check-unit
 
 check-checkers: dependencies
 	@$(MAKE) --no-print-directory -j$(JOBS) -C test/consistency check
 
 check-layers: installed
-	@tools/check-layers
+	@test/run/check-layers
 
 check-docs:
-	@tools/check-docs
+	@test/run/check-docs
 
 check-released-sql:
 	@sha256sum --check test/upgrade/released_scripts.sha256 || \
 		{ echo 'check-released-sql: a released script must not change; put the change into the newest update script' >&2; exit 1; }
 
 check-lint: dependencies
-	@tools/check-lint
+	@test/run/check-lint
 
 check-sim: dependencies
 	@$(MAKE) --no-print-directory -C test/sim check RUNS=$(or $(RUNS),10000)
@@ -101,43 +101,43 @@ check-model: dependencies
 	@test/model/run_model.sh holds caught
 
 check-mutations: dependencies
-	@tools/check-mutations
+	@test/run/check-mutations
 
 check-regress: installed
-	@tools/check-regress
+	@test/run/check-regress
 
 check-pgtap: installed
-	@tools/check-pgtap
+	@test/run/check-pgtap
 
 check-tap: installed
-	@tools/check-tap $(PROVE_TESTS)
+	@test/run/check-tap $(PROVE_TESTS)
 
 check-upgrade: installed
-	@tools/check-upgrade
+	@test/run/check-upgrade
 
 check-clients: installed
-	@tools/check-clients
+	@test/run/check-clients
 
 check-application: installed
-	@APPLICATION_SECONDS=$(or $(APPLICATION_SECONDS),600) tools/check-application
+	@APPLICATION_SECONDS=$(or $(APPLICATION_SECONDS),600) test/run/check-application
 
 check-migrations: installed
-	@tools/check-migrations
+	@test/run/check-migrations
 
 check-upstream: installed
-	@tools/check-upstream
+	@test/run/check-upstream
 
 check-bulk: installed
-	@PG_TEST_TIMEOUT_DEFAULT=3600 tools/check-tap test/soak/bulk_over_slow_links.pl test/soak/bulk_loads.pl
+	@PG_TEST_TIMEOUT_DEFAULT=3600 test/run/check-tap test/soak/bulk_over_slow_links.pl test/soak/bulk_loads.pl
 
 check-monitoring: installed
-	@tools/check-monitoring
+	@test/run/check-monitoring
 
 check-compile:
-	@tools/check-compile $(PG_CONFIGS)
+	@test/run/check-compile $(PG_CONFIGS)
 
 check-symbols: installed
-	@tools/check-symbols $(OLD_POSTGRES)
+	@test/run/check-symbols $(OLD_POSTGRES)
 
 # Failover, certification and locks, what only newer servers have, what the README says, and the statements that change schemas; the rest hardly depends on the server's version.
 check-debian13: export MODE := $(or $(MODE),certified)
@@ -146,29 +146,29 @@ check-debian13: export PROVE_TESTS := $(or $(PROVE_TESTS),$(wildcard $(addprefix
 	037_limits_and_logins_of_newer_servers.pl 045_readme.pl 062_a_commit_means_the_same.pl 090_the_schema_is_in_the_log.pl 092_the_database_is_in_the_log.pl \
 	094_indexes_beside_the_log.pl 095_migrations_beside_writers.pl)))
 check-debian13:
-	@tools/in-debian13 tools/check regress pgtap tap major-upgrade
+	@tools/in-debian13 test/run/check regress pgtap tap major-upgrade
 
 # Failover, DDL, the features that only newer servers have, and a cluster with this machine's server as the older member.
 PG18_TESTS = $(wildcard $(patsubst %,test/tap/*/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor ddl_between))
 check-pg18: export PROVE_TESTS := $(or $(PROVE_TESTS),$(PG18_TESTS))
 check-pg18: installed
-	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config tools/with-conda-postgresql 18 tools/check regress pgtap tap
+	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config test/run/with-conda-postgresql 18 test/run/check regress pgtap tap
 
 check-major-upgrade:
-	@tools/check-major-upgrade
+	@test/run/check-major-upgrade
 
 soak: installed
-	@ROUNDS=$(or $(ROUNDS),200) tools/check-tap test/soak/*.pl
+	@ROUNDS=$(or $(ROUNDS),200) test/run/check-tap test/soak/*.pl
 
 rejoins: installed
-	@ROUNDS=$(or $(ROUNDS),100) $(if $(SEED),SEED=$(SEED)) tools/check-tap test/tap/membership/074_machines_change_clusters.pl
+	@ROUNDS=$(or $(ROUNDS),100) $(if $(SEED),SEED=$(SEED)) test/run/check-tap test/tap/membership/074_machines_change_clusters.pl
 
 random-life: installed
-	@LIFE_SECONDS=$(or $(LIFE_SECONDS),600) $(if $(SEED),SEED=$(SEED)) tools/check-tap test/tap/tables/067_random_life.pl
+	@LIFE_SECONDS=$(or $(LIFE_SECONDS),600) $(if $(SEED),SEED=$(SEED)) test/run/check-tap test/tap/tables/067_random_life.pl
 
 fuzz: installed
-	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) tools/check-unit --fuzz
-	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) tools/check-tap test/tap/transactions/065_wrong_write_sets.pl
+	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) test/run/check-unit --fuzz
+	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),600) test/run/check-tap test/tap/transactions/065_wrong_write_sets.pl
 
 sim: dependencies
 	@$(MAKE) --no-print-directory -C test/sim run $(if $(RUNS),RUNS=$(RUNS)) $(if $(SEED),SEED=$(SEED))
@@ -177,7 +177,7 @@ model: dependencies
 	@MODEL_MEMORY_MB=$(or $(MODEL_MEMORY_MB),12000) test/model/run_model.sh large
 
 sanitize: dependencies
-	@tools/check-unit --sanitize
+	@test/run/check-unit --sanitize
 	@$(MAKE) --no-print-directory -C test/sim sanitize
 
 bench: installed
@@ -217,7 +217,7 @@ else
 MODULE_big = pg_quorum
 EXTENSION = pg_quorum
 DATA = $(wildcard extension/pg_quorum--*.sql)
-SCRIPTS = tools/quorum-top
+SCRIPTS = monitoring/quorum-top
 PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
 # src/README says what each folder may use.  The server provides the CRC, so the core's own is only for tests.
@@ -255,7 +255,7 @@ include $(PGXS)
 
 .PHONY: prepare-installcheck
 prepare-installcheck:
-	@$(srcdir)/tools/prepare-installcheck '$(bindir)'
+	@$(srcdir)/test/run/prepare-installcheck '$(bindir)'
 
 # For tools that read the sources as the compiler does.
 .PHONY: preprocessor-flags warning-flags

@@ -1,6 +1,6 @@
 # An application with an ORM and its admin pages (Django, in this folder), made for one server, runs unchanged on three with one writer: it has one connection string, and visitors go
 # on clicking while the leader is killed four times.  What they were told to be done is there once; only pages that were under way at a kill may fail; and forms are accepted
-# again within 1.5 s.  APPLICATION_SECONDS=n for how long it takes.  tools/check-application installs what it needs.
+# again within 1.5 s.  APPLICATION_SECONDS=n for how long it takes.  test/run/check-application installs what it needs.
 use strict;
 use warnings;
 use FindBin;

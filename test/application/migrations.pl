@@ -1,6 +1,6 @@
 # Applications that make and change their own schemas run as on one server where the database is replicated: Django with all that it brings along, from nothing and to a next
 # version of the models, while a server of the application per node reads; Unleash, a server of feature flags, likewise; then pg-boss, a queue, in two versions.  No statement is
-# refused, and schemas and rows are the same on all nodes.  tools/check-migrations installs what it needs.
+# refused, and schemas and rows are the same on all nodes.  test/run/check-migrations installs what it needs.
 use strict;
 use warnings;
 use FindBin;

@@ -1,6 +1,6 @@
 # Redmine, made for one server, makes its tables in a replicated database in the state of an older version, and upgrades them to today's while a server of it per node goes on.
 # All of them have one connection string, which names the three nodes.  No statement is refused, and schemas and rows are the same on all nodes.
-# tools/check-migrations installs what it needs.
+# test/run/check-migrations installs what it needs.
 use strict;
 use warnings;
 use FindBin;

@@ -78,7 +78,7 @@ make_data_templates()
 	mkdir "$work/templates"
 	[ "$(id -u)" -ne 0 ] || chown postgres: "$work/templates"
 	(cd "$work/templates" && PATH="$work/server$(pg_config_of_original --bindir):$PATH" "$work/unmutated/tools/as-postgres" \
-		"$work/unmutated/tools/data-templates" "$work/templates")
+		"$work/unmutated/test/run/data-templates" "$work/templates")
 	export QUORUM_DATA_TEMPLATES="$work/templates"
 }
 
@@ -89,7 +89,7 @@ run_cases()
 	cp -rl "$work/server" "$server"
 	cp --remove-destination "$tree/pg_quorum.so" "$server$(pg_config_of_original --pkglibdir)/pg_quorum.so"
 	PG_CONFIG="$server$(pg_config_of_original --bindir)/pg_config" CASES="$cases" MODE="$mode" STOP_AT_FAILURE=1 PROVE_FLAGS=-v \
-		timeout --kill-after=20 300 "$tree/tools/check-tap" "test/tap/$test" >"$tree/run.log" 2>&1
+		timeout --kill-after=20 300 "$tree/test/run/check-tap" "test/tap/$test" >"$tree/run.log" 2>&1
 }
 
 # Did a test with a name that the cases match fail?  That a cluster did not start is no finding.
@@ -234,7 +234,7 @@ patches=("${names[@]/#/$here/mutations/}")
 if grep -q '^Cases: ' "${patches[@]/%/.patch}"
 then
 	mkdir "$work/unmutated"
-	(cd "$root" && cp -a --parents src test/tap test/lib test/programs tools extension sql expected Makefile pg_quorum.control README.md docs monitoring "$work/unmutated/")
+	(cd "$root" && cp -a --parents src test/tap test/lib test/programs test/run tools extension sql expected Makefile pg_quorum.control README.md docs monitoring "$work/unmutated/")
 	build_extension "$work/unmutated" || { cat "$work/unmutated/build.log" >&2; exit 1; }
 	copy_installation "$work/server"
 	make_data_templates

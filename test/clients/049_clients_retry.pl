@@ -1,5 +1,5 @@
 # A loop that retries on 40001 succeeds on the same connection, whether the conflict hit a session that was idle, at a statement, or inside a savepoint: with
-# psycopg2, node-postgres with its pool, and JDBC.  tools/check-clients makes what they need.
+# psycopg2, node-postgres with its pool, and JDBC.  test/run/check-clients makes what they need.
 use strict;
 use warnings;
 use FindBin;

@@ -18,7 +18,7 @@ The workloads are lists (transactions of appends and reads at all isolation leve
 (reads, writes, compare-and-set).  Clients are processes of consistency_client.c, which says what an outcome means; the checkers are
 test/consistency.  Both are compiled here, once per test file.
 
-Histories are kept with the logs (history_*), which tools/check-tap copies to results/tap when a test fails; a checker's report goes to
+Histories are kept with the logs (history_*), which test/run/check-tap copies to results/tap when a test fails; a checker's report goes to
 the test's output, and names the files.  The same check again:
 
   make -C test/consistency program && build/consistency/check_history lists results/tap/history_lists_*

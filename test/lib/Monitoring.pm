@@ -5,7 +5,7 @@ Monitoring - Prometheus and its exporters beside a cluster of a test
 
 =head1 SYNOPSIS
 
-  my $monitoring = Monitoring->new($cluster);    # undef unless QUORUM_MONITORING names the folder that tools/check-monitoring makes
+  my $monitoring = Monitoring->new($cluster);    # undef unless QUORUM_MONITORING names the folder that test/run/check-monitoring makes
   $monitoring->wait_for('QuorumNodeLags');       # that alarm fires, and no other; '' is none
   my @unknown = $monitoring->unknown_metrics;    # that the dashboard or an alarm asks for, and no exporter gives
   $monitoring->stop;

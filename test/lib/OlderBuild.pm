@@ -15,7 +15,7 @@ OlderBuild - other builds of the extension than the one that is tested, and inst
 
 =head1 DESCRIPTION
 
-Releases are built by tools/released-build from the history of the repository; tools/check-tap builds those that a test names. The others come from the sources that are tested, with macros; C<of> tells
+Releases are built by test/run/released-build from the history of the repository; test/run/check-tap builds those that a test names. The others come from the sources that are tested, with macros; C<of> tells
 which files name these, if no header depends on them: then only those are compiled.
 
 Which library an instance loads is decided by its dynamic_library_path; for that the functions name the library without a path. The files of the extension are
@@ -38,7 +38,7 @@ sub released
 	my ($class, $version) = @_;
 	plan(skip_all => $ENV{QUORUM_NO_RELEASED_BUILD}) if $ENV{QUORUM_NO_RELEASED_BUILD};
 	my $folder = "$ENV{QUORUM_RELEASED_BUILDS}/$version";
-	-e "$folder/pg_quorum.so" or die "tools/check-tap has not built release $version";
+	-e "$folder/pg_quorum.so" or die "test/run/check-tap has not built release $version";
 	return bless { folder => $folder, version => $version }, $class;
 }
 

@@ -48,7 +48,7 @@ With C<< power_loss => 1 >> the power of nodes can be cut: what they have not sy
 =head1 DESCRIPTION
 
 The nodes are PostgreSQL::Test::Cluster objects of the subclass QuorumNode, so that everything of that class works on them.
-C<tools/check-tap> sets the environment that these need and runs the tests as somebody who may run a server.
+C<test/run/check-tap> sets the environment that these need and runs the tests as somebody who may run a server.
 
 The test talks to the servers through Unix sockets, which neither a cut link nor a namespace touches. The servers talk to
 each other through TCP, as the role quorum_link, which is a member of quorum_peer, has REPLICATION, and nothing else; a joining node asks for
@@ -135,7 +135,7 @@ sub process_title
 }
 
 # $node->init: like the parent's, for whatever locale the machine has, or has not.  Instead of running initdb for each node a data directory of
-# tools/data-templates is copied; so all nodes have one system identifier, like those that were made from one base backup.
+# test/run/data-templates is copied; so all nodes have one system identifier, like those that were made from one base backup.
 sub init
 {
 	my ($self, %params) = @_;

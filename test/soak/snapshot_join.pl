@@ -1,7 +1,7 @@
 # A node joins a cluster of three that holds many rows and is written to, and is killed at random moments meanwhile: it ends whole.  Reports rows/s of
 # the copy and what the load had before, meanwhile and afterwards.
 #
-#	MEGABYTES=2000 KILLS=10 SEED=n PG_CONFIG=... tools/check-tap test/soak/snapshot_join.pl
+#	MEGABYTES=2000 KILLS=10 SEED=n PG_CONFIG=... test/run/check-tap test/soak/snapshot_join.pl
 use strict;
 use warnings;
 use FindBin;

@@ -1,4 +1,4 @@
-# PostgreSQL's own regression scripts on the leader of three nodes that replicate the database, and on a plain server beside it; tools/check-upstream has fetched them.
+# PostgreSQL's own regression scripts on the leader of three nodes that replicate the database, and on a plain server beside it; test/run/check-upstream has fetched them.
 # Many statements are meant to fail: those that fail on the leader alone are told.  What took effect did so on all nodes: schemas, roles and rows are equal afterwards, and
 # no node has stood still.
 use strict;
@@ -11,7 +11,7 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-my $folder = $ENV{QUORUM_UPSTREAM_FOLDER} or die 'run tools/check-upstream';
+my $folder = $ENV{QUORUM_UPSTREAM_FOLDER} or die 'run test/run/check-upstream';
 
 # These make what others use.
 my @first = qw(test_setup create_function_c create_type create_table create_misc create_operator create_procedure create_index create_index_spgist create_view);

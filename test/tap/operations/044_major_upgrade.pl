@@ -1,5 +1,5 @@
 # A cluster of an older major version of PostgreSQL becomes one of a newer version by pg_upgrade, node by node, while clients write.  Each node goes
-# on as the same member.  tools/check-major-upgrade runs it where there are two versions.
+# on as the same member.  test/run/check-major-upgrade runs it where there are two versions.
 use strict;
 use warnings;
 use FindBin;

@@ -66,7 +66,7 @@ sub write_row
 		$next_id++, $mood || 'sad', $next_id, ($length || 32) / 32));
 }
 
-# With tools/check-monitoring each trouble has its alarm, too.
+# With test/run/check-monitoring each trouble has its alarm, too.
 $_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->nodes;
 my $monitoring = Monitoring->new($cluster);
 

@@ -1,4 +1,4 @@
-# Why is it slow?  Sums and counts, the log line of a slow COMMIT, the workers among the sessions, and tools/quorum-top tell; quorum.leader_priority decides who leads.
+# Why is it slow?  Sums and counts, the log line of a slow COMMIT, the workers among the sessions, and monitoring/quorum-top tell; quorum.leader_priority decides who leads.
 use strict;
 use warnings;
 use FindBin;
@@ -52,7 +52,7 @@ is($other->query('SET ROLE watcher; SELECT quorum.reset_stats()')->{sqlstate}, '
 
 # ---- quorum_top, as that role
 my ($out, $err) = ('', '');
-IPC::Run::run([ 'tools/quorum-top', '--once', '--interval', '0.2', $other->connstr('postgres') . ' user=watcher' ], '>', \$out, '2>', \$err, IPC::Run::timeout(60));
+IPC::Run::run([ 'monitoring/quorum-top', '--once', '--interval', '0.2', $other->connstr('postgres') . ' user=watcher' ], '>', \$out, '2>', \$err, IPC::Run::timeout(60));
 is($err, '', 'quorum-top has no complaint');
 like($out, qr/^@{[ $other->name ]} \(follower\)   quorum, /, 'it says who was asked');
 like($out, qr/^$_ .* up /m, "and how $_ is") foreach map { $_->name } $cluster->nodes;

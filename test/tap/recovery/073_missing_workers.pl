@@ -10,7 +10,7 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => 2, conf => 'dynamic_shared_memory_type = mmap');
 my ($n1, $n2) = $cluster->nodes;
 
-# With tools/check-monitoring there is an alarm, too.
+# With test/run/check-monitoring there is an alarm, too.
 $_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $n1, $n2;
 my $monitoring = Monitoring->new($cluster);
 
