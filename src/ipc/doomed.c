@@ -13,7 +13,6 @@
 
 #include "ipc/doomed.h"
 #include "ipc/proposal_queue_internal.h"
-#include "ipc/quick_latch.h"
 
 #define SIGNAL_AGAIN_US 10000
 #define CAUGHT_AFTER_US 1000000 /* one that was told by an error, and is still in the way, has caught it */
@@ -88,7 +87,7 @@ proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed)
 		latch = doom_proposal(slot, known, doomed);
 	SpinLockRelease(&proposal_queue->mutex);
 	if (latch != NULL)
-		quick_latch_set(latch);
+		SetLatch(latch);
 	return must_signal;
 }
 

@@ -28,7 +28,6 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
 #include "ipc/exact_snapshot.h"
-#include "ipc/quick_latch.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
 
@@ -56,7 +55,7 @@ await_index(uint64 index, int patience_ms)
 		seen_progress = progress;
 		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 || (patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
 			return turn_applied_index() >= index;
-		quick_latch_wait(CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}

@@ -21,7 +21,6 @@
 #include "base/util/monotonic_clock.h"
 #include "ipc/doorbell.h"
 #include "ipc/proposal_queue_internal.h"
-#include "ipc/quick_latch.h"
 #include "ipc/waiting_line.h"
 
 #define PAYLOAD_AREA_BYTES ((Size) 4 * 1024 * 1024) /* in main shared memory; grows by DSM segments … */
@@ -487,7 +486,7 @@ reset_owner(int slot)
 	if (DsaPointerIsValid(payload))
 		free_payload(payload);
 	if (latch != NULL)
-		quick_latch_set(latch);
+		SetLatch(latch);
 }
 
 /*
@@ -617,7 +616,7 @@ proposal_refuse_taken(int slot)
 	SpinLockRelease(&proposal_queue->mutex);
 	free_payload(payload);
 	if (latch != NULL)
-		quick_latch_set(latch);
+		SetLatch(latch);
 }
 
 /* Refuses the oldest queued one if it waits for longer; returns the latch to set. */
@@ -653,7 +652,7 @@ proposal_refuse_queued(int older_than_ms)
 
 	while (refuse_oldest(now, older_than_ms, &latch))
 		if (latch != NULL)
-			quick_latch_set(latch);
+			SetLatch(latch);
 }
 
 static int
@@ -717,7 +716,7 @@ proposal_learned(uint64 sequence, uint64 index, bool apply, const CertifierVerdi
 	}
 	SpinLockRelease(&proposal_queue->mutex);
 	if (latch != NULL)
-		quick_latch_set(latch);
+		SetLatch(latch);
 	return is_owned;
 }
 
@@ -743,5 +742,5 @@ proposal_lose(uint64 sequence)
 	}
 	SpinLockRelease(&proposal_queue->mutex);
 	if (latch != NULL)
-		quick_latch_set(latch);
+		SetLatch(latch);
 }

@@ -21,7 +21,6 @@
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
 #include "ipc/proposal_queue.h"
-#include "ipc/quick_latch.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
 
@@ -103,7 +102,7 @@ static void
 wake(const Wakeups *wakeups)
 {
 	for (int i = 0; i < wakeups->count; i++)
-		quick_latch_set(wakeups->latches[i]);
+		SetLatch(wakeups->latches[i]);
 }
 
 /* ---- lists; the caller holds the mutex ---- */

@@ -13,7 +13,6 @@
 
 #include "base/node/shmem.h"
 #include "ipc/proposal_queue_internal.h"
-#include "ipc/quick_latch.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
 #include "ipc/waiting_line.h"
@@ -126,7 +125,7 @@ wake_owners(const TurnWakeups *wakeups)
 {
 	for (int i = 0; i < wakeups->count; i++)
 		if (wakeups->latches[i] != NULL)
-			quick_latch_set(wakeups->latches[i]);
+			SetLatch(wakeups->latches[i]);
 }
 
 /* False: it was applied already, or may not have been committed yet. */
@@ -466,7 +465,7 @@ turn_suspend(void)
 		Latch	   *latch = proposal_queue->slots[i].latch;
 
 		if (latch != NULL)
-			quick_latch_set(latch);
+			SetLatch(latch);
 	}
 	return suspended;
 }

@@ -79,8 +79,6 @@ shmem_startup(void)
 		pg_atomic_init_u64(&QuorumShmem->worker_polls_until_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->session_polls_until_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->poll_lost_us, 0);
-		pg_atomic_init_u64(&QuorumShmem->wal_writer_woken_us, 0);
-		pg_atomic_init_u64(&QuorumShmem->wal_writer_woken_at, 0);
 		pg_atomic_init_u32(&QuorumShmem->number_share, 0);
 		pg_atomic_init_u64(&QuorumShmem->identity_generation, 0);
 		pg_atomic_init_u32(&QuorumShmem->removed, 0);

@@ -223,9 +223,6 @@ typedef struct QuorumShared
 	pg_atomic_uint64 session_polls_until_us;
 	pg_atomic_uint64 poll_lost_us;	/* whoever polls adds to it */
 
-	pg_atomic_uint64 wal_writer_woken_us;	/* wal_writer.h: monotonic_us(), … */
-	pg_atomic_uint64 wal_writer_woken_at;	/* … and the place in the WAL */
-
 	pg_atomic_uint32 number_share;	/* log/sequences/number_shares.h; 0: not known.  Consensus worker writes */
 
 	pg_atomic_uint32 workers_started;	/* workers.h */

@@ -382,16 +382,6 @@ create_wait_event_set(int events)
 #endif
 }
 
-Latch *
-wal_writer_latch(void)
-{
-#if PG_VERSION_NUM < 170000
-	return ProcGlobal->walwriterLatch;
-#else
-	return NULL;
-#endif
-}
-
 uint32
 named_wait_event(const char *name)
 {

@@ -174,9 +174,6 @@ extern struct config_generic **all_settings(int *count);
 
 /* ---- waiting ---- */
 
-/* The latch of the WAL writer, or NULL: there is none, or a server since 17, which wakes it only if that is worth it. */
-extern struct Latch *wal_writer_latch(void);
-
 extern struct WaitEventSet *create_wait_event_set(int events);	/* lasts until it is freed */
 extern uint32 named_wait_event(const char *name);	/* 15 and 16 have none, and say "Extension" */
 

@@ -45,7 +45,6 @@
 #include "base/node/check_job.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
-#include "base/node/wal_writer.h"
 #include "base/node/workers.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
@@ -394,9 +393,7 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 	service_changes_notify();
 	last_index = batch.last_index;
 	PopActiveSnapshot();
-	wal_writer_let_sleep();
 	CommitTransactionCommand();
-	wal_writer_commit_done();
 	service_changes_committed(last_index);
 	own_indexes_note_commit();
 	index_builder_note_commit();

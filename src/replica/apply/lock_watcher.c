@@ -39,7 +39,6 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
 #include "ipc/doomed.h"
-#include "ipc/quick_latch.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "replica/apply/ahead.h"
@@ -276,7 +275,7 @@ look_at_blockers_of(int apply_pid, bool notes)
 
 		if (index_builder_give_way(blockers[i].pid) || proc == NULL)
 			continue;
-		quick_latch_set(&proc->procLatch);
+		SetLatch(&proc->procLatch);
 		if (notes)
 			autovacuum_give_way(proc);
 	}

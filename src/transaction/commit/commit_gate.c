@@ -34,7 +34,6 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
-#include "base/node/wal_writer.h"
 #include "base/node/workers.h"
 #include "base/util/client_connection.h"
 #include "base/util/compat.h"
@@ -47,7 +46,6 @@
 #include "ipc/polling.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
-#include "ipc/quick_latch.h"
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
 #include "ipc/waiting_line.h"
@@ -71,7 +69,6 @@
 #include "transaction/sessions/writer.h"
 
 #define CLIENT_CHECK_INTERVAL_MS 1000
-#define SERVER_CHECK_INTERVAL_MS 100	/* a dead postmaster is noticed as late as that */
 #define RANDOM_NUMBERS_AT_ONCE 256
 #define RELEASED_ENTRY_MAX_BYTES ((Size) 65 * 1024 * 1024)	/* before log format 3 a transaction of up to 64 MB is one entry */
 
@@ -350,7 +347,7 @@ wait_for_verdict(bool (*is_settled) (void), long longest_wait_ms)
 		check_timeout();
 		wait_event = quorum_wait(outcome.state == PROPOSAL_CHOSEN ? WAIT_TURN : WAIT_QUORUM);
 		polling_wait_for_latch(wait_event);
-		quick_latch_wait(Min(timeout_ms, SERVER_CHECK_INTERVAL_MS), wait_event);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, wait_event);
 	}
 }
 
@@ -566,8 +563,6 @@ pre_commit(void)
 	note_waits(outcome.log_index);
 	position_note_own(outcome.log_index);
 	relax_local_commit();
-	if (synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
-		wal_writer_let_sleep();
 	if (quorum_token[0] != '\0')
 		token_rows_add_own(commit_token_hash(quorum_token), outcome.log_index);
 }
@@ -590,7 +585,6 @@ at_commit(void)
 	{
 		position_at_commit();
 		proposal_finish(gate.slot);
-		wal_writer_commit_done();
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_committed, 1);
 		leave();
 		log_slow_commit();

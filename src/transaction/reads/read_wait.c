@@ -23,7 +23,6 @@
 #include "base/util/wait_events.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
-#include "ipc/quick_latch.h"
 #include "ipc/read_lease.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
@@ -78,7 +77,7 @@ is_hopeless(ReaderState state, uint64 index, uint64 waited_ms)
 static void
 wait_a_moment(void)
 {
-	quick_latch_wait(CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 }

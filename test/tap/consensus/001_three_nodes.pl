@@ -92,27 +92,6 @@ $followers[0]->sql('CREATE TABLE local (id int); INSERT INTO local VALUES (1)');
 is($followers[0]->sql('SELECT count(*) FROM local'), '1', 'a follower writes to its own tables');
 $cluster->assert_same_digest('account');
 
-# ---- its_asynchronous_commits_are_flushed by the WAL writer, which a replicated one just before must not keep asleep.  It sleeps for 25 times its delay when it had nothing
-# to do 50 times.
-{
-	$leader->sql(q{CREATE TABLE of_leader (id int); ALTER SYSTEM SET wal_writer_delay = '40ms'; SELECT pg_reload_conf()});
-	my ($replicated, $asynchronous) = map { $leader->session } 1 .. 2;
-	$asynchronous->query('SET synchronous_commit = off');
-	my $seconds = 0;
-	foreach my $round (1 .. 6)
-	{
-		sleep(2.5);
-		$replicated->query("UPDATE account SET balance = $round WHERE id = 1");
-		$asynchronous->query("INSERT INTO of_leader VALUES ($round)");
-		my $end = $asynchronous->query('SELECT pg_current_wal_insert_lsn()');
-		my $began = quiet_time();
-		QuorumCluster::wait_until('the WAL to be flushed', sub { $asynchronous->query("SELECT pg_current_wal_flush_lsn() >= '$end'") eq 't' });
-		$seconds += quiet_time() - $began;
-	}
-	cmp_ok($seconds, '<', 1.5, sprintf('six commits wait for the WAL writer for %.2f s', $seconds));
-	$_->quit foreach $replicated, $asynchronous;
-	$leader->sql('ALTER SYSTEM RESET wal_writer_delay; SELECT pg_reload_conf()');
-}
 
 # ---- the_order_survives_a_restart_of_every_node
 foreach my $node ($cluster->nodes)
