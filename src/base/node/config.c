@@ -23,7 +23,7 @@ int			quorum_election_timeout_ms = 400;
 int			quorum_leader_priority = 0;
 int			quorum_read_lease_ms = 200;
 int			quorum_commit_timeout_ms = 10000;
-bool		quorum_poll_for_commits = true;
+bool		quorum_poll_for_commits = false;
 int			quorum_lock_grace_period_ms = 2000;
 int			quorum_copy_lock_timeout_ms = 60 * 1000;
 int			quorum_check_interval_s = 24 * 60 * 60;
@@ -85,7 +85,7 @@ define_timings(void)
 	DefineCustomBoolVariable("quorum.poll_for_commits",
 							 "While a few clients commit close behind each other, the consensus worker polls instead of sleeping, and so does a lone client's session.",
 							 "They commit faster, and up to two processors that would be idle are busy.",
-							 &quorum_poll_for_commits, true,
+							 &quorum_poll_for_commits, false,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_grace_period",
 							"A session whose lock of a table keeps an agreed entry from being applied here is aborted after this time.",

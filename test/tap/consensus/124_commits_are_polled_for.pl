@@ -28,7 +28,7 @@ set_clock(0);
 my $cluster = do {
 	local $ENV{LD_PRELOAD} = PowerLoss::build('held_clock', '-shared', '-fPIC');
 	local $ENV{HELD_CLOCK_FILE} = $file;
-	QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nquorum.election_timeout = '2s'\n");
+	QuorumCluster->new(nodes => 3, conf => "quorum.poll_for_commits = on\nquorum.check_interval = 0\nquorum.election_timeout = '2s'\n");
 };
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY); SELECT quorum.replicate('t')});
@@ -129,7 +129,7 @@ kill('CONT', @followers);
 is(answer(), '00000', 'and the commit succeeds');
 
 # ---- the node dies during the poll
-$leader->sql('ALTER SYSTEM RESET quorum.poll_for_commits');
+$leader->sql('ALTER SYSTEM SET quorum.poll_for_commits = on');
 $leader->sql('SELECT pg_reload_conf()');
 QuorumCluster::wait_until('the reload', sub { $leader->sql('SHOW quorum.poll_for_commits') eq 'on' }, 30);
 hold_a_commit();
