@@ -6,7 +6,7 @@
 
 PG_CONFIG ?= pg_config
 
-DRIVER_GOALS = help check check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
+DRIVER_GOALS = help check check-long check-fuzz check-sanitize check-soak check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
 	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
@@ -20,48 +20,17 @@ JOBS := $(shell nproc 2>/dev/null || echo 2)
 .PHONY: $(DRIVER_GOALS) all install installcheck uninstall clean
 
 help:
-	@echo 'make                     build pg_quorum.so (PGXS)'
-	@echo 'make install             install it into the server found by PG_CONFIG=$(PG_CONFIG)'
-	@echo 'make installcheck        pg_regress on a running server that preloads the installed pg_quorum'
-	@echo 'make deb                 Debian packages, in build/deb/, for each PostgreSQL whose headers are installed'
-	@echo 'make demo                three instances: one writer, a migration, a lock, a failover; make demo-stop ends them'
-	@echo 'make check               everything below, in this order'
-	@echo '  make check-unit        core, journal and codec, without a server'
-	@echo '  make check-checkers    the checkers of histories: planted anomalies must be found'
-	@echo '  make check-layers      who may include and call whom; purity of the core'
-	@echo '  make check-docs        commands of the manual that no test runs, links and names that lead nowhere'
-	@echo '  make check-released-sql the SQL scripts of released versions are unchanged'
-	@echo '  make check-sim         10,000 simulated schedules'
-	@echo '  make check-model       ballots and membership changes as a Promela model, searched by spin, and bugs planted in it'
-	@echo '  make check-mutations   bugs planted in the protocol and in certification, each of which a test must find'
-	@echo '  make check-regress     pg_regress'
-	@echo '  make check-pgtap       pgTAP, the SQL surface'
-	@echo '  make check-lint        clang-tidy and shellcheck on what is new since the first release, mypy on Python'
-	@echo '  make check-tap         three real instances with faults; PROVE_TESTS="test/tap/consensus/*.pl" for some'
-	@echo 'make check-upgrade       from each release to this build, node by node under load, and each release'\''s own SQL tests'
-	@echo 'make check-clients       drivers retry on 40001 and keep their connections, and find the one writer after each change of leader'
-	@echo 'make check-application   a Django application while the leader is killed four times; APPLICATION_SECONDS=n for less than ten minutes'
-	@echo 'make check-migrations    Django, Redmine, Unleash and pg-boss make and upgrade their schemas on three nodes; large tables are changed under load'
-	@echo 'make check-upstream      PostgreSQL'\''s own scripts that are rich in DDL, on three nodes that replicate the database'
-	@echo 'make check-bulk          transactions of 2,000,000 rows and of 1 GB beside small ones, and over slow links, with figures; 15 GB of disk'
-	@echo 'make check-monitoring    Prometheus beside a running cluster: each fault has its alarm, which fires and clears'
-	@echo 'make check-compile       against the headers of other servers: PG_CONFIGS="/usr/lib/postgresql/17/bin/pg_config ..."'
-	@echo 'make check-symbols       the build loads into an early minor release of PostgreSQL, from conda-forge or OLD_POSTGRES=/path/to/postgres'
-	@echo 'make check-debian13      with PostgreSQL 17, in a Debian 13 root that it makes: pg_regress, pgTAP, some TAP files, and the next one'
-	@echo 'make check-pg18          with PostgreSQL 18 from conda-forge: pg_regress, pgTAP, and the TAP tests for failover and DDL'
-	@echo 'make check-major-upgrade a cluster of PostgreSQL 15 becomes one of 17 by pg_upgrade, node by node, under load'
-	@echo 'make sim RUNS=n SEED=n   more schedules; SEED=n alone replays one with its trace'
-	@echo 'make model               the model within larger bounds: minutes, and some GB of memory'
-	@echo 'make soak ROUNDS=200     kills, power cuts, cut links and standstills under load, then all rows compared; SEED=n for the same again'
-	@echo 'make rejoins ROUNDS=100  machines change between two clusters by lot, and both stay healthy; SEED=n for the same again'
-	@echo 'make random-life LIFE_SECONDS=600 ordinary roles run random statements on three nodes; SEED=n for the same lots again'
-	@echo 'make fuzz FUZZ_SECONDS=600  wrong bytes in frames, journal, log state and write sets; FUZZ_SEED=n for the same again'
-	@echo 'make sanitize            unit tests and simulator with address and undefined behaviour sanitizers'
-	@echo 'make bench               plain PostgreSQL, synchronous replication and pg_quorum side by side; then followers beside the leader'
-	@echo 'make bench-crowd         what is left of the throughput when ten times as many clients come as it takes for the peak'
-	@echo 'make bench-growth        an UPDATE where there are ten thousand to ten million rows, and how fast a node that was away catches up'
-	@echo 'make bench-hour          an hour of UPDATEs: what each costs, and the memory of the servers, from its beginning to its end'
-	@echo 'make bench-services      locks, queues and settings beside those of etcd, and what they cost where there are a million'
+	@echo 'make, make install   build and install the extension for PG_CONFIG=$(PG_CONFIG)'
+	@echo 'make installcheck    SQL tests against a running server that preloads pg_quorum'
+	@echo 'make deb             Debian packages, in build/deb/'
+	@echo 'make demo            three local nodes: a migration, a lock and a failover; make demo-stop ends them'
+	@echo 'make check           the test suite, about half an hour; ONLY="unit tap" runs some of its phases'
+	@echo 'make check-long      upgrades, other PostgreSQL versions, drivers and applications, hours; also takes ONLY'
+	@echo 'make soak            random faults under load; ROUNDS=200, SEED=n repeats a run'
+	@echo 'make sim             the consensus simulator on fresh seeds; RUNS=n, SEED=n replays one schedule'
+	@echo 'make fuzz            malformed frames, journals and write sets; FUZZ_SECONDS=600'
+	@echo 'make bench           pg_quorum beside a plain server and synchronous replication'
+	@echo 'docs/internals/HACKING.md lists the phases and the other goals.'
 
 # What the goals below need from the distribution; asks for nothing when all of it is there.
 dependencies:
@@ -73,7 +42,19 @@ installed: dependencies
 
 # Each phase is run even if an earlier one failed; the summary at the end says which.
 check: installed
-	@test/run/check
+	@test/run/check $(ONLY)
+
+LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations upstream bulk monitoring sanitize fuzz soak
+check-long: installed
+	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS=-j1 test/run/check $(or $(ONLY),$(LONG_PHASES))
+
+check-sanitize: sanitize
+
+check-fuzz:
+	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60)
+
+check-soak:
+	@$(MAKE) --no-print-directory soak ROUNDS=$(or $(ROUNDS),20)
 
 check-unit: dependencies
 	@test/run/check-unit
