@@ -42,7 +42,7 @@
 #include "transaction/capture/capture.h"
 
 
-/* And was replicated by itself: what changes a table of a replicated schema travels (schema/). */
+/* And was replicated by itself: what changes a table of a replicated schema travels (replica/schema/). */
 static bool
 is_active(Oid relid)
 {
