@@ -63,38 +63,45 @@ static void
 define_timings(void)
 {
 	DefineCustomIntVariable("quorum.heartbeat_interval",
-							"Time between two signs of life of a leader.",
+							"Sets the time between the leader's heartbeats.",
 							"Should be a small fraction of quorum.election_timeout.",
 							&quorum_heartbeat_interval_ms, 50, 5, 10000,
 							PGC_POSTMASTER, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.election_timeout",
-							"A node that hears no leader for one to two times this long asks for an election.",
-							"A leader that hears no majority for this long stops calling itself leader.",
+							"Sets the minimum time without a heartbeat before a node starts a leader election.",
+							"The actual wait is up to twice as long. A leader steps down after this time "
+							"without a reply from a majority.",
 							&quorum_election_timeout_ms, 400, 20, 60000,
 							PGC_POSTMASTER, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.read_lease",
-							"While this node leads it serves reads for a little less than this after a sign of life that a majority has answered, without asking anybody.",
-							"Once it is gone the others wait for as long before they elect another leader. 0: each read asks another node.",
+							"Sets the duration of the leader lease, during which the leader serves reads "
+							"without contacting a majority.",
+							"After the leader fails, the other nodes wait this long before they elect a "
+							"new one. 0 makes every read contact another node.",
 							&quorum_read_lease_ms, 200, 0, LONGEST_READ_LEASE_MS,
 							PGC_POSTMASTER, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.commit_timeout",
-							"A COMMIT that has proposed and learns no outcome for this long ends with SQLSTATE 08007.",
-							"The transaction may still be committed by the quorum. 0 waits without end.",
+							"Sets the maximum time that COMMIT waits for the quorum before it fails with SQLSTATE 08007.",
+							"The transaction may still be committed by the quorum. 0 disables the timeout.",
 							&quorum_commit_timeout_ms, 10000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomBoolVariable("quorum.poll_for_commits",
-							 "While a few clients commit close behind each other, the consensus worker polls instead of sleeping, and so does a lone client's session.",
-							 "They commit faster, and up to two processors that would be idle are busy.",
+							 "Lets the consensus worker, and the session of a single client, poll instead "
+							 "of sleeping between frequent commits.",
+							 "Commits are faster, at the cost of up to two otherwise idle processors.",
 							 &quorum_poll_for_commits, false,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_grace_period",
-							"A session whose lock of a table keeps an agreed entry from being applied here is aborted after this time.",
-							"Whoever holds a row is aborted at once; VACUUM FULL, CLUSTER, REINDEX and CREATE INDEX are waited for.",
+							"Sets the time after which a transaction whose table lock blocks apply is aborted.",
+							"A transaction whose row lock blocks apply is aborted at once. Apply waits "
+							"for VACUUM FULL, CLUSTER, REINDEX and CREATE INDEX.",
 							&quorum_lock_grace_period_ms, 2000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.copy_lock_timeout",
-							"A copy of the tables that can't lock one of them here for this long lets its donor go and begins again.",
-							"Meanwhile the donor keeps dead rows. Longer than quorum.lock_grace_period, or sessions that could be aborted are not.",
+							"Sets the maximum time that an initial sync or resync waits for a table lock "
+							"before it starts over.",
+							"The donor retains dead rows during the wait. Should exceed "
+							"quorum.lock_grace_period, so that blocking transactions are aborted first.",
 							&quorum_copy_lock_timeout_ms, 60 * 1000, 1000, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
@@ -103,8 +110,9 @@ static void
 define_leadership(void)
 {
 	DefineCustomIntVariable("quorum.leader_priority",
-							"Of the nodes that are well the one with the highest number leads.",
-							"A leader hands over to it once it has caught up. Where the numbers are equal whoever leads goes on.",
+							"Sets this node's priority for becoming the leader.",
+							"The leader switches over to a healthy, caught-up node with a higher "
+							"priority. Equal priorities cause no switchover.",
 							&quorum_leader_priority, 0, 0, 100,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);
 }
@@ -113,8 +121,8 @@ static void
 define_checks(void)
 {
 	DefineCustomIntVariable("quorum.check_interval",
-							"The leader has each replicated table compared between all nodes when its last check is this long ago.",
-							"A node whose copy differs from that of a majority is quarantined. 0: only quorum.verify() compares.",
+							"Sets the time between automatic comparisons of each replicated table across all nodes.",
+							"A copy that differs from the majority's is quarantined. 0 disables automatic comparisons.",
 							&quorum_check_interval_s, 24 * 60 * 60, 0, INT_MAX / 1000,
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
@@ -124,7 +132,7 @@ check_max_transaction_size(int *value, void **extra, GucSource source)
 {
 	if (*value == 0 || *value >= LEAST_TRANSACTION_KB)
 		return true;
-	GUC_check_errdetail("It is 0, or at least %d kB.", LEAST_TRANSACTION_KB);
+	GUC_check_errdetail("The value must be 0 or at least %d kB.", LEAST_TRANSACTION_KB);
 	return false;
 }
 
@@ -132,13 +140,13 @@ static void
 define_limits(void)
 {
 	DefineCustomIntVariable("quorum.max_transaction_size",
-							"What one transaction may change at most in replicated tables, in the form in which it travels.",
-							"0: no limit but disk; 16 MB, and never more than 64 MB, until all members run a release that knows this.",
+							"Sets the maximum size of a transaction's write set.",
+							"0 means no limit. With log format 2, 0 means 16 MB and the maximum is 64 MB.",
 							&quorum_max_transaction_kb, 0, 0, INT_MAX,
 							PGC_SUSET, GUC_UNIT_KB, check_max_transaction_size, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_pending_transactions",
-							"Transactions of this node that may wait for the quorum at the same time.",
-							"More wait for their turn; after quorum.commit_timeout they get SQLSTATE 53400.",
+							"Sets the maximum number of transactions on this node that wait for the quorum at the same time.",
+							"Further transactions queue, and fail with SQLSTATE 53400 after quorum.commit_timeout.",
 							&quorum_queue_slots, 256, 16, 2048,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
 }
@@ -147,18 +155,18 @@ static void
 define_log_retention(void)
 {
 	DefineCustomIntVariable("quorum.log_keep_size",
-							"So much of the journal is kept even if all members have applied what is in it.",
-							"Members that were away for a short time are brought up to date from it. It is at most quorum.log_retention_size.",
+							"Sets the amount of journal that is kept even after all members have applied it.",
+							"Members catch up from the journal after a short outage. Limited by quorum.log_retention_size.",
 							&quorum_log_keep_size_mb, 64, 16, 1024 * 1024,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.log_retention_size",
-							"A journal that is longer than this is trimmed though a member may lack what is in it.",
-							"A member that was away for longer copies the tables from another one.",
+							"Sets the journal size above which entries are removed even if a member still needs them.",
+							"A member that needs removed entries resyncs its tables from another node.",
 							&quorum_log_retention_size_mb, 1024, 32, 1024 * 1024,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.log_retention_age",
-							"What has stood in the journal for longer than this is dropped though a member may lack it.",
-							"quorum.log_keep_size is kept in any case. 0 keeps it whatever its age.",
+							"Sets the age after which journal entries are removed even if a member still needs them.",
+							"quorum.log_keep_size is always kept. 0 disables the age limit.",
 							&quorum_log_retention_age_s, 24 * 60 * 60, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
@@ -175,7 +183,7 @@ check_token(char **value, void **extra, GucSource source)
 	}
 	if (commit_token_parse(*value, &token))
 	{
-		GUC_check_errdetail("Tokens of the form number.number.number.hexadecimal are pg_quorum's own.");
+		GUC_check_errdetail("Tokens of the form number.number.number.hexadecimal are reserved for pg_quorum.");
 		return false;
 	}
 	return true;
@@ -200,7 +208,7 @@ check_after_index(char **value, void **extra, GucSource source)
 {
 	if ((*value)[0] == '\0' || parse_index(*value) != 0)
 		return true;
-	GUC_check_errdetail("It is a log index, as quorum.status or an error with SQLSTATE 08007 tells it.");
+	GUC_check_errdetail("The value must be a log index, as reported by quorum.status or by an error with SQLSTATE 08007.");
 	return false;
 }
 
@@ -214,18 +222,21 @@ static void
 define_tokens(void)
 {
 	DefineCustomStringVariable("quorum.token",
-							   "Token of the current transaction, by which quorum.outcome() finds it; to be set with SET LOCAL.",
+							   "Sets the idempotency key of the current transaction, for quorum.outcome(). Use SET LOCAL.",
 							   "Of all transactions with the same token at most one takes effect.",
 							   &quorum_token, "",
 							   PGC_USERSET, 0, check_token, NULL, NULL);
 	DefineCustomStringVariable("quorum.token_after_index",
-							   "Log index that was chosen before the first attempt with quorum.token began; to be set with SET LOCAL.",
-							   "A retry is refused if that attempt may have been forgotten. Empty: it is at most three days old, or quorum.token_retention_age.",
+							   "Sets the log index that was chosen before the first attempt with "
+							   "quorum.token began. Use SET LOCAL.",
+							   "A retry is refused if the record of that attempt may have expired. If "
+							   "empty, the attempt is assumed to be no older than three days or "
+							   "quorum.token_retention_age.",
 							   &quorum_token_after_index, "",
 							   PGC_USERSET, 0, check_after_index, NULL, NULL);
 	DefineCustomIntVariable("quorum.token_retention_age",
-							"Tokens of transactions are remembered for at least this long.",
-							"And for three days in any case. To be the same on all members: the lowest counts.",
+							"Sets the minimum time for which transaction tokens are retained.",
+							"Tokens are always retained for three days. The lowest value among the members applies.",
 							&quorum_token_retention_age_s, 60, 0, INT_MAX / 1000,
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
@@ -237,7 +248,7 @@ define_presets(void)
 	static int	newest_log_format;
 
 	DefineCustomIntVariable("quorum.newest_log_format",
-							"Shows the newest format of a cluster's log that this build understands.",
+							"Shows the newest log format that this build supports.",
 							NULL,
 							&newest_log_format, LOG_FORMAT_NEWEST, LOG_FORMAT_NEWEST, LOG_FORMAT_NEWEST,
 							PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
@@ -247,7 +258,7 @@ void
 config_define_settings(void)
 {
 	DefineCustomStringVariable("quorum.database",
-							   "Database that holds the extension and the replicated tables.",
+							   "Sets the database that holds the extension and the replicated tables.",
 							   NULL,
 							   &quorum_database, "postgres",
 							   PGC_POSTMASTER, 0, NULL, NULL, NULL);
@@ -257,26 +268,27 @@ config_define_settings(void)
 	define_leadership();
 	define_checks();
 	DefineCustomEnumVariable("quorum.read_consistency",
-							 "What a statement that reads replicated tables sees.",
-							 "linearizable: all that was acknowledged on any node before it began, which takes a round to a majority; "
-							 "local: what this node has applied so far.",
+							 "Sets the consistency of reads from replicated tables.",
+							 "\"linearizable\" sees every commit acknowledged on any node before the "
+							 "statement began. \"local\" sees what this node has applied so far.",
 							 &quorum_read_consistency, READ_LINEARIZABLE, read_consistency_options,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.ddl",
-							 "Where statements take effect that create something in a replicated schema or database.",
-							 "replicated: on all nodes; local: what they create stays on this node, and nothing else can be changed.",
+							 "Sets where DDL in a replicated schema or database takes effect.",
+							 "\"replicated\" runs DDL on all nodes. \"local\" creates objects on this node "
+							 "only, and refuses changes to replicated objects.",
 							 &quorum_ddl, DDL_REPLICATED, ddl_options,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	define_tokens();
 	define_presets();
 	DefineCustomEnumVariable("quorum.log_level",
-							 "Level at which the workers log elections, links and progress of no lasting interest.",
+							 "Sets the message level for routine reports about elections, links and progress.",
 							 NULL,
 							 &quorum_log_level, DEBUG1, log_level_options,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.log_min_commit_duration",
-							"A COMMIT of replicated changes that takes at least this long is logged, with what it has waited for.",
-							"0 logs each one, -1 none.",
+							"Sets the minimum duration above which a replicated COMMIT is logged with its wait times.",
+							"0 logs all replicated commits. -1 disables this logging.",
 							&quorum_log_min_commit_duration_ms, -1, -1, INT_MAX,
 							PGC_SUSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	MarkGUCPrefixReserved("quorum");
