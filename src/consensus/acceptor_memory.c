@@ -62,7 +62,7 @@ memory_restore(void)
 		ereport(FATAL,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the journal's note about the other members is malformed"),
-				 errhint("Let this node join as a new one.")));
+				 errhint("Remove this node and join it again as a new node.")));
 	written_generation = acceptor_marks_generation();
 	acceptor_marks_set_known(true);
 }
@@ -146,14 +146,14 @@ memory_check_tables(const IdentityFile *identity)
 	/* An instance made from another node's backup joined with tables of before it was a member; it has promised nothing then. */
 	if (applied_index <= identity->config_slot)
 		return;
-	shmem_set_last_error(psprintf("the journal has forgotten entries that are in the tables: this node takes no part in the consensus. "
-								  "To rejoin: %s.", how_to_rejoin()));
+	shmem_set_last_error(psprintf("the journal has lost entries that are in the tables: this node takes "
+								  "no part in the consensus. To rejoin: %s.", how_to_rejoin()));
 	ereport(LOG,
 			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("the journal has forgotten entries that are in the tables: this node takes no part in the consensus"),
+			 errmsg("the journal has lost entries that are in the tables: this node takes no part in the consensus"),
 			 errdetail("The tables are at log index %llu, the journal ends with %llu.",
 					   (unsigned long long) applied_index, (unsigned long long) status.accepted_slot),
-			 errhint("Its disk lost what it had confirmed, or the journal is an old copy. Let it join as a new node: %s.", how_to_rejoin())));
+			 errhint("The disk lost synced writes, or the journal is an old copy. Join as a new node: %s.", how_to_rejoin())));
 	for (;;)
 		worker_wait_a_moment();
 }
@@ -221,7 +221,7 @@ memory_refused(uint32 node_id, const char *why)
 		return;
 	shmem_member_name(node_id, node_name, NAMEDATALEN);
 	refusal = MemoryContextStrdup(TopMemoryContext,
-								  psprintf("this node has forgotten what it had promised or accepted, says node \"%s\": %s", node_name, why));
+								  psprintf("this node has lost durable state, according to node \"%s\": %s", node_name, why));
 }
 
 static int
@@ -266,8 +266,8 @@ step_aside(void)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("%s", refusal),
 			 errdetail("This node takes no part in the consensus any more; its vote could contradict its own promises."),
-			 errhint("Its disk lost what it had confirmed, it was restored from a backup, or a copy of it runs elsewhere. "
-					 "Let it join as a new node: %s.", how_to_rejoin())));
+			 errhint("The disk lost synced writes, the node was restored from a backup, or a copy of it "
+					 "runs elsewhere. Join as a new node: %s.", how_to_rejoin())));
 	for (;;)
 		worker_wait_a_moment();
 }

@@ -96,7 +96,7 @@ load_state(const NodeIdentity *identity)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("file \"%s\" cannot be read", LOG_STATE_PATH),
-				 errdetail("Of that log state: %s.", why)));
+				 errdetail("The log snapshot is invalid: %s.", why)));
 	drop_state();
 	log_state_begin(&state, state_context);
 	has_state = true;
@@ -146,7 +146,7 @@ compact(void)
 		drop_state();
 	else
 		ereport(quorum_log_level,
-				(errmsg("log state of index %llu written", (unsigned long long) index)));
+				(errmsg("log snapshot at index %llu written", (unsigned long long) index)));
 }
 
 static void

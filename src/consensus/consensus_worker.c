@@ -73,7 +73,7 @@ paxos_assertion_failed(const char *condition, const char *file, int line)
 	ereport(FATAL,
 			(errcode(ERRCODE_INTERNAL_ERROR),
 			 errmsg("consensus core: assertion \"%s\" failed at %s:%d", condition, file, line),
-			 errhint("The worker stops before it does harm, and starts again from its journal. Please report this.")));
+			 errhint("The worker restarts from its journal. Please report this as a bug.")));
 	pg_unreachable();
 }
 
@@ -341,7 +341,7 @@ worker_restart_if_wanted(void)
 {
 	if (pg_atomic_read_u32(&QuorumShmem->consensus_restart_wanted) == 0)
 		return;
-	ereport(LOG, (errmsg("consensus worker starts anew, to look at what was put in place for it")));
+	ereport(LOG, (errmsg("consensus worker is restarting to load new state")));
 	read_round_note_restart();
 	proc_exit(1);				/* the postmaster starts it again */
 }

@@ -124,8 +124,8 @@ write_new_generation(const PaxosStatus *status, const MemberConfigItem *self, co
 	ereport(LOG,
 			(errmsg("quorum.force_new_cluster(): this node, \"%s\", is the only voter of generation %u of the cluster",
 					config->members[0].node_name, generation->number),
-			 errdetail("Log entries up to index %llu are kept, %llu behind a gap are dropped; the configuration is at index %llu. "
-					   "%d nodes are left behind.",
+			 errdetail("Log entries up to index %llu are kept, %llu after a gap are dropped; the "
+					   "configuration is at index %llu. %d nodes are left behind.",
 					   (unsigned long long) status->delivered_slot,
 					   (unsigned long long) (config_slot - 1 - status->delivered_slot),
 					   (unsigned long long) config_slot, config->left_behind_count)));
@@ -147,9 +147,9 @@ why_not_forced(const ClusterGeneration *generation)
 		generation->number != worker.config.generation.number + 1)
 		return "the request does not follow on the generation of this node";
 	if (member_config_find(&worker.config, worker.journal_identity.node_id) == NULL)
-		return "this node is no member any more";
+		return "this node is no longer a member";
 	if (status.delivered_slot < worker.config_slot)
-		return "this node joined, and has not been taught all of the log up to then";
+		return "this node has not received the log up to the point at which it joined";
 	return NULL;
 }
 
@@ -236,7 +236,7 @@ refuse_claim(const ClusterGeneration *successor)
 	LWLockRelease(QuorumShmem->lock);
 	ereport(LOG,
 			(errmsg("quorum.force_new_cluster() was called on node \"%s\", which had been removed from the cluster: this one goes on", step->node_name),
-			 errhint("End that node, or make it an ordinary instance with quorum.leave_cluster(force => true).")));
+			 errhint("Stop that node, and make it a standalone server with quorum.leave_cluster(force => true).")));
 }
 
 /*

@@ -40,7 +40,7 @@ handover_on_request(const PaxosStatus *status)
 	if (request == 0 || status->role != PAXOS_LEADER)
 		return;
 	if (!worker_transfer((uint32) request))
-		ereport(DEBUG1, (errmsg_internal("the leader cannot hand over now")));
+		ereport(DEBUG1, (errmsg_internal("the leader cannot switch over now")));
 }
 
 /* ---- quorum.leader_priority ---- */
@@ -101,7 +101,7 @@ handover_to_preferred(const PaxosStatus *status)
 	handed_over_ms = well_since_ms = now_ms;
 	shmem_member_name(preferred, node_name, sizeof(node_name));
 	if (worker_transfer(preferred))
-		ereport(LOG, (errmsg("handing over to node \"%s\", which has a higher quorum.leader_priority", node_name)));
+		ereport(LOG, (errmsg("switching over to node \"%s\", which has a higher quorum.leader_priority", node_name)));
 }
 
 /* ---- the end of this process ---- */

@@ -293,7 +293,7 @@ read_config(Reader *reader, LogState *state)
 	uint8_t    *bytes = read_block(reader, state, LOG_STATE_MAX_CONFIG_BYTES, "its configuration is too long", &length);
 
 	(void) check(reader, length > 0, "it has no configuration");
-	(void) check(reader, slot <= state->index, "its configuration is behind its end");
+	(void) check(reader, slot <= state->index, "its configuration is after its last index");
 	if (bytes == NULL)
 		return;
 	log_state_set_config(state, slot, bytes, length);
@@ -390,7 +390,7 @@ read_groups(Reader *reader, const LogState *state, PieceGroups *groups)
 
 	groups->place = read_number(reader, 8);
 	count = (uint32_t) read_number(reader, 4);
-	(void) check(reader, count <= PIECE_GROUPS_CAPACITY, "it has too many groups of pieces");
+	(void) check(reader, count <= PIECE_GROUPS_CAPACITY, "it has too many groups of chunks");
 	for (uint32_t i = 0; i < count && reader->why == NULL; i++)
 	{
 		PieceGroup *group = &groups->groups[i];
@@ -403,7 +403,7 @@ read_groups(Reader *reader, const LogState *state, PieceGroups *groups)
 		group->newest_index = read_number(reader, 8);
 		group->newest_place = read_number(reader, 8);
 		if (check(reader, group->first_index > 0 && group->first_index <= group->newest_index && group->newest_index <= state->index &&
-				  group->newest_place <= groups->place, "a group of pieces is impossible"))
+				  group->newest_place <= groups->place, "a group of chunks is invalid"))
 			groups->count = i + 1;
 	}
 }
@@ -413,7 +413,7 @@ log_state_decode(LogState *state, bool has_format_3, LogStateRead read, void *co
 {
 	Reader		reader = {read, context, NULL};
 
-	(void) check(&reader, state->last_applied <= state->index, "the last entry that it applied is behind its end");
+	(void) check(&reader, state->last_applied <= state->index, "its last applied entry is after its last index");
 	read_config(&reader, state);
 	read_origins(&reader, state);
 	read_certifier(&reader, state);

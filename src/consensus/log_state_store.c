@@ -159,11 +159,11 @@ report_other_verdict(const LogItem *item, LogVerdict verdict, const CertifierVer
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("the verdict over log index " UINT64_FORMAT " is not what it was when the entry was delivered", item->index),
-			 errdetail("It was %d, reason %d, against index " UINT64_FORMAT "; now it is %d, reason %d, against index " UINT64_FORMAT ".",
+			 errmsg("certification result for log index " UINT64_FORMAT " has changed since the entry was delivered", item->index),
+			 errdetail("The result was %d, reason %d, against index " UINT64_FORMAT "; now it is %d, reason %d, against index " UINT64_FORMAT ".",
 					   (int) item->verdict, (int) item->reason, item->conflict_index, (int) verdict, (int) certifier_verdict->reason,
 					   certifier_verdict->conflict_index),
-			 errhint("The log of this node is not trimmed any more. Replace the node by a new one, and please report this.")));
+			 errhint("Replace this node, whose log is no longer compacted, and please report this as a bug.")));
 }
 
 static void
@@ -236,14 +236,14 @@ load_before(LogState *state, const NodeIdentity *identity, uint64 at_index)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("file \"%s\" cannot be read", LOG_STATE_PATH),
-				 errdetail("Of that log state: %s.", why)));
+				 errdetail("The log snapshot is invalid: %s.", why)));
 	if (found == LOG_STATE_NONE)
 		log_state_set_bootstrap(state);
 	if (state->index > at_index)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the state of the log at index " UINT64_FORMAT " is no longer known", at_index),
-				 errdetail("Its log state has moved on to index " UINT64_FORMAT ".", state->index),
+				 errdetail("The log snapshot has advanced to index " UINT64_FORMAT ".", state->index),
 				 errhint("Ask again for the index of a newer snapshot.")));
 }
 
@@ -319,7 +319,7 @@ quorum_log_state(PG_FUNCTION_ARGS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the configuration at log index %lld is not known to this node", (long long) at_index),
-					 errdetail("It joined later; ask an older member.")));
+					 errdetail("This node joined after that log index.")));
 		result = make_bytes(&state, &identity, (uint64) at_index);
 	}
 	PG_FINALLY();

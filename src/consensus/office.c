@@ -184,7 +184,7 @@ take_office(void)
 	end_readers_with_locks();
 	last_held = own_opening;
 	pg_atomic_write_u64(&OfficeShmem->held_index, own_opening);
-	ereport(LOG, (errmsg("this node is the cluster's writer now, by log index %llu", (unsigned long long) own_opening)));
+	ereport(LOG, (errmsg("this node is now the primary, as of log index %llu", (unsigned long long) own_opening)));
 }
 
 /* Returns the office if this node has it now. */
@@ -209,8 +209,8 @@ lose_office(bool has_one_writer)
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_memory_barrier();		/* before the look for sessions that are in the gate */
 	ereport(LOG,
-			(has_one_writer ? errmsg("this node is not the cluster's writer any more: its sessions are ended")
-			 : errmsg("each node of the cluster takes writes now")));
+			(has_one_writer ? errmsg("this node is no longer the primary: terminating its sessions")
+			 : errmsg("the cluster is now in multi-primary mode")));
 }
 
 static bool

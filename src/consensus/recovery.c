@@ -61,9 +61,9 @@ fits_tables(const IdentityFile *identity, LogStateHead *head)
 	log_state_free(&state);
 	if (!fits)
 		ereport(LOG,
-				(errmsg("log state of another node is not taken over: the tables are at log index %llu",
+				(errmsg("ignoring the log snapshot of another node: the tables are at log index %llu",
 						(unsigned long long) turn_applied_index()),
-				 errdetail("%s", why != NULL ? why : "It is of another index.")));
+				 errdetail("%s", why != NULL ? why : "The log snapshot is for a different index.")));
 	return fits;
 }
 
@@ -94,7 +94,7 @@ settle_incoming(const IdentityFile *identity)
 	pg_atomic_write_u64(&QuorumShmem->log_state_index, head.index);
 	LWLockRelease(QuorumShmem->log_state_lock);
 	ereport(LOG,
-			(errmsg("log state of index %llu taken over from another node", (unsigned long long) head.index)));
+			(errmsg("installed the log snapshot at index %llu from another node", (unsigned long long) head.index)));
 }
 
 static void
@@ -104,8 +104,9 @@ report_no_base(const char *detail)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("this node cannot start with what is left of its log"),
 			 errdetail("%s", detail),
-			 errhint("Let it join as a new node: quorum.remove_node() for it on a member, and here quorum.leave_cluster(force => true) and "
-					 "quorum.join_cluster(..., keep_rows => true).")));
+			 errhint("Join as a new node: call quorum.remove_node() on a member, then "
+					 "quorum.leave_cluster(force => true) and quorum.join_cluster(..., keep_rows => true) "
+					 "here.")));
 }
 
 /* Certification's memory goes over to the delivery. */
@@ -153,12 +154,12 @@ restore_base(const IdentityFile *identity)
 	if (found == LOG_STATE_LOADED)
 		return;
 	if (journal_lowest_segment(QUORUM_DIRECTORY) > 1)
-		report_no_base(psprintf("The journal was trimmed, and file \"%s\" cannot be used: %s.", LOG_STATE_PATH, why));
+		report_no_base(psprintf("The journal was compacted, and file \"%s\" cannot be used: %s.", LOG_STATE_PATH, why));
 	if (found == LOG_STATE_DAMAGED)
 		ereport(LOG,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("file \"%s\" cannot be used: %s", LOG_STATE_PATH, why),
-				 errdetail("The journal is there from its beginning, so it is not needed.")));
+				 errdetail("The file is not needed, because the journal is complete.")));
 	pg_atomic_write_u64(&QuorumShmem->log_state_index, 0);
 	pg_atomic_write_u64(&QuorumShmem->copied_index, 0);
 }
@@ -217,10 +218,10 @@ fit_together(void)
 		journal_sync(worker.journal);
 	}
 	else if (base.index > 0 && trimming_highest_accepted() < base.index)
-		report_no_base(psprintf("The journal has forgotten entries that its log state covers: the state is of index %llu, the journal ends with %llu.",
+		report_no_base(psprintf("The journal has lost entries that the log snapshot covers: the snapshot is at index %llu, the journal ends with %llu.",
 								(unsigned long long) base.index, (unsigned long long) trimming_highest_accepted()));
 	if (journal_first_slot(worker.journal) > base.index + 1)
-		report_no_base(psprintf("The journal begins at log index %llu, the log state ends at %llu.",
+		report_no_base(psprintf("The journal begins at log index %llu, the log snapshot ends at %llu.",
 								(unsigned long long) journal_first_slot(worker.journal), (unsigned long long) base.index));
 	trimming_set_first_held(journal_first_slot(worker.journal));
 	chosen_log_remove_before(journal_first_slot(worker.journal));
@@ -250,7 +251,7 @@ recovery_run(const IdentityFile *identity)
 		ereport(FATAL,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("journal belongs to another cluster or node than the identity file"),
-				 errhint("Restore neither of them from elsewhere; let the node join as a new one.")));
+				 errhint("Remove this node and join it again as a new node. Do not restore either file from elsewhere.")));
 	fit_together();
 	if (worker.config.member_count == 0)
 		bootstrap(identity);

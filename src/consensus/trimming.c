@@ -277,7 +277,7 @@ end_trimming(void)
 
 	chosen_log_remove_before(first_slot);
 	ereport(quorum_log_level,
-			(errmsg("log trimmed: it begins at index %llu, in segment %llu of the journal", (unsigned long long) first_slot,
+			(errmsg("log compacted: it begins at index %llu, in segment %llu of the journal", (unsigned long long) first_slot,
 					(unsigned long long) journal_first_segment(worker.journal))));
 }
 

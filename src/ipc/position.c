@@ -95,7 +95,7 @@ fetch_by_scan(Relation relation, HeapTuple tuple, Buffer *buffer)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("table quorum.position has %d rows instead of one", count),
-				 errhint("It must not be written to. Remove this node from the cluster and let it join as a new one.")));
+				 errhint("Remove this node from the cluster and join it again as a new node. Never write to quorum.position.")));
 	tuple->t_self = tid;
 	return heap_fetch(relation, SnapshotSelf, tuple, buffer, false);
 }
@@ -363,7 +363,7 @@ recorded_under_snapshot(Snapshot snapshot, bool *is_newest)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("no row of quorum.position is visible under a snapshot"),
-				 errhint("It must not be written to. Remove this node from the cluster and let it join as a new one.")));
+				 errhint("Remove this node from the cluster and join it again as a new node. Never write to quorum.position.")));
 	table_close(relation, AccessShareLock);
 	return index;
 }
@@ -400,7 +400,7 @@ position_of_copy(Snapshot snapshot)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("the snapshot is not that of any log index"),
-				 errdetail("It lacks the entry behind log index %llu, and has a later one.", (unsigned long long) index),
+				 errdetail("The snapshot lacks the entry after log index %llu, but includes a later one.", (unsigned long long) index),
 				 errhint("Retry.")));
 	return index;
 }

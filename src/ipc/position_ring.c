@@ -96,7 +96,7 @@ report_damage(uint32 place)
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("row %u of quorum.position_ring cannot be read", place),
-			 errhint("It must not be written to. Remove this node from the cluster and let it join as a new one.")));
+			 errhint("Remove this node from the cluster and join it again as a new node. Never write to quorum.position.")));
 }
 
 static void

@@ -237,8 +237,8 @@ copy_payload(int slot, const char *payload, Size length)
 	if (!DsaPointerIsValid(pointer))
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-				 errmsg("too much data waits for the quorum"),
-				 errdetail("The write sets that wait on this node may take %zu MB in all.",
+				 errmsg("too much data is waiting for the quorum"),
+				 errdetail("Pending write sets on this node are limited to %zu MB in total.",
 						   PAYLOAD_AREA_LIMIT_BYTES / (1024 * 1024)),
 				 errhint("Retry with backoff, or make transactions smaller.")));
 	return pointer;

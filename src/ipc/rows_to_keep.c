@@ -106,7 +106,7 @@ read_file(StringInfo bytes)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("file \"%s\" cannot be read", ROWS_TO_KEEP_PATH),
-				 errdetail("It is damaged, or of a version that this build does not know."),
+				 errdetail("The file is damaged, or has a version that this build does not support."),
 				 errhint("Call quorum.remove_node() for this node on a member and quorum.leave_cluster(force => true) here, and let it join again.")));
 	return true;
 }

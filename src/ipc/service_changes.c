@@ -225,7 +225,7 @@ report_untold(void)
 		return;
 	reported_at = monotonic_us();
 	ereport(LOG,
-			(errmsg("sessions that listen are not told of changes of locks, messages or settings"),
+			(errmsg("listening sessions were not notified of changes to locks, messages or settings"),
 			 errdetail("The queue of notifications is full, or a commit that notifies waits for a synchronous standby.")));
 }
 

@@ -173,7 +173,8 @@ check_timeout(int64 started)
 	ereport(ERROR,
 			(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 			 errmsg("too many transactions wait for the quorum: the transaction was not committed"),
-			 errdetail("It has waited for its turn for quorum.commit_timeout, %d ms. quorum.max_pending_transactions is %d.",
+			 errdetail("The transaction waited for a queue slot for quorum.commit_timeout, %d ms. "
+					   "quorum.max_pending_transactions is %d.",
 					   quorum_commit_timeout_ms, proposal_queue->slot_count),
 			 errhint("Retry with backoff.")));
 }

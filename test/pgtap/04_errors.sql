@@ -29,7 +29,7 @@ SELECT throws_ok($$SELECT * FROM quorum.request_membership('n9', pg_temp.nobody(
 SELECT throws_ok($$SELECT * FROM quorum.request_membership('n9', replace(pg_temp.own_conninfo(), 'dbname=postgres', 'dbname=template1'), 'x')$$,
 	'42704', NULL, 'a database without the extension');
 SELECT throws_ok($$SELECT * FROM quorum.request_membership('n9', pg_temp.own_conninfo() || ' connect_timeout=9', 'x')$$, '22023',
-	'the conninfo leads to another server', 'a conninfo that leads elsewhere');
+	'conninfo points to a different server', 'a conninfo that leads elsewhere');
 SELECT is((SELECT count(*) FROM quorum.nodes), 1::bigint, 'none of them was taken in');
 
 -- ---- members and the leadership

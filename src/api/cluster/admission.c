@@ -52,19 +52,19 @@ find_predecessor(const NodeStatus *status, const char *node_name, const char *co
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("the cluster already has a node named \"%s\"", node_name),
-					 errdetail("It is the one with the conninfo \"%s\".", conninfo_for_display(member->conninfo)),
+					 errdetail("The existing node has the conninfo \"%s\".", conninfo_for_display(member->conninfo)),
 					 errhint("Choose another name; quorum.nodes lists those in use.")));
 		if (same_conninfo)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
-					 errmsg("the conninfo is already that of node \"%s\"", member->node_name),
+					 errmsg("conninfo is already used by node \"%s\"", member->node_name),
 					 errhint("Give the host and port at which the joining node itself is reached.")));
 	}
 	if (status->member_count >= QUORUM_MAX_MEMBERS)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the cluster is full"),
-				 errdetail("It has %d members, the most that there can be.", status->member_count)));
+				 errdetail("The cluster has the maximum of %d members.", status->member_count)));
 	return 0;
 }
 
@@ -150,7 +150,7 @@ report_another_came_first(const char *node_name, const char *conninfo)
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not take in node \"%s\": another change of the members came first", node_name),
-			 errdetail("It is the configuration of log index " UINT64_FORMAT ".", status.config_index),
+			 errdetail("The other membership change is at log index " UINT64_FORMAT ".", status.config_index),
 			 errhint("Retry.")));
 }
 
@@ -174,9 +174,9 @@ check_format_for_witness(void)
 	if (log_format_in_force() < LOG_FORMAT_WITNESS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a build that knows nothing of witnesses"),
+				 errmsg("a member of the cluster runs a release that does not support witnesses"),
 				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), LOG_FORMAT_WITNESS),
-				 errhint("Upgrade all nodes; the format is raised by itself then.")));
+				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
 }
 
 static Datum

@@ -72,17 +72,17 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 		if (status->members[i].node_id != member->node_id && strcmp(status->members[i].conninfo, conninfo) == 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
-					 errmsg("the conninfo is already that of node \"%s\"", status->members[i].node_name),
+					 errmsg("conninfo is already used by node \"%s\"", status->members[i].node_name),
 					 errhint("Give the host and port at which node \"%s\" itself is reached.", member->node_name)));
 	name = name_at(conninfo, "the server at the new address", &instance_id);
 	if (name == NULL)
 		ereport(NOTICE,
-				(errmsg("nobody answers at the new address of node \"%s\" yet", member->node_name)));
+				(errmsg("no server responds at the new address of node \"%s\" yet", member->node_name)));
 	else if (strcmp(name, member->node_name) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the conninfo leads to another server than node \"%s\"", member->node_name),
-				 name[0] != '\0' ? errdetail("Node \"%s\" answers there.", name) : errdetail("That server is in no cluster."),
+				 errmsg("conninfo points to a server other than node \"%s\"", member->node_name),
+				 name[0] != '\0' ? errdetail("Node \"%s\" answers there.", name) : errdetail("That server is not a member of a cluster."),
 				 errhint("Give the host and port at which the other nodes reach node \"%s\".", member->node_name)));
 }
 
@@ -167,7 +167,7 @@ change_by_log(uint32 node_id)
 			ereport(ERROR,
 					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 					 errmsg("the new address is not known on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
-					 errhint("It may still come. See quorum.nodes, and call the function again.")));
+					 errhint("Check quorum.nodes, and call the function again if the change has not taken effect.")));
 		if (!was_asked)
 			was_asked = leader_try(request_address_here, sql, node_id, &why_not);
 		wait_for_change(was_asked ? STATUS_INTERVAL_MS : RETRY_MS, CHANGE_GOES_ON);
@@ -189,8 +189,8 @@ check_old_address(const MemberState *member, uint32 own_node_id)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("node \"%s\" still answers at its old address", member->node_name),
-			 errdetail("There is no leader, and two servers with the data of one node could make two clusters."),
-			 errhint("If the node has moved, end the old server for good. If it has not, find out why the nodes do not reach each other: see quorum.nodes.")));
+			 errdetail("There is no leader, and two servers with the data of one node could cause split brain."),
+			 errhint("If the node has moved, shut down the old server permanently.")));
 }
 
 static void
@@ -215,13 +215,14 @@ change_on_this_node(const NodeIdentity *identity, uint32 node_id)
 		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), CHANGE_TIMEOUT_MS))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the consensus worker has not taken the address"),
+					 errmsg("consensus worker has not accepted the new address"),
 					 errhint("See last_error in quorum.status and the server log.")));
 		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);
 	}
 	ereport(NOTICE,
 			(errmsg("the cluster has no leader, so the new address of node \"%s\" is known on this node only", member->node_name),
-			 errhint("Call quorum.alter_node() on each node for each one that has moved. When a majority reach each other they elect a leader, and it tells the others.")));
+			 errhint("Call quorum.alter_node() on every node for each node that has moved, until a "
+					 "majority can elect a leader.")));
 	pfree(status);
 }
 
@@ -244,7 +245,7 @@ quorum_alter_node(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("the cluster has no node named \"%s\"", node_name),
-				 errhint("quorum.nodes lists its members.")));
+				 errhint("See quorum.nodes for the members.")));
 	if (!change_by_log(member->node_id))
 		change_on_this_node(&identity, member->node_id);
 	PG_RETURN_VOID();

@@ -65,25 +65,25 @@ refuse_unfit(const NodeStatus *status)
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node is no member of the cluster any more"),
+				 errmsg("this node is no longer a member of the cluster"),
 				 errdetail_internal("%s", shmem_last_error()),
-				 errhint("Only a member can be continued from.")));
+				 errhint("Call the function on a current member.")));
 	if (shmem_is_witness())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node is a witness, and holds no tables"),
-				 errhint("Continue from a node with tables. If there is none, restore a backup.")));
+				 errhint("Call the function on a data node. If none is left, restore a backup.")));
 	if (rows_to_keep_pending())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node has not got the cluster's tables yet"),
-				 errdetail("Its rows are those with which it joined."),
-				 errhint("Continue from another node. SELECT quorum.leave_cluster(force => true) makes this an ordinary instance with its rows.")));
+				 errmsg("this node has not finished its initial sync"),
+				 errdetail("The node still has the rows that it had before joining."),
+				 errhint("Call the function on another node.")));
 	if (status->role == NODE_STOPPED)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node takes no part in the consensus"),
-				 errhint("See last_error in quorum.status. Only a node that runs can be continued from.")));
+				 errhint("See last_error in quorum.status.")));
 	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -101,7 +101,7 @@ refuse_majority(const NodeStatus *status)
 			 errmsg("a majority of the voters can be reached: the cluster is not lost"),
 			 errdetail("%d of %d voters can be reached from this node; %d are needed.",
 					   status->voters_reachable, status->voter_count, status->quorum_size),
-			 errhint("Use quorum.remove_node() for members that are gone for good.")));
+			 errhint("Use quorum.remove_node() to remove members that are permanently lost.")));
 }
 
 /* The new cluster's log would begin below what these tables have, and what it says there would never be applied to them. */
@@ -114,7 +114,7 @@ refuse_tables_ahead_of_log(void)
 	if (chosen_index < copied_index)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node has copied the tables from another one, and lacks a part of the log that leads to them"),
+				 errmsg("this node lacks part of the log that precedes its resynced tables"),
 				 errdetail("The tables are at log index " UINT64_FORMAT ", the log ends with " UINT64_FORMAT ".", copied_index, chosen_index),
 				 errhint("Choose another survivor. If there is none, call quorum.leave_cluster(force => true) here, which keeps the tables, and "
 						 "then quorum.create_cluster() and quorum.replicate().")));
@@ -143,16 +143,16 @@ demand_confirmation(const NodeStatus *status, uint32 node_id, bool is_confirmed)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("quorum.force_new_cluster() may lose transactions that were committed, and was not confirmed"),
-			 errdetail("What the other voters acknowledged and this node never received, that is everything behind log index " UINT64_FORMAT
-					   ", is lost for good. "
-					   "The " UINT64_FORMAT " entries behind index " UINT64_FORMAT " that this node has accepted become final, even where the others "
-					   "have decided otherwise and told clients so. "
-					   "If a majority of the others runs where this node does not reach it, both go on taking writes until that majority hears "
-					   "of the new cluster; what it acknowledged meanwhile is then in no cluster.",
+			 errdetail("Transactions after log index " UINT64_FORMAT " that only the other voters "
+					   "received are lost permanently. The " UINT64_FORMAT " entries after index "
+					   UINT64_FORMAT " that this node has accepted become final, even if the other "
+					   "voters decided otherwise and reported that to clients. If a majority of the other "
+					   "voters is running beyond a network partition, both sides accept writes until "
+					   "that majority learns of the new cluster, and its writes are then lost.",
 					   accepted_index, accepted_index - chosen_index, chosen_index),
-			 errhint("If a majority of the %d voters can be started again, do that instead. Otherwise see to it that none of the others runs, choose the "
-					 "survivor with the highest accepted_index in quorum.nodes, and call there "
-					 "quorum.force_new_cluster(accept_data_loss => true).", status->voter_count)));
+			 errhint("Restart a majority of the %d voters if possible. Otherwise make sure that all other "
+					 "nodes are stopped, and call quorum.force_new_cluster(accept_data_loss => true) on "
+					 "the survivor with the highest accepted_index in quorum.nodes.", status->voter_count)));
 }
 
 /* Between two leaders there is a moment without a quorum: that is not it. */
@@ -211,10 +211,10 @@ wait_until_leader(uint32 number)
 		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), LEADERSHIP_TIMEOUT_MS))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the new cluster was asked for, but this node does not lead it within %d seconds",
+					 errmsg("new cluster was requested, but this node did not become its leader within %d seconds",
 							LEADERSHIP_TIMEOUT_MS / 1000),
 					 errhint("See last_error in quorum.status and the server log.")));
-		wait_for_change(STATUS_INTERVAL_MS, "the new cluster was asked for, and begins in the background");
+		wait_for_change(STATUS_INTERVAL_MS, "the new cluster was requested and starts in the background");
 	}
 }
 
@@ -241,7 +241,9 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	wait_until_leader(identity.generation.number + 1);
 	ereport(WARNING,
 			(errmsg("node \"%s\" is the only voter of generation %u of the cluster", identity.node_name, identity.generation.number + 1),
-			 errdetail("There is one copy of the data until other nodes have joined. The nodes that were left behind stop when they hear of it."),
-			 errhint("Let new nodes join with quorum.join_cluster(). A node that was left behind first calls quorum.leave_cluster(force => true).")));
+			 errdetail("There is only one copy of the data until other nodes have joined. The former "
+					   "members stop when they learn of the new cluster."),
+			 errhint("Add nodes with quorum.join_cluster(). On a former member, call "
+					 "quorum.leave_cluster(force => true) first.")));
 	PG_RETURN_VOID();
 }

@@ -38,8 +38,8 @@ refuse_new_database(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this database is not from a backup of a cluster's node"),
-				 errdetail("It has no replicated tables."),
-				 errhint("A cluster begins with quorum.create_cluster().")));
+				 errdetail("The database has no replicated tables."),
+				 errhint("Use quorum.create_cluster() instead.")));
 }
 
 /* quorum.replicate() was under way when the backup was made: what of the table is here is not known to be all. */
@@ -53,13 +53,12 @@ check_table(Oid relid)
 	if (table->state != REPLICATED_TABLE_ACTIVE)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table \"%s\" was just being replicated at the moment to which the backup was restored", get_rel_name(relid)),
-				 errhint("Restore it to another moment. Or call quorum.leave_cluster(), which makes all tables ordinary ones, quorum.create_cluster() "
-						 "and quorum.replicate().")));
+				 errmsg("quorum.replicate() was still copying table \"%s\" at the recovery target", get_rel_name(relid)),
+				 errhint("Restore the backup to another recovery target.")));
 	if (table->quarantined_index != 0)
 		ereport(WARNING,
-				(errmsg("table \"%s\" was known to differ from the other nodes' on the node that the backup is of", get_rel_name(relid)),
-				 errhint("If you have a backup of another node, take that one.")));
+				(errmsg("table \"%s\" was known to differ from the other nodes' copies when the backup was taken", get_rel_name(relid)),
+				 errhint("Use a backup of another node if you have one.")));
 }
 
 static uint64
@@ -84,7 +83,7 @@ choose_write_mode(const char *argument)
 		return writes_mode_of(recorded);
 	ereport(WARNING,
 			(errmsg("the backup does not record the write mode of its cluster"),
-			 errdetail("It was taken before the extension was updated to version 1.2."),
+			 errdetail("The backup was taken before the extension was updated to version 1.2."),
 			 errhint("For single-primary mode, call quorum.set_writes('leader').")));
 	return WRITES_ANY;
 }

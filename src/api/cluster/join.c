@@ -64,20 +64,21 @@ typedef struct Wishes
 static PeerConnection *
 connect_to_leader(const char *via)
 {
-	PeerConnection *peer = peer_connect(via, NULL, "the node that via leads to", NULL);
+	PeerConnection *peer = peer_connect(via, NULL, "the node specified by \"via\"", NULL);
 	PeerConnection *leader;
 	PeerResult *status;
 	char	   *target;
 
-	check_is_quorum_node(peer, "the node that via leads to", "quorum_admin");
+	check_is_quorum_node(peer, "the node specified by \"via\"", "quorum_admin");
 	status = peer_query(peer,
 						"SELECT s.node_name, s.role, n.node_name, n.conninfo "
 						"FROM quorum.status AS s LEFT JOIN quorum.nodes AS n ON n.is_leader", 0, NULL);
 	if (status->rows[0][0] == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the node that via leads to is not a member of a cluster"),
-				 errhint("Let via lead to a member of the cluster; the first one is made with quorum.create_cluster().")));
+				 errmsg("node specified by \"via\" is not a member of a cluster"),
+				 errhint("Set \"via\" to the connection string of a member. The first member is created "
+						 "with quorum.create_cluster().")));
 	if (strcmp(status->rows[0][1], "leader") == 0)
 		return peer;
 	if (status->rows[0][3] == NULL)
@@ -106,8 +107,9 @@ refuse_other_history(PeerConnection *leader, uint32 node_id)
 	(void) peer_query(leader, "SELECT quorum.request_removal($1)", 1, parameters);
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("a cluster that was made from a backup or continued by quorum.force_new_cluster() takes in no node that was made from a backup"),
-			 errdetail("That backup may hold transactions of which the log of this cluster knows nothing."),
+			 errmsg("a node restored from a backup cannot join a cluster that was created from a backup "
+					"or by quorum.force_new_cluster()"),
+			 errdetail("The backup may contain transactions that are not in this cluster's log."),
 			 errhint("SELECT quorum.leave_cluster() makes its tables ordinary ones. Then quorum.join_cluster(..., keep_rows => true) keeps those rows "
 					 "that are the same in the cluster, and DELETES all others.")));
 }
@@ -245,7 +247,7 @@ refuse_failed_apply(void)
 			 cannot_copy ? errmsg("this node has joined the cluster, but cannot copy its tables") :
 			 errmsg("this node has joined the cluster, but cannot apply its log"),
 			 errdetail_internal("%s", shmem_last_error()),
-			 errhint("Remove the cause; the node goes on by itself.")));
+			 errhint("Fix the cause. The node then continues automatically.")));
 }
 
 /* What will not end by waiting.  A worker that starts, or starts anew, takes less time than that. */
@@ -261,9 +263,10 @@ refuse_if_out(const NodeStatus *status, TimestampTz *out_since)
 	if (is_removed || TimestampDifferenceExceeds(*out_since, now, STOPPED_PATIENCE_MS))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node was taken in, but takes no part in the cluster"),
+				 errmsg("this node was admitted, but does not participate in the cluster"),
 				 errdetail_internal("%s", last_error),
-				 errhint("Call quorum.leave_cluster() here, with force => true if it cannot be carried out, and on a member quorum.remove_node() for this node.")));
+				 errhint("Call quorum.leave_cluster() here, with force => true if necessary, then call "
+						 "quorum.remove_node() for this node on a member.")));
 	pfree(last_error);
 }
 
@@ -278,7 +281,7 @@ report_copy(void)
 		return false;
 	if (progress.phase == SNAPSHOT_WAITING)
 		ereport(NOTICE,
-				(errmsg("an attempt to copy the tables failed; the next one follows by itself"),
+				(errmsg("an attempt to copy the tables failed and will be retried"),
 				 errdetail_internal("%s", shmem_last_error())));
 	else
 		ereport(NOTICE,
@@ -337,7 +340,7 @@ report_kept_rows(void)
 	ereport(NOTICE,
 			(errmsg("the tables of node \"%s\" were taken over: " UINT64_FORMAT " rows kept, " UINT64_FORMAT " copied, " UINT64_FORMAT " deleted",
 					progress.donor, progress.rows_kept, progress.rows_copied, progress.rows_deleted),
-			 errdetail("The server log says so of each table.")));
+			 errdetail("The server log has the counts for each table.")));
 }
 
 static void

@@ -45,8 +45,8 @@ check_extension(PeerConnection *leader)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the extension pg_quorum of this database is older than the cluster's"),
-				 errdetail("It has version %s; the leader's has version %s.", here, there->rows[0][0]),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE here. If that knows no newer version, install the one that the members run.")));
+				 errdetail("This database has version %s; the leader has version %s.", here, there->rows[0][0]),
+				 errhint("Install the version that the members run, and run ALTER EXTENSION pg_quorum UPDATE on this node.")));
 }
 
 static void
@@ -57,9 +57,9 @@ check_key_collations(PeerConnection *leader)
 	if (difference != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node would take other values of a replicated table's key for equal than the cluster"),
+				 errmsg("this node compares the keys of a replicated table differently from the cluster"),
 				 errdetail_internal("%s", difference),
-				 errhint("Let this node have the same release of ICU as the members, and the same collations.")));
+				 errhint("Install the same ICU version and collations as on the members.")));
 }
 
 static void
@@ -70,7 +70,7 @@ check_types(PeerConnection *leader)
 	if (difference != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node cannot take all values of the cluster's tables"),
+				 errmsg("this node cannot store all values of the cluster's tables"),
 				 errdetail_internal("%s", difference),
 				 errhint(TYPES_HINT)));
 }
@@ -116,10 +116,11 @@ check_schemas(PeerConnection *leader)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 schemas->rows[i][0][0] == '\0' ? errmsg("this database is not empty, and the cluster replicates one as a whole") :
-					 errmsg("schema \"%s\" of this database is in the way of a replicated one", schemas->rows[i][0]),
-					 errdetail("It has, among others: %s.", contents),
-					 errhint("quorum.join_cluster(..., keep_rows => true) keeps those rows that are the same in the cluster, and DELETES all else. "
-							 "Or drop that here; the cluster's comes by itself.")));
+					 errmsg("local schema \"%s\" conflicts with a replicated schema", schemas->rows[i][0]),
+					 errdetail("Existing objects include: %s.", contents),
+					 errhint("Drop the local objects. Alternatively, quorum.join_cluster(..., keep_rows "
+							 "=> true) keeps the rows that match the cluster's and DELETES everything "
+							 "else.")));
 	}
 }
 
@@ -183,9 +184,9 @@ refuse_table(const char *schema_name, const char *table_name, const char *reason
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("table \"%s.%s\" of this database is in the way of a replicated one", schema_name, table_name),
+			 errmsg("local table \"%s.%s\" conflicts with a replicated table", schema_name, table_name),
 			 errdetail_internal("%s", reason),
-			 errhint("Drop, rename or empty it here; the cluster's rows come by the log.")));
+			 errhint("Drop, rename or empty the local table.")));
 }
 
 /* Its rows are the cluster's from now on, which only the caller can allow. */
@@ -195,16 +196,17 @@ check_table_with_rows(const char *schema_name, const char *table_name, bool is_a
 	if (!keep_rows)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table \"%s.%s\" of this database is in the way of a replicated one", schema_name, table_name),
-				 errdetail("It has rows."),
-				 errhint("quorum.join_cluster(..., keep_rows => true) keeps those rows that are the same in the cluster, and DELETES all others. "
-						 "Or drop, rename or empty the table here.")));
+				 errmsg("local table \"%s.%s\" conflicts with a replicated table", schema_name, table_name),
+				 errdetail("The local table has rows."),
+				 errhint("Drop, rename or empty the local table. Alternatively, quorum.join_cluster(..., "
+						 "keep_rows => true) keeps the rows that match the cluster's and DELETES all "
+						 "others.")));
 	if (!is_active)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table \"%s.%s\" of this database is in the way of one that is being replicated just now", schema_name, table_name),
-				 errdetail("It has rows."),
-				 errhint("Retry when quorum.replicate() has ended in the cluster, or drop, rename or empty the table here.")));
+				 errmsg("local table \"%s.%s\" conflicts with a table that quorum.replicate() is still copying", schema_name, table_name),
+				 errdetail("The local table has rows."),
+				 errhint("Retry after quorum.replicate() has finished in the cluster.")));
 }
 
 /* NULL: it is gone there by now. */
@@ -246,9 +248,10 @@ check_missing_tables(List *missing)
 	if (reason != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node cannot make table \"%s.%s\" of the cluster", table->schema_name, table->table_name),
+				 errmsg("could not create replicated table \"%s.%s\" on this node", table->schema_name, table->table_name),
 				 errdetail_internal("%s", reason),
-				 errhint("Create here what it needs, as it is on the members, and call quorum.join_cluster() again.")));
+				 errhint("Create the objects that the table depends on, as they are on the members, and "
+						 "call quorum.join_cluster() again.")));
 }
 
 /*
@@ -318,7 +321,7 @@ check_before_witness(PeerConnection *leader)
 	if (peer_query(leader, "SELECT pg_catalog.to_regprocedure('quorum.request_witness(text, text, text)')", 0, NULL)->rows[0][0] == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the cluster knows nothing of witnesses"),
+				 errmsg("the cluster does not support witnesses"),
 				 errdetail("The extension pg_quorum of the leader is older than this one."),
 				 errhint("Upgrade all nodes, and run ALTER EXTENSION pg_quorum UPDATE on each.")));
 	check_same_values(leader, "this node", false);

@@ -25,7 +25,7 @@
 #include "transaction/sessions/writer.h"
 
 #define TRANSFER_TIMEOUT_MS 20000
-#define TRANSFER_GOES_ON "the leader was asked to hand over, and may still do so"
+#define TRANSFER_GOES_ON "the switchover was requested and may still take place"
 #define REACHABILITY_PATIENCE_MS 5000	/* less than other nodes wait for the leader's answer */
 #define STATUS_INTERVAL_MS 20
 
@@ -64,7 +64,7 @@ require_leadership(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("only the leader changes the cluster, and this node does not lead"),
-				 errhint("Retry: the functions for users find the leader by themselves.")));
+				 errhint("Retry the call.")));
 }
 
 void
@@ -158,17 +158,17 @@ check_target(const NodeStatus *status, const char *node_name)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("the cluster has no node named \"%s\"", node_name),
-				 errhint("quorum.nodes lists its members.")));
+				 errhint("See quorum.nodes for the members.")));
 	if (!target->is_voter)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("node \"%s\" does not vote, so it cannot lead", node_name),
-				 errhint("Choose a node that is_voter in quorum.nodes.")));
+				 errhint("Choose a node for which is_voter is true in quorum.nodes.")));
 	if (target->is_witness)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("node \"%s\" is a witness, so it cannot lead", node_name),
-				 errdetail("It holds no tables.")));
+				 errdetail("A witness holds no tables.")));
 }
 
 /* Does the leader reach the target; or anybody who could take over, if there is none? */
@@ -206,7 +206,7 @@ check_target_can_lead(const NodeStatus *status, uint32 node_id)
 	if (!reaches_target(status, node_id))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 target != NULL ? errmsg("the leader does not reach node \"%s\"", target->node_name)
+				 target != NULL ? errmsg("the leader cannot reach node \"%s\"", target->node_name)
 				 : errmsg("the leader reaches no other voter that could take over"),
 				 errhint("See quorum.nodes.")));
 }
@@ -268,7 +268,7 @@ transfer_and_wait(uint32 old_leader_id, uint32 target_id)
 		if (TimestampDifferenceExceeds(start, now, TRANSFER_TIMEOUT_MS))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the leader has not handed over within %d seconds", TRANSFER_TIMEOUT_MS / 1000),
+					 errmsg("switchover did not complete within %d seconds", TRANSFER_TIMEOUT_MS / 1000),
 					 why_not != NULL ? errdetail_internal("%s", why_not->message) : 0,
 					 errhint("See quorum.status and quorum.nodes.")));
 		if (TimestampDifferenceExceeds(asked_at, now, 2 * quorum_election_timeout_ms))
@@ -299,12 +299,12 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 	}
 	if (target_id != 0 && status.leader_id == target_id && status.has_quorum)
 	{
-		ereport(NOTICE, (errmsg("node \"%s\" leads already", node_name)));
+		ereport(NOTICE, (errmsg("node \"%s\" is already the leader", node_name)));
 		PG_RETURN_VOID();
 	}
 	writer_outlive_change();
 	leader_id = transfer_and_wait(status.leader_id, target_id);
 	shmem_get_status(&status);
-	ereport(NOTICE, (errmsg("node \"%s\" leads now", status_member(&status, leader_id) ? status_member(&status, leader_id)->node_name : "?")));
+	ereport(NOTICE, (errmsg("node \"%s\" is now the leader", status_member(&status, leader_id) ? status_member(&status, leader_id)->node_name : "?")));
 	PG_RETURN_VOID();
 }

@@ -84,9 +84,10 @@ leave_log(const NodeIdentity *identity)
 	if (!removal_wait_until_known(identity->node_id))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node was removed, but it cannot be found out whether a majority of the others knows"),
-				 errdetail("Until they do, they may need the journal of this node."),
-				 errhint("Retry when they can be reached; if they are gone, use quorum.leave_cluster(force => true).")));
+				 errmsg("could not confirm that a majority of the remaining nodes knows of this node's removal"),
+				 errdetail("The remaining nodes may still need this node's journal."),
+				 errhint("Retry when the other nodes can be reached. If they are permanently lost, use "
+						 "quorum.leave_cluster(force => true).")));
 	return pg_atomic_read_u32(&QuorumShmem->removed) != REMOVED_LEFT_BEHIND;
 }
 
@@ -133,7 +134,7 @@ set_journal_aside(const NodeIdentity *identity, bool is_needed)
 		return;
 	ereport(NOTICE,
 			(errmsg("identity and journal of the node are set aside in \"%s\"", aside),
-			 errhint("This node does not need them any more; delete the folder when you are sure that nobody misses what only this node had.")));
+			 errhint("Delete the directory once you are sure that nothing stored only on this node is needed.")));
 }
 
 static int
@@ -161,7 +162,7 @@ restart_worker(const int *pid)
 		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), WORKER_TIMEOUT_MS))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("a worker of pg_quorum was not started again within %d seconds", WORKER_TIMEOUT_MS / 1000),
+					 errmsg("a pg_quorum worker did not restart within %d seconds", WORKER_TIMEOUT_MS / 1000),
 					 errhint("See the server log, and call quorum.leave_cluster() again.")));
 		wait_for_change(STATUS_INTERVAL_MS, CALL_AGAIN);
 	}
@@ -261,7 +262,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 			end_service_tables();
 	}
 	ereport(NOTICE,
-			(errmsg("this instance belongs to no cluster any more"),
-			 errdetail("Its tables keep their rows and are ordinary tables.")));
+			(errmsg("this server no longer belongs to a cluster"),
+			 errdetail("The replicated tables keep their rows and are now ordinary tables.")));
 	PG_RETURN_VOID();
 }

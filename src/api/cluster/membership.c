@@ -67,10 +67,10 @@ refuse_remains(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this database has been part of a cluster before"),
-				 errdetail("Its tables hold the effects of a log that this node no longer has."),
-				 errhint("Of a restored backup quorum.create_cluster_from_backup() makes a new cluster with these tables. "
-						 "SELECT quorum.leave_cluster() makes them ordinary ones. Then drop, rename or empty those that the cluster replicates, "
-						 "or let quorum.join_cluster(..., keep_rows => true) keep the rows that are the same there.")));
+				 errdetail("The tables hold the effects of a log that this node no longer has."),
+				 errhint("To start a new cluster from a restored backup, call "
+						 "quorum.create_cluster_from_backup(). Otherwise call quorum.leave_cluster() "
+						 "first, which makes the tables ordinary ones.")));
 }
 
 void
@@ -119,7 +119,7 @@ draw_cluster_id(void)
 		if (!pg_strong_random(&cluster_id, sizeof(cluster_id)))
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not draw a random number for the cluster")));
+					 errmsg("could not generate a random number for the cluster")));
 		cluster_id &= PG_INT64_MAX;
 	} while (cluster_id == 0);
 	return cluster_id;
@@ -166,7 +166,7 @@ wait_until_leader(void)
 		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), LEADERSHIP_TIMEOUT_MS))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the cluster was created, but its node does not lead within %d seconds",
+					 errmsg("the cluster was created, but this node did not become its leader within %d seconds",
 							LEADERSHIP_TIMEOUT_MS / 1000),
 					 errhint("See last_error in quorum.status and the server log; do not create the cluster again.")));
 		wait_for_change(STATUS_INTERVAL_MS, "the cluster is created; only the wait for it to start ends here");
@@ -204,7 +204,7 @@ create_first_node(const char *node_name, const char *conninfo, uint64 after_inde
 	adopt_identity(&identity);
 
 	wait_until_leader();
-	ereport(NOTICE, (errmsg("node \"%s\" is the first of a new cluster and leads it", node_name)));
+	ereport(NOTICE, (errmsg("node \"%s\" is the first member and the leader of a new cluster", node_name)));
 }
 
 static void

@@ -31,7 +31,7 @@
 #define CHANGE_TIMEOUT_MS 20000
 #define ASK_AGAIN_MS 500
 #define STATUS_INTERVAL_MS 20
-#define CHANGE_GOES_ON "the leader was asked to change who takes writes, and may still do so"
+#define CHANGE_GOES_ON "the change of write mode was requested and may still take place"
 
 PG_FUNCTION_INFO_V1(quorum_set_writes);
 PG_FUNCTION_INFO_V1(quorum_request_writes);
@@ -50,8 +50,8 @@ writes_mode_of(const char *text)
 		return WRITES_LEADER;
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-			 errmsg("writes cannot be \"%s\"", text),
-			 errhint("\"leader\": one node at a time takes writes, as one server does. \"any\": each node does.")));
+			 errmsg("invalid write mode \"%s\"", text),
+			 errhint("Use \"leader\" for single-primary mode or \"any\" for multi-primary mode.")));
 }
 
 const char *
@@ -70,9 +70,9 @@ request_writes_here(uint32 writes)
 	if (log_format_in_force() < LOG_FORMAT_ONE_WRITER)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a build that knows nothing of one writer"),
+				 errmsg("a member of the cluster runs a release that does not support single-primary mode"),
 				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), LOG_FORMAT_ONE_WRITER),
-				 errhint("Upgrade all nodes; the format is raised by itself then.")));
+				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
 	(void) gate_propose_member_change(&change);
 }
 
@@ -83,7 +83,7 @@ quorum_request_writes(PG_FUNCTION_ARGS)
 
 	require_membership(&identity);
 	if (PG_GETARG_INT32(0) != WRITES_ANY && PG_GETARG_INT32(0) != WRITES_LEADER)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("no such way to write: %d", PG_GETARG_INT32(0))));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid write mode: %d", PG_GETARG_INT32(0))));
 	request_writes_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }
@@ -114,7 +114,7 @@ one_writer_set(WritesMode writes)
 			ereport(ERROR,
 					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 					 errmsg("the change is not in force on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
-					 errhint("It may still come. See quorum.status, and call the function again.")));
+					 errhint("Check quorum.status, and call the function again if the change has not taken effect.")));
 		}
 		if (now >= next_question && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
 		{
@@ -234,6 +234,6 @@ quorum_connection_string(PG_FUNCTION_ARGS)
 		PG_RETURN_TEXT_P(cstring_to_text(jdbc_string(status)));
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-			 errmsg("no such format of a connection string: \"%s\"", format),
-			 errhint("There are \"libpq\", which most drivers take, and \"jdbc\".")));
+			 errmsg("unrecognized connection string format \"%s\"", format),
+			 errhint("Valid formats are \"libpq\" and \"jdbc\".")));
 }

@@ -88,15 +88,15 @@ check_others_can_do_without(const NodeStatus *status, const MemberState *member)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("node \"%s\" is the last voter of the cluster that holds tables", member->node_name),
-				 errdetail("The others are witnesses."),
-				 errhint("Let another node join first, or remove the witnesses.")));
+				 errdetail("The other voters are witnesses."),
+				 errhint("Add another data node first.")));
 	if (!is_quorum(remainder))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("without node \"%s\" the cluster would have no quorum", member->node_name),
 				 errdetail("%d of the %d voters that would remain can be reached; %d are needed.",
 						   remainder.reachable, remainder.voters, remainder.voters / 2 + 1),
-				 errhint("Remove those first that cannot be reached, or wait until they are back.")));
+				 errhint("Remove the unreachable nodes first.")));
 }
 
 /* Would the check refuse it because some can't be reached, which may change by itself? */
@@ -130,7 +130,7 @@ report_another_came_first(uint32 node_id)
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not remove node \"%s\": another change of the members came first", member->node_name),
-			 errdetail("It is the configuration of log index " UINT64_FORMAT ".", status->config_index),
+			 errdetail("The other membership change is at log index " UINT64_FORMAT ".", status->config_index),
 			 errhint("Retry.")));
 }
 
@@ -213,7 +213,7 @@ ask_until_removed(uint32 node_id)
 			ereport(ERROR,
 					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 					 errmsg("the removal is not in force on this node within %d seconds", REMOVAL_TIMEOUT_MS / 1000),
-					 errhint("It may still come. See quorum.nodes, and call the function again.")));
+					 errhint("Check quorum.nodes, and call the function again if the change has not taken effect.")));
 		}
 		if (now >= next_question)
 		{
@@ -300,7 +300,7 @@ removal_wait_until_known(uint32 node_id)
 		known = majority_knows(status, identity.node_id, node_id);
 		if (known || TimestampDifferenceExceeds(start, GetCurrentTimestamp(), KNOWN_TIMEOUT_MS))
 			break;
-		wait_for_change(KNOWN_INTERVAL_MS, "the node is removed; only the wait until all know of it ends here");
+		wait_for_change(KNOWN_INTERVAL_MS, "the node is removed; only the wait for the other nodes to confirm it ends here");
 	}
 	pfree(status);
 	return known;
@@ -315,8 +315,9 @@ removal_carry_out(uint32 node_id)
 	is_known = removal_wait_until_known(node_id);
 	if (!is_known)
 		ereport(WARNING,
-				(errmsg("the node is removed, but less than a majority of the others has heard of it yet"),
-				 errhint("Leave its data directory as it is until quorum.nodes does not list it on a majority of them.")));
+				(errmsg("the node is removed, but a majority of the remaining nodes has not confirmed that yet"),
+				 errhint("Keep the node's data directory until a majority of the remaining nodes no "
+						 "longer lists it in quorum.nodes.")));
 	return is_known;
 }
 
@@ -337,7 +338,7 @@ quorum_remove_node(PG_FUNCTION_ARGS)
 	{
 		ereport(NOTICE,
 				(errmsg("the cluster has no node named \"%s\", skipping", node_name),
-				 errhint("quorum.nodes lists its members.")));
+				 errhint("See quorum.nodes for the members.")));
 		PG_RETURN_VOID();
 	}
 	node_id = member->node_id;
@@ -346,6 +347,6 @@ quorum_remove_node(PG_FUNCTION_ARGS)
 	(void) removal_carry_out(node_id);
 	ereport(NOTICE,
 			(errmsg("node \"%s\" is removed from the cluster", node_name),
-			 errhint("On that node quorum.leave_cluster() makes its tables ordinary ones.")));
+			 errhint("Call quorum.leave_cluster() on that node to make its tables ordinary ones.")));
 	PG_RETURN_VOID();
 }

@@ -181,17 +181,17 @@ check_entry(uint64 index, LogItem *item)
 	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node does not stand still at an entry of the log"),
-				 errhint("Call it on a node whose last_error in quorum.status names the entry.")));
+				 errmsg("apply has not stopped at a log entry on this node"),
+				 errhint("Call the function on a node whose last_error in quorum.status names the entry.")));
 	if (index != turn_applied_index() + 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("this node does not stand still at log index " UINT64_FORMAT, index),
-				 errdetail("It stands at " UINT64_FORMAT ".", turn_applied_index() + 1)));
+				 errmsg("apply has not stopped at log index " UINT64_FORMAT " on this node", index),
+				 errdetail("Apply has stopped at log index " UINT64_FORMAT ".", turn_applied_index() + 1)));
 	if (log_format_in_force() < SKIP_FORMAT)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("the format of the log knows no entries that are skipped"),
+				 errmsg("the cluster's log format does not support skipping entries"),
 				 errhint("Upgrade all nodes; see log_format in quorum.status.")));
 	chosen_log_read_item(index, item);
 }
@@ -211,7 +211,7 @@ skip_and_wait(uint64 index)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("log index " UINT64_FORMAT " was not skipped within %d seconds", index, SKIP_TIMEOUT_MS / 1000),
 					 errdetail("A majority of the voters has to agree."),
-					 errhint("See quorum.nodes, and call it again when they can be reached.")));
+					 errhint("Call the function again when quorum.nodes shows that a majority can be reached.")));
 		if (TimestampDifferenceExceeds(asked_at, now, ASK_INTERVAL_MS))
 		{
 			pg_atomic_write_u64(&QuorumShmem->skip_request, index);
@@ -237,15 +237,15 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 	if (!PG_GETARG_BOOL(1))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("to skip log index " UINT64_FORMAT " is to lose what a client was told to be committed", index),
+				 errmsg("skipping log index " UINT64_FORMAT " would lose a committed transaction", index),
 				 errdetail("%s.", describe_loss(loss)),
-				 errhint("Put the cause right if you can: see last_error in quorum.status. If not: SELECT * FROM quorum.skip_entry(" UINT64_FORMAT
-						 ", accept_data_loss => true).", index)));
+				 errhint("Fix the cause shown by last_error in quorum.status. If that is impossible, run "
+						 "SELECT * FROM quorum.skip_entry(" UINT64_FORMAT ", accept_data_loss => true).", index)));
 	InitMaterializedSRF(fcinfo, 0);
 	put_result((ReturnSetInfo *) fcinfo->resultinfo, loss);
 	skip_and_wait(index);
 	ereport(NOTICE,
 			(errmsg("log index " UINT64_FORMAT " takes no effect on nodes that had not applied it", index),
-			 errhint("Call quorum.verify() for its tables: a node that has its effect differs, and can be repaired.")));
+			 errhint("Call quorum.verify() for the affected tables, and repair any node that had applied the entry.")));
 	return (Datum) 0;
 }

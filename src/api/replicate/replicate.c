@@ -109,7 +109,7 @@ check_not_replicated(Relation relation, uint32 own_node_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is an unfinished copy from another node", RelationGetRelationName(relation)),
-				 errhint("Call quorum.replicate() on the node that has all of its rows, or quorum.unreplicate() to drop the copies.")));
+				 errhint("Call quorum.replicate() on the node that has all of its rows.")));
 }
 
 #define ADD_CONSTRAINT "ALTER TABLE ONLY "
@@ -159,7 +159,7 @@ check_member(const MemberState *member, Relation relation, const char *shape, co
 	if (peer == NULL)
 	{
 		ereport(NOTICE,
-				(errmsg("node \"%s\" cannot be reached and takes the table when it is back", member->node_name),
+				(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", member->node_name),
 				 errdetail_internal("%s", why_not)));
 		return;
 	}
@@ -181,19 +181,19 @@ check_member(const MemberState *member, Relation relation, const char *shape, co
 	if (difference != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" would take other values of a key of table \"%s\" for equal", member->node_name, RelationGetRelationName(relation)),
+				 errmsg("node \"%s\" compares the keys of table \"%s\" differently", member->node_name, RelationGetRelationName(relation)),
 				 errdetail_internal("%s", difference),
-				 errhint("Replicate it when all nodes have the same release of ICU, or let its keys have a deterministic collation.")));
+				 errhint("Install the same ICU version on all nodes.")));
 	if (why_not != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot take table \"%s\"", member->node_name, RelationGetRelationName(relation)),
+				 errmsg("node \"%s\" cannot accept table \"%s\"", member->node_name, RelationGetRelationName(relation)),
 				 errdetail_internal("%s", why_not),
-				 errhint("Put that right on that node; a table that is in the way can be dropped or renamed there.")));
+				 errhint("Fix the cause on that node, for example by dropping or renaming a conflicting table.")));
 	if (other_type != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot take all values of table \"%s\"", member->node_name, RelationGetRelationName(relation)),
+				 errmsg("node \"%s\" cannot store all values of table \"%s\"", member->node_name, RelationGetRelationName(relation)),
 				 errdetail_internal("%s", other_type),
 				 errhint(TYPES_HINT)));
 }
@@ -241,9 +241,9 @@ take_copy_back(Oid relation_id, uint64 table_id)
 		MemoryContextSwitchTo(context);
 		FlushErrorState();
 		ereport(WARNING,
-				(errmsg("the copy of table \"%s\" could not be taken back", get_rel_name(relation_id)),
-				 errdetail("It stays in state copying, and cannot be written to."),
-				 errhint("Call quorum.replicate() again, or quorum.unreplicate().")));
+				(errmsg("could not undo the copy of table \"%s\"", get_rel_name(relation_id)),
+				 errdetail("The table stays in state copying, and cannot be written to."),
+				 errhint("Call quorum.replicate() again to finish the copy, or quorum.unreplicate() to discard it.")));
 	}
 	PG_END_TRY();
 	return taken_back;
@@ -263,7 +263,7 @@ report_failed_copy(Relation relation, uint64 table_id, ErrorData *error)
 		ereport(ERROR,
 				(errcode(ERRCODE_QUERY_CANCELED),
 				 errmsg("canceling statement due to user request or timeout"),
-				 errdetail("Table \"%s\" is not replicated, and what was copied of it is taken back.",
+				 errdetail("Table \"%s\" is not replicated, and its partial copies are discarded.",
 						   RelationGetRelationName(relation))));
 	ReThrowError(error);
 }
@@ -358,8 +358,8 @@ check_no_replicated_dependents(Relation relation)
 		ereport(ERROR,
 				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
 				 errmsg("table \"%s\" is referenced by tables that are replicated", RelationGetRelationName(relation)),
-				 errdetail("They are: %s.", dependents),
-				 errhint("Call quorum.unreplicate() for them first.")));
+				 errdetail("Referencing tables: %s.", dependents),
+				 errhint("Call quorum.unreplicate() for the referencing tables first.")));
 }
 
 /* The copy that a call on another node has left here becomes an ordinary table; also of a server that has left the cluster since.  False: it is none. */
@@ -396,7 +396,7 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("table \"%s\" stays replicated", RelationGetRelationName(relation)),
-				 errdetail("The cluster's locks, queues and settings rest on it.")));
+				 errdetail("The cluster's locks, queues and settings depend on this table.")));
 	entry = replicated_table_by_relid(relation_id);
 	if (entry == NULL)
 		ereport(ERROR,

@@ -104,7 +104,7 @@ find_schema(const char *name, bool is_replicated)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("schema \"%s\" cannot be replicated", name),
-				 errdetail("It belongs to the server, or to the extension.")));
+				 errdetail("The schema belongs to PostgreSQL or to pg_quorum.")));
 	if (schema_is_replicated(schema) != is_replicated)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -120,7 +120,7 @@ check_no_single_tables(Oid schema)
 	if (tables != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table %s is replicated by itself", (char *) linitial(tables)),
+				 errmsg("table %s is already replicated individually", (char *) linitial(tables)),
 				 errhint("Call quorum.unreplicate() for it, drop its copies on the other nodes, and call this function again.")));
 }
 
@@ -134,7 +134,7 @@ check_member(const MemberState *member, const char *schema_name)
 	if (peer == NULL)
 	{
 		ereport(NOTICE,
-				(errmsg("node \"%s\" cannot be reached and gets the schema when it is back", member->node_name),
+				(errmsg("node \"%s\" cannot be reached and will receive the schema when it is back", member->node_name),
 				 errdetail_internal("%s", why_not)));
 		return;
 	}
@@ -145,8 +145,8 @@ check_member(const MemberState *member, const char *schema_name)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 schema_name[0] == '\0' ? errmsg("the database of node \"%s\" is not empty", member->node_name) :
 				 errmsg("schema \"%s\" of node \"%s\" is not empty", schema_name, member->node_name),
-				 errdetail("It has, among others: %s.", answer->rows[0][0]),
-				 errhint("Drop that there; it gets all that is here.")));
+				 errdetail("Existing objects include: %s.", answer->rows[0][0]),
+				 errhint("Drop the objects on that node. The node then receives all objects from this one.")));
 }
 
 static void
@@ -175,7 +175,7 @@ check_children(Oid schema, const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("table \"%s\" belongs to one of schema \"%s\", and is in a schema that is not replicated", (char *) linitial(children), name),
-				 errhint("Move it there by ALTER TABLE … SET SCHEMA, and call this function again.")));
+				 errhint("Move the table to that schema with ALTER TABLE ... SET SCHEMA, and call this function again.")));
 }
 
 /* Everything in the schema, and what belongs to that: constraints, defaults, rules, triggers. */
@@ -368,7 +368,7 @@ begin_replication(char *name)
 	if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("a schema must begin to be replicated before the transaction changes anything"),
+				 errmsg("schema replication must be started before the transaction changes anything"),
 				 errdetail("pg_dump reads the schema, and sees only what is committed.")));
 	check_writer();
 	(void) replicated_schemas_lock(ShareRowExclusiveLock);
@@ -378,7 +378,8 @@ begin_replication(char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg(database_is_replicated() ? "the database is already replicated" : "some schemas of the database are already replicated"),
-				 errhint("Schemas: call quorum.unreplicate_schema() for them, drop their copies on the other nodes, and call this function again.")));
+				 errhint("Call quorum.unreplicate_schema() for any replicated schemas, drop their copies "
+						 "on the other nodes, and call this function again.")));
 	check_no_single_tables(schema);
 	check_members(name);
 	(void) lock_tables(schema);
@@ -459,7 +460,7 @@ quorum_unreplicate_schema(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("schema \"%s\" is replicated with the database", name),
-				 errhint("Call quorum.unreplicate_database() to end that for all schemas.")));
+				 errhint("Call quorum.unreplicate_database() to stop replicating all schemas.")));
 	end_replication(name, schema);
 	PG_RETURN_VOID();
 }

@@ -51,7 +51,7 @@ check_kind(Relation relation)
 	char		kind = relation->rd_rel->relkind;
 
 	if (kind == RELKIND_PARTITIONED_TABLE)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It is partitioned.", "Use an ordinary table.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is partitioned.", "Use an ordinary table.");
 	if (kind != RELKIND_RELATION)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
@@ -59,17 +59,17 @@ check_kind(Relation relation)
 				 errdetail_relkind_not_supported(kind),
 				 errhint("Only ordinary tables can be replicated.")));
 	if (relation->rd_rel->relispartition)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It is a partition.", "Detach it, or use an ordinary table.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is a partition.", "Detach the partition first.");
 	if (relation->rd_rel->relpersistence == RELPERSISTENCE_TEMP)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It is temporary.", "Use a permanent table.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is temporary.", "Use a permanent table.");
 	if (relation->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It is unlogged, so a crash would empty it on one node alone.",
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is unlogged, so a crash would empty it on one node alone.",
 			   "Run ALTER TABLE ... SET LOGGED first.");
 	if (OidIsValid(relation->rd_rel->reloftype))
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It is a typed table (CREATE TABLE ... OF).",
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is a typed table (CREATE TABLE ... OF).",
 			   "Run ALTER TABLE ... NOT OF first.");
 	if (has_superclass(RelationGetRelid(relation)) || has_subclass(RelationGetRelid(relation)))
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It is part of an inheritance tree.", "Use an ordinary table.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is part of an inheritance tree.", "Use an ordinary table.");
 }
 
 /* The apply worker of this node looks the table up by its name, and sees what is committed. */
@@ -84,7 +84,7 @@ check_visible_to_others(Relation relation)
 	is_mine = TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
 	ReleaseSysCache(tuple);
 	if (is_mine)
-		refuse(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, relation, "It was created or changed in this transaction.",
+		refuse(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, relation, "The table was created or changed in this transaction.",
 			   "Commit first, then call quorum.replicate().");
 }
 
@@ -95,9 +95,9 @@ check_ownership_by_system(Relation relation)
 
 	if (IsCatalogRelation(relation) || IsCatalogNamespace(RelationGetNamespace(relation)) ||
 		RelationGetNamespace(relation) == get_namespace_oid("information_schema", true))
-		refuse(ERRCODE_WRONG_OBJECT_TYPE, relation, "It is a system table.", NULL);
+		refuse(ERRCODE_WRONG_OBJECT_TYPE, relation, "The table is a system table.", NULL);
 	if (OidIsValid(extension) && service_table_of(relation) == SERVICE_TABLE_COUNT)
-		refuse(ERRCODE_WRONG_OBJECT_TYPE, relation, "It belongs to an extension.", NULL);
+		refuse(ERRCODE_WRONG_OBJECT_TYPE, relation, "The table belongs to an extension.", NULL);
 }
 
 static bool
@@ -157,16 +157,16 @@ char *
 table_unshared_property(Relation relation)
 {
 	if (has_plain_storage(relation))
-		return "It has a column with storage PLAIN there.";
+		return "The existing table has a column with storage PLAIN.";
 	if (relation->rd_rel->relispartition)
-		return "It is a partition there.";
+		return "The existing table is a partition.";
 	if (has_superclass(RelationGetRelid(relation)) || find_inheritance_children(RelationGetRelid(relation), NoLock) != NIL)
-		return "It is part of an inheritance tree there.";
+		return "The existing table is part of an inheritance tree.";
 	if (relation->rd_rules != NULL)
-		return "It has rules there.";
+		return "The existing table has rules.";
 	if (has_exclusion(relation))
-		return "It has an exclusion constraint there.";
-	return fires_on_replica(relation->trigdesc) ? "It has a trigger there that fires in replica role." : NULL;
+		return "The existing table has an exclusion constraint.";
+	return fires_on_replica(relation->trigdesc) ? "The existing table has a trigger that fires in replica role." : NULL;
 }
 
 /* A valid primary key that is checked at once; no exclusion constraint: other nodes could not check it in log order. */
@@ -187,16 +187,16 @@ check_indexes(Relation relation)
 		index = *(Form_pg_index) GETSTRUCT(tuple);
 		ReleaseSysCache(tuple);
 		if (index.indisexclusion)
-			refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It has an exclusion constraint.", "Drop that constraint first.");
+			refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table has an exclusion constraint.", "Drop that constraint first.");
 		if (index.indisprimary && !index.indimmediate)
-			refuse(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, relation, "Its primary key is deferrable.",
+			refuse(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, relation, "The primary key is deferrable.",
 				   "Make the primary key NOT DEFERRABLE.");
 		if (index.indisprimary && index.indisvalid)
 			has_primary_key = true;
 	}
 	list_free(indexes);
 	if (!has_primary_key)
-		refuse(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, relation, "It has no primary key.",
+		refuse(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, relation, "The table has no primary key.",
 			   "Run ALTER TABLE ... ADD PRIMARY KEY first.");
 }
 
@@ -211,8 +211,8 @@ check_columns(Relation relation)
 
 		if (!column->attisdropped && !type_has_input(column->atttypid))
 			refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation,
-				   psprintf("Its column \"%s\" is of type %s, whose values no other node can read.", NameStr(column->attname),
-							format_type_be(column->atttypid)), "Use another type, or drop the column.");
+				   psprintf("Column \"%s\" is of type %s, whose values no other node can read.", NameStr(column->attname),
+							format_type_be(column->atttypid)), "Use another type for the column.");
 	}
 }
 
@@ -223,7 +223,7 @@ check_rules_and_triggers(Relation relation)
 	TriggerDesc *triggers = relation->trigdesc;
 
 	if (relation->rd_rules != NULL)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "It has rules.", "Use triggers instead of rules.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table has rules.", "Use triggers instead of rules.");
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
 	{
 		Trigger    *trigger = &triggers->triggers[i];
@@ -231,7 +231,7 @@ check_rules_and_triggers(Relation relation)
 		if (!trigger->tgisinternal && !is_capture_trigger(trigger->tgname) &&
 			(trigger->tgenabled == TRIGGER_FIRES_ALWAYS || trigger->tgenabled == TRIGGER_FIRES_ON_REPLICA))
 			refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation,
-				   psprintf("Its trigger \"%s\" fires in replica role, so it would run once more on each node.", trigger->tgname),
+				   psprintf("Trigger \"%s\" fires in replica role, so it would run once more on each node.", trigger->tgname),
 				   "Run ALTER TABLE ... ENABLE TRIGGER, without ALWAYS or REPLICA, for it.");
 	}
 }
@@ -256,8 +256,8 @@ check_foreign_keys(Relation relation)
 								 1, types, values) != NULL)
 			continue;
 		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation,
-			   psprintf("It references table \"%s\", which is not replicated.", get_rel_name(foreign_key->confrelid)),
-			   "Replicate that table first, or drop the foreign key.");
+			   psprintf("The table references table \"%s\", which is not replicated.", get_rel_name(foreign_key->confrelid)),
+			   "Replicate the referenced table first.");
 	}
 
 	values[0] = ObjectIdGetDatum(RelationGetRelid(relation));
@@ -267,8 +267,9 @@ check_foreign_keys(Relation relation)
 	if (dependents != NULL)
 		ereport(WARNING,
 				(errmsg("table \"%s\" is referenced by tables that are not replicated", RelationGetRelationName(relation)),
-				 errdetail("They are: %s.", dependents),
-				 errhint("Replicate them too: their foreign keys are not checked against changes that come from other nodes.")));
+				 errdetail("Referencing tables: %s.", dependents),
+				 errhint("Replicate the referencing tables too. Otherwise their foreign keys are not "
+						 "checked against changes from other nodes.")));
 }
 
 void

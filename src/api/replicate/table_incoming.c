@@ -75,20 +75,20 @@ existing_unfit_reason(Relation relation, const char *shape, bool *has_rows)
 	char	   *found;
 
 	if (relation->rd_rel->relkind != RELKIND_RELATION || relation->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
-		return pstrdup("Something of that name exists there and is not an ordinary table.");
+		return pstrdup("A relation of that name exists there and is not an ordinary table.");
 	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE)
 		return pstrdup("A table of that name is replicated there already.");
 	if (table != NULL && is_unfinished_copy(table))
 		return NULL;
 	found = table_shape(RelationGetRelid(relation));
 	if (found == NULL || !same_shape(shape, found))
-		return psprintf("It exists there with another shape. %s", first_difference(shape, found ? found : ""));
+		return psprintf("The table exists there with a different structure. %s", first_difference(shape, found ? found : ""));
 	if (table == NULL && table_unshared_property(relation) != NULL)
 		return pstrdup(table_unshared_property(relation));
 	if (!holds_rows(relation))
 		return NULL;
 	if (has_rows == NULL)
-		return pstrdup("It exists there with rows.");
+		return pstrdup("The table exists there with rows.");
 	*has_rows = true;
 	return NULL;
 }
@@ -150,9 +150,9 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 		char	   *difference = defined_table_wrong_owner(relation_id, definition);
 
 		if (difference != NULL)
-			reason = psprintf("It exists there. %s", difference);
+			reason = psprintf("The table exists there. %s", difference);
 		else if ((difference = difference_as_superuser(relation_id, definition)) != NULL)
-			reason = psprintf("It exists there with other constraints. %s", difference);
+			reason = psprintf("The table exists there with other constraints. %s", difference);
 		attempt_take_back(&attempt);
 	}
 	PG_CATCH();
@@ -160,8 +160,8 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 		ErrorData  *error = attempt_failed(&attempt);
 
 		reason = error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ?
-			pstrdup("It exists there with another definition, and is in use, so that the two cannot be compared.") :
-			psprintf("It exists there, and cannot be compared with its definition: %s.", error->message);
+			pstrdup("The table exists there with another definition, and is in use, so that the two cannot be compared.") :
+			psprintf("The table exists there, and cannot be compared with its definition: %s.", error->message);
 	}
 	PG_END_TRY();
 	return reason;
@@ -193,7 +193,7 @@ make_table(const IncomingTable *table)
 		run_definition(table);
 		made = table_shape(get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, false)));
 		if (made == NULL || !same_shape(table->shape, made))
-			reason = psprintf("Its definition gives another shape there. %s", first_difference(table->shape, made ? made : ""));
+			reason = psprintf("The table's definition gives a different structure there. %s", first_difference(table->shape, made ? made : ""));
 		if (reason == NULL)
 			attempt_keep(&attempt);
 		else
@@ -203,7 +203,7 @@ make_table(const IncomingTable *table)
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
-		reason = psprintf("It cannot be created there: %s.", error->message);
+		reason = psprintf("The table cannot be created there: %s.", error->message);
 	}
 	PG_END_TRY();
 	return reason;

@@ -160,7 +160,7 @@ require_start(void)
 	if (!start())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-				 errmsg("the process that keeps locks and queues could not be started"),
+				 errmsg("could not start the services worker for locks and queues"),
 				 errdetail("All %d background workers are in use.", max_worker_processes),
 				 errhint("Raise max_worker_processes, and restart the server.")));
 }
@@ -181,7 +181,8 @@ check_log_format(int64 began_us)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("locks, queues and settings need log format %d; the cluster's is %d", LOG_FORMAT_PIECES, log_format_in_force()),
-			 errhint("Upgrade all members, or remove those that are gone: then the format is raised by itself.")));
+			 errhint("Upgrade all members, and remove any that are permanently lost. The log format is "
+					 "then raised automatically.")));
 }
 
 static bool
@@ -204,7 +205,7 @@ wait_until_ready(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the tables of locks, queues and settings are not replicated yet"),
-					 shared->error[0] != '\0' ? errdetail_internal("%s", shared->error) : errdetail("They are made at the first use, which is still under way."),
+					 shared->error[0] != '\0' ? errdetail_internal("%s", shared->error) : errdetail("The tables are created on first use, which is still in progress."),
 					 errhint("Retry.")));
 		wait_a_moment();
 		AcceptInvalidationMessages();
@@ -259,7 +260,7 @@ keeper_watch_session(void)
 		if (ms_since(began_us) > READY_PATIENCE_MS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("no process looks after locks that last as long as a session"),
+					 errmsg("the services worker that renews session locks is not running"),
 					 errhint("Retry; the server log says more.")));
 		wait_a_moment();
 	}
@@ -416,8 +417,8 @@ end_sessions(void)
 	if (ended == 0)
 		return;
 	ereport(LOG,
-			(errmsg("sessions that hold locks for as long as they live were ended"),
-			 errdetail("Without a quorum their locks could not be kept, and other nodes take them to be free soon.")));
+			(errmsg("terminated the sessions that hold session locks"),
+			 errdetail("The locks could not be renewed without a quorum, and will soon expire on the other nodes.")));
 }
 
 /* The clock notes where the log is: so it knows later how old tokens are, though nobody else asks it about them. */

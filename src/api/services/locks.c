@@ -74,7 +74,7 @@ find_lease(const AtOnce *entry, const char *name, Lease *lease)
 	if (lease->row != NULL && at_once_is_own_change(lease->row))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("lock \"%s\" is given back by this transaction", name),
+				 errmsg("lock \"%s\" is being released by this transaction", name),
 				 errhint("Commit first.")));
 }
 
@@ -169,7 +169,7 @@ read_request(FunctionCallInfo fcinfo, Request *request)
 	if (request->has_data && VARSIZE_ANY(DatumGetPointer(request->data)) > MOST_DATA_BYTES)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the data of a lock has at most %d kB", MOST_DATA_BYTES / 1024)));
+				 errmsg("lock data must not exceed %d kB", MOST_DATA_BYTES / 1024)));
 	service_use_name(request->name, "lock");
 }
 

@@ -389,11 +389,12 @@ quorum_extend(PG_FUNCTION_ARGS)
 			ereport(ERROR,
 					(errcode(ERRCODE_STALE_TOKEN),
 					 errmsg("message \"%s\" of queue \"%s\" is no longer held with token %lld", id, queue, (long long) token),
-					 errhint("Somebody else has it by now, or it is done. Stop what depends on it.")));
+					 errhint("Stop the work that depends on the message. The message is done or was "
+							 "delivered to another consumer.")));
 		if (at_once_is_own_change(row))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
-					 errmsg("message \"%s\" of queue \"%s\" is done with this transaction", id, queue)));
+					 errmsg("message \"%s\" of queue \"%s\" is being marked done by this transaction", id, queue)));
 		if (ttl_ms == 0)
 			set_value(message, MESSAGE_STATE, CStringGetTextDatum("ready"));
 		set_value(message, MESSAGE_RENEWED, Int64GetDatum(at_once_place(&entry)));

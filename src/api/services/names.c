@@ -45,8 +45,8 @@ check_name(const char *name, const char *what)
 	if (name[0] == '\0' || strlen(name) > SERVICE_NAME_MAX)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the name of a %s has 1 to %d bytes", what, SERVICE_NAME_MAX),
-				 errdetail("This one has %zu.", strlen(name))));
+				 errmsg("the name of a %s must have 1 to %d bytes", what, SERVICE_NAME_MAX),
+				 errdetail("The given name has %zu bytes.", strlen(name))));
 }
 
 static bool
@@ -66,7 +66,7 @@ service_use_name(const char *name, const char *what)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for %s \"%s\"", what, name),
-				 errhint("An administrator can allow it: see quorum.reserve_names().")));
+				 errhint("Ask an administrator to grant access with quorum.reserve_names().")));
 }
 
 int64

@@ -36,7 +36,7 @@ check_label(const ObjectAddress *object, const char *label)
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("pg_quorum sets its security labels itself"),
-			 errhint("What is created after SET quorum.ddl = 'local' stays on this node.")));
+			 errhint("To create an object on this node only, set quorum.ddl to \"local\".")));
 }
 
 void

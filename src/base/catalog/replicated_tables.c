@@ -342,7 +342,7 @@ replicated_table_draw_id(uint32 own_node_id)
 		if (!pg_strong_random(&random_bits, sizeof(random_bits)))
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not draw a random number for the table")));
+					 errmsg("could not generate a random number for the table")));
 		table_id = ((uint64) (own_node_id & PG_INT32_MAX) << 32) | (random_bits & PG_INT32_MAX);
 	} while (replicated_table_by_id(table_id) != NULL);
 	return table_id;
@@ -500,7 +500,7 @@ replicated_table_activate_locally(Oid relid, uint64 table_id, int64 row_count)
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not being replicated under the number %llu",
 						qualified_name(relid), (unsigned long long) table_id),
-				 errhint("Let no other session replicate the same table.")));
+				 errhint("Make sure that no other session is replicating the same table.")));
 	replicated_tables_invalidate();
 }
 

@@ -51,16 +51,17 @@ acceptor_verdict_detail(AcceptorVerdict verdict, const AcceptorMark *mark, const
 		case ACCEPTOR_NOT_YET_KNOWN:
 			return NULL;
 		case ACCEPTOR_OTHER_JOURNAL:
-			return pstrdup("Its journal was made anew; what it had promised with the old one is forgotten.");
+			return pstrdup("The node's journal was recreated, and the promises in the old one are lost.");
 		case ACCEPTOR_OLDER_START:
-			return psprintf("It is its start number " UINT64_FORMAT ", but start number " UINT64_FORMAT
-							" was seen already: this is an old copy of the node, or a copy of it runs elsewhere.",
+			return psprintf("The node reports start number " UINT64_FORMAT ", but start number "
+							UINT64_FORMAT " was seen already: this is an old copy of the node, or a "
+							"copy of it runs elsewhere.",
 							claim->start_count, mark->start_count);
 		case ACCEPTOR_OTHER_OF_SAME_START:
 			return psprintf("Start number " UINT64_FORMAT " was seen already, of another instance: one is a copy of the other, or of an older state.",
 							claim->start_count);
 		case ACCEPTOR_FORGOT:
-			return psprintf("Its journal ended at %s when it started, but had been durable up to %s.",
+			return psprintf("The node's journal ended at %s when it started, but had been durable up to %s.",
 							position_text(claim->recovered_position), position_text(mark->durable_position));
 	}
 	return NULL;

@@ -298,8 +298,8 @@ compare_session_begin(uint64 nonce)
 	if (other_pid != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("process %d compares or repairs a table already", other_pid),
-				 errhint("Wait until it is done.")));
+				 errmsg("process %d is already comparing or repairing a table", other_pid),
+				 errhint("Retry after that process has finished.")));
 }
 
 void

@@ -78,7 +78,7 @@ generation_add(ClusterGeneration *generation, const char *node_name)
 		if (!pg_strong_random(&entry->branch, sizeof(entry->branch)))
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not draw a random number for the new generation of the cluster")));
+					 errmsg("could not generate a random number for the new generation of the cluster")));
 	entry->forced_at = GetCurrentTimestamp();
 	strlcpy(entry->node_name, node_name, NAMEDATALEN);
 }

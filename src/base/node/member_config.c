@@ -283,7 +283,7 @@ member_config_refuse(const MemberConfig *config, uint64 slot)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the log of this cluster has format %d, and this build of pg_quorum understands formats up to %d",
 						config->log_format, LOG_FORMAT_NEWEST),
-				 errdetail("Its configuration at log index %llu says so. This node does nothing until it is upgraded, and then goes on.",
+				 errdetail("The format was set at log index %llu. This node is inactive until it is upgraded.",
 						   (unsigned long long) slot),
 				 errhint("Install the version that the other members run, and restart the server.")));
 	ereport(ERROR,

@@ -17,7 +17,8 @@ explain_error(void *argument)
 	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING || category == ERRCODE_OPERATOR_INTERVENTION)
 		return;
 	errcontext("computing index \"%s\" as the other nodes do, where only pg_catalog is searched", saved->index_name);
-	errhint("In the functions that the index calls, write the schema of each function, table and type; or use ALTER FUNCTION ... SET search_path.");
+	errhint("Make the index's functions independent of the search path, with schema-qualified names or "
+			"ALTER FUNCTION ... SET search_path.");
 }
 
 void

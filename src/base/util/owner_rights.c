@@ -277,7 +277,7 @@ owner_rights_note_function(Oid function)
 		func_volatile(function) != PROVOLATILE_IMMUTABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("function %s() would be run as a superuser to make the table", get_func_name(function)),
+				 errmsg("function %s() would be run as a superuser to create the table", get_func_name(function)),
 				 errdetail("A default value in its definition is of a type with a domain, whose check calls that function."),
 				 errhint("Write the default value as a function call, or drop the check.")));
 }

@@ -214,7 +214,7 @@ cut_tail(const Journal *journal, const JournalRecovery *recovery, const List *ga
 			return false;
 		ereport(LOG,
 				(errmsg("cutting a torn tail off the journal"),
-				 errdetail("File \"%s\", offset %u: %s. Nothing from there on had been confirmed to anybody.", path, from,
+				 errdetail("File \"%s\", offset %u: %s. Nothing after that offset had been acknowledged.", path, from,
 						   recovery->tail_why)));
 		if (!segment_file_bytes(fd, path, &end, failure) || !segment_zero(fd, path, from, end, failure) || !segment_fsync(fd, path, failure))
 			return false;

@@ -199,9 +199,9 @@ journal_writer_start(JournalDisk *disk)
 	writer->total_bytes = disk->total_bytes;
 	ReserveExternalFD();
 	ReserveExternalFD();
-	check(pipe(writer->pipe) == 0 && fcntl(writer->pipe[0], F_SETFL, O_NONBLOCK) == 0 ? 0 : errno, "make a pipe");
-	check(pthread_mutex_init(&writer->mutex, NULL), "make a mutex");
-	check(sem_init(&writer->work, 0, 0) == 0 ? 0 : errno, "make a semaphore");
+	check(pipe(writer->pipe) == 0 && fcntl(writer->pipe[0], F_SETFL, O_NONBLOCK) == 0 ? 0 : errno, "create a pipe");
+	check(pthread_mutex_init(&writer->mutex, NULL), "create a mutex");
+	check(sem_init(&writer->work, 0, 0) == 0 ? 0 : errno, "create a semaphore");
 	pg_atomic_init_u32(&writer->told, 0);
 	start_thread(writer);
 	return writer;

@@ -40,7 +40,7 @@ note_answer(bool is_granted)
 	if (!is_granted)
 		ereport(LOG,
 				(errmsg("asynchronous syncs of the journal are not available: %m"),
-				 errdetail("A thread syncs it instead, which is as safe and a little slower.")));
+				 errdetail("A thread syncs the journal instead, which is as safe and a little slower.")));
 }
 
 pgsocket

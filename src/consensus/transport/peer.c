@@ -126,7 +126,7 @@ report_state(Peer *peer, LinkState state, const char *error)
 		ereport(LOG,
 				(errmsg("link to node \"%s\" is up%s", peer->member.node_name, peer->kind == LINK_ORDINARY ? ", on an ordinary connection" : ""),
 				 peer->version < TRANSPORT_NEWEST_VERSION ?
-				 errdetail("It speaks the older version %d of the peer protocol.", peer->version) : 0));
+				 errdetail("The node uses the older version %d of the peer protocol.", peer->version) : 0));
 	else
 		ereport(changes ? LOG : DEBUG1,
 				(errcode(ERRCODE_CONNECTION_FAILURE),
@@ -238,7 +238,7 @@ log_notice(void *argument, const char *message)
 	Peer	   *peer = argument;
 
 	ereport(DEBUG1,
-			(errmsg_internal("node \"%s\" says: %s", peer->member.node_name, message)));
+			(errmsg_internal("node \"%s\" reports: %s", peer->member.node_name, message)));
 }
 
 static void
@@ -430,7 +430,7 @@ note_refusal(Peer *peer, const PGresult *result, int sqlstate)
 	if (peer->refusal != NULL)
 		pfree(peer->refusal);
 	peer->refusal_sqlstate = sqlstate;
-	peer->refusal = MemoryContextStrdup(GetMemoryChunkContext(peer), detail != NULL ? detail : "It gave no detail.");
+	peer->refusal = MemoryContextStrdup(GetMemoryChunkContext(peer), detail != NULL ? detail : "The node gave no detail.");
 }
 
 /* The server there is well, and its node is not: its worker can't run, and that is why. */

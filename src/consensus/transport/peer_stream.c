@@ -467,7 +467,7 @@ take_message(PeerStream *stream, unsigned char type)
 		case 'f':
 			ereport(ERROR,
 					(errcode(ERRCODE_QUERY_CANCELED),
-					 errmsg("the sender gave up the peer stream: %s", pq_getmsgstring(&stream->frame))));
+					 errmsg("the sender aborted the peer stream: %s", pq_getmsgstring(&stream->frame))));
 			break;
 		case 'X':
 			proc_exit(0);
@@ -560,7 +560,7 @@ follow_worker(PeerStream *stream)
 			refuse_message(ended_by - STREAM_ENDED_BY_MESSAGE);
 	}
 	if (ended_by == STREAM_ENDED_BY_MESSAGE + 'f')
-		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("the sender gave up the peer stream")));
+		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("the sender aborted the peer stream")));
 }
 
 static void

@@ -124,8 +124,8 @@ report_apart(const StreamHandshake *said, const NodeIdentity *identity)
 	ereport(ERROR,
 			(errcode(TRANSPORT_SQLSTATE_OTHER_GENERATION),
 			 errmsg("nodes \"%s\" and \"%s\" belong to different continuations of the cluster", said->from_node_name, identity->node_name),
-			 errdetail("quorum.force_new_cluster() was called where the other one was no member any more, or on one node of each, which makes two clusters."),
-			 errhint("Decide which of them is to live; remove the nodes of the other with quorum.leave_cluster(force => true).")));
+			 errdetail("quorum.force_new_cluster() was called on a removed node, or on both sides, which created two clusters."),
+			 errhint("Choose the cluster to keep, and call quorum.leave_cluster(force => true) on the nodes of the other.")));
 }
 
 /* The consensus worker decides whether this node was left behind, and knows that for good before it is said. */
@@ -236,9 +236,9 @@ check_memory(const StreamHandshake *said)
 	if (verdict != ACCEPTOR_REMEMBERS)
 		ereport(ERROR,
 				(errcode(TRANSPORT_SQLSTATE_FORGOTTEN),
-				 errmsg("node \"%s\" has forgotten what it had promised or accepted, and is refused as a member", said->from_node_name),
+				 errmsg("node \"%s\" has lost durable state, and is refused as a member", said->from_node_name),
 				 errdetail_internal("%s", acceptor_verdict_detail(verdict, &mark, &said->claim)),
-				 errhint("Let it leave the cluster and join as a new node.")));
+				 errhint("Remove that node and join it again as a new node.")));
 }
 
 /* It would stop at the first entry that it does not understand. */
@@ -253,7 +253,7 @@ check_log_format(const StreamHandshake *said)
 				 errmsg("node \"%s\" runs an older build, which does not understand format %d of the cluster's log", said->from_node_name, log_format),
 				 errdetail("The log of this cluster has format %d, and that build of pg_quorum understands formats up to %d.",
 						   log_format, TRANSPORT_LOG_FORMAT(said->protocol_version)),
-				 errhint("Upgrade pg_quorum on it.")));
+				 errhint("Upgrade pg_quorum on that node.")));
 }
 
 void

@@ -324,7 +324,7 @@ report_trimmed(uint64 index)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("log index " UINT64_FORMAT " is no longer held by this node", index),
-			 errdetail("Its log begins at index " UINT64_FORMAT ".", chosen_log_first_held()),
+			 errdetail("This node's log begins at index " UINT64_FORMAT ".", chosen_log_first_held()),
 			 errhint("How much of the log is kept depends on quorum.log_keep_size, quorum.log_retention_size and quorum.log_retention_age.")));
 }
 
@@ -419,7 +419,7 @@ chosen_log_try_read_item(uint64 index, LogItem *item)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("entry " UINT64_FORMAT " of the chosen log cannot be read", index),
 			 errdetail("File \"%s\", offset " UINT64_FORMAT ": %s.", path, (uint64) offset_of(index), why),
-			 errhint("What is behind the index of the file log_state is rebuilt from the journal when the server starts.")));
+			 errhint("Entries after the index of the file log_state are rebuilt from the journal when the server starts.")));
 }
 
 /* A file may go at any moment, and one that a copy of the tables has passed over was never there. */

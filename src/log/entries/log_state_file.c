@@ -59,14 +59,14 @@ const char *
 log_state_decode_head(const uint8 bytes[LOG_STATE_HEAD_BYTES], LogStateHead *head)
 {
 	if (memcmp(bytes, LOG_STATE_MAGIC, LOG_STATE_MAGIC_BYTES) != 0)
-		return "it does not begin like a log state";
+		return "it is not a log snapshot";
 	/* before the checksum, because another version may have it elsewhere */
 	head->version = (int) get_uint32(bytes + 8);
 	if (head->version < LOG_STATE_VERSION_RELEASED || head->version > LOG_STATE_VERSION)
 		return "it has a format version that this build does not know";
 	if (get_uint32(bytes + HEAD_CRC_OFFSET) != crc_of(bytes, HEAD_CRC_OFFSET) ||
 		(head->version == LOG_STATE_VERSION_RELEASED && get_uint32(bytes + 48) != 0))
-		return "the checksum of its head is wrong";
+		return "the checksum of its header is wrong";
 	head->node_id = get_uint32(bytes + 12);
 	head->cluster_id = get_uint64(bytes + 16);
 	head->index = get_uint64(bytes + 24);
@@ -74,7 +74,7 @@ log_state_decode_head(const uint8 bytes[LOG_STATE_HEAD_BYTES], LogStateHead *hea
 	head->body_bytes = get_uint64(bytes + 40);
 	head->tables_index = head->index + get_uint32(bytes + 48);
 	if (head->node_id == 0 || head->index == 0 || head->last_applied > head->index || head->body_bytes > PG_INT64_MAX)
-		return "a number in its head is impossible";
+		return "a number in its header is invalid";
 	return NULL;
 }
 
@@ -234,7 +234,7 @@ log_state_check_bytes(const char *bytes, Size length, uint64 cluster_id, LogStat
 	else
 		why = log_state_decode_head((const uint8 *) bytes, head);
 	if (why == NULL && head->body_bytes != length - LOG_STATE_HEAD_BYTES - LOG_STATE_TAIL_BYTES)
-		why = "it has another length than its head says";
+		why = "its length does not match its header";
 	if (why == NULL && get_uint32((const uint8 *) bytes + length - LOG_STATE_TAIL_BYTES) != crc_of(bytes, length - LOG_STATE_TAIL_BYTES))
 		why = "its checksum is wrong";
 	if (why == NULL && cluster_id != 0 && head->cluster_id != cluster_id)
@@ -242,8 +242,8 @@ log_state_check_bytes(const char *bytes, Size length, uint64 cluster_id, LogStat
 	if (why != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the log state of another node cannot be taken"),
-				 errdetail("Of its %zu bytes: %s.", length, why)));
+				 errmsg("could not use the log snapshot of another node"),
+				 errdetail("The log snapshot of %zu bytes is invalid: %s.", length, why)));
 }
 
 void
@@ -258,8 +258,8 @@ log_state_write_incoming(const char *bytes, Size length)
 	if (head.node_id == identity.node_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the log state of another node cannot be taken"),
-				 errdetail("It is this node's own.")));
+				 errmsg("could not use the log snapshot of another node"),
+				 errdetail("The log snapshot came from this node itself.")));
 	log_state_file_create(&file, INCOMING_TEMPORARY_PATH);
 	/* the checksum at the end of the bytes is the one that is written */
 	log_state_file_append(&file, bytes, length - LOG_STATE_TAIL_BYTES);

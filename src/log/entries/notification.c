@@ -52,7 +52,7 @@ report_full_queue(void)
 	reported_at = monotonic_us();
 	ereport(WARNING,
 			(errmsg("notifications of other nodes are lost here: the NOTIFY queue is full"),
-			 errdetail("A session that listens, and does not end its transaction, keeps them.")));
+			 errdetail("A listening session with an open transaction prevents cleanup of the queue.")));
 }
 
 void

@@ -177,7 +177,7 @@ token_rows_apply(WriteSetReader *reader, uint64 log_index)
 
 	row.owner = writeset_read_u64(reader);
 	if (reader->header.token == 0)
-		writeset_malformed("it says whose its token is, and has none");
+		writeset_malformed("it has a token owner but no token");
 	add(reader->header.token, &row);
 }
 

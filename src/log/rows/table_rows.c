@@ -62,8 +62,8 @@ check_visibility(Relation relation, TupleTableSlot *slot, Snapshot snapshot)
 	if (!visible)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("table \"%s\" has a row that is not there, on a page that says that all see it", RelationGetRelationName(relation)),
-				 errdetail("It is row (%u,%u).", ItemPointerGetBlockNumber(&slot->tts_tid), ItemPointerGetOffsetNumber(&slot->tts_tid))));
+				 errmsg("table \"%s\" contains an invisible tuple on a page marked all-visible", RelationGetRelationName(relation)),
+				 errdetail("The tuple is at (%u,%u).", ItemPointerGetBlockNumber(&slot->tts_tid), ItemPointerGetOffsetNumber(&slot->tts_tid))));
 }
 
 bool

@@ -633,7 +633,7 @@ read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, Tupl
 	if (format != WRITESET_COLUMN_BINARY && format != WRITESET_COLUMN_TEXT)
 		writeset_malformed("unknown format of a column");
 	if ((format == WRITESET_COLUMN_TEXT) != column->as_text)
-		report_mismatch(relation, column->attribute, "Its type travels in another form here.");
+		report_mismatch(relation, column->attribute, "The column's type has a different transfer format on this node.");
 	length = writeset_read_u32(reader);
 	if (domains_are_trusted && column->domains != NIL)
 		domain_checks_ignore(column->domains);
@@ -650,7 +650,7 @@ check_column_count(WriteSetReader *reader, Relation relation, int expected, cons
 		ereport(ERROR,
 				(errcode(ERRCODE_DATATYPE_MISMATCH),
 				 errmsg("table \"%s\" differs from the log's", RelationGetRelationName(relation)),
-				 errdetail("Its %s has %d columns here and %d in the log.", what, expected, count)));
+				 errdetail("The table's %s has %d columns here and %d in the log.", what, expected, count)));
 }
 
 static void

@@ -438,7 +438,7 @@ try_to_follow(Oid sequence, const SharedNumbers *numbers)
 
 		ereport(WARNING,
 				(errcode(error->sqlerrcode),
-				 errmsg("sequence \"%s\" could not be given numbers of this node's own", get_rel_name(sequence)),
+				 errmsg("could not interleave sequence \"%s\" on this node", get_rel_name(sequence)),
 				 errdetail_internal("%s", error->message)));
 	}
 	PG_END_TRY();

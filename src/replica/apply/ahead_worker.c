@@ -77,7 +77,7 @@ pg_noreturn static void
 give_up(const char *why)
 {
 	ereport(LOG,
-			(errmsg("a large transaction of node %u is not performed ahead of its turn any more: %s", ahead.task.origin, why)));
+			(errmsg("streaming apply of a large transaction from node %u was abandoned: %s", ahead.task.origin, why)));
 	proc_exit(0);				/* its transaction is rolled back */
 }
 
@@ -180,13 +180,13 @@ look_at(uint64 index)
 	if (item.origin != ahead.task.origin)
 		return;
 	if (item.incarnation > ahead.task.incarnation)
-		give_up("that node has begun anew");
+		give_up("the origin node has restarted");
 	if (item.verdict == LOG_VERDICT_REJECTED && is_own_last_entry(&item))
-		give_up("it was rejected");
+		give_up("the transaction was rejected");
 	if (!piece_read_head(&item, ahead.task.group, &head))
 		return;
 	if (head.kind == PIECE_GIVEN_UP)
-		give_up("its sender has given it up");
+		give_up("the origin node canceled the transaction");
 	note_piece(head.number, index);
 }
 
@@ -207,7 +207,7 @@ finish(uint64 entry_index)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	perform_changes(entry_index);
 	if (ahead.performed != last.header.piece_count)
-		writeset_malformed("it has other pieces than were performed");
+		writeset_malformed("its chunks differ from those already applied");
 	apply_perform_changes(&last, entry_index, ahead.task.origin);
 	position_update(entry_index);
 	row_apply_close_tables();
@@ -221,7 +221,7 @@ finish(uint64 entry_index)
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count());
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
 	ereport(quorum_log_level,
-			(errmsg("a large transaction of node %u was performed ahead of its turn, log index %llu", ahead.task.origin,
+			(errmsg("streaming apply of a large transaction from node %u finished at log index %llu", ahead.task.origin,
 					(unsigned long long) entry_index)));
 }
 
@@ -238,7 +238,7 @@ run(void)
 		while (ahead.next_index <= turn_applied_index())
 			look_at(ahead.next_index++);
 		if (TimestampDifferenceExceeds(ahead.last_piece_at, GetCurrentTimestamp(), PATIENCE_MS))
-			give_up("no more pieces come");
+			give_up("no further chunks arrived");
 		perform_what_is_there(0);
 		if (!ahead.must_wait)
 			ahead_note_performed(ahead.next_index - 1);	/* all that came so far */
@@ -269,7 +269,7 @@ quorum_ahead_worker_main(Datum argument)
 	snprintf(patience, sizeof(patience), "%d", PATIENCE_MS);
 	SetConfigOption("lock_timeout", patience, PGC_SUSET, PGC_S_OVERRIDE);
 	RegisterXactCallback(transaction_callback, NULL);
-	pgstat_report_activity(STATE_RUNNING, "performing a large transaction ahead of its turn");
+	pgstat_report_activity(STATE_RUNNING, "streaming apply of a large transaction");
 
 	MemoryContextSwitchTo(TopMemoryContext);
 	ahead.context = AllocSetContextCreate(TopMemoryContext, "quorum ahead", ALLOCSET_DEFAULT_SIZES);

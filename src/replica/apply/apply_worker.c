@@ -538,7 +538,7 @@ handle_error(const ErrorData *error, uint64 first_index)
 			ereport(LOG,
 					(errmsg("this node has stopped applying the log"),
 					 errdetail_internal("%s", describe_error("", error)),
-					 errhint("Put the cause right: it tries again every %d seconds.", RETRY_LONGEST_MS / 1000)));
+					 errhint("Fix the cause. Apply is retried every %d seconds.", RETRY_LONGEST_MS / 1000)));
 		set_failed(true);
 	}
 }
@@ -579,7 +579,7 @@ go_on(void)
 	if (state.failed)
 	{
 		set_failed(false);
-		ereport(LOG, (errmsg("this node applies the log again")));
+		ereport(LOG, (errmsg("this node has resumed applying the log")));
 	}
 	return progressed;
 }

@@ -105,7 +105,7 @@ abort_transaction(int pid, VirtualTransactionId vxid, bool is_for_entry)
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.blockers_aborted, 1);
 		ereport(quorum_log_level,
 				(is_for_entry ? errmsg("aborting the transaction of process %d, which blocks an entry that a quorum agreed on", pid) :
-				 errmsg("aborting the transaction of process %d, which blocks a change of the schema by another node", pid)));
+				 errmsg("aborting the transaction of process %d, which blocks a schema change from another node", pid)));
 	}
 }
 

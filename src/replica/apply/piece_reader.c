@@ -45,7 +45,7 @@ look_at_change(const ChangeStream *stream, Size place, uint32 *length)
 	memcpy(length, stream->bytes.data + place, sizeof(uint32));
 	*length = pg_ntoh32(*length);
 	if (*length == 0)
-		writeset_malformed("a change in its pieces has no bytes");
+		writeset_malformed("a change in its chunks is empty");
 	return left - sizeof(uint32) >= *length;
 }
 
@@ -86,7 +86,7 @@ change_stream_take(ChangeStream *stream, WriteSetReader *changes)
 	if (!look_at_change(stream, bytes->cursor, &length) || !join_truncates(stream, &length))
 	{
 		if (stream->is_ended && bytes->cursor != bytes->len)
-			writeset_malformed("its pieces end within a change");
+			writeset_malformed("its chunks end within a change");
 		return false;
 	}
 	memset(changes, 0, sizeof(*changes));
@@ -121,7 +121,7 @@ static void
 check_piece(const PieceReader *reader, uint32 number, const LogItem *item, PieceHead *head)
 {
 	if (!piece_read_head(item, reader->group, head) || head->kind != PIECE_DATA || head->number != number)
-		writeset_malformed("it names a piece that is none of its own");
+		writeset_malformed("it refers to a chunk of another transaction");
 }
 
 /* Backwards: each piece names the one that was sent from its place before it. */

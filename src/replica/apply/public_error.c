@@ -22,15 +22,15 @@ typedef struct Remedy
 } Remedy;
 
 static const Remedy remedies[] = {
-	{ERRCODE_DISK_FULL, "Make room on the disk."},
-	{ERRCODE_INVALID_TEXT_REPRESENTATION, "Make the type of the column the same as on the other nodes: a label of an enum, say, is added by ALTER TYPE ... ADD VALUE."},
+	{ERRCODE_DISK_FULL, "Free some disk space."},
+	{ERRCODE_INVALID_TEXT_REPRESENTATION, "Make the column's type match the other nodes, for example with ALTER TYPE ... ADD VALUE."},
 	{ERRCODE_DATATYPE_MISMATCH, "Make the types of the columns the same as on the other nodes."},
 	{ERRCODE_CHECK_VIOLATION, "Make the domain that the column uses the same as on the other nodes."},
-	{ERRCODE_UNDEFINED_OBJECT, "Make it here as it is on the other nodes."},
-	{ERRCODE_UNDEFINED_FUNCTION, "Make it here as it is on the other nodes."},
-	{ERRCODE_UNDEFINED_TABLE, "Make it here as it is on the other nodes."},
-	{ERRCODE_UNDEFINED_FILE, "Install the package that it belongs to."},
-	{ERRCODE_LOCK_NOT_AVAILABLE, "See pg_locks for who holds it."}
+	{ERRCODE_UNDEFINED_OBJECT, "Create the object on this node as it is on the other nodes."},
+	{ERRCODE_UNDEFINED_FUNCTION, "Create the object on this node as it is on the other nodes."},
+	{ERRCODE_UNDEFINED_TABLE, "Create the object on this node as it is on the other nodes."},
+	{ERRCODE_UNDEFINED_FILE, "Install the package that provides the missing file."},
+	{ERRCODE_LOCK_NOT_AVAILABLE, "See pg_locks for the process that holds the lock."}
 };
 
 static const char *

@@ -100,7 +100,7 @@ lock_on_other(const MemberState *member, const char *tables)
 		answer = ask(member, tables, &why_not);
 	if (why_not != NULL)
 		ereport(NOTICE,
-				(errmsg("node \"%s\" cannot be reached: those who write there do not wait for this change", member->node_name),
+				(errmsg("node \"%s\" cannot be reached: its writers do not wait for this schema change", member->node_name),
 				 errdetail_internal("%s", why_not)));
 	return answer != NULL && answer->rows[0][0] != NULL ? strtoull(answer->rows[0][0], NULL, 10) : 0;
 }

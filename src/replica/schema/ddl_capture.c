@@ -173,7 +173,7 @@ without_concurrency(PlannedStmt *statement)
 		return statement;
 	statement = copyObject(statement);
 	*concurrency_of(statement->utilityStmt) = false;
-	ereport(NOTICE, (errmsg("this runs without CONCURRENTLY, in a replicated schema")));
+	ereport(NOTICE, (errmsg("statement runs without CONCURRENTLY in a replicated schema")));
 	return statement;
 }
 

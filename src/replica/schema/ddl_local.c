@@ -91,14 +91,15 @@ ddl_keep_local(const DdlEffects *effects)
 		if (!may_stay(effects, lfirst(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("%s cannot be of this node alone", getObjectDescription(lfirst(cell), false)),
-					 errdetail("Its schema is replicated. Tables, views, sequences and plain indexes can be made there for one node, and what all nodes have stays the same."),
-					 errhint("Create it in a schema that is not replicated, or SET quorum.ddl = 'replicated'.")));
+					 errmsg("%s cannot be local to this node", getObjectDescription(lfirst(cell), false)),
+					 errdetail("The schema is replicated. Only tables, views, sequences and plain indexes "
+							   "can be local there, and replicated objects cannot be changed locally."),
+					 errhint("Run the statement with quorum.ddl set to \"replicated\".")));
 	if (effects->dropped > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("what all nodes have cannot be dropped on this node alone"),
-				 errhint("SET quorum.ddl = 'replicated' to drop it everywhere.")));
+				 errmsg("cannot drop a replicated object while quorum.ddl is \"local\""),
+				 errhint("Set quorum.ddl to \"replicated\" to drop the object on all nodes.")));
 	foreach(cell, effects->made)
 	{
 		const ObjectAddress *object = lfirst(cell);
@@ -127,8 +128,8 @@ rename_relation(void *argument)
 		return;
 	new_name = ChooseRelationName(get_rel_name(relid), NULL, "local", get_rel_namespace(relid), false);
 	ereport(WARNING,
-			(errmsg("\"%s\", which is of this node alone, is called \"%s\" from now on", get_rel_name(relid), new_name),
-			 errdetail("All nodes have agreed on something else of that name.")));
+			(errmsg("local object \"%s\" was renamed to \"%s\"", get_rel_name(relid), new_name),
+			 errdetail("A replicated object has the same name.")));
 	RenameRelationInternal(relid, new_name, false, kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX);
 	CommandCounterIncrement();
 }

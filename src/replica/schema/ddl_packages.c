@@ -37,7 +37,7 @@ check_member(const MemberState *member, const char *packages)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("node \"%s\" does not have the package of extension %s", member->node_name, answer->rows[0][0]),
-				 errdetail("All nodes are to have the extension, in the same version."),
+				 errdetail("All nodes must have the same version of the extension."),
 				 errhint("Install the package there, and run the statement again.")));
 }
 

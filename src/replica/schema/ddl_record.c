@@ -97,7 +97,7 @@ read_name(WriteSetReader *reader)
 	char	   *name = writeset_read_text(reader);
 
 	if (strlen(name) >= NAMEDATALEN)
-		writeset_malformed("too long a name");
+		writeset_malformed("name is too long");
 	return name;
 }
 

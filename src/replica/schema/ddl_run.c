@@ -237,7 +237,7 @@ leave_index(Oid index, const ErrorData *reason)
 		if (reason == NULL && !own_indexes_leave_to_builder(lfirst_oid(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("a unique index that calls functions of users is built at its place in the log")));
+					 errmsg("unique index that calls user-defined functions is built synchronously during apply")));
 		if (reason != NULL && !own_indexes_give_up_new(lfirst_oid(cell), reason->message))
 			ReThrowError((ErrorData *) reason);
 	}
@@ -358,8 +358,8 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 		ReThrowError(error);
 	owner_rights_forget_failed_function();
 	ereport(WARNING,
-			(errmsg("a statement of another node failed here, and the log goes on without it"),
+			(errmsg("a replicated statement failed on this node and was skipped"),
 			 errdetail_internal("%s: %s", error->message, record->statement),
-			 errhint("Put the cause right, and run the statement again where it came from.")));
+			 errhint("Fix the cause, and run the statement again on its origin node.")));
 	return false;
 }

@@ -218,7 +218,7 @@ ddl_check_move(Node *node)
 	if (OidIsValid(old_schema) && schema_is_replicated(old_schema) != schema_is_replicated(get_namespace_oid(statement->newschema, true)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot move anything between a replicated schema and one that is not"),
+				 errmsg("cannot move an object between a replicated schema and a local schema"),
 				 errdetail("The other nodes have only what is in replicated schemas."),
 				 errhint("Call quorum.replicate_schema() for both schemas first.")));
 	return InvalidOid;
@@ -265,9 +265,9 @@ ddl_check_names(Node *statement)
 	if (has_replicated && has_others)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("one statement cannot name objects of replicated schemas and others"),
-				 errdetail("The other nodes run it, too, and have only what is in replicated schemas."),
-				 errhint("Use a statement for each.")));
+				 errmsg("one statement cannot name both replicated and local objects"),
+				 errdetail("The statement also runs on the other nodes, which have only the replicated objects."),
+				 errhint("Use separate statements for replicated and local objects.")));
 }
 
 /* Rows of a parent are those of its children, too. */
@@ -283,8 +283,8 @@ check_parent(const RangeVar *child_name, const RangeVar *parent_name)
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("\"%s\" and its parent \"%s\" must both be in replicated schemas, or neither", get_rel_name(child), get_rel_name(parent)),
-			 errdetail("Else the other nodes would not have all rows of the parent."),
-			 errhint("Create it in another schema, or call quorum.replicate_schema() for both.")));
+			 errdetail("Otherwise the other nodes would not have all rows of the parent."),
+			 errhint("Call quorum.replicate_schema() for both schemas.")));
 }
 
 void
@@ -318,9 +318,9 @@ check_model(const RangeVar *name)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("a table of a replicated schema cannot be made like \"%s\"", get_rel_name(relid)),
+			 errmsg("cannot create a table in a replicated schema with LIKE \"%s\"", get_rel_name(relid)),
 			 errdetail("The other nodes have only what is in replicated schemas."),
-			 errhint("CREATE TABLE … AS TABLE %s WITH NO DATA makes one with the same columns.", quote_identifier(get_rel_name(relid)))));
+			 errhint("Use CREATE TABLE ... AS TABLE %s WITH NO DATA to create a table with the same columns.", quote_identifier(get_rel_name(relid)))));
 }
 
 void
@@ -331,15 +331,15 @@ ddl_check_travels(Node *statement)
 	if (IsA(statement, AlterEventTrigStmt) && (((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ALWAYS || ((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ON_REPLICA))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("an event trigger of a replicated database fires on the node alone that runs the statement"),
-				 errdetail("What it does there takes effect on all nodes."),
-				 errhint("Use ALTER EVENT TRIGGER … ENABLE.")));
+				 errmsg("event triggers in a replicated database can fire only on the origin node"),
+				 errdetail("The changes that the trigger makes there are replicated to all nodes."),
+				 errhint("Use ALTER EVENT TRIGGER ... ENABLE.")));
 	if ((IsA(statement, DropOwnedStmt) || IsA(statement, ReassignOwnedStmt)) && !database_is_replicated())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("this cannot be done to objects of replicated schemas for a role as a whole"),
-				 errdetail("On the other nodes the role may own something else."),
-				 errhint("First drop what it has in replicated schemas, or give it to another role, by name.")));
+				 errmsg("cannot run DROP OWNED or REASSIGN OWNED on objects in replicated schemas"),
+				 errdetail("The role may own different objects on the other nodes."),
+				 errhint("First drop or reassign the role's objects in replicated schemas by name.")));
 	if (IsA(statement, CreateStmt) && !ddl_copies_own_table(statement))
 		foreach(cell, ((CreateStmt *) statement)->tableElts)
 			if (IsA(lfirst(cell), TableLikeClause))
@@ -414,7 +414,7 @@ refuse_dependency(const ObjectAddress *object, const ObjectAddress *needed)
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("%s is in a replicated schema and cannot depend on %s", getObjectDescription(object, false), getObjectDescription(needed, false)),
 			 errdetail("The other nodes have only what is in replicated schemas, and extensions."),
-			 errhint("Call quorum.replicate_schema() for schema \"%s\" first, or create both in a schema that is not replicated.",
+			 errhint("Call quorum.replicate_schema() for schema \"%s\" first.",
 					 get_namespace_name(ddl_schema_of(needed->classId, needed->objectId)))));
 }
 
@@ -424,8 +424,8 @@ refuse_local_dependency(const ObjectAddress *object, const ObjectAddress *needed
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("%s cannot depend on %s", getObjectDescription(object, false), getObjectDescription(needed, false)),
-			 errdetail("All nodes are to have the one, and this node alone has the other."),
-			 errhint("SET quorum.ddl = 'local' if both are to stay on this node.")));
+			 errdetail("A replicated object cannot depend on an object that exists only on this node."),
+			 errhint("Set quorum.ddl to \"local\" to keep both objects on this node only.")));
 }
 
 static bool

@@ -60,9 +60,10 @@ refuse(Oid relid, const char *what)
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot %s replicated table \"%s\"", what, get_rel_name(relid)),
-			 errdetail("Its definition has to be the same on all nodes."),
-			 errhint("Call quorum.unreplicate first, change the table, drop it on the other nodes, and call quorum.replicate again. "
-					 "Once quorum.replicate_database() has taken the whole database such statements run as on one server.")));
+			 errdetail("The definition of a replicated table must be the same on all nodes."),
+			 errhint("Call quorum.unreplicate(), change the table, drop it on the other nodes, and call "
+					 "quorum.replicate() again. This restriction does not apply after "
+					 "quorum.replicate_database().")));
 }
 
 /* This node could not take a long value that the others can: no other storage is without a way to make room. */

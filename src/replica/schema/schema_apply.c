@@ -60,7 +60,7 @@ find_table(const DdlTable *table)
 	if (!OidIsValid(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
-				 errmsg("the log makes table \"%s.%s\", and it is not here afterwards", table->schema_name, table->table_name)));
+				 errmsg("log entry did not create table \"%s.%s\" on this node", table->schema_name, table->table_name)));
 	return relid;
 }
 
@@ -78,7 +78,7 @@ empty_tables(const DdlRecord *record)
 		if (table == NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_TABLE),
-					 errmsg("the log fills table number " UINT64_FORMAT ", which is not known here", *(uint64 *) lfirst(cell))));
+					 errmsg("log entry fills unknown table number " UINT64_FORMAT, *(uint64 *) lfirst(cell))));
 		table_apply_renew(table->relid);
 	}
 }
@@ -120,9 +120,9 @@ check_effects(const DdlRecord *record, DdlEffects *effects)
 	if (!ddl_effects_match(effects, record->effects))
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("a statement of another node makes or drops other objects here"),
+				 errmsg("replicated statement creates or drops different objects on this node"),
 				 errdetail("There: %s. Here: %s.", record->effects, ddl_effects_text(effects)),
-				 errhint("An object of this node alone has a name that is needed. Rename or drop it; then this node goes on by itself.")));
+				 errhint("Rename or drop the local object whose name conflicts. Apply then resumes automatically.")));
 }
 
 static bool
@@ -471,8 +471,8 @@ schema_apply_lock(void)
 	if (!replicated_schemas_lock(RowExclusiveLock))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the cluster has replicated schemas, which the extension of this database does not know"),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE here; then this node goes on by itself.")));
+				 errmsg("the cluster has replicated schemas, which the installed extension version does not support"),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on this node. Apply then resumes automatically.")));
 }
 
 void

@@ -82,7 +82,7 @@ quorum_hold_schemas(PG_FUNCTION_ARGS)
 		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), HOLD_PATIENCE_MS))
 			ereport(ERROR,
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-					 errmsg("a transaction on that node has changed the schema and does not end")));
+					 errmsg("a transaction that changed the schema is still open on the donor")));
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, HOLD_LOOK_MS, quorum_wait(WAIT_TABLE_COPY));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();

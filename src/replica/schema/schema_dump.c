@@ -210,7 +210,9 @@ run_command(const char *command)
 				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
 				 errmsg("pg_dump could not read the schema"),
 				 errdetail_internal("%s", status == -1 ? "its end is not known" : wait_result_to_str(status)),
-				 errhint("Its message is in the server log. It logs in by the server's socket as \"%s\": pg_hba.conf must let the server's account in without a password, or its passfile have one.",
+				 errhint("See the server log for pg_dump's message. pg_dump connects through the Unix "
+						 "socket as \"%s\", which needs a pg_hba.conf entry without a password, or a "
+						 "password file.",
 						 GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false))));
 	return without_commands_of_psql(script.data);
 }

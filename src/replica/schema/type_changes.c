@@ -79,8 +79,9 @@ refuse_if_used(Oid table, const char *what)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot alter %s, which replicated table \"%s\" uses", what, get_rel_name(table)),
-				 errdetail("It has to be the same on all nodes."),
-				 errhint("Call quorum.unreplicate first, change the type on all nodes, drop the table on the others, and call quorum.replicate again.")));
+				 errdetail("The types that a replicated table uses must be the same on all nodes."),
+				 errhint("Call quorum.unreplicate(), change the type on all nodes, drop the table on the "
+						 "other nodes, and call quorum.replicate() again.")));
 }
 
 static bool

@@ -224,7 +224,7 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	char	   *call;
 
 	shmem_get_identity(&identity);
-	receiver->peer = peer_connect(donor->conninfo, NULL, psprintf("node \"%s\", which is to give its tables", donor->node_name), NULL);
+	receiver->peer = peer_connect(donor->conninfo, NULL, psprintf("donor node \"%s\"", donor->node_name), NULL);
 	for (int i = 0; i < lengthof(donor_settings); i++)
 		(void) peer_query(receiver->peer, donor_settings[i], 0, NULL);
 	receiver->in_parts = !asks_whole || identity.is_witness;	/* a witness asks for no rows */
@@ -251,8 +251,9 @@ check_index(const IncomingSnapshot *incoming, uint64 log_state_index)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the tables of that node are too old to be copied"),
-				 errdetail("They are at log index " UINT64_FORMAT ", and the log is needed from " UINT64_FORMAT " on; this node needs them as of " UINT64_FORMAT
-						   " at least, and the others hold the log from " UINT64_FORMAT " on.",
+				 errdetail("The donor's tables are at log index " UINT64_FORMAT ", and the log is needed "
+						   "from " UINT64_FORMAT " on; this node needs them as of " UINT64_FORMAT " at "
+						   "least, and the others hold the log from " UINT64_FORMAT " on.",
 						   incoming->index, log_state_index + 1, wanted, Max(first_held, 1))));
 }
 
@@ -265,7 +266,7 @@ check_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
 	shmem_get_identity(&identity);
 	log_state_check_bytes(log_state->data, log_state->len, identity.cluster_id, &head);
 	if (head.tables_index != incoming->index)
-		snapshot_malformed("Its log state is of another index.");
+		snapshot_malformed("The log snapshot is for a different index.");
 	check_index(incoming, head.index);
 }
 
@@ -375,7 +376,7 @@ copy_from(const Donor *donor)
 	commit(&incoming, &log_state);
 	ereport(LOG,
 			(shmem_is_witness() ?
-			 errmsg("this witness takes the log up from node \"%s\" at log index " UINT64_FORMAT, donor->node_name, incoming.index) :
+			 errmsg("this witness resumes the log from node \"%s\" at log index " UINT64_FORMAT, donor->node_name, incoming.index) :
 			 errmsg("copied %u replicated tables from node \"%s\" as of log index " UINT64_FORMAT, incoming.table_count, donor->node_name,
 					incoming.index)));
 }
@@ -398,7 +399,7 @@ snapshot_copy(void)
 	pgstat_report_activity(STATE_RUNNING, activity);
 	ereport(LOG,
 			(errmsg("copying the replicated tables from node \"%s\"", donor->node_name),
-			 rows_to_keep_pending() ? errdetail("This node is new, and the rows that its tables have are kept where they are the same.")
+			 rows_to_keep_pending() ? errdetail("This node is new, and its existing rows are kept where they match.")
 			 : errdetail("The log is held from index " UINT64_FORMAT " on, the tables here are at " UINT64_FORMAT ".",
 						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
 	bound_lock_waits(true);

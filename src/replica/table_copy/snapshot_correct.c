@@ -78,7 +78,7 @@ sums_there(SnapshotReceiver *receiver, const IncomingTable *table)
 
 	snapshot_ask(receiver, psprintf("CALL quorum.send_sums(%lld, %u)", (long long) table->table_id, table->bucket_count));
 	if (snapshot_read_answer(receiver) != SNAPSHOT_FRAME_SUMS || writeset_read_u32(reader) != table->bucket_count)
-		snapshot_malformed("The sums of a table are not those that were asked for.");
+		snapshot_malformed("The checksums of a table are not those that were requested.");
 	sums = bucket_sums_get(&reader->data, table->bucket_count);
 	snapshot_check_frame_end(receiver);
 	snapshot_check_answer_end(receiver);
@@ -142,7 +142,7 @@ takes_files(const IncomingTable *table)
 		snapshot_files_forget_visibility(relation);
 	else
 		ereport(LOG,
-				(errmsg("table \"%s.%s\" has parts that are of another time than this server: it is copied whole", table->schema_name,
+				(errmsg("table \"%s.%s\" has pages that are inconsistent with this server's state: it is copied whole", table->schema_name,
 						table->table_name),
 				 errdetail("A disk that lost some writes and kept others, or files from a backup, leave such a state.")));
 	table_close(relation, NoLock);
@@ -291,7 +291,7 @@ snapshot_correct(SnapshotReceiver *receiver, const IncomingTable *table, Correct
 	is_right = corrected->copied + corrected->deleted == 0 || has_rows_of_donor(pass.relation, table);
 	table_close(pass.relation, NoLock);
 	if (received_rows != table->differing_rows_there)
-		snapshot_malformed(psprintf("Of table %s came " UINT64_FORMAT " rows where sums were of " UINT64_FORMAT ".",
+		snapshot_malformed(psprintf("Received for table %s: " UINT64_FORMAT " rows, but checksums of " UINT64_FORMAT ".",
 									quote_qualified_identifier(table->schema_name, table->table_name), received_rows,
 									table->differing_rows_there));
 	corrected->kept = table->rows_here - corrected->deleted;

@@ -126,7 +126,7 @@ let_table_go(List *tables, const ReplicatedTable *here)
 	if (exists)
 		ereport(LOG,
 				(errmsg("table %s is not replicated any more under the number " UINT64_FORMAT, name, here->table_id),
-				 must_go ? errdetail("Another one takes its place.") : errdetail("It was unreplicated while this node was away.")));
+				 must_go ? errdetail("Another table takes its place.") : errdetail("The table was unreplicated while this node was away.")));
 }
 
 static List *relids_here;
@@ -355,7 +355,7 @@ receive_rows(SnapshotReceiver *receiver, const IncomingTable *table)
 		snapshot_malformed("A table does not end.");
 	sent_rows = writeset_read_u64(&receiver->reader);
 	if (loader.stored_rows != sent_rows)
-		snapshot_malformed(psprintf("Of table %s came " UINT64_FORMAT " rows instead of " UINT64_FORMAT ".", qualified_name_of(table->relid),
+		snapshot_malformed(psprintf("Received for table %s: " UINT64_FORMAT " rows instead of " UINT64_FORMAT ".", qualified_name_of(table->relid),
 									loader.stored_rows, sent_rows));
 	snapshot_advance_sequences(receiver, table);
 	if (receiver->in_parts)
@@ -370,7 +370,7 @@ correct_rows(SnapshotReceiver *receiver, IncomingTable *table, CorrectedRows *ro
 	if (snapshot_correct(receiver, table, rows))
 		return;
 	ereport(LOG,
-			(errmsg("table %s is still not the donor's after what differed was copied: it is copied whole", qualified_name_of(table->relid))));
+			(errmsg("table %s still differs from the donor's after the differences were copied: it is copied whole", qualified_name_of(table->relid))));
 	table->is_compared = false;
 	memset(rows, 0, sizeof(CorrectedRows));
 	table_apply_renew(table->relid);

@@ -40,7 +40,7 @@ snapshot_read_frame(SnapshotReceiver *receiver)
 	uint32		sent_crc;
 
 	if (frame == NULL)
-		snapshot_malformed("It ends before its last frame.");
+		snapshot_malformed("The stream ends before its last frame.");
 	if (length < 1 + SNAPSHOT_CRC_BYTES)
 		snapshot_malformed("A frame is too short.");
 	INIT_CRC32C(crc);
@@ -119,9 +119,9 @@ snapshot_receive_begin(SnapshotReceiver *receiver, IncomingSnapshot *incoming)
 	shmem_get_identity(&identity);
 	snapshot_expect_frame(receiver, SNAPSHOT_FRAME_BEGIN);
 	if (writeset_read_u32(reader) != (receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE))
-		snapshot_malformed("It has another version than was asked for.");
+		snapshot_malformed("The stream has a different version than was requested.");
 	if (writeset_read_u64(reader) != identity.cluster_id)
-		snapshot_malformed("It is of another cluster.");
+		snapshot_malformed("The stream is from another cluster.");
 	incoming->donor_id = writeset_read_u32(reader);
 	incoming->index = writeset_read_u64(reader);
 	encoding = writeset_read_text(reader);
@@ -129,9 +129,9 @@ snapshot_receive_begin(SnapshotReceiver *receiver, IncomingSnapshot *incoming)
 	incoming->bytes_estimated = writeset_read_u64(reader);
 	snapshot_check_frame_end(receiver);
 	if (incoming->donor_id == identity.node_id)
-		snapshot_malformed("It comes from this node itself.");
+		snapshot_malformed("The stream comes from this node itself.");
 	if (incoming->index == 0 || incoming->index > PG_INT64_MAX || incoming->table_count > MOST_TABLES)
-		snapshot_malformed("A number at its beginning is impossible.");
+		snapshot_malformed("The stream's header contains an invalid number.");
 	if (strcmp(encoding, GetDatabaseEncodingName()) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -148,7 +148,7 @@ snapshot_receive_log_state(SnapshotReceiver *receiver, StringInfo bytes, Snapsho
 		WriteSetReader *reader = &receiver->reader;
 
 		if ((Size) bytes->len + reader->data.len > MOST_LOG_STATE_BYTES)
-			snapshot_malformed("Its log state is too large.");
+			snapshot_malformed("The log snapshot is too large.");
 		appendBinaryStringInfo(bytes, reader->data.data + reader->data.cursor, reader->data.len - reader->data.cursor);
 		*next = snapshot_read_frame(receiver);
 	} while (*next == SNAPSHOT_FRAME_LOG_STATE);
@@ -188,10 +188,10 @@ snapshot_receive_tables(SnapshotReceiver *receiver, const IncomingSnapshot *inco
 		if (i > 0)
 			next = snapshot_read_frame(receiver);
 		if (next != SNAPSHOT_FRAME_TABLE)
-			snapshot_malformed("It has fewer tables than it says.");
+			snapshot_malformed("The stream has fewer tables than its header declares.");
 		tables = lappend(tables, receive_table(receiver));
 	}
 	if (incoming->table_count == 0 && next != SNAPSHOT_FRAME_END)
-		snapshot_malformed("It has tables, and says that it has none.");
+		snapshot_malformed("The stream has tables, but its header declares none.");
 	return tables;
 }

@@ -123,7 +123,7 @@ wait_until_sent(void)
 		if (GetCurrentTimestamp() > deadline)
 			ereport(FATAL,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
-					 errmsg("the node that copies the tables has taken nothing for %d seconds", STALL_TIMEOUT_MS / 1000)));
+					 errmsg("the node that copies the tables has read nothing for %d seconds", STALL_TIMEOUT_MS / 1000)));
 		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_WRITEABLE, NULL);
 		if (WaitEventSetWait(FeBeWaitSet, 1000, &event, 1, quorum_wait(WAIT_TABLE_COPY)) == 1 && (event.events & WL_POSTMASTER_DEATH))
 			proc_exit(1);
@@ -241,13 +241,13 @@ lock_table(const Sender *sender, SentTable *table)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node's copy of table \"%s\" is known to differ from that of a majority", RelationGetRelationName(table->relation)),
-				 errhint("Ask another node, or call quorum.repair() here.")));
+				 errhint("Use another node as the donor until quorum.repair() has been called on this one.")));
 	if (table->state == REPLICATED_TABLE_COPYING && table->origin_node == sender->own_node_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is being replicated from this node just now", RelationGetRelationName(table->relation)),
-				 errdetail("What of its rows is in the log at that index is not known here."),
-				 errhint("Retry when quorum.replicate() has ended. If it was interrupted, call it again, or quorum.unreplicate().")));
+				 errdetail("This node cannot tell which of the table's rows are in the log at that index."),
+				 errhint("Retry after quorum.replicate() has finished. If it was interrupted, call it again.")));
 }
 
 static SentTable *
@@ -510,8 +510,8 @@ send_check_request(NodeIdentity *identity, const char *procedure)
 	if (identity->node_id == 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node is not fit to give its tables to others"),
-				 errdetail("It is no member of a cluster, or stands still.")));
+				 errmsg("this node cannot be a donor"),
+				 errdetail("The node is not a member of a cluster, or apply has stopped.")));
 	if (!IsolationUsesXactSnapshot() || !XactReadOnly)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
@@ -526,8 +526,8 @@ check_versions(int32 version, const char *cluster_id, const NodeIdentity *identi
 	if (version < SNAPSHOT_VERSION_WHOLE || version > SNAPSHOT_VERSION_PARTS)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("version %d of the copying of tables is not known here", version),
-				 errdetail("This node knows the versions %d to %d.", SNAPSHOT_VERSION_WHOLE, SNAPSHOT_VERSION_PARTS)));
+				 errmsg("unsupported table copy protocol version %d", version),
+				 errdetail("This node supports versions %d to %d.", SNAPSHOT_VERSION_WHOLE, SNAPSHOT_VERSION_PARTS)));
 	if (strcmp(cluster_id, psprintf(UINT64_FORMAT, identity->cluster_id)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -193,7 +193,7 @@ send_rows_of_buckets(RowSearch *search, bytea *buckets)
 	if (VARSIZE_ANY_EXHDR(buckets) != (search->bucket_count + 7) / 8)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the list of buckets has another length than their number says")));
+				 errmsg("length of the bucket list does not match the number of buckets")));
 	send_stream_begin(&search->stream);
 	if (any_is_wanted(search))
 		(void) table_rows_visit(search->relation, GetActiveSnapshot(), search->bucket_count, gather_row, search);

@@ -109,7 +109,7 @@ first_difference(const char *expected, const char *found)
 
 	if (strcmp(missing, "nothing") == 0 && strcmp(strange, "nothing") == 0)
 		return pstrdup("The same columns and keys are in another order.");
-	return psprintf("It has \"%s\" where \"%s\" is expected.", strange, missing);
+	return psprintf("The table has \"%s\" where \"%s\" is expected.", strange, missing);
 }
 
 /* Of a table; palloc'd in the caller's context. */
@@ -179,7 +179,7 @@ defined_table_wrong_owner(Oid relid, const char *definition)
 
 	if (superuser_arg(owner) || strcmp(GetUserNameFromId(owner, false), expected) == 0)
 		return NULL;
-	return psprintf("It belongs to role \"%s\" where \"%s\" is expected.", GetUserNameFromId(owner, false), expected);
+	return psprintf("The table belongs to role \"%s\" where \"%s\" is expected.", GetUserNameFromId(owner, false), expected);
 }
 
 char *

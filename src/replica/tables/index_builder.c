@@ -65,7 +65,7 @@ start_worker(void)
 	if (!RegisterDynamicBackgroundWorker(&worker, NULL))
 		ereport(WARNING,
 				(errmsg("no background worker is free to build an index"),
-				 errhint("Run REINDEX for it, or raise max_worker_processes and restart the server.")));
+				 errhint("Run REINDEX on the index. To prevent this, raise max_worker_processes and restart the server.")));
 }
 
 void

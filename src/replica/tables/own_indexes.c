@@ -89,12 +89,13 @@ give_up(const FailedIndex *failed, Relation table)
 	bool		restricts_rows = mark_invalid(failed->index, table, false);
 
 	ereport(WARNING,
-			(errmsg("index \"%s\" of table \"%s\" is marked invalid: it cannot take a row that the quorum agreed on",
+			(errmsg("index \"%s\" of table \"%s\" is marked invalid: could not insert a replicated row",
 					get_rel_name(failed->index), RelationGetRelationName(table)),
 			 errdetail_internal("%s", failed->reason),
 			 restricts_rows ?
-			 errhint("The table takes no writes here until the functions of the index are the same as on the other nodes, and REINDEX has been run.") :
-			 errhint("Drop it, or put the cause right and run REINDEX.")));
+			 errhint("To allow writes to the table again, make the index's functions match those on the "
+					 "other nodes, then run REINDEX.") :
+			 errhint("Fix the cause, then run REINDEX.")));
 }
 
 static void

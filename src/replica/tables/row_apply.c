@@ -77,7 +77,7 @@ open_relation(uint64 table_id, char expected_state)
 	if (table == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
-				 errmsg("the log changes table number %llu, which is not known here", (unsigned long long) table_id)));
+				 errmsg("log entry changes unknown table number %llu", (unsigned long long) table_id)));
 	relid = table->relid;
 	if (table->state != expected_state)
 		ereport(ERROR,

@@ -119,7 +119,7 @@ unfit_reason(Oid relid, const NewTable *new_table, bool is_own)
 	bool		is_empty = is_ordinary && (is_own || count_rows(relation) == 0);
 
 	relation_close(relation, NoLock);
-	return is_empty ? defined_table_difference(relid, new_table->definition) : pstrdup("It has rows, or is no ordinary table.");
+	return is_empty ? defined_table_difference(relid, new_table->definition) : pstrdup("The local relation has rows or is not an ordinary table.");
 }
 
 /* An index, or the sequence of a column: it can't leave the schema of its table. */
@@ -176,9 +176,10 @@ set_aside(Oid relid, const NewTable *new_table, const char *reason)
 		run_sql(psprintf("ALTER %s %s SET SCHEMA %s", get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE ? "TYPE" : "TABLE", name, aside));
 	}
 	ereport(WARNING,
-			(is_renamed ? errmsg("\"%s.%s\" of this node was renamed to %s: another node replicates a table of that name", new_table->schema_name,
+			(is_renamed ? errmsg("local relation \"%s.%s\" was renamed to %s because another node "
+								 "replicates a table of that name", new_table->schema_name,
 								 new_table->table_name, aside) :
-			 errmsg("table \"%s.%s\" of this node was moved to schema %s: another node replicates one of that name", new_table->schema_name,
+			 errmsg("local table \"%s.%s\" was moved to schema %s because another node replicates a table of that name", new_table->schema_name,
 					new_table->table_name, aside),
 			 errdetail_internal("%s", reason)));
 }
@@ -270,7 +271,7 @@ clear_earlier_attempt(Oid relid, const NewTable *new_table)
 	if (table->state == REPLICATED_TABLE_ACTIVE)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
-				 errmsg("table \"%s.%s\" is replicated already, under the number %llu",
+				 errmsg("table \"%s.%s\" is already replicated as table number %llu",
 						new_table->schema_name, new_table->table_name, (unsigned long long) table->table_id)));
 	forget_table(table, false);
 }
@@ -331,7 +332,7 @@ read_and_create_table(WriteSetReader *reader, uint64 table_id, bool is_origin, u
 	if (strlen(new_table.schema_name) >= NAMEDATALEN || strlen(new_table.table_name) >= NAMEDATALEN)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("malformed write set: too long a name")));
+				 errmsg("malformed write set: name is too long")));
 	apply_note_table(new_table.schema_name, new_table.table_name);
 	create_table(&new_table, is_origin, !is_origin && origin_node == own_node_id(), origin_node);
 }
@@ -399,7 +400,7 @@ read_truncated_tables(WriteSetReader *reader, uint64 first_table_id, bool *resta
 		if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_TABLE),
-					 errmsg("the log truncates table number %llu, which is not known here", (unsigned long long) table_id)));
+					 errmsg("log entry truncates unknown table number %llu", (unsigned long long) table_id)));
 		relids = list_append_unique_oid(relids, table->relid);
 		if (!writeset_next_is(reader, WRITESET_TRUNCATE))
 			return relids;

@@ -443,7 +443,7 @@ make_table(void *argument)
 		if (IsA(statement->node, VariableSetStmt) || IsA(statement->node, GrantStmt))
 			continue;
 		if (!makes_table(statement->node, making))
-			refuse("it contains a statement that is not needed to make the table");
+			refuse("it contains a statement that is not needed to create the table");
 		if (change_of_owner(statement) != NULL)
 			set_owner(making->table, making->owner);	/* before there are indexes, which the server builds as the owner */
 		else

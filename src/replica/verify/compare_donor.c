@@ -51,7 +51,7 @@ donated_table(int64 table_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table number %lld is quarantined on this node too", (long long) table_id),
-				 errhint("Take another node.")));
+				 errhint("Use another node as the donor.")));
 	return *table;
 }
 
@@ -92,7 +92,7 @@ quorum_compare_begin(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("this node holds no snapshot of log index %llu", (unsigned long long) index),
-				 errdetail("It was checking another table just then, or somebody needed the table's lock, or it was held for too long."),
+				 errdetail("The node was checking another table, a session needed the table's lock, or the snapshot expired."),
 				 errhint("Try again.")));
 	PG_RETURN_TEXT_P(cstring_to_text(name));
 }

@@ -55,7 +55,7 @@ quarantined_table(Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is not quarantined on this node", get_rel_name(relid)),
-				 errhint("quorum.verify() finds out whether its rows differ, and on which node.")));
+				 errhint("Call quorum.verify() to find out whether the table differs on any node.")));
 	return table;
 }
 
@@ -67,7 +67,7 @@ begin_session(void)
 	if (!pg_strong_random(&nonce, sizeof(nonce)))
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
-				 errmsg("could not draw a random number for the comparison")));
+				 errmsg("could not generate a random number for the comparison")));
 	compare_session_begin(nonce);
 	return nonce;
 }
@@ -144,7 +144,8 @@ await_repair(const char *table_name)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("table \"%s\" could not be repaired", table_name),
 				 errdetail_internal("%s", compare_session_message()),
-				 errhint("If it is about an index, REINDEX TABLE on this node and try again; else remove this node and let it join as a new one.")));
+				 errhint("If an index is the cause, run REINDEX TABLE on this node and retry. Otherwise "
+						 "remove this node and join it again as a new node.")));
 }
 
 static void
@@ -157,7 +158,7 @@ warn_if_still_different(const NodeCheck *checks, int count, const char *table_na
 		ereport(WARNING,
 				(errmsg("table \"%s\" stays quarantined on this node", table_name),
 				 errdetail("The check after the repair did not find it equal to the copies of a majority."),
-				 errhint("See quorum.checks; quorum.verify() checks again.")));
+				 errhint("See quorum.checks, and call quorum.verify() to check again.")));
 }
 
 Datum

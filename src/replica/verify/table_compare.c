@@ -132,7 +132,7 @@ await_turn(uint64 index)
 			pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node did not come to log index %llu in time to compare the table there", (unsigned long long) index),
+					 errmsg("this node did not reach log index %llu in time to compare the table", (unsigned long long) index),
 					 errhint("See applied_index and last_error in quorum.status, and try again.")));
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TABLE_CHECK));
 		ResetLatch(MyLatch);
@@ -145,7 +145,7 @@ report_odd_answer(const char *donor_name)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("node \"%s\" sent something else than the rows that it was asked for", donor_name)));
+			 errmsg("node \"%s\" did not send the requested rows", donor_name)));
 }
 
 static char *

@@ -58,7 +58,7 @@ verify_table(Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("tables cannot be compared in a transaction of isolation level REPEATABLE READ or SERIALIZABLE"),
-				 errdetail("It would not see what the nodes tell meanwhile."),
+				 errdetail("The transaction's snapshot would not show the results that the nodes report."),
 				 errhint("Use READ COMMITTED.")));
 	return *table;
 }
@@ -85,7 +85,7 @@ verify_await_index(uint64 index, TimestampTz deadline)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this node has not applied log index %llu in time", (unsigned long long) index),
-					 errdetail("It is at log index %llu.", (unsigned long long) turn_applied_index())));
+					 errdetail("This node is at log index %llu.", (unsigned long long) turn_applied_index())));
 		wait_a_moment();
 	}
 }
@@ -239,7 +239,7 @@ verify_run(uint64 table_id, TimestampTz deadline, NodeCheck *checks, int *count)
 		if (replicated_table_by_id(table_id) == NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the table was unreplicated before all nodes had told what they have")));
+					 errmsg("the table was unreplicated before all nodes had reported their checksums")));
 		wait_a_moment();
 	}
 }
@@ -301,7 +301,7 @@ warn_without_majority(const NodeCheck *checks, int count, int quorum_size)
 		ereport(WARNING,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("copies of the table differ, and no majority of the voters has the same"),
-				 errdetail("No node is quarantined, because nothing says which of them are right."),
+				 errdetail("No node is quarantined, because the correct copy cannot be determined."),
 				 errhint("Check again when more nodes can be reached.")));
 }
 

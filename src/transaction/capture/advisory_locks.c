@@ -59,9 +59,9 @@ warn_once(void)
 		return;
 	has_warned = true;
 	ereport(WARNING,
-			(errmsg("advisory locks keep out the sessions of this node only"),
-			 errdetail("Each node of the cluster takes writes, and has advisory locks of its own."),
-			 errhint("With quorum.set_writes('leader') they hold for the whole cluster. Or lock a row of a replicated table.")));
+			(errmsg("advisory locks exclude only sessions on this node"),
+			 errdetail("In multi-primary mode, each node has its own advisory locks."),
+			 errhint("Call quorum.set_writes('leader') to make advisory locks effective for the whole cluster.")));
 }
 
 /* Called each time that an expression with the function is made ready. */

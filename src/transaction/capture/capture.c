@@ -235,7 +235,7 @@ check_size(bool in_pieces)
 	ereport(ERROR,
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 			 errmsg("transaction is too large to be replicated"),
-			 errdetail("Its write set has more than " UINT64_FORMAT " kB; %s " UINT64_FORMAT " kB.", change_store_length() / 1024,
+			 errdetail("The write set exceeds " UINT64_FORMAT " kB; %s " UINT64_FORMAT " kB.", change_store_length() / 1024,
 					   limit_kb == (uint64) quorum_max_transaction_kb ? "quorum.max_transaction_size is" :
 					   "until all members run this release the limit is", limit_kb),
 			 errhint("Split it into smaller transactions, or raise the limit.")));
@@ -427,7 +427,7 @@ quorum_capture_trigger(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("quorum.capture() must be called as an AFTER ROW trigger"),
-				 errhint("quorum.replicate() makes that trigger.")));
+				 errhint("Use quorum.replicate() to create the trigger.")));
 	if (!am_apply_worker)
 		capture_row(trigger);
 	return PointerGetDatum(NULL);
@@ -459,8 +459,9 @@ refuse_copy(Relation relation)
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("table \"%s\" takes no writes on this node", RelationGetRelationName(relation)),
-			 errdetail("It is the copy that quorum.unreplicate() left here; the table goes on where that was called."),
-			 errhint("Write to it there. Drop this copy before the table is replicated again; or call quorum.unreplicate() here, which makes it an ordinary table.")));
+			 errdetail("The table is a copy left by quorum.unreplicate(), which was called on another node."),
+			 errhint("Write to the table on that node. To make this copy an ordinary table instead, call "
+					 "quorum.unreplicate() here.")));
 }
 
 Datum
@@ -668,7 +669,8 @@ capture_check_completeness(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not commit: the order of this transaction's changes is not known"),
-				 errdetail("A concurrent insertion, or TRUNCATE after a savepoint, disturbed it within a statement that makes others change rows."),
+				 errdetail("A concurrent insertion, or TRUNCATE after a savepoint, disturbed the order "
+						   "within a statement that runs nested data changes."),
 				 errhint("Retry the transaction; use TRUNCATE outside of savepoints.")));
 }
 

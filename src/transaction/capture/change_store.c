@@ -73,7 +73,7 @@ check_file(void)
 	if (store.is_writing)
 		ereport(ERROR,
 				(errcode(ERRCODE_IO_ERROR),
-				 errmsg("the temporary file of this transaction's changes is not whole"),
+				 errmsg("temporary file of this transaction's changes is incomplete"),
 				 errdetail("An earlier statement of the transaction failed while it wrote to the file."),
 				 errhint("Roll the transaction back and retry it.")));
 }
@@ -188,7 +188,7 @@ change_store_end_change(uint32 places_before, bool joins)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a row is too large to be replicated"),
-				 errdetail("It has %u bytes in the form in which it travels, and may have %zu.", length, (Size) MOST_CHANGE_BYTES)));
+				 errdetail("The encoded row has %u bytes, and the maximum is %zu.", length, (Size) MOST_CHANGE_BYTES)));
 	memcpy(store.data.data + store.change_begin, &prefix, sizeof(prefix));
 	if (!joins || run == NULL || run->is_closed)
 	{

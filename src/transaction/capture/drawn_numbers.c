@@ -205,7 +205,7 @@ look_at_error(void *argument)
 	if (is_drawn)
 	{
 		errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
-		errhint("The key comes from a sequence, of which each node has its own; another row was given it. Retry the transaction: it draws another.");
+		errhint("Another node used the same sequence value. Retry the transaction to get a new one.");
 	}
 }
 

@@ -65,5 +65,5 @@ report_stale_lock(const char *name, int64 token)
 	ereport(ERROR,
 			(errcode(ERRCODE_STALE_TOKEN),
 			 errmsg("lock \"%s\" is no longer held with token %lld", name, (long long) token),
-			 errhint("Somebody else has it by now, or it was given back. Stop what depends on it; do not just try again.")));
+			 errhint("Stop the work that depends on the lock instead of retrying. The lock was released or has a new holder.")));
 }

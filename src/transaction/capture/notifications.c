@@ -117,7 +117,7 @@ note(const char *channel, const char *payload)
 		ereport(WARNING,
 				(errcode(ERRCODE_CHARACTER_NOT_IN_REPERTOIRE),
 				 errmsg("a notification reaches the listeners of this node only"),
-				 errdetail("Its text is not in the encoding of the database.")));
+				 errdetail("The payload is not valid in the database encoding.")));
 		return;
 	}
 	make_room();
@@ -164,7 +164,7 @@ are_for_others(void)
 	ereport(WARNING,
 			(errmsg("notifications reach the listeners of this node only"),
 			 foreign_tables_are_written() ? errdetail("The transaction has written a foreign table, whose server does not wait for the quorum.") :
-			 errdetail("The node takes no writes of replicated tables at the moment.")));
+			 errdetail("This node does not currently accept writes to replicated tables.")));
 	return false;
 }
 
@@ -192,8 +192,8 @@ notifications_check_room(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("too many notifications in the NOTIFY queue to commit a replicated transaction that notifies"),
-				 errdetail("A session that listens, and does not end its transaction, keeps them."),
-				 errhint("See pg_notification_queue_usage(); the server log names the process.")));
+				 errdetail("A listening session with an open transaction prevents cleanup of the queue."),
+				 errhint("End the transaction of the listening process that is named in the server log.")));
 }
 
 pg_attribute_hot void

@@ -247,9 +247,10 @@ refuse_writes_without(Oid index, Relation relation)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("table \"%s\" takes no writes on this node: its unique index \"%s\" is not valid here", RelationGetRelationName(relation),
+			 errmsg("cannot write to table \"%s\" on this node because its unique index \"%s\" is invalid", RelationGetRelationName(relation),
 					get_rel_name(index)),
-			 errdetail("It could not take a row of another node, since a function that it calls is another one here."),
+			 errdetail("A replicated row could not be inserted into the index, because a function that "
+					   "the index calls differs on this node."),
 			 errhint("Make the function the same as on the other nodes, and run REINDEX INDEX.")));
 }
 

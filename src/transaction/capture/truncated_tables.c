@@ -45,7 +45,7 @@ truncated_tables_check(Relation relation)
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("replicated table \"%s\" cannot be changed while it is being truncated", RelationGetRelationName(relation)),
-					 errhint("Let an AFTER TRUNCATE trigger do that.")));
+					 errhint("Make the change in an AFTER TRUNCATE trigger.")));
 	}
 }
 

@@ -103,7 +103,7 @@ report_copying(Oid relid)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("table with OID %u cannot be changed while it is being replicated", relid),
-			 errhint("If quorum.replicate() was interrupted, call it again, or call quorum.unreplicate() for the table.")));
+			 errhint("If quorum.replicate() was interrupted, call it again.")));
 }
 
 /* Insertions that ON CONFLICT made and took back, because a concurrent one came first, stay counted as inserted and deleted. */
@@ -131,8 +131,8 @@ check_written(const PgStat_TableXactStatus *written, bool has_write_set)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("a replicated table was changed without being captured"),
-			 errdetail("Its OID is %u. A change that the quorum did not agree on would make the nodes differ.", relid),
-			 errhint("Its trigger \"" CAPTURE_TRIGGER_NAME "\" is disabled.")));
+			 errdetail("The table has OID %u. Committing the change would make the nodes diverge.", relid),
+			 errhint("The table's trigger \"" CAPTURE_TRIGGER_NAME "\" is disabled.")));
 }
 
 void

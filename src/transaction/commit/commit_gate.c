@@ -132,7 +132,7 @@ put_unknown_outcome(const char *token, uint64 after_index)
 	char	   *behind = after_index != 0 ? psprintf(", " UINT64_FORMAT, after_index) : "";
 
 	errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
-	errdetail("It was proposed to the quorum and may still be committed. Transaction token: %s.", token);
+	errdetail("The transaction was proposed to the quorum and may still be committed. Transaction token: %s.", token);
 	errhint("SELECT * FROM quorum.outcome(%s%s) on any node tells, within an hour at least, and makes it final.", quote_literal_cstr(token), behind);
 }
 
@@ -364,7 +364,7 @@ random_number(void)
 		if (left == 0 && !pg_strong_random(drawn, sizeof(drawn)))
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not draw a random number for the transaction")));
+					 errmsg("could not generate a random number for the transaction")));
 		left = left == 0 ? RANDOM_NUMBERS_AT_ONCE : left;
 		number = drawn[--left];
 	}
@@ -394,7 +394,7 @@ check_entry_size(Size length)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("transaction is too large to be replicated"),
-				 errdetail("Beside the changes of rows its write set has %zu kB, and may have %zu kB.", length / 1024, limit / 1024),
+				 errdetail("Apart from row changes, the write set has %zu kB, and the maximum is %zu kB.", length / 1024, limit / 1024),
 				 errhint("Split it into transactions that use fewer tables.")));
 }
 
@@ -522,7 +522,7 @@ log_slow_commit(void)
 	if (quorum_log_min_commit_duration_ms < 0 || took_us < quorum_log_min_commit_duration_ms * INT64CONST(1000))
 		return;
 	ereport(LOG,
-			(errmsg("COMMIT took %.3f ms: %.3f ms for a place in the queue, %.3f ms for the quorum, %.3f ms for its turn",
+			(errmsg("COMMIT took %.3f ms: %.3f ms for a place in the queue, %.3f ms for the quorum, %.3f ms for commit order",
 					took_us / 1000.0, (gate.queued_at - gate.began_at) / 1000.0, (gate.chosen_at - gate.queued_at) / 1000.0,
 					(gate.granted_at - gate.chosen_at) / 1000.0),
 			 errdetail("Log index %llu.", (unsigned long long) gate.log_index)));
@@ -630,7 +630,7 @@ pre_prepare(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that has written replicated tables"),
-				 errhint("Use COMMIT: it already is agreed on by a quorum.")));
+				 errhint("Use COMMIT instead of two-phase commit.")));
 	if (lock_guard_exists())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -642,8 +642,8 @@ pre_prepare(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that has used replicated tables"),
-				 errdetail("Its locks would stand in the way of what a quorum agrees on."),
-				 errhint("Use COMMIT, or read replicated tables in a transaction of their own.")));
+				 errdetail("The locks of a prepared transaction could block apply."),
+				 errhint("Read replicated tables in a separate transaction.")));
 }
 
 pg_attribute_hot static void
@@ -801,7 +801,7 @@ gate_put_fence_of_nothing(void)
 	if (!pg_strong_random(&token, sizeof(token)))
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
-				 errmsg("could not draw a random number for the transaction")));
+				 errmsg("could not generate a random number for the transaction")));
 	encode_fence(&payload, Max(token, 1), false);
 	(void) submit_and_wait(PROPOSAL_DETACHED, payload.data, payload.len, check_is_settled);
 	pfree(payload.data);

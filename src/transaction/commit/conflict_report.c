@@ -133,12 +133,12 @@ report_committed(uint64 index, bool is_other)
 		ereport(ERROR,
 				(errcode(ERRCODE_TRANSACTION_ROLLBACK),
 				 errmsg("another role has committed a transaction with the token \"%s\"", quorum_token),
-				 errdetail("It stands at log index " UINT64_FORMAT ".  This one was not committed.", index),
+				 errdetail("The other transaction is at log index " UINT64_FORMAT ". This one was not committed.", index),
 				 errhint("Retry it with another token.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_UNIQUE_VIOLATION),
 			 errmsg("a transaction with the token \"%s\" has been committed already", quorum_token),
-			 errdetail("It stands at log index " UINT64_FORMAT "; this one takes no effect.", index),
+			 errdetail("The earlier transaction is at log index " UINT64_FORMAT "; this one takes no effect.", index),
 			 errhint("If this is a retry, its work is done. Use another token for other work.")));
 }
 
@@ -147,8 +147,8 @@ report_given_up(uint64 index)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_TRANSACTION_ROLLBACK),
-			 errmsg("the transaction was given up by quorum.outcome()"),
-			 errdetail("Since log index " UINT64_FORMAT " no transaction with its token takes effect.", index),
+			 errmsg("transaction was canceled by quorum.outcome()"),
+			 errdetail("No transaction with this token takes effect after log index " UINT64_FORMAT ".", index),
 			 errhint("Retry it with another token, or with none.")));
 }
 
@@ -180,7 +180,7 @@ report_conflict(uint64 log_index, const CertifierVerdict *verdict)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not commit: another node has changed the schema at the same time"),
-				 errdetail("Its transaction stands at log index %llu.", (unsigned long long) verdict->conflict_index),
+				 errdetail("The schema change is at log index %llu.", (unsigned long long) verdict->conflict_index),
 				 errhint("Retry the transaction.")));
 	fill_conflict(&conflict, log_index, verdict);
 	conflicts_add(&conflict);
@@ -224,7 +224,8 @@ conflict_report(uint64 log_index, const CertifierVerdict *verdict)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("could not commit: the transaction took too long"),
-					 errdetail("Its locks are older than log index %llu, before which changes are not remembered one by one.", index),
+					 errdetail("The transaction's locks are older than log index %llu, the start of the "
+							   "retained conflict history.", index),
 					 errhint("Retry the transaction, and keep it short.")));
 			break;
 		case CERTIFIER_TOKEN_COMMITTED:
@@ -242,7 +243,8 @@ conflict_report(uint64 log_index, const CertifierVerdict *verdict)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("could not commit: the members no longer hold all that the transaction changed"),
-					 errdetail("It sent that ahead in pieces, behind which too much has come, or this node's worker was restarted meanwhile."),
+					 errdetail("The streamed chunks of the transaction have expired, or this node's "
+							   "consensus worker was restarted."),
 					 errhint("Retry the transaction.")));
 			break;
 		case CERTIFIER_APPLY:

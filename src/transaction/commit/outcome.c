@@ -45,9 +45,9 @@ report_no_token(const char *token)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-			 errmsg("\"%s\" is no token of a transaction", token),
+			 errmsg("invalid transaction token \"%s\"", token),
 			 errdetail("A token has 1 to %d bytes.", COMMIT_TOKEN_MAX_LENGTH),
-			 errhint("Errors with SQLSTATE 08007 tell it; clients choose their own with SET LOCAL quorum.token.")));
+			 errhint("Use the token from the error with SQLSTATE 08007, or the one that was set with SET LOCAL quorum.token.")));
 }
 
 /*
@@ -139,8 +139,9 @@ look_into_log(const ProposalToken *token)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the outcome of that transaction is no longer known to this node"),
-				 errdetail("Its log begins at index " UINT64_FORMAT ", the transaction may have stood before it.", chosen_log_first_held()),
-				 errhint("Ask a node that holds more of the log, or look into the tables for what the transaction was to change.")));
+				 errdetail("This node's log begins at index " UINT64_FORMAT ", and the transaction may be older.", chosen_log_first_held()),
+				 errhint("Ask a node that holds more of the log. If there is none, check the tables for "
+						 "the transaction's changes.")));
 	outcome.is_forgotten = false;
 	return outcome;
 }
@@ -165,8 +166,9 @@ report_no_index(uint64 after_index)
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 			 errmsg("log index " UINT64_FORMAT " was not chosen before the transaction was tried", after_index),
-			 errdetail("The log has not come to it yet."),
-			 errhint("Errors with SQLSTATE 08007 tell the index; or note chosen_index of quorum.status before the first attempt.")));
+			 errdetail("The log has not reached that index yet."),
+			 errhint("Use the index from the error with SQLSTATE 08007, or chosen_index of quorum.status "
+					 "from before the first attempt.")));
 }
 
 /* One that was fenced before is rejected at once, though the table may not be as far yet. */
@@ -237,7 +239,7 @@ get_after_index(FunctionCallInfo fcinfo)
 	if (PG_GETARG_INT64(1) < 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("a log index is not negative")));
+				 errmsg("log index must not be negative")));
 	return (uint64) PG_GETARG_INT64(1);
 }
 
@@ -249,7 +251,7 @@ somebody_elses(void)
 
 	ereport(NOTICE,
 			(errmsg("a transaction of another role has been committed with this token"),
-			 errdetail("None of role \"%s\" was, or will be.", GetUserNameFromId(GetSessionUserId(), false))));
+			 errdetail("No transaction of role \"%s\" was or will be committed with this token.", GetUserNameFromId(GetSessionUserId(), false))));
 	return outcome;
 }
 

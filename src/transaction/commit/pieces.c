@@ -64,7 +64,7 @@ begin_group(void)
 		if (!pg_strong_random(&sender.group, sizeof(sender.group)))
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not draw a random number for the transaction")));
+					 errmsg("could not generate a random number for the transaction")));
 	initStringInfo(&sender.payload);
 	sender.client_checked_at = GetCurrentTimestamp();
 }

@@ -34,9 +34,10 @@ report_forgotten(uint64 floor, uint64 stated)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("whether a transaction with the token \"%s\" has been committed is no longer known", quorum_token),
-			 errdetail("Tokens are remembered from log index " UINT64_FORMAT " on; the first attempt may stand before that, behind index " UINT64_FORMAT
-					   ". This one was not committed.", floor + 1, stated),
-			 errhint("Look into the tables for what the transaction was to change. If it has to be done, use another token.")));
+			 errdetail("Tokens are retained from log index " UINT64_FORMAT " on, but the first attempt "
+					   "may be as early as just after index " UINT64_FORMAT ". This transaction was not "
+					   "committed.", floor + 1, stated),
+			 errhint("Check the tables for the transaction's changes. If they are missing, retry with another token.")));
 }
 
 /*

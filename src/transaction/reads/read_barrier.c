@@ -105,7 +105,8 @@ check_snapshot(Snapshot snapshot)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not read: the snapshot of the transaction is too old for a linearizable read"),
-				 errdetail("It is at log index %llu; what was acknowledged before the statement goes up to %llu.",
+				 errdetail("The snapshot is at log index %llu, but commits up to %llu were acknowledged "
+						   "before the statement began.",
 						   (unsigned long long) position, (unsigned long long) read_index),
 				 errhint("Retry with a newer snapshot.")));
 	covered_transaction = LOCAL_XID(MyProc);

@@ -177,12 +177,14 @@ report_no_linearizable_read(void)
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was left behind by the cluster: it cannot serve a linearizable read"),
 				 errdetail_internal("%s", shmem_last_error()),
-				 errhint("Connect to a member. SELECT quorum.leave_cluster(force => true) makes this an ordinary instance, which keeps its rows. " HINT_LOCAL)));
+				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
+						 "call quorum.leave_cluster(force => true). " HINT_LOCAL)));
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was removed from the cluster: it cannot serve a linearizable read"),
-				 errhint("Connect to a member. SELECT quorum.leave_cluster() makes this an ordinary instance, which keeps its rows. " HINT_LOCAL)));
+				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
+						 "call quorum.leave_cluster(). " HINT_LOCAL)));
 	if (identity.node_id == 0 || status.voter_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
@@ -198,7 +200,7 @@ report_no_linearizable_read(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg(status.has_quorum ? "a linearizable read is not possible now" : "no quorum: a linearizable read is not possible"),
-			 errdetail("No quorum has confirmed to node \"%s\" in time what it must have applied; it reaches %d of %d voters.",
+			 errdetail("No quorum confirmed the read position of node \"%s\" in time; the node reaches %d of %d voters.",
 					   identity.node_name, status.voters_reachable, status.voter_count),
 			 errhint("Retry, or connect to another node. " HINT_LOCAL)));
 }
@@ -217,7 +219,7 @@ check_can_apply(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node is not a member of a cluster"),
-				 errhint("Call quorum.create_cluster or quorum.join_cluster first.")));
+				 errhint("Call quorum.create_cluster() or quorum.join_cluster() first.")));
 }
 
 /* The leader may be holding that entry back, as long as it knows of nobody who waits for it here. */
@@ -258,7 +260,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 	if (log_index < 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("a log index cannot be negative")));
+				 errmsg("log index must not be negative")));
 	if (turn_applied_index() < (uint64) log_index)
 	{
 		await_index((uint64) log_index);

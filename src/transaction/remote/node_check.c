@@ -74,7 +74,7 @@ refuse_if_member(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("this node is already a member of a cluster"),
-			 identity.node_id != 0 ? errdetail("Its name there is \"%s\".", identity.node_name) : 0,
+			 identity.node_id != 0 ? errdetail("The node's name is \"%s\".", identity.node_name) : 0,
 			 errhint("An instance belongs to one cluster; see quorum.status and quorum.nodes.")));
 }
 
@@ -137,7 +137,7 @@ check_conninfo(const char *conninfo, const char *parameter)
 	if (options == NULL)
 	{
 		PQfreemem(libpq_error);
-		refuse_conninfo(parameter, "It is not a connection string that libpq understands.",
+		refuse_conninfo(parameter, "The value is not a valid libpq connection string.",
 						"Write it like 'host=10.0.0.1 port=5432 dbname=app', or as a postgresql:// URI.");
 	}
 	for (PQconninfoOption *option = options; option->keyword != NULL; option++)
@@ -155,16 +155,16 @@ check_conninfo(const char *conninfo, const char *parameter)
 	PQconninfoFree(options);
 
 	if (has_password)
-		refuse_conninfo(parameter, "It contains a password.",
-						"Use the password file of the account that runs the server (~/.pgpass) or a client certificate: a conninfo is stored in the log of the cluster.");
+		refuse_conninfo(parameter, "The connection string contains a password, which would be stored in the cluster's log.",
+						"Use the password file of the account that runs the server (~/.pgpass) or a client certificate.");
 	if (refused != NULL)
-		refuse_conninfo(parameter, strcmp(refused, "host") == 0 ? "It leads to a Unix socket." : psprintf("It sets \"%s\".", refused),
-						"Who is no superuser can give host, hostaddr, port, dbname, user, and what begins with ssl.");
+		refuse_conninfo(parameter, strcmp(refused, "host") == 0 ? "The connection string specifies a Unix socket." : psprintf("The connection string sets \"%s\".", refused),
+						"Non-superusers can specify only host, hostaddr, port, dbname, user, and options that begin with ssl.");
 	if (!has_host)
-		refuse_conninfo(parameter, "It does not say a host.",
-						"Add host=... as the other nodes reach this server.");
+		refuse_conninfo(parameter, "The connection string does not specify a host.",
+						"Add host=... with the address at which the other nodes reach this server.");
 	if (strlen(conninfo) >= QUORUM_MAX_CONNINFO)
-		refuse_conninfo(parameter, psprintf("It is longer than %d bytes.", QUORUM_MAX_CONNINFO - 1), NULL);
+		refuse_conninfo(parameter, psprintf("The connection string is longer than %d bytes.", QUORUM_MAX_CONNINFO - 1), NULL);
 }
 
 /* A clone has the same system identifier, but was not started in the same microsecond. */
@@ -196,13 +196,13 @@ check_is_quorum_node(PeerConnection *peer, const char *target, const char *role)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("database \"%s\" of %s does not have the extension pg_quorum", result->rows[0][0], target),
-				 errhint("Run CREATE EXTENSION pg_quorum there, in the database that its setting quorum.database names, "
-						 "and let the conninfo lead to that database.")));
+				 errhint("Run CREATE EXTENSION pg_quorum on that server in the database named by "
+						 "quorum.database, and specify that database in the conninfo.")));
 	if (strcmp(result->rows[0][4], "t") != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("role \"%s\" on %s is not a member of %s", result->rows[0][3], target, role),
-				 errhint("Run GRANT %s TO %s there, or let the conninfo name another user.",
+				 errhint("Run GRANT %s TO %s on that server.",
 						 role, quote_identifier(result->rows[0][3]))));
 }
 
@@ -218,8 +218,8 @@ check_leads_to_instance(const char *conninfo, const char *target, const char *in
 	if (strcmp(result->rows[0][0], instance_id) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the conninfo leads to another server"),
-				 errdetail("It was tried, and an instance answered that is not %s.", target),
+				 errmsg("conninfo points to a different server"),
+				 errdetail("The server that responded is not %s.", target),
 				 errhint("Give the host and port at which the other nodes, and the node itself, reach it.")));
 }
 

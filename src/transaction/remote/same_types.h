@@ -9,7 +9,7 @@
 
 #include "transaction/remote/peer_query.h"
 
-#define TYPES_HINT "Make the type the same on both nodes: the same labels in the same order, by ALTER TYPE ... ADD VALUE or RENAME VALUE; or make it anew."
+#define TYPES_HINT "Make the type the same on both nodes, with the same labels in the same order, using ALTER TYPE ... ADD VALUE or RENAME VALUE."
 
 /*
  * The first type that differs between the two nodes, as a sentence for DETAIL; NULL if there is none.  One that a node does not have at all is left to whoever makes

@@ -103,14 +103,15 @@ refuse_trait(Trait trait, const char *joiner, char *const *joining, char *const 
 	if (trait == TRAIT_HASHES)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("%s hashes values otherwise than the cluster", joiner),
+				 errmsg("%s hashes values differently from the cluster", joiner),
 				 errhint("All nodes of a cluster need machines of the same byte order.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("the %s of the database of %s is not that of the cluster", trait_names[trait], joiner),
-			 errdetail("It is \"%s\"; the cluster's is \"%s\". Some values would be equal on one node only, or in another order.", joining[trait], present[trait]),
-			 errhint("Make the database anew: CREATE DATABASE ... TEMPLATE template0 ENCODING '%s' LC_COLLATE '%s' LC_CTYPE '%s'%s; "
-					 "let quorum.database name it, restart the server, and create the extension there.",
+			 errdetail("The database has \"%s\"; the cluster has \"%s\". Values would compare or sort differently between nodes.", joining[trait], present[trait]),
+			 errhint("Create a new database with CREATE DATABASE ... TEMPLATE template0 ENCODING '%s' "
+					 "LC_COLLATE '%s' LC_CTYPE '%s'%s, set quorum.database to it, restart the server, and "
+					 "create the extension there.",
 					 present[TRAIT_ENCODING], present[TRAIT_COLLATE], present[TRAIT_CTYPE],
 					 present[TRAIT_PROVIDER][0] == 'i' ? psprintf(" LOCALE_PROVIDER icu ICU_LOCALE '%s'", present[TRAIT_LOCALE]) : "")));
 }
@@ -137,9 +138,10 @@ check_same_values(PeerConnection *peer, const char *joiner, bool peer_joins)
 	if (strcmp(joining[TRAIT_VERSION], present[TRAIT_VERSION]) != 0)
 		ereport(WARNING,
 				(errmsg("the default collation of %s has another version than the cluster's", joiner),
-				 errdetail("It is %s; the cluster's is %s. The same texts are equal, but some may stand in another order.",
+				 errdetail("The node has version %s; the cluster has %s. Equality is not affected, but "
+						   "the sort order may differ.",
 						   joining[TRAIT_VERSION], present[TRAIT_VERSION]),
-				 errhint("Let all nodes run the same release of the operating system.")));
+				 errhint("Run the same operating system release on all nodes.")));
 }
 
 /* ---- collations that take different texts for equal ---- */

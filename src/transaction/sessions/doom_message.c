@@ -52,9 +52,9 @@ doom_message_describe(const DoomedTransaction *doomed, char detail[DOOM_DETAIL_L
 
 	describe_lock(doomed, lock, sizeof(lock));
 	if (doomed->log_index == 0)
-		snprintf(detail, DOOM_DETAIL_LENGTH, "It held a lock that another node's transaction needs%s. It was not committed.", lock);
+		snprintf(detail, DOOM_DETAIL_LENGTH, "The transaction held a lock that another node's transaction needs%s. It was not committed.", lock);
 	else
-		snprintf(detail, DOOM_DETAIL_LENGTH, "It held a lock that log index %llu, of node \"%s\", needs%s. It was not committed.",
+		snprintf(detail, DOOM_DETAIL_LENGTH, "The transaction held a lock that log index %llu, of node \"%s\", needs%s. It was not committed.",
 				 (unsigned long long) doomed->log_index, doomed->node_name, lock);
 }
 

@@ -61,7 +61,7 @@ look_at_login(XactEvent event, void *argument)
 		skip_login_triggers();
 		ereport(WARNING,
 				(errmsg("event triggers for this login are skipped, because this node has no quorum"),
-				 errdetail("One that writes or reads replicated tables would fail, and refuse the login.")));
+				 errdetail("A trigger that reads or writes replicated tables would fail and prevent the login.")));
 	}
 }
 

@@ -18,7 +18,7 @@ gate_report_witness(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("this node is a witness: it votes, and holds no tables"),
-			 errhint("Connect to another node; quorum.connection_string() has those with tables.")));
+			 errhint("Connect to a data node. quorum.connection_string() lists them.")));
 }
 
 void
@@ -33,29 +33,33 @@ gate_report_no_writes(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node is not a running member of a cluster"),
-				 errhint("See quorum.status; call quorum.create_cluster or quorum.join_cluster first. "
-						 "If it has left a cluster, quorum.leave_cluster() makes the table an ordinary one. "
-						 "Of a restored backup quorum.create_cluster_from_backup() makes a new cluster. "
-						 "After pg_upgrade, stop the server and move the folder pg_quorum from the old data directory to the new one.")));
+				 errhint("See quorum.status. On a new node, call quorum.create_cluster() or "
+						 "quorum.join_cluster(). On a former member, call quorum.leave_cluster(). On a "
+						 "restored backup, call quorum.create_cluster_from_backup(). After pg_upgrade, "
+						 "stop the server and move the directory pg_quorum from the old data directory to "
+						 "the new one.")));
 	if (identity.is_witness)
 		gate_report_witness();
 	if (identity.node_id == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: the transaction was not committed"),
-				 errdetail("This node has just started, and has not heard of the others yet."),
+				 errdetail("This node has just started, and has not reached the other nodes yet."),
 				 errhint("Retry, or connect to another node.")));
 	if (pg_atomic_read_u32(&QuorumShmem->removed) == REMOVED_LEFT_BEHIND)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was left behind by the cluster: the transaction was not committed"),
 				 errdetail_internal("%s", shmem_last_error()),
-				 errhint("Connect to a member. SELECT quorum.leave_cluster(force => true) makes this an ordinary instance, which keeps its rows and can join again, with keep_rows => true.")));
+				 errhint("Connect to a member. To make this node a standalone server that keeps its rows "
+						 "and can rejoin with keep_rows => true, call quorum.leave_cluster(force => "
+						 "true).")));
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was removed from the cluster: the transaction was not committed"),
-				 errhint("Connect to a member. SELECT quorum.leave_cluster() makes this an ordinary instance, which keeps its rows and can join again, with keep_rows => true.")));
+				 errhint("Connect to a member. To make this node a standalone server that keeps its rows "
+						 "and can rejoin with keep_rows => true, call quorum.leave_cluster().")));
 	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
@@ -72,7 +76,7 @@ gate_report_no_writes(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: the transaction was not committed"),
-				 errdetail("Node \"%s\" has links with %d of %d voters, but no leader that a majority answers was heard in time.",
+				 errdetail("Node \"%s\" has links with %d of %d voters, but no leader with a majority responded in time.",
 						   identity.node_name, status.voters_reachable, status.voter_count),
 				 errhint("Retry, or connect to another node.")));
 	ereport(ERROR,
@@ -94,7 +98,7 @@ report_quarantine(void)
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("this node takes no writes: its copy of a replicated table differs from that of a majority of the nodes"),
 			 quarantine[0] != '\0' ? errdetail_internal("%s", quarantine) : 0,
-			 errhint("Connect to another node; an administrator calls quorum.repair() for the table on this one.")));
+			 errhint("Connect to another node until an administrator has called quorum.repair() for the table on this one.")));
 }
 
 void

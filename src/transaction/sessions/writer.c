@@ -179,7 +179,8 @@ report_not_writer(void)
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("only the leader takes writes to replicated tables, and this node does not lead"),
 			 put_writer_address(),
-			 errhint("Connect with all nodes in the connection string and target_session_attrs=read-write; quorum.connection_string() has one.")));
+			 errhint("Connect with all nodes in the connection string and "
+					 "target_session_attrs=read-write, as returned by quorum.connection_string().")));
 }
 
 void
@@ -481,7 +482,7 @@ writer_word_message(ErrorData *error)
 		pg_atomic_read_u32(&session->may_write) == 0 && pg_atomic_read_u32(&session->pid) == 0)
 	{
 		error->message = MemoryContextStrdup(error->assoc_context, "terminating connection: this node is not the cluster's writer any more");
-		error->hint = MemoryContextStrdup(error->assoc_context, "Connect again, to the leader.");
+		error->hint = MemoryContextStrdup(error->assoc_context, "Reconnect to the leader.");
 	}
 }
 

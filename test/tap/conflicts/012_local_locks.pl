@@ -217,7 +217,7 @@ is($follower->sql('SELECT string_agg(id::text, $$,$$) FROM local'), '-1', 'nothi
 {
 	my $session = WaitingSession->new($follower);
 	$session->run('SELECT pg_try_advisory_xact_lock(1)');
-	like($session->error, qr/WARNING:.*advisory locks keep out the sessions of this node only.*HINT:.*set_writes/s, 'the first advisory lock of a session warns, with the remedy');
+	like($session->error, qr/WARNING:.*advisory locks exclude only sessions on this node.*HINT:.*set_writes/s, 'the first advisory lock of a session warns, with the remedy');
 	$session->run('SELECT pg_advisory_lock(2)');
 	unlike($session->error, qr/WARNING/, 'and no other one does');
 	$session->finish;

@@ -81,7 +81,7 @@ foreach my $next (
 	while (my ($sql, $expected) = splice(@next, 0, 2))
 	{
 		answers($client->query($sql), $expected, $sql);
-		like($client->{error}{D}, qr/^It held a lock that log index $log_index, of node "\Q@{[ $leader->name ]}\E", needs for key \(id\)=\($id\) of table "t"\./,
+		like($client->{error}{D}, qr/^The transaction held a lock that log index $log_index, of node "\Q@{[ $leader->name ]}\E", needs for key \(id\)=\($id\) of table "t"\./,
 			"$name: which it is told") if $expected =~ /^40001/;
 	}
 	lives_on();

@@ -61,7 +61,7 @@ my $before = $cluster->wait_for_leader;
 succeeds('to whoever is best', ($cluster->followers)[0], 'SELECT quorum.transfer_leadership()');
 isnt($cluster->wait_for_leader->name, $before->name, 'is another one');
 my $leader = $cluster->wait_for_leader;
-like(succeeds('to the one that leads', $leader, "SELECT quorum.transfer_leadership('" . $leader->name . "')")->{stderr}, qr/NOTICE:.*leads already/,
+like(succeeds('to the one that leads', $leader, "SELECT quorum.transfer_leadership('" . $leader->name . "')")->{stderr}, qr/NOTICE:.*is already the leader/,
 	'is a notice');
 $load->wait_for_writes(20);
 # All write on one node, so they do not even conflict with each other.
@@ -119,7 +119,7 @@ $leader = $cluster->wait_for_leader;
 my ($down, $up) = $cluster->followers;
 $down->stop('fast');
 QuorumCluster::wait_until('the leader to notice', sub { $leader->query(q{SELECT 1 FROM quorum.nodes WHERE NOT reachable})->{rows} eq '1' }, 60);
-refuses('to one that is down', $up, "SELECT quorum.transfer_leadership('" . $down->name . "')", '55000', qr/does not reach.*HINT/s);
+refuses('to one that is down', $up, "SELECT quorum.transfer_leadership('" . $down->name . "')", '55000', qr/cannot reach.*HINT/s);
 succeeds('to the one that is there', $up, "SELECT quorum.transfer_leadership('" . $up->name . "')");
 $down->start;
 $cluster->wait_for_leader;

@@ -109,7 +109,7 @@ sub refused_node_answers_nothing
 	my $impostor = PeerLink::listen_at($others[0]->port, PeerLink::refused('QU004', 'you have forgotten what you promised'));
 	QuorumCluster::wait_until('the node to step aside', sub { $node->status('role') eq 'stopped' }, 30);
 	is(answers_to_the_rest($link, $ballot), 0, $name);
-	like($node->status('last_error'), qr/forgotten/, 'and says why');
+	like($node->status('last_error'), qr/has lost (?:entries|durable state)/, 'and says why');
 	PeerLink::stop_listening($impostor);
 	return;
 }

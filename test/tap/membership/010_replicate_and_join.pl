@@ -49,7 +49,7 @@ refuses('a host of the cluster that no one has', $third,
 refuses('an own conninfo that answers nothing', $third,
 	join_sql($third, conninfo => "host=127.0.0.1 port=$free_port dbname=postgres user=quorum_link"), '08001', qr/could not connect|refused/);
 refuses('a conninfo that is none', $third, join_sql($third, via => 'host'), '22023', qr/conninfo|via/);
-refuses('an own conninfo that leads to somebody else', $third, join_sql($third, conninfo => $second->peer_conninfo), '22023', qr/another server/);
+refuses('an own conninfo that leads to somebody else', $third, join_sql($third, conninfo => $second->peer_conninfo), '22023', qr/a different server/);
 refuses('a via that leads to itself', $third, join_sql($third, via => $third->peer_conninfo(user => 'quorum_operator')), '55000',
 	qr/not a member of a cluster/);
 refuses('a node name that is taken', $third, join_sql($third, name => 'n2'), '42710', qr/already has a node named "n2"/);
@@ -95,17 +95,17 @@ refuses('an unlogged table', $leader, q{SELECT quorum.replicate('fleeting')}, '0
 refuses('a deferrable primary key', $leader, q{SELECT quorum.replicate('late_key')}, '55000', qr/deferrable/);
 refuses('a reference to a table that is not replicated', $leader, q{SELECT quorum.replicate('points_out')}, '0A000', qr/not replicated/);
 refuses('a system table', $leader, q{SELECT quorum.replicate('pg_class')}, '42809', qr/system table/);
-refuses('another shape on the other node', $leader, q{SELECT quorum.replicate('shape')}, '55000', qr/cannot take table "shape"/);
-refuses('rows on the other node', $leader, q{SELECT quorum.replicate('with_rows')}, '55000', qr/cannot take table "with_rows"/);
-refuses('a constraint that the other node has not', $leader, q{SELECT quorum.replicate('checked')}, '55000', qr/cannot take table "checked".*CHECK/s);
+refuses('another shape on the other node', $leader, q{SELECT quorum.replicate('shape')}, '55000', qr/cannot accept table "shape"/);
+refuses('rows on the other node', $leader, q{SELECT quorum.replicate('with_rows')}, '55000', qr/cannot accept table "with_rows"/);
+refuses('a constraint that the other node has not', $leader, q{SELECT quorum.replicate('checked')}, '55000', qr/cannot accept table "checked".*CHECK/s);
 {
 	my $user = $follower->session;
 	$user->query_safe('BEGIN; SELECT count(*) FROM checked');
-	refuses('one that is in use there', $leader, q{SELECT quorum.replicate('checked')}, '55000', qr/cannot take table "checked".*is in use/s);
+	refuses('one that is in use there', $leader, q{SELECT quorum.replicate('checked')}, '55000', qr/cannot accept table "checked".*is in use/s);
 	$user->quit;
 }
 refuses('unreplicate of what is not replicated', $leader, q{SELECT quorum.unreplicate('shape')}, '55000', qr/not replicated/);
-refuses('another shape on the leader', $follower, q{SELECT quorum.replicate('shape')}, '55000', qr/cannot take table "shape"/);
+refuses('another shape on the leader', $follower, q{SELECT quorum.replicate('shape')}, '55000', qr/cannot accept table "shape"/);
 $leader->sql('CREATE ROLE somebody LOGIN');
 refuses('somebody who may not', $leader, q{SET ROLE somebody; SELECT quorum.replicate('shape')}, '42501', qr/permission denied/);
 is($_->sql('SELECT count(*) FROM quorum.tables'), '0', 'nothing is replicated on ' . $_->name) foreach $first, $second;
@@ -195,7 +195,7 @@ $third->without_apply(sub {
 });
 $cluster->assert_same_digest('late', 'a table that somebody made before the log came to it stands in nobody\'s way');
 $cluster->assert_same_digest('late_too', 'nor does an index of that name');
-my %aside = slurp_file($third->logfile) =~ /WARNING:  table "(\w+)\.late" of this node was moved to schema (\w+)/g;
+my %aside = slurp_file($third->logfile) =~ /WARNING:  local table "(\w+)\.late" was moved to schema (\w+)/g;
 ok($aside{public}, 'the log says where it is') and is($third->sql("SELECT a FROM $aside{public}.late"), '-1', 'with its rows');
 is($third->sql("SELECT has_schema_privilege('stranger', '$aside{public}', 'USAGE'), has_schema_privilege('stranger', '$aside{hidden}', 'USAGE')"), 't|f',
 	'and whoever could not look into its schema still cannot');

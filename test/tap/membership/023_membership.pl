@@ -126,7 +126,7 @@ foreach my $node ($second, $leader)
 	$node->restart;
 	is($node->sql('SELECT role FROM quorum.status'), 'stopped', 'a restart changes nothing');
 	refuses('joining with tables in the way', $node, "SELECT quorum.join_cluster('$name', '" . $node->peer_conninfo . "', via => '"
-		. $first->peer_conninfo(user => 'quorum_operator') . "')", '55000', qr/in the way.*HINT/s);
+		. $first->peer_conninfo(user => 'quorum_operator') . "')", '55000', qr/conflicts with a replicated.*HINT/s);
 	$node->sql('DROP TABLE load_row, load_counter, load_churn');
 }
 $load->start;

@@ -59,7 +59,7 @@ is($witness->sql(q{SELECT to_regclass('t') IS NULL, (SELECT count(*) FROM quorum
 unlike($n1->sql('SELECT quorum.connection_string()'), qr/\Q$witness->{peer_address}\E/, 'clients are not sent there');
 
 # ---- what is asked of a witness, and can't be
-refuses('a lock', $witness, q{SELECT quorum.try_lock('job')}, '25006', qr/is a witness.*Connect to another node/s);
+refuses('a lock', $witness, q{SELECT quorum.try_lock('job')}, '25006', qr/is a witness.*Connect to a data node/s);
 refuses('a setting', $witness, q{SELECT quorum.get('job')}, '25006', qr/is a witness/);
 refuses('the leadership', $n1, q{SELECT quorum.transfer_leadership('w')}, '55000', qr/is a witness, so it cannot lead/);
 refuses('to go on alone', $witness, 'SELECT quorum.force_new_cluster(accept_data_loss => true)', '55000', qr/is a witness, and holds no tables/);

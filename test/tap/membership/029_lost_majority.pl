@@ -49,7 +49,7 @@ foreach my $call ('quorum.force_new_cluster()', 'quorum.force_new_cluster(false)
 {
 	$refusal = $survivor->query("SELECT $call");
 	is($refusal->{sqlstate}, '55000', "$call is refused");
-	like($refusal->{stderr}, qr/DETAIL:.*everything behind log index \d+, is lost for good/, 'and says what may be lost');
+	like($refusal->{stderr}, qr/DETAIL:.*after log index \d+ that only the other voters received are lost permanently/, 'and says what may be lost');
 	like($refusal->{stderr}, qr/HINT:.*accept_data_loss => true/, 'and how it is confirmed');
 }
 is($survivor->query("BEGIN; $force")->{sqlstate}, '25001', 'not in a transaction block');

@@ -54,12 +54,12 @@ $n2->restart;
 # ---- a_table_that_cannot_be_made: its type is missing; and one that refers to it, so that the order counts
 $n1->sql(q{CREATE TYPE mood AS ENUM ('good', 'bad'); CREATE TABLE diary (day date PRIMARY KEY, m mood); SELECT quorum.replicate('diary')});
 $n1->sql(q{CREATE TABLE entry (id int PRIMARY KEY, day date REFERENCES diary); SELECT quorum.replicate('entry')});
-refuses_to_join('a type is missing', 'postgres', qr/cannot make table "public\.diary".*DETAIL:.*mood.*HINT:/s);
+refuses_to_join('a type is missing', 'postgres', qr/could not create replicated table "public\.diary".*DETAIL:.*mood.*HINT:/s);
 is($n2->sql(q{SELECT count(*) FROM pg_tables WHERE schemaname = 'public'}), '0', 'what was tried out is gone');
 
 # ---- an_enum_with_other_labels: a row could not be applied here, or would stand in another place of an order
 $n2->sql(q{CREATE TYPE mood AS ENUM ('bad')});
-refuses_to_join('a label is missing', 'postgres', qr/cannot take all values.*Type public\.mood has the labels \["good", "bad"\] on one node and \["bad"\] on the other.*HINT:.*ADD VALUE/s);
+refuses_to_join('a label is missing', 'postgres', qr/cannot store all values.*Type public\.mood has the labels \["good", "bad"\] on one node and \["bad"\] on the other.*HINT:.*ADD VALUE/s);
 $n2->sql(q{ALTER TYPE mood ADD VALUE 'good'});
 refuses_to_join('the labels have another order', 'postgres', qr/\["good", "bad"\] on one node and \["bad", "good"\] on the other/);
 $n2->sql(q{DROP TYPE mood; CREATE TYPE mood AS ENUM ('good', 'bad')});

@@ -39,13 +39,13 @@ sub refuses
 
 # ---- wrong_addresses
 refuses('a node that is none', $n1, "SELECT quorum.alter_node('n9', '" . $n1->peer_conninfo . " application_name=x')", '42704', qr/no node named "n9"/);
-refuses("another node's address", $n1, alter_sql($n2, $n3->peer_conninfo), '42710', qr/already that of node "n3"/);
-refuses('the address of another node, written in another way', $n1, alter_sql($n2, $n3->peer_conninfo . ' application_name=x'), '22023', qr/another server.*Node "n3" answers/s);
+refuses("another node's address", $n1, alter_sql($n2, $n3->peer_conninfo), '42710', qr/already used by node "n3"/);
+refuses('the address of another node, written in another way', $n1, alter_sql($n2, $n3->peer_conninfo . ' application_name=x'), '22023', qr/a server other than node.*Node "n3" answers/s);
 
 # ---- a_node_that_is_down_moves
 move($n3);
 my ($asked) = $cluster->followers;
-like($asked->query(alter_sql($n3), timeout => 90)->{stderr}, qr/^$|nobody answers/, 'a node that is down: its address is changed');
+like($asked->query(alter_sql($n3), timeout => 90)->{stderr}, qr/^$|no server responds/, 'a node that is down: its address is changed');
 $n3->start;
 $cluster->wait_for_leader->sql('INSERT INTO t VALUES (1)');
 $cluster->assert_same_digest('t', 'a node that is down: it is reached at its new address');
@@ -57,7 +57,7 @@ is(addresses($n3), addresses($n1), 'all know where it is');
 	kill('STOP', @workers);
 	QuorumCluster::wait_until('the leader to be missed', sub { ($n1->status('has_quorum') // '') eq 'f' }, 30);
 	refuses('a node that answers at its old address', $n1, alter_sql($n2, 'host=' . $n2->host . ' port=1 dbname=postgres user=quorum_link'), '55000',
-		qr/still answers at its old address.*two clusters/s);
+		qr/still answers at its old address.*split brain/s);
 	kill('CONT', @workers);
 	$cluster->wait_for_leader;
 }

@@ -77,7 +77,7 @@ $old_data = run_pg_upgrade($second, '--link');
 $second->start;
 my $write = $second->query("INSERT INTO item (kind) VALUES ('x')");
 is($write->{sqlstate}, '25006', 'a node without its journal takes no writes');
-like($write->{stderr}, qr/move the folder pg_quorum from the old data directory/, 'and says what it needs');
+like($write->{stderr}, qr/move the directory pg_quorum from the old data directory/, 'and says what it needs');
 $second->stop('fast');
 rename("$old_data/pg_quorum", $second->data_dir . '/pg_quorum') or die "rename: $!";
 $second->start;
@@ -93,7 +93,7 @@ PostgreSQL::Test::Utils::system_or_bail('cp', '-a', $old_data, $remnant->data_di
 $remnant->append_conf('postgresql.conf', 'port = ' . $remnant->port);
 $remnant->start;
 QuorumCluster::wait_until('the old server to be refused', sub { ($remnant->status('last_error') // '') ne '' });
-like($remnant->status('last_error'), qr/copy|forgotten/, 'the old server is refused as a voter');
+like($remnant->status('last_error'), qr/copy|has lost (?:entries|durable state)/, 'the old server is refused as a voter');
 is($remnant->query("INSERT INTO item (kind) VALUES ('x')")->{sqlstate}, '25006', 'and takes no writes');
 $remnant->stop('fast');
 is($third->status('has_quorum'), 't', 'the upgraded one goes on');

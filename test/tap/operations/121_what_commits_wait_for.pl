@@ -40,7 +40,7 @@ is($leader->sql(q{SELECT transactions_committed, quorum_wait_time >= 250, journa
 	'quorum.stats has the time in its sums');
 my @slow = PostgreSQL::Test::Utils::slurp_file($leader->logfile, $log_start) =~ /(COMMIT took .*)/g;
 is(scalar(@slow), 1, 'where it is asked for the slow one is logged') or diag(explain(\@slow));
-like($slow[0], qr/for the quorum, \d+\.\d+ ms for its turn/, "with what it has waited for: $slow[0]");
+like($slow[0], qr/for the quorum, \d+\.\d+ ms for commit order/, "with what it has waited for: $slow[0]");
 QuorumCluster::wait_until('round trips to both others', sub {
 	$leader->sql('SELECT count(*) FROM quorum.peers WHERE round_trips > 0 AND round_trip_time > 0 AND journal_syncs > 0') eq '2' }, 20);
 pass('quorum.peers has the network and the disk of each other node');

@@ -150,7 +150,7 @@ sub place
 		close($handle);
 	}
 	$node->start;
-	assert_takes_no_part($node, qr/forgotten/, 'a journal that lost its end');
+	assert_takes_no_part($node, qr/has lost (?:entries|durable state)/, 'a journal that lost its end');
 	$node->stop('fast');
 	place($node, glob("$copies/*"));
 	rename(journal_directory($node) . '/log_state', "$copies/log_state") or die $!;

@@ -48,7 +48,7 @@ sub stop_big_writes
 	return;
 }
 
-sub trimmings { my ($node) = @_; return scalar(() = PostgreSQL::Test::Utils::slurp_file($node->logfile) =~ /log trimmed/g); }
+sub trimmings { my ($node) = @_; return scalar(() = PostgreSQL::Test::Utils::slurp_file($node->logfile) =~ /log compacted/g); }
 
 my $load = FaultLoad->new($cluster, clients => 3);
 my $rounds = FaultRounds->new($cluster, $load, kinds => [ FaultRounds::power_cuts() ]);

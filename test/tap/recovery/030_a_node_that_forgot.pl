@@ -50,7 +50,7 @@ sub is_refused
 	my ($node, $name, $detail) = @_;
 	my $noticed = eval {
 		QuorumCluster::wait_until('the node to be refused',
-			sub { ($node->status(q{coalesce(last_error, '')}) // '') =~ /has forgotten what it had promised/ }, 30);
+			sub { ($node->status(q{coalesce(last_error, '')}) // '') =~ /has lost durable state/ }, 30);
 	};
 	ok($noticed, "$name: the node is refused and says so") or diag($node->sql('SELECT role, last_error FROM quorum.status'));
 	like($node->sql('SELECT last_error FROM quorum.status'), $detail, "$name: and why");
@@ -100,7 +100,7 @@ my $leader = $cluster->wait_for_leader;
 	$victim->{power_loss}->settle;
 	$victim->start;
 	my $noticed = eval {
-		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ /made anew/ }, 30);
+		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ /journal was recreated/ }, 30);
 	};
 	ok($noticed, 'a journal that was made anew: the node is refused and says so') or diag($victim->sql('SELECT role, last_error FROM quorum.status'));
 	$victim->stop('fast');
@@ -188,7 +188,7 @@ write_rows(5);
 	$victim->power_cut(keep => 'none');
 	$victim->{power_loss}->lie_about('');
 	$victim->start;
-	is_refused($victim, 'a disk that lied', qr/Its journal ended at \d+\/\d+ when it started, but had been durable up to \d+\/\d+/);
+	is_refused($victim, 'a disk that lied', qr/The node's journal ended at \d+\/\d+ when it started, but had been durable up to \d+\/\d+/);
 	gives_no_vote($victim, 'a disk that lied');
 
 	# Its tables have lost what the journal has: what is left of them is kept.

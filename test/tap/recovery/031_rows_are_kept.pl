@@ -118,7 +118,7 @@ unlink(glob($victim->data_dir . '/pg_quorum/pgsql_tmp_journal/segment_*'), glob(
 my $log_position = -s $victim->logfile;
 $victim->start;
 $victim->{outside} = 1;
-QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ /forgotten/ }, 60);
+QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ /has lost (?:entries|durable state)/ }, 60);
 my ($told) = $victim->sql('SELECT last_error FROM quorum.status') =~ /To rejoin: (.*)/;
 like($told, qr/SELECT quorum\.remove_node\('$name'\) on a member; then here SELECT quorum\.leave_cluster\(force => true\) and SELECT quorum\.join_cluster\('$name', \.\.\., keep_rows => true\)/,
 	'a node that forgot says by which statements it joins as new');
@@ -155,11 +155,11 @@ SQL
 my $before = $victim->sql('SELECT count(*) FROM main');
 my $unasked = $victim->query(join_call($victim, $helper), timeout => 60);
 is($unasked->{sqlstate}, '55000', 'a table with rows is refused unless the caller says that its rows may go');
-like($unasked->{stderr}, qr/HINT:  quorum\.join_cluster\(\.\.\., keep_rows => true\) keeps those rows .*, and DELETES all others/, 'the HINT names what does it, and its price');
+like($unasked->{stderr}, qr/HINT: .* quorum\.join_cluster\(\.\.\., keep_rows => true\) keeps the rows .* and DELETES all others/, 'the HINT names what does it, and its price');
 $victim->sql('CREATE TABLE aside AS TABLE several; ALTER TABLE several ADD COLUMN more int');
 my $other_shape = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 60);
 is($other_shape->{sqlstate}, '55000', 'a table of another shape is refused even so');
-like($other_shape->{stderr}, qr/table "public\.several".*It exists there with another shape/s, 'with the reason');
+like($other_shape->{stderr}, qr/table "public\.several".*The table exists there with a different structure/s, 'with the reason');
 $victim->sql('ALTER TABLE several DROP COLUMN more, ADD CONSTRAINT here_only CHECK (random() < 2)');
 my $other_constraint = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 60);
 is($other_constraint->{sqlstate}, '55000', 'and so is one with a constraint more');

@@ -88,7 +88,7 @@ system_or_bail('chown', '-R', 'postgres', $data) if $> == 0;
 $victim->start;
 $join = join_with_rows(60);
 ok($join->{ok}, 'it joins all the same') or diag($join->{stderr});
-like(PostgreSQL::Test::Utils::slurp_file($victim->logfile), qr/LOG:.*table "public\.main" has parts that are of another time than this server: it is copied whole/,
+like(PostgreSQL::Test::Utils::slurp_file($victim->logfile), qr/LOG:.*table "public\.main" has pages that are inconsistent with this server's state: it is copied whole/,
 	'a node joins whose table is from later than the rest of it, and gets that one anew');
 $victim->sql('CREATE TABLE of_this_node (n int)');
 $victim->sql("INSERT INTO of_this_node VALUES ($_)") foreach 1 .. 60;

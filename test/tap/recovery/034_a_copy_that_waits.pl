@@ -82,7 +82,7 @@ QuorumCluster::wait_until('the node to say so', sub { ($victim->status('role') /
 note('without donors: ' . ($victim->query('SELECT role, coalesce(last_error, $$-$$), voters, voters_reachable, applied_index FROM quorum.status')->{rows}));
 my $force = $victim->query('SELECT quorum.force_new_cluster(accept_data_loss => true)', timeout => 90);
 is($force->{sqlstate}, '55000', 'no cluster is continued from a node that has not got its tables');
-like($force->{stderr}, qr/has not got the cluster's tables yet/, 'with the reason');
+like($force->{stderr}, qr/has not finished its initial sync/, 'with the reason');
 is($victim->status('voters_reachable'), '0', 'nor does it claim to reach anybody');
 note('after force: ' . ($victim->query('SELECT role, coalesce(last_error, $$-$$), voters, applied_index FROM quorum.status')->{rows}));
 note('rows: ' . $victim->query(q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM main})->{rows});

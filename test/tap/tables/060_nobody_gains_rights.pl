@@ -143,8 +143,8 @@ $outside->sql("CREATE ROLE operator LOGIN IN ROLE quorum_admin; $spies");
 $outside->sql(q{SET ROLE mallory; CREATE FUNCTION open.on_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'});
 my ($conninfo, $via) = ($outside->peer_conninfo, $first->peer_conninfo(user => 'quorum_operator'));
 foreach my $case (
-	[ 'settings', "$conninfo options=''-c search_path=open''", $via, qr/It sets "options"/ ],
-	[ 'a service file', "$conninfo service=other", $via, qr/It sets "service"/ ],
+	[ 'settings', "$conninfo options=''-c search_path=open''", $via, qr/The connection string sets "options"/ ],
+	[ 'a service file', "$conninfo service=other", $via, qr/The connection string sets "service"/ ],
 	[ 'a Unix socket', "$socket_of_outside$sockets", $via, qr/Unix socket/ ],
 	[ 'an abstract Unix socket', $conninfo, "$socket_of_outside\@$sockets", qr/Unix socket/ ])
 {

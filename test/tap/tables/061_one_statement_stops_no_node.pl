@@ -53,7 +53,7 @@ $_->sql(q{CREATE TYPE grade AS ENUM ('a', 'b'); CREATE DOMAIN known_grade AS gra
 $second->sql(q{ALTER TYPE grade ADD VALUE 'c'});
 $first->sql('CREATE TABLE certificate (id int PRIMARY KEY, r result)');
 refuses('a label that only another node has', $first, q{SELECT quorum.replicate('certificate')}, '55000',
-	qr/node "n2" cannot take all values of table "certificate".*Type public\.grade has the labels \["a", "b"\] on one node and \["a", "b", "c"\] on the other.*HINT:.*ADD VALUE/s);
+	qr/node "n2" cannot store all values of table "certificate".*Type public\.grade has the labels \["a", "b"\] on one node and \["a", "b", "c"\] on the other.*HINT:.*ADD VALUE/s);
 $first->sql(q{ALTER TYPE grade ADD VALUE 'c'});
 $third->sql(q{ALTER TYPE grade ADD VALUE 'c'});
 goes_everywhere('with the same labels on all nodes', 'certificate', q{SELECT quorum.replicate('certificate')}, q{INSERT INTO certificate VALUES (1, ('tap', '{c,a}'))});

@@ -53,7 +53,7 @@ $first->sql('ALTER TABLE orders ADD COLUMN more int');
 my $refused;    # with 40001 while that node has not got the change yet
 do { $refused = $second->query(q{INSERT INTO orders VALUES (-1, 'x')}) } while ($refused->{sqlstate} // '') eq '40001';
 is($refused->{sqlstate}, '25006', 'the copies that are left take no writes');
-like($refused->{stderr}, qr/copy that quorum\.unreplicate\(\) left here/, 'and say why');
+like($refused->{stderr}, qr/copy left by quorum\.unreplicate\(\)/, 'and say why');
 $_->sql('DROP TABLE orders') foreach $second, $third;
 $first->sql(q{SELECT quorum.replicate('orders')});
 $application->finish;

@@ -135,7 +135,7 @@ $first->sql(q{SELECT quorum.replicate('names')});
 $cluster->wait_applied;
 $second->sql(q{CREATE OR REPLACE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RAISE EXCEPTION 'not today'; END$$});
 goes_everywhere('a function of a unique index that fails on one node', 'names', q{INSERT INTO names VALUES (1, 'Anna')});
-refuses('that node takes no writes of the table', $second, q{INSERT INTO names VALUES (2, 'Ben')}, '55000', qr/its unique index "plain_name" is not valid here.*REINDEX INDEX/s);
+refuses('that node takes no writes of the table', $second, q{INSERT INTO names VALUES (2, 'Ben')}, '55000', qr/its unique index "plain_name" is invalid.*REINDEX INDEX/s);
 refuses('nor can the index be dropped, which would let it write duplicates', $second, 'DROP INDEX plain_name', '0A000', qr/cannot drop a unique index of replicated table "names"/);
 $second->sql($plain);
 $second->sql('REINDEX INDEX plain_name');

@@ -89,7 +89,7 @@ $cluster->assert_same_digest('person', 'DDL is forbidden on a node: labels of en
 $first->sql('CREATE TABLE later (id int PRIMARY KEY)');
 my $later = $first->query(q{SELECT quorum.replicate('later')}, timeout => 60);
 is($later->{sqlstate}, '55000', 'a table that it could not make is not replicated');
-like($later->{stderr}, qr/node "n3" cannot take table "later".*not on a Friday/s, 'and the reason is told');
+like($later->{stderr}, qr/node "n3" cannot accept table "later".*not on a Friday/s, 'and the reason is told');
 $first->sql(q{SELECT quorum.unreplicate('person')});
 all_is_well('DDL is forbidden on a node');
 $third->sql('DROP EVENT TRIGGER no_ddl');

@@ -103,7 +103,7 @@ $waiting->send(q{SELECT quorum.replicate('letter')});
 QuorumCluster::wait_until('replicate() to wait for the other node', sub { $second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'check_replicate'}) > 0 });
 $dropping->run('COMMIT');
 is($waiting->outcome, '55000', 'a type that another node has just dropped is missed') or diag($waiting->error);
-like($waiting->error, qr/node "n2" cannot take table "letter".*brief/s, 'by name');
+like($waiting->error, qr/node "n2" cannot accept table "letter".*brief/s, 'by name');
 
 # ---- another_one_of_its_name is made and dropped on another node all the time, also while the table comes there
 my $making = WaitingSession->new($second);

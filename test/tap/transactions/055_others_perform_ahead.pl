@@ -12,7 +12,7 @@ use Time::HiRes qw(time);
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.log_level = 'log'\n");
 my $leader = $cluster->wait_for_leader;
 my ($near, $far) = $cluster->followers;
-my $performed_ahead = qr/a large transaction of node \d+ was performed ahead of its turn/;
+my $performed_ahead = qr/streaming apply of a large transaction from node \d+ finished/;
 
 sub workers { my ($node) = @_; return $node->sql(q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'quorum ahead'}); }
 

@@ -69,7 +69,7 @@ $n1->sql('TRUNCATE invoice');
 # ---- the switch, from any node
 {
 	my ($follower) = $cluster->followers;
-	like($follower->query(q{SELECT quorum.set_writes('all')})->{stderr}, qr/22023.*writes cannot be "all".*HINT/s, 'there are two ways');
+	like($follower->query(q{SELECT quorum.set_writes('all')})->{stderr}, qr/22023.*invalid write mode "all".*HINT/s, 'there are two ways');
 	$follower->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 	is(join(',', map { $_->status('writes') } $cluster->nodes), 'leader,leader,leader', 'all nodes know');
 	QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });

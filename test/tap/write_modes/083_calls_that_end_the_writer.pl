@@ -45,7 +45,7 @@ my $name = $writer->name;
 $session->run('BEGIN');
 $session->send("SELECT quorum.remove_node('$name')");
 $writer->{outside} = 1;
-QuorumCluster::wait_until('the office to be lost', sub { slurp_file($writer->logfile) =~ /not the cluster's writer any more/ });
+QuorumCluster::wait_until('the office to be lost', sub { slurp_file($writer->logfile) =~ /this node is no longer the primary/ });
 is($session->outcome, '00000', 'the writer removes itself');
 $session->send('COMMIT');
 is($session->outcome, '00000', 'and its transaction ends before its session does');
