@@ -199,7 +199,7 @@ settings()
 	done | sort -u
 }
 
-name_of_setting() { echo "cases_${1%.pl}${2:+_$2}"; }
+name_of_setting() { echo "cases_$(basename "$1" .pl)${2:+_$2}"; }
 
 # All cases that find a mutation in that setting.
 try_unmutated_cases()

@@ -19,7 +19,7 @@ SANITIZE_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-om
 
 SIM_SOURCES := $(sort $(wildcard *.c))
 CORE_SOURCES := $(sort $(wildcard $(CORE)/*.c))
-LOG ?= $(CORE)/../../log
+LOG ?= $(CORE)/../../log/entries
 LOG_SOURCES := $(LOG)/piece_groups.c
 HEADERS := $(wildcard *.h) $(wildcard $(CORE)/*.h) $(LOG)/piece_groups.h
 objects = $(patsubst %.c,$(1)/sim_%.o,$(SIM_SOURCES)) $(patsubst $(CORE)/%.c,$(1)/core_%.o,$(CORE_SOURCES)) \
