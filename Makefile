@@ -53,8 +53,10 @@ check-sanitize: sanitize
 check-fuzz:
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60)
 
-check-soak:
-	@$(MAKE) --no-print-directory soak ROUNDS=$(or $(ROUNDS),20)
+# Without the files that other phases run.
+check-soak: installed
+	@ROUNDS=$(or $(ROUNDS),20) SOAK_SECONDS=$(or $(SOAK_SECONDS),300) test/run/check-tap \
+		$(filter-out $(addprefix test/soak/,bulk_% upgrade% upstream_% definitions_%),$(wildcard test/soak/*.pl))
 
 check-unit: dependencies
 	@test/run/check-unit
