@@ -18,6 +18,7 @@ C<find_leader> keeps that of pg_quorum. All settings are the same for all: Postg
 C<shared_buffers=1GB max_wal_size=8GB>. Servers that still run when the
 program ends are stopped at once. C<delay_links($ms)>: what the servers of systems that are made from then on send each other is under way for so long. It begins with
 BENCH_DELAY_MS (0). C<drop_system> stops the servers of a system and removes their data.
+After C<use_tls>, new servers connect to each other with TLS and verify the certificate.
 
 =cut
 
@@ -29,11 +30,12 @@ use warnings;
 use DelayedLinks;
 use Exporter 'import';
 use FindBin;
+use IPC::Open2;
 use POSIX qw(sysconf _SC_CLK_TCK);
 use Time::HiRes qw(time usleep);
 
-our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links without_polling start sql sql_or_undef run_or_die find_leader wait_caught_up
-  wait_until children_of parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return);
+our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader wait_caught_up
+  wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
@@ -42,11 +44,20 @@ our %head = (plain => 'plain', sync => 'sync1', quorum => 'n1');
 
 my $ticks = sysconf(_SC_CLK_TCK);
 my $delay_ms = $ENV{BENCH_DELAY_MS} || 0;
+my $tls_settings = '';
+my $tls_options = '';
 
 sub delay_links { ($delay_ms) = @_; return; }
 
-# For the systems that are made from now on, where the work of a commit is to be measured: to poll takes what processor time is left.
-sub without_polling { $ENV{BENCH_SETTINGS} = ($ENV{BENCH_SETTINGS} // '') . ' quorum.poll_for_commits=off'; return; }
+sub use_tls
+{
+	my ($certificate, $key) = ("$folder/server.crt", "$folder/server.key");
+	run_or_die('openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes '
+		  . "-subj /CN=127.0.0.1 -keyout $key -out $certificate && chmod 600 $key");
+	$tls_settings = "ssl = on\nssl_cert_file = '$certificate'\nssl_key_file = '$key'\n";
+	$tls_options = " sslmode=verify-full sslrootcert=$certificate";
+	return;
+}
 
 sub use_folder
 {
@@ -90,7 +101,7 @@ sub configure
 	my ($instance, $lines) = @_;
 	open(my $file, '>>', "$instance->{data}/postgresql.conf") or die "postgresql.conf: $!";
 	print $file "port = $instance->{port}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = '$folder'\n",
-	  "cluster_name = '$instance->{name}'\n$lines", map { "$_\n" } split(' ', $ENV{BENCH_SETTINGS} // '');
+	  "cluster_name = '$instance->{name}'\n$tls_settings$lines", map { "$_\n" } split(' ', $ENV{BENCH_SETTINGS} // '');
 	close($file);
 	return;
 }
@@ -98,6 +109,7 @@ sub configure
 sub start
 {
 	my ($instance) = @_;
+	close_observer($instance);
 	my $output = `pg_ctl -s -w -t 60 -D $instance->{data} -l $instance->{log} start 2>&1 </dev/null`;
 	die "bench: could not start $instance->{name}: $output" . `tail -n 20 $instance->{log}` if $?;
 	($instance->{pid}) = slurp("$instance->{data}/postmaster.pid") =~ /^(\d+)/;
@@ -129,7 +141,7 @@ sub make_system
 			my $standby = new_instance($name);
 			run_or_die("pg_basebackup -c fast -h 127.0.0.1 -p $primary->{port} -U postgres -D $standby->{data}");
 			run_or_die("touch $standby->{data}/standby.signal");
-			configure($standby, "primary_conninfo = 'host=127.0.0.1 port=" . peer_port($primary) . " user=postgres application_name=$name'\n");
+			configure($standby, "primary_conninfo = 'host=127.0.0.1 port=" . peer_port($primary) . " user=postgres application_name=$name$tls_options'\n");
 			start($standby);
 		}
 		wait_until('the standbys', sub { sql('sync1', 'SELECT count(*) FROM pg_stat_replication WHERE state = $$streaming$$') == 2 });
@@ -171,6 +183,7 @@ sub drop_system
 	foreach my $name (@{ $members{$system} })
 	{
 		my $instance = delete $instances{$name} or next;
+		close_observer($instance);
 		run_or_die("pg_ctl -s -w -m immediate -D $instance->{data} stop");
 		run_or_die("rm -rf $instance->{data}");
 	}
@@ -188,7 +201,7 @@ sub peer_conninfo
 {
 	my ($name, $user) = @_;
 	my $instance = $instances{$name};
-	return 'host=127.0.0.1 port=' . peer_port($instance) . " dbname=postgres user=$user";
+	return 'host=127.0.0.1 port=' . peer_port($instance) . " dbname=postgres user=$user$tls_options";
 }
 
 sub sql_or_undef
@@ -211,12 +224,47 @@ sub sql
 	return $output;
 }
 
+# Like sql_or_undef, in a session that stays open and is left out of the CPU figures.  Polling
+# with a new connection each time would charge a server for the time it takes to catch up.
+sub observe
+{
+	my ($name, $query) = @_;
+	my $instance = $instances{$name};
+	if (!$instance->{observer})
+	{
+		my $pid = open2(my $from, my $to, qw(psql -XqAt -v ON_ERROR_STOP=1 -h), $folder,
+			'-p', $instance->{port}, qw(-U postgres -d postgres));
+		$instance->{observer} = { pid => $pid, from => $from, to => $to };
+		my $backend = observe($name, 'SELECT pg_backend_pid()') // return;
+		$instance->{observer}{backend} = $backend;
+	}
+	local $SIG{PIPE} = 'IGNORE';
+	syswrite($instance->{observer}{to}, "$query;\n\\echo done\n");
+	my $output = '';
+	while (my $line = readline($instance->{observer}{from}))
+	{
+		return $output =~ s/\n\z//r if $line eq "done\n";
+		$output .= $line;
+	}
+	close_observer($instance);
+	return;
+}
+
+sub close_observer
+{
+	my ($instance) = @_;
+	my $observer = delete $instance->{observer} or return;
+	kill('TERM', $observer->{pid});
+	waitpid($observer->{pid}, 0);
+	return;
+}
+
 # Sets where the clients of pg_quorum go.
 sub find_leader
 {
 	foreach my $name (@_ ? @_ : @{ $members{quorum} })
 	{
-		my $answer = sql_or_undef($name, q{SELECT role = 'leader' AND has_quorum FROM quorum.status});
+		my $answer = observe($name, q{SELECT role = 'leader' AND has_quorum FROM quorum.status});
 		return $head{quorum} = $name if defined $answer && $answer eq 't';
 	}
 	return;
@@ -249,15 +297,16 @@ sub wait_caught_up
 	if ($system eq 'sync')
 	{
 		wait_until('the standbys to replay',
-			sub { sql('sync1', 'SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_flush_lsn()') == 2 });
+			sub { (observe('sync1', 'SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_flush_lsn()') || 0) == 2 });
 	}
 	elsif ($system eq 'quorum')
 	{
-		wait_until('a leader', sub { find_leader() });
-		my $chosen = sql($head{quorum}, 'SELECT chosen_index FROM quorum.status');
+		my $chosen;
+		wait_until('a leader',
+			sub { find_leader() and $chosen = observe($head{quorum}, 'SELECT chosen_index FROM quorum.status') });
 		foreach my $name (@{ $members{quorum} })
 		{
-			wait_until("$name to apply", sub { (sql_or_undef($name, 'SELECT applied_index FROM quorum.status') || 0) >= $chosen });
+			wait_until("$name to apply", sub { (observe($name, 'SELECT applied_index FROM quorum.status') || 0) >= $chosen });
 		}
 	}
 	return;
@@ -304,6 +353,14 @@ sub children_of
 	return @children;
 }
 
+# The children of a server's postmaster, without the session of observe().
+sub processes_of
+{
+	my ($name) = @_;
+	my $observer = $instances{$name}{observer};
+	return grep { !$observer || $_ != $observer->{backend} } children_of($instances{$name}{pid});
+}
+
 sub kind_of
 {
 	my ($title) = @_;
@@ -321,7 +378,7 @@ sub kind_of
 sub client_backends
 {
 	my ($system) = @_;
-	my @children = map { children_of($instances{$_}{pid}) } @{ $members{$system} };
+	my @children = map { processes_of($_) } @{ $members{$system} };
 	return scalar(grep { kind_of(title($_)) eq 'client backends' } @children);
 }
 
@@ -333,26 +390,19 @@ sub title
 	return $title;
 }
 
-# CPU seconds so far of each kind of process, over all instances of a system.
+# CPU seconds so far of each kind of process of one server.  Processes that have exited are in the
+# postmaster's account of its children; nearly all of them are client backends.
 sub cpu_by_kind
 {
-	my ($system) = @_;
-	my %postmasters = map { $instances{$_}{pid} => 1 } @{ $members{$system} };
+	my ($name) = @_;
+	my $postmaster = $instances{$name}{pid};
 	my %sum;
-	foreach my $path (glob('/proc/[0-9]*/stat'))
+	foreach my $pid ($postmaster, processes_of($name))
 	{
-		my ($pid, $rest) = slurp($path) =~ /^(\d+) \(.*\) (.*)/s or next;
-		my @fields = split ' ', $rest;
-		my ($parent, $user, $kernel, $children_user, $children_kernel) = @fields[ 1, 11, 12, 13, 14 ];
-		if ($postmasters{$pid})
-		{
-			$sum{postmaster} += ($user + $kernel) / $ticks;
-			$sum{'client backends'} += ($children_user + $children_kernel) / $ticks;
-		}
-		elsif ($postmasters{$parent})
-		{
-			$sum{ kind_of(title($pid)) } += ($user + $kernel) / $ticks;
-		}
+		my ($rest) = slurp("/proc/$pid/stat") =~ /^\d+ \(.*\) (.*)/s or next;
+		my ($user, $kernel, $children_user, $children_kernel) = (split ' ', $rest)[ 11 .. 14 ];
+		$sum{ kind_of(title($pid)) } += ($user + $kernel) / $ticks;
+		$sum{'client backends'} += ($children_user + $children_kernel) / $ticks;
 	}
 	return \%sum;
 }
@@ -364,6 +414,25 @@ sub machine_ticks
 	my $all = 0;
 	$all += $_ foreach @ticks[ 0 .. 7 ];
 	return ($all, $ticks[7]);
+}
+
+# ---- network --------------------------------------------------------------------------------------------------------
+
+# { connection => bytes } that a server has sent on each of its open TCP connections, as the kernel
+# counts them.  Clients use the Unix socket, so these are the links to other servers.
+sub bytes_sent
+{
+	my ($name) = @_;
+	my %is_own = map { $_ => 1 } processes_of($name);
+	my %sent;
+	foreach my $line (split /\n/, run_or_die('ss -HOtinp state established'))
+	{
+		next unless grep { $is_own{$_} } $line =~ /\bpid=(\d+)/g;
+		my ($bytes) = $line =~ /\bbytes_sent:(\d+)/;
+		my ($retransmitted) = $line =~ /\bbytes_retrans:(\d+)/;
+		$sent{ join(' ', (split ' ', $line)[ 2, 3 ]) } = ($bytes // 0) - ($retransmitted // 0);
+	}
+	return \%sent;
 }
 
 # ---- pgbench --------------------------------------------------------------------------------------------------------
@@ -381,18 +450,24 @@ sub parse_pgbench
 	return \%result;
 }
 
-# Runs something that returns such a result, and adds what all processes of the system used until its nodes had caught up.
+# Runs something that returns such a result, and adds what all processes of the system used until its nodes had caught up:
+# {cpu} by kind of process and {cpu_of} by server, in seconds.
 sub measure_cpu
 {
 	my ($system, $run) = @_;
-	my $before = cpu_by_kind($system);
+	my %before = map { $_ => cpu_by_kind($_) } @{ $members{$system} };
 	my $result = $run->();
 	my $ended = time();
 	wait_caught_up($system);
 	$result->{lag} = time() - $ended;
 	wait_until('the client backends to end', sub { !client_backends($system) });
-	my $after = cpu_by_kind($system);
-	$result->{cpu} = { map { $_ => $after->{$_} - ($before->{$_} || 0) } keys %$after };
+	foreach my $name (keys %before)
+	{
+		my $used = cpu_by_kind($name);
+		$used->{$_} -= $before{$name}{$_} foreach keys %{ $before{$name} };
+		$result->{cpu}{$_} += $used->{$_} foreach keys %$used;
+		$result->{cpu_of}{$name} += $_ foreach values %$used;
+	}
 	return $result;
 }
 

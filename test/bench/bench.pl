@@ -1,24 +1,13 @@
-# Plain PostgreSQL, synchronous streaming replication and pg_quorum side by side, in one run.
+# Ordinary workloads on a plain server, on synchronous replication (ANY 1 of 2) and on pg_quorum
+# (single-primary mode, replicated database).  Run by `make bench`.
 #
 #	bench.pl <folder for data>
 #
-# Systems: (a) one plain instance; (b) three with synchronous_standby_names = 'ANY 1 (...)'; (c) three with pg_quorum, of which
-# one takes the writes, as in the others.  All settings are PostgreSQL's defaults and the same for all.  Clients come through a Unix socket, to the primary or leader.
+# Prints the Markdown tables of docs/PERFORMANCE.md, which explains the method and lists the
+# BENCH_* variables.  Each single measurement goes to stderr.  Workloads.pm has the workloads.
 #
-# The systems take turns within each repetition, so that a machine that is slow for a while is so for all three; the table
-# shows medians.  All seven instances stay up during the whole run, the idle ones idle.
-#
-# CPU is what all processes of a system used from the start of a run until its standbys have caught up, by kind.  Processes that
-# ended meanwhile are told by their postmaster's account of children: they are client backends (and a few autovacuum workers).
-#
-# All of it is done for each delay of the links between servers: first on loopback, then as between machines.  The plain instance has none, and is measured once.
-#
-# The tables that it ends with are those of docs/PERFORMANCE.md.
-#
-# Environment: BENCH_SECONDS (6) per run, BENCH_REPEAT (5), BENCH_CLIENTS ("1 4 16 32 64"), BENCH_WORKLOADS ("update insert read tpcb"; "mixed" is nine
-# reads and a write), BENCH_SYSTEMS ("plain sync quorum"; without "sync" the ratio is that to the plain server), BENCH_LINKS ("0 1") delays in ms, each
-# way, BENCH_FAILOVERS (10), BENCH_DIRECTORY (/var/tmp), BENCH_PROTOCOL (prepared), BENCH_MOST_STOLEN (100): a round is run again if the host of a
-# virtual machine took more per cent of its processors' time; so a row takes three times as long at most.
+# The defaults are chosen to finish within ten minutes on two cores: 150 measurements of 2 s, and
+# as much time again for loading tables, waiting for replicas and timing failovers.
 use strict;
 use warnings;
 use FindBin;
@@ -26,248 +15,306 @@ use lib $FindBin::Bin;
 use BenchServers;
 use IPC::Open2;
 use IO::Select;
-use POSIX qw(:sys_wait_h);
+use List::Util qw(max min sum0);
+use POSIX qw(:sys_wait_h ceil);
 use Time::HiRes qw(time usleep);
+use Workloads;
+
+use constant ATTEMPTS => 3;
 
 use_folder(shift or die "usage: bench.pl <folder for data>\n");
-my $seconds = $ENV{BENCH_SECONDS} || 6;
-my $repeat = $ENV{BENCH_REPEAT} || 5;
-my @clients = split ' ', $ENV{BENCH_CLIENTS} || '1 4 16 32 64';
-my @workloads = split ' ', $ENV{BENCH_WORKLOADS} || 'update insert read tpcb';
-my @systems = split ' ', $ENV{BENCH_SYSTEMS} || 'plain sync quorum';
+my $seconds = $ENV{BENCH_SECONDS} || 2;
+my $repeat = $ENV{BENCH_REPEAT} || 3;
+my $scale = $ENV{BENCH_SCALE} || 1;
 my @links = split ' ', $ENV{BENCH_LINKS} // '0 1';
-my $failovers = $ENV{BENCH_FAILOVERS} // 10;
-my $most_stolen = $ENV{BENCH_MOST_STOLEN} // 100;
+my $tls = $ENV{BENCH_TLS} // 1;
+my $failovers = $ENV{BENCH_FAILOVERS} // 5;
 my $protocol = $ENV{BENCH_PROTOCOL} || 'prepared';
-my $branches = 64;    # as many as clients, so that TPC-B does not measure the lock on one branch
-my $accounts_per_branch = 5_000;
-my %name_of = (plain => 'plain', sync => 'synchronous replication', quorum => 'pg_quorum');
-my %title_of = (update => 'UPDATE', insert => 'INSERT', read => 'SELECT', mixed => 'nine SELECTs and an UPDATE', tpcb => 'TPC-B');
+my %name_of = (plain => 'plain', sync => 'synchronous', quorum => 'pg_quorum');
+my @systems = selection('BENCH_SYSTEMS', qw(plain sync quorum));
+my @workloads = selected_workloads();
 
-print "$seconds s a run, $repeat rounds in turns; protocol $protocol; ", `nproc` =~ /(\d+)/, ' cores; ',
-  'data on ', (`stat -f -c %T $folder` =~ /(\S+)/), '; PostgreSQL ', `pg_config --version` =~ /(\d\S*)/, "\n\n";
+my $began = time();
+$ENV{PGOPTIONS} .= ' -c search_path=bench,public';
+use_tls() if $tls;
+print_conditions();
 foreach my $delay (@links)
 {
+	# The plain server has no links, so it is measured only once.
+	my @measured = grep { $_ ne 'plain' || $delay == $links[0] } @systems or next;
+	my $has_quorum = grep { $_ eq 'quorum' } @measured;
 	delay_links($delay);
-	my @measured = grep { $_ ne 'plain' || $delay == $links[0] } @systems;
 	make_system($_) foreach @measured;
-	load_tables($_) foreach @measured;
-	my $results = run_all(@measured);
-	print_figures($delay, $results, @measured);
-	print_cpu($results, @measured);
-	measure_failover() if $failovers && $delay == $links[0] && grep { $_ eq 'quorum' } @measured;
+	if ($has_quorum)
+	{
+		sql($head{quorum}, "SELECT quorum.set_writes('leader')");
+		sql($head{quorum}, 'SELECT quorum.replicate_database()');
+	}
+	my @results = map { measure_workload($_, @measured) } @workloads;
+	print $delay ? "### Links with a delay of $delay ms each way\n\n" : "### Loopback\n\n";
+	print_throughput(\@results, @measured);
+	print_costs(\@results, @measured);
+	print map { "$_\n\n" } map { @{ $_->{notes} } } @results;
+	measure_failover() if $has_quorum && $failovers && $delay == $links[0];
 	drop_system($_) foreach @measured;
 }
+printf "The run took %.0f s.\n", time() - $began;
 exit 0;
 
-# ---- workloads ------------------------------------------------------------------------------------------------------
-
-my (%script, @tables);
-
-BEGIN
+# The words in an environment variable, or all known words if it is not set.
+sub selection
 {
-	@tables = qw(bench_row bench_insert bench_branch bench_teller bench_account bench_history bench_failover);
-	%script = (
-		read => q{
-\set id random(1, 10000)
-SELECT value FROM bench_row WHERE id = :id;
-},
-		update => q{
-\set id random(1, 10000)
-UPDATE bench_row SET value = value + 1 WHERE id = :id;
-},
-		# what a page of an application does: nine reads and a write
-		mixed => join("\n", (map { "\\set id$_ random(1, 10000)" } 0 .. 9), 'BEGIN;', (map { "SELECT value FROM bench_row WHERE id = :id$_;" } 1 .. 9),
-			'UPDATE bench_row SET value = value + 1 WHERE id = :id0;', "END;\n"),
-		insert => q{
-\set value random(1, 1000000)
-INSERT INTO bench_insert (value, filler) VALUES (:value, 'eighty bytes of filler that stand for the rest of what such a row would have');
-},
-		# pgbench's own, with the sizes of load_tables
-		tpcb => q{
-\set aid random(1, :accounts)
-\set bid random(1, :branches)
-\set tid random(1, 10 * :branches)
-\set delta random(-5000, 5000)
-BEGIN;
-UPDATE bench_account SET abalance = abalance + :delta WHERE aid = :aid;
-SELECT abalance FROM bench_account WHERE aid = :aid;
-UPDATE bench_teller SET tbalance = tbalance + :delta WHERE tid = :tid;
-UPDATE bench_branch SET bbalance = bbalance + :delta WHERE bid = :bid;
-INSERT INTO bench_history (tid, bid, aid, delta, mtime) VALUES (:tid, :bid, :aid, :delta, CURRENT_TIMESTAMP);
-END;
-});
+	my ($variable, @known) = @_;
+	my @words = split ' ', $ENV{$variable} // '';
+	foreach my $word (@words)
+	{
+		die "bench: unknown \"$word\" in $variable; choose from: @known\n"
+		  unless grep { $_ eq $word } @known;
+	}
+	return @words ? @words : @known;
+}
+
+sub selected_workloads
+{
+	my @all = Workloads::all(scale => $scale, seconds => $seconds);
+	my %by_name = map { $_->{name} => $_ } @all;
+	my @clients = split ' ', $ENV{BENCH_CLIENTS} // '';
+	my @selected;
+	foreach my $workload (@by_name{ selection('BENCH_WORKLOADS', map { $_->{name} } @all) })
+	{
+		my @counts = @clients && $workload->{clients} > 1 ? @clients : $workload->{clients};
+		push @selected, { %$workload, clients => $_ } foreach @counts;
+	}
+	return @selected;
+}
+
+# ---- measuring ------------------------------------------------------------------------------------------------------
+
+# Returns the workload with {runs}{system}, a result for each round, and {notes} for the report.
+sub measure_workload
+{
+	my ($workload, @measured) = @_;
+	my $result = { %$workload, runs => {}, notes => [] };
+	open(my $file, '>', "$folder/script.sql") or die "script.sql: $!";
+	print $file $workload->{script};
+	close($file);
+
+	load_tables($_, $workload) foreach @measured;
+	foreach my $round (1 .. $repeat)
+	{
+		foreach my $system ($round % 2 ? @measured : reverse @measured)
+		{
+			my $run = run_until_complete($system, $workload, $result->{notes});
+			push @{ $result->{runs}{$system} }, $run;
+			printf STDERR "%3.0f s  %-10s %2d clients  %-6s %7.0f/s  p99 %7.1f ms  primary %6.1f us\n",
+			  time() - $began, @$workload{qw(name clients)}, $system, @$run{qw(rate p99 primary_cpu)};
+		}
+	}
+
+	# Otherwise autovacuum would work on these tables while the next workload is measured.
+	sql($head{$_}, 'DROP SCHEMA bench CASCADE') foreach @measured;
+	return $result;
 }
 
 sub load_tables
 {
-	my ($system) = @_;
-	my $accounts = $branches * $accounts_per_branch;
-	my $target = $head{$system};
-	sql($target, $_) foreach (
-		'CREATE TABLE bench_row (id int PRIMARY KEY, value int NOT NULL, filler text) WITH (fillfactor = 90)',
-		"INSERT INTO bench_row SELECT i, 0, repeat('x', 80) FROM generate_series(1, 10000) AS i",
-		'CREATE TABLE bench_insert (id bigserial PRIMARY KEY, value int NOT NULL, filler text)',
-		'CREATE TABLE bench_branch (bid int PRIMARY KEY, bbalance int NOT NULL, filler char(88)) WITH (fillfactor = 90)',
-		"INSERT INTO bench_branch SELECT i, 0, '' FROM generate_series(1, $branches) AS i",
-		'CREATE TABLE bench_teller (tid int PRIMARY KEY, bid int NOT NULL, tbalance int NOT NULL, filler char(84)) WITH (fillfactor = 90)',
-		"INSERT INTO bench_teller SELECT i, (i - 1) / 10 + 1, 0, '' FROM generate_series(1, 10 * $branches) AS i",
-		'CREATE TABLE bench_account (aid int PRIMARY KEY, bid int NOT NULL, abalance int NOT NULL, filler char(84)) WITH (fillfactor = 90)',
-		"INSERT INTO bench_account SELECT i, (i - 1) / $accounts_per_branch + 1, 0, '' FROM generate_series(1, $accounts) AS i",
-		'CREATE TABLE bench_history (hid bigserial PRIMARY KEY, tid int, bid int, aid int, delta int, mtime timestamp, filler char(22))',
-		'CREATE TABLE bench_failover (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), value int)');
-	if ($system eq 'quorum')
-	{
-		sql($target, "SELECT quorum.replicate('$_')") foreach @tables;
-		sql($target, "SELECT quorum.set_writes('leader')");
-	}
+	my ($system, $workload) = @_;
+
+	# The checkpoint comes before the load.  After it, a short run would consist of little but
+	# full-page images, which synchronous replication has to send and pg_quorum does not.
 	wait_caught_up($system);
-	sql($target, 'VACUUM ANALYZE');
 	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
-	foreach my $workload (keys %script)
-	{
-		open(my $file, '>', "$folder/$workload.sql") or die "$workload.sql: $!";
-		print $file $script{$workload};
-		close($file);
-	}
+	sql($head{$system}, $_) foreach 'CREATE SCHEMA bench', @{ $workload->{tables} };
+	wait_caught_up($system);
+
+	# Each node of pg_quorum vacuums for itself.  Empty tables are left alone: once they are known
+	# to be empty, foreign key checks are planned as sequential scans.
+	my $filled = sql($head{$system}, q{SELECT string_agg(relname, ', ') FROM pg_class
+		WHERE relnamespace = 'bench'::regnamespace AND relkind = 'r' AND pg_relation_size(oid) > 0});
+	return unless $filled;
+	sql($_, "VACUUM ANALYZE $filled") foreach $system eq 'quorum' ? @{ $members{quorum} } : $head{$system};
+	wait_caught_up($system);
 	return;
 }
 
-# ---- runs -----------------------------------------------------------------------------------------------------------
-
-sub run_all
+# An unplanned failover or a lost link spoils one measurement, not the whole run.  The report
+# says that it happened.
+sub run_until_complete
 {
-	my (@measured) = @_;
-	my %results;
-	foreach my $workload (@workloads)
+	my ($system, $workload, $notes) = @_;
+	foreach (1 .. ATTEMPTS)
 	{
-		foreach my $count (@clients)
-		{
-			my $spare_rounds = 2 * $repeat;
-			foreach my $round (1 .. $repeat)
-			{
-				my ($of, $stolen) = run_round($workload, $count, $round % 2 ? @measured : reverse @measured);
-				$results{$workload}{$count}{$_}{failed} += $of->{$_}{failed} foreach @measured;    # also of a round that is run again
-				redo if $stolen > $most_stolen && $spare_rounds-- > 0;
-				push @{ $results{$workload}{$count}{stolen} }, $stolen;
-				foreach my $system (@measured)
-				{
-					my $result = $of->{$system};
-					push @{ $results{$workload}{$count}{$system}{tps} }, $result->{tps};
-					my $sum = $results{$workload}{$count}{$system}{cpu} ||= { transactions => 0, kinds => {}, lag => 0 };
-					$sum->{transactions} += $result->{transactions};
-					$sum->{lag} = $result->{lag} if $result->{lag} > $sum->{lag};
-					$sum->{kinds}{$_} += $result->{cpu}{$_} foreach keys %{ $result->{cpu} };
-				}
-			}
-			printf STDERR "%-7s %2d clients:%s\n", $workload, $count,
-			  join('', map { sprintf '  %s %s', $_, join('/', map { int } @{ $results{$workload}{$count}{$_}{tps} }) } @measured);
-		}
+		my $run = eval { run_once($system, $workload) };
+		return $run if $run;
+		warn $@;
+		my ($reason) = $@ =~ /(?:ERROR|FATAL):\s+(.*)/;
+		($reason) = $@ =~ /(.*)/ unless $reason;
+		push @$notes, "A measurement of `$workload->{name}` on $name_of{$system} failed and was "
+		  . "repeated: $reason";
+		wait_caught_up($system);
 	}
-	return \%results;
-}
-
-# Returns the results by system, and how much of the processors' time the machine's host has taken meanwhile, in per cent.
-sub run_round
-{
-	my ($workload, $count, @in_order) = @_;
-	my @before = machine_ticks();
-	my %of = map { $_ => run_once($_, $workload, $count) } @in_order;
-	my @after = machine_ticks();
-	return (\%of, 100 * ($after[1] - $before[1]) / ($after[0] - $before[0]));
+	die "bench: $workload->{name} failed on $name_of{$system} " . ATTEMPTS . " times\n";
 }
 
 sub run_once
 {
-	my ($system, $workload, $count) = @_;
-	my $instance = $instances{ $head{$system} };
-	my $threads = $count < 2 ? 1 : 2;
-	return measure_cpu($system,
-		sub {
-			parse_pgbench(run_or_die("pgbench -n -M $protocol -c $count -j $threads -T $seconds -D branches=$branches "
-				  . '-D accounts=' . $branches * $accounts_per_branch
-				  . " -f $folder/$workload.sql -h $folder -p $instance->{port} -U postgres postgres"));
-		});
+	my ($system, $workload) = @_;
+	sql($head{$system}, $workload->{reset}) if $workload->{reset};
+	wait_caught_up($system);
+	my $primary = $head{$system};
+	my @replicas = grep { $_ ne $primary } @{ $members{$system} };
+	my $clients = $workload->{clients};
+	my $command = join(' ',
+		"pgbench -n -M $protocol -c $clients -D clients=$clients -j", min($clients, 2),
+		$workload->{rows} ? '-t 1' : "-T $seconds",
+		"-f $folder/script.sql -l --log-prefix=$folder/latency",
+		"-h $folder -p $instances{$primary}{port} -U postgres postgres");
+	unlink(glob("$folder/latency.*"));
+
+	my $sent_before = bytes_sent($primary);
+	my ($ticks_before, $stolen_before) = machine_ticks();
+	my $result = measure_cpu($system, sub { parse_pgbench(run_or_die($command)) });
+	my ($ticks, $stolen) = machine_ticks();
+	my $sent = bytes_sent($primary);
+
+	die "the leader changed\n" if $head{$system} ne $primary;
+	die "a link was closed\n" if grep { !exists $sent->{$_} } keys %$sent_before;
+	die "ss shows no links of $primary\n" if @replicas && !%$sent;
+	die "no transaction committed\n" unless $result->{transactions};
+
+	my $rows = $workload->{rows} || 1;
+	my $count = $result->{transactions} * $rows;
+	my %run = (
+		rate => $result->{tps} * $rows,
+		p99 => p99_ms(),
+		primary_cpu => 1e6 * $result->{cpu_of}{$primary} / $count,
+		failed => $result->{failed},
+		stolen => 100 * ($stolen - $stolen_before) / ($ticks - $ticks_before));
+	if (@replicas)
+	{
+		# The replicas need not do the same work; the busier one sets the limit.
+		$run{replica_cpu} = 1e6 * max(@{ $result->{cpu_of} }{@replicas}) / $count;
+		$run{bytes} = (sum0(values %$sent) - sum0(values %$sent_before)) / $count;
+		$run{catch_up} = $result->{lag};
+	}
+	return \%run;
 }
 
-# ---- what came out --------------------------------------------------------------------------------------------------
-
-# Medians; behind them how far the rounds were apart.
-sub print_figures
+# From pgbench's log of the last run.
+sub p99_ms
 {
-	my ($delay, $results, @measured) = @_;
-	print $delay ? "### $delay ms between the servers, each way\n\n" : "### Servers on one machine\n\n";
-	print "Transactions per second: median, and lowest to highest of $repeat rounds. Processor time in microseconds per transaction, of all servers of a system.\n\n";
-	my $rival = (grep { $_ eq 'sync' } @measured) ? 'sync' : 'plain';
-	print '| | clients | ', join(' | ', map { $name_of{$_} } @measured), ' | pg_quorum / ', $rival eq 'sync' ? 'synchronous' : 'plain', " | processor time | failed | stolen |\n";
-	print '|---|---|', '---|' x (@measured + 4), "\n";
-	foreach my $workload (@workloads)
+	my @latencies;
+	foreach my $path (glob("$folder/latency.*"))
 	{
-		foreach my $count (@clients)
-		{
-			my $of = $results->{$workload}{$count};
-			my %median = map { $_ => median(@{ $of->{$_}{tps} }) } @measured;
-			my $failed = 0;
-			$failed += $of->{$_}{failed} foreach @measured;
-			printf "| %s | %d | %s | %s | %s | %d | %.0f %% |\n", $title_of{$workload}, $count,
-			  join(' | ', map { spread($median{$_}, @{ $of->{$_}{tps} }) } @measured),
-			  ratio_of_rounds($of, $rival), join(' / ', map { sprintf '%.0f', total_cpu($of->{$_}{cpu}) } @measured), $failed, median(@{ $of->{stolen} });
-		}
+		open(my $file, '<', $path) or die "$path: $!";
+
+		# The third field is in microseconds, or a word if the transaction failed.
+		while (my $line = <$file>) { push @latencies, $1 if $line =~ /^\d+ \d+ (\d+) /; }
+	}
+	@latencies = sort { $a <=> $b } @latencies;
+	return $latencies[ ceil(0.99 * @latencies) - 1 ] / 1000;
+}
+
+# ---- report ---------------------------------------------------------------------------------------------------------
+
+sub print_conditions
+{
+	my ($processor) = `lscpu` =~ /^Model name:\s*(.*)/m;
+	printf "%d cores (%s), PostgreSQL %s, data on %s.\n", `nproc`, $processor // 'unknown model',
+	  `pg_config --version` =~ /(\d\S*)/, `findmnt -no FSTYPE -T $folder` =~ /(\S+)/;
+	printf "%d rounds of %d s, scale %s, %s protocol, TLS %s, %s.\n\n", $repeat, $seconds, $scale,
+	  $protocol, $tls ? 'on' : 'off',
+	  $ENV{BENCH_SETTINGS} ? "settings `$ENV{BENCH_SETTINGS}`" : 'default settings';
+	return;
+}
+
+sub print_throughput
+{
+	my ($results, @measured) = @_;
+	my @names = @name_of{@measured};
+	my ($baseline) = grep { $results->[0]{runs}{$_} } qw(sync plain);
+	my @baselines = $baseline && $results->[0]{runs}{quorum} ? $baseline : ();
+	print "Transactions per second, and p99 latency in ms:\n\n";
+	print_header(@names, (map { "pg_quorum / $name_of{$_}" } @baselines),
+		'p99: ' . join(' / ', @names), 'failed', 'stolen');
+	foreach my $result (@$results)
+	{
+		print_row(
+			@$result{qw(title clients)},
+			(map { with_spread(values_of($result, $_, 'rate')) } @measured),
+			(map { ratio($result, $_) } @baselines),
+			join(' / ', map { number(median(values_of($result, $_, 'p99'))) } @measured),
+			join(' / ', map { sum0(values_of($result, $_, 'failed')) } @measured),
+			sprintf('%.0f%%', max(map { values_of($result, $_, 'stolen') } @measured)));
 	}
 	print "\n";
 	return;
 }
 
-sub spread
-{
-	my ($median, @values) = @_;
-	my @sorted = sort { $a <=> $b } @values;
-	return sprintf '%.0f (%.0f to %.0f)', $median, $sorted[0], $sorted[-1];
-}
-
-# The median of the ratios that the rounds had, so that a slow moment of the machine counts for both.
-sub ratio_of_rounds
-{
-	my ($of, $rival) = @_;
-	return '-' unless $of->{$rival} && $of->{quorum};
-	my @ratios = map { $of->{quorum}{tps}[$_] / ($of->{$rival}{tps}[$_] || 1) } 0 .. $#{ $of->{$rival}{tps} };
-	return sprintf '**%.2f**', median(@ratios);
-}
-
-sub total_cpu
-{
-	my ($cpu) = @_;
-	my $total = 0;
-	$total += $_ foreach values %{ $cpu->{kinds} };
-	return $total * 1e6 / ($cpu->{transactions} || 1);
-}
-
-# One line per workload, number of clients and system: what a transaction cost in all processes together, and the kinds that
-# had a part in it, the greatest first.
-sub print_cpu
+sub print_costs
 {
 	my ($results, @measured) = @_;
-	print "```\nCPU microseconds per transaction, all instances of a system together, by kind of process;\n",
-	  "catch-up: the longest that followers needed after the end of a run\n\n";
-	foreach my $workload (@workloads)
+	my @replicated = grep { $_ ne 'plain' } @measured;
+	my $both = join(' / ', @name_of{@replicated});
+	print "CPU time in microseconds and bytes sent by the primary, per transaction; catch-up in seconds:\n\n";
+	print_header(
+		(map { "primary CPU: $name_of{$_}" } @measured),
+		(map { "replica CPU: $name_of{$_}" } @replicated),
+		@replicated ? ("bytes: $both", "catch-up: $both") : ());
+	foreach my $result (@$results)
 	{
-		foreach my $count (@clients)
-		{
-			foreach my $system (@measured)
-			{
-				my $cpu = $results->{$workload}{$count}{$system}{cpu};
-				my $kinds = $cpu->{kinds};
-				my $scale = 1e6 / ($cpu->{transactions} || 1);
-				my $total = total_cpu($cpu);
-				my @parts = map { sprintf '%s %.0f', $_, $kinds->{$_} * $scale }
-				  grep { $kinds->{$_} * $scale >= 0.01 * $total } sort { $kinds->{$b} <=> $kinds->{$a} } keys %$kinds;
-				printf "%-7s %2d %-6s %5.0f us, catch-up %.2f s: %s\n", $workload, $count, $system, $total, $cpu->{lag},
-				  join(', ', @parts);
-			}
-		}
+		my @bytes = map { number(median(values_of($result, $_, 'bytes'))) } @replicated;
+		my @catch_up = map { sprintf '%.1f', max(values_of($result, $_, 'catch_up')) } @replicated;
+		print_row(
+			@$result{qw(title clients)},
+			(map { with_spread(values_of($result, $_, 'primary_cpu')) } @measured),
+			(map { with_spread(values_of($result, $_, 'replica_cpu')) } @replicated),
+			@replicated ? (join(' / ', @bytes), join(' / ', @catch_up)) : ());
 	}
-	print "```\n\n";
+	print "\n";
 	return;
+}
+
+sub print_header
+{
+	my (@columns) = @_;
+	print_row('workload', 'clients', @columns);
+	print '|---|', '--:|' x (@columns + 1), "\n";
+	return;
+}
+
+sub print_row { my (@cells) = @_; print '| ', join(' | ', @cells), " |\n"; return; }
+
+# One figure of one system, from each round.
+sub values_of
+{
+	my ($result, $system, $figure) = @_;
+	return map { $_->{$figure} } @{ $result->{runs}{$system} };
+}
+
+sub number
+{
+	my ($value) = @_;
+	return sprintf('%.*f', $value >= 100 ? 0 : $value >= 1 ? 1 : 2, $value);
+}
+
+# The median, and half the range as a percentage of it.
+sub with_spread
+{
+	my (@values) = @_;
+	my $median = median(@values);
+	return number($median) if @values == 1 || $median <= 0;
+	return sprintf('%s ±%.0f%%', number($median), 50 * (max(@values) - min(@values)) / $median);
+}
+
+# Ratios are taken within each round, so that a slow period of the machine affects both sides.
+sub ratio
+{
+	my ($result, $baseline) = @_;
+	my @quorum = values_of($result, 'quorum', 'rate');
+	my @other = values_of($result, $baseline, 'rate');
+	my @ratios = map { $quorum[$_] / $other[$_] } 0 .. $#quorum;
+	return sprintf('**%.2f** (%.2f to %.2f)', median(@ratios), min(@ratios), max(@ratios));
 }
 
 # ---- failover -------------------------------------------------------------------------------------------------------
@@ -277,6 +324,7 @@ sub print_cpu
 sub measure_failover
 {
 	my @times;
+	sql($head{quorum}, 'CREATE TABLE public.bench_failover (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), value int)');
 	foreach my $round (1 .. $failovers)
 	{
 		wait_until('a leader', sub { find_leader() });
@@ -289,14 +337,14 @@ sub measure_failover
 		my $killed = time();
 		kill('KILL', @processes);
 		push @times, first_success(\%client, $killed);
-		printf "failover %2d: %s killed, next acknowledged write after %.3f s\n", $round, $old->{name}, $times[-1];
+		printf STDERR "failover %2d: %s killed, next acknowledged write after %.3f s\n", $round, $old->{name}, $times[-1];
 		close_client($_) foreach values %client;
 		wait_until('the killed processes to end', sub { waitpid($_, WNOHANG) foreach @processes; !grep { -d "/proc/$_" } @processes });
 		start($old);
 	}
 	my @sorted = sort { $a <=> $b } @times;
-	printf "\nkill -9 of the leader to the next acknowledged write, %d times: min %.3f s, median %.3f s, max %.3f s\n",
-	  scalar(@sorted), $sorted[0], median(@sorted), $sorted[-1];
+	printf "Failover, from `kill -9` of the leader to the next acknowledged write: %.2f s "
+	  . "(median of %d; %.2f to %.2f).\n\n", median(@sorted), scalar(@sorted), @sorted[ 0, -1 ];
 	return;
 }
 

@@ -21,7 +21,6 @@ use List::Util qw(sum);
 use constant CLIENTS_MEANWHILE => 64;
 
 use_folder(shift or die "usage: bench_growth.pl <folder for data>\n");
-without_polling();
 my @sizes = split ' ', $ENV{BENCH_ROWS} || '10000 1000000 10000000';
 my $seconds = $ENV{BENCH_SECONDS} || 6;
 my $repeat = $ENV{BENCH_REPEAT} || 7;

@@ -19,7 +19,6 @@ use constant ROWS => 10_000;
 use constant PARTS => 6;
 
 use_folder(shift or die "usage: bench_hour.pl <folder for data>\n");
-without_polling();
 my $part_seconds = ($ENV{BENCH_MINUTES} || 60) * 60 / PARTS;
 my $clients = $ENV{BENCH_CLIENTS} || 16;
 my $rate = $ENV{BENCH_RATE} ? "-R $ENV{BENCH_RATE}" : '';
@@ -42,7 +41,7 @@ sub private_memory
 {
 	my ($system) = @_;
 	my $kb = 0;
-	foreach my $pid (map { children_of($instances{$_}{pid}) } @{ $members{$system} })
+	foreach my $pid (map { processes_of($_) } @{ $members{$system} })
 	{
 		open(my $file, '<', "/proc/$pid/status") or next;
 		$kb += $1 if join('', <$file>) =~ /^RssAnon:\s+(\d+)/m;

@@ -20,7 +20,6 @@ use BenchServers;
 use List::Util qw(min sum0);
 
 use_folder(shift or die "usage: bench_services_size.pl <folder for data>\n");
-without_polling();
 my @sizes = split ' ', $ENV{BENCH_SIZES} || '1000 10000 100000 1000000';
 my $calls = $ENV{BENCH_CALLS} || 1000;
 my $clients = 4;

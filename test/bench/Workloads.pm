@@ -1,0 +1,196 @@
+
+=head1 NAME
+
+Workloads - the tables and pgbench scripts of bench.pl
+
+=head1 SYNOPSIS
+
+  foreach my $workload (Workloads::all(scale => 1, seconds => 2)) { ... }
+
+=head1 DESCRIPTION
+
+Each workload is a hash:
+
+  name      its word in BENCH_WORKLOADS
+  title     its name in the report
+  clients   number of pgbench clients
+  tables    statements that create and fill its tables in the schema "bench"
+  script    the pgbench script
+  reset     optional: a statement to run before each measurement
+  rows      optional: the script runs once and loads this many rows; results are per row
+
+C<scale> multiplies the size of the tables. C<seconds> sets the size of the bulk load.
+
+=cut
+
+package Workloads;
+
+use strict;
+use warnings;
+
+use POSIX qw(ceil);
+
+sub all
+{
+	my (%options) = @_;
+	my $rows = 1000 * ceil(100 * $options{scale});
+	my $documents = ceil(200 * $options{scale});
+	my $bulk_rows = 100_000 * $options{seconds};
+
+	my $items = [
+		'CREATE TABLE item (id int PRIMARY KEY, label text)',
+		"INSERT INTO item SELECT i, md5(i::text) FROM generate_series(1, $rows) AS i" ];
+	my $pick = "\\set id random(1, $rows)\n";
+	my $update = 'UPDATE item SET label = md5(random()::text) WHERE id';
+
+	return (
+		{
+			name => 'update', title => 'one-row UPDATE', clients => 16, tables => $items,
+			script => "$pick$update = :id;\n"
+		},
+		{
+			name => 'one-client', title => 'one-row UPDATE', clients => 1, tables => $items,
+			script => "$pick$update = :id;\n"
+		},
+		{
+			name => 'hot-row', title => 'hot row', clients => 8, tables => $items,
+			script => "$update = 1;\n"
+		},
+		{ name => 'tpcb', title => 'TPC-B', clients => 16, tpcb(2 * $rows) },
+		{ name => 'order', title => 'order with 8 lines', clients => 16, order() },
+		{ name => 'sysbench', title => 'sysbench write-only', clients => 16, sysbench($rows) },
+		{
+			name => 'update-100', title => '100-row UPDATE', clients => 8, tables => $items,
+			script => "\\set first 100 * random(0, $rows / 100 - 1) + 1\n\\set last :first + 99\n"
+			  . "$update BETWEEN :first AND :last;\n"
+		},
+		{ name => 'counter', title => 'counter beside 100 kB', clients => 8, counter($documents) },
+		{ name => 'bulk', title => 'bulk load (per row)', clients => 1, bulk_load($bulk_rows) },
+		{
+			name => 'read', title => 'point read', clients => 16, tables => $items,
+			script => "${pick}SELECT label FROM item WHERE id = :id;\n"
+		});
+}
+
+# The transaction of pgbench's tpcb-like.  The built-in script needs 100,000 accounts for each
+# branch, which would take too long to load.
+sub tpcb
+{
+	my ($accounts) = @_;
+	my $branches = 20;
+	my $tellers = 10 * $branches;
+	return (
+		tables => [
+			'CREATE TABLE branch (bid int PRIMARY KEY, balance int, filler char(88))',
+			'CREATE TABLE teller (tid int PRIMARY KEY, bid int, balance int, filler char(84))',
+			'CREATE TABLE account (aid int PRIMARY KEY, bid int, balance int, filler char(84))',
+			'CREATE TABLE history (tid int, bid int, aid int, delta int, mtime timestamp)',
+			"INSERT INTO branch SELECT i, 0 FROM generate_series(1, $branches) AS i",
+			"INSERT INTO teller SELECT i, i % $branches + 1, 0
+			 FROM generate_series(1, $tellers) AS i",
+			"INSERT INTO account SELECT i, i % $branches + 1, 0, ''
+			 FROM generate_series(1, $accounts) AS i" ],
+		script => <<"SCRIPT");
+\\set aid random(1, $accounts)
+\\set bid random(1, $branches)
+\\set tid random(1, $tellers)
+\\set delta random(-5000, 5000)
+BEGIN;
+UPDATE account SET balance = balance + :delta WHERE aid = :aid;
+SELECT balance FROM account WHERE aid = :aid;
+UPDATE teller SET balance = balance + :delta WHERE tid = :tid;
+UPDATE branch SET balance = balance + :delta WHERE bid = :bid;
+INSERT INTO history VALUES (:tid, :bid, :aid, :delta, CURRENT_TIMESTAMP);
+END;
+SCRIPT
+}
+
+# A schema as applications have it: a sequence, a second unique key, a foreign key, jsonb and
+# several indexes.
+sub order
+{
+	return (
+		tables => [
+			'CREATE TABLE purchase (
+				id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+				public_id uuid NOT NULL UNIQUE, customer_id int NOT NULL, status text NOT NULL,
+				placed timestamptz NOT NULL, details jsonb)',
+			'CREATE INDEX ON purchase (customer_id, placed)',
+			'CREATE INDEX ON purchase (status)',
+			'CREATE INDEX ON purchase USING gin (details)',
+			'CREATE TABLE purchase_line (
+				purchase_id bigint REFERENCES purchase, line int, product_id int NOT NULL,
+				amount numeric(10, 2) NOT NULL, PRIMARY KEY (purchase_id, line))',
+			'CREATE INDEX ON purchase_line (product_id)' ],
+		script => <<'SCRIPT');
+\set customer random(1, 100000)
+\set coupon random(1, 1000000000)
+WITH placed AS (
+	INSERT INTO purchase (public_id, customer_id, status, placed, details)
+	VALUES (gen_random_uuid(), :customer, 'open', now(),
+		jsonb_build_object('shipping', 'standard', 'coupon', :coupon::int,
+			'session', gen_random_uuid()))
+	RETURNING id)
+INSERT INTO purchase_line
+SELECT placed.id, line, ceil(100000 * random()), 2.5 * line
+FROM placed CROSS JOIN generate_series(1, 8) AS line;
+SCRIPT
+}
+
+# The table and the statements of sysbench's oltp_write_only.  Two clients that delete and insert
+# the same row at once get a duplicate key, which sysbench ignores but pgbench does not.  So each
+# client deletes only rows of its own residue class.
+sub sysbench
+{
+	my ($rows) = @_;
+	return (
+		tables => [
+			'CREATE TABLE sbtest (id int PRIMARY KEY, k int NOT NULL, c char(120) NOT NULL,
+				pad char(60) NOT NULL)',
+			'CREATE INDEX ON sbtest (k)',
+			"INSERT INTO sbtest SELECT i, ceil($rows * random()),
+				repeat(10000000000 + i || '-', 10), repeat(10000000000 + i || '-', 5)
+			 FROM generate_series(1, $rows) AS i" ],
+		script => <<"SCRIPT");
+\\set indexed random(1, $rows)
+\\set unindexed random(1, $rows)
+\\set replaced :clients * random(0, $rows / :clients - 1) + :client_id + 1
+\\set k random(1, $rows)
+\\set digits random(10000000000, 99999999999)
+BEGIN;
+UPDATE sbtest SET k = k + 1 WHERE id = :indexed;
+UPDATE sbtest SET c = repeat(:digits || '-', 10) WHERE id = :unindexed;
+DELETE FROM sbtest WHERE id = :replaced;
+INSERT INTO sbtest VALUES (:replaced, :k, repeat(:digits || '-', 10), repeat(:digits || '-', 5));
+COMMIT;
+SCRIPT
+}
+
+# A small column changes in a row that also has a large TOASTed value, which does not compress.
+sub counter
+{
+	my ($documents) = @_;
+	return (
+		tables => [
+			'CREATE TABLE document (id int PRIMARY KEY, views int NOT NULL, content text)',
+			"INSERT INTO document SELECT id, 0, string_agg(md5(random()::text), '')
+			 FROM generate_series(1, $documents) AS id, generate_series(1, 100000 / 32)
+			 GROUP BY id" ],
+		script => "\\set id random(1, $documents)\n"
+		  . "UPDATE document SET views = views + 1 WHERE id = :id;\n");
+}
+
+sub bulk_load
+{
+	my ($rows) = @_;
+	return (
+		tables => [
+			'CREATE TABLE reading (id int PRIMARY KEY, sensor int, payload text)',
+			'CREATE INDEX ON reading (sensor)' ],
+		reset => 'TRUNCATE reading',
+		rows => $rows,
+		script => 'INSERT INTO reading SELECT i, i % 1000, md5(i::text) '
+		  . "FROM generate_series(1, $rows) AS i;\n");
+}
+
+1;
