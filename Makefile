@@ -7,7 +7,7 @@
 PG_CONFIG ?= pg_config
 
 DRIVER_GOALS = help check check-long check-fuzz check-sanitize check-soak check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
+	check-upgrade check-clients check-application check-migrations check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -165,6 +165,9 @@ sanitize: dependencies
 
 bench: installed
 	@test/bench/bench
+
+bench-nodes: installed
+	@BENCH=bench_nodes test/bench/bench
 
 bench-crowd: installed
 	@BENCH=bench_crowd test/bench/bench
