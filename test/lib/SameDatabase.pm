@@ -46,7 +46,7 @@ sub assert_same_schemas
 	my @files;
 	foreach my $node (@nodes)
 	{
-		push @files, "$PostgreSQL::Test::Utils::tmp_check/log/dump_" . $node->name . '.sql';
+		push @files, "$PostgreSQL::Test::Utils::tmp_check/log/dump_${$}_" . $node->name . '.sql';
 		open(my $handle, '>', $files[-1]) or die "$files[-1]: $!";
 		print $handle dump_of($node);
 		close($handle);

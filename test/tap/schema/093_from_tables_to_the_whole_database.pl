@@ -30,7 +30,7 @@ $away->stop;
 $follower->sql("$write_here DROP TABLE t; DROP TYPE colour; CREATE SCHEMA aside; CREATE TABLE aside.own (i int)");
 $refused = $leader->query('SELECT quorum.replicate_database()', timeout => 60);
 is($refused->{sqlstate}, '55000', 'the other nodes must be empty');
-like($refused->{stderr}, qr/among others: aside\.own/, 'what is in the way is named with its schema');
+like($refused->{stderr}, qr/Existing objects include: aside\.own/, 'what is in the way is named with its schema');
 $follower->sql("$write_here DROP SCHEMA aside CASCADE");
 $leader->sql('SELECT quorum.replicate_database()', timeout => 60);
 $leader->sql('ALTER TABLE t ADD w int');
