@@ -37,6 +37,7 @@ static uint64 own_opening = 0;		/* the last one of this process that was deliver
 static uint64 last_held = 0;
 static uint32 opened_by = 0;		/* node of the last one that was delivered; 0: not known */
 static uint64 led_until_ms = 0;		/* when this node last led; while it holds the office */
+static bool has_sessions = false;	/* of an office that was held, or given up; they are not marked yet */
 static bool has_marked = true;	/* some session may have an outdated_pid, at first of the worker before */
 
 /* ---- what the log says ---- */
@@ -183,6 +184,7 @@ take_office(void)
 {
 	end_readers_with_locks();
 	last_held = own_opening;
+	has_sessions = true;
 	pg_atomic_write_u64(&OfficeShmem->held_index, own_opening);
 	ereport(LOG, (errmsg("this node is now the primary, as of log index %llu", (unsigned long long) own_opening)));
 }
@@ -206,6 +208,7 @@ open_office(const PaxosStatus *status, uint64 opened)
 static void
 lose_office(bool has_one_writer)
 {
+	has_sessions = false;
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_memory_barrier();		/* before the look for sessions that are in the gate */
 	ereport(LOG,
@@ -252,6 +255,7 @@ mark_remaining_writers(bool has_lost_office, uint64 opened)
 	if (!has_lost_office && !(is_others && (opened != marked_for || now_ms >= next_look_ms)))
 		return;
 	mark_writers();
+	has_sessions = false;
 	marked_for = opened;
 	next_look_ms = now_ms + LOOK_INTERVAL_MS;
 }
@@ -272,7 +276,9 @@ office_run(const PaxosStatus *status)
 		led_until_ms = now_ms;
 		pg_atomic_write_u64(&OfficeShmem->valid_until_ms, now_ms + (uint64) quorum_election_timeout_ms / 2);
 	}
-	is_lost = held != OFFICE_NONE && (opened != held || !has_one_writer || now_ms - led_until_ms > longest_absence_ms());
+	/* An abandoned commit ends the office but keeps the sessions, for the next one.  Without a quorum that never comes. */
+	is_lost = (held != OFFICE_NONE && opened != held) ||
+		(has_sessions && (!has_one_writer || now_ms - led_until_ms > longest_absence_ms()));
 	if (is_lost)
 	{
 		lose_office(has_one_writer);

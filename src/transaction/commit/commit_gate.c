@@ -133,7 +133,7 @@ put_unknown_outcome(const char *token, uint64 after_index)
 
 	errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
 	errdetail("The transaction was proposed to the quorum and may still be committed. Transaction token: %s.", token);
-	errhint("SELECT * FROM quorum.outcome(%s%s) on any node tells, within an hour at least, and makes it final.", quote_literal_cstr(token), behind);
+	errhint("To get the final outcome, run SELECT * FROM quorum.outcome(%s%s) on any node within an hour.", quote_literal_cstr(token), behind);
 }
 
 /*

@@ -146,6 +146,34 @@ look_into_log(const ProposalToken *token)
 	return outcome;
 }
 
+/* The usual 25006 says that "the transaction was not committed", which the caller would take for the answer. */
+static uint64
+propose_fence(uint64 hash, bool is_chosen, CertifierVerdict *verdict)
+{
+	MemoryContext context = CurrentMemoryContext;
+	uint64		index = 0;
+
+	PG_TRY();
+	{
+		index = gate_propose_fence(hash, is_chosen, verdict);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+
+		if (geterrcode() != ERRCODE_READ_ONLY_SQL_TRANSACTION)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+		if (strstr(error->message, "not committed") != NULL)
+			error->message = pstrdup("could not determine the outcome of the transaction: this node cannot reach a quorum");
+		ReThrowError(error);
+	}
+	PG_END_TRY();
+	return index;
+}
+
 /* Everything before the fence is known here once it is. */
 static Outcome
 fence_proposal(const ProposalToken *token, uint64 hash)
@@ -153,7 +181,7 @@ fence_proposal(const ProposalToken *token, uint64 hash)
 	CertifierVerdict verdict;
 	Outcome		outcome;
 
-	(void) gate_propose_fence(hash, false, &verdict);
+	(void) propose_fence(hash, false, &verdict);
 	outcome = look_into_log(token);
 	outcome.is_known = true;
 	return outcome;
@@ -191,7 +219,7 @@ fence_client_token(uint64 hash, uint64 after_index, bool *is_other)
 	CertifierVerdict verdict;
 	Outcome		outcome = {.is_known = true};
 	TokenRow	row;
-	uint64		fence_index = gate_propose_fence(hash, true, &verdict);
+	uint64		fence_index = propose_fence(hash, true, &verdict);
 
 	if (after_index >= fence_index)
 		report_no_index(after_index);
