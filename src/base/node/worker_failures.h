@@ -5,6 +5,8 @@
 #ifndef QUORUM_WORKER_FAILURES_H
 #define QUORUM_WORKER_FAILURES_H
 
+#include "postgres.h"
+
 extern Size worker_failures_shmem_size(void);
 extern void worker_failures_shmem_startup(void);
 

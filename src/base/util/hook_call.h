@@ -1,12 +1,12 @@
 /*
- * hooks.h
+ * hook_call.h
  *	  How modules take part in what the server does.  hooks.c has PostgreSQL's hooks, and for each of them the modules' steps in one order.
  *
  * A step does what it has to, and lets the rest happen by utility_goes_on() or its like, once and with the call that it was given; or it raises.  What is only noted, and has no rest,
  * is a plain function.
  */
-#ifndef QUORUM_HOOKS_H
-#define QUORUM_HOOKS_H
+#ifndef QUORUM_HOOK_CALL_H
+#define QUORUM_HOOK_CALL_H
 
 #include "postgres.h"
 
@@ -131,4 +131,4 @@ extern void writer_word_message(ErrorData *error);
 extern void doom_word_message(ErrorData *error);
 extern void secrets_word_message(ErrorData *error);
 
-#endif							/* QUORUM_HOOKS_H */
+#endif							/* QUORUM_HOOK_CALL_H */

@@ -5,6 +5,8 @@
 #ifndef QUORUM_RELCACHE_CALLBACKS_H
 #define QUORUM_RELCACHE_CALLBACKS_H
 
+#include "postgres.h"
+
 #include "utils/inval.h"
 
 /*

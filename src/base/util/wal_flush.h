@@ -5,6 +5,8 @@
 #ifndef QUORUM_WAL_FLUSH_H
 #define QUORUM_WAL_FLUSH_H
 
+#include "postgres.h"
+
 #include "access/xlogdefs.h"
 
 /* All that was inserted before the call.  Returns where that ends. */

@@ -1,6 +1,6 @@
 /*
  * extension_guard.h
- *	  Keeps statements on other objects from dropping the extension.  Its hooks are in hooks.h.
+ *	  Keeps statements on other objects from dropping the extension.  Its hooks are in hook_call.h.
  */
 #ifndef QUORUM_EXTENSION_GUARD_H
 #define QUORUM_EXTENSION_GUARD_H
