@@ -60,32 +60,48 @@ void		_PG_init(void);
 static shmem_request_hook_type previous_shmem_request_hook = NULL;
 static shmem_startup_hook_type previous_shmem_startup_hook = NULL;
 
+/* The modules with shared memory of their own.  One that also needs an LWLock makes its request itself. */
+static const struct
+{
+	void		(*startup) (void);
+	Size		(*size) (void);
+	void		(*request) (void);
+}			shmem_users[] = {
+	{proposal_queue_shmem_startup, .size = proposal_queue_shmem_size},
+	{doorbell_shmem_startup, .size = doorbell_shmem_size},
+	{waiting_line_shmem_startup, .size = waiting_line_shmem_size},
+	{ahead_shmem_startup, .size = ahead_shmem_size},
+	{bulk_flow_shmem_startup, .size = bulk_flow_shmem_size},
+	{read_round_shmem_startup, .size = read_round_shmem_size},
+	{read_lease_shmem_startup, .size = read_lease_shmem_size},
+	{token_memory_shmem_startup, .size = token_memory_shmem_size},
+	{published_state_shmem_startup, .size = published_state_shmem_size},
+	{current_entry_shmem_startup, .size = current_entry_shmem_size},
+	{conflicts_shmem_startup, .size = conflicts_shmem_size},
+	{office_shmem_startup, .size = office_shmem_size},
+	{sequence_reserves_shmem_startup, .size = sequence_reserves_shmem_size},
+	{service_changes_shmem_startup, .size = service_changes_shmem_size},
+	{keeper_shmem_startup, .size = keeper_shmem_size},
+	{messages_shmem_startup, .size = messages_shmem_size},
+	{worker_failures_shmem_startup, .size = worker_failures_shmem_size},
+	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
+	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
+	{session_signal_shmem_startup, .request = session_signal_shmem_request},
+};
+
 static void
 request_hook(void)
 {
 	if (previous_shmem_request_hook)
 		previous_shmem_request_hook();
 	shmem_request();
-	RequestAddinShmemSpace(proposal_queue_shmem_size());
-	RequestAddinShmemSpace(doorbell_shmem_size());
-	RequestAddinShmemSpace(waiting_line_shmem_size());
-	RequestAddinShmemSpace(ahead_shmem_size());
-	RequestAddinShmemSpace(bulk_flow_shmem_size());
-	RequestAddinShmemSpace(read_round_shmem_size());
-	RequestAddinShmemSpace(read_lease_shmem_size());
-	RequestAddinShmemSpace(token_memory_shmem_size());
-	RequestAddinShmemSpace(published_state_shmem_size());
-	RequestAddinShmemSpace(current_entry_shmem_size());
-	RequestAddinShmemSpace(conflicts_shmem_size());
-	RequestAddinShmemSpace(office_shmem_size());
-	RequestAddinShmemSpace(sequence_reserves_shmem_size());
-	RequestAddinShmemSpace(service_changes_shmem_size());
-	RequestAddinShmemSpace(keeper_shmem_size());
-	RequestAddinShmemSpace(messages_shmem_size());
-	RequestAddinShmemSpace(worker_failures_shmem_size());
-	lease_clock_shmem_request();
-	known_nodes_shmem_request();
-	session_signal_shmem_request();
+	for (int i = 0; i < lengthof(shmem_users); i++)
+	{
+		if (shmem_users[i].size != NULL)
+			RequestAddinShmemSpace(shmem_users[i].size());
+		else
+			shmem_users[i].request();
+	}
 }
 
 static void
@@ -96,26 +112,8 @@ startup_hook(void)
 	shmem_startup();
 	socket_handover_drop();		/* of processes that a crash has ended */
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-	proposal_queue_shmem_startup();
-	doorbell_shmem_startup();
-	waiting_line_shmem_startup();
-	ahead_shmem_startup();
-	bulk_flow_shmem_startup();
-	read_round_shmem_startup();
-	read_lease_shmem_startup();
-	token_memory_shmem_startup();
-	published_state_shmem_startup();
-	current_entry_shmem_startup();
-	conflicts_shmem_startup();
-	office_shmem_startup();
-	sequence_reserves_shmem_startup();
-	service_changes_shmem_startup();
-	keeper_shmem_startup();
-	messages_shmem_startup();
-	worker_failures_shmem_startup();
-	lease_clock_shmem_startup();
-	known_nodes_shmem_startup();
-	session_signal_shmem_startup();
+	for (int i = 0; i < lengthof(shmem_users); i++)
+		shmem_users[i].startup();
 	LWLockRelease(AddinShmemInitLock);
 }
 
