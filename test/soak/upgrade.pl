@@ -86,6 +86,10 @@ sub missing_names
 {
 	my ($node) = @_;
 	my %has = map { $_ => 1 } split(/\n/, $node->sql($surface));
+
+	# One default was corrected in 1.2: it made a restore change the write mode from leader to any.
+	my $restore = q{create_cluster_from_backup(node_name text, conninfo text, writes text DEFAULT '%s'::text) void};
+	$has{ sprintf($restore, 'any') } ||= $has{ sprintf($restore, 'unchanged') };
 	return join("\n", grep { !$has{$_} } split(/\n/, $was{$surface}));
 }
 
