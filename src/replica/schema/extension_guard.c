@@ -195,7 +195,10 @@ before_owned(Oid extension, const List *roles, bool drops)
 		if (!OidIsValid(role) || role == BOOTSTRAP_SUPERUSERID ||
 			!has_privs_of_role(GetUserId(), role))
 			continue;
-		take_extension_from(extension, role);
+
+		/* An ordinary owner may have added a SECURITY DEFINER function of its own to the extension. */
+		if (superuser_arg(role))
+			take_extension_from(extension, role);
 		if (drops && role_owns(role, NamespaceRelationId, schema))
 			move_to_catalog(extension, schema);
 	}

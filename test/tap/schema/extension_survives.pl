@@ -44,6 +44,12 @@ my ($dumped) = `pg_dump -s -d "${\ $n1->connstr('postgres')}"` =~ /^(CREATE EXTE
 $n1->sql("DROP EXTENSION pg_quorum; $dumped");
 is(extension_of($n1), "pg_catalog|$superuser", 'and restored from a dump');
 
+is( $n1->sql(q{BEGIN; DROP EXTENSION pg_quorum; CREATE ROLE demoted SUPERUSER; GRANT CREATE ON SCHEMA public TO demoted;
+		SET ROLE demoted; CREATE EXTENSION pg_quorum; ALTER ROLE demoted NOSUPERUSER;
+		CREATE FUNCTION own() RETURNS name SECURITY DEFINER RETURN current_user;
+		ALTER EXTENSION pg_quorum ADD FUNCTION own(); REASSIGN OWNED BY demoted TO demoted; SELECT own(); ROLLBACK}),
+	'demoted', 'an ordinary owner of the extension cannot give a function to the superuser');
+
 $n1->sql(q{DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum VERSION '1.1'});
 $n2->sql(q{DROP EXTENSION pg_quorum; CREATE SCHEMA tools;
 	SET ROLE installer; CREATE EXTENSION pg_quorum SCHEMA tools});
