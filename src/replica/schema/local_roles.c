@@ -21,6 +21,7 @@
 #include "miscadmin.h"
 #include "utils/acl.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/util/internal_query.h"
 #include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_roles.h"
@@ -296,6 +297,17 @@ script_grants(const List *statements, const char *group, const char *member)
 	return false;
 }
 
+static bool
+owns_replicated_table(Oid role)
+{
+	ListCell   *cell;
+
+	foreach(cell, ask_about_role("SELECT oid FROM pg_class WHERE relowner = $1 AND relkind IN ('r', 'p')", role))
+		if (relation_has_replicated_schema(atooid(lfirst(cell))))
+			return true;
+	return false;
+}
+
 /*
  * Nothing records where a role came from, so this asks what the cluster's role would gain by
  * becoming the one that is here.  If it gains nothing, the name decides, which is what an
@@ -314,6 +326,10 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 
 	/* Whoever can log in as the one can log in as the other already. */
 	if (has_password_of_script(name, statements))
+		return ROLE_OF_CLUSTER;
+
+	/* A role of the cluster that was demoted while this node was away is a superuser only here, too. */
+	if (owns_replicated_table(role))
 		return ROLE_OF_CLUSTER;
 	if (is_superuser_only_here)
 		return ROLE_IN_THE_WAY;

@@ -16,6 +16,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -28,6 +29,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/shmem.h"
@@ -304,6 +306,16 @@ new_relation_in(Node *statement)
 	}
 }
 
+/* A script drops schema public if the cluster has none.  This node may have one of its own. */
+static bool
+drops_local_schema(Node *statement)
+{
+	DropStmt   *drop = (DropStmt *) statement;
+
+	return IsA(statement, DropStmt) && drop->removeType == OBJECT_SCHEMA &&
+		object_is_local(NamespaceRelationId, get_namespace_oid(strVal(linitial(drop->objects)), true));
+}
+
 /* False: there is nothing to do. */
 static bool
 fit_to_script(Node *statement, const DdlRecord *facts)
@@ -314,6 +326,8 @@ fit_to_script(Node *statement, const DdlRecord *facts)
 		return false;			/* it sets the search path, as the caller has */
 	if (IsA(statement, CreateRoleStmt) && OidIsValid(get_role_oid(((CreateRoleStmt *) statement)->role, true)))
 		return false;			/* what follows makes it the same */
+	if (drops_local_schema(statement))
+		return false;
 	if (IsA(statement, CreateSchemaStmt))
 		((CreateSchemaStmt *) statement)->if_not_exists = true;
 	if (name != NULL)

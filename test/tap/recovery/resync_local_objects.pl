@@ -20,10 +20,10 @@ CREATE TABLE orders (id serial PRIMARY KEY, day int CHECK (positive(day)), state
 INSERT INTO orders (day, state) VALUES (1, 'paid'), (1, 'open');
 CREATE INDEX obsolete ON orders (state); GRANT SELECT, INSERT ON orders TO reader; COMMENT ON TABLE orders IS 'old';
 CREATE TABLE events (day int) PARTITION BY LIST (day); CREATE TABLE events_1 PARTITION OF events FOR VALUES IN (1);
-CREATE TABLE changing (id int, v int);
+CREATE TABLE changing (id int, v int); CREATE ROLE boss SUPERUSER; ALTER TABLE changing OWNER TO boss;
 CREATE TABLE parent (id int); CREATE TABLE child (own text) INHERITS (parent); ALTER TABLE parent ADD late text;
 INSERT INTO child VALUES (1, 'own', 'late');
-CREATE TABLE filler (t text); ALTER TABLE filler ALTER t SET STORAGE EXTERNAL;
+CREATE SCHEMA spare; CREATE TABLE spare.filler (t text); ALTER TABLE spare.filler ALTER t SET STORAGE EXTERNAL;
 SQL
 $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $cluster->wait_applied;
@@ -46,14 +46,14 @@ sub resync_after
 	my $applied = $away->status('applied_index');
 	$away->stop;
 	QuorumCluster::wait_until('the log to be compacted', sub {
-		$leader->sql(q{INSERT INTO filler SELECT repeat('x', 1000000) FROM generate_series(1, 4); DELETE FROM filler}, timeout => 60);
+		$leader->sql(q{INSERT INTO spare.filler SELECT repeat('x', 1000000) FROM generate_series(1, 4); DELETE FROM spare.filler}, timeout => 60);
 		return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $applied + 1 } $leader, $other;
 	}, 120);
 
 	# They could still send the entries that they have in memory.
 	$_->restart foreach $leader, $other;
 	$cluster->wait_for_leader;
-	QuorumCluster::wait_until('writes', sub { $leader->query('DELETE FROM filler')->{ok} });
+	QuorumCluster::wait_until('writes', sub { $leader->query('DELETE FROM spare.filler')->{ok} });
 	$leader->sql($statements);
 	$cluster->wait_applied($leader, $other);
 	my $offset = -s $away->logfile;
@@ -75,9 +75,11 @@ sub assert_kept
 }
 
 my $log = resync_after(q{DROP TABLE events_1; CREATE TABLE events_1 PARTITION OF events FOR VALUES IN (1);
-	INSERT INTO events VALUES (1)});
+	INSERT INTO events VALUES (1); ALTER ROLE boss NOSUPERUSER});
 assert_kept('a partition was created again', 1);
 unlike($log, qr/resync dropped/, 'nothing is reported as dropped');
+is($away->sql(q{SELECT rolname, rolsuper FROM pg_class JOIN pg_roles r ON r.oid = relowner WHERE relname = 'changing'}),
+	'boss|f', 'a role that was demoted meanwhile still owns its table');
 
 $log = resync_after(<<'SQL');
 ALTER TABLE changing ALTER v TYPE bigint; CREATE TABLE unrelated (id int);
@@ -97,5 +99,11 @@ $away->sql(q{SET quorum.ddl = 'local'; DROP SCHEMA IF EXISTS reports CASCADE; DR
 $leader->sql(q{SET quorum.ddl = 'local'; DROP INDEX index_of_donor});
 SameDatabase::assert_same_schemas('after the resync', $leader, $away);
 SameDatabase::assert_same_rows('after the resync', $leader, $away);
+
+$leader->sql('ALTER SCHEMA public RENAME TO main');
+$cluster->wait_applied;
+$away->sql(q{SET quorum.ddl = 'local'; CREATE SCHEMA public; CREATE TABLE public.notes AS SELECT 'kept' AS note});
+resync_after('SELECT 1');
+is($away->query('TABLE public.notes')->{rows}, 'kept', 'a local schema public is kept where the cluster has none');
 
 done_testing();
