@@ -19,14 +19,13 @@
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "utils/snapmgr.h"
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/exact_snapshot.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
@@ -55,9 +54,7 @@ await_index(uint64 index, int patience_ms)
 		seen_progress = progress;
 		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 || (patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
 			return turn_applied_index() >= index;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 	}
 	return true;
 }

@@ -9,12 +9,10 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lock.h"
 
 #include "base/node/shmem.h"
-#include "base/util/monotonic_clock.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/pinned_table.h"
 
 #define PATIENCE_MS 2000
@@ -24,32 +22,24 @@ static uint64 asked = 0;		/* by this backend; 0: nothing */
 
 /* ---- sessions ---- */
 
-static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TURN));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 void
 pinned_table_ask(Oid relid)
 {
 	uint64		question = (uint64) (pg_atomic_fetch_add_u32(&QuorumShmem->pin_tickets, 1) + 1) << 32 | relid;
 	uint64		free_place = 0;
-	int64		asked_at;
+	Deadline	deadline;
 
 	while (!pg_atomic_compare_exchange_u64(&QuorumShmem->pin_wanted, &free_place, question))
 	{
 		free_place = 0;
-		wait_a_moment();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TURN);
 	}
 	asked = question;
-	asked_at = monotonic_us();
-	while (pg_atomic_read_u64(&QuorumShmem->pin_held) != question && ms_since(asked_at) < PATIENCE_MS)
+	deadline = deadline_in_ms(PATIENCE_MS);
+	while (pg_atomic_read_u64(&QuorumShmem->pin_held) != question && !deadline_has_passed(deadline))
 	{
 		shmem_wake_apply();
-		wait_a_moment();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TURN);
 	}
 }
 

@@ -21,6 +21,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -153,17 +154,16 @@ static bool
 change_by_log(uint32 node_id)
 {
 	char	   *sql = psprintf("SELECT quorum.request_address($1, %s)", quote_literal_cstr(new_conninfo));
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
+	Deadline	leader_deadline = deadline_in_ms(LEADER_PATIENCE_MS);
 	bool		was_asked = false;
 	ErrorData  *why_not = NULL;
 
 	while (!is_known_here(node_id))
 	{
-		TimestampTz now = GetCurrentTimestamp();
-
-		if (!was_asked && TimestampDifferenceExceeds(start, now, LEADER_PATIENCE_MS))
+		if (!was_asked && deadline_has_passed(leader_deadline))
 			return false;
-		if (TimestampDifferenceExceeds(start, now, CHANGE_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 					 errmsg("the new address is not known on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
@@ -198,7 +198,7 @@ change_on_this_node(const NodeIdentity *identity, uint32 node_id)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberState *member;
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
 
 	lock_membership();
 	shmem_get_status(status);
@@ -212,7 +212,7 @@ change_on_this_node(const NodeIdentity *identity, uint32 node_id)
 	shmem_wake_consensus();
 	while (!is_known_here(node_id))
 	{
-		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), CHANGE_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("consensus worker has not accepted the new address"),

@@ -22,6 +22,7 @@
 #include "base/node/config.h"
 #include "base/node/generation.h"
 #include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
@@ -159,9 +160,9 @@ demand_confirmation(const NodeStatus *status, uint32 node_id, bool is_confirmed)
 static void
 watch_for_majority(void)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(QUIET_ELECTIONS * quorum_election_timeout_ms);
 
-	while (!TimestampDifferenceExceeds(start, GetCurrentTimestamp(), QUIET_ELECTIONS * quorum_election_timeout_ms))
+	while (!deadline_has_passed(deadline))
 	{
 		NodeStatus	status;
 
@@ -204,11 +205,11 @@ leads_new_generation(uint32 number)
 static void
 wait_until_leader(uint32 number)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(LEADERSHIP_TIMEOUT_MS);
 
 	while (!leads_new_generation(number))
 	{
-		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), LEADERSHIP_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("new cluster was requested, but this node did not become its leader within %d seconds",

@@ -30,6 +30,7 @@
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
 #include "base/util/progress.h"
+#include "base/util/wait.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
@@ -202,12 +203,12 @@ was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Rows
 static void
 be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(TAKE_IN_PATIENCE_MS);
 	ErrorData  *why_not = NULL;
 
 	while (!was_taken_in(via, wishes, identity, rows, &why_not))
 	{
-		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), TAKE_IN_PATIENCE_MS))
+		if (deadline_has_passed(deadline))
 			ReThrowError(why_not);
 		wait_for_change(RETRY_MS, "whether the cluster has taken the node in is not known; call the function again");
 	}
@@ -252,15 +253,14 @@ refuse_failed_apply(void)
 
 /* What will not end by waiting.  A worker that starts, or starts anew, takes less time than that. */
 static void
-refuse_if_out(const NodeStatus *status, TimestampTz *out_since)
+refuse_if_out(const NodeStatus *status, int64 *out_since)
 {
 	char	   *last_error = shmem_last_error();
 	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
-	TimestampTz now = GetCurrentTimestamp();
 
 	if (!is_removed && (status->role != NODE_STOPPED || last_error[0] == '\0'))
-		*out_since = now;
-	if (is_removed || TimestampDifferenceExceeds(*out_since, now, STOPPED_PATIENCE_MS))
+		*out_since = monotonic_us();
+	if (is_removed || ms_since(*out_since) >= STOPPED_PATIENCE_MS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node was admitted, but does not participate in the cluster"),
@@ -292,17 +292,15 @@ report_copy(void)
 }
 
 static void
-report_progress(uint64 target_index, TimestampTz *last_report)
+report_progress(uint64 target_index, Deadline *next_report)
 {
-	TimestampTz now = GetCurrentTimestamp();
 	uint64		applied_index = turn_is_initialised() ? turn_applied_index() : 0;
 	uint64		chosen_index = Max(pg_atomic_read_u64(&QuorumShmem->chosen_index), applied_index);	/* a copy may be ahead of the worker, which starts anew behind it */
 
 	progress_note_total(Max(target_index, chosen_index));
 	progress_note(applied_index);
-	if (!TimestampDifferenceExceeds(*last_report, now, PROGRESS_INTERVAL_MS))
+	if (!interval_is_due(next_report, PROGRESS_INTERVAL_MS))
 		return;
-	*last_report = now;
 	if (report_copy())
 		return;
 	ereport(NOTICE,
@@ -314,8 +312,8 @@ report_progress(uint64 target_index, TimestampTz *last_report)
 static void
 wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 {
-	TimestampTz last_report = GetCurrentTimestamp();
-	TimestampTz out_since = last_report;
+	Deadline	next_report = deadline_in_ms(PROGRESS_INTERVAL_MS);
+	int64		out_since = monotonic_us();
 
 	for (;;)
 	{
@@ -326,7 +324,7 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 			return;
 		refuse_failed_apply();
 		refuse_if_out(&status, &out_since);
-		report_progress(target_index, &last_report);
+		report_progress(target_index, &next_report);
 		wait_for_change(STATUS_INTERVAL_MS, JOIN_GOES_ON);
 	}
 }

@@ -19,6 +19,7 @@
 #include "api/cluster/membership.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -70,9 +71,9 @@ require_leadership(void)
 void
 wait_while_unreached(bool (*lacks) (uint32 node_id), uint32 node_id, const char *background)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(REACHABILITY_PATIENCE_MS);
 
-	while (lacks(node_id) && !TimestampDifferenceExceeds(start, GetCurrentTimestamp(), REACHABILITY_PATIENCE_MS))
+	while (lacks(node_id) && !deadline_has_passed(deadline))
 	{
 		wait_for_change(STATUS_INTERVAL_MS, background);
 		require_leadership();	/* others know nothing of it */
@@ -251,31 +252,27 @@ new_leader(const NodeStatus *status, uint32 old_leader_id, uint32 target_id)
 static uint32
 transfer_and_wait(uint32 old_leader_id, uint32 target_id)
 {
-	TimestampTz start = GetCurrentTimestamp();
-	TimestampTz asked_at = 0;
+	Deadline	deadline = deadline_in_ms(TRANSFER_TIMEOUT_MS);
+	Deadline	next_request = 0;
 	ErrorData  *why_not = NULL;
 
 	for (;;)
 	{
 		NodeStatus	status;
-		TimestampTz now = GetCurrentTimestamp();
 		uint32		leader_id;
 
 		shmem_get_status(&status);
 		leader_id = new_leader(&status, old_leader_id, target_id);
 		if (leader_id != 0)
 			return leader_id;
-		if (TimestampDifferenceExceeds(start, now, TRANSFER_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("switchover did not complete within %d seconds", TRANSFER_TIMEOUT_MS / 1000),
 					 why_not != NULL ? errdetail_internal("%s", why_not->message) : 0,
 					 errhint("See quorum.status and quorum.nodes.")));
-		if (TimestampDifferenceExceeds(asked_at, now, 2 * quorum_election_timeout_ms))
-		{
+		if (interval_is_due(&next_request, 2 * quorum_election_timeout_ms))
 			(void) leader_try(request_transfer_here, "SELECT quorum.request_transfer($1)", target_id, &why_not);
-			asked_at = now;
-		}
 		wait_for_change(STATUS_INTERVAL_MS, TRANSFER_GOES_ON);
 	}
 }

@@ -33,6 +33,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
+#include "base/util/wait.h"
 #include "ipc/position_ring.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -152,14 +153,14 @@ worker_pid(const int *pid)
 static void
 restart_worker(const int *pid)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(WORKER_TIMEOUT_MS);
 	int			old_pid = worker_pid(pid);
 
 	if (old_pid != 0)
 		(void) kill(old_pid, SIGTERM);
 	while (worker_pid(pid) == old_pid || worker_pid(pid) == 0)
 	{
-		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), WORKER_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("a pg_quorum worker did not restart within %d seconds", WORKER_TIMEOUT_MS / 1000),

@@ -32,6 +32,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/internal_query.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "transaction/remote/node_check.h"
 
@@ -159,11 +160,11 @@ leads_and_may_write(void)
 static void
 wait_until_leader(void)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(LEADERSHIP_TIMEOUT_MS);
 
 	while (!leads_and_may_write())
 	{
-		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), LEADERSHIP_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the cluster was created, but this node did not become its leader within %d seconds",

@@ -21,6 +21,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
+#include "base/util/wait.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
 #include "transaction/capture/capture.h"
@@ -99,15 +100,13 @@ is_in_force(WritesMode writes)
 void
 one_writer_set(WritesMode writes)
 {
-	TimestampTz start = GetCurrentTimestamp();
-	TimestampTz next_question = start;
+	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
+	Deadline	next_question = 0;
 	ErrorData  *why_not = NULL;
 
 	while (!is_in_force(writes))
 	{
-		TimestampTz now = GetCurrentTimestamp();
-
-		if (TimestampDifferenceExceeds(start, now, CHANGE_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 		{
 			if (why_not != NULL)
 				ReThrowError(why_not);
@@ -116,10 +115,10 @@ one_writer_set(WritesMode writes)
 					 errmsg("the change is not in force on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
 					 errhint("Check quorum.status, and call the function again if the change has not taken effect.")));
 		}
-		if (now >= next_question && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
+		if (deadline_has_passed(next_question) && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
 		{
 			(void) leader_try(request_writes_here, "SELECT quorum.request_writes($1)", (uint32) writes, &why_not);
-			next_question = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), ASK_AGAIN_MS);
+			next_question = deadline_in_ms(ASK_AGAIN_MS);
 			continue;
 		}
 		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);

@@ -26,6 +26,7 @@
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
 #include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -198,15 +199,13 @@ is_removed_here(uint32 node_id)
 static void
 ask_until_removed(uint32 node_id)
 {
-	TimestampTz start = GetCurrentTimestamp();
-	TimestampTz next_question = start;
+	Deadline	deadline = deadline_in_ms(REMOVAL_TIMEOUT_MS);
+	Deadline	next_question = 0;
 	ErrorData  *why_not = NULL;
 
 	while (!is_removed_here(node_id))
 	{
-		TimestampTz now = GetCurrentTimestamp();
-
-		if (TimestampDifferenceExceeds(start, now, REMOVAL_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 		{
 			if (why_not != NULL)
 				ReThrowError(why_not);
@@ -215,11 +214,11 @@ ask_until_removed(uint32 node_id)
 					 errmsg("the removal is not in force on this node within %d seconds", REMOVAL_TIMEOUT_MS / 1000),
 					 errhint("Check quorum.nodes, and call the function again if the change has not taken effect.")));
 		}
-		if (now >= next_question)
+		if (deadline_has_passed(next_question))
 		{
 			bool		asked = leader_try(request_removal_here, "SELECT quorum.request_removal($1)", node_id, &why_not);
 
-			next_question = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), asked ? ASK_AGAIN_MS : RETRY_MS);
+			next_question = deadline_in_ms(asked ? ASK_AGAIN_MS : RETRY_MS);
 			continue;
 		}
 		wait_for_change(STATUS_INTERVAL_MS, REMOVAL_GOES_ON);
@@ -288,7 +287,7 @@ majority_knows(const NodeStatus *status, uint32 own_node_id, uint32 node_id)
 bool
 removal_wait_until_known(uint32 node_id)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(KNOWN_TIMEOUT_MS);
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeIdentity identity;
 	bool		known;
@@ -298,7 +297,7 @@ removal_wait_until_known(uint32 node_id)
 	{
 		shmem_get_status(status);
 		known = majority_knows(status, identity.node_id, node_id);
-		if (known || TimestampDifferenceExceeds(start, GetCurrentTimestamp(), KNOWN_TIMEOUT_MS))
+		if (known || deadline_has_passed(deadline))
 			break;
 		wait_for_change(KNOWN_INTERVAL_MS, "the node is removed; only the wait for the other nodes to confirm it ends here");
 	}

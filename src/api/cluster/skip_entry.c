@@ -24,6 +24,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
@@ -199,24 +200,21 @@ check_entry(uint64 index, LogItem *item)
 static void
 skip_and_wait(uint64 index)
 {
-	TimestampTz start = GetCurrentTimestamp();
-	TimestampTz asked_at = 0;
+	Deadline	deadline = deadline_in_ms(SKIP_TIMEOUT_MS);
+	Deadline	next_request = 0;
 
 	while (turn_applied_index() < index)
 	{
-		TimestampTz now = GetCurrentTimestamp();
-
-		if (TimestampDifferenceExceeds(start, now, SKIP_TIMEOUT_MS))
+		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("log index " UINT64_FORMAT " was not skipped within %d seconds", index, SKIP_TIMEOUT_MS / 1000),
 					 errdetail("A majority of the voters has to agree."),
 					 errhint("Call the function again when quorum.nodes shows that a majority can be reached.")));
-		if (TimestampDifferenceExceeds(asked_at, now, ASK_INTERVAL_MS))
+		if (interval_is_due(&next_request, ASK_INTERVAL_MS))
 		{
 			pg_atomic_write_u64(&QuorumShmem->skip_request, index);
 			shmem_wake_consensus();
-			asked_at = now;
 		}
 		shmem_wake_apply();
 		wait_for_change(STATUS_INTERVAL_MS, "the entry may still be skipped");

@@ -29,6 +29,7 @@
 #include "api/replicate/table_copy.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/progress.h"
+#include "base/util/wait.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
@@ -49,7 +50,7 @@ typedef struct RowSender
 	uint64		sent_rows;
 	uint32		chunk_rows;
 	StringInfoData rows;		/* of the chunk that is being filled */
-	TimestampTz last_report;
+	Deadline	next_report;
 	IndexCheck *indexes;
 } RowSender;
 
@@ -121,12 +122,10 @@ send_chunk(RowSender *sender)
 static void
 report_progress(RowSender *sender)
 {
-	TimestampTz now = GetCurrentTimestamp();
 	double		estimate = sender->relation->rd_rel->reltuples;
 
-	if (!TimestampDifferenceExceeds(sender->last_report, now, PROGRESS_INTERVAL_MS))
+	if (!interval_is_due(&sender->next_report, PROGRESS_INTERVAL_MS))
 		return;
-	sender->last_report = now;
 	if (estimate >= sender->sent_rows)
 		ereport(NOTICE,
 				(errmsg("copied " UINT64_FORMAT " of about %.0f rows of table \"%s\"",
@@ -158,7 +157,8 @@ send_rows(Relation relation, uint64 table_id, bool is_captured)
 	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
 	TupleTableSlot *slot = table_slot_create(relation, NULL);
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum row copy", ALLOCSET_DEFAULT_SIZES);
-	RowSender	sender = {.relation = relation, .table_id = table_id, .is_captured = is_captured, .last_report = GetCurrentTimestamp()};
+	RowSender	sender = {.relation = relation, .table_id = table_id, .is_captured = is_captured,
+	.next_report = deadline_in_ms(PROGRESS_INTERVAL_MS)};
 
 	progress_begin(LONG_REPLICATE, RelationGetRelid(relation), (uint64) Max(relation->rd_rel->reltuples, 0));
 	sender.indexes = index_check_begin(relation);

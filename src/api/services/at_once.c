@@ -12,17 +12,15 @@
 #include "executor/tuptable.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 
 #include "api/services/at_once.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
@@ -54,9 +52,7 @@ pause_a_moment(int attempts)
 
 	if (pause_ms == 0)
 		return;
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms, quorum_wait(WAIT_LOCK_SERVICE));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
+	wait_a_moment(pause_ms, WAIT_LOCK_SERVICE);
 }
 
 void

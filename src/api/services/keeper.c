@@ -37,6 +37,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/lease_clock.h"
 #include "ipc/position.h"
@@ -166,14 +167,6 @@ require_start(void)
 }
 
 static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS, quorum_wait(WAIT_KEEPER_MAIN));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
-static void
 check_log_format(int64 began_us)
 {
 	if (log_format_in_force() >= LOG_FORMAT_PIECES || ms_since(began_us) < FORMAT_PATIENCE_MS)
@@ -207,7 +200,7 @@ wait_until_ready(void)
 					 errmsg("the tables of locks, queues and settings are not replicated yet"),
 					 shared->error[0] != '\0' ? errdetail_internal("%s", shared->error) : errdetail("The tables are created on first use, which is still in progress."),
 					 errhint("Retry.")));
-		wait_a_moment();
+		wait_a_moment(POLL_MS, WAIT_KEEPER_MAIN);
 		AcceptInvalidationMessages();
 	}
 }
@@ -262,7 +255,7 @@ keeper_watch_session(void)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the services worker that renews session locks is not running"),
 					 errhint("Retry; the server log says more.")));
-		wait_a_moment();
+		wait_a_moment(POLL_MS, WAIT_KEEPER_MAIN);
 	}
 }
 

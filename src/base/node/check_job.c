@@ -11,11 +11,10 @@
 
 #include "miscadmin.h"
 #include "utils/timestamp.h"
-#include "utils/wait_event.h"
 
 #include "base/node/check_job.h"
 #include "base/node/shmem.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 
 #define TAKE_PATIENCE_MS 1000	/* taking a snapshot takes far less; a check worker that is busy with its last report, a little longer */
 #define REQUESTED_PATIENCE_MS 5000	/* for a free check worker to get a processor, if a user waits for the result */
@@ -34,14 +33,6 @@ static void
 leave(void)
 {
 	LWLockRelease(QuorumShmem->lock);
-}
-
-static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TABLE_CHECK));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
 }
 
 /* ---- apply worker: jobs ---- */
@@ -100,40 +91,39 @@ look_at_offer(bool patience_is_over)
  * not at all.  False: it is of no use to wait.
  */
 static bool
-wait_for_holder(TimestampTz deadline)
+wait_for_holder(Deadline deadline)
 {
-	TimestampTz now = GetCurrentTimestamp();
 	bool		may_be_free;
 
 	enter();
 	may_be_free = QuorumShmem->checker_latch != NULL &&
 		(job->state == CHECK_JOB_FREE || (job->kind == CHECK_JOB_HOLD && job->state == CHECK_JOB_TAKEN));
-	if (may_be_free && now >= TimestampTzPlusMilliseconds(deadline, -TAKE_PATIENCE_MS / 2))
+	if (may_be_free && ms_until(deadline) <= TAKE_PATIENCE_MS / 2)
 		job->released = true;
 	leave();
-	if (!may_be_free || now >= deadline)
+	if (!may_be_free || deadline_has_passed(deadline))
 		return false;
 	shmem_wake_checker();
-	wait_a_moment();
+	wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	return true;
 }
 
 bool
 check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TAKE_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(TAKE_PATIENCE_MS);
 	volatile bool taken = false;
 
 	while (!offer(kind, index, table_id, relid, gently))
 		if (!wait_for_holder(deadline))
 			return false;
-	deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), gently ? TAKE_PATIENCE_MS : REQUESTED_PATIENCE_MS);
+	deadline = deadline_in_ms(gently ? TAKE_PATIENCE_MS : REQUESTED_PATIENCE_MS);
 	PG_TRY();
 	{
 		CheckJobState state;
 
-		while ((state = look_at_offer(GetCurrentTimestamp() >= deadline)) == CHECK_JOB_OFFERED)
-			wait_a_moment();
+		while ((state = look_at_offer(deadline_has_passed(deadline))) == CHECK_JOB_OFFERED)
+			wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 		taken = state != CHECK_JOB_REFUSED; /* FREE: the check worker is done with it already */
 	}
 	PG_CATCH();
@@ -390,7 +380,7 @@ compare_session_hand_over(uint64 nonce)
 	if (!reach_index(nonce))
 		return COMPARE_GO_ON;
 	while ((state = look_at_session(nonce)) == COMPARE_AT_INDEX)
-		wait_a_moment();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	return state;
 }
 

@@ -62,6 +62,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "consensus/transport/socket_handover.h"
 #include "consensus/transport/stream_farewell.h"
@@ -353,11 +354,11 @@ wait_for_latch(PeerStream *stream, long timeout_ms)
 static void
 await_worker(PeerStream *stream)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), ATTACH_TIMEOUT_MS);
+	Deadline	deadline = deadline_in_ms(ATTACH_TIMEOUT_MS);
 
 	while (shm_mq_get_receiver(stream->ring) == NULL)
 	{
-		long		timeout_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), deadline);
+		long		timeout_ms = ms_until(deadline);
 
 		if (timeout_ms <= 0)
 			ereport(ERROR,

@@ -29,6 +29,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/wait.h"
 #include "consensus/transport/stream_farewell.h"
 
 /* The postmaster's lock file, as miscinit.c names it. */
@@ -130,7 +131,7 @@ farewell_linger(StreamFarewell *farewell)
 
 /* A leader hands over before it loses its streams.  True: it has, or there was no time left. */
 static bool
-has_handed_over(StreamFarewell *farewell, TimestampTz now)
+has_handed_over(StreamFarewell *farewell)
 {
 	NodeStatus	status;
 
@@ -138,8 +139,8 @@ has_handed_over(StreamFarewell *farewell, TimestampTz now)
 	if (status.role != NODE_LEADER || status.voter_count < 2 || !status.has_quorum)
 		return true;
 	if (farewell->hand_over_until == 0)
-		farewell->hand_over_until = TimestampTzPlusMilliseconds(now, LINGER_MS);
-	if (now >= farewell->hand_over_until)
+		farewell->hand_over_until = deadline_in_ms(LINGER_MS);
+	if (deadline_has_passed(farewell->hand_over_until))
 		return true;
 	pg_atomic_write_u64(&QuorumShmem->transfer_request, TRANSFER_TO_ANY);
 	shmem_wake_consensus();
@@ -149,10 +150,7 @@ has_handed_over(StreamFarewell *farewell, TimestampTz now)
 bool
 farewell_is_due(StreamFarewell *farewell)
 {
-	TimestampTz now = GetCurrentTimestamp();
-
-	if (am_walsender || now < farewell->next_check)
+	if (am_walsender || !interval_is_due(&farewell->next_check, FAREWELL_CHECK_INTERVAL_MS))
 		return false;
-	farewell->next_check = TimestampTzPlusMilliseconds(now, FAREWELL_CHECK_INTERVAL_MS);
-	return server_is_stopping() && only_streams_remain() && has_handed_over(farewell, now);
+	return server_is_stopping() && only_streams_remain() && has_handed_over(farewell);
 }

@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "utils/timestamp.h"
+#include "base/util/wait.h"
 
 /* How often a stream looks whether the server is in a smart shutdown, which sends no signal; it has to wake up for that. */
 #define FAREWELL_CHECK_INTERVAL_MS 1000
@@ -15,8 +15,8 @@
 typedef struct StreamFarewell
 {
 	bool		lingers;		/* it was told to end, and stays for a while */
-	TimestampTz next_check;
-	TimestampTz hand_over_until;	/* smart shutdown: the leader was asked to hand over; 0: not */
+	Deadline	next_check;
+	Deadline	hand_over_until;	/* smart shutdown: the leader was asked to hand over; 0: not */
 } StreamFarewell;
 
 /* Before CHECK_FOR_INTERRUPTS: puts a termination off that comes from a shutdown of the server. */

@@ -22,7 +22,7 @@
 
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/turn.h"
 #include "log/entries/piece.h"
 #include "replica/apply/ahead.h"
@@ -43,7 +43,7 @@ typedef struct AheadPlace
 {
 	AheadState	state;
 	uint32		ticket;			/* of the process that was asked for last */
-	TimestampTz asked_at;
+	Deadline	start_deadline;
 	AheadTask	task;
 	int			pid;
 	Latch	   *latch;
@@ -124,7 +124,7 @@ is_same_task(const AheadTask *one, const AheadTask *other)
 static AheadPlace *
 take_place(const AheadTask *task, uint32 *ticket)
 {
-	TimestampTz now = GetCurrentTimestamp();
+	int64		now = monotonic_us();
 	AheadPlace *taken = NULL;
 	bool		is_taken = false;
 
@@ -133,7 +133,7 @@ take_place(const AheadTask *task, uint32 *ticket)
 	{
 		AheadPlace *place = &shared->places[i];
 
-		if (place->state == AHEAD_STARTING && now - place->asked_at > (int64) START_TIMEOUT_MS * 1000)
+		if (place->state == AHEAD_STARTING && now > place->start_deadline)
 			free_place(place);
 		if (place->state == AHEAD_FREE)
 			taken = place;
@@ -146,7 +146,7 @@ take_place(const AheadTask *task, uint32 *ticket)
 	{
 		taken->state = AHEAD_STARTING;
 		taken->task = *task;
-		taken->asked_at = now;
+		taken->start_deadline = now + (int64) START_TIMEOUT_MS * 1000;
 		taken->entry_index = 0;
 		taken->performed_index = task->first_index;
 		publish_performed();
@@ -267,9 +267,7 @@ ahead_finish(const LogItem *item)
 		ahead_wake();
 	while (place != NULL && turn_applied_index() < item->index && is_in_turn(place, item->index))
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_APPLY_MAIN));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_APPLY_MAIN);
 	}
 	pg_read_barrier();
 	return turn_applied_index() >= item->index; /* without a place, too: it may just have ended */

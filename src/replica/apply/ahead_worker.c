@@ -29,6 +29,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/position.h"
 #include "ipc/service_changes.h"
@@ -55,7 +56,7 @@ typedef struct Ahead
 	bool		must_wait;		/* the next change is for the entry's turn */
 	ChangeStream stream;
 	MemoryContext context;		/* of what is looked at */
-	TimestampTz last_piece_at;
+	Deadline	next_piece_due;
 	uint64		committing_index;
 } Ahead;
 
@@ -154,7 +155,7 @@ note_piece(uint32 number, uint64 index)
 		ahead.capacity = capacity;
 	}
 	ahead.indexes[number] = index;
-	ahead.last_piece_at = GetCurrentTimestamp();
+	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
 }
 
 static bool
@@ -237,7 +238,7 @@ run(void)
 		CHECK_FOR_INTERRUPTS();
 		while (ahead.next_index <= turn_applied_index())
 			look_at(ahead.next_index++);
-		if (TimestampDifferenceExceeds(ahead.last_piece_at, GetCurrentTimestamp(), PATIENCE_MS))
+		if (deadline_has_passed(ahead.next_piece_due))
 			give_up("no further chunks arrived");
 		perform_what_is_there(0);
 		if (!ahead.must_wait)
@@ -276,7 +277,7 @@ quorum_ahead_worker_main(Datum argument)
 	ahead.capacity = INITIAL_PIECES;
 	ahead.indexes = palloc0(INITIAL_PIECES * sizeof(uint64));
 	ahead.next_index = ahead.task.first_index;
-	ahead.last_piece_at = GetCurrentTimestamp();
+	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
 	change_stream_begin(&ahead.stream);
 	lock_checks_start();
 	PG_TRY();

@@ -35,6 +35,7 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/pinned_table.h"
 #include "ipc/turn.h"
@@ -53,7 +54,7 @@ static uint32 origin = 0;		/* the node that this session is of */
 static int	apply_pid = 0;		/* of the worker whose lock group it has joined */
 static TimeoutId look;
 static TimeoutId watch;
-static TimestampTz patient_until;	/* the end of the grace period of those whom it waits for */
+static Deadline patient_until;	/* the end of the grace period of those whom it waits for */
 static bool lets_go;			/* at a deadlock */
 
 typedef struct HeldTable
@@ -91,7 +92,7 @@ look_who_is_in_the_way(void)
 		return;
 	if (lets_go)
 		CheckDeadLockAlert();
-	if (GetCurrentTimestamp() < patient_until)
+	if (!deadline_has_passed(patient_until))
 		return;
 	pg_atomic_write_u32(&QuorumShmem->impatient_pid, (uint32) MyProcPid);
 	shmem_wake_watcher();
@@ -144,7 +145,7 @@ lock_patiently(Oid relid, LOCKMODE mode)
 {
 	if (ConditionalLockRelationOid(relid, mode))
 		return;
-	patient_until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), quorum_lock_grace_period_ms);
+	patient_until = deadline_in_ms(quorum_lock_grace_period_ms);
 	PG_ENSURE_ERROR_CLEANUP(let_go, (Datum) 0);
 	{
 		pinned_table_ask(relid);

@@ -14,7 +14,6 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
@@ -26,7 +25,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/rows_to_keep.h"
 #include "replica/schema/column_order.h"
 #include "replica/schema/ddl_record.h"
@@ -73,20 +72,15 @@ try_to_hold(void)
 Datum
 quorum_hold_schemas(PG_FUNCTION_ARGS)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(HOLD_PATIENCE_MS);
 
 	if (is_held || !replicated_schemas_exist())
 		PG_RETURN_VOID();
 	while (!try_to_hold())
-	{
-		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), HOLD_PATIENCE_MS))
+		if (!wait_until(deadline, HOLD_LOOK_MS, WAIT_TABLE_COPY))
 			ereport(ERROR,
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 					 errmsg("a transaction that changed the schema is still open on the donor")));
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, HOLD_LOOK_MS, quorum_wait(WAIT_TABLE_COPY));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
 	is_held = true;
 	PG_RETURN_VOID();
 }

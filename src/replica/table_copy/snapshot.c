@@ -32,6 +32,7 @@
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "ipc/proposal_queue.h"
@@ -91,12 +92,10 @@ show_rows(const SnapshotReceiver *receiver, uint64 rows_of_table)
 void
 snapshot_note_rows(const SnapshotReceiver *receiver, uint64 rows_of_table)
 {
-	static TimestampTz last_note = 0;
-	TimestampTz now = GetCurrentTimestamp();
+	static Deadline next_note = 0;
 
-	if (!TimestampDifferenceExceeds(last_note, now, PROGRESS_INTERVAL_MS))
+	if (!interval_is_due(&next_note, PROGRESS_INTERVAL_MS))
 		return;
-	last_note = now;
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	show_rows(receiver, rows_of_table);
 	LWLockRelease(QuorumShmem->lock);

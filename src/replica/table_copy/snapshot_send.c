@@ -49,6 +49,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/office.h"
 #include "ipc/position.h"
@@ -108,7 +109,7 @@ send_stream_begin(FrameStream *stream)
 static void
 wait_until_sent(void)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), STALL_TIMEOUT_MS);
+	Deadline	deadline = deadline_in_ms(STALL_TIMEOUT_MS);
 
 	for (;;)
 	{
@@ -120,7 +121,7 @@ wait_until_sent(void)
 					 errmsg("lost the connection to the node that copies the tables")));
 		if (!pq_is_send_pending())
 			return;
-		if (GetCurrentTimestamp() > deadline)
+		if (deadline_has_passed(deadline))
 			ereport(FATAL,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
 					 errmsg("the node that copies the tables has read nothing for %d seconds", STALL_TIMEOUT_MS / 1000)));

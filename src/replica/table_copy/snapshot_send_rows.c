@@ -25,6 +25,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
+#include "base/util/wait.h"
 #include "log/rows/table_rows.h"
 #include "replica/table_copy/snapshot_send_internal.h"
 
@@ -39,7 +40,7 @@ typedef struct RowSearch
 	FrameStream stream;
 	Relation	relation;
 	uint32		bucket_count;
-	TimestampTz last_sent;
+	Deadline	progress_due;	/* unless another frame is sent before */
 	uint64		rows_seen;
 	TableSum   *sums;			/* send_sums */
 	const uint8 *wanted;		/* send_rows: bit i % 8 of byte i / 8 is bucket i */
@@ -84,7 +85,7 @@ begin_search(RowSearch *search, FunctionCallInfo fcinfo, const char *procedure, 
 	memset(search, 0, sizeof(RowSearch));
 	search->bucket_count = (uint32) bucket_count;
 	search->relation = open_sent_table(PG_GETARG_INT64(0));
-	search->last_sent = GetCurrentTimestamp();
+	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 }
 
 /* So that the client does not take us for dead while there is nothing to send. */
@@ -94,14 +95,13 @@ note_row(RowSearch *search)
 	MemoryContext old_context;
 	StringInfoData frame;
 
-	if (++search->rows_seen % PROGRESS_LOOK_ROWS != 0 ||
-		!TimestampDifferenceExceeds(search->last_sent, GetCurrentTimestamp(), PROGRESS_INTERVAL_MS))
+	if (++search->rows_seen % PROGRESS_LOOK_ROWS != 0 || !deadline_has_passed(search->progress_due))
 		return;
 	old_context = MemoryContextSwitchTo(search->stream.frame_context);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_PROGRESS);
 	pq_sendint64(&frame, search->rows_seen);
 	send_frame(&search->stream, &frame);
-	search->last_sent = GetCurrentTimestamp();
+	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	MemoryContextSwitchTo(old_context);
 }
 
@@ -147,7 +147,7 @@ send_gathered_rows(RowSearch *search)
 		return;
 	memcpy(search->frame.data + 1, &count_in_order, sizeof(count_in_order));
 	send_frame(&search->stream, &search->frame);
-	search->last_sent = GetCurrentTimestamp();
+	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	search->rows_sent += search->frame_rows;
 	search->frame_rows = 0;
 	search->frame.data = NULL;

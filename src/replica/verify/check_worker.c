@@ -40,6 +40,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -71,7 +72,7 @@ typedef struct PendingResult
 typedef struct BackgroundCheck
 {
 	uint64		index;			/* 0: none */
-	TimestampTz deadline;		/* then it is waited for no more */
+	Deadline	deadline;		/* then it is waited for no more */
 } BackgroundCheck;
 
 static PendingResult pending[RESULTS_KEPT];
@@ -143,17 +144,17 @@ typedef struct Summing
 	Relation	relation;
 	bool		gently;
 	uint64		rows;
-	TimestampTz began_at;		/* this spell of work */
+	Deadline	next_rest;
 	TableSum	sum;
 } Summing;
 
 static void
 rest(Summing *summing)
 {
-	if (!summing->gently || !TimestampDifferenceExceeds(summing->began_at, GetCurrentTimestamp(), GENTLE_WORK_MS))
+	if (!summing->gently || !deadline_has_passed(summing->next_rest))
 		return;
 	(void) WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, GENTLE_WORK_MS, quorum_wait(WAIT_CHECK_MAIN));
-	summing->began_at = GetCurrentTimestamp();
+	summing->next_rest = deadline_in_ms(GENTLE_WORK_MS);
 }
 
 static bool
@@ -171,7 +172,8 @@ sum_row(void *context, const TableRow *row)
 static void
 sum_up(const CheckJob *job, Relation relation)
 {
-	Summing		summing = {.relation = relation, .gently = job->gently, .began_at = GetCurrentTimestamp()};
+	Summing		summing = {.relation = relation, .gently = job->gently,
+	.next_rest = deadline_in_ms(GENTLE_WORK_MS)};
 	bool		complete;
 
 	if (!check_job_take(""))
@@ -184,11 +186,11 @@ sum_up(const CheckJob *job, Relation relation)
 static void
 hold_snapshot(Relation relation)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), HOLD_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(HOLD_PATIENCE_MS);
 
 	if (!check_job_take(ExportSnapshot(GetActiveSnapshot())))
 		return;
-	while (!check_job_is_released() && GetCurrentTimestamp() < deadline && !somebody_waits_for(relation))
+	while (!check_job_is_released() && !deadline_has_passed(deadline) && !somebody_waits_for(relation))
 		wait_for_latch(HOLD_LOOK_MS);
 }
 
@@ -376,7 +378,7 @@ background_check_is_over(void)
 {
 	NodeCheck	checks[QUORUM_MAX_MEMBERS];
 
-	return background.index == 0 || GetCurrentTimestamp() >= background.deadline ||
+	return background.index == 0 || deadline_has_passed(background.deadline) ||
 		table_check_results(background.index, checks, QUORUM_MAX_MEMBERS) >= reachable_members();
 }
 
@@ -425,7 +427,7 @@ schedule_check(void)
 	if (table_id != 0)
 	{
 		background.index = send_check(table_id);
-		background.deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), BACKGROUND_PATIENCE_MS);
+		background.deadline = deadline_in_ms(BACKGROUND_PATIENCE_MS);
 	}
 	CommitTransactionCommand();
 }

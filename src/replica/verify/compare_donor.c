@@ -26,6 +26,7 @@
 #include "utils/tuplestore.h"
 
 #include "base/node/check_job.h"
+#include "base/util/wait.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/table_compare.h"
 #include "replica/verify/verify.h"
@@ -86,7 +87,7 @@ quorum_compare_begin(PG_FUNCTION_ARGS)
 
 	require_shared_state();
 	(void) donated_table(PG_GETARG_INT64(0));
-	verify_await_index(index, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), REACH_PATIENCE_MS));
+	verify_await_index(index, deadline_in_ms(REACH_PATIENCE_MS));
 	name = check_job_held_snapshot(index);
 	if (name == NULL)
 		ereport(ERROR,

@@ -19,7 +19,6 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
@@ -27,11 +26,10 @@
 #include "utils/rel.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
-#include "utils/wait_event.h"
 
 #include "base/node/check_job.h"
 #include "base/util/compat.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
 #include "replica/verify/repair_file.h"
@@ -135,9 +133,7 @@ await_repair(const char *table_name)
 	compare_session_set(COMPARE_REPAIR);
 	while ((state = compare_session_state()) == COMPARE_REPAIR)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TABLE_CHECK));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	}
 	if (state == COMPARE_FAILED)
 		ereport(ERROR,
@@ -172,7 +168,7 @@ quorum_repair(PG_FUNCTION_ARGS)
 	TupleDesc	row_type;
 	Datum		values[3];
 	bool		nulls[3] = {false};
-	TimestampTz deadline;
+	Deadline	deadline;
 	uint64		index = 0;
 	int			count;
 
@@ -187,7 +183,7 @@ quorum_repair(PG_FUNCTION_ARGS)
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(end_session, (Datum) 0);
 	compare_session_end();
-	deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), CHECK_PATIENCE_MS);
+	deadline = deadline_in_ms(CHECK_PATIENCE_MS);
 	verify_await_index(index, deadline);
 	values[2] = Int64GetDatum((int64) verify_run(table.table_id, deadline, checks, &count));
 	warn_if_still_different(checks, count, get_rel_name(relid));

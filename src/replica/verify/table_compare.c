@@ -20,18 +20,16 @@
 #include "access/relation.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
-#include "utils/wait_event.h"
 
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
 #include "base/util/progress.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
@@ -122,21 +120,19 @@ propose_comparison(uint64 table_id, uint32 donor_id, uint64 nonce)
 static void
 await_turn(uint64 index)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), REACH_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(REACH_PATIENCE_MS);
 
 	while (compare_session_state() == COMPARE_WAITING)
 	{
 		bool		has_passed = turn_applied_index() >= index;
 
-		if ((has_passed && compare_session_state() == COMPARE_WAITING) || GetCurrentTimestamp() >= deadline ||
+		if ((has_passed && compare_session_state() == COMPARE_WAITING) || deadline_has_passed(deadline) ||
 			pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this node did not reach log index %llu in time to compare the table", (unsigned long long) index),
 					 errhint("See applied_index and last_error in quorum.status, and try again.")));
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TABLE_CHECK));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	}
 }
 
@@ -301,13 +297,10 @@ try_own_sums(Comparison *comparison)
 }
 
 static void
-report_progress(const Comparison *comparison, int parts_done, TimestampTz *last_report)
+report_progress(const Comparison *comparison, int parts_done, Deadline *next_report)
 {
-	TimestampTz now = GetCurrentTimestamp();
-
-	if (!TimestampDifferenceExceeds(*last_report, now, PROGRESS_INTERVAL_MS))
+	if (!interval_is_due(next_report, PROGRESS_INTERVAL_MS))
 		return;
-	*last_report = now;
 	ereport(NOTICE,
 			(errmsg("compared %d of %d parts of table \"%s\" with node \"%s\"", parts_done, BUCKETS,
 					RelationGetRelationName(comparison->relation), comparison->donor_name)));
@@ -319,7 +312,7 @@ run_passes(Comparison *comparison, const TableSum *own, const TableSum *donor, c
 	bool		is_wanted[BUCKETS] = {false};
 	uint64		rows = 0;
 	bool		any = false;
-	TimestampTz last_report = GetCurrentTimestamp();
+	Deadline	next_report = deadline_in_ms(PROGRESS_INTERVAL_MS);
 
 	for (int i = 0; i < BUCKETS; i++)
 	{
@@ -327,7 +320,7 @@ run_passes(Comparison *comparison, const TableSum *own, const TableSum *donor, c
 		any |= is_wanted[i];
 		rows += is_wanted[i] ? (own == NULL ? 0 : own[i].row_count) + donor[i].row_count : 0;
 		progress_note(i);
-		report_progress(comparison, i, &last_report);
+		report_progress(comparison, i, &next_report);
 		if (!any || (rows < PASS_ROWS && i < BUCKETS - 1))
 			continue;
 		run_pass(comparison, is_wanted, own != NULL, sink);

@@ -15,15 +15,13 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
-#include "utils/wait_event.h"
 
 #include "base/catalog/table_health.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
@@ -63,16 +61,8 @@ verify_table(Oid relid)
 	return *table;
 }
 
-static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_INTERVAL_MS, quorum_wait(WAIT_TABLE_CHECK));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 void
-verify_await_index(uint64 index, TimestampTz deadline)
+verify_await_index(uint64 index, Deadline deadline)
 {
 	while (turn_applied_index() < index)
 	{
@@ -81,12 +71,11 @@ verify_await_index(uint64 index, TimestampTz deadline)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this node has stopped applying the log"),
 					 errhint("See last_error in quorum.status.")));
-		if (GetCurrentTimestamp() >= deadline)
+		if (!wait_until(deadline, LOOK_INTERVAL_MS, WAIT_TABLE_CHECK))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this node has not applied log index %llu in time", (unsigned long long) index),
 					 errdetail("This node is at log index %llu.", (unsigned long long) turn_applied_index())));
-		wait_a_moment();
 	}
 }
 
@@ -117,7 +106,7 @@ has_result(const NodeCheck *checks, int count, uint32 node_id)
 typedef struct Reach
 {
 	PeerConnection *leader;		/* NULL: not asked */
-	TimestampTz asked_at;		/* 0: never */
+	Deadline	next_question;
 	int			count;
 	uint32		node_ids[QUORUM_MAX_MEMBERS];	/* that can be reached */
 } Reach;
@@ -186,7 +175,7 @@ look_who_is_reachable(Reach *reach)
 {
 	NodeStatus *status;
 
-	if (reach->asked_at != 0 && !TimestampDifferenceExceeds(reach->asked_at, GetCurrentTimestamp(), ASK_INTERVAL_MS))
+	if (!deadline_has_passed(reach->next_question))
 		return;
 	status = palloc(sizeof(NodeStatus));
 	shmem_get_status(status);
@@ -194,7 +183,7 @@ look_who_is_reachable(Reach *reach)
 		connect_to_leader(reach, status);
 	if (reach->leader == NULL || !ask_leader(reach, status))
 		take_own_view(reach, status);
-	reach->asked_at = GetCurrentTimestamp();
+	reach->next_question = deadline_in_ms(ASK_INTERVAL_MS);
 	pfree(status);
 }
 
@@ -220,7 +209,7 @@ propose_check(uint64 table_id)
 }
 
 uint64
-verify_run(uint64 table_id, TimestampTz deadline, NodeCheck *checks, int *count)
+verify_run(uint64 table_id, Deadline deadline, NodeCheck *checks, int *count)
 {
 	Reach		reach = {0};
 	uint64		index = propose_check(table_id);
@@ -230,7 +219,7 @@ verify_run(uint64 table_id, TimestampTz deadline, NodeCheck *checks, int *count)
 	{
 		look_who_is_reachable(&reach);
 		*count = table_check_results(index, checks, QUORUM_MAX_MEMBERS);
-		if (all_reachable_have_told(&reach, checks, *count) || GetCurrentTimestamp() >= deadline)
+		if (all_reachable_have_told(&reach, checks, *count) || deadline_has_passed(deadline))
 		{
 			if (reach.leader != NULL)
 				peer_close(reach.leader);
@@ -240,11 +229,24 @@ verify_run(uint64 table_id, TimestampTz deadline, NodeCheck *checks, int *count)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the table was unreplicated before all nodes had reported their checksums")));
-		wait_a_moment();
+		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	}
 }
 
 /* ---- quorum.verify() ---- */
+
+/* The length of an interval with days or months depends on the date from which it is counted. */
+static Deadline
+deadline_after(Datum interval)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	TimestampTz end = DatumGetTimestampTz(DirectFunctionCall2(timestamptz_pl_interval,
+															  TimestampTzGetDatum(now), interval));
+
+	if (end <= now)
+		return 0;
+	return TIMESTAMP_IS_NOEND(end) ? NO_DEADLINE : monotonic_us() + (end - now);
+}
 
 static const char *
 outcome_name(const NodeCheck *check)
@@ -364,7 +366,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 	NodeIdentity identity;
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeCheck	checks[QUORUM_MAX_MEMBERS];
-	TimestampTz deadline;
+	Deadline	deadline;
 	ReplicatedTable table;
 	uint64		index;
 	int			count;
@@ -375,7 +377,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 	require_membership(&identity);
 	table = verify_table(PG_GETARG_OID(0));
 	InitMaterializedSRF(fcinfo, 0);
-	deadline = DatumGetTimestampTz(DirectFunctionCall2(timestamptz_pl_interval, TimestampTzGetDatum(GetCurrentTimestamp()), PG_GETARG_DATUM(1)));
+	deadline = deadline_after(PG_GETARG_DATUM(1));
 	index = verify_run(table.table_id, deadline, checks, &count);
 	shmem_get_status(status);
 	memcpy(shown, checks, count * sizeof(NodeCheck));

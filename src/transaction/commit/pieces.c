@@ -15,10 +15,10 @@
 #include "storage/latch.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
-#include "utils/wait_event.h"
 
 #include "base/node/config.h"
 #include "base/util/client_connection.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/bulk_flow.h"
 #include "ipc/doomed.h"
@@ -37,7 +37,7 @@ typedef struct PlaceInRing
 {
 	int			slot;			/* NO_SLOT: free */
 	uint32		number;			/* of the piece */
-	TimestampTz sent_at;
+	int64		sent_at;		/* monotonic_us() */
 	uint64		log_index;		/* of the last piece that was chosen from here; 0: none */
 } PlaceInRing;
 
@@ -49,7 +49,7 @@ typedef struct Sender
 	uint64		incarnation;	/* of this node's start that takes them; 0: not known yet */
 	PlaceInRing ring[PIECES_SIDE_BY_SIDE];
 	StringInfoData payload;
-	TimestampTz client_checked_at;
+	Deadline	next_client_check;
 } Sender;
 
 static Sender sender;
@@ -66,7 +66,7 @@ begin_group(void)
 					(errcode(ERRCODE_INTERNAL_ERROR),
 					 errmsg("could not generate a random number for the transaction")));
 	initStringInfo(&sender.payload);
-	sender.client_checked_at = GetCurrentTimestamp();
+	sender.next_client_check = deadline_in_ms(CLIENT_CHECK_INTERVAL_MS);
 }
 
 /* ---- what becomes of those under way ---- */
@@ -104,7 +104,7 @@ static void
 look_at(PlaceInRing *place)
 {
 	ProposalOutcome outcome;
-	int64		took_us = GetCurrentTimestamp() - place->sent_at;
+	int64		took_us = monotonic_us() - place->sent_at;
 
 	proposal_poll(place->slot, &outcome);
 	if (outcome.state == PROPOSAL_REJECTED)
@@ -153,7 +153,7 @@ send_piece(PlaceInRing *place)
 {
 	uint64		sequence;
 
-	place->sent_at = GetCurrentTimestamp();
+	place->sent_at = monotonic_us();
 	place->slot = proposal_submit(PROPOSAL_PIECE, sender.payload.data, sender.payload.len, &sequence);
 	if (place->slot == NO_SLOT && proposal_own_doom(NULL))
 		conflict_report_in_the_way();
@@ -187,11 +187,8 @@ send_next(bool *at_end)
 static void
 check_client(void)
 {
-	TimestampTz now = GetCurrentTimestamp();
-
-	if (!TimestampDifferenceExceeds(sender.client_checked_at, now, CLIENT_CHECK_INTERVAL_MS))
+	if (!interval_is_due(&sender.next_client_check, CLIENT_CHECK_INTERVAL_MS))
 		return;
-	sender.client_checked_at = now;
 	if (!client_is_connected())
 		ereport(FATAL,
 				(errcode(ERRCODE_CONNECTION_FAILURE),

@@ -12,14 +12,12 @@
 
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
-#include "storage/latch.h"
 #include "utils/timestamp.h"
-#include "utils/wait_event.h"
 
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/given_up.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
@@ -133,17 +131,12 @@ void
 write_set_vouch_for_locks(char *payload)
 {
 	bool		has_whole_table = certified_keys_have_whole_table();
-	TimestampTz deadline = has_whole_table ? TimestampTzPlusMilliseconds(GetCurrentTimestamp(), quorum_election_timeout_ms) : 0;
+	Deadline	deadline = has_whole_table ? deadline_in_ms(quorum_election_timeout_ms) : 0;
 
 	if (log_format_in_force() < LOG_FORMAT_PIECES)
 		return;
 	while (given_up_is_under_way(!has_whole_table))
-	{
-		if (!has_whole_table || GetCurrentTimestamp() > deadline)
+		if (!wait_until(deadline, GIVEN_UP_POLL_MS, WAIT_TURN))
 			return;
-		CHECK_FOR_INTERRUPTS();
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, GIVEN_UP_POLL_MS, quorum_wait(WAIT_TURN));
-		ResetLatch(MyLatch);
-	}
 	writeset_set_flag(payload, WRITESET_APART);
 }

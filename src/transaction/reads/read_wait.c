@@ -13,14 +13,11 @@
 
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "portability/instr_time.h"
-#include "storage/latch.h"
-#include "utils/wait_event.h"
 
 #include "base/node/config.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
-#include "base/util/wait_events.h"
+#include "base/util/wait.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_lease.h"
@@ -45,16 +42,6 @@ apply_has_failed(void)
 	return pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0;
 }
 
-static uint64
-elapsed_ms(instr_time started)
-{
-	instr_time	now;
-
-	INSTR_TIME_SET_CURRENT(now);
-	INSTR_TIME_SUBTRACT(now, started);
-	return (uint64) INSTR_TIME_GET_MILLISEC(now);
-}
-
 /*
  * An election is waited for.  A node that has had no quorum for longer fails at once; where that is noticed during the wait, what was waited before
  * counts too.  One that has an index, and the entries up to it, needs no quorum any more.
@@ -72,14 +59,6 @@ is_hopeless(ReaderState state, uint64 index, uint64 waited_ms)
 	if (without_quorum_ms > 0)
 		return without_quorum_ms >= patience_ms || (waited_ms >= patience_ms && without_quorum_ms >= patience_ms / 2);
 	return state != READER_APPLYING && waited_ms >= ANSWER_PATIENCES * patience_ms;
-}
-
-static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CHECK_INTERVAL_MS, quorum_wait(WAIT_READ));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
 }
 
 /* The lease says what clients of other nodes may know of.  Not all that is chosen: of what still waits for its turn to be committed here nobody has heard. */
@@ -113,7 +92,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 {
 	bool		has_index = index_under_lease(extent, read_index);
 	bool		has_waited = false;
-	instr_time	started;
+	int64		started;
 	ReaderState state;
 
 	if (has_index && is_applied_soon(*read_index))
@@ -132,7 +111,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		*read_index = 0;
 		return true;
 	}
-	INSTR_TIME_SET_CURRENT(started);
+	started = monotonic_us();
 	if (is_hopeless(READER_IDLE, 0, 0))
 		return false;
 	if (has_index)
@@ -141,13 +120,13 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		read_round_ask();
 	while ((state = read_round_poll(read_index)) != READER_DONE)
 	{
-		if (is_hopeless(state, *read_index, elapsed_ms(started)))
+		if (is_hopeless(state, *read_index, (uint64) ms_since(started)))
 			return false;
 		if (state == READER_FAILED)
 			read_round_ask();
 		if (has_waited)
 			give_way_if_needed();
-		wait_a_moment();
+		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		has_waited = true;
 	}
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
@@ -234,19 +213,15 @@ await_index(uint64 index)
 bool
 read_wait_until_applied(uint64 index, int longest_ms)
 {
-	instr_time	started;
+	Deadline	deadline = deadline_in_ms(longest_ms);
 	uint64		read_index;
 
 	if (turn_applied_index() >= index)
 		return true;
-	INSTR_TIME_SET_CURRENT(started);
 	await_index(index);
 	while (read_round_poll(&read_index) != READER_DONE)
-	{
-		if (apply_has_failed() || elapsed_ms(started) >= (uint64) longest_ms)
+		if (apply_has_failed() || !wait_until(deadline, CHECK_INTERVAL_MS, WAIT_READ))
 			return false;
-		wait_a_moment();
-	}
 	return true;
 }
 
@@ -267,7 +242,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 		while (read_round_poll(&index) != READER_DONE)
 		{
 			check_can_apply();
-			wait_a_moment();
+			wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		}
 	}
 	PG_RETURN_VOID();

@@ -32,6 +32,7 @@
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "transaction/remote/peer_query.h"
 
@@ -135,11 +136,11 @@ close_at_reset(void *argument)
  * Waits for one of the socket events, at most until the deadline.  False: the deadline has passed.
  */
 static bool
-wait_for_socket(PeerConnection *peer, int socket_events, TimestampTz deadline)
+wait_for_socket(PeerConnection *peer, int socket_events, Deadline deadline)
 {
 	for (;;)
 	{
-		long		left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), deadline);
+		long		left_ms = ms_until(deadline);
 		int			events;
 
 		if (left_ms <= 0)
@@ -166,7 +167,7 @@ peer_set_query_timeout(PeerConnection *peer, int timeout_ms)
 static char *
 finish_connecting(PeerConnection *peer)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), PEER_CONNECT_TIMEOUT_MS);
+	Deadline	deadline = deadline_in_ms(PEER_CONNECT_TIMEOUT_MS);
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;	/* libpq: as if PQconnectPoll had said so */
 
 	if (PQstatus(peer->conn) == CONNECTION_BAD)
@@ -296,7 +297,7 @@ copy_result(const PGresult *result)
 
 /* The next result without blocking; NULL when the query is over. */
 static PGresult *
-next_result(PeerConnection *peer, TimestampTz deadline)
+next_result(PeerConnection *peer, Deadline deadline)
 {
 	while (PQisBusy(peer->conn))
 	{
@@ -313,7 +314,7 @@ next_result(PeerConnection *peer, TimestampTz deadline)
 PeerResult *
 peer_query(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), peer->query_timeout_ms);
+	Deadline	deadline = deadline_in_ms(peer->query_timeout_ms);
 	PeerResult *answer = NULL;
 	PGresult   *result;
 
@@ -373,7 +374,7 @@ peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count,
 void
 peer_copy_begin(PeerConnection *peer, const char *sql)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), PEER_QUERY_TIMEOUT_MS);
+	Deadline	deadline = deadline_in_ms(PEER_QUERY_TIMEOUT_MS);
 	PGresult   *result;
 	ExecStatusType status;
 
@@ -398,7 +399,7 @@ peer_copy_begin(PeerConnection *peer, const char *sql)
 
 /* What follows the last message: the statement's own end, or its error. */
 static void
-finish_copy(PeerConnection *peer, TimestampTz deadline)
+finish_copy(PeerConnection *peer, Deadline deadline)
 {
 	PGresult   *result;
 
@@ -415,7 +416,7 @@ finish_copy(PeerConnection *peer, TimestampTz deadline)
 char *
 peer_copy_next(PeerConnection *peer, int *length)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), PEER_QUERY_TIMEOUT_MS);
+	Deadline	deadline = deadline_in_ms(PEER_QUERY_TIMEOUT_MS);
 
 	PQfreemem(peer->copied);
 	peer->copied = NULL;

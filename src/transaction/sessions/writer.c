@@ -40,7 +40,6 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
-#include "utils/wait_event.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
@@ -51,6 +50,7 @@
 #include "base/util/compat.h"
 #include "base/util/conninfo.h"
 #include "base/util/hook_call.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
@@ -103,10 +103,10 @@ wait_for_change(int longest_ms)
 static void
 wait_for_election(void)
 {
-	TimestampTz start = GetCurrentTimestamp();
+	Deadline	deadline = deadline_in_ms(ELECTION_PATIENCE_MS);
 
 	while ((is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0)) &&
-		   !TimestampDifferenceExceeds(start, GetCurrentTimestamp(), ELECTION_PATIENCE_MS))
+		   !deadline_has_passed(deadline))
 		wait_for_change(WAKE_UP_MS);
 	ConditionVariableCancelSleep();
 }
