@@ -10,7 +10,6 @@
 
 #include "access/xact.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "port/atomics.h"
@@ -37,6 +36,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/lease_clock.h"
@@ -284,20 +284,10 @@ note_error(const ErrorData *error)
 static int
 run(const char *sql, int parameter_count, Oid *types, Datum *values)
 {
-	int			result = 0;
-	bool		is_null = true;
-	Datum		value = (Datum) 0;
+	SqlResult	result = sql_execute(sql, (SqlOptions) {.row_limit = 1,
+														.parameters = {parameter_count, types, values}});
 
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	if (SPI_execute_with_args(sql, parameter_count, types, values, NULL, false, 1) < 0)
-		elog(ERROR, "statement failed: %s", sql);
-	if (SPI_processed == 1 && SPI_tuptable != NULL)
-		value = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null);
-	if (!is_null)
-		result = DatumGetInt32(value);
-	SPI_finish();
-	return result;
+	return (int) sql_number(&result, 0, 0);
 }
 
 static void

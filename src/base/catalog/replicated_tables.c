@@ -26,7 +26,6 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_trigger.h"
 #include "commands/trigger.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
@@ -42,9 +41,9 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
-#include "base/util/internal_identity.h"
 #include "base/util/own_locks.h"
 #include "base/util/relcache_callbacks.h"
+#include "base/util/run_sql.h"
 
 #define TABLE_ID_ATTRIBUTE 1
 #define RELATION_ATTRIBUTE 2
@@ -288,23 +287,7 @@ replicated_table_is_locked_here(void)
 static uint64
 run_as_superuser(const char *sql)
 {
-	InternalIdentity saved;
-	SPIPlanPtr	plan;
-	Snapshot	newest;
-	uint64		row_count;
-
-	internal_identity_assume(&saved);
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	newest = RegisterSnapshot(GetLatestSnapshot());
-	plan = SPI_prepare(sql, 0, NULL);
-	if (plan == NULL || SPI_execute_snapshot(plan, NULL, NULL, newest, InvalidSnapshot, false, true, 0) < 0)
-		elog(ERROR, "statement failed: %s", sql);
-	row_count = SPI_processed;
-	UnregisterSnapshot(newest);
-	SPI_finish();
-	internal_identity_restore(&saved);
-	return row_count;
+	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT}).processed;
 }
 
 static char *

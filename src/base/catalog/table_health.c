@@ -18,67 +18,30 @@
  */
 #include "postgres.h"
 
-#include "executor/spi.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
-#include "base/util/internal_identity.h"
+#include "base/util/run_sql.h"
 
 #define CHECKS_KEPT 8			/* per table */
 
 /* ---- statements, as the bootstrap superuser ---- */
 
-static void
-begin_sql(InternalIdentity *saved)
+static SqlResult
+query(const char *sql)
 {
-	internal_identity_assume(saved);
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-}
-
-static void
-end_sql(const InternalIdentity *saved)
-{
-	SPI_finish();
-	internal_identity_restore(saved);
-}
-
-static void
-execute(const char *sql)
-{
-	if (SPI_execute(sql, false, 0) < 0)
-		elog(ERROR, "SPI_execute failed: %s", sql);
+	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 }
 
 /* Returns the number of rows that it touched. */
 static uint64
 run(const char *sql)
 {
-	InternalIdentity saved;
-	uint64		row_count;
-
-	begin_sql(&saved);
-	execute(sql);
-	row_count = SPI_processed;
-	end_sql(&saved);
-	return row_count;
-}
-
-static char *
-field(uint64 row, int column)
-{
-	return SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, column);
-}
-
-static uint64
-number(uint64 row, int column)
-{
-	char	   *text = field(row, column);
-
-	return text != NULL ? strtou64(text, NULL, 10) : 0;
+	return query(sql).processed;
 }
 
 /* ---- checks and their results ---- */
@@ -126,37 +89,31 @@ is_voter(const NodeStatus *status, uint32 node_id)
 	return false;
 }
 
-static int
-read_results(uint64 index, NodeCheck *checks, int capacity)
-{
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-	int			count = 0;
-
-	shmem_get_status(status);
-	execute(psprintf("SELECT node_id, outcome, row_count, checksum FROM quorum.check_result WHERE check_index = %lld", (long long) index));
-	for (uint64 i = 0; i < SPI_processed && count < capacity; i++)
-	{
-		NodeCheck  *check = &checks[count++];
-
-		check->node_id = (uint32) number(i, 1);
-		check->is_voter = is_voter(status, check->node_id);
-		check->outcome = (CheckOutcome) field(i, 2)[0];
-		check->sum.row_count = number(i, 3);
-		parse_checksum(field(i, 4), &check->sum.hash);
-	}
-	pfree(status);
-	return count;
-}
-
 int
 table_check_results(uint64 index, NodeCheck *checks, int capacity)
 {
-	InternalIdentity saved;
-	int			count;
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	Oid			type = INT8OID;
+	Datum		value = Int64GetDatum((int64) index);
+	SqlResult	result;
+	int			count = 0;
 
-	begin_sql(&saved);
-	count = read_results(index, checks, capacity);
-	end_sql(&saved);
+	shmem_get_status(status);
+	result = sql_execute("SELECT node_id, outcome, row_count, checksum FROM quorum.check_result"
+						 " WHERE check_index = $1",
+						 (SqlOptions) {.flags = SQL_AS_SUPERUSER, .parameters = {1, &type, &value}});
+	for (uint64 i = 0; i < result.row_count && count < capacity; i++)
+	{
+		NodeCheck  *check = &checks[count++];
+
+		check->node_id = (uint32) sql_number(&result, i, 0);
+		check->is_voter = is_voter(status, check->node_id);
+		check->outcome = (CheckOutcome) sql_text(&result, i, 1)[0];
+		check->sum.row_count = sql_number(&result, i, 2);
+		parse_checksum(sql_text(&result, i, 3), &check->sum.hash);
+	}
+	sql_result_free(&result);	/* quorum.verify() polls this function */
+	pfree(status);
 	return count;
 }
 
@@ -174,23 +131,19 @@ quorum_size_now(void)
 uint64
 table_check_last_agreed(uint64 table_id, NodeCheck *checks, int capacity, int *count, TableSum *agreed)
 {
-	uint64		indexes[CHECKS_KEPT];
-	uint64		found = 0;
-	int			index_count = 0;
-	InternalIdentity saved;
+	SqlResult	indexes = query(psprintf("SELECT check_index FROM quorum.table_check"
+										 " WHERE table_id = %lld ORDER BY check_index DESC",
+										 (long long) table_id));
 
-	begin_sql(&saved);
-	execute(psprintf("SELECT check_index FROM quorum.table_check WHERE table_id = %lld ORDER BY check_index DESC", (long long) table_id));
-	for (uint64 i = 0; i < SPI_processed && index_count < CHECKS_KEPT; i++)
-		indexes[index_count++] = number(i, 1);
-	for (int i = 0; i < index_count && found == 0; i++)
+	for (uint64 i = 0; i < Min(indexes.row_count, CHECKS_KEPT); i++)
 	{
-		*count = read_results(indexes[i], checks, capacity);
+		uint64		index = sql_number(&indexes, i, 0);
+
+		*count = table_check_results(index, checks, capacity);
 		if (check_majority(checks, *count, quorum_size_now(), agreed))
-			found = indexes[i];
+			return index;
 	}
-	end_sql(&saved);
-	return found;
+	return 0;
 }
 
 /* ---- this node's copies ---- */
@@ -267,21 +220,20 @@ table_health_note_repaired(uint64 index, uint64 table_id)
 void
 table_health_publish(void)
 {
-	InternalIdentity saved;
+	SqlResult	result;
 	uint64		count;
 	char	   *text = NULL;
 
-	begin_sql(&saved);
-	execute("SELECT count(*), string_agg(format('table %I.%I: %s (check at log index %s)', schema_name, table_name, reason, quarantined_index), '; '"
-			" ORDER BY quarantined_index) FROM quorum.table_health JOIN quorum.replicated_table USING (table_id) WHERE quarantined_index IS NOT NULL");
-	count = number(0, 1);
-	text = field(0, 2);
+	result = query("SELECT count(*), string_agg(format('table %I.%I: %s (check at log index %s)', schema_name, table_name, reason, quarantined_index), '; '"
+				   " ORDER BY quarantined_index) FROM quorum.table_health JOIN quorum.replicated_table USING (table_id) WHERE quarantined_index IS NOT NULL");
+	count = sql_number(&result, 0, 0);
+	text = sql_text(&result, 0, 1);
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	QuorumShmem->quarantine[0] = '\0';
 	if (text != NULL)
 		snprintf(QuorumShmem->quarantine, sizeof(QuorumShmem->quarantine), "quarantined %s", text);
 	LWLockRelease(QuorumShmem->lock);
 	pg_atomic_write_u32(&QuorumShmem->quarantined_tables, (uint32) count);
-	end_sql(&saved);
+	sql_result_free(&result);
 	shmem_wake_consensus();		/* it must not lead, nor stay out, for longer than needed */
 }

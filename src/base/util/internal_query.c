@@ -11,78 +11,34 @@
  */
 #include "postgres.h"
 
-#include "executor/spi.h"
-#include "utils/memutils.h"
-#include "utils/snapmgr.h"
-
 #include "base/util/internal_query.h"
+#include "base/util/run_sql.h"
 
 char *
 internal_query_value(const char *sql, int parameter_count, const Oid *types, const Datum *values)
 {
-	MemoryContext caller_context = CurrentMemoryContext;
-	InternalIdentity saved;
-	SPIPlanPtr	plan;
-	Snapshot	newest;
-	char	   *answer = NULL;
-	int			code;
+	SqlOptions	options = {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT,
+						   .row_limit = 1, .parameters = {parameter_count, types, values}};
+	SqlResult	result = sql_execute(sql, options);
 
-	internal_identity_assume(&saved);
-	SPI_connect();
-	newest = RegisterSnapshot(GetLatestSnapshot());
-	plan = SPI_prepare(sql, parameter_count, (Oid *) types);
-	code = plan == NULL ? SPI_result : SPI_execute_snapshot(plan, (Datum *) values, NULL, newest, InvalidSnapshot, false, true, 1);
-	UnregisterSnapshot(newest);
-	if (code < 0)
-		elog(ERROR, "internal query failed: %s", SPI_result_code_string(code));
-	if (SPI_processed > 0)
-	{
-		char	   *value = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-
-		if (value != NULL)
-			answer = MemoryContextStrdup(caller_context, value);
-	}
-	SPI_finish();
-	internal_identity_restore(&saved);
-	return answer;
+	return sql_text(&result, 0, 0);
 }
 
 List *
 internal_query_texts(const char *sql, int parameter_count, const Oid *types, const Datum *values)
 {
-	MemoryContext caller_context = CurrentMemoryContext;
-	InternalIdentity saved;
+	SqlOptions	options = {.flags = SQL_AS_SUPERUSER,
+						   .parameters = {parameter_count, types, values}};
+	SqlResult	result = sql_execute(sql, options);
 	List	   *texts = NIL;
 
-	internal_identity_assume(&saved);
-	SPI_connect();
-	if (SPI_execute_with_args(sql, parameter_count, (Oid *) types, (Datum *) values, NULL, false, 0) != SPI_OK_SELECT)
-		elog(ERROR, "internal query failed: %s", sql);
-	for (uint64 row = 0; row < SPI_processed; row++)
-		for (int column = 1; column <= SPI_tuptable->tupdesc->natts; column++)
-		{
-			char	   *text = SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, column);
-			MemoryContext spi_context = MemoryContextSwitchTo(caller_context);
-
-			texts = lappend(texts, text != NULL ? pstrdup(text) : NULL);
-			MemoryContextSwitchTo(spi_context);
-		}
-	SPI_finish();
-	internal_identity_restore(&saved);
+	for (uint64 i = 0; i < result.row_count * result.column_count; i++)
+		texts = lappend(texts, result.cells[i]);
 	return texts;
 }
 
 void
 internal_query_run(const char *sql)
 {
-	InternalIdentity saved;
-	int			code;
-
-	internal_identity_assume(&saved);
-	SPI_connect();
-	code = SPI_execute(sql, false, 0);
-	if (code < 0)
-		elog(ERROR, "internal query failed: %s", SPI_result_code_string(code));
-	SPI_finish();
-	internal_identity_restore(&saved);
+	(void) sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 }

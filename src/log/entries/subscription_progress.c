@@ -10,13 +10,13 @@
 
 #include "catalog/pg_replication_origin.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "libpq/pqformat.h"
 #include "replication/origin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 
 #include "base/node/log_format.h"
+#include "base/util/run_sql.h"
 #include "log/entries/subscription_progress.h"
 
 #define SUBSCRIPTION_FORMAT 3	/* of the log, that knows this operation */
@@ -43,12 +43,9 @@ end_worker(const char *origin_name)
 	Oid			type = TEXTOID;
 	Datum		name = CStringGetTextDatum(origin_name);
 
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	if (SPI_execute_with_args("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE pid IS NOT NULL AND 'pg_' || subid = $1",
-							  1, &type, &name, NULL, false, 0) != SPI_OK_SELECT)
-		elog(ERROR, "the worker of a subscription could not be ended");
-	SPI_finish();
+	(void) sql_execute("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription"
+					   " WHERE pid IS NOT NULL AND 'pg_' || subid = $1",
+					   (SqlOptions) {.parameters = {1, &type, &name}});
 }
 
 void

@@ -24,7 +24,6 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "fmgr.h"
 #include "libpq/libpq.h"
 #include "libpq/pqformat.h"
@@ -49,6 +48,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/office.h"
@@ -181,49 +181,34 @@ report_changed(const char *detail)
 			 errhint("Begin again with a new snapshot.")));
 }
 
-static uint64
-number_or(HeapTuple tuple, TupleDesc descriptor, int column, uint64 if_null)
-{
-	bool		is_null;
-	Datum		value = SPI_getbinval(tuple, descriptor, column, &is_null);
-
-	return is_null ? if_null : (uint64) DatumGetInt64(value);
-}
-
 static void
-read_table_row(SentTable *table, HeapTuple tuple, TupleDesc descriptor)
+read_table_row(SentTable *table, const SqlResult *rows, int row)
 {
-	bool		is_null;
-
-	memset(table, 0, sizeof(SentTable));
-	table->table_id = number_or(tuple, descriptor, 1, 0);
-	table->relid = DatumGetObjectId(SPI_getbinval(tuple, descriptor, 2, &is_null));
-	table->state = DatumGetChar(SPI_getbinval(tuple, descriptor, 3, &is_null));
-	table->origin_node = (uint32) number_or(tuple, descriptor, 4, 0);
-	table->activated_index = number_or(tuple, descriptor, 5, 0);
-	table->row_count = number_or(tuple, descriptor, 6, PG_UINT64_MAX);
-	table->file_number = (Oid) number_or(tuple, descriptor, 7, InvalidOid);
+	table->table_id = sql_number(rows, row, 0);
+	table->relid = (Oid) sql_number(rows, row, 1);
+	table->state = sql_text(rows, row, 2)[0];
+	table->origin_node = (uint32) sql_number(rows, row, 3);
+	table->activated_index = sql_number(rows, row, 4);
+	table->row_count = sql_text(rows, row, 5) != NULL ? sql_number(rows, row, 5) : PG_UINT64_MAX;
+	table->file_number = (Oid) sql_number(rows, row, 6);
 }
 
 /* What the snapshot says of the tables. */
 static void
 list_tables(Sender *sender)
 {
-	MemoryContext context = CurrentMemoryContext;
-	InternalIdentity saved;
+	SqlResult	rows = sql_execute("SELECT r.table_id, r.relation::oid, r.state, r.origin_node,"
+								   " r.activated_index, r.row_count, c.relfilenode"
+								   " FROM quorum.replicated_table AS r"
+								   " LEFT JOIN pg_catalog.pg_class AS c ON c.oid = r.relation"
+								   " ORDER BY r.table_id",
+								   (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_READ_ONLY});
 
-	internal_identity_assume(&saved);
-	SPI_connect();
-	if (SPI_execute("SELECT r.table_id, r.relation::oid, r.state, r.origin_node::bigint, r.activated_index, r.row_count, c.relfilenode::bigint "
-					"FROM quorum.replicated_table AS r LEFT JOIN pg_catalog.pg_class AS c ON c.oid = r.relation ORDER BY r.table_id",
-					true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "the list of replicated tables could not be read");
-	sender->table_count = (int) SPI_processed;
-	sender->tables = MemoryContextAllocZero(context, sizeof(SentTable) * Max(sender->table_count, 1));
+	sender->table_count = (int) rows.row_count;
+	sender->tables = palloc0(sizeof(SentTable) * Max(sender->table_count, 1));
 	for (int i = 0; i < sender->table_count; i++)
-		read_table_row(&sender->tables[i], SPI_tuptable->vals[i], SPI_tuptable->tupdesc);
-	SPI_finish();
-	internal_identity_restore(&saved);
+		read_table_row(&sender->tables[i], &rows, i);
+	sql_result_free(&rows);
 }
 
 /* Invariant 2. */
@@ -333,23 +318,12 @@ send_begin(Sender *sender)
 static bytea *
 read_log_state(const Sender *sender)
 {
-	MemoryContext context = CurrentMemoryContext;
 	Oid			type = INT8OID;
 	Datum		value = Int64GetDatum((int64) sender->index);
-	InternalIdentity saved;
-	bytea	   *state;
-	bool		is_null;
+	SqlOptions	options = {.flags = SQL_AS_SUPERUSER | SQL_READ_ONLY | SQL_RAW_BYTEA,
+						   .row_limit = 1, .parameters = {1, &type, &value}};
 
-	internal_identity_assume(&saved);
-	SPI_connect();
-	if (SPI_execute_with_args("SELECT quorum.log_state($1)", 1, &type, &value, NULL, true, 1) != SPI_OK_SELECT || SPI_processed != 1)
-		elog(ERROR, "the log state could not be read");
-	value = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null);
-	state = (bytea *) MemoryContextAllocHuge(context, VARSIZE_ANY(DatumGetPointer(value)));
-	memcpy(state, DatumGetPointer(value), VARSIZE_ANY(DatumGetPointer(value)));
-	SPI_finish();
-	internal_identity_restore(&saved);
-	return state;
+	return (bytea *) sql_execute("SELECT quorum.log_state($1)", options).cells[0];
 }
 
 static void

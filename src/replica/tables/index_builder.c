@@ -14,7 +14,6 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "commands/defrem.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_node.h"
@@ -35,6 +34,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
+#include "base/util/run_sql.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
 
@@ -85,20 +85,11 @@ static const char candidates_query[] =
 static List *
 find_candidates(void)
 {
-	MemoryContext context = CurrentMemoryContext;
+	SqlResult	result = sql_execute(candidates_query, (SqlOptions) {.flags = SQL_READ_ONLY});
 	List	   *indexes = NIL;
-	bool		is_null;
 
-	SPI_connect();
-	(void) SPI_execute(candidates_query, true, 0);
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		MemoryContext old_context = MemoryContextSwitchTo(context);
-
-		indexes = lappend_oid(indexes, DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &is_null)));
-		MemoryContextSwitchTo(old_context);
-	}
-	SPI_finish();
+	for (uint64 i = 0; i < result.row_count; i++)
+		indexes = lappend_oid(indexes, (Oid) sql_number(&result, i, 0));
 	return indexes;
 }
 

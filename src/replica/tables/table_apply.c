@@ -27,7 +27,6 @@
 #include "catalog/pg_namespace.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "pgstat.h"
@@ -143,17 +142,11 @@ let_in_as_before(const char *schema, const char *earlier_schema)
 								  "CASE grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END), ';') "
 								  "FROM pg_namespace, aclexplode(coalesce(nspacl, acldefault('n', nspowner))) WHERE nspname = %s AND privilege_type = 'USAGE'",
 								  schema, quote_literal_cstr(earlier_schema));
-	char	   *statements;
+	SqlResult	result = sql_execute(grants, (SqlOptions) {0});
+	const char *statements = sql_text(&result, 0, 0);
 
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	if (SPI_execute(grants, false, 0) != SPI_OK_SELECT || SPI_processed != 1)
-		elog(ERROR, "SPI_execute failed: %s", grants);
-	statements = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-	if (statements != NULL && SPI_execute(statements, false, 0) < 0)
-		elog(ERROR, "SPI_execute failed: %s", statements);
-	SPI_finish();
-	CommandCounterIncrement();
+	if (statements != NULL)
+		run_sql(statements);
 }
 
 /*

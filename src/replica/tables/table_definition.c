@@ -21,7 +21,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/user.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
@@ -39,6 +38,7 @@
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
+#include "base/util/run_sql.h"
 #include "replica/tables/table_definition.h"
 
 #define ORDINARY_ROLE "rolsuper"	/* stands in the condition if the role must be no superuser here, because it is none there */
@@ -374,24 +374,17 @@ take_default_privileges_back(const RangeVar *table)
 {
 	Oid			type = OIDOID;
 	Datum		relid = ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, false));
-	char	   *sql = NULL;
+	SqlResult	result;
 
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	if (SPI_execute_with_args("SELECT string_agg(format('REVOKE ALL ON %s %s FROM %s CASCADE', kind, name, roles), '; ') FROM ("
-							  "SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind, c.oid::regclass AS name,"
-							  " string_agg(DISTINCT CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(g.grantee)) END, ', ') AS roles"
-							  " FROM pg_class c CROSS JOIN aclexplode(c.relacl) g WHERE g.grantee <> c.relowner AND (c.oid = $1 OR c.oid IN"
-							  " (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_class'::regclass"
-							  " AND refobjid = $1 AND deptype IN ('a', 'i'))) GROUP BY c.oid, c.relkind) AS given",
-							  1, &type, &relid, NULL, false, 1) != SPI_OK_SELECT)
-		elog(ERROR, "the privileges of a table could not be read");
-	if (SPI_processed == 1)
-		sql = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-	if (sql != NULL && SPI_execute(sql, false, 0) < 0)
-		elog(ERROR, "SPI_execute failed: %s", sql);
-	SPI_finish();
-	CommandCounterIncrement();
+	result = sql_execute("SELECT string_agg(format('REVOKE ALL ON %s %s FROM %s CASCADE', kind, name, roles), '; ') FROM ("
+						 "SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind, c.oid::regclass AS name,"
+						 " string_agg(DISTINCT CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(g.grantee)) END, ', ') AS roles"
+						 " FROM pg_class c CROSS JOIN aclexplode(c.relacl) g WHERE g.grantee <> c.relowner AND (c.oid = $1 OR c.oid IN"
+						 " (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_class'::regclass"
+						 " AND refobjid = $1 AND deptype IN ('a', 'i'))) GROUP BY c.oid, c.relkind) AS given",
+						 (SqlOptions) {.row_limit = 1, .parameters = {1, &type, &relid}});
+	if (sql_text(&result, 0, 0) != NULL)
+		run_sql(sql_text(&result, 0, 0));
 }
 
 static void

@@ -17,7 +17,6 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -40,6 +39,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
+#include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/proposal_queue.h"
@@ -326,22 +326,16 @@ send_results(void)
 static void
 note_lost_checks(void)
 {
+	SqlResult	lost;
+
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	if (SPI_execute(psprintf("SELECT check_index, table_id FROM quorum.table_check c WHERE NOT EXISTS (SELECT FROM quorum.check_result r"
-							 " WHERE r.check_index = c.check_index AND r.node_id = %u) ORDER BY check_index DESC",
-							 QuorumShmem->identity.node_id), true, RESULTS_KEPT / 2) < 0)
-		elog(ERROR, "SPI_execute failed");
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		HeapTuple	tuple = SPI_tuptable->vals[i];
-
-		add_result(strtou64(SPI_getvalue(tuple, SPI_tuptable->tupdesc, 1), NULL, 10),
-				   strtou64(SPI_getvalue(tuple, SPI_tuptable->tupdesc, 2), NULL, 10), CHECK_SKIPPED, NULL);
-	}
-	SPI_finish();
+	lost = sql_execute(psprintf("SELECT check_index, table_id FROM quorum.table_check c WHERE NOT EXISTS (SELECT FROM quorum.check_result r"
+								" WHERE r.check_index = c.check_index AND r.node_id = %u) ORDER BY check_index DESC",
+								QuorumShmem->identity.node_id),
+					   (SqlOptions) {.flags = SQL_READ_ONLY, .row_limit = RESULTS_KEPT / 2});
+	for (uint64 i = 0; i < lost.row_count; i++)
+		add_result(sql_number(&lost, i, 0), sql_number(&lost, i, 1), CHECK_SKIPPED, NULL);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 }
@@ -389,20 +383,15 @@ background_check_is_over(void)
 static uint64
 next_due_table(void)
 {
-	uint64		table_id = 0;
+	SqlResult	due;
 
-	if (SPI_connect() != SPI_OK_CONNECT)
-		elog(ERROR, "SPI_connect failed");
-	if (SPI_execute(psprintf("SELECT r.table_id FROM quorum.replicated_table r LEFT JOIN quorum.table_check c ON c.table_id = r.table_id"
-							 " WHERE r.state = 'a' GROUP BY r.table_id"
-							 " HAVING coalesce(max(c.started_at), '%s'::timestamptz) <= now() - %d * interval '1 second'"
-							 " ORDER BY max(c.started_at) NULLS FIRST, r.table_id LIMIT 1",
-							 timestamptz_to_str(started_at), quorum_check_interval_s), true, 1) < 0)
-		elog(ERROR, "SPI_execute failed");
-	if (SPI_processed == 1)
-		table_id = strtou64(SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1), NULL, 10);
-	SPI_finish();
-	return table_id;
+	due = sql_execute(psprintf("SELECT r.table_id FROM quorum.replicated_table r LEFT JOIN quorum.table_check c ON c.table_id = r.table_id"
+							   " WHERE r.state = 'a' GROUP BY r.table_id"
+							   " HAVING coalesce(max(c.started_at), '%s'::timestamptz) <= now() - %d * interval '1 second'"
+							   " ORDER BY max(c.started_at) NULLS FIRST, r.table_id LIMIT 1",
+							   timestamptz_to_str(started_at), quorum_check_interval_s),
+					  (SqlOptions) {.flags = SQL_READ_ONLY, .row_limit = 1});
+	return sql_number(&due, 0, 0);
 }
 
 static void
