@@ -44,13 +44,43 @@ domains_within(Oid type)
 	return domains;
 }
 
+/*
+ * The flag by which the type cache remembers that it has loaded a domain's checks.  Its value is
+ * private and has changed between versions, but it is the one flag that the server clears when
+ * pg_constraint changes.
+ */
+static int
+checks_loaded_flag(Oid domain)
+{
+	static int	flag = 0;
+
+	if (flag == 0)
+	{
+		TypeCacheEntry *entry = lookup_type_cache(domain, 0);
+		int			flags = entry->flags;
+
+		entry->flags = ~0;
+		CallSyscacheCallbacks(CONSTROID, 0);
+		flag = ~entry->flags;
+		entry->flags = flags & ~flag;
+	}
+	return flag;
+}
+
 void
 domain_checks_ignore(List *domains)
 {
 	ListCell   *cell;
 
 	foreach(cell, domains)
-		lookup_type_cache(lfirst_oid(cell), TYPECACHE_DOMAIN_CONSTR_INFO)->domainData = NULL;
+	{
+		int			loaded = checks_loaded_flag(lfirst_oid(cell));
+		TypeCacheEntry *entry = lookup_type_cache(lfirst_oid(cell), 0);
+
+		/* Loading the checks would evaluate their constant parts, which can fail on this node alone. */
+		entry->flags |= loaded;
+		entry->domainData = NULL;
+	}
 }
 
 HiddenChecks *

@@ -455,7 +455,7 @@ sequence_commit_prepare(void)
 	if (has_entry && local_effects_change_names())
 		(void) lock_log(ALL_SEQUENCES, ExclusiveLock, true);
 
-	/* The other nodes create the sequences of such a table anew, without earlier reserves. */
+	/* The other nodes create the sequences of such a table from scratch, without earlier reserves. */
 	if (capture_makes_table())
 		sequence_reserves_drop_all();
 	locked = sequences_locked_here();
