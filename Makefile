@@ -53,9 +53,10 @@ check-sanitize: sanitize
 check-fuzz:
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60)
 
-# Without the files that other phases run.
+# A few minutes of each soak test, without the files that other phases run.
 check-soak: installed
-	@ROUNDS=$(or $(ROUNDS),20) SOAK_SECONDS=$(or $(SOAK_SECONDS),300) test/run/check-tap \
+	@ROUNDS=$(or $(ROUNDS),20) SOAK_SECONDS=$(or $(SOAK_SECONDS),120) BUSY_SECONDS=$(or $(BUSY_SECONDS),90) \
+		TRANSACTIONS=$(or $(TRANSACTIONS),400000) test/run/check-tap \
 		$(filter-out $(addprefix test/soak/,bulk_% upgrade% upstream_% definitions_%),$(wildcard test/soak/*.pl))
 
 check-unit: dependencies
