@@ -18,6 +18,7 @@ package SameDatabase;
 use strict;
 use warnings;
 
+use DirectQuery;
 use IPC::Run;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -35,7 +36,8 @@ sub output_of
 sub dump_of
 {
 	my ($node) = @_;
-	return output_of('pg_dumpall', '-g', '-d', $node->connstr('postgres')) . output_of('pg_dump', '-s', '-d', $node->connstr('postgres'));
+	my $connstr = $node->connstr($node->{database} || 'postgres');
+	return output_of('pg_dumpall', '-g', '-d', $connstr) . output_of('pg_dump', '-s', '-d', $connstr);
 }
 
 # The dumps stay in the test's log folder.
@@ -60,20 +62,34 @@ sub assert_same_schemas
 	return;
 }
 
-# Of all tables that are not unlogged, and not the extension's own.
+# All tables that are not unlogged, and not the extension's own.
+sub tables_of
+{
+	my ($node) = @_;
+	return split(/\n/, $node->sql(q{SELECT c.oid::regclass FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
+		WHERE relkind = 'r' AND relpersistence = 'p' AND nspname !~ '^pg_' AND nspname NOT IN ('quorum', 'information_schema') ORDER BY 1}));
+}
+
+# A line for each of these tables whose rows differ.
+sub different_rows
+{
+	my (@nodes) = @_;
+	my @different;
+	local $DirectQuery::open_sessions = {};
+	foreach my $table (tables_of($nodes[0]))
+	{
+		my @answers = map { my $result = $_->query("SELECT count(*), sum(hashtextextended(t::text, 0)) FROM ONLY $table AS t", timeout => 60, repeated => 1); $result->{rows} . $result->{sqlstate} } @nodes;
+		push @different, "$table: @answers" if grep { $_ ne $answers[0] } @answers;
+	}
+	return @different;
+}
+
 sub assert_same_rows
 {
 	my ($name, @nodes) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	my @tables = split(/\n/, $nodes[0]->sql(q{SELECT c.oid::regclass FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
-		WHERE relkind = 'r' AND relpersistence = 'p' AND nspname !~ '^pg_' AND nspname NOT IN ('quorum', 'information_schema') ORDER BY 1}));
-	my @different;
-	foreach my $table (@tables)
-	{
-		my @answers = map { my $result = $_->query("SELECT count(*), sum(hashtextextended(t::text, 0)) FROM ONLY $table AS t", timeout => 60); $result->{rows} . $result->{sqlstate} } @nodes;
-		push @different, "$table: @answers" if grep { $_ ne $answers[0] } @answers;
-	}
-	is(join("\n", @different), '', "$name: the same rows in " . scalar(@tables) . ' tables');
+	my @tables = tables_of($nodes[0]);
+	is(join("\n", different_rows(@nodes)), '', "$name: the same rows in " . scalar(@tables) . ' tables');
 	cmp_ok(scalar(@tables), '>', 0, "$name: there are tables");
 	return;
 }

@@ -1,134 +1,261 @@
-# PostgreSQL's own regression scripts on the leader of three nodes that replicate the database, and on a plain server beside it; test/run/check-upstream has fetched them.
-# Many statements are meant to fail: those that fail on the leader alone are told.  What took effect did so on all nodes: schemas, roles and rows are equal afterwards, and
-# no node has stood still.
+# PostgreSQL's own suites, unedited, on the leader of three nodes that replicate the database and on a
+# plain server; test/run/check-upstream has fetched them.  After each script every node has applied all
+# entries and has the leader's definitions, and the output is the plain server's, unless
+# upstream_differences.txt gives the reason.  After each suite, dumps and rows are equal as well.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use Digest::MD5 qw(md5_hex);
+use File::Copy;
+use File::Path qw(make_path remove_tree);
 use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use SameDatabase;
 use Test::More;
+use Time::HiRes qw(time);
+use UpstreamSuites;
 
-my $folder = $ENV{QUORUM_UPSTREAM_FOLDER} or die 'run test/run/check-upstream';
+my $sources = $ENV{QUORUM_UPSTREAM_SOURCES} or die 'run test/run/check-upstream';
+my $output = $ENV{QUORUM_UPSTREAM_OUTPUT};
+my $started = time();
+my $servers = 0;
 
-# These make what others use.
-my @first = qw(test_setup create_function_c create_type create_table create_misc create_operator create_procedure create_index create_index_spgist create_view);
-my @scripts = split(' ', $ENV{UPSTREAM_SCRIPTS} || 'index_including create_aggregate create_function_sql create_cast constraints triggers select inherit typed_table drop_if_exists
-	updatable_views roleattributes create_am select_into select_distinct random arrays btree_index hash_index update delete namespace prepared_xacts brin gin gist spgist privileges
-	init_privs security_label collate matview lock replica_identity rowsecurity object_address generated alter_generic alter_operator misc rules psql_crosstab publication stats_ext
-	foreign_key foreign_data cluster dependency select_views domain rangetypes enum sequence polymorphism rowtypes identity alter_table partition_prune reloptions indexing event_trigger
-	with truncate copy2 temp returning largeobject xml');
+# For both kinds of server.  Plans and the order of rows depend on shared_buffers.
+my $CONF = <<'CONF';
+fsync = off
+full_page_writes = off
+shared_buffers = 128MB
+wal_level = replica
+max_wal_senders = 10
+max_worker_processes = 24
+max_prepared_transactions = 2
+log_statement = none
+CONF
 
-# What the scripts ask for.
-local $ENV{PG_ABS_SRCDIR} = $folder;
-local $ENV{PG_LIBDIR} = $folder;
-local $ENV{PG_DLSUFFIX} = '.so';
-local $ENV{PG_ABS_BUILDDIR} = $PostgreSQL::Test::Utils::tmp_check;
-mkdir("$PostgreSQL::Test::Utils::tmp_check/results");
+# A script that keeps the machine busy must not cause a failover.
+my $QUORUM_CONF = <<'CONF';
+quorum.election_timeout = 10s
+quorum.commit_timeout = 2min
+CONF
 
-my $clusters = 0;
-my ($cluster, $leader, $plain);
-my (@stops, @refused);
+# ---- servers ----
 
-sub begin
+# Like the usual data directories, but the database with the extension has the name that a suite expects.
+sub templates_for
 {
-	my $number = ++$clusters;
-	$cluster = QuorumCluster->new(nodes => [ map { "c${number}n$_" } 1 .. 3 ]);
-	my ($n1) = $cluster->nodes;
-	$n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-	QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
-	$leader = $cluster->wait_for_leader;
+	my ($database) = @_;
+	my $directory = "$PostgreSQL::Test::Utils::tmp_check/templates_$database";
+	return $directory if -d $directory;
+	make_path($directory);
+	foreach my $name ('plain', 'with_extension')
+	{
+		system_or_bail('cp', '-a', QuorumNode::template($name), $directory);
+		my $sql = "ALTER DATABASE postgres RENAME TO $database\nCREATE DATABASE postgres\n";
+		IPC::Run::run([ 'postgres', '--single', '-F', '-c', 'exit_on_error=on', '-D', "$directory/$name", 'template1' ],
+			'<', \$sql, '>', '/dev/null') or die "could not rename the database of template $name";
+	}
+	return $directory;
+}
+
+sub start_plain_server
+{
+	my ($suite) = @_;
+	local $ENV{QUORUM_DATA_TEMPLATES} = templates_for($suite->{database});
+	my $node = QuorumNode->new('plain' . ++$servers);
+	$node->init;
+	$node->append_conf('postgresql.conf', $CONF . $suite->{conf});
+	$node->start;
+	$node->{database} = $suite->{database};
+	$node->sql("CREATE EXTENSION $_") foreach @{ $suite->{extensions} };
+	return $node;
+}
+
+sub start_cluster
+{
+	my ($suite) = @_;
+	local $ENV{QUORUM_DATA_TEMPLATES} = templates_for($suite->{database});
+	my $suite_conf = $suite->{conf} =~ s/^(shared_preload_libraries = ')/$1pg_quorum, /mr;
+	my $number = ++$servers;
+	my $cluster = QuorumCluster->new(nodes => [ map { "c${number}n$_" } 1 .. 3 ], form => 0,
+		conf => "$CONF$QUORUM_CONF${suite_conf}quorum.database = '$suite->{database}'\n");
+	$_->{database} = $suite->{database} foreach $cluster->nodes;
+	$cluster->form;
+	my $leader = $cluster->wait_for_leader;
+	$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+	QuorumCluster::wait_until('single-primary mode',
+		sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
 	$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
-	$cluster->wait_applied;
-	$plain = QuorumNode->new("plain$number");
-	$plain->init;
-	$plain->start;
+	$leader->sql("CREATE EXTENSION $_") foreach @{ $suite->{extensions} };
+	return { cluster => $cluster, leader => $leader, followers => [ $cluster->followers ], known_lines => {} };
+}
+
+sub stop_cluster
+{
+	my ($suite, $run) = @_;
+	$run->{cluster}->cleanup;
+	foreach my $node ($run->{cluster}->nodes)
+	{
+		move($node->logfile, "$output/$suite->{name}/" . $node->name . '.log');
+		remove_tree($node->basedir);
+	}
 	return;
 }
 
-# What docs/SCHEMA.md says to be different is left out, on both servers: tables that become views by a rule, tables in pg_catalog, security labels, event triggers that always fire;
-# and CONCURRENTLY, where such a statement is an ordinary one.
-sub file_of
-{
-	my ($script) = @_;
-	my $text = slurp_file("$folder/sql/$script.sql");
-	$text =~ s/^(?:CREATE RULE "_RETURN"|SECURITY LABEL|ALTER TABLE \w+ SET SCHEMA pg_catalog|ALTER EVENT TRIGGER \w+ ENABLE (?:ALWAYS|REPLICA))[^;]*;/-- different: @{[ "\n" x ($& =~ tr{\n}{}) ]}/gim;
-	$text =~ s/^(CREATE UNIQUE INDEX|DROP INDEX|ALTER TABLE \w+ DETACH PARTITION \w+) CONCURRENTLY/$1/gim;
-	my $file = "$PostgreSQL::Test::Utils::tmp_check/$script.sql";
-	open(my $handle, '>', $file) or die "$file: $!";
-	print $handle $text;
-	close($handle);
-	return $file;
-}
+# ---- the plain server ----
 
-# Of each statement that fails: where, and the error.
-sub errors_of
+# The directory with its output, which is kept for later runs of the same scripts on the same server.
+sub plain_results
 {
-	my ($node, $script) = @_;
-	my $output = '';
-	IPC::Run::run([ 'psql', '-X', '-q', '-v', 'HIDE_TABLEAM=on', '-v', 'HIDE_TOAST_COMPRESSION=on', '-d', $node->connstr('postgres'), '-f', file_of($script) ],
-		'<', '/dev/null', '>', '/dev/null', '2>', \$output, IPC::Run::timeout(300));
-	my @errors;
-	while ($output =~ /^psql:[^\n]*?:(\d+): (?:ERROR|FATAL): +([^\n]*)((?:\n(?!psql:)[^\n]*)*)/gm)
+	my ($suite) = @_;
+	my $key = md5_hex(join("\n", `postgres --version`, $CONF, $suite->{name}, @{ $suite->{scripts} }));
+	my $directory = "$sources/plain/$key";
+	return "$directory/results" if -d $directory;
+	my $node = start_plain_server($suite);
+	foreach my $script (@{ $suite->{scripts} })
 	{
-		push @errors, { place => "$script:$1", error => "$2$3" };
+		UpstreamSuites::run_script($suite, $script, $node, "$directory.$$")
+		  or diag("$suite->{name}/$script: the plain server's output is not the one that PostgreSQL expects");
 	}
-	return @errors;
+	$node->stop('immediate');
+	remove_tree($node->basedir);
+	rename("$directory.$$", $directory) or remove_tree("$directory.$$");
+	return "$directory/results";
 }
 
-# False: a node stands still, which is told.
-sub all_apply
+# ---- after each script ----
+
+# Dies if a node has crashed or has stopped applying, or if there was a failover.
+sub wait_for_followers
 {
-	my ($script) = @_;
-	my $chosen = $leader->sql('SELECT chosen_index FROM quorum.status', timeout => 60);
-	foreach my $node ($cluster->nodes)
+	my ($run) = @_;
+	my ($role, $chosen) = $run->{leader}->status('role', 'chosen_index');
+	die "the leader is gone\n" if ($role // '') ne 'leader';
+	foreach my $node (@{ $run->{followers} })
 	{
-		my $errors = 0;
-		my $is_there = eval {
-			QuorumCluster::wait_until('entries', sub {
-				my ($applied, $error) = $node->status('applied_index', q{coalesce(last_error, '')});
-				die "$error\n" if defined $error && $error ne '' && $applied < $chosen && $errors++ > 10;
-				return defined $applied && $applied >= $chosen;
-			}, 120);
-		};
-		next if $is_there;
-		push @stops, "$script, " . $node->name . ": $@";
-		return 0;
+		my $failing_since;
+		QuorumCluster::wait_until($node->name . " to apply entry $chosen", sub {
+			my ($applied, $error) = $node->status('applied_index', 'last_error');
+			return 1 if ($applied || 0) >= $chosen;
+			# The apply worker cures some errors by trying again.
+			$failing_since = $error ? $failing_since // time() : undef;
+			die $node->name . " has stopped applying: $error\n" if $error && time() > $failing_since + 10;
+			return 0;
+		}, 300);
 	}
-	return 1;
+	foreach my $node ($run->{cluster}->nodes)
+	{
+		my $log = slurp_file($node->logfile, $node->{log_read});
+		$node->{log_read} += length($log);
+		die $node->name . " has crashed: $1\n" if $log =~ /^(.*(?:was terminated by signal|PANIC: |TRAP: ).*)$/m;
+	}
+	return;
 }
 
-sub run_script
+sub definitions_of
 {
-	my ($script) = @_;
-	return 1 if !-e "$folder/sql/$script.sql";
-	my %usual = map { $_->{place} => 1 } errors_of($plain, $script);
-	my @errors = map { "$_->{place}: $_->{error}" } grep { !$usual{ $_->{place} } } errors_of($leader, $script);
-	push @refused, @errors;
-	diag($_) foreach @errors;
-	return 1 if all_apply($script);
-	diag($stops[-1]);
-	return 0;
+	my ($node) = @_;
+	return split(/\n/, SameDatabase::dump_of($node));
 }
 
-# After a stop the others are tried in another cluster.
-begin();
-run_script($_) or last foreach @first;
-foreach my $script (@scripts)
+# The lines that only the leader or only a follower has.  Each is blamed on one script, the first.
+sub new_differences_of_definitions
 {
-	next if run_script($script);
-	$cluster->cleanup;
-	$plain->stop('immediate');
-	begin();
-	run_script($_) or last foreach @first;
+	my ($run) = @_;
+	my %on_leader = map { $_ => 1 } definitions_of($run->{leader});
+	my @lines;
+	foreach my $node (@{ $run->{followers} })
+	{
+		my %on_follower = map { $_ => 1 } definitions_of($node);
+		push @lines, map { "only on the leader: $_" } grep { !$on_follower{$_} } sort keys %on_leader;
+		push @lines, map { "only on a follower: $_" } grep { !$on_leader{$_} } sort keys %on_follower;
+	}
+	return grep { !$run->{known_lines}{$_}++ } @lines;
 }
-is(join("\n", @stops), '', 'no node stood still');
-is(join("\n", @refused), '', 'no statement failed that does not on a plain server');
 
-my @nodes = ($leader, grep { $_ != $leader } $cluster->nodes);
-SameDatabase::assert_same_schemas('afterwards', @nodes);
-SameDatabase::assert_same_rows('afterwards', @nodes);
-$cluster->cleanup;
+# Returns the number of lines that differ, and keeps them in $script.diff.
+sub compare_output
+{
+	my ($plain_results, $directory, $script) = @_;
+	my $difference = '';
+	IPC::Run::run([ 'diff', '-a', '-U5', "$plain_results/$script.out", "$directory/results/$script.out" ], '>', \$difference)
+	  and return 0;
+	append_to_file("$directory/$script.diff", $difference);
+	return (() = $difference =~ /^[-+]/gm) - 2;
+}
+
+# ---- the run ----
+
+# Script => the number of lines that may differ.
+sub listed_differences
+{
+	my %lines;
+	foreach my $line (grep { !/^(?:#|\z)/ } split(/\n/, slurp_file("$FindBin::Bin/upstream_differences.txt")))
+	{
+		$line =~ /^(\S+)\s+(\d+)\z/ or die "upstream_differences.txt has a line without a script and a number: $line";
+		$lines{$1} = $2;
+	}
+	return %lines;
+}
+
+my %listed = listed_differences();
+my ($scripts, $matches) = (0, 0);
+
+# Returns whether the cluster can go on.
+sub check_script
+{
+	my ($suite, $script, $run, $plain_results) = @_;
+	my ($name, $directory, $began) = ("$suite->{name}/$script", "$output/$suite->{name}", time());
+	my ($is_expected, @definitions);
+	eval {
+		$is_expected = UpstreamSuites::run_script($suite, $script, $run->{leader}, $directory);
+		wait_for_followers($run);
+		@definitions = new_differences_of_definitions($run);
+	};
+	my $trouble = $@;
+	is($trouble, '', "$name: all nodes have applied it");
+	is(join("\n", @definitions), '', "$name: all nodes have the same definitions");
+
+	# Some scripts have several right outputs, and timing decides between them.
+	my $lines = $is_expected ? 0 : compare_output($plain_results, $directory, $script);
+	cmp_ok($lines, '<=', $listed{$name} // 0, "$name: the output differs in no more lines than listed");
+	diag("$name is listed as different, but its output matches") if $listed{$name} && !$lines;
+	$scripts++;
+	$matches++ if !$lines;
+	append_to_file("$output/summary.txt", sprintf("%-60s %6.1f s %6d lines differ%s%s\n", $name, time() - $began, $lines,
+		@definitions ? ', definitions differ' : '', $trouble ? ', ' . $trouble =~ s/\n.*//sr : ''));
+	return !$trouble;
+}
+
+sub check_suite
+{
+	my ($suite) = @_;
+	my $plain_results = plain_results($suite);
+	my $run = start_cluster($suite);
+	my @setup;
+	foreach my $script (@{ $suite->{scripts} })
+	{
+		if (check_script($suite, $script, $run, $plain_results))
+		{
+			push @setup, grep { $_ eq $script } @{ $suite->{setup} };
+			next;
+		}
+		# The remaining scripts get a new cluster.
+		stop_cluster($suite, $run);
+		$run = start_cluster($suite);
+		UpstreamSuites::run_script($suite, $_, $run->{leader}, "$output/$suite->{name}/again") foreach @setup;
+		wait_for_followers($run);
+	}
+	my @nodes = ($run->{leader}, @{ $run->{followers} });
+	SameDatabase::assert_same_schemas($suite->{name}, @nodes);
+	is(join("\n", SameDatabase::different_rows(@nodes)), '', "$suite->{name}: all nodes have the same rows");
+	stop_cluster($suite, $run);
+	return;
+}
+
+my %exists = map { my $suite = $_; map { ("$suite->{name}/$_" => 1) } @{ $suite->{scripts} } } UpstreamSuites::all($sources);
+diag("$_ is listed as different, but there is no such script") foreach grep { !$exists{$_} } sort keys %listed;
+check_suite($_) foreach UpstreamSuites::chosen($sources, $ENV{UPSTREAM_SUITES}, $ENV{UPSTREAM_SCRIPTS});
+diag(sprintf('%d of %d scripts have the output of a plain server (%.0f minutes)', $matches, $scripts, (time() - $started) / 60));
 done_testing();
