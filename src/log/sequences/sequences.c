@@ -33,7 +33,6 @@
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/fmgroids.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -44,7 +43,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
-#include "base/util/relcache_callbacks.h"
+#include "base/util/relation_cache.h"
 #include "log/entries/writeset.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_place.h"
@@ -63,8 +62,7 @@ typedef struct TableSequence
 
 typedef struct SequencesOfTable
 {
-	Oid			relid;			/* hash key */
-	bool		valid;
+	CachedRelation cached;
 	int			count;
 	TableSequence sequences[MAX_SEQUENCES_PER_TABLE];
 
@@ -73,9 +71,7 @@ typedef struct SequencesOfTable
 	SequenceScope scope;
 } SequencesOfTable;
 
-static HTAB *tables = NULL;
-
-/* Counts invalidations: a change of any table or schema can change the scope of a sequence. */
+/* Grows at each invalidation: a change of any table or schema can change the scope of a sequence. */
 static uint64 catalog_version = 1;
 
 /* ---- which sequences ---- */
@@ -119,7 +115,7 @@ sequence_of_column(Relation relation, Form_pg_attribute attribute)
 static void
 find_sequences(SequencesOfTable *table)
 {
-	Relation	relation = try_relation_open(table->relid, AccessShareLock);
+	Relation	relation = try_relation_open(table->cached.relid, AccessShareLock);
 	TupleDesc	descriptor;
 	uint16		column = 0;
 
@@ -149,65 +145,29 @@ find_sequences(SequencesOfTable *table)
 }
 
 static void
-invalidate_tables(Datum argument, Oid relid)
+note_invalidation(void *entry, Oid relid)
 {
-	HASH_SEQ_STATUS scan;
-	SequencesOfTable *table;
+	SequencesOfTable *table = entry;
 
 	catalog_version++;
-	hash_seq_init(&scan, tables);
-	while ((table = hash_seq_search(&scan)) != NULL)
-	{
-		if (relid == InvalidOid || table->relid == relid)
-			table->valid = false;
-		for (int i = 0; i < table->count; i++)
-			if (table->sequences[i].sequence == relid)
-				table->sequences[i].is_known = false;	/* TRUNCATE may have started it again */
-	}
+	for (int i = 0; i < table->count; i++)
+		if (table->sequences[i].sequence == relid)
+			table->sequences[i].is_known = false;	/* TRUNCATE may have started it again */
 }
 
-static void
-create_cache(void)
-{
-	HASHCTL		control;
-
-	control.keysize = sizeof(Oid);
-	control.entrysize = sizeof(SequencesOfTable);
-	control.hcxt = CacheMemoryContext;
-	tables = hash_create("pg_quorum sequences of tables", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	relcache_callback_add(invalidate_tables);
-}
-
-static SequencesOfTable *
-cache_entry(Oid relid)
-{
-	static SequencesOfTable *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
-	SequencesOfTable *table;
-	bool		found = true;
-
-	if (tables == NULL)
-		create_cache();
-	if (latest == NULL || latest->relid != relid)
-		latest = hash_search(tables, &relid, HASH_ENTER, &found);
-	table = latest;
-	if (!found)
-	{
-		table->valid = false;
-		table->count = 0;		/* an invalidation may come before its sequences are found */
-		table->scope_version = 0;
-	}
-	return table;
-}
+static RelationCache tables = {
+	"pg_quorum sequences of tables", sizeof(SequencesOfTable), note_invalidation
+};
 
 static SequencesOfTable *
 sequences_of(Oid relid)
 {
-	SequencesOfTable *table = cache_entry(relid);
+	SequencesOfTable *table = relation_cache_entry(&tables, relid);
 
-	if (!table->valid)
+	if (!table->cached.valid)
 	{
 		find_sequences(table);
-		table->valid = true;
+		table->cached.valid = true;
 	}
 	return table;
 }
@@ -331,7 +291,7 @@ find_scope(Oid sequence)
 SequenceScope
 sequence_scope(Oid sequence)
 {
-	SequencesOfTable *entry = cache_entry(sequence);
+	SequencesOfTable *entry = relation_cache_entry(&tables, sequence);
 	uint64		version = catalog_version;	/* an invalidation may come during the search */
 
 	if (entry->scope_version != version)
@@ -390,9 +350,9 @@ sequence_is_altered_here(Oid sequence)
 static SequencesOfTable *
 sequences_without_waiting(Oid relid)
 {
-	SequencesOfTable *table = cache_entry(relid);
+	SequencesOfTable *table = relation_cache_entry(&tables, relid);
 
-	if (table->valid)
+	if (table->cached.valid)
 		return table;
 
 	/* A conditional request fails behind a waiter, even one that waits for this transaction. */
@@ -678,6 +638,6 @@ sequence_move(Oid sequence, const SequenceMove *move)
 	if (!sequence_definition(sequence, &definition))
 		return;
 	(void) sequence_place_change(sequence, move_place, &(MoveHere) {&definition, move});
-	if (move->is_exact && tables != NULL)
-		invalidate_tables((Datum) 0, sequence); /* known_value may be too high now */
+	if (move->is_exact)
+		relation_cache_invalidate(&tables, sequence); /* known_value may be too high now */
 }

@@ -37,7 +37,6 @@
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/fmgrprotos.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -47,7 +46,7 @@
 #include "base/node/shmem.h"
 #include "base/util/as_other_node.h"
 #include "base/util/compat.h"
-#include "base/util/relcache_callbacks.h"
+#include "base/util/relation_cache.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
@@ -92,15 +91,14 @@ typedef struct UniqueKey
 
 typedef struct TableKeys
 {
-	Oid			relid;			/* hash key */
-	bool		valid;
+	CachedRelation cached;
 	MemoryContext context;		/* of what follows */
 	bool		has_primary;	/* it is the first; else the table as a whole stands for rows that are locked */
 	int			count;
 	UniqueKey  *keys;
 } TableKeys;
 
-static HTAB *cache = NULL;
+static RelationCache cache = {"pg_quorum row keys", sizeof(TableKeys)};
 
 uint64
 row_keys_table_hash(uint64 table_id)
@@ -311,30 +309,6 @@ build_keys(TableKeys *table, Relation relation)
 	MemoryContextSwitchTo(old_context);
 }
 
-static void
-invalidate(Datum argument, Oid relid)
-{
-	HASH_SEQ_STATUS scan;
-	TableKeys  *table;
-
-	hash_seq_init(&scan, cache);
-	while ((table = hash_seq_search(&scan)) != NULL)
-		if (relid == InvalidOid || table->relid == relid)
-			table->valid = false;
-}
-
-static void
-create_cache(void)
-{
-	HASHCTL		control;
-
-	control.keysize = sizeof(Oid);
-	control.entrysize = sizeof(TableKeys);
-	control.hcxt = CacheMemoryContext;
-	cache = hash_create("pg_quorum row keys", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	relcache_callback_add(invalidate);
-}
-
 /*
  * The caller has the relation locked, so what its keys are does not change; but an invalidation that comes while they are used may make an inner
  * call build them anew, in other memory.
@@ -342,29 +316,19 @@ create_cache(void)
 static TableKeys *
 keys_of(Relation relation)
 {
-	static TableKeys *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
-	Oid			relid = RelationGetRelid(relation);
-	TableKeys  *table;
+	TableKeys  *table = relation_cache_entry(&cache, RelationGetRelid(relation));
 	TableKeys	built;
-	bool		found = true;
 
-	if (cache == NULL)
-		create_cache();
-	if (latest == NULL || latest->relid != relid)
-		latest = hash_search(cache, &relid, HASH_ENTER, &found);
-	table = latest;
-	if (!found)
-		table->context = NULL;
-	if (found && table->valid)
+	if (table->cached.valid)
 		return table;
-	table->valid = true;		/* an invalidation while it is built makes it invalid again */
+	table->cached.valid = true;		/* an invalidation while it is built makes it invalid again */
 	PG_TRY();
 	{
 		build_keys(&built, relation);
 	}
 	PG_CATCH();
 	{
-		table->valid = false;
+		table->cached.valid = false;
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
