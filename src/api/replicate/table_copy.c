@@ -13,17 +13,11 @@
  */
 #include "postgres.h"
 
-#include "access/heapam.h"
-#include "access/tableam.h"
 #include "common/hashfn.h"
 #include "executor/tuptable.h"
-#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
-#include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 
 #include "api/replicate/index_check.h"
 #include "api/replicate/table_copy.h"
@@ -33,6 +27,7 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
+#include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/number_shares.h"
 #include "transaction/capture/capture.h"
@@ -136,49 +131,35 @@ report_progress(RowSender *sender)
 						sender->sent_rows, RelationGetRelationName(sender->relation))));
 }
 
-static void
-add_row(RowSender *sender, TupleTableSlot *slot)
+static bool
+add_row(void *context, TupleTableSlot *slot)
 {
+	RowSender  *sender = context;
+
 	slot_getallattrs(slot);
 	index_check_row(sender->indexes, slot);
 	writeset_put_new_row(&sender->rows, sender->relation, slot, NULL);
 	sender->chunk_rows++;
 	if (sender->chunk_rows < CHUNK_ROWS && sender->rows.len < (sender->is_captured ? CAPTURED_CHUNK_BYTES : CHUNK_BYTES))
-		return;
+		return true;
 	send_chunk(sender);
 	report_progress(sender);
+	return true;
 }
 
 static uint64
 send_rows(Relation relation, uint64 table_id, bool is_captured)
 {
-	/* Newer than the lock whatever the isolation level: rows committed before we got the lock must be among them. */
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
-	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum row copy", ALLOCSET_DEFAULT_SIZES);
 	RowSender	sender = {.relation = relation, .table_id = table_id, .is_captured = is_captured,
 	.next_report = deadline_in_ms(PROGRESS_INTERVAL_MS)};
 
 	progress_begin(LONG_REPLICATE, RelationGetRelid(relation), (uint64) Max(relation->rd_rel->reltuples, 0));
 	sender.indexes = index_check_begin(relation);
 	initStringInfo(&sender.rows);
-	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
-	{
-		MemoryContext old_context = MemoryContextSwitchTo(row_context);
-
-		CHECK_FOR_INTERRUPTS();
-		add_row(&sender, slot);
-		MemoryContextSwitchTo(old_context);
-		MemoryContextReset(row_context);
-	}
+	(void) table_slots_visit(relation, InvalidSnapshot, add_row, &sender);
 	send_chunk(&sender);
 	index_check_end(sender.indexes);
 	pfree(sender.rows.data);
-	MemoryContextDelete(row_context);
-	ExecDropSingleTupleTableSlot(slot);
-	table_endscan(scan);
-	UnregisterSnapshot(snapshot);
 	progress_end();
 	return sender.sent_rows;
 }

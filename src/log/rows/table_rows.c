@@ -15,33 +15,49 @@
 #include "storage/bufmgr.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "base/util/attempt.h"
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
 
-typedef struct RowBuffers
+typedef struct RowScan
 {
+	Relation	relation;
+	Snapshot	snapshot;
+	uint32		bucket_count;
+	TableRowVisitor visitor;
+	void	   *context;
 	StringInfoData row;
 	StringInfoData key;
-} RowBuffers;
+} RowScan;
 
-static void
-describe_row(TableRow *row, Relation relation, TupleTableSlot *slot, uint32 bucket_count, RowBuffers *buffers)
+bool
+table_slots_visit(Relation relation, Snapshot snapshot, TableSlotVisitor visitor, void *context)
 {
-	memset(row, 0, sizeof(TableRow));
-	row->slot = slot;
-	resetStringInfo(&buffers->row);
-	writeset_put_row(&buffers->row, relation, slot);
-	row->bytes = buffers->row.data;
-	row->length = buffers->row.len;
-	row->hash = writeset_hash_row(relation, row->bytes, row->length);
-	if (bucket_count == 0)
-		return;
-	resetStringInfo(&buffers->key);
-	writeset_put_key(&buffers->key, relation, slot);
-	row->bucket = writeset_bucket(relation, buffers->key.data, buffers->key.len, bucket_count);
+	Snapshot	latest = snapshot == InvalidSnapshot ? RegisterSnapshot(GetLatestSnapshot()) : NULL;
+	TupleTableSlot *slot = table_slot_create(relation, NULL);
+	TableScanDesc scan = table_beginscan(relation, latest != NULL ? latest : snapshot, 0, NULL);
+	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum table rows",
+													  ALLOCSET_DEFAULT_SIZES);
+	bool		goes_on = true;
+
+	while (goes_on && table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	{
+		MemoryContext old_context = MemoryContextSwitchTo(row_context);
+
+		CHECK_FOR_INTERRUPTS();
+		goes_on = visitor(context, slot);
+		MemoryContextSwitchTo(old_context);
+		MemoryContextReset(row_context);
+	}
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(slot);
+	MemoryContextDelete(row_context);
+	if (latest != NULL)
+		UnregisterSnapshot(latest);
+	return goes_on;
 }
 
 /*
@@ -66,35 +82,40 @@ check_visibility(Relation relation, TupleTableSlot *slot, Snapshot snapshot)
 				 errdetail("The tuple is at (%u,%u).", ItemPointerGetBlockNumber(&slot->tts_tid), ItemPointerGetOffsetNumber(&slot->tts_tid))));
 }
 
+static bool
+visit_row(void *context, TupleTableSlot *slot)
+{
+	RowScan    *scan = context;
+	TableRow	row = {.slot = slot};
+
+	check_visibility(scan->relation, slot, scan->snapshot);
+	resetStringInfo(&scan->row);
+	writeset_put_row(&scan->row, scan->relation, slot);
+	row.bytes = scan->row.data;
+	row.length = scan->row.len;
+	row.hash = writeset_hash_row(scan->relation, row.bytes, row.length);
+	if (scan->bucket_count > 0)
+	{
+		resetStringInfo(&scan->key);
+		writeset_put_key(&scan->key, scan->relation, slot);
+		row.bucket = writeset_bucket(scan->relation, scan->key.data, scan->key.len,
+									 scan->bucket_count);
+	}
+	return scan->visitor(scan->context, &row);
+}
+
 bool
 table_rows_visit(Relation relation, Snapshot snapshot, uint32 bucket_count, TableRowVisitor visitor, void *context)
 {
-	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
-	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum table rows", ALLOCSET_DEFAULT_SIZES);
-	RowBuffers	buffers;
-	bool		goes_on = true;
+	RowScan		scan = {relation, snapshot, bucket_count, visitor, context};
+	bool		is_complete;
 
-	initStringInfo(&buffers.row);
-	initStringInfo(&buffers.key);
-	while (goes_on && table_scan_getnextslot(scan, ForwardScanDirection, slot))
-	{
-		MemoryContext old_context = MemoryContextSwitchTo(row_context);
-		TableRow	row;
-
-		CHECK_FOR_INTERRUPTS();
-		check_visibility(relation, slot, snapshot);
-		describe_row(&row, relation, slot, bucket_count, &buffers);
-		goes_on = visitor(context, &row);
-		MemoryContextSwitchTo(old_context);
-		MemoryContextReset(row_context);
-	}
-	table_endscan(scan);
-	ExecDropSingleTupleTableSlot(slot);
-	MemoryContextDelete(row_context);
-	pfree(buffers.row.data);
-	pfree(buffers.key.data);
-	return goes_on;
+	initStringInfo(&scan.row);
+	initStringInfo(&scan.key);
+	is_complete = table_slots_visit(relation, snapshot, visit_row, &scan);
+	pfree(scan.row.data);
+	pfree(scan.key.data);
+	return is_complete;
 }
 
 static bool

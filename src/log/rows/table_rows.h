@@ -26,6 +26,16 @@ typedef struct TableRow
 
 #define TABLE_ROWS_MAX_BUCKETS 65536
 
+/*
+ * Calls the visitor for each row that the snapshot sees, in a memory context that is reset after
+ * the row, until it returns false.  Returns false in that case.  The caller has the relation open
+ * and locked.  With InvalidSnapshot the scan takes the latest snapshot, so it sees all rows that
+ * were committed before the lock was granted, whatever the isolation level.
+ */
+typedef bool (*TableSlotVisitor) (void *context, TupleTableSlot *slot);
+extern bool table_slots_visit(Relation relation, Snapshot snapshot, TableSlotVisitor visitor,
+							  void *context);
+
 /* False: enough.  Called in a memory context that is reset after each row. */
 typedef bool (*TableRowVisitor) (void *context, const TableRow *row);
 

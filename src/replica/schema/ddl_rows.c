@@ -37,9 +37,7 @@
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
-#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
@@ -47,6 +45,7 @@
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
+#include "log/rows/table_rows.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
 #include "replica/schema/ddl_rows.h"
@@ -437,33 +436,32 @@ ddl_rows_after(AlteredTable *table, DdlRecord *record)
 
 /* ---- rows ---- */
 
+typedef struct SentTable
+{
+	Relation	relation;
+	uint64		table_id;
+} SentTable;
+
+static bool
+capture_as_insert(void *context, TupleTableSlot *slot)
+{
+	const SentTable *table = context;
+	StringInfoData change;
+
+	initStringInfo(&change);
+	pq_sendbyte(&change, WRITESET_INSERT);
+	pq_sendint64(&change, table->table_id);
+	slot_getallattrs(slot);
+	writeset_put_new_row(&change, table->relation, slot, NULL);
+	capture_add_rows(change.data, change.len);
+	return true;
+}
+
 void
 ddl_send_rows(Oid relid, uint64 table_id)
 {
-	Relation	relation = table_open(relid, AccessShareLock);
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
-	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum rows of a statement", ALLOCSET_DEFAULT_SIZES);
+	SentTable	table = {table_open(relid, AccessShareLock), table_id};
 
-	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
-	{
-		MemoryContext old_context = MemoryContextSwitchTo(row_context);
-		StringInfoData change;
-
-		CHECK_FOR_INTERRUPTS();
-		initStringInfo(&change);
-		pq_sendbyte(&change, WRITESET_INSERT);
-		pq_sendint64(&change, table_id);
-		slot_getallattrs(slot);
-		writeset_put_new_row(&change, relation, slot, NULL);
-		capture_add_rows(change.data, change.len);
-		MemoryContextSwitchTo(old_context);
-		MemoryContextReset(row_context);
-	}
-	MemoryContextDelete(row_context);
-	ExecDropSingleTupleTableSlot(slot);
-	table_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	table_close(relation, NoLock);
+	(void) table_slots_visit(table.relation, InvalidSnapshot, capture_as_insert, &table);
+	table_close(table.relation, NoLock);
 }

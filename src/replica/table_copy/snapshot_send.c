@@ -21,7 +21,6 @@
 #undef ENABLE_GSS
 
 #include "access/table.h"
-#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
@@ -56,7 +55,6 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
-#include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
 #include "replica/table_copy/snapshot_send_internal.h"
@@ -376,35 +374,6 @@ send_table(Sender *sender, const SentTable *table)
 	send_frame(&sender->stream, &frame);
 }
 
-/* The next rows of the scan as one frame; returns their number.  A scan that has ended would begin again: it is not to be asked once more. */
-static uint32
-send_some_rows(FrameStream *stream, Relation relation, TableScanDesc scan, TupleTableSlot *slot, bool *at_end)
-{
-	MemoryContext old_context = MemoryContextSwitchTo(stream->frame_context);
-	StringInfoData frame;
-	uint32		count = 0;
-	uint32		count_in_order;
-
-	send_frame_begin(&frame, SNAPSHOT_FRAME_ROWS);
-	pq_sendint32(&frame, 0);
-	while (count < ROWS_PER_FRAME && frame.len < BYTES_PER_FRAME)
-	{
-		*at_end = !table_scan_getnextslot(scan, ForwardScanDirection, slot);
-		if (*at_end)
-			break;
-		slot_getallattrs(slot);
-		writeset_put_row(&frame, relation, slot);
-		count++;
-	}
-	count_in_order = pg_hton32(count);
-	memcpy(frame.data + 1, &count_in_order, sizeof(count_in_order));
-	if (count > 0)
-		send_frame(stream, &frame);
-	MemoryContextSwitchTo(old_context);
-	MemoryContextReset(stream->frame_context);
-	return count;
-}
-
 /* Sequences are not under the snapshot: what they say now is at least as far. */
 void
 send_table_end(FrameStream *stream, Oid relid, uint64 row_count)
@@ -422,21 +391,6 @@ send_table_end(FrameStream *stream, Oid relid, uint64 row_count)
 	count_in_order = pg_hton32(count);
 	memcpy(frame.data + place, &count_in_order, sizeof(count_in_order));
 	send_frame(stream, &frame);
-}
-
-uint64
-send_all_rows(FrameStream *stream, Relation relation, Snapshot snapshot)
-{
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
-	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	uint64		row_count = 0;
-	bool		at_end = false;
-
-	while (!at_end)
-		row_count += send_some_rows(stream, relation, scan, slot, &at_end);
-	ExecDropSingleTupleTableSlot(slot);
-	table_endscan(scan);
-	return row_count;
 }
 
 /* Version 1: the rows in the same go. */

@@ -15,14 +15,13 @@
 #include "base/node/shmem.h"
 #include "replica/table_copy/snapshot_format.h"
 
-#define ROWS_PER_FRAME 1000
 #define BYTES_PER_FRAME (256 * 1024)
 
 /* Where frames go, and how many have gone. */
 typedef struct FrameStream
 {
 	uint64		frames;
-	MemoryContext frame_context;	/* reset with each frame of rows */
+	MemoryContext frame_context;	/* outlives the rows that fill a frame */
 } FrameStream;
 
 /* Errors unless this node may give its tables away, and the transaction has one snapshot and writes nothing.  Fills in *identity. */

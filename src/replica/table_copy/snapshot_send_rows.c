@@ -27,8 +27,10 @@
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "log/rows/table_rows.h"
+#include "log/rows/writeset_row.h"
 #include "replica/table_copy/snapshot_send_internal.h"
 
+#define ROWS_PER_FRAME 1000
 #define PROGRESS_INTERVAL_MS 5000	/* far less than what the client waits for a message */
 #define PROGRESS_LOOK_ROWS 16		/* a row may be large */
 
@@ -37,7 +39,7 @@ PG_FUNCTION_INFO_V1(quorum_send_rows);
 
 typedef struct RowSearch
 {
-	FrameStream stream;
+	FrameStream *stream;
 	Relation	relation;
 	uint32		bucket_count;
 	Deadline	progress_due;	/* unless another frame is sent before */
@@ -82,7 +84,6 @@ begin_search(RowSearch *search, FunctionCallInfo fcinfo, const char *procedure, 
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("number of buckets must be between %d and %d", least_buckets, TABLE_ROWS_MAX_BUCKETS)));
-	memset(search, 0, sizeof(RowSearch));
 	search->bucket_count = (uint32) bucket_count;
 	search->relation = open_sent_table(PG_GETARG_INT64(0));
 	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
@@ -97,10 +98,10 @@ note_row(RowSearch *search)
 
 	if (++search->rows_seen % PROGRESS_LOOK_ROWS != 0 || !deadline_has_passed(search->progress_due))
 		return;
-	old_context = MemoryContextSwitchTo(search->stream.frame_context);
+	old_context = MemoryContextSwitchTo(search->stream->frame_context);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_PROGRESS);
 	pq_sendint64(&frame, search->rows_seen);
-	send_frame(&search->stream, &frame);
+	send_frame(search->stream, &frame);
 	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	MemoryContextSwitchTo(old_context);
 }
@@ -120,17 +121,18 @@ add_row(void *context, const TableRow *row)
 Datum
 quorum_send_sums(PG_FUNCTION_ARGS)
 {
-	RowSearch	search;
+	FrameStream stream;
+	RowSearch	search = {&stream};
 	StringInfoData frame;
 
 	begin_search(&search, fcinfo, "quorum.send_sums()", 1);
 	search.sums = palloc0(search.bucket_count * sizeof(TableSum));
-	send_stream_begin(&search.stream);
+	send_stream_begin(&stream);
 	(void) table_rows_visit(search.relation, GetActiveSnapshot(), search.bucket_count, add_row, &search);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_SUMS);
 	pq_sendint32(&frame, search.bucket_count);
 	bucket_sums_put(&frame, search.sums, search.bucket_count);
-	send_frame(&search.stream, &frame);
+	send_frame(&stream, &frame);
 	send_stream_end();
 	table_close(search.relation, NoLock);
 	PG_RETURN_VOID();
@@ -146,34 +148,68 @@ send_gathered_rows(RowSearch *search)
 	if (search->frame_rows == 0)
 		return;
 	memcpy(search->frame.data + 1, &count_in_order, sizeof(count_in_order));
-	send_frame(&search->stream, &search->frame);
+	send_frame(search->stream, &search->frame);
 	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	search->rows_sent += search->frame_rows;
 	search->frame_rows = 0;
 	search->frame.data = NULL;
 }
 
+/* The frame to which the next row is appended; end_row() follows. */
+static StringInfo
+begin_row(RowSearch *search)
+{
+	if (search->frame.data == NULL)
+	{
+		MemoryContext old_context = MemoryContextSwitchTo(search->stream->frame_context);
+
+		send_frame_begin(&search->frame, SNAPSHOT_FRAME_ROWS);
+		pq_sendint32(&search->frame, 0);
+		MemoryContextSwitchTo(old_context);
+	}
+	return &search->frame;
+}
+
+static void
+end_row(RowSearch *search)
+{
+	if (++search->frame_rows >= ROWS_PER_FRAME || search->frame.len >= BYTES_PER_FRAME)
+		send_gathered_rows(search);
+}
+
+static bool
+gather_slot(void *context, TupleTableSlot *slot)
+{
+	RowSearch  *search = context;
+
+	slot_getallattrs(slot);
+	writeset_put_row(begin_row(search), search->relation, slot);
+	end_row(search);
+	return true;
+}
+
+uint64
+send_all_rows(FrameStream *stream, Relation relation, Snapshot snapshot)
+{
+	RowSearch	search = {stream, relation};
+
+	(void) table_slots_visit(relation, snapshot, gather_slot, &search);
+	send_gathered_rows(&search);
+	return search.rows_sent;
+}
+
 static bool
 gather_row(void *context, const TableRow *row)
 {
 	RowSearch  *search = context;
-	MemoryContext old_context;
 
 	if ((search->wanted[row->bucket / 8] & (1 << row->bucket % 8)) == 0)
 	{
 		note_row(search);
 		return true;
 	}
-	old_context = MemoryContextSwitchTo(search->stream.frame_context);
-	if (search->frame.data == NULL)
-	{
-		send_frame_begin(&search->frame, SNAPSHOT_FRAME_ROWS);
-		pq_sendint32(&search->frame, 0);
-	}
-	appendBinaryStringInfo(&search->frame, row->bytes, row->length);
-	if (++search->frame_rows >= ROWS_PER_FRAME || search->frame.len >= BYTES_PER_FRAME)
-		send_gathered_rows(search);
-	MemoryContextSwitchTo(old_context);
+	appendBinaryStringInfo(begin_row(search), row->bytes, row->length);
+	end_row(search);
 	return true;
 }
 
@@ -194,7 +230,7 @@ send_rows_of_buckets(RowSearch *search, bytea *buckets)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("length of the bucket list does not match the number of buckets")));
-	send_stream_begin(&search->stream);
+	send_stream_begin(search->stream);
 	if (any_is_wanted(search))
 		(void) table_rows_visit(search->relation, GetActiveSnapshot(), search->bucket_count, gather_row, search);
 	send_gathered_rows(search);
@@ -203,17 +239,18 @@ send_rows_of_buckets(RowSearch *search, bytea *buckets)
 Datum
 quorum_send_rows(PG_FUNCTION_ARGS)
 {
-	RowSearch	search;
+	FrameStream stream;
+	RowSearch	search = {&stream};
 
 	begin_search(&search, fcinfo, "quorum.send_rows()", 0);
 	if (search.bucket_count > 0)
 		send_rows_of_buckets(&search, PG_GETARG_BYTEA_PP(2));
 	else
 	{
-		send_stream_begin(&search.stream);
-		search.rows_sent = send_all_rows(&search.stream, search.relation, GetActiveSnapshot());
+		send_stream_begin(&stream);
+		search.rows_sent = send_all_rows(&stream, search.relation, GetActiveSnapshot());
 	}
-	send_table_end(&search.stream, RelationGetRelid(search.relation), search.rows_sent);
+	send_table_end(&stream, RelationGetRelid(search.relation), search.rows_sent);
 	send_stream_end();
 	table_close(search.relation, NoLock);
 	PG_RETURN_VOID();
