@@ -29,6 +29,7 @@
 #include "ipc/known_nodes.h"
 #include "ipc/lease_clock.h"
 #include "ipc/office.h"
+#include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_lease.h"
 #include "ipc/read_round.h"
@@ -71,6 +72,7 @@ static const struct
 	{doorbell_shmem_startup, .size = doorbell_shmem_size},
 	{waiting_line_shmem_startup, .size = waiting_line_shmem_size},
 	{ahead_shmem_startup, .size = ahead_shmem_size},
+	{open_requests_shmem_startup, .size = open_requests_shmem_size},
 	{bulk_flow_shmem_startup, .size = bulk_flow_shmem_size},
 	{read_round_shmem_startup, .size = read_round_shmem_size},
 	{read_lease_shmem_startup, .size = read_lease_shmem_size},

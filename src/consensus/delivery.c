@@ -16,6 +16,7 @@
 #include "consensus/transport/transport.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
+#include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
@@ -166,6 +167,7 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	item->offset = place->place.offset;
 	item->length = value->length;
 	item->payload_crc = place->place.crc;
+	worker.apply_is_urgent |= open_requests_note_entry(item, (const char *) value->bytes);
 	if (item->verdict == LOG_VERDICT_APPLY && log_format >= NONCE_FORMAT && writeset_peek_header((const char *) value->bytes, value->length, &header) &&
 		(header.flags & WRITESET_NONCE) != 0)
 		item->nonce = header.token;
@@ -216,6 +218,7 @@ delivery_chosen(const PaxosChosen *chosen, size_t count)
 			worker.entries_to_apply += batch;
 		done += batch;
 	}
+	open_requests_wake_writer();
 }
 
 /* The peer needs what this node does not hold either: it has to copy the tables. */

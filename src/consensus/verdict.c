@@ -24,10 +24,14 @@ reject(CertifierVerdict *verdict, CertifierReason reason, uint64 index)
 }
 
 static LogVerdict
-piece_verdict(PieceGroups *pieces, uint64 index, PaxosProposalId id, const PieceHead *head, CertifierVerdict *verdict)
+piece_verdict(PieceGroups *pieces, int log_format, uint64 index, PaxosProposalId id, const PieceHead *head,
+			  CertifierVerdict *verdict)
 {
 	PieceGroupId group = {id.origin, id.incarnation, head->group};
 
+	/* Release 1.1 takes these for malformed write sets, and all nodes must agree. */
+	if (head->kind == PIECE_REQUEST || head->kind == PIECE_ANSWER)
+		return log_format >= LOG_FORMAT_CONFIRMATION ? LOG_VERDICT_PIECE : reject(verdict, CERTIFIER_MALFORMED, index);
 	if (head->kind == PIECE_GIVEN_UP)
 		piece_groups_give_up(pieces, group);
 	else if (!piece_groups_add(pieces, group, index))
@@ -52,7 +56,7 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 	PieceHead	piece;
 
 	if (log_format >= LOG_FORMAT_PIECES && piece_peek((const char *) bytes, length, &piece))
-		return piece_verdict(certifier->pieces, index, id, &piece, verdict);
+		return piece_verdict(certifier->pieces, log_format, index, id, &piece, verdict);
 	if (!writeset_peek_header((const char *) bytes, length, &header) ||
 		(log_format < LOG_FORMAT_PIECES && (header.flags & (WRITESET_PIECES | WRITESET_APART)) != 0))
 		return reject(verdict, CERTIFIER_MALFORMED, index);

@@ -91,6 +91,20 @@ proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed)
 	return must_signal;
 }
 
+bool
+proposal_has_left(int pid)
+{
+	int			slot;
+	bool		has_left;
+
+	SpinLockAcquire(&proposal_queue->mutex);
+	slot = slot_of_backend(pid);
+	has_left = slot != NO_SLOT && (proposal_queue->slots[slot].state == PROPOSAL_PROPOSED ||
+								   proposal_queue->slots[slot].state == PROPOSAL_CHOSEN);
+	SpinLockRelease(&proposal_queue->mutex);
+	return has_left;
+}
+
 /* ---- client backends ---- */
 
 /* A look without the mutex is enough to find that nobody has doomed it, which is nearly always so. */

@@ -40,6 +40,9 @@ typedef struct DoomedTransaction
  */
 extern bool proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed);
 
+/* Is the backend waiting for an entry that may have left this node? */
+extern bool proposal_has_left(int pid);
+
 /* ---- client backends ---- */
 
 /* Is this backend's current transaction doomed?  Then why, unless `doomed` is NULL. */

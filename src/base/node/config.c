@@ -36,6 +36,7 @@ int			quorum_log_retention_age_s = 24 * 60 * 60;
 int			quorum_log_min_commit_duration_ms = -1;
 int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
+bool		quorum_confirm_ddl = false;
 char	   *quorum_token = NULL;
 char	   *quorum_token_after_index = NULL;
 int			quorum_token_retention_age_s = 60;
@@ -279,6 +280,11 @@ config_define_settings(void)
 							 "only, and refuses changes to replicated objects.",
 							 &quorum_ddl, DDL_REPLICATED, ddl_options,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.confirm_ddl",
+							 "Commits a transaction with DDL only after a replica has applied it.",
+							 "If off, DDL that the other nodes cannot apply commits and stops them.",
+							 &quorum_confirm_ddl, false,
+							 PGC_SUSET, 0, NULL, NULL, NULL);
 	define_tokens();
 	define_presets();
 	DefineCustomEnumVariable("quorum.log_level",

@@ -64,6 +64,7 @@ shmem_startup(void)
 		pg_atomic_init_u32(&QuorumShmem->proposals_wanted, 1);
 		pg_atomic_init_u32(&QuorumShmem->apply_failed, 0);
 		pg_atomic_init_u32(&QuorumShmem->apply_is_wanted, 0);
+		pg_atomic_init_u32(&QuorumShmem->apply_is_dry_run, 0);
 		pg_atomic_init_u32(&QuorumShmem->quarantined_tables, 0);
 		pg_atomic_init_u32(&QuorumShmem->watcher_only_looks, 0);
 		pg_atomic_init_u32(&QuorumShmem->index_builder_pid, 0);

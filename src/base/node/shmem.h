@@ -200,6 +200,7 @@ typedef struct QuorumShared
 	pg_atomic_uint32 may_write;		/* 1: this node hears a quorum, or did a moment ago: backends may queue; consensus worker writes */
 	pg_atomic_uint32 proposals_wanted;	/* so many queued ones wake the consensus worker: more than one while it gathers a batch; it writes */
 	pg_atomic_uint32 apply_failed;	/* 1: the apply worker stopped at an entry (P9); apply worker writes */
+	pg_atomic_uint32 apply_is_dry_run;	/* 1: what it applies is not decided yet (replica/apply/dry_run.c) */
 	pg_atomic_uint32 apply_is_wanted;	/* since the apply worker has looked last how far the log is */
 	pg_atomic_uint64 identity_generation;	/* grows when create_cluster/join_cluster wrote an identity file, and leave_cluster took it away */
 	pg_atomic_uint32 removed;	/* 1: this node was removed from the cluster, 2: left behind by force_new_cluster(); consensus worker writes */

@@ -12,7 +12,7 @@ piece_peek(const char *payload, Size length, PieceHead *head)
 {
 	const uint8 *bytes = (const uint8 *) payload;
 
-	if (length < PIECE_HEAD_BYTES || bytes[0] != PIECE_MARK || bytes[1] > PIECE_GIVEN_UP)
+	if (length < PIECE_HEAD_BYTES || bytes[0] != PIECE_MARK || bytes[1] > PIECE_ANSWER)
 		return false;
 	head->kind = (PieceKind) bytes[1];
 	head->group = get_uint64(bytes + 2);

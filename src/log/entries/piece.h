@@ -24,7 +24,9 @@
 typedef enum PieceKind
 {
 	PIECE_DATA = 0,
-	PIECE_GIVEN_UP				/* no more come, and no last entry */
+	PIECE_GIVEN_UP,				/* no more come, and no last entry */
+	PIECE_REQUEST,				/* confirmation.h; these two from log format 4 on */
+	PIECE_ANSWER
 } PieceKind;
 
 typedef struct PieceHead

@@ -167,6 +167,15 @@ named_sequence_apply(WriteSetReader *reader, WriteSetOperation operation)
 		sequence_reserve_drop(sequence);
 }
 
+bool
+named_sequence_may_move_back(const WriteSetReader *change)
+{
+	const StringInfoData *bytes = &change->data;
+
+	/* The flags are the last field. */
+	return bytes->data[0] == WRITESET_SEQUENCE_MOVE && (bytes->data[bytes->len - 1] & MOVE_EXACT) != 0;
+}
+
 void
 named_sequences_apply_all(WriteSetReader *reader)
 {

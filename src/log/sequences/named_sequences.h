@@ -32,4 +32,7 @@ extern void named_sequence_apply(WriteSetReader *reader, WriteSetOperation opera
 extern void named_sequences_put_all(StringInfo buffer, bool is_multi_primary);
 extern void named_sequences_apply_all(WriteSetReader *reader);
 
+/* For one change of a stream of pieces, which is not read by this: is it an exact move? */
+extern bool named_sequence_may_move_back(const WriteSetReader *change);
+
 #endif							/* QUORUM_NAMED_SEQUENCES_H */

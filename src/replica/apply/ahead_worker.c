@@ -188,7 +188,8 @@ look_at(uint64 index)
 		return;
 	if (head.kind == PIECE_GIVEN_UP)
 		give_up("the origin node canceled the transaction");
-	note_piece(head.number, index);
+	if (head.kind == PIECE_DATA)
+		note_piece(head.number, index);
 }
 
 /* ---- the last entry ---- */

@@ -65,6 +65,7 @@
 #include "log/sequences/number_shares.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
+#include "replica/apply/confirm_request.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/piece_reader.h"
@@ -147,6 +148,7 @@ static void
 withdraw_worker(int code, Datum argument)
 {
 	lock_checks_stop();
+	pg_atomic_write_u32(&QuorumShmem->apply_is_dry_run, 0);
 	QuorumShmem->apply_blocked_by = 0;
 	publish_worker(NULL, 0);
 }
@@ -255,7 +257,8 @@ apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin)
 
 		CHECK_FOR_INTERRUPTS();
 		(void) writeset_read_operation(changes, &operation, &table_id);
-		perform(changes, operation, table_id, index, origin, false);
+		perform(changes, operation, table_id, index, origin,
+				operation == WRITESET_TABLE_FORGET && origin == state.node_id);
 	}
 }
 
@@ -339,6 +342,7 @@ fill_batch(uint64 first_index, uint64 chosen_index)
 	for (uint64 index = first_index; index <= chosen_index && batch_has_room(index); index++)
 	{
 		LogItem		item;
+		ConfirmRequest request;
 		bool		is_last = false;
 
 		chosen_log_read_item(index, &item);
@@ -349,6 +353,8 @@ fill_batch(uint64 first_index, uint64 chosen_index)
 			batch.applied_entries++;
 			batch.bytes += item.length;
 		}
+		else if (confirm_request_is_due(&item, &request))
+			break;				/* a dry run needs a transaction of its own */
 		else if (!state.is_witness)
 			ahead_note_piece(&item);
 		batch.first_index = first_index;
@@ -456,7 +462,11 @@ apply_next(void)
 	chosen_log_read_item(index, &item);
 	if (item.verdict != LOG_VERDICT_APPLY)
 	{
-		if (!state.is_witness)
+		ConfirmRequest request;
+
+		if (confirm_request_is_due(&item, &request))
+			confirm_request_serve(&item, &request);
+		else if (!state.is_witness)
 			ahead_note_piece(&item);
 		turn_pass(index);
 		ahead_wake();
@@ -472,9 +482,8 @@ apply_next(void)
 	return true;
 }
 
-/* Conditions that pass by themselves, or when somebody makes room; never the entry's own fault. */
-static bool
-is_retryable(int sqlerrcode)
+bool
+apply_error_is_retryable(int sqlerrcode)
 {
 	switch (ERRCODE_TO_CATEGORY(sqlerrcode))
 	{
@@ -487,8 +496,8 @@ is_retryable(int sqlerrcode)
 	return sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || sqlerrcode == ERRCODE_OBJECT_IN_USE;
 }
 
-static bool
-is_taken_name(const ErrorData *error)
+bool
+apply_name_is_taken(const ErrorData *error)
 {
 	return error->sqlerrcode == ERRCODE_DUPLICATE_TABLE || error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT ||
 		(error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION && error->schema_name != NULL && strcmp(error->schema_name, "pg_catalog") == 0);
@@ -503,7 +512,7 @@ static bool
 deserves_fresh_attempt(const ErrorData *error)
 {
 	InvalidateSystemCaches();
-	state.name_was_taken = is_taken_name(error);
+	state.name_was_taken = apply_name_is_taken(error);
 	return !state.failed && ++state.failures < (state.name_was_taken ? MOST_TAKEN_NAMES : MOST_FAILURES);
 }
 
@@ -520,9 +529,9 @@ handle_error(const ErrorData *error, uint64 first_index)
 	bool		is_single = batch.applied_entries == 0 || first_index <= state.one_by_one_until;
 
 	QuorumShmem->apply_blocked_by = 0;
-	if (own_indexes_blame(error, is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
+	if (own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
 		return;
-	if (is_retryable(error->sqlerrcode) || (is_single && deserves_fresh_attempt(error)))
+	if (apply_error_is_retryable(error->sqlerrcode) || (is_single && deserves_fresh_attempt(error)))
 	{
 		show_error(describe_error("", error));
 		schedule_retry();

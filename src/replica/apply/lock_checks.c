@@ -15,6 +15,7 @@
 #include "base/node/shmem.h"
 #include "base/util/owner_rights.h"
 #include "replica/apply/ahead.h"
+#include "replica/apply/dry_run.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/tables/current_entry.h"
 
@@ -45,6 +46,7 @@ check_for_blocked_wait(void)
 	LOCK	   *lock = MyProc != NULL ? *(LOCK *volatile *) &MyProc->waitLock : NULL;	/* NULL: about to exit */
 	uint64		wait = lock != NULL ? pg_atomic_read_u64(&MyProc->waitStart) : 0;	/* the next entry may need the same lock at once */
 
+	dry_run_cancel_if_obsolete();
 	owner_rights_stop_long_function(LOCK_CHECK_INTERVAL_MS);
 	checks = (lock != NULL && lock == last_lock && wait == last_wait) ? checks + 1 : 0;
 	last_lock = lock;

@@ -192,10 +192,26 @@ index_builder_give_way(int pid)
 	return true;
 }
 
+/*
+ * A transaction that was proposed after the request waits for the dry run, and can no longer be
+ * aborted with a known outcome.  So the dry run yields; its writer repeats the request.
+ */
+static bool
+dry_run_give_way(int blocker_pid)
+{
+	int			apply_pid = QuorumShmem->apply_pid;
+
+	if (apply_pid == 0 || pg_atomic_read_u32(&QuorumShmem->apply_is_dry_run) == 0 ||
+		!proposal_has_left(blocker_pid))
+		return false;
+	(void) kill(apply_pid, SIGINT);
+	return true;
+}
+
 static void
 abort_blocker(int pid, VirtualTransactionId vxid)
 {
-	if (ahead_give_way(pid) || index_builder_give_way(pid))
+	if (ahead_give_way(pid) || index_builder_give_way(pid) || dry_run_give_way(pid))
 		return;
 	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
 	{

@@ -33,8 +33,8 @@ static const Remedy remedies[] = {
 	{ERRCODE_LOCK_NOT_AVAILABLE, "See pg_locks for the process that holds the lock."}
 };
 
-static const char *
-remedy_for(const ErrorData *error)
+const char *
+public_error_remedy(const ErrorData *error)
 {
 	if (error->hint != NULL)
 		return error->hint;
@@ -107,8 +107,8 @@ detail_is_public(int sqlerrcode)
 	}
 }
 
-static char *
-what_is_wrong(const ErrorData *error)
+char *
+public_error_message(const ErrorData *error)
 {
 	if (is_cancelled_function(error))
 		return psprintf("%s ran for too long", failed_function(error));
@@ -124,9 +124,9 @@ what_is_wrong(const ErrorData *error)
 char *
 public_error_text(const ErrorData *error)
 {
-	const char *remedy = remedy_for(error);
+	const char *remedy = public_error_remedy(error);
 
-	return psprintf("%s%s%s", what_is_wrong(error), remedy != NULL ? ". " : "", remedy != NULL ? remedy : "");
+	return psprintf("%s%s%s", public_error_message(error), remedy != NULL ? ". " : "", remedy != NULL ? remedy : "");
 }
 
 void

@@ -53,6 +53,8 @@
 
 #define LARGE_TABLE_BLOCKS 1024 /* 8 MB: an index of it is built in some 100 ms */
 
+bool		apply_is_tentative = false;
+
 typedef struct Run
 {
 	const DdlRecord *record;
@@ -320,12 +322,12 @@ is_of_index(Node *statement)
 
 /*
  * The rows of a view are each node's own, and roles can be put right by hand.  An index that is not here is one that CREATE INDEX CONCURRENTLY left behind when it failed.
- * None of that is worth it that the log stands still.
+ * None of that is worth it that the log stands still.  But a transaction that is not decided yet can still be refused.
  */
 static bool
 can_be_done_without(Node *statement, const ErrorData *error)
 {
-	return IsA(statement, RefreshMatViewStmt) || ddl_is_of_roles(statement) ||
+	return (!apply_is_tentative && (IsA(statement, RefreshMatViewStmt) || ddl_is_of_roles(statement))) ||
 		(is_of_index(statement) && (error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE));
 }
 
@@ -343,7 +345,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 	error = is_here ? try_to(&run, run_as_role) : NULL;
 	if (!is_here || (error != NULL && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE))
 		error = try_to(&run, run_as_superuser);
-	if (error != NULL && IsA(statement->stmt, IndexStmt) && !ddl_error_is_transient(error))
+	if (error != NULL && IsA(statement->stmt, IndexStmt) && !ddl_error_is_transient(error) && !apply_is_tentative)
 	{
 		run.reason = error;
 		owner_rights_forget_failed_function();

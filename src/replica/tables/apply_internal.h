@@ -16,6 +16,9 @@
 /* Set by the apply worker.  Did the previous attempt at this entry fail because the name of a new object was taken? */
 extern bool apply_name_was_taken;
 
+/* The transaction is not decided yet, so a failure is an error and never skipped (replica/apply/tentative.h). */
+extern bool apply_is_tentative;
+
 /* ---- row_apply.c: inside the worker's transaction, with an active snapshot ---- */
 
 /* INSERT, UPDATE or DELETE, whose body is read from the reader. */
@@ -86,6 +89,12 @@ extern void apply_fix_settings(void);
 
 /* All changes that the reader has, of the entry at that index (0: it is not known yet). */
 extern void apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin);
+
+/* Conditions that pass by themselves, or when somebody makes room; never the entry's own fault. */
+extern bool apply_error_is_retryable(int sqlerrcode);
+
+/* The name of a new object was taken, perhaps only for a moment by a local session. */
+extern bool apply_name_is_taken(const ErrorData *error);
 
 /* ---- check_apply.c ---- */
 

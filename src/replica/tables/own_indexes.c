@@ -263,6 +263,14 @@ own_indexes_forget_error(void)
 	current.index = InvalidOid;
 }
 
+void
+own_indexes_forget_blame(void)
+{
+	own_indexes_forget_error();
+	list_free_deep(to_give_up);
+	to_give_up = NIL;
+}
+
 /* ---- after rows were copied, or an index was made ---- */
 
 static bool

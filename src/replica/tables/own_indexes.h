@@ -33,6 +33,9 @@ extern bool own_indexes_blame(const ErrorData *error, bool is_passing);
 /* After an error that nothing follows from, as in a repair: the next one must not be taken for that of the index. */
 extern void own_indexes_forget_error(void);
 
+/* After a dry run: no index is to be given up because of it. */
+extern void own_indexes_forget_blame(void);
+
 /* After the commit of a transaction that applied rows: what it gave up stays so. */
 extern void own_indexes_note_commit(void);
 

@@ -74,6 +74,7 @@ typedef struct SavepointMark
 	ChangePlace place;
 	RowCounts	captured;
 	RowCounts	skew;
+	bool		changes_schema;
 } SavepointMark;
 
 typedef struct WriteSet
@@ -85,6 +86,7 @@ typedef struct WriteSet
 	int			mark_capacity;
 	RowCounts	captured;
 	RowCounts	skew;			/* counted, and not to be captured: taken back; before replicate() or after unreplicate() */
+	bool		changes_schema;
 	bool		order_is_lost;
 	bool		counts_are_known;
 	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
@@ -153,6 +155,12 @@ capture_is_empty(void)
 	return change_store_run_count() == 0;
 }
 
+pg_attribute_hot bool
+capture_changes_schema(void)
+{
+	return write_set.changes_schema;
+}
+
 /* ---- savepoints ---- */
 
 /* Before the first change within a subtransaction: what to go back to. */
@@ -175,6 +183,7 @@ mark_savepoint(void)
 	mark->place = change_store_place();
 	mark->captured = write_set.captured;
 	mark->skew = write_set.skew;
+	mark->changes_schema = write_set.changes_schema;
 }
 
 static void
@@ -183,6 +192,7 @@ roll_back_to(const SavepointMark *mark)
 	change_store_go_back(&mark->place);
 	write_set.captured = mark->captured;
 	write_set.skew = mark->skew;
+	write_set.changes_schema = mark->changes_schema;
 }
 
 /* The changes of a released savepoint belong to the level above, which keeps its own mark if it has one. */
@@ -274,6 +284,7 @@ capture_add_rows(const char *bytes, Size length)
 {
 	begin_write_set();
 	mark_savepoint();
+	write_set.changes_schema |= bytes[0] == WRITESET_DDL || bytes[0] == WRITESET_SCHEMA;
 	appendBinaryStringInfo(change_store_begin_change(), bytes, length);
 	end_change(0);
 }

@@ -61,6 +61,7 @@
 #include "transaction/capture/sequence_commit.h"
 #include "transaction/capture/serializable.h"
 #include "transaction/capture/written_tables.h"
+#include "transaction/commit/confirm.h"
 #include "transaction/commit/conflict_report.h"
 #include "transaction/commit/pieces.h"
 #include "transaction/commit/write_set.h"
@@ -484,11 +485,12 @@ relax_local_commit(void)
 	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
 }
 
-/* What is too much for one entry goes ahead in pieces; returns whether it did. */
+/* What is too much for one entry, or needs confirmation, goes ahead in pieces; returns whether it did. */
 static bool
 send_ahead(WriteSetHeader *pieces)
 {
-	bool		in_pieces = write_set_needs_pieces();
+	bool		needs_confirmation = confirm_is_needed();
+	bool		in_pieces = needs_confirmation || write_set_needs_pieces();
 
 	if (in_pieces)
 	{
@@ -496,6 +498,8 @@ send_ahead(WriteSetHeader *pieces)
 		pieces_send(pieces);
 	}
 	change_store_close_file();
+	if (needs_confirmation)
+		confirm_wait(pieces);
 	return in_pieces;
 }
 
@@ -538,6 +542,7 @@ pre_commit(void)
 
 	if (am_apply_worker)
 		return;
+	confirm_serialize_commits();
 	serializable_check_reads();
 	notifications_capture();
 	sequence_commit_prepare();

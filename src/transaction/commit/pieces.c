@@ -38,6 +38,7 @@ typedef struct PlaceInRing
 	int			slot;			/* NO_SLOT: free */
 	uint32		number;			/* of the piece */
 	int64		sent_at;		/* monotonic_us() */
+	bool		is_full;		/* the time of a shorter piece says nothing about the links */
 	uint64		log_index;		/* of the last piece that was chosen from here; 0: none */
 } PlaceInRing;
 
@@ -48,6 +49,7 @@ typedef struct Sender
 	int			under_way;
 	uint64		incarnation;	/* of this node's start that takes them; 0: not known yet */
 	PlaceInRing ring[PIECES_SIDE_BY_SIDE];
+	int			request_slot;	/* NO_SLOT: no request is under way */
 	StringInfoData payload;
 	Deadline	next_client_check;
 } Sender;
@@ -60,6 +62,7 @@ begin_group(void)
 	memset(&sender, 0, sizeof(sender));
 	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
 		sender.ring[i].slot = NO_SLOT;
+	sender.request_slot = NO_SLOT;
 	while (sender.group == 0)
 		if (!pg_strong_random(&sender.group, sizeof(sender.group)))
 			ereport(ERROR,
@@ -99,14 +102,13 @@ report_restarted(void)
 			 errhint("Retry the transaction.")));
 }
 
-/* What is still under way after an error is given up at the abort. */
-static void
-look_at(PlaceInRing *place)
+/* Returns 0 until the entry is chosen.  What is still under way after an error is given up at the abort. */
+static uint64
+chosen_index_of(int slot, int64 took_us)
 {
 	ProposalOutcome outcome;
-	int64		took_us = monotonic_us() - place->sent_at;
 
-	proposal_poll(place->slot, &outcome);
+	proposal_poll(slot, &outcome);
 	if (outcome.state == PROPOSAL_REJECTED)
 		report_rejected(&outcome);
 	if (outcome.state == PROPOSAL_REFUSED ||
@@ -115,12 +117,23 @@ look_at(PlaceInRing *place)
 	if (outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 && outcome.incarnation != sender.incarnation))
 		report_restarted();
 	if (outcome.state != PROPOSAL_CHOSEN)
-		return;
+		return 0;
 	sender.incarnation = outcome.incarnation;
-	place->log_index = outcome.log_index;
-	piece_pace_note_chosen(place->number, outcome.log_index);
+	return outcome.log_index;
+}
+
+static void
+look_at(PlaceInRing *place)
+{
+	int64		took_us = monotonic_us() - place->sent_at;
+	uint64		log_index = chosen_index_of(place->slot, took_us);
+
+	if (log_index == 0)
+		return;
+	place->log_index = log_index;
+	piece_pace_note_chosen(place->number, log_index);
 	proposal_release(place->slot);
-	free_place(place, took_us);
+	free_place(place, place->is_full ? took_us : 0);
 }
 
 static void
@@ -135,7 +148,7 @@ look_at_all(void)
 
 /* False: that was all. */
 static bool
-fill(const PlaceInRing *place, Size size)
+fill(PlaceInRing *place, Size size)
 {
 	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index};
 	Size		length;
@@ -145,20 +158,28 @@ fill(const PlaceInRing *place, Size size)
 	piece_encode_head(sender.payload.data, &head);
 	length = write_set_read(sender.payload.data + PIECE_HEAD_BYTES, size);
 	sender.payload.len = (int) (PIECE_HEAD_BYTES + length);
+	place->is_full = length == size;
 	return length > 0;
+}
+
+static int
+submit(const char *payload, Size length)
+{
+	uint64		sequence;
+	int			slot = proposal_submit(PROPOSAL_PIECE, payload, length, &sequence);
+
+	if (slot == NO_SLOT && proposal_own_doom(NULL))
+		conflict_report_in_the_way();
+	if (slot == NO_SLOT)
+		gate_report_no_writes();
+	return slot;
 }
 
 static void
 send_piece(PlaceInRing *place)
 {
-	uint64		sequence;
-
 	place->sent_at = monotonic_us();
-	place->slot = proposal_submit(PROPOSAL_PIECE, sender.payload.data, sender.payload.len, &sequence);
-	if (place->slot == NO_SLOT && proposal_own_doom(NULL))
-		conflict_report_in_the_way();
-	if (place->slot == NO_SLOT)
-		gate_report_no_writes();
+	place->slot = submit(sender.payload.data, sender.payload.len);
 	place->number = sender.piece_count++;
 }
 
@@ -184,8 +205,8 @@ send_next(bool *at_end)
 }
 
 /* A COPY whose client has gone would else be committed minutes later. */
-static void
-check_client(void)
+void
+pieces_check_client(void)
 {
 	if (!interval_is_due(&sender.next_client_check, CLIENT_CHECK_INTERVAL_MS))
 		return;
@@ -217,7 +238,7 @@ pieces_send(WriteSetHeader *last)
 	{
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		check_client();
+		pieces_check_client();
 		look_at_all();
 		while (!at_end && send_next(&at_end))
 			;
@@ -228,6 +249,21 @@ pieces_send(WriteSetHeader *last)
 	bulk_flow_stop_waiting();
 	pfree(sender.payload.data);
 	name_pieces(last);
+}
+
+void
+pieces_send_request(const char *payload, Size length)
+{
+	int64		sent_at = monotonic_us();
+
+	sender.request_slot = submit(payload, length);
+	while (chosen_index_of(sender.request_slot, monotonic_us() - sent_at) == 0)
+	{
+		wait_a_moment(CLIENT_CHECK_INTERVAL_MS, WAIT_QUORUM);
+		pieces_check_client();
+	}
+	proposal_release(sender.request_slot);
+	sender.request_slot = NO_SLOT;
 }
 
 /* ---- the end ---- */
@@ -264,6 +300,8 @@ pieces_give_up(void)
 			proposal_abandon(place->slot);
 		free_place(place, 0);
 	}
+	if (sender.request_slot != NO_SLOT && !proposal_withdraw(sender.request_slot))
+		proposal_abandon(sender.request_slot);
 	while (sender.under_way > 0)	/* an error came between taking a place and sending */
 	{
 		sender.under_way--;

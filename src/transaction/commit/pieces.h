@@ -15,6 +15,12 @@
  */
 extern void pieces_send(WriteSetHeader *last);
 
+/* After pieces_send(): sends a request for confirmation, and waits in the same way. */
+extern void pieces_send_request(const char *payload, Size length);
+
+/* For waits before the last entry: ends the session if its client has gone. */
+extern void pieces_check_client(void);
+
 /* The last entry took effect. */
 extern void pieces_committed(void);
 

@@ -52,7 +52,6 @@ write_set_read_begin(void)
 	uint32		prefix = 0;
 
 	capture_check_completeness();
-	change_store_move_to_file();
 	change_store_read_begin(capture_order());
 	initStringInfo(&sequences);
 	appendBinaryStringInfo(&sequences, (char *) &prefix, sizeof(prefix));

@@ -1,0 +1,123 @@
+/*
+ * open_requests.c
+ *	  Tracks the requests for confirmation that are not decided yet; see open_requests.h.
+ *
+ * Processes: the consensus worker writes the requests, and the apply worker reads them.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "port/atomics.h"
+#include "storage/latch.h"
+#include "storage/shmem.h"
+
+#include "base/node/shmem.h"
+#include "ipc/open_requests.h"
+#include "log/entries/writeset.h"
+
+typedef struct OpenRequest
+{
+	pg_atomic_uint64 group;		/* 0: none */
+
+	/* only the consensus worker reads these */
+	uint32		origin;
+	uint64		incarnation;
+} OpenRequest;
+
+typedef struct OpenRequests
+{
+	/* It is never cleared: a process that has moved on is merely woken for nothing. */
+	Latch	   *volatile writer_latch;
+	OpenRequest requests[QUORUM_MAX_MEMBERS];
+} OpenRequests;
+
+static OpenRequests *shared = NULL;
+static bool has_noted_answer = false;
+
+Size
+open_requests_shmem_size(void)
+{
+	return MAXALIGN(sizeof(OpenRequests));
+}
+
+void
+open_requests_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum open requests", open_requests_shmem_size(), &found);
+	if (found)
+		return;
+	memset(shared, 0, sizeof(OpenRequests));
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+		pg_atomic_init_u64(&shared->requests[i].group, 0);
+}
+
+/* Two nodes may share a slot.  That rarely matters, since they take turns to change the schema. */
+static OpenRequest *
+slot_of(uint32 origin)
+{
+	return &shared->requests[origin % QUORUM_MAX_MEMBERS];
+}
+
+/* The transaction's final entry, its cancellation, or any entry after a restart of its node. */
+static bool
+closes(OpenRequest *request, const LogItem *item, const char *payload)
+{
+	uint64		group = pg_atomic_read_u64(&request->group);
+	WriteSetHeader header;
+	PieceHead	head;
+
+	if (group == 0 || item->origin != request->origin)
+		return false;
+	if (item->incarnation > request->incarnation)
+		return true;
+	if (piece_peek(payload, item->length, &head))
+		return head.kind == PIECE_GIVEN_UP && head.group == group;
+	return writeset_peek_header(payload, item->length, &header) && header.piece_count > 0 &&
+		header.piece_group == group;
+}
+
+bool
+open_requests_note_entry(const LogItem *item, const char *payload)
+{
+	OpenRequest *request = slot_of(item->origin);
+	PieceHead	head = {.kind = PIECE_DATA};
+
+	if (item->verdict == LOG_VERDICT_PIECE)
+		(void) piece_peek(payload, item->length, &head);
+	has_noted_answer |= head.kind == PIECE_ANSWER;
+	if (head.kind == PIECE_REQUEST)
+	{
+		request->origin = item->origin;
+		request->incarnation = item->incarnation;
+		pg_atomic_write_u64(&request->group, head.group);
+		return true;
+	}
+	if (!closes(request, item, payload))
+		return false;
+	pg_atomic_write_u64(&request->group, 0);
+	return true;
+}
+
+void
+open_requests_wake_writer(void)
+{
+	Latch	   *latch = has_noted_answer ? shared->writer_latch : NULL;
+
+	has_noted_answer = false;
+	if (latch != NULL)
+		SetLatch(latch);
+}
+
+bool
+open_requests_contain(uint32 origin, uint64 group)
+{
+	return group != 0 && pg_atomic_read_u64(&slot_of(origin)->group) == group;
+}
+
+void
+open_requests_await_answers(void)
+{
+	shared->writer_latch = MyLatch;
+}

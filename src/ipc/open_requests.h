@@ -1,0 +1,40 @@
+/*
+ * open_requests.h
+ *	  Which requests for confirmation (log/entries/confirmation.h) are still waiting for a decision.
+ *
+ * The consensus worker sees an entry before the apply worker reaches it.  So it can tell the apply
+ * worker that a request is stale, which spares a replica that catches up from running DDL twice,
+ * and ends a dry run whose transaction was canceled.  It also wakes the backend that waits for
+ * answers.
+ *
+ * All of this is a hint: a writer repeats its request until it has its answers.  A node commits one
+ * transaction with DDL at a time, so it has at most one open request and one waiting backend.
+ *
+ * Locks: none.
+ */
+#ifndef QUORUM_OPEN_REQUESTS_H
+#define QUORUM_OPEN_REQUESTS_H
+
+#include "postgres.h"
+
+#include "log/entries/chosen_log.h"
+
+extern Size open_requests_shmem_size(void);
+extern void open_requests_shmem_startup(void);
+
+/*
+ * The consensus worker calls this for each entry, before it publishes the entry's index.  Returns
+ * true if the entry opens or closes a request, so that the apply worker should be woken at once.
+ */
+extern bool open_requests_note_entry(const LogItem *item, const char *payload);
+
+/* The consensus worker calls this after it has published the entries that it has noted. */
+extern void open_requests_wake_writer(void);
+
+/* Safe in a signal handler. */
+extern bool open_requests_contain(uint32 origin, uint64 group);
+
+/* From now on, answers set the latch of this backend. */
+extern void open_requests_await_answers(void);
+
+#endif							/* QUORUM_OPEN_REQUESTS_H */

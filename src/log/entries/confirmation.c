@@ -1,0 +1,188 @@
+/*
+ * confirmation.c
+ *	  Encodes and reads requests for confirmation and their answers; see confirmation.h.
+ *
+ * Processes: client backends, the apply worker and streaming workers.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "libpq/pqformat.h"
+#include "mb/pg_wchar.h"
+
+#include "base/util/file_bytes.h"
+#include "log/entries/confirmation.h"
+
+#define SQLSTATE_BYTES 5
+#define NODE_COUNT_OFFSET (PIECE_HEAD_BYTES + PIECES_SIDE_BY_SIDE * 8)
+
+static void
+put_head(StringInfo buffer, PieceKind kind, uint64 group, uint32 number)
+{
+	char		bytes[PIECE_HEAD_BYTES];
+
+	piece_encode_head(bytes, &(PieceHead) {.kind = kind, .group = group, .number = number});
+	appendBinaryStringInfo(buffer, bytes, sizeof(bytes));
+}
+
+static bool
+read_head(const LogItem *item, PieceKind kind, PieceHead *head)
+{
+	char		bytes[PIECE_HEAD_BYTES];
+
+	if (item->verdict != LOG_VERDICT_PIECE || item->length < sizeof(bytes))
+		return false;
+	chosen_log_read_head(item, bytes, sizeof(bytes));
+	return piece_peek(bytes, sizeof(bytes), head) && head->kind == kind;
+}
+
+/* ---- requests ---- */
+
+void
+confirm_request_encode(StringInfo buffer, const ConfirmRequest *request)
+{
+	put_head(buffer, PIECE_REQUEST, request->pieces.piece_group, request->pieces.piece_count);
+	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+		pq_sendint64(buffer, request->pieces.newest_pieces[i]);
+	pq_sendbyte(buffer, (uint8) request->node_count);
+	for (int i = 0; i < request->node_count; i++)
+		pq_sendint32(buffer, request->nodes[i]);
+}
+
+static bool
+decode_request(const LogItem *item, const uint8 *bytes, ConfirmRequest *request)
+{
+	/* The pieces precede the request, which bounds what their reader allocates and reads. */
+	if (request->pieces.piece_count == 0 || request->pieces.piece_count >= item->index)
+		return false;
+	for (Size i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	{
+		request->pieces.newest_pieces[i] = get_uint64(bytes + PIECE_HEAD_BYTES + i * 8);
+		if (request->pieces.newest_pieces[i] >= item->index)
+			return false;
+	}
+	request->node_count = bytes[NODE_COUNT_OFFSET];
+	if (request->node_count > QUORUM_MAX_MEMBERS ||
+		item->length != NODE_COUNT_OFFSET + 1 + request->node_count * sizeof(uint32))
+		return false;
+	for (int i = 0; i < request->node_count; i++)
+		request->nodes[i] = get_uint32(bytes + NODE_COUNT_OFFSET + 1 + i * sizeof(uint32));
+	return true;
+}
+
+bool
+confirm_request_read(const LogItem *item, ConfirmRequest *request)
+{
+	PieceHead	head;
+	char	   *payload;
+	bool		is_valid;
+
+	if (item->length <= NODE_COUNT_OFFSET || !read_head(item, PIECE_REQUEST, &head))
+		return false;
+	memset(request, 0, sizeof(ConfirmRequest));
+	request->pieces.piece_group = head.group;
+	request->pieces.piece_count = head.number;
+	payload = chosen_log_read_payload(item);
+	is_valid = decode_request(item, (const uint8 *) payload, request);
+	pfree(payload);
+	return is_valid;
+}
+
+bool
+confirm_request_names(const ConfirmRequest *request, uint32 node_id)
+{
+	for (int i = 0; i < request->node_count; i++)
+		if (request->nodes[i] == node_id)
+			return true;
+	return false;
+}
+
+/* ---- answers ---- */
+
+static void
+copy_clipped(char *target, const char *text)
+{
+	strlcpy(target, text, pg_mbcliplen(text, (int) strlen(text), CONFIRM_TEXT_BYTES - 1) + 1);
+}
+
+void
+confirm_answer_refuse(ConfirmAnswer *answer, int sqlerrcode, const char *message, const char *hint)
+{
+	answer->outcome = CONFIRM_REFUSED;
+	answer->sqlerrcode = sqlerrcode;
+	copy_clipped(answer->message, message);
+	copy_clipped(answer->hint, hint != NULL ? hint : "");
+}
+
+static void
+put_text(StringInfo buffer, const char *text)
+{
+	pq_sendint32(buffer, strlen(text));
+	appendStringInfoString(buffer, text);
+}
+
+void
+confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
+{
+	put_head(buffer, PIECE_ANSWER, answer->group, answer->outcome);
+	if (answer->outcome != CONFIRM_REFUSED)
+		return;
+	appendStringInfoString(buffer, unpack_sql_state(answer->sqlerrcode));
+	put_text(buffer, answer->message);
+	put_text(buffer, answer->hint);
+}
+
+/* The text goes to a client, so it must be valid in the database's encoding. */
+static bool
+take_text(const char **place, const char *end, char *text)
+{
+	uint32		length;
+
+	if (end - *place < (ptrdiff_t) sizeof(uint32))
+		return false;
+	length = get_uint32((const uint8 *) *place);
+	*place += sizeof(uint32);
+	if (length >= CONFIRM_TEXT_BYTES || end - *place < (ptrdiff_t) length ||
+		!pg_verifymbstr(*place, (int) length, true))
+		return false;
+	memcpy(text, *place, length);
+	text[length] = '\0';
+	*place += length;
+	return true;
+}
+
+static bool
+decode_refusal(const char *place, const char *end, ConfirmAnswer *answer)
+{
+	if (end - place < SQLSTATE_BYTES)
+		return false;
+	for (int i = 0; i < SQLSTATE_BYTES; i++)
+		if ((place[i] < '0' || place[i] > '9') && (place[i] < 'A' || place[i] > 'Z'))
+			return false;
+	answer->sqlerrcode = MAKE_SQLSTATE(place[0], place[1], place[2], place[3], place[4]);
+	place += SQLSTATE_BYTES;
+	return take_text(&place, end, answer->message) && take_text(&place, end, answer->hint) &&
+		place == end;
+}
+
+bool
+confirm_answer_read(const LogItem *item, uint64 group, ConfirmAnswer *answer)
+{
+	PieceHead	head;
+	char	   *payload;
+	bool		is_valid;
+
+	if (!read_head(item, PIECE_ANSWER, &head) || head.group != group)
+		return false;
+	payload = chosen_log_read_payload(item);
+	if (head.number == CONFIRM_REFUSED)
+		is_valid = decode_refusal(payload + PIECE_HEAD_BYTES, payload + item->length, answer);
+	else
+		is_valid = head.number < CONFIRM_REFUSED && item->length == PIECE_HEAD_BYTES;
+	pfree(payload);
+	answer->group = group;
+	if (is_valid)
+		answer->outcome = (ConfirmOutcome) head.number;
+	else
+		confirm_answer_refuse(answer, ERRCODE_DATA_CORRUPTED, "its answer is malformed", NULL);
+	return true;
+}

@@ -1,0 +1,196 @@
+/*
+ * dry_run.c
+ *	  Applies a transaction as its final entry will be applied, and rolls back; see dry_run.h.
+ *
+ * The log waits meanwhile, as it does for any entry, and the lock watcher clears the way.  So a dry
+ * run is canceled as soon as it is useless: otherwise it would delay the failover that made it so.
+ *
+ * Process: the apply worker.  Must never commit, and never let an error stop the node.
+ *
+ * Locks: those of the changes, until the rollback.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/table_health.h"
+#include "base/util/owner_rights.h"
+#include "ipc/known_nodes.h"
+#include "ipc/open_requests.h"
+#include "ipc/service_changes.h"
+#include "replica/apply/dry_run.h"
+#include "replica/apply/key_compression.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/apply/piece_reader.h"
+#include "replica/apply/tentative.h"
+#include "replica/tables/apply_internal.h"
+#include "replica/tables/own_indexes.h"
+#include "transaction/sessions/writer.h"
+
+#define MAX_ATTEMPTS 3
+#define MAX_BLAMED_INDEXES 32
+
+/* The transaction that is being applied, for the signal handler. */
+static volatile uint32 running_origin = 0;	/* 0: none */
+static volatile uint64 running_group = 0;
+
+static bool
+is_obsolete(uint32 origin, uint64 group)
+{
+	uint32		leader = *(volatile uint32 *) &QuorumShmem->status.leader_id;
+
+	/* A new leader begins its term only after it has applied the log, so look at the election. */
+	return !open_requests_contain(origin, group) || known_node_is_lost(origin) ||
+		(!writer_is_each_node() && leader != 0 && leader != origin);
+}
+
+void
+dry_run_cancel_if_obsolete(void)
+{
+	if (running_origin == 0 || !is_obsolete(running_origin, running_group))
+		return;
+	InterruptPending = true;
+	QueryCancelPending = true;
+	SetLatch(MyLatch);
+}
+
+static void
+apply_changes(const LogItem *item, const ConfirmRequest *request)
+{
+	PieceReader pieces;
+	WriteSetReader change;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	apply_note_entry(item->index, item->origin);
+	tentative_begin();
+	piece_reader_begin(&pieces, &request->pieces);
+	while (piece_reader_next(&pieces, &change))
+		if (!tentative_must_defer(&change))
+			apply_perform_changes(&change, item->index, item->origin);
+	tentative_check();
+	PopActiveSnapshot();
+}
+
+static void
+set_running(uint32 origin, uint64 group)
+{
+	running_group = group;
+	running_origin = origin;
+	pg_atomic_write_u32(&QuorumShmem->apply_is_dry_run, origin != 0);
+}
+
+/* Returns the error, or NULL. */
+static ErrorData *
+attempt(const LogItem *item, const ConfirmRequest *request)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ErrorData  *volatile error = NULL;
+
+	owner_rights_forget_failed_function();
+	PG_TRY();
+	{
+		set_running(item->origin, request->pieces.piece_group);
+		apply_changes(item, request);
+		HOLD_INTERRUPTS();
+	}
+	PG_CATCH();
+	{
+		HOLD_INTERRUPTS();
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		EmitErrorReport();
+		FlushErrorState();
+	}
+	PG_END_TRY();
+	set_running(0, 0);
+	tentative_end();
+	AbortOutOfAnyTransaction();
+	MemoryContextSwitchTo(context);
+	row_apply_forget_tables();
+	(void) row_apply_take_count();
+	service_changes_forget();
+	apply_note_entry(0, 0);
+	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
+	QueryCancelPending = false;
+	RESUME_INTERRUPTS();
+	return error;
+}
+
+/* A function that ran for too long is canceled too, but that is the transaction's own fault. */
+static bool
+was_canceled(const ErrorData *error, const LogItem *item, const ConfirmRequest *request)
+{
+	return error->sqlerrcode == ERRCODE_QUERY_CANCELED &&
+		(!OidIsValid(owner_rights_failed_function()) ||
+		 is_obsolete(item->origin, request->pieces.piece_group));
+}
+
+/* Retries where ordinary apply would, so that nothing is refused that it could apply. */
+static ErrorData *
+attempt_with_retries(const LogItem *item, const ConfirmRequest *request)
+{
+	int			attempts = 0;
+	int			blamed_indexes = 0;
+
+	for (;;)
+	{
+		ErrorData  *error = attempt(item, request);
+
+		if (error == NULL || was_canceled(error, item, request))
+			return error;
+		if (own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) &&
+			++blamed_indexes <= MAX_BLAMED_INDEXES)
+			continue;
+		if (!tentative_may_pass_on_retry(error) || ++attempts == MAX_ATTEMPTS)
+			return error;
+		(void) key_compression_try_other(error, 0);
+		InvalidateSystemCaches();
+	}
+}
+
+/* Unreplicating a quarantined table lifts the quarantine in shared memory, rollback or not. */
+static void
+restore_quarantine(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	table_health_publish();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+}
+
+bool
+dry_run(const LogItem *item, const ConfirmRequest *request, ConfirmAnswer *answer)
+{
+	uint32		quarantined = pg_atomic_read_u32(&QuorumShmem->quarantined_tables);
+	ErrorData  *error;
+	bool		has_answer;
+
+	if (is_obsolete(item->origin, request->pieces.piece_group))
+		return false;
+	pgstat_report_activity(STATE_RUNNING, "dry run of a transaction with DDL");
+	lock_checks_start();
+	error = attempt_with_retries(item, request);
+	has_answer = error == NULL || !was_canceled(error, item, request);
+	answer->group = request->pieces.piece_group;
+	answer->outcome = CONFIRM_APPLIED;
+	if (error != NULL)
+		tentative_refuse(answer, error);
+
+	/* The transaction may never commit, and then no index has to be given up for its rows. */
+	own_indexes_forget_blame();
+	owner_rights_forget_failed_function();
+	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != quarantined)
+		restore_quarantine();
+	return has_answer;
+}

@@ -1,0 +1,115 @@
+/*
+ * tentative.c
+ *	  What differs from ordinary apply while a transaction is being confirmed; see tentative.h.
+ *
+ * A confirmation promises that the final entry can be applied, here and on the nodes that were not
+ * asked.  So nothing is forgiven that ordinary apply would skip to keep the log going
+ * (apply_is_tentative), and nothing is accepted that would come out differently a second time.
+ *
+ * Processes: the apply worker and streaming workers.  Locks: those of the changes.
+ */
+#include "postgres.h"
+
+#include "commands/sequence.h"
+#include "fmgr.h"
+#include "utils/fmgrprotos.h"
+
+#include "base/util/attempt.h"
+#include "ipc/position.h"
+#include "log/sequences/named_sequences.h"
+#include "replica/apply/public_error.h"
+#include "replica/apply/tentative.h"
+#include "replica/tables/apply_internal.h"
+
+void
+tentative_begin(void)
+{
+	ResetSequenceCaches();		/* for has_called_nextval() */
+	apply_is_tentative = true;
+}
+
+void
+tentative_end(void)
+{
+	apply_is_tentative = false;
+}
+
+/* PostgreSQL has no hook for nextval(), but lastval() fails unless it was called. */
+static bool
+has_called_nextval(void)
+{
+	LOCAL_FCINFO(call, 0);
+	Attempt		attempt;
+	volatile bool was_called = true;
+
+	InitFunctionCallInfoData(*call, NULL, 0, InvalidOid, NULL, NULL);
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		(void) lastval(call);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+			ReThrowError(error);
+		was_called = false;
+	}
+	PG_END_TRY();
+	return was_called;
+}
+
+void
+tentative_check(void)
+{
+	row_apply_close_tables();
+
+	/* The commit has to update the position row. */
+	if (!OidIsValid(position_relid()))
+		ereport(ERROR,
+				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+				 errmsg("the transaction drops extension \"pg_quorum\""),
+				 errhint("Move the extension out of the schema that is dropped.")));
+
+	/* No rollback takes a value back, so the final entry could get another one than this run. */
+	if (has_called_nextval())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a DDL statement calls nextval(), which returns another value on each node"),
+				 errhint("Call nextval() first, and write its result into the statement.")));
+}
+
+/* If the transaction then rolled back, the sequence would hand out old values after a failover. */
+bool
+tentative_must_defer(const WriteSetReader *change)
+{
+	return named_sequence_may_move_back(change);
+}
+
+bool
+tentative_may_pass_on_retry(const ErrorData *error)
+{
+	switch (error->sqlerrcode)
+	{
+			/* a conflict with a local session */
+		case ERRCODE_T_R_DEADLOCK_DETECTED:
+		case ERRCODE_T_R_SERIALIZATION_FAILURE:
+		case ERRCODE_LOCK_NOT_AVAILABLE:
+		case ERRCODE_OBJECT_IN_USE:
+		case ERRCODE_INTERNAL_ERROR:	/* "tuple concurrently updated" */
+			/* a key that fits with the other compression method (key_compression.h) */
+		case ERRCODE_PROGRAM_LIMIT_EXCEEDED:
+			return true;
+		default:
+			return apply_name_is_taken(error);
+	}
+}
+
+void
+tentative_refuse(ConfirmAnswer *answer, const ErrorData *error)
+{
+	confirm_answer_refuse(answer, error->sqlerrcode, public_error_message(error),
+						  public_error_remedy(error));
+}

@@ -1,0 +1,371 @@
+/*
+ * confirm.c
+ *	  The writer's side of DDL confirmation: whom to ask, and how long to wait.  See confirm.h.
+ *
+ * Replicas run DDL again from its text, so a statement that fails there fails on all of them.  The
+ * writer therefore sends the changes first, asks the replicas to apply them without committing
+ * (replica/apply/confirm_request.c), and proposes the final entry only when they have.
+ *
+ * It asks the data voters that are in contact and applying the log, and leaves out those that lag
+ * unless no other is left.  A refusal by any of them fails the COMMIT.  The first confirmation is
+ * awaited without a limit, since nothing tells how long a statement takes on another machine.  The
+ * others get as long again, plus the time that it takes to abort readers that block them.
+ *
+ * A request can go unanswered: the replica may restart, or find its proposal queue full.  So the
+ * writer repeats the request every second, to the nodes that have not confirmed yet.  This also
+ * tells the replicas that the transaction is still alive.
+ *
+ * Locks: the DDL commit lock, a heavyweight lock that is held to the end of the transaction.  It is
+ * taken before the log locks of sequences (transaction/capture/sequence_commit.c).
+ */
+#include "postgres.h"
+
+#include "catalog/pg_database.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/util/wait.h"
+#include "ipc/known_nodes.h"
+#include "ipc/office.h"
+#include "ipc/open_requests.h"
+#include "ipc/turn.h"
+#include "log/entries/confirmation.h"
+#include "transaction/capture/capture.h"
+#include "transaction/commit/confirm.h"
+#include "transaction/commit/pieces.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define DDL_COMMIT_LOCK 0x5144	/* a sub-ID that PostgreSQL itself never locks */
+#define REPEAT_MS 1000
+#define POLL_MS 100				/* for the state of the replicas; answers set the latch */
+#define LAGGING_MS 2000
+#define LATE_MS 2000			/* what a slower replica gets besides the lock grace period */
+#define STOPPED_MS 2000			/* a shorter interruption of apply may be a retry */
+
+/* From worst to best. */
+typedef enum ReplicaState
+{
+	REPLICA_LOST,
+	REPLICA_STOPPED,			/* in contact, but not applying the log */
+	REPLICA_LAGGING,
+	REPLICA_READY
+} ReplicaState;
+
+typedef struct Confirmation
+{
+	const WriteSetHeader *pieces;
+	NodeStatus	status;			/* as of the last look */
+	List	   *asked;			/* node IDs */
+	List	   *confirmed;
+	uint64		next_index;		/* of the log, to be searched for answers */
+	int64		began_us;
+	Deadline	next_request;
+	Deadline	others_due;		/* set by the first confirmation */
+	Deadline	replica_due;	/* set while no replica is applying the log */
+} Confirmation;
+
+static bool
+has_ddl(void)
+{
+	return capture_changes_schema() && log_format_in_force() >= LOG_FORMAT_CONFIRMATION;
+}
+
+/*
+ * A replica confirms against the catalogs that it has at the request.  With this lock no other DDL
+ * gets between the request and the final entry, so a replica that applies the entry later finds the
+ * same catalogs.  In multi-primary mode, replica/schema/cluster_locks.c keeps other nodes out.
+ */
+void
+confirm_serialize_commits(void)
+{
+	if (has_ddl())
+		LockDatabaseObject(DatabaseRelationId, MyDatabaseId, DDL_COMMIT_LOCK, ExclusiveLock);
+}
+
+/* ---- the replicas ---- */
+
+static bool
+is_replica(const MemberState *member)
+{
+	return member->node_id != QuorumShmem->identity.node_id && member->is_voter &&
+		!member->is_witness;
+}
+
+bool
+confirm_is_needed(void)
+{
+	NodeStatus *status;
+	bool		has_replica = false;
+
+	if (!has_ddl() || !quorum_confirm_ddl)
+		return false;
+	status = palloc(sizeof(NodeStatus));
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		has_replica |= is_replica(&status->members[i]);
+	pfree(status);
+	return has_replica;
+}
+
+/* Reports also arrive by way of other nodes, and so do answers: no direct link is needed. */
+static bool
+is_in_contact(const MemberState *member)
+{
+	return member->reachable || !known_node_is_lost(member->node_id);
+}
+
+static ReplicaState
+state_of(const MemberState *member)
+{
+	KnownNode	node;
+
+	if (!is_replica(member) || !is_in_contact(member))
+		return REPLICA_LOST;
+	if (known_nodes_find(member->node_id, &node) &&
+		(node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING))
+		return REPLICA_STOPPED;
+	return member->lag_ms > LAGGING_MS ? REPLICA_LAGGING : REPLICA_READY;
+}
+
+static ReplicaState
+best_state(const NodeStatus *status)
+{
+	ReplicaState best = REPLICA_LOST;
+
+	for (int i = 0; i < status->member_count; i++)
+	{
+		ReplicaState state = state_of(&status->members[i]);
+
+		best = Max(best, state);
+	}
+	return best;
+}
+
+static bool
+is_unanswered(const Confirmation *confirmation, uint32 node_id)
+{
+	return list_member_int(confirmation->asked, (int) node_id) &&
+		!list_member_int(confirmation->confirmed, (int) node_id);
+}
+
+/* ---- asking ---- */
+
+static void
+choose_replicas(Confirmation *confirmation, ReplicaState best)
+{
+	for (int i = 0; i < confirmation->status.member_count; i++)
+	{
+		const MemberState *member = &confirmation->status.members[i];
+
+		if (state_of(member) != best || list_member_int(confirmation->asked, (int) member->node_id))
+			continue;
+		confirmation->asked = lappend_int(confirmation->asked, (int) member->node_id);
+		confirmation->next_request = 0;
+	}
+}
+
+static void
+send_request(Confirmation *confirmation)
+{
+	ConfirmRequest request = {.pieces = *confirmation->pieces};
+	StringInfoData bytes;
+
+	for (int i = 0; i < confirmation->status.member_count; i++)
+		if (is_unanswered(confirmation, confirmation->status.members[i].node_id))
+			request.nodes[request.node_count++] = confirmation->status.members[i].node_id;
+	initStringInfo(&bytes);
+	confirm_request_encode(&bytes, &request);
+	pieces_send_request(bytes.data, bytes.len);
+	pfree(bytes.data);
+}
+
+/* ---- answers ---- */
+
+/* Clients take these classes for news about their own connection, transaction or server. */
+static int
+sqlerrcode_for_client(int sqlerrcode)
+{
+	switch (ERRCODE_TO_CATEGORY(sqlerrcode))
+	{
+		case ERRCODE_SUCCESSFUL_COMPLETION:
+		case ERRCODE_WARNING:
+		case ERRCODE_NO_DATA:
+		case ERRCODE_CONNECTION_EXCEPTION:
+		case ERRCODE_INVALID_TRANSACTION_STATE:
+		case ERRCODE_OPERATOR_INTERVENTION:
+			return ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+		default:
+			return sqlerrcode;
+	}
+}
+
+pg_noreturn static void
+report_refusal(const LogItem *item, const ConfirmAnswer *answer)
+{
+	char		name[NAMEDATALEN];
+
+	/*
+	 * The replica may have failed on a row that another node changed meanwhile.  That entry needs
+	 * our row lock, so applying it here aborts this transaction with the 40001 that it deserves.
+	 */
+	if (writer_is_each_node())
+		(void) read_wait_until_applied(item->index, LATE_MS + quorum_lock_grace_period_ms);
+	shmem_member_name(item->origin, name, sizeof(name));
+	ereport(ERROR,
+			(errcode(sqlerrcode_for_client(answer->sqlerrcode)),
+			 errmsg("node \"%s\" cannot apply this transaction: %s", name, answer->message),
+			 errdetail("DDL commits only after a replica has applied it. Nothing was committed."),
+			 answer->hint[0] != '\0' ? errhint("On node \"%s\": %s", name, answer->hint) :
+			 errhint("See the server log of node \"%s\".", name)));
+}
+
+static void
+note_confirmation(Confirmation *confirmation, uint32 node_id)
+{
+	if (confirmation->confirmed == NIL)
+		confirmation->others_due = deadline_in_ms(ms_since(confirmation->began_us) + LATE_MS +
+												  quorum_lock_grace_period_ms);
+	confirmation->confirmed = lappend_int(confirmation->confirmed, (int) node_id);
+}
+
+/* The log is not compacted past the first piece of a transaction that is still open. */
+static void
+read_answers(Confirmation *confirmation)
+{
+	uint64		last_index = turn_chosen_index();
+
+	for (; confirmation->next_index <= last_index; confirmation->next_index++)
+	{
+		LogItem		item;
+		ConfirmAnswer answer;
+
+		chosen_log_read_item(confirmation->next_index, &item);
+		if (!is_unanswered(confirmation, item.origin) ||
+			!confirm_answer_read(&item, confirmation->pieces->piece_group, &answer))
+			continue;
+		if (answer.outcome == CONFIRM_REFUSED)
+			report_refusal(&item, &answer);
+		if (answer.outcome == CONFIRM_APPLIED)
+			note_confirmation(confirmation, item.origin);
+		else
+			confirmation->next_request = 0;
+	}
+}
+
+/* ---- waiting ---- */
+
+/* With one confirmation in hand, a replica whose link is down gets no benefit of the doubt. */
+static bool
+awaits_others(const Confirmation *confirmation)
+{
+	if (deadline_has_passed(confirmation->others_due))
+		return false;
+	for (int i = 0; i < confirmation->status.member_count; i++)
+	{
+		const MemberState *member = &confirmation->status.members[i];
+
+		if (is_unanswered(confirmation, member->node_id) && member->link.state == LINK_UP &&
+			state_of(member) > REPLICA_STOPPED)
+			return true;
+	}
+	return false;
+}
+
+/* With no replica in contact: is the quorum one that needs none? */
+static bool
+has_quorum_without_replicas(const NodeStatus *status)
+{
+	int			votes = 1;
+
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].is_witness && status->members[i].is_voter &&
+			is_in_contact(&status->members[i]))
+			votes++;
+	return votes >= status->quorum_size;
+}
+
+static void
+check_replica_is_due(Confirmation *confirmation, ReplicaState best)
+{
+	if (best > REPLICA_STOPPED)
+		confirmation->replica_due = NO_DEADLINE;
+	else if (confirmation->replica_due == NO_DEADLINE)
+		confirmation->replica_due = deadline_in_ms(STOPPED_MS);
+	if (!deadline_has_passed(confirmation->replica_due))
+		return;
+	if (best == REPLICA_LOST)
+		gate_report_no_writes();
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("no replica can confirm this transaction"),
+			 errdetail("DDL commits only after a replica has applied it, and all replicas in contact "
+					   "have stopped applying the log. Nothing was committed."),
+			 errhint("See last_error in quorum.nodes. A superuser can commit without confirmation "
+					 "after SET quorum.confirm_ddl = off.")));
+}
+
+/* The final entry would be refused or rejected, so there is no point in waiting any longer. */
+static void
+check_is_writer(void)
+{
+	gate_check_may_write();
+	if (!writer_is_each_node() &&
+		(!writer_is_one() || pg_atomic_read_u64(&OfficeShmem->held_index) != writer_term()))
+		writer_report_change();
+}
+
+/* Returns true when the transaction may be proposed. */
+static bool
+advance(Confirmation *confirmation)
+{
+	check_is_writer();
+	read_answers(confirmation);
+	shmem_get_status(&confirmation->status);
+	if (confirmation->confirmed == NIL)
+	{
+		ReplicaState best = best_state(&confirmation->status);
+
+		if (best == REPLICA_LOST && has_quorum_without_replicas(&confirmation->status))
+		{
+			ereport(WARNING,
+					(errmsg("DDL is committed without confirmation by a replica"),
+					 errdetail("No other data node is in contact."),
+					 errhint("When the other nodes are back, check in quorum.nodes that they "
+							 "catch up.")));
+			return true;
+		}
+		check_replica_is_due(confirmation, best);
+		if (best > REPLICA_STOPPED)
+			choose_replicas(confirmation, best);
+	}
+	else if (!awaits_others(confirmation))
+		return true;
+	if (confirmation->asked != NIL && interval_is_due(&confirmation->next_request, REPEAT_MS))
+	{
+		send_request(confirmation);
+		SetLatch(MyLatch);		/* that wait may have consumed the wakeup for an answer */
+	}
+	return false;
+}
+
+void
+confirm_wait(const WriteSetHeader *pieces)
+{
+	Confirmation *confirmation = palloc0(sizeof(Confirmation));
+
+	confirmation->pieces = pieces;
+	confirmation->next_index = turn_chosen_index() + 1;
+	confirmation->began_us = monotonic_us();
+	confirmation->replica_due = NO_DEADLINE;
+	open_requests_await_answers();
+	while (!advance(confirmation))
+	{
+		wait_a_moment(POLL_MS, WAIT_CONFIRMATION);
+		pieces_check_client();
+	}
+	pfree(confirmation);
+}

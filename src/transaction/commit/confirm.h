@@ -1,0 +1,29 @@
+/*
+ * confirm.h
+ *	  A transaction with DDL is proposed only after replicas have applied it (P14).
+ *	  Process: client backend, at the start of its COMMIT.
+ */
+#ifndef QUORUM_CONFIRM_H
+#define QUORUM_CONFIRM_H
+
+#include "postgres.h"
+
+#include "log/entries/writeset.h"
+
+/*
+ * If the transaction has replicated DDL and the log format knows confirmation, waits until no other
+ * such transaction is committing on this node, and keeps them out until this one has ended.  Does
+ * so even with quorum.confirm_ddl off.
+ */
+extern void confirm_serialize_commits(void);
+
+/* Does the transaction need confirmation?  Then its changes must be sent in pieces. */
+extern bool confirm_is_needed(void);
+
+/*
+ * Asks replicas to apply the pieces that pieces_send() has sent, and returns when they have.
+ * Nothing is decided yet, so a refusal or a cancel is an ordinary error that commits nothing.
+ */
+extern void confirm_wait(const WriteSetHeader *pieces);
+
+#endif							/* QUORUM_CONFIRM_H */
