@@ -15,14 +15,20 @@
 
 #include "api/services/keeper.h"
 #include "api/services/messages.h"
+#include "api/views/stats_view.h"
 #include "base/catalog/local_objects.h"
+#include "base/node/acceptor_mark.h"
+#include "base/node/check_job.h"
 #include "base/node/config.h"
+#include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 #include "base/node/worker_failures.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
+#include "consensus/compactor.h"
 #include "consensus/consensus_worker.h"
 #include "consensus/published_state.h"
+#include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
 #include "ipc/doorbell.h"
@@ -30,15 +36,19 @@
 #include "ipc/lease_clock.h"
 #include "ipc/office.h"
 #include "ipc/open_requests.h"
+#include "ipc/pinned_table.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_lease.h"
 #include "ipc/read_round.h"
+#include "ipc/rows_to_keep.h"
 #include "ipc/service_changes.h"
 #include "ipc/waiting_line.h"
 #include "log/entries/token_memory.h"
+#include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
 #include "replica/tables/current_entry.h"
+#include "replica/tables/index_builder.h"
 #include "replica/verify/check_worker.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/certified_keys.h"
@@ -86,6 +96,16 @@ static const struct
 	{keeper_shmem_startup, .size = keeper_shmem_size},
 	{messages_shmem_startup, .size = messages_shmem_size},
 	{worker_failures_shmem_startup, .size = worker_failures_shmem_size},
+	{maintenance_shmem_startup, .size = maintenance_shmem_size},
+	{acceptor_marks_shmem_startup, .size = acceptor_marks_shmem_size},
+	{check_job_shmem_startup, .size = check_job_shmem_size},
+	{pinned_table_shmem_startup, .size = pinned_table_shmem_size},
+	{rows_to_keep_shmem_startup, .size = rows_to_keep_shmem_size},
+	{stats_view_shmem_startup, .size = stats_view_shmem_size},
+	{inbound_shmem_startup, .size = inbound_shmem_size},
+	{compactor_shmem_startup, .size = compactor_shmem_size},
+	{index_builder_shmem_startup, .size = index_builder_shmem_size},
+	{number_shares_shmem_startup, .size = number_shares_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},

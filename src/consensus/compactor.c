@@ -27,6 +27,7 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lwlock.h"
+#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -38,6 +39,7 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
 #include "base/util/wal_flush.h"
+#include "consensus/compactor.h"
 #include "consensus/consensus_worker.h"
 #include "consensus/log_state_store.h"
 #include "ipc/lease_clock.h"
@@ -49,11 +51,59 @@
 #define AFTER_ERROR_MS 10000
 #define SAVE_INTERVAL_MS 10000
 
+typedef enum LogStateWanted
+{
+	LOG_STATE_NOT_WANTED = 0,
+	LOG_STATE_WANTED,			/* the consensus worker found that the journal has grown enough since the last */
+	LOG_STATE_IN_THE_MAKING		/* the compactor is at it */
+} LogStateWanted;
+
+typedef struct CompactorRequest
+{
+	pg_atomic_uint64 target;	/* the index of the next log snapshot */
+	pg_atomic_uint32 wanted;	/* LogStateWanted */
+} CompactorRequest;
+
+static CompactorRequest *request = NULL;
+
 /* The state as it is in the file, or ahead of that if it could not be written. */
 static LogState state;
 static bool has_state = false;
 static uint64 state_generation = 0; /* identity_generation when this process began with it */
 static MemoryContext state_context = NULL;
+
+Size
+compactor_shmem_size(void)
+{
+	return MAXALIGN(sizeof(CompactorRequest));
+}
+
+void
+compactor_shmem_startup(void)
+{
+	bool		found;
+
+	request = ShmemInitStruct("pg_quorum compactor", compactor_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u64(&request->target, 0);
+	pg_atomic_init_u32(&request->wanted, LOG_STATE_NOT_WANTED);
+}
+
+bool
+compactor_is_idle(void)
+{
+	return pg_atomic_read_u32(&request->wanted) == LOG_STATE_NOT_WANTED;
+}
+
+void
+compactor_request(uint64 index)
+{
+	pg_atomic_write_u64(&request->target, index);
+	pg_write_barrier();
+	pg_atomic_write_u32(&request->wanted, LOG_STATE_WANTED);
+	shmem_wake_compactor();
+}
 
 static uint64
 published_index(void)
@@ -125,7 +175,7 @@ publish_state(void)
 static void
 compact(void)
 {
-	uint64		index = pg_atomic_read_u64(&QuorumShmem->log_state_target);
+	uint64		index = pg_atomic_read_u64(&request->target);
 	NodeIdentity identity;
 
 	/* What is applied was inserted into the WAL before it was counted as applied, and so before it made the target. */
@@ -192,13 +242,13 @@ handle_error(void)
 static bool
 is_wanted(void)
 {
-	return turn_is_initialised() && pg_atomic_read_u32(&QuorumShmem->log_state_wanted) == LOG_STATE_WANTED;
+	return turn_is_initialised() && pg_atomic_read_u32(&request->wanted) == LOG_STATE_WANTED;
 }
 
 static void
 compact_once(void)
 {
-	pg_atomic_write_u32(&QuorumShmem->log_state_wanted, LOG_STATE_IN_THE_MAKING);
+	pg_atomic_write_u32(&request->wanted, LOG_STATE_IN_THE_MAKING);
 	PG_TRY();
 	{
 		compact();
@@ -208,7 +258,7 @@ compact_once(void)
 		handle_error();
 	}
 	PG_END_TRY();
-	pg_atomic_write_u32(&QuorumShmem->log_state_wanted, LOG_STATE_NOT_WANTED);
+	pg_atomic_write_u32(&request->wanted, LOG_STATE_NOT_WANTED);
 }
 
 /* Now and then: it says how long leases and tokens have been known here, after a restart too. */
@@ -249,7 +299,7 @@ quorum_compactor_main(Datum argument)
 	show_worker();
 	before_shmem_exit(forget_latch, (Datum) 0);
 	QuorumShmem->compactor_latch = MyLatch;
-	pg_atomic_write_u32(&QuorumShmem->log_state_wanted, LOG_STATE_NOT_WANTED);	/* an earlier life of this process may have left it */
+	pg_atomic_write_u32(&request->wanted, LOG_STATE_NOT_WANTED);	/* an earlier life of this process may have left it */
 	state_context = AllocSetContextCreate(TopMemoryContext, "quorum log state", ALLOCSET_DEFAULT_SIZES);
 
 	for (;;)

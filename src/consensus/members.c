@@ -19,6 +19,7 @@
 
 #include "utils/timestamp.h"
 
+#include "base/node/check_job.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
@@ -659,6 +660,8 @@ members_forget_node(void)
 	proposal_queue_reset_owner();
 	read_round_reset();
 	shmem_forget_node();
+	check_job_forget();
+	number_shares_forget();
 	known_nodes_forget();
 	rows_to_keep_forget();
 	office_forget();

@@ -27,6 +27,7 @@
 #include "utils/memutils.h"
 
 #include "base/node/config.h"
+#include "consensus/compactor.h"
 #include "consensus/worker_internal.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -132,7 +133,7 @@ want_log_state(uint64 state_index)
 	int			behind = 0;
 	uint64		target = state_target();
 
-	if (pg_atomic_read_u32(&QuorumShmem->log_state_wanted) != LOG_STATE_NOT_WANTED)
+	if (!compactor_is_idle())
 		return;
 	for (int i = segment_count - 1; i >= 0 && segments[i].highest_slot > state_index; i--)
 		if (i == 0 || segments[i - 1].highest_slot < target)
@@ -143,11 +144,8 @@ want_log_state(uint64 state_index)
 		wanted_target = target;
 	if (!turn_is_recorded(wanted_target))
 		return;
-	pg_atomic_write_u64(&QuorumShmem->log_state_target, wanted_target);
+	compactor_request(wanted_target);
 	wanted_target = 0;
-	pg_write_barrier();
-	pg_atomic_write_u32(&QuorumShmem->log_state_wanted, LOG_STATE_WANTED);
-	shmem_wake_compactor();
 }
 
 /* ---- what may go ---- */

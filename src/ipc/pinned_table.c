@@ -10,6 +10,7 @@
 
 #include "miscadmin.h"
 #include "storage/lock.h"
+#include "storage/shmem.h"
 
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
@@ -18,25 +19,52 @@
 #define PATIENCE_MS 2000
 #define LOOK_INTERVAL_MS 1
 
+typedef struct Pin
+{
+	pg_atomic_uint64 wanted;	/* what a session asks for; 0: nothing */
+	pg_atomic_uint64 held;		/* what the apply worker has locked */
+	pg_atomic_uint32 tickets;
+} Pin;
+
+static Pin *pin = NULL;
 static uint64 asked = 0;		/* by this backend; 0: nothing */
+
+Size
+pinned_table_shmem_size(void)
+{
+	return MAXALIGN(sizeof(Pin));
+}
+
+void
+pinned_table_shmem_startup(void)
+{
+	bool		found;
+
+	pin = ShmemInitStruct("pg_quorum pinned table", pinned_table_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u64(&pin->wanted, 0);
+	pg_atomic_init_u64(&pin->held, 0);
+	pg_atomic_init_u32(&pin->tickets, 0);
+}
 
 /* ---- sessions ---- */
 
 void
 pinned_table_ask(Oid relid)
 {
-	uint64		question = (uint64) (pg_atomic_fetch_add_u32(&QuorumShmem->pin_tickets, 1) + 1) << 32 | relid;
+	uint64		question = (uint64) (pg_atomic_fetch_add_u32(&pin->tickets, 1) + 1) << 32 | relid;
 	uint64		free_place = 0;
 	Deadline	deadline;
 
-	while (!pg_atomic_compare_exchange_u64(&QuorumShmem->pin_wanted, &free_place, question))
+	while (!pg_atomic_compare_exchange_u64(&pin->wanted, &free_place, question))
 	{
 		free_place = 0;
 		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TURN);
 	}
 	asked = question;
 	deadline = deadline_in_ms(PATIENCE_MS);
-	while (pg_atomic_read_u64(&QuorumShmem->pin_held) != question && !deadline_has_passed(deadline))
+	while (pg_atomic_read_u64(&pin->held) != question && !deadline_has_passed(deadline))
 	{
 		shmem_wake_apply();
 		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TURN);
@@ -49,7 +77,7 @@ pinned_table_let_go(void)
 	if (asked == 0)
 		return;
 	asked = 0;
-	pg_atomic_write_u64(&QuorumShmem->pin_wanted, 0);
+	pg_atomic_write_u64(&pin->wanted, 0);
 	shmem_wake_apply();
 }
 
@@ -87,12 +115,12 @@ void
 pinned_table_follow(void)
 {
 	static uint64 held = 0;
-	uint64		wanted = pg_atomic_read_u64(&QuorumShmem->pin_wanted);
+	uint64		wanted = pg_atomic_read_u64(&pin->wanted);
 
 	if (wanted == held)
 		return;
 	if (held != 0)
 		unlock((Oid) held, lengthof(modes));
 	held = wanted != 0 && try_to_lock((Oid) wanted) ? wanted : 0;
-	pg_atomic_write_u64(&QuorumShmem->pin_held, held);
+	pg_atomic_write_u64(&pin->held, held);
 }

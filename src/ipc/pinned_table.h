@@ -17,4 +17,7 @@ extern void pinned_table_let_go(void);
 /* Apply worker, between entries. */
 extern void pinned_table_follow(void);
 
+extern Size pinned_table_shmem_size(void);
+extern void pinned_table_shmem_startup(void);
+
 #endif							/* QUORUM_PINNED_TABLE_H */

@@ -13,13 +13,14 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "storage/fd.h"
-
 #include "libpq/pqformat.h"
+#include "storage/fd.h"
+#include "storage/shmem.h"
+
+#include "base/util/file_bytes.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
-#include "base/util/file_bytes.h"
 
 #define ROWS_TO_KEEP_PATH QUORUM_DIRECTORY "/rows_to_keep"
 #define ROWS_TO_KEEP_TEMPORARY_PATH QUORUM_DIRECTORY "/rows_to_keep.tmp"
@@ -28,6 +29,25 @@
 #define HEAD_BYTES 29
 #define CRC_BYTES 4
 #define MOST_TABLES 1000000
+
+/* 0: none.  The consensus worker sets it, and the apply worker clears it. */
+static pg_atomic_uint64 *shared_index = NULL;
+
+Size
+rows_to_keep_shmem_size(void)
+{
+	return MAXALIGN(sizeof(pg_atomic_uint64));
+}
+
+void
+rows_to_keep_shmem_startup(void)
+{
+	bool		found;
+
+	shared_index = ShmemInitStruct("pg_quorum rows to keep", rows_to_keep_shmem_size(), &found);
+	if (!found)
+		pg_atomic_init_u64(shared_index, 0);
+}
 
 static void
 remove_file(void)
@@ -122,7 +142,7 @@ rows_to_keep_publish(const IdentityFile *identity)
 		return;
 	data = (const uint8 *) bytes.data;
 	if (get_uint64(data + 5) == identity->cluster_id && get_uint32(data + 13) == identity->node_id)
-		pg_atomic_write_u64(&QuorumShmem->rows_to_keep_index, get_uint64(data + 17));
+		pg_atomic_write_u64(shared_index, get_uint64(data + 17));
 	pfree(bytes.data);
 }
 
@@ -145,7 +165,7 @@ rows_to_keep_has(uint64 table_id)
 void
 rows_to_keep_forget(void)
 {
-	pg_atomic_write_u64(&QuorumShmem->rows_to_keep_index, 0);
+	pg_atomic_write_u64(shared_index, 0);
 }
 
 bool
@@ -159,7 +179,7 @@ rows_to_keep_pending(void)
 uint64
 rows_to_keep_index(void)
 {
-	return pg_atomic_read_u64(&QuorumShmem->rows_to_keep_index);
+	return pg_atomic_read_u64(shared_index);
 }
 
 void

@@ -4,7 +4,7 @@
  *
  * The file "rows_to_keep" in QUORUM_DIRECTORY says so from before the identity file is there: node, which tables have rows here, and a log index that was in the
  * tables of the cluster when they were looked at.  A table that the cluster gets afterwards is none of them: nobody has allowed that its rows here go.  It is in force as long as the tables of this node are not at that index.  Meanwhile the node takes no
- * part in the consensus and applies nothing, since to the log these tables are in the way.  QuorumShared->rows_to_keep_index says the same to
+ * part in the consensus and applies nothing, since to the log these tables are in the way.  rows_to_keep_index() says the same to
  * all processes.
  */
 #ifndef QUORUM_ROWS_TO_KEEP_H
@@ -41,5 +41,8 @@ extern uint64 rows_to_keep_index(void);
 
 /* The apply worker, when the copy is durable. */
 extern void rows_to_keep_done(void);
+
+extern Size rows_to_keep_shmem_size(void);
+extern void rows_to_keep_shmem_startup(void);
 
 #endif							/* QUORUM_ROWS_TO_KEEP_H */

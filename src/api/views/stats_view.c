@@ -8,9 +8,11 @@
 
 #include "fmgr.h"
 #include "funcapi.h"
+#include "storage/shmem.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 
+#include "api/views/stats_view.h"
 #include "api/views/view_row.h"
 #include "base/node/shmem.h"
 #include "ipc/known_nodes.h"
@@ -21,12 +23,40 @@ PG_FUNCTION_INFO_V1(quorum_node_counters_1_1);
 PG_FUNCTION_INFO_V1(quorum_node_peers);
 PG_FUNCTION_INFO_V1(quorum_reset_stats);
 
+#define STATUS_COUNTERS 4		/* see list_status_counters() */
+
+/* The state at the last quorum.reset_stats().  Written under QuorumShmem->lock. */
+typedef struct StatsAtReset
+{
+	uint64		counters[QUORUM_COUNTERS];
+	uint64		status[STATUS_COUNTERS];
+	TimestampTz time;			/* of the reset, or of the server's start */
+} StatsAtReset;
+
+static StatsAtReset *at_reset = NULL;
+
+Size
+stats_view_shmem_size(void)
+{
+	return MAXALIGN(sizeof(StatsAtReset));
+}
+
+void
+stats_view_shmem_startup(void)
+{
+	bool		found;
+
+	at_reset = ShmemInitStruct("pg_quorum statistics reset", stats_view_shmem_size(), &found);
+	if (!found)
+		*at_reset = (StatsAtReset) {.time = GetCurrentTimestamp()};
+}
+
 static uint64
 counted(pg_atomic_uint64 *counter)
 {
 	size_t		place = counter - (pg_atomic_uint64 *) &QuorumShmem->counters;
 
-	return pg_atomic_read_u64(counter) - QuorumShmem->counters_at_reset[place];
+	return pg_atomic_read_u64(counter) - at_reset->counters[place];
 }
 
 /* Those that the consensus worker keeps begin anew with it. */
@@ -57,8 +87,8 @@ put_counters(RowBuilder *row)
 	shmem_get_status(status);
 	list_status_counters(status, of_worker);
 	for (int i = 0; i < STATUS_COUNTERS; i++)
-		if (of_worker[i] >= QuorumShmem->status_at_reset[i])
-			of_worker[i] -= QuorumShmem->status_at_reset[i];
+		if (of_worker[i] >= at_reset->status[i])
+			of_worker[i] -= at_reset->status[i];
 
 	put_uint64(row, committed);
 	put_uint64(row, counted(&counters->transactions_rejected));
@@ -109,7 +139,7 @@ quorum_node_counters_1_1(PG_FUNCTION_ARGS)
 	put_milliseconds(&row, commit_wait_us > turn_wait_us ? commit_wait_us - turn_wait_us : 0);
 	put_milliseconds(&row, turn_wait_us);
 	put_milliseconds(&row, counted(&counters->journal_sync_us));
-	put_time(&row, QuorumShmem->stats_reset);
+	put_time(&row, at_reset->time);
 	return row_datum(fcinfo, &row);
 }
 
@@ -117,9 +147,9 @@ quorum_node_counters_1_1(PG_FUNCTION_ARGS)
 
 /* A server that was started anew counts from 0. */
 static uint64
-since(uint64 number, uint64 at_reset)
+since(uint64 number, uint64 base)
 {
-	return number >= at_reset ? number - at_reset : number;
+	return number >= base ? number - base : number;
 }
 
 Datum
@@ -143,7 +173,7 @@ quorum_node_peers(PG_FUNCTION_ARGS)
 		put_milliseconds(&row, node->round_trips_us);
 		put_uint64(&row, since(node->report.journal_syncs, node->journal_syncs_at_reset));
 		put_milliseconds(&row, since(node->report.journal_syncs_us, node->journal_syncs_us_at_reset));
-		put_time(&row, QuorumShmem->stats_reset);
+		put_time(&row, at_reset->time);
 		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 	}
 	return (Datum) 0;
@@ -160,9 +190,9 @@ quorum_reset_stats(PG_FUNCTION_ARGS)
 	counters = (pg_atomic_uint64 *) &QuorumShmem->counters;
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	for (size_t i = 0; i < QUORUM_COUNTERS; i++)
-		QuorumShmem->counters_at_reset[i] = pg_atomic_read_u64(&counters[i]);
-	list_status_counters(&QuorumShmem->status, QuorumShmem->status_at_reset);
-	QuorumShmem->stats_reset = GetCurrentTimestamp();
+		at_reset->counters[i] = pg_atomic_read_u64(&counters[i]);
+	list_status_counters(&QuorumShmem->status, at_reset->status);
+	at_reset->time = GetCurrentTimestamp();
 	LWLockRelease(QuorumShmem->lock);
 	known_nodes_reset_stats();
 	PG_RETURN_VOID();

@@ -14,12 +14,41 @@
 #include "postgres.h"
 
 #include "libpq/pqformat.h"
+#include "storage/shmem.h"
 
 #include "base/node/acceptor_mark.h"
 #include "base/node/shmem.h"
 
 #define MARKS_VERSION 1
 #define MARK_BYTES (4 + 4 * 8)
+
+/* Under QuorumShmem->lock, because a free place is found by looking at the members. */
+typedef struct AcceptorMarks
+{
+	AcceptorMark marks[QUORUM_MAX_MEMBERS]; /* what the peers' journals are known to hold */
+	uint64		generation;		/* grows with each change of the marks */
+	bool		known;			/* the journal's marks are loaded; no peer is admitted before */
+	uint64		cluster_id;		/* the node that keeps these marks */
+	uint32		node_id;
+} AcceptorMarks;
+
+static AcceptorMarks *shared = NULL;
+
+Size
+acceptor_marks_shmem_size(void)
+{
+	return MAXALIGN(sizeof(AcceptorMarks));
+}
+
+void
+acceptor_marks_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum acceptor marks", acceptor_marks_shmem_size(), &found);
+	if (!found)
+		memset(shared, 0, acceptor_marks_shmem_size());
+}
 
 AcceptorVerdict
 acceptor_mark_check(const AcceptorMark *mark, const AcceptorClaim *claim)
@@ -82,8 +111,8 @@ static AcceptorMark *
 find_mark(uint32 node_id)
 {
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
-		if (QuorumShmem->acceptor_marks[i].node_id == node_id)
-			return &QuorumShmem->acceptor_marks[i];
+		if (shared->marks[i].node_id == node_id)
+			return &shared->marks[i];
 	return NULL;
 }
 
@@ -94,8 +123,8 @@ find_place(void)
 	AcceptorMark *place = find_mark(0);
 
 	for (int i = 0; place == NULL && QuorumShmem->status.member_count > 0 && i < QUORUM_MAX_MEMBERS; i++)
-		if (!is_member(QuorumShmem->acceptor_marks[i].node_id))
-			place = &QuorumShmem->acceptor_marks[i];
+		if (!is_member(shared->marks[i].node_id))
+			place = &shared->marks[i];
 	return place;
 }
 
@@ -119,7 +148,7 @@ acceptor_mark_admit(const AcceptorClaim *claim, AcceptorMark *known)
 
 	memset(known, 0, sizeof(AcceptorMark));
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	if (!QuorumShmem->acceptor_marks_known)
+	if (!shared->known)
 	{
 		LWLockRelease(QuorumShmem->lock);
 		return ACCEPTOR_NOT_YET_KNOWN;
@@ -134,7 +163,7 @@ acceptor_mark_admit(const AcceptorClaim *claim, AcceptorMark *known)
 		mark->start_count = claim->start_count;
 		mark->start_nonce = claim->start_nonce;
 		mark->durable_position = Max(mark->durable_position, claim->recovered_position);
-		QuorumShmem->acceptor_marks_generation++;
+		shared->generation++;
 	}
 	LWLockRelease(QuorumShmem->lock);
 	return verdict;
@@ -161,7 +190,7 @@ acceptor_mark_note(uint32 node_id, uint64 start_count, uint64 durable_position)
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	mark = find_or_add_mark(node_id);
 	if (mark != NULL && raise_mark(mark, start_count, 0, durable_position))
-		QuorumShmem->acceptor_marks_generation++;
+		shared->generation++;
 	LWLockRelease(QuorumShmem->lock);
 }
 
@@ -169,11 +198,11 @@ void
 acceptor_marks_begin(uint64 cluster_id, uint32 node_id)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	if (QuorumShmem->acceptor_marks_cluster_id != cluster_id || QuorumShmem->acceptor_marks_node_id != node_id)
+	if (shared->cluster_id != cluster_id || shared->node_id != node_id)
 	{
-		memset(QuorumShmem->acceptor_marks, 0, sizeof(QuorumShmem->acceptor_marks));
-		QuorumShmem->acceptor_marks_cluster_id = cluster_id;
-		QuorumShmem->acceptor_marks_node_id = node_id;
+		memset(shared->marks, 0, sizeof(shared->marks));
+		shared->cluster_id = cluster_id;
+		shared->node_id = node_id;
 	}
 	LWLockRelease(QuorumShmem->lock);
 }
@@ -182,7 +211,7 @@ void
 acceptor_marks_set_known(bool known)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	QuorumShmem->acceptor_marks_known = known;
+	shared->known = known;
 	LWLockRelease(QuorumShmem->lock);
 }
 
@@ -192,7 +221,7 @@ acceptor_marks_generation(void)
 	uint64		generation;
 
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
-	generation = QuorumShmem->acceptor_marks_generation;
+	generation = shared->generation;
 	LWLockRelease(QuorumShmem->lock);
 	return generation;
 }
@@ -205,7 +234,7 @@ acceptor_marks_encode(StringInfo bytes)
 	AcceptorMark marks[QUORUM_MAX_MEMBERS];
 
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
-	memcpy(marks, QuorumShmem->acceptor_marks, sizeof(marks));
+	memcpy(marks, shared->marks, sizeof(marks));
 	LWLockRelease(QuorumShmem->lock);
 	pq_sendint8(bytes, MARKS_VERSION);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)

@@ -70,4 +70,7 @@ extern uint64 acceptor_marks_generation(void);
 extern void acceptor_marks_encode(StringInfo bytes);
 extern bool acceptor_marks_decode(const uint8 *bytes, Size length);
 
+extern Size acceptor_marks_shmem_size(void);
+extern void acceptor_marks_shmem_startup(void);
+
 #endif							/* QUORUM_ACCEPTOR_MARK_H */

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "storage/shmem.h"
 #include "utils/timestamp.h"
 
 #include "base/node/check_job.h"
@@ -19,9 +20,50 @@
 #define TAKE_PATIENCE_MS 1000	/* taking a snapshot takes far less; a check worker that is busy with its last report, a little longer */
 #define REQUESTED_PATIENCE_MS 5000	/* for a free check worker to get a processor, if a user waits for the result */
 #define LOOK_INTERVAL_MS 100
+#define SKIPPED_CHECKS_KEPT 16
 
-#define job (&QuorumShmem->check_job)
-#define session (&QuorumShmem->compare_session)
+typedef struct SkippedChecks
+{
+	int			count;
+	SkippedCheck items[SKIPPED_CHECKS_KEPT];
+} SkippedChecks;
+
+typedef struct CompareSession
+{
+	int			pid;			/* 0: none */
+	Latch	   *latch;
+	uint64		nonce;			/* of the entry that it has proposed */
+	CompareState state;
+	char		message[256];	/* FAILED: why */
+} CompareSession;
+
+typedef struct CheckShared
+{
+	CheckJob	job;
+	SkippedChecks skipped;
+	CompareSession session;
+} CheckShared;
+
+static CheckShared *shared = NULL;
+
+#define job (&shared->job)
+#define session (&shared->session)
+
+Size
+check_job_shmem_size(void)
+{
+	return MAXALIGN(sizeof(CheckShared));
+}
+
+void
+check_job_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum check job", check_job_shmem_size(), &found);
+	if (!found)
+		memset(shared, 0, check_job_shmem_size());
+}
 
 static void
 enter(void)
@@ -33,6 +75,14 @@ static void
 leave(void)
 {
 	LWLockRelease(QuorumShmem->lock);
+}
+
+void
+check_job_forget(void)
+{
+	enter();
+	shared->skipped.count = 0;
+	leave();
 }
 
 /* ---- apply worker: jobs ---- */
@@ -139,7 +189,7 @@ check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid,
 void
 check_job_note_skipped(uint64 index, uint64 table_id)
 {
-	SkippedChecks *skipped = &QuorumShmem->skipped_checks;
+	SkippedChecks *skipped = &shared->skipped;
 
 	enter();
 	if (skipped->count < SKIPPED_CHECKS_KEPT)
@@ -229,7 +279,7 @@ check_job_is_released(void)
 bool
 check_job_next_skipped(SkippedCheck *next)
 {
-	SkippedChecks *skipped = &QuorumShmem->skipped_checks;
+	SkippedChecks *skipped = &shared->skipped;
 	bool		found;
 
 	enter();

@@ -52,19 +52,11 @@ typedef struct CheckJob
 } CheckJob;
 
 /* Checks that this node could not take part in, and has to say so. */
-#define SKIPPED_CHECKS_KEPT 16
-
 typedef struct SkippedCheck
 {
 	uint64		index;
 	uint64		table_id;
 } SkippedCheck;
-
-typedef struct SkippedChecks
-{
-	int			count;
-	SkippedCheck items[SKIPPED_CHECKS_KEPT];
-} SkippedChecks;
 
 /*
  * A session on the node that differs.  States: WAITING for the entry -> AT_INDEX: it has been reached, the log stands still on this
@@ -81,14 +73,11 @@ typedef enum CompareState
 	COMPARE_FAILED
 } CompareState;
 
-typedef struct CompareSession
-{
-	int			pid;			/* 0: none */
-	Latch	   *latch;
-	uint64		nonce;			/* of the entry that it has proposed */
-	CompareState state;
-	char		message[256];	/* FAILED: why */
-} CompareSession;
+extern Size check_job_shmem_size(void);
+extern void check_job_shmem_startup(void);
+
+/* The node belongs to no cluster: skipped checks of an earlier log must not be reported. */
+extern void check_job_forget(void);
 
 /* ---- apply worker ---- */
 

@@ -11,7 +11,6 @@
 #include "storage/shmem.h"
 
 #include "base/node/config.h"
-#include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 
 QuorumShared *QuorumShmem = NULL;
@@ -20,7 +19,6 @@ void
 shmem_request(void)
 {
 	RequestAddinShmemSpace(MAXALIGN(sizeof(QuorumShared)));
-	RequestAddinShmemSpace(maintenance_shmem_size());
 	RequestNamedLWLockTranche("pg_quorum", 2);
 }
 
@@ -51,11 +49,8 @@ shmem_startup(void)
 		pg_atomic_init_u64(&QuorumShmem->apply_steps, 0);
 		pg_atomic_init_u64(&QuorumShmem->performed_ahead, 0);
 		pg_atomic_init_u64(&QuorumShmem->copied_index, 0);
-		pg_atomic_init_u64(&QuorumShmem->log_state_target, 0);
 		pg_atomic_init_u64(&QuorumShmem->log_state_last_applied, 0);
-		pg_atomic_init_u32(&QuorumShmem->log_state_wanted, LOG_STATE_NOT_WANTED);
 		pg_atomic_init_u64(&QuorumShmem->snapshot_needed, 0);
-		pg_atomic_init_u64(&QuorumShmem->rows_to_keep_index, 0);
 		pg_atomic_init_u32(&QuorumShmem->consensus_restart_wanted, 0);
 		pg_atomic_init_u64(&QuorumShmem->accepted_index, 0);
 		pg_atomic_init_u64(&QuorumShmem->foreign_accepted_index, 0);
@@ -67,12 +62,7 @@ shmem_startup(void)
 		pg_atomic_init_u32(&QuorumShmem->apply_is_dry_run, 0);
 		pg_atomic_init_u32(&QuorumShmem->quarantined_tables, 0);
 		pg_atomic_init_u32(&QuorumShmem->watcher_only_looks, 0);
-		pg_atomic_init_u32(&QuorumShmem->index_builder_pid, 0);
-		pg_atomic_init_u32(&QuorumShmem->index_builder_wanted, 0);
 		pg_atomic_init_u32(&QuorumShmem->index_is_missed, 0);
-		pg_atomic_init_u64(&QuorumShmem->pin_wanted, 0);
-		pg_atomic_init_u64(&QuorumShmem->pin_held, 0);
-		pg_atomic_init_u32(&QuorumShmem->pin_tickets, 0);
 		pg_atomic_init_u32(&QuorumShmem->impatient_pid, 0);
 		pg_atomic_init_u64(&QuorumShmem->journal_sync_began, 0);
 		pg_atomic_init_u64(&QuorumShmem->journal_sync_ended, 0);
@@ -80,7 +70,6 @@ shmem_startup(void)
 		pg_atomic_init_u64(&QuorumShmem->worker_polls_until_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->session_polls_until_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->poll_lost_us, 0);
-		pg_atomic_init_u32(&QuorumShmem->number_share, 0);
 		pg_atomic_init_u64(&QuorumShmem->identity_generation, 0);
 		pg_atomic_init_u32(&QuorumShmem->removed, 0);
 		pg_atomic_init_u64(&QuorumShmem->transfer_request, 0);
@@ -88,9 +77,7 @@ shmem_startup(void)
 		pg_atomic_init_u32(&QuorumShmem->workers_started, 0);
 		QuorumShmem->workers_since = GetCurrentTimestamp();
 		initialise_counters(&QuorumShmem->counters);
-		QuorumShmem->stats_reset = GetCurrentTimestamp();
 	}
-	maintenance_shmem_startup();
 	LWLockRelease(AddinShmemInitLock);
 }
 
@@ -231,7 +218,6 @@ shmem_forget_node(void)
 	QuorumShmem->refused_branch = 0;
 	memset(&QuorumShmem->identity, 0, sizeof(QuorumShmem->identity));
 	memset(&QuorumShmem->status, 0, sizeof(QuorumShmem->status));
-	memset(&QuorumShmem->skipped_checks, 0, sizeof(QuorumShmem->skipped_checks));
 	memset(&QuorumShmem->snapshot, 0, sizeof(QuorumShmem->snapshot));
 	QuorumShmem->quarantine[0] = '\0';
 	QuorumShmem->last_error[0] = '\0';
@@ -247,7 +233,6 @@ shmem_forget_node(void)
 	pg_atomic_write_u64(&QuorumShmem->log_state_last_applied, 0);
 	pg_atomic_write_u64(&QuorumShmem->transfer_request, 0);
 	pg_atomic_write_u32(&QuorumShmem->quarantined_tables, 0);
-	pg_atomic_write_u32(&QuorumShmem->number_share, 0);
 	pg_atomic_write_u32(&QuorumShmem->removed, 0);
 }
 

@@ -21,8 +21,6 @@
 #include "storage/spin.h"
 #include "utils/timestamp.h"
 
-#include "base/node/acceptor_mark.h"
-#include "base/node/check_job.h"
 #include "base/node/generation.h"
 #include "base/node/link_report.h"
 #include "base/node/snapshot_progress.h"
@@ -99,15 +97,6 @@ typedef struct NodeIdentity
 	ClusterGeneration generation;	/* constant too: whoever is to change it restarts the worker */
 } NodeIdentity;
 
-/* Inbound stream of one peer: the stream backend publishes a DSM segment, the worker attaches.  See transport.h. */
-typedef struct StreamSlot
-{
-	uint32		node_id;		/* of the sender; 0: free */
-	uint32		dsm_handle;		/* 0: none */
-	uint64		generation;		/* grows with each new stream; an older backend leaves when it sees that */
-	int			backend_pid;
-} StreamSlot;
-
 /* Counters for quorum.stats; each is added to with pg_atomic_fetch_add_u64 by whoever it concerns. */
 typedef struct QuorumCounters
 {
@@ -130,7 +119,6 @@ typedef struct QuorumCounters
 } QuorumCounters;
 
 #define QUORUM_COUNTERS (sizeof(QuorumCounters) / sizeof(pg_atomic_uint64))
-#define STATUS_COUNTERS 4
 
 /* A backend has the consensus worker note where a member is now (consensus/addresses.c), and waits until quorum.nodes shows it. */
 typedef struct AddressRequest
@@ -138,13 +126,6 @@ typedef struct AddressRequest
 	uint32		node_id;		/* 0: none, or it was taken */
 	char		conninfo[QUORUM_MAX_CONNINFO];
 } AddressRequest;
-
-typedef enum LogStateWanted
-{
-	LOG_STATE_NOT_WANTED = 0,
-	LOG_STATE_WANTED,			/* the consensus worker found that the journal has grown enough since the last */
-	LOG_STATE_IN_THE_MAKING		/* the compactor is at it */
-} LogStateWanted;
 
 typedef struct QuorumShared
 {
@@ -155,20 +136,11 @@ typedef struct QuorumShared
 	int64		consensus_failed_at;	/* under lock; an error ended that worker, and it has not run well for a while since: monotonic_us(), or 0 */
 	TimestampTz no_quorum_since;	/* under lock; 0: there is one, or this start of the server has not looked for it yet */
 	TimestampTz consensus_seen_at;	/* under lock; when that worker last went round its loop; 0: never */
-	StreamSlot	streams[QUORUM_MAX_MEMBERS];	/* under lock */
-	AcceptorMark acceptor_marks[QUORUM_MAX_MEMBERS];	/* under lock; what the peers' journals are known to hold */
-	uint64		acceptor_marks_generation;	/* under lock; grows with each change of them */
-	bool		acceptor_marks_known;	/* under lock; those of the journal are among them; nobody is let in before */
-	uint64		acceptor_marks_cluster_id;	/* under lock, as the next: whose marks they are */
-	uint32		acceptor_marks_node_id;
 	AddressRequest address_request; /* under lock */
 	ClusterGeneration claimed_successor;	/* under lock; somebody says that the cluster went on with it, without this node.  number 0: nobody */
 	uint64		refused_branch; /* under lock; of a successor that was found not to be one; 0: none */
 	char		shortage[256];	/* under lock; why no other node can link to this one; empty if they can */
 	char		quarantine[512];	/* under lock; which tables are quarantined, and why; empty if none */
-	CheckJob	check_job;		/* under lock */
-	SkippedChecks skipped_checks;	/* under lock */
-	CompareSession compare_session;	/* under lock */
 	SnapshotProgress snapshot;	/* under lock; apply worker writes */
 
 	Latch	   *consensus_latch;	/* NULL while that worker is down; under lock, or read unlocked for SetLatch via shmem_wake_* */
@@ -188,11 +160,8 @@ typedef struct QuorumShared
 	pg_atomic_uint64 apply_steps;	/* grows while the pieces of a large transaction are performed here */
 	pg_atomic_uint64 performed_ahead;	/* all pieces of large transactions up to here are performed; 0: none is being performed.  replica/apply/ahead.c writes */
 	pg_atomic_uint64 copied_index;	/* the tables were copied at this index; the log may lead there only now.  0: not in this node's present log.  Consensus worker writes */
-	pg_atomic_uint64 log_state_target;	/* the index that the next one is to have.  Consensus worker writes */
 	pg_atomic_uint64 log_state_last_applied;	/* the last entry up to there that takes effect: tables that have it lack nothing of the state */
-	pg_atomic_uint32 log_state_wanted;	/* LogStateWanted */
 	pg_atomic_uint64 snapshot_needed;	/* 0, or the first index that others still have, while this node lacks what is before it.  Consensus worker writes */
-	pg_atomic_uint64 rows_to_keep_index;	/* rows_to_keep.h; 0: none.  Consensus worker writes, apply worker clears */
 	pg_atomic_uint32 consensus_restart_wanted;	/* 1: the consensus worker is to end and start anew; it clears it */
 	pg_atomic_uint64 accepted_index;	/* highest that this node has accepted; a hint.  Consensus worker writes */
 	pg_atomic_uint64 foreign_accepted_index;	/* the same, of those that other nodes have proposed */
@@ -208,12 +177,7 @@ typedef struct QuorumShared
 	pg_atomic_uint64 skip_request;	/* log index of an entry that is to take no effect; 0: none.  Backends write, consensus worker takes it */
 	pg_atomic_uint32 quarantined_tables;	/* how many of this node's replicated tables are known to differ; apply worker writes */
 	pg_atomic_uint32 watcher_only_looks;	/* WATCHER_*; 0: the lock watcher aborts who is in the way */
-	pg_atomic_uint32 index_builder_pid; /* replica/tables/index_builder.h; 0: it does not run, or INDEX_BUILDER_RETURNS */
-	pg_atomic_uint32 index_builder_wanted;	/* 1: there may be more to build than it has seen */
 	pg_atomic_uint32 index_is_missed;	/* 1: somebody could not write for want of an index that is being built; the lock watcher clears it */
-	pg_atomic_uint64 pin_wanted;	/* ipc/pinned_table.h: what a session asks for; 0: nobody does */
-	pg_atomic_uint64 pin_held;	/* … what the apply worker has; it writes */
-	pg_atomic_uint32 pin_tickets;
 	pg_atomic_uint32 impatient_pid; /* a session that locks tables for another node's statement (replica/schema/held_tables.c) has waited for the grace period; 0: none.  The lock watcher clears it */
 
 	pg_atomic_uint64 journal_sync_began;	/* monotonic_us(); 0: none is under way.  Consensus worker writes these three */
@@ -224,15 +188,10 @@ typedef struct QuorumShared
 	pg_atomic_uint64 session_polls_until_us;
 	pg_atomic_uint64 poll_lost_us;	/* whoever polls adds to it */
 
-	pg_atomic_uint32 number_share;	/* log/sequences/number_shares.h; 0: not known.  Consensus worker writes */
-
 	pg_atomic_uint32 workers_started;	/* workers.h */
 	TimestampTz workers_since;	/* when this memory was made, then when the first of them started */
 
 	QuorumCounters counters;
-	uint64		counters_at_reset[QUORUM_COUNTERS];	/* under lock; quorum.stats shows what came since */
-	uint64		status_at_reset[STATUS_COUNTERS];	/* under lock; the same of elections_started, ballots_won, frames_sent and frames_received */
-	TimestampTz stats_reset;	/* under lock; when that was, or this memory was made */
 } QuorumShared;
 
 #define REMOVED_LEFT_BEHIND 2		/* in removed; last_error then says by whom */
@@ -240,9 +199,6 @@ typedef struct QuorumShared
 /* In transfer_request: the voter that is to lead, or any. */
 #define TRANSFER_TO(node_id) (UINT64CONST(1) << 32 | (node_id))
 #define TRANSFER_TO_ANY TRANSFER_TO(0)
-
-/* In index_builder_pid: the server is about to start it again. */
-#define INDEX_BUILDER_RETURNS PG_UINT32_MAX
 
 /* In watcher_only_looks. */
 #define WATCHER_LOOKS 1			/* it tells who is in the way, and aborts nobody yet */

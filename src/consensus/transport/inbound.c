@@ -7,7 +7,7 @@
  * A stream begins with a shm_mq that the peer's stream backend fills (peer_stream.c).  The backend then hands its socket over, if it can: from then on frames
  * are read from there, which saves a process between the two workers.  Under TLS the queue remains.
  *
- * A stream is published in QuorumShmem->streams by its backend, which also counts the slot's generation up.  Whoever holds an older
+ * A stream is published in StreamSlots by its backend, which also counts the slot's generation up.  Whoever holds an older
  * generation of that slot knows from it that the stream is over.  The generation is the only thing that is read without
  * the lock, as a hint that there is something to look at; the latch that the writer sets afterwards makes sure of another look.
  *
@@ -28,6 +28,7 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/shm_mq.h"
+#include "storage/shmem.h"
 #include "utils/memutils.h"
 
 #include "base/node/shmem.h"
@@ -63,6 +64,24 @@ static InboundStream *delivering = NULL;
 
 static bool sockets_changed = false;	/* since inbound_add_sockets */
 
+StreamSlot *StreamSlots = NULL;
+
+Size
+inbound_shmem_size(void)
+{
+	return MAXALIGN(QUORUM_MAX_MEMBERS * sizeof(StreamSlot));
+}
+
+void
+inbound_shmem_startup(void)
+{
+	bool		found;
+
+	StreamSlots = ShmemInitStruct("pg_quorum inbound streams", inbound_shmem_size(), &found);
+	if (!found)
+		memset(StreamSlots, 0, inbound_shmem_size());
+}
+
 static void
 wake_backend(int pid)
 {
@@ -76,7 +95,7 @@ wake_backend(int pid)
 static void
 retire_slot(int slot)
 {
-	StreamSlot *published = &QuorumShmem->streams[slot];
+	StreamSlot *published = &StreamSlots[slot];
 	int			pid;
 
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
@@ -185,10 +204,10 @@ inbound_adopt(void (*arrived) (uint32 node_id))
 		InboundStream *stream = &streams[slot];
 		StreamSlot	published;
 
-		if (((volatile StreamSlot *) &QuorumShmem->streams[slot])->generation == stream->generation)
+		if (((volatile StreamSlot *) &StreamSlots[slot])->generation == stream->generation)
 			continue;
 		LWLockAcquire(QuorumShmem->lock, LW_SHARED);
-		published = QuorumShmem->streams[slot];
+		published = StreamSlots[slot];
 		LWLockRelease(QuorumShmem->lock);
 
 		detach_stream(stream);
@@ -333,7 +352,7 @@ inbound_reject(uint32 node_id)
 		if (stream->segment == NULL || stream->node_id != node_id)
 			continue;
 		/* A slot that shows another generation by now belongs to a newer stream, which the next inbound_adopt looks at. */
-		if (((volatile StreamSlot *) &QuorumShmem->streams[slot])->generation == stream->generation)
+		if (((volatile StreamSlot *) &StreamSlots[slot])->generation == stream->generation)
 			retire_slot(slot);
 		if (stream == delivering)
 			stream->rejected = true;

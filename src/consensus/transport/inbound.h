@@ -10,6 +10,21 @@
 
 #include "storage/latch.h"
 
+/* The stream backend of a peer publishes its DSM segment here, and the worker attaches to it. */
+typedef struct StreamSlot
+{
+	uint32		node_id;		/* of the sender; 0: free */
+	uint32		dsm_handle;		/* 0: none */
+	uint64		generation;		/* grows with each new stream; an older backend then leaves */
+	int			backend_pid;
+} StreamSlot;
+
+/* QUORUM_MAX_MEMBERS slots in shared memory, under QuorumShmem->lock. */
+extern StreamSlot *StreamSlots;
+
+extern Size inbound_shmem_size(void);
+extern void inbound_shmem_startup(void);
+
 /* Sends away every stream backend that served an earlier worker of this instance: its half-read queue cannot be taken over. */
 extern void inbound_init(void);
 

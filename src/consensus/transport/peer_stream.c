@@ -21,7 +21,7 @@
  * sends reaches a worker, or the connection breaks.
  *
  * Invariants
- *	 1. QuorumShmem->streams[slot] belongs to this backend exactly while its generation is ours; only then does it clean it up.
+ *	 1. StreamSlots[slot] belongs to this backend exactly while its generation is ours; only then does it clean it up.
  *	 2. A frame goes into the queue whole, or the stream ends.
  *	 3. The queue being full, nothing is read from the socket: TCP makes the sender wait, whose own queue is bounded.
  *	 4. What is answered here follows from the state of the worker that took the stream up, or of none.
@@ -64,6 +64,7 @@
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "consensus/transport/stream_farewell.h"
 #include "consensus/transport/stream_handshake.h"
@@ -81,7 +82,7 @@ typedef struct PeerStream
 {
 	StreamHandshake said;
 
-	int			slot;			/* in QuorumShmem->streams; -1 until published */
+	int			slot;			/* in StreamSlots; -1 until published */
 	uint64		generation;
 	dsm_segment *segment;
 	StreamSegment *shared;		/* its address */
@@ -173,9 +174,9 @@ choose_slot(uint32 node_id)
 
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 	{
-		if (QuorumShmem->streams[i].node_id == node_id)
+		if (StreamSlots[i].node_id == node_id)
 			return i;
-		if (slot < 0 && QuorumShmem->streams[i].node_id == 0)
+		if (slot < 0 && StreamSlots[i].node_id == 0)
 			slot = i;
 	}
 	return slot;
@@ -224,7 +225,7 @@ publish_stream(PeerStream *stream)
 	stream->slot = worker_runs ? choose_slot(stream->said.from_node_id) : -1;
 	if (stream->slot >= 0)
 	{
-		StreamSlot *slot = &QuorumShmem->streams[stream->slot];
+		StreamSlot *slot = &StreamSlots[stream->slot];
 
 		older_pid = slot->backend_pid;
 		slot->node_id = stream->said.from_node_id;
@@ -256,7 +257,7 @@ retract_stream(int code, Datum argument)
 
 	if (stream->slot >= 0)
 	{
-		StreamSlot *slot = &QuorumShmem->streams[stream->slot];
+		StreamSlot *slot = &StreamSlots[stream->slot];
 
 		LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 		if (slot->generation == stream->generation)
@@ -293,7 +294,7 @@ leave_with(int sqlstate, const char *message)
 static bool
 is_current(const PeerStream *stream)
 {
-	return ((volatile StreamSlot *) &QuorumShmem->streams[stream->slot])->generation == stream->generation;
+	return ((volatile StreamSlot *) &StreamSlots[stream->slot])->generation == stream->generation;
 }
 
 /* Returns if the stream is to go on. */

@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-/* Which stream a socket is of: its slot in QuorumShmem->streams, and that slot's generation. */
+/* Which stream a socket is of: its slot in StreamSlots, and that slot's generation. */
 typedef struct HandedSocket
 {
 	int			slot;

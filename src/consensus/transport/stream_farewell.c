@@ -30,6 +30,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
+#include "consensus/transport/inbound.h"
 #include "consensus/transport/stream_farewell.h"
 
 /* The postmaster's lock file, as miscinit.c names it. */
@@ -83,7 +84,7 @@ only_streams_remain(void)
 	int			count;
 
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
-	memcpy(streams, QuorumShmem->streams, sizeof(streams));
+	memcpy(streams, StreamSlots, sizeof(streams));
 	LWLockRelease(QuorumShmem->lock);
 
 	pgstat_clear_backend_activity_snapshot();

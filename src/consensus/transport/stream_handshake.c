@@ -15,6 +15,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 
+#include "base/node/acceptor_mark.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "consensus/transport/stream_handshake.h"

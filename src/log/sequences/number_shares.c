@@ -21,6 +21,7 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
+#include "storage/shmem.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -54,6 +55,31 @@ typedef struct SharedNumbers
 	int64		highest;		/* of its type */
 } SharedNumbers;
 
+/* This node's Share, packed; 0: not known.  The consensus worker writes it. */
+static pg_atomic_uint32 *shared_share = NULL;
+
+Size
+number_shares_shmem_size(void)
+{
+	return MAXALIGN(sizeof(pg_atomic_uint32));
+}
+
+void
+number_shares_shmem_startup(void)
+{
+	bool		found;
+
+	shared_share = ShmemInitStruct("pg_quorum number share", number_shares_shmem_size(), &found);
+	if (!found)
+		pg_atomic_init_u32(shared_share, 0);
+}
+
+void
+number_shares_forget(void)
+{
+	pg_atomic_write_u32(shared_share, 0);
+}
+
 /* ---- which share this node has ---- */
 
 void
@@ -65,7 +91,7 @@ number_share_publish(int highest_place, int place)
 	while (count < highest_place)
 		count *= 2;
 	share = (uint32) count << 16 | (uint32) (place % count);
-	if (pg_atomic_exchange_u32(&QuorumShmem->number_share, share) != share)
+	if (pg_atomic_exchange_u32(shared_share, share) != share)
 		shmem_wake_apply();
 }
 
@@ -313,7 +339,7 @@ is_to_change(Oid sequence, Share share, SharedNumbers *numbers)
 bool
 number_shares_begin(Oid relid)
 {
-	Share		share = unpack(pg_atomic_read_u32(&QuorumShmem->number_share));
+	Share		share = unpack(pg_atomic_read_u32(shared_share));
 	bool		has_changed = false;
 	SharedNumbers numbers;
 	ListCell   *cell;
@@ -377,7 +403,7 @@ raise_maximum(Form_pg_sequence form)
 static void
 put_definition_right(Oid sequence)
 {
-	Share		share = unpack(pg_atomic_read_u32(&QuorumShmem->number_share));
+	Share		share = unpack(pg_atomic_read_u32(shared_share));
 	HeapTuple	tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
 	Form_pg_sequence form = HeapTupleIsValid(tuple) ? (Form_pg_sequence) GETSTRUCT(tuple) : NULL;
 	SharedNumbers numbers;
@@ -488,7 +514,7 @@ number_shares_follow(void)
 {
 	static uint32 followed = 0;
 	static int64 tried_at = 0;
-	uint32		share = pg_atomic_read_u32(&QuorumShmem->number_share);
+	uint32		share = pg_atomic_read_u32(shared_share);
 
 	if (share == followed || share == 0 || (tried_at != 0 && ms_since(tried_at) < RETRY_MS))
 		return;

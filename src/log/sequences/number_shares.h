@@ -57,4 +57,10 @@ extern int64 number_share_keep(Oid sequence, int64 value);
 /* No row that this node has seen has a number behind it. */
 extern int64 number_share_beyond_all(Oid sequence, int64 value);
 
+extern Size number_shares_shmem_size(void);
+extern void number_shares_shmem_startup(void);
+
+/* The node belongs to no cluster, so it has no share. */
+extern void number_shares_forget(void);
+
 #endif							/* QUORUM_NUMBER_SHARES_H */

@@ -44,6 +44,7 @@
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
 #include "replica/tables/current_entry.h"
+#include "replica/tables/index_builder.h"
 #include "transaction/sessions/session_signal.h"
 
 #define SILENT_CLIENT_MS 500
@@ -186,7 +187,7 @@ free_maintenance(int pid)
 static bool
 index_builder_give_way(int pid)
 {
-	if (pid <= 0 || pid != (int) pg_atomic_read_u32(&QuorumShmem->index_builder_pid))
+	if (pid <= 0 || pid != index_builder_pid())
 		return false;
 	(void) kill(pid, SIGTERM);
 	return true;
@@ -328,7 +329,7 @@ quorum_lock_watcher_main(Datum argument)
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, quorum_wait(WAIT_LOCK_WATCHER_MAIN));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		builder_pid = (int) pg_atomic_read_u32(&QuorumShmem->index_builder_pid);
+		builder_pid = index_builder_pid();
 		if (pg_atomic_exchange_u32(&QuorumShmem->index_is_missed, 0) != 0 && builder_pid > 0)
 			free_maintenance(builder_pid);
 		if (ConfigReloadPending)

@@ -21,6 +21,7 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
+#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -43,6 +44,40 @@
 static bool is_wanted = false;	/* by the transaction that is under way */
 static List *refused = NIL;		/* unique ones that this process could not build */
 
+#define INDEX_BUILDER_RETURNS PG_UINT32_MAX /* as pid: the server is about to restart the builder */
+
+typedef struct BuilderShared
+{
+	pg_atomic_uint32 pid;		/* 0: the builder does not run */
+	pg_atomic_uint32 wanted;	/* 1: there may be more to build than it has seen */
+} BuilderShared;
+
+static BuilderShared *shared = NULL;
+
+Size
+index_builder_shmem_size(void)
+{
+	return MAXALIGN(sizeof(BuilderShared));
+}
+
+void
+index_builder_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum index builder", index_builder_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&shared->pid, 0);
+	pg_atomic_init_u32(&shared->wanted, 0);
+}
+
+int
+index_builder_pid(void)
+{
+	return (int) pg_atomic_read_u32(&shared->pid);
+}
+
 /* ---- apply worker ---- */
 
 void
@@ -57,9 +92,9 @@ start_worker(void)
 {
 	BackgroundWorker worker;
 
-	pg_atomic_write_u32(&QuorumShmem->index_builder_wanted, 1);
+	pg_atomic_write_u32(&shared->wanted, 1);
 	pg_memory_barrier();		/* it looks at that after it has said that it ends */
-	if (pg_atomic_read_u32(&QuorumShmem->index_builder_pid) != 0)
+	if (pg_atomic_read_u32(&shared->pid) != 0)
 		return;
 	worker_describe(&worker, "quorum index builder", "quorum_index_builder_main", RETRY_SECONDS);
 	if (!RegisterDynamicBackgroundWorker(&worker, NULL))
@@ -262,8 +297,8 @@ become_builder(void)
 	uint32		nobody = 0;
 	uint32		returning = INDEX_BUILDER_RETURNS;
 
-	return pg_atomic_compare_exchange_u32(&QuorumShmem->index_builder_pid, &nobody, (uint32) MyProcPid) ||
-		pg_atomic_compare_exchange_u32(&QuorumShmem->index_builder_pid, &returning, (uint32) MyProcPid);
+	return pg_atomic_compare_exchange_u32(&shared->pid, &nobody, (uint32) MyProcPid) ||
+		pg_atomic_compare_exchange_u32(&shared->pid, &returning, (uint32) MyProcPid);
 }
 
 /* After an error the server starts it again. */
@@ -272,7 +307,7 @@ leave(int code, Datum argument)
 {
 	uint32		own_pid = (uint32) MyProcPid;
 
-	(void) pg_atomic_compare_exchange_u32(&QuorumShmem->index_builder_pid, &own_pid, code == 0 ? 0 : INDEX_BUILDER_RETURNS);
+	(void) pg_atomic_compare_exchange_u32(&shared->pid, &own_pid, code == 0 ? 0 : INDEX_BUILDER_RETURNS);
 }
 
 /* Its place among the processes is soon another one's, who would be waited for. */
@@ -315,11 +350,11 @@ quorum_index_builder_main(Datum argument)
 	maintenance_set(true);		/* it would have to begin anew if it were aborted */
 	do
 	{
-		(void) pg_atomic_exchange_u32(&QuorumShmem->index_builder_wanted, 0);
+		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
 		all_dropped = drop_remains();
 		build_all(context);
 		leave(0, (Datum) 0);
-	} while (pg_atomic_read_u32(&QuorumShmem->index_builder_wanted) != 0 && become_builder());
+	} while (pg_atomic_read_u32(&shared->wanted) != 0 && become_builder());
 	maintenance_set(false);
 	if ((refused != NIL || !all_dropped) && become_builder())
 		proc_exit(1);

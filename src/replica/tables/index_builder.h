@@ -15,4 +15,10 @@ extern void index_builder_note_commit(void);
 
 extern PGDLLEXPORT void quorum_index_builder_main(Datum argument);
 
+extern Size index_builder_shmem_size(void);
+extern void index_builder_shmem_startup(void);
+
+/* Not positive if the builder does not run. */
+extern int	index_builder_pid(void);
+
 #endif							/* QUORUM_INDEX_BUILDER_H */
