@@ -46,6 +46,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
 	guard_utility,				/* refuses what would make the nodes differ, before anything is done */
 	type_utility,				/* behind the guard: what it refuses is not proposed */
+	composite_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
 	drawn_utility,				/* changes errors of the statement itself */
@@ -188,12 +189,12 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	{
 		extension_guard_note_drop(class_id, object_id);
 		guard_note_drop(class_id, object_id);
-		type_note_drop(class_id, object_id, sub_id);
 	}
 	if (access == OAT_POST_ALTER)
 		local_effects_note_change(class_id, object_id);
 	if (access != OAT_FUNCTION_EXECUTE)
 	{
+		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		return;
 	}

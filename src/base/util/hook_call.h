@@ -55,6 +55,7 @@ extern void building_utility(UtilityCall *call);
 extern void maintenance_utility(UtilityCall *call);
 extern void guard_utility(UtilityCall *call);
 extern void type_utility(UtilityCall *call);
+extern void composite_utility(UtilityCall *call);
 extern void foreign_utility(UtilityCall *call);
 extern void notify_utility(UtilityCall *call);
 extern void drawn_utility(UtilityCall *call);
@@ -107,10 +108,10 @@ extern void barrier_note_function(Oid function);
 /* Before an object is dropped, and after one was altered. */
 extern void extension_guard_note_drop(Oid class_id, Oid object_id);
 extern void guard_note_drop(Oid class_id, Oid object_id);
-extern void type_note_drop(Oid class_id, Oid object_id, int sub_id);
 extern void local_effects_note_change(Oid class_id, Oid object_id);
 
 /* Any of these, if it changes something.  A column has a number of its own. */
+extern void composite_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern void ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 
 /* A query was parsed; it may be planned later, or never.  And it is about to be planned. */

@@ -8,12 +8,15 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
 #include "libpq/pqformat.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -27,7 +30,65 @@
 
 /* ---- who uses it ---- */
 
-static Oid	wanted_type;		/* or else */
+/* Adds the types that directly contain a type, and the relations that have a column of it. */
+static List *
+add_dependent_types(List *types, List **relids, Oid type)
+{
+	Relation	catalog = table_open(DependRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(TypeRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type));
+	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend dependent = (Form_pg_depend) GETSTRUCT(tuple);
+		Oid			container = dependent->classid == TypeRelationId ? dependent->objid : InvalidOid;
+
+		if (dependent->classid == RelationRelationId && dependent->objsubid > 0)
+		{
+			*relids = list_append_unique_oid(*relids, dependent->objid);
+			container = get_rel_type_id(dependent->objid);
+		}
+		if (OidIsValid(container))
+			types = list_append_unique_oid(types, container);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return types;
+}
+
+/* By pg_depend, so that no table is locked, and the time does not grow with the number of tables. */
+List *
+tables_that_use_type(Oid type)
+{
+	List	   *types = list_make1_oid(type);
+	List	   *relids = NIL;
+	ListCell   *cell;
+
+	for (int i = 0; i < list_length(types); i++)
+		types = add_dependent_types(types, &relids, list_nth_oid(types, i));
+	foreach(cell, relids)
+	{
+		const ReplicatedTable *table = replicated_table_by_relid(lfirst_oid(cell));
+
+		if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
+			relids = foreach_delete_current(relids, cell);
+	}
+	list_sort(relids, list_oid_cmp);
+	return relids;
+}
+
+Oid
+table_that_uses_type(Oid type)
+{
+	List	   *tables = tables_that_use_type(type);
+
+	return tables != NIL ? llast_oid(tables) : InvalidOid;
+}
+
 static Oid	wanted_schema;
 static List *found_tables;
 
@@ -37,8 +98,6 @@ is_wanted(Oid type, void *context)
 	HeapTuple	tuple;
 	Oid			schema;
 
-	if (!OidIsValid(wanted_schema))
-		return type == wanted_type;
 	tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
 	if (!HeapTupleIsValid(tuple))
 		return false;
@@ -60,24 +119,6 @@ look_into_table(Oid relid)
 			type_contains(TupleDescAttr(RelationGetDescr(relation), i)->atttypid, is_wanted, NULL))
 			found_tables = list_append_unique_oid(found_tables, relid);
 	table_close(relation, AccessShareLock);
-}
-
-List *
-tables_that_use_type(Oid type)
-{
-	wanted_type = type;
-	wanted_schema = InvalidOid;
-	found_tables = NIL;
-	replicated_tables_visit(look_into_table);
-	return found_tables;
-}
-
-Oid
-table_that_uses_type(Oid type)
-{
-	List	   *tables = tables_that_use_type(type);
-
-	return tables != NIL ? llast_oid(tables) : InvalidOid;
 }
 
 Oid

@@ -48,3 +48,18 @@ type_contains(Oid type, TypeTest test, void *context)
 			return false;
 	}
 }
+
+static bool
+note_composite(Oid type, void *relids)
+{
+	if (get_typtype(type) == TYPTYPE_COMPOSITE)
+		*(List **) relids = list_append_unique_oid(*(List **) relids, get_typ_typrelid(type));
+	return false;
+}
+
+List *
+composites_within(List *relids, Oid type)
+{
+	(void) type_contains(type, note_composite, &relids);
+	return relids;
+}

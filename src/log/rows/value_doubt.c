@@ -7,52 +7,90 @@
 #include "postgres.h"
 
 #include "catalog/pg_type.h"
+#include "utils/lsyscache.h"
 
+#include "log/rows/name_reader.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/value_doubt.h"
 
 #define SAFE_LEVELS 500			/* that any server reads */
 
-static bool
-holds_text(Oid type, void *unused)
+/*
+ * The doubt about a type's own part of a value, without the types within it.  A type that is not listed
+ * is read back: that includes every type of an extension, and those that PostgreSQL may add.
+ */
+static ValueDoubt
+own_doubt(Oid type, bool as_text)
 {
 	switch (type)
 	{
+		case BOOLOID:
+		case CHAROID:
+		case INT2OID:
+		case INT4OID:
+		case INT8OID:
+		case OIDOID:
+		case FLOAT4OID:
+		case FLOAT8OID:
+		case NUMERICOID:
+		case BYTEAOID:
+		case UUIDOID:
+			return DOUBT_NONE;
+		case INTERVALOID:
+			return as_text ? DOUBT_ALL : DOUBT_NONE;	/* the smallest one cannot be parsed */
 		case TEXTOID:
 		case VARCHAROID:
 		case BPCHAROID:
 		case NAMEOID:
-		case JSONOID:
-		case JSONBOID:
-		case XMLOID:
-		case TSVECTOROID:
-		case TSQUERYOID:
-			return true;
+			return DOUBT_ENCODING;
 		default:
-			return false;
+			break;
+	}
+
+	/* object_names.c checks these, and knows which names the other nodes can resolve. */
+	if (type == ACLITEMOID || name_reader_is_name(type))
+		return DOUBT_NONE;
+
+	/* An array is as safe as its elements.  int2vector and oidvector only look like arrays. */
+	if (OidIsValid(get_element_type(type)))
+		return get_array_type(get_element_type(type)) == type ? DOUBT_NONE : DOUBT_ALL;
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_ENUM:
+		case TYPTYPE_DOMAIN:
+		case TYPTYPE_COMPOSITE:
+			return DOUBT_NONE;
+		default:
+			return DOUBT_ALL;
 	}
 }
 
-static bool
-has_levels(Oid type, void *unused)
+typedef struct Assessment
 {
-	return type == JSONOID || type == JSONBOID || type == XMLOID;
-}
+	bool		as_text;
+	ValueDoubt	doubt;			/* the greatest so far */
+} Assessment;
 
 static bool
-is_interval(Oid type, void *unused)
+assess(Oid type, void *argument)
 {
-	return type == INTERVALOID;
+	Assessment *assessment = argument;
+	ValueDoubt	doubt = own_doubt(type, assessment->as_text);
+
+	assessment->doubt = Max(assessment->doubt, doubt);
+	return doubt == DOUBT_ALL;
 }
 
 ValueDoubt
 value_doubt(Oid type, bool as_text)
 {
+	Assessment	assessment = {as_text, DOUBT_NONE};
+
+	/* Within another type, quoting hides the levels. */
 	if (type == JSONOID || type == JSONBOID)
 		return DOUBT_LEVELS;
-	if (type_contains(type, has_levels, NULL) || (as_text && type_contains(type, is_interval, NULL)))
-		return DOUBT_ALL;
-	return type_contains(type, holds_text, NULL) ? DOUBT_ENCODING : DOUBT_NONE;
+	(void) type_contains(type, assess, &assessment);
+	return assessment.doubt;
 }
 
 static bool

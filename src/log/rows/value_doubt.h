@@ -2,8 +2,10 @@
  * value_doubt.h
  *	  Values that a server has, and another one may refuse to read.
  *
- * The server looks at what it reads, not at what it computes.  So a text may be in the encoding of another database, from whose catalogs it comes; XML and JSON may have
- * more levels than can be read; the text of the least interval is out of range.  Such a value in the log would stop the other nodes.
+ * PostgreSQL validates the values that it reads, but not all that it computes: rounding can take a
+ * timestamp out of range, a text can come from the catalogs of a database with another encoding, and
+ * JSON can be nested too deeply to be parsed.  Such a value in the log would stop the other nodes.  So
+ * the writer reads each value back, unless its type is known to be safe.
  *
  * Process: client backends.
  */
@@ -12,6 +14,7 @@
 
 #include "postgres.h"
 
+/* In ascending order. */
 typedef enum ValueDoubt
 {
 	DOUBT_NONE,

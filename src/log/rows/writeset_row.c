@@ -36,6 +36,7 @@
 #include "log/rows/domain_checks.h"
 #include "log/rows/name_reader.h"
 #include "log/rows/object_names.h"
+#include "log/rows/type_parts.h"
 #include "log/rows/value_doubt.h"
 #include "log/rows/writeset_row.h"
 
@@ -62,6 +63,7 @@ typedef struct RelationCodec
 	int			users;			/* calls that use it right now */
 	bool		names_objects;	/* in some column */
 	MemoryContext context;		/* of all that follows */
+	List	   *composites;		/* OIDs of the relations that define the columns' composite types */
 	int			column_count;
 	ColumnCodec *columns;		/* live columns in order of attribute number */
 	int			key_count;
@@ -226,12 +228,25 @@ build_key(RelationCodec *codec, Relation relation)
 	RelationClose(index);
 }
 
+/* A change of a composite type sends no invalidation for the tables that store it. */
+static void
+watch_composites(RelationCodec *codec, TupleDesc descriptor)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(codec->context);
+
+	for (int i = 0; i < descriptor->natts; i++)
+		if (!TupleDescAttr(descriptor, i)->attisdropped)
+			codec->composites = composites_within(codec->composites, TupleDescAttr(descriptor, i)->atttypid);
+	MemoryContextSwitchTo(old_context);
+}
+
 static void
 build_codec(RelationCodec *codec, Relation relation)
 {
 	TupleDesc	descriptor = RelationGetDescr(relation);
 
 	codec->context = AllocSetContextCreate(CacheMemoryContext, "pg_quorum row codec", ALLOCSET_SMALL_SIZES);
+	watch_composites(codec, descriptor);
 	codec->column_count = 0;
 	codec->names_objects = false;
 	codec->columns = MemoryContextAllocZero(codec->context, Max(descriptor->natts, 1) * sizeof(ColumnCodec));
@@ -252,7 +267,7 @@ invalidate_codecs(Datum argument, Oid relid)
 
 	hash_seq_init(&scan, codecs);
 	while ((codec = hash_seq_search(&scan)) != NULL)
-		if (relid == InvalidOid || codec->relid == relid)
+		if (relid == InvalidOid || codec->relid == relid || list_member_oid(codec->composites, relid))
 			codec->valid = false;
 }
 
@@ -293,6 +308,7 @@ get_codec(Relation relation)
 	}
 	if (!codec->valid)
 	{
+		codec->composites = NIL;
 		if (codec->context != NULL && codec->users == 0)
 			MemoryContextDelete(codec->context);
 		codec->context = NULL;
@@ -418,7 +434,7 @@ check_column(StringInfo buffer, int start, Relation relation, ColumnCodec *colum
 {
 	int			value = start + 1 + (int) sizeof(uint32);
 
-	if (buffer->len > value && value_may_be_refused(column->doubt, buffer->data + value, buffer->len - value))
+	if (buffer->len >= value && value_may_be_refused(column->doubt, buffer->data + value, buffer->len - value))
 		check_readable(relation, column, buffer->data + value, buffer->len - value);
 }
 

@@ -203,6 +203,28 @@ add_default_partition(List *locks, Oid parent)
 	return OidIsValid(parent) ? add_family(locks, get_default_partition_oid(parent), AccessExclusiveLock) : locks;
 }
 
+static List *
+add_users_of_type(List *locks, Oid type, LOCKMODE mode)
+{
+	ListCell   *cell;
+
+	if (OidIsValid(type) && owns_type(GetUserId(), type))
+		foreach(cell, tables_that_use_type(type))
+			locks = add_family(locks, lfirst_oid(cell), mode);
+	return locks;
+}
+
+/* Those that store rows of a table or of its children, or values of a composite type. */
+static List *
+add_users_of_rows(List *locks, Oid relid)
+{
+	ListCell   *cell;
+
+	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
+		locks = add_users_of_type(locks, get_rel_type_id(lfirst_oid(cell)), ShareLock);
+	return locks;
+}
+
 /* ---- statements ---- */
 
 static List *
@@ -211,10 +233,11 @@ add_of_command(List *locks, const AlterTableCmd *command, Oid relid)
 	switch (command->subtype)
 	{
 		case AT_AddColumn:
-			return add_referenced_by_column(locks, castNode(ColumnDef, command->def));
+			return add_referenced_by_column(add_users_of_rows(locks, relid), castNode(ColumnDef, command->def));
 		case AT_AddConstraint:
 			return add_referenced(locks, castNode(Constraint, command->def));
 		case AT_DropColumn:
+			return add_neighbours(add_users_of_rows(locks, relid), relid);
 		case AT_DropConstraint:
 		case AT_AlterColumnType:
 			return add_neighbours(locks, relid);
@@ -257,17 +280,6 @@ locks_of_create(const CreateStmt *statement)
 			locks = add_referenced(locks, lfirst(cell));
 		else if (IsA(lfirst(cell), ColumnDef))
 			locks = add_referenced_by_column(locks, lfirst(cell));
-	return locks;
-}
-
-static List *
-add_users_of_type(List *locks, Oid type, LOCKMODE mode)
-{
-	ListCell   *cell;
-
-	if (OidIsValid(type) && owns_type(GetUserId(), type))
-		foreach(cell, tables_that_use_type(type))
-			locks = add_family(locks, lfirst_oid(cell), mode);
 	return locks;
 }
 

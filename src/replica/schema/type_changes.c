@@ -1,8 +1,8 @@
 /*
  * type_changes.c
- *	  ALTER TYPE of a type that replicated tables use: new labels of an enum go to all nodes, other changes are refused.  Process: client backend.
+ *	  ALTER TYPE of a type that replicated tables use: new labels of an enum go to all nodes, other names are refused.  Process: client backend.
  *
- * So what one node stores in a column of such a type can be read by the others.
+ * So what one node stores in a column of such a type can be read by the others.  composite_types.c does the same for attributes.
  *
  * Must never make a migration fail that is run on each node: where a label has come by the log already, ADD VALUE says so and goes on.
  *
@@ -12,7 +12,6 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
@@ -33,6 +32,7 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "log/rows/type_labels.h"
+#include "replica/schema/ddl_text.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
 
@@ -84,45 +84,29 @@ refuse_if_used(Oid table, const char *what)
 						 "other nodes, and call quorum.replicate() again.")));
 }
 
-static bool
-changes_columns(const AlterTableStmt *statement)
+static void
+refuse_other_name(Oid type, const char *what)
 {
 	ListCell   *cell;
 
-	foreach(cell, statement->cmds)
-		switch (lfirst_node(AlterTableCmd, cell)->subtype)
-		{
-			case AT_AddColumn:
-			case AT_DropColumn:
-			case AT_AlterColumnType:
-				return true;
-			default:
-				break;
-		}
-	return false;
+	if (!OidIsValid(type))
+		return;
+	lock_type(type, AccessExclusiveLock);
+	foreach(cell, tables_that_use_type(type))
+		refuse_if_used(lfirst_oid(cell), psprintf("%s of type \"%s\"", what, format_type_be(type)));
 }
 
-/* A table's row type may be that of a column, too; its children get what it gets. */
+/* A relation's row type has the names of the relation and its columns.  Children inherit the latter. */
 static void
-refuse_change_of_columns(const AlterTableStmt *statement)
+refuse_other_row_names(const RangeVar *relation, bool of_column)
 {
-	Oid			relid = changes_columns(statement) ? RangeVarGetRelid(statement->relation, NoLock, true) : InvalidOid;
+	Oid			relid = RangeVarGetRelid(relation, NoLock, true);
 	ListCell   *cell;
 
 	if (!OidIsValid(relid))
 		return;
-	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
-		refuse_if_used(table_that_uses_type(get_rel_type_id(lfirst_oid(cell))), psprintf("type \"%s\"", get_rel_name(lfirst_oid(cell))));
-}
-
-static void
-refuse_other_name(Node *object)
-{
-	Oid			type = type_of_names(castNode(List, object));
-
-	lock_type(type, AccessExclusiveLock);
-	if (OidIsValid(type))
-		refuse_if_used(table_that_uses_type(type), psprintf("the name of type \"%s\"", format_type_be(type)));
+	foreach(cell, of_column ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		refuse_other_name(get_rel_type_id(lfirst_oid(cell)), of_column ? "an attribute" : "the name");
 }
 
 static void
@@ -143,40 +127,50 @@ refuse_other_names(Node *node)
 		RenameStmt *statement = (RenameStmt *) node;
 
 		if (statement->renameType == OBJECT_TYPE || statement->renameType == OBJECT_DOMAIN)
-			refuse_other_name(statement->object);
+			refuse_other_name(type_of_names(castNode(List, statement->object)), "the name");
 		if (statement->renameType == OBJECT_SCHEMA)
 			refuse_other_name_of_schema(statement->subname);
+		if (statement->renameType == OBJECT_COLUMN || statement->renameType == OBJECT_ATTRIBUTE)
+			refuse_other_row_names(statement->relation, true);
+		if (ddl_is_relation(statement->renameType))
+			refuse_other_row_names(statement->relation, false);
 	}
 	else if (IsA(node, AlterObjectSchemaStmt))
 	{
 		AlterObjectSchemaStmt *statement = (AlterObjectSchemaStmt *) node;
 
 		if (statement->objectType == OBJECT_TYPE || statement->objectType == OBJECT_DOMAIN)
-			refuse_other_name(statement->object);
+			refuse_other_name(type_of_names(castNode(List, statement->object)), "the name");
+		if (statement->relation != NULL)
+			refuse_other_row_names(statement->relation, false);
 	}
 }
 
-/* DROP TYPE … CASCADE takes the columns of that type out of composite types, which tables may go on using. */
-void
-type_note_drop(Oid class_id, Oid object_id, int sub_id)
+/* Open transactions here have written the old label, and must not commit after the change. */
+static void
+lock_users_of_renamed_label(const AlterEnumStmt *statement)
 {
-	if (!am_apply_worker && class_id == RelationRelationId && sub_id > 0 && get_rel_relkind(object_id) == RELKIND_COMPOSITE_TYPE)
-		refuse_if_used(table_that_uses_type(get_rel_type_id(object_id)), psprintf("type \"%s\"", get_rel_name(object_id)));
+	Oid			type = statement->oldVal != NULL ? type_of_names(statement->typeName) : InvalidOid;
+	ListCell   *cell;
+
+	if (OidIsValid(type))
+		foreach(cell, tables_that_use_type(type))
+			LockRelationOid(lfirst_oid(cell), ShareLock);
 }
 
 void
 type_utility(UtilityCall *call)
 {
 	Node	   *node = call->statement->utilityStmt;
-	bool		is_concerned = !am_apply_worker && (IsA(node, AlterEnumStmt) || IsA(node, AlterTableStmt) || IsA(node, RenameStmt) ||
+	bool		is_concerned = !am_apply_worker && (IsA(node, AlterEnumStmt) || IsA(node, RenameStmt) ||
 												IsA(node, AlterObjectSchemaStmt)) && IsTransactionState() && in_quorum_database();
 	AlterEnumStmt *label;
 	Oid			type;
 	Oid			relid;
 	bool		is_new;
 
-	if (is_concerned && IsA(node, AlterTableStmt))
-		refuse_change_of_columns((AlterTableStmt *) node);
+	if (am_apply_worker && IsA(node, AlterEnumStmt))
+		lock_users_of_renamed_label((AlterEnumStmt *) node);
 	if (is_concerned)
 		refuse_other_names(node);
 	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_in_force() < LABEL_FORMAT)
