@@ -23,7 +23,6 @@
 #include "tsearch/ts_type.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -32,7 +31,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
-#include "base/util/relcache_callbacks.h"
+#include "base/util/relation_cache.h"
 #include "log/rows/domain_checks.h"
 #include "log/rows/name_reader.h"
 #include "log/rows/object_names.h"
@@ -58,8 +57,7 @@ typedef struct ColumnCodec
 
 typedef struct RelationCodec
 {
-	Oid			relid;			/* hash key */
-	bool		valid;
+	CachedRelation cached;
 	int			users;			/* calls that use it right now */
 	bool		names_objects;	/* in some column */
 	MemoryContext context;		/* of all that follows */
@@ -70,7 +68,7 @@ typedef struct RelationCodec
 	ColumnCodec **key_columns;	/* into columns, in index order */
 } RelationCodec;
 
-static HTAB *codecs = NULL;
+static RelationCache codecs = {"pg_quorum row codecs", sizeof(RelationCodec)};
 static bool domains_are_trusted = false;
 
 /* ---- how a type travels ---- */
@@ -259,30 +257,6 @@ build_codec(RelationCodec *codec, Relation relation)
 	build_key(codec, relation);
 }
 
-static void
-invalidate_codecs(Datum argument, Oid relid)
-{
-	HASH_SEQ_STATUS scan;
-	RelationCodec *codec;
-
-	hash_seq_init(&scan, codecs);
-	while ((codec = hash_seq_search(&scan)) != NULL)
-		if (relid == InvalidOid || codec->relid == relid || list_member_oid(codec->composites, relid))
-			codec->valid = false;
-}
-
-static void
-create_codecs(void)
-{
-	HASHCTL		control;
-
-	control.keysize = sizeof(Oid);
-	control.entrysize = sizeof(RelationCodec);
-	control.hcxt = CacheMemoryContext;
-	codecs = hash_create("pg_quorum row codecs", 32, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	relcache_callback_add(invalidate_codecs);
-}
-
 /*
  * The codec of a relation that the caller has open and locked; put_codec() gives it back.  A replaced one that is in use (or whose user
  * raised an error) is left to leak: that takes an invalidation in the middle of a type's own function.
@@ -290,37 +264,23 @@ create_codecs(void)
 static RelationCodec *
 get_codec(Relation relation)
 {
-	static RelationCodec *latest = NULL;	/* asked for last, and most likely the next time; no entry is ever removed */
-	Oid			relid = RelationGetRelid(relation);
-	RelationCodec *codec;
-	bool		found = true;
+	RelationCodec *codec = relation_cache_entry(&codecs, RelationGetRelid(relation));
 
-	if (codecs == NULL)
-		create_codecs();
-	if (latest == NULL || latest->relid != relid)
-		latest = hash_search(codecs, &relid, HASH_ENTER, &found);
-	codec = latest;
-	if (!found)
-	{
-		codec->valid = false;
-		codec->users = 0;
-		codec->context = NULL;
-	}
-	if (!codec->valid)
+	if (!codec->cached.valid)
 	{
 		codec->composites = NIL;
 		if (codec->context != NULL && codec->users == 0)
 			MemoryContextDelete(codec->context);
 		codec->context = NULL;
 		codec->users = 0;
-		codec->valid = true;	/* an invalidation while it is built makes it invalid again */
+		codec->cached.valid = true;	/* an invalidation while it is built makes it invalid again */
 		PG_TRY();
 		{
 			build_codec(codec, relation);
 		}
 		PG_CATCH();
 		{
-			codec->valid = false;
+			codec->cached.valid = false;
 			PG_RE_THROW();
 		}
 		PG_END_TRY();
