@@ -31,3 +31,25 @@ CREATE OR REPLACE FUNCTION quorum.create_cluster_from_backup(node_name text, con
 															 writes text DEFAULT 'unchanged')
 	RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_create_cluster_from_backup' LANGUAGE C VOLATILE STRICT;
+
+/* ---- definitions ---- */
+
+CREATE FUNCTION quorum.definition_lines(schema_name name DEFAULT '', relation_name name DEFAULT '',
+										after_index bigint DEFAULT 0,
+										OUT object text, OUT property text, OUT value text,
+										OUT kind "char", OUT is_optional bool)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_definition_lines' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.definition_lines(name, name, bigint)
+	IS 'internal: this node''s replicated definitions, in the form in which nodes compare them';
+
+CREATE FUNCTION quorum.verify_schema(OUT node_name text, OUT outcome text, OUT object text,
+									 OUT property text, OUT value_here text, OUT value_there text)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_verify_schema' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.verify_schema()
+	IS 'compares the definitions of all replicated objects with those on each other node';
+
+REVOKE ALL ON FUNCTION quorum.definition_lines(name, name, bigint), quorum.verify_schema() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.definition_lines(name, name, bigint) TO quorum_admin, quorum_peer;
+GRANT EXECUTE ON FUNCTION quorum.verify_schema() TO quorum_admin;

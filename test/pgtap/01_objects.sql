@@ -16,7 +16,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'wait_for', 'last_commit_index', 'outcome',
-	'verify', 'diverging_keys', 'repair', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows',
+	'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows',
 	'node_status', 'node_status_1_1', 'node_members', 'node_members_1_1', 'node_counters', 'node_counters_1_1', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'notify',
 	'try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'reserve_names', 'release_names',

@@ -63,7 +63,7 @@
 #include "base/util/hook_call.h"
 #include "replica/schema/ddl_effects.h"
 
-#define LOG_FORMAT_EFFECTS_WITHOUT_NOT_NULL 4
+#define LOG_FORMAT_EFFECTS_WITHOUT_IMPLIED 4
 
 #define TEMPORARY_PREFIX "pg_temp_"
 #define TEMPORARY_TOAST_PREFIX "pg_toast_temp_"
@@ -248,15 +248,23 @@ is_remade(const char *index_name)
 	return false;
 }
 
+/* 'n' is CONSTRAINT_NOTNULL, which older servers do not define. */
+bool
+constraint_is_implied(char type, Oid parent)
+{
+	return type == 'n' || (type == CONSTRAINT_FOREIGN && OidIsValid(parent));
+}
+
 static bool
-is_not_null_constraint(Oid class_id, Oid object_id)
+is_implied_constraint(Oid class_id, Oid object_id)
 {
 	Datum		type;
+	Datum		parent;
 
-	/* 'n' is CONSTRAINT_NOTNULL, which older servers do not define. */
 	return class_id == ConstraintRelationId &&
 		column_of_object(class_id, object_id, Anum_pg_constraint_contype, &type) &&
-		DatumGetChar(type) == 'n';
+		column_of_object(class_id, object_id, Anum_pg_constraint_conparentid, &parent) &&
+		constraint_is_implied(DatumGetChar(type), DatumGetObjectId(parent));
 }
 
 /*
@@ -279,7 +287,7 @@ note_name(char sign, Oid class_id, Oid object_id)
 		return;
 	if (strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0)
 		return;
-	names = is_not_null_constraint(class_id, object_id) ? &current->not_null_names : &current->names;
+	names = is_implied_constraint(class_id, object_id) ? &current->implied_names : &current->names;
 	*names = lappend(*names, psprintf("%c%s", sign, DatumGetCString(name)));
 }
 
@@ -344,6 +352,8 @@ note_of_database(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (!database_is_replicated() || !is_of_database(class_id, object_id))
 		return;
 	count_replicated();
+	if (access != OAT_DROP)
+		current->touched_in_database = add_address(current->touched_in_database, class_id, object_id);
 	if (access == OAT_POST_CREATE && class_id != ExtensionRelationId && has_owner(class_id))
 		current->made = add_address(current->made, class_id, object_id);
 }
@@ -423,9 +433,9 @@ compare_names(const ListCell *left, const ListCell *right)
 }
 
 static char *
-names_as_text(const DdlEffects *effects, bool with_not_null)
+names_as_text(const DdlEffects *effects, bool with_implied)
 {
-	List	   *names = list_concat_copy(effects->names, with_not_null ? effects->not_null_names : NIL);
+	List	   *names = list_concat_copy(effects->names, with_implied ? effects->implied_names : NIL);
 	StringInfoData text;
 	ListCell   *cell;
 
@@ -437,14 +447,13 @@ names_as_text(const DdlEffects *effects, bool with_not_null)
 }
 
 /*
- * NOT NULL is a named constraint for domains from PostgreSQL 17 on, and for tables from 18 on.  Members
- * may run different major versions, so these names are left out, unless a node with pg_quorum 1.1 may
- * apply the statement: that release expects all names that its own server reports.
+ * Members may run different major versions, so implied constraints are left out, unless a node with
+ * pg_quorum 1.1 may apply the statement: that release expects all names that its own server reports.
  */
 char *
 ddl_effects_text(const DdlEffects *effects)
 {
-	return names_as_text(effects, log_format_in_force() < LOG_FORMAT_EFFECTS_WITHOUT_NOT_NULL);
+	return names_as_text(effects, log_format_in_force() < LOG_FORMAT_EFFECTS_WITHOUT_IMPLIED);
 }
 
 bool

@@ -25,12 +25,13 @@ typedef struct DdlEffects
 	int			replicated;		/* objects that all nodes have */
 	int			dropped;		/* of these */
 	List	   *touched;		/* ObjectAddress *: of these, what was made or altered */
+	List	   *touched_in_database;	/* ObjectAddress *: the same for objects without a schema */
 	List	   *made;			/* ObjectAddress *: of these, what has an owner and was made */
 	List	   *dropped_tables; /* Oid, of replicated schemas */
 	List	   *dropped_schemas;	/* char * */
 	List	   *dropped_remains;	/* char *, of index_remains.h */
 	List	   *names;			/* char *: "+name" and "-name" of relations and constraints in replicated schemas */
-	List	   *not_null_names; /* the same for NOT NULL constraints, which are not in `names` */
+	List	   *implied_names;	/* the same for constraints that differ between major versions; not in `names` */
 } DdlEffects;
 
 /* Around the statement.  An error in between leaves nothing behind if end is called in PG_FINALLY. */
@@ -45,6 +46,13 @@ extern char *ddl_effects_text(const DdlEffects *effects);
 
 /* Did the statement do here what ddl_effects_text() reported on its origin? */
 extern bool ddl_effects_match(const DdlEffects *effects, const char *origin_text);
+
+/*
+ * Does the constraint's existence or name depend on the major version?  NOT NULL is a constraint for
+ * domains from PostgreSQL 17 on, and for tables from 18 on.  18 also has other names for the foreign
+ * keys that it derives for partitions.
+ */
+extern bool constraint_is_implied(char type, Oid parent);
 
 /* A column of an object's row in its catalog, also if this very command has just written it; false: there is no such row, or it is null. */
 extern bool ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id, AttrNumber column, Datum *value);

@@ -26,6 +26,7 @@
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
 #include "replica/verify/verify.h"
+#include "replica/verify/verify_schema.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
@@ -351,7 +352,10 @@ compare_column_orders(Oid relid, const NodeStatus *status, NodeCheck *checks, in
 		difference = column_order_difference(relid, peer, member->node_name, &order);
 		peer_close(peer);
 		if (difference == NULL)
+		{
+			verify_table_definition(relid, member);
 			continue;
+		}
 		checks[i].sum.hash.high ^= order.high;
 		checks[i].sum.hash.low ^= order.low;
 		differences = differences == NULL ? difference : psprintf("%s\n%s", differences, difference);

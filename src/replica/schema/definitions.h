@@ -1,0 +1,72 @@
+/*
+ * definitions.h
+ *	  Describes replicated objects as lines that are the same on all nodes.
+ *
+ * A line gives one property of one object, by name and without OIDs:
+ *
+ *		table column public.orders.total	type	numeric(10,2)
+ *
+ * An object that is described in full has the line DEFINITION_EXISTS, and no lines for properties
+ * that are null or false.  definition_catalogs.c lists the properties.  Local objects and the
+ * members of extensions are left out.
+ *
+ * Process: any with a database connection.  All lists of lines are sorted by object and property.
+ */
+#ifndef QUORUM_DEFINITIONS_H
+#define QUORUM_DEFINITIONS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#define DEFINITION_EXISTS "exists"
+
+/* What a difference in a line means.  The letters are part of the log format. */
+typedef enum DefinitionKind
+{
+	DEFINITION_LAYOUT = 'l',	/* replicated rows would be misread */
+	DEFINITION_GENERAL = 'd',
+	DEFINITION_QUERY = 'q',		/* each major version prints it in its own way */
+	DEFINITION_ACCESS = 'a',	/* roles, owners and privileges, in a replicated database only */
+	DEFINITION_FILL = 'f'		/* a new column's value in old rows; gone after a rewrite */
+} DefinitionKind;
+
+typedef struct DefinitionLine
+{
+	char	   *object;
+	char	   *property;
+	char	   *value;			/* empty: null or false */
+	DefinitionKind kind;
+	bool		is_optional;	/* other nodes need not have the object */
+} DefinitionLine;
+
+/* Enough to find an object on another node, together with its overloads. */
+typedef struct DefinitionName
+{
+	Oid			catalog;
+	char	   *schema_name;	/* empty if the catalog has no such column */
+	char	   *name;			/* likewise */
+} DefinitionName;
+
+/*
+ * The properties that the current transaction has changed in these objects (ObjectAddress *), or
+ * in the tables that they are part of.  Sets *names to a list of DefinitionName.
+ */
+extern List *definitions_changed(const List *objects, List **names);
+
+/* All of a replicated schema; for an empty name, all that is replicated.  names may be NULL. */
+extern List *definitions_of_schema(const char *schema_name, List **names);
+
+/* A relation with its columns, constraints, indexes, triggers, rules and policies. */
+extern List *definitions_of_relation(Oid relid);
+
+/* This node's full description of the objects that another node's lines are about. */
+extern List *definitions_named(const List *names, const List *lines);
+
+extern void definitions_sort(List *lines);
+
+/* For a NULL property, returns any line of the object.  Returns NULL if there is none. */
+extern const DefinitionLine *definitions_find(const List *lines, const char *object,
+											  const char *property);
+
+#endif							/* QUORUM_DEFINITIONS_H */

@@ -1,0 +1,299 @@
+/*
+ * verify_schema.c
+ *	  quorum.verify_schema() and quorum.definition_lines().
+ *
+ * Each node holds off DDL while it reads its own catalogs, but the nodes read at different times.
+ * A migration that commits in between looks like a difference.  So a difference counts only if it
+ * is found with the same values in each of several rounds, before each of which the two nodes catch
+ * up with each other.  Nothing enters the log, and nothing follows from a difference.
+ *
+ * Locks: SHARE on quorum.replicated_schema, or ACCESS SHARE on one relation, while reading.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/util/attempt.h"
+#include "base/util/wait.h"
+#include "ipc/turn.h"
+#include "replica/schema/definition_compare.h"
+#include "replica/verify/verify_schema.h"
+#include "transaction/capture/capture.h"
+#include "transaction/remote/node_check.h"
+
+#define ROUNDS 3
+#define CATCH_UP_TIMEOUT_MS 10000
+#define LOCK_TIMEOUT_MS 3000
+#define LOCK_POLL_MS 20
+
+PG_FUNCTION_INFO_V1(quorum_definition_lines);
+PG_FUNCTION_INFO_V1(quorum_verify_schema);
+
+typedef struct Comparison
+{
+	const char *schema_name;	/* both empty: all that is replicated */
+	const char *relation_name;
+	const MemberState *member;
+	const char *outcome;
+	List	   *differences;	/* DefinitionDifference, with this node first */
+} Comparison;
+
+/* ---- this node ---- */
+
+/* Polls, because migrations and apply would have to wait behind a queued request. */
+static void
+hold_off_ddl(Oid relid, LOCKMODE mode)
+{
+	Deadline	deadline = deadline_in_ms(LOCK_TIMEOUT_MS);
+
+	while (!ConditionalLockRelationOid(relid, mode))
+		if (!wait_until(deadline, LOCK_POLL_MS, WAIT_TABLE_CHECK))
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not read the definitions"),
+					 errdetail("A transaction that changes the schema is still open."),
+					 errhint("Try again when the migration has finished.")));
+}
+
+static List *
+read_locked(const char *schema_name, const char *relation_name)
+{
+	Oid			relid;
+
+	if (relation_name[0] == '\0')
+	{
+		hold_off_ddl(get_relname_relid("replicated_schema", get_namespace_oid("quorum", false)), ShareLock);
+		return definitions_of_schema(schema_name, NULL);
+	}
+	relid = get_relname_relid(relation_name, get_namespace_oid(schema_name, true));
+	if (!OidIsValid(relid))
+		return NIL;
+	hold_off_ddl(relid, AccessShareLock);
+	return definitions_of_relation(relid);
+}
+
+static List *
+read_definitions(const char *schema_name, const char *relation_name, uint64 after_index)
+{
+	Attempt		attempt;
+	List	   *volatile lines = NIL;
+
+	if (!read_wait_until_applied(after_index, CATCH_UP_TIMEOUT_MS))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the node has not applied log index " UINT64_FORMAT " in time", after_index),
+				 errhint("See applied_index and last_error in quorum.status.")));
+	if (!replicated_schemas_exist())
+		return NIL;
+
+	/* The subtransaction releases the locks, however long the caller's transaction lasts. */
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		lines = read_locked(schema_name, relation_name);
+	}
+	PG_CATCH();
+	{
+		ReThrowError(attempt_failed(&attempt));
+	}
+	PG_END_TRY();
+	attempt_take_back(&attempt);
+	return lines;
+}
+
+Datum
+quorum_definition_lines(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	ListCell   *cell;
+
+	require_shared_state();
+	InitMaterializedSRF(fcinfo, 0);
+	foreach(cell, read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)),
+								   (uint64) Max(PG_GETARG_INT64(2), 0)))
+	{
+		const DefinitionLine *line = lfirst(cell);
+		Datum		values[] = {
+			CStringGetTextDatum(line->object), CStringGetTextDatum(line->property),
+			CStringGetTextDatum(line->value), CharGetDatum((char) line->kind),
+			BoolGetDatum(line->is_optional)
+		};
+		bool		nulls[lengthof(values)] = {false};
+
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+/* ---- two nodes ---- */
+
+static List *
+compare_both_ways(const NodeDefinitions *here, const NodeDefinitions *there)
+{
+	List	   *differences = definitions_compare(here, there);
+	ListCell   *cell;
+
+	foreach(cell, definitions_compare(there, here))
+	{
+		DefinitionDifference *difference = lfirst(cell);
+
+		if (strcmp(difference->line.property, DEFINITION_EXISTS) != 0)
+			continue;
+		difference->other_value = difference->line.value;
+		difference->line.value = "";
+		differences = lappend(differences, difference);
+	}
+	definitions_sort(differences);
+	return differences;
+}
+
+static List *
+lasting_differences(const List *earlier, const List *later)
+{
+	List	   *lasting = NIL;
+	ListCell   *cell;
+
+	foreach(cell, later)
+	{
+		DefinitionDifference *difference = lfirst(cell);
+		const DefinitionDifference *found = (const DefinitionDifference *)
+			definitions_find(earlier, difference->line.object, difference->line.property);
+
+		if (found != NULL && strcmp(found->line.value, difference->line.value) == 0 &&
+			strcmp(found->other_value, difference->other_value) == 0)
+			lasting = lappend(lasting, difference);
+	}
+	return lasting;
+}
+
+static void
+compare_in_rounds(Comparison *comparison)
+{
+	PeerConnection *peer = peer_connect(comparison->member->conninfo, NULL,
+										psprintf("node \"%s\"", comparison->member->node_name), NULL);
+
+	(void) peer_query(peer, "SET quorum.read_consistency = 'local'", 0, NULL);
+	for (int round = 0; round < ROUNDS && (round == 0 || comparison->differences != NIL); round++)
+	{
+		PeerResult *position = peer_query(peer, "SELECT coalesce(max(applied_index), 0) FROM quorum.status",
+										  0, NULL);
+		NodeDefinitions here = {PG_MAJORVERSION_NUM};
+		NodeDefinitions *there;
+		List	   *found;
+
+		here.lines = read_definitions(comparison->schema_name, comparison->relation_name,
+									  strtou64(position->rows[0][0], NULL, 10));
+		there = definitions_ask(peer, comparison->schema_name, comparison->relation_name,
+								turn_applied_index());
+		if (there == NULL)
+		{
+			comparison->outcome = "skipped";
+			break;
+		}
+		found = compare_both_ways(&here, there);
+		comparison->differences = round == 0 ? found : lasting_differences(comparison->differences, found);
+		comparison->outcome = comparison->differences != NIL ? "differs" : "equal";
+	}
+	peer_close(peer);
+}
+
+/* A node that cannot be asked must not keep the others from being compared. */
+static void
+compare_with_member(Comparison *comparison)
+{
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		compare_in_rounds(comparison);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
+			ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
+			ReThrowError(error);
+		ereport(NOTICE,
+				(errmsg("could not compare definitions with node \"%s\"", comparison->member->node_name),
+				 errdetail_internal("%s", error->message)));
+		comparison->outcome = "missing";
+		comparison->differences = NIL;
+	}
+	PG_END_TRY();
+}
+
+void
+verify_table_definition(Oid relid, const MemberState *member)
+{
+	Comparison	comparison = {get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid), member};
+
+	if (comparison.relation_name == NULL || !relation_has_replicated_schema(relid))
+		return;
+	compare_with_member(&comparison);
+	if (comparison.differences != NIL)
+		ereport(WARNING,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("table \"%s\" has a different definition on node \"%s\"",
+						comparison.relation_name, member->node_name),
+				 errdetail_internal("%s", definition_difference_text(linitial(comparison.differences),
+																	 "here", "there")),
+				 errhint("quorum.verify_schema() lists all differences.")));
+}
+
+/* difference is NULL for a node that has none, or was not compared. */
+static void
+put_row(ReturnSetInfo *result, const Comparison *comparison, const DefinitionDifference *difference)
+{
+	const char *texts[] = {comparison->member->node_name, comparison->outcome, "", "", "", ""};
+	Datum		values[lengthof(texts)];
+	bool		nulls[lengthof(texts)];
+
+	if (difference != NULL)
+	{
+		texts[2] = difference->line.object;
+		texts[3] = difference->line.property;
+		texts[4] = difference->line.value;
+		texts[5] = difference->other_value;
+	}
+	for (int i = 0; i < lengthof(texts); i++)
+	{
+		values[i] = CStringGetTextDatum(texts[i]);
+		nulls[i] = texts[i][0] == '\0';
+	}
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+Datum
+quorum_verify_schema(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+	ListCell   *cell;
+
+	require_membership(&identity);
+	InitMaterializedSRF(fcinfo, 0);
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		Comparison	comparison = {"", "", &status->members[i]};
+
+		if (comparison.member->node_id == identity.node_id || comparison.member->is_witness)
+			continue;
+		compare_with_member(&comparison);
+		if (comparison.differences == NIL)
+			put_row(result, &comparison, NULL);
+		foreach(cell, comparison.differences)
+			put_row(result, &comparison, lfirst(cell));
+	}
+	return (Datum) 0;
+}
