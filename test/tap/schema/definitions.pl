@@ -69,9 +69,10 @@ n2|differs|table public.orders|privileges of reader|r|rd
 ROWS
 is(differences($n1), $old_differences, 'verify_schema() lists each difference');
 
-my $result = $n1->query(q{SELECT bool_and(matches) FROM quorum.verify('orders')});
-is($result->{stdout}, 't', 'verify() still finds the rows equal');
-like($result->{stderr}, qr/table "orders" has a different definition on node "n2".*'first'.*'second'/s,
+my $verify = q{SELECT bool_and(matches) FROM quorum.verify('orders')};
+is($n1->sql($verify), 't', 'verify() still finds the rows equal');
+like($n1->query($verify)->{stderr},
+	qr/table "orders" has a different definition on node "n2".*'first'.*'second'/s,
 	'and warns of the definition');
 
 done_testing();
