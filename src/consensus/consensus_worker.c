@@ -477,7 +477,7 @@ start(void)
 	memory_check_tables(&identity);
 	recovery_await_kept_rows();
 	links_open(&identity);
-	journal_start_writer(worker.journal, transport_watch);
+	transport_watch(journal_start_writer(worker.journal));
 	paxos_set_silent(worker.core, true);
 
 	worker.started = true;

@@ -2,9 +2,8 @@
  * syncing.c
  *	  Makes what the core wrote down durable, and tells it.  Process: the consensus worker.
  *
- * The kernel or a thread does it (journal/journal_file.c), one batch at a time, and what is appended meanwhile is the next one.  So the worker hears and answers others
- * however long a sync takes.  For the kernel the worker writes the batch to the page cache itself, as it does the chosen log.  A file system may hold up even that; then
- * the thread writes the batches for a while.
+ * A thread does it (journal/journal_writer.c), one batch at a time, and what is appended meanwhile
+ * is the next batch.  So the worker keeps answering other nodes however long a sync takes.
  *
  * One follower, the first by its number, spares the commit that waits for it that detour, and waits for the disk itself, as long as that is a
  * matter of a moment.  When one day the disk takes longer, hardly anybody is held up: the leader and the other followers, who do not wait, are a majority that hears
@@ -20,7 +19,6 @@
 #include "base/util/monotonic_clock.h"
 #include "consensus/worker_internal.h"
 
-#define AT_ONCE_US 2000			/* a sync that takes less has met no queue */
 #define SLOW_US 20000			/* a sync that takes longer … */
 #define WARY_US 10000000		/* … keeps the worker from waiting for one for this time */
 
@@ -56,29 +54,16 @@ tell_core(uint64 record)
 
 /* ---- while the worker goes on ---- */
 
-static DiskPace
-recent_pace(void)
-{
-	uint64		lately_us = pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us);
-
-	if (lately_us >= SLOW_US)
-		return DISK_SLOW;
-	return lately_us >= AT_ONCE_US ? DISK_FAST : DISK_AT_ONCE;
-}
-
 void
 syncing_begin(void)
 {
-	static int64 wary_until_us = 0;
 	int64		began_us;
 
 	if (!worker.must_sync || worker.is_syncing)
 		return;
 	began_us = monotonic_us();
-	if (!journal_begin_sync(worker.journal, began_us < wary_until_us ? DISK_SLOW : recent_pace()))
+	if (!journal_begin_sync(worker.journal))
 		return;
-	if (monotonic_us() - began_us > SLOW_US)
-		wary_until_us = monotonic_us() + WARY_US;
 	worker.must_sync = false;
 	worker.is_syncing = true;
 	worker.syncing_record = worker.last_record;

@@ -30,7 +30,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "async_sync_shim.h"
 #include "power_loss.h"
 
 #define MAX_DESCRIPTORS 65536

@@ -8,8 +8,6 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "async_sync_shim.h"
-
 static long
 delay_ms(void)
 {

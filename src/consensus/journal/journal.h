@@ -60,23 +60,16 @@ extern JournalPlace journal_append(Journal *journal, const PaxosRecord *record);
  */
 extern void journal_sync(Journal *journal);
 
-/* How long syncs have taken lately.  The faster the disk is, the more of a sync the worker does by itself. */
-typedef enum DiskPace
-{
-	DISK_SLOW,					/* it touches no file */
-	DISK_FAST,					/* it writes a small batch to the page cache */
-	DISK_AT_ONCE				/* and hands it to the disk, too: no queue of the disk is full then */
-} DiskPace;
-
 /*
- * From here on the kernel or a thread syncs, and nobody waits for that.  `watch` is given the descriptors that are readable when journal_end_sync has something to say.
+ * From here on a thread syncs, and the worker does not wait for it.  Returns a descriptor that is
+ * readable when journal_end_sync should be called.
  *
  * journal_begin_sync: what was appended so far is on its way to the disk; false: there is nothing, or the last sync is still under way.
  * journal_end_sync: true, once, when the sync is over.  All that was appended before it began is durable, and readers in other processes see it.
  * journal_sync_little: does all of it at once, without the thread, if there is little to be done.  False: nothing has happened.
  */
-extern void journal_start_writer(Journal *journal, void (*watch) (int descriptor));
-extern bool journal_begin_sync(Journal *journal, DiskPace pace);
+extern int	journal_start_writer(Journal *journal);
+extern bool journal_begin_sync(Journal *journal);
 extern bool journal_end_sync(Journal *journal);
 extern bool journal_sync_little(Journal *journal);
 

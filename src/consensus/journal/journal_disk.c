@@ -29,24 +29,17 @@
 
 /* ---- one batch ---- */
 
-bool
-disk_note_sync(JournalDisk *disk, int error, JournalFailure *failure)
+static bool
+sync_open_segment(JournalDisk *disk, JournalFailure *failure)
 {
-	if (error != 0)
+	if (disk->fd_is_dirty && pg_fdatasync(disk->fd) != 0)
 	{
-		errno = error;
 		(void) segment_failed(failure, "fdatasync file", disk->fd_path);
 		failure->is_sync = true;
 		return false;
 	}
 	disk->fd_is_dirty = false;
 	return true;
-}
-
-static bool
-sync_open_segment(JournalDisk *disk, JournalFailure *failure)
-{
-	return !disk->fd_is_dirty || disk_note_sync(disk, pg_fdatasync(disk->fd) == 0 ? 0 : errno, failure);
 }
 
 /* Invariant 1. */
@@ -111,7 +104,7 @@ write_span(JournalDisk *disk, const JournalBatch *batch, const JournalSpan *span
 }
 
 bool
-disk_put_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure)
+disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure)
 {
 	if (!make_segments_up_to(disk, batch->end.segment_number, failure))
 		return false;
@@ -119,13 +112,7 @@ disk_put_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *fai
 		if (!write_span(disk, batch, &batch->spans[i], failure))
 			return false;
 	disk->prepare_credit_bytes += (uint64) batch->used * PREPARE_RATIO;
-	return true;
-}
-
-bool
-disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure)
-{
-	return disk_put_batch(disk, batch, failure) && sync_open_segment(disk, failure);
+	return sync_open_segment(disk, failure);
 }
 
 bool

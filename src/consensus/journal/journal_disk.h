@@ -69,10 +69,6 @@ typedef struct JournalChore
 /* True: the batch is durable.  An error before the sync leaves it as it was: it can be written again, to the same places. */
 extern bool disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure);
 
-/* The same in two steps, for a caller that has `fd` synced in between.  error: the errno of that sync, or 0. */
-extern bool disk_put_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure);
-extern bool disk_note_sync(JournalDisk *disk, int error, JournalFailure *failure);
-
 /* That takes one write and one sync, and no chore is due afterwards. */
 extern bool disk_has_little_to_do(const JournalDisk *disk, const JournalBatch *batch);
 

@@ -7,8 +7,7 @@
  *
  * The life of a record: journal_append encodes it into a batch and fixes its place.  journal_begin_sync gives the batch to the writer, a thread of its own, which
  * puts it into the files and makes it durable (journal_writer.c, journal_disk.c).  What is appended meanwhile is the next batch.  journal_end_sync takes the first
- * one back.  Until the writer runs, at the start of the worker, journal_sync does the same at once.  A small batch need not wake the
- * writer: the worker puts it into the page cache, and the kernel syncs it (kernel_sync.c).
+ * one back.  Until the writer runs, at the start of the worker, journal_sync does the same at once.
  *
  * Invariants
  *	 1. durable <= append, and the two batches hold exactly [durable, append).
@@ -26,7 +25,6 @@
 
 #include "base/util/wait_events.h"
 #include "consensus/journal/journal_state.h"
-#include "consensus/journal/kernel_sync.h"
 
 #define BATCH_INITIAL_BYTES (256 * 1024)
 #define BATCH_KEPT_BYTES (8 * 1024 * 1024)	/* more memory is given back once it is written */
@@ -305,65 +303,30 @@ journal_sync_little(Journal *journal)
 	return true;
 }
 
-void
-journal_start_writer(Journal *journal, void (*watch) (int descriptor))
+int
+journal_start_writer(Journal *journal)
 {
-	pgsocket	kernel_socket = kernel_sync_open();
-
 	journal->writer = journal_writer_start(&journal->disk);
-	watch(journal_writer_socket(journal->writer));
-	if (kernel_socket != PGINVALID_SOCKET)
-		watch(kernel_socket);
-}
-
-/* False: it is left to the writer, who writes all of it, and tells what fails. */
-static bool
-give_to_kernel(Journal *journal, DiskPace pace)
-{
-	JournalFailure failure;
-
-	if (!kernel_sync_is_usable() || !is_little(journal, journal->syncing) || !disk_put_batch(&journal->disk, journal->syncing, &failure))
-		return false;
-	if (pace == DISK_AT_ONCE)
-		pg_flush_data(journal->disk.fd, 0, 0);	/* the disk writes while the kernel's thread wakes up.  This makes nothing durable */
-	return kernel_sync_begin(journal->disk.fd);
-}
-
-static bool
-take_from_kernel(Journal *journal)
-{
-	JournalFailure failure;
-	int			error;
-
-	if (!kernel_sync_end(&error))
-		return false;
-	if (!disk_note_sync(&journal->disk, error, &failure))
-		segment_report(&failure, ERROR);
-	journal->kernel_syncs = false;
-	return true;
+	return journal_writer_socket(journal->writer);
 }
 
 bool
-journal_begin_sync(Journal *journal, DiskPace pace)
+journal_begin_sync(Journal *journal)
 {
 	if (journal->syncing != NULL)
 		return false;
 	journal->syncing = close_batch(journal);
 	if (journal->syncing == NULL)
 		return false;
-	journal->kernel_syncs = pace != DISK_SLOW && give_to_kernel(journal, pace);
-	if (journal->kernel_syncs)
-		return true;
 	journal->batches_given++;
 	journal_writer_give(journal->writer, journal->syncing);
 	return true;
 }
 
-/* The writer is asked in any case: it may have something to tell of its last chore. */
 bool
 journal_end_sync(Journal *journal)
 {
-	if (!journal_writer_take_back(journal->writer) && !(journal->kernel_syncs && take_from_kernel(journal)))
+	if (!journal_writer_take_back(journal->writer))
 		return false;
 	batch_is_durable(journal, journal->syncing);
 	journal->syncing = NULL;

@@ -25,7 +25,6 @@ struct Journal
 	JournalBatch batches[2];
 	JournalBatch *filling;		/* holds what was appended since the last sync began … */
 	JournalBatch *syncing;		/* … and the other one what that is to make durable; NULL: none is under way */
-	bool		kernel_syncs;	/* `syncing` is with the kernel, not with the writer */
 
 	JournalDisk disk;
 	JournalWriter *writer;		/* NULL: the disk is the worker's own */

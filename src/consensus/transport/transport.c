@@ -8,7 +8,7 @@
  *
  * Invariants
  *	 1. Callbacks are made from transport_wait() only, when no list of events is being walked: they may change the peers.
- *	 2. wait_set holds the latch, the death of the postmaster, the doorbell, the host's own descriptors, the socket of every peer that has one, and behind them those of the
+ *	 2. wait_set holds the latch, the death of the postmaster, the doorbell, the host's own descriptor, the socket of every peer that has one, and behind them those of the
  *		streams that come in.  A set of Postgres 15 cannot forget a socket, so it is built anew before the next wait whenever one came or went.
  *	 3. The latch is reset before the inbound queues are read, so what arrives after the reading sets it again.
  *	 4. A peer's loss is told (link callback, up = false) before anything of a later connection to it; and that a link is up, with its version, before
@@ -31,8 +31,7 @@
 #include "ipc/doorbell.h"
 #include "ipc/polling.h"
 
-#define MAX_WATCHED 2
-#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + MAX_WATCHED + 4)
+#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + 5)
 
 /* What a wait has found. */
 typedef struct Readiness
@@ -50,8 +49,7 @@ static int	peer_count = 0;
 static TransportCounters departed_counters;	/* of peers that are no members any more */
 static WaitEventSet *wait_set = NULL;
 static bool wait_set_is_stale = true;
-static pgsocket watched[MAX_WATCHED];
-static int	watched_count = 0;
+static pgsocket watched_descriptor = PGINVALID_SOCKET;
 static int	last_peer_position = 0;	/* in wait_set */
 
 static int64 slept_us = 0;
@@ -237,8 +235,7 @@ transport_reject(uint32 node_id, const char *why)
 void
 transport_watch(pgsocket descriptor)
 {
-	Assert(watched_count < MAX_WATCHED);
-	watched[watched_count++] = descriptor;
+	watched_descriptor = descriptor;
 	wait_set_is_stale = true;
 }
 
@@ -252,8 +249,8 @@ build_wait_set(void)
 	last_peer_position = AddWaitEventToSet(wait_set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
 	if (doorbell_descriptor() != PGINVALID_SOCKET)
 		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, doorbell_descriptor(), NULL, NULL);
-	for (int i = 0; i < watched_count; i++)
-		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, watched[i], NULL, NULL);
+	if (watched_descriptor != PGINVALID_SOCKET)
+		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, watched_descriptor, NULL, NULL);
 	for (int i = 0; i < peer_count; i++)
 	{
 		Peer	   *peer = peers[i];

@@ -144,7 +144,7 @@ extern void transport_flush(void);
  */
 extern bool transport_wait(long timeout_ms, QuorumWait wait);
 
-/* From now on that descriptor ends the wait, too, while it is readable.  Two at most. */
+/* From now on that descriptor ends the wait, too, while it is readable.  One at most. */
 extern void transport_watch(pgsocket descriptor);
 
 /* Of the time since transport_init, what transport_wait() has slept as it was told to; all else this process was busy, or was not let run. */
