@@ -4,7 +4,7 @@
  *
  * Runs in client backends, the consensus worker, the apply worker and the lock watcher.  See proposal_queue.h for the states and the
  * invariants.  Everything is under one spinlock: sections are a scan over a small dense array at most; no latch is set, nothing
- * allocated and no error raised inside.  Payloads lie in a DSA area of bounded size, small ones beside their slots.
+ * allocated and no error raised inside.  Payloads lie in a DSA area of bounded size.
  */
 #include "postgres.h"
 
@@ -26,12 +26,9 @@
 #define PAYLOAD_AREA_BYTES ((Size) 4 * 1024 * 1024) /* in main shared memory; grows by DSM segments … */
 #define PAYLOAD_AREA_LIMIT_BYTES ((Size) 512 * 1024 * 1024)	/* … up to this */
 #define PAYLOAD_MEMORY (PAYLOAD_AREA_LIMIT_BYTES / 2)	/* so much is given out; the rest is for what lies between */
-#define SMALL_PAYLOAD_BYTES 512
-#define BESIDE_SLOT ((dsa_pointer) -1)	/* for a slot's payload: it is in small_payloads */
 
 ProposalQueue *proposal_queue = NULL;
 uint64	   *waiting_index = NULL;
-static char (*small_payloads)[SMALL_PAYLOAD_BYTES] = NULL;	/* by slot */
 static void *payload_area_place = NULL;
 static dsa_area *payload_area = NULL;
 static uint64 learned_count = 0;	/* of this consensus worker, as what follows */
@@ -57,7 +54,6 @@ proposal_queue_shmem_size(void)
 
 	size = add_size(size, MAXALIGN(mul_size(quorum_queue_slots, sizeof(uint64))));
 	size = add_size(size, doomed_size());
-	size = add_size(size, mul_size(quorum_queue_slots, SMALL_PAYLOAD_BYTES));
 	return add_size(size, PAYLOAD_AREA_BYTES);
 }
 
@@ -94,8 +90,7 @@ proposal_queue_shmem_startup(void)
 	proposal_queue = (ProposalQueue *) place;
 	waiting_index = (uint64 *) (place + queue_size());
 	doomed_transactions = (DoomedTransaction *) (place + queue_size() + MAXALIGN(quorum_queue_slots * sizeof(uint64)));
-	small_payloads = (void *) ((char *) doomed_transactions + doomed_size());
-	payload_area_place = small_payloads + quorum_queue_slots;
+	payload_area_place = (char *) doomed_transactions + doomed_size();
 	if (found)
 		return;
 	memset(place, 0, proposal_queue_shmem_size());
@@ -199,7 +194,7 @@ proposal_free_slot(int slot)
 static void
 free_payload(dsa_pointer payload)
 {
-	if (DsaPointerIsValid(payload) && payload != BESIDE_SLOT)
+	if (DsaPointerIsValid(payload))
 	{
 		attach_payload_area();
 		dsa_free(payload_area, payload);
@@ -222,18 +217,11 @@ try_to_copy_payload(const char *payload, Size length)
 	return pointer;
 }
 
-/* For the slot that the caller has reserved. */
 static dsa_pointer
-copy_payload(int slot, const char *payload, Size length)
+copy_payload(const char *payload, Size length)
 {
-	dsa_pointer pointer;
+	dsa_pointer pointer = try_to_copy_payload(payload, length);
 
-	if (length <= SMALL_PAYLOAD_BYTES)
-	{
-		memcpy(small_payloads[slot], payload, length);
-		return BESIDE_SLOT;
-	}
-	pointer = try_to_copy_payload(payload, length);
 	if (!DsaPointerIsValid(pointer))
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
@@ -330,7 +318,7 @@ proposal_submit(ProposalKind kind, const char *payload, Size length, uint64 *seq
 	{
 		slot = waiting_line_take_slot(length);
 		if (slot != NO_SLOT)
-			copy = copy_payload(slot, payload, length);
+			copy = copy_payload(payload, length);
 	}
 	PG_CATCH();
 	{
@@ -535,7 +523,7 @@ proposal_take_queued(QueuedProposal *proposal)
 	SpinLockRelease(&proposal_queue->mutex);
 
 	attach_payload_area();
-	proposal->payload = payload == BESIDE_SLOT ? small_payloads[proposal->slot] : dsa_get_address(payload_area, payload);
+	proposal->payload = dsa_get_address(payload_area, payload);
 	return true;
 }
 

@@ -25,7 +25,7 @@ typedef struct ProposalSlot
 	uint64		sequence;
 	uint64		log_index;
 	CertifierVerdict verdict;
-	dsa_pointer payload;		/* may be the mark BESIDE_SLOT instead of a place in the area: only proposal_queue.c reads or frees it */
+	dsa_pointer payload;
 	uint32		length;
 	Size		memory;			/* that its payload may take until it is freed */
 	int			pid;			/* of the backend that waits; 0: none */
