@@ -5,7 +5,7 @@
  * Must never look at anything but its arguments: every node has to come to the same verdict, at each replay.
  *
  * Invariants
- *	 1. map covers all pairs of ring but the newest unmapped_count().  For each key among them it holds the highest index; for others nothing.
+ *	 1. map holds, for each key that is in ring, the highest index that it was put in with; for others nothing.
  *	 2. Each pair of key and mode that an entry above the floor took effect with is in the ring.
  *	 3. A verdict does not change anything unless it is CERTIFIER_APPLY.
  *	 4. No key has a higher index in the ring than its bound says.
@@ -22,7 +22,6 @@ typedef struct RecentIndex
 
 #define BOUNDS 1024				/* few enough for a processor's cache, which the map is far too large for */
 #define PREFETCH_DISTANCE 16	/* the map's place of the pair that is forgotten so many later is loaded in advance */
-#define MOST_UNMAPPED 8			/* a new pair is written into the map so many pairs later */
 
 #define BIT(mode) (1u << (mode))
 
@@ -106,26 +105,9 @@ map_place(const RecentIndexes *recent, uint64_t key)
 	return place;
 }
 
-/* So many of the newest pairs are in the ring alone.  Their places in the map are being loaded: a new key's place is hardly ever in a processor's cache. */
-static uint32_t
-unmapped_count(const RecentIndexes *recent)
-{
-	return recent->capacity > MOST_UNMAPPED ? MOST_UNMAPPED : recent->capacity - 1;
-}
-
-/* Age 0 is the newest.  Its index is 0 if there are not so many yet. */
-static RecentIndex *
-pair_of_age(const RecentIndexes *recent, uint32_t age)
-{
-	return &recent->ring[(recent->put_count - 1 - age) & (recent->capacity - 1)];
-}
-
 static uint64_t
 recent_get(const RecentIndexes *recent, uint64_t key)
 {
-	for (uint32_t age = 0; age < unmapped_count(recent); age++)
-		if (pair_of_age(recent, age)->key == key)
-			return pair_of_age(recent, age)->index;
 	return recent->map[map_place(recent, key)].index;
 }
 
@@ -142,14 +124,11 @@ recent_get_after(const RecentIndexes *recent, uint64_t key, uint64_t base)
 static void
 recent_append(RecentIndexes *recent, uint64_t key, uint64_t index)
 {
-	const RecentIndex *due;
+	RecentIndex pair = {key, index};
 
+	recent->ring[recent->put_count & (recent->capacity - 1)] = pair;
 	recent->put_count++;
-	*pair_of_age(recent, 0) = (RecentIndex) {key, index};
-	__builtin_prefetch(&recent->map[key & map_mask(recent)]);
-	due = pair_of_age(recent, unmapped_count(recent));
-	if (due->index != 0)
-		recent->map[map_place(recent, due->key)] = *due;
+	recent->map[map_place(recent, key)] = pair;
 	if (index > recent->bounds[key % BOUNDS])
 		recent->bounds[key % BOUNDS] = index;
 }

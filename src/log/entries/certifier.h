@@ -69,7 +69,7 @@ typedef struct RecentIndexes
 	uint32_t	capacity;		/* a power of two */
 	uint64_t	put_count;
 	struct RecentIndex *ring;	/* [capacity] */
-	struct RecentIndex *map;	/* [2 * capacity], open addressing; index 0: free.  It lacks the few newest pairs */
+	struct RecentIndex *map;	/* [2 * capacity], open addressing; index 0: free */
 	uint64_t   *bounds;			/* the highest index that was put in, of all keys with the same lowest bits */
 } RecentIndexes;
 
