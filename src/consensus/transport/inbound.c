@@ -313,14 +313,6 @@ inbound_add_sockets(WaitEventSet *set)
 }
 
 void
-inbound_before_wait(void)
-{
-	for (int slot = 0; slot < QUORUM_MAX_MEMBERS; slot++)
-		if (streams[slot].connection.socket != PGINVALID_SOCKET)
-			inbound_socket_consume(&streams[slot].connection);
-}
-
-void
 inbound_note_readable(void *user_data)
 {
 	if (user_data == NULL)

@@ -37,7 +37,6 @@ extern void inbound_adopt(void (*arrived) (uint32 node_id));
  */
 extern bool inbound_sockets_changed(void);
 extern void inbound_add_sockets(WaitEventSet *set);
-extern void inbound_before_wait(void);
 extern void inbound_note_readable(void *user_data);
 
 /*

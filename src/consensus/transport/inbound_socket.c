@@ -4,14 +4,10 @@
  *
  * Runs in the consensus worker.  Must never wait, nor trust a length before it is checked.
  *
- * A link has one direction, so TCP acknowledges a frame by a packet of its own, and sends that within the call that empties the socket.  No commit is to wait for that.
- * So a few bytes are only peeked at, and taken out when the worker has done what they ask for.
- *
  * Invariants
  *	 1. buffer[begin .. end) is what was read and not taken yet.  It begins with a message.
  *	 2. The buffer has room for the message that it begins with, or for READ_BYTES if that is more.
  *	 3. An answer leaves whole, or no other one does before its rest.
- *	 4. What was peeked at is taken out before anybody reads on, here or in the stream backend.
  *
  * Locks: none.
  */
@@ -28,7 +24,6 @@
 #include "consensus/transport/stream_segment.h"
 
 #define READ_BYTES ((size_t) 256 * 1024)
-#define PEEK_BYTES ((size_t) 2048)
 #define KEPT_BYTES ((size_t) 1024 * 1024)	/* a buffer that grew beyond this for one huge frame is given back */
 #define OTHER_MESSAGE_BYTES ((size_t) 10000)	/* at most, of those without a frame */
 
@@ -43,28 +38,8 @@ inbound_socket_open(InboundSocket *stream, pgsocket socket, MemoryContext contex
 }
 
 void
-inbound_socket_consume(InboundSocket *stream)
-{
-	char		known[PEEK_BYTES];
-
-	while (stream->peeked > 0)
-	{
-		ssize_t		got = recv(stream->socket, known, stream->peeked, MSG_DONTWAIT);
-
-		if (got > 0)
-			stream->peeked -= got;
-		else if (got == 0 || errno != EINTR)
-		{
-			stream->peeked = 0;
-			stream->ended_by = STREAM_ENDED_BY_PEER;
-		}
-	}
-}
-
-void
 inbound_socket_close(InboundSocket *stream)
 {
-	inbound_socket_consume(stream);
 	(void) close(stream->socket);
 	ReleaseExternalFD();
 	if (stream->buffer != NULL)
@@ -170,21 +145,14 @@ static void
 read_some(InboundSocket *stream)
 {
 	size_t		room = stream->capacity - stream->end;
-	bool		peeks = !stream->is_busy;
-	ssize_t		got;
+	ssize_t		got = recv(stream->socket, stream->buffer + stream->end, room, MSG_DONTWAIT);
 
-	inbound_socket_consume(stream);
-	if (peeks)
-		room = Min(room, PEEK_BYTES);
-	got = recv(stream->socket, stream->buffer + stream->end, room, MSG_DONTWAIT | (peeks ? MSG_PEEK : 0));
 	if (got < 0 && errno == EINTR)
 		return;
 	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EWOULDBLOCK))
 		stream->ended_by = STREAM_ENDED_BY_PEER;
 	/* Less than there was room for is all that there is. */
 	stream->is_readable = got == (ssize_t) room;
-	stream->is_busy = got >= (ssize_t) PEEK_BYTES;
-	stream->peeked = peeks ? Max(got, 0) : 0;
 	stream->end += Max(got, 0);
 }
 
@@ -235,6 +203,5 @@ inbound_socket_next(InboundSocket *stream, uint32 node_id, uint8 **frame, Size *
 	if (type == 'H' || type == 'S')
 		return INBOUND_SETTLED;
 	stream->ended_by = find_end(stream, type);
-	inbound_socket_consume(stream);
 	return INBOUND_OVER;
 }

@@ -22,8 +22,6 @@ typedef struct InboundSocket
 	size_t		capacity;
 	size_t		begin;			/* what is not taken yet: from here … */
 	size_t		end;			/* … to here */
-	size_t		peeked;			/* how many of the bytes that were read are still in the socket */
-	bool		is_busy;		/* the last read brought much */
 	uint8		unsent[MESSAGE_HEAD_BYTES + TRANSPORT_ANSWER_BYTES];	/* the rest of an answer that the socket has taken in part */
 	size_t		unsent_length;
 } InboundSocket;
@@ -42,8 +40,5 @@ extern void inbound_socket_close(InboundSocket *stream);
 
 /* Takes the next message.  A frame is valid until the next call; those that transport_answer_hook answers are answered here. */
 extern InboundResult inbound_socket_next(InboundSocket *stream, uint32 node_id, uint8 **frame, Size *length);
-
-/* Before the socket is waited for: what was read may keep it readable until then. */
-extern void inbound_socket_consume(InboundSocket *stream);
 
 #endif							/* QUORUM_INBOUND_SOCKET_H */

@@ -466,7 +466,6 @@ transport_wait(long timeout_ms, QuorumWait wait)
 	run_due_timers(now_us);
 	if (tell_links() || inbound_is_pending)
 		timeout_ms = 0;
-	inbound_before_wait();
 	prepare_wait_set();
 	ready.wait_event = quorum_wait(wait);
 	sleep_until_ready(&ready, shorten_timeout(timeout_ms, now_us));
