@@ -31,7 +31,6 @@
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
-#include "ipc/doorbell.h"
 #include "ipc/known_nodes.h"
 #include "ipc/lease_clock.h"
 #include "ipc/office.h"
@@ -79,7 +78,6 @@ static const struct
 	void		(*request) (void);
 }			shmem_users[] = {
 	{proposal_queue_shmem_startup, .size = proposal_queue_shmem_size},
-	{doorbell_shmem_startup, .size = doorbell_shmem_size},
 	{waiting_line_shmem_startup, .size = waiting_line_shmem_size},
 	{ahead_shmem_startup, .size = ahead_shmem_size},
 	{open_requests_shmem_startup, .size = open_requests_shmem_size},
@@ -186,7 +184,6 @@ _PG_init(void)
 	writer_init();
 	published_state_init();
 	socket_handover_init();
-	doorbell_init();
 
 	register_worker(worker_names[WORKER_CONSENSUS], "quorum_consensus_worker_main", false);
 	register_worker(worker_names[WORKER_COMPACTOR], "quorum_compactor_main", false);

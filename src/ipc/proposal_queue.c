@@ -19,7 +19,6 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/doorbell.h"
 #include "ipc/proposal_queue_internal.h"
 #include "ipc/waiting_line.h"
 
@@ -260,7 +259,7 @@ wake_worker(Size length)
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.payload_bytes_proposed, length);
 	pg_memory_barrier();
 	if ((uint32) proposal_queued_count() >= pg_atomic_read_u32(&QuorumShmem->proposals_wanted))
-		doorbell_ring();
+		shmem_wake_consensus();
 }
 
 void

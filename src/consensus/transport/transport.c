@@ -8,7 +8,7 @@
  *
  * Invariants
  *	 1. Callbacks are made from transport_wait() only, when no list of events is being walked: they may change the peers.
- *	 2. wait_set holds the latch, the death of the postmaster, the doorbell, the host's own descriptor, the socket of every peer that has one, and behind them those of the
+ *	 2. wait_set holds the latch, the death of the postmaster, the host's own descriptor, the socket of every peer that has one, and behind them those of the
  *		streams that come in.  A set of Postgres 15 cannot forget a socket, so it is built anew before the next wait whenever one came or went.
  *	 3. The latch is reset before the inbound queues are read, so what arrives after the reading sets it again.
  *	 4. A peer's loss is told (link callback, up = false) before anything of a later connection to it; and that a link is up, with its version, before
@@ -28,10 +28,9 @@
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/peer.h"
 #include "consensus/transport/transport.h"
-#include "ipc/doorbell.h"
 #include "ipc/polling.h"
 
-#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + 5)
+#define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + 4)
 
 /* What a wait has found. */
 typedef struct Readiness
@@ -247,8 +246,6 @@ build_wait_set(void)
 	wait_set = create_wait_event_set(WAIT_SET_EVENTS);
 	AddWaitEventToSet(wait_set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
 	last_peer_position = AddWaitEventToSet(wait_set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
-	if (doorbell_descriptor() != PGINVALID_SOCKET)
-		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, doorbell_descriptor(), NULL, NULL);
 	if (watched_descriptor != PGINVALID_SOCKET)
 		last_peer_position = AddWaitEventToSet(wait_set, WL_SOCKET_READABLE, watched_descriptor, NULL, NULL);
 	for (int i = 0; i < peer_count; i++)
@@ -425,7 +422,7 @@ has_news(void *argument)
 	Readiness  *ready = argument;
 
 	look(ready, 0);
-	return ready->count > 0 || doorbell_has_rung();
+	return ready->count > 0;
 }
 
 /* What the wait took beyond its timeout is no sleep: others were let run. */
@@ -435,13 +432,10 @@ sleep_until_ready(Readiness *ready, long timeout_ms)
 	int64		began_us = transport_now_us();
 	int64		passed_us;
 
-	doorbell_before_wait();
 	if (timeout_ms == 0 || !polling_wait(has_news, ready, timeout_ms))
 	{
 		long		left_ms = timeout_ms <= 0 ? timeout_ms : Max(0, timeout_ms - (transport_now_us() - began_us) / 1000);
 
-		if (!doorbell_may_sleep())
-			timeout_ms = left_ms = 0;
 		look(ready, left_ms);
 	}
 	passed_us = transport_now_us() - began_us;
@@ -461,7 +455,6 @@ transport_wait(long timeout_ms, QuorumWait wait)
 	const WaitEvent *events = ready.events;
 	int64		now_us = transport_now_us();
 	bool		latch_was_set = false;
-	bool		has_rung = false;
 
 	run_due_timers(now_us);
 	if (tell_links() || inbound_is_pending)
@@ -482,10 +475,7 @@ transport_wait(long timeout_ms, QuorumWait wait)
 			inbound_note_readable(events[i].user_data);
 		else if (events[i].user_data != NULL)
 			peer_advance(events[i].user_data, &self, events[i].events, now_us);
-		else
-			has_rung |= events[i].fd == doorbell_descriptor();
 	}
-	doorbell_woke_up(has_rung);
 	run_due_timers(now_us);
 
 	inbound_adopt(stream_arrived);

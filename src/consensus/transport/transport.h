@@ -138,7 +138,7 @@ extern bool transport_has_backlog(uint32 node_id);
 extern void transport_flush(void);
 
 /*
- * Waits until a socket, the worker's latch or its doorbell is ready or the timeout passes (0: only looks; negative: no end), moves connections
+ * Waits until a socket or the worker's latch is ready or the timeout passes (0: only looks; negative: no end), moves connections
  * on, and calls back for every frame that has arrived, up to a bound per call.  Does not sleep if something is left to do.
  * May poll for a moment before the timeout begins (ipc/polling.h).  Returns true if the latch was set (and resets it).  wait: what pg_stat_activity says meanwhile.
  */
