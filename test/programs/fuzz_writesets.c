@@ -185,6 +185,10 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 		case WRITESET_TABLE_CREATE:
 			read_texts(reader, 3);
 			return;
+		case WRITESET_VIEW_ROWS:
+			read_numbers(reader, "1");
+			read_texts(reader, 2);
+			/* FALLTHROUGH */
 		case WRITESET_TABLE_ROWS:
 			for (uint32 count = writeset_read_u32(reader); count > 0; count--)
 				writeset_skip_row(reader);

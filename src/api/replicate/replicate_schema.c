@@ -17,6 +17,7 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
@@ -42,8 +43,10 @@
 #include "replica/schema/ddl_record.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_wait.h"
+#include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
+#include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/node_check.h"
@@ -198,6 +201,7 @@ check_objects(Oid schema)
 		objects = lappend(objects, object);
 	}
 	(void) ddl_check_dependencies(objects);
+	partition_keys_check(objects);
 }
 
 /* ---- what the others get ---- */
@@ -286,9 +290,21 @@ put_sequences(Oid schema)
 	}
 }
 
-/* pg_dump leaves them empty. */
+/* pg_dump leaves them empty.  The dump of one schema creates no extension, hence none of its views. */
 static void
 put_views(Oid schema)
+{
+	ListCell   *cell;
+
+	foreach(cell, query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'm'", schema))
+		if (relation_has_replicated_schema(to_oid(cell)) &&
+			!(OidIsValid(schema) && OidIsValid(getExtensionOfObject(RelationRelationId, to_oid(cell)))))
+			view_rows_capture(to_oid(cell), false);
+}
+
+/* Until all members can take their rows. */
+static void
+put_refreshes(Oid schema)
 {
 	List	   *views = query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
 									" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_roles AS r ON r.oid = c.relowner"
@@ -331,7 +347,10 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 		row_count += copy.row_count;
 	}
 	put_sequences(schema);
-	put_views(schema);
+	if (log_format_in_force() >= LOG_FORMAT_VIEW_ROWS)
+		put_views(schema);
+	else
+		put_refreshes(schema);
 	ereport(NOTICE,
 			(record->schema_name[0] == '\0' ? errmsg("the database is replicated from the commit of this transaction on") :
 			 errmsg("schema \"%s\" is replicated from the commit of this transaction on", record->schema_name),

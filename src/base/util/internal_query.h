@@ -16,7 +16,6 @@
 
 /*
  * The first column of the first row as a text in the caller's memory context; NULL if there is no row or it is NULL.
- * Up to four parameters.
  */
 extern char *internal_query_value(const char *sql, int parameter_count, const Oid *types, const Datum *values);
 

@@ -348,6 +348,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_SUBSCRIPTION:
 		case WRITESET_DDL:
 		case WRITESET_SCHEMA:
+		case WRITESET_VIEW_ROWS:
 		case WRITESET_DEFINITIONS:
 		case WRITESET_NOTIFICATION:
 		case WRITESET_TYPE_LABEL:

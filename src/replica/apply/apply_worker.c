@@ -236,7 +236,7 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	apply_name_was_taken = state.name_was_taken && !state.failed;
 	if (is_check_operation(operation))
 		check_apply_operation(reader, operation, table_id, index, origin);
-	else if (operation == WRITESET_DDL || operation == WRITESET_SCHEMA)
+	else if (operation == WRITESET_DDL || operation == WRITESET_SCHEMA || operation == WRITESET_VIEW_ROWS)
 	{
 		ForceSyncCommit();		/* as in table_apply_operation() */
 		schema_apply_operation(reader, operation, origin);

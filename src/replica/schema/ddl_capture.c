@@ -38,15 +38,19 @@
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_local.h"
 #include "replica/schema/ddl_locks.h"
+#include "replica/schema/ddl_models.h"
 #include "replica/schema/ddl_packages.h"
 #include "replica/schema/ddl_record.h"
+#include "replica/schema/ddl_resolved.h"
 #include "replica/schema/ddl_roles.h"
 #include "replica/schema/ddl_rows.h"
 #include "replica/schema/ddl_session.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_text.h"
 #include "replica/schema/ddl_wait.h"
+#include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_tables.h"
+#include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
@@ -105,6 +109,7 @@ is_definition(Node *statement)
 			return ddl_made_by_query(statement) != NULL;
 		case T_DoStmt:
 		case T_CallStmt:
+		case T_ImportForeignSchemaStmt:
 		case T_PrepareStmt:
 		case T_AlterSystemStmt:
 		case T_ClusterStmt:
@@ -125,11 +130,21 @@ makes_temporary_table(Node *statement)
 	return IsA(statement, CreateStmt) && ((CreateStmt *) statement)->relation->relpersistence == RELPERSISTENCE_TEMP;
 }
 
+/*
+ * Other nodes run the parts of a statement by themselves.  But they must not ask a foreign server
+ * again, so the parts of IMPORT FOREIGN SCHEMA, the only ones that create foreign tables, are replicated.
+ */
+static bool
+is_part_of_another(Node *statement, ProcessUtilityContext context)
+{
+	return context == PROCESS_UTILITY_SUBCOMMAND && !IsA(statement, CreateForeignTableStmt);
+}
+
 /* The lock is for quorum.replicate_schema(), which must not miss what is just being made. */
 static bool
 is_concerned(Node *statement, ProcessUtilityContext context)
 {
-	if (am_apply_worker || schema_at_own_work() || context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !IsTransactionState() ||
+	if (am_apply_worker || schema_at_own_work() || is_part_of_another(statement, context) || creating_extension || !IsTransactionState() ||
 		IsAbortedTransactionBlockState() || RecoveryInProgress() || !in_quorum_database() || !is_definition(statement) ||
 		makes_temporary_table(statement))
 		return false;
@@ -345,6 +360,12 @@ put_statement(NotedStatement *noted)
 	}
 	else if (ddl_is_of_roles(noted->node))
 		noted->record.statement = ddl_text_of_role(noted->node, noted->record.statement, noted->location);
+	else
+	{
+		noted->record.statement = ddl_resolved_text(noted->node, noted->record.statement, noted->location, noted->effects.made);
+		ddl_models_note(noted->node, &noted->record);
+	}
+	ddl_session_note_current(noted->node, &noted->record);
 	noted->record.effects = ddl_effects_text(&noted->effects);
 	initStringInfo(&bytes);
 	ddl_record_put(&bytes, &noted->record);
@@ -357,6 +378,7 @@ put_statement(NotedStatement *noted)
 static void
 end_statement(NotedStatement *noted)
 {
+	Oid			view;
 	ListCell   *cell;
 
 	if (noted->is_local)
@@ -369,14 +391,19 @@ end_statement(NotedStatement *noted)
 		return;
 	check_is_writer(noted);
 	ddl_check_travels(noted->node);
+	partition_keys_check(noted->effects.made);
 	if (!ddl_check_dependencies(noted->effects.touched))
 		return;					/* it goes with the session, as what it rests on */
 	noted->filled = IsA(noted->node, AlterTableStmt) ? ddl_rows_after(&noted->altered, &noted->record) : NIL;
 	follow_tables(noted);
+	view = view_rows_filled_by(noted->node, noted->effects.touched);
+	noted->record.view_rows_follow = OidIsValid(view);
 	put_statement(noted);
 	capture_keep_uncaptured(noted->uncaptured, noted->effects.dropped_tables != NIL);
 	foreach(cell, noted->filled)
 		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id);
+	if (OidIsValid(view))
+		view_rows_capture(view, IsA(noted->node, RefreshMatViewStmt) && ((RefreshMatViewStmt *) noted->node)->concurrent);
 }
 
 /* ---- the hook ---- */

@@ -123,6 +123,23 @@ fit_role(RoleSpec *role, const DdlRecord *record)
 		name_role(role, record);
 }
 
+/* IN ROLE, ROLE and ADMIN of CREATE ROLE; the members in ALTER GROUP. */
+static void
+fit_role_options(const List *options, const DdlRecord *record)
+{
+	ListCell   *cell;
+	ListCell   *role;
+
+	foreach(cell, options)
+	{
+		Node	   *value = lfirst_node(DefElem, cell)->arg;
+
+		if (value != NULL && IsA(value, List))
+			foreach(role, (List *) value)
+				name_role(lfirst_node(RoleSpec, role), record);
+	}
+}
+
 /* Of those roles that are here, and are no superusers if they are none at the origin.  The statement may name none and mean its own role. */
 static bool
 fit_default_privileges(AlterDefaultPrivilegesStmt *statement, const DdlRecord *record)
@@ -194,8 +211,12 @@ fit_roles(Node *statement, const DdlRecord *record)
 		case T_ReassignOwnedStmt:
 			fit_owner(((ReassignOwnedStmt *) statement)->newrole, record);
 			return fit_grantees(&((ReassignOwnedStmt *) statement)->roles, record);
+		case T_CreateRoleStmt:
+			fit_role_options(((CreateRoleStmt *) statement)->options, record);
+			break;
 		case T_AlterRoleStmt:
 			fit_role(((AlterRoleStmt *) statement)->role, record);
+			fit_role_options(((AlterRoleStmt *) statement)->options, record);
 			break;
 		case T_AlterRoleSetStmt:
 			fit_role(((AlterRoleSetStmt *) statement)->role, record);
@@ -279,13 +300,9 @@ find_constant(const DdlRecord *record, const char *column, char **value)
 {
 	ListCell   *cell;
 
-	*value = NULL;
-	for (int i = 0; i < list_length(record->constants); i += 2)
-		if (strcmp(list_nth(record->constants, i), column) == 0)
-		{
-			*value = list_nth(record->constants, i + 1);
-			return true;
-		}
+	*value = ddl_record_constant(record, column);
+	if (*value != NULL)
+		return true;
 	foreach(cell, record->nulls)
 		if (strcmp(lfirst(cell), column) == 0)
 			return true;
@@ -399,12 +416,26 @@ fit_drop(DropStmt *statement, const DdlRecord *record)
 	statement->missing_ok = true;	/* an index may have failed here, a function over a temporary table was never made; the effects tell whether a table is missing */
 }
 
+/*
+ * The name that the origin made up depends on its local indexes.  The effects list it, but they do not
+ * tell the index of a partitioned table from those of its partitions.
+ */
+static void
+name_index(IndexStmt *statement, const DdlRecord *record)
+{
+	const char *end = record->effects != NULL ? strchr(record->effects, '\n') : NULL;
+
+	if (statement->idxname == NULL && end != NULL && end[1] == '\0' && record->effects[0] == '+')
+		statement->idxname = pnstrdup(record->effects + 1, end - record->effects - 1);
+}
+
 bool
 ddl_fit(Node *statement, const DdlRecord *record)
 {
 	if (!fit_roles(statement, record))
 		return false;
 	fit_database_name(statement);
+	ddl_session_fit_current(statement, record);
 	switch (nodeTag(statement))
 	{
 		case T_DropRoleStmt:
@@ -418,6 +449,7 @@ ddl_fit(Node *statement, const DdlRecord *record)
 			break;
 		case T_IndexStmt:
 			((IndexStmt *) statement)->concurrent = false;
+			name_index((IndexStmt *) statement, record);
 			break;
 		case T_RefreshMatViewStmt:
 			((RefreshMatViewStmt *) statement)->concurrent = false;

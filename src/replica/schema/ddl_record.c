@@ -13,6 +13,16 @@
 #include "replica/schema/ddl_record.h"
 
 #define IS_SUPERUSER 1
+#define VIEW_ROWS_FOLLOW 2
+
+char *
+ddl_record_constant(const DdlRecord *record, const char *name)
+{
+	for (int i = 0; i < list_length(record->constants); i += 2)
+		if (strcmp(list_nth(record->constants, i), name) == 0)
+			return list_nth(record->constants, i + 1);
+	return NULL;
+}
 
 /* ---- writing ---- */
 
@@ -62,7 +72,8 @@ ddl_record_put(StringInfo buffer, const DdlRecord *record)
 {
 	ListCell   *cell;
 
-	put_operation(buffer, WRITESET_DDL, record->role_is_superuser ? IS_SUPERUSER : 0);
+	put_operation(buffer, WRITESET_DDL,
+				  (record->role_is_superuser ? IS_SUPERUSER : 0) | (record->view_rows_follow ? VIEW_ROWS_FOLLOW : 0));
 	put_text(buffer, record->role);
 	put_text(buffer, record->session_role);
 	put_texts(buffer, record->ordinary_roles);
@@ -162,8 +173,11 @@ read_ids(WriteSetReader *reader)
 void
 ddl_record_read(WriteSetReader *reader, DdlRecord *record)
 {
+	uint8		flags = writeset_read_u8(reader);
+
 	memset(record, 0, sizeof(DdlRecord));
-	record->role_is_superuser = (writeset_read_u8(reader) & IS_SUPERUSER) != 0;
+	record->role_is_superuser = (flags & IS_SUPERUSER) != 0;
+	record->view_rows_follow = (flags & VIEW_ROWS_FOLLOW) != 0;
 	record->role = read_name(reader);
 	record->session_role = read_name(reader);
 	record->ordinary_roles = read_texts(reader);

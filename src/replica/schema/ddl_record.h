@@ -2,7 +2,7 @@
  * ddl_record.h
  *	  A statement that changes the schema, as it travels in a write set; and what begins with a schema that is replicated from then on.
  *
- * WRITESET_DDL: u8 flags (1: its role is a superuser), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
+ * WRITESET_DDL: u8 flags (1: its role is a superuser; 2: the rows of its materialized view follow), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
  * statement, list constants (column, value, …), list nulls (column, …), tables that are emptied before it runs (u32 count, u64 ids), new tables, text effects.
  *
  * WRITESET_SCHEMA: u8 1 if it begins, text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
@@ -37,9 +37,11 @@ typedef struct DdlRecord
 	TimestampTz transaction_start;
 	TimestampTz statement_start;
 	char	   *statement;
-	List	   *constants;		/* char *: column, value, …: what the default of a new column gave for the rows that were there */
+	List	   *constants;		/* char *: name, value, …: what the default of a new column gave for the rows that were there;
+								 * a setting FROM CURRENT (ddl_session.h); a script for LIKE (ddl_models.h) */
 	List	   *nulls;			/* char *: columns of which it gave none */
 	List	   *emptied;		/* uint64 *: tables whose rows the statement computes in its own way: they follow */
+	bool		view_rows_follow;	/* it fills a materialized view, whose query is not to be run (view_rows.h) */
 	List	   *tables;			/* DdlTable *: that it made */
 	char	   *effects;		/* ddl_effects.h */
 } DdlRecord;
@@ -52,6 +54,9 @@ typedef struct SchemaRecord
 	List	   *ordinary_roles;	/* char * */
 	List	   *tables;			/* DdlTable * */
 } SchemaRecord;
+
+/* The value of that name among the constants, or NULL. */
+extern char *ddl_record_constant(const DdlRecord *record, const char *name);
 
 /* With the operation byte. */
 extern void ddl_record_put(StringInfo buffer, const DdlRecord *record);

@@ -10,14 +10,19 @@
 
 #include "access/parallel.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "miscadmin.h"
+#include "nodes/parsenodes.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/varlena.h"
 
+#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "replica/schema/ddl_session.h"
+
+#define LOG_FORMAT_FROM_CURRENT 4
 
 typedef struct KnownSetting
 {
@@ -73,6 +78,28 @@ note_custom_settings(DdlRecord *record)
 		}
 }
 
+/* Leaves out the schemas that this node lacks.  Another node may have local ones of those names. */
+static const char *
+existing_search_path(const char *setting, const char *role)
+{
+	List	   *names;
+	ListCell   *cell;
+	StringInfoData path;
+
+	/* Before that format, SET search_path FROM CURRENT relies on the setting as it is. */
+	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT || !SplitIdentifierString(pstrdup(setting), ',', &names))
+		return setting;
+	initStringInfo(&path);
+	foreach(cell, names)
+	{
+		const char *name = strcmp(lfirst(cell), "$user") == 0 ? role : lfirst(cell);
+
+		if (OidIsValid(get_namespace_oid(name, true)))
+			appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "", quote_identifier(name));
+	}
+	return path.data;
+}
+
 void
 ddl_session_note(DdlRecord *record)
 {
@@ -83,12 +110,75 @@ ddl_session_note(DdlRecord *record)
 	{
 		const char *value = GetConfigOption(known_settings[i].name, true, false);
 
+		if (strcmp(known_settings[i].name, "search_path") == 0)
+			value = existing_search_path(value, record->role);
 		if (value != NULL && strcmp(value, known_settings[i].value) != 0)
 			note_setting(record, known_settings[i].name, value);
 	}
 	note_custom_settings(record);
 	record->transaction_start = GetCurrentTransactionStartTimestamp();
 	record->statement_start = GetCurrentStatementStartTimestamp();
+}
+
+/* The clauses SET ... FROM CURRENT of a statement. */
+static List *
+current_clauses(Node *node)
+{
+	List	   *parts = NIL;
+	List	   *clauses = NIL;
+	ListCell   *cell;
+
+	if (node == NULL)
+		return NIL;
+	if (IsA(node, VariableSetStmt))
+		return ((VariableSetStmt *) node)->kind == VAR_SET_CURRENT ? list_make1(node) : NIL;
+	if (IsA(node, AlterRoleSetStmt))
+		return current_clauses((Node *) ((AlterRoleSetStmt *) node)->setstmt);
+	if (IsA(node, AlterDatabaseSetStmt))
+		return current_clauses((Node *) ((AlterDatabaseSetStmt *) node)->setstmt);
+	if (IsA(node, CreateFunctionStmt))
+		parts = ((CreateFunctionStmt *) node)->options;
+	else if (IsA(node, AlterFunctionStmt))
+		parts = ((AlterFunctionStmt *) node)->actions;
+	foreach(cell, parts)
+		clauses = list_concat(clauses, current_clauses(lfirst_node(DefElem, cell)->arg));
+	return clauses;
+}
+
+void
+ddl_session_note_current(Node *statement, DdlRecord *record)
+{
+	ListCell   *cell;
+
+	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT)
+		return;
+	foreach(cell, current_clauses(statement))
+	{
+		VariableSetStmt *clause = lfirst(cell);
+
+		record->constants = lappend(lappend(record->constants, clause->name), ExtractSetVariableArgs(clause));
+	}
+}
+
+void
+ddl_session_fit_current(Node *statement, const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	foreach(cell, current_clauses(statement))
+	{
+		VariableSetStmt *clause = lfirst(cell);
+		A_Const    *value = makeNode(A_Const);
+
+		/* A string would be quoted as one element of a list such as search_path.  A number is copied. */
+		value->val.fval.type = T_Float;
+		value->val.fval.fval = ddl_record_constant(record, clause->name);
+		value->location = -1;
+		if (value->val.fval.fval == NULL)
+			continue;			/* the entry is of an earlier log format */
+		clause->kind = VAR_SET_VALUE;
+		clause->args = list_make1(value);
+	}
 }
 
 /* What this server does not have (a locale, say), or not everybody may set here, is left as it is. */

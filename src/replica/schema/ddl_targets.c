@@ -308,26 +308,9 @@ ddl_check_parents(Node *statement)
 	}
 }
 
-static void
-check_model(const RangeVar *name)
-{
-	Oid			relid = RangeVarGetRelid(name, NoLock, true);
-
-	if (!OidIsValid(relid) || relid < FirstNormalObjectId || relation_has_replicated_schema(relid) ||
-		OidIsValid(getExtensionOfObject(RelationRelationId, relid)))
-		return;
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot create a table in a replicated schema with LIKE \"%s\"", get_rel_name(relid)),
-			 errdetail("The other nodes have only what is in replicated schemas."),
-			 errhint("Use CREATE TABLE ... AS TABLE %s WITH NO DATA to create a table with the same columns.", quote_identifier(get_rel_name(relid)))));
-}
-
 void
 ddl_check_travels(Node *statement)
 {
-	ListCell   *cell;
-
 	if (IsA(statement, AlterEventTrigStmt) && (((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ALWAYS || ((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ON_REPLICA))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -340,10 +323,6 @@ ddl_check_travels(Node *statement)
 				 errmsg("cannot run DROP OWNED or REASSIGN OWNED on objects in replicated schemas"),
 				 errdetail("The role may own different objects on the other nodes."),
 				 errhint("First drop or reassign the role's objects in replicated schemas by name.")));
-	if (IsA(statement, CreateStmt) && !ddl_copies_own_table(statement))
-		foreach(cell, ((CreateStmt *) statement)->tableElts)
-			if (IsA(lfirst(cell), TableLikeClause))
-				check_model(((TableLikeClause *) lfirst(cell))->relation);
 }
 
 const char *

@@ -27,9 +27,12 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "replica/schema/ddl_text.h"
+
+#define LOG_FORMAT_QUERY_TABLESPACE 4	/* a node that lacks the tablespace can refuse the statement */
 
 char *
 ddl_text(const PlannedStmt *statement, const char *query, int *location)
@@ -171,6 +174,8 @@ ddl_text_of_table(Oid relid, const IntoClause *into)
 		appendStringInfo(&text, " USING %s", quote_identifier(get_am_name(relation->rd_rel->relam)));
 	if (into != NULL)
 		append_options(&text, into->options);
+	if (into != NULL && into->tableSpaceName != NULL && log_format_in_force() >= LOG_FORMAT_QUERY_TABLESPACE)
+		appendStringInfo(&text, " TABLESPACE %s", quote_identifier(into->tableSpaceName));
 	table_close(relation, NoLock);
 	return text.data;
 }

@@ -42,6 +42,7 @@
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_local.h"
+#include "replica/schema/ddl_models.h"
 #include "replica/schema/ddl_record.h"
 #include "replica/schema/ddl_roles.h"
 #include "replica/schema/ddl_run.h"
@@ -50,6 +51,7 @@
 #include "replica/schema/local_roles.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_tables.h"
+#include "replica/schema/view_rows.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
 
@@ -178,7 +180,7 @@ parse_one(DdlRecord *record)
 	return linitial_node(RawStmt, statements);
 }
 
-/* Its query runs apart: it may fail here, and the log does not wait for that. */
+/* Before LOG_FORMAT_VIEW_ROWS.  Its query runs apart: it may fail here, and the log does not wait for that. */
 static void
 fill_view(const DdlRecord *record, const CreateTableAsStmt *statement)
 {
@@ -223,19 +225,24 @@ apply_statement(DdlRecord *record, uint32 origin_node)
 	RawStmt    *statement = parse_one(record);
 	DdlEffects	effects;
 	List	   *checked;
+	List	   *models;
 	bool		fills_view = false;
 
+	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
+		return;
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);
 	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record))
 		return;
 	if (IsA(statement->stmt, CreateTableAsStmt))
 	{
-		fills_view = !((CreateTableAsStmt *) statement->stmt)->into->skipData;
+		fills_view = !record->view_rows_follow && !((CreateTableAsStmt *) statement->stmt)->into->skipData;
 		((CreateTableAsStmt *) statement->stmt)->into->skipData = true;
 	}
+	models = ddl_models_create(statement->stmt, record);
 	if (!begin_checked(record, statement->stmt, &checked) || !ddl_run_record(record, statement, &effects))
 		return;
+	ddl_models_drop(models);
 	ddl_checked_end(checked, effects.touched);
 	check_effects(record, &effects);
 	schema_tables_forget(effects.dropped_tables, effects.dropped_schemas);
@@ -496,6 +503,11 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 	SchemaRecord schema;
 
 	schema_apply_lock();
+	if (operation == WRITESET_VIEW_ROWS)
+	{
+		view_rows_apply(reader);
+		return;
+	}
 	if (operation == WRITESET_DDL)
 	{
 		ddl_record_read(reader, &statement);

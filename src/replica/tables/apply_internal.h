@@ -9,6 +9,7 @@
 
 #include "nodes/pg_list.h"
 #include "storage/itemptr.h"
+#include "utils/relcache.h"
 
 #include "log/entries/writeset.h"
 #include "replica/tables/current_entry.h"
@@ -29,6 +30,9 @@ extern void row_apply_sequence(WriteSetReader *reader, uint64 table_id);
 
 /* The rows of TABLE_ROWS. */
 extern void row_apply_copied_rows(WriteSetReader *reader, uint64 table_id);
+
+/* The same for a materialized view, which the caller has locked, with options of table_tuple_insert(). */
+extern void row_apply_view_rows(WriteSetReader *reader, Oid relid, int options);
 
 /* Locks it and keeps it open. */
 extern void row_apply_open_table(uint64 table_id);
@@ -58,6 +62,9 @@ extern void table_apply_forget(uint64 table_id, bool leaves_copy);	/* one that t
 
 /* Empties the table as TRUNCATE does, but on this node alone, whatever refers to the table, and without reading it.  Locks it ACCESS EXCLUSIVE. */
 extern void table_apply_renew(Oid relid);
+
+/* Empties it as DELETE does, without triggers.  The caller keeps other writers out. */
+extern void table_apply_delete_rows(Relation relation);
 
 /* ---- own_indexes.c ---- */
 

@@ -53,6 +53,7 @@ typedef struct OpenTable
 	Relation	primary_index;	/* among those of `result`; or NULL */
 	Oid			owner;
 	bool		is_quarantined; /* it differs from the other nodes' */
+	int			insert_options;
 	EState	   *estate;
 	ResultRelInfo *result;
 	bool	   *are_own;		/* its indexes: may they be given up? */
@@ -119,27 +120,34 @@ make_executor_state(OpenTable *table)
 }
 
 static OpenTable *
-open_table(uint64 table_id, char expected_state)
+add_table(Relation relation, MemoryContext context)
 {
-	OpenTable  *table;
-	MemoryContext old_context;
+	MemoryContext old_context = MemoryContextSwitchTo(context);
+	OpenTable  *table = palloc0(sizeof(OpenTable));
 
-	for (table = open_tables; table != NULL; table = table->next)
-		if (table->table_id == table_id)
-			return table;
-
-	old_context = MemoryContextSwitchTo(TopTransactionContext);
-	table = palloc0(sizeof(OpenTable));
-	table->table_id = table_id;
-	table->relation = open_relation(table_id, expected_state);
+	table->relation = relation;
 	table->primary_key = primary_key_index(table->relation);
-	table->is_quarantined = replicated_table_by_id(table_id)->quarantined_index != 0 && !am_ahead_worker;
 	table->owner = table->relation->rd_rel->relowner;
 	make_executor_state(table);
 	table->shown_key = apply_make_shown_key(table->relation, table->primary_key);
 	table->next = open_tables;
 	open_tables = table;
 	MemoryContextSwitchTo(old_context);
+	return table;
+}
+
+static OpenTable *
+open_table(uint64 table_id, char expected_state)
+{
+	OpenTable  *table;
+
+	for (table = open_tables; table != NULL; table = table->next)
+		if (table->table_id == table_id)
+			return table;
+
+	table = add_table(open_relation(table_id, expected_state), TopTransactionContext);
+	table->table_id = table_id;
+	table->is_quarantined = replicated_table_by_id(table_id)->quarantined_index != 0 && !am_ahead_worker;
 	return table;
 }
 
@@ -181,7 +189,7 @@ insert_row(OpenTable *table, WriteSetReader *reader)
 {
 	writeset_read_row(reader, table->relation, table->new_slot);
 	apply_note_row(table->shown_key, table->new_slot);
-	simple_table_tuple_insert(table->relation, table->new_slot);
+	table_tuple_insert(table->relation, table->new_slot, GetCurrentCommandId(true), table->insert_options, NULL);
 	own_indexes_insert(table->result, table->are_own, table->new_slot, table->estate, false, INDEXES_ALL);
 	service_changes_note(table->relation, NULL, table->new_slot, true);
 }
@@ -327,10 +335,9 @@ row_apply_sequence(WriteSetReader *reader, uint64 table_id)
 		sequence_advance(table->relid, column, value);
 }
 
-void
-row_apply_copied_rows(WriteSetReader *reader, uint64 table_id)
+static void
+insert_rows(OpenTable *table, WriteSetReader *reader)
 {
-	OpenTable  *table = open_table(table_id, REPLICATED_TABLE_COPYING);
 	uint32		count = writeset_read_u32(reader);
 
 	apply_note_relation(RelationGetRelid(table->relation));
@@ -339,6 +346,25 @@ row_apply_copied_rows(WriteSetReader *reader, uint64 table_id)
 		CHECK_FOR_INTERRUPTS();
 		change_row(table, reader, WRITESET_INSERT, NULL);
 	}
+}
+
+void
+row_apply_copied_rows(WriteSetReader *reader, uint64 table_id)
+{
+	insert_rows(open_table(table_id, REPLICATED_TABLE_COPYING), reader);
+}
+
+/* A large view is opened for each of its many operations, so nothing may be left of that. */
+void
+row_apply_view_rows(WriteSetReader *reader, Oid relid, int options)
+{
+	MemoryContext context = AllocSetContextCreate(TopTransactionContext, "quorum view", ALLOCSET_DEFAULT_SIZES);
+	OpenTable  *view = add_table(table_open(relid, NoLock), context);
+
+	view->insert_options = options;
+	insert_rows(view, reader);
+	row_apply_close_tables();
+	MemoryContextDelete(context);
 }
 
 void

@@ -402,8 +402,8 @@ read_truncated_tables(WriteSetReader *reader, uint64 first_table_id, bool *resta
 }
 
 /* A table of this node alone may refer to them: it is left as it is, as by DELETE, and the rows go one by one. */
-static void
-delete_all_rows(Relation relation)
+void
+table_apply_delete_rows(Relation relation)
 {
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
@@ -449,7 +449,7 @@ delete_from_tables(List *relations, bool restarts_identity)
 
 	foreach(cell, relations)
 	{
-		delete_all_rows(lfirst(cell));
+		table_apply_delete_rows(lfirst(cell));
 		if (restarts_identity)
 			restart_sequences(lfirst(cell));
 	}

@@ -70,7 +70,6 @@ SQL
 	is($leader->query('ALTER TABLE app.parent SET SCHEMA own')->{sqlstate}, '0A000', 'a table that would leave');
 	foreach my $statement (
 		'CREATE TABLE own.child () INHERITS (app.parent)',
-		'CREATE TABLE app.like_it (LIKE own.t INCLUDING DEFAULTS)',
 		'GRANT SELECT ON app.parent, own.t TO ddl_reader',
 		'DROP TYPE own.local, app.mood CASCADE',
 		'REASSIGN OWNED BY ddl_owner TO ddl_reader')

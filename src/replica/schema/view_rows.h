@@ -1,0 +1,35 @@
+/*
+ * view_rows.h
+ *	  The rows of a materialized view are computed on one node and replicated.
+ *
+ * WRITESET_VIEW_ROWS is u8 flags, text schema, text name, u32 count and that many rows.  Flag 1: the
+ * view's earlier rows are removed first.  Flag 2: readers are not blocked, as with CONCURRENTLY.
+ */
+#ifndef QUORUM_VIEW_ROWS_H
+#define QUORUM_VIEW_ROWS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+#include "storage/lockdefs.h"
+
+#include "log/entries/writeset.h"
+
+#define LOG_FORMAT_VIEW_ROWS 4	/* before, each node runs the view's query */
+
+/* The view whose rows are to follow a statement that has touched these objects, or InvalidOid. */
+extern Oid	view_rows_filled_by(Node *statement, const List *touched);
+
+/* Adds all rows of the view to the write set, unless the view is not populated. */
+extern void view_rows_capture(Oid relid, bool is_concurrent);
+
+/* In the apply worker: the body of the operation is read from the reader. */
+extern void view_rows_apply(WriteSetReader *reader);
+
+/* The replicated materialized view of that name, locked in that mode, or InvalidOid. */
+extern Oid	view_rows_find(char *schema_name, char *view_name, LOCKMODE mode);
+
+/* Gives the view an empty file, and marks it as populated or not. */
+extern void view_rows_renew(Oid relid, bool is_populated);
+
+#endif							/* QUORUM_VIEW_ROWS_H */
