@@ -37,6 +37,10 @@ use PostgreSQL::Test::Utils;
 
 my $SCRIPT_TIMEOUT_SECONDS = $ENV{UPSTREAM_TIMEOUT} || 600;
 
+# A step of an isolation test that blocks for longer is canceled.  PostgreSQL 16 and later wait
+# twice PG_TEST_TIMEOUT_DEFAULT instead.
+my $STEP_TIMEOUT_SECONDS = 20;
+
 my $pg_regress = $ENV{PG_REGRESS};
 my $pg_isolation_regress = dirname(dirname($pg_regress)) . '/isolation/pg_isolation_regress';
 
@@ -133,6 +137,8 @@ sub run_script
 	my ($suite, $script, $node, $directory) = @_;
 	my $messages = '';
 	make_path($directory);
+	local $ENV{PGISOLATIONTIMEOUT} = $STEP_TIMEOUT_SECONDS;
+	local $ENV{PG_TEST_TIMEOUT_DEFAULT} = $STEP_TIMEOUT_SECONDS / 2;
 	my @command = (
 		$suite->{driver}, '--use-existing', '--bindir=', '--host=' . $node->host, '--port=' . $node->port,
 		"--dbname=$suite->{database}", "--inputdir=$suite->{directory}", "--outputdir=$directory",

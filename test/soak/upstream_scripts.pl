@@ -153,25 +153,12 @@ sub wait_for_followers
 	return;
 }
 
-sub definitions_of
-{
-	my ($node) = @_;
-	return split(/\n/, SameDatabase::dump_of($node));
-}
-
-# The lines that only the leader or only a follower has.  Each is blamed on one script, the first.
+# A difference that lasts is blamed on one script, the first.
 sub new_differences_of_definitions
 {
 	my ($run) = @_;
-	my %on_leader = map { $_ => 1 } definitions_of($run->{leader});
-	my @lines;
-	foreach my $node (@{ $run->{followers} })
-	{
-		my %on_follower = map { $_ => 1 } definitions_of($node);
-		push @lines, map { "only on the leader: $_" } grep { !$on_follower{$_} } sort keys %on_leader;
-		push @lines, map { "only on a follower: $_" } grep { !$on_leader{$_} } sort keys %on_follower;
-	}
-	return grep { !$run->{known_lines}{$_}++ } @lines;
+	my $lines = $run->{leader}->sql(q{SELECT * FROM quorum.verify_schema() WHERE outcome <> 'equal'}, timeout => 300);
+	return grep { !$run->{known_lines}{$_}++ } split(/\n/, $lines);
 }
 
 # Returns the number of lines that differ, and keeps them in $script.diff.
