@@ -14,9 +14,6 @@
 
 #define COMMIT_WINDOW 64			/* so far behind applied_index may be committed; rows of quorum.position_ring */
 
-/* A backend that waits for another, which only needs a processor, yields this often before it sleeps. */
-#define MAX_YIELDS 20
-
 /* `index`, the next one, is committed and visible here (or had nothing to do): lets those go that may go now. */
 extern void turn_pass(uint64 index);
 extern uint64 turn_applied_index(void);

@@ -16,8 +16,6 @@
  */
 #include "postgres.h"
 
-#include <sched.h>
-
 #include "access/xact.h"
 #include "libpq/pqcomm.h"
 #include "miscadmin.h"
@@ -282,23 +280,10 @@ wait_timeout_ms(void)
 	return Max(1, Min(left_ms + 1, CLIENT_CHECK_INTERVAL_MS));
 }
 
-/*
- * The predecessor in the log was woken just before, so it often runs right now, or is next on this CPU: letting it go first is cheaper than
- * to sleep and be woken again.
- */
 static bool
 write_set_is_settled(void)
 {
-	ProposalOutcome outcome;
-
-	for (int yields = 0; !proposal_take_turn(gate.slot); yields++)
-	{
-		proposal_poll(gate.slot, &outcome);
-		if (outcome.state != PROPOSAL_CHOSEN || yields == MAX_YIELDS)
-			return false;
-		sched_yield();
-	}
-	return true;
+	return proposal_take_turn(gate.slot);
 }
 
 /* A detached proposal is settled once this node has applied it; a configuration once it is chosen. */

@@ -9,8 +9,6 @@
  */
 #include "postgres.h"
 
-#include <sched.h>
-
 #include "fmgr.h"
 #include "miscadmin.h"
 
@@ -73,19 +71,6 @@ index_under_lease(ReadExtent extent, uint64 *index)
 	return true;
 }
 
-/* What the tables lack is mostly being committed by backends that only want a processor. */
-pg_attribute_hot static bool
-is_applied_soon(uint64 index)
-{
-	for (int yields = 0; turn_applied_index() < index; yields++)
-	{
-		if (yields == MAX_YIELDS)
-			return false;
-		sched_yield();
-	}
-	return true;
-}
-
 /* On the leader its lease gives the index, and the tables are mostly there already; else a round is asked for one. */
 pg_attribute_hot bool
 read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
@@ -95,7 +80,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 	int64		started;
 	ReaderState state;
 
-	if (has_index && is_applied_soon(*read_index))
+	if (has_index && turn_applied_index() >= *read_index)
 	{
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
 		read_wait_before_snapshot();
