@@ -18,6 +18,7 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
@@ -167,6 +168,9 @@ give_to_role(const Run *run)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
+		/* A table rewrite creates a transient table with a row type, and drops both. */
+		if (getObjectDescription(object, true) == NULL)
+			continue;
 		if (object->classId == RelationRelationId)
 			ATExecChangeOwner(object->objectId, run->role, true, AccessExclusiveLock);
 		else if (object->classId == TypeRelationId)
