@@ -5,6 +5,7 @@
  * Processes: apply worker, lock watcher, those that perform ahead.  Locks: the spinlock of the places; latches are set after it is released.
  *
  * A place is FREE, STARTING from when its process was asked for, WORKING while that performs, and IN_TURN from when the apply worker has left it the entry.
+ * It is IDLE while a process that has confirmed and committed DDL waits for the next transaction.
  */
 #include "postgres.h"
 
@@ -23,6 +24,8 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "ipc/known_nodes.h"
+#include "ipc/office.h"
 #include "ipc/turn.h"
 #include "log/entries/piece.h"
 #include "replica/apply/ahead.h"
@@ -30,13 +33,15 @@
 #define PLACES 3					/* each is a background worker only while there is something to do */
 #define START_TIMEOUT_MS 30000		/* the server had no place for the process, or was too busy */
 #define LOOK_INTERVAL_MS 1000
+#define LINGER_MS 10000				/* a new process costs more than a small DDL statement */
 
 typedef enum AheadState
 {
 	AHEAD_FREE = 0,
 	AHEAD_STARTING,
 	AHEAD_WORKING,
-	AHEAD_IN_TURN
+	AHEAD_IN_TURN,
+	AHEAD_IDLE
 } AheadState;
 
 typedef struct AheadPlace
@@ -54,12 +59,13 @@ typedef struct AheadPlace
 typedef struct AheadShared
 {
 	slock_t		mutex;
-	int			working;		/* places that are not FREE; read without the mutex, too */
+	int			working;		/* places that are neither FREE nor IDLE; read without the mutex, too */
 	AheadPlace	places[PLACES];
 } AheadShared;
 
 static AheadShared *shared = NULL;
 static AheadPlace *own = NULL;	/* of a process that performs ahead */
+static volatile uint64 request_index = 0;	/* of its transaction; 0: it is not being confirmed */
 
 Size
 ahead_shmem_size(void)
@@ -105,10 +111,11 @@ publish_performed(void)
 static void
 free_place(AheadPlace *place)
 {
+	if (place->state != AHEAD_IDLE)
+		shared->working--;
 	place->state = AHEAD_FREE;
 	place->pid = 0;
 	place->latch = NULL;
-	shared->working--;
 	publish_performed();
 }
 
@@ -120,41 +127,68 @@ is_same_task(const AheadTask *one, const AheadTask *other)
 	return one->group == other->group && one->origin == other->origin && one->incarnation == other->incarnation;
 }
 
-/* Returns a free place, or NULL if there is none or the group has one. */
+/* The place of that transaction, or NULL.  The caller holds the mutex. */
 static AheadPlace *
-take_place(const AheadTask *task, uint32 *ticket)
+find_place(const AheadTask *task, int64 now)
 {
-	int64		now = monotonic_us();
-	AheadPlace *taken = NULL;
-	bool		is_taken = false;
+	AheadPlace *found = NULL;
 
-	SpinLockAcquire(&shared->mutex);
 	for (int i = 0; i < PLACES; i++)
 	{
 		AheadPlace *place = &shared->places[i];
 
 		if (place->state == AHEAD_STARTING && now > place->start_deadline)
 			free_place(place);
-		if (place->state == AHEAD_FREE)
-			taken = place;
-		else if (is_same_task(&place->task, task))
-			is_taken = true;	/* the apply worker passes a piece again after an error */
+		if (place->state != AHEAD_FREE && place->state != AHEAD_IDLE && is_same_task(&place->task, task))
+			found = place;
 	}
-	if (is_taken)
-		taken = NULL;
+	return found;
+}
+
+/* An idle process is better than a new one.  The caller holds the mutex. */
+static AheadPlace *
+find_unused_place(void)
+{
+	AheadPlace *found = NULL;
+
+	for (int i = 0; i < PLACES; i++)
+	{
+		if (shared->places[i].state == AHEAD_IDLE)
+			return &shared->places[i];
+		if (shared->places[i].state == AHEAD_FREE)
+			found = &shared->places[i];
+	}
+	return found;
+}
+
+/*
+ * Returns a place whose process is to be started.  NULL: there is none, or the group has one, or an
+ * idle process has got the task; ahead_wake() tells it.
+ */
+static AheadPlace *
+take_place(const AheadTask *task, uint32 *ticket)
+{
+	int64		now = monotonic_us();
+	AheadPlace *taken;
+	bool		needs_process = false;
+
+	SpinLockAcquire(&shared->mutex);
+	/* The apply worker passes a piece again after an error. */
+	taken = find_place(task, now) == NULL ? find_unused_place() : NULL;
 	if (taken != NULL)
 	{
-		taken->state = AHEAD_STARTING;
+		needs_process = taken->state == AHEAD_FREE;
+		taken->state = needs_process ? AHEAD_STARTING : AHEAD_WORKING;
 		taken->task = *task;
 		taken->start_deadline = now + (int64) START_TIMEOUT_MS * 1000;
 		taken->entry_index = 0;
-		taken->performed_index = task->first_index;
+		taken->performed_index = task->is_for_request ? 0 : task->first_index;
 		publish_performed();
 		*ticket = ++taken->ticket;
 		shared->working++;
 	}
 	SpinLockRelease(&shared->mutex);
-	return taken;
+	return needs_process ? taken : NULL;
 }
 
 static void
@@ -185,12 +219,48 @@ ahead_note_piece(const LogItem *item)
 	if (item->origin == QuorumShmem->identity.node_id || item->verdict != LOG_VERDICT_PIECE)
 		return;
 	chosen_log_read_head(item, bytes, sizeof(bytes));
-	if (piece_peek(bytes, sizeof(bytes), &head) && head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
-	{
-		AheadTask	task = {item->origin, item->incarnation, head.group, head.earlier_index};
+	if (!piece_peek(bytes, sizeof(bytes), &head))
+		return;
+	if (head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
+		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index});
+	if (head.kind == PIECE_GIVEN_UP)
+		ahead_cancel(item, head.group); /* it may be inside a long statement, and not reading the log */
+}
 
-		start_process(&task);
-	}
+void
+ahead_start(const LogItem *request, uint64 group)
+{
+	start_process(&(AheadTask) {request->origin, request->incarnation, group, request->index, true});
+}
+
+bool
+ahead_is_started(const LogItem *request, uint64 group)
+{
+	int64		now = monotonic_us();
+	bool		is_started;
+
+	SpinLockAcquire(&shared->mutex);
+	is_started = find_place(&(AheadTask) {request->origin, request->incarnation, group}, now) != NULL;
+	SpinLockRelease(&shared->mutex);
+	return is_started;
+}
+
+void
+ahead_cancel(const LogItem *request, uint64 group)
+{
+	int64		now = monotonic_us();
+	AheadPlace *place;
+	int			pid = 0;
+
+	SpinLockAcquire(&shared->mutex);
+	place = find_place(&(AheadTask) {request->origin, request->incarnation, group}, now);
+	if (place != NULL && place->state == AHEAD_STARTING)
+		free_place(place);
+	else if (place != NULL && place->state == AHEAD_WORKING)
+		pid = place->pid;
+	SpinLockRelease(&shared->mutex);
+	if (pid != 0)
+		(void) kill(pid, SIGINT);
 }
 
 void
@@ -200,7 +270,7 @@ ahead_wake(void)
 	{
 		Latch	   *latch = *(Latch *volatile *) &shared->places[i].latch;
 
-		if (latch != NULL)
+		if (latch != NULL && *(volatile AheadState *) &shared->places[i].state != AHEAD_IDLE)
 			SetLatch(latch);
 	}
 }
@@ -220,7 +290,7 @@ leave_to(const LogItem *item, uint64 group)
 	{
 		AheadPlace *place = &shared->places[i];
 
-		if (place->state == AHEAD_FREE || !is_same_task(&place->task, &task))
+		if (place->state == AHEAD_FREE || place->state == AHEAD_IDLE || !is_same_task(&place->task, &task))
 			continue;
 		if (place->state == AHEAD_STARTING)
 		{
@@ -276,7 +346,7 @@ ahead_finish(const LogItem *item)
 /* ---- lock watcher ---- */
 
 bool
-ahead_give_way(int pid)
+ahead_is_working(int pid)
 {
 	bool		found = false;
 
@@ -286,9 +356,16 @@ ahead_give_way(int pid)
 	for (int i = 0; i < PLACES; i++)
 		found |= shared->places[i].state == AHEAD_WORKING && shared->places[i].pid == pid;
 	SpinLockRelease(&shared->mutex);
-	if (found)
-		(void) kill(pid, SIGINT);
 	return found;
+}
+
+bool
+ahead_give_way(int pid)
+{
+	if (!ahead_is_working(pid))
+		return false;
+	(void) kill(pid, SIGINT);
+	return true;
 }
 
 int
@@ -312,6 +389,8 @@ ahead_next_in_turn(int *place)
 static void
 leave(int code, Datum argument)
 {
+	if (own == NULL)
+		return;
 	SpinLockAcquire(&shared->mutex);
 	free_place(own);
 	SpinLockRelease(&shared->mutex);
@@ -339,6 +418,63 @@ ahead_begin(Datum argument, AheadTask *task)
 		return false;
 	before_shmem_exit(leave, (Datum) 0);
 	return true;
+}
+
+/* At the end of its patience the place is freed in the same step, so that no task gets lost. */
+static bool
+take_next_task(AheadTask *task, bool is_last_look)
+{
+	bool		has_task;
+
+	SpinLockAcquire(&shared->mutex);
+	has_task = own->state != AHEAD_IDLE;
+	*task = own->task;
+	if (!has_task && is_last_look)
+	{
+		free_place(own);
+		own = NULL;
+	}
+	SpinLockRelease(&shared->mutex);
+	return has_task;
+}
+
+bool
+ahead_linger(AheadTask *task)
+{
+	Deadline	deadline = deadline_in_ms(LINGER_MS);
+
+	request_index = 0;
+	SpinLockAcquire(&shared->mutex);
+	own->state = AHEAD_IDLE;
+	shared->working--;
+	SpinLockRelease(&shared->mutex);
+	shmem_wake_apply();
+	pgstat_report_activity(STATE_IDLE, NULL);
+	while (!take_next_task(task, false))
+		if (!wait_until(deadline, worker_report_statistics(LINGER_MS), WAIT_APPLY_MAIN))
+			return take_next_task(task, true);
+	return true;
+}
+
+void
+ahead_note_request(uint64 index)
+{
+	request_index = index;
+	ahead_note_performed(0);	/* all its pieces have been sent */
+}
+
+bool
+ahead_is_confirming(void)
+{
+	return request_index != 0 && ahead_is_before_turn();
+}
+
+/* Nothing of an earlier leader term commits, and a writer that is gone may never say so. */
+bool
+ahead_is_outdated(void)
+{
+	return ahead_is_confirming() &&
+		(pg_atomic_read_u64(&OfficeShmem->opened_index) > request_index || known_node_is_lost(own->task.origin));
 }
 
 void

@@ -7,6 +7,9 @@
  * everybody else that is a client of this node until then: if it is in the way of an entry it is aborted, and then the apply worker performs the large one
  * from the log.  So nothing depends on these processes but how long others wait.
  *
+ * In single-primary mode the same processes confirm DDL (confirm_request.h).  At the request they apply all of the transaction, answer, and keep it open, so the
+ * DDL runs once and the log goes on meanwhile.  Migrations come in series, so such a process waits a while for the next one.
+ *
  * Shared memory: a few places, under a spinlock.
  */
 #ifndef QUORUM_AHEAD_H
@@ -25,6 +28,11 @@ extern void ahead_shmem_startup(void);
 /* A piece is about to be passed over. */
 extern void ahead_note_piece(const LogItem *item);
 
+/* These are for the transaction of a request for confirmation.  A start may fail for lack of a worker. */
+extern void ahead_start(const LogItem *request, uint64 group);
+extern bool ahead_is_started(const LogItem *request, uint64 group);
+extern void ahead_cancel(const LogItem *request, uint64 group);
+
 /* After entries have been passed: those that wait for them go on. */
 extern void ahead_wake(void);
 
@@ -36,6 +44,9 @@ extern bool ahead_finish(const LogItem *item);
 /* Aborts it if that process performs ahead; false: it does not, or has its turn. */
 extern bool ahead_give_way(int pid);
 
+/* Is that process applying a transaction ahead of its turn? */
+extern bool ahead_is_working(int pid);
+
 /* The next one from *place on (0 at first) that performs an entry in its turn, whose way is to be free; 0: there are no more. */
 extern int	ahead_next_in_turn(int *place);
 
@@ -46,11 +57,22 @@ typedef struct AheadTask
 	uint32		origin;
 	uint64		incarnation;
 	uint64		group;
-	uint64		first_index;	/* of its first piece */
+	uint64		first_index;	/* of its first piece, or of the request */
+	bool		is_for_request; /* it was started by a request for confirmation */
 } AheadTask;
 
 /* False: the task is gone.  From then on the process is known, until it ends. */
 extern bool ahead_begin(Datum argument, AheadTask *task);
+
+/* After a commit: offers this process for the next transaction.  Returns false if none came. */
+extern bool ahead_linger(AheadTask *task);
+
+/* The transaction is being confirmed, since the request at that index. */
+extern void ahead_note_request(uint64 index);
+
+/* These two are safe in a signal handler.  A transaction is outdated if its writer is gone or has been replaced. */
+extern bool ahead_is_confirming(void);
+extern bool ahead_is_outdated(void);
 
 /* 0: the last entry has not come to its turn yet. */
 extern uint64 ahead_entry_index(void);

@@ -5,7 +5,10 @@
  * A piece is performed when all before it in the log is applied here, hence all that its transaction has seen.  What locks others out (TRUNCATE, the end of
  * quorum.replicate()) waits until the last entry has its turn, and so does what follows it.
  *
- * Must never commit before that, nor anything else than the entry's pieces.
+ * A request for confirmation lifts that restriction: the writer holds the same locks, so no entry before the final one needs them.  The process applies all of
+ * the transaction, answers, and waits.  If it ends before it has answered, it refuses the transaction, or has the writer ask again for a dry run.
+ *
+ * Must never commit before its turn, nor anything else than the entry's pieces.
  *
  * Locks: those of the rows and tables that it changes, as long as it lives.
  */
@@ -25,9 +28,11 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/file_bytes.h"
 #include "base/util/owner_rights.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -37,11 +42,14 @@
 #include "log/entries/piece.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/ahead.h"
+#include "replica/apply/confirm_request.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/piece_reader.h"
+#include "replica/apply/tentative.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
+#include "replica/tables/own_indexes.h"
 
 #define PATIENCE_MS 30000			/* without a piece, or for a lock: its sender may be gone, and others wait for what is locked here */
 #define INITIAL_PIECES 64
@@ -58,9 +66,15 @@ typedef struct Ahead
 	MemoryContext context;		/* of what is looked at */
 	Deadline	next_piece_due;
 	uint64		committing_index;
+	bool		is_confirming;	/* this node was asked to confirm the transaction */
+	bool		has_confirmed;
+	bool		owes_answer;
+	List	   *deferred;		/* WriteSetReader: changes that wait for the decision */
+	List	   *activated;		/* uint64: tables that are to record the index of the final entry */
 } Ahead;
 
 static Ahead ahead;
+static ConfirmAnswer answer = {.outcome = CONFIRM_ASK_AGAIN};	/* if the process ends now */
 
 static void
 transaction_callback(XactEvent event, void *argument)
@@ -74,11 +88,17 @@ transaction_callback(XactEvent event, void *argument)
 	ahead.committing_index = 0;
 }
 
+static const char *
+kind_of_transaction(void)
+{
+	return ahead.task.is_for_request ? "transaction with DDL" : "large transaction";
+}
+
 pg_noreturn static void
 give_up(const char *why)
 {
 	ereport(LOG,
-			(errmsg("streaming apply of a large transaction from node %u was abandoned: %s", ahead.task.origin, why)));
+			(errmsg("streaming apply of a %s from node %u was abandoned: %s", kind_of_transaction(), ahead.task.origin, why)));
 	proc_exit(0);				/* its transaction is rolled back */
 }
 
@@ -91,6 +111,30 @@ is_for_its_turn(WriteSetOperation operation)
 		operation != WRITESET_NAMED_SEQUENCE && operation != WRITESET_TABLE_CREATE && operation != WRITESET_TABLE_ROWS;
 }
 
+/* A change that would wait for its turn if the transaction were not being confirmed. */
+static void
+perform_tentatively(WriteSetReader *change)
+{
+	if (tentative_must_defer(change))
+	{
+		WriteSetReader *copy = palloc(sizeof(WriteSetReader));
+
+		*copy = *change;
+		initStringInfo(&copy->data);
+		appendBinaryStringInfo(&copy->data, change->data.data, change->data.len);
+		ahead.deferred = lappend(ahead.deferred, copy);
+		return;
+	}
+	if (change->data.data[0] == WRITESET_TABLE_ACTIVATE && change->data.len > (int) sizeof(uint64))
+	{
+		uint64	   *table_id = palloc(sizeof(uint64));
+
+		*table_id = get_uint64((const uint8 *) change->data.data + 1);
+		ahead.activated = lappend(ahead.activated, table_id);
+	}
+	apply_perform_changes(change, 0, ahead.task.origin);
+}
+
 /* All changes that are there; before its turn (entry_index 0) up to one that has to wait. */
 static void
 perform_changes(uint64 entry_index)
@@ -99,14 +143,16 @@ perform_changes(uint64 entry_index)
 
 	while (!ahead.must_wait && change_stream_take(&ahead.stream, &changes))
 	{
-		if (entry_index == 0 && is_for_its_turn((WriteSetOperation) changes.data.data[0]))
+		if (entry_index != 0 || !is_for_its_turn((WriteSetOperation) changes.data.data[0]))
+			apply_perform_changes(&changes, entry_index, ahead.task.origin);
+		else if (ahead.is_confirming)
+			perform_tentatively(&changes);
+		else
 		{
 			change_stream_put_back(&ahead.stream, &changes);
 			ahead.must_wait = true;
 			ahead_note_performed(0);
 		}
-		else
-			apply_perform_changes(&changes, entry_index, ahead.task.origin);
 	}
 }
 
@@ -122,7 +168,7 @@ perform_piece(uint64 index, uint64 entry_index)
 	MemoryContextReset(ahead.context);
 	ahead.performed++;
 	perform_changes(entry_index);
-	if (!ahead.must_wait)
+	if (!ahead.must_wait && !ahead.is_confirming)
 		ahead_note_performed(index);
 }
 
@@ -170,6 +216,63 @@ is_own_last_entry(const LogItem *item)
 	return is_own;
 }
 
+static void
+set_lock_timeout(int timeout_ms)
+{
+	char		value[12];
+
+	snprintf(value, sizeof(value), "%d", timeout_ms);
+	SetConfigOption("lock_timeout", value, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+/* A process that was started by the request has not seen the pieces yet. */
+static void
+begin_confirming(const LogItem *item, const ConfirmRequest *request)
+{
+	PieceReader pieces;
+
+	ahead.is_confirming = true;
+	ahead.must_wait = false;
+	ahead_note_request(item->index);
+	piece_reader_begin(&pieces, &request->pieces);
+	for (uint32 number = 0; number < pieces.piece_count; number++)
+		note_piece(number, pieces.indexes[number]);
+	set_lock_timeout(0);		/* the lock watcher clears its way, and the writer decides how long it may take */
+	tentative_begin();
+}
+
+/* Each repetition shows that the writer is still waiting, if only for another node. */
+static void
+note_request(const LogItem *item)
+{
+	ConfirmRequest request;
+
+	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
+	if (!confirm_request_read(item, &request) || !confirm_request_is_for_streaming(&request))
+		return;
+	ahead.owes_answer = true;
+	if (!ahead.is_confirming)
+		begin_confirming(item, &request);
+}
+
+/* All pieces are in the stream by now. */
+static void
+confirm(void)
+{
+	if (!ahead.has_confirmed)
+	{
+		ahead.stream.is_ended = true;
+		perform_what_is_there(0);
+		tentative_check();
+		tentative_end();
+		ahead.has_confirmed = true;
+		ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
+		pgstat_report_activity(STATE_IDLEINTRANSACTION, NULL);
+	}
+	ahead.owes_answer = false;
+	confirm_send_answer(&(ConfirmAnswer) {.group = ahead.task.group, .outcome = CONFIRM_APPLIED});
+}
+
 /* An entry that is applied here, or was passed over. */
 static void
 look_at(uint64 index)
@@ -190,9 +293,22 @@ look_at(uint64 index)
 		give_up("the origin node canceled the transaction");
 	if (head.kind == PIECE_DATA)
 		note_piece(head.number, index);
+	if (head.kind == PIECE_REQUEST)
+		note_request(&item);
 }
 
 /* ---- the last entry ---- */
+
+static void
+finish_tentative_changes(uint64 entry_index)
+{
+	ListCell   *cell;
+
+	foreach(cell, ahead.deferred)
+		apply_perform_changes(lfirst(cell), entry_index, ahead.task.origin);
+	foreach(cell, ahead.activated)
+		replicated_table_set_activated_index(*(uint64 *) lfirst(cell), entry_index);
+}
 
 static void
 finish(uint64 entry_index)
@@ -203,13 +319,15 @@ finish(uint64 entry_index)
 	chosen_log_read_item(entry_index, &item);
 	writeset_read_begin(&last, chosen_log_read_payload(&item), item.length);
 	apply_note_entry(entry_index, ahead.task.origin);
-	ahead.must_wait = false;
+	ahead.must_wait = ahead.owes_answer = false;
+	tentative_end();
 	perform_what_is_there(entry_index);
 	ahead.stream.is_ended = true;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	perform_changes(entry_index);
 	if (ahead.performed != last.header.piece_count)
 		writeset_malformed("its chunks differ from those already applied");
+	finish_tentative_changes(entry_index);
 	apply_perform_changes(&last, entry_index, ahead.task.origin);
 	position_update(entry_index);
 	row_apply_close_tables();
@@ -223,7 +341,7 @@ finish(uint64 entry_index)
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count());
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
 	ereport(quorum_log_level,
-			(errmsg("streaming apply of a large transaction from node %u finished at log index %llu", ahead.task.origin,
+			(errmsg("streaming apply of a %s from node %u finished at log index %llu", kind_of_transaction(), ahead.task.origin,
 					(unsigned long long) entry_index)));
 }
 
@@ -232,6 +350,7 @@ run(void)
 {
 	uint64		entry_index;
 
+	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	while ((entry_index = ahead_entry_index()) == 0)
 	{
@@ -242,7 +361,9 @@ run(void)
 		if (deadline_has_passed(ahead.next_piece_due))
 			give_up("no further chunks arrived");
 		perform_what_is_there(0);
-		if (!ahead.must_wait)
+		if (ahead.owes_answer && ahead.is_confirming)
+			confirm();
+		if (!ahead.must_wait && !ahead.is_confirming)
 			ahead_note_performed(ahead.next_index - 1);	/* all that came so far */
 		if (ahead.next_index > turn_applied_index() && ahead_entry_index() == 0)
 			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, PATIENCE_MS, quorum_wait(WAIT_APPLY_MAIN));
@@ -252,46 +373,93 @@ run(void)
 	finish(entry_index);
 }
 
+/* ---- the process ---- */
+
+/* Returns whether it was a transaction with DDL. */
+static bool
+run_task(MemoryContext context)
+{
+	AheadTask	task = ahead.task;
+
+	MemoryContextReset(context);
+	MemoryContextSwitchTo(context);
+	ahead = (Ahead) {.task = task, .next_index = task.first_index, .owes_answer = task.is_for_request};
+	ahead.context = AllocSetContextCreate(context, "quorum ahead", ALLOCSET_DEFAULT_SIZES);
+	ahead.capacity = INITIAL_PIECES;
+	ahead.indexes = palloc0(INITIAL_PIECES * sizeof(uint64));
+	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
+	change_stream_begin(&ahead.stream);
+	if (ConfigReloadPending)
+	{
+		ConfigReloadPending = false;
+		ProcessConfigFile(PGC_SIGHUP);
+	}
+	set_lock_timeout(PATIENCE_MS);
+	pgstat_report_activity(STATE_RUNNING, psprintf("streaming apply of a %s", kind_of_transaction()));
+	lock_checks_start();
+	run();
+	lock_checks_stop();
+	apply_note_entry(0, 0);
+	MemoryContextSwitchTo(TopMemoryContext);
+	return ahead.is_confirming;
+}
+
+/* The apply worker cures some errors by trying again, and so does a dry run. */
+static void
+note_failure(const ErrorData *error)
+{
+	if (!ahead.owes_answer || error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
+		tentative_may_pass_on_retry(error) || own_indexes_blame(error, false))
+		return;
+	EmitErrorReport();
+	tentative_refuse(&answer, error);
+}
+
+/* Runs after the rollback and after the place is freed, so the next request finds neither in its way. */
+static void
+answer_at_exit(int code, Datum argument)
+{
+	lock_checks_stop();
+	if (!ahead.owes_answer)
+		return;
+	answer.group = ahead.task.group;
+	confirm_send_answer(&answer);
+}
+
 void
 quorum_ahead_worker_main(Datum argument)
 {
-	char		patience[12];
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum ahead task", ALLOCSET_DEFAULT_SIZES);
 
 	pqsignal(SIGTERM, die);
-	pqsignal(SIGINT, StatementCancelHandler);	/* from the lock watcher */
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGINT, StatementCancelHandler);	/* from the lock watcher and the apply worker */
 	BackgroundWorkerUnblockSignals();
 	am_apply_worker = am_ahead_worker = true;
+	before_shmem_exit(answer_at_exit, (Datum) 0);
 	if (!ahead_begin(argument, &ahead.task))
 		return;
+	ahead.owes_answer = ahead.task.is_for_request;
 	lock_checks_init();
 	worker_connect();
 	apply_fix_settings();
 	owner_rights_watch_process();
 	writeset_trust_domains();
-	snprintf(patience, sizeof(patience), "%d", PATIENCE_MS);
-	SetConfigOption("lock_timeout", patience, PGC_SUSET, PGC_S_OVERRIDE);
 	RegisterXactCallback(transaction_callback, NULL);
-	pgstat_report_activity(STATE_RUNNING, "streaming apply of a large transaction");
-
-	MemoryContextSwitchTo(TopMemoryContext);
-	ahead.context = AllocSetContextCreate(TopMemoryContext, "quorum ahead", ALLOCSET_DEFAULT_SIZES);
-	ahead.capacity = INITIAL_PIECES;
-	ahead.indexes = palloc0(INITIAL_PIECES * sizeof(uint64));
-	ahead.next_index = ahead.task.first_index;
-	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
-	change_stream_begin(&ahead.stream);
-	lock_checks_start();
 	PG_TRY();
 	{
-		run();
+		while (run_task(context) && !index_builder_lacks_worker() && ahead_linger(&ahead.task))
+			;
 	}
 	PG_CATCH();
 	{
 		ErrorData  *error;
 
 		HOLD_INTERRUPTS();
+		lock_checks_stop();
 		MemoryContextSwitchTo(TopMemoryContext);
 		error = CopyErrorData();
+		note_failure(error);
 		FlushErrorState();
 		give_up(error->message);
 	}

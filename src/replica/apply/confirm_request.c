@@ -2,6 +2,10 @@
  * confirm_request.c
  *	  Serves the requests to confirm a transaction with DDL; see confirm_request.h.
  *
+ * A streaming worker is the better way (ahead_worker.c): the DDL runs once, the log goes on, and
+ * what was checked is what commits.  But it can be aborted, and there may be no worker slot.  The
+ * fallback is a dry run by the apply worker, to which local transactions have to yield.
+ *
  * The writer repeats a request until it has the answer (transaction/commit/confirm.c), so a replica
  * only has to remember what it did about the latest transaction.
  *
@@ -11,11 +15,16 @@
 
 #include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
+#include "replica/apply/ahead.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/dry_run.h"
+#include "transaction/sessions/writer.h"
 
 /* The result of the latest dry run. */
 static ConfirmAnswer last_answer;
+
+/* The latest transaction for which a streaming worker has had its chance. */
+static uint64 streamed_group = 0;
 
 bool
 confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
@@ -24,6 +33,35 @@ confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
 		item->origin != QuorumShmem->identity.node_id && !QuorumShmem->identity.is_witness &&
 		confirm_request_names(request, QuorumShmem->identity.node_id) &&
 		open_requests_contain(item->origin, request->pieces.piece_group);
+}
+
+/*
+ * In multi-primary mode the writer has locked the tables here, and only the apply worker's lock
+ * group gets past that.  A streaming worker must not join the group: it would ignore the apply
+ * worker's table locks.  Only the apply worker tolerates the rows of a quarantined table.
+ */
+bool
+confirm_request_is_for_streaming(const ConfirmRequest *request)
+{
+	return confirm_request_names(request, QuorumShmem->identity.node_id) && !writer_is_each_node() &&
+		pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0;
+}
+
+/* Returns true if a streaming worker will find the request in the log. */
+static bool
+leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request)
+{
+	uint64		group = request->pieces.piece_group;
+
+	if (!confirm_request_is_for_streaming(request))
+	{
+		ahead_cancel(item, group);	/* it may hold the rows of a large transaction */
+		return false;
+	}
+	if (streamed_group != group)
+		ahead_start(item, group);
+	streamed_group = group;
+	return ahead_is_started(item, group);
 }
 
 /* As a note, because the apply worker must not wait for a slot: those who hold one wait for it. */
@@ -45,7 +83,7 @@ confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 	{
 		ConfirmAnswer answer;
 
-		if (!dry_run(item, request, &answer))
+		if (leave_to_streaming_worker(item, request) || !dry_run(item, request, &answer))
 			return;
 		last_answer = answer;
 	}

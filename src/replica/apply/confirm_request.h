@@ -13,6 +13,9 @@
 /* Is the entry a request that names this node, and whose transaction is still undecided? */
 extern bool confirm_request_is_due(const LogItem *item, ConfirmRequest *request);
 
+/* Is this node asked, and may a streaming worker answer for it? */
+extern bool confirm_request_is_for_streaming(const ConfirmRequest *request);
+
 /* The apply worker calls this outside of any transaction.  What fails in it becomes the answer. */
 extern void confirm_request_serve(const LogItem *item, const ConfirmRequest *request);
 

@@ -49,14 +49,10 @@ is_obsolete(uint32 origin, uint64 group)
 		(!writer_is_each_node() && leader != 0 && leader != origin);
 }
 
-void
-dry_run_cancel_if_obsolete(void)
+bool
+dry_run_is_obsolete(void)
 {
-	if (running_origin == 0 || !is_obsolete(running_origin, running_group))
-		return;
-	InterruptPending = true;
-	QueryCancelPending = true;
-	SetLatch(MyLatch);
+	return running_origin != 0 && is_obsolete(running_origin, running_group);
 }
 
 static void

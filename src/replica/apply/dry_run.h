@@ -12,7 +12,7 @@
 /* Call it outside of any transaction.  Returns false if it was canceled, and has no answer. */
 extern bool dry_run(const LogItem *item, const ConfirmRequest *request, ConfirmAnswer *answer);
 
-/* For the signal handler of a timer: cancels a dry run whose answer nobody needs any more. */
-extern void dry_run_cancel_if_obsolete(void);
+/* Is this process in a dry run whose answer nobody needs any more?  Safe in a signal handler. */
+extern bool dry_run_is_obsolete(void);
 
 #endif							/* QUORUM_DRY_RUN_H */

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "utils/timeout.h"
@@ -21,6 +22,7 @@
 
 #define LOCK_CHECK_INTERVAL_MS 5
 #define LOOK_EVERY_CHECKS 100	/* within the grace period quorum.nodes tells who is waited for */
+#define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
 #define WAKE_AFTER_CHECKS 1		/* who waits for this entry himself (transaction/reads/give_way.h) */
 
 static TimeoutId timer;
@@ -31,6 +33,27 @@ static bool
 is_held_for_a_moment(const LOCK *lock)
 {
 	return lock->tag.locktag_type == LOCKTAG_RELATION_EXTEND || lock->tag.locktag_type == LOCKTAG_PAGE;
+}
+
+/* What a cancel request does. */
+static void
+cancel_statement(void)
+{
+	InterruptPending = true;
+	QueryCancelPending = true;
+	SetLatch(MyLatch);
+}
+
+/* The log is not waiting for a worker that confirms DDL, so all who block it get the grace period. */
+static void
+insist_after_grace_period(int checks)
+{
+	int			beyond = checks - quorum_lock_grace_period_ms / LOCK_CHECK_INTERVAL_MS;
+
+	if (beyond < 0 || beyond % INSIST_EVERY_CHECKS != 0)
+		return;
+	pg_atomic_write_u32(&QuorumShmem->impatient_pid, (uint32) MyProcPid);
+	shmem_wake_watcher();
 }
 
 /*
@@ -46,12 +69,17 @@ check_for_blocked_wait(void)
 	LOCK	   *lock = MyProc != NULL ? *(LOCK *volatile *) &MyProc->waitLock : NULL;	/* NULL: about to exit */
 	uint64		wait = lock != NULL ? pg_atomic_read_u64(&MyProc->waitStart) : 0;	/* the next entry may need the same lock at once */
 
-	dry_run_cancel_if_obsolete();
+	if (dry_run_is_obsolete() || ahead_is_outdated())
+		cancel_statement();
 	owner_rights_stop_long_function(LOCK_CHECK_INTERVAL_MS);
 	checks = (lock != NULL && lock == last_lock && wait == last_wait) ? checks + 1 : 0;
 	last_lock = lock;
 	last_wait = wait;
-	if (lock == NULL || is_held_for_a_moment(lock) || ahead_is_before_turn()) /* who is only ahead waits as any client does */
+	if (lock == NULL || is_held_for_a_moment(lock))
+		return;
+	if (ahead_is_confirming())
+		insist_after_grace_period(checks);
+	if (ahead_is_before_turn()) /* otherwise it waits as any client does */
 		return;
 	if (lock->tag.locktag_type == LOCKTAG_RELATION && checks < quorum_lock_grace_period_ms / LOCK_CHECK_INTERVAL_MS)
 	{

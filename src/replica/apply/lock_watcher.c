@@ -231,6 +231,18 @@ abort_holder_of_table(int pid, VirtualTransactionId vxid)
 		abort_transaction(pid, vxid, false);
 }
 
+/* Of a streaming worker that confirms DDL.  The writer is waiting, with its locks. */
+static void
+abort_blocker_of_confirmation(int pid, VirtualTransactionId vxid)
+{
+	if (ahead_give_way(pid) || index_builder_give_way(pid))
+		return;
+	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
+		free_maintenance(pid);
+	else
+		abort_holder_of_table(pid, vxid);
+}
+
 /*
  * A backend that was in the way may have ended its transaction, and begun another, before it is asked which it is in.  So two looks are taken: one that
  * stands in the way in both, in the same transaction, did so in that one.
@@ -290,7 +302,7 @@ look_at_blockers_of(int apply_pid, bool notes)
 	{
 		PGPROC	   *proc = blockers[i].pid != 0 ? BackendPidGetProc(blockers[i].pid) : NULL;
 
-		if (index_builder_give_way(blockers[i].pid) || proc == NULL)
+		if (ahead_give_way(blockers[i].pid) || index_builder_give_way(blockers[i].pid) || proc == NULL)
 			continue;
 		SetLatch(&proc->procLatch);
 		if (notes)
@@ -340,7 +352,7 @@ quorum_lock_watcher_main(Datum argument)
 		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
 		if (impatient_pid != 0)
 		{
-			abort_blockers_of(impatient_pid, abort_holder_of_table);
+			abort_blockers_of(impatient_pid, ahead_is_working(impatient_pid) ? abort_blocker_of_confirmation : abort_holder_of_table);
 			MemoryContextReset(context);
 			continue;			/* the apply worker may have called too: it does so again in a moment */
 		}

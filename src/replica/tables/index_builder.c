@@ -36,10 +36,12 @@
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
+#include "base/util/wait.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
 
 #define RETRY_SECONDS 5
+#define WANTED_WITHOUT_WORKER 2 /* as wanted: the builder could not be started */
 
 static bool is_wanted = false;	/* by the transaction that is under way */
 static List *refused = NIL;		/* unique ones that this process could not build */
@@ -86,7 +88,7 @@ index_builder_want(void)
 	is_wanted = true;
 }
 
-/* One builds them all.  Where there is no place for a worker now, the next start of the server, or the next such index, finds it. */
+/* One builds them all.  A streaming worker that calls this may itself have the last worker slot. */
 static void
 start_worker(void)
 {
@@ -97,10 +99,33 @@ start_worker(void)
 	if (pg_atomic_read_u32(&shared->pid) != 0)
 		return;
 	worker_describe(&worker, "quorum index builder", "quorum_index_builder_main", RETRY_SECONDS);
-	if (!RegisterDynamicBackgroundWorker(&worker, NULL))
+	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+		return;
+	pg_atomic_write_u32(&shared->wanted, WANTED_WITHOUT_WORKER);
+	shmem_wake_apply();
+}
+
+bool
+index_builder_lacks_worker(void)
+{
+	return pg_atomic_read_u32(&shared->wanted) == WANTED_WITHOUT_WORKER;
+}
+
+void
+index_builder_try_again(void)
+{
+	static Deadline next_attempt = 0;
+	static int	failures = 0;
+
+	if (!index_builder_lacks_worker() || !interval_is_due(&next_attempt, INDEX_BUILDER_RESTART_MS))
+		return;
+	start_worker();
+	failures = index_builder_lacks_worker() ? failures + 1 : 0;
+	if (failures == 2)
 		ereport(WARNING,
 				(errmsg("no background worker is free to build an index"),
-				 errhint("Run REINDEX on the index. To prevent this, raise max_worker_processes and restart the server.")));
+				 errdetail("The index is built as soon as a worker is free."),
+				 errhint("To build it now, run REINDEX. To prevent this, raise max_worker_processes and restart the server.")));
 }
 
 void

@@ -13,6 +13,11 @@
 extern void index_builder_look(void);
 extern void index_builder_note_commit(void);
 
+/* While the builder lacks a worker slot, the apply worker keeps trying to start it. */
+#define INDEX_BUILDER_RESTART_MS 1000
+extern bool index_builder_lacks_worker(void);
+extern void index_builder_try_again(void);
+
 extern PGDLLEXPORT void quorum_index_builder_main(Datum argument);
 
 extern Size index_builder_shmem_size(void);
