@@ -66,6 +66,8 @@ sub all
 		},
 		{ name => 'counter', title => 'counter beside 100 kB', clients => 8, counter($documents) },
 		{ name => 'bulk', title => 'bulk load (per row)', clients => 1, bulk_load($bulk_rows) },
+		{ name => 'ddl', title => 'DDL commit', clients => 1, ddl('on') },
+		{ name => 'ddl-unconfirmed', title => 'DDL commit, not confirmed', clients => 1, ddl('off') },
 		{
 			name => 'read', title => 'point read', clients => 16, tables => $items,
 			script => "${pick}SELECT label FROM item WHERE id = :id;\n"
@@ -178,6 +180,21 @@ sub counter
 			 GROUP BY id" ],
 		script => "\\set id random(1, $documents)\n"
 		  . "UPDATE document SET views = views + 1 WHERE id = :id;\n");
+}
+
+# A small migration.  Servers without pg_quorum accept the setting as a placeholder.
+sub ddl
+{
+	my ($confirm) = @_;
+	return (
+		tables => ['CREATE TABLE scratch ()'],
+		script => <<"SCRIPT");
+BEGIN;
+SET LOCAL quorum.confirm_ddl = $confirm;
+DROP TABLE scratch;
+CREATE TABLE scratch (id int PRIMARY KEY, n int);
+COMMIT;
+SCRIPT
 }
 
 sub bulk_load

@@ -54,6 +54,7 @@ foreach my $delay (@links)
 	print $delay ? "### Links with a delay of $delay ms each way\n\n" : "### Loopback\n\n";
 	print_throughput(\@results, @measured);
 	print_costs(\@results, @measured);
+	print_confirmation_cost(\@results) if $has_quorum;
 	print map { "$_\n\n" } map { @{ $_->{notes} } } @results;
 	measure_failover() if $has_quorum && $failovers && $delay == $links[0];
 	drop_system($_) foreach @measured;
@@ -272,6 +273,17 @@ sub print_costs
 			@replicated ? (join(' / ', @bytes), join(' / ', @catch_up)) : ());
 	}
 	print "\n";
+	return;
+}
+
+sub print_confirmation_cost
+{
+	my ($results) = @_;
+	my %ms = map { $_->{name} => 1000 / median(values_of($_, 'quorum', 'rate')) } @$results;
+	my ($with, $without) = @ms{qw(ddl ddl-unconfirmed)};
+	return unless $with && $without;
+	printf "A transaction with DDL takes %.1f ms with confirmation and %.1f ms without: %+.1f ms.\n\n",
+	  $with, $without, $with - $without;
 	return;
 }
 
