@@ -24,7 +24,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
@@ -33,9 +32,9 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
-#include "log/rows/rows_here.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/table_compare.h"
+#include "replica/verify/table_diff.h"
 #include "replica/verify/verify.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/peer_query.h"
@@ -199,20 +198,41 @@ comparison_end(Comparison *comparison)
 
 /* ---- one pass: the rows of some buckets ---- */
 
-static bool
-is_wanted_bucket(void *is_wanted, uint32 bucket)
+typedef struct ComparisonRun
 {
-	return ((const bool *) is_wanted)[bucket];
+	Comparison *comparison;
+	const DifferenceSink *sink;
+	Deadline	next_report;
+} ComparisonRun;
+
+static void
+report_progress(ComparisonRun *run, const DiffPass *pass)
+{
+	progress_note(pass->end - 1);
+	if (pass->first > 0 && interval_is_due(&run->next_report, PROGRESS_INTERVAL_MS))
+		ereport(NOTICE,
+				(errmsg("compared %d of %d parts of table \"%s\" with node \"%s\"",
+						(int) pass->first, BUCKETS,
+						RelationGetRelationName(run->comparison->relation),
+						run->comparison->donor_name)));
+}
+
+static void
+report_extra_row(void *context, ItemPointer tid)
+{
+	const DifferenceSink *sink = ((ComparisonRun *) context)->sink;
+
+	sink->extra(sink->context, tid);
 }
 
 static char *
-array_of_wanted(const bool *is_wanted)
+array_of_wanted(const DiffPass *pass)
 {
 	StringInfoData text;
 
 	initStringInfo(&text);
 	for (int i = 0; i < BUCKETS; i++)
-		if (is_wanted[i])
+		if (diff_pass_has_bucket(pass, i))
 			appendStringInfo(&text, "%s%d", text.len == 0 ? "{" : ",", i);
 	appendStringInfoChar(&text, '}');
 	return text.data;
@@ -237,35 +257,28 @@ fetch_donor_rows(Comparison *comparison, RowsHere *here, const DifferenceSink *s
 }
 
 static void
-match_donor_rows(Comparison *comparison, RowsHere *here, const bool *is_wanted, const DifferenceSink *sink)
+match_donor_rows(void *context, const DiffPass *pass)
 {
+	ComparisonRun *run = context;
+	Comparison *comparison = run->comparison;
 	MemoryContext batch_context = AllocSetContextCreate(CurrentMemoryContext, "quorum rows of the donor", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext old_context;
 	bool		goes_on = true;
 	char	   *cursor = psprintf("DECLARE quorum_rows NO SCROLL CURSOR FOR SELECT r FROM quorum.bucket_rows(%lld, %d, '%s') AS r",
-								  (long long) comparison->table.table_id, BUCKETS, array_of_wanted(is_wanted));
+								  (long long) comparison->table.table_id, BUCKETS, array_of_wanted(pass));
 
+	report_progress(run, pass);
 	(void) peer_query(comparison->donor, cursor, 0, NULL);
 	while (goes_on)
 	{
 		old_context = MemoryContextSwitchTo(batch_context);
 		CHECK_FOR_INTERRUPTS();
-		goes_on = fetch_donor_rows(comparison, here, sink) > 0;
+		goes_on = fetch_donor_rows(comparison, pass->rows, run->sink) > 0;
 		MemoryContextSwitchTo(old_context);
 		MemoryContextReset(batch_context);
 	}
 	(void) peer_query(comparison->donor, "CLOSE quorum_rows", 0, NULL);
 	MemoryContextDelete(batch_context);
-}
-
-static void
-run_pass(Comparison *comparison, bool *is_wanted, bool is_readable, const DifferenceSink *sink)
-{
-	RowsHere   *here = rows_here_read(is_readable ? comparison->relation : NULL, comparison->snapshot, BUCKETS, is_wanted_bucket, is_wanted);
-
-	match_donor_rows(comparison, here, is_wanted, sink);
-	(void) rows_here_visit_rest(here, sink->extra, sink->context);
-	rows_here_free(here);
 }
 
 /* ---- which buckets ---- */
@@ -296,44 +309,12 @@ try_own_sums(Comparison *comparison)
 	return sums;
 }
 
-static void
-report_progress(const Comparison *comparison, int parts_done, Deadline *next_report)
-{
-	if (!interval_is_due(next_report, PROGRESS_INTERVAL_MS))
-		return;
-	ereport(NOTICE,
-			(errmsg("compared %d of %d parts of table \"%s\" with node \"%s\"", parts_done, BUCKETS,
-					RelationGetRelationName(comparison->relation), comparison->donor_name)));
-}
-
-static void
-run_passes(Comparison *comparison, const TableSum *own, const TableSum *donor, const DifferenceSink *sink)
-{
-	bool		is_wanted[BUCKETS] = {false};
-	uint64		rows = 0;
-	bool		any = false;
-	Deadline	next_report = deadline_in_ms(PROGRESS_INTERVAL_MS);
-
-	for (int i = 0; i < BUCKETS; i++)
-	{
-		is_wanted[i] = own == NULL || !table_sum_equal(&own[i], &donor[i]);
-		any |= is_wanted[i];
-		rows += is_wanted[i] ? (own == NULL ? 0 : own[i].row_count) + donor[i].row_count : 0;
-		progress_note(i);
-		report_progress(comparison, i, &next_report);
-		if (!any || (rows < PASS_ROWS && i < BUCKETS - 1))
-			continue;
-		run_pass(comparison, is_wanted, own != NULL, sink);
-		memset(is_wanted, 0, sizeof(is_wanted));
-		rows = 0;
-		any = false;
-	}
-}
-
 void
 comparison_run(Comparison *comparison, const DifferenceSink *sink)
 {
+	ComparisonRun run = {comparison, sink};
 	TableSum   *own;
+	TableDiff	diff;
 
 	progress_begin(LONG_REPAIR, RelationGetRelid(comparison->relation), BUCKETS);
 	if (sink->unreadable == NULL)
@@ -342,6 +323,11 @@ comparison_run(Comparison *comparison, const DifferenceSink *sink)
 		own = try_own_sums(comparison);
 	if (own == NULL)
 		sink->unreadable(sink->context);
-	run_passes(comparison, own, donor_sums(comparison), sink);
+
+	/* The donor's rows count too, because quorum.bucket_rows() materializes those of a pass. */
+	table_diff_plan(&diff, own, donor_sums(comparison), BUCKETS, PASS_ROWS, true);
+	run.next_report = deadline_in_ms(PROGRESS_INTERVAL_MS);
+	(void) table_diff_run(&diff, comparison->relation, comparison->snapshot, match_donor_rows,
+						  report_extra_row, &run);
 	progress_end();
 }
