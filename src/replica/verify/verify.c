@@ -30,6 +30,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
+#include "transaction/sessions/refusal.h"
 
 PG_FUNCTION_INFO_V1(quorum_verify);
 
@@ -67,11 +68,7 @@ verify_await_index(uint64 index, Deadline deadline)
 {
 	while (turn_applied_index() < index)
 	{
-		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node has stopped applying the log"),
-					 errhint("See last_error in quorum.status.")));
+		require_apply_running();
 		if (!wait_until(deadline, LOOK_INTERVAL_MS, WAIT_TABLE_CHECK))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -24,6 +24,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/reads/give_way.h"
 #include "transaction/reads/read_barrier.h"
+#include "transaction/sessions/refusal.h"
 
 PG_FUNCTION_INFO_V1(quorum_wait_for);
 PG_FUNCTION_INFO_V1(quorum_last_commit_index);
@@ -128,38 +129,37 @@ report_no_linearizable_read(void)
 {
 	NodeStatus	status;
 	NodeIdentity identity;
+	Refusal		reason = node_refusal(&status, &identity);
 
-	shmem_get_status(&status);
-	shmem_get_identity(&identity);
+	/* For a reader this comes before all other reasons: the tables here no longer advance. */
 	if (apply_has_failed())
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node has stopped applying the log: it cannot serve a linearizable read"),
 				 errhint("See last_error in quorum.status, and connect to another node. " HINT_LOCAL)));
-	if (pg_atomic_read_u32(&QuorumShmem->removed) == REMOVED_LEFT_BEHIND)
+	if (reason == REFUSAL_LEFT_BEHIND)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was left behind by the cluster: it cannot serve a linearizable read"),
 				 errdetail_internal("%s", shmem_last_error()),
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
 						 "call quorum.leave_cluster(force => true). " HINT_LOCAL)));
-	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
+	if (reason == REFUSAL_REMOVED)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was removed from the cluster: it cannot serve a linearizable read"),
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
 						 "call quorum.leave_cluster(). " HINT_LOCAL)));
-	if (identity.node_id == 0 || status.voter_count == 0)
+	if (reason == REFUSAL_NO_CLUSTER || reason == REFUSAL_STARTING || status.voter_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node is not a running member of a cluster: it cannot serve a linearizable read"),
 				 errhint("See quorum.status. " HINT_LOCAL)));
-	if (!status.has_quorum && status.voters_reachable < status.quorum_size)
+	if (reason == REFUSAL_MINORITY)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: a linearizable read is not possible"),
-				 errdetail("%d of %d voters can be reached from node \"%s\"; %d are needed.",
-						   status.voters_reachable, status.voter_count, identity.node_name, status.quorum_size),
+				 errdetail_minority(&status, &identity),
 				 errhint("Connect to a node in the majority, or retry when more nodes are back. " HINT_LOCAL)));
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
@@ -174,11 +174,7 @@ report_no_linearizable_read(void)
 static void
 check_can_apply(void)
 {
-	if (apply_has_failed())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node has stopped applying the log"),
-				 errhint("See last_error in quorum.status.")));
+	require_apply_running();
 	if (QuorumShmem->identity.node_id == 0 && !identity_exists())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

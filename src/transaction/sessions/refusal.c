@@ -1,0 +1,46 @@
+/*
+ * refusal.c
+ *	  Why this node cannot serve a request now; see refusal.h.
+ *
+ * Process: client backend.  Locks: QuorumShmem->lock, shortly.
+ */
+#include "postgres.h"
+
+#include "base/node/identity.h"
+#include "transaction/sessions/refusal.h"
+
+Refusal
+node_refusal(NodeStatus *status, NodeIdentity *identity)
+{
+	uint32		removed = pg_atomic_read_u32(&QuorumShmem->removed);
+
+	shmem_get_status(status);
+	shmem_get_identity(identity);
+	if (identity->node_id == 0)
+		return identity_exists() ? REFUSAL_STARTING : REFUSAL_NO_CLUSTER;
+	if (removed != 0)
+		return removed == REMOVED_LEFT_BEHIND ? REFUSAL_LEFT_BEHIND : REFUSAL_REMOVED;
+	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
+		return REFUSAL_APPLY_STOPPED;
+	if (status->has_quorum)
+		return REFUSAL_NOT_READY;
+	return status->voters_reachable < status->quorum_size ? REFUSAL_MINORITY : REFUSAL_NO_LEADER;
+}
+
+int
+errdetail_minority(const NodeStatus *status, const NodeIdentity *identity)
+{
+	return errdetail("%d of %d voters can be reached from node \"%s\"; %d are needed.",
+					 status->voters_reachable, status->voter_count, identity->node_name,
+					 status->quorum_size);
+}
+
+void
+require_apply_running(void)
+{
+	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node has stopped applying the log"),
+				 errhint("See last_error in quorum.status.")));
+}
