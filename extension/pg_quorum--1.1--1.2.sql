@@ -53,3 +53,35 @@ COMMENT ON FUNCTION quorum.verify_schema()
 REVOKE ALL ON FUNCTION quorum.definition_lines(name, name, bigint), quorum.verify_schema() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.definition_lines(name, name, bigint) TO quorum_admin, quorum_peer;
 GRANT EXECUTE ON FUNCTION quorum.verify_schema() TO quorum_admin;
+
+/* ---- resync ---- */
+
+CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false)
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_resync' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.resync(text, bool)
+	IS 'replaces this node''s replicated definitions and rows with those of another node';
+REVOKE ALL ON FUNCTION quorum.resync(text, bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.resync(text, bool) TO quorum_admin;
+
+/* ---- status ---- */
+
+CREATE FUNCTION quorum.node_status_1_2(OUT node_name text, OUT role text, OUT leader_name text,
+									   OUT ballot text, OUT has_quorum bool, OUT voters int,
+									   OUT voters_reachable int, OUT quorum_size int,
+									   OUT chosen_index bigint, OUT applied_index bigint,
+									   OUT last_error text, OUT log_format int, OUT writes text,
+									   OUT no_quorum_since timestamptz, OUT worker_seen_at timestamptz,
+									   OUT resync_status text, OUT failover_problem text)
+	AS 'MODULE_PATHNAME', 'quorum_node_status_1_2' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.node_status_1_2() IS 'internal: beneath the view quorum.status';
+
+CREATE OR REPLACE VIEW quorum.status AS
+	SELECT node_name, role, leader_name, ballot, has_quorum, voters, voters_reachable, quorum_size,
+		   chosen_index, applied_index, last_error, log_format, writes, no_quorum_since, worker_seen_at,
+		   resync_status, failover_problem
+	FROM quorum.node_status_1_2();
+COMMENT ON COLUMN quorum.status.resync_status
+	IS 'while apply fails: when this node will resynchronize by itself, or why it will not';
+COMMENT ON COLUMN quorum.status.failover_problem
+	IS 'on the leader: why no replica can take over; NULL if one can';

@@ -11,6 +11,14 @@ groups:
           summary: No node has a quorum, so writes are refused.
           description: Restart nodes until a majority is running; see "There is no quorum" in docs/TROUBLESHOOTING.md.
 
+      - alert: QuorumNoFailover
+        expr: max by (job) (pg_quorum_failover_impossible) == 1
+        for: 5s
+        labels: {severity: critical}
+        annotations:
+          summary: No replica can take over if the leader fails.
+          description: "See failover_problem in quorum.status on the leader, and last_error in quorum.nodes."
+
       - alert: QuorumNodeUnreachable
         expr: max by (job, node_name) (pg_quorum_trouble_active{trouble="unreachable"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 1
         for: 5s

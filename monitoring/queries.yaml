@@ -19,6 +19,13 @@ pg_quorum_status:
     - without_quorum_seconds: {usage: GAUGE, description: "for how long it has had no quorum"}
     - worker_silent_seconds: {usage: GAUGE, description: "time since its consensus worker was seen alive"}
 
+# A query of its own, so that the others still work on a node whose extension is at version 1.1.
+pg_quorum_failover:
+  query: |
+    SELECT (failover_problem IS NOT NULL)::int AS impossible FROM quorum.status
+  metrics:
+    - impossible: {usage: GAUGE, description: "1 if it leads and no replica can take over"}
+
 pg_quorum_node:
   query: |
     SELECT node_name, reachable::int AS reachable, is_leader::int AS is_leader, lag_entries, extract(epoch FROM lag_time)::float8 AS lag_seconds,

@@ -31,6 +31,7 @@
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
+#include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
 #include "ipc/lease_clock.h"
 #include "ipc/office.h"
@@ -40,6 +41,7 @@
 #include "ipc/read_lease.h"
 #include "ipc/read_round.h"
 #include "ipc/rows_to_keep.h"
+#include "ipc/resync_state.h"
 #include "ipc/service_changes.h"
 #include "ipc/waiting_line.h"
 #include "log/entries/token_memory.h"
@@ -104,6 +106,8 @@ static const struct
 	{compactor_shmem_startup, .size = compactor_shmem_size},
 	{index_builder_shmem_startup, .size = index_builder_shmem_size},
 	{number_shares_shmem_startup, .size = number_shares_shmem_size},
+	{resync_state_shmem_startup, .size = resync_state_shmem_size},
+	{failover_watch_shmem_startup, .size = failover_watch_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},

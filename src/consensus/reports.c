@@ -13,6 +13,7 @@
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
+#include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "log/entries/index_times.h"
@@ -134,6 +135,7 @@ reports_exchange(void)
 	for (int i = 0; i < worker.config.member_count; i++)
 		if (worker.config.members[i].node_id != worker.journal_identity.node_id)
 			tell(worker.config.members[i].node_id);
+	failover_watch_look();
 }
 
 bool

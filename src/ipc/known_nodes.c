@@ -20,6 +20,7 @@
 #include "base/util/wait_events.h"
 #include "ipc/known_nodes.h"
 #include "ipc/read_round.h"
+#include "ipc/resync_state.h"
 #include "ipc/turn.h"
 
 #define LOST_AFTER_MS 2000
@@ -185,6 +186,17 @@ fill_links(NodeReport *report, const NodeStatus *status)
 	}
 }
 
+/* The caller holds QuorumShmem->lock. */
+static CopyState
+own_copy_state(void)
+{
+	SnapshotPhase phase = QuorumShmem->snapshot.phase;
+
+	if (phase >= SNAPSHOT_CONNECTING && phase <= SNAPSHOT_COMMITTING)
+		return COPY_RUNNING;
+	return resync_state_is_announced() ? COPY_ANNOUNCED : COPY_NONE;
+}
+
 /* False: this instance is in no cluster, or does not know yet who it is. */
 static bool
 make_own_report(NodeReport *report)
@@ -200,6 +212,7 @@ make_own_report(NodeReport *report)
 	report->role = QuorumShmem->status.role;
 	worker_runs = QuorumShmem->consensus_pid != 0;
 	worker_has_failed = QuorumShmem->consensus_failed_at != 0;
+	report->copy_state = own_copy_state();
 	fill_links(report, &QuorumShmem->status);
 	LWLockRelease(QuorumShmem->lock);
 	if (report->node_id == 0)
@@ -214,6 +227,7 @@ make_own_report(NodeReport *report)
 	report->has_applied_index = turn_is_initialised();
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
 	report->awaited_index = known_nodes_awaited_index();
+	report->has_quarantine = pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0;
 	report->blocked_by = (uint32) QuorumShmem->apply_blocked_by;
 	report->journal_sync_us = (uint32) Min(journal_sync_us(), PG_UINT32_MAX);
 	report->journal_syncs = pg_atomic_read_u64(&QuorumShmem->counters.journal_syncs);

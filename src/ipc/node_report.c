@@ -134,6 +134,8 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	for (int i = 0; i < report->link_count; i++)
 		put_link(cursor, &report->links[i]);
 	put(cursor, report->awaited_index, 8);
+	put(cursor, report->copy_state, 1);
+	put(cursor, report->has_quarantine ? 1 : 0, 1);
 }
 
 static void
@@ -164,8 +166,11 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	cursor->fits = cursor->fits && report->node_id != 0 && report->link_count <= QUORUM_MAX_MEMBERS;
 	for (int i = 0; cursor->fits && i < report->link_count; i++)
 		get_link(cursor, &report->links[i]);
-	if (cursor->at < cursor->end)	/* extension 1.1 ends here */
-		report->awaited_index = get(cursor, 8) & PG_INT64_MAX;
+	if (cursor->at == cursor->end)	/* extension 1.1 ends here */
+		return;
+	report->awaited_index = get(cursor, 8) & PG_INT64_MAX;
+	report->copy_state = (CopyState) get_limited(cursor, COPY_RUNNING);
+	report->has_quarantine = get(cursor, 1) != 0;
 }
 
 /* ---- frames ---- */

@@ -32,6 +32,14 @@ typedef enum NodeTrouble
 	TROUBLE_SLOW_DISK			/* its journal takes long to be durable */
 } NodeTrouble;
 
+/* Whether a node is copying the tables of another.  The numbers are sent. */
+typedef enum CopyState
+{
+	COPY_NONE = 0,
+	COPY_ANNOUNCED,				/* an automatic resync is about to start (replica/table_copy/resync.c) */
+	COPY_RUNNING
+} CopyState;
+
 /* From the node that reports to another one. */
 typedef struct ReportedLink
 {
@@ -57,6 +65,8 @@ typedef struct NodeReport
 	uint64		applied_index;
 	bool		has_applied_index;	/* false: the apply worker has not found it yet */
 	uint64		awaited_index;	/* a session there waits for the others to apply this; 0: none, or extension 1.1 */
+	CopyState	copy_state;		/* extension 1.1 reports neither this nor the next */
+	bool		has_quarantine;
 	uint32		blocked_by;		/* process that keeps the next entry from being applied; 0: none */
 	uint32		journal_sync_us;	/* how long its journal takes to be durable, of late; 0: not known */
 	uint64		journal_syncs;	/* since its server was started, … */

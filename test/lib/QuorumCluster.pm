@@ -55,7 +55,8 @@ each other through TCP, as the role quorum_link, which is a member of quorum_pee
 its membership as quorum_operator, a member of quorum_admin and nothing else.
 
 Different from PostgreSQL::Test::Cluster: fsync is on, restart_after_crash is on (a crashed process is to be recovered from
-without a hand), and statements are not logged.
+without a hand), and statements are not logged.  quorum.resync_after is 0, so that a node whose apply has stopped stays
+stopped for the test to find.
 
 =cut
 
@@ -472,6 +473,7 @@ wal_level = replica
 max_wal_senders = 10
 shared_buffers = 32MB
 log_statement = none
+quorum.resync_after = 0
 CONF
 	$node->append_conf('postgresql.conf', $options{conf}) if $options{conf};
 	$node->append_conf('pg_hba.conf', 'host all all 10.213.0.0/16 trust') if $self->{namespaces};

@@ -27,9 +27,11 @@
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
+#include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
 #include "ipc/proposal_queue.h"
+#include "ipc/resync_state.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "transaction/remote/node_check.h"
@@ -37,6 +39,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_node_status);
 PG_FUNCTION_INFO_V1(quorum_node_status_1_1);
+PG_FUNCTION_INFO_V1(quorum_node_status_1_2);
 PG_FUNCTION_INFO_V1(quorum_log_entries);
 PG_FUNCTION_INFO_V1(quorum_last_conflicts);
 
@@ -122,24 +125,42 @@ no_quorum_since(void)
 	return QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since : QuorumShmem->workers_since;
 }
 
+/* The columns of extension 1.1. */
+static void
+put_node_status_1_1(RowBuilder *row)
+{
+	put_node_status(row);
+	if (log_format_in_force() != 0)
+	{
+		put(row, Int32GetDatum(log_format_in_force()));
+		put_text(row, writes_mode_name((WritesMode) pg_atomic_read_u32(&OfficeShmem->writes)));
+	}
+	else
+	{
+		put_null(row);
+		put_null(row);
+	}
+	put_time(row, no_quorum_since());
+	put_time(row, QuorumShmem->consensus_seen_at);
+}
+
 Datum
 quorum_node_status_1_1(PG_FUNCTION_ARGS)
 {
 	RowBuilder	row = {0};
 
-	put_node_status(&row);
-	if (log_format_in_force() != 0)
-	{
-		put(&row, Int32GetDatum(log_format_in_force()));
-		put_text(&row, writes_mode_name((WritesMode) pg_atomic_read_u32(&OfficeShmem->writes)));
-	}
-	else
-	{
-		put_null(&row);
-		put_null(&row);
-	}
-	put_time(&row, no_quorum_since());
-	put_time(&row, QuorumShmem->consensus_seen_at);
+	put_node_status_1_1(&row);
+	return row_datum(fcinfo, &row);
+}
+
+Datum
+quorum_node_status_1_2(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+
+	put_node_status_1_1(&row);
+	put_foreign_text(&row, resync_state_text());
+	put_text(&row, failover_problem());
 	return row_datum(fcinfo, &row);
 }
 

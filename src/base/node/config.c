@@ -26,6 +26,7 @@ int			quorum_commit_timeout_ms = 10000;
 bool		quorum_poll_for_commits = false;
 int			quorum_lock_grace_period_ms = 2000;
 int			quorum_copy_lock_timeout_ms = 60 * 1000;
+int			quorum_resync_after_s = 60;
 int			quorum_check_interval_s = 24 * 60 * 60;
 int			quorum_max_transaction_kb = 0;
 int			quorum_queue_slots = 256;
@@ -105,6 +106,12 @@ define_timings(void)
 							"quorum.lock_grace_period, so that blocking transactions are aborted first.",
 							&quorum_copy_lock_timeout_ms, 60 * 1000, 1000, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.resync_after",
+							"Sets how long a log entry must fail before this node copies the tables "
+							"from a node that has applied it.",
+							"0 disables automatic resync.",
+							&quorum_resync_after_s, 60, 0, INT_MAX / 1000,
+							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
 static void

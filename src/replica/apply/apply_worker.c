@@ -17,6 +17,7 @@
  *		twice.
  *	 3. An entry that cannot be performed stops this node (apply_failed, last_error) until it can: it is tried again every few seconds, and at once after a reload of
  *		the configuration.  For what passes by itself (deadlock, disk full, out of memory, …) the node is not taken to have stopped.
+ *		If the failure lasts, a copy of another node's tables may lead past the entry (replica/table_copy/resync.c).
  *
  * Locks: none between transactions.
  */
@@ -72,6 +73,7 @@
 #include "replica/apply/public_error.h"
 #include "replica/apply/skipped_entry.h"
 #include "replica/schema/schema_apply.h"
+#include "replica/table_copy/resync.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
@@ -112,6 +114,7 @@ typedef struct WorkerState
 	bool		error_shown;	/* last_error is ours */
 	bool		failed;			/* invariant 3 */
 	bool		copies;			/* it copies all tables from another node, rather than to apply the log */
+	bool		resyncs;		/* the same, because resync.c wants it */
 } WorkerState;
 
 static WorkerState state;
@@ -535,6 +538,8 @@ handle_error(const ErrorData *error, uint64 first_index)
 	{
 		show_error(describe_error("", error));
 		schedule_retry();
+		if (apply_error_is_retryable(error->sqlerrcode))
+			resync_note_failure(first_index, error, true);
 	}
 	else if (!is_single)
 		state.one_by_one_until = first_index + BATCH_MAX_ENTRIES;
@@ -549,7 +554,54 @@ handle_error(const ErrorData *error, uint64 first_index)
 					 errdetail_internal("%s", describe_error("", error)),
 					 errhint("Fix the cause. Apply is retried every %d seconds.", RETRY_LONGEST_MS / 1000)));
 		set_failed(true);
+		resync_note_failure(first_index, error, false);
 	}
+}
+
+static void
+note_success(bool progressed)
+{
+	bool		had_trouble = state.retry_delay_ms > 0 || state.failed;
+
+	state.retry_delay_ms = state.failures = 0;
+	state.name_was_taken = false;
+	if ((progressed || had_trouble) && state.error_shown)
+		show_error(NULL);
+	if (had_trouble)
+		resync_forget_failure();
+	if (state.failed)
+	{
+		set_failed(false);
+		ereport(LOG, (errmsg("this node has resumed applying the log")));
+	}
+}
+
+/* False: it can't begin just now. */
+static bool
+resync(void)
+{
+	bool		copied;
+
+	/* A healthy node counts as stopped meanwhile, so that it neither leads nor keeps clients waiting. */
+	if (!state.failed)
+	{
+		show_error("apply is paused for quorum.resync()");
+		set_failed(true);
+	}
+	state.resyncs = true;
+	lock_checks_start();
+	copied = resync_run();
+	state.resyncs = false;
+	if (!copied)
+	{
+		schedule_retry();
+		return false;
+	}
+	note_success(true);
+	resync_report_success();
+	ahead_wake();
+	shmem_wake_apply();			/* the log leads on from another index */
+	return true;
 }
 
 /* What the log no longer leads to; false: it can't begin just now. */
@@ -560,7 +612,7 @@ copy_tables(void)
 
 	state.copies = true;
 	lock_checks_start();
-	copied = snapshot_copy();
+	copied = snapshot_copy(NULL);
 	state.copies = false;
 	shmem_wake_apply();			/* the log leads on from another index */
 	if (!copied)
@@ -572,34 +624,30 @@ copy_tables(void)
 static bool
 go_on(void)
 {
-	bool		had_trouble = state.retry_delay_ms > 0;
 	bool		progressed;
 
 	pinned_table_follow();
 	if (snapshot_is_due())
 		return copy_tables();
+	if (resync_is_due())
+		return resync();
 	number_shares_follow();
 	record_position();
 	progressed = apply_next();
-	state.retry_delay_ms = state.failures = 0;
-	state.name_was_taken = false;
-	if ((progressed || had_trouble) && state.error_shown)
-		show_error(NULL);
-	if (state.failed)
-	{
-		set_failed(false);
-		ereport(LOG, (errmsg("this node has resumed applying the log")));
-	}
+	note_success(progressed);
 	return progressed;
 }
 
 static void
 handle_failed_copy(const ErrorData *error)
 {
-	snapshot_after_error(error->sqlerrcode);
+	snapshot_after_error(error->sqlerrcode, state.resyncs);
 	(void) key_compression_try_other(error, 0);
-	state.copies = false;
-	show_error(describe_error("copying the tables from another node: ", error));
+	if (state.resyncs)			/* last_error goes on naming the entry */
+		resync_after_error(error->sqlerrcode, describe_error("", error));
+	else
+		show_error(describe_error("copying the tables from another node: ", error));
+	state.copies = state.resyncs = false;
 	schedule_retry();
 }
 
@@ -631,7 +679,7 @@ try_to_go_on(void)
 		(void) row_apply_take_count();
 		MemoryContextSwitchTo(state.loop_context);
 		MemoryContextReset(state.entry_context);
-		if (state.copies)
+		if (state.copies || state.resyncs)
 			handle_failed_copy(error);
 		else
 			handle_error(error, first_index);
@@ -755,13 +803,15 @@ mend_triggers(void)
 static bool
 is_time_to_apply(void)
 {
-	return state.retry_delay_ms == 0 || monotonic_us() >= state.retry_at;
+	return state.retry_delay_ms == 0 || monotonic_us() >= state.retry_at || resync_is_due();
 }
 
 /* -1: until the latch is set. */
 static long
 wait_timeout_ms(void)
 {
+	if (resync_is_due())
+		return RETRY_FIRST_MS;
 	return state.retry_delay_ms > 0 ? Max(0, -ms_since(state.retry_at)) + 1 : -1;
 }
 
@@ -824,6 +874,7 @@ quorum_apply_worker_main(Datum argument)
 	set_failed(false);
 	check_job_reset();
 	snapshot_reset();
+	resync_init();
 
 	wait_until_ready();
 	find_position();

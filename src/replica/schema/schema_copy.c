@@ -185,14 +185,21 @@ is_known(const char *name)
 	return name[0] == '\0' ? database_is_replicated() : OidIsValid(schema) && schema_is_replicated(schema);
 }
 
-/* A new node may have come with rows that are to be kept. */
-static bool
-may_be_the_same(const char *name)
+/* Names a few objects of the schema; NULL if it is empty. */
+static char *
+some_contents(const char *name)
 {
 	Oid			type = TEXTOID;
 	Datum		value = CStringGetTextDatum(name);
 
-	return is_known(name) || (rows_to_keep_pending() && internal_query_value(schema_contents_query, 1, &type, &value) != NULL);
+	return internal_query_value(schema_contents_query, 1, &type, &value);
+}
+
+/* A new node may have come with rows that are to be kept. */
+static bool
+may_be_the_same(const char *name)
+{
+	return is_known(name) || (rows_to_keep_pending() && some_contents(name) != NULL);
 }
 
 /*
@@ -215,7 +222,7 @@ has_other_column_order(const SchemaScript *theirs)
 
 /* Where all schemas are the same, there may still be other roles, rights and settings. */
 static void
-install(SchemaRecord *record)
+install(SchemaRecord *record, bool may_drop_local_objects)
 {
 	const char *definitions = schema_dump_definitions(record->script);
 	SchemaScript *theirs = schema_script_parse(definitions);
@@ -224,7 +231,7 @@ install(SchemaRecord *record)
 
 	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs))
 	{
-		schema_rebuild(record, true);
+		schema_rebuild(record, true, may_drop_local_objects);
 		return;
 	}
 	others.script = pnstrdup(record->script, definitions - record->script);
@@ -232,7 +239,7 @@ install(SchemaRecord *record)
 }
 
 void
-schema_copy_install(List *schemas)
+schema_copy_install(List *schemas, bool may_drop_local_objects)
 {
 	ListCell   *cell;
 
@@ -244,9 +251,14 @@ schema_copy_install(List *schemas)
 		SchemaRecord *record = lfirst(cell);
 
 		if (may_be_the_same(record->schema_name))
-			install(record);
+			install(record, may_drop_local_objects);
 		else
-			schema_rebuild(record, false);
+		{
+			/* The schema is not replicated here yet, so its contents are local without a label. */
+			if (!may_drop_local_objects && some_contents(record->schema_name) != NULL)
+				schema_rebuild_refuse_drop(some_contents(record->schema_name));
+			schema_rebuild(record, false, may_drop_local_objects);
+		}
 		if (!is_known(record->schema_name))
 			schema_apply_note(record->schema_name, true);
 	}

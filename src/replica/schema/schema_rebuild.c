@@ -47,6 +47,8 @@
 #define DEPENDENT KEY("d.classid", "d.objid")
 #define REFERENCED KEY("d.refclassid", "d.refobjid")
 
+#define MOST_LISTED_BYTES 400
+
 typedef struct LocalObject
 {
 	ObjectAddress address;
@@ -147,21 +149,45 @@ still_exists(const ObjectAddress *object)
 	return getObjectDescription(object, true) != NULL;
 }
 
-static void
-log_dropped(const List *locals)
+void
+schema_rebuild_refuse_drop(const char *objects)
 {
+	ereport(ERROR,
+			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+			 errmsg("a resync would drop local objects: %s", objects),
+			 errhint("Save what is needed, and call quorum.resync(drop_local_objects => true).")));
+}
+
+static void
+report_dropped(const List *locals, bool is_allowed)
+{
+	StringInfoData refused;
 	ListCell   *cell;
 
+	initStringInfo(&refused);
 	foreach(cell, locals)
 	{
 		const LocalObject *local = lfirst(cell);
 
-		if (!still_exists(&local->address))
+		if (still_exists(&local->address))
+			continue;
+		if (!is_allowed)
+			appendStringInfo(&refused, "%s%s", refused.len > 0 ? ", " : "", local->description);
+		else
 			ereport(WARNING,
 					(errmsg("resync dropped local %s", local->description),
 					 errdetail("A replicated object that it depended on was dropped or had to be created again."),
 					 errhint("Create the object again on this node if it is still needed.")));
+
+		/* A long list would push the hint out of quorum.status. */
+		if (refused.len > MOST_LISTED_BYTES)
+		{
+			appendStringInfoString(&refused, ", ...");
+			break;
+		}
 	}
+	if (refused.len > 0)
+		schema_rebuild_refuse_drop(refused.data);
 }
 
 /* ---- what is kept ---- */
@@ -487,7 +513,7 @@ try_to_keep(Rebuild *rebuild)
 }
 
 void
-schema_rebuild(const SchemaRecord *record, bool is_copy)
+schema_rebuild(const SchemaRecord *record, bool is_copy, bool may_drop_local_objects)
 {
 	Rebuild		rebuild = {.record = record, .kept = new_object_addresses()};
 
@@ -501,5 +527,5 @@ schema_rebuild(const SchemaRecord *record, bool is_copy)
 		rebuild.kept = new_object_addresses();
 		replace_definitions(&rebuild);
 	}
-	log_dropped(rebuild.locals);
+	report_dropped(rebuild.locals, may_drop_local_objects);
 }

@@ -9,12 +9,17 @@
 
 #include "postgres.h"
 
+#include "base/util/compat.h"
 #include "replica/schema/ddl_record.h"
 
 /*
  * Local objects survive unless a definition that they depend on has changed; each one that is dropped
- * is logged.  If the schema is not a copy of the donor's, nothing in it is kept for their sake.
+ * is logged, or is an error unless may_drop_local_objects.  If the schema is not a copy of the donor's,
+ * nothing in it is kept for their sake.
  */
-extern void schema_rebuild(const SchemaRecord *record, bool is_copy);
+extern void schema_rebuild(const SchemaRecord *record, bool is_copy, bool may_drop_local_objects);
+
+/* Raises that error. */
+pg_noreturn extern void schema_rebuild_refuse_drop(const char *objects);
 
 #endif							/* QUORUM_SCHEMA_REBUILD_H */

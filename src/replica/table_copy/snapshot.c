@@ -17,6 +17,8 @@
  *	 4. What is copied leads to where the log is held: the log state's index is at least the one before snapshot_needed.  While large transactions are on
  *		their way it is older than the tables, so that the log behind it has all of their pieces.  The tables don't go back, nor behind what rows_to_keep.h says.
  *	 5. A witness takes the log state alone, and moves its position row.
+ *	 6. A copy that resync.c demands takes the tables alone.  It commits only when this node's own log has
+ *		reached its index, as if the entries up to there had been applied.
  *
  * Locks: those of snapshot_install.c; QuorumShmem->log_state_lock over the commit.
  */
@@ -47,6 +49,8 @@
 #include "replica/table_copy/snapshot_internal.h"
 
 #define PROGRESS_INTERVAL_MS 100
+#define OWN_LOG_TIMEOUT_MS 30000
+#define OWN_LOG_POLL_MS 20
 
 typedef struct Donor
 {
@@ -178,9 +182,20 @@ rank_of_donor(const MemberState *member, const NodeStatus *status)
 	return rank;
 }
 
+static bool
+may_be_donor(const MemberState *member, const SnapshotDemand *demand)
+{
+	if (demand == NULL)
+		return !member->is_witness;
+	for (int i = 0; i < demand->donor_count; i++)
+		if (demand->donor_ids[i] == member->node_id)
+			return true;
+	return false;
+}
+
 /* The best one; with each failed attempt the next.  False: there is no other member. */
 static bool
-choose_donor(Donor *donor)
+choose_donor(Donor *donor, const SnapshotDemand *demand)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeIdentity identity;
@@ -192,7 +207,7 @@ choose_donor(Donor *donor)
 	shmem_get_identity(&identity);
 	for (int rank = 0; rank < 8; rank++)
 		for (int i = 0; i < status->member_count; i++)
-			if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness && rank_of_donor(&status->members[i], status) == rank)
+			if (status->members[i].node_id != identity.node_id && may_be_donor(&status->members[i], demand) && rank_of_donor(&status->members[i], status) == rank)
 				candidates[count++] = i;
 	if (count == 0)
 		return false;
@@ -226,6 +241,9 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	receiver->peer = peer_connect(donor->conninfo, NULL, psprintf("donor node \"%s\"", donor->node_name), NULL);
 	for (int i = 0; i < lengthof(donor_settings); i++)
 		(void) peer_query(receiver->peer, donor_settings[i], 0, NULL);
+	if (receiver->demand != NULL)	/* the donor may lag, and the tables must not go back */
+		(void) peer_query(receiver->peer,
+						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
 	receiver->in_parts = !asks_whole || identity.is_witness;	/* a witness asks for no rows */
 	asked_in_parts = receiver->in_parts;
 	receiver->has_schemas = !identity.is_witness && schema_copy_hold(receiver->peer);
@@ -241,11 +259,13 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 
 /* Invariant 4. */
 static void
-check_index(const IncomingSnapshot *incoming, uint64 log_state_index)
+check_index(const IncomingSnapshot *incoming, uint64 log_state_index, const SnapshotDemand *demand)
 {
 	uint64		wanted = Max(turn_applied_index(), rows_to_keep_pending() ? rows_to_keep_index() : 0);
 	uint64		first_held = pg_atomic_read_u64(&QuorumShmem->snapshot_needed);
 
+	if (demand != NULL)
+		wanted = Max(wanted, demand->index);
 	if (incoming->index < wanted || log_state_index + 1 < first_held)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -257,7 +277,7 @@ check_index(const IncomingSnapshot *incoming, uint64 log_state_index)
 }
 
 static void
-check_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
+check_log_state(const IncomingSnapshot *incoming, StringInfo log_state, const SnapshotDemand *demand)
 {
 	NodeIdentity identity;
 	LogStateHead head;
@@ -266,7 +286,7 @@ check_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
 	log_state_check_bytes(log_state->data, log_state->len, identity.cluster_id, &head);
 	if (head.tables_index != incoming->index)
 		snapshot_malformed("The log snapshot is for a different index.");
-	check_index(incoming, head.index);
+	check_index(incoming, head.index, demand);
 }
 
 /* If there are no tables, it has been read already.  The sequences in it may not exist here yet. */
@@ -297,7 +317,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	note_incoming(incoming);
 	snapshot_enter_phase(SNAPSHOT_LOG_STATE);
 	snapshot_receive_log_state(receiver, log_state, &next);
-	check_log_state(incoming, log_state);
+	check_log_state(incoming, log_state, receiver->demand);
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	if (receiver->in_parts)
@@ -331,17 +351,43 @@ at_transaction_end(XactEvent event, void *argument)
 		committing_index = 0;
 }
 
-/* Invariants 1 and 2. */
+/* Invariant 1. */
 static void
-commit(const IncomingSnapshot *incoming, StringInfo log_state)
+commit_tables(const IncomingSnapshot *incoming)
 {
-	snapshot_enter_phase(SNAPSHOT_COMMITTING);
-	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
-	log_state_write_incoming(log_state->data, log_state->len);
 	committing_index = incoming->index;
 	ForceSyncCommit();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
+}
+
+/* Invariant 6.  Tables that are ahead of the journal would look like a journal that has lost entries. */
+static void
+commit_with_own_log(const IncomingSnapshot *incoming, const SnapshotDemand *demand)
+{
+	Deadline	deadline = deadline_in_ms(OWN_LOG_TIMEOUT_MS);
+
+	snapshot_enter_phase(SNAPSHOT_COMMITTING);
+	while (pg_atomic_read_u64(&QuorumShmem->chosen_index) < incoming->index)
+		if (!wait_until(deadline, OWN_LOG_POLL_MS, WAIT_OTHER_NODE))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this node has not received the log up to the donor's tables"),
+					 errdetail("The donor's tables are at log index " UINT64_FORMAT ".", incoming->index),
+					 errhint("Check the links to this node in quorum.nodes.")));
+	if (demand->before_commit != NULL)
+		demand->before_commit();
+	commit_tables(incoming);
+}
+
+/* Invariant 2. */
+static void
+commit_with_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
+{
+	snapshot_enter_phase(SNAPSHOT_COMMITTING);
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	log_state_write_incoming(log_state->data, log_state->len);
+	commit_tables(incoming);
 	LWLockRelease(QuorumShmem->log_state_lock);
 	rows_to_keep_done();
 	shmem_restart_consensus();
@@ -358,10 +404,10 @@ bound_lock_waits(bool are_bounded)
 }
 
 static void
-copy_from(const Donor *donor)
+copy_from(const Donor *donor, const SnapshotDemand *demand)
 {
 	IncomingSnapshot incoming;
-	SnapshotReceiver receiver = {0};
+	SnapshotReceiver receiver = {.demand = demand};
 	StringInfoData log_state;
 
 	SetCurrentStatementStartTimestamp();
@@ -372,7 +418,10 @@ copy_from(const Donor *donor)
 	connect_to_donor(&receiver, donor);
 	receive_everything(&receiver, &incoming, &log_state);
 	peer_close(receiver.peer);
-	commit(&incoming, &log_state);
+	if (demand != NULL)
+		commit_with_own_log(&incoming, demand);
+	else
+		commit_with_log_state(&incoming, &log_state);
 	ereport(LOG,
 			(shmem_is_witness() ?
 			 errmsg("this witness resumes the log from node \"%s\" at log index " UINT64_FORMAT, donor->node_name, incoming.index) :
@@ -381,7 +430,7 @@ copy_from(const Donor *donor)
 }
 
 bool
-snapshot_copy(void)
+snapshot_copy(const SnapshotDemand *demand)
 {
 	static bool is_registered = false;
 	Donor	   *donor;
@@ -391,18 +440,19 @@ snapshot_copy(void)
 		RegisterXactCallback(at_transaction_end, NULL);
 	is_registered = true;
 	donor = palloc(sizeof(Donor));
-	if (!choose_donor(donor) || !turn_suspend())
+	if (!choose_donor(donor, demand) || !turn_suspend())
 		return false;
 	begin_progress(donor);
 	snprintf(activity, sizeof(activity), "copying the replicated tables from node %s", donor->node_name);
 	pgstat_report_activity(STATE_RUNNING, activity);
 	ereport(LOG,
 			(errmsg("copying the replicated tables from node \"%s\"", donor->node_name),
+			 demand != NULL ? errdetail("This node is being resynchronized; see resync_status in quorum.status.") :
 			 rows_to_keep_pending() ? errdetail("This node is new, and its existing rows are kept where they match.")
 			 : errdetail("The log is held from index " UINT64_FORMAT " on, the tables here are at " UINT64_FORMAT ".",
 						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
 	bound_lock_waits(true);
-	copy_from(donor);
+	copy_from(donor, demand);
 	bound_lock_waits(false);
 	attempts = 0;
 	asks_whole = false;
@@ -421,7 +471,7 @@ says_not_to_compare(int sqlerrcode)
 }
 
 void
-snapshot_after_error(int sqlerrcode)
+snapshot_after_error(int sqlerrcode, bool was_demanded)
 {
 	bound_lock_waits(false);
 	attempts++;
@@ -429,7 +479,9 @@ snapshot_after_error(int sqlerrcode)
 	committing_index = 0;
 	turn_resume();
 	snapshot_note_table("", "");
-	snapshot_enter_phase(SNAPSHOT_WAITING);
+
+	/* A demand may never be repeated, because the entry is retried first. */
+	snapshot_enter_phase(was_demanded ? SNAPSHOT_NONE : SNAPSHOT_WAITING);
 }
 
 void

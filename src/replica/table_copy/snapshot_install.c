@@ -40,6 +40,7 @@
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequences.h"
 #include "replica/schema/schema_copy.h"
+#include "replica/schema/schema_rebuild.h"
 #include "replica/table_copy/snapshot_internal.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/defined_table.h"
@@ -106,9 +107,16 @@ can_be_kept(const ReplicatedTable *here, const IncomingTable *there)
 		has_shape(here->relid, there->shape);
 }
 
+/* A node that lacks the log has no other way forward. */
+static bool
+may_drop_local_objects(const SnapshotReceiver *receiver)
+{
+	return receiver->demand == NULL || receiver->demand->may_drop_local_objects;
+}
+
 /* It was unreplicated meanwhile and stays as an ordinary table, unless another one is to have its name: then it was dropped elsewhere too. */
 static void
-let_table_go(List *tables, const ReplicatedTable *here)
+let_table_go(const SnapshotReceiver *receiver, List *tables, const ReplicatedTable *here)
 {
 	bool		exists = get_rel_name(here->relid) != NULL;
 	char	   *name = exists ? qualified_name_of(here->relid) : NULL;
@@ -120,6 +128,8 @@ let_table_go(List *tables, const ReplicatedTable *here)
 		replicated_table_forget_locally(here->table_id);
 		return;
 	}
+	if (must_go && !may_drop_local_objects(receiver))
+		schema_rebuild_refuse_drop(psprintf("the local indexes, triggers and privileges of table %s", name));
 	table_apply_forget(here->table_id, true);
 	if (must_go && get_rel_name(here->relid) != NULL)
 		internal_query_run(psprintf("DROP TABLE %s", name));
@@ -161,7 +171,7 @@ sort_out_tables(const SnapshotReceiver *receiver, List *tables, uint32 own_node_
 		there = incoming_by_id(tables, here.table_id);
 		if (!can_be_kept(&here, there))
 		{
-			let_table_go(tables, &here);
+			let_table_go(receiver, tables, &here);
 			continue;
 		}
 		there->relid = relid;
@@ -254,7 +264,7 @@ snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_nod
 	ListCell   *cell;
 
 	if (receiver->has_schemas)
-		schema_copy_install(receiver->schemas);
+		schema_copy_install(receiver->schemas, may_drop_local_objects(receiver));
 	sort_out_tables(receiver, tables, own_node_id);
 	CommandCounterIncrement();
 	if (rows_to_keep_pending())

@@ -18,6 +18,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "log/entries/writeset.h"
+#include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_format.h"
 #include "transaction/remote/peer_query.h"
 
@@ -68,6 +69,7 @@ typedef struct IncomingTable
 typedef struct SnapshotReceiver
 {
 	PeerConnection *peer;
+	const SnapshotDemand *demand;	/* NULL: the log that this node needs is no longer held */
 	bool		in_parts;		/* SNAPSHOT_VERSION_PARTS: the rows of each table are asked for */
 	bool		has_schemas;	/* the donor knows of replicated schemas (replica/schema/schema_copy.h) */
 	List	   *schemas;

@@ -10,6 +10,7 @@
 
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
+#include "ipc/failover_watch.h"
 #include "transaction/sessions/may_write.h"
 
 void
@@ -108,4 +109,5 @@ gate_check_may_write(void)
 		gate_report_no_writes();
 	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
 		report_quarantine();
+	failover_warn_writer();
 }

@@ -1,0 +1,80 @@
+/*
+ * request_resync.c
+ *	  quorum.resync(): asks the apply worker to replace this node's replicated data with a donor's.
+ *
+ * Runs in a client backend, also while apply has stopped.  The apply worker does the work
+ * (replica/table_copy/resync.c), and goes on if the caller leaves.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "mb/pg_wchar.h"
+#include "utils/builtins.h"
+
+#include "api/cluster/membership.h"
+#include "ipc/resync_state.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+
+PG_FUNCTION_INFO_V1(quorum_resync);
+
+#define POLL_INTERVAL_MS 100
+
+static uint32
+find_donor(const NodeStatus *status, uint32 own_id, const char *name)
+{
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *member = &status->members[i];
+
+		if (strcmp(member->node_name, name) == 0 && member->node_id != own_id && !member->is_witness)
+			return member->node_id;
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("\"%s\" is not another data node of this cluster", name),
+			 errhint("See quorum.nodes for the members.")));
+	return 0;					/* keep compiler quiet */
+}
+
+Datum
+quorum_resync(PG_FUNCTION_ARGS)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+	ResyncRequest request = {.may_drop_local_objects = !PG_ARGISNULL(1) && PG_GETARG_BOOL(1)};
+	ResyncResult result;
+
+	require_membership(&identity);
+	require_workers();
+	if (identity.is_witness)
+		gate_report_witness();
+	shmem_get_status(status);
+	if (!PG_ARGISNULL(0))
+		request.donor_id = find_donor(status, identity.node_id, text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	if (status->role == NODE_LEADER && pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot resynchronize the leader"),
+				 errdetail("A node serves no replicated tables during a resync."),
+				 errhint("Call quorum.transfer_leadership() first.")));
+	if (!resync_request_submit(&request))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("a resync of this node has already been requested"),
+				 errhint("See quorum.snapshot_progress.")));
+	shmem_wake_apply();
+	while (!resync_request_poll(&result))
+		wait_for_change(POLL_INTERVAL_MS, "the resync continues in the background");
+	if (result.sqlerrcode != 0)
+		ereport(ERROR,
+				(errcode(result.sqlerrcode),
+				 errmsg("could not resynchronize this node: %.*s",
+						pg_encoding_verifymbstr(GetDatabaseEncoding(), result.message,
+												(int) strlen(result.message)),
+						result.message),
+				 errdetail("The tables of this node are unchanged.")));
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,125 @@
+/*
+ * resync_state.c
+ *	  See resync_state.h.
+ */
+#include "postgres.h"
+
+#include "storage/shmem.h"
+#include "storage/spin.h"
+
+#include "ipc/resync_state.h"
+
+typedef struct ResyncState
+{
+	slock_t		mutex;
+	char		text[RESYNC_TEXT_BYTES];
+	volatile bool is_announced;
+	volatile bool is_pending;
+	ResyncRequest request;
+	ResyncResult result;		/* of the latest request that has finished */
+} ResyncState;
+
+static ResyncState *shared = NULL;
+
+Size
+resync_state_shmem_size(void)
+{
+	return MAXALIGN(sizeof(ResyncState));
+}
+
+void
+resync_state_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum resync", resync_state_shmem_size(), &found);
+	if (found)
+		return;
+	memset(shared, 0, sizeof(ResyncState));
+	SpinLockInit(&shared->mutex);
+}
+
+void
+resync_state_publish(const char *text, bool is_announced)
+{
+	SpinLockAcquire(&shared->mutex);
+	strlcpy(shared->text, text, sizeof(shared->text));
+	shared->is_announced = is_announced;
+	SpinLockRelease(&shared->mutex);
+}
+
+char *
+resync_state_text(void)
+{
+	char	   *text = palloc(RESYNC_TEXT_BYTES);
+
+	SpinLockAcquire(&shared->mutex);
+	strlcpy(text, shared->text, RESYNC_TEXT_BYTES);
+	SpinLockRelease(&shared->mutex);
+	return text;
+}
+
+bool
+resync_state_is_announced(void)
+{
+	return shared->is_announced;
+}
+
+bool
+resync_request_submit(const ResyncRequest *request)
+{
+	bool		is_free;
+
+	SpinLockAcquire(&shared->mutex);
+	is_free = !shared->is_pending;
+	if (is_free)
+	{
+		shared->request = *request;
+		shared->is_pending = true;
+	}
+	SpinLockRelease(&shared->mutex);
+	return is_free;
+}
+
+/*
+ * If another session submits a request before this one has seen its result, both wait for the later
+ * request and get its result, which describes the node's state better.
+ */
+bool
+resync_request_poll(ResyncResult *result)
+{
+	bool		has_finished;
+
+	SpinLockAcquire(&shared->mutex);
+	has_finished = !shared->is_pending;
+	*result = shared->result;
+	SpinLockRelease(&shared->mutex);
+	return has_finished;
+}
+
+bool
+resync_request_is_pending(void)
+{
+	return shared->is_pending;
+}
+
+ResyncRequest
+resync_request_get(void)
+{
+	ResyncRequest request;
+
+	SpinLockAcquire(&shared->mutex);
+	request = shared->request;
+	SpinLockRelease(&shared->mutex);
+	return request;
+}
+
+void
+resync_request_finish(int sqlerrcode, const char *message)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->result.sqlerrcode = sqlerrcode;
+	strlcpy(shared->result.message, message, sizeof(shared->result.message));
+	shared->is_pending = false;
+	SpinLockRelease(&shared->mutex);
+}

@@ -1,0 +1,49 @@
+/*
+ * resync_state.h
+ *	  What the apply worker publishes about resynchronizing this node, and the request of quorum.resync().
+ *
+ * replica/table_copy/resync.c makes the decisions.  Locks: a spinlock of its own.
+ */
+#ifndef QUORUM_RESYNC_STATE_H
+#define QUORUM_RESYNC_STATE_H
+
+#include "postgres.h"
+
+#define RESYNC_TEXT_BYTES 1024
+
+typedef struct ResyncRequest
+{
+	uint32		donor_id;		/* 0: any node that is fit */
+	bool		may_drop_local_objects;
+} ResyncRequest;
+
+typedef struct ResyncResult
+{
+	int			sqlerrcode;		/* 0: success */
+	char		message[RESYNC_TEXT_BYTES];
+} ResyncResult;
+
+extern Size resync_state_shmem_size(void);
+extern void resync_state_shmem_startup(void);
+
+/* For quorum.status.  is_announced tells the other nodes that a resync is about to start here. */
+extern void resync_state_publish(const char *text, bool is_announced);
+extern char *resync_state_text(void);	/* palloc'd; empty while apply is running */
+extern bool resync_state_is_announced(void);
+
+/* ---- the session that calls quorum.resync() ---- */
+
+/* False if an earlier request has not finished. */
+extern bool resync_request_submit(const ResyncRequest *request);
+
+/* False while a request is pending. */
+extern bool resync_request_poll(ResyncResult *result);
+
+/* ---- the apply worker ---- */
+
+/* Takes no lock. */
+extern bool resync_request_is_pending(void);
+extern ResyncRequest resync_request_get(void);
+extern void resync_request_finish(int sqlerrcode, const char *message);
+
+#endif							/* QUORUM_RESYNC_STATE_H */
