@@ -8,10 +8,10 @@
  */
 #include "postgres.h"
 
-#include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "ipc/failover_watch.h"
 #include "transaction/sessions/may_write.h"
+#include "transaction/sessions/refusal.h"
 
 void
 gate_report_witness(void)
@@ -27,10 +27,9 @@ gate_report_no_writes(void)
 {
 	NodeStatus	status;
 	NodeIdentity identity;
+	Refusal		reason = node_refusal(&status, &identity);
 
-	shmem_get_status(&status);
-	shmem_get_identity(&identity);
-	if (identity.node_id == 0 && !identity_exists())
+	if (reason == REFUSAL_NO_CLUSTER)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node is not a running member of a cluster"),
@@ -41,13 +40,13 @@ gate_report_no_writes(void)
 						 "the new one.")));
 	if (identity.is_witness)
 		gate_report_witness();
-	if (identity.node_id == 0)
+	if (reason == REFUSAL_STARTING)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: the transaction was not committed"),
 				 errdetail("This node has just started, and has not reached the other nodes yet."),
 				 errhint("Retry, or connect to another node.")));
-	if (pg_atomic_read_u32(&QuorumShmem->removed) == REMOVED_LEFT_BEHIND)
+	if (reason == REFUSAL_LEFT_BEHIND)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was left behind by the cluster: the transaction was not committed"),
@@ -55,25 +54,24 @@ gate_report_no_writes(void)
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows "
 						 "and can rejoin with keep_rows => true, call quorum.leave_cluster(force => "
 						 "true).")));
-	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
+	if (reason == REFUSAL_REMOVED)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was removed from the cluster: the transaction was not committed"),
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows "
 						 "and can rejoin with keep_rows => true, call quorum.leave_cluster().")));
-	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
+	if (reason == REFUSAL_APPLY_STOPPED)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node has stopped applying the log and takes no writes"),
 				 errhint("See last_error in quorum.status.")));
-	if (!status.has_quorum && status.voters_reachable < status.quorum_size)
+	if (reason == REFUSAL_MINORITY)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: the transaction was not committed"),
-				 errdetail("%d of %d voters can be reached from node \"%s\"; %d are needed.",
-						   status.voters_reachable, status.voter_count, identity.node_name, status.quorum_size),
+				 errdetail_minority(&status, &identity),
 				 errhint("Connect to a node in the majority, or retry when more nodes are back.")));
-	if (!status.has_quorum)
+	if (reason == REFUSAL_NO_LEADER)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: the transaction was not committed"),
