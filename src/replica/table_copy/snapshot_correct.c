@@ -30,7 +30,6 @@
 #include "utils/snapmgr.h"
 
 #include "log/rows/object_names.h"
-#include "log/rows/rows_here.h"
 #include "log/rows/table_rows.h"
 #include "replica/table_copy/snapshot_internal.h"
 
@@ -85,37 +84,6 @@ sums_there(SnapshotReceiver *receiver, const IncomingTable *table)
 	return sums;
 }
 
-static void
-note_differences(IncomingTable *table, const TableSum *here, const TableSum *there)
-{
-	table->differing = palloc0((table->bucket_count + 7) / 8);
-	table->differing_rows_here = table->differing_rows_there = 0;
-	memset(&table->sum_there, 0, sizeof(TableSum));
-	for (uint32 i = 0; i < table->bucket_count; i++)
-	{
-		table_sum_add_sum(&table->sum_there, &there[i]);
-		if (table_sum_equal(&here[i], &there[i]))
-			continue;
-		table->differing[i / 8] |= 1 << i % 8;
-		table->differing_rows_here += here[i].row_count;
-		table->differing_rows_there += there[i].row_count;
-	}
-}
-
-static bool
-is_differing(const IncomingTable *table, uint32 bucket)
-{
-	return (table->differing[bucket / 8] & (1 << bucket % 8)) != 0;
-}
-
-static uint64
-passes_needed(const IncomingTable *table)
-{
-	uint64		rows_per_pass = Max((uint64) maintenance_work_mem * 1024 / ROWS_HERE_BYTES, 1);
-
-	return table->differing_rows_here / rows_per_pass + 1;
-}
-
 /* Of values that name objects the sums say nothing (writeset_row.h), but a copy is to have those that the donor has.  An older one counts them, too. */
 static bool
 sums_say_all(const IncomingTable *table)
@@ -154,6 +122,7 @@ snapshot_compare(SnapshotReceiver *receiver, IncomingTable *table)
 {
 	TableSum   *here = sums_say_all(table) ? sums_here(table) : NULL;
 	TableSum   *there;
+	uint64		pass_rows = Max((uint64) maintenance_work_mem * 1024 / ROWS_HERE_BYTES, 1);
 
 	if (here == NULL || !takes_files(table))
 		return false;
@@ -163,69 +132,66 @@ snapshot_compare(SnapshotReceiver *receiver, IncomingTable *table)
 	if (table->rows_here > 0)
 	{
 		there = sums_there(receiver, table);
-		note_differences(table, here, there);
+		table_diff_plan(&table->diff, here, there, table->bucket_count, pass_rows, false);
 		pfree(there);
+
+		/* Ask even if no bucket differs: the end of the answer carries the table's sequences. */
+		if (table->diff.pass_ends == NIL)
+			table->diff.pass_ends = list_make1_int(table->bucket_count);
 	}
 	pfree(here);
-	return table->rows_here > 0 && passes_needed(table) <= MOST_PASSES;
+	return table->rows_here > 0 && table->diff.rows_here < MOST_PASSES * pass_rows;
 }
 
-/* ---- one pass: the buckets of which the number has the same remainder ---- */
+/* ---- the rows of the buckets that differ ---- */
 
-typedef struct Pass
+typedef struct Correction
 {
+	SnapshotReceiver *receiver;
 	const IncomingTable *table;
 	Relation	relation;
 	Snapshot	snapshot;		/* of before anything was changed */
-	uint32		number;
-	uint32		count;			/* of passes */
-	RowsHere   *rows;
-} Pass;
-
-static bool
-is_of_pass(void *context, uint32 bucket)
-{
-	const Pass *pass = context;
-
-	return bucket % pass->count == pass->number && is_differing(pass->table, bucket);
-}
+	uint64		received_rows;
+	uint64		stored_rows;
+} Correction;
 
 static bool
 match_row(void *context, const char *row, uint32 length)
 {
-	return rows_here_match(((Pass *) context)->rows, row, length);
+	return rows_here_match(context, row, length);
 }
 
 static char *
-call_for_rows(Pass *pass)
+call_for_rows(const IncomingTable *table, const DiffPass *pass)
 {
 	StringInfoData call;
 
 	initStringInfo(&call);
-	appendStringInfo(&call, "CALL quorum.send_rows(%lld, %u, pg_catalog.decode('", (long long) pass->table->table_id, pass->table->bucket_count);
-	for (uint32 first = 0; first < pass->table->bucket_count; first += 8)
+	appendStringInfo(&call, "CALL quorum.send_rows(%lld, %u, pg_catalog.decode('", (long long) table->table_id, table->bucket_count);
+	for (uint32 first = 0; first < table->bucket_count; first += 8)
 	{
 		uint8		bits = 0;
 
-		for (uint32 i = 0; i < 8 && first + i < pass->table->bucket_count; i++)
-			bits |= is_of_pass(pass, first + i) ? 1 << i : 0;
+		for (uint32 i = 0; i < 8 && first + i < table->bucket_count; i++)
+			bits |= diff_pass_has_bucket(pass, first + i) ? 1 << i : 0;
 		appendStringInfo(&call, "%02x", bits);
 	}
 	appendStringInfoString(&call, "', 'hex'))");
 	return call.data;
 }
 
-/* Returns how many rows were put in. */
-static uint64
-take_rows(SnapshotReceiver *receiver, Pass *pass, uint64 *received_rows)
+static void
+take_rows(void *context, const DiffPass *pass)
 {
+	Correction *correction = context;
+	SnapshotReceiver *receiver = correction->receiver;
 	SnapshotFrameKind kind;
 	RowLoader	loader;
 
-	snapshot_ask(receiver, call_for_rows(pass));
-	snapshot_load_begin(&loader, pass->relation, 0);
+	snapshot_ask(receiver, call_for_rows(correction->table, pass));
+	snapshot_load_begin(&loader, correction->relation, 0);
 	loader.is_here = match_row;
-	loader.context = pass;
+	loader.context = pass->rows;
 	while ((kind = snapshot_read_answer(receiver)) == SNAPSHOT_FRAME_ROWS)
 	{
 		snapshot_load_frame(&loader, &receiver->reader);
@@ -235,18 +201,18 @@ take_rows(SnapshotReceiver *receiver, Pass *pass, uint64 *received_rows)
 	snapshot_load_end(&loader);
 	if (kind != SNAPSHOT_FRAME_TABLE_END || writeset_read_u64(&receiver->reader) != loader.received_rows)
 		snapshot_malformed("The rows of a table do not end as they should.");
-	snapshot_advance_sequences(receiver, pass->table);
+	snapshot_advance_sequences(receiver, correction->table);
 	snapshot_check_answer_end(receiver);
-	*received_rows += loader.received_rows;
-	return loader.stored_rows;
+	correction->received_rows += loader.received_rows;
+	correction->stored_rows += loader.stored_rows;
 }
 
 static void
 delete_row(void *context, ItemPointer tid)
 {
-	const Pass *pass = context;
+	const Correction *correction = context;
 
-	simple_table_tuple_delete(pass->relation, tid, pass->snapshot);
+	simple_table_tuple_delete(correction->relation, tid, correction->snapshot);
 }
 
 static bool
@@ -267,33 +233,28 @@ has_rows_of_donor(Relation relation, const IncomingTable *table)
 	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	(void) table_rows_visit(relation, snapshot, 0, add_row, &sum);
 	UnregisterSnapshot(snapshot);
-	return table_sum_equal(&sum, &table->sum_there);
+	return table_sum_equal(&sum, &table->diff.donor_sum);
 }
 
 bool
 snapshot_correct(SnapshotReceiver *receiver, const IncomingTable *table, CorrectedRows *corrected)
 {
-	Pass		pass = {.table = table, .count = (uint32) passes_needed(table)};
-	uint64		received_rows = 0;
+	Correction	correction = {receiver, table};
 	bool		is_right;
 
 	memset(corrected, 0, sizeof(CorrectedRows));
-	pass.relation = table_open(table->relid, AccessExclusiveLock);
-	pass.snapshot = RegisterSnapshot(GetLatestSnapshot());
-	for (; pass.number < pass.count; pass.number++)
-	{
-		pass.rows = rows_here_read(table->differing_rows_here > 0 ? pass.relation : NULL, pass.snapshot, table->bucket_count, is_of_pass, &pass);
-		corrected->copied += take_rows(receiver, &pass, &received_rows);
-		corrected->deleted += rows_here_visit_rest(pass.rows, delete_row, &pass);
-		rows_here_free(pass.rows);
-	}
-	UnregisterSnapshot(pass.snapshot);
-	is_right = corrected->copied + corrected->deleted == 0 || has_rows_of_donor(pass.relation, table);
-	table_close(pass.relation, NoLock);
-	if (received_rows != table->differing_rows_there)
+	correction.relation = table_open(table->relid, AccessExclusiveLock);
+	correction.snapshot = RegisterSnapshot(GetLatestSnapshot());
+	corrected->deleted = table_diff_run(&table->diff, correction.relation, correction.snapshot,
+										take_rows, delete_row, &correction);
+	corrected->copied = correction.stored_rows;
+	UnregisterSnapshot(correction.snapshot);
+	is_right = corrected->copied + corrected->deleted == 0 || has_rows_of_donor(correction.relation, table);
+	table_close(correction.relation, NoLock);
+	if (correction.received_rows != table->diff.donor_rows)
 		snapshot_malformed(psprintf("Received for table %s: " UINT64_FORMAT " rows, but checksums of " UINT64_FORMAT ".",
-									quote_qualified_identifier(table->schema_name, table->table_name), received_rows,
-									table->differing_rows_there));
+									quote_qualified_identifier(table->schema_name, table->table_name),
+									correction.received_rows, table->diff.donor_rows));
 	corrected->kept = table->rows_here - corrected->deleted;
 	return is_right;
 }

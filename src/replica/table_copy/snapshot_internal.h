@@ -20,6 +20,7 @@
 #include "log/entries/writeset.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_format.h"
+#include "replica/verify/table_diff.h"
 #include "transaction/remote/peer_query.h"
 
 /* ---- snapshot.c: what quorum.snapshot_progress shows ---- */
@@ -59,11 +60,8 @@ typedef struct IncomingTable
 	bool		is_compared;	/* it has rows here: only the buckets that differ are asked for */
 	bool		is_adopted;		/* an ordinary table until now, of whose files nothing is known */
 	uint32		bucket_count;
-	uint8	   *differing;		/* bit i % 8 of byte i / 8: bucket i differs */
 	uint64		rows_here;
-	uint64		differing_rows_here;
-	uint64		differing_rows_there;
-	TableSum	sum_there;		/* of all rows */
+	TableDiff	diff;
 } IncomingTable;
 
 typedef struct SnapshotReceiver
