@@ -22,6 +22,7 @@
 #include "base/node/config.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
 #include "base/node/worker_failures.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
@@ -108,6 +109,8 @@ static const struct
 	{number_shares_shmem_startup, .size = number_shares_shmem_size},
 	{resync_state_shmem_startup, .size = resync_state_shmem_size},
 	{failover_watch_shmem_startup, .size = failover_watch_shmem_size},
+	{workers_shmem_startup, .size = workers_shmem_size},
+	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},

@@ -23,6 +23,7 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
+#include "base/node/snapshot_progress.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
@@ -662,6 +663,7 @@ members_forget_node(void)
 	shmem_forget_node();
 	check_job_forget();
 	number_shares_forget();
+	snapshot_progress_forget();
 	known_nodes_forget();
 	rows_to_keep_forget();
 	office_forget();

@@ -13,6 +13,7 @@
 
 #include "base/node/config.h"
 #include "base/node/log_format.h"
+#include "base/node/snapshot_progress.h"
 #include "base/node/worker_failures.h"
 #include "base/node/workers.h"
 #include "base/util/monotonic_clock.h"
@@ -190,7 +191,7 @@ fill_links(NodeReport *report, const NodeStatus *status)
 static CopyState
 own_copy_state(void)
 {
-	SnapshotPhase phase = QuorumShmem->snapshot.phase;
+	SnapshotPhase phase = SnapshotShmem->phase;
 
 	if (phase >= SNAPSHOT_CONNECTING && phase <= SNAPSHOT_COMMITTING)
 		return COPY_RUNNING;

@@ -232,7 +232,7 @@ cannot_copy_tables(void)
 {
 	SnapshotProgress progress;
 
-	shmem_get_snapshot_progress(&progress);
+	snapshot_progress_get(&progress);
 	return progress.phase == SNAPSHOT_WAITING && progress.attempts + 1 >= COPIES_TRIED;
 }
 
@@ -276,7 +276,7 @@ report_copy(void)
 {
 	SnapshotProgress progress;
 
-	shmem_get_snapshot_progress(&progress);
+	snapshot_progress_get(&progress);
 	if (progress.phase == SNAPSHOT_NONE || progress.phase == SNAPSHOT_DONE)
 		return false;
 	if (progress.phase == SNAPSHOT_WAITING)
@@ -334,7 +334,7 @@ report_kept_rows(void)
 {
 	SnapshotProgress progress;
 
-	shmem_get_snapshot_progress(&progress);
+	snapshot_progress_get(&progress);
 	ereport(NOTICE,
 			(errmsg("the tables of node \"%s\" were taken over: " UINT64_FORMAT " rows kept, " UINT64_FORMAT " copied, " UINT64_FORMAT " deleted",
 					progress.donor, progress.rows_kept, progress.rows_copied, progress.rows_deleted),

@@ -111,7 +111,7 @@ put_copy(ReturnSetInfo *result)
 	SnapshotProgress copy;
 	Progress	progress = {.pid = QuorumShmem->apply_pid, .command = "copy of the tables", .unit = "bytes"};
 
-	shmem_get_snapshot_progress(&copy);
+	snapshot_progress_get(&copy);
 	if (copy.phase == SNAPSHOT_NONE || copy.phase == SNAPSHOT_DONE)
 		return;
 	progress.phase = snapshot_phase_name(copy.phase);

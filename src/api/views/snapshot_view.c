@@ -38,7 +38,7 @@ quorum_node_snapshot(PG_FUNCTION_ARGS)
 
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
-	shmem_get_snapshot_progress(&progress);
+	snapshot_progress_get(&progress);
 	if (progress.phase == SNAPSHOT_NONE)
 		return (Datum) 0;
 	values[0] = CStringGetTextDatum(snapshot_phase_name(progress.phase));

@@ -27,6 +27,7 @@
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
+#include "base/node/workers.h"
 #include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
@@ -122,7 +123,7 @@ no_quorum_since(void)
 	shmem_get_status(status);
 	if (identity.node_id == 0 || status->has_quorum)
 		return 0;
-	return QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since : QuorumShmem->workers_since;
+	return QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since : workers_since();
 }
 
 /* The columns of extension 1.1. */

@@ -74,8 +74,6 @@ shmem_startup(void)
 		pg_atomic_init_u32(&QuorumShmem->removed, 0);
 		pg_atomic_init_u64(&QuorumShmem->transfer_request, 0);
 		pg_atomic_init_u64(&QuorumShmem->skip_request, 0);
-		pg_atomic_init_u32(&QuorumShmem->workers_started, 0);
-		QuorumShmem->workers_since = GetCurrentTimestamp();
 		initialise_counters(&QuorumShmem->counters);
 	}
 	LWLockRelease(AddinShmemInitLock);
@@ -218,7 +216,6 @@ shmem_forget_node(void)
 	QuorumShmem->refused_branch = 0;
 	memset(&QuorumShmem->identity, 0, sizeof(QuorumShmem->identity));
 	memset(&QuorumShmem->status, 0, sizeof(QuorumShmem->status));
-	memset(&QuorumShmem->snapshot, 0, sizeof(QuorumShmem->snapshot));
 	QuorumShmem->quarantine[0] = '\0';
 	QuorumShmem->last_error[0] = '\0';
 	QuorumShmem->consensus_failed_at = 0;
@@ -234,14 +231,6 @@ shmem_forget_node(void)
 	pg_atomic_write_u64(&QuorumShmem->transfer_request, 0);
 	pg_atomic_write_u32(&QuorumShmem->quarantined_tables, 0);
 	pg_atomic_write_u32(&QuorumShmem->removed, 0);
-}
-
-void
-shmem_get_snapshot_progress(SnapshotProgress *progress)
-{
-	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
-	*progress = QuorumShmem->snapshot;
-	LWLockRelease(QuorumShmem->lock);
 }
 
 void

@@ -23,7 +23,6 @@
 
 #include "base/node/generation.h"
 #include "base/node/link_report.h"
-#include "base/node/snapshot_progress.h"
 
 #define QUORUM_MAX_MEMBERS 16		/* equals PAXOS_MAX_MEMBERS */
 #define QUORUM_MAX_CONNINFO 1024
@@ -141,7 +140,6 @@ typedef struct QuorumShared
 	uint64		refused_branch; /* under lock; of a successor that was found not to be one; 0: none */
 	char		shortage[256];	/* under lock; why no other node can link to this one; empty if they can */
 	char		quarantine[512];	/* under lock; which tables are quarantined, and why; empty if none */
-	SnapshotProgress snapshot;	/* under lock; apply worker writes */
 
 	Latch	   *consensus_latch;	/* NULL while that worker is down; under lock, or read unlocked for SetLatch via shmem_wake_* */
 	Latch	   *apply_latch;
@@ -187,9 +185,6 @@ typedef struct QuorumShared
 	pg_atomic_uint64 worker_polls_until_us; /* ipc/polling.h: monotonic_us(); consensus worker writes */
 	pg_atomic_uint64 session_polls_until_us;
 	pg_atomic_uint64 poll_lost_us;	/* whoever polls adds to it */
-
-	pg_atomic_uint32 workers_started;	/* workers.h */
-	TimestampTz workers_since;	/* when this memory was made, then when the first of them started */
 
 	QuorumCounters counters;
 } QuorumShared;
@@ -249,7 +244,6 @@ extern bool shmem_claim_successor(const ClusterGeneration *successor, const Clus
 extern void shmem_get_status(NodeStatus *status);
 extern void shmem_get_identity(NodeIdentity *identity);
 extern bool shmem_is_witness(void);	/* this node */
-extern void shmem_get_snapshot_progress(SnapshotProgress *progress);
 
 /* "node 7" for one that is no member any more. */
 extern void shmem_member_name(uint32 node_id, char *name, Size size);

@@ -2,7 +2,7 @@
  * snapshot_progress.h
  *	  How far a copy of the tables from another node has come: written by the apply worker, read by views and by join_cluster().
  *
- * It lives in QuorumShared, under QuorumShared->lock; the last copy stays visible until the next or until the server ends.
+ * It lives in shared memory, under QuorumShmem->lock; the last copy stays visible until the next or until the server ends.
  */
 #ifndef QUORUM_SNAPSHOT_PROGRESS_H
 #define QUORUM_SNAPSHOT_PROGRESS_H
@@ -73,5 +73,15 @@ snapshot_phase_name(SnapshotPhase phase)
 	}
 	return "unknown";
 }
+
+extern Size snapshot_progress_shmem_size(void);
+extern void snapshot_progress_shmem_startup(void);
+
+/* The apply worker writes it.  A reader of more than one field takes a copy. */
+extern SnapshotProgress *SnapshotShmem;
+extern void snapshot_progress_get(SnapshotProgress *progress);
+
+/* The node belongs to no cluster, so an earlier resync is no longer shown. */
+extern void snapshot_progress_forget(void);
 
 #endif							/* QUORUM_SNAPSHOT_PROGRESS_H */

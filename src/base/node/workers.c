@@ -11,6 +11,7 @@
 #include "pgstat.h"
 #include "port/pg_bitutils.h"
 #include "storage/pmsignal.h"
+#include "storage/shmem.h"
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
@@ -21,6 +22,7 @@
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/wait.h"
 
 #define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
 #define FIRST_PATIENCE_MS 60000	/* the first one waits until recovery is finished, as clients do */
@@ -36,6 +38,46 @@ const char *const worker_names[WORKER_COUNT] = {
 	[WORKER_LOCK_WATCHER] = "quorum lock watcher",
 	[WORKER_CHECK] = "quorum check"
 };
+
+typedef struct WorkersShared
+{
+	pg_atomic_uint32 started;	/* one bit for each QuorumWorker */
+	TimestampTz since;			/* see workers_since() */
+	Deadline	all_due;		/* a worker that has not started by then is reported as missing */
+} WorkersShared;
+
+static WorkersShared *shared = NULL;
+
+static void
+note_start(int patience_ms)
+{
+	shared->since = GetCurrentTimestamp();
+	shared->all_due = deadline_in_ms(patience_ms);
+}
+
+Size
+workers_shmem_size(void)
+{
+	return MAXALIGN(sizeof(WorkersShared));
+}
+
+void
+workers_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum workers", workers_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&shared->started, 0);
+	note_start(FIRST_PATIENCE_MS);
+}
+
+TimestampTz
+workers_since(void)
+{
+	return shared->since;
+}
 
 void
 worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds)
@@ -79,8 +121,8 @@ worker_report_statistics(long sleep_ms)
 void
 worker_note_started(QuorumWorker number)
 {
-	if (pg_atomic_fetch_or_u32(&QuorumShmem->workers_started, 1u << number) == 0)
-		QuorumShmem->workers_since = GetCurrentTimestamp();
+	if (pg_atomic_fetch_or_u32(&shared->started, 1u << number) == 0)
+		note_start(START_PATIENCE_MS);
 	worker_failures_watch(true);
 
 	/* The others get there in worker_connect(). */
@@ -105,17 +147,16 @@ workers_remind_postmaster(void)
 bool
 workers_are_complete(void)
 {
-	return pg_atomic_read_u32(&QuorumShmem->workers_started) == (1u << WORKER_COUNT) - 1;
+	return pg_atomic_read_u32(&shared->started) == (1u << WORKER_COUNT) - 1;
 }
 
 char *
 workers_missing_text(void)
 {
-	uint32		started = pg_atomic_read_u32(&QuorumShmem->workers_started);
+	uint32		started = pg_atomic_read_u32(&shared->started);
 	char	   *names = NULL;
 
-	if (workers_are_complete() ||
-		!TimestampDifferenceExceeds(QuorumShmem->workers_since, GetCurrentTimestamp(), started != 0 ? START_PATIENCE_MS : FIRST_PATIENCE_MS))
+	if (workers_are_complete() || !deadline_has_passed(shared->all_due))
 		return NULL;
 	for (int i = 0; i < WORKER_COUNT; i++)
 		if ((started & (1u << i)) == 0)

@@ -8,6 +8,7 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
 #include "postmaster/bgworker.h"
 
 typedef enum QuorumWorker
@@ -52,5 +53,11 @@ extern bool am_apply_worker;
 
 /* True in a worker that applies a large transaction while its chunks arrive. */
 extern bool am_ahead_worker;
+
+extern Size workers_shmem_size(void);
+extern void workers_shmem_startup(void);
+
+/* When the first worker started; until then, when shared memory was created. */
+extern TimestampTz workers_since(void);
 
 #endif							/* QUORUM_WORKERS_H */

@@ -34,6 +34,7 @@
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
@@ -70,8 +71,8 @@ void
 snapshot_enter_phase(SnapshotPhase phase)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	QuorumShmem->snapshot.phase = phase;
-	QuorumShmem->snapshot.changed_at = GetCurrentTimestamp();
+	SnapshotShmem->phase = phase;
+	SnapshotShmem->changed_at = GetCurrentTimestamp();
 	LWLockRelease(QuorumShmem->lock);
 }
 
@@ -79,8 +80,8 @@ void
 snapshot_note_table(const char *schema_name, const char *table_name)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	strlcpy(QuorumShmem->snapshot.schema_name, schema_name, NAMEDATALEN);
-	strlcpy(QuorumShmem->snapshot.table_name, table_name, NAMEDATALEN);
+	strlcpy(SnapshotShmem->schema_name, schema_name, NAMEDATALEN);
+	strlcpy(SnapshotShmem->table_name, table_name, NAMEDATALEN);
 	LWLockRelease(QuorumShmem->lock);
 }
 
@@ -88,9 +89,9 @@ snapshot_note_table(const char *schema_name, const char *table_name)
 static void
 show_rows(const SnapshotReceiver *receiver, uint64 rows_of_table)
 {
-	QuorumShmem->snapshot.rows_copied = receiver->rows_copied + rows_of_table;
-	QuorumShmem->snapshot.tables_done = receiver->tables_done;
-	QuorumShmem->snapshot.bytes_received = receiver->bytes;
+	SnapshotShmem->rows_copied = receiver->rows_copied + rows_of_table;
+	SnapshotShmem->tables_done = receiver->tables_done;
+	SnapshotShmem->bytes_received = receiver->bytes;
 }
 
 void
@@ -110,15 +111,15 @@ snapshot_note_table_done(const SnapshotReceiver *receiver, uint64 kept_rows, uin
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	show_rows(receiver, 0);
-	QuorumShmem->snapshot.rows_kept += kept_rows;
-	QuorumShmem->snapshot.rows_deleted += deleted_rows;
+	SnapshotShmem->rows_kept += kept_rows;
+	SnapshotShmem->rows_deleted += deleted_rows;
 	LWLockRelease(QuorumShmem->lock);
 }
 
 static void
 begin_progress(const Donor *donor)
 {
-	SnapshotProgress *progress = &QuorumShmem->snapshot;
+	SnapshotProgress *progress = SnapshotShmem;
 
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	memset(progress, 0, sizeof(SnapshotProgress));
@@ -133,9 +134,9 @@ static void
 note_incoming(const IncomingSnapshot *incoming)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	QuorumShmem->snapshot.index = incoming->index;
-	QuorumShmem->snapshot.tables_total = incoming->table_count;
-	QuorumShmem->snapshot.bytes_estimated = incoming->bytes_estimated;
+	SnapshotShmem->index = incoming->index;
+	SnapshotShmem->tables_total = incoming->table_count;
+	SnapshotShmem->bytes_estimated = incoming->bytes_estimated;
 	LWLockRelease(QuorumShmem->lock);
 }
 
@@ -488,6 +489,6 @@ void
 snapshot_reset(void)
 {
 	turn_resume();
-	if (QuorumShmem->snapshot.phase != SNAPSHOT_NONE && QuorumShmem->snapshot.phase != SNAPSHOT_DONE)
+	if (SnapshotShmem->phase != SNAPSHOT_NONE && SnapshotShmem->phase != SNAPSHOT_DONE)
 		snapshot_enter_phase(SNAPSHOT_WAITING);
 }

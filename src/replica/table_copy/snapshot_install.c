@@ -34,6 +34,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
+#include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "ipc/rows_to_keep.h"

@@ -1,0 +1,46 @@
+/*
+ * snapshot_progress.c
+ *	  The progress of an initial sync or resync in shared memory; see snapshot_progress.h.
+ *
+ * Process: any.  Locks: QuorumShmem->lock, shortly.
+ */
+#include "postgres.h"
+
+#include "storage/shmem.h"
+
+#include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
+
+SnapshotProgress *SnapshotShmem = NULL;
+
+Size
+snapshot_progress_shmem_size(void)
+{
+	return MAXALIGN(sizeof(SnapshotProgress));
+}
+
+void
+snapshot_progress_shmem_startup(void)
+{
+	bool		found;
+
+	SnapshotShmem = ShmemInitStruct("pg_quorum resync progress", snapshot_progress_shmem_size(), &found);
+	if (!found)
+		memset(SnapshotShmem, 0, snapshot_progress_shmem_size());
+}
+
+void
+snapshot_progress_get(SnapshotProgress *progress)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	*progress = *SnapshotShmem;
+	LWLockRelease(QuorumShmem->lock);
+}
+
+void
+snapshot_progress_forget(void)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	memset(SnapshotShmem, 0, sizeof(SnapshotProgress));
+	LWLockRelease(QuorumShmem->lock);
+}
