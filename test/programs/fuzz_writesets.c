@@ -24,6 +24,7 @@
 #include "log/rows/writeset_row.h"
 #include "replica/schema/ddl_record.h"
 #include "base/catalog/replicated_tables.h"
+#include "replica/schema/definition_record.h"
 
 PG_MODULE_MAGIC;
 PG_FUNCTION_INFO_V1(fuzz_writesets);
@@ -164,11 +165,15 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 {
 	DdlRecord	statement;
 	SchemaRecord schema;
+	DefinitionRecord definitions;
 
 	switch (operation)
 	{
 		case WRITESET_DDL:
 			ddl_record_read(reader, &statement);
+			return;
+		case WRITESET_DEFINITIONS:
+			definition_record_read(reader, &definitions);
 			return;
 		case WRITESET_SCHEMA:
 			schema_record_read(reader, &schema);

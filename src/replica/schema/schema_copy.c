@@ -34,6 +34,7 @@
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_rebuild.h"
 #include "replica/schema/schema_script.h"
+#include "replica/schema/script_versions.h"
 #include "transaction/remote/catalog_difference.h"
 
 #define HOLD_PATIENCE_MS 3000
@@ -168,7 +169,8 @@ schema_copy_ask(PeerConnection *peer)
 		schema->schema_name = found->rows[i][0];
 
 		/* From its catalog, under the snapshot of the script: so a donor of any release gives the order. */
-		schema->script = psprintf("%s\n%s", found->rows[i][1], peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
+		schema->script = psprintf("%s\n%s", script_for_this_version(found->rows[i][1]),
+								  peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
 		schema->ordinary_roles = ordinary_roles;
 		schemas = lappend(schemas, schema);
 	}
