@@ -632,6 +632,7 @@ go_on(void)
 	if (resync_is_due())
 		return resync();
 	number_shares_follow();
+	index_builder_try_again();
 	record_position();
 	progressed = apply_next();
 	note_success(progressed);
@@ -812,7 +813,9 @@ wait_timeout_ms(void)
 {
 	if (resync_is_due())
 		return RETRY_FIRST_MS;
-	return state.retry_delay_ms > 0 ? Max(0, -ms_since(state.retry_at)) + 1 : -1;
+	if (state.retry_delay_ms > 0)
+		return Max(0, -ms_since(state.retry_at)) + 1;
+	return index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1;
 }
 
 /*
