@@ -190,7 +190,8 @@ CREATE DOMAIN c26.d AS text; CREATE TABLE c26.u (d c26.d); INSERT INTO c26.u VAL
 -- same: SELECT conname, convalidated FROM pg_constraint WHERE connamespace = 'c26'::regnamespace ORDER BY 1
 -- is: c|t d_check|t n|t
 
--- case 27: an index whose function fails elsewhere stops nobody, unique or not, and can be named later; nor does a table that has it
+-- case 27: without confirmation, an index whose function fails elsewhere stops nobody, unique or not, and can be named later; nor does a table that has it
+SET quorum.confirm_ddl = off;
 DO $$BEGIN EXECUTE format($q$CREATE FUNCTION c27.here(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $f$BEGIN IF current_setting('port') <> %L THEN RAISE 'not here'; END IF; RETURN $1; END$f$ $q$, current_setting('port')); END$$;
 SET search_path = c27; CREATE TABLE t (i int, v varchar(5)); INSERT INTO t VALUES (1, 'a'), (2, 'b'); CREATE UNIQUE INDEX one ON t (here(i)); CREATE INDEX other ON t (here(i), v); CREATE TABLE p (i int) PARTITION BY LIST (i);
 CREATE TABLE p1 PARTITION OF p DEFAULT; INSERT INTO p VALUES (1); CREATE INDEX ON p (here(i)); ALTER TABLE t ADD CONSTRAINT apart EXCLUDE (here(i) WITH =);

@@ -37,7 +37,7 @@ int			quorum_log_retention_age_s = 24 * 60 * 60;
 int			quorum_log_min_commit_duration_ms = -1;
 int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
-bool		quorum_confirm_ddl = false;
+bool		quorum_confirm_ddl = true;
 char	   *quorum_token = NULL;
 char	   *quorum_token_after_index = NULL;
 int			quorum_token_retention_age_s = 60;
@@ -290,7 +290,7 @@ config_define_settings(void)
 	DefineCustomBoolVariable("quorum.confirm_ddl",
 							 "Commits a transaction with DDL only after a replica has applied it.",
 							 "If off, DDL that the other nodes cannot apply commits and stops them.",
-							 &quorum_confirm_ddl, false,
+							 &quorum_confirm_ddl, true,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 	define_tokens();
 	define_presets();

@@ -60,7 +60,9 @@ is($n2->sql(q{SELECT nspowner::regrole FROM pg_namespace WHERE nspname IN ('one'
 
 # ---- secrets
 locally($n1, 'CREATE ROLE someone');
-$n1->sql(q{ALTER ROLE someone PASSWORD 'Secret4'});
+like($n1->query(q{ALTER ROLE someone PASSWORD 'Secret4'})->{stderr}, qr/42704: node "n2" cannot apply/,
+	'a statement on a role that the replica lacks is refused');
+$n1->sql(q{SET quorum.confirm_ddl = off; ALTER ROLE someone PASSWORD 'Secret4'});
 $n1->sql(<<'SQL');
 CREATE EXTENSION postgres_fdw; CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw;
 CREATE USER MAPPING FOR hr SERVER far OPTIONS (user 'hr', password 'Secret5');
@@ -82,8 +84,10 @@ BEGIN
 END$$;
 CREATE FOREIGN DATA WRAPPER checked VALIDATOR validate;
 CREATE SERVER near FOREIGN DATA WRAPPER checked;
-CREATE USER MAPPING FOR hr SERVER near OPTIONS (token 'Secret1');
 SQL
+my $mapping = q{CREATE USER MAPPING FOR hr SERVER near OPTIONS (token 'Secret1')};
+like($n1->query($mapping)->{stderr}, qr/^(?!.*Secret).*node "n2" cannot apply/s, 'a refusal quotes no option');
+$n1->sql("SET quorum.confirm_ddl = off; $mapping");
 QuorumCluster::wait_until('apply to stop', sub { $n2->status('last_error') });
 unlike($n2->status('last_error'), qr/Secret/, 'last_error quotes no option');
 locally($n2, 'DROP ROLE picky; SELECT pg_reload_conf()');
