@@ -42,7 +42,9 @@ typedef struct Property
 typedef struct Catalog
 {
 	Oid			relid;
-	const Property *properties; /* ends with a NULL label */
+
+	/* Ends with a NULL label.  The object's existence is of the same kind as the first property. */
+	const Property *properties;
 	bool		(*is_left_out) (const CatalogRow *row); /* may be NULL */
 
 	/* For objects: an index that begins with the name, or none if the catalog is small. */

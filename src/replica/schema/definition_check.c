@@ -109,14 +109,16 @@ definition_check_put_schema(const char *schema_name)
 
 /*
  * An undecided transaction can be refused for any difference.  A committed one stops this node,
- * unless it is about roles, which belong to the server and can be put right by hand.  A script is
- * the last remedy: where pg_dump does not reproduce a detail, trying again would not help either.
+ * except in what apply does not depend on, and new objects take over from old ones: release 1.1
+ * could leave other defaults and privileges here, and each new partition copies them.
+ *
+ * A script is the last remedy.  If pg_dump does not reproduce a detail, a retry would not either.
  */
 static bool
 is_fatal(DefinitionKind kind, bool follows_script)
 {
 	return apply_is_tentative || kind == DEFINITION_LAYOUT ||
-		(kind != DEFINITION_ACCESS && !follows_script);
+		(kind != DEFINITION_ACCESS && kind != DEFINITION_DEFAULT && !follows_script);
 }
 
 static void

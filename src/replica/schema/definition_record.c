@@ -66,6 +66,7 @@ read_line(WriteSetReader *reader, const List *earlier)
 	{
 		case DEFINITION_LAYOUT:
 		case DEFINITION_GENERAL:
+		case DEFINITION_DEFAULT:
 		case DEFINITION_QUERY:
 		case DEFINITION_ACCESS:
 		case DEFINITION_FILL:

@@ -340,9 +340,7 @@ describe_row(Reading *reading, const Subject *subject, const Catalog *catalog,
 			 const CatalogRow *row, const CatalogRow *old_row)
 {
 	if (old_row == NULL && (catalog->is_object || catalog->owner_column == NULL))
-		add_line(reading, subject, DEFINITION_EXISTS, "true",
-				 catalog->properties[0].kind == DEFINITION_ACCESS ? DEFINITION_ACCESS :
-				 catalog->relid == AttributeRelationId ? DEFINITION_LAYOUT : DEFINITION_GENERAL);
+		add_line(reading, subject, DEFINITION_EXISTS, "true", catalog->properties[0].kind);
 	for (const Property *property = catalog->properties; property->label != NULL; property++)
 	{
 		const char *value;

@@ -26,6 +26,7 @@ typedef enum DefinitionKind
 {
 	DEFINITION_LAYOUT = 'l',	/* replicated rows would be misread */
 	DEFINITION_GENERAL = 'd',
+	DEFINITION_DEFAULT = 'v',	/* a column's default, which apply never computes */
 	DEFINITION_QUERY = 'q',		/* each major version prints it in its own way */
 	DEFINITION_ACCESS = 'a',	/* roles, owners and privileges, in a replicated database only */
 	DEFINITION_FILL = 'f'		/* a new column's value in old rows; gone after a rewrite */
