@@ -363,12 +363,6 @@ read_round_note_quorum(bool has_quorum)
 		pg_atomic_write_u64(&rounds->no_quorum_since_ms, has_quorum ? 0 : monotonic_ms());
 }
 
-bool
-read_round_is_awaited(void)
-{
-	return pg_atomic_read_u64(&rounds->lowest_awaited) != PG_UINT64_MAX;
-}
-
 /* Whoever begins to wait either sees that entries are gathered, or is seen here. */
 bool
 read_round_gather_entries(void)
@@ -376,7 +370,7 @@ read_round_gather_entries(void)
 	if (pg_atomic_read_u32(&rounds->gathers_entries) == 0)
 		pg_atomic_write_u32(&rounds->gathers_entries, 1);
 	pg_memory_barrier();
-	return read_round_is_awaited();
+	return pg_atomic_read_u64(&rounds->lowest_awaited) != PG_UINT64_MAX;
 }
 
 void

@@ -77,9 +77,6 @@ extern void read_round_finish(uint64 number, bool ok, uint64 read_index);
 
 extern void read_round_note_quorum(bool has_quorum);
 
-/* Does a reader wait for entries to be applied?  For any process. */
-extern bool read_round_is_awaited(void);
-
 /* Entries are chosen, and the apply worker is told of them later; true: no, a reader waits for them.  Or: it has been told. */
 extern bool read_round_gather_entries(void);
 extern void read_round_gave_entries(void);

@@ -23,8 +23,6 @@
  */
 #include "postgres.h"
 
-#include <sched.h>
-
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -50,11 +48,9 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
 #include "base/util/wait_events.h"
-#include "ipc/office.h"
 #include "ipc/pinned_table.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
-#include "ipc/read_round.h"
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
@@ -81,8 +77,6 @@
 
 #define BATCH_MAX_ENTRIES 256
 #define BATCH_MAX_BYTES (4 * 1024 * 1024)
-#define ENTRIES_PER_YIELD 8
-#define YIELDING_MS 10			/* at the beginning of a batch: so a busy machine delays it little */
 #define READY_POLL_MS 1000
 #define RETRY_FIRST_MS 10
 #define RETRY_LONGEST_MS 5000
@@ -324,23 +318,10 @@ batch_has_room(uint64 index)
 		index - batch.first_index < BATCH_MAX_ENTRIES && batch.bytes < BATCH_MAX_BYTES && !turn_is_owned(index);
 }
 
-/*
- * Gathered entries take milliseconds.  The scheduler may keep the consensus worker behind them for that long, though another core is idle, and the writer's commits
- * wait for that one.  So this worker steps aside now and then, unless it is behind or somebody here waits for it.
- */
-static void
-let_others_run(uint64 backlog, int64 began_us)
-{
-	if (backlog < 2 * BATCH_MAX_ENTRIES && office_is_elsewhere() && !read_round_is_awaited() && ms_since(began_us) < YIELDING_MS)
-		sched_yield();
-}
-
 /* The first entry has verdict APPLY and no owner; others follow it as long as there is room. */
 static void
 fill_batch(uint64 first_index, uint64 chosen_index)
 {
-	int64		began_us = monotonic_us();
-
 	memset(&batch, 0, sizeof(batch));
 	for (uint64 index = first_index; index <= chosen_index && batch_has_room(index); index++)
 	{
@@ -364,8 +345,6 @@ fill_batch(uint64 first_index, uint64 chosen_index)
 		batch.last_index = index;
 		if (is_last)
 			break;
-		if ((index - first_index + 1) % ENTRIES_PER_YIELD == 0)
-			let_others_run(chosen_index - first_index, began_us);
 	}
 }
 
