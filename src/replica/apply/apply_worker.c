@@ -68,6 +68,7 @@
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/public_error.h"
 #include "replica/apply/skipped_entry.h"
+#include "replica/schema/definition_check.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/table_copy/resync.h"
 #include "replica/table_copy/snapshot.h"
@@ -233,6 +234,8 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	apply_name_was_taken = state.name_was_taken && !state.failed;
 	if (is_check_operation(operation))
 		check_apply_operation(reader, operation, table_id, index, origin);
+	else if (operation == WRITESET_DEFINITIONS)
+		definition_check_apply(reader);
 	else if (operation == WRITESET_DDL || operation == WRITESET_SCHEMA || operation == WRITESET_VIEW_ROWS)
 	{
 		ForceSyncCommit();		/* as in table_apply_operation() */
