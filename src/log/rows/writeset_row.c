@@ -46,6 +46,7 @@ typedef struct ColumnCodec
 	AttrNumber	attribute;
 	Oid			type;			/* below any domains */
 	bool		as_text;
+	bool		is_array;
 	bool		needs_settings; /* its text depends on settings of the session */
 	FmgrInfo	write;			/* send, or output function */
 	FmgrInfo	read;			/* receive, or input function */
@@ -167,6 +168,7 @@ build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext con
 	column->attribute = attribute->attnum;
 	column->type = getBaseType(attribute->atttypid);
 	column->as_text = writeset_type_travels_as_text(column->type);
+	column->is_array = type_is_array(column->type);
 	column->needs_settings = column->as_text && get_typtype(column->type) != TYPTYPE_ENUM;
 	if (column->as_text)
 	{
@@ -361,6 +363,19 @@ put_common_type(StringInfo buffer, Oid type, Datum value)
 	}
 }
 
+/*
+ * array_send() flags an array that has a null bitmap, even if its last NULL has been overwritten.  The other
+ * nodes store it without one, so equal rows would get different encodings and checksums.
+ */
+static void
+clear_stale_null_flag(bytea *sent, Datum array)
+{
+	char	   *flags = VARDATA(sent) + sizeof(int32);	/* after the number of dimensions */
+
+	if (flags[sizeof(int32) - 1] != 0 && !array_contains_nulls(DatumGetArrayTypeP(array)))
+		memset(flags, 0, sizeof(int32));
+}
+
 static void
 put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
 {
@@ -382,6 +397,8 @@ put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
 	{
 		bytea	   *bytes = SendFunctionCall(&column->write, slot->tts_values[i]);
 
+		if (column->is_array)
+			clear_stale_null_flag(bytes, slot->tts_values[i]);
 		put_bytes(buffer, VARDATA(bytes), VARSIZE(bytes) - VARHDRSZ);
 	}
 }

@@ -336,6 +336,38 @@ is_to_change(Oid sequence, Share share, SharedNumbers *numbers)
 
 /* ---- tables ---- */
 
+/* ALTER SEQUENCE … AS raises a MAXVALUE that is the highest of the earlier type.  A share's is just below that. */
+static void
+raise_maximum(Form_pg_sequence form)
+{
+	const int64 earlier[] = {PG_INT16_MAX, PG_INT32_MAX};
+
+	for (int i = 0; i < lengthof(earlier); i++)
+		if (earlier[i] < highest_of_type(form->seqtypid) && is_last_number(form->seqmax, earlier[i], form->seqincrement))
+		{
+			form->seqmax = last_number(form->seqmax, highest_of_type(form->seqtypid), form->seqincrement);
+			return;
+		}
+}
+
+/*
+ * CREATE TABLE ... LIKE copies an identity's options, those of this node's share included, into a bigint
+ * sequence.  With the MAXVALUE of a narrower type it would no longer be recognized as interleaved.
+ */
+static void
+widen_copied_share(Oid sequence)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
+	Form_pg_sequence form = HeapTupleIsValid(tuple) ? (Form_pg_sequence) GETSTRUCT(tuple) : NULL;
+	SharedNumbers numbers;
+
+	if (form == NULL || !is_number_of_shares(form->seqincrement) || read_definition(form, &numbers))
+		return;
+	raise_maximum(form);
+	if (read_definition(form, &numbers) && sequence_is_altered_here(sequence))
+		write_definition(sequence, &numbers, numbers.share);
+}
+
 bool
 number_shares_begin(Oid relid)
 {
@@ -349,6 +381,7 @@ number_shares_begin(Oid relid)
 	foreach(cell, sequences_of_table(relid))
 	{
 		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
+		widen_copied_share(lfirst_oid(cell));
 		if (!is_to_change(lfirst_oid(cell), share, &numbers))
 			continue;
 		set_share(lfirst_oid(cell), &numbers, share, true);
@@ -383,20 +416,6 @@ number_shares_end(Oid relid)
 		if (is_to_change(lfirst_oid(cell), all, &numbers))
 			set_share(lfirst_oid(cell), &numbers, all, false);
 	}
-}
-
-/* ALTER SEQUENCE … AS raises a MAXVALUE that is the highest of the earlier type.  A share's is just below that. */
-static void
-raise_maximum(Form_pg_sequence form)
-{
-	const int64 earlier[] = {PG_INT16_MAX, PG_INT32_MAX};
-
-	for (int i = 0; i < lengthof(earlier); i++)
-		if (earlier[i] < highest_of_type(form->seqtypid) && is_last_number(form->seqmax, earlier[i], form->seqincrement))
-		{
-			form->seqmax = last_number(form->seqmax, highest_of_type(form->seqtypid), form->seqincrement);
-			return;
-		}
 }
 
 /* With another START WITH it has the numbers of another node. */

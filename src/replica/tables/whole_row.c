@@ -2,8 +2,11 @@
  * whole_row.c
  *	  Finds a row of a table where no primary key leads to it; see the header.
  *
- * Two rows are the same if their values are, byte for byte: that needs no operator, which not all types have.  What is stored here has come in the same form as what
- * is looked for, so equal values have equal bytes.
+ * Two rows are the same if their values are, byte for byte: that needs no operator, which not all types have.
+ *
+ * But one value can be stored in several ways.  A composite keeps the attributes that its type had when it
+ * was stored, and an array may keep a null bitmap that it no longer needs.  So if no row has the same bytes,
+ * a second search compares the rows in the encoding in which they are replicated.
  *
  * An index with plain columns leads there, if the table has one and the row has values for all of its columns; else all rows are looked at.
  *
@@ -22,11 +25,13 @@
 #include "nodes/bitmapset.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "base/util/compat.h"
 #include "log/rows/object_names.h"
+#include "log/rows/writeset_row.h"
 #include "replica/tables/whole_row.h"
 
 typedef struct Search
@@ -35,6 +40,8 @@ typedef struct Search
 	TupleTableSlot *wanted;
 	Bitmapset  *columns;		/* as the relation cache numbers them; NULL: all */
 	bool		but_names;
+	StringInfo	encoded;		/* `wanted` in the second search, otherwise NULL */
+	MemoryContext row_context;	/* for encoding one row */
 } Search;
 
 static bool
@@ -49,8 +56,25 @@ is_same_value(const Search *search, int i, Datum stored)
 {
 	Form_pg_attribute column = TupleDescAttr(RelationGetDescr(search->relation), i);
 
+	if (search->encoded != NULL && column->attlen == -1)
+		return true;			/* left to has_same_encoding() */
 	return datum_image_eq(stored, search->wanted->tts_values[i], column->attbyval, column->attlen) ||
 		(search->but_names && value_names_only_here(column->atttypid, stored));
+}
+
+static bool
+has_same_encoding(const Search *search, TupleTableSlot *found)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(search->row_context);
+	StringInfoData row;
+	bool		is_equal;
+
+	initStringInfo(&row);
+	writeset_put_row(&row, search->relation, found);
+	is_equal = row.len == search->encoded->len && memcmp(row.data, search->encoded->data, row.len) == 0;
+	MemoryContextSwitchTo(old_context);
+	MemoryContextReset(search->row_context);
+	return is_equal;
 }
 
 static bool
@@ -64,7 +88,7 @@ is_same(const Search *search, TupleTableSlot *found)
 		if (found->tts_isnull[i] != search->wanted->tts_isnull[i] || (!found->tts_isnull[i] && !is_same_value(search, i, found->tts_values[i])))
 			return false;
 	}
-	return true;
+	return search->encoded == NULL || has_same_encoding(search, found);
 }
 
 /* ---- by an index ---- */
@@ -191,7 +215,19 @@ find_and_lock(const Search *search, TupleTableSlot *found)
 bool
 whole_row_find(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found)
 {
-	return find_and_lock(&(Search) {.relation = relation, .wanted = wanted}, found);
+	Search		search = {.relation = relation, .wanted = wanted};
+	bool		is_found;
+
+	if (find_and_lock(&search, found))
+		return true;
+	search.encoded = makeStringInfo();
+	writeset_put_row(search.encoded, relation, wanted);
+	search.row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum row search", ALLOCSET_SMALL_SIZES);
+	is_found = find_and_lock(&search, found);
+	MemoryContextDelete(search.row_context);
+	pfree(search.encoded->data);
+	pfree(search.encoded);
+	return is_found;
 }
 
 bool
