@@ -185,16 +185,21 @@ my @types = sort keys %value_of;
 sub lot { my ($count) = @_; return int(rand($count)); }
 sub pick { my (@from) = @_; return $from[ lot(scalar @from) ]; }
 
+# A subclass may override these two.
+sub templates { return @templates; }
+sub choices { my ($self, $word) = @_; return $lots{$word}; }
+
 sub fill
 {
 	my ($self, $template) = @_;
-	$template =~ s{%([a-z_]+)}{ $lots{$1} ? $self->fill(pick(@{ $lots{$1} })) : $self->$1 }ge;
+	$template =~ s{%([a-z_]+)}{ my $word = $1; my $choices = $self->choices($word); $choices ? $self->fill(pick(@$choices)) : $self->$word }ge;
 	return $template;
 }
 
 sub statement
 {
 	my ($self) = @_;
+	my @templates = $self->templates;
 	my $total = 0;
 	$total += $templates[ 2 * $_ ] foreach 0 .. $#templates / 2;
 	my ($drawn, $place) = (lot($total), 0);
