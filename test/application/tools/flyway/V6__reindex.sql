@@ -1,0 +1,1 @@
+REINDEX INDEX CONCURRENTLY purchase_by_customer;
