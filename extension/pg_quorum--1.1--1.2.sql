@@ -64,6 +64,13 @@ COMMENT ON FUNCTION quorum.resync(text, bool)
 REVOKE ALL ON FUNCTION quorum.resync(text, bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.resync(text, bool) TO quorum_admin;
 
+CREATE PROCEDURE quorum.send_view(view oid)
+	AS 'MODULE_PATHNAME', 'quorum_send_view' LANGUAGE C;
+COMMENT ON PROCEDURE quorum.send_view(oid)
+	IS 'internal: after send_tables() in the same transaction: the rows of a materialized view';
+REVOKE ALL ON PROCEDURE quorum.send_view(oid) FROM PUBLIC;
+GRANT EXECUTE ON PROCEDURE quorum.send_view(oid) TO quorum_peer;
+
 /* ---- status ---- */
 
 CREATE FUNCTION quorum.node_status_1_2(OUT node_name text, OUT role text, OUT leader_name text,

@@ -331,6 +331,8 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 		if (!receiver->in_parts)
 			receive_end(receiver, tables, &sequences);
 		named_sequences_apply_all(&sequences);
+		if (receiver->schemas != NIL)
+			snapshot_copy_views(receiver);
 	}
 	position_record(incoming->index);	/* tables from a backup may be as new already */
 	position_ring_forget(incoming->index);

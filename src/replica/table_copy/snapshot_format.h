@@ -19,6 +19,10 @@
  *	 send_sums	S: u32 number of buckets, for each u64 number of rows, u64 high and u64 low half of the sum of their hashes (table_checksum.h)
  *	 send_rows	R as above, for the rows of the buckets that were asked for, in any order, and E with their number
  *
+ * In either version it then asks for each materialized view:
+ *
+ *	 send_view	R and E, without sequences
+ *
  * Before any of these frames may come
  *
  *	 P	progress: u64 number of rows that were looked at; says only that the donor is at work

@@ -342,17 +342,14 @@ skip_rows(SnapshotReceiver *receiver)
 		;
 }
 
-/* All rows, into a table that is empty; returns their number. */
-static uint64
-receive_rows(SnapshotReceiver *receiver, const IncomingTable *table)
+uint64
+snapshot_receive_rows(SnapshotReceiver *receiver, Oid relid)
 {
-	Relation	relation = table_open(table->relid, AccessExclusiveLock);
+	Relation	relation = table_open(relid, AccessExclusiveLock);
 	SnapshotFrameKind kind;
 	RowLoader	loader;
 	uint64		sent_rows;
 
-	if (receiver->in_parts)
-		snapshot_ask(receiver, psprintf("CALL quorum.send_rows(%lld, 0, '')", (long long) table->table_id));
 	snapshot_load_begin(&loader, relation, TABLE_INSERT_SKIP_FSM);
 	while ((kind = snapshot_read_answer(receiver)) == SNAPSHOT_FRAME_ROWS)
 	{
@@ -366,8 +363,20 @@ receive_rows(SnapshotReceiver *receiver, const IncomingTable *table)
 		snapshot_malformed("A table does not end.");
 	sent_rows = writeset_read_u64(&receiver->reader);
 	if (loader.stored_rows != sent_rows)
-		snapshot_malformed(psprintf("Received for table %s: " UINT64_FORMAT " rows instead of " UINT64_FORMAT ".", qualified_name_of(table->relid),
+		snapshot_malformed(psprintf("Received for table %s: " UINT64_FORMAT " rows instead of " UINT64_FORMAT ".", qualified_name_of(relid),
 									loader.stored_rows, sent_rows));
+	return sent_rows;
+}
+
+/* All rows, into a table that is empty; returns their number. */
+static uint64
+receive_rows(SnapshotReceiver *receiver, const IncomingTable *table)
+{
+	uint64		sent_rows;
+
+	if (receiver->in_parts)
+		snapshot_ask(receiver, psprintf("CALL quorum.send_rows(%lld, 0, '')", (long long) table->table_id));
+	sent_rows = snapshot_receive_rows(receiver, table->relid);
 	snapshot_advance_sequences(receiver, table);
 	if (receiver->in_parts)
 		snapshot_check_answer_end(receiver);

@@ -105,8 +105,16 @@ extern void snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, ui
 /* Receives and stores the rows of each. */
 extern void snapshot_install_rows(SnapshotReceiver *receiver, List *tables, uint64 index);
 
+/* Stores the frames R in an empty relation, and returns the number of rows, as read from the frame E. */
+extern uint64 snapshot_receive_rows(SnapshotReceiver *receiver, Oid relid);
+
 /* Reads how far the table's sequences are there, the rest of the frame E, and moves them here. */
 extern void snapshot_advance_sequences(SnapshotReceiver *receiver, const IncomingTable *table);
+
+/* ---- snapshot_views.c ---- */
+
+/* Replaces the rows of all replicated materialized views.  No answer of the donor may be under way. */
+extern void snapshot_copy_views(SnapshotReceiver *receiver);
 
 /* ---- snapshot_load.c ---- */
 

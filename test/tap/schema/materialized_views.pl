@@ -68,4 +68,15 @@ $origin->sql(q{CREATE MATERIALIZED VIEW slow AS SELECT pg_advisory_xact_lock(1):
 has_origins_rows($replica, 'slow', 1, 'the replica does not run the query');
 is($reader->query_safe('SELECT pg_advisory_unlock(1)'), 't', 'nor does it end the session in its way');
 
+# ---- copies
+$origin->sql(q{SET quorum.ddl = 'local'; CREATE MATERIALIZED VIEW mine AS SELECT 1});
+my $new = $cluster->add_instance('n3');
+$cluster->join_node($new, $origin);
+has_origins_rows($new, 'v', 5, 'a new node gets the rows');
+is($new->sql('SET enable_seqscan = off; SELECT u FROM v WHERE i = 2'),
+	$origin->sql('SELECT u FROM v WHERE i = 2'), 'and its index finds them');
+is($new->query('TABLE earlier')->{sqlstate}, '55000', 'an unpopulated view stays so there');
+is($origin->query(q{SET ROLE quorum_link; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
+	CALL quorum.send_view('mine'::regclass)})->{sqlstate}, '42809', 'a peer cannot read a local view');
+
 done_testing();
