@@ -32,6 +32,7 @@
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/relation_cache.h"
+#include "log/rows/catalog_values.h"
 #include "log/rows/domain_checks.h"
 #include "log/rows/name_reader.h"
 #include "log/rows/object_names.h"
@@ -186,6 +187,7 @@ build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext con
 		column->read.fn_addr = receive_tsquery;
 	else if (column->type == TSQUERYARRAYOID)
 		receive_array_of_tsquery(&column->read, context);
+	catalog_values_install(&column->read, column->type);
 	column->names_objects = type_names_objects(column->type);
 	name_reader_install(&column->read, column->type, context);
 	old_context = MemoryContextSwitchTo(context);
@@ -604,6 +606,7 @@ check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 lengt
 	error_context_stack = &on_error;
 	PG_TRY();
 	{
+		catalog_values_check(column->type, bytes, length);
 		(void) read_value(relation, column, bytes, length);
 	}
 	PG_FINALLY();

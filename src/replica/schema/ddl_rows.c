@@ -45,6 +45,7 @@
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
+#include "log/rows/object_names.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
@@ -63,6 +64,20 @@ typedef struct TableFile
 
 /* ---- expressions ---- */
 
+/* Such functions read the catalogs or the state of the server, and are stable all the same. */
+static bool
+looks_at_server(const char *name)
+{
+	return strncmp(name, "pg_", strlen("pg_")) == 0 || strncmp(name, "has_", strlen("has_")) == 0;
+}
+
+/* Its values are numbers that each node assigns by itself, or stand for such numbers. */
+static bool
+is_own_type(Oid type)
+{
+	return type == OIDOID || type == XIDOID || type == CIDOID || type == TIDOID || type_names_objects(type);
+}
+
 /* Of users, or one whose result depends on more than arguments, settings that travel, role and time. */
 static bool
 is_own_function(Oid function, void *context)
@@ -73,7 +88,8 @@ is_own_function(Oid function, void *context)
 		return true;
 	volatility = func_volatile(function);
 	if (volatility == PROVOLATILE_STABLE)
-		return get_func_nargs(function) == 0 || function == F_CURRENT_SETTING_TEXT || function == F_CURRENT_SETTING_TEXT_BOOL;
+		return get_func_nargs(function) == 0 || looks_at_server(get_func_name(function)) ||
+			function == F_CURRENT_SETTING_TEXT || function == F_CURRENT_SETTING_TEXT_BOOL;
 	return volatility == PROVOLATILE_VOLATILE;
 }
 
@@ -84,6 +100,8 @@ is_own(Node *node, void *context)
 	if (node == NULL)
 		return false;
 	if (IsA(node, CoerceToDomain) || IsA(node, NextValueExpr))
+		return true;
+	if ((IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr) || IsA(node, CoerceViaIO)) && is_own_type(exprType(node)))
 		return true;
 	if (IsA(node, SQLValueFunction))
 		return ((SQLValueFunction *) node)->op == SVFOP_SESSION_USER || ((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG;
