@@ -33,11 +33,22 @@ static const Remedy remedies[] = {
 	{ERRCODE_LOCK_NOT_AVAILABLE, "See pg_locks for the process that holds the lock."}
 };
 
+/* By the untranslated message, since PostgreSQL has one SQLSTATE for all missing objects. */
+static bool
+lacks(const ErrorData *error, const char *kind)
+{
+	return error->message_id != NULL && strcmp(error->message_id, psprintf("%s \"%%s\" does not exist", kind)) == 0;
+}
+
 const char *
 public_error_remedy(const ErrorData *error)
 {
 	if (error->hint != NULL)
 		return error->hint;
+	if (lacks(error, "tablespace"))
+		return "Run CREATE TABLESPACE. Tablespaces are not replicated, so each node needs one of this name.";
+	if (lacks(error, "role"))
+		return "Run CREATE ROLE. Roles are replicated only with the whole database, and only if they are created there.";
 	for (int i = 0; i < lengthof(remedies); i++)
 		if (remedies[i].sqlerrcode == error->sqlerrcode)
 			return remedies[i].text;

@@ -130,4 +130,26 @@ on_both(q{SELECT string_agg(concat_ws(' ', table_name, column_name, data_type, i
 	FROM information_schema.columns WHERE table_schema = 'imported'},
 	'Far too d date YES, far id integer NO, far v text YES', 'imported definitions');
 
+# ---- rows that come from the catalogs
+$origin->sql(q{CREATE TABLE checked (m mood CHECK (m = 'sad')); CREATE TABLE constraints AS TABLE pg_constraint});
+on_both(q{SELECT count(*), md5(string_agg(c::text, '' ORDER BY oid)) FROM constraints AS c WHERE conbin IS NOT NULL},
+	undef, 'a copy of a catalog with stored expressions');
+is_refused('SET ROLE staff; CREATE TABLE t AS TABLE pg_constraint', 'user-defined type',
+	'an ordinary role cannot replicate constants of types that are known by OID');
+$origin->sql(q{CREATE TABLE converted (a text, b text); INSERT INTO converted VALUES ('checked', 'reports.model');
+	ALTER TABLE converted ALTER a TYPE bigint USING to_regclass(a)::oid::bigint});
+$origin->sql(q{ALTER TABLE converted ALTER b TYPE bool USING has_table_privilege(b, 'SELECT')});
+on_both('TABLE converted', undef, 'USING with functions that read the catalogs');
+
+# ---- what only the origin has
+my $result = $origin->query(q{SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';
+	CREATE TABLE t TABLESPACE fast AS SELECT 1});
+like("$result->{sqlstate} $result->{stderr}", qr/^42704 .*HINT: .*CREATE TABLESPACE/s, 'a tablespace is refused, with the remedy');
+$origin->sql('CREATE DATABASE other');
+$origin->safe_psql('other', 'CREATE ROLE stranger');
+foreach my $statement ('ALTER ROLE stranger LOGIN')
+{
+	like($origin->query($statement)->{stderr}, qr/cannot apply.*HINT: .*CREATE ROLE/s, "refused, with the remedy: $statement");
+}
+
 done_testing();
