@@ -351,9 +351,8 @@ describe_table(const char *function, Oid relid)
 	Datum		value = ObjectIdGetDatum(relid);
 	char	   *text = internal_query_value(psprintf("SELECT quorum.%s($1::pg_catalog.regclass)", function), 1, &type, &value);
 
-	if (text == NULL)
-		report_changed(psprintf("The table with OID %u has no definition.", relid));
-	return text;
+	/* The table is locked, so it exists.  One without columns has neither shape nor definition. */
+	return text != NULL ? text : "";
 }
 
 static void
