@@ -43,6 +43,7 @@
 #include "replica/schema/ddl_record.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_wait.h"
+#include "replica/schema/definition_check.h"
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
@@ -346,6 +347,7 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 		schema_do_own_work(copy_table, &copy);
 		row_count += copy.row_count;
 	}
+	definition_check_put_schema(record->schema_name);
 	put_sequences(schema);
 	if (log_format_in_force() >= LOG_FORMAT_VIEW_ROWS)
 		put_views(schema);
