@@ -41,12 +41,14 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
+	validity_utility,			/* what it logs follows the statement itself */
 	definition_utility,			/* sees the statement as the client wrote it */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
 	guard_utility,				/* refuses what would make the nodes differ, before anything is done */
 	type_utility,				/* behind the guard: what it refuses is not proposed */
 	composite_utility,
+	concurrent_replay_utility,	/* takes the place of the server for some replayed statements */
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
 	drawn_utility,				/* changes errors of the statement itself */

@@ -16,16 +16,10 @@
 #include "base/catalog/given_up_index.h"
 #include "base/util/owner_rights.h"
 
-static bool
-is_marked(const FormData_pg_index *index)
-{
-	return index->indislive && !index->indisvalid && !index->indisready && index->indcheckxmin;
-}
-
 bool
 index_is_unbuilt(Relation index)
 {
-	return is_marked(index->rd_index) && !index->rd_index->indisexclusion && (!index->rd_index->indisunique || !index_calls_functions_of_users(index));
+	return index_awaits_rebuild(index->rd_index) && !index->rd_index->indisexclusion && (!index->rd_index->indisunique || !index_calls_functions_of_users(index));
 }
 
 static bool

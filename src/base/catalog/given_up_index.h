@@ -25,10 +25,17 @@ unique_index_give_up(Form_pg_index index)
 	index->indcheckxmin = true;
 }
 
+/* Is it valid in the cluster, but given up or not built yet on this node? */
+static inline bool
+index_awaits_rebuild(const FormData_pg_index *index)
+{
+	return index->indislive && !index->indisvalid && !index->indisready && index->indcheckxmin;
+}
+
 static inline bool
 unique_index_is_given_up(const FormData_pg_index *index)
 {
-	return (index->indisunique || index->indisexclusion) && index->indislive && !index->indisvalid && !index->indisready && index->indcheckxmin;
+	return (index->indisunique || index->indisexclusion) && index_awaits_rebuild(index);
 }
 
 /* Is it to be built beside the log? */

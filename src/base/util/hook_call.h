@@ -56,6 +56,8 @@ extern void maintenance_utility(UtilityCall *call);
 extern void guard_utility(UtilityCall *call);
 extern void type_utility(UtilityCall *call);
 extern void composite_utility(UtilityCall *call);
+extern void validity_utility(UtilityCall *call);
+extern void concurrent_replay_utility(UtilityCall *call);
 extern void foreign_utility(UtilityCall *call);
 extern void notify_utility(UtilityCall *call);
 extern void drawn_utility(UtilityCall *call);

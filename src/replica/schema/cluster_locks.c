@@ -20,11 +20,13 @@
 #include "utils/lsyscache.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "replica/schema/cluster_locks.h"
+#include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_locks.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/held_peers.h"
@@ -41,9 +43,9 @@ cluster_locks_are_held(void)
 	return held_in == LOCAL_XID(MyProc);
 }
 
-/* Schema, name and mode of each, as an array in text form. */
+/* Schema, name and mode of each, as an array in text form.  A negative mode asks only to wait for its holders. */
 static char *
-describe_tables(const List *tables)
+describe_tables(const List *tables, bool only_waits)
 {
 	Datum	   *texts = palloc((Size) list_length(tables) * 3 * sizeof(Datum) + 1);
 	int			count = 0;
@@ -58,7 +60,7 @@ describe_tables(const List *tables)
 			continue;
 		texts[count++] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(table->relid)));
 		texts[count++] = CStringGetTextDatum(name);
-		texts[count++] = CStringGetTextDatum(psprintf("%d", table->mode));
+		texts[count++] = CStringGetTextDatum(psprintf("%d", only_waits ? -table->mode : table->mode));
 	}
 	return OidOutputFunctionCall(F_ARRAY_OUT, PointerGetDatum(construct_array(texts, count, TEXTOID, -1, false, TYPALIGN_INT)));
 }
@@ -144,7 +146,28 @@ cluster_locks_take(const List *tables)
 	}
 	gate_check_may_write();
 	if (!cluster_locks_are_held() || tables != NIL)
-		lock_everywhere(describe_tables(tables));
+		lock_everywhere(describe_tables(tables, false));
 	capture_note_schema_change();
 	held_in = LOCAL_XID(MyProc);
+}
+
+void
+cluster_locks_await_holders(const List *tables)
+{
+	NodeStatus *status;
+
+	if (tables == NIL || log_format_in_force() < LOG_FORMAT_DDL_STEPS)
+		return;
+	status = palloc(sizeof(NodeStatus));
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *member = &status->members[i];
+		char	   *why_not = NULL;
+
+		/* On a node that does not answer, apply aborts them after the grace period. */
+		if (member->node_id != QuorumShmem->identity.node_id && !member->is_witness && !known_node_is_lost(member->node_id))
+			(void) ask(member, describe_tables(tables, true), &why_not);
+	}
+	pfree(status);
 }

@@ -20,6 +20,12 @@
  */
 extern void cluster_locks_take(const List *tables);
 
+/*
+ * Takes no lock, but waits until the transactions on other nodes have ended that hold one which conflicts with these.  In both write modes; does
+ * nothing before log format 4.  Interruptible, and bounded by lock_timeout.
+ */
+extern void cluster_locks_await_holders(const List *tables);
+
 /* Has this transaction taken them before? */
 extern bool cluster_locks_are_held(void);
 

@@ -31,10 +31,12 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
 #include "replica/schema/cluster_locks.h"
+#include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_local.h"
 #include "replica/schema/ddl_locks.h"
@@ -52,7 +54,6 @@
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
-#include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
 typedef struct NotedStatement
@@ -61,7 +62,8 @@ typedef struct NotedStatement
 	CreateTableAsStmt *by_query;
 	int			location;		/* of its text, in what the client has sent */
 	bool		is_local;		/* its effect stays on this node */
-	bool		is_concurrent;	/* CREATE INDEX CONCURRENTLY */
+	bool		is_concurrent;	/* see concurrently.h */
+	bool		has_last_step;	/* that is still to be logged from here */
 	AlteredTable altered;
 	DdlRecord	record;
 	DdlEffects	effects;
@@ -151,53 +153,6 @@ is_concerned(Node *statement, ProcessUtilityContext context)
 	return replicated_schemas_lock(RowExclusiveLock) && replicated_schemas_exist();
 }
 
-static bool
-is_replicated(const RangeVar *relation)
-{
-	Oid			relid = relation != NULL ? RangeVarGetRelid(relation, NoLock, true) : InvalidOid;
-
-	return OidIsValid(relid) && relation_has_replicated_schema(relid);
-}
-
-/* ---- CONCURRENTLY ---- */
-
-static bool *
-concurrency_of(Node *statement)
-{
-	ListCell   *cell;
-
-	if (IsA(statement, IndexStmt) && ((IndexStmt *) statement)->unique && is_replicated(((IndexStmt *) statement)->relation))
-		return &((IndexStmt *) statement)->concurrent;
-	if (IsA(statement, DropStmt) && ((DropStmt *) statement)->concurrent &&
-		is_replicated(makeRangeVarFromNameList(linitial_node(List, ((DropStmt *) statement)->objects))))
-		return &((DropStmt *) statement)->concurrent;
-	if (IsA(statement, AlterTableStmt) && is_replicated(((AlterTableStmt *) statement)->relation))
-		foreach(cell, ((AlterTableStmt *) statement)->cmds)
-			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_DetachPartition)
-				return &castNode(PartitionCmd, lfirst_node(AlterTableCmd, cell)->def)->concurrent;
-	return NULL;
-}
-
-/* In several transactions: the others could not do it at one place of the log, or would not know of a unique key that this node relies on. */
-static PlannedStmt *
-without_concurrency(PlannedStmt *statement)
-{
-	bool	   *is_concurrent = concurrency_of(statement->utilityStmt);
-
-	if (is_concurrent == NULL || !*is_concurrent)
-		return statement;
-	statement = copyObject(statement);
-	*concurrency_of(statement->utilityStmt) = false;
-	ereport(NOTICE, (errmsg("statement runs without CONCURRENTLY in a replicated schema")));
-	return statement;
-}
-
-static bool
-is_concurrent_index(Node *statement)
-{
-	return IsA(statement, IndexStmt) && ((IndexStmt *) statement)->concurrent && is_replicated(((IndexStmt *) statement)->relation);
-}
-
 /* ---- before ---- */
 
 /* What others write has the old label in its text, and that is not to come behind the new one. */
@@ -211,7 +166,7 @@ lock_users_of_label(Node *node, const List *tables)
 			LockRelationOid(((TableLock *) lfirst(cell))->relid, ((TableLock *) lfirst(cell))->mode);
 }
 
-/* One that is built concurrently needs nobody to wait until it is there. */
+/* A concurrent statement takes its locks step by step. */
 static void
 lock_tables(const NotedStatement *noted)
 {
@@ -232,7 +187,7 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	noted->node = copyObject(statement->utilityStmt);
 	noted->by_query = ddl_table_by_query(noted->node);
 	noted->is_local = ddl_is_local(noted->node);
-	noted->is_concurrent = is_concurrent_index(noted->node);
+	noted->is_concurrent = is_concurrent_statement(noted->node);
 	if (noted->is_local)
 		return;
 	lock_tables(noted);
@@ -255,19 +210,11 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 static void
 check_is_writer(const NotedStatement *noted)
 {
-	List	   *tables = noted->is_concurrent && writer_is_each_node() ? ddl_table_locks(noted->node) : NIL;
-	ListCell   *cell;
-
 	writer_check();
-	if (!cluster_locks_are_held() || tables != NIL)
-		cluster_locks_take(tables);
-	foreach(cell, tables)
-	{
-		const ReplicatedTable *table = replicated_table_by_relid(((TableLock *) lfirst(cell))->relid);
-
-		if (table != NULL)
-			capture_note_new_index(table->table_id, table->relid);
-	}
+	if (noted->is_concurrent)
+		concurrently_lock_step(noted->node, noted->record.step);
+	else if (!cluster_locks_are_held())
+		cluster_locks_take(NIL);
 }
 
 static uint32
@@ -406,19 +353,47 @@ end_statement(NotedStatement *noted)
 		view_rows_capture(view, IsA(noted->node, RefreshMatViewStmt) && ((RefreshMatViewStmt *) noted->node)->concurrent);
 }
 
-/* ---- the hook ---- */
+/* ---- CONCURRENTLY ---- */
+
+/* The statement is about to commit its first transaction. */
+static void
+end_first_step(void *argument)
+{
+	NotedStatement *noted = argument;
+	MemoryContext old_context = MemoryContextSwitchTo(noted->effects.context);
+
+	ddl_note_targets(noted->node);
+	ddl_effects_end(&noted->effects);
+	noted->record.step = DDL_STEP_FIRST;
+	end_statement(noted);
+	noted->has_last_step = !noted->is_local && noted->effects.replicated > 0 && !IsA(noted->node, IndexStmt);
+	ddl_effects_begin(&noted->effects, NULL);
+	MemoryContextSwitchTo(old_context);
+}
+
+static void
+end_last_step(NotedStatement *noted)
+{
+	if (!noted->has_last_step)
+		return;
+	noted->record.step = DDL_STEP_LAST;
+	noted->effects.replicated++;	/* the server reported a dropped index in the first step */
+	noted->effects.first_place = 0; /* before whatever event triggers have done */
+	end_statement(noted);
+}
 
 /* It ends in another transaction than it began in, which is still open; but its strings live as long as the statement. */
 static void
-begin_concurrent_index(NotedStatement *noted)
+begin_concurrent(NotedStatement *noted)
 {
 	if (!noted->is_local)
-	{
-		gate_check_may_write();
-		writer_check();
-	}
+		concurrently_begin(noted->node, &noted->record);
 	noted->uncaptured = (RowCounts) {0, 0, 0};
+	if (noted->is_local || log_format_in_force() >= LOG_FORMAT_DDL_STEPS)
+		concurrently_at_commit(end_first_step, noted);
 }
+
+/* ---- the hook ---- */
 
 static void
 run_noted(const UtilityCall *call)
@@ -429,7 +404,7 @@ run_noted(const UtilityCall *call)
 
 	begin_statement(noted, call->statement, call->query);
 	if (noted->is_concurrent)
-		begin_concurrent_index(noted);
+		begin_concurrent(noted);
 	else
 		CommandCounterIncrement();
 	command = GetCurrentCommandId(false);
@@ -447,11 +422,16 @@ run_noted(const UtilityCall *call)
 	PG_FINALLY();
 	{
 		ddl_effects_end(&noted->effects);
+		if (noted->is_concurrent)
+			concurrently_at_commit(NULL, NULL);
 	}
 	PG_END_TRY();
 	if (OidIsValid(noted->left_schema))
 		noted->effects.replicated++;
-	end_statement(noted);
+	if (noted->record.step == DDL_STEP_FIRST)
+		end_last_step(noted);
+	else
+		end_statement(noted);
 }
 
 void
@@ -463,6 +443,6 @@ definition_utility(UtilityCall *call)
 		return;
 	}
 	if (quorum_ddl != DDL_LOCAL)
-		call->statement = without_concurrency(call->statement);
+		call->statement = concurrently_if_possible(call->statement);
 	run_noted(call);
 }

@@ -3,7 +3,7 @@
  *	  Changes in a parsed statement of another node before it runs here; see the header.
  *
  * The origin has run it, so what it looked at need not be looked at again: that would run code of users (CHECK), or take long.  All of it is done at one place of the log,
- * so nothing is concurrent.  What only this node has, and what rests on something that is dropped, is dropped too.
+ * so nothing is concurrent, except for the steps of concurrent_replay.h.  What only this node has, and what rests on something that is dropped, is dropped too.
  *
  * Locks: ACCESS SHARE on objects that DROP names.
  */
@@ -348,7 +348,7 @@ fit_alter_table(AlterTableStmt *statement, const DdlRecord *record)
 		if (command->subtype == AT_AddConstraint)
 			trust_constraint(castNode(Constraint, command->def));
 		else if (command->subtype == AT_DetachPartition)
-			castNode(PartitionCmd, command->def)->concurrent = false;
+			castNode(PartitionCmd, command->def)->concurrent &= record->step == DDL_STEP_FIRST;
 		else if (command->subtype == AT_DropColumn || command->subtype == AT_DropConstraint)
 			command->behavior = DROP_CASCADE;
 		else if (command->subtype == AT_AddColumn)
@@ -448,7 +448,7 @@ ddl_fit(Node *statement, const DdlRecord *record)
 			fit_drop((DropStmt *) statement, record);
 			break;
 		case T_IndexStmt:
-			((IndexStmt *) statement)->concurrent = false;
+			((IndexStmt *) statement)->concurrent &= record->step == DDL_STEP_FIRST;
 			name_index((IndexStmt *) statement, record);
 			break;
 		case T_RefreshMatViewStmt:

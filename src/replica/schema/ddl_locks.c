@@ -244,6 +244,9 @@ add_of_command(List *locks, const AlterTableCmd *command, Oid relid)
 		case AT_AttachPartition:
 		case AT_DetachPartition:
 			return add_default_partition(add_named(locks, castNode(PartitionCmd, command->def)->name, AccessExclusiveLock), relid);
+		case AT_DetachPartitionFinalize:
+			return add_named(add_neighbours(locks, relation_of(castNode(PartitionCmd, command->def)->name)),
+							 castNode(PartitionCmd, command->def)->name, AccessExclusiveLock);
 		default:
 			return locks;
 	}

@@ -14,6 +14,7 @@
 
 #define IS_SUPERUSER 1
 #define VIEW_ROWS_FOLLOW 2
+#define STEP_SHIFT 4
 
 char *
 ddl_record_constant(const DdlRecord *record, const char *name)
@@ -73,7 +74,8 @@ ddl_record_put(StringInfo buffer, const DdlRecord *record)
 	ListCell   *cell;
 
 	put_operation(buffer, WRITESET_DDL,
-				  (record->role_is_superuser ? IS_SUPERUSER : 0) | (record->view_rows_follow ? VIEW_ROWS_FOLLOW : 0));
+				  (record->role_is_superuser ? IS_SUPERUSER : 0) | (record->view_rows_follow ? VIEW_ROWS_FOLLOW : 0) |
+				  record->step << STEP_SHIFT);
 	put_text(buffer, record->role);
 	put_text(buffer, record->session_role);
 	put_texts(buffer, record->ordinary_roles);
@@ -175,7 +177,10 @@ ddl_record_read(WriteSetReader *reader, DdlRecord *record)
 {
 	uint8		flags = writeset_read_u8(reader);
 
+	if (flags >> STEP_SHIFT > DDL_STEP_LAST)
+		writeset_malformed("unknown step of a statement");
 	memset(record, 0, sizeof(DdlRecord));
+	record->step = flags >> STEP_SHIFT;
 	record->role_is_superuser = (flags & IS_SUPERUSER) != 0;
 	record->view_rows_follow = (flags & VIEW_ROWS_FOLLOW) != 0;
 	record->role = read_name(reader);

@@ -2,7 +2,7 @@
  * ddl_record.h
  *	  A statement that changes the schema, as it travels in a write set; and what begins with a schema that is replicated from then on.
  *
- * WRITESET_DDL: u8 flags (1: its role is a superuser; 2: the rows of its materialized view follow), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
+ * WRITESET_DDL: u8 flags (1: its role is a superuser; 2: the rows of its materialized view follow; 16 times its DdlStep), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
  * statement, list constants (column, value, …), list nulls (column, …), tables that are emptied before it runs (u32 count, u64 ids), new tables, text effects.
  *
  * WRITESET_SCHEMA: u8 1 if it begins, text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
@@ -27,8 +27,17 @@ typedef struct DdlTable
 	char	   *table_name;
 } DdlTable;
 
+/* Which part of a CONCURRENTLY statement it is (concurrently.h).  The numbers are part of the log format. */
+typedef enum DdlStep
+{
+	DDL_STEP_WHOLE = 0,
+	DDL_STEP_FIRST = 1,
+	DDL_STEP_LAST = 2
+} DdlStep;
+
 typedef struct DdlRecord
 {
+	DdlStep		step;
 	char	   *role;			/* that ran it */
 	char	   *session_role;	/* that logged in: SESSION_USER */
 	bool		role_is_superuser;

@@ -279,16 +279,18 @@ make_unbuilt_index(const Run *run)
 }
 
 /* The log would stand still meanwhile.  A unique index may be what finds rows, unless they have a primary key; and where this node writes, too, it is to be there. */
-static bool
-is_large_table(Oid relid, bool with_primary_key)
+bool
+ddl_index_is_for_builder(Oid relid, bool is_unique)
 {
 	uint64		blocks = 0;
 	ListCell   *cell;
 
+	if (is_unique && writer_is_each_node())
+		return false;
 	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
 	{
 		Relation	relation = table_open(lfirst_oid(cell), AccessShareLock);
-		bool		is_fit = !with_primary_key || relation->rd_rel->relkind != RELKIND_RELATION || OidIsValid(primary_key_index(relation));
+		bool		is_fit = !is_unique || relation->rd_rel->relkind != RELKIND_RELATION || OidIsValid(primary_key_index(relation));
 
 		if (relation->rd_rel->relkind == RELKIND_RELATION)
 			blocks += RelationGetNumberOfBlocks(relation);
@@ -306,14 +308,14 @@ is_for_builder(const Run *run)
 	int			level;
 	Oid			relid;
 
-	if (!IsA(statement, IndexStmt) || statement->excludeOpNames != NIL || (statement->unique && writer_is_each_node()))
+	if (!IsA(statement, IndexStmt) || statement->excludeOpNames != NIL || statement->concurrent)
 		return false;
 	level = NewGUCNestLevel();
 	ddl_session_assume(run->record, InvalidOid);
 	ddl_session_name_user(run->record);
 	relid = RangeVarGetRelid(statement->relation, NoLock, true);
 	AtEOXact_GUC(true, level);
-	return OidIsValid(relid) && is_large_table(relid, statement->unique);
+	return OidIsValid(relid) && ddl_index_is_for_builder(relid, statement->unique);
 }
 
 static bool

@@ -19,4 +19,7 @@ extern bool ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffec
 /* Might the same statement succeed later, as after a lock timeout or a full disk? */
 extern bool ddl_error_is_transient(const ErrorData *error);
 
+/* Should a new index of this table be built in the background, while apply goes on? */
+extern bool ddl_index_is_for_builder(Oid relid, bool is_unique);
+
 #endif							/* QUORUM_DDL_RUN_H */

@@ -62,6 +62,7 @@ typedef struct HeldTable
 	const char *schema_name;
 	const char *name;
 	LOCKMODE	mode;
+	bool		only_waits;		/* for those who hold a lock that conflicts with that mode */
 } HeldTable;
 
 /*
@@ -220,6 +221,20 @@ lock_tables(HeldTable *tables, int count)
 	}
 }
 
+/* As CONCURRENTLY does on one server: nobody is aborted, and nobody queues behind this session. */
+static void
+await_holders(const HeldTable *tables, int count)
+{
+	for (int i = 0; i < count; i++)
+	{
+		Oid			relid = get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true));
+		LOCKTAG		tag;
+
+		SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+		WaitForLockers(tag, tables[i].mode, false);
+	}
+}
+
 /* Schema, name and mode of each. */
 static HeldTable *
 read_tables(ArrayType *array, int *count)
@@ -236,6 +251,9 @@ read_tables(ArrayType *array, int *count)
 		tables[i].schema_name = TextDatumGetCString(texts[3 * i]);
 		tables[i].name = TextDatumGetCString(texts[3 * i + 1]);
 		tables[i].mode = atoi(TextDatumGetCString(texts[3 * i + 2]));
+		tables[i].only_waits = tables[i].mode < 0 && tables[i].mode >= -AccessExclusiveLock;
+		if (tables[i].only_waits)
+			tables[i].mode = -tables[i].mode;
 		if (tables[i].mode < ShareLock || tables[i].mode > AccessExclusiveLock)
 			ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("a table cannot be held in mode %d", tables[i].mode)));
 	}
@@ -258,9 +276,14 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 	set_for_now("deadlock_timeout", NO_LOOK_FOR_DEADLOCKS);
 	watch_connection();
 	(void) read_wait_until_applied((uint64) PG_GETARG_INT64(1), LOG_PATIENCE_MS);
-	replicated_schemas_take_turn(ShareLock);
-	(void) replicated_schemas_lock(RowExclusiveLock);
-	lock_tables(tables, count);
+	if (count > 0 && tables[0].only_waits)
+		await_holders(tables, count);
+	else
+	{
+		replicated_schemas_take_turn(ShareLock);
+		(void) replicated_schemas_lock(RowExclusiveLock);
+		lock_tables(tables, count);
+	}
 	disable_timeout(CLIENT_CONNECTION_CHECK_TIMEOUT, false);
 	AtEOXact_GUC(true, level);
 	PG_RETURN_INT64((int64) turn_chosen_index());

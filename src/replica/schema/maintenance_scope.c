@@ -8,7 +8,7 @@
  *	 1. The mark is set before the statement takes its first lock, and stays until its last is gone: that is after the statement, at the end of its
  *		transaction.
  *	 2. In a transaction block, a function or a list of statements it ends with the statement: what follows could take as long as it likes.
- *	 3. VACUUM FULL, and what is done CONCURRENTLY, commit within the statement and stay marked.
+ *	 3. VACUUM FULL, and what is done CONCURRENTLY, commit within the statement and stay marked, until they have something for the log.
  */
 #include "postgres.h"
 
@@ -64,6 +64,12 @@ mark(bool on)
 		return;
 	is_marked = on;
 	maintenance_set(on);
+}
+
+void
+maintenance_scope_end(void)
+{
+	mark(false);
 }
 
 void

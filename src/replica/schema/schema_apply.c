@@ -38,6 +38,7 @@
 #include "base/util/owner_rights.h"
 #include "log/sequences/number_shares.h"
 #include "replica/schema/column_order.h"
+#include "replica/schema/concurrent_replay.h"
 #include "replica/schema/ddl_checked.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_fit.h"
@@ -232,7 +233,8 @@ apply_statement(DdlRecord *record, uint32 origin_node)
 		return;
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);
-	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record))
+	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record) ||
+		concurrent_replay_step(statement->stmt, record->step))
 		return;
 	if (IsA(statement->stmt, CreateTableAsStmt))
 	{
@@ -378,7 +380,7 @@ run_script(void *argument)
 {
 	const SchemaRecord *record = argument;
 	char	   *own_role = GetUserNameFromId(GetUserId(), false);
-	DdlRecord	facts = {.role = own_role, .session_role = own_role, .ordinary_roles = record->ordinary_roles};
+	DdlRecord	facts = {.step = DDL_STEP_FIRST, .role = own_role, .session_role = own_role, .ordinary_roles = record->ordinary_roles};
 	Oid			grantor = InvalidOid;
 	List	   *statements;
 	List	   *orders;

@@ -25,6 +25,7 @@
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
+#include "replica/schema/concurrent_replay.h"
 #include "replica/schema/extension_guard.h"
 #include "replica/schema/local_roles.h"
 #include "replica/schema/schema_dump.h"
@@ -249,22 +250,6 @@ static const char own_indexes_query[] =
 	" WHERE l.classoid = 'pg_class'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "'"
 	" AND NOT EXISTS (SELECT FROM pg_seclabel AS t WHERE t.classoid = l.classoid AND t.objoid = i.indrelid AND t.provider = l.provider)";
 
-/* pg_dump takes those for remains of CREATE INDEX CONCURRENTLY which are given up, or not built yet, on this node. */
-static const char unbuilt_indexes_query[] =
-	"SELECT string_agg(pg_get_indexdef(i.indexrelid) || ';', E'\\n' ORDER BY c.relname) FROM pg_index AS i JOIN pg_class AS c ON c.oid = i.indexrelid JOIN pg_namespace AS n ON n.oid = c.relnamespace"
-	" WHERE NOT i.indisready AND i.indislive AND c.relkind = 'i' AND c.relname !~ '_cc(new|old)[0-9]*$' AND n.nspname !~ '^pg_' AND (n.nspname = $1 OR ($1 = '' AND n.nspname <> 'quorum'))"
-	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.classoid = 'pg_class'::regclass AND l.objoid IN (c.oid, i.indrelid) AND l.provider = '" LOCAL_OBJECT_PROVIDER "')";
-
-static const char *
-ask_of_schema(const char *query, const char *schema_name)
-{
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
-	const char *text = internal_query_value(query, 1, &type, &value);
-
-	return text != NULL ? text : "";
-}
-
 static const char *
 ask(const char *query)
 {
@@ -289,7 +274,7 @@ statement_for_public(void)
 char *
 schema_dump(const char *schema_name)
 {
-	char	   *script = psprintf("%s\n%s\n%s", run_command(make_command(schema_name)), ask(own_indexes_query), ask_of_schema(unbuilt_indexes_query, schema_name));
+	char	   *script = psprintf("%s\n%s\n%s", run_command(make_command(schema_name)), ask(own_indexes_query), concurrent_replay_script(schema_name));
 
 	if (schema_name[0] != '\0')
 		return script;

@@ -11,8 +11,10 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "commands/defrem.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -210,6 +212,51 @@ index_builder_look(void)
 		start_worker();
 }
 
+/* As DROP INDEX CONCURRENTLY, which commits several times.  False: somebody is working on the table. */
+static bool
+drop_concurrently(const IndexRemains *remains, MemoryContext context)
+{
+	bool		is_locked;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	is_locked = ConditionalLockRelationOid(remains->table, ShareUpdateExclusiveLock);
+	if (is_locked && get_rel_name(remains->index) != NULL && is_name_of_remains(get_rel_name(remains->index)))
+	{
+		ObjectAddresses *objects;
+		ObjectAddress address;
+
+		/* Not performDeletion(), which locks the index exclusively whatever its flags. */
+		MemoryContextSwitchTo(context);
+		objects = new_object_addresses();
+		ObjectAddressSet(address, RelationRelationId, remains->index);
+		add_exact_object_address(&address, objects);
+		performMultipleDeletions(objects, DROP_RESTRICT, PERFORM_DELETION_CONCURRENTLY | PERFORM_DELETION_INTERNAL);
+	}
+	if (ActiveSnapshotSet())
+		PopActiveSnapshot();
+	CommitTransactionCommand();
+	return is_locked;
+}
+
+/* For tables that are never without a user.  This waits for their old transactions. */
+static bool
+drop_remains_concurrently(MemoryContext context)
+{
+	bool		all_dropped = true;
+	List	   *remains;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	MemoryContextSwitchTo(context);
+	remains = index_remains();
+	CommitTransactionCommand();
+	foreach(cell, remains)
+		all_dropped &= drop_concurrently(lfirst(cell), context);
+	MemoryContextReset(context);
+	return all_dropped;
+}
+
 /* ---- building ---- */
 
 /* False: it is gone, or built. */
@@ -376,8 +423,9 @@ quorum_index_builder_main(Datum argument)
 	do
 	{
 		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
-		all_dropped = drop_remains();
+		(void) drop_remains();
 		build_all(context);
+		all_dropped = drop_remains_concurrently(context);
 		leave(0, (Datum) 0);
 	} while (pg_atomic_read_u32(&shared->wanted) != 0 && become_builder());
 	maintenance_set(false);

@@ -31,6 +31,7 @@
 
 #include "base/catalog/given_up_index.h"
 #include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/util/attempt.h"
 #include "base/util/owner_rights.h"
 #include "replica/tables/apply_internal.h"
@@ -75,6 +76,7 @@ mark_invalid(Oid index_id, Relation table, bool is_to_be_built)
 	else
 		index->indcheckxmin = is_to_be_built;
 	index->indisvalid = index->indisready = false;
+	index->indislive = true;
 	index->indisclustered = index->indisreplident = false;
 	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
 	CacheInvalidateRelcache(table);
@@ -122,6 +124,16 @@ stop_filling(Oid index, Relation table)
 	CommandCounterIncrement();
 }
 
+/* An invalid unique index may still be maintained.  The table's lock ends a statement that is building it. */
+static void
+stop_maintaining(Oid index, Relation table)
+{
+	LockRelationOid(RelationGetRelid(table), ShareUpdateExclusiveLock);
+	LockRelationOid(index, AccessExclusiveLock);
+	if (index_is_left_invalid(index))
+		index_leave_invalid(index, false);
+}
+
 /* Another index may fail after that, and take it back with the transaction: then all of them are given up by the next one. */
 static void
 give_up_failed(Relation table)
@@ -140,6 +152,8 @@ give_up_failed(Relation table)
 			continue;
 		if (get_index_isvalid(failed->index) && !is_name_of_remains(NameStr(failed->name)))
 			give_up_valid(failed, table);
+		else if (index_is_left_invalid(failed->index))
+			stop_maintaining(failed->index, table);
 		else
 			stop_filling(failed->index, table);
 		failed->is_given_up = true;
@@ -324,7 +338,9 @@ rebuild_or_give_up(Oid index, Relation table)
 static void
 rebuild(Oid index, Relation table)
 {
-	if (is_own_index(index))
+	if (index_is_left_invalid(index))
+		index_leave_invalid(index, false);	/* the rows need not fit it */
+	else if (is_own_index(index))
 		rebuild_or_give_up(index, table);
 	else
 		rebuild_index(index);

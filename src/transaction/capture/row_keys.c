@@ -301,7 +301,8 @@ build_keys(TableKeys *table, Relation relation)
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 
-		if ((index->rd_index->indisunique || index->rd_index->indisexclusion) && index->rd_index->indisvalid)
+		/* One that is being built concurrently may be valid by the time this transaction commits. */
+		if ((index->rd_index->indisunique || index->rd_index->indisexclusion) && index->rd_index->indisready)
 			build_key(&table->keys[table->count++], relation, index, table->context);
 		index_close(index, NoLock);
 	}

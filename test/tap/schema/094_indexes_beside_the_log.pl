@@ -122,14 +122,14 @@ foreach my $renewal ('ALTER TABLE large ALTER v TYPE int', 'VACUUM FULL large', 
 	$reader->run('ROLLBACK');
 	($renewal =~ /^VACUUM/ ? $node : $leader)->sql($renewal, timeout => 60);
 	$leader->sql('DROP INDEX in_between', timeout => 60);
-	$leader->sql('DROP INDEX in_between_ccnew', timeout => 60) if $node == $leader;
+	$leader->sql('DROP INDEX IF EXISTS in_between_ccnew', timeout => 60) if $node == $leader;
 	$leader->sql('INSERT INTO large VALUES (20000, 1), (20001, 1); DELETE FROM large WHERE i >= 20000', timeout => 60);
 	$cluster->wait_applied;
 	is(standing_still(), '', 'what it has left keeps no node from going on');
 	$_->finish foreach $reader, $keeper;
 }
 
-# ---- and of CREATE INDEX CONCURRENTLY, whose index the other nodes have never heard of
+# ---- and of CREATE INDEX CONCURRENTLY, whose index is invalid on all nodes
 $reader = WaitingSession->new($leader);
 $keeper = WaitingSession->new($leader);
 forget_transaction();
