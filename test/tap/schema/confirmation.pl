@@ -49,6 +49,32 @@ $writer->sql(q{CREATE SEQUENCE app.drawn; CREATE FUNCTION app.draw(value int) RE
 $writer->sql('CREATE TABLE app.t (id int PRIMARY KEY, n int); INSERT INTO app.t VALUES (1, 1)');
 my ($port, $lacking) = ($writer->port, $other->name);
 
+# ---- multi-primary mode: a row that another node commits between the request and its dry run
+{
+	my ($migration, $rival) = map { WaitingSession->new($_) } $writer, $one;
+	$migration->run('BEGIN; CREATE TABLE app.overtaken (); UPDATE app.t SET n = 5');
+	$rival->run('BEGIN; UPDATE app.t SET n = 6');
+	my $first = $cluster->wait_applied + 1;
+	my $wait_for_entries = sub {
+		my ($verdict, $count) = @_;
+		QuorumCluster::wait_until("$count entries with verdict $verdict",
+			sub { $one->sql("SELECT count(*) FROM quorum.log_entries($first) WHERE verdict = '$verdict'") >= $count });
+	};
+
+	# Meanwhile the writer gets no other answer, and does not learn of the conflict.
+	$writer->without_apply(sub { $other->without_apply(sub {
+		$one->without_apply(sub {
+			$migration->send('COMMIT');
+			$wait_for_entries->('piece', 2);
+			$rival->send('COMMIT');
+			$wait_for_entries->('applied', 1);
+		});
+		is($rival->outcome, '00000', 'a dry run yields to a transaction that is already chosen');
+	}); });
+	is($migration->outcome, '40001', 'and the DDL transaction gets a serialization failure');
+	$_->finish foreach $migration, $rival;
+}
+
 foreach my $mode ('any', 'leader')
 {
 	$writer->sql("SELECT quorum.set_writes('$mode')");

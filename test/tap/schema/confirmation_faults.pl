@@ -155,8 +155,22 @@ is($writer->query('BEGIN; CREATE TABLE with_witness (); COMMIT')->{stderr}, '', 
 $one->stop('fast');
 like($writer->query('BEGIN; CREATE TABLE alone (); COMMIT')->{stderr}, qr/^[^\n]*WARNING:  01000: DDL is committed without confirmation/,
 	'with only a witness left, DDL commits with a warning');
+$one->append_conf('postgresql.conf', 'max_worker_processes = 7');
 $one->start;
 $cluster->wait_applied($one);
 is($one->sql(q{SELECT to_regclass('alone')}), 'alone', 'and the data node catches up');
+
+# ---- one free worker slot, and then none
+$writer->sql(q{CREATE TABLE large (n int, filler text); INSERT INTO large SELECT n, repeat('x', 1000) FROM generate_series(1, 10000) AS n},
+	timeout => 60);
+$writer->sql('CREATE INDEX of_large ON large (n)');
+ok(QuorumCluster::wait_until('the index', sub { $one->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('of_large')}) eq 't' }),
+	'the index builder gets the slot of the streaming worker that committed the index');
+$one->append_conf('postgresql.conf', 'max_worker_processes = 6');
+$one->restart;
+QuorumCluster::wait_until('contact', sub { $writer->sql('SELECT bool_and(reachable) FROM quorum.nodes') eq 't' });
+$one->sql('CREATE TABLE kept (); ALTER TABLE kept OWNER TO needed', dbname => 'template1') if $one != $other;
+is($writer->query('DROP ROLE needed')->{sqlstate}, '2BP01', 'without a worker slot, a dry run refuses');
+is($writer->query('BEGIN; DROP TABLE large; COMMIT')->{stderr}, '', 'or confirms');
 
 done_testing();
