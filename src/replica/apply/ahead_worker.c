@@ -287,6 +287,8 @@ look_at(uint64 index)
 		give_up("the origin node has restarted");
 	if (item.verdict == LOG_VERDICT_REJECTED && is_own_last_entry(&item))
 		give_up("the transaction was rejected");
+	if (item.verdict == LOG_VERDICT_APPLY && is_own_last_entry(&item))
+		give_up("a resync or quorum.skip_entry() has passed over the transaction");
 	if (!piece_read_head(&item, ahead.task.group, &head))
 		return;
 	if (head.kind == PIECE_GIVEN_UP)
