@@ -43,6 +43,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	validity_utility,			/* what it logs follows the statement itself */
 	definition_utility,			/* sees the statement as the client wrote it */
+	extension_script_utility,	/* in apply workers only */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
 	guard_utility,				/* refuses what would make the nodes differ, before anything is done */

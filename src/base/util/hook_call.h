@@ -51,6 +51,7 @@ extern void quarantine_utility(UtilityCall *call);
 extern void barrier_utility(UtilityCall *call);
 extern void extension_guard_utility(UtilityCall *call);
 extern void definition_utility(UtilityCall *call);
+extern void extension_script_utility(UtilityCall *call);
 extern void building_utility(UtilityCall *call);
 extern void maintenance_utility(UtilityCall *call);
 extern void guard_utility(UtilityCall *call);

@@ -12,7 +12,7 @@
 /* Process: the client backend, before the statement runs, since code in it may change all of this.  Fills in role, settings and times. */
 extern void ddl_session_note(DdlRecord *record);
 
-/* Process: the client backend, after the statement.  Notes the value of each SET ... FROM CURRENT. */
+/* Process: the client backend, after the statement.  Notes the settings that it has read: by SET ... FROM CURRENT, or in a script. */
 extern void ddl_session_note_current(Node *statement, DdlRecord *record);
 
 /* Process: apply worker.  Puts those values into the parsed statement. */

@@ -238,6 +238,7 @@ static const char database_query[] =
 	" UNION ALL SELECT 2, format('REVOKE ALL ON DATABASE %I FROM PUBLIC', datname) FROM d WHERE datacl IS NOT NULL"
 	" UNION ALL SELECT 3, format('GRANT %s ON DATABASE %I TO %s%s', a.privilege_type, datname, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END,"
 	"  CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END) FROM d, aclexplode(d.datacl) AS a"
+	" UNION ALL SELECT 3, format('ALTER DATABASE %I RESET search_path', datname) FROM d"	/* an extension's script may have set it */
 	" UNION ALL SELECT 4, format('ALTER %s SET %I TO %s', CASE WHEN setrole = 0 AND setdatabase = 0 THEN 'ROLE ALL' WHEN setrole = 0 THEN format('DATABASE %I', current_database())"
 	"  ELSE format('ROLE %I IN DATABASE %I', pg_get_userbyid(setrole), current_database()) END, name,"
 	"  CASE WHEN name IN ('search_path', 'temp_tablespaces', 'local_preload_libraries', 'session_preload_libraries') AND value <> '' THEN replace(value, '\"\"', quote_literal('')) ELSE quote_literal(value) END) FROM s"

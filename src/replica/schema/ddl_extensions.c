@@ -1,0 +1,69 @@
+/*
+ * ddl_extensions.c
+ *	  Lets the script of an extension run on other nodes as it did on the origin; see the header.
+ *
+ * Scripts such as that of postgis_topology read the session's default search path, append their
+ * schema, and make the result the path of the database and of the session.  An apply worker's default
+ * is pg_catalog alone, and its settings must outlast the statement unchanged.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+#include "utils/guc.h"
+
+#include "base/node/workers.h"
+#include "base/util/hook_call.h"
+#include "replica/schema/ddl_extensions.h"
+
+/* Among the statement's settings, so it is in force for just as long as they are. */
+#define ORIGIN_PATH "quorum_origin.default_search_path"
+
+#define BUILT_IN_PATH "\"$user\", public"
+
+void
+ddl_extensions_note(DdlRecord *record)
+{
+	record->settings = lappend(record->settings, pstrdup(ORIGIN_PATH));
+	record->settings = lappend(record->settings, pstrdup(GetConfigOptionResetString("search_path")));
+}
+
+/* The statement's own path was set with a higher priority, so only the default changes. */
+static void
+set_default_path(const char *path)
+{
+	SetConfigOption("search_path", path, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+static void
+run_script(UtilityCall *call)
+{
+	const char *origin_path = GetConfigOption(ORIGIN_PATH, true, false);
+	char	   *own_path = pstrdup(GetConfigOptionResetString("search_path"));
+	int			level = NewGUCNestLevel();
+
+	/* A dump has no such setting, nor has a statement of release 1.1. */
+	set_default_path(origin_path != NULL && origin_path[0] != '\0' ? origin_path : BUILT_IN_PATH);
+	PG_TRY();
+	{
+		utility_goes_on(call);
+		AtEOXact_GUC(false, level); /* also undoes SET without LOCAL */
+	}
+	PG_FINALLY();
+	{
+		set_default_path(own_path);
+	}
+	PG_END_TRY();
+}
+
+void
+extension_script_utility(UtilityCall *call)
+{
+	Node	   *statement = call->statement->utilityStmt;
+
+	if (am_apply_worker && (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt)))
+		run_script(call);
+	else
+		utility_goes_on(call);
+}
