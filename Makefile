@@ -143,7 +143,7 @@ check-debian13:
 	@tools/in-debian13 test/run/check regress pgtap tap major-upgrade
 
 # Failover, DDL, the features that only newer servers have, and a cluster with this machine's server as the older member.
-PG18_TESTS = $(wildcard $(patsubst %,test/tap/*/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor ddl_between))
+PG18_TESTS = $(wildcard $(patsubst %,test/tap/*/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor confirmation ddl_between))
 check-pg18: export PROVE_TESTS := $(or $(PROVE_TESTS),$(PG18_TESTS))
 check-pg18: installed
 	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config test/run/with-conda-postgresql 18 test/run/check regress pgtap tap

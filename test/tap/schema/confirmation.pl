@@ -82,7 +82,7 @@ foreach my $mode ('any', 'leader')
 
 	my $error = is_refused("$mode: a tablespace that one replica lacks",
 		'CREATE TABLE app.placed () TABLESPACE fast', '42704', qr/tablespace "fast" does not exist/);
-	like($error, qr/node "$lacking" cannot.*HINT:  On node "$lacking": Create/s, "$mode: the error names it, and the remedy");
+	like($error, qr/node "$lacking" cannot.*HINT:  On node "$lacking": Run CREATE TABLESPACE/s, "$mode: the error names it, and the remedy");
 
 	is_refused("$mode: an index that only the writer can build",
 		"CREATE INDEX ON app.t (app.only_on($port, n))", '22012', qr/function app.only_on\S* failed/);
