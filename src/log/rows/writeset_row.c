@@ -70,7 +70,17 @@ typedef struct RelationCodec
 	ColumnCodec **key_columns;	/* into columns, in index order */
 } RelationCodec;
 
-static RelationCache codecs = {"pg_quorum row codecs", sizeof(RelationCodec)};
+/* See watch_composites(). */
+static void
+note_invalidation(void *entry, Oid relid)
+{
+	RelationCodec *codec = entry;
+
+	if (list_member_oid(codec->composites, relid))
+		codec->cached.valid = false;
+}
+
+static RelationCache codecs = {"pg_quorum row codecs", sizeof(RelationCodec), note_invalidation};
 static bool domains_are_trusted = false;
 
 /* ---- how a type travels ---- */
