@@ -20,6 +20,7 @@
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -273,7 +274,8 @@ owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum 
 pg_attribute_hot void
 owner_rights_note_function(Oid function)
 {
-	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() &&
+	/* An extension's script is no code of users, and had the same rights on the origin. */
+	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() && !creating_extension &&
 		func_volatile(function) != PROVOLATILE_IMMUTABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),

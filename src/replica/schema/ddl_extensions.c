@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "commands/sequence.h"
 #include "nodes/parsenodes.h"
 #include "utils/guc.h"
 
@@ -55,6 +56,9 @@ run_script(UtilityCall *call)
 		set_default_path(own_path);
 	}
 	PG_END_TRY();
+
+	/* A script may fill its own tables from its own sequences.  Confirmation is not to refuse that. */
+	ResetSequenceCaches();
 }
 
 void
