@@ -61,19 +61,24 @@ model_name(int clause_number)
  * $1 is the model and $2 the name of its stand-in.  Expressions may use objects that other nodes lack,
  * so they are included only if the clause copies them: $3 defaults, $4 generated columns,
  * $5 CHECK constraints, $6 indexes, $7 statistics.  LIKE does not keep the names of the last two.
+ *
+ * The script runs as a superuser, and a quoted name can contain anything.  So the head of an index's
+ * definition is cut off by its exact length; if that head is unexpected, the script is a syntax error.
  */
 static const char script_query[] =
 	"WITH att AS (SELECT * FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped),"
 	" con AS (SELECT * FROM pg_constraint WHERE conrelid = $1 AND (contype = 'n' OR (contype = 'c' AND $5))),"
 	" ind AS (SELECT c.oid, c.reloptions, i.indisunique, k.oid AS con, k.contype, $2 || '_' || c.oid AS name,"
-	"   pg_get_indexdef(c.oid) AS def, format('.%I USING ', t.relname) AS mark"
+	"   pg_get_indexdef(c.oid) AS def, format('CREATE %sINDEX %I ON %s%s.%I USING ',"
+	"    CASE WHEN i.indisunique THEN 'UNIQUE ' END, c.relname, CASE c.relkind WHEN 'I' THEN 'ONLY ' END,"
+	"    CASE t.relpersistence WHEN 't' THEN 'pg_temp' ELSE t.relnamespace::regnamespace::text END, t.relname) AS head"
 	"  FROM pg_index AS i JOIN pg_class AS c ON c.oid = i.indexrelid JOIN pg_class AS t ON t.oid = i.indrelid"
 	"  LEFT JOIN pg_constraint AS k ON k.conindid = c.oid AND k.contype IN ('p', 'u', 'x')"
 	"  WHERE t.oid = $1 AND i.indislive AND $6),"
 	" sta AS (SELECT *, $2 || '_' || oid AS name FROM pg_statistic_ext WHERE stxrelid = $1 AND $7)"
 	" SELECT string_agg(statement, E';\\n' ORDER BY step, place) FROM ("
 
-	"SELECT 1 AS step, 0::oid AS place, format('CREATE TEMPORARY TABLE %I (%s)', $2, string_agg(concat("
+	"SELECT 1 AS step, 0::oid AS place, format('CREATE TEMPORARY TABLE %I (%s)', $2, concat_ws(', ', string_agg(concat("
 	"  quote_ident(attname), ' ', format_type(atttypid, atttypmod),"
 	"  CASE attcompression WHEN 'p' THEN ' COMPRESSION pglz' WHEN 'l' THEN ' COMPRESSION lz4' END,"
 	"  ' COLLATE ' || nullif(attcollation, 0)::regcollation,"
@@ -89,17 +94,16 @@ static const char script_query[] =
 	"   seqstart, seqincrement, seqmin, seqmax, seqcache, CASE WHEN seqcycle THEN ' CYCLE' END)"
 	"   FROM pg_sequence JOIN pg_depend ON classid = 'pg_class'::regclass AND objid = seqrelid"
 	"   WHERE refclassid = classid AND refobjid = $1 AND refobjsubid = attnum AND deptype = 'i')"
-	" ), ', ' ORDER BY attnum)) AS statement FROM att"
+	" ), ', ' ORDER BY attnum), (SELECT string_agg(format('CONSTRAINT %I %s', conname, pg_get_constraintdef(oid)), ', ')"
+	"  FROM con WHERE contype = 'c'))) AS statement FROM att"
 
 	" UNION ALL SELECT 2, 0, format('ALTER TABLE pg_temp.%I ALTER %I SET STORAGE %s', $2, attname,"
 	"  CASE attstorage WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END)"
 	"  FROM att JOIN pg_type AS t ON t.oid = atttypid WHERE attstorage <> typstorage"
-	" UNION ALL SELECT 3, oid, format('ALTER TABLE pg_temp.%I ADD CONSTRAINT %I %s', $2, conname,"
-	"  pg_get_constraintdef(oid)) FROM con WHERE contype = 'c'"
 	" UNION ALL SELECT 4, oid, CASE WHEN con IS NOT NULL"
 	"  THEN format('ALTER TABLE pg_temp.%I ADD CONSTRAINT %I %s', $2, name, pg_get_constraintdef(con))"
 	"  ELSE format('CREATE %sINDEX %I ON pg_temp.%I USING %s', CASE WHEN indisunique THEN 'UNIQUE ' END,"
-	"   name, $2, substr(def, strpos(def, mark) + length(mark))) END FROM ind"
+	"   name, $2, CASE WHEN starts_with(def, head) THEN substr(def, length(head) + 1) END) END FROM ind"
 	" UNION ALL SELECT 5, oid, format('ALTER INDEX pg_temp.%I SET (%I = %L)', name, option_name, option_value)"
 	"  FROM ind, pg_options_to_table(reloptions) WHERE contype IN ('p', 'u')"
 	" UNION ALL SELECT 6, oid, format('CREATE STATISTICS pg_temp.%I %s ON %s FROM pg_temp.%I', name,"

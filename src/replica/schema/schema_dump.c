@@ -241,7 +241,11 @@ static const char database_query[] =
 	" UNION ALL SELECT 3, format('ALTER DATABASE %I RESET search_path', datname) FROM d"	/* an extension's script may have set it */
 	" UNION ALL SELECT 4, format('ALTER %s SET %I TO %s', CASE WHEN setrole = 0 AND setdatabase = 0 THEN 'ROLE ALL' WHEN setrole = 0 THEN format('DATABASE %I', current_database())"
 	"  ELSE format('ROLE %I IN DATABASE %I', pg_get_userbyid(setrole), current_database()) END, name,"
-	"  CASE WHEN name IN ('search_path', 'temp_tablespaces', 'local_preload_libraries', 'session_preload_libraries') AND value <> '' THEN replace(value, '\"\"', quote_literal('')) ELSE quote_literal(value) END) FROM s"
+	"  CASE WHEN name IN ('search_path', 'temp_tablespaces', 'local_preload_libraries', 'session_preload_libraries') THEN coalesce(("
+	/* FROM CURRENT stores a list as the user wrote it, so each element has to be quoted. */
+	"   SELECT string_agg(quote_literal(coalesce(replace(m[1], '\"\"', '\"'), lower(m[2] COLLATE \"C\"))), ', ' ORDER BY i)"
+	"   FROM regexp_matches(value, '\"((?:[^\"]|\"\")*)\"|([^\",[:space:]][^,[:space:]]*)', 'g') WITH ORDINALITY AS e (m, i)), quote_literal(''))"
+	"  ELSE quote_literal(value) END) FROM s"
 	") AS statements";
 
 /* Indexes of this node alone: nothing is built, since the tables are empty where the script runs. */

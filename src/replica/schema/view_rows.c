@@ -20,12 +20,14 @@
 #include "commands/matview.h"
 #include "libpq/pqformat.h"
 #include "nodes/makefuncs.h"
+#include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
 #include "log/rows/table_rows.h"
+#include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
 #include "replica/schema/ddl_text.h"
 #include "replica/schema/view_rows.h"
@@ -107,6 +109,17 @@ add_row(void *context, TupleTableSlot *slot)
 	return true;
 }
 
+/* The text of a composite value must reach the log before the next change of its type. */
+static void
+lock_composite_types(Relation view)
+{
+	ListCell   *cell;
+
+	for (int i = 0; i < RelationGetNumberOfAttributes(view); i++)
+		foreach(cell, composites_within(NIL, TupleDescAttr(RelationGetDescr(view), i)->atttypid))
+			LockRelationOid(lfirst_oid(cell), AccessShareLock);
+}
+
 void
 view_rows_capture(Oid relid, bool is_concurrent)
 {
@@ -116,6 +129,7 @@ view_rows_capture(Oid relid, bool is_concurrent)
 	/* An event trigger may have emptied the view again, by a statement that is replicated. */
 	if (RelationIsPopulated(capture.view))
 	{
+		lock_composite_types(capture.view);
 		initStringInfo(&capture.rows);
 		(void) table_slots_visit(capture.view, InvalidSnapshot, add_row, &capture);
 		add_operation(&capture);

@@ -115,6 +115,10 @@ is($dumps[1], $dumps[0], 'all that LIKE copies is the same');
 is($replica->sql(q{SELECT count(*) FROM pg_class WHERE relpersistence = 't'}), 0, 'the replica keeps no model');
 on_both(q{SELECT pg_get_function_arguments('typed'::regproc), pg_get_function_result('typed'::regproc), pg_get_function_result('tabled'::regproc)},
 	'a mood, b bigint|SETOF text|TABLE(m mood)', '%TYPE of temporary and local tables');
+$origin->sql(q{CREATE TEMP TABLE m (a date CHECK (a <= now())); CREATE INDEX ".m USING btree (a); CREATE ROLE smuggled; --" ON m (a);
+	CREATE TABLE odd (LIKE m INCLUDING ALL)});
+on_both(q{SELECT to_regclass('odd_a_idx'), to_regrole('smuggled'), conname FROM pg_constraint WHERE conrelid = 'odd'::regclass},
+	'odd_a_idx||m_a_check', 'a model with a stable function in a check, and SQL in the name of an index');
 is_refused('CREATE TEMP TABLE model (id serial); CREATE TABLE t (LIKE model INCLUDING ALL)', 'model_id_seq',
 	'a default that calls a temporary sequence');
 
@@ -147,9 +151,6 @@ my $result = $origin->query(q{SET allow_in_place_tablespaces = on; CREATE TABLES
 like("$result->{sqlstate} $result->{stderr}", qr/^42704 .*HINT: .*CREATE TABLESPACE/s, 'a tablespace is refused, with the remedy');
 $origin->sql('CREATE DATABASE other');
 $origin->safe_psql('other', 'CREATE ROLE stranger');
-foreach my $statement ('ALTER ROLE stranger LOGIN')
-{
-	like($origin->query($statement)->{stderr}, qr/cannot apply.*HINT: .*CREATE ROLE/s, "refused, with the remedy: $statement");
-}
+like($origin->query('ALTER ROLE stranger LOGIN')->{stderr}, qr/cannot apply.*HINT: .*CREATE ROLE/s, 'so is a role');
 
 done_testing();

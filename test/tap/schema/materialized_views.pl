@@ -68,7 +68,16 @@ $origin->sql(q{CREATE MATERIALIZED VIEW slow AS SELECT pg_advisory_xact_lock(1):
 has_origins_rows($replica, 'slow', 1, 'the replica does not run the query');
 is($reader->query_safe('SELECT pg_advisory_unlock(1)'), 't', 'nor does it end the session in its way');
 
+$origin->sql(q{CREATE TYPE pair AS (a int, b int); CREATE MATERIALIZED VIEW pairs AS SELECT (1, 2)::pair});
+my $refresher = $origin->session;
+$refresher->query_safe('BEGIN; REFRESH MATERIALIZED VIEW pairs');
+is($origin->query(q{SET lock_timeout = '100ms'; ALTER TYPE pair ADD ATTRIBUTE c int})->{sqlstate}, '55P03',
+	'a change of a composite type waits for a refresh that has its values');
+$refresher->query_safe('COMMIT');
+
 # ---- copies
+$origin->sql(q{CREATE ROLE app; SELECT set_config('search_path', '$user,My-Schema;,"a "" b"', false);
+	ALTER ROLE app IN DATABASE postgres SET search_path FROM CURRENT});
 $origin->sql(q{SET quorum.ddl = 'local'; CREATE MATERIALIZED VIEW mine AS SELECT 1});
 my $new = $cluster->add_instance('n3');
 $cluster->join_node($new, $origin);
@@ -78,5 +87,12 @@ is($new->sql('SET enable_seqscan = off; SELECT u FROM v WHERE i = 2'),
 is($new->query('TABLE earlier')->{sqlstate}, '55000', 'an unpopulated view stays so there');
 is($origin->query(q{SET ROLE quorum_link; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
 	CALL quorum.send_view('mine'::regclass)})->{sqlstate}, '42809', 'a peer cannot read a local view');
+is($new->sql(q{SELECT setconfig[1] FROM pg_db_role_setting WHERE setrole = 'app'::regrole}),
+	'search_path="$user", "my-schema;", "a "" b"', 'a list that FROM CURRENT stored without quotes is copied');
+
+$origin->sql('REFRESH MATERIALIZED VIEW CONCURRENTLY v');
+$cluster->wait_applied;
+$new->sql("SELECT quorum.resync('" . $origin->name . "')", timeout => 120);
+has_origins_rows($new, 'v', 4, 'a resync replaces the rows');
 
 done_testing();
