@@ -99,19 +99,25 @@ index_state_is_uncommitted(Oid index)
 }
 
 bool
-index_is_left_invalid(Oid index_id)
+index_looks_left_invalid(Oid index_id)
 {
 	Relation	index = try_relation_open(index_id, AccessShareLock);
 	bool		result;
 
 	if (index == NULL)
 		return false;
-	result = index->rd_rel->relkind == RELKIND_INDEX && is_candidate(index->rd_index) &&
-		!is_name_of_remains(RelationGetRelationName(index)) && relation_has_replicated_schema(index_id) &&
+	result = index->rd_rel->relkind == RELKIND_INDEX && !index->rd_index->indisvalid &&
+		!index_awaits_rebuild(index->rd_index) && !is_name_of_remains(RelationGetRelationName(index)) &&
 		(index->rd_index->indisunique || index->rd_index->indisready || !index->rd_index->indislive ||
 		 !index_calls_functions_of_users(index));
 	relation_close(index, AccessShareLock);
 	return result;
+}
+
+bool
+index_is_left_invalid(Oid index)
+{
+	return relation_has_replicated_schema(index) && index_looks_left_invalid(index);
 }
 
 void

@@ -39,6 +39,9 @@ extern bool index_state_is_uncommitted(Oid index);
  */
 extern bool index_is_left_invalid(Oid index);
 
+/* The same for an index whose schema may only be about to be replicated. */
+extern bool index_looks_left_invalid(Oid index);
+
 /* Unless it is still maintained, no query may be using it. */
 extern void index_leave_invalid(Oid index, bool is_maintained);
 

@@ -21,6 +21,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "log/rows/type_labels.h"
 #include "log/rows/type_parts.h"
@@ -74,7 +75,8 @@ tables_that_use_type(Oid type)
 	{
 		const ReplicatedTable *table = replicated_table_by_relid(lfirst_oid(cell));
 
-		if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
+		if (table != NULL ? table->state != REPLICATED_TABLE_ACTIVE :
+			get_rel_relkind(lfirst_oid(cell)) != RELKIND_MATVIEW || !relation_has_replicated_schema(lfirst_oid(cell)))
 			relids = foreach_delete_current(relids, cell);
 	}
 	list_sort(relids, list_oid_cmp);

@@ -14,7 +14,7 @@
 
 #include "log/entries/writeset.h"
 
-/* A replicated table with a column of that type, or of one that contains it; InvalidOid: there is none. */
+/* A replicated table or materialized view with a column of that type, or of one that contains it; InvalidOid: there is none. */
 extern Oid	table_that_uses_type(Oid type);
 extern Oid	table_that_uses_types_of(Oid schema);
 extern List *tables_that_use_type(Oid type);	/* Oid */

@@ -29,11 +29,13 @@
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/partcache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/index_remains.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -74,29 +76,69 @@ stop_enforcing(Oid index)
 	CommandCounterIncrement();
 }
 
-/*
- * Apply cannot wait for the table's users.  If there are any, the index only gives up its name, and the
- * index builder drops it concurrently.  So it is if this transaction has to stay open for its verdict.  The
- * exception is an index that a local foreign key needs, because that must go too.
- */
 static void
-retire_index(Oid index, Oid table)
+drop_index(Oid index)
 {
 	ObjectAddress address;
 
 	ObjectAddressSet(address, RelationRelationId, index);
-	if ((!apply_is_tentative && ConditionalLockRelationOid(table, AccessExclusiveLock)) ||
-		get_index_ref_constraints(index) != NIL)
+	performDeletion(&address, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
+	CommandCounterIncrement();
+}
+
+static List *retired = NIL;		/* OIDs, in TopTransactionContext */
+
+/* Not earlier, because a transaction that waits for its verdict would keep the table's readers out. */
+static void
+drop_retired(XactEvent event, void *unused)
+{
+	List	   *indexes = retired;
+	ListCell   *cell;
+
+	retired = NIL;
+	if (event != XACT_EVENT_PRE_COMMIT)
+		return;
+	foreach(cell, indexes)
 	{
-		performDeletion(&address, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
-		CommandCounterIncrement();
+		const char *name = get_rel_name(lfirst_oid(cell));
+
+		if (name == NULL || !is_name_of_remains(name))
+			continue;			/* it was dropped, or the step was rolled back */
+		PushActiveSnapshot(GetTransactionSnapshot());
+		if (ConditionalLockRelationOid(IndexGetRelation(lfirst_oid(cell), false), AccessExclusiveLock))
+			drop_index(lfirst_oid(cell));
+		else
+			index_builder_want();
+		PopActiveSnapshot();
+	}
+}
+
+/*
+ * Apply cannot wait for the table's users, so the index only gives up its name.  It is dropped at the commit
+ * if there are none, and otherwise by the index builder.
+ */
+static void
+retire_index(Oid index)
+{
+	static bool is_registered = false;
+	MemoryContext old_context;
+
+	if (get_index_ref_constraints(index) != NIL)
+	{
+		drop_index(index);		/* with the local foreign keys that need it */
 		return;
 	}
 	index_leave_invalid(index, true);
 	stop_enforcing(index);
-	RenameRelationInternal(index, name_for_remains(index, "ccold"), true, true);
+	if (!is_name_of_remains(get_rel_name(index)))
+		RenameRelationInternal(index, name_for_remains(index, "ccold"), true, true);
 	CommandCounterIncrement();
-	index_builder_want();
+	if (!is_registered)
+		RegisterXactCallback(drop_retired, NULL);
+	is_registered = true;
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	retired = lappend_oid(retired, index);
+	MemoryContextSwitchTo(old_context);
 }
 
 /* ---- making an index valid ---- */
@@ -119,7 +161,7 @@ replace_by_copy(void *argument)
 	index_concurrently_swap(copy, index, name_for_remains(index, "ccold"));
 	CacheInvalidateRelcache(table);
 	CommandCounterIncrement();
-	retire_index(index, RelationGetRelid(table));
+	retire_index(index);
 	table_close(table, NoLock);
 }
 
@@ -163,7 +205,7 @@ make_valid(Oid index, Oid table, bool is_unique)
 
 /* ---- steps ---- */
 
-/* Locks the table, so that the index builder has not got another index of that name when we return. */
+/* Locks the table first, because the index builder may be about to give that name to another index. */
 static Oid
 find_index(const char *schema_name, const char *name, Oid *table)
 {
@@ -189,7 +231,7 @@ apply_drop_step(const DropStmt *statement, DdlStep step)
 	if (OidIsValid(index) && step == DDL_STEP_FIRST)
 		index_leave_invalid(index, true);
 	else if (OidIsValid(index))
-		retire_index(index, table);
+		retire_index(index);
 }
 
 /* Returns false if the index is missing, for the same reason.  Then the statement creates it. */
@@ -405,7 +447,7 @@ concurrent_replay_script(const char *schema_name)
 	{
 		const char *definition = list_nth(rows, i + 1);
 		const char *name = strstr(definition, "INDEX ") + strlen("INDEX ");
-		bool		is_left_invalid = index_is_left_invalid(atooid(list_nth(rows, i)));
+		bool		is_left_invalid = index_looks_left_invalid(atooid(list_nth(rows, i)));
 
 		/* The others are valid in the cluster, and only this node has not built them. */
 		if (has_steps || !is_left_invalid)

@@ -16,6 +16,8 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
@@ -26,9 +28,18 @@
 #include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_locks.h"
 #include "replica/schema/ddl_targets.h"
+#include "replica/schema/maintenance_scope.h"
 #include "transaction/capture/capture.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
+
+/* The statement in progress.  They cannot be nested. */
+static struct
+{
+	DdlRecord  *record;
+	Oid			index_schema;	/* for DROP INDEX */
+	NameData	index_name;
+}			running;
 
 /* ---- which statements ---- */
 
@@ -140,13 +151,6 @@ tables_concerned_by_detach(Oid parent, Oid partition)
 	return relids;
 }
 
-/* PostgreSQL waits for this node's users of the parent.  Apply would abort those on other nodes. */
-static void
-await_users(Oid parent)
-{
-	cluster_locks_await_holders(add_locks(NIL, list_make1_oid(parent), AccessExclusiveLock));
-}
-
 static void
 begin_detach(Oid parent, const PartitionCmd *command)
 {
@@ -156,7 +160,12 @@ begin_detach(Oid parent, const PartitionCmd *command)
 	if (!owns_table(GetUserId(), parent) || !OidIsValid(partition) || !get_rel_relispartition(partition) ||
 		IsInTransactionBlock(true))
 		return;
-	await_users(parent);
+
+	/*
+	 * PostgreSQL waits for this node's users of the parent, but apply would abort those on other nodes.  We
+	 * have no control between the steps, and in the last one a wait would hold strong locks.  So wait now.
+	 */
+	cluster_locks_await_holders(add_locks(NIL, list_make1_oid(parent), AccessExclusiveLock));
 
 	/* Later the statement holds locks that apply may need, and cannot wait for it any more. */
 	concurrently_exclude_writers(tables_concerned_by_detach(parent, partition));
@@ -165,17 +174,39 @@ begin_detach(Oid parent, const PartitionCmd *command)
 void
 concurrently_begin(Node *statement, DdlRecord *record)
 {
-	Oid			target = target_of(statement);
+	const char *name = IsA(statement, IndexStmt) ? ((IndexStmt *) statement)->idxname : NULL;
 
 	gate_check_may_write();
 	writer_check();
-
-	/* Its steps are applied without the session's search path. */
-	if (IsA(statement, DropStmt) && OidIsValid(target))
-		record->statement = psprintf("DROP INDEX %s", quote_qualified_identifier(get_namespace_name(get_rel_namespace(target)),
-																				 get_rel_name(target)));
+	if (name != NULL && is_name_of_remains(name))
+		ereport(ERROR,
+				(errcode(ERRCODE_RESERVED_NAME),
+				 errmsg("cannot create index \"%s\" concurrently in a replicated schema", name),
+				 errdetail("An invalid index of such a name is taken for a leftover of REINDEX, and dropped."),
+				 errhint("Use a name that does not end in _ccnew or _ccold.")));
+	running.record = record;
 	if (detach_in(statement) != NULL)
-		begin_detach(target, detach_in(statement));
+		begin_detach(target_of(statement), detach_in(statement));
+}
+
+/*
+ * Other nodes must drop the very index that is locked here, whatever the statement's name means by now.
+ * Its schema can be renamed between the steps.
+ */
+static void
+name_dropped_index(DdlStep step)
+{
+	ListCell   *cell;
+
+	if (step == DDL_STEP_FIRST)
+		foreach(cell, own_locks_list(ShareUpdateExclusiveLock))
+			if (index_state_is_uncommitted(lfirst_oid(cell)) && !get_index_isvalid(lfirst_oid(cell)))
+			{
+				running.index_schema = get_rel_namespace(lfirst_oid(cell));
+				namestrcpy(&running.index_name, get_rel_name(lfirst_oid(cell)));
+			}
+	running.record->statement = psprintf("DROP INDEX %s.%s", quote_identifier(get_namespace_name(running.index_schema)),
+										 quote_identifier(NameStr(running.index_name)));
 }
 
 /* The locks of DETACH's last transaction depend on the foreign keys, so look at what it has taken. */
@@ -202,12 +233,11 @@ concurrently_lock_step(Node *statement, DdlStep step)
 	if (IsA(statement, IndexStmt))
 		concurrently_exclude_writers(list_make1_oid(target_of(statement)));
 	else if (detach_in(statement) != NULL && step == DDL_STEP_LAST)
-	{
-		await_users(target_of(statement));
 		cluster_locks_take(held_table_locks());
-	}
 	else
 		cluster_locks_take(NIL);
+	if (IsA(statement, DropStmt) && step != DDL_STEP_WHOLE)
+		name_dropped_index(step);
 }
 
 /* ---- the first commit ---- */

@@ -32,7 +32,7 @@ extern bool is_concurrent_statement(Node *statement);
 /* Before LOG_FORMAT_DDL_STEPS only a plain index can be built so.  Returns the statement to run. */
 extern PlannedStmt *concurrently_if_possible(PlannedStmt *statement);
 
-/* Before the statement runs.  May replace the text in its record. */
+/* Before the statement runs.  concurrently_lock_step() may replace the text in its record. */
 extern void concurrently_begin(Node *statement, DdlRecord *record);
 
 /* Has the action called once, when the current transaction is about to commit.  NULL cancels that. */

@@ -33,6 +33,7 @@
 #include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_session.h"
 #include "replica/schema/ddl_wait.h"
+#include "replica/schema/maintenance_scope.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
 #include "transaction/capture/capture.h"
@@ -146,8 +147,9 @@ can_make_valid(Node *statement)
 		case T_RefreshMatViewStmt:
 		case T_ReindexStmt:
 		case T_TruncateStmt:
-		case T_VacuumStmt:
 			return true;
+		case T_VacuumStmt:
+			return is_vacuum_full((VacuumStmt *) statement);
 		default:
 			return false;
 	}

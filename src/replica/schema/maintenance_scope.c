@@ -19,12 +19,13 @@
 
 #include "base/node/maintenance.h"
 #include "base/util/hook_call.h"
+#include "replica/schema/maintenance_scope.h"
 #include "transaction/capture/capture.h"
 
 static int	statement_depth = 0;
 static bool is_marked = false;
 
-static bool
+bool
 is_vacuum_full(const VacuumStmt *statement)
 {
 	ListCell   *cell;

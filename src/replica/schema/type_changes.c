@@ -153,7 +153,7 @@ lock_users_of_renamed_label(const AlterEnumStmt *statement)
 	Oid			type = statement->oldVal != NULL ? type_of_names(statement->typeName) : InvalidOid;
 	ListCell   *cell;
 
-	if (OidIsValid(type))
+	if (OidIsValid(type) && owns_type(GetUserId(), type))
 		foreach(cell, tables_that_use_type(type))
 			LockRelationOid(lfirst_oid(cell), ShareLock);
 }
@@ -169,7 +169,7 @@ type_utility(UtilityCall *call)
 	Oid			relid;
 	bool		is_new;
 
-	if (am_apply_worker && IsA(node, AlterEnumStmt))
+	if ((am_apply_worker || is_concerned) && IsA(node, AlterEnumStmt))
 		lock_users_of_renamed_label((AlterEnumStmt *) node);
 	if (is_concerned)
 		refuse_other_names(node);

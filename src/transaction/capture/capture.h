@@ -87,7 +87,6 @@ extern bool read_wait_until_applied(uint64 index, int longest_ms);
 
 /* replica/schema/maintenance_scope.c: CREATE INDEX and its like are not aborted but waited for; call in _PG_init. */
 extern void maintenance_scope_init(void);
-extern void maintenance_scope_end(void);	/* the rest of the statement can be aborted like any other */
 
 /* transaction/commit/commit_gate.c: registers the transaction callback; call in _PG_init, so that it runs last of all PRE_COMMIT callbacks. */
 extern void commit_gate_init(void);

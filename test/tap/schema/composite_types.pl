@@ -82,6 +82,12 @@ foreach my $case (
 change_beside($leader, 'CREATE TABLE unseen (v size); INSERT INTO unseen VALUES (ROW(1, 2))', 'ALTER TYPE size ADD ATTRIBUTE w int', 'a table that is not committed yet');
 all_show('SELECT v FROM unseen', '(1,2,)', 'all nodes have its row');
 
+$leader->sql(q{CREATE TYPE mood AS ENUM ('sad'); CREATE TYPE today AS (m mood); CREATE TABLE diary (d today); INSERT INTO diary VALUES ('(sad)');
+	CREATE MATERIALIZED VIEW days AS TABLE diary});
+change_beside($leader, 'REFRESH MATERIALIZED VIEW days', $_, "$_ beside a refresh")
+  foreach q{ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'}, 'ALTER TYPE today ADD ATTRIBUTE n int';
+all_show('TABLE days', '(blue,)', 'all nodes have the rows of the view');
+
 {
 	my $client = WaitingSession->new($leader);
 	$client->run('BEGIN; INSERT INTO boxes VALUES (3, ROW(7, 8, 9))');

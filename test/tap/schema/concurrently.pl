@@ -10,6 +10,8 @@ use WaitingSession;
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = '200ms'\nquorum.confirm_ddl = on\n");
 my $leader = $cluster->wait_for_leader;
 my ($other) = $cluster->followers;
+$leader->sql('CREATE TABLE t (id int PRIMARY KEY, a int); INSERT INTO t VALUES (1, 1), (2, 1)');
+$leader->query('CREATE UNIQUE INDEX CONCURRENTLY u ON t (a)');
 $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 
 my $indexes = q{SELECT string_agg(indexrelid::regclass || CASE WHEN indisvalid THEN '' ELSE ' invalid' END, ', ' ORDER BY indexrelid::regclass::text)
@@ -134,6 +136,9 @@ sub check_mode
 	return;
 }
 
+all_show($indexes, 'u invalid', 'an index that failed before the database was replicated is invalid on all nodes');
+is($leader->query('CREATE INDEX CONCURRENTLY t_ccnew ON t (a)')->{sqlstate}, '42939', 'the names that REINDEX uses are reserved');
+
 # ---- multi-primary mode
 check_mode($other);
 
@@ -174,6 +179,17 @@ $leader->sql('ALTER TABLE t ALTER a TYPE bigint');
 all_show($indexes, 'plain, u', 'a rewrite makes them valid on all nodes');
 is($leader->query(q{SET quorum.ddl = 'local'; DROP INDEX CONCURRENTLY plain})->{sqlstate}, '0A000', 'a replicated index cannot be dropped locally');
 all_show($indexes, 'plain, u', 'and stays valid');
+
+# An event trigger's work belongs to the last transaction of the statement.
+$leader->sql(q{CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN ALTER TABLE t CLUSTER ON noted; END';
+	CREATE EVENT TRIGGER note ON ddl_command_end WHEN TAG IN ('CREATE INDEX') EXECUTE FUNCTION note();
+	CREATE INDEX CONCURRENTLY noted ON t (a); DROP EVENT TRIGGER note});
+all_show(q{SELECT indexrelid::regclass FROM pg_index WHERE indisclustered}, 'noted', 'an event trigger can use the new index');
+my @pair = held_up($leader, 'BEGIN; SELECT FROM t', 'DROP INDEX CONCURRENTLY noted');
+$leader->sql('ALTER SCHEMA public RENAME TO moved');
+let_finish(@pair, 'DROP INDEX beside a change of its schema');
+$leader->sql('ALTER SCHEMA moved RENAME TO public');
+all_show($indexes, 'plain, u', 'the index is gone from all nodes');
 
 # ---- a large table, whose index the followers build in the background; and one that is never without a reader
 $leader->sql(q{DROP INDEX plain, u; ALTER TABLE t ADD filler char(1000); INSERT INTO t SELECT i, i, '' FROM generate_series(3, 9000) i});

@@ -1,0 +1,17 @@
+/*
+ * maintenance_scope.h
+ *	  Statements that apply waits for instead of aborting them.  Process: client backend.
+ */
+#ifndef QUORUM_MAINTENANCE_SCOPE_H
+#define QUORUM_MAINTENANCE_SCOPE_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+
+extern bool is_vacuum_full(const VacuumStmt *statement);
+
+/* The rest of the current statement can be aborted like any other. */
+extern void maintenance_scope_end(void);
+
+#endif							/* QUORUM_MAINTENANCE_SCOPE_H */
