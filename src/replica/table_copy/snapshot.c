@@ -250,7 +250,11 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	receiver->has_schemas = !identity.is_witness && schema_copy_hold(receiver->peer);
 	(void) peer_query(receiver->peer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
 	if (receiver->has_schemas)
+	{
+		/* First, because the donor holds off DDL only until it has sent the scripts. */
+		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
 		receiver->schemas = schema_copy_ask(receiver->peer);
+	}
 	call = psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
 					receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE, identity.cluster_id);
 	peer_copy_begin(receiver->peer, call);

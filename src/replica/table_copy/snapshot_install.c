@@ -40,6 +40,7 @@
 #include "ipc/rows_to_keep.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequences.h"
+#include "replica/schema/definition_check.h"
 #include "replica/schema/schema_copy.h"
 #include "replica/schema/schema_rebuild.h"
 #include "replica/table_copy/snapshot_internal.h"
@@ -266,6 +267,7 @@ snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_nod
 
 	if (receiver->has_schemas)
 		schema_copy_install(receiver->schemas, may_drop_local_objects(receiver));
+	definition_check_copy(receiver->definitions);
 	sort_out_tables(receiver, tables, own_node_id);
 	CommandCounterIncrement();
 	if (rows_to_keep_pending())

@@ -18,6 +18,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "log/entries/writeset.h"
+#include "replica/schema/definition_compare.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_format.h"
 #include "replica/verify/table_diff.h"
@@ -71,6 +72,7 @@ typedef struct SnapshotReceiver
 	bool		in_parts;		/* SNAPSHOT_VERSION_PARTS: the rows of each table are asked for */
 	bool		has_schemas;	/* the donor knows of replicated schemas (replica/schema/schema_copy.h) */
 	List	   *schemas;
+	NodeDefinitions *definitions;	/* of those schemas; NULL if the donor is too old to report them */
 	WriteSetReader reader;		/* over the frame that was read last; valid until the next is read */
 	uint64		frames;
 	uint64		bytes;
