@@ -50,6 +50,7 @@
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_text.h"
 #include "replica/schema/ddl_wait.h"
+#include "replica/schema/definition_check.h"
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
@@ -346,6 +347,7 @@ end_statement(NotedStatement *noted)
 	view = view_rows_filled_by(noted->node, noted->effects.touched);
 	noted->record.view_rows_follow = OidIsValid(view);
 	put_statement(noted);
+	definition_check_note(&noted->effects, noted->filled != NIL);
 	capture_keep_uncaptured(noted->uncaptured, noted->effects.dropped_tables != NIL);
 	foreach(cell, noted->filled)
 		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id);
