@@ -52,6 +52,7 @@
 #include "replica/schema/local_roles.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_tables.h"
+#include "replica/schema/script_versions.h"
 #include "replica/schema/view_rows.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
@@ -474,6 +475,7 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 	if (!is_own)
 	{
 		schema_do_own_work(drop_copies, record->schema_name);
+		record->script = script_for_this_version(record->script);
 		schema_apply_script(record);
 	}
 	schema_apply_note(record->schema_name, true);
