@@ -11,11 +11,55 @@ use Test::More;
 plan(skip_all => 'OLD_PG_CONFIG names no server of an older major version') unless $ENV{OLD_PG_CONFIG};
 chomp(my $old_bindir = `$ENV{OLD_PG_CONFIG} --bindir`);
 
-my $cluster = QuorumCluster->new(nodes => ['old'], form => 0, install_path => $old_bindir =~ s{/bin$}{}r);
-$cluster->add_instance('new');
-$cluster->form;
+my %install_path = (old => $old_bindir =~ s{/bin$}{}r, new => undef);
+
+# Each version of pg_dump prints some of this in a way that the other server rejects.
+my $database = <<'SQL';
+CREATE ROLE manager CREATEROLE; CREATE ROLE aloof NOINHERIT;
+SET ROLE manager; CREATE ROLE team; CREATE ROLE "New Hire" IN ROLE team; GRANT team TO aloof WITH ADMIN OPTION;
+RESET ROLE;
+CREATE TABLE parent (id int, a text, b text);
+CREATE TABLE child (PRIMARY KEY (id, a)) INHERITS (parent);
+CREATE TABLE heir (own int DEFAULT 1, CHECK (own IN (1, 2))) INHERITS (parent); ALTER TABLE heir ALTER b SET NOT NULL;
+GRANT ALL ON parent TO team; REVOKE DELETE ON parent FROM team;
+ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO aloof; ALTER DEFAULT PRIVILEGES REVOKE TRUNCATE ON TABLES FROM aloof;
+CREATE TABLE "json" ("system_user" json, v varchar(3) CHECK (v IN ('a', 'b')));
+CREATE FUNCTION size_of(json) RETURNS int RETURN (SELECT count(*) FROM parent WHERE id > 0);
+CREATE VIEW first_ones AS SELECT id FROM parent WHERE id = 1;
+CREATE TABLE whole (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY) PARTITION BY RANGE (id);
+CREATE TABLE part PARTITION OF whole FOR VALUES FROM (1) TO (10);
+CREATE TABLE pointer (id int REFERENCES whole);
+SQL
+
+sub assert_equal_definitions
+{
+	my ($node, $name) = @_;
+	is($node->sql('SELECT concat(outcome, object, property, value_here, value_there) FROM quorum.verify_schema()'),
+		'equal', "$name: the definitions are equal");
+	return;
+}
+
+# The second node gets the database from the log, or by a copy if it joins afterwards.
+sub start_cluster
+{
+	my ($from, $to, $way) = @_;
+	my $cluster = QuorumCluster->new(nodes => ["${from}_${way}_1"], install_path => $install_path{$from});
+	my ($first) = $cluster->nodes;
+	my $second = $cluster->add_instance("${to}_${way}_2", install_path => $install_path{$to});
+	$first->sql($database);
+	$cluster->join_node($second, $first) if $way eq 'log';
+	$first->sql('SELECT quorum.replicate_database()', timeout => 60);
+	$cluster->join_node($second, $first) if $way eq 'copy';
+	assert_equal_definitions($first, "$way from $from to $to");
+	is($second->sql(q{SELECT pg_has_role('New Hire', 'team', 'USAGE'), pg_has_role('aloof', 'team', 'USAGE'),
+			pg_has_role('aloof', 'team', 'MEMBER WITH ADMIN OPTION'), pg_has_role('manager', 'team', 'USAGE')}),
+		't|f|t|f', "$way from $from to $to: memberships give the same privileges");
+	return $cluster;
+}
+
+start_cluster(@$_)->cleanup foreach [qw(new old log)], [qw(new old copy)], [qw(old new copy)];
+my $cluster = start_cluster(qw(old new log));
 my ($old, $new) = $cluster->nodes;
-$old->sql('SELECT quorum.replicate_database()', timeout => 60);
 
 # Runs the script on one node, and waits until both have applied it.
 sub run_on
@@ -49,6 +93,11 @@ INSERT INTO t VALUES (1, 2, 'b', 'c');
 ALTER TABLE t ALTER c SET NOT NULL, ALTER b DROP NOT NULL;
 CREATE TABLE dropped (id serial PRIMARY KEY);
 DROP TABLE dropped;
+CREATE TABLE whole (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY) PARTITION BY RANGE (id);
+CREATE TABLE pointer (id int REFERENCES whole);
+CREATE TABLE part PARTITION OF whole FOR VALUES FROM (1) TO (10);
+CREATE VIEW v AS SELECT id FROM t WHERE b IS NULL;
+GRANT ALL ON t TO team;
 SQL
 	my $query = "SELECT t, (SELECT string_agg(attname, ' ' ORDER BY attnum) FROM pg_attribute
 		WHERE attrelid = t.tableoid AND attnum > 0 AND attnotnull) FROM $schema.t";
@@ -65,5 +114,17 @@ foreach my $case (SchemaCases::all())
 	is($new->sql($_->{query}), $old->sql($_->{query}), "case $case->{number}: $_->{query}")
 	  foreach @checks;
 }
+
+assert_equal_definitions($old, 'after all migrations');
+
+# What only the newer version can do is refused, also where the statement itself runs on both.
+foreach my $statement ('GRANT MAINTAIN ON parent TO team',
+	'ALTER TABLE from_old_log_1.t DROP CONSTRAINT IF EXISTS t_c_not_null',
+	'CREATE VIEW activity AS TABLE pg_stat_database')
+{
+	next if $new->sql('SHOW server_version_num') < 180000 || $old->sql('SHOW server_version_num') >= 170000;
+	like($new->query($statement)->{stderr}, qr/ERROR: .*old_log_1/, "refused: $statement");
+}
+assert_equal_definitions($new, 'after the refusals');
 
 done_testing();

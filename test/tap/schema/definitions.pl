@@ -31,7 +31,26 @@ CREATE VIEW open_orders AS SELECT id, 'open' FROM orders WHERE state IN ('new', 
 CREATE FUNCTION total(a int DEFAULT 1) RETURNS int LANGUAGE sql AS 'SELECT a';
 CREATE POLICY own ON orders TO reader USING (note = current_user);
 GRANT SELECT, UPDATE (note) ON orders TO reader;
+CREATE DOMAIN score AS int DEFAULT 1;
 SQL
+
+# pg_dump does not reproduce a replica identity whose index is gone.
+my $undumpable = 'CREATE TABLE odd (id int NOT NULL); CREATE UNIQUE INDEX odd_key ON odd (id);
+	ALTER TABLE odd REPLICA IDENTITY USING INDEX odd_key; DROP INDEX odd_key';
+
+sub refused
+{
+	my ($sql, $difference, $name) = @_;
+	my $result = $n1->query($sql, timeout => 120);
+	is($result->{sqlstate}, '55000', "$name is refused");
+	like($result->{stderr}, $difference, "$name: the error shows the difference");
+	return;
+}
+
+$n1->sql($undumpable);
+refused('SELECT quorum.replicate_database()', qr/"replica identity" of table public.odd is "i" on the origin/,
+	'a script that gives another definition');
+$n1->sql('DROP TABLE odd');
 $n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 $cluster->wait_applied;
 $n2->sql(q{SET quorum.ddl = 'local'; CREATE INDEX ON orders (note); CREATE TABLE notes (id int);
@@ -54,6 +73,8 @@ ALTER TABLE orders ALTER note SET DEFAULT 'second';
 GRANT DELETE ON orders TO reader;
 CREATE OR REPLACE FUNCTION total(a int DEFAULT 1) RETURNS int LANGUAGE sql AS 'SELECT -a';
 CREATE FUNCTION stray() RETURNS int RETURN 1;
+ALTER DOMAIN score SET DEFAULT 2;
+ALTER DEFAULT PRIVILEGES GRANT USAGE ON SEQUENCES TO clerk;
 SQL
 $n2->stop;
 $n2->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'");
@@ -62,10 +83,12 @@ $cluster->wait_for_leader;
 $cluster->write_until_ok(q{UPDATE orders SET state = 'paid'});
 
 my $old_differences = <<'ROWS' =~ s/\n\z//r;
+n2|differs|default acl for role postgres on sequences|exists||true
 n2|differs|default value for public.orders.note|expression|'first'|'second'
 n2|differs|function public.stray()|exists||true
 n2|differs|function public.total(integer)|source|SELECT a|SELECT -a
 n2|differs|table public.orders|privileges of reader|r|rd
+n2|differs|type public.score|default|1|2
 ROWS
 is(differences($n1), $old_differences, 'verify_schema() lists each difference');
 
@@ -74,5 +97,51 @@ is($n1->sql($verify), 't', 'verify() still finds the rows equal');
 like($n1->query($verify)->{stderr},
 	qr/table "orders" has a different definition on node "n2".*'first'.*'second'/s,
 	'and warns of the definition');
+
+# ---- a migration is judged by what it changes
+$n1->sql(<<'SQL');
+CREATE TABLE other (id int PRIMARY KEY, m mood, p pair, s span, c code);
+ALTER TABLE orders ADD paid timestamptz DEFAULT now(), ALTER note SET NOT NULL;
+GRANT SELECT ON orders TO clerk;
+ALTER FUNCTION total STABLE;
+ALTER DOMAIN score OWNER TO clerk;
+CREATE FUNCTION port() RETURNS int STABLE RETURN current_setting('port')::int;
+CREATE DOMAIN own_port AS int DEFAULT port();
+ALTER TABLE orders ADD port own_port;
+CREATE TABLE archive (LIKE orders INCLUDING CONSTRAINTS);
+BEGIN;
+SAVEPOINT s; CREATE TABLE undone (LIKE orders INCLUDING DEFAULTS); ROLLBACK TO s;
+ALTER TABLE orders RENAME note TO remark; ALTER TABLE orders RENAME remark TO note;
+COMMIT;
+SQL
+is(differences($n1), $old_differences, 'other changes commit beside old differences, even in the same objects');
+
+refused('CREATE TABLE twin (LIKE orders INCLUDING DEFAULTS)',
+	qr/public.twin.note is "'first'" on the origin, and "'second'" on the replica/, 'a different default');
+refused('ALTER TABLE orders ADD points score',
+	qr/"value in existing rows" of table column public.orders.points is "\{1\}"/, 'a different value in old rows');
+refused('CREATE SEQUENCE counter',
+	qr/"privileges of clerk" of sequence public.counter is not set on the origin/, 'a privilege on the replica only');
+is(differences($n1), $old_differences, 'the refused statements have left nothing');
+
+# ---- after a copy
+$n1->sql("$undumpable; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALUES");
+my $n3 = $cluster->add_instance('n3');
+$cluster->join_node($n3, $n1);
+like(PostgreSQL::Test::Utils::slurp_file($n3->logfile),
+	qr/WARNING: .*1 definition differs from that on the donor\n.*"replica identity" of table public.odd/,
+	'a node that joins reports what its copy lacks');
+is($n3->sql('SELECT count(*) FROM no_columns'), 1, 'a table without columns is copied');
+
+# ---- without confirmation
+$n1->sql('SET quorum.confirm_ddl = off;
+	BEGIN; CREATE SEQUENCE counter; CREATE TABLE twin (LIKE orders INCLUDING DEFAULTS); COMMIT');
+$cluster->wait_applied;
+like(PostgreSQL::Test::Utils::slurp_file($n2->logfile), qr/WARNING: .*2 definitions differ .* origin\n.*public.twin/,
+	'a replica logs committed differences in defaults and privileges, and goes on');
+$n1->sql('SET quorum.confirm_ddl = off; ALTER TABLE orders ADD points score');
+QuorumCluster::wait_until('n2 to stop', sub { $n2->status('last_error') });
+like($n2->status('last_error'), qr/definition of table column public.orders.points differs/,
+	'a replica stops at any other difference');
 
 done_testing();
