@@ -55,10 +55,11 @@ describe_tables(const List *tables, bool only_waits)
 	{
 		const TableLock *table = lfirst(cell);
 		char	   *name = get_rel_name(table->relid);
+		char	   *schema = get_namespace_name(get_rel_namespace(table->relid));
 
-		if (name == NULL)
+		if (name == NULL || schema == NULL)
 			continue;
-		texts[count++] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(table->relid)));
+		texts[count++] = CStringGetTextDatum(schema);
 		texts[count++] = CStringGetTextDatum(name);
 		texts[count++] = CStringGetTextDatum(psprintf("%d", only_waits ? -table->mode : table->mode));
 	}

@@ -224,14 +224,16 @@ ddl_text_of_drop(const DropStmt *statement)
 	foreach(cell, statement->objects)
 	{
 		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(lfirst_node(List, cell)), NoLock, true);
+		char	   *name = get_rel_name(relid);
+		char	   *schema = get_namespace_name(get_rel_namespace(relid));
 
-		if (!OidIsValid(relid))
+		/* The relation is not locked, so a concurrent drop can make any lookup fail. */
+		if (name == NULL || schema == NULL)
 			continue;
 		if (!relation_has_replicated_schema(relid))
 			has_others = true;
 		else
-			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "",
-							 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
+			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_qualified_identifier(schema, name));
 	}
 	if (!has_others || names.len == 0)
 		return NULL;
