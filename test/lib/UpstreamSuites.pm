@@ -90,7 +90,7 @@ sub all
 	my ($core, $isolation, $plpgsql) = map { "$sources/src/$_" } 'test/regress', 'test/isolation', 'pl/plpgsql/src';
 	my @core_scripts = scheduled_scripts("$core/parallel_schedule");
 	my @modules = grep { -e "$_/Makefile" && !/(?:_plperl|_plpython|sepgsql)\z/ } glob("$sources/contrib/*");
-	return map { +{ conf => '', extensions => [], setup => [], libraries => "$sources/lib", %$_ } } (
+	return map { +{ conf => '', extensions => [], setup => [], sources => $sources, %$_ } } (
 		{ name => 'core', directory => $core, driver => $pg_regress, database => 'regression', scripts => \@core_scripts,
 			setup => [ grep { /^(?:test_setup|create_(?:misc|index|view|aggregate))\z/ } @core_scripts ] },
 		{ name => 'isolation', directory => $isolation, driver => $pg_isolation_regress, database => 'isolation_regression',
@@ -140,9 +140,9 @@ sub run_script
 	local $ENV{PGISOLATIONTIMEOUT} = $STEP_TIMEOUT_SECONDS;
 	local $ENV{PG_TEST_TIMEOUT_DEFAULT} = $STEP_TIMEOUT_SECONDS / 2;
 	my @command = (
-		$suite->{driver}, '--use-existing', '--bindir=', '--host=' . $node->host, '--port=' . $node->port,
+		$suite->{driver}, '--use-existing', "--bindir=$suite->{sources}", '--host=' . $node->host, '--port=' . $node->port,
 		"--dbname=$suite->{database}", "--inputdir=$suite->{directory}", "--outputdir=$directory",
-		"--dlpath=$suite->{libraries}", $script);
+		"--dlpath=$suite->{sources}/lib", $script);
 	# Scripts read their data files by relative paths.
 	my $run = IPC::Run::start(\@command, '<', '/dev/null', '>&', \$messages,
 		init => sub { chdir($suite->{directory}) or die "$suite->{directory}: $!" },

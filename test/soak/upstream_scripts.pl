@@ -174,19 +174,20 @@ sub compare_output
 
 # ---- the run ----
 
-# Script => the number of lines that may differ.
+# Script or suite => the number of lines that may differ.
 sub listed_differences
 {
 	my %lines;
 	foreach my $line (grep { !/^(?:#|\z)/ } split(/\n/, slurp_file("$FindBin::Bin/upstream_differences.txt")))
 	{
-		$line =~ /^(\S+)\s+(\d+)\z/ or die "upstream_differences.txt has a line without a script and a number: $line";
-		$lines{$1} = $2;
+		$line =~ /^(\S+)\s+(\d+|any)\z/ or die "upstream_differences.txt has a malformed line: $line";
+		$lines{$1} = $2 eq 'any' ? 'Inf' : $2;
 	}
 	return %lines;
 }
 
 my %listed = listed_differences();
+my %lines_found;
 my ($scripts, $matches) = (0, 0);
 
 # Returns whether the cluster can go on.
@@ -206,8 +207,9 @@ sub check_script
 
 	# Some scripts have several right outputs, and timing decides between them.
 	my $lines = $is_expected ? 0 : compare_output($plain_results, $directory, $script);
-	cmp_ok($lines, '<=', $listed{$name} // 0, "$name: the output differs in no more lines than listed");
-	diag("$name is listed as different, but its output matches") if $listed{$name} && !$lines;
+	my $entry = $listed{ $suite->{name} } ? $suite->{name} : $name;
+	cmp_ok($lines, '<=', $listed{$entry} // 0, "$name: the output differs in no more lines than listed");
+	$lines_found{$entry} += $lines;
 	$scripts++;
 	$matches++ if !$lines;
 	append_to_file("$output/summary.txt", sprintf("%-60s %6.1f s %6d lines differ%s%s\n", $name, time() - $began, $lines,
@@ -241,8 +243,10 @@ sub check_suite
 	return;
 }
 
-my %exists = map { my $suite = $_; map { ("$suite->{name}/$_" => 1) } @{ $suite->{scripts} } } UpstreamSuites::all($sources);
+my %exists = map { my $suite = $_; map { ($_ => 1) } $suite->{name}, map { "$suite->{name}/$_" } @{ $suite->{scripts} } }
+  UpstreamSuites::all($sources);
 diag("$_ is listed as different, but there is no such script") foreach grep { !$exists{$_} } sort keys %listed;
 check_suite($_) foreach UpstreamSuites::chosen($sources, $ENV{UPSTREAM_SUITES}, $ENV{UPSTREAM_SCRIPTS});
+diag("$_ is listed as different, but its output matches") foreach grep { !($lines_found{$_} // 1) } sort keys %listed;
 diag(sprintf('%d of %d scripts have the output of a plain server (%.0f minutes)', $matches, $scripts, (time() - $started) / 60));
 done_testing();
