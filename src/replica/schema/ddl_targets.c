@@ -38,10 +38,14 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_text.h"
+
+/* Version 1.1 keeps these statements local, so its nodes may differ in what they name. */
+#define LOG_FORMAT_FAMILIES_AND_DEPENDS 4
 
 /* ---- names ---- */
 
@@ -104,6 +108,43 @@ note_object(ObjectType type, Node *name)
 		ddl_effects_note(address.classId, address.objectId);
 }
 
+/* A change to an object that comes with the server belongs to the database, as roles do. */
+static void
+note_own_or_builtin(const ObjectAddress *address)
+{
+	Oid			schema = ddl_schema_of(address->classId, address->objectId);
+
+	if (OidIsValid(schema) && schema < FirstNormalObjectId && !schema_is_replicated(schema))
+		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
+	else
+		ddl_effects_note(address->classId, address->objectId);
+}
+
+/* The server reports only the members of the family, which belong to no schema. */
+static void
+note_operator_family(const AlterOpFamilyStmt *statement)
+{
+	List	   *name = lcons(makeString(statement->amname), list_copy(statement->opfamilyname));
+	ObjectAddress address;
+
+	if (find_object(OBJECT_OPFAMILY, (Node *) name, &address))
+		note_own_or_builtin(&address);
+}
+
+/* ALTER ... DEPENDS ON EXTENSION writes only pg_depend, which the server does not report. */
+static void
+note_dependent(const AlterObjectDependsStmt *statement)
+{
+	Relation	relation = NULL;
+	ObjectAddress address = get_object_address_rv(statement->objectType, statement->relation,
+												  copyObject((List *) statement->object), &relation,
+												  AccessShareLock, false);
+
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	ddl_effects_note(address.classId, address.objectId);
+}
+
 /* ---- GRANT ---- */
 
 /* What has no schema is told by its class alone: whether the database is replicated counts, not which it is. */
@@ -134,20 +175,13 @@ find_granted(const GrantStmt *grant, Node *name, ObjectAddress *address)
 	return OidIsValid(address->objectId);
 }
 
-/* Rights on what comes with the server belong to the database, as roles do. */
 static void
 note_granted(const GrantStmt *grant, Node *name)
 {
 	ObjectAddress address;
-	Oid			schema;
 
-	if (!find_granted(grant, name, &address))
-		return;
-	schema = ddl_schema_of(address.classId, address.objectId);
-	if (OidIsValid(schema) && schema < FirstNormalObjectId && !schema_is_replicated(schema))
-		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
-	else
-		ddl_effects_note(address.classId, address.objectId);
+	if (find_granted(grant, name, &address))
+		note_own_or_builtin(&address);
 }
 
 void
@@ -167,6 +201,14 @@ ddl_note_targets(Node *statement)
 			break;
 		case T_RefreshMatViewStmt:	/* CONCURRENTLY seems to touch a temporary table alone */
 			note_relation(((RefreshMatViewStmt *) statement)->relation);
+			break;
+		case T_AlterOpFamilyStmt:
+			if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS)
+				note_operator_family((AlterOpFamilyStmt *) statement);
+			break;
+		case T_AlterObjectDependsStmt:
+			if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS)
+				note_dependent((AlterObjectDependsStmt *) statement);
 			break;
 		case T_CommentStmt:
 			note_object(((CommentStmt *) statement)->objtype, ((CommentStmt *) statement)->object);
