@@ -246,6 +246,8 @@ ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement, const char
 	table->relid = AlterTableLookupRelation((AlterTableStmt *) table->statement, AlterTableGetLockLevel(statement->cmds));	/* as the server does next */
 	if (!OidIsValid(table->relid))
 		return;
+	if (get_rel_relkind(table->relid) == RELKIND_INDEX || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_INDEX)
+		return;					/* ALTER TABLE also accepts an index, which has no rows to compute */
 	table->files = list_files(table->relid);
 	relation = table_open(table->relid, NoLock);
 	foreach(cell, table->statement->cmds)
