@@ -13,7 +13,9 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/trigger.h"
+#include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -153,6 +155,18 @@ schema_tables_forget_unfit(const List *objects)
 	schema_tables_forget(unfit, NIL);
 }
 
+static bool
+is_locked_here(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; mode++)
+		if (lock_is_held(&tag, mode))
+			return true;
+	return false;
+}
+
 List *
 schema_tables_share_numbers(const List *objects)
 {
@@ -163,7 +177,9 @@ schema_tables_share_numbers(const List *objects)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId == RelationRelationId && replicated_table_by_relid(object->objectId) != NULL && number_shares_begin(object->objectId))
+		/* GRANT takes no lock on the table and changes no column, so it must not wait for one here. */
+		if (object->classId == RelationRelationId && replicated_table_by_relid(object->objectId) != NULL &&
+			is_locked_here(object->objectId) && number_shares_begin(object->objectId))
 			changed = lappend_oid(changed, object->objectId);
 	}
 	return changed;
