@@ -50,6 +50,8 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	type_utility,				/* behind the guard: what it refuses is not proposed */
 	composite_utility,
 	concurrent_replay_utility,	/* takes the place of the server for some replayed statements */
+	sequence_bounds_utility,
+	local_objects_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
 	drawn_utility,				/* changes errors of the statement itself */
@@ -100,6 +102,7 @@ static void (*const run_steps[]) (QueryCall *call) = {
 /* For queries that may write: what else would there be to finish? */
 static void (*const finish_steps[]) (QueryCall *call) = {
 	barrier_finish,				/* triggers fire now: their queries are part of this one */
+	catalog_writes_finish,
 	foreign_finish,
 	capture_finish
 };

@@ -159,9 +159,11 @@ void
 _PG_init(void)
 {
 	/* pg_upgrade dumps the schema of one server and restores it into another: nothing is to guard tables, link or apply meanwhile. */
-	local_objects_init();
 	if (IsBinaryUpgrade)
+	{
+		local_objects_register_provider();
 		return;
+	}
 
 	if (!process_shared_preload_libraries_in_progress)
 		ereport(ERROR,

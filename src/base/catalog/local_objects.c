@@ -23,6 +23,7 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
+#include "base/util/hook_call.h"
 
 #define LABEL "local"
 
@@ -40,9 +41,28 @@ check_label(const ObjectAddress *object, const char *label)
 }
 
 void
-local_objects_init(void)
+local_objects_register_provider(void)
 {
-	register_label_provider(LOCAL_OBJECT_PROVIDER, check_label);
+	static bool is_registered = false;
+
+	if (!is_registered)
+		register_label_provider(LOCAL_OBJECT_PROVIDER, check_label);
+	is_registered = true;
+}
+
+/*
+ * SECURITY LABEL may leave out the provider only if exactly one is registered, and the user does not
+ * mean ours then.  So a session registers it only when a statement names it.
+ */
+void
+local_objects_utility(UtilityCall *call)
+{
+	const Node *statement = call->statement->utilityStmt;
+	const char *provider = IsA(statement, SecLabelStmt) ? ((const SecLabelStmt *) statement)->provider : NULL;
+
+	if (provider != NULL && strcmp(provider, LOCAL_OBJECT_PROVIDER) == 0)
+		local_objects_register_provider();
+	utility_goes_on(call);
 }
 
 bool

@@ -14,8 +14,8 @@
 /* For queries on pg_seclabel. */
 #define LOCAL_OBJECT_PROVIDER "pg_quorum"
 
-/* Call in _PG_init, also for pg_upgrade, which restores the labels. */
-extern void local_objects_init(void);
+/* Lets this process restore the labels from a dump. */
+extern void local_objects_register_provider(void);
 
 extern bool object_is_local(Oid class_id, Oid object_id);
 extern void object_make_local(Oid class_id, Oid object_id);

@@ -59,6 +59,8 @@ extern void type_utility(UtilityCall *call);
 extern void composite_utility(UtilityCall *call);
 extern void validity_utility(UtilityCall *call);
 extern void concurrent_replay_utility(UtilityCall *call);
+extern void sequence_bounds_utility(UtilityCall *call);
+extern void local_objects_utility(UtilityCall *call);
 extern void foreign_utility(UtilityCall *call);
 extern void notify_utility(UtilityCall *call);
 extern void drawn_utility(UtilityCall *call);
@@ -96,6 +98,7 @@ extern void drawn_run(QueryCall *call);
 extern void capture_run(QueryCall *call);
 
 extern void barrier_finish(QueryCall *call);
+extern void catalog_writes_finish(QueryCall *call);
 extern void foreign_finish(QueryCall *call);
 extern void capture_finish(QueryCall *call);
 

@@ -75,7 +75,7 @@ sub verdict
 is(verdict('hurt')->{rows}, '4|0|1', 'verify() accepts a child whose columns are in the same order');
 foreach my $node ($n2, $n3, $n4)
 {
-	$node->sql("UPDATE pg_attribute SET attname = '$_->[1]' WHERE attrelid = 'hurt'::regclass AND attnum = $_->[0]")
+	$node->sql("SET quorum.ddl = 'local'; UPDATE pg_attribute SET attname = '$_->[1]' WHERE attrelid = 'hurt'::regclass AND attnum = $_->[0]")
 	  foreach [ 2, 'swapping' ], [ 3, 'own' ], [ 2, 'late' ];
 }
 my $result = verdict('hurt');
