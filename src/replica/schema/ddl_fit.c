@@ -24,6 +24,7 @@
 #include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_session.h"
 #include "replica/schema/ddl_text.h"
+#include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
 
 /* ---- roles ---- */
@@ -52,12 +53,23 @@ name_role(RoleSpec *role, const DdlRecord *record)
 	role->roletype = ROLESPEC_CSTRING;
 }
 
+/* In a replicated database all nodes are to have the role.  While the statement can be refused, it is. */
+static void
+require_role(const RoleSpec *role, const DdlRecord *record)
+{
+	bool		is_of_script = record->statement == NULL;
+
+	if (role->roletype == ROLESPEC_CSTRING && apply_is_tentative && !is_of_script && database_is_replicated())
+		(void) get_role_oid(role->rolename, false);
+}
+
 static void
 fit_owner(RoleSpec *role, const DdlRecord *record)
 {
 	if (role == NULL)
 		return;
 	name_role(role, record);
+	require_role(role, record);
 	if (role->roletype == ROLESPEC_CSTRING && !ddl_role_fits(role->rolename, record->ordinary_roles))
 		role->rolename = GetUserNameFromId(role_of_nobody(), false);
 }
@@ -99,6 +111,11 @@ fit_policy_roles(List **roles, const DdlRecord *record)
 static bool
 fit_grant(GrantStmt *statement, const DdlRecord *record)
 {
+	ListCell   *cell;
+
+	if (statement->is_grant)
+		foreach(cell, statement->grantees)
+			require_role(lfirst_node(RoleSpec, cell), record);
 	statement->grantor = NULL;	/* it can only be the role itself, which the origin has checked */
 	return fit_grantees(&statement->grantees, record);
 }

@@ -151,6 +151,7 @@ my $result = $origin->query(q{SET allow_in_place_tablespaces = on; CREATE TABLES
 like("$result->{sqlstate} $result->{stderr}", qr/^42704 .*HINT: .*CREATE TABLESPACE/s, 'a tablespace is refused, with the remedy');
 $origin->sql('CREATE DATABASE other');
 $origin->safe_psql('other', 'CREATE ROLE stranger');
-like($origin->query('ALTER ROLE stranger LOGIN')->{stderr}, qr/cannot apply.*HINT: .*CREATE ROLE/s, 'so is a role');
+like($origin->query($_)->{stderr}, qr/role "stranger" does not exist.*HINT: .*CREATE ROLE/s, "so is a role: $_")
+  foreach 'ALTER ROLE stranger LOGIN', 'GRANT SELECT ON placed TO stranger', 'ALTER TABLE placed OWNER TO stranger';
 
 done_testing();
