@@ -200,6 +200,47 @@ adapt_statement(Script *script)
 	}
 }
 
+/* The length of the name at this place if a version after 15 has made it a keyword, or else 0. */
+static int
+new_keyword_length(const char *place)
+{
+	static const char *const keywords[] = {
+		"json", "json_array", "json_arrayagg", "json_exists", "json_object", "json_objectagg",
+		"json_query", "json_scalar", "json_serialize", "json_table", "json_value", "merge_action",
+		"system_user"
+	};
+	size_t		length = strspn(place, "abcdefghijklmnopqrstuvwxyz0123456789_");
+
+	for (int i = 0; i < lengthof(keywords); i++)
+		if (strlen(keywords[i]) == length && strncmp(place, keywords[i], length) == 0)
+			return (int) length;
+	return 0;
+}
+
+/* Appends the text from the offset to the end of the statement, and returns that end. */
+static int
+copy_statement(const Script *script, int from, StringInfo result)
+{
+	int			end = llast_int(script->tokens) + 1;
+	ListCell   *cell;
+
+	/* An older pg_dump does not know that it must quote these names. */
+	foreach(cell, script->tokens)
+	{
+		const char *token = script->text + lfirst_int(cell);
+		int			length = script->version < PG_MAJORVERSION_NUM ? new_keyword_length(token) : 0;
+
+		if (length == 0)
+			continue;
+		appendBinaryStringInfo(result, script->text + from, lfirst_int(cell) - from);
+		appendStringInfo(result, "\"%.*s\"", length, token);
+		from = lfirst_int(cell) + length;
+	}
+	appendBinaryStringInfo(result, script->text + from, end - from);
+	appendStringInfoString(result, script->additions.data);
+	return end;
+}
+
 char *
 script_for_this_version(char *original)
 {
@@ -226,9 +267,7 @@ script_for_this_version(char *original)
 			continue;
 		CHECK_FOR_INTERRUPTS();
 		adapt_statement(&script);
-		appendBinaryStringInfo(&result, script.text + copied, location + 1 - copied);
-		appendStringInfoString(&result, script.additions.data);
-		copied = location + 1;
+		copied = copy_statement(&script, copied, &result);
 		resetStringInfo(&script.additions);
 		script.tokens = list_truncate(script.tokens, 0);
 	}
