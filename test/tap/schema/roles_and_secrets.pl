@@ -45,7 +45,9 @@ is($n2->sql(q{SELECT pg_has_role('rescue', 'pg_monitor', 'MEMBER')}), 't', 'with
 like(slurp_file($n2->logfile), qr/local role "rescue" was renamed to "rescue_local"/, 'it is logged');
 
 # hr may do all of this on n1, where admin is an ordinary role.
-$n1->sql(q{GRANT admin TO hr WITH ADMIN OPTION; CREATE SCHEMA one AUTHORIZATION admin;
+like($n1->query('CREATE SCHEMA one AUTHORIZATION admin')->{stderr}, qr/55000: .*"owner" of schema one/,
+	'a statement that gives the replica another owner is refused');
+$n1->sql(q{SET quorum.confirm_ddl = off; GRANT admin TO hr WITH ADMIN OPTION; CREATE SCHEMA one AUTHORIZATION admin;
 	CREATE SCHEMA two AUTHORIZATION hr; REASSIGN OWNED BY hr TO admin});
 $cluster->wait_applied;
 locally($n2, 'REVOKE admin FROM hr');
