@@ -421,7 +421,7 @@ own_indexes_unbuilt(Oid relid)
 
 	foreach(table_cell, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
-		Relation	table = relation_open(lfirst_oid(table_cell), NoLock);
+		Relation	table = relation_open(lfirst_oid(table_cell), AccessShareLock);
 
 		foreach(cell, RelationGetIndexList(table))
 			if (own_indexes_is_unbuilt(lfirst_oid(cell)))
