@@ -270,7 +270,7 @@ check_index(const IncomingSnapshot *incoming, uint64 log_state_index, const Snap
 	uint64		first_held = pg_atomic_read_u64(&QuorumShmem->snapshot_needed);
 
 	if (demand != NULL)
-		wanted = Max(wanted, demand->index);
+		wanted = demand->index; /* the donor has waited for what is applied here */
 	if (incoming->index < wanted || log_state_index + 1 < first_held)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -323,6 +323,10 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	snapshot_enter_phase(SNAPSHOT_LOG_STATE);
 	snapshot_receive_log_state(receiver, log_state, &next);
 	check_log_state(incoming, log_state, receiver->demand);
+
+	/* The donor had applied as much as this node, but its index omits the last entries if they had no effect. */
+	if (receiver->demand != NULL)
+		incoming->index = Max(incoming->index, turn_applied_index());
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	if (receiver->in_parts)

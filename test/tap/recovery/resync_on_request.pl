@@ -14,7 +14,10 @@ my $leader = $cluster->wait_for_leader;
 my ($other, $replica) = $cluster->followers;
 $leader->sql(q{CREATE TABLE t (id bigserial PRIMARY KEY, v text); SELECT quorum.replicate('t');
 	INSERT INTO t (v) VALUES ('a sound row')});
+$leader->sql(sprintf(q{SELECT quorum.alter_node('%s', '%s connect_timeout=9')}, $other->name, $other->peer_conninfo));
 $cluster->wait_applied;
+QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
+is($replica->query('SELECT quorum.resync()')->{stderr}, '', 'a resync works when the last entry has changed no table');
 
 is($leader->query('SELECT quorum.resync()')->{sqlstate}, '55000', 'the leader is not resynchronized');
 is($replica->query('SET ROLE quorum_link; SELECT quorum.resync()')->{sqlstate}, '42501', 'it takes quorum_admin');
