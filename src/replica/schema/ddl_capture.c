@@ -38,6 +38,7 @@
 #include "replica/schema/cluster_locks.h"
 #include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_effects.h"
+#include "replica/schema/ddl_extensions.h"
 #include "replica/schema/ddl_local.h"
 #include "replica/schema/ddl_locks.h"
 #include "replica/schema/ddl_models.h"
@@ -293,9 +294,36 @@ new_table_of(const NotedStatement *noted)
 }
 
 static void
-put_statement(NotedStatement *noted)
+put_record(const DdlRecord *record, uint32 place)
 {
 	StringInfoData bytes;
+
+	initStringInfo(&bytes);
+	ddl_record_put(&bytes, record);
+	capture_add_at(place, bytes.data, bytes.len);
+	pfree(bytes.data);
+}
+
+/* Of several records at one place, the one that is added last is applied first. */
+static void
+put_required_extensions(const NotedStatement *noted, uint32 place)
+{
+	List	   *statements = ddl_extensions_required(noted->node, &noted->effects);
+	DdlRecord	record = noted->record;
+
+	record.tables = NIL;
+	record.effects = "";
+	for (int i = list_length(statements) - 1; i >= 0; i--)
+	{
+		record.statement = list_nth(statements, i);
+		put_record(&record, place);
+	}
+}
+
+static void
+put_statement(NotedStatement *noted)
+{
+	uint32		place = noted->effects.first_place != DDL_NOT_PLACED ? noted->effects.first_place : capture_place();
 
 	if (noted->by_query != NULL)
 		noted->record.statement = ddl_text_of_table(new_table_of(noted), noted->by_query->into);
@@ -315,10 +343,8 @@ put_statement(NotedStatement *noted)
 	}
 	ddl_session_note_current(noted->node, &noted->record);
 	noted->record.effects = ddl_effects_text(&noted->effects);
-	initStringInfo(&bytes);
-	ddl_record_put(&bytes, &noted->record);
-	capture_add_at(noted->effects.first_place != DDL_NOT_PLACED ? noted->effects.first_place : capture_place(), bytes.data, bytes.len);
-	pfree(bytes.data);
+	put_record(&noted->record, place);
+	put_required_extensions(noted, place);
 	if (!writer_is_each_node())	/* there the connections of cluster_locks.c wait */
 		ddl_wait_at_commit();
 }

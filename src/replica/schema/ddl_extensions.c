@@ -11,12 +11,16 @@
 #include "postgres.h"
 
 #include "commands/sequence.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
 #include "nodes/parsenodes.h"
 #include "utils/guc.h"
 
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
 #include "replica/schema/ddl_extensions.h"
+#include "replica/schema/ddl_text.h"
 
 /* Among the statement's settings, so it is in force for just as long as they are. */
 #define ORIGIN_PATH "quorum_origin.default_search_path"
@@ -28,6 +32,25 @@ ddl_extensions_note(DdlRecord *record)
 {
 	record->settings = lappend(record->settings, pstrdup(ORIGIN_PATH));
 	record->settings = lappend(record->settings, pstrdup(GetConfigOptionResetString("search_path")));
+}
+
+List *
+ddl_extensions_required(Node *statement, const DdlEffects *effects)
+{
+	List	   *statements = NIL;
+	ListCell   *cell;
+
+	if (!IsA(statement, CreateExtensionStmt))
+		return NIL;
+	foreach(cell, effects->touched_in_database)
+	{
+		const ObjectAddress *object = lfirst(cell);
+		char	   *name = object->classId == ExtensionRelationId ? get_extension_name(object->objectId) : NULL;
+
+		if (name != NULL && strcmp(name, ((CreateExtensionStmt *) statement)->extname) != 0)
+			statements = lappend(statements, ddl_text_of_extension(name, statement));
+	}
+	return statements;
 }
 
 /* The statement's own path was set with a higher priority, so only the default changes. */

@@ -9,9 +9,16 @@
 
 #include "postgres.h"
 
+#include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_record.h"
 
 /* On the origin, for a statement that has run a script. */
 extern void ddl_extensions_note(DdlRecord *record);
+
+/*
+ * Statements (char *) that create the extensions which CASCADE has created, in the same versions.  The
+ * packages of another node may have other default versions.
+ */
+extern List *ddl_extensions_required(Node *statement, const DdlEffects *effects);
 
 #endif							/* QUORUM_DDL_EXTENSIONS_H */
