@@ -37,7 +37,7 @@ note(sprintf('%d rows in 4 tables, %d MB with their indexes', 4 * $rows, $size))
 
 # ---- load
 
-my $file = "$PostgreSQL::Test::Utils::tmp_check/load.sql";
+my $file = "$PostgreSQL::Test::Utils::tmp_check/snapshot_join.sql";
 PostgreSQL::Test::Utils::append_to_file($file, "\\set id random(1, $rows)\nUPDATE t1 SET k = k + 1 WHERE id = :id;\nUPDATE t2 SET k = k + 1 WHERE id = :id;\n");
 my ($output, $errors) = ('', '');
 my $load = IPC::Run::start([ 'pgbench', '-n', '-c', 4, '-j', 1, '-T', 3600, '--max-tries=100', '-f', $file, $leader->connstr('postgres') ],
