@@ -161,7 +161,7 @@ wait_for_holder(Deadline deadline)
 bool
 check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently)
 {
-	Deadline	deadline = deadline_in_ms(TAKE_PATIENCE_MS);
+	volatile Deadline deadline = deadline_in_ms(TAKE_PATIENCE_MS);
 	volatile bool taken = false;
 
 	while (!offer(kind, index, table_id, relid, gently))

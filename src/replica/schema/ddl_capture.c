@@ -48,6 +48,7 @@
 #include "replica/schema/ddl_roles.h"
 #include "replica/schema/ddl_rows.h"
 #include "replica/schema/ddl_session.h"
+#include "replica/schema/ddl_sets.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_text.h"
 #include "replica/schema/ddl_wait.h"
@@ -193,6 +194,7 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	if (noted->is_local)
 		return;
 	lock_tables(noted);
+	ddl_sets_lock(noted->node);
 	noted->left_schema = ddl_check_move(noted->node);
 	ddl_check_names(noted->node);
 	ddl_session_note(&noted->record);
@@ -342,6 +344,7 @@ put_statement(NotedStatement *noted)
 		ddl_models_note(noted->node, &noted->record);
 	}
 	ddl_session_note_current(noted->node, &noted->record);
+	ddl_sets_note(noted->node, &noted->record);
 	noted->record.effects = ddl_effects_text(&noted->effects);
 	put_record(&noted->record, place);
 	put_required_extensions(noted, place);

@@ -23,6 +23,7 @@
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_session.h"
+#include "replica/schema/ddl_sets.h"
 #include "replica/schema/ddl_text.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
@@ -453,6 +454,7 @@ ddl_fit(Node *statement, const DdlRecord *record)
 		return false;
 	fit_database_name(statement);
 	ddl_session_fit_current(statement, record);
+	ddl_sets_fit(statement, record);
 	switch (nodeTag(statement))
 	{
 		case T_DropRoleStmt:
