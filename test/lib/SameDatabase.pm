@@ -33,11 +33,12 @@ sub output_of
 	return $output;
 }
 
+# Each node has its own tablespaces.
 sub dump_of
 {
 	my ($node) = @_;
 	my $connstr = $node->connstr($node->{database} || 'postgres');
-	return output_of('pg_dumpall', '-g', '-d', $connstr) . output_of('pg_dump', '-s', '-d', $connstr);
+	return output_of('pg_dumpall', '-g', '--no-tablespaces', '-d', $connstr) . output_of('pg_dump', '-s', '-d', $connstr);
 }
 
 # The dumps stay in the test's log folder.
