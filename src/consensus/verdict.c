@@ -31,8 +31,13 @@ piece_verdict(PieceGroups *pieces, int log_format, uint64 index, PaxosProposalId
 
 	/* Release 1.1 takes these for malformed write sets, and all nodes must agree. */
 	if (head->kind == PIECE_REQUEST || head->kind == PIECE_ANSWER)
-		return log_format >= LOG_FORMAT_CONFIRMATION ? LOG_VERDICT_PIECE : reject(verdict, CERTIFIER_MALFORMED, index);
-	if (head->kind == PIECE_GIVEN_UP)
+	{
+		if (log_format < LOG_FORMAT_CONFIRMATION)
+			return reject(verdict, CERTIFIER_MALFORMED, index);
+		if (head->kind == PIECE_REQUEST)
+			piece_groups_keep(pieces, group);
+	}
+	else if (head->kind == PIECE_GIVEN_UP)
 		piece_groups_give_up(pieces, group);
 	else if (!piece_groups_add(pieces, group, index))
 		return reject(verdict, CERTIFIER_NO_PIECES, index);

@@ -109,6 +109,23 @@ make_entry(Entry *entry, uint64_t incarnations[NODES])
 	entry->length = random_chance(3) ? 3000 + random_below(2000) : random_below(300);
 }
 
+static void
+test_requests(void)
+{
+	static PieceGroups groups;
+	const PieceGroupId id = {1, 1, 1};
+
+	piece_groups_add(&groups, id, 1);
+	for (int i = 0; i < 5; i++)
+	{
+		piece_groups_pass(&groups, 2, 1, PIECE_GROUPS_DISTANCE / 2);
+		piece_groups_keep(&groups, id);
+	}
+	ok(piece_groups_end(&groups, id, 1) == 1, "requests keep a group open, and do not count as pieces");
+	piece_groups_keep(&groups, id);
+	ok(piece_groups_first_index(&groups) == 0, "a request does not open a group");
+}
+
 int
 main(void)
 {
@@ -158,5 +175,6 @@ main(void)
 	ok(ends_equal, "a last entry is told whether all of its pieces are there, and which was the newest");
 	ok(first_indexes_equal, "the log is kept from the first piece on that may still be needed");
 	ok(whole > RUNS && broken > RUNS && refused > RUNS, "and there was enough of each: whole ones, broken ones, pieces without room");
+	test_requests();
 	return tap_done();
 }

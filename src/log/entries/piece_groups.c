@@ -65,6 +65,15 @@ piece_groups_add(PieceGroups *groups, PieceGroupId id, uint64_t index)
 }
 
 void
+piece_groups_keep(PieceGroups *groups, PieceGroupId id)
+{
+	PieceGroup *group = find_group(groups, id);
+
+	if (group != NULL)
+		group->newest_place = groups->place;
+}
+
+void
 piece_groups_give_up(PieceGroups *groups, PieceGroupId id)
 {
 	PieceGroup *group = find_group(groups, id);

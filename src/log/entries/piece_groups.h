@@ -9,7 +9,7 @@
  * A group is over when its last entry comes, or when that can't come any more:
  *	 - its sender says so;
  *	 - an entry of a newer start of its node comes: what an older start proposed takes no effect behind that;
- *	 - so much of the log has come since its newest piece that nobody need keep it for longer (PIECE_GROUPS_DISTANCE).
+ *	 - so much of the log has come since its newest piece or request that nobody need keep it for longer (PIECE_GROUPS_DISTANCE).
  * A last entry whose group is over is rejected.  All of it follows from the log alone, so its bounds are a part of the protocol.
  *
  * Pure: only C standard headers, no allocation.
@@ -54,6 +54,9 @@ extern void piece_groups_pass(PieceGroups *groups, uint32_t origin, uint64_t inc
 
 /* The entry is a piece.  False: there are too many groups, and it belongs to none. */
 extern bool piece_groups_add(PieceGroups *groups, PieceGroupId id, uint64_t index);
+
+/* The entry asks replicas to confirm the group, which may take long: the distance counts from here. */
+extern void piece_groups_keep(PieceGroups *groups, PieceGroupId id);
 
 /* The entry says that no more pieces come. */
 extern void piece_groups_give_up(PieceGroups *groups, PieceGroupId id);
