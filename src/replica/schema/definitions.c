@@ -446,6 +446,30 @@ begin_reading(Reading *reading)
 	internal_identity_assume(&reading->caller);
 }
 
+/*
+ * One catalog row can give up a name that another row takes, as when an enum label is renamed and
+ * added again.  Of the two sorted lines for that name, the one that says "not set" must go.
+ */
+static List *
+without_replaced(List *lines)
+{
+	List	   *result = NIL;
+	ListCell   *cell;
+
+	foreach(cell, lines)
+	{
+		DefinitionLine *line = lfirst(cell);
+		const DefinitionLine *last = result != NIL ? llast(result) : NULL;
+		bool		is_repeated = last != NULL && compare_line(last, line->object, line->property) == 0;
+
+		if (is_repeated && last->value[0] == '\0')
+			llast(result) = line;
+		else if (!is_repeated || line->value[0] != '\0')
+			result = lappend(result, line);
+	}
+	return result;
+}
+
 static List *
 end_reading(Reading *reading, List **names)
 {
@@ -453,6 +477,7 @@ end_reading(Reading *reading, List **names)
 	PopActiveSnapshot();
 	MemoryContextDelete(reading->object_context);
 	definitions_sort(reading->lines);
+	reading->lines = without_replaced(reading->lines);
 	if (names != NULL)
 		*names = reading->names;
 	return reading->lines;

@@ -124,6 +124,9 @@ refused('CREATE SEQUENCE counter',
 	qr/"privileges of clerk" of sequence public.counter is not set on the origin/, 'a privilege on the replica only');
 is(differences($n1), $old_differences, 'the refused statements have left nothing');
 
+is($n1->query(q{BEGIN; ALTER TYPE mood RENAME VALUE 'low' TO 'lower'; ALTER TYPE mood ADD VALUE 'low'; COMMIT})->{stderr},
+	'', 'an enum label can be renamed and added again in one transaction');
+
 # ---- after a copy
 $n1->sql("$undumpable; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALUES");
 my $n3 = $cluster->add_instance('n3');
