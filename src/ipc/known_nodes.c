@@ -159,6 +159,8 @@ own_trouble(const NodeReport *report, bool worker_has_failed)
 		return TROUBLE_NOT_APPLYING;
 	if (report->blocked_by != 0)
 		return TROUBLE_BLOCKED;
+	if (report->last_error[0] != '\0' && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
+		return TROUBLE_IMPAIRED;	/* a quarantine sets last_error, but apply goes on */
 	if (report->last_error[0] != '\0')
 		return is_behind ? TROUBLE_NOT_APPLYING : TROUBLE_IMPAIRED;
 	return report->journal_sync_us >= SLOW_SYNC_US ? TROUBLE_SLOW_DISK : TROUBLE_NONE;

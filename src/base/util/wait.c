@@ -10,6 +10,9 @@
 
 #include "miscadmin.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "base/util/wait.h"
 
@@ -45,4 +48,21 @@ wait_until(Deadline deadline, long poll_ms, QuorumWait event)
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 	return true;
+}
+
+bool
+statement_timeout_resume(TimestampTz since)
+{
+	if (StatementTimeout <= 0 || MyBackendType != B_BACKEND || get_timeout_active(STATEMENT_TIMEOUT))
+		return false;
+	enable_timeout_at(STATEMENT_TIMEOUT, TimestampTzPlusMilliseconds(since, StatementTimeout));
+	return true;
+}
+
+void
+statement_timeout_pause(bool was_resumed)
+{
+	if (was_resumed)
+		disable_timeout(STATEMENT_TIMEOUT, true);
+	CHECK_FOR_INTERRUPTS();		/* it may have run out just before */
 }

@@ -18,6 +18,8 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
+
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
 
@@ -57,5 +59,12 @@ wait_a_moment(long poll_ms, QuorumWait event)
 {
 	(void) wait_until(NO_DEADLINE, poll_ms, event);
 }
+
+/*
+ * The server turns statement_timeout off before it commits.  These turn it on for a wait in COMMIT,
+ * counted from "since", and off again.  The second takes the result of the first.
+ */
+extern bool statement_timeout_resume(TimestampTz since);
+extern void statement_timeout_pause(bool was_resumed);
 
 #endif							/* QUORUM_WAIT_H */

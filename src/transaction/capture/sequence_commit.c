@@ -52,12 +52,11 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/timeout.h"
-#include "utils/timestamp.h"
 
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/util/own_locks.h"
+#include "base/util/wait.h"
 #include "ipc/office.h"
 #include "ipc/proposal_queue.h"
 #include "log/sequences/named_sequences.h"
@@ -207,23 +206,6 @@ add_marked(List *sequences)
 
 /* ---- the log lock ---- */
 
-/* The server turns statement_timeout off before it commits, so this wait turns it on again. */
-static void
-wait_for_lock(const LOCKTAG *tag, LOCKMODE mode)
-{
-	bool		is_timed = StatementTimeout > 0 && MyBackendType == B_BACKEND &&
-		!get_timeout_active(STATEMENT_TIMEOUT);
-
-	if (is_timed)
-		enable_timeout_at(STATEMENT_TIMEOUT,
-						  TimestampTzPlusMilliseconds(GetCurrentStatementStartTimestamp(),
-													  StatementTimeout));
-	(void) LockAcquire(tag, mode, false, false);
-	if (is_timed)
-		disable_timeout(STATEMENT_TIMEOUT, true);
-	CHECK_FOR_INTERRUPTS();
-}
-
 static bool
 lock_log(Oid sequence, LOCKMODE mode, bool may_wait)
 {
@@ -232,9 +214,13 @@ lock_log(Oid sequence, LOCKMODE mode, bool may_wait)
 	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, SequenceRelationId, sequence, 0);
 	if (LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL)
 	{
+		bool		is_timed;
+
 		if (!may_wait)
 			return false;
-		wait_for_lock(&tag, mode);
+		is_timed = statement_timeout_resume(GetCurrentStatementStartTimestamp());
+		(void) LockAcquire(&tag, mode, false, false);
+		statement_timeout_pause(is_timed);
 	}
 	AcceptInvalidationMessages();
 	return true;
@@ -441,6 +427,13 @@ replicate_all(const List *sequences, int calls, bool has_entry)
 		XLogFlush(to_flush);
 }
 
+void
+sequence_commit_lock_names(void)
+{
+	if (local_effects_change_names())
+		(void) lock_log(ALL_SEQUENCES, ExclusiveLock, true);
+}
+
 pg_attribute_hot void
 sequence_commit_prepare(void)
 {
@@ -452,8 +445,6 @@ sequence_commit_prepare(void)
 	if (!may_have_used_sequences(calls) || !in_quorum_database())
 		return;
 	has_entry = !capture_is_empty() || lock_guard_exists();
-	if (has_entry && local_effects_change_names())
-		(void) lock_log(ALL_SEQUENCES, ExclusiveLock, true);
 
 	/* The other nodes create the sequences of such a table from scratch, without earlier reserves. */
 	if (capture_makes_table())
@@ -466,6 +457,8 @@ sequence_commit_prepare(void)
 	sequences = locked != NIL ? own_sequences(locked, calls) : NIL;
 	if (has_entry && writer_is_one())
 		sequences = add_marked(sequences);
+	if (has_entry && sequences != NIL)
+		sequence_commit_lock_names();	/* now, or its own moves would need a lock upgrade later */
 	replicate_all(sequences, calls, has_entry);
 
 	/* Whether nextval() needs an entry is chance.  That must not use up an idempotency key. */

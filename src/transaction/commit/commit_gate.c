@@ -537,6 +537,7 @@ pre_commit(void)
 		return;
 	}
 	in_pieces = send_ahead(&pieces);
+	sequence_commit_lock_names();
 	check_before_proposing();
 	initStringInfo(&payload);
 	write_set_encode(&payload, in_pieces ? &pieces : NULL);

@@ -8,8 +8,8 @@
  *
  * It asks the data voters that are in contact and applying the log, and leaves out those that lag
  * unless no other is left.  A refusal by any of them fails the COMMIT.  The first confirmation is
- * awaited without a limit, since nothing tells how long a statement takes on another machine.  The
- * others get as long again, plus the time that it takes to abort readers that block them.
+ * awaited with no limit but statement_timeout, since nothing tells how long a statement takes on
+ * another machine.  The others get as long again, plus the time to abort readers that block them.
  *
  * A request can go unanswered: the replica may restart, or find its proposal queue full.  So the
  * writer repeats the request every second, to the nodes that have not confirmed yet.  This also
@@ -23,6 +23,7 @@
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "utils/timestamp.h"
 
 #include "base/node/config.h"
 #include "base/node/log_format.h"
@@ -82,8 +83,13 @@ has_ddl(void)
 void
 confirm_serialize_commits(void)
 {
-	if (has_ddl())
-		LockDatabaseObject(DatabaseRelationId, MyDatabaseId, DDL_COMMIT_LOCK, ExclusiveLock);
+	bool		is_timed;
+
+	if (!has_ddl())
+		return;
+	is_timed = statement_timeout_resume(GetCurrentTimestamp());
+	LockDatabaseObject(DatabaseRelationId, MyDatabaseId, DDL_COMMIT_LOCK, ExclusiveLock);
+	statement_timeout_pause(is_timed);
 }
 
 /* ---- the replicas ---- */
@@ -118,6 +124,17 @@ is_in_contact(const MemberState *member)
 	return member->reachable || !known_node_is_lost(member->node_id);
 }
 
+/*
+ * A node that needs a copy cannot answer before it has one, and the copy waits for this transaction.
+ * Between its attempts, the node shows only by an error and by its lag.
+ */
+static bool
+needs_copy(const MemberState *member, const NodeReport *report)
+{
+	return report->copy_state == COPY_RUNNING ||
+		(report->last_error[0] != '\0' && !report->has_quarantine && member->lag_ms > LAGGING_MS);
+}
+
 static ReplicaState
 state_of(const MemberState *member)
 {
@@ -126,7 +143,8 @@ state_of(const MemberState *member)
 	if (!is_replica(member) || !is_in_contact(member))
 		return REPLICA_LOST;
 	if (known_nodes_find(member->node_id, &node) &&
-		(node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING))
+		(node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING ||
+		 needs_copy(member, &node.report)))
 		return REPLICA_STOPPED;
 	return member->lag_ms > LAGGING_MS ? REPLICA_LAGGING : REPLICA_READY;
 }
@@ -356,6 +374,7 @@ void
 confirm_wait(const WriteSetHeader *pieces)
 {
 	Confirmation *confirmation = palloc0(sizeof(Confirmation));
+	bool		is_timed = statement_timeout_resume(GetCurrentTimestamp());
 
 	confirmation->pieces = pieces;
 	confirmation->next_index = turn_chosen_index() + 1;
@@ -367,5 +386,6 @@ confirm_wait(const WriteSetHeader *pieces)
 		wait_a_moment(POLL_MS, WAIT_CONFIRMATION);
 		pieces_check_client();
 	}
+	statement_timeout_pause(is_timed);
 	pfree(confirmation);
 }

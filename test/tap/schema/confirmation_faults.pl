@@ -16,6 +16,7 @@ $cluster->write_until_ok('SELECT quorum.replicate_database()');
 $writer = $cluster->wait_for_leader;
 my ($one, $other) = $cluster->followers;
 $writer->sql('CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE beside (id int PRIMARY KEY)');
+$writer->sql('CREATE ROLE renamed; CREATE TABLE numbered (id serial PRIMARY KEY); CREATE SEQUENCE free_standing');
 
 my $streaming = q{backend_type = 'quorum ahead'};
 my $applying = q{backend_type = 'quorum apply'};
@@ -87,6 +88,19 @@ foreach my $way ('streaming apply', 'a dry run')
 	$_->finish foreach @blockers;
 }
 
+# ---- statement_timeout, and sequences beside DDL that could have renamed their owner
+{
+	my ($migration, @blockers) = held_up('DO $$ BEGIN ALTER ROLE renamed RENAME TO other_name; ALTER TABLE t ADD renaming int; END $$', $one, $other);
+	is($writer->query(q{SET statement_timeout = '20s'; INSERT INTO numbered DEFAULT VALUES; SELECT nextval('free_standing')})->{stderr},
+		'', 'sequences are used while a change of a role waits');
+	is($writer->query(q{SET statement_timeout = '300ms'; CREATE TABLE timed ()})->{sqlstate}, '57014', 'statement_timeout ends the wait behind other DDL');
+	cancel($migration);
+	is($migration->outcome, '57014', 'which is then canceled');
+	is($writer->query(q{SET statement_timeout = '300ms'; ALTER TABLE t ADD timed int})->{sqlstate}, '57014', 'and it ends the wait for replicas');
+	$_->finish foreach @blockers;
+	is(has_column('timed'), '0 0 0', 'with nothing committed');
+}
+
 # ---- the fallback
 {
 	my ($migration, @blockers) = held_up('ALTER TABLE t ADD after_dry_run int', $one, $other);
@@ -152,6 +166,21 @@ my $witness = $cluster->add_instance('w');
 $witness->sql("SELECT quorum.join_as_witness('w', '" . $witness->peer_conninfo . "', '" . $writer->peer_conninfo(user => 'quorum_operator') . "')",
 	timeout => 60);
 is($writer->query('BEGIN; CREATE TABLE with_witness (); COMMIT')->{stderr}, '', 'beside a witness, the other data node confirms');
+
+# ---- the only replica is copying the database, which has to wait for the open DDL
+{
+	my ($migration, $resync) = map { WaitingSession->new($_) } $writer, $one;
+	$migration->run('BEGIN; CREATE TABLE beside_copy ()');
+	$resync->send('SELECT quorum.resync()');
+	QuorumCluster::wait_until('the copy to begin', sub { $one->sql('SELECT phase FROM quorum.snapshot_progress') ne '' });
+	$migration->send('COMMIT');
+	is($migration->outcome, '55000', 'COMMIT does not wait for a replica that is copying');
+	is($resync->outcome, '00000', 'and the copy goes on');
+	$cluster->wait_applied($one);
+	QuorumCluster::wait_until('DDL to commit', sub { $writer->query('CREATE TABLE beside_copy ()')->{ok} });
+}
+
+# ---- only the witness is left
 $one->stop('fast');
 like($writer->query('BEGIN; CREATE TABLE alone (); COMMIT')->{stderr}, qr/^[^\n]*WARNING:  01000: DDL is committed without confirmation/,
 	'with only a witness left, DDL commits with a warning');
@@ -169,8 +198,10 @@ ok(QuorumCluster::wait_until('the index', sub { $one->sql(q{SELECT indisvalid FR
 $one->append_conf('postgresql.conf', 'max_worker_processes = 6');
 $one->restart;
 QuorumCluster::wait_until('contact', sub { $writer->sql('SELECT bool_and(reachable) FROM quorum.nodes') eq 't' });
-$one->sql('CREATE TABLE kept (); ALTER TABLE kept OWNER TO needed', dbname => 'template1') if $one != $other;
-is($writer->query('DROP ROLE needed')->{sqlstate}, '2BP01', 'without a worker slot, a dry run refuses');
+$writer->sql('CREATE ROLE needed_too');
+$cluster->wait_applied($one);
+$one->sql('CREATE TABLE kept_too (); ALTER TABLE kept_too OWNER TO needed_too', dbname => 'template1');
+is($writer->query('DROP ROLE needed_too')->{sqlstate}, '2BP01', 'without a worker slot, a dry run refuses');
 is($writer->query('BEGIN; DROP TABLE large; COMMIT')->{stderr}, '', 'or confirms');
 
 done_testing();
