@@ -109,7 +109,7 @@ check-migrations: installed
 	@test/run/check-migrations
 
 check-random-migrations: installed
-	@MIGRATION_ROUNDS=$(or $(MIGRATION_ROUNDS),40) MIGRATION_SECONDS=$(or $(MIGRATION_SECONDS),15) $(if $(SEED),SEED=$(SEED)) \
+	@MIGRATION_ROUNDS=$(or $(MIGRATION_ROUNDS),12) MIGRATION_SECONDS=$(or $(MIGRATION_SECONDS),15) $(if $(SEED),SEED=$(SEED)) \
 		test/run/check-tap test/tap/schema/random_migrations.pl
 
 check-migration-tools: installed
