@@ -274,8 +274,9 @@ owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum 
 pg_attribute_hot void
 owner_rights_note_function(Oid function)
 {
-	/* An extension's script is no code of users, and had the same rights on the origin. */
-	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() && !creating_extension &&
+	/* An extension's script had the same rights on the origin, if a superuser ran it there. */
+	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() &&
+		!(creating_extension && superuser_arg(watched_owner)) &&
 		func_volatile(function) != PROVOLATILE_IMMUTABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
