@@ -12,6 +12,7 @@
 #include "access/sysattr.h"
 #include "catalog/catalog.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_statistic.h"
 #include "catalog/pg_statistic_ext_data.h"
@@ -27,31 +28,34 @@
 #include "replica/schema/schema_tables.h"
 #include "transaction/capture/written_tables.h"
 
+/* The list of columns ends with InvalidAttrNumber. */
 static bool
-updates_only_size_estimates(ResultRelInfo *result, EState *state)
+updates_only(ResultRelInfo *result, EState *state, const AttrNumber *columns)
 {
-	const Bitmapset *columns = ExecGetUpdatedCols(result, state);
-	int			member = -1;
+	Bitmapset  *others = bms_copy(ExecGetUpdatedCols(result, state));
 
-	while ((member = bms_next_member(columns, member)) >= 0)
-	{
-		AttrNumber	column = (AttrNumber) (member + FirstLowInvalidHeapAttributeNumber);
-
-		if (column != Anum_pg_class_relpages && column != Anum_pg_class_reltuples &&
-			column != Anum_pg_class_relallvisible)
-			return false;
-	}
-	return !bms_is_empty(columns);
+	if (bms_is_empty(others))
+		return false;
+	for (; *columns != InvalidAttrNumber; columns++)
+		others = bms_del_member(others, *columns - FirstLowInvalidHeapAttributeNumber);
+	return bms_is_empty(others);
 }
 
 /* Each node has its own planner statistics, and its own list of databases. */
 static bool
 changes_definitions(ResultRelInfo *result, EState *state)
 {
+	static const AttrNumber size_estimates[] = {Anum_pg_class_relpages, Anum_pg_class_reltuples,
+												Anum_pg_class_relallvisible, InvalidAttrNumber};
+	static const AttrNumber validity[] = {Anum_pg_constraint_convalidated, InvalidAttrNumber};
 	Oid			relid = RelationGetRelid(result->ri_RelationDesc);
 
 	if (relid == RelationRelationId)
-		return !updates_only_size_estimates(result, state);
+		return !updates_only(result, state, size_estimates);
+
+	/* Rails checks its fixtures by marking each foreign key as not valid, and validating it again. */
+	if (relid == ConstraintRelationId)
+		return !updates_only(result, state, validity);
 	return IsCatalogRelationOid(relid) && relid != StatisticRelationId &&
 		relid != StatisticExtDataRelationId && relid != DatabaseRelationId;
 }

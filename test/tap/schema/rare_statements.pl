@@ -89,6 +89,9 @@ is($origin->query($_)->{sqlstate}, '0A000', "refused: $_")
 on_both(q{UPDATE pg_class SET reltuples = 1, relpages = 1 WHERE relname = 't'}, 'SELECT enum_range(NULL::state)', '{new,old}');
 is($origin->sql("BEGIN; SET LOCAL quorum.ddl = 'local'; $relabel RETURNING enumlabel; ROLLBACK"), 'done',
 	'a catalog can be changed on one node on purpose');
+$origin->sql('CREATE TABLE fixture (id int PRIMARY KEY, parent int CONSTRAINT checked_again REFERENCES fixture)');
+on_both(q{DO $$ BEGIN UPDATE pg_constraint SET convalidated = false WHERE conname = 'checked_again';
+	ALTER TABLE fixture VALIDATE CONSTRAINT checked_again; END $$}, q{SELECT convalidated FROM pg_constraint WHERE conname = 'checked_again'}, 't');
 
 # ---- pg_quorum does not count as the provider that SECURITY LABEL may leave out
 like($origin->query(q{SECURITY LABEL ON TABLE t IS 'secret'})->{stderr}, qr/no security label providers have been loaded/,
