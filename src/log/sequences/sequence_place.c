@@ -19,8 +19,10 @@
 #include "storage/bufmgr.h"
 #include "storage/bufpage.h"
 #include "storage/lock.h"
+#include "utils/fmgrprotos.h"
 #include "utils/rel.h"
 
+#include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "log/sequences/sequence_place.h"
 
@@ -125,4 +127,31 @@ sequence_place_change(Oid sequence, SequenceChange change, void *context)
 	UnlockReleaseBuffer(buffer);
 	relation_close(relation, NoLock);
 	return place;
+}
+
+/* PostgreSQL has no hook for nextval(), but lastval() fails unless it was called. */
+bool
+sequence_nextval_was_called(void)
+{
+	LOCAL_FCINFO(call, 0);
+	Attempt		attempt;
+	volatile bool was_called = true;
+
+	InitFunctionCallInfoData(*call, NULL, 0, InvalidOid, NULL, NULL);
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		(void) lastval(call);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+			ReThrowError(error);
+		was_called = false;
+	}
+	PG_END_TRY();
+	return was_called;
 }

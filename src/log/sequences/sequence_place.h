@@ -34,4 +34,7 @@ typedef bool (*SequenceChange) (SequencePlace *place, void *context);
 /* Returns where the sequence is then.  The caller sees to it that this is within its bounds. */
 extern SequencePlace sequence_place_change(Oid sequence, SequenceChange change, void *context);
 
+/* Has this process drawn a value since ResetSequenceCaches()? */
+extern bool sequence_nextval_was_called(void);
+
 #endif							/* QUORUM_SEQUENCE_PLACE_H */

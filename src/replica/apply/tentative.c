@@ -11,12 +11,10 @@
 #include "postgres.h"
 
 #include "commands/sequence.h"
-#include "fmgr.h"
-#include "utils/fmgrprotos.h"
 
-#include "base/util/attempt.h"
 #include "ipc/position.h"
 #include "log/sequences/named_sequences.h"
+#include "log/sequences/sequence_place.h"
 #include "replica/apply/public_error.h"
 #include "replica/apply/tentative.h"
 #include "replica/tables/apply_internal.h"
@@ -24,7 +22,7 @@
 void
 tentative_begin(void)
 {
-	ResetSequenceCaches();		/* for has_called_nextval() */
+	ResetSequenceCaches();		/* for sequence_nextval_was_called() */
 	apply_is_tentative = true;
 }
 
@@ -32,33 +30,6 @@ void
 tentative_end(void)
 {
 	apply_is_tentative = false;
-}
-
-/* PostgreSQL has no hook for nextval(), but lastval() fails unless it was called. */
-static bool
-has_called_nextval(void)
-{
-	LOCAL_FCINFO(call, 0);
-	Attempt		attempt;
-	volatile bool was_called = true;
-
-	InitFunctionCallInfoData(*call, NULL, 0, InvalidOid, NULL, NULL);
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		(void) lastval(call);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
-			ReThrowError(error);
-		was_called = false;
-	}
-	PG_END_TRY();
-	return was_called;
 }
 
 void
@@ -74,7 +45,7 @@ tentative_check(void)
 				 errhint("Move the extension out of the schema that is dropped.")));
 
 	/* No rollback takes a value back, so the final entry could get another one than this run. */
-	if (has_called_nextval())
+	if (sequence_nextval_was_called())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a DDL statement calls nextval(), which returns another value on each node"),

@@ -19,8 +19,10 @@
 
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
+#include "log/sequences/sequence_place.h"
 #include "replica/schema/ddl_extensions.h"
 #include "replica/schema/ddl_text.h"
+#include "replica/tables/apply_internal.h"
 
 /* Among the statement's settings, so it is in force for just as long as they are. */
 #define ORIGIN_PATH "quorum_origin.default_search_path"
@@ -65,6 +67,7 @@ run_script(UtilityCall *call)
 {
 	const char *origin_path = GetConfigOption(ORIGIN_PATH, true, false);
 	char	   *own_path = pstrdup(GetConfigOptionResetString("search_path"));
+	bool		has_drawn = apply_is_tentative && sequence_nextval_was_called();
 	int			level = NewGUCNestLevel();
 
 	/* A dump has no such setting, nor has a statement of release 1.1. */
@@ -80,8 +83,9 @@ run_script(UtilityCall *call)
 	}
 	PG_END_TRY();
 
-	/* A script may fill its own tables from its own sequences.  Confirmation is not to refuse that. */
-	ResetSequenceCaches();
+	/* Confirmation refuses nextval() in earlier statements, but a script may use its own sequences. */
+	if (!has_drawn)
+		ResetSequenceCaches();
 }
 
 void

@@ -88,6 +88,8 @@ foreach my $mode ('any', 'leader')
 		"CREATE INDEX ON app.t (app.only_on($port, n))", '22012', qr/function app.only_on\S* failed/);
 
 	is_refused("$mode: DDL that calls nextval()", 'CREATE INDEX ON app.t (app.draw(n))', '0A000', qr/.*calls nextval/);
+	is_refused("$mode: also before the script of an extension", 'DO $$ BEGIN CREATE INDEX ON app.t (app.draw(n)); CREATE EXTENSION citext SCHEMA app; END $$',
+		'0A000', qr/.*calls nextval/);
 
 	$writer->sql("SET ROLE only_here; CREATE TABLE app.$mode\_own (id int PRIMARY KEY, n int);
 		INSERT INTO app.$mode\_own VALUES (1, 1); ALTER TABLE app.$mode\_own ALTER n TYPE bigint");
