@@ -30,6 +30,7 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
 #include "replica/schema/ddl_sets.h"
 
 /* Names of constants.  The first tells an empty list from a record of an older node. */
@@ -51,6 +52,8 @@ ddl_sets_lock(Node *statement)
 	List	   *roles = NIL;
 	ListCell   *cell;
 
+	if (!database_is_replicated())	/* then these statements are local, or refused */
+		return;
 	if (IsA(statement, ReassignOwnedStmt))
 		roles = ((ReassignOwnedStmt *) statement)->roles;
 	else if (IsA(statement, DropOwnedStmt))

@@ -457,7 +457,7 @@ sequence_commit_prepare(void)
 	sequences = locked != NIL ? own_sequences(locked, calls) : NIL;
 	if (has_entry && writer_is_one())
 		sequences = add_marked(sequences);
-	if (has_entry && sequences != NIL)
+	if (sequences != NIL)
 		sequence_commit_lock_names();	/* now, or its own moves would need a lock upgrade later */
 	replicate_all(sequences, calls, has_entry);
 
