@@ -407,7 +407,9 @@ own_indexes_is_unbuilt(Oid index_id)
 
 	if (index == NULL)
 		return false;
-	is_unbuilt = index_is_unbuilt(index);
+
+	/* A builder that was ended after its swap leaves the old index with the same marks.  It is to be dropped. */
+	is_unbuilt = index_is_unbuilt(index) && !is_name_of_remains(RelationGetRelationName(index));
 	relation_close(index, AccessShareLock);
 	return is_unbuilt;
 }

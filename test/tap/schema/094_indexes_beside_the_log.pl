@@ -8,7 +8,8 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = '1s'\n");
+# The cases need one leader throughout, also while an overloaded machine loads the large tables.
+my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = '1s'\nquorum.election_timeout = '2s'\n");
 my ($n1) = $cluster->nodes;
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
