@@ -154,7 +154,11 @@ sub check_outcomes
 	my @failed = map { /^\S+ \S+ (?!00000|08007)\w+ I: COMMIT \/\* version (\w+)/ } @lines;
 	is(join(' ', grep { !$stored{$_} } @committed), '', "$name: all " . @committed . ' acknowledged migrations are there');
 	is(join(' ', grep { $stored{$_} } @failed), '', "$name: none of the " . @failed . ' whose COMMIT failed is');
-	is(join("\n", grep { / -- node "\w+" cannot apply/ } @lines), '', "$name: no replica has refused one");
+
+	# Whether a change of a table reaches a partition that is being detached depends on timing, also on one server.
+	my @detached = map { /DETACH PARTITION (?:\w+\.)?(\w+) CONCURRENTLY/ } @lines;
+	my @refused = grep { my ($error) = / -- node "\w+" cannot apply(.*)/; $error && !grep { $error =~ /\b$_\b.* differs/ } @detached } @lines;
+	is(join("\n", @refused), '', "$name: no replica has refused one");
 
 	# One server gives these too, when two sessions change the catalogs at once.
 	my $race = qr/tuple concurrently|cache lookup failed|could not open relation with OID|could not find tuple for/;
