@@ -441,6 +441,11 @@ ddl_rows_after(AlteredTable *table, DdlRecord *record)
 		foreach(cell, table->files)
 			rewritten = list_append_unique_oid(rewritten, ((TableFile *) lfirst(cell))->relid);
 
+	/* After SET UNLOGGED, each node has its own rows. */
+	foreach(cell, rewritten)
+		if (get_rel_persistence(lfirst_oid(cell)) != RELPERSISTENCE_PERMANENT)
+			rewritten = foreach_delete_current(rewritten, cell);
+
 	/* The tables are empty when the other nodes add the columns, so nothing needs to be computed. */
 	if (rewritten != NIL)
 		record->nulls = table->replaceable;

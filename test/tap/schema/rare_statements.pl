@@ -93,6 +93,18 @@ $origin->sql('CREATE TABLE fixture (id int PRIMARY KEY, parent int CONSTRAINT ch
 on_both(q{DO $$ BEGIN UPDATE pg_constraint SET convalidated = false WHERE conname = 'checked_again';
 	ALTER TABLE fixture VALIDATE CONSTRAINT checked_again; END $$}, q{SELECT convalidated FROM pg_constraint WHERE conname = 'checked_again'}, 't');
 
+# ---- the rows of a table that becomes unlogged are no longer replicated, whatever would make a rewrite send them
+$origin->sql(q{CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 2 * $1; END'});
+foreach my $case ([ indexed => 'SET UNLOGGED' ], [ widened_too => 'SET UNLOGGED, ADD drawn float8 DEFAULT random()' ])
+{
+	my ($table, $change) = @$case;
+	$origin->sql("CREATE TABLE $table (id int PRIMARY KEY CHECK (twice(id) > 0)); CREATE UNIQUE INDEX ON $table (twice(id));
+		INSERT INTO $table VALUES (1)");
+	on_both("ALTER TABLE $table $change", "SELECT relpersistence FROM pg_class WHERE relname = '$table'", 'u');
+	on_both("ALTER TABLE $table SET LOGGED", "SELECT id FROM $table", 1);
+	$cluster->assert_same_digest($table, "$table is replicated again");
+}
+
 # ---- pg_quorum does not count as the provider that SECURITY LABEL may leave out
 like($origin->query(q{SECURITY LABEL ON TABLE t IS 'secret'})->{stderr}, qr/no security label providers have been loaded/,
 	'a label without a provider is not for pg_quorum');
