@@ -481,6 +481,11 @@ receive(const Frame *frame)
 		return;
 	}
 	message = paxos_message_decode(node->core, frame->bytes, frame->length, &why);
+#ifdef CLUSTER_HAS_FORGED_BALLOTS
+	/* A core that was told of the highest ballot campaigns with one that its peers refuse. */
+	if (message == NULL && strcmp(why, "ballot out of range") == 0)
+		return;
+#endif
 	ok_quietly(message != NULL, "frames that cores make can be decoded");
 	step(frame->to, (PaxosEvent) {.type = PAXOS_EVENT_MESSAGE, .peer_id = frame->from, .message = message});
 }

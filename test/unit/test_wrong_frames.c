@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #define CLUSTER_ITEMS 3000
+#define CLUSTER_HAS_FORGED_BALLOTS
 
 #include "consensus/core/crc32c.h"
 #include "core_cluster.h"
