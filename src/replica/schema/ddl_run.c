@@ -327,8 +327,9 @@ is_of_index(Node *statement)
 }
 
 /*
- * The rows of a view are each node's own, and roles can be put right by hand.  An index that is not here is one that CREATE INDEX CONCURRENTLY left behind when it failed.
- * None of that is worth it that the log stands still.  But a transaction that is not decided yet can still be refused.
+ * Some failures are not worth stopping apply for: a view can be refreshed again, a role can be fixed
+ * by hand, and a missing index is one that a failed CREATE INDEX CONCURRENTLY left on the origin.
+ * During confirmation they are errors, because the transaction can still be refused.
  */
 static bool
 can_be_done_without(Node *statement, const ErrorData *error)
