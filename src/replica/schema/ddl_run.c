@@ -329,7 +329,7 @@ is_of_index(Node *statement)
 /*
  * Some failures are not worth stopping apply for: a view can be refreshed again, a role can be fixed
  * by hand, and a missing index is one that a failed CREATE INDEX CONCURRENTLY left on the origin.
- * During confirmation they are errors, because the transaction can still be refused.
+ * During confirmation the first two are errors, because the transaction can still be refused.
  */
 static bool
 can_be_done_without(Node *statement, const ErrorData *error)
