@@ -202,6 +202,7 @@ forget_tables(void)
 	{
 		internal_query_run("DELETE FROM quorum.replicated_schema");
 		replicated_schemas_invalidate();
+		database_capture_set_complete(false);
 	}
 	replicated_tables_visit(forget_table);
 	internal_query_run("DELETE FROM quorum.table_health");

@@ -213,6 +213,12 @@ run_query(void *argument)
 	internal_query_run(argument);
 }
 
+static void
+set_complete(void *record)
+{
+	database_capture_set_complete(((SchemaRecord *) record)->is_complete);
+}
+
 static List *
 lock_tables(Oid schema)
 {
@@ -401,6 +407,7 @@ begin_replication(char *name)
 				 errmsg(database_is_replicated() ? "the database is already replicated" : "some schemas of the database are already replicated"),
 				 errhint("Call quorum.unreplicate_schema() for any replicated schemas, drop their copies "
 						 "on the other nodes, and call this function again.")));
+	record.is_complete = is_database && database_capture_can_be_complete();
 	check_no_single_tables(schema);
 	check_members(name);
 	(void) lock_tables(schema);
@@ -410,6 +417,7 @@ begin_replication(char *name)
 	record.ordinary_roles = query_texts("SELECT rolname FROM pg_roles WHERE NOT rolsuper AND $1 IS NOT NULL", schema);
 	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
+	schema_do_own_work(set_complete, &record);
 	check_objects(schema);
 	if (is_database)
 		check_event_triggers();
@@ -464,6 +472,7 @@ end_replication(char *name, Oid schema)
 			schema_do_own_work(forget_table, &relid);
 	}
 	put_schema(&record);
+	schema_do_own_work(set_complete, &record);
 	schema_do_own_work(run_query, psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
 }

@@ -40,13 +40,24 @@ check_label(const ObjectAddress *object, const char *label)
 			 errhint("To create an object on this node only, set quorum.ddl to \"local\".")));
 }
 
+static void
+check_cluster_label(const ObjectAddress *object, const char *label)
+{
+	if (!IsBinaryUpgrade)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("pg_quorum sets its security labels itself")));
+}
+
 void
 local_objects_register_provider(void)
 {
 	static bool is_registered = false;
 
-	if (!is_registered)
-		register_label_provider(LOCAL_OBJECT_PROVIDER, check_label);
+	if (is_registered)
+		return;
+	register_label_provider(LOCAL_OBJECT_PROVIDER, check_label);
+	register_label_provider(CLUSTER_LABEL_PROVIDER, check_cluster_label);
 	is_registered = true;
 }
 
@@ -60,7 +71,8 @@ local_objects_utility(UtilityCall *call)
 	const Node *statement = call->statement->utilityStmt;
 	const char *provider = IsA(statement, SecLabelStmt) ? ((const SecLabelStmt *) statement)->provider : NULL;
 
-	if (provider != NULL && strcmp(provider, LOCAL_OBJECT_PROVIDER) == 0)
+	if (provider != NULL &&
+		(strcmp(provider, LOCAL_OBJECT_PROVIDER) == 0 || strcmp(provider, CLUSTER_LABEL_PROVIDER) == 0))
 		local_objects_register_provider();
 	utility_goes_on(call);
 }
@@ -80,6 +92,21 @@ object_make_local(Oid class_id, Oid object_id)
 
 	SetSecurityLabel(&object, LOCAL_OBJECT_PROVIDER, LABEL);
 	CommandCounterIncrement();
+}
+
+bool
+relation_has_cluster_label(Oid relid, const char *label)
+{
+	ObjectAddress object = {RelationRelationId, relid, 0};
+	const char *found = GetSecurityLabel(&object, CLUSTER_LABEL_PROVIDER);
+
+	return found != NULL && strcmp(found, label) == 0;
+}
+
+bool
+table_keeps_rows_local(Oid relid)
+{
+	return relation_has_cluster_label(relid, LOCAL_ROWS_LABEL);
 }
 
 List *

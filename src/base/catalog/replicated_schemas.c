@@ -17,6 +17,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
+#include "commands/seclabel.h"
 #include "nodes/pg_list.h"
 #include "storage/lmgr.h"
 #include "utils/inval.h"
@@ -28,15 +29,19 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
 #include "base/util/compat.h"
+#include "base/util/internal_query.h"
 #include "base/util/relcache_callbacks.h"
 
+#define LOG_FORMAT_COMPLETE_CAPTURE 4
 #define NAME_ATTRIBUTE 1
 #define TURN_OBJECT 1			/* of quorum.replicated_schema: a lock of its own */
 
 static List *schemas = NIL;		/* Oid, in TopMemoryContext */
 static bool has_database = false;	/* then these are all but those */
 static List *own_schemas = NIL; /* Oid, in TopMemoryContext: of this node alone */
+static bool has_complete_capture = false;
 static bool are_listed = false;
 static Oid	listed_relid = InvalidOid;	/* InvalidOid: there is no such table, so far */
 
@@ -118,7 +123,7 @@ ensure_listed(void)
 	list_free(schemas);
 	list_free(own_schemas);
 	schemas = own_schemas = NIL;
-	has_database = false;
+	has_database = has_complete_capture = false;
 	are_listed = true;			/* an invalidation meanwhile makes it false again */
 	listed_relid = find_relation();
 	if (!OidIsValid(listed_relid))
@@ -128,6 +133,7 @@ ensure_listed(void)
 		read_list();
 		if (has_database)
 			read_own_schemas();
+		has_complete_capture = has_database && relation_has_cluster_label(listed_relid, COMPLETE_LABEL);
 	}
 	PG_CATCH();
 	{
@@ -149,6 +155,32 @@ database_is_replicated(void)
 {
 	ensure_listed();
 	return has_database;
+}
+
+bool
+database_capture_is_complete(void)
+{
+	ensure_listed();
+	return has_complete_capture;
+}
+
+bool
+database_capture_can_be_complete(void)
+{
+	return log_format_in_force() >= LOG_FORMAT_COMPLETE_CAPTURE &&
+		internal_query_value("SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'"
+							 " AND extversion NOT IN ('1.0', '1.1')", 0, NULL, NULL) != NULL;
+}
+
+void
+database_capture_set_complete(bool is_complete)
+{
+	ObjectAddress list = {RelationRelationId, find_relation(), 0};
+
+	if (!OidIsValid(list.objectId) || relation_has_cluster_label(list.objectId, COMPLETE_LABEL) == is_complete)
+		return;
+	SetSecurityLabel(&list, CLUSTER_LABEL_PROVIDER, is_complete ? COMPLETE_LABEL : NULL);
+	replicated_schemas_invalidate();
 }
 
 /* Neither the server's, nor the extension's, nor a session's. */

@@ -18,6 +18,20 @@ extern bool schema_is_replicated(Oid schema);
 /* All schemas that there are and will be, and what belongs to none: quorum.replicate_database().  It stands in the table under an empty name. */
 extern bool database_is_replicated(void);
 
+/*
+ * Is the database replicated with everything in it?  Then a COMMIT that would leave something behind
+ * fails, and large objects, the rows of extensions' tables and OIDs enter the log.  False if version
+ * 1.1 replicated the database, until quorum.replicate_database() is called again.  True implies log
+ * format 4, but this node's extension may still be at 1.1.
+ */
+extern bool database_capture_is_complete(void);
+
+/* Would quorum.replicate_database() make it true, if it were called on this node now? */
+extern bool database_capture_can_be_complete(void);
+
+/* Changes only this node, and writes pg_seclabel.  The caller tells the other nodes. */
+extern void database_capture_set_complete(bool is_complete);
+
 /* Is it in such a schema, and not made for this node alone?  Then its definition travels, and the rules for tables that were replicated one by one are not for it. */
 extern bool relation_has_replicated_schema(Oid relid);
 

@@ -16,6 +16,10 @@
 #define VIEW_ROWS_FOLLOW 2
 #define STEP_SHIFT 4
 
+#define BEGINS 1
+#define IS_COMPLETE 2
+#define WAS_REPLICATED 4
+
 char *
 ddl_record_constant(const DdlRecord *record, const char *name)
 {
@@ -95,7 +99,9 @@ ddl_record_put(StringInfo buffer, const DdlRecord *record)
 void
 schema_record_put(StringInfo buffer, const SchemaRecord *record)
 {
-	put_operation(buffer, WRITESET_SCHEMA, record->begins ? 1 : 0);
+	put_operation(buffer, WRITESET_SCHEMA,
+				  (record->begins ? BEGINS : 0) | (record->is_complete ? IS_COMPLETE : 0) |
+				  (record->was_replicated ? WAS_REPLICATED : 0));
 	put_text(buffer, record->schema_name);
 	put_text(buffer, record->script);
 	put_texts(buffer, record->ordinary_roles);
@@ -200,8 +206,14 @@ ddl_record_read(WriteSetReader *reader, DdlRecord *record)
 void
 schema_record_read(WriteSetReader *reader, SchemaRecord *record)
 {
+	uint8		flags = writeset_read_u8(reader);
+
+	if ((flags & ~(BEGINS | IS_COMPLETE | WAS_REPLICATED)) != 0)
+		writeset_malformed("unknown flag of a schema");
 	memset(record, 0, sizeof(SchemaRecord));
-	record->begins = writeset_read_u8(reader) != 0;
+	record->begins = (flags & BEGINS) != 0;
+	record->is_complete = (flags & IS_COMPLETE) != 0;
+	record->was_replicated = (flags & WAS_REPLICATED) != 0;
 	record->schema_name = read_name(reader);
 	record->script = writeset_read_text(reader);
 	record->ordinary_roles = read_texts(reader);

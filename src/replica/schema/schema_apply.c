@@ -478,7 +478,9 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 		record->script = script_for_this_version(record->script);
 		schema_apply_script(record);
 	}
-	schema_apply_note(record->schema_name, true);
+	if (!record->was_replicated)
+		schema_apply_note(record->schema_name, true);
+	database_capture_set_complete(record->is_complete);
 	foreach(cell, record->tables)
 	{
 		const DdlTable *table = lfirst(cell);
@@ -522,5 +524,8 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 	if (schema.begins)
 		begin_schema(&schema, origin_node);
 	else
+	{
 		schema_apply_note(schema.schema_name, false);
+		database_capture_set_complete(false);
+	}
 }

@@ -22,6 +22,7 @@
 #include "utils/timestamp.h"
 #include "utils/varlena.h"
 
+#include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
@@ -148,6 +149,14 @@ schema_copy_hold(PeerConnection *peer)
 	return true;
 }
 
+/* From its catalog, so that a donor of any release can answer. */
+static bool
+donor_is_complete(PeerConnection *peer)
+{
+	return peer_query(peer, "SELECT 1 FROM pg_catalog.pg_seclabel WHERE provider = '" CLUSTER_LABEL_PROVIDER "'"
+					  " AND label = '" COMPLETE_LABEL "'", 0, NULL)->row_count > 0;
+}
+
 List *
 schema_copy_ask(PeerConnection *peer)
 {
@@ -166,6 +175,7 @@ schema_copy_ask(PeerConnection *peer)
 		const char *name = found->rows[i][0];
 
 		schema->begins = true;
+		schema->is_complete = name[0] == '\0' && donor_is_complete(peer);
 		schema->schema_name = found->rows[i][0];
 
 		/* From its catalog, under the snapshot of the script: so a donor of any release gives the order. */
@@ -265,6 +275,7 @@ schema_copy_install(List *schemas, bool may_drop_local_objects)
 			schema_apply_note(record->schema_name, true);
 	}
 	schema_apply_forget_others(schemas);
+	database_capture_set_complete(schemas != NIL && ((SchemaRecord *) linitial(schemas))->is_complete);
 }
 
 Oid

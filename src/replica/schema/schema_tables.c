@@ -78,7 +78,8 @@ schema_table_has_rows(Oid relid)
 	form = (Form_pg_class) GETSTRUCT(tuple);
 	has_rows = form->relkind == RELKIND_RELATION && form->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated(form->relnamespace);
 	ReleaseSysCache(tuple);
-	return has_rows && !OidIsValid(getExtensionOfObject(RelationRelationId, relid)) && !object_is_local(RelationRelationId, relid);
+	return has_rows && !OidIsValid(getExtensionOfObject(RelationRelationId, relid)) && !object_is_local(RelationRelationId, relid) &&
+		!table_keeps_rows_local(relid);
 }
 
 typedef struct NewTable
