@@ -40,6 +40,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
+	catalog_writes_utility,		/* around every step that may write catalogs */
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	validity_utility,			/* what it logs follows the statement itself */
 	definition_utility,			/* sees the statement as the client wrote it */
@@ -200,6 +201,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		local_effects_note_change(class_id, object_id);
 	if (access != OAT_FUNCTION_EXECUTE)
 	{
+		catalog_writes_note_access(access, class_id, object_id, argument);
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		return;

@@ -54,6 +54,7 @@
 #include "replica/verify/check_worker.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/certified_keys.h"
+#include "transaction/capture/complete.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/notifications.h"
 #include "transaction/commit/log_order.h"
@@ -111,6 +112,7 @@ static const struct
 	{failover_watch_shmem_startup, .size = failover_watch_shmem_size},
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
+	{complete_shmem_startup, .size = complete_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},

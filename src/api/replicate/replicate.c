@@ -47,6 +47,7 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/number_shares.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/catalog_rows.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/same_types.h"
@@ -384,6 +385,7 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 	Relation	relation;
 	const ReplicatedTable *entry;
 	ReplicatedTable table;
+	CatalogBracket bracket;
 	StringInfoData control;
 
 	if (end_copy(relation_id))
@@ -421,8 +423,10 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 	initStringInfo(&control);
 	writeset_put_table_forget(&control, table.table_id);
 	relation_close(relation, NoLock);	/* locked, but not open: or else its triggers could not be dropped */
+	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
 	replicated_table_forget_locally(table.table_id);
 	number_shares_end(relation_id);
+	catalog_bracket_close(&bracket);
 	capture_add_control(control.data, control.len, table.table_id, relation_id);
 	PG_RETURN_VOID();
 }

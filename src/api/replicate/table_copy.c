@@ -31,6 +31,7 @@
 #include "log/rows/writeset_row.h"
 #include "log/sequences/number_shares.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/catalog_rows.h"
 
 #define CHUNK_ROWS 10000
 #define CHUNK_BYTES (1024 * 1024)
@@ -201,9 +202,12 @@ void
 table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count)
 {
 	StringInfoData control;
+	CatalogBracket bracket;
 
+	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
 	replicated_table_activate_locally(relation_id, table_id, row_count);
 	(void) number_shares_begin(relation_id);
+	catalog_bracket_close(&bracket);
 	initStringInfo(&control);
 	writeset_put_table_activate(&control, table_id, row_count);
 	capture_add_control(control.data, control.len, table_id, relation_id);

@@ -63,6 +63,7 @@ static const FixedSetting newer_session_settings[] = {
 static const FixedSetting worker_settings[] = {
 	{"row_security", "off"},
 	{"temp_file_limit", "-1"},
+	{"track_counts", "on"},
 	{"quorum.read_consistency", "local"}
 };
 

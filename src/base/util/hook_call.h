@@ -49,6 +49,7 @@ extern void writer_utility(UtilityCall *call);
 extern void idle_abort_utility(UtilityCall *call);
 extern void quarantine_utility(UtilityCall *call);
 extern void barrier_utility(UtilityCall *call);
+extern void catalog_writes_utility(UtilityCall *call);
 extern void extension_guard_utility(UtilityCall *call);
 extern void definition_utility(UtilityCall *call);
 extern void extension_script_utility(UtilityCall *call);
@@ -117,6 +118,7 @@ extern void guard_note_drop(Oid class_id, Oid object_id);
 extern void local_effects_note_change(Oid class_id, Oid object_id);
 
 /* Any of these, if it changes something.  A column has a number of its own. */
+extern void catalog_writes_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument);
 extern void composite_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern void ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 

@@ -35,6 +35,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
+#include "replica/schema/catalog_writes.h"
 #include "replica/schema/cluster_locks.h"
 #include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_effects.h"
@@ -377,7 +378,7 @@ end_statement(NotedStatement *noted)
 	noted->record.view_rows_follow = OidIsValid(view);
 	put_statement(noted);
 	definition_check_note(&noted->effects, noted->filled != NIL);
-	capture_keep_uncaptured(noted->uncaptured, noted->effects.dropped_tables != NIL);
+	capture_keep_uncaptured(noted->uncaptured);
 	foreach(cell, noted->filled)
 		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id);
 	if (OidIsValid(view))
@@ -432,6 +433,7 @@ run_noted(const UtilityCall *call)
 	MemoryContext statement_context = CurrentMemoryContext;
 	NotedStatement *noted = palloc(sizeof(NotedStatement));
 	CommandId	command;
+	CatalogBracket bracket;
 
 	begin_statement(noted, call->statement, call->query);
 	if (noted->is_concurrent)
@@ -439,6 +441,7 @@ run_noted(const UtilityCall *call)
 	else
 		CommandCounterIncrement();
 	command = GetCurrentCommandId(false);
+	catalog_bracket_open(&bracket);
 	ddl_effects_begin(&noted->effects, capture_place);
 	PG_TRY();
 	{
@@ -459,6 +462,11 @@ run_noted(const UtilityCall *call)
 	PG_END_TRY();
 	if (OidIsValid(noted->left_schema))
 		noted->effects.replicated++;
+
+	/* A concurrent statement has reported its objects in an earlier transaction. */
+	if (!noted->is_local && !noted->is_concurrent && noted->effects.replicated == 0)
+		catalog_writes_check_unreplicated(noted->node, &noted->effects, &bracket);
+	catalog_bracket_close(&bracket);
 	if (noted->record.step == DDL_STEP_FIRST)
 		end_last_step(noted);
 	else

@@ -203,9 +203,8 @@ is_own(Oid class_id, Oid object_id)
 		object_is_local(RelationRelationId, DatumGetObjectId(table));
 }
 
-/* Also of a schema that this command has just made. */
-static bool
-is_temporary(Oid schema)
+bool
+ddl_schema_is_temporary(Oid schema)
 {
 	Datum		name;
 
@@ -349,13 +348,27 @@ count_replicated(void)
 static void
 note_of_database(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (!database_is_replicated() || !is_of_database(class_id, object_id))
+	if (!is_of_database(class_id, object_id))
+	{
+		/* Another database or its settings, a tablespace, or a subscription. */
+		current->local += IsSharedRelation(class_id);
+		return;
+	}
+	if (!database_is_replicated())
 		return;
 	count_replicated();
 	if (access != OAT_DROP)
 		current->touched_in_database = add_address(current->touched_in_database, class_id, object_id);
 	if (access == OAT_POST_CREATE && class_id != ExtensionRelationId && has_owner(class_id))
 		current->made = add_address(current->made, class_id, object_id);
+}
+
+/* Each node creates the capture triggers of the service tables itself. */
+static bool
+is_local_in_schema(Oid class_id, Oid schema)
+{
+	return schema_is_replicated(schema) || object_is_local(NamespaceRelationId, schema) ||
+		(class_id == TriggerRelationId && schema == get_namespace_oid("quorum", true));
 }
 
 static void
@@ -367,13 +380,16 @@ note(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 		note_of_database(access, class_id, object_id);
 	if (!OidIsValid(schema) || IsToastNamespace(schema))
 		return;
-	if (is_temporary(schema))
+	if (ddl_schema_is_temporary(schema))
 	{
 		current->temporary += class_id != NamespaceRelationId;
 		return;
 	}
 	if (!schema_is_replicated(schema) || is_own(class_id, object_id))
+	{
+		current->local += database_is_replicated() && is_local_in_schema(class_id, schema);
 		return;
+	}
 	count_replicated();
 	if (access == OAT_DROP && sub_id == 0)
 		note_drop(class_id, object_id);

@@ -22,6 +22,7 @@ typedef struct DdlEffects
 	uint32		(*place) (void);	/* NULL, or: where the write set is now */
 	uint32		first_place;	/* where it was when the statement first had an effect */
 	int			temporary;		/* objects of the session that were touched */
+	int			local;			/* objects that are known to belong to this node alone */
 	int			replicated;		/* objects that all nodes have */
 	int			dropped;		/* of these */
 	List	   *touched;		/* ObjectAddress *: of these, what was made or altered */
@@ -62,5 +63,8 @@ extern Oid	ddl_relation_of(Oid class_id, Oid object_id);
 
 /* The schema that it belongs to; InvalidOid: to none.  A trigger, default, rule or policy has that of its table. */
 extern Oid	ddl_schema_of(Oid class_id, Oid object_id);
+
+/* Also true of a schema that this command has just created. */
+extern bool ddl_schema_is_temporary(Oid schema);
 
 #endif							/* QUORUM_DDL_EFFECTS_H */

@@ -32,6 +32,7 @@
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/schema_tables.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/catalog_rows.h"
 
 static bool is_at_own_work = false;
 
@@ -47,9 +48,11 @@ schema_do_own_work(void (*action) (void *argument), void *argument)
 	bool		outer = is_at_own_work;
 	int			level = NewGUCNestLevel();
 	DdlEffects	ignored;
+	CatalogBracket bracket;
 
 	(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	ddl_effects_begin(&ignored, NULL);
+	catalog_bracket_open(&bracket);
 	is_at_own_work = true;
 	PG_TRY();
 	{
@@ -61,6 +64,7 @@ schema_do_own_work(void (*action) (void *argument), void *argument)
 		ddl_effects_end(&ignored);
 	}
 	PG_END_TRY();
+	catalog_bracket_close(&bracket);
 	AtEOXact_GUC(true, level);
 }
 

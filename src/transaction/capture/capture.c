@@ -7,15 +7,14 @@
  *
  * Order: see change_order.h.
  *
- * Insertions that the server takes back (ON CONFLICT that met a concurrent insertion) stay counted, as inserted and deleted.  They are found when
+ * Insertions that the server takes back (ON CONFLICT that met a concurrent insertion) stay counted, as inserted and deleted (taken_back.h).  They are found when
  * a statement ends that no other changing statement surrounds, because nothing can be uncaptured then.  Only if such a statement contained inner
  * ones as well, the order is lost, and the transaction has to be tried again.
  *
  * Invariants
  *	 1. The changes are in change_store.c in the order of capture; marks[] say where that was when a savepoint's changes began.
  *	 2. counted rows - skew - captured rows = rows changed and not captured yet; zero while no changing statement runs.
- *	 3. TRUNCATE makes the server's counts of the table's earlier changes disappear, of those outside of its savepoint when that is released: from then
- *		on the counts prove nothing (counts_are_known).
+ *	 3. TRUNCATE makes the server's counts of the table's earlier changes disappear; skew makes up for that.
  *
  * Locks: none.
  */
@@ -46,11 +45,13 @@
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/change_order.h"
 #include "transaction/capture/change_store.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/row_keys.h"
+#include "transaction/capture/taken_back.h"
 #include "transaction/capture/truncated_tables.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/sessions/may_write.h"
@@ -88,7 +89,6 @@ typedef struct WriteSet
 	RowCounts	skew;			/* counted, and not to be captured: taken back; before replicate() or after unreplicate() */
 	bool		changes_schema;
 	bool		order_is_lost;
-	bool		counts_are_known;
 	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
 	bool		fills_table;	/* see capture_note_filled_table() */
 	bool		sequences_go_last;	/* a TRUNCATE restarts identity, or a table is made here; either may have been rolled back */
@@ -102,8 +102,12 @@ static WriteSet write_set;
 /* Changing statements (not plain SELECT) that are being executed right now, one within the other. */
 static int	changing_statements = 0;
 
+/* The most insertions that the outermost of them, and those within it, can have taken back. */
+static int64 most_taken_back = 0;
+
 /* Of the TRUNCATE that is being executed. */
 static bool truncate_restarts_identity = false;
+static bool truncate_is_statement = false;
 
 
 /* ---- beginning and end ---- */
@@ -116,7 +120,7 @@ begin_write_set(void)
 	if (write_set.begun)
 		return;
 	gate_check_may_write();
-	if (!pgstat_track_counts)
+	if (!written_counts_are_reliable())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("replicated tables cannot be written while track_counts is off"),
@@ -129,7 +133,6 @@ begin_write_set(void)
 	write_set.inserted_table_capacity = INITIAL_TABLES;
 	write_set.inserted_tables = palloc(INITIAL_TABLES * sizeof(uint64));
 	MemoryContextSwitchTo(old_context);
-	write_set.counts_are_known = true;
 	write_set.begun = true;
 }
 
@@ -138,15 +141,16 @@ capture_reset(void)
 {
 	memset(&write_set, 0, sizeof(write_set));	/* its memory goes with the transaction */
 	change_store_forget();
-	truncated_tables_set(NIL);
+	truncated_tables_forget();
 	certified_keys_reset();
+	most_taken_back = 0;
 }
 
 pg_attribute_hot bool
 gate_is_open(void)
 {
 	return pg_atomic_read_u32(&QuorumShmem->may_write) != 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 &&
-		pgstat_track_counts && !foreign_tables_are_written();
+		written_counts_are_reliable() && !foreign_tables_are_written();
 }
 
 bool
@@ -364,7 +368,12 @@ capture_add_control(const char *bytes, Size length, uint64 table_id, Oid relid)
 	certified_keys_add_lock(row_keys_table_hash(table_id), CERTIFIER_TABLE_EXCLUSIVE, table_id, relid, InvalidOid, NULL);
 	if (bytes[0] == WRITESET_TABLE_ACTIVATE)	/* it brings its rows, hence the state of its sequences */
 		note_inserted_table(table_id);
-	write_set.skew = row_counts_minus(written_row_counts(), write_set.captured);
+
+	/* What the transaction has written to this table is counted from now on, or no longer. */
+	if (bytes[0] == WRITESET_TABLE_ACTIVATE)
+		write_set.skew = row_counts_plus(write_set.skew, written_rows_of(relid));
+	else if (bytes[0] == WRITESET_TABLE_FORGET)
+		write_set.skew = row_counts_minus(write_set.skew, written_rows_of(relid));
 }
 
 /* A table that was restored from a dump may have our triggers, and is an ordinary one. */
@@ -459,8 +468,10 @@ capture_truncate(Relation relation)
 	write_set.sequences_go_last |= truncate_restarts_identity;
 	end_change(0);
 	truncated_tables_note(relation);
-	if (GetCurrentTransactionNestLevel() > 1)
-		write_set.counts_are_known = false;
+
+	/* A subscription truncates without a statement, so run_truncate() will not correct the counts. */
+	if (!truncate_is_statement)
+		write_set.skew = row_counts_minus(write_set.skew, written_rows_of(RelationGetRelid(relation)));
 }
 
 /* The trigger that replicated_table_leave_copy() makes. */
@@ -515,31 +526,29 @@ capture_uncaptured(void)
 	return uncaptured_rows();
 }
 
-/* Within a savepoint the counts of a table that was dropped disappear later, as after TRUNCATE. */
 void
-capture_keep_uncaptured(RowCounts before, bool has_dropped)
+capture_keep_uncaptured(RowCounts before)
 {
 	begin_write_set();
 	mark_savepoint();
 	write_set.skew = row_counts_minus(row_counts_minus(written_row_counts(), write_set.captured), before);
-	if (has_dropped && GetCurrentTransactionNestLevel() > 1)
-		write_set.counts_are_known = false;
-}
-
-static bool
-are_taken_back(RowCounts counts)
-{
-	return counts.updated == 0 && counts.inserted > 0 && counts.inserted == counts.deleted;
 }
 
 /* Nothing should be uncaptured now.  What else than taken-back insertions is, makes the commit fail. */
 static void
 end_outermost_statement(uint32 first_run)
 {
-	RowCounts	uncaptured = uncaptured_rows();
+	int64		most = most_taken_back;
+	RowCounts	uncaptured;
 
-	if (!are_taken_back(uncaptured))
+	most_taken_back = 0;
+	if (most == 0 || am_apply_worker)
 		return;
+	uncaptured = uncaptured_rows();
+	if (uncaptured.updated != 0 || uncaptured.inserted != uncaptured.deleted ||
+		uncaptured.deleted <= 0 || uncaptured.deleted > most)
+		return;
+	begin_write_set();			/* every insertion may have been taken back */
 	mark_savepoint();
 	write_set.skew.inserted += uncaptured.inserted;
 	write_set.skew.deleted += uncaptured.deleted;
@@ -553,15 +562,10 @@ end_statement(uint32 first_run)
 {
 	uint32		places_before = 0;
 
-	if (!write_set.begun)
-		return;
 	if (changing_statements == 0)
 		end_outermost_statement(first_run);
 	else if (change_store_run_count() > first_run)
-	{
 		places_before = (uint32) Max(row_counts_total(uncaptured_rows()), 0);
-		write_set.order_is_lost |= !write_set.counts_are_known;
-	}
 	for (uint32 i = first_run; i < change_store_run_count(); i++)
 		if (change_store_run(i)->places_before == STATEMENT_OPEN)
 			change_store_run(i)->places_before = places_before;
@@ -574,7 +578,9 @@ capture_run(QueryCall *call)
 	changing_statements++;
 	PG_TRY();
 	{
-		query_goes_on(call);
+		int64		count = run_and_count_taken_back(call);
+
+		most_taken_back += count;
 	}
 	PG_FINALLY();
 	{
@@ -588,16 +594,7 @@ capture_finish(QueryCall *call)
 {
 	uint32		first_run = change_store_run_count();
 
-	changing_statements++;
-	PG_TRY();
-	{
-		query_goes_on(call);
-	}
-	PG_FINALLY();
-	{
-		changing_statements--;
-	}
-	PG_END_TRY();
+	capture_run(call);			/* an INSERT in WITH may run only now */
 	end_statement(first_run);
 }
 
@@ -624,11 +621,13 @@ run_copy(UtilityCall *call)
 static void
 run_truncate(UtilityCall *call)
 {
-	RowCounts	uncaptured = write_set.begun ? uncaptured_rows() : (RowCounts) {0, 0, 0};
+	RowCounts	uncaptured = uncaptured_rows();
 	bool		outer_restarts_identity = truncate_restarts_identity;
+	bool		outer_is_statement = truncate_is_statement;
 	List	   *outer_tables = truncated_tables_get();
 
 	truncate_restarts_identity = castNode(TruncateStmt, call->statement->utilityStmt)->restart_seqs;
+	truncate_is_statement = true;
 	PG_TRY();
 	{
 		utility_goes_on(call);
@@ -636,11 +635,13 @@ run_truncate(UtilityCall *call)
 	PG_FINALLY();
 	{
 		truncate_restarts_identity = outer_restarts_identity;
+		truncate_is_statement = outer_is_statement;
 		truncated_tables_set(outer_tables);
 	}
 	PG_END_TRY();
+	truncated_tables_note_unreplicated();
 	if (write_set.begun)
-		capture_keep_uncaptured(uncaptured, false);
+		capture_keep_uncaptured(uncaptured);
 }
 
 void
@@ -648,7 +649,7 @@ capture_utility(UtilityCall *call)
 {
 	if (IsA(call->statement->utilityStmt, CopyStmt))
 		run_copy(call);
-	else if (IsA(call->statement->utilityStmt, TruncateStmt))
+	else if (IsA(call->statement->utilityStmt, TruncateStmt) && !am_apply_worker && in_quorum_database())
 		run_truncate(call);
 	else
 		utility_goes_on(call);
@@ -664,7 +665,8 @@ report_uncaptured(RowCounts missing)
 			 errmsg("replicated tables were changed without being captured"),
 			 errdetail("Rows inserted, updated and deleted that are missing from the write set: %lld, %lld and %lld.",
 					   (long long) missing.inserted, (long long) missing.updated, (long long) missing.deleted),
-			 errhint("A trigger \"" CAPTURE_TRIGGER_NAME "\" is disabled or missing, or track_counts was changed within the transaction.")));
+			 errhint("A function wrote a table without firing its triggers, a trigger \"" CAPTURE_TRIGGER_NAME "\" is disabled "
+					 "or missing, or track_counts was changed within the transaction.")));
 }
 
 /* A disabled trigger must not let nodes diverge, nor an unknown order. */
@@ -674,15 +676,15 @@ capture_check_completeness(void)
 	RowCounts	missing = uncaptured_rows();
 
 	check_no_uncaptured_writes(true);
-	if (write_set.counts_are_known && (missing.inserted != 0 || missing.updated != 0 || missing.deleted != 0))
+	if (!row_counts_are_zero(missing) || !written_counts_are_reliable())
 		report_uncaptured(missing);
 	if (write_set.order_is_lost)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not commit: the order of this transaction's changes is not known"),
-				 errdetail("A concurrent insertion, or TRUNCATE after a savepoint, disturbed the order "
-						   "within a statement that runs nested data changes."),
-				 errhint("Retry the transaction; use TRUNCATE outside of savepoints.")));
+				 errdetail("A concurrent insertion disturbed the order within a statement that runs "
+						   "nested data changes."),
+				 errhint("Retry the transaction.")));
 }
 
 static uint32
@@ -806,12 +808,14 @@ transaction_callback(XactEvent event, void *argument)
 	if ((event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE) || am_apply_worker ||
 		!capture_is_empty() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) || !in_quorum_database())
 		return;
-	check_no_uncaptured_writes(false);
+	check_no_uncaptured_writes(row_counts_are_zero(uncaptured_rows()));
 }
 
 void
 capture_init(void)
 {
+	written_tables_init();
+	catalog_rows_init();
 	RegisterXactCallback(transaction_callback, NULL);
 	RegisterSubXactCallback(subtransaction_callback, NULL);
 }

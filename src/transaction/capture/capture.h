@@ -47,7 +47,7 @@ extern void capture_add_at(uint32 place, const char *bytes, Size length);
  * the same.
  */
 extern RowCounts capture_uncaptured(void);
-extern void capture_keep_uncaptured(RowCounts before, bool has_dropped);
+extern void capture_keep_uncaptured(RowCounts before);
 
 /* Before the statement that does so, or right after it; and for a table that it has dropped, whose lock can't be looked up any more. */
 extern void capture_note_schema_change(void);

@@ -13,6 +13,7 @@
 #include "utils/lsyscache.h"
 
 #include "base/util/hook_call.h"
+#include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/local_effects.h"
 
 /* pg_logical_emit_message(): its symbols have other names in each release. */
@@ -71,6 +72,13 @@ local_effects_note_function(Oid function)
 			case EMIT_BINARY_MESSAGE:
 				sends_messages = true;
 				break;
+#ifdef F_PG_RESTORE_RELATION_STATS
+			case F_PG_RESTORE_RELATION_STATS:
+			case F_PG_CLEAR_RELATION_STATS:
+				/* PostgreSQL 18 restores size estimates from a dump.  Each node has its own. */
+				catalog_rows_permit(RelationRelationId);
+				break;
+#endif
 		}
 }
 

@@ -7,10 +7,13 @@
  */
 #include "postgres.h"
 
+#include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "base/catalog/replicated_tables.h"
 #include "transaction/capture/truncated_tables.h"
+#include "transaction/capture/written_tables.h"
 
 typedef struct TruncatedTable
 {
@@ -19,6 +22,42 @@ typedef struct TruncatedTable
 } TruncatedTable;
 
 static List *truncated_tables = NIL;	/* in TopTransactionContext */
+static HTAB *all_truncated = NULL;	/* OIDs, likewise; see truncated_tables_include() */
+
+static void
+remember(Oid relid)
+{
+	if (all_truncated == NULL)
+	{
+		HASHCTL		control = {.keysize = sizeof(Oid), .entrysize = sizeof(Oid),
+							   .hcxt = TopTransactionContext};
+
+		all_truncated = hash_create("pg_quorum truncated tables", 16, &control,
+									HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	}
+	(void) hash_search(all_truncated, &relid, HASH_ENTER, NULL);
+}
+
+bool
+truncated_tables_include(Oid relid)
+{
+	return all_truncated != NULL && hash_search(all_truncated, &relid, HASH_FIND, NULL) != NULL;
+}
+
+void
+truncated_tables_note_unreplicated(void)
+{
+	FOREACH_WRITTEN(written)
+		if (written->truncdropped && replicated_table_by_relid(written_relid(written)) == NULL)
+			remember(written_relid(written));
+}
+
+pg_attribute_hot void
+truncated_tables_forget(void)
+{
+	truncated_tables = NIL;
+	all_truncated = NULL;
+}
 
 void
 truncated_tables_note(Relation relation)
@@ -30,6 +69,7 @@ truncated_tables_note(Relation relation)
 	table->file_number = relation->rd_rel->relfilenode;
 	truncated_tables = lappend(truncated_tables, table);
 	MemoryContextSwitchTo(old_context);
+	remember(table->relid);
 }
 
 void
@@ -55,7 +95,7 @@ truncated_tables_get(void)
 	return truncated_tables;
 }
 
-pg_attribute_hot void
+void
 truncated_tables_set(List *tables)
 {
 	truncated_tables = tables;

@@ -2,7 +2,7 @@
  * written_tables.c
  *	  Which tables the current transaction has written, by the counts that the server keeps for its statistics.
  *
- * Process: client backend.  Must never be relied on while track_counts is off: capture.c refuses to begin then.
+ * Process: client backend.  The counts mean nothing unless written_counts_are_reliable().
  *
  * The counts are exact within a transaction: they are kept per subtransaction level, and the levels of rolled-back savepoints are gone.
  *
@@ -17,7 +17,9 @@
 #include "commands/dbcommands.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
-#include "utils/pgstat_internal.h"
+#include "storage/proc.h"
+#include "utils/guc_tables.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_tables.h"
@@ -26,8 +28,16 @@
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/truncated_tables.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/sessions/may_write.h"
+
+RowCounts
+row_counts_plus(RowCounts left, RowCounts right)
+{
+	return (RowCounts) {left.inserted + right.inserted, left.updated + right.updated,
+						left.deleted + right.deleted};
+}
 
 RowCounts
 row_counts_minus(RowCounts left, RowCounts right)
@@ -46,6 +56,12 @@ row_counts_total(RowCounts counts)
 	return counts.inserted + counts.updated + counts.deleted;
 }
 
+bool
+row_counts_are_zero(RowCounts counts)
+{
+	return counts.inserted == 0 && counts.updated == 0 && counts.deleted == 0;
+}
+
 pg_attribute_hot bool
 in_quorum_database(void)
 {
@@ -62,16 +78,61 @@ in_quorum_database(void)
 	return is_it;
 }
 
-static bool
-has_written(const PgStat_TableXactStatus *table)
+/* ---- track_counts ---- */
+
+static LocalTransactionId uncounted_transaction = InvalidLocalTransactionId;
+
+/*
+ * A function can switch counting off and on again within one query.  The server looks at the
+ * setting when it opens a table, so a query that is running goes on uncounted even if the
+ * transaction has written nothing yet.  A SET of its own before the first write is harmless.
+ */
+static void
+assign_track_counts(bool value, void *extra)
 {
-	return table->tuples_inserted > 0 || table->tuples_updated > 0 || table->tuples_deleted > 0 || table->truncdropped;
+	if (value != pgstat_track_counts && IsTransactionState() &&
+		(TransactionIdIsValid(GetTopTransactionIdIfAny()) || ActiveSnapshotSet()))
+		uncounted_transaction = LOCAL_XID(MyProc);
 }
 
-static PgStat_SubXactStatus *
-innermost_level(void)
+bool
+written_counts_are_reliable(void)
 {
-	return pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel());
+	return pgstat_track_counts && uncounted_transaction != LOCAL_XID(MyProc);
+}
+
+void
+written_tables_init(void)
+{
+	((struct config_bool *) find_setting("track_counts"))->assign_hook = assign_track_counts;
+}
+
+/* ---- counting ---- */
+
+static bool
+is_replicated(Oid relid)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+
+	return table != NULL && table->state == REPLICATED_TABLE_ACTIVE;
+}
+
+/*
+ * Adds all levels of a table when its innermost one is visited.  TRUNCATE resets the counts of its
+ * own subtransaction at once, and those further out when it is released.  Leaving the latter out
+ * from the start keeps RELEASE from changing the sum.
+ */
+static void
+add_rows(RowCounts *counts, const PgStat_TableXactStatus *written)
+{
+	if (written != written->parent->trans)
+		return;
+	for (; written != NULL; written = written->truncdropped ? NULL : written->upper)
+	{
+		counts->inserted += written->tuples_inserted;
+		counts->updated += written->tuples_updated;
+		counts->deleted += written->tuples_deleted;
+	}
 }
 
 RowCounts
@@ -79,17 +140,20 @@ written_row_counts(void)
 {
 	RowCounts	counts = {0, 0, 0};
 
-	for (PgStat_SubXactStatus *level = innermost_level(); level != NULL; level = level->prev)
-		for (PgStat_TableXactStatus *written = level->first; written != NULL; written = written->next)
-		{
-			const ReplicatedTable *table = replicated_table_by_relid(COUNTED_TABLE(written->parent));
+	FOREACH_WRITTEN(written)
+		if (is_replicated(written_relid(written)))
+			add_rows(&counts, written);
+	return counts;
+}
 
-			if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
-				continue;
-			counts.inserted += written->tuples_inserted;
-			counts.updated += written->tuples_updated;
-			counts.deleted += written->tuples_deleted;
-		}
+RowCounts
+written_rows_of(Oid relid)
+{
+	RowCounts	counts = {0, 0, 0};
+
+	FOREACH_WRITTEN(written)
+		if (written_relid(written) == relid)
+			add_rows(&counts, written);
 	return counts;
 }
 
@@ -106,24 +170,17 @@ report_copying(Oid relid)
 			 errhint("If quorum.replicate() was interrupted, call it again.")));
 }
 
-/* Insertions that ON CONFLICT made and took back, because a concurrent one came first, stay counted as inserted and deleted. */
-static bool
-is_taken_back(const PgStat_TableXactStatus *written)
-{
-	return written->tuples_inserted == written->tuples_deleted && written->tuples_updated == 0 && !written->truncdropped;
-}
-
 static void
-check_written(const PgStat_TableXactStatus *written, bool has_write_set)
+check_written(const PgStat_TableXactStatus *written, bool rows_are_captured)
 {
-	Oid			relid = COUNTED_TABLE(written->parent);
+	Oid			relid = written_relid(written);
 	const ReplicatedTable *table = replicated_table_by_relid(relid);
 
 	if (table == NULL)
 		return;
 	if (table->state != REPLICATED_TABLE_ACTIVE)
 		report_copying(relid);
-	if (has_write_set || is_taken_back(written))
+	if (rows_are_captured && (!written->truncdropped || truncated_tables_include(relid)))
 		return;
 	/* pg_upgrade leaves the triggers behind, and the apply worker makes them again when it starts. */
 	if (!OidIsValid(get_trigger_oid(relid, CAPTURE_TRIGGER_NAME, true)))
@@ -132,16 +189,16 @@ check_written(const PgStat_TableXactStatus *written, bool has_write_set)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("a replicated table was changed without being captured"),
 			 errdetail("The table has OID %u. Committing the change would make the nodes diverge.", relid),
-			 errhint("The table's trigger \"" CAPTURE_TRIGGER_NAME "\" is disabled.")));
+			 errhint("A function wrote the table without firing its triggers, or its trigger \"%s\" is disabled.",
+					 written->truncdropped ? TRUNCATE_TRIGGER_NAME : CAPTURE_TRIGGER_NAME)));
 }
 
 void
-check_no_uncaptured_writes(bool has_write_set)
+check_no_uncaptured_writes(bool rows_are_captured)
 {
-	for (PgStat_SubXactStatus *level = innermost_level(); level != NULL; level = level->prev)
-		for (PgStat_TableXactStatus *written = level->first; written != NULL; written = written->next)
-			if (has_written(written))
-				check_written(written, has_write_set);
+	FOREACH_WRITTEN(written)
+		if (has_written(written))
+			check_written(written, rows_are_captured);
 }
 
 /* ---- does the local commit have to be flushed? ---- */
@@ -165,14 +222,6 @@ owner_of_toast_table(Form_pg_class toast)
 }
 
 static bool
-is_replicated(Oid relid)
-{
-	const ReplicatedTable *table = replicated_table_by_relid(relid);
-
-	return table != NULL && table->state == REPLICATED_TABLE_ACTIVE;
-}
-
-static bool
 is_local_table(Oid relid)
 {
 	HeapTuple	tuple;
@@ -193,11 +242,10 @@ is_local_table(Oid relid)
 bool
 capture_wrote_local_tables(void)
 {
-	if (!pgstat_track_counts)
+	if (!written_counts_are_reliable())
 		return true;
-	for (PgStat_SubXactStatus *level = innermost_level(); level != NULL; level = level->prev)
-		for (PgStat_TableXactStatus *written = level->first; written != NULL; written = written->next)
-			if (has_written(written) && is_local_table(COUNTED_TABLE(written->parent)))
-				return true;
+	FOREACH_WRITTEN(written)
+		if (has_written(written) && is_local_table(written_relid(written)))
+			return true;
 	return false;
 }

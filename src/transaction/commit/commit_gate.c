@@ -52,6 +52,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/change_store.h"
+#include "transaction/capture/complete.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/local_effects.h"
 #include "transaction/capture/lock_guard.h"
@@ -527,6 +528,7 @@ pre_commit(void)
 
 	if (am_apply_worker)
 		return;
+	complete_check();
 	confirm_serialize_commits();
 	serializable_check_reads();
 	notifications_capture();
@@ -617,6 +619,7 @@ at_abort(void)
 static void
 pre_prepare(void)
 {
+	complete_check();
 	if (!capture_is_empty())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
