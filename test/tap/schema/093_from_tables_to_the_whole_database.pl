@@ -63,12 +63,12 @@ $cluster->assert_same_digest('t');
 
 # ---- one without the files of an extension, which the cluster has in a version of its own, say
 $leader->sql('CREATE EXTENSION hstore');
-$leader->sql(q{SET allow_system_table_mods = on; UPDATE pg_extension SET extversion = '0.1' WHERE extname = 'hstore'});
+$leader->sql(q{SET quorum.ddl = 'local'; UPDATE pg_extension SET extversion = '0.1' WHERE extname = 'hstore'});
 $n4->sql('SELECT quorum.leave_cluster()');
 $n4->{outside} = 1;
 my $lacks_package = $n4->query(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s')}, $n4->peer_conninfo, $leader->peer_conninfo(user => 'quorum_operator')));
 like($lacks_package->{stderr}, qr/does not have the package of extension hstore 0\.1/, 'it is told which package it lacks, before it is a member');
-$leader->sql(q{SET allow_system_table_mods = on; UPDATE pg_extension SET extversion = e.default_version FROM pg_available_extensions AS e WHERE extname = 'hstore' AND e.name = 'hstore'});
+$leader->sql(q{SET quorum.ddl = 'local'; UPDATE pg_extension SET extversion = e.default_version FROM pg_available_extensions AS e WHERE extname = 'hstore' AND e.name = 'hstore'});
 $leader->sql('DROP EXTENSION hstore');
 $n4->sql('DROP EXTENSION hstore');
 
