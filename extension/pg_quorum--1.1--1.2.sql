@@ -79,16 +79,18 @@ CREATE FUNCTION quorum.node_status_1_2(OUT node_name text, OUT role text, OUT le
 									   OUT chosen_index bigint, OUT applied_index bigint,
 									   OUT last_error text, OUT log_format int, OUT writes text,
 									   OUT no_quorum_since timestamptz, OUT worker_seen_at timestamptz,
-									   OUT resync_status text, OUT failover_problem text)
+									   OUT resync_status text, OUT failover_problem text, OUT xid_lag bigint)
 	AS 'MODULE_PATHNAME', 'quorum_node_status_1_2' LANGUAGE C VOLATILE;
 COMMENT ON FUNCTION quorum.node_status_1_2() IS 'internal: beneath the view quorum.status';
 
 CREATE OR REPLACE VIEW quorum.status AS
 	SELECT node_name, role, leader_name, ballot, has_quorum, voters, voters_reachable, quorum_size,
 		   chosen_index, applied_index, last_error, log_format, writes, no_quorum_since, worker_seen_at,
-		   resync_status, failover_problem
+		   resync_status, failover_problem, xid_lag
 	FROM quorum.node_status_1_2();
 COMMENT ON COLUMN quorum.status.resync_status
 	IS 'while apply fails: when this node will resynchronize by itself, or why it will not';
 COMMENT ON COLUMN quorum.status.failover_problem
 	IS 'on the leader: why no replica can take over; NULL if one can';
+COMMENT ON COLUMN quorum.status.xid_lag
+	IS 'how many transaction IDs this node has yet to skip to catch up with the cluster';

@@ -21,6 +21,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "transaction/capture/xid_floor.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
 static ExecutorStart_hook_type others_start = NULL;
@@ -210,6 +211,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	local_effects_note_function(object_id);
 	notifications_note_function(object_id);
 	advisory_locks_note_function(object_id);
+	xid_floor_note_function(object_id);
 	barrier_note_function(object_id);
 }
 

@@ -57,6 +57,7 @@
 #include "transaction/capture/complete.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/notifications.h"
+#include "transaction/capture/xid_floor.h"
 #include "transaction/commit/log_order.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/read_barrier.h"
@@ -113,6 +114,7 @@ static const struct
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
+	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},

@@ -10,7 +10,7 @@ $$;
 SELECT is(pg_temp.shape_of('quorum.status'),
 	'node_name text, role text, leader_name text, ballot text, has_quorum boolean, voters integer, voters_reachable integer, '
 	'quorum_size integer, chosen_index bigint, applied_index bigint, last_error text, log_format integer, writes text, '
-	'no_quorum_since timestamp with time zone, worker_seen_at timestamp with time zone, resync_status text, failover_problem text', 'quorum.status');
+	'no_quorum_since timestamp with time zone, worker_seen_at timestamp with time zone, resync_status text, failover_problem text, xid_lag bigint', 'quorum.status');
 SELECT is(pg_temp.shape_of('quorum.nodes'),
 	'node_name text, conninfo text, is_voter boolean, as_voter boolean, is_leader boolean, reachable boolean, accepted_index bigint, '
 	'applied_index bigint, lag_entries bigint, last_contact timestamp with time zone, round_trip interval, '

@@ -97,6 +97,8 @@ add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint
 		case WRITESET_TOKEN_OWNER:
 			(void) writeset_read_u64(reader);
 			return true;
+		case WRITESET_NEXT_XID:
+			return true;
 		case WRITESET_NOTIFICATION:
 			(void) writeset_read_text(reader);
 			(void) writeset_read_text(reader);

@@ -35,6 +35,7 @@
 #include "ipc/resync_state.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
+#include "transaction/capture/xid_floor.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 
@@ -162,6 +163,7 @@ quorum_node_status_1_2(PG_FUNCTION_ARGS)
 	put_node_status_1_1(&row);
 	put_foreign_text(&row, resync_state_text());
 	put_text(&row, failover_problem());
+	put_uint64(&row, xid_floor_lag());
 	return row_datum(fcinfo, &row);
 }
 

@@ -38,6 +38,7 @@ int			quorum_log_min_commit_duration_ms = -1;
 int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
 bool		quorum_confirm_ddl = true;
+bool		quorum_sync_transaction_ids = true;
 char	   *quorum_token = NULL;
 char	   *quorum_token_after_index = NULL;
 int			quorum_token_retention_age_s = 60;
@@ -117,6 +118,11 @@ define_timings(void)
 static void
 define_leadership(void)
 {
+	DefineCustomBoolVariable("quorum.sync_transaction_ids",
+							 "Keeps this node's transaction IDs ahead of the primary's.",
+							 "Otherwise they may go back when this node becomes the primary.",
+							 &quorum_sync_transaction_ids, true,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.leader_priority",
 							"Sets this node's priority for becoming the leader.",
 							"The leader switches over to a healthy, caught-up node with a higher "

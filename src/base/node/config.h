@@ -34,6 +34,7 @@ extern int	quorum_commit_timeout_ms;		/* quorum.commit_timeout, user; 0 waits wi
 extern bool quorum_poll_for_commits;		/* quorum.poll_for_commits, sighup */
 extern int	quorum_lock_grace_period_ms;	/* quorum.lock_grace_period, sighup */
 extern int	quorum_copy_lock_timeout_ms;	/* quorum.copy_lock_timeout, sighup */
+extern bool quorum_sync_transaction_ids;	/* quorum.sync_transaction_ids, sighup */
 extern int	quorum_resync_after_s;	/* quorum.resync_after, sighup; 0: never */
 extern int	quorum_check_interval_s;		/* quorum.check_interval, sighup; 0: no checks in the background */
 extern int	quorum_max_transaction_kb;		/* quorum.max_transaction_size, superuser */

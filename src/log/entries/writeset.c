@@ -354,6 +354,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_TYPE_LABEL:
 		case WRITESET_SKIP:
 		case WRITESET_TOKEN_OWNER:
+		case WRITESET_NEXT_XID:
 			break;
 		default:
 			writeset_malformed("unknown operation");

@@ -75,6 +75,7 @@
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
 #include "replica/tables/own_indexes.h"
+#include "transaction/capture/xid_floor.h"
 
 #define BATCH_MAX_ENTRIES 256
 #define BATCH_MAX_BYTES (4 * 1024 * 1024)
@@ -188,7 +189,7 @@ is_row_operation(WriteSetOperation operation)
 {
 	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
 		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
-		operation == WRITESET_NOTIFICATION || operation == WRITESET_SEQUENCE_MOVE;
+		operation == WRITESET_NOTIFICATION || operation == WRITESET_NEXT_XID || operation == WRITESET_SEQUENCE_MOVE;
 }
 
 static bool
@@ -208,6 +209,11 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	if (operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SEQUENCE_MOVE)
 	{
 		named_sequence_apply(reader, operation);
+		return;
+	}
+	if (operation == WRITESET_NEXT_XID)
+	{
+		xid_floor_apply(table_id);
 		return;
 	}
 	if (operation == WRITESET_TOKEN_OWNER)
@@ -617,6 +623,8 @@ go_on(void)
 	index_builder_try_again();
 	record_position();
 	progressed = apply_next();
+	if (!progressed)
+		xid_floor_catch_up();
 	note_success(progressed);
 	return progressed;
 }
@@ -797,6 +805,8 @@ wait_timeout_ms(void)
 		return RETRY_FIRST_MS;
 	if (state.retry_delay_ms > 0)
 		return Max(0, -ms_since(state.retry_at)) + 1;
+	if (xid_floor_timeout_ms() >= 0)
+		return xid_floor_timeout_ms();
 	return index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1;
 }
 
@@ -860,6 +870,7 @@ quorum_apply_worker_main(Datum argument)
 	check_job_reset();
 	snapshot_reset();
 	resync_init();
+	xid_floor_load();
 
 	wait_until_ready();
 	find_position();

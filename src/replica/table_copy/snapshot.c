@@ -48,6 +48,7 @@
 #include "replica/schema/schema_copy.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_internal.h"
+#include "transaction/capture/xid_floor.h"
 
 #define PROGRESS_INTERVAL_MS 100
 #define OWN_LOG_TIMEOUT_MS 30000
@@ -338,6 +339,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 		snapshot_install_rows(receiver, tables, incoming->index);
 		if (!receiver->in_parts)
 			receive_end(receiver, tables, &sequences);
+		xid_floor_apply_from_copy(&sequences);
 		named_sequences_apply_all(&sequences);
 		if (receiver->schemas != NIL)
 			snapshot_copy_views(receiver);

@@ -58,6 +58,7 @@
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
 #include "replica/table_copy/snapshot_send_internal.h"
+#include "transaction/capture/xid_floor.h"
 
 #define STALL_TIMEOUT_MS 60000
 
@@ -422,6 +423,7 @@ send_everything(Sender *sender)
 		send_tables_whole(sender);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_END);
 	pq_sendint64(&frame, sender->stream.frames);
+	xid_floor_put_in_copy(&frame);
 	named_sequences_put_all(&frame, pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER);
 	send_frame(&sender->stream, &frame);
 	send_stream_end();

@@ -24,6 +24,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/change_store.h"
+#include "transaction/capture/xid_floor.h"
 #include "transaction/commit/write_set.h"
 
 #define ROOM_FOR_HEADER (32 * 1024)	/* and for the keys of collations, 16 for each index that has one */
@@ -122,6 +123,7 @@ write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
 	if (pieces == NULL)
 		change_count += put_changes(payload);
 	change_count += subscription_progress_put(payload);
+	change_count += xid_floor_put(payload);
 	writeset_finish(payload, base, pieces != NULL ? WRITESET_PIECES : 0, quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,
 					key_count, change_count);
 }

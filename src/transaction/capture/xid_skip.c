@@ -1,0 +1,132 @@
+/*
+ * xid_skip.c
+ *	  Advances the transaction ID counter; see the header.
+ *
+ * To everything that reads the WAL, the skipped IDs are subtransactions that were rolled back: each
+ * batch is listed in an ordinary abort record.  That costs four bytes of WAL per ID, but a bare jump of
+ * the counter is not safe.  A hot standby takes every ID in a gap for a running transaction, and its
+ * recovery fails with "too many KnownAssignedXids" if they do not fit into its array.
+ *
+ * In the commit log the IDs stay "in progress", like those of transactions that were lost in a crash.
+ * No tuple contains them.
+ *
+ * Process: apply workers.  Locks: XidGenLock, for one batch at a time.
+ */
+#include "postgres.h"
+
+#include "access/clog.h"
+#include "access/commit_ts.h"
+#include "access/subtrans.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/lwlock.h"
+#include "storage/pmsignal.h"
+#include "storage/proc.h"
+#include "utils/timestamp.h"
+
+#include "base/util/attempt.h"
+#include "base/util/compat.h"
+#include "transaction/capture/xid_skip.h"
+
+/*
+ * A standby has room for PGPROC_MAX_CACHED_SUBXIDS + 1 IDs per process of its primary.  A batch uses
+ * the shares of our three workers that have no database connection, and so never have an ID.
+ */
+#define BATCH_SIZE (3 * PGPROC_MAX_CACHED_SUBXIDS)
+
+/* As in GetNewTransactionId(). */
+#define AUTOVACUUM_SIGNAL_INTERVAL 65536
+
+uint64
+xid_next(void)
+{
+	return U64FromFullTransactionId(ReadNextFullTransactionId());
+}
+
+/*
+ * The limit lies halfway between forced autovacuum and the first wraparound warning.  It is well past
+ * the former, so that a replica keeps up while an ordinary anti-wraparound vacuum runs.  And whatever
+ * a peer asks for, the node is left with as many IDs again for real work.  The caller holds XidGenLock.
+ */
+static bool
+is_near_wraparound(TransactionId xid)
+{
+	TransactionId forced = TransamVariables->xidVacLimit;
+	uint32		room = (TransamVariables->xidWarnLimit - forced) / 2;
+
+	return TransactionIdFollows(xid, forced) && xid - forced >= room;
+}
+
+/* The caller holds XidGenLock, and is in a subtransaction that has an ID and will be rolled back. */
+static void
+skip_batch(void)
+{
+	FullTransactionId next = TransamVariables->nextXid;
+	TransactionId skipped[BATCH_SIZE];
+	bool		wakes_autovacuum = false;
+
+	/*
+	 * The pages come first, because that can fail.  The counter has not moved then, and whoever takes
+	 * these IDs later zeroes the same, still unused pages again.
+	 */
+	for (int i = 0; i < BATCH_SIZE; i++)
+	{
+		TransactionId xid = XidFromFullTransactionId(next);
+
+		ExtendCLOG(xid);
+		ExtendCommitTs(xid);
+		ExtendSUBTRANS(xid);
+		wakes_autovacuum |= xid % AUTOVACUUM_SIGNAL_INTERVAL == FirstNormalTransactionId &&
+			TransactionIdFollowsOrEquals(xid, TransamVariables->xidVacLimit);
+		skipped[i] = xid;
+		FullTransactionIdAdvance(&next);
+	}
+
+	/*
+	 * Under the lock, no later ID can reach the WAL before this record, and a checkpoint that misses
+	 * the new counter has its redo point before the record.  The real rollback then logs the current
+	 * subtransaction as aborted a second time, which recovery accepts.
+	 */
+	START_CRIT_SECTION();
+	(void) XactLogAbortRecord(GetCurrentTimestamp(), BATCH_SIZE, skipped, 0, NULL, 0, NULL, 0,
+							  InvalidTransactionId, NULL);
+	TransamVariables->nextXid = next;
+	END_CRIT_SECTION();
+
+	if (wakes_autovacuum)
+		SendPostmasterSignal(PMSIGNAL_START_AUTOVAC_LAUNCHER);
+}
+
+static bool
+must_wait_for_vacuum(void)
+{
+	bool		result;
+
+	LWLockAcquire(XidGenLock, LW_SHARED);
+	result = is_near_wraparound(XidFromFullTransactionId(TransamVariables->nextXid));
+	LWLockRelease(XidGenLock);
+	return result;
+}
+
+bool
+xid_skip_to(uint64 target)
+{
+	while (xid_next() < target)
+	{
+		Attempt		carrier;
+
+		CHECK_FOR_INTERRUPTS();
+		if (must_wait_for_vacuum())
+			return false;
+
+		/* Its rollback also moves the xmax of new snapshots up to this batch. */
+		attempt_begin(&carrier);
+		(void) GetCurrentTransactionId();
+		LWLockAcquire(XidGenLock, LW_EXCLUSIVE);
+		skip_batch();
+		LWLockRelease(XidGenLock);
+		attempt_take_back(&carrier);
+	}
+	return true;
+}
