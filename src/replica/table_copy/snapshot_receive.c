@@ -130,7 +130,12 @@ snapshot_receive_begin(SnapshotReceiver *receiver, IncomingSnapshot *incoming)
 	snapshot_check_frame_end(receiver);
 	if (incoming->donor_id == identity.node_id)
 		snapshot_malformed("The stream comes from this node itself.");
-	if (incoming->index == 0 || incoming->index > PG_INT64_MAX || incoming->table_count > MOST_TABLES)
+	if (incoming->index == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("there is nothing to copy, because nothing has been replicated to the donor yet"),
+				 errhint("Call quorum.replicate_database() or quorum.replicate() first.")));
+	if (incoming->index > PG_INT64_MAX || incoming->table_count > MOST_TABLES)
 		snapshot_malformed("The stream's header contains an invalid number.");
 	if (strcmp(encoding, GetDatabaseEncodingName()) != 0)
 		ereport(ERROR,

@@ -12,6 +12,10 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my $leader = $cluster->wait_for_leader;
 my ($other, $replica) = $cluster->followers;
+QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
+like($replica->query('SELECT quorum.resync()')->{stderr}, qr/55000: .*there is nothing to copy/,
+	'a resync says so if nothing has ever been replicated');
+
 $leader->sql(q{CREATE TABLE t (id bigserial PRIMARY KEY, v text); SELECT quorum.replicate('t');
 	INSERT INTO t (v) VALUES ('a sound row')});
 $leader->sql(sprintf(q{SELECT quorum.alter_node('%s', '%s connect_timeout=9')}, $other->name, $other->peer_conninfo));
