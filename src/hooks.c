@@ -21,6 +21,8 @@
 
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "replica/schema/type_oids.h"
+#include "replica/schema/type_renumber.h"
 #include "transaction/capture/xid_floor.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
@@ -58,6 +60,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	notify_utility,
 	drawn_utility,				/* changes errors of the statement itself */
 	locks_utility,
+	type_oids_utility,			/* renumbers a new type before anything else looks at it */
 	capture_utility				/* counts what the server does, and nothing else */
 };
 
@@ -228,6 +231,7 @@ static PlannedStmt *
 plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 {
 	notifications_note_planned(query);
+	type_renumber_refresh_cache();
 	return (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 }
 

@@ -49,6 +49,7 @@
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
+#include "replica/schema/type_renumber.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
 #include "replica/verify/check_worker.h"
@@ -189,6 +190,7 @@ _PG_init(void)
 	maintenance_scope_init();
 	active_snapshot_init();
 	held_peers_init();
+	type_renumber_init();
 	commit_gate_init();
 	read_wait_before_snapshot = log_order_before_snapshot;
 	token_promise_on_use = services_note_use;

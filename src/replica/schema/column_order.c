@@ -89,8 +89,7 @@ column_order_statements(const char *schema_name)
 
 /* ---- reading and checking ---- */
 
-/* NIL unless the statement selects nothing but string constants. */
-static List *
+List *
 selected_strings(Node *statement)
 {
 	List	   *strings = NIL;

@@ -423,6 +423,29 @@ ddl_effects_note(Oid class_id, Oid object_id)
 	note_in_context(OAT_POST_ALTER, class_id, object_id, 0);
 }
 
+static void
+renumber_address(const List *addresses, Oid class_id, Oid old_id, Oid new_id)
+{
+	ListCell   *cell;
+
+	foreach(cell, addresses)
+	{
+		ObjectAddress *address = lfirst(cell);
+
+		if (address->classId == class_id && address->objectId == old_id)
+			address->objectId = new_id;
+	}
+}
+
+void
+ddl_effects_renumber(Oid class_id, Oid old_id, Oid new_id)
+{
+	if (current == NULL)
+		return;
+	renumber_address(current->touched, class_id, old_id, new_id);
+	renumber_address(current->made, class_id, old_id, new_id);
+}
+
 /* ---- around a statement ---- */
 
 void

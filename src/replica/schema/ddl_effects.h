@@ -42,6 +42,9 @@ extern void ddl_effects_end(const DdlEffects *effects);
 /* The server tells nothing of some statements (GRANT, COMMENT, REFRESH …): then whoever knows it says what they are about. */
 extern void ddl_effects_note(Oid class_id, Oid object_id);
 
+/* An object that the running statement has created now has another OID. */
+extern void ddl_effects_renumber(Oid class_id, Oid old_id, Oid new_id);
+
 /* The names in the order of the alphabet, one a line; the same wherever the statement did the same. */
 extern char *ddl_effects_text(const DdlEffects *effects);
 
