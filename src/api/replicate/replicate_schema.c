@@ -44,6 +44,7 @@
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_wait.h"
 #include "replica/schema/definition_check.h"
+#include "replica/schema/extension_limits.h"
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
@@ -408,6 +409,8 @@ begin_replication(char *name)
 				 errhint("Call quorum.unreplicate_schema() for any replicated schemas, drop their copies "
 						 "on the other nodes, and call this function again.")));
 	record.is_complete = is_database && database_capture_can_be_complete();
+	if (record.is_complete)
+		extensions_check_supported();
 	check_no_single_tables(schema);
 	check_members(name);
 	(void) lock_tables(schema);

@@ -53,6 +53,8 @@ extern void catalog_writes_utility(UtilityCall *call);
 extern void extension_guard_utility(UtilityCall *call);
 extern void definition_utility(UtilityCall *call);
 extern void extension_script_utility(UtilityCall *call);
+extern void extension_limits_utility(UtilityCall *call);
+extern void repack_utility(UtilityCall *call);
 extern void building_utility(UtilityCall *call);
 extern void maintenance_utility(UtilityCall *call);
 extern void guard_utility(UtilityCall *call);
@@ -66,6 +68,7 @@ extern void foreign_utility(UtilityCall *call);
 extern void notify_utility(UtilityCall *call);
 extern void drawn_utility(UtilityCall *call);
 extern void locks_utility(UtilityCall *call);
+extern void capture_direct_utility(UtilityCall *call);
 extern void capture_utility(UtilityCall *call);
 
 /* ---- queries: their start, their runs and their end ---- */
@@ -110,6 +113,7 @@ extern void owner_rights_note_function(Oid function);
 extern void local_effects_note_function(Oid function);
 extern void notifications_note_function(Oid function);
 extern void advisory_locks_note_function(Oid function);
+extern void repack_note_function(Oid function);
 extern void barrier_note_function(Oid function);
 
 /* Before an object is dropped, and after one was altered. */

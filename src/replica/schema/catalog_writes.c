@@ -16,6 +16,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_statistic.h"
 #include "catalog/pg_statistic_ext_data.h"
@@ -152,12 +153,23 @@ is_permitted(void)
 		!in_quorum_database() || !database_is_replicated();
 }
 
+/* The ALTER EXTENSION that has to follow explains the row (ddl_extensions.c). */
+static bool
+forces_extension_version(ResultRelInfo *result, EState *state)
+{
+	static const AttrNumber version[] = {Anum_pg_extension_extversion, InvalidAttrNumber};
+
+	return RelationGetRelid(result->ri_RelationDesc) == ExtensionRelationId && !is_permitted() &&
+		updates_only(result, state, version) && database_capture_is_complete() &&
+		!catalog_bracket_is_open();
+}
+
 static void
 check_target(ResultRelInfo *result, EState *state)
 {
 	Relation	catalog = result->ri_RelationDesc;
 
-	if (!IsCatalogRelation(catalog))
+	if (!IsCatalogRelation(catalog) || forces_extension_version(result, state))
 		return;
 	if (changes_definitions(result, state) && !is_permitted())
 		report_left_behind(psprintf("a direct change of system catalog \"%s\"",

@@ -54,7 +54,9 @@
 #include "replica/schema/ddl_text.h"
 #include "replica/schema/ddl_wait.h"
 #include "replica/schema/definition_check.h"
+#include "replica/schema/extension_tables.h"
 #include "replica/schema/partition_keys.h"
+#include "replica/schema/repack.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
@@ -66,6 +68,7 @@ typedef struct NotedStatement
 	CreateTableAsStmt *by_query;
 	int			location;		/* of its text, in what the client has sent */
 	bool		is_local;		/* its effect stays on this node */
+	bool		is_of_repack;	/* see repack.h */
 	bool		is_concurrent;	/* see concurrently.h */
 	bool		has_last_step;	/* that is still to be logged from here */
 	AlteredTable altered;
@@ -74,6 +77,8 @@ typedef struct NotedStatement
 	Oid			left_schema;	/* replicated, by an extension */
 	RowCounts	uncaptured;
 	List	   *filled;			/* Oid: tables whose rows go along */
+	bool		runs_script;	/* see extension_tables.h */
+	List	   *scripted;		/* Oid: replicated tables that the script has written */
 } NotedStatement;
 
 /* ---- which statements ---- */
@@ -190,7 +195,8 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	memset(noted, 0, sizeof(NotedStatement));
 	noted->node = copyObject(statement->utilityStmt);
 	noted->by_query = ddl_table_by_query(noted->node);
-	noted->is_local = ddl_is_local(noted->node);
+	noted->is_of_repack = repack_owns_statement(noted->node);
+	noted->is_local = noted->is_of_repack || ddl_is_local(noted->node);
 	noted->is_concurrent = is_concurrent_statement(noted->node);
 	if (noted->is_local)
 		return;
@@ -207,6 +213,7 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	if (IsA(noted->node, AlterTableStmt))
 		ddl_rows_before(&noted->altered, (AlterTableStmt *) noted->node, query);
 	noted->uncaptured = capture_uncaptured();
+	noted->runs_script = extension_tables_follow_script(noted->node);
 }
 
 /* ---- after ---- */
@@ -361,7 +368,7 @@ end_statement(NotedStatement *noted)
 
 	if (noted->is_local)
 	{
-		ddl_keep_local(&noted->effects);
+		ddl_keep_local(&noted->effects, noted->is_of_repack);
 		return;
 	}
 	ddl_check_parents(noted->node);
@@ -373,14 +380,17 @@ end_statement(NotedStatement *noted)
 	if (!ddl_check_dependencies(noted->effects.touched))
 		return;					/* it goes with the session, as what it rests on */
 	noted->filled = IsA(noted->node, AlterTableStmt) ? ddl_rows_after(&noted->altered, &noted->record) : NIL;
+	if (noted->runs_script)
+		noted->scripted = extension_tables_lock_scripted(noted->scripted, &noted->effects);
 	follow_tables(noted);
 	view = view_rows_filled_by(noted->node, noted->effects.touched);
 	noted->record.view_rows_follow = OidIsValid(view);
 	put_statement(noted);
-	definition_check_note(&noted->effects, noted->filled != NIL);
+	definition_check_note(&noted->effects, noted->filled != NIL || noted->scripted != NIL);
 	capture_keep_uncaptured(noted->uncaptured);
 	foreach(cell, noted->filled)
 		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id);
+	extension_tables_send(noted->scripted);
 	if (OidIsValid(view))
 		view_rows_capture(view, IsA(noted->node, RefreshMatViewStmt) && ((RefreshMatViewStmt *) noted->node)->concurrent);
 }
@@ -443,6 +453,8 @@ run_noted(const UtilityCall *call)
 	command = GetCurrentCommandId(false);
 	catalog_bracket_open(&bracket);
 	ddl_effects_begin(&noted->effects, capture_place);
+	if (noted->runs_script)
+		capture_begin_script();
 	PG_TRY();
 	{
 		utility_goes_on(call);
@@ -456,6 +468,8 @@ run_noted(const UtilityCall *call)
 	PG_FINALLY();
 	{
 		ddl_effects_end(&noted->effects);
+		if (noted->runs_script)
+			noted->scripted = capture_end_script();
 		if (noted->is_concurrent)
 			concurrently_at_commit(NULL, NULL);
 	}

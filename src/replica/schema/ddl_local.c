@@ -82,20 +82,20 @@ may_stay(const DdlEffects *effects, const ObjectAddress *object)
 }
 
 void
-ddl_keep_local(const DdlEffects *effects)
+ddl_keep_local(const DdlEffects *effects, bool is_harmless)
 {
 	bool		has_schema = false;
 	ListCell   *cell;
 
 	foreach(cell, effects->touched)
-		if (!may_stay(effects, lfirst(cell)))
+		if (!is_harmless && !may_stay(effects, lfirst(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("%s cannot be local to this node", getObjectDescription(lfirst(cell), false)),
 					 errdetail("The schema is replicated. Only tables, views, sequences and plain indexes "
 							   "can be local there, and replicated objects cannot be changed locally."),
 					 errhint("Run the statement with quorum.ddl set to \"replicated\".")));
-	if (effects->dropped > 0)
+	if (!is_harmless && effects->dropped > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot drop a replicated object while quorum.ddl is \"local\""),

@@ -16,8 +16,8 @@
 /* Client backend, before the statement runs. */
 extern bool ddl_is_local(Node *statement);
 
-/* After it: what it has made stays here; 0A000 if it has changed what all nodes have. */
-extern void ddl_keep_local(const DdlEffects *effects);
+/* After it: what it has made stays here; 0A000 if it has changed what all nodes have, unless that is known to be harmless. */
+extern void ddl_keep_local(const DdlEffects *effects, bool is_harmless);
 
 /* Apply worker, before a statement or script: makes room for a relation, or for those that a statement made at its origin (ddl_effects_text()). */
 extern void ddl_set_local_aside(const char *name);

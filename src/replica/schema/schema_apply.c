@@ -488,6 +488,8 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 
 		if (is_own)
 			table_apply_renew(relid);
+		else
+			schema_apply_empty_table(relid);	/* an extension's script may have filled it */
 		replicated_table_note_copying(relid, table->table_id, origin_node, false);
 	}
 }

@@ -33,6 +33,7 @@
 #include "replica/schema/schema_tables.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/direct_writes.h"
 
 static bool is_at_own_work = false;
 
@@ -82,8 +83,8 @@ schema_table_has_rows(Oid relid)
 	form = (Form_pg_class) GETSTRUCT(tuple);
 	has_rows = form->relkind == RELKIND_RELATION && form->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated(form->relnamespace);
 	ReleaseSysCache(tuple);
-	return has_rows && !OidIsValid(getExtensionOfObject(RelationRelationId, relid)) && !object_is_local(RelationRelationId, relid) &&
-		!table_keeps_rows_local(relid);
+	return has_rows && !object_is_local(RelationRelationId, relid) && !table_keeps_rows_local(relid) &&
+		(database_capture_is_complete() || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)));
 }
 
 typedef struct NewTable
@@ -107,6 +108,9 @@ schema_table_register(Oid relid, uint64 table_id, uint32 origin_node)
 {
 	NewTable	table = {relid, table_id, origin_node};
 
+	/* The caller sends the rows that it has so far. */
+	if (!am_apply_worker)
+		direct_writes_exclude(relid);
 	schema_do_own_work(register_table, &table);
 }
 

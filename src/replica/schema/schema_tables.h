@@ -13,8 +13,8 @@
 #include "nodes/pg_list.h"
 
 /*
- * Are rows of that relation to travel?  Not those of unlogged tables, which a crash empties on one node alone, nor of an extension's, which each node's CREATE EXTENSION
- * makes, nor those of this node alone.
+ * Are rows of that relation to travel?  Not those of unlogged tables, which a crash empties on one node alone, nor those of this node alone.
+ * Those of an extension's table do only if the database's capture is complete.
  */
 extern bool schema_table_has_rows(Oid relid);
 

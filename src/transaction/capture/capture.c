@@ -21,6 +21,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "fmgr.h"
@@ -49,6 +50,7 @@
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/change_order.h"
 #include "transaction/capture/change_store.h"
+#include "transaction/capture/direct_writes.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/row_keys.h"
 #include "transaction/capture/taken_back.h"
@@ -109,6 +111,9 @@ static int64 most_taken_back = 0;
 static bool truncate_restarts_identity = false;
 static bool truncate_is_statement = false;
 
+/* Between capture_begin_script() and capture_end_script(). */
+static bool expects_script = false;
+static List *scripted_tables = NIL; /* Oid, in TopTransactionContext */
 
 /* ---- beginning and end ---- */
 
@@ -143,6 +148,7 @@ capture_reset(void)
 	change_store_forget();
 	truncated_tables_forget();
 	certified_keys_reset();
+	direct_writes_reset();
 	most_taken_back = 0;
 }
 
@@ -376,6 +382,37 @@ capture_add_control(const char *bytes, Size length, uint64 table_id, Oid relid)
 		write_set.skew = row_counts_minus(write_set.skew, written_rows_of(relid));
 }
 
+void
+capture_begin_script(void)
+{
+	expects_script = true;
+}
+
+List *
+capture_end_script(void)
+{
+	List	   *tables = scripted_tables;
+
+	expects_script = false;
+	scripted_tables = NIL;
+	direct_writes_exclude(InvalidOid);
+	return tables;
+}
+
+/* An event trigger after the script may change rows that only this node's script has written. */
+static bool
+is_left_to_script(Oid relid)
+{
+	MemoryContext old_context;
+
+	if (!expects_script || (!creating_extension && scripted_tables == NIL))
+		return false;
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	scripted_tables = list_append_unique_oid(scripted_tables, relid);
+	MemoryContextSwitchTo(old_context);
+	return true;
+}
+
 /* A table that was restored from a dump may have our triggers, and is an ordinary one. */
 static uint64
 id_of_table(Relation relation)
@@ -390,51 +427,50 @@ id_of_table(Relation relation)
 	return table == NULL || table->state != REPLICATED_TABLE_ACTIVE ? NOT_REPLICATED : table->table_id;
 }
 
+/* An insertion has no old row, and a deletion no new one. */
 static void
-capture_row(const TriggerData *trigger)
+capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
-	Relation	relation = trigger->tg_relation;
 	StringInfo	data;
 	uint64		table_id = id_of_table(relation);
 
-	if (table_id == NOT_REPLICATED)
+	if (table_id == NOT_REPLICATED || is_left_to_script(RelationGetRelid(relation)))
 		return;
 	writer_check();
 	begin_write_set();
 	mark_savepoint();
 	truncated_tables_check(relation);
+	direct_writes_exclude(RelationGetRelid(relation));
 	certified_keys_note_table(RelationGetRelid(relation));	/* who writes without a plan, as logical replication does */
 	data = change_store_begin_change();
-	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
+	if (old_row == NULL)
 	{
 		pq_sendbyte(data, WRITESET_INSERT);
 		pq_sendint64(data, table_id);
-		writeset_put_new_row(data, relation, trigger->tg_trigslot, NULL);
-		row_keys_add_insert(relation, table_id, trigger->tg_trigslot);
+		writeset_put_new_row(data, relation, new_row, NULL);
+		row_keys_add_insert(relation, table_id, new_row);
 		write_set.captured.inserted++;
 		note_inserted_table(table_id);
 	}
-	else if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
+	else if (new_row != NULL)
 	{
 		pq_sendbyte(data, WRITESET_UPDATE);
 		pq_sendint64(data, table_id);
-		writeset_put_key(data, relation, trigger->tg_trigslot);
-		writeset_put_new_row(data, relation, trigger->tg_newslot, trigger->tg_trigslot);
-		row_keys_add_update(relation, table_id, trigger->tg_trigslot, trigger->tg_newslot);
+		writeset_put_key(data, relation, old_row);
+		writeset_put_new_row(data, relation, new_row, old_row);
+		row_keys_add_update(relation, table_id, old_row, new_row);
 		write_set.captured.updated++;
 	}
 	else
 	{
 		pq_sendbyte(data, WRITESET_DELETE);
 		pq_sendint64(data, table_id);
-		writeset_put_key(data, relation, trigger->tg_trigslot);
-		row_keys_add_delete(relation, table_id, trigger->tg_trigslot);
+		writeset_put_key(data, relation, old_row);
+		row_keys_add_delete(relation, table_id, old_row);
 		write_set.captured.deleted++;
 	}
 	end_change(STATEMENT_OPEN);
-	service_changes_note(relation, TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? NULL : trigger->tg_trigslot,
-						 TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? trigger->tg_trigslot :
-						 TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL, false);
+	service_changes_note(relation, old_row, new_row, false);
 }
 
 Datum
@@ -448,8 +484,13 @@ quorum_capture_trigger(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("quorum.capture() must be called as an AFTER ROW trigger"),
 				 errhint("Use quorum.replicate() to create the trigger.")));
-	if (!am_apply_worker)
-		capture_row(trigger);
+	if (am_apply_worker)
+		return PointerGetDatum(NULL);
+	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
+		capture_row(trigger->tg_relation, NULL, trigger->tg_trigslot);
+	else
+		capture_row(trigger->tg_relation, trigger->tg_trigslot,
+					TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL);
 	return PointerGetDatum(NULL);
 }
 
@@ -461,13 +502,15 @@ capture_truncate(Relation relation)
 
 	if (table_id == NOT_REPLICATED)
 		return;
+	truncated_tables_note(relation);
+	if (is_left_to_script(RelationGetRelid(relation)))
+		return;
 	writer_check();
 	begin_write_set();
 	mark_savepoint();
 	writeset_put_truncate(change_store_begin_change(), table_id, truncate_restarts_identity);
 	write_set.sequences_go_last |= truncate_restarts_identity;
 	end_change(0);
-	truncated_tables_note(relation);
 
 	/* A subscription truncates without a statement, so run_truncate() will not correct the counts. */
 	if (!truncate_is_statement)
@@ -532,6 +575,30 @@ capture_keep_uncaptured(RowCounts before)
 	begin_write_set();
 	mark_savepoint();
 	write_set.skew = row_counts_minus(row_counts_minus(written_row_counts(), write_set.captured), before);
+	direct_writes_exclude(InvalidOid);
+}
+
+pg_attribute_hot void
+capture_direct_writes(void)
+{
+	RowCounts	uncaptured;
+
+	if (changing_statements > 0 || expects_script || am_apply_worker ||
+		!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !in_quorum_database())
+		return;
+	uncaptured = uncaptured_rows();
+
+	/* An update is captured as two changes, and a row that came and went as none. */
+	if (!row_counts_are_zero(uncaptured) && direct_writes_visit(uncaptured, capture_row))
+		capture_keep_uncaptured((RowCounts) {0, 0, 0});
+}
+
+void
+capture_direct_utility(UtilityCall *call)
+{
+	if (IsTransactionState() && call->context != PROCESS_UTILITY_SUBCOMMAND)
+		capture_direct_writes();
+	utility_goes_on(call);
 }
 
 /* Nothing should be uncaptured now.  What else than taken-back insertions is, makes the commit fail. */
@@ -563,7 +630,13 @@ end_statement(uint32 first_run)
 	uint32		places_before = 0;
 
 	if (changing_statements == 0)
+	{
 		end_outermost_statement(first_run);
+
+		/* Nested statements have left places for direct writes too, but it is not known which. */
+		if (is_out_of_order(first_run))
+			direct_writes_exclude(InvalidOid);
+	}
 	else if (change_store_run_count() > first_run)
 		places_before = (uint32) Max(row_counts_total(uncaptured_rows()), 0);
 	for (uint32 i = first_run; i < change_store_run_count(); i++)
@@ -572,8 +645,8 @@ end_statement(uint32 first_run)
 	write_set.has_gaps = changing_statements > 0 && (write_set.has_gaps || places_before > 0);
 }
 
-void
-capture_run(QueryCall *call)
+static void
+run_changing(QueryCall *call)
 {
 	changing_statements++;
 	PG_TRY();
@@ -590,11 +663,18 @@ capture_run(QueryCall *call)
 }
 
 void
+capture_run(QueryCall *call)
+{
+	capture_direct_writes();
+	run_changing(call);
+}
+
+void
 capture_finish(QueryCall *call)
 {
 	uint32		first_run = change_store_run_count();
 
-	capture_run(call);			/* an INSERT in WITH may run only now */
+	run_changing(call);			/* an INSERT in WITH may run only now */
 	end_statement(first_run);
 }
 

@@ -49,6 +49,16 @@ extern void capture_add_at(uint32 place, const char *bytes, Size length);
 extern RowCounts capture_uncaptured(void);
 extern void capture_keep_uncaptured(RowCounts before);
 
+/*
+ * Around a statement whose script runs on each node; call the second after an error too.  The
+ * script's changes are not captured.  Returns the OIDs of the tables that the caller has to send.
+ */
+extern void capture_begin_script(void);
+extern List *capture_end_script(void);
+
+/* Before each statement that may write, and before COMMIT: adds what direct_writes.h finds. */
+extern void capture_direct_writes(void);
+
 /* Before the statement that does so, or right after it; and for a table that it has dropped, whose lock can't be looked up any more. */
 extern void capture_note_schema_change(void);
 extern void capture_note_dropped_table(uint64 table_id, Oid relid);

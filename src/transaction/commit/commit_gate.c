@@ -528,6 +528,7 @@ pre_commit(void)
 
 	if (am_apply_worker)
 		return;
+	capture_direct_writes();
 	complete_check();
 	confirm_serialize_commits();
 	serializable_check_reads();

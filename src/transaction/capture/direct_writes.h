@@ -1,0 +1,33 @@
+/*
+ * direct_writes.h
+ *	  Finds the changes that an extension has made to its own tables from C, past all triggers.
+ *
+ * Process: client backend.
+ */
+#ifndef QUORUM_DIRECT_WRITES_H
+#define QUORUM_DIRECT_WRITES_H
+
+#include "postgres.h"
+
+#include "executor/tuptable.h"
+#include "utils/relcache.h"
+
+#include "transaction/capture/written_tables.h"
+
+/* The table's changes up to the current command are accounted for.  InvalidOid: those of all tables. */
+extern void direct_writes_exclude(Oid relid);
+
+/* One of the two rows is NULL. */
+typedef void (*DirectWriteVisitor) (Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row);
+
+/*
+ * If later changes to tables of extensions account for exactly those counts, visits their net effect,
+ * deletions first, and returns true; the caller then excludes them.  No statement that changes rows
+ * may be running.
+ */
+extern bool direct_writes_visit(RowCounts uncaptured, DirectWriteVisitor visitor);
+
+/* At the end of the transaction. */
+extern void direct_writes_reset(void);
+
+#endif							/* QUORUM_DIRECT_WRITES_H */
