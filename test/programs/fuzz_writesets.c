@@ -21,6 +21,7 @@
 #include "utils/snapmgr.h"
 
 #include "log/entries/writeset.h"
+#include "log/rows/object_names.h"
 #include "log/rows/writeset_row.h"
 #include "replica/schema/ddl_record.h"
 #include "base/catalog/replicated_tables.h"
@@ -32,6 +33,7 @@ PG_FUNCTION_INFO_V1(fuzz_writesets);
 #define LEAST_ROUNDS 5000
 
 static pg_prng_state lots;
+static TupleTableSlot *first_row;
 
 static uint64
 below(uint64 end)
@@ -49,6 +51,19 @@ replicated_table_by_relid(Oid relid)
 
 /* ---- what is made wrong ---- */
 
+/* An update of every other column to the value that it has; the rest is left out. */
+static void
+put_updated_row(StringInfo buffer, Relation relation, TupleTableSlot *slot)
+{
+	TupleTableSlot *old_slot = MakeSingleTupleTableSlot(RelationGetDescr(relation), &TTSOpsVirtual);
+
+	ExecCopySlot(old_slot, slot);
+	for (int i = (int) below(2); i < RelationGetDescr(relation)->natts; i += 2)
+		old_slot->tts_isnull[i] |= !type_names_objects(TupleDescAttr(RelationGetDescr(relation), i)->atttypid);
+	writeset_put_new_row(buffer, relation, slot, old_slot);
+	ExecDropSingleTupleTableSlot(old_slot);
+}
+
 static void
 put_row_operations(StringInfo buffer, Relation relation, TupleTableSlot *slot, uint32 *changes)
 {
@@ -62,8 +77,10 @@ put_row_operations(StringInfo buffer, Relation relation, TupleTableSlot *slot, u
 		appendBinaryStringInfo(buffer, (char *) &table_id, sizeof(table_id));
 		if (operations[i] != WRITESET_INSERT)
 			writeset_put_key(buffer, relation, slot);
-		if (operations[i] != WRITESET_DELETE)
+		if (operations[i] == WRITESET_INSERT)
 			writeset_put_row(buffer, relation, slot);
+		if (operations[i] == WRITESET_UPDATE)
+			put_updated_row(buffer, relation, slot);
 		(*changes)++;
 	}
 }
@@ -75,7 +92,8 @@ put_schema_operations(StringInfo buffer)
 	DdlTable	table = {3, "public", "made"};
 	DdlRecord	statement = {.role = "r", .session_role = "s", .ordinary_roles = list_make1("o"), .settings = list_make2("DateStyle", "ISO"), .statement = "CREATE TABLE made ()",
 	.constants = list_make2("c", "1"), .nulls = list_make1("n"), .emptied = list_make1(&emptied), .tables = list_make1(&table), .effects = "+made\n"};
-	SchemaRecord schema = {true, "public", "CREATE TABLE made ();", list_make1("o"), list_make1(&table)};
+	SchemaRecord schema = {.begins = true, .schema_name = "public", .script = "CREATE TABLE made ();",
+	.ordinary_roles = list_make1("o"), .tables = list_make1(&table)};
 
 	ddl_record_put(buffer, &statement);
 	schema_record_put(buffer, &schema);
@@ -100,7 +118,11 @@ make_writeset(StringInfo buffer, Relation relation)
 	writeset_put_table_compare(buffer, 1, 1, 2, 3);
 	put_schema_operations(buffer);
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	{
+		if (TTS_EMPTY(first_row))
+			ExecCopySlot(first_row, slot);
 		put_row_operations(buffer, relation, slot, &changes);
+	}
 	writeset_finish(buffer, 1, 0, 0, 0, changes);
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
@@ -122,6 +144,8 @@ make_wrong(char *bytes, int *length)
 		for (int byte = 0; byte < width; byte++)
 			bytes[at + byte] = (char) (number >> (8 * (width - 1 - byte)));
 	}
+	if (below(10) == 0)
+		bytes[below(*length)] = WRITESET_COLUMN_SAME;
 	if (below(10) == 0)
 		*length = below(*length);
 }
@@ -160,6 +184,20 @@ read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot, bool i
 	}
 }
 
+/* The table's first row stands for the one that the key leads to. */
+static void
+read_updated_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot)
+{
+	int			start = reader->data.cursor;
+	StringInfoData again;
+
+	writeset_skip_updated_row(reader);
+	reader->data.cursor = start;
+	writeset_complete_row(slot, writeset_read_updated_row(reader, relation, slot), first_row);
+	initStringInfo(&again);
+	writeset_put_row(&again, relation, slot);
+}
+
 static void
 read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation relation, TupleTableSlot *slot)
 {
@@ -181,9 +219,9 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 		case WRITESET_UPDATE:
 		case WRITESET_DELETE:
 			read_row(reader, relation, slot, true);
-			if (operation == WRITESET_DELETE)
-				return;
-			/* FALLTHROUGH */
+			if (operation == WRITESET_UPDATE)
+				read_updated_row(reader, relation, slot);
+			return;
 		case WRITESET_INSERT:
 			read_row(reader, relation, slot, false);
 			return;
@@ -271,6 +309,33 @@ is_read(const char *bytes, int length, Relation relation, MemoryContext context)
 	return result;
 }
 
+/* An unchanged column has no meaning in an inserted row or in a key. */
+static void
+check_misplaced_column(WriteSetOperation operation, Relation relation, MemoryContext context)
+{
+	StringInfoData buffer;
+	uint64		table_id = 0;
+	int			first_column;
+
+	initStringInfo(&buffer);
+	writeset_begin(&buffer);
+	appendStringInfoChar(&buffer, (char) operation);
+	appendBinaryStringInfo(&buffer, (char *) &table_id, sizeof(table_id));
+	first_column = buffer.len + (int) sizeof(uint16);
+	if (operation == WRITESET_INSERT)
+		writeset_put_row(&buffer, relation, first_row);
+	else
+		writeset_put_key(&buffer, relation, first_row);
+
+	/* Keep the number of columns, and leave all of them out. */
+	buffer.len = first_column;
+	for (int i = (uint8) buffer.data[first_column - 2] << 8 | (uint8) buffer.data[first_column - 1]; i > 0; i--)
+		appendStringInfoChar(&buffer, WRITESET_COLUMN_SAME);
+	writeset_finish(&buffer, 1, 0, 0, 0, 1);
+	if (is_read(buffer.data, buffer.len, relation, context))
+		elog(ERROR, "operation %c was read with unchanged columns", operation);
+}
+
 Datum
 fuzz_writesets(PG_FUNCTION_ARGS)
 {
@@ -285,7 +350,10 @@ fuzz_writesets(PG_FUNCTION_ARGS)
 
 	pg_prng_seed(&lots, PG_GETARG_INT64(1));
 	writeset_trust_domains();
+	first_row = MakeSingleTupleTableSlot(RelationGetDescr(relation), &TTSOpsVirtual);
 	make_writeset(&original, relation);
+	check_misplaced_column(WRITESET_INSERT, relation, context);
+	check_misplaced_column(WRITESET_DELETE, relation, context);
 	if (!is_read(original.data, original.len, relation, context))
 		elog(ERROR, "a write set without wrong bytes was refused");
 	bytes = palloc(original.len);
@@ -302,6 +370,7 @@ fuzz_writesets(PG_FUNCTION_ARGS)
 		INSTR_TIME_SET_CURRENT(now);
 		INSTR_TIME_SUBTRACT(now, begun);
 	} while (rounds < LEAST_ROUNDS || INSTR_TIME_GET_DOUBLE(now) < PG_GETARG_INT32(2));
+	ExecDropSingleTupleTableSlot(first_row);
 	table_close(relation, AccessShareLock);
 	PG_RETURN_TEXT_P(cstring_to_text(psprintf("%llu %llu", (unsigned long long) rounds, (unsigned long long) read)));
 }

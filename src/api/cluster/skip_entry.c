@@ -83,7 +83,7 @@ add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint
 			break;
 		case WRITESET_UPDATE:
 			writeset_skip_row(reader);
-			writeset_skip_row(reader);
+			writeset_skip_updated_row(reader);
 			lost_of_table(loss, table_id)->updated++;
 			break;
 		case WRITESET_DELETE:

@@ -22,6 +22,7 @@
 #include "mb/pg_wchar.h"
 #include "tsearch/ts_type.h"
 #include "utils/builtins.h"
+#include "utils/datum.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -29,6 +30,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/relation_cache.h"
@@ -427,13 +429,36 @@ check_column(StringInfo buffer, int start, Relation relation, ColumnCodec *colum
 		check_readable(relation, column, buffer->data + value, buffer->len - value);
 }
 
+/* Compares bytes, not by an operator: 1.0 and 1.00 are equal, but an UPDATE can change one to the other. */
+static bool
+is_unchanged(int i, TupleTableSlot *slot, TupleTableSlot *old_slot)
+{
+	Form_pg_attribute column = TupleDescAttr(slot->tts_tupleDescriptor, i);
+	Datum		value = slot->tts_values[i];
+	Datum		old_value = old_slot->tts_values[i];
+
+	if (slot->tts_isnull[i] || old_slot->tts_isnull[i])
+		return false;
+
+	/* This compares TOAST pointers, and fetches nothing. */
+	if (datumIsEqual(value, old_value, column->attbyval, column->attlen))
+		return true;
+
+	/* An ORM writes all columns back, under new pointers.  Only values of equal size are fetched. */
+	return column->attlen == -1 && datum_image_eq(value, old_value, false, -1);
+}
+
+/* Leaves out what is as in old_slot, unless that is NULL. */
 static void
-put_row(StringInfo buffer, Relation relation, RelationCodec *codec, TupleTableSlot *slot, bool is_new)
+put_row(StringInfo buffer, Relation relation, RelationCodec *codec, TupleTableSlot *slot, bool is_new,
+		TupleTableSlot *old_slot)
 {
 	bool		needs_settings = false;
 	int			level;
 
 	slot_getallattrs(slot);
+	if (old_slot != NULL)
+		slot_getallattrs(old_slot);
 	for (int i = 0; i < codec->column_count; i++)
 		needs_settings |= codec->columns[i].needs_settings;
 	level = fix_settings(needs_settings);
@@ -442,6 +467,11 @@ put_row(StringInfo buffer, Relation relation, RelationCodec *codec, TupleTableSl
 	{
 		int			start = buffer->len;
 
+		if (old_slot != NULL && is_unchanged(codec->columns[i].attribute - 1, slot, old_slot))
+		{
+			pq_sendbyte(buffer, WRITESET_COLUMN_SAME);
+			continue;
+		}
 		put_column(buffer, &codec->columns[i], slot);
 		if (is_new)
 			check_column(buffer, start, relation, &codec->columns[i]);
@@ -454,7 +484,7 @@ writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlot *slot)
 {
 	RelationCodec *codec = get_codec(relation);
 
-	put_row(buffer, relation, codec, slot, false);
+	put_row(buffer, relation, codec, slot, false, NULL);
 	put_codec(codec);
 }
 
@@ -468,7 +498,8 @@ writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot,
 	if (names_objects)
 		object_names_check(relation, slot, old_slot);
 	codec = get_codec(relation);
-	put_row(buffer, relation, codec, slot, true);
+	put_row(buffer, relation, codec, slot, true,
+			log_format_in_force() >= LOG_FORMAT_UNCHANGED_COLUMNS ? old_slot : NULL);
 	put_codec(codec);
 }
 
@@ -492,15 +523,37 @@ writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot)
 
 /* ---- comparison ---- */
 
+static uint8
+read_format(WriteSetReader *reader, bool may_be_same)
+{
+	uint8		format = writeset_read_u8(reader);
+
+	if (format != WRITESET_COLUMN_NULL && format != WRITESET_COLUMN_BINARY &&
+		format != WRITESET_COLUMN_TEXT && format != WRITESET_COLUMN_SAME)
+		writeset_malformed("unknown format of a column");
+	if (format == WRITESET_COLUMN_SAME && !may_be_same)
+		writeset_malformed("a column is marked as unchanged outside the new row of an update");
+	return format;
+}
+
+/* Returns its format. */
+static uint8
+skip_column(WriteSetReader *reader, bool may_be_same)
+{
+	uint8		format = read_format(reader, may_be_same);
+
+	if (format != WRITESET_COLUMN_NULL && format != WRITESET_COLUMN_SAME)
+		(void) writeset_take(reader, writeset_read_u32(reader));
+	return format;
+}
+
 /* Of what names objects it is kept only whether it is NULL. */
 static void
 take_comparable(StringInfo result, WriteSetReader *reader, const ColumnCodec *column)
 {
 	int			start = reader->data.cursor;
-	uint8		format = writeset_read_u8(reader);
+	uint8		format = skip_column(reader, false);
 
-	if (format != WRITESET_COLUMN_NULL)
-		(void) writeset_take(reader, writeset_read_u32(reader));
 	if (column->names_objects)
 		pq_sendbyte(result, format);
 	else
@@ -627,17 +680,22 @@ check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 lengt
 	error_context_stack = on_error.previous;
 }
 
+/* Adds a column that was left out to *unchanged.  If that pointer is NULL, none may be left out. */
 static void
-read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, TupleTableSlot *slot)
+read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, TupleTableSlot *slot,
+			Bitmapset **unchanged)
 {
 	int			i = column->attribute - 1;
-	uint8		format = writeset_read_u8(reader);
+	uint8		format = read_format(reader, unchanged != NULL);
 	uint32		length;
 
 	if (format == WRITESET_COLUMN_NULL)
 		return;
-	if (format != WRITESET_COLUMN_BINARY && format != WRITESET_COLUMN_TEXT)
-		writeset_malformed("unknown format of a column");
+	if (format == WRITESET_COLUMN_SAME)
+	{
+		*unchanged = bms_add_member(*unchanged, i);
+		return;
+	}
 	if ((format == WRITESET_COLUMN_TEXT) != column->as_text)
 		report_mismatch(relation, column->attribute, "The column's type has a different transfer format on this node.");
 	length = writeset_read_u32(reader);
@@ -667,27 +725,65 @@ clear_slot(TupleTableSlot *slot)
 	memset(slot->tts_isnull, true, slot->tts_tupleDescriptor->natts * sizeof(bool));
 }
 
-void
-writeset_read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot)
+static void
+read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot, Bitmapset **unchanged)
 {
 	RelationCodec *codec = get_codec(relation);
 
 	clear_slot(slot);
 	check_column_count(reader, relation, codec->column_count, "row");
 	for (int i = 0; i < codec->column_count; i++)
-		read_column(reader, relation, &codec->columns[i], slot);
+		read_column(reader, relation, &codec->columns[i], slot, unchanged);
 	ExecStoreVirtualTuple(slot);
 	put_codec(codec);
 }
 
 void
+writeset_read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot)
+{
+	read_row(reader, relation, slot, NULL);
+}
+
+Bitmapset *
+writeset_read_updated_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot)
+{
+	Bitmapset  *unchanged = NULL;
+
+	read_row(reader, relation, slot, &unchanged);
+	return unchanged;
+}
+
+/* A TOAST pointer is taken over as it is, so heap_update() keeps the stored value. */
+void
+writeset_complete_row(TupleTableSlot *row, const Bitmapset *unchanged, TupleTableSlot *old_row)
+{
+	if (unchanged == NULL)
+		return;
+	slot_getallattrs(old_row);
+	for (int i = -1; (i = bms_next_member(unchanged, i)) >= 0;)
+	{
+		row->tts_values[i] = old_row->tts_values[i];
+		row->tts_isnull[i] = old_row->tts_isnull[i];
+	}
+}
+
+static void
+skip_row(WriteSetReader *reader, bool may_be_same)
+{
+	for (int count = writeset_read_u16(reader); count > 0; count--)
+		(void) skip_column(reader, may_be_same);
+}
+
+void
 writeset_skip_row(WriteSetReader *reader)
 {
-	uint16		count = writeset_read_u16(reader);
+	skip_row(reader, false);
+}
 
-	for (int i = 0; i < count; i++)
-		if (writeset_read_u8(reader) != WRITESET_COLUMN_NULL)
-			(void) writeset_take(reader, writeset_read_u32(reader));
+void
+writeset_skip_updated_row(WriteSetReader *reader)
+{
+	skip_row(reader, true);
 }
 
 void
@@ -698,7 +794,7 @@ writeset_read_key(WriteSetReader *reader, Relation relation, TupleTableSlot *slo
 	clear_slot(slot);
 	check_column_count(reader, relation, codec->key_count, "primary key");
 	for (int i = 0; i < codec->key_count; i++)
-		read_column(reader, relation, codec->key_columns[i], slot);
+		read_column(reader, relation, codec->key_columns[i], slot, NULL);
 	ExecStoreVirtualTuple(slot);
 	put_codec(codec);
 }

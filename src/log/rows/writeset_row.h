@@ -6,6 +6,11 @@
  * Built-in types travel in their binary send/receive form; types whose binary form holds OIDs of user objects (enums, composites, arrays of them,
  * reg* types) and types without send/receive travel as text under fixed DateStyle, IntervalStyle, extra_float_digits and search_path.
  * A key is a row with only the primary key's columns, in index order; in a table without one, the whole row.
+ *
+ * The new row of an UPDATE may leave out columns that kept their value.  The replica takes them from
+ * the row that it replaces, which is the origin's old row: certification rejects a transaction if
+ * another has changed the row, or the table's definition, since it was read, and the changes of
+ * one transaction are applied in the order in which they were made (capture/change_order.h).
  */
 #ifndef QUORUM_WRITESET_ROW_H
 #define QUORUM_WRITESET_ROW_H
@@ -14,14 +19,18 @@
 
 #include "executor/tuptable.h"
 #include "lib/stringinfo.h"
+#include "nodes/bitmapset.h"
 #include "utils/relcache.h"
 
 #include "base/catalog/table_checksum.h"
 #include "log/entries/writeset.h"
 
+#define LOG_FORMAT_UNCHANGED_COLUMNS 4
+
 typedef enum WriteSetColumnFormat
 {
 	WRITESET_COLUMN_NULL = 'n',
+	WRITESET_COLUMN_SAME = 's', /* without length and bytes; only in the new row of an UPDATE */
 	WRITESET_COLUMN_BINARY = 'b',
 	WRITESET_COLUMN_TEXT = 't'
 } WriteSetColumnFormat;
@@ -30,7 +39,10 @@ typedef enum WriteSetColumnFormat
 extern bool writeset_type_travels_as_text(Oid type);
 
 extern void writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlot *slot);
-/* One that the log is to have: ERROR if other nodes may be unable to read it (object_names.h).  old_slot: the row that it replaces, or NULL. */
+/*
+ * One that the log is to have: ERROR if other nodes may be unable to read it (object_names.h).  old_slot: the row that it replaces, or NULL.
+ * Columns that are as in old_slot are left out, if the log format allows it.
+ */
 extern void writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot, TupleTableSlot *old_slot);
 extern void writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot);
 
@@ -51,5 +63,15 @@ extern void writeset_trust_domains(void);
 extern void writeset_read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot);
 extern void writeset_read_key(WriteSetReader *reader, Relation relation, TupleTableSlot *slot);
 extern void writeset_skip_row(WriteSetReader *reader);	/* its bytes are those between the cursor before and after */
+
+/*
+ * The same for the new row of an UPDATE.  Returns the columns that it leaves out, numbered from 0.
+ * They are NULL in the slot until writeset_complete_row() points them to the values in old_row.
+ */
+extern Bitmapset *writeset_read_updated_row(WriteSetReader *reader, Relation relation,
+											TupleTableSlot *slot);
+extern void writeset_complete_row(TupleTableSlot *row, const Bitmapset *unchanged,
+								  TupleTableSlot *old_row);
+extern void writeset_skip_updated_row(WriteSetReader *reader);
 
 #endif							/* QUORUM_WRITESET_ROW_H */

@@ -27,6 +27,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/table_pages.h"
+#include "log/rows/writeset_row.h"
 #include "replica/tables/quick_update.h"
 #include "replica/tables/whole_row.h"
 
@@ -53,19 +54,35 @@ room_for(const TupleTableSlot *row)
 		MAXALIGN(heap_compute_data_size(descriptor, row->tts_values, row->tts_isnull));
 }
 
+static bool
+search_chain(Relation relation, Buffer buffer, ItemPointerData place, HeapTuple tuple, bool *all_are_dead)
+{
+	bool		is_found;
+
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	is_found = heap_hot_search_buffer(&place, relation, buffer, SnapshotSelf, tuple, all_are_dead, true);
+	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+	return is_found;
+}
+
 /* The newest version that an index entry with this place leads to.  False: none is left. */
 static bool
 fetch_version(Relation relation, ItemPointerData place, Size wanted_room, TupleTableSlot *found, bool *all_are_dead)
 {
 	HeapTuple	tuple = &((BufferHeapTupleTableSlot *) found)->base.tupdata;
 	Buffer		buffer = ReadBuffer(relation, ItemPointerGetBlockNumber(&place));
-	bool		is_found;
+	bool		is_found = search_chain(relation, buffer, place, tuple, all_are_dead);
 
+	/* The new row may lack its unchanged columns so far, so the old one tells how large it is. */
+	if (is_found)
+		wanted_room = Max(wanted_room, VERSIONS_OF_ROOM * (sizeof(ItemIdData) + MAXALIGN(tuple->t_len)));
 	if (PageGetHeapFreeSpace(BufferGetPage(buffer)) < wanted_room)	/* a hint, so without a lock */
+	{
 		heap_page_prune_opt(relation, buffer);
-	LockBuffer(buffer, BUFFER_LOCK_SHARE);
-	is_found = heap_hot_search_buffer(&place, relation, buffer, SnapshotSelf, tuple, all_are_dead, true);
-	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+
+		/* Pruning moves the tuples within the page. */
+		is_found = is_found && search_chain(relation, buffer, place, tuple, all_are_dead);
+	}
 	if (!is_found)
 	{
 		ReleaseBuffer(buffer);
@@ -149,7 +166,8 @@ find_by_index(Relation relation, Relation primary_key, TupleTableSlot *key, Item
 /* ---- the update ---- */
 
 bool
-quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, TupleTableSlot *row, TupleTableSlot *found, ConcernedIndexes *concerned)
+quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, TupleTableSlot *row,
+			 const Bitmapset *unchanged, TupleTableSlot *found, ConcernedIndexes *concerned)
 {
 	Size		wanted_room = VERSIONS_OF_ROOM * room_for(row);
 	uint32		hash;
@@ -167,6 +185,8 @@ quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, Tuple
 	is_found = (known->tag == tag && find_at(relation, primary_key, key, known->place, wanted_room, found)) ||
 		find_by_index(relation, primary_key, key, &known->place, wanted_room, found);
 	known->tag = tag;
+	if (is_found)
+		writeset_complete_row(row, unchanged, found);
 	if (!is_found || !try_update_row_of_table(relation, &found->tts_tid, row, concerned))
 	{
 		ExecClearTuple(found);

@@ -254,14 +254,22 @@ static void
 update_row(OpenTable *table, WriteSetReader *reader)
 {
 	ConcernedIndexes concerned;
+	Bitmapset  *unchanged;
 	bool		is_updated;
 
 	read_key(table, reader);
-	writeset_read_row(reader, table->relation, table->new_slot);
+	unchanged = writeset_read_updated_row(reader, table->relation, table->new_slot);
 	is_updated = table->primary_index != NULL &&
-		quick_update(table->relation, table->primary_index, table->key_slot, table->new_slot, table->found_slot, &concerned);
-	if (!is_updated && !find_row(table))
-		return;
+		quick_update(table->relation, table->primary_index, table->key_slot, table->new_slot, unchanged,
+					 table->found_slot, &concerned);
+	if (!is_updated)
+	{
+		if (!find_row(table))
+			return;
+
+		/* Even if quick_update() has done so: the version that it found may have been replaced. */
+		writeset_complete_row(table->new_slot, unchanged, table->found_slot);
+	}
 	apply_note_row(table->shown_key, table->new_slot);
 	if (!is_updated)
 		concerned = update_row_of_table(table->relation, &table->found_slot->tts_tid, table->new_slot, table->estate->es_snapshot);

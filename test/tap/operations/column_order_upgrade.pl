@@ -51,6 +51,10 @@ $n2->sql('INSERT INTO old.sound (id) VALUES (3)');
 is($n3->sql(q{SELECT string_agg(port, ',' ORDER BY id) FROM old.sound}), $n1->port . ',none',
 	'nodes that run 1.1 get both defaults of a new column');
 
+$_->sql(q{UPDATE old.sound SET id = id + 10 WHERE own = 'own'}) foreach $n1, $n2;
+is(join(' ', map { $_->sql(q{SELECT id, late FROM old.sound WHERE own = 'own'}) } $n1, $n2, $n3),
+	'22|late 22|late 22|late', 'both releases apply the updates of the other, which carry all columns');
+
 create_child('fresh');
 is($n1->query(q{SELECT quorum.replicate_schema('fresh')}, timeout => 120)->{sqlstate}, '0A000',
 	'a child that they would copy wrongly is refused');

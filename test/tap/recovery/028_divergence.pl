@@ -173,7 +173,7 @@ is($broken->sql('SELECT count(*) > 0 FROM other'), 't', 'quarantined: other tabl
 QuorumCluster::wait_until('another leader', sub { ($broken->status('role') // '') ne 'leader' }, 30);
 $cluster->wait_for_leader(not => $broken);
 ok(1, 'quarantined: does not lead');
-$healthy->sql(q{UPDATE account SET balance = -5 WHERE id = 7; DELETE FROM account WHERE id = 8; INSERT INTO account (id, owner) VALUES (2000, 'new')});
+$healthy->sql(q{UPDATE account SET balance = -5 WHERE id IN (7, 321); DELETE FROM account WHERE id = 8; INSERT INTO account (id, owner) VALUES (2000, 'new')});
 $cluster->wait_applied;
 ok(1, 'quarantined: goes on applying the log');
 

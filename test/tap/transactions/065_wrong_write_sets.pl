@@ -12,8 +12,9 @@ my $seed = $ENV{FUZZ_SEED} || 1 + int(rand(1_000_000_000));
 my $seconds = $ENV{FUZZ_SECONDS} || 0;
 diag("FUZZ_SEED=$seed");
 
-my $cluster = QuorumCluster->new(nodes => 1, form => 0);
+my $cluster = QuorumCluster->new(nodes => 1);
 my ($node) = $cluster->nodes;
+QuorumCluster::wait_until('updates to leave out unchanged columns', sub { $node->status('log_format') >= 4 });
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build('fuzz_writesets', '-shared', '-fPIC', "-I$sources", '-I' . $node->config_data('--includedir-server'),
 	map { "$sources/$_.c" } 'log/entries/writeset', 'log/rows/writeset_row', 'log/rows/object_names', 'log/rows/type_parts', 'log/rows/domain_checks', 'log/rows/value_doubt', 'log/entries/certifier', 'replica/schema/ddl_record', 'replica/schema/definition_record', 'base/util/fixed_settings', 'base/util/compat');
