@@ -28,6 +28,7 @@ typedef struct OpenRequests
 {
 	/* It is never cleared: a process that has moved on is merely woken for nothing. */
 	Latch	   *volatile writer_latch;
+	pg_atomic_uint64 last_commit_index;
 	OpenRequest requests[QUORUM_MAX_MEMBERS];
 } OpenRequests;
 
@@ -49,6 +50,7 @@ open_requests_shmem_startup(void)
 	if (found)
 		return;
 	memset(shared, 0, sizeof(OpenRequests));
+	pg_atomic_init_u64(&shared->last_commit_index, 0);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		pg_atomic_init_u64(&shared->requests[i].group, 0);
 }
@@ -96,6 +98,8 @@ open_requests_note_entry(const LogItem *item, const char *payload)
 	}
 	if (!closes(request, item, payload))
 		return false;
+	if (item->verdict == LOG_VERDICT_APPLY && item->incarnation == request->incarnation)
+		pg_atomic_write_u64(&shared->last_commit_index, item->index);
 	pg_atomic_write_u64(&request->group, 0);
 	return true;
 }
@@ -114,6 +118,12 @@ bool
 open_requests_contain(uint32 origin, uint64 group)
 {
 	return group != 0 && pg_atomic_read_u64(&slot_of(origin)->group) == group;
+}
+
+uint64
+open_requests_last_commit_index(void)
+{
+	return pg_atomic_read_u64(&shared->last_commit_index);
 }
 
 void

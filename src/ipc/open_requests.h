@@ -34,6 +34,9 @@ extern void open_requests_wake_writer(void);
 /* Safe in a signal handler. */
 extern bool open_requests_contain(uint32 origin, uint64 group);
 
+/* The final entry of the last transaction that asked for confirmation and committed; 0: none. */
+extern uint64 open_requests_last_commit_index(void);
+
 /* From now on, answers set the latch of this backend. */
 extern void open_requests_await_answers(void);
 

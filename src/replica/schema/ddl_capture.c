@@ -60,6 +60,7 @@
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
+#include "transaction/commit/confirm.h"
 #include "transaction/sessions/writer.h"
 
 typedef struct NotedStatement
@@ -201,6 +202,7 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	if (noted->is_local)
 		return;
 	lock_tables(noted);
+	confirm_note_statement();
 	ddl_sets_lock(noted->node);
 	noted->left_schema = ddl_check_move(noted->node);
 	ddl_check_names(noted->node);

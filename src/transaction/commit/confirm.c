@@ -23,11 +23,13 @@
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
+#include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
@@ -68,6 +70,31 @@ typedef struct Confirmation
 	Deadline	others_due;		/* set by the first confirmation */
 	Deadline	replica_due;	/* set while no replica is applying the log */
 } Confirmation;
+
+/* What was committed here when the transaction began its first DDL statement. */
+static LocalTransactionId noted_transaction = InvalidLocalTransactionId;
+static uint64 first_statement_index = 0;
+
+void
+confirm_note_statement(void)
+{
+	if (noted_transaction == LOCAL_XID(MyProc))
+		return;
+	noted_transaction = LOCAL_XID(MyProc);
+	first_statement_index = Max(turn_applied_index(), turn_highest_committed());
+}
+
+/*
+ * PostgreSQL does not serialize DDL: while this transaction is open, another may rename a function
+ * that it has used, or change the default privileges of a table that it has created.  Replicas run
+ * the two one after the other, so they can fail, or get another result.
+ */
+static bool
+ran_beside_other_ddl(void)
+{
+	return noted_transaction == LOCAL_XID(MyProc) &&
+		open_requests_last_commit_index() > first_statement_index;
+}
 
 static bool
 has_ddl(void)
@@ -233,6 +260,13 @@ report_refusal(const LogItem *item, const ConfirmAnswer *answer)
 	if (writer_is_each_node())
 		(void) read_wait_until_applied(item->index, LATE_MS + quorum_lock_grace_period_ms);
 	shmem_member_name(item->origin, name, sizeof(name));
+	if (ran_beside_other_ddl())
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to concurrent DDL"),
+				 errdetail("Node \"%s\" cannot apply this transaction after DDL that committed meanwhile: %s",
+						   name, answer->message),
+				 errhint("Retry the transaction.")));
 	ereport(ERROR,
 			(errcode(sqlerrcode_for_client(answer->sqlerrcode)),
 			 errmsg("node \"%s\" cannot apply this transaction: %s", name, answer->message),

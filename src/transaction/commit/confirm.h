@@ -10,6 +10,9 @@
 
 #include "log/entries/writeset.h"
 
+/* Before each DDL statement, so that a refusal can be traced to DDL that committed meanwhile. */
+extern void confirm_note_statement(void);
+
 /*
  * If the transaction has replicated DDL and the log format knows confirmation, waits until no other
  * such transaction is committing on this node, and keeps them out until this one has ended.  Does

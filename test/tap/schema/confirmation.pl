@@ -122,6 +122,16 @@ foreach my $mode ('any', 'leader')
 	$cluster->wait_applied;
 	cmp_ok($one->sql("SELECT last_value FROM app.$mode\_numbers"), '<', 1000, "$mode: and follows when the transaction commits");
 
+	# Replicas run the two in commit order, so they no longer find the type.
+	$writer->sql("CREATE TYPE app.$mode\_mood AS ENUM ('ok')");
+	my $migration = WaitingSession->new($writer);
+	$migration->run("BEGIN; CREATE TABLE app.$mode\_raced (moods app.$mode\_mood[])");
+	$writer->sql("ALTER TYPE app.$mode\_mood RENAME TO $mode\_humor");
+	$migration->send('COMMIT');
+	is($migration->outcome, '40001', "$mode: a refusal after concurrent DDL is a serialization failure");
+	$migration->finish;
+	is(exists_on_each("app.$mode\_raced"), 'f f f', "$mode: and commits nothing");
+
 	my $reader = WaitingSession->new($one);
 	$reader->run('BEGIN; SELECT * FROM app.t');
 	$writer->sql("ALTER TABLE app.t ADD added_$mode int");
