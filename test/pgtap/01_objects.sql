@@ -11,7 +11,7 @@ SELECT has_role('quorum_client');
 SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'replicated_schema']);
 SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
-	'locks', 'messages', 'settings']);
+	'capture_status', 'unreplicated_objects', 'locks', 'messages', 'settings']);
 SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'node_snapshot', 'node_token_memory', 'token_samples', 'instance_id', 'table_shape', 'table_definition',
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
@@ -21,6 +21,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'resync', 'notify',
 	'try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'reserve_names', 'release_names',
 	'use_name', 'use_services', 'may_use_name', 'place', 'place_age', 'keep_sessions', 'sweep_tokens', 'sweep_services',
+	'keep_rows_local', 'replicate_rows', 'row_hashes', 'node_capture',
 	'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database', 'hold_schemas', 'schema_scripts', 'hold_tables']);
 
 SELECT function_returns('quorum', 'create_cluster', ARRAY['text', 'text'], 'void');

@@ -208,9 +208,9 @@ owning_table(Oid sequence)
 		sequenceIsOwned(sequence, DEPENDENCY_AUTO, &table, &column) ? table : InvalidOid;
 }
 
-/* A replicated table with a default that refers to the sequence.  Notes if another table has one. */
+/* A replicated table with a default that refers to the sequence.  Lists the other tables that have one. */
 static Oid
-table_with_default(Oid sequence, bool *feeds_other_table)
+table_with_default(Oid sequence, List **other_tables)
 {
 	Relation	depend = table_open(DependRelationId, AccessShareLock);
 	Oid			found = InvalidOid;
@@ -234,7 +234,7 @@ table_with_default(Oid sequence, bool *feeds_other_table)
 		if (replicated_table_by_relid(table) != NULL)
 			found = table;
 		else
-			*feeds_other_table = true;
+			*other_tables = lappend_oid(*other_tables, table);
 	}
 	systable_endscan(scan);
 	table_close(depend, AccessShareLock);
@@ -244,8 +244,8 @@ table_with_default(Oid sequence, bool *feeds_other_table)
 Oid
 sequence_fed_table(Oid sequence)
 {
-	bool		feeds_other_table = false;
-	Oid			table = table_with_default(sequence, &feeds_other_table);
+	List	   *other_tables = NIL;
+	Oid			table = table_with_default(sequence, &other_tables);
 	Oid			owner = OidIsValid(table) ? InvalidOid : owning_table(sequence);
 
 	return OidIsValid(owner) ? replicated_part_of(owner) : table;
@@ -264,15 +264,27 @@ is_temporary(Oid relid)
 	return is_temp;
 }
 
+/* False if there are none. */
+static bool
+all_keep_rows_local(const List *relids)
+{
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		if (!table_keeps_rows_local(lfirst_oid(cell)))
+			return false;
+	return relids != NIL;
+}
+
 static SequenceScope
 find_scope(Oid sequence)
 {
-	bool		feeds_other_table = false;
+	List	   *other_tables = NIL;
 	Oid			owner;
 
 	if (is_temporary(sequence))
 		return SEQUENCE_LOCAL;
-	if (OidIsValid(table_with_default(sequence, &feeds_other_table)))
+	if (OidIsValid(table_with_default(sequence, &other_tables)))
 		return SEQUENCE_REPLICATED;
 	if (object_is_local(RelationRelationId, sequence))
 		return SEQUENCE_LOCAL;
@@ -283,9 +295,11 @@ find_scope(Oid sequence)
 	/* A replicated schema may hold tables whose rows are not replicated, such as unlogged ones. */
 	if (OidIsValid(owner) && get_rel_relkind(owner) != RELKIND_PARTITIONED_TABLE)
 		return SEQUENCE_OF_LOCAL_TABLE;
+	if (all_keep_rows_local(OidIsValid(owner) ? list_make1_oid(owner) : other_tables))
+		return SEQUENCE_OF_LOCAL_TABLE;
 	if (relation_has_replicated_schema(sequence))
 		return SEQUENCE_REPLICATED;
-	return OidIsValid(owner) || feeds_other_table ? SEQUENCE_OF_LOCAL_TABLE : SEQUENCE_UNDECLARED;
+	return OidIsValid(owner) || other_tables != NIL ? SEQUENCE_OF_LOCAL_TABLE : SEQUENCE_UNDECLARED;
 }
 
 SequenceScope

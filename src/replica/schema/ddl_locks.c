@@ -24,6 +24,7 @@
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
@@ -337,6 +338,16 @@ ddl_table_locks_of_schema(Oid schema, LOCKMODE mode)
 	return locks;
 }
 
+/* The labels of other providers need no lock that concerns writers. */
+static List *
+locks_of_label(const SecLabelStmt *statement)
+{
+	if (statement->objtype != OBJECT_TABLE || statement->provider == NULL ||
+		strcmp(statement->provider, CLUSTER_LABEL_PROVIDER) != 0)
+		return NIL;
+	return add_named(NIL, makeRangeVarFromNameList((List *) statement->object), AccessExclusiveLock);
+}
+
 List *
 ddl_table_locks(Node *statement)
 {
@@ -348,6 +359,8 @@ ddl_table_locks(Node *statement)
 			return locks_of_create((CreateStmt *) statement);
 		case T_DropStmt:
 			return locks_of_drop((DropStmt *) statement);
+		case T_SecLabelStmt:
+			return locks_of_label((SecLabelStmt *) statement);
 		case T_IndexStmt:
 			return add_named(NIL, ddl_relation_in(statement), ShareLock);
 		case T_CreateTrigStmt:
