@@ -81,7 +81,7 @@ closes(OpenRequest *request, const LogItem *item, const char *payload)
 }
 
 bool
-open_requests_note_entry(const LogItem *item, const char *payload)
+open_requests_note_entry(uint64 index, const LogItem *item, const char *payload)
 {
 	OpenRequest *request = slot_of(item->origin);
 	PieceHead	head = {.kind = PIECE_DATA};
@@ -99,7 +99,7 @@ open_requests_note_entry(const LogItem *item, const char *payload)
 	if (!closes(request, item, payload))
 		return false;
 	if (item->verdict == LOG_VERDICT_APPLY && item->incarnation == request->incarnation)
-		pg_atomic_write_u64(&shared->last_commit_index, item->index);
+		pg_atomic_write_u64(&shared->last_commit_index, index);
 	pg_atomic_write_u64(&request->group, 0);
 	return true;
 }

@@ -26,7 +26,7 @@ extern void open_requests_shmem_startup(void);
  * The consensus worker calls this for each entry, before it publishes the entry's index.  Returns
  * true if the entry opens or closes a request, so that the apply worker should be woken at once.
  */
-extern bool open_requests_note_entry(const LogItem *item, const char *payload);
+extern bool open_requests_note_entry(uint64 index, const LogItem *item, const char *payload);
 
 /* The consensus worker calls this after it has published the entries that it has noted. */
 extern void open_requests_wake_writer(void);

@@ -90,10 +90,12 @@ confirm_note_statement(void)
  * the two one after the other, so they can fail, or get another result.
  */
 static bool
-ran_beside_other_ddl(void)
+ran_beside_other_ddl(uint64 refusal_index)
 {
+	uint64		ddl_index = open_requests_last_commit_index();
+
 	return noted_transaction == LOCAL_XID(MyProc) &&
-		open_requests_last_commit_index() > first_statement_index;
+		ddl_index > first_statement_index && ddl_index < refusal_index;
 }
 
 static bool
@@ -260,7 +262,7 @@ report_refusal(const LogItem *item, const ConfirmAnswer *answer)
 	if (writer_is_each_node())
 		(void) read_wait_until_applied(item->index, LATE_MS + quorum_lock_grace_period_ms);
 	shmem_member_name(item->origin, name, sizeof(name));
-	if (ran_beside_other_ddl())
+	if (ran_beside_other_ddl(item->index))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent DDL"),
