@@ -1,15 +1,24 @@
 
 =head1 NAME
 
-SameDatabase - compares whole databases of the nodes: schemas, roles, settings and all rows
+SameDatabase - compares whole databases of the nodes
 
 =head1 SYNOPSIS
 
   use SameDatabase;
 
   $cluster->wait_applied;
-  SameDatabase::assert_same_schemas('after the migration', $leader, @followers);
-  SameDatabase::assert_same_rows('after the migration', $leader, @followers);
+  SameDatabase::assert_same_database('after the migration', $leader, @followers);
+
+=head1 DESCRIPTION
+
+C<assert_same_database> is one test.  It compares what pg_dumpall shows of the roles and of this
+database, the rows of all tables and materialized views (also those of extensions), large objects,
+and the positions of sequences, which may differ by their reserve.  What a node declares to be local
+is left out.  Call it when the nodes have applied the log and nothing writes.
+
+C<assert_same_schemas> and C<assert_same_rows> compare less, and also suit a database that release
+1.1 replicated.
 
 =cut
 
@@ -23,11 +32,23 @@ use IPC::Run;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+sub raw_output_of
+{
+	my (@command) = @_;
+	my ($output, $messages) = ('', '');
+	IPC::Run::run(\@command, '<', '/dev/null', '>', \$output, '2>', \$messages) or die "@command failed: $messages";
+	return $output;
+}
+
 sub output_of
 {
 	my (@command) = @_;
-	my $output = '';
-	IPC::Run::run(\@command, '<', '/dev/null', '>', \$output) or die "@command failed";
+	return without_noise(raw_output_of(@command));
+}
+
+sub without_noise
+{
+	my ($output) = @_;
 	$output =~ s/^(?:\\(?:un)?restrict .*|--.*|)\n//gm;    # comments, and what differs from run to run
 	$output =~ s/^ +START WITH \d+\n(?= +INCREMENT BY (?:2|4|8|16)$)//gm;    # each node's own numbers
 	return $output;
@@ -93,6 +114,177 @@ sub assert_same_rows
 	is(join("\n", different_rows(@nodes)), '', "$name: the same rows in " . scalar(@tables) . ' tables');
 	cmp_ok(scalar(@tables), '>', 0, "$name: there are tables");
 	return;
+}
+
+# ---- the complete comparison ----
+
+my $SETTINGS = '-c search_path=pg_catalog -c role=none -c statement_timeout=0 -c datestyle=ISO -c timezone=UTC'
+  . ' -c intervalstyle=postgres -c extra_float_digits=3 -c bytea_output=hex -c jit=off -c row_security=off';
+
+sub rows_of
+{
+	my ($node, $sql) = @_;
+	return map { [ split(/\|/, $_, -1) ] } split(/\n/, $node->sql($sql, timeout => 300, repeated => 1));
+}
+
+# { type => [ quoted names ] } of what stays on this node.  The type is that of pg_identify_object(),
+# or "rows" for a table whose definition is replicated.
+sub local_objects
+{
+	my ($node) = @_;
+	my %names;
+	push @{ $names{ $_->[0] } }, $_->[1] foreach rows_of($node, q{
+		SELECT CASE label WHEN 'local' THEN o.type ELSE 'rows' END, o.identity
+		FROM (SELECT classoid, objoid, provider, label FROM pg_seclabel UNION ALL
+			SELECT classoid, objoid, provider, label FROM pg_shseclabel) AS l, pg_identify_object(classoid, objoid, 0) AS o
+		WHERE provider ~ '^pg_quorum' AND label IN ('local', 'local rows')});
+	return \%names;
+}
+
+# The order of pg_dump's entries depends on local objects too, so they are sorted.
+sub sorted_entries
+{
+	my ($dump) = @_;
+	my ($method, @entries) = ('');
+	foreach my $entry (map { without_noise($_) } split(/^(?=-- Name: )/m, $dump))
+	{
+		my $next = $entry =~ s/^(SET default_table_access_method = .*\n)\z//m ? $1 : $method;
+		$entry = $method . $entry if $entry =~ /^CREATE (?:UNLOGGED )?(?:TABLE|MATERIALIZED VIEW) / && $entry !~ /^PARTITION BY/m;
+		$method = $next;
+		push @entries, $entry;
+	}
+	return join('', sort @entries);
+}
+
+# Each node has its own tablespaces and subscriptions.  pg_dump cannot exclude an index or a role.
+sub definitions_of
+{
+	my ($node, $local) = @_;
+	my @options = ('--no-tablespaces', '--dbname=' . $node->connstr($node->{database} || 'postgres'));
+	my @relations = map { @{ $local->{$_} || [] } } 'table', 'view', 'materialized view', 'foreign table', 'sequence';
+	my $dump = output_of('pg_dumpall', '--roles-only', @options)
+	  . sorted_entries(raw_output_of('pg_dump', '--schema-only', '--create', '--no-subscriptions', @options,
+		(map { "--exclude-table=$_" } @relations), map { "--exclude-schema=$_" } @{ $local->{schema} || [] }));
+	foreach my $index (@{ $local->{index} || [] })
+	{
+		my ($name) = $index =~ /\.(.*)/;
+		$dump =~ s/^(?:CREATE INDEX \Q$name\E|(?:COMMENT ON|ALTER) INDEX \Q$index\E) .*\n//gm;
+	}
+	$dump =~ s/^(?:(?:CREATE|ALTER|COMMENT ON|SECURITY LABEL FOR \S+ ON) ROLE|GRANT|GRANT .* TO) \Q$_\E[ ;].*\n//gm
+	  foreach @{ $local->{role} || [] };
+	return $dump;
+}
+
+# The relations of these kinds whose contents are to be the same, as [ name, @columns ].
+sub relations_of
+{
+	my ($node, $local, $kinds, $columns) = @_;
+	my %is_local = map { $_ => 1 } map { @$_ } @$local{ grep { $_ ne 'role' } keys %$local };
+	return grep { !$is_local{ $_->[0] } && !$is_local{ $_->[0] =~ s/\..*//r } } rows_of($node, qq{
+		SELECT format('%I.%I', nspname, relname), $columns FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
+		WHERE relkind IN ($kinds) AND relpersistence = 'p' AND nspname !~ '^pg_'
+			AND nspname NOT IN ('quorum', 'information_schema') ORDER BY 1});
+}
+
+# The tables and materialized views, without those that have not changed since %$versions was filled.
+sub tables_to_compare
+{
+	my ($node, $local, $versions) = @_;
+	my @tables = relations_of($node, $local, "'r', 'm'", q{concat_ws(' ', c.oid, c.xmin, relfilenode, pg_relation_size(c.oid),
+		pg_stat_get_tuples_inserted(c.oid), pg_stat_get_tuples_updated(c.oid), pg_stat_get_tuples_deleted(c.oid))});
+	my @changed = map { $_->[0] } grep { ($versions->{ $_->[0] } // '') ne $_->[1] } @tables;
+	%$versions = map { @$_ } @tables;
+	return @changed;
+}
+
+# A line with a checksum for each of these tables, and for each large object.
+sub contents_of
+{
+	my ($node, @tables) = @_;
+	my $lines = '';
+	foreach my $table (@tables)
+	{
+		my $result = $node->query("SELECT count(*), sum(hashtextextended(ROW(t.*)::text, 0)) FROM ONLY $table AS t",
+			timeout => 300, repeated => 1);
+		die $node->name . " has not read $table: $result->{stderr}\n" if $result->{sqlstate} =~ /^(?:08|57)/;
+		$lines .= "rows of $table: $result->{rows}$result->{sqlstate}\n";
+	}
+	return $lines . join('', map { "large object @$_\n" } rows_of($node, q{
+		SELECT oid, lomowner::regrole, lomacl, md5(obj_description(oid, 'pg_largeobject')),
+			(SELECT md5(string_agg(pageno || ' ' || md5(data), ' ' ORDER BY pageno)) FROM pg_largeobject WHERE loid = m.oid),
+			(SELECT md5(string_agg(provider || ' ' || label, ' ' ORDER BY provider)) FROM pg_seclabel
+				WHERE classoid = 'pg_largeobject'::regclass AND objoid = m.oid)
+		FROM pg_largeobject_metadata AS m ORDER BY oid}));
+}
+
+# { name => [ next value, step, cache ] }, without the sequences that only feed local rows.
+sub sequences_of
+{
+	my ($node, $local) = @_;
+	my %is_local = map { $_ => 1 } @{ $local->{rows} || [] }, @{ $local->{table} || [] };
+	my %sequences;
+	foreach my $row (relations_of($node, $local, "'S'", q{
+		(SELECT seqincrement || '|' || seqcache FROM pg_sequence WHERE seqrelid = c.oid),
+		(SELECT string_agg(DISTINCT coalesce(adrelid, d.refobjid)::regclass::text, '|')
+			FROM pg_depend AS d LEFT JOIN pg_attrdef AS a ON d.classid = a.tableoid AND d.objid = a.oid
+			WHERE d.refclassid = c.tableoid AND (d.refobjid = c.oid AND adrelid IS NOT NULL
+				OR d.classid = c.tableoid AND d.objid = c.oid))}))
+	{
+		my ($name, $step, $cache, @tables) = @$row;
+		next if $tables[0] ne '' && !grep { !$is_local{$_} } @tables;
+		my ($position) = rows_of($node, "SELECT last_value::numeric + is_called::int * $step FROM $name");
+		$sequences{$name} = [ $position->[0], $step, $cache ];
+	}
+	return \%sequences;
+}
+
+# A COMMIT reserves 32 values, and a few more if sessions draw concurrently.
+my $RESERVED_STEPS = 64;
+
+sub different_sequences
+{
+	my ($ours, $theirs) = @_;
+	return map { "sequence $_: $ours->{$_}[0] and $theirs->{$_}[0]" } grep {
+		my ($value, $step, $cache) = @{ $ours->{$_} };
+		$theirs->{$_} && abs($value - $theirs->{$_}[0]) > abs($step) * ($RESERVED_STEPS + $cache);
+	} sort keys %$ours;
+}
+
+# The lines in which the other nodes differ from the first, each beginning with a node's name.  A caller
+# that asks again and again passes the same hash each time: then only the rows of those tables are
+# read that the first node has changed since.  The dumps stay in the test's log folder.
+sub differences
+{
+	my ($versions, @nodes) = @_;
+	local $ENV{PGOPTIONS} = $SETTINGS;
+	local $DirectQuery::open_sessions = {};
+	my (@tables, @files, @sequences, @lines);
+	foreach my $node (@nodes)
+	{
+		my $local = local_objects($node);
+		@tables = tables_to_compare($node, $local, $versions) if $node == $nodes[0];
+		push @files, "$PostgreSQL::Test::Utils::tmp_check/log/dump_${$}_" . $node->name . '.sql';
+		unlink($files[-1]);
+		append_to_file($files[-1], definitions_of($node, $local) . contents_of($node, @tables));
+		push @sequences, sequences_of($node, $local);
+	}
+	foreach my $i (1 .. $#nodes)
+	{
+		my ($difference, $name) = ('', $nodes[$i]->name);
+		IPC::Run::run([ 'diff', '-a', '--unchanged-line-format=', "--old-line-format=$name lacks %L",
+			"--new-line-format=$name has %L", $files[0], $files[$i] ], '>', \$difference);
+		die "diff has failed\n" if $? >> 8 > 1;
+		push @lines, split(/\n/, $difference), map { "$name $_" } different_sequences(@sequences[ 0, $i ]);
+	}
+	return @lines;
+}
+
+sub assert_same_database
+{
+	my ($name, @nodes) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	die 'two nodes are needed' if @nodes < 2;
+	return is(join("\n", differences({}, @nodes)), '', "$name: a complete dump is the same on all nodes");
 }
 
 1;

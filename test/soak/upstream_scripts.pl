@@ -1,7 +1,7 @@
 # PostgreSQL's own suites, unedited, on the leader of three nodes that replicate the database and on a
 # plain server; test/run/check-upstream has fetched them.  After each script every node has applied all
-# entries and has the leader's definitions, and the output is the plain server's, unless
-# upstream_differences.txt gives the reason.  After each suite, dumps and rows are equal as well.
+# entries and has the same complete dump as the leader, and the output is the plain server's, unless
+# upstream_differences.txt gives the reason.
 use strict;
 use warnings;
 use FindBin;
@@ -88,7 +88,8 @@ sub start_cluster
 		sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
 	$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 	$leader->sql("CREATE EXTENSION $_") foreach @{ $suite->{extensions} };
-	return { cluster => $cluster, leader => $leader, followers => [ $cluster->followers ], known_lines => {} };
+	return { cluster => $cluster, leader => $leader, followers => [ $cluster->followers ], known_lines => {},
+		table_versions => {} };
 }
 
 sub stop_cluster
@@ -154,11 +155,23 @@ sub wait_for_followers
 }
 
 # A difference that lasts is blamed on one script, the first.
-sub new_differences_of_definitions
+sub new_differences
 {
 	my ($run) = @_;
-	my $lines = $run->{leader}->sql(q{SELECT * FROM quorum.verify_schema() WHERE outcome <> 'equal'}, timeout => 300);
-	return grep { !$run->{known_lines}{$_}++ } split(/\n/, $lines);
+	my $leader = $run->{leader};
+	my $compare = sub { grep { !$run->{known_lines}{$_} } SameDatabase::differences(@_, $leader, @{ $run->{followers} }) };
+	my %versions = %{ $run->{table_versions} };
+	my @lines = $compare->($run->{table_versions});
+
+	# What an aborted transaction did to a sequence is replicated with the next write.
+	if (grep { /^\S+ sequence / } @lines)
+	{
+		$leader->sql('BEGIN; CREATE SCHEMA next_write; DROP SCHEMA next_write; COMMIT');
+		wait_for_followers($run);
+		@lines = $compare->(\%versions);
+	}
+	push @lines, split(/\n/, $leader->sql(q{SELECT * FROM quorum.verify_schema() WHERE outcome <> 'equal'}, timeout => 300));
+	return grep { !$run->{known_lines}{$_}++ } @lines;
 }
 
 # Returns the number of lines that differ, and keeps them in $script.diff.
@@ -195,15 +208,15 @@ sub check_script
 {
 	my ($suite, $script, $run, $plain_results) = @_;
 	my ($name, $directory, $began) = ("$suite->{name}/$script", "$output/$suite->{name}", time());
-	my ($is_expected, @definitions);
+	my ($is_expected, @differences);
 	eval {
 		$is_expected = UpstreamSuites::run_script($suite, $script, $run->{leader}, $directory);
 		wait_for_followers($run);
-		@definitions = new_differences_of_definitions($run);
+		@differences = new_differences($run);
 	};
 	my $trouble = $@;
 	is($trouble, '', "$name: all nodes have applied it");
-	is(join("\n", @definitions), '', "$name: all nodes have the same definitions");
+	is(join("\n", @differences), '', "$name: all nodes have the same dump");
 
 	# Some scripts have several right outputs, and timing decides between them.
 	my $lines = $is_expected ? 0 : compare_output($plain_results, $directory, $script);
@@ -213,7 +226,7 @@ sub check_script
 	$scripts++;
 	$matches++ if !$lines;
 	append_to_file("$output/summary.txt", sprintf("%-60s %6.1f s %6d lines differ%s%s\n", $name, time() - $began, $lines,
-		@definitions ? ', definitions differ' : '', $trouble ? ', ' . $trouble =~ s/\n.*//sr : ''));
+		@differences ? ', nodes differ' : '', $trouble ? ', ' . $trouble =~ s/\n.*//sr : ''));
 	return !$trouble;
 }
 
@@ -236,9 +249,10 @@ sub check_suite
 		UpstreamSuites::run_script($suite, $_, $run->{leader}, "$output/$suite->{name}/again") foreach @setup;
 		wait_for_followers($run);
 	}
-	my @nodes = ($run->{leader}, @{ $run->{followers} });
-	SameDatabase::assert_same_schemas($suite->{name}, @nodes);
-	is(join("\n", SameDatabase::different_rows(@nodes)), '', "$suite->{name}: all nodes have the same rows");
+
+	# After a script, only the tables that the leader has changed were read.
+	$run->{table_versions} = {};
+	is(join("\n", new_differences($run)), '', "$suite->{name}: all nodes have the same rows in all tables");
 	stop_cluster($suite, $run);
 	return;
 }
