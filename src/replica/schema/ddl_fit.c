@@ -25,6 +25,7 @@
 #include "replica/schema/ddl_session.h"
 #include "replica/schema/ddl_sets.h"
 #include "replica/schema/ddl_text.h"
+#include "replica/schema/security_labels.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
 
@@ -274,6 +275,8 @@ fit_database_name(Node *statement)
 
 	if (IsA(statement, AlterDatabaseSetStmt))
 		((AlterDatabaseSetStmt *) statement)->dbname = name;
+	else if (IsA(statement, AlterDatabaseStmt))
+		((AlterDatabaseStmt *) statement)->dbname = name;
 	else if (IsA(statement, AlterRoleSetStmt) && ((AlterRoleSetStmt *) statement)->database != NULL)
 		((AlterRoleSetStmt *) statement)->database = name;
 	else if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_DATABASE)
@@ -282,6 +285,8 @@ fit_database_name(Node *statement)
 		((AlterOwnerStmt *) statement)->object = (Node *) makeString(name);
 	else if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_DATABASE)
 		((CommentStmt *) statement)->object = (Node *) makeString(name);
+	else if (IsA(statement, SecLabelStmt) && ((SecLabelStmt *) statement)->objtype == OBJECT_DATABASE)
+		((SecLabelStmt *) statement)->object = (Node *) makeString(name);
 }
 
 /* ---- ALTER TABLE ---- */
@@ -457,6 +462,8 @@ ddl_fit(Node *statement, const DdlRecord *record)
 	ddl_sets_fit(statement, record);
 	switch (nodeTag(statement))
 	{
+		case T_SecLabelStmt:
+			return security_labels_fit((SecLabelStmt *) statement, record);
 		case T_DropRoleStmt:
 			((DropRoleStmt *) statement)->missing_ok = true;
 			break;

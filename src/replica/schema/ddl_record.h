@@ -61,6 +61,7 @@ typedef struct SchemaRecord
 	bool		begins;
 	bool		is_complete;	/* the new value of database_capture_is_complete() */
 	bool		was_replicated; /* the record adds what version 1.1 left out of a replicated database */
+	bool		keeps_definitions;	/* not in the log: the script ends before pg_dump's part */
 	char	   *schema_name;
 	char	   *script;
 	List	   *ordinary_roles;	/* char * */

@@ -141,8 +141,8 @@ ddl_sets_stored_password(const AlterRoleStmt *statement)
 }
 
 /* As the connection string says that the other nodes have. */
-static char *
-login_of_peers(void)
+char *
+ddl_login_of_peers(void)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeIdentity identity;
@@ -160,7 +160,7 @@ login_of_peers(void)
 bool
 ddl_is_login_of_peers(const char *role)
 {
-	char	   *login = login_of_peers();
+	char	   *login = ddl_login_of_peers();
 
 	return login != NULL && strcmp(login, role) == 0;
 }

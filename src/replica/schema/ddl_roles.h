@@ -20,7 +20,8 @@ extern char *ddl_text_of_role(Node *statement, const char *text, int location);
 /* Does the statement give its role, which must exist, the password verifier that it has already? */
 extern bool ddl_sets_stored_password(const AlterRoleStmt *statement);
 
-/* Do the other nodes log in here as this role? */
+/* The role that the other nodes log in as here; NULL if this node does not know. */
+extern char *ddl_login_of_peers(void);
 extern bool ddl_is_login_of_peers(const char *role);
 
 /* From a script: the role by which the other nodes log in here keeps its password. */

@@ -108,13 +108,14 @@ note_object(ObjectType type, Node *name)
 		ddl_effects_note(address.classId, address.objectId);
 }
 
-/* A change to an object that comes with the server belongs to the database, as roles do. */
+/* A change to an object that comes with the server, or with pg_quorum, belongs to the database. */
 static void
 note_own_or_builtin(const ObjectAddress *address)
 {
 	Oid			schema = ddl_schema_of(address->classId, address->objectId);
 
-	if (OidIsValid(schema) && schema < FirstNormalObjectId && !schema_is_replicated(schema))
+	if ((OidIsValid(schema) && schema < FirstNormalObjectId && !schema_is_replicated(schema)) ||
+		(database_capture_is_complete() && schema == get_namespace_oid("quorum", false)))
 		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
 	else
 		ddl_effects_note(address->classId, address->objectId);

@@ -7,7 +7,7 @@
  * creates all roles of the cluster, and most of those that exist here are the same ones;
  * judge_role() tells them apart.
  *
- * Process: apply worker, except for local_roles_describe().
+ * Process: apply worker, except for local_roles_describe() and local_roles_leave_out().
  *
  * Locks: those of ALTER ROLE ... RENAME.
  */
@@ -17,16 +17,24 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
+#include "commands/seclabel.h"
 #include "commands/user.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 
+#include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
+#include "replica/schema/database_properties.h"
 #include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_roles.h"
 #include "replica/schema/extension_guard.h"
 #include "replica/schema/local_roles.h"
+#include "replica/schema/schema_script.h"
+#include "replica/schema/security_labels.h"
 
 /* ---- freeing a name ---- */
 
@@ -63,6 +71,8 @@ rename_local_role(const char *name, const List *statements)
 		new_name = makeObjectName(name, NULL, psprintf("local%d", i));
 	(void) RenameRole(name, new_name);
 	CommandCounterIncrement();
+	if (database_capture_is_complete())
+		object_make_local(AuthIdRelationId, get_role_oid(new_name, false));
 	ereport(WARNING,
 			(errmsg("local role \"%s\" was renamed to \"%s\"", name, new_name),
 			 errdetail("The cluster has a different role of that name."),
@@ -270,6 +280,67 @@ grants_role(Node *statement, const char *name)
 		lists_role(((GrantRoleStmt *) statement)->granted_roles, name);
 }
 
+/* The role whose attributes, settings, comment, label or privileges a statement of pg_dumpall sets. */
+static const char *
+role_described_by(Node *statement)
+{
+	const char *name = NULL;
+
+	if (IsA(statement, CreateRoleStmt))
+		name = ((CreateRoleStmt *) statement)->role;
+	else if (IsA(statement, AlterRoleStmt))
+		name = ((AlterRoleStmt *) statement)->role->rolename;
+	else if (IsA(statement, AlterRoleSetStmt) && ((AlterRoleSetStmt *) statement)->role != NULL)
+		name = ((AlterRoleSetStmt *) statement)->role->rolename;
+	else if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_ROLE)
+		name = strVal(((CommentStmt *) statement)->object);
+	else if (IsA(statement, SecLabelStmt) && ((SecLabelStmt *) statement)->objtype == OBJECT_ROLE)
+		name = strVal(((SecLabelStmt *) statement)->object);
+	else if (IsA(statement, GrantRoleStmt))
+		name = name_in(linitial(((GrantRoleStmt *) statement)->grantee_roles));
+	else if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_PARAMETER_ACL)
+		name = name_in(linitial(((GrantStmt *) statement)->grantees));
+	return name != NULL ? name : "";
+}
+
+static bool
+concerns_one_of(Node *statement, const void *names)
+{
+	ListCell   *cell;
+
+	foreach(cell, (const List *) names)
+		if (strcmp(role_described_by(statement), lfirst(cell)) == 0 || grants_role(statement, lfirst(cell)))
+			return true;
+	return false;
+}
+
+/* Privileges on the database itself do not count: the script leaves out those of local roles. */
+static const char unused_local_roles_query[] =
+	"SELECT pg_get_userbyid(objoid) FROM pg_shseclabel"
+	" WHERE classoid = 'pg_authid'::regclass AND provider = '" LOCAL_OBJECT_PROVIDER "'"
+	" AND NOT EXISTS (SELECT FROM pg_shdepend AS s WHERE (s.refclassid, s.refobjid) = (classoid, objoid)"
+	"  AND (s.dbid = " THIS_DATABASE " OR (s.deptype = 'o' AND " IS_IN_THIS_DATABASE ")))";
+
+char *
+local_roles_leave_out(const char *script)
+{
+	List	   *names = internal_query_texts(unused_local_roles_query, 0, NULL, NULL);
+
+	return names != NIL ? schema_script_without(script, concerns_one_of, names) : pstrdup(script);
+}
+
+static bool
+is_local_in_script(const char *name, const List *statements)
+{
+	ListCell   *cell;
+
+	foreach(cell, statements)
+		if (security_label_is_ours(lfirst_node(RawStmt, cell)->stmt) &&
+			strcmp(role_described_by(lfirst_node(RawStmt, cell)->stmt), name) == 0)
+			return true;
+	return false;
+}
+
 static bool
 has_password_of_script(const char *name, const List *statements)
 {
@@ -309,7 +380,7 @@ owns_replicated_table(Oid role)
 }
 
 /*
- * Nothing records where a role came from, so this asks what the cluster's role would gain by
+ * Unless a label tells where a role came from, this asks what the cluster's role would gain by
  * becoming the one that is here.  If it gains nothing, the name decides, which is what an
  * administrator expects who has created the role on every node.
  */
@@ -318,9 +389,12 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 {
 	Oid			role = get_role_oid(name, false);
 	bool		is_superuser_only_here = !ddl_role_fits(name, record->ordinary_roles);
+	bool		has_labels = record->is_complete && database_capture_is_complete();
 	List	   *comment;
 	ListCell   *cell;
 
+	if (is_local_in_script(name, statements))
+		return ROLE_LEFT_ALONE;
 	if (must_keep_name(name))
 		return is_superuser_only_here ? ROLE_LEFT_ALONE : ROLE_OF_CLUSTER;
 
@@ -331,15 +405,19 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 	/* A role of the cluster that was demoted while this node was away is a superuser only here, too. */
 	if (owns_replicated_table(role))
 		return ROLE_OF_CLUSTER;
-	if (is_superuser_only_here)
+	if (has_labels ? object_is_local(AuthIdRelationId, role) : is_superuser_only_here)
 		return ROLE_IN_THE_WAY;
 	if (ask_about_role(used_here_query, role) != NIL)
 		return ROLE_OF_CLUSTER;
 
 	/* If the other node also uses it outside this database, each node has one for itself. */
 	comment = ask_about_role("SELECT " COMMENT_ON_ROLE ROLES_USED_ELSEWHERE " AND r.oid = $1", role);
+	if (comment != NIL && strstr(record->script, linitial(comment)) != NULL)
+		return ROLE_LEFT_ALONE;
+	if (has_labels)
+		return ROLE_OF_CLUSTER;
 	if (comment != NIL)
-		return strstr(record->script, linitial(comment)) != NULL ? ROLE_LEFT_ALONE : ROLE_IN_THE_WAY;
+		return ROLE_IN_THE_WAY;
 
 	foreach(cell, ask_about_role(groups_query, role))
 		if (!script_grants(statements, lfirst(cell), name))
@@ -364,13 +442,81 @@ leave_alone(List *statements, const char *name, const SchemaRecord *record)
 	return statements;
 }
 
+/* The roles of this node (Oid), without the predefined ones, that the script does not create. */
+static List *
+list_other_roles(const List *statements)
+{
+	List	   *others = NIL;
+	ListCell   *cell;
+
+	foreach(cell, internal_query_texts("SELECT oid FROM pg_authid WHERE rolname !~ '^pg_'", 0, NULL, NULL))
+		others = lappend_oid(others, atooid(lfirst(cell)));
+	foreach(cell, statements)
+	{
+		CreateRoleStmt *create = (CreateRoleStmt *) lfirst_node(RawStmt, cell)->stmt;
+
+		if (IsA(create, CreateRoleStmt))
+			others = list_delete_oid(others, get_role_oid(create->role, true));
+	}
+	return others;
+}
+
+/*
+ * Until capture is complete on this node, a role that the cluster lacks may be a local one without
+ * a label.  It gets its label now, and so is never dropped by mistake.
+ */
+static List *
+list_own_roles(const List *statements)
+{
+	List	   *own = NIL;
+	ListCell   *cell;
+
+	foreach(cell, list_other_roles(statements))
+	{
+		Oid			role = lfirst_oid(cell);
+
+		if (!database_capture_is_complete() || must_keep_name(GetUserNameFromId(role, false)))
+			object_make_local(AuthIdRelationId, role);
+		if (object_is_local(AuthIdRelationId, role))
+			own = lappend_oid(own, role);
+	}
+	return own;
+}
+
+/* Completing a database of release 1.1 adds the missing roles, and changes none that exists. */
+static List *
+keep_missing_roles(List *statements)
+{
+	List	   *remaining = NIL;
+	ListCell   *cell;
+
+	foreach(cell, list_other_roles(statements))
+		object_make_local(AuthIdRelationId, lfirst_oid(cell));
+	foreach(cell, statements)
+		if (!OidIsValid(get_role_oid(role_described_by(lfirst_node(RawStmt, cell)->stmt), true)))
+			remaining = lappend(remaining, lfirst(cell));
+	return remaining;
+}
+
+static void
+adopt_role(const char *name)
+{
+	ObjectAddress role = {AuthIdRelationId, get_role_oid(name, false), 0};
+
+	SetSecurityLabel(&role, LOCAL_OBJECT_PROVIDER, NULL);
+	CommandCounterIncrement();
+}
+
 List *
 local_roles_fit_script(List *statements, const SchemaRecord *record)
 {
 	List	   *remaining = list_copy(statements);
 	List	   *in_the_way = NIL;
+	List	   *own = NIL;
 	ListCell   *cell;
 
+	if (record->was_replicated)
+		return keep_missing_roles(statements);
 	foreach(cell, statements)
 	{
 		CreateRoleStmt *create = (CreateRoleStmt *) lfirst_node(RawStmt, cell)->stmt;
@@ -379,14 +525,57 @@ local_roles_fit_script(List *statements, const SchemaRecord *record)
 		if (!IsA(create, CreateRoleStmt) || !OidIsValid(get_role_oid(create->role, true)))
 			continue;
 		verdict = judge_role(create->role, statements, record);
-		if (verdict == ROLE_IN_THE_WAY)
+		if (verdict == ROLE_OF_CLUSTER)
+			adopt_role(create->role);
+		else if (verdict == ROLE_IN_THE_WAY)
 			in_the_way = lappend(in_the_way, create->role);
-		else if (verdict == ROLE_LEFT_ALONE)
+		else
+		{
 			remaining = leave_alone(remaining, create->role, record);
+			own = lappend_oid(own, get_role_oid(create->role, false));
+		}
 	}
 
 	/* Only now, because the verdict on a role depends on the names of its groups. */
 	foreach(cell, in_the_way)
 		rename_local_role(lfirst(cell), statements);
+	if (record->is_complete)
+	{
+		own = list_concat(own, list_own_roles(statements));
+		database_properties_reset(own);
+		if (!record->keeps_definitions)
+			database_properties_reset_definitions(own);
+	}
 	return remaining;
+}
+
+/* A role that other databases or local objects need cannot be dropped, but it must not log in. */
+void
+local_roles_drop_obsolete(void *script)
+{
+	ListCell   *cell;
+
+	fix_text_settings();
+	foreach(cell, list_other_roles(pg_parse_query(script)))
+	{
+		Oid			role = lfirst_oid(cell);
+		const char *name = quote_identifier(GetUserNameFromId(role, false));
+
+		if (object_is_local(AuthIdRelationId, role))
+			continue;
+		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
+						   " AND refobjid = $1 LIMIT 1", role) == NIL)
+		{
+			internal_query_run(psprintf("DROP ROLE %s", name));
+			ereport(LOG, (errmsg("resync dropped role %s, which the cluster no longer has", name)));
+			continue;
+		}
+		internal_query_run(psprintf("ALTER ROLE %s NOLOGIN", name));
+		object_make_local(AuthIdRelationId, role);
+		ereport(WARNING,
+				(errmsg("resync could not drop role %s, which the cluster no longer has", name),
+				 errdetail("Objects on this node depend on the role. It is now a local role "
+						   "that cannot log in."),
+				 errhint("Drop or reassign its objects, and drop the role.")));
+	}
 }

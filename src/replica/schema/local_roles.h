@@ -2,9 +2,12 @@
  * local_roles.h
  *	  Keeps replicated statements from taking over a role that this node has for itself.
  *
- * Roles belong to the server, so one that was created in another database is on that node only, and
- * the cluster may come to need its name.  The local role is then renamed, and keeps its attributes,
- * memberships and objects.
+ * A role is local if it was created with quorum.ddl = 'local', or before the node joined.  The cluster
+ * may come to need its name.  The local role is then renamed, and keeps its attributes, memberships
+ * and objects.
+ *
+ * Where capture is complete, each local role has the label of base/catalog/local_objects.h.  So a
+ * resync knows that a role without one, which the donor lacks, was dropped while this node was away.
  */
 #ifndef QUORUM_LOCAL_ROLES_H
 #define QUORUM_LOCAL_ROLES_H
@@ -19,8 +22,17 @@
  */
 extern bool local_roles_fit_statement(Node *statement, const DdlRecord *record);
 
-/* The same before a script of schema_dump().  Returns those of its RawStmt that are to run. */
+/*
+ * The same before a script of schema_dump().  Returns those of its RawStmt that are to run.  If the
+ * script is complete, this also resets what it is about to set (database_properties.h).
+ */
 extern List *local_roles_fit_script(List *statements, const SchemaRecord *record);
+
+/* For schema_do_own_work(), after a complete script: drops the roles that it lacks, unless local. */
+extern void local_roles_drop_obsolete(void *script);
+
+/* For schema_dump(): pg_dumpall's script without the local roles that this database does not use. */
+extern char *local_roles_leave_out(const char *script);
 
 /* For schema_dump(): comment lines that name the roles which this node uses in other databases. */
 extern char *local_roles_describe(void);

@@ -30,11 +30,13 @@
 #include "ipc/rows_to_keep.h"
 #include "replica/schema/column_order.h"
 #include "replica/schema/ddl_record.h"
+#include "replica/schema/local_roles.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_copy.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_rebuild.h"
 #include "replica/schema/schema_script.h"
+#include "replica/schema/schema_tables.h"
 #include "replica/schema/script_versions.h"
 #include "transaction/remote/catalog_difference.h"
 
@@ -247,6 +249,7 @@ install(SchemaRecord *record, bool may_drop_local_objects)
 		return;
 	}
 	others.script = pnstrdup(record->script, definitions - record->script);
+	others.keeps_definitions = true;
 	schema_apply_script(&others);
 }
 
@@ -271,6 +274,9 @@ schema_copy_install(List *schemas, bool may_drop_local_objects)
 				schema_rebuild_refuse_drop(some_contents(record->schema_name));
 			schema_rebuild(record, false, may_drop_local_objects);
 		}
+		if (record->is_complete)
+			schema_do_own_work(local_roles_drop_obsolete,
+							   pnstrdup(record->script, schema_dump_definitions(record->script) - record->script));
 		if (!is_known(record->schema_name))
 			schema_apply_note(record->schema_name, true);
 	}

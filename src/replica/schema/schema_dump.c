@@ -26,9 +26,12 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "replica/schema/concurrent_replay.h"
+#include "replica/schema/database_properties.h"
 #include "replica/schema/extension_guard.h"
 #include "replica/schema/local_roles.h"
 #include "replica/schema/schema_dump.h"
+#include "replica/schema/schema_script.h"
+#include "replica/schema/security_labels.h"
 
 #define LOCK_PATIENCE "10s"
 #define DATABASE_SCRIPT_MARK "-- definitions\n"	/* behind what belongs to no schema */
@@ -154,7 +157,9 @@ make_command(const char *schema_name)
 	append_pattern(&pattern, schema_name);
 
 	append_program(&command, "pg_dump");
-	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces --no-security-labels");
+	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces");
+	if (log_format_in_force() < LOG_FORMAT_SECURITY_LABELS)
+		appendStringInfoString(&command, " --no-security-labels");
 	if (schema_name[0] != '\0')
 	{
 		appendStringInfoString(&command, " --no-publications");
@@ -218,6 +223,29 @@ run_command(const char *command)
 	return without_commands_of_psql(script.data);
 }
 
+static bool
+is_our_label(Node *statement, const void *unused)
+{
+	return security_label_is_ours(statement);
+}
+
+/* Whether pg_dump prints our own labels depends on its version, so they are left out here. */
+static char *
+dump_definitions(const char *command)
+{
+	char	   *script = run_command(command);
+
+	if (strstr(script, "SECURITY LABEL FOR " LOCAL_OBJECT_PROVIDER) == NULL)
+		return script;
+	return schema_script_without(script, is_our_label, NULL);
+}
+
+char *
+schema_dump_roles(void)
+{
+	return local_roles_leave_out(run_command(make_command_for_roles()));
+}
+
 /* ---- what pg_dump leaves out ---- */
 
 /* In the version that is here: CREATE EXTENSION alone makes the newest one. */
@@ -227,26 +255,6 @@ static const char extensions_query[] =
 	" FROM pg_extension AS e JOIN pg_namespace AS n ON n.oid = e.extnamespace"
 	" LEFT JOIN pg_depend AS m ON m.classid = 'pg_namespace'::regclass AND m.objid = n.oid AND m.deptype = 'e'"
 	" WHERE e.extname NOT IN ('pg_quorum', 'plpgsql')";
-
-/* Owner, rights and settings of the database. */
-static const char database_query[] =
-	"WITH d AS (SELECT * FROM pg_database WHERE datname = current_database()),"
-	" s AS (SELECT r.setrole, r.setdatabase, split_part(c, '=', 1) AS name, substr(c, strpos(c, '=') + 1) AS value FROM pg_db_role_setting AS r, unnest(r.setconfig) AS c"
-	"  WHERE r.setdatabase = (SELECT oid FROM d) OR (r.setdatabase = 0 AND r.setrole = 0))"
-	" SELECT string_agg(statement || ';', E'\n' ORDER BY place) FROM ("
-	"SELECT 1 AS place, format('ALTER DATABASE %I OWNER TO %I', datname, pg_get_userbyid(datdba)) AS statement FROM d"
-	" UNION ALL SELECT 2, format('REVOKE ALL ON DATABASE %I FROM PUBLIC', datname) FROM d WHERE datacl IS NOT NULL"
-	" UNION ALL SELECT 3, format('GRANT %s ON DATABASE %I TO %s%s', a.privilege_type, datname, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END,"
-	"  CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END) FROM d, aclexplode(d.datacl) AS a"
-	" UNION ALL SELECT 3, format('ALTER DATABASE %I RESET search_path', datname) FROM d"	/* an extension's script may have set it */
-	" UNION ALL SELECT 4, format('ALTER %s SET %I TO %s', CASE WHEN setrole = 0 AND setdatabase = 0 THEN 'ROLE ALL' WHEN setrole = 0 THEN format('DATABASE %I', current_database())"
-	"  ELSE format('ROLE %I IN DATABASE %I', pg_get_userbyid(setrole), current_database()) END, name,"
-	"  CASE WHEN name IN ('search_path', 'temp_tablespaces', 'local_preload_libraries', 'session_preload_libraries') THEN coalesce(("
-	/* FROM CURRENT stores a list as the user wrote it, so each element has to be quoted. */
-	"   SELECT string_agg(quote_literal(coalesce(replace(m[1], '\"\"', '\"'), lower(m[2] COLLATE \"C\"))), ', ' ORDER BY i)"
-	"   FROM regexp_matches(value, '\"((?:[^\"]|\"\")*)\"|([^\",[:space:]][^,[:space:]]*)', 'g') WITH ORDINALITY AS e (m, i)), quote_literal(''))"
-	"  ELSE quote_literal(value) END) FROM s"
-	") AS statements";
 
 /* Indexes of this node alone: nothing is built, since the tables are empty where the script runs. */
 static const char own_indexes_query[] =
@@ -279,12 +287,12 @@ statement_for_public(void)
 char *
 schema_dump(const char *schema_name)
 {
-	char	   *script = psprintf("%s\n%s\n%s", run_command(make_command(schema_name)), ask(own_indexes_query), concurrent_replay_script(schema_name));
+	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name)), ask(own_indexes_query), concurrent_replay_script(schema_name));
 
 	if (schema_name[0] != '\0')
 		return script;
-	return psprintf("%s\n%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", run_command(make_command_for_roles()),
-					local_roles_describe(), statement_for_public(), ask(extensions_query), ask(database_query), script);
+	return psprintf("%s\n%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", schema_dump_roles(),
+					local_roles_describe(), statement_for_public(), ask(extensions_query), database_properties_script(), script);
 }
 
 const char *
@@ -299,5 +307,5 @@ schema_dump_definitions(const char *script)
 char *
 schema_dump_with_oids(const char *schema_name)
 {
-	return run_command(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name)));
+	return dump_definitions(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name)));
 }

@@ -19,4 +19,7 @@ extern const char *schema_dump_definitions(const char *script);
 /* The definitions alone, with each object's OID in the comment above it.  Call schema_dump() first. */
 extern char *schema_dump_with_oids(const char *schema_name);
 
+/* The part with the roles alone. */
+extern char *schema_dump_roles(void);
+
 #endif							/* QUORUM_SCHEMA_DUMP_H */

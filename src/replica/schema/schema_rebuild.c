@@ -41,6 +41,7 @@
 #include "replica/schema/schema_rebuild.h"
 #include "replica/schema/schema_script.h"
 #include "replica/schema/schema_tables.h"
+#include "replica/schema/security_labels.h"
 
 /* In queries an object is one bigint, so that sets of objects are plain arrays. */
 #define KEY(class_id, object_id) "(" class_id "::oid::int8 << 32 | " object_id "::int8)"
@@ -316,7 +317,8 @@ static const char others_query[] =
 	" UNION ALL SELECT 'pg_event_trigger'::regclass, oid FROM pg_event_trigger UNION ALL SELECT 'pg_publication'::regclass, oid FROM pg_publication"
 	" UNION ALL SELECT 'pg_cast'::regclass, oid FROM pg_cast UNION ALL SELECT 'pg_transform'::regclass, oid FROM pg_transform UNION ALL SELECT 'pg_language'::regclass, oid FROM pg_language"
 	" UNION ALL SELECT 'pg_am'::regclass, oid FROM pg_am UNION ALL SELECT 'pg_namespace'::regclass, n.oid FROM pg_namespace AS n WHERE nspname !~ '^pg_'"
-	"  AND NOT EXISTS (SELECT FROM pg_depend AS d WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid)) AS o"
+	"  AND NOT EXISTS (SELECT FROM pg_depend AS d WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid"
+	"   AND d.classid NOT IN ('pg_default_acl'::regclass, 'pg_publication_namespace'::regclass))) AS o"
 	" WHERE o.objid >= 16384 AND NOT EXISTS (SELECT FROM pg_depend AS e WHERE e.classid = o.classid AND e.objid = o.objid AND e.deptype = 'e')"
 	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.provider = '" LOCAL_OBJECT_PROVIDER "' AND l.classoid = o.classid AND l.objoid = o.objid)";
 
@@ -374,7 +376,7 @@ drop_contents(const Rebuild *rebuild)
 
 /* ---- preparing what is kept ---- */
 
-/* Turns GRANT into REVOKE and the reverse, and makes COMMENT remove the comment. */
+/* Turns GRANT into REVOKE and the reverse, and makes COMMENT and SECURITY LABEL remove their text. */
 static void
 undo_property(const DumpedStatement *statement)
 {
@@ -390,6 +392,11 @@ undo_property(const DumpedStatement *statement)
 	}
 	else if (IsA(undo->stmt, CommentStmt))
 		((CommentStmt *) undo->stmt)->comment = NULL;
+	else if (IsA(undo->stmt, SecLabelStmt))
+	{
+		((SecLabelStmt *) undo->stmt)->label = NULL;
+		security_labels_allow((SecLabelStmt *) undo->stmt);
+	}
 	else
 		return;
 	ddl_run_parsed(undo, statement->text);

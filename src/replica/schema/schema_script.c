@@ -100,6 +100,7 @@ role_of(Node *statement)
 			return SCRIPT_DEFINITION;
 		case T_GrantStmt:
 		case T_CommentStmt:
+		case T_SecLabelStmt:
 		case T_AlterOwnerStmt:
 			return SCRIPT_PROPERTY;
 		case T_AlterTableStmt:
@@ -238,6 +239,26 @@ schema_script_parse(const char *text)
 	if (script->sorted != NIL)
 		qsort(list_head(script->sorted), list_length(script->sorted), sizeof(ListCell), compare_entries);
 	return script;
+}
+
+char *
+schema_script_without(const char *text, bool (*is_unwanted) (Node *, const void *), const void *argument)
+{
+	char	   *copy = pstrdup(text);
+	int			level = NewGUCNestLevel();
+	ListCell   *cell;
+
+	fix_text_settings();
+	foreach(cell, pg_parse_query(text))
+	{
+		RawStmt    *parsed = lfirst_node(RawStmt, cell);
+
+		/* Each statement of a script ends with a semicolon, so its length is known. */
+		if (is_unwanted(parsed->stmt, argument))
+			memset(copy + parsed->stmt_location, ' ', parsed->stmt_len + 1);
+	}
+	AtEOXact_GUC(true, level);
+	return copy;
 }
 
 ScriptEntry *

@@ -19,7 +19,7 @@ typedef enum ScriptRole
 {
 	SCRIPT_SETTING,				/* needed to run the statements after it */
 	SCRIPT_DEFINITION,			/* creates the object, or alters what it is */
-	SCRIPT_PROPERTY				/* owner, privileges or comment: can be run on an object that exists */
+	SCRIPT_PROPERTY				/* owner, privileges, comment or label: can be run on an object that exists */
 } ScriptRole;
 
 typedef struct DumpedStatement
@@ -51,5 +51,9 @@ extern SchemaScript *schema_script_parse(const char *text);
 extern ScriptEntry *schema_script_find(const SchemaScript *script, const ScriptEntry *entry);
 
 extern bool schema_script_is_same(const SchemaScript *one, const SchemaScript *other);
+
+/* A copy of any script, without the statements that the function selects. */
+extern char *schema_script_without(const char *text, bool (*is_unwanted) (Node *, const void *),
+								   const void *argument);
 
 #endif							/* QUORUM_SCHEMA_SCRIPT_H */
