@@ -38,6 +38,7 @@
 #include "replica/schema/catalog_writes.h"
 #include "replica/schema/cluster_locks.h"
 #include "replica/schema/concurrently.h"
+#include "replica/schema/database_properties.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_extensions.h"
 #include "replica/schema/ddl_local.h"
@@ -58,6 +59,7 @@
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/repack.h"
 #include "replica/schema/schema_tables.h"
+#include "replica/schema/security_labels.h"
 #include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
@@ -76,6 +78,7 @@ typedef struct NotedStatement
 	DdlRecord	record;
 	DdlEffects	effects;
 	Oid			left_schema;	/* replicated, by an extension */
+	List	   *labels;			/* of the object of a SECURITY LABEL, before it */
 	RowCounts	uncaptured;
 	List	   *filled;			/* Oid: tables whose rows go along */
 	bool		runs_script;	/* see extension_tables.h */
@@ -95,7 +98,6 @@ is_of_this_server(Node *statement)
 	{
 		case T_CreatedbStmt:
 		case T_DropdbStmt:
-		case T_AlterDatabaseStmt:
 		case T_AlterDatabaseRefreshCollStmt:
 		case T_CreateTableSpaceStmt:
 		case T_DropTableSpaceStmt:
@@ -104,6 +106,8 @@ is_of_this_server(Node *statement)
 		case T_AlterSubscriptionStmt:
 		case T_DropSubscriptionStmt:
 			return true;
+		case T_AlterDatabaseStmt:
+			return !database_properties_replicate((AlterDatabaseStmt *) statement);
 		default:
 			return renamed == OBJECT_DATABASE || renamed == OBJECT_TABLESPACE || renamed == OBJECT_SUBSCRIPTION ||
 				(extension != NULL && strcmp(extension, "pg_quorum") == 0);
@@ -206,6 +210,7 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	ddl_sets_lock(noted->node);
 	noted->left_schema = ddl_check_move(noted->node);
 	ddl_check_names(noted->node);
+	noted->labels = security_labels_before(noted->node);
 	ddl_session_note(&noted->record);
 	noted->record.ordinary_roles = ddl_ordinary_roles(noted->node);
 	if (IsA(noted->node, DropStmt))
@@ -355,6 +360,7 @@ put_statement(NotedStatement *noted)
 	}
 	ddl_session_note_current(noted->node, &noted->record);
 	ddl_sets_note(noted->node, &noted->record);
+	security_labels_note(noted->node, noted->labels, &noted->record);
 	noted->record.effects = ddl_effects_text(&noted->effects);
 	put_record(&noted->record, place);
 	put_required_extensions(noted, place);
