@@ -23,7 +23,9 @@
 #include "base/util/hook_call.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
+#include "transaction/capture/large_objects.h"
 #include "transaction/capture/xid_floor.h"
+#include "transaction/reads/large_object_reads.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
 static ExecutorStart_hook_type others_start = NULL;
@@ -47,6 +49,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	validity_utility,			/* what it logs follows the statement itself */
 	definition_utility,			/* sees the statement as the client wrote it */
+	large_objects_utility,		/* what it captures precedes the statement, whose cluster locks are held */
 	extension_script_utility,	/* in apply workers only */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
@@ -208,6 +211,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		catalog_writes_note_access(access, class_id, object_id, argument);
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
+		large_objects_note_access(access, class_id, object_id);
 		return;
 	}
 	owner_rights_note_function(object_id);
@@ -216,6 +220,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
 	barrier_note_function(object_id);
+	large_objects_note_function(object_id); /* notes how far the barrier has got */
 }
 
 static void
@@ -230,9 +235,15 @@ parsed_hook(ParseState *state, Query *query, JumbleState *jumble)
 static PlannedStmt *
 plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 {
+	bool		uses_large_objects = query_calls_large_object_function(query);
+	PlannedStmt *plan;
+
 	notifications_note_planned(query);
 	type_renumber_refresh_cache();
-	return (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
+	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
+	if (uses_large_objects)
+		plan_mark_large_objects(plan);
+	return plan;
 }
 
 static bool

@@ -14,7 +14,9 @@
 #include "api/cluster/join_check.h"
 #include "api/cluster/membership.h"
 #include "api/replicate/table_check.h"
+#include "base/catalog/local_objects.h"
 #include "base/util/internal_query.h"
+#include "log/rows/large_object_changes.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 #include "transaction/remote/same_values.h"
@@ -122,6 +124,23 @@ check_schemas(PeerConnection *leader)
 							 "=> true) keeps the rows that match the cluster's and DELETES everything "
 							 "else.")));
 	}
+}
+
+/* The copy would replace them with the cluster's. */
+static void
+check_large_objects(PeerConnection *leader)
+{
+	Oid			object = large_object_next(InvalidOid, NULL);
+
+	if (OidIsValid(object) &&
+		peer_query(leader, "SELECT FROM pg_catalog.pg_seclabel WHERE provider = '" CLUSTER_LABEL_PROVIDER "'"
+				   " AND label = '" COMPLETE_LABEL "'", 0, NULL)->row_count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this database has large objects, and the cluster replicates its own"),
+				 errdetail("Existing objects include large object %u.", object),
+				 errhint("Unlink the local large objects. Alternatively, quorum.join_cluster(..., "
+						 "keep_rows => true) DELETES them.")));
 }
 
 /*
@@ -307,7 +326,10 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 	if (has_schemas)
 		check_packages(leader);
 	if (has_schemas && is_new && !keep_rows)
+	{
 		check_schemas(leader);
+		check_large_objects(leader);
+	}
 	check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
 	if (has_schemas && is_new)
 		begin_with_copy(leader, keep_rows, rows);

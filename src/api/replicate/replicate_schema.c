@@ -50,6 +50,7 @@
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/large_objects.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -356,6 +357,8 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 	}
 	definition_check_put_schema(record->schema_name);
 	put_sequences(schema);
+	if (record->is_complete)
+		(void) large_objects_capture_all();
 	if (log_format_in_force() >= LOG_FORMAT_VIEW_ROWS)
 		put_views(schema);
 	else

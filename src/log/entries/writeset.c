@@ -350,6 +350,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_SCHEMA:
 		case WRITESET_VIEW_ROWS:
 		case WRITESET_DEFINITIONS:
+		case WRITESET_LARGE_OBJECT:
 		case WRITESET_NOTIFICATION:
 		case WRITESET_TYPE_LABEL:
 		case WRITESET_SKIP:

@@ -108,7 +108,8 @@ static bool
 is_for_its_turn(WriteSetOperation operation)
 {
 	return operation != WRITESET_INSERT && operation != WRITESET_UPDATE && operation != WRITESET_DELETE && operation != WRITESET_SEQUENCE &&
-		operation != WRITESET_NAMED_SEQUENCE && operation != WRITESET_TABLE_CREATE && operation != WRITESET_TABLE_ROWS;
+		operation != WRITESET_NAMED_SEQUENCE && operation != WRITESET_TABLE_CREATE && operation != WRITESET_TABLE_ROWS &&
+		operation != WRITESET_LARGE_OBJECT;
 }
 
 /* A change that would wait for its turn if the transaction were not being confirmed. */

@@ -24,6 +24,10 @@
  *
  *	 send_view	R and E, without sequences
  *
+ * If the database's capture is complete, it then asks for
+ *
+ *	 send_large_objects	O: operations (log/rows/large_object_changes.h), and E: u64 number of objects
+ *
  * Before any of these frames may come
  *
  *	 P	progress: u64 number of rows that were looked at; says only that the donor is at work
@@ -46,6 +50,7 @@ typedef enum SnapshotFrameKind
 	SNAPSHOT_FRAME_ROWS = 'R',
 	SNAPSHOT_FRAME_TABLE_END = 'E',
 	SNAPSHOT_FRAME_SUMS = 'S',
+	SNAPSHOT_FRAME_LARGE_OBJECTS = 'O',
 	SNAPSHOT_FRAME_PROGRESS = 'P',
 	SNAPSHOT_FRAME_END = 'Z'
 } SnapshotFrameKind;

@@ -118,6 +118,11 @@ extern void snapshot_advance_sequences(SnapshotReceiver *receiver, const Incomin
 /* Replaces the rows of all replicated materialized views.  No answer of the donor may be under way. */
 extern void snapshot_copy_views(SnapshotReceiver *receiver);
 
+/* ---- snapshot_large_objects.c ---- */
+
+/* Replaces all large objects.  No answer of the donor may be under way. */
+extern void snapshot_copy_large_objects(SnapshotReceiver *receiver);
+
 /* ---- snapshot_load.c ---- */
 
 typedef struct RowLoader

@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_largeobject.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
@@ -26,6 +27,7 @@
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
 #include "replica/verify/verify.h"
+#include "replica/verify/verify_large_objects.h"
 #include "replica/verify/verify_schema.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
@@ -360,6 +362,26 @@ compare_column_orders(Oid relid, const NodeStatus *status, NodeCheck *checks, in
 	return differences;
 }
 
+static void
+verify_large_objects(ReturnSetInfo *result, Deadline deadline)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeCheck	checks[QUORUM_MAX_MEMBERS];
+	uint64		index = turn_applied_index();
+	int			count;
+
+	shmem_get_status(status);
+	count = large_objects_verify(status, deadline, checks);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		uint32		node_id = status->members[i].node_id;
+
+		if (!status->members[i].is_witness)
+			put_row(result, &status->members[i], index, check_of(checks, count, node_id),
+					check_verdict(checks, count, status->quorum_size, node_id));
+	}
+}
+
 Datum
 quorum_verify(PG_FUNCTION_ARGS)
 {
@@ -376,9 +398,14 @@ quorum_verify(PG_FUNCTION_ARGS)
 	char	   *other_orders;
 
 	require_membership(&identity);
-	table = verify_table(PG_GETARG_OID(0));
 	InitMaterializedSRF(fcinfo, 0);
 	deadline = deadline_after(PG_GETARG_DATUM(1));
+	if (PG_GETARG_OID(0) == LargeObjectRelationId)
+	{
+		verify_large_objects(result, deadline);
+		return (Datum) 0;
+	}
+	table = verify_table(PG_GETARG_OID(0));
 	index = verify_run(table.table_id, deadline, checks, &count);
 	shmem_get_status(status);
 	memcpy(shown, checks, count * sizeof(NodeCheck));

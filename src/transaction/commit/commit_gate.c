@@ -54,6 +54,7 @@
 #include "transaction/capture/change_store.h"
 #include "transaction/capture/complete.h"
 #include "transaction/capture/foreign_tables.h"
+#include "transaction/capture/large_objects.h"
 #include "transaction/capture/local_effects.h"
 #include "transaction/capture/lock_guard.h"
 #include "transaction/capture/notifications.h"
@@ -529,6 +530,7 @@ pre_commit(void)
 	if (am_apply_worker)
 		return;
 	capture_direct_writes();
+	large_objects_capture();
 	complete_check();
 	confirm_serialize_commits();
 	serializable_check_reads();
@@ -620,6 +622,7 @@ at_abort(void)
 static void
 pre_prepare(void)
 {
+	large_objects_capture();
 	complete_check();
 	if (!capture_is_empty())
 		ereport(ERROR,

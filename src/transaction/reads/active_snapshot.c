@@ -73,6 +73,15 @@ renew_portal_snapshot(void)
 	UnregisterSnapshot(snapshot);
 }
 
+void
+renew_call_snapshot(void)
+{
+	Snapshot	old = RegisterSnapshot(GetActiveSnapshot());
+
+	replace_active(exact_snapshot_take());
+	UnregisterSnapshot(old);
+}
+
 bool
 portal_snapshot_is_active(void)
 {

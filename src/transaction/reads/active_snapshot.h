@@ -21,6 +21,7 @@ extern bool portal_snapshot_is_active(void);
 /* These put a new snapshot without a gap (exact_snapshot.h) in place of the old one. */
 extern void renew_portal_snapshot(void);
 extern void renew_query_snapshot(QueryDesc *query);
+extern void renew_call_snapshot(void);	/* of a function that is called on the fast path */
 
 /* The queries of a STABLE function share one snapshot, so only the first of them may replace it. */
 extern void snapshot_mark_used(Snapshot snapshot);

@@ -34,6 +34,7 @@
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
@@ -45,6 +46,7 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/large_objects.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/first_snapshot.h"
@@ -121,7 +123,7 @@ first_statement_barrier(QueryDesc *query, bool stands_alone)
 {
 	uint64		read_index;
 
-	if (!replicated_tables_exist() || RecoveryInProgress())
+	if (!replicated_data_exists() || RecoveryInProgress())
 	{
 		first_snapshot_settle();
 		return;
@@ -400,11 +402,30 @@ barrier_utility(UtilityCall *call)
 	}
 }
 
+static void
+large_object_barrier(void)
+{
+	if (quorum_read_consistency != READ_LINEARIZABLE || IsParallelWorker() || RecoveryInProgress() ||
+		!database_capture_is_complete())
+		return;
+	if (IsolationUsesXactSnapshot())
+		check_snapshot(GetTransactionSnapshot());
+	else if (GetActiveSnapshot()->regd_count == 0)	/* else a query within the call has it */
+	{
+		wait_before_snapshot();
+		renew_call_snapshot();
+	}
+}
+
 /* The fast path of the protocol (PQfn, large objects) calls a function without a portal and without a statement, under a snapshot of its own. */
 pg_attribute_hot void
 barrier_note_function(Oid function)
 {
-	if (ActivePortal == NULL && debug_query_string == NULL && nesting_level == 0 && !am_apply_worker &&
-		IsTransactionState() && ActiveSnapshotSet() && in_quorum_database() && first_snapshot_is_open())
+	if (ActivePortal != NULL || debug_query_string != NULL || nesting_level != 0 || am_apply_worker ||
+		!IsTransactionState() || !ActiveSnapshotSet() || !in_quorum_database())
+		return;
+	if (first_snapshot_is_open())
 		first_statement_barrier(NULL, quorum_read_consistency != READ_LINEARIZABLE);
+	if (large_objects_function_takes_oid(function))
+		large_object_barrier();
 }

@@ -23,6 +23,9 @@ typedef enum ReadScope
 	READS_TABLES				/* itself or, as far as can be known, in a function or trigger */
 } ReadScope;
 
+/* Tables or large objects. */
+extern bool replicated_data_exists(void);
+
 /* The one place that decides what a query that is about to start has to see. */
 extern ReadScope query_read_scope(const QueryDesc *query);
 

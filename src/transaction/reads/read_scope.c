@@ -37,12 +37,19 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "transaction/reads/large_object_reads.h"
 #include "transaction/reads/read_barrier.h"
 
 static bool
 is_replicated(Oid relid)
 {
 	return replicated_table_by_relid(relid) != NULL;
+}
+
+pg_attribute_hot bool
+replicated_data_exists(void)
+{
+	return replicated_tables_exist() || database_capture_is_complete();
 }
 
 /* ---- functions ---- */
@@ -293,9 +300,10 @@ query_read_scope(const QueryDesc *query)
 {
 	const PlannedStmt *plan = query->plannedstmt;
 
-	if ((plan->relationOids == NIL && plan->invalItems == NIL) || !replicated_tables_exist())
+	if ((plan->relationOids == NIL && plan->invalItems == NIL) || !replicated_data_exists())
 		return READS_NOTHING;
-	if (calls_user_function(plan) || plan_fires_reading_trigger(plan))
+	if (calls_user_function(plan) || plan_fires_reading_trigger(plan) ||
+		plan_uses_replicated_large_objects(plan))
 		return READS_TABLES;
 	if (!plan_reads_replicated_table(plan))
 		return !is_plain_insert(plan) && depends_on_replicated_definition(plan) ? READS_TABLES : READS_NOTHING;
@@ -333,9 +341,9 @@ utility_needs_read_barrier(Node *statement)
 		case T_CopyStmt:
 			return replicated_tables_exist() && copy_needs_read_barrier((CopyStmt *) statement);
 		case T_CallStmt:
-			return replicated_tables_exist() && call_needs_read_barrier((CallStmt *) statement);
+			return replicated_data_exists() && call_needs_read_barrier((CallStmt *) statement);
 		case T_DoStmt:
-			return replicated_tables_exist();
+			return replicated_data_exists();
 		default:
 			return false;
 	}
