@@ -54,6 +54,58 @@ REVOKE ALL ON FUNCTION quorum.definition_lines(name, name, bigint), quorum.verif
 GRANT EXECUTE ON FUNCTION quorum.definition_lines(name, name, bigint) TO quorum_admin, quorum_peer;
 GRANT EXECUTE ON FUNCTION quorum.verify_schema() TO quorum_admin;
 
+/* ---- flow control ---- */
+
+CREATE FUNCTION quorum.node_members_1_2(
+	OUT node_id int, OUT node_name text, OUT conninfo text, OUT is_voter bool, OUT is_leader bool,
+	OUT reachable bool, OUT accepted_index bigint, OUT applied_index bigint, OUT lag_entries bigint,
+	OUT last_contact timestamptz, OUT round_trip interval, OUT as_voter bool, OUT link_state text,
+	OUT link_kind text, OUT link_error text, OUT link_since timestamptz, OUT newest_log_format int,
+	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
+	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
+	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
+	OUT apply_backlog interval)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
+COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
+
+CREATE OR REPLACE VIEW quorum.nodes AS
+	SELECT node_name, conninfo, is_voter, as_voter, is_leader, reachable, accepted_index,
+		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
+		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
+		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
+		   apply_backlog
+	FROM quorum.node_members_1_2();
+COMMENT ON COLUMN quorum.nodes.apply_backlog
+	IS 'estimated time that it needs to apply what is committed; NULL while it makes no progress';
+
+CREATE FUNCTION quorum.node_counters_1_2(
+	OUT transactions_committed bigint, OUT transactions_rejected bigint,
+	OUT transactions_refused bigint, OUT transactions_abandoned bigint,
+	OUT average_commit_wait interval, OUT bytes_proposed bigint, OUT entries_applied bigint,
+	OUT rows_applied bigint, OUT apply_transactions bigint, OUT blockers_aborted bigint,
+	OUT linearizable_reads bigint, OUT read_rounds bigint, OUT elections_started bigint,
+	OUT ballots_won bigint, OUT journal_bytes bigint, OUT journal_syncs bigint,
+	OUT frames_sent bigint, OUT frames_received bigint, OUT first_held_index bigint,
+	OUT log_state_index bigint, OUT queue_wait_time float8, OUT quorum_wait_time float8,
+	OUT turn_wait_time float8, OUT journal_sync_time float8, OUT stats_reset timestamptz,
+	OUT transactions_throttled bigint, OUT throttle_wait_time float8)
+	AS 'MODULE_PATHNAME', 'quorum_node_counters_1_2' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.node_counters_1_2() IS 'internal: beneath the view quorum.stats';
+
+CREATE OR REPLACE VIEW quorum.stats AS
+	SELECT transactions_committed, transactions_rejected, transactions_refused,
+		   transactions_abandoned, average_commit_wait, bytes_proposed, entries_applied,
+		   rows_applied, apply_transactions, blockers_aborted, linearizable_reads, read_rounds,
+		   elections_started, ballots_won, journal_bytes, journal_syncs, frames_sent,
+		   frames_received, first_held_index, log_state_index, queue_wait_time, quorum_wait_time,
+		   turn_wait_time, journal_sync_time, stats_reset, transactions_throttled,
+		   throttle_wait_time
+	FROM quorum.node_counters_1_2();
+COMMENT ON COLUMN quorum.stats.transactions_throttled
+	IS 'transactions whose COMMIT flow control has delayed (quorum.max_apply_lag)';
+COMMENT ON COLUMN quorum.stats.throttle_wait_time IS 'time by which it has delayed them';
+
 /* ---- resync ---- */
 
 CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false)
@@ -79,14 +131,15 @@ CREATE FUNCTION quorum.node_status_1_2(OUT node_name text, OUT role text, OUT le
 									   OUT chosen_index bigint, OUT applied_index bigint,
 									   OUT last_error text, OUT log_format int, OUT writes text,
 									   OUT no_quorum_since timestamptz, OUT worker_seen_at timestamptz,
-									   OUT resync_status text, OUT failover_problem text, OUT xid_lag bigint)
+									   OUT resync_status text, OUT failover_problem text, OUT xid_lag bigint,
+									   OUT throttled_by text, OUT write_limit bigint)
 	AS 'MODULE_PATHNAME', 'quorum_node_status_1_2' LANGUAGE C VOLATILE;
 COMMENT ON FUNCTION quorum.node_status_1_2() IS 'internal: beneath the view quorum.status';
 
 CREATE OR REPLACE VIEW quorum.status AS
 	SELECT node_name, role, leader_name, ballot, has_quorum, voters, voters_reachable, quorum_size,
 		   chosen_index, applied_index, last_error, log_format, writes, no_quorum_since, worker_seen_at,
-		   resync_status, failover_problem, xid_lag
+		   resync_status, failover_problem, xid_lag, throttled_by, write_limit
 	FROM quorum.node_status_1_2();
 COMMENT ON COLUMN quorum.status.resync_status
 	IS 'while apply fails: when this node will resynchronize by itself, or why it will not';
@@ -94,6 +147,9 @@ COMMENT ON COLUMN quorum.status.failover_problem
 	IS 'on the leader: why no replica can take over; NULL if one can';
 COMMENT ON COLUMN quorum.status.xid_lag
 	IS 'how many transaction IDs this node has yet to skip to catch up with the cluster';
+COMMENT ON COLUMN quorum.status.throttled_by
+	IS 'while flow control delays commits on this node: the fastest replica, which sets the limit';
+COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
 
 /* ---- whole database ---- */
 

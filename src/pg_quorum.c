@@ -33,6 +33,7 @@
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
 #include "ipc/failover_watch.h"
+#include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
 #include "ipc/lease_clock.h"
 #include "ipc/office.h"
@@ -112,6 +113,7 @@ static const struct
 	{number_shares_shmem_startup, .size = number_shares_shmem_size},
 	{resync_state_shmem_startup, .size = resync_state_shmem_size},
 	{failover_watch_shmem_startup, .size = failover_watch_shmem_size},
+	{flow_control_shmem_startup, .size = flow_control_shmem_size},
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},

@@ -37,6 +37,7 @@
 #include "consensus/consensus_worker.h"
 #include "consensus/published_state.h"
 #include "consensus/reports.h"
+#include "consensus/successors.h"
 #include "consensus/thrift_trial.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
@@ -120,6 +121,7 @@ carry_out(const PaxosEffects *effects)
 		links_send(&effects->messages[i]);
 	for (size_t i = 0; i < effects->catch_up_count && worker.catch_up_count < PAXOS_MAX_MEMBERS; i++)
 		worker.catch_ups[worker.catch_up_count++] = effects->catch_ups[i];
+	successors_note_chosen(effects->chosen, effects->chosen_count);
 	if (effects->chosen_count > 0)
 		delivery_chosen(effects->chosen, effects->chosen_count);
 	for (size_t i = 0; i < effects->read_count; i++)
@@ -255,10 +257,13 @@ publish(const PaxosStatus *status)
 	static PaxosRole last_role = PAXOS_LEARNER;
 	static uint32 last_leader_id = 0;
 	static bool last_has_quorum = false;
+	static bool last_hears_leader = false;
+	bool		hears_leader = successors_hear_leader(status);
+	bool		holds_back;
 	uint64		now_ms = worker_now_ms();
 
 	if (now_ms < last_published_ms + STATUS_INTERVAL_MS && status->role == last_role &&
-		status->leader_id == last_leader_id && status->has_quorum == last_has_quorum)
+		status->leader_id == last_leader_id && status->has_quorum == last_has_quorum && hears_leader == last_hears_leader)
 		return;
 	if (status->role != last_role)
 		ereport(quorum_log_level == LOG || status->role == PAXOS_LEADER || last_role == PAXOS_LEADER ? LOG : quorum_log_level,
@@ -270,11 +275,15 @@ publish(const PaxosStatus *status)
 	last_role = status->role;
 	last_leader_id = status->leader_id;
 	last_has_quorum = status->has_quorum;
-	paxos_set_may_lead(worker.core, members_may_lead(status));
+	last_hears_leader = hears_leader;
+	holds_back = successors_hold_back(status);
+	paxos_set_may_lead(worker.core, members_may_lead(status) && !holds_back);
 	addresses_propose(status);
 	members_promote_learners(status);
 	members_raise_log_format(status);
 	members_publish_status(status);
+	successors_control_flow(status);
+	successors_pass_on(status);
 	handover_to_preferred(status);
 	note_running_well(now_ms);
 	trimming_publish_lack(status);

@@ -18,12 +18,15 @@
 #include "storage/ipc.h"
 
 #include "base/node/config.h"
+#include "consensus/reports.h"
+#include "consensus/successors.h"
 #include "consensus/worker_internal.h"
 #include "ipc/known_nodes.h"
 
 #define FIRST_PATIENCE_MS 5000
 #define LONGEST_PATIENCE_MS (10 * 60 * 1000)
 #define CAUGHT_UP_ENTRIES 1000	/* a moment's work; whoever leads applies it before it serves */
+#define CAUGHT_UP_MS 1000		/* a few entries may be long work, too */
 #define LONGEST_FAREWELL_MS 8000	/* less than the streams stay, peer_stream.c */
 
 static uint64 farewell_deadline_ms = 0; /* 0: this process is not to end */
@@ -39,7 +42,7 @@ handover_on_request(const PaxosStatus *status)
 	request = pg_atomic_exchange_u64(&QuorumShmem->transfer_request, 0);
 	if (request == 0 || status->role != PAXOS_LEADER)
 		return;
-	if (!worker_transfer((uint32) request))
+	if (!(request == TRANSFER_TO_ANY ? successors_switch_over(status) : worker_transfer((uint32) request)))
 		ereport(DEBUG1, (errmsg_internal("the leader cannot switch over now")));
 }
 
@@ -60,7 +63,8 @@ preferred_leader(const PaxosStatus *status)
 
 		if (!peer->is_voter || member == NULL || member->is_witness || !peer->link_up || peer->delivered_slot + CAUGHT_UP_ENTRIES < status->chosen_slot ||
 			!known_nodes_find(peer->node_id, &node) || !known_node_is_fresh(&node) || node.report.trouble != TROUBLE_NONE ||
-			node.report.applied_index + CAUGHT_UP_ENTRIES < node.report.chosen_index || node.own_priority <= priority)
+			node.report.applied_index + CAUGHT_UP_ENTRIES < node.report.chosen_index || reports_lag_of(&node) >= CAUGHT_UP_MS ||
+			node.own_priority <= priority)
 			continue;
 		preferred = peer->node_id;
 		priority = node.own_priority;
@@ -141,5 +145,5 @@ handover_before_exit(const PaxosStatus *status)
 	if (now_ms >= farewell_deadline_ms)
 		leave(", and the leadership could not be handed over in time");
 	if (status->role == PAXOS_LEADER && status->transfer_to == 0)
-		(void) worker_transfer(0);
+		(void) successors_switch_over(status);
 }

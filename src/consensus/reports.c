@@ -153,13 +153,25 @@ reports_answer(uint32 from, const uint8 *frame, size_t length, uint8 *buffer, si
 
 /* ---- what follows from them ---- */
 
-static bool
-is_near(uint32 node_id)
+static int64
+distance_us(uint32 node_id)
 {
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		if (listeners[i].node_id == node_id)
-			return listeners[i].distance_us < NEAR_US;
-	return true;
+			return listeners[i].distance_us;
+	return 0;
+}
+
+static bool
+is_near(uint32 node_id)
+{
+	return distance_us(node_id) < NEAR_US;
+}
+
+int64
+reports_round_trip_ms(uint32 node_id)
+{
+	return distance_us(node_id) / 1000;
 }
 
 bool
@@ -191,17 +203,36 @@ chosen_at(int64 time_ms)
 	return place > 0 ? chosen_times.samples[place - 1].index : 0;
 }
 
+static int64
+lag_ms_at(uint64 applied_index, int64 time_ms)
+{
+	int64		age_ms;
+
+	if (chosen_at(time_ms) <= applied_index || !index_times_age(&chosen_times, applied_index + 1, time_ms, &age_ms))
+		return 0;
+	return Max(0, age_ms);
+}
+
+int64
+reports_own_lag_ms(void)
+{
+	return lag_ms_at(turn_is_initialised() ? turn_applied_index() : 0, (int64) worker_now_ms());
+}
+
+int64
+reports_lag_of(const KnownNode *node)
+{
+	return lag_ms_at(node->report.applied_index, node->said_at / 1000 - reports_round_trip_ms(node->report.node_id));
+}
+
 /* How far a member is behind; of one that still reports, at the time of its report. */
 static void
 measure_lag(MemberState *member, int64 time_ms)
 {
 	uint64		chosen_index = chosen_at(time_ms);
-	int64		age_ms;
 
 	member->lag_entries = chosen_index > member->applied_index ? chosen_index - member->applied_index : 0;
-	member->lag_ms = 0;
-	if (member->lag_entries > 0 && index_times_age(&chosen_times, member->applied_index + 1, time_ms, &age_ms))
-		member->lag_ms = Max(0, age_ms);
+	member->lag_ms = lag_ms_at(member->applied_index, time_ms);
 }
 
 static void

@@ -10,13 +10,14 @@ $$;
 SELECT is(pg_temp.shape_of('quorum.status'),
 	'node_name text, role text, leader_name text, ballot text, has_quorum boolean, voters integer, voters_reachable integer, '
 	'quorum_size integer, chosen_index bigint, applied_index bigint, last_error text, log_format integer, writes text, '
-	'no_quorum_since timestamp with time zone, worker_seen_at timestamp with time zone, resync_status text, failover_problem text, xid_lag bigint', 'quorum.status');
+	'no_quorum_since timestamp with time zone, worker_seen_at timestamp with time zone, resync_status text, failover_problem text, xid_lag bigint, '
+	'throttled_by text, write_limit bigint', 'quorum.status');
 SELECT is(pg_temp.shape_of('quorum.nodes'),
 	'node_name text, conninfo text, is_voter boolean, as_voter boolean, is_leader boolean, reachable boolean, accepted_index bigint, '
 	'applied_index bigint, lag_entries bigint, last_contact timestamp with time zone, round_trip interval, '
 	'link_state text, link_kind text, link_error text, link_since timestamp with time zone, newest_log_format integer, '
 	'role text, trouble text, last_error text, stopped_at_index bigint, blocked_by integer, lag_time interval, journal_sync_time interval, '
-	'leader_priority integer, version text, server_version text, reported_at timestamp with time zone', 'quorum.nodes');
+	'leader_priority integer, version text, server_version text, reported_at timestamp with time zone, apply_backlog interval', 'quorum.nodes');
 SELECT is(pg_temp.shape_of('quorum.tables'),
 	'schema_name name, table_name name, state text, row_count bigint, estimated_rows bigint, origin_node text, '
 	'activated_index bigint, table_id bigint', 'quorum.tables');
@@ -26,7 +27,7 @@ SELECT is(pg_temp.shape_of('quorum.stats'),
 	'blockers_aborted bigint, linearizable_reads bigint, read_rounds bigint, elections_started bigint, ballots_won bigint, journal_bytes bigint, journal_syncs bigint, '
 	'frames_sent bigint, frames_received bigint, first_held_index bigint, log_state_index bigint, '
 	'queue_wait_time double precision, quorum_wait_time double precision, turn_wait_time double precision, journal_sync_time double precision, '
-	'stats_reset timestamp with time zone', 'quorum.stats');
+	'stats_reset timestamp with time zone, transactions_throttled bigint, throttle_wait_time double precision', 'quorum.stats');
 SELECT is(pg_temp.shape_of('quorum.peers'),
 	'node_name text, round_trips bigint, round_trip_time double precision, journal_syncs bigint, journal_sync_time double precision, '
 	'stats_reset timestamp with time zone', 'quorum.peers');

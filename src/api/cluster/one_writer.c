@@ -22,6 +22,7 @@
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/wait.h"
+#include "ipc/flow_control.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
 #include "transaction/capture/capture.h"
@@ -158,7 +159,7 @@ quorum_is_ready(PG_FUNCTION_ARGS)
 		PG_RETURN_BOOL(false);
 	status = palloc(sizeof(NodeStatus));
 	shmem_get_status(status);
-	PG_RETURN_BOOL(status->has_quorum && !shmem_is_witness() && turn_is_initialised() && !turn_is_suspended() &&
+	PG_RETURN_BOOL(status->has_quorum && !shmem_is_witness() && turn_is_initialised() && !turn_is_suspended() && flow_control_node_is_current() &&
 				   pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0 && pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 &&
 				   pg_atomic_read_u32(&QuorumShmem->removed) == 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0);
 }

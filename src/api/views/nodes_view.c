@@ -19,12 +19,14 @@
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/monotonic_clock.h"
+#include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_members);
 PG_FUNCTION_INFO_V1(quorum_node_members_1_1);
+PG_FUNCTION_INFO_V1(quorum_node_members_1_2);
 
 #define LAGGING_MS 1000
 
@@ -309,9 +311,9 @@ put_row(RowBuilder *row, const Picture *picture, const MemberState *member, bool
 		put_report(row, picture, member, lag_entries);
 }
 
-/* A row per member, in the columns of extension 1.0 or 1.1. */
+/* A row per member, in the columns of extension 1.<minor_version>. */
 static void
-return_members(FunctionCallInfo fcinfo, bool as_of_1_1)
+return_members(FunctionCallInfo fcinfo, int minor_version)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	Picture    *picture;
@@ -323,7 +325,9 @@ return_members(FunctionCallInfo fcinfo, bool as_of_1_1)
 	{
 		RowBuilder	row = {0};
 
-		put_row(&row, picture, &picture->status.members[i], as_of_1_1);
+		put_row(&row, picture, &picture->status.members[i], minor_version >= 1);
+		if (minor_version >= 2)
+			put_interval(&row, flow_control_backlog_us(picture->status.members[i].node_id));
 		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 	}
 }
@@ -331,13 +335,20 @@ return_members(FunctionCallInfo fcinfo, bool as_of_1_1)
 Datum
 quorum_node_members(PG_FUNCTION_ARGS)
 {
-	return_members(fcinfo, false);
+	return_members(fcinfo, 0);
 	return (Datum) 0;
 }
 
 Datum
 quorum_node_members_1_1(PG_FUNCTION_ARGS)
 {
-	return_members(fcinfo, true);
+	return_members(fcinfo, 1);
+	return (Datum) 0;
+}
+
+Datum
+quorum_node_members_1_2(PG_FUNCTION_ARGS)
+{
+	return_members(fcinfo, 2);
 	return (Datum) 0;
 }

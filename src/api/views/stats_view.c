@@ -20,6 +20,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_node_counters);
 PG_FUNCTION_INFO_V1(quorum_node_counters_1_1);
+PG_FUNCTION_INFO_V1(quorum_node_counters_1_2);
 PG_FUNCTION_INFO_V1(quorum_node_peers);
 PG_FUNCTION_INFO_V1(quorum_reset_stats);
 
@@ -122,24 +123,43 @@ quorum_node_counters(PG_FUNCTION_ARGS)
 	return row_datum(fcinfo, &row);
 }
 
-Datum
-quorum_node_counters_1_1(PG_FUNCTION_ARGS)
+/* The columns of extension 1.1. */
+static void
+put_counters_1_1(RowBuilder *row)
 {
-	RowBuilder	row = {0};
 	QuorumCounters *counters;
 	uint64		turn_wait_us;
 	uint64		commit_wait_us;
 
 	require_shared_state();
 	counters = &QuorumShmem->counters;
-	put_counters(&row);
+	put_counters(row);
 	turn_wait_us = counted(&counters->turn_wait_us);	/* before the sum that it is a part of */
 	commit_wait_us = counted(&counters->commit_wait_us);
-	put_milliseconds(&row, counted(&counters->queue_wait_us));
-	put_milliseconds(&row, commit_wait_us > turn_wait_us ? commit_wait_us - turn_wait_us : 0);
-	put_milliseconds(&row, turn_wait_us);
-	put_milliseconds(&row, counted(&counters->journal_sync_us));
-	put_time(&row, at_reset->time);
+	put_milliseconds(row, counted(&counters->queue_wait_us));
+	put_milliseconds(row, commit_wait_us > turn_wait_us ? commit_wait_us - turn_wait_us : 0);
+	put_milliseconds(row, turn_wait_us);
+	put_milliseconds(row, counted(&counters->journal_sync_us));
+	put_time(row, at_reset->time);
+}
+
+Datum
+quorum_node_counters_1_1(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+
+	put_counters_1_1(&row);
+	return row_datum(fcinfo, &row);
+}
+
+Datum
+quorum_node_counters_1_2(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+
+	put_counters_1_1(&row);
+	put_uint64(&row, counted(&QuorumShmem->counters.transactions_throttled));
+	put_milliseconds(&row, counted(&QuorumShmem->counters.throttle_wait_us));
 	return row_datum(fcinfo, &row);
 }
 

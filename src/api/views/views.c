@@ -29,6 +29,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "ipc/failover_watch.h"
+#include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
 #include "ipc/proposal_queue.h"
@@ -155,6 +156,24 @@ quorum_node_status_1_1(PG_FUNCTION_ARGS)
 	return row_datum(fcinfo, &row);
 }
 
+static void
+put_flow_control(RowBuilder *row)
+{
+	char		node_name[NAMEDATALEN];
+	double		rate;
+	uint32		node_id;
+
+	if (!flow_control_is_active(&rate, &node_id))
+	{
+		put_null(row);
+		put_null(row);
+		return;
+	}
+	shmem_member_name(node_id, node_name, sizeof(node_name));
+	put_text(row, node_name);
+	put_uint64(row, (uint64) rate);
+}
+
 Datum
 quorum_node_status_1_2(PG_FUNCTION_ARGS)
 {
@@ -164,6 +183,7 @@ quorum_node_status_1_2(PG_FUNCTION_ARGS)
 	put_foreign_text(&row, resync_state_text());
 	put_text(&row, failover_problem());
 	put_uint64(&row, xid_floor_lag());
+	put_flow_control(&row);
 	return row_datum(fcinfo, &row);
 }
 

@@ -21,6 +21,7 @@ char	   *quorum_database = NULL;
 int			quorum_heartbeat_interval_ms = 50;
 int			quorum_election_timeout_ms = 400;
 int			quorum_leader_priority = 0;
+int			quorum_max_apply_lag_ms = 1000;
 int			quorum_read_lease_ms = 200;
 int			quorum_commit_timeout_ms = 10000;
 bool		quorum_poll_for_commits = false;
@@ -129,6 +130,12 @@ define_leadership(void)
 							"priority. Equal priorities cause no switchover.",
 							&quorum_leader_priority, 0, 0, 100,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_apply_lag",
+							"Sets the maximum time that the fastest replica should need to catch up.",
+							"Commits are delayed to keep it so, which bounds the time that a failover "
+							"takes. 0 disables flow control.",
+							&quorum_max_apply_lag_ms, 1000, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
 static void

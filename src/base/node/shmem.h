@@ -106,6 +106,8 @@ typedef struct QuorumCounters
 	pg_atomic_uint64 commit_wait_us;			/* sum over committed ones, from queueing to the grant */
 	pg_atomic_uint64 turn_wait_us;				/* the part of it behind the quorum's agreement */
 	pg_atomic_uint64 queue_wait_us;				/* before it, for a place in the queue */
+	pg_atomic_uint64 transactions_throttled;	/* delayed by flow control, committed or not */
+	pg_atomic_uint64 throttle_wait_us;
 	pg_atomic_uint64 journal_sync_us;			/* sum over all syncs of the journal, whose number is the next */
 	pg_atomic_uint64 journal_syncs;
 	pg_atomic_uint64 entries_applied;			/* by the apply worker */

@@ -11,6 +11,7 @@ static const char *const names[WAIT_COUNT] = {
 	[WAIT_QUORUM] = "QuorumCommit",
 	[WAIT_TURN] = "QuorumTurn",
 	[WAIT_PROPOSAL_SLOT] = "QuorumQueue",
+	[WAIT_FLOW_CONTROL] = "QuorumFlowControl",
 	[WAIT_CONFIRMATION] = "QuorumConfirm",
 	[WAIT_READ] = "QuorumRead",
 	[WAIT_LOCK_SERVICE] = "QuorumService",

@@ -15,6 +15,7 @@ typedef enum QuorumWait
 	WAIT_QUORUM,				/* the others' agreement to a transaction */
 	WAIT_TURN,					/* entries before it in the log */
 	WAIT_PROPOSAL_SLOT,			/* too many others wait for the quorum */
+	WAIT_FLOW_CONTROL,			/* no replica keeps up */
 	WAIT_CONFIRMATION,			/* replicas that apply the transaction's DDL */
 	WAIT_READ,					/* all that was acknowledged before a statement */
 	WAIT_LOCK_SERVICE,			/* a lock, a message or a setting of the cluster */

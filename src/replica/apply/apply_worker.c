@@ -79,6 +79,7 @@
 
 #define BATCH_MAX_ENTRIES 256
 #define BATCH_MAX_BYTES (4 * 1024 * 1024)
+#define BATCH_MAX_MS 50			/* progress shows only at a commit, and flow control goes by it */
 #define READY_POLL_MS 1000
 #define RETRY_FIRST_MS 10
 #define RETRY_LONGEST_MS 5000
@@ -93,6 +94,7 @@ typedef struct Batch
 	uint64		last_index;
 	Size		bytes;
 	uint64		applied_entries;
+	int64		began_us;
 } Batch;
 
 typedef struct WorkerState
@@ -324,14 +326,15 @@ batch_has_room(uint64 index)
 	if (batch.applied_entries == 0)
 		return true;
 	return index > state.one_by_one_until && batch.first_index > state.one_by_one_until &&
-		index - batch.first_index < BATCH_MAX_ENTRIES && batch.bytes < BATCH_MAX_BYTES && !turn_is_owned(index);
+		index - batch.first_index < BATCH_MAX_ENTRIES && batch.bytes < BATCH_MAX_BYTES &&
+		ms_since(batch.began_us) < BATCH_MAX_MS && !turn_is_owned(index);
 }
 
 /* The first entry has verdict APPLY and no owner; others follow it as long as there is room. */
 static void
 fill_batch(uint64 first_index, uint64 chosen_index)
 {
-	memset(&batch, 0, sizeof(batch));
+	batch = (Batch) {.began_us = monotonic_us()};
 	for (uint64 index = first_index; index <= chosen_index && batch_has_room(index); index++)
 	{
 		LogItem		item;

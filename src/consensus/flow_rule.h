@@ -1,0 +1,86 @@
+/*
+ * flow_rule.h
+ *	  Flow control: how fast may this node write, so that another one could soon take over?
+ *
+ * A replica is *behind* if it has been busy since its previous report.  Only then does its progress
+ * show its *speed*.  Its *backlog* is the time that it needs at that speed to apply what is
+ * committed.  It allows the writer its own speed, more while the backlog is under half of
+ * quorum.max_apply_lag, and less, down to one half, while it is over.  The replica that allows most
+ * sets the limit, so one slow replica slows nobody.
+ *
+ * A replica that does not move at all sets no limit.  It waits for a lock, runs long DDL or applies
+ * one huge transaction, and slower writes would not help it.
+ *
+ * Amounts of log are costs, as in ipc/flow_queue.h.
+ *
+ * Pure: no PostgreSQL, no clock, no globals.  Process: consensus worker, tests.
+ */
+#ifndef QUORUM_FLOW_RULE_H
+#define QUORUM_FLOW_RULE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define FLOW_MARKS 1024
+#define FLOW_SAMPLES 5
+#define FLOW_STANDSTILL_MS 3000
+#define FLOW_LOWEST_RATE 4096	/* a dozen small commits a second */
+
+typedef struct FlowMark
+{
+	uint64_t	index;
+	double		cost;			/* of the log up to there, from an arbitrary origin */
+} FlowMark;
+
+/* What the log has cost.  All zero at the beginning. */
+typedef struct FlowLog
+{
+	double		cost;
+	double		recent_cost;	/* these two fade with time */
+	double		recent_own_cost;
+	int64_t		faded_ms;
+	int			mark_count;
+	FlowMark	marks[FLOW_MARKS];	/* the oldest first; old ones lie farther apart */
+} FlowLog;
+
+/* For each chosen entry.  is_own: this node has proposed it. */
+extern void flow_log_add(FlowLog *log, uint64_t bytes, bool is_own);
+
+/* Several times a second: all entries up to this index have been added. */
+extern void flow_log_mark(FlowLog *log, uint64_t index, int64_t now_ms);
+
+typedef struct FlowReport
+{
+	int64_t		said_ms;		/* by the replica's clock */
+	uint64_t	applied_index;
+	int64_t		lag_ms;			/* age of the oldest entry that it lacks, less the round trip */
+	int64_t		round_trip_ms;
+	bool		is_blocked;		/* apply waits for a lock */
+} FlowReport;
+
+/* All zero at the beginning, and after the replica has failed or restarted. */
+typedef struct FlowReplica
+{
+	bool		is_known;
+	FlowReport	last;
+	int64_t		moved_ms;		/* its last report that showed progress, or was not behind */
+	bool		was_blocked;	/* since then */
+	int64_t		grace_ends_ms;	/* until then it is taken to keep up, while its speed is unknown */
+	int			calm_reports;	/* in a row that were not behind */
+	uint64_t	sample_count;
+	double		samples[FLOW_SAMPLES];	/* a ring */
+	double		speed;			/* cost per second; 0: not known */
+	double		backlog_s;		/* negative: not known */
+} FlowReplica;
+
+/* The latest report, whether it is new or not. */
+extern void flow_replica_note(FlowReplica *replica, const FlowLog *log, const FlowReport *report);
+
+/*
+ * The rate at which this node may write; 0: no limit.  "replicas" are those that could take over,
+ * and *limiting is set to the position of the one that sets the limit.
+ */
+extern double flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count,
+							 int max_lag_ms, int *limiting);
+
+#endif							/* QUORUM_FLOW_RULE_H */

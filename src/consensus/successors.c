@@ -1,0 +1,304 @@
+/*
+ * successors.c
+ *	  Keeps failover short: some replica stays close to the writer, and that one takes over.
+ *
+ * The decisions are made by flow_rule.c and successor_rule.c.  This file gives them the nodes'
+ * reports, and carries the decisions out.  It needs no field that release 1.1 does not report.
+ *
+ * Process: consensus worker.  Locks: those of known_nodes.h and flow_control.h.
+ */
+#include "postgres.h"
+
+#include "base/node/config.h"
+#include "base/util/wait.h"
+#include "consensus/flow_rule.h"
+#include "consensus/reports.h"
+#include "consensus/successor_rule.h"
+#include "consensus/successors.h"
+#include "consensus/worker_internal.h"
+#include "ipc/flow_control.h"
+#include "ipc/known_nodes.h"
+#include "ipc/office.h"
+#include "ipc/turn.h"
+
+#define READ_HANGS_MS 3000		/* longer than the default of quorum.lock_grace_period */
+#define LOG_INTERVAL_MS 60000
+
+typedef struct MemberFlow
+{
+	uint32		node_id;
+	uint64		incarnation;
+	FlowReplica replica;
+} MemberFlow;
+
+static FlowLog flow_log;
+static MemberFlow member_flows[QUORUM_MAX_MEMBERS]; /* by position in worker.config */
+
+/* ---- reports ---- */
+
+/* False: the node has not said lately how far it has applied. */
+static bool
+find_report(uint32 node_id, KnownNode *node)
+{
+	return known_nodes_find(node_id, node) && known_node_is_fresh(node) &&
+		node->report.has_applied_index;
+}
+
+static bool
+is_applying(const NodeReport *report)
+{
+	return report->trouble != TROUBLE_STOPPED && report->trouble != TROUBLE_NOT_APPLYING &&
+		report->copy_state != COPY_RUNNING;
+}
+
+static bool
+could_lead(const MemberConfigItem *member)
+{
+	return member != NULL && member->is_voter && !member->is_witness;
+}
+
+static uint64
+own_applied_index(void)
+{
+	return turn_is_initialised() ? turn_applied_index() : 0;
+}
+
+/* ---- flow control ---- */
+
+void
+successors_note_chosen(const PaxosChosen *chosen, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		flow_log_add(&flow_log, chosen[i].value->length,
+					 chosen[i].value->id.origin == worker.journal_identity.node_id);
+}
+
+static void
+note_report(MemberFlow *flow, uint32 node_id, uint64 incarnation, const FlowReport *report)
+{
+	if (flow->node_id != node_id || flow->incarnation != incarnation)
+		*flow = (MemberFlow) {.node_id = node_id, .incarnation = incarnation};
+	flow_replica_note(&flow->replica, &flow_log, report);
+}
+
+/* Returns whether the member could take over, once it has caught up. */
+static bool
+follow_other(MemberFlow *flow, const MemberConfigItem *member)
+{
+	KnownNode	node;
+	FlowReport	report;
+
+	if (!find_report(member->node_id, &node) || !is_applying(&node.report))
+	{
+		*flow = (MemberFlow) {0};
+		return false;
+	}
+	report = (FlowReport) {
+		.said_ms = node.report.said_us / 1000,
+		.applied_index = node.report.applied_index,
+		.lag_ms = reports_lag_of(&node),
+		.round_trip_ms = reports_round_trip_ms(member->node_id),
+		.is_blocked = node.report.blocked_by != 0
+	};
+	note_report(flow, member->node_id, node.report.incarnation, &report);
+	return could_lead(member) && !node.report.has_quarantine;
+}
+
+/* Returns the milliseconds that a read would have to wait here, as far as that can be told. */
+static int64
+follow_self(MemberFlow *flow)
+{
+	FlowReport	report = {
+		.said_ms = (int64) worker_now_ms(),
+		.applied_index = own_applied_index(),
+		.lag_ms = reports_own_lag_ms(),
+		.is_blocked = QuorumShmem->apply_blocked_by != 0
+	};
+
+	note_report(flow, worker.journal_identity.node_id, worker.incarnation, &report);
+	return Max(report.lag_ms, (int64) (flow->replica.backlog_s * 1000));
+}
+
+/*
+ * The age of the entries from before this worker's start is not known, nor is their cost.  So the
+ * node is not current until it has applied what was committed when it first heard a quorum.
+ */
+static bool
+has_caught_up_once(const PaxosStatus *status)
+{
+	static bool has_goal = false;
+	static uint64 goal_index;
+
+	if (!has_goal && status->has_quorum)
+	{
+		has_goal = true;
+		goal_index = Max(status->chosen_slot, status->leader_chosen_slot);
+	}
+	return has_goal && own_applied_index() >= goal_index;
+}
+
+static void
+log_throttling(void)
+{
+	static Deadline next_message = 0;
+	char		node_name[NAMEDATALEN];
+	double		rate;
+	uint32		node_id;
+
+	if (!flow_control_is_active(&rate, &node_id) || !interval_is_due(&next_message, LOG_INTERVAL_MS))
+		return;
+	shmem_member_name(node_id, node_name, sizeof(node_name));
+	ereport(LOG,
+			(errmsg("flow control is delaying commits because no replica keeps up"),
+			 errdetail("The fastest replica, node \"%s\", allows %.0f kB of log per second.",
+					   node_name, rate / 1024),
+			 errhint("See apply_backlog in quorum.nodes, and quorum.max_apply_lag.")));
+}
+
+void
+successors_control_flow(const PaxosStatus *status)
+{
+	const FlowReplica *replicas[QUORUM_MAX_MEMBERS] = {0};
+	uint32		replica_ids[QUORUM_MAX_MEMBERS] = {0};
+	int			count = 0;
+	int			limiting = 0;
+	FlowState	state = {.node_count = worker.config.member_count};
+
+	flow_log_mark(&flow_log, delivery_last(), (int64) worker_now_ms());
+	for (int i = 0; i < worker.config.member_count; i++)
+	{
+		const MemberConfigItem *member = &worker.config.members[i];
+		const FlowReplica *replica = &member_flows[i].replica;
+
+		if (member->node_id == worker.journal_identity.node_id)
+		{
+			int64		read_wait_ms = follow_self(&member_flows[i]);
+
+			/* A deadline, so that the node also stops being current if this worker hangs. */
+			if (has_caught_up_once(status))
+				state.current_until_us = deadline_in_ms(READ_HANGS_MS - read_wait_ms);
+		}
+		else if (follow_other(&member_flows[i], member))
+		{
+			replica_ids[count] = member->node_id;
+			replicas[count++] = replica;
+		}
+		state.nodes[i].node_id = member->node_id;
+		state.nodes[i].backlog_us =
+			replica->is_known && replica->backlog_s >= 0 ? (int64) (replica->backlog_s * 1e6) : -1;
+	}
+	state.rate = flow_rule_rate(&flow_log, replicas, count, quorum_max_apply_lag_ms, &limiting);
+	state.limiting_node_id = replica_ids[limiting];
+	flow_control_publish(&state);
+	if (state.rate != 0)
+		log_throttling();
+}
+
+/* ---- who leads ---- */
+
+static Succession
+look_around(const PaxosStatus *status)
+{
+	static Successor others[PAXOS_MAX_MEMBERS];
+	Succession	now = {
+		.now_ms = (int64) worker_now_ms(),
+		.election_timeout_ms = quorum_election_timeout_ms,
+		.applied_index = own_applied_index(),
+		.lag_ms = reports_own_lag_ms(),
+		.others = others
+	};
+
+	for (uint32 p = 0; p < status->peer_count; p++)
+	{
+		const PaxosPeerStatus *peer = &status->peers[p];
+		KnownNode	node;
+
+		if (!peer->link_up || !could_lead(member_config_find(&worker.config, peer->node_id)) ||
+			!find_report(peer->node_id, &node))
+			continue;
+		others[now.other_count++] = (Successor) {
+			.node_id = peer->node_id,
+			.is_healthy = is_applying(&node.report) && !node.report.has_quarantine,
+			.applied_index = node.report.applied_index,
+			.lag_ms = reports_lag_of(&node),
+			.heard_ms = node.said_at / 1000
+		};
+	}
+	return now;
+}
+
+/*
+ * This turns false before the core would campaign.  As long as it is true a lagging node is not
+ * held back, so that it can still be named in a switchover.
+ */
+bool
+successors_hear_leader(const PaxosStatus *status)
+{
+	if (status->role == PAXOS_LEADER)
+		return true;
+	for (uint32 p = 0; p < status->peer_count; p++)
+		if (status->peers[p].node_id == status->leader_id)
+			return status->peers[p].link_up &&
+				worker_now_ms() - status->peers[p].last_contact_ms < (uint64) quorum_election_timeout_ms / 2;
+	return false;
+}
+
+bool
+successors_hold_back(const PaxosStatus *status)
+{
+	static CampaignHold hold;
+	Succession	now = look_around(status);
+	uint32		heard_leader_id = successors_hear_leader(status) ? status->leader_id : 0;
+
+	/* A campaign that has begun goes on: in a switchover the old leader is waiting for it. */
+	return successor_rule_holds_back(&hold, &now, heard_leader_id) && status->role == PAXOS_FOLLOWER;
+}
+
+bool
+successors_switch_over(const PaxosStatus *status)
+{
+	Succession	now = look_around(status);
+	uint32		target_id = successor_rule_target(&now);
+
+	return (target_id != 0 && worker_transfer(target_id)) || worker_transfer(0);
+}
+
+static bool
+takes_writes(const PaxosStatus *status)
+{
+	return own_applied_index() >= status->adopted_slot && !office_is_elsewhere();
+}
+
+void
+successors_pass_on(const PaxosStatus *status)
+{
+	static uint64 term = 0;
+	static bool has_begun;
+	static TermStart start;
+	Succession	now;
+	uint32		target_id;
+	char		node_name[NAMEDATALEN];
+
+	if (status->role != PAXOS_LEADER || !status->leader_is_ready)
+		return;
+	if (term != status->ballots_won)
+	{
+		term = status->ballots_won;
+		has_begun = false;
+		start = (TermStart) {0};
+	}
+
+	/* Once it has begun it has sessions to lose, so it stays even if it has to wait later. */
+	has_begun |= takes_writes(status);
+	if (has_begun)
+		return;
+	now = look_around(status);
+	target_id = successor_rule_pass_on(&start, &now, status->adopted_slot);
+	if (target_id == 0 || !worker_transfer(target_id))
+		return;
+	shmem_member_name(target_id, node_name, sizeof(node_name));
+	ereport(LOG,
+			(errmsg("switching over to node \"%s\", because this node has not applied the log", node_name),
+			 errdetail("This node has applied the log up to index %llu of %llu.",
+					   (unsigned long long) now.applied_index, (unsigned long long) status->chosen_slot)));
+}

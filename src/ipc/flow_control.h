@@ -1,0 +1,71 @@
+/*
+ * flow_control.h
+ *	  Delays commits while no replica keeps up, and shows how far behind each node is.
+ *
+ * The consensus worker sets the rate (consensus/flow_rule.h).  Client backends wait before they
+ * propose (flow_queue.h).  Entries that are proposed outside a transaction's COMMIT, such as lock
+ * renewals and requests for confirmation, never wait.
+ *
+ * Locks: a private spinlock.
+ */
+#ifndef QUORUM_FLOW_CONTROL_H
+#define QUORUM_FLOW_CONTROL_H
+
+#include "postgres.h"
+
+#include "base/node/shmem.h"
+#include "ipc/flow_queue.h"
+
+typedef struct NodeBacklog
+{
+	uint32		node_id;
+	int64		backlog_us;		/* time that it needs to apply what is committed; -1: not known */
+} NodeBacklog;
+
+typedef struct FlowState
+{
+	double		rate;			/* cost per second; 0: no limit */
+	uint32		limiting_node_id;
+	int64		current_until_us;	/* until then a read on this node would not wait for long */
+	int			node_count;
+	NodeBacklog nodes[QUORUM_MAX_MEMBERS];
+} FlowState;
+
+extern Size flow_control_shmem_size(void);
+extern void flow_control_shmem_startup(void);
+
+/* ---- consensus worker ---- */
+
+extern void flow_control_publish(const FlowState *state);
+
+/* ---- a committing backend ---- */
+
+/* All zero for a commit that was not subject to a limit. */
+typedef struct FlowPass
+{
+	bool		has_ticket;
+	FlowTicket	ticket;
+	uint64		change_bytes;
+	int64		waited_us;
+} FlowPass;
+
+/*
+ * Waits until a transaction with so many bytes of changes may be proposed.  Nothing is decided yet,
+ * so a cancel is an ordinary one.
+ */
+extern FlowPass flow_control_wait(uint64 change_bytes);
+
+/* Charges for the rest of its log entry, such as the keys, once that has been encoded. */
+extern void flow_control_note_entry(const FlowPass *pass, uint64 entry_bytes, bool holds_changes);
+
+/* ---- monitoring ---- */
+
+/* Are commits being delayed?  If so, sets the bytes per second and the node that is the cause. */
+extern bool flow_control_is_active(double *rate, uint32 *node_id);
+
+extern int64 flow_control_backlog_us(uint32 node_id);	/* -1: not known */
+
+/* Is this node close enough to the end of the log that a linearizable read returns promptly? */
+extern bool flow_control_node_is_current(void);
+
+#endif							/* QUORUM_FLOW_CONTROL_H */

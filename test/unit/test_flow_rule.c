@@ -1,0 +1,362 @@
+/*
+ * test_flow_rule.c
+ *	  Flow control on simulated time: clients, the queue, the rule, and replicas of given speeds.
+ */
+#include <string.h>
+
+#include "consensus/flow_rule.h"
+#include "ipc/flow_queue.h"
+#include "tap.h"
+
+#define CLIENTS 16
+#define REPLICAS 2
+#define COMMIT_MS 8				/* so the clients alone commit 2,000 times a second */
+#define FULL_RATE (CLIENTS * 1000 / COMMIT_MS)
+#define FAST 100000
+#define HISTORY_MS 1024
+
+typedef struct Client
+{
+	int			bytes;			/* 0: idle */
+	bool		waits;
+	FlowTicket	ticket;
+	int64_t		since_ms;
+	int64_t		next_ms;
+} Client;
+
+typedef struct Replica
+{
+	double		speed;			/* entries a second */
+	bool		is_down;
+	bool		is_blocked;
+	double		applied;
+	FlowReplica seen;
+} Replica;
+
+typedef struct World
+{
+	int64_t		now_ms;
+	int			max_lag_ms;
+	int			round_trip_ms;
+	int			foreign_per_ms; /* entries of other writers */
+	uint64_t	chosen;
+	uint64_t	chosen_before[HISTORY_MS];	/* a ring, by time */
+	FlowLog		log;
+	FlowQueue	queue;
+	int			limiting;
+	Client		clients[CLIENTS];
+	Replica		replicas[REPLICAS];
+} World;
+
+/* Of one run. */
+typedef struct Figures
+{
+	int			lowest_rate;	/* commits in one second */
+	int			highest_rate;
+	int64_t		longest_wait_ms;	/* of the first client */
+	double		most_work_s;	/* that the best replica had before it */
+} Figures;
+
+static World world;
+static int32_t chosen_ms[1 << 20];	/* by index */
+
+static void
+set_clients(int count, int bytes)
+{
+	for (int i = 0; i < CLIENTS; i++)
+		world.clients[i].bytes = i < count ? bytes : 0;
+}
+
+static void
+begin(double first_speed, double second_speed)
+{
+	memset(&world, 0, sizeof(world));
+	world.max_lag_ms = 1000;
+	world.replicas[0].speed = first_speed;
+	world.replicas[1].speed = second_speed;
+	set_clients(CLIENTS, 100);
+}
+
+static void
+choose(int bytes, bool is_own)
+{
+	chosen_ms[++world.chosen] = (int32_t) world.now_ms;
+	flow_log_add(&world.log, bytes, is_own);
+}
+
+static bool
+commits(Client *client)
+{
+	if (client->bytes == 0 || world.now_ms < client->next_ms)
+		return false;
+	if (!client->waits)
+	{
+		client->ticket = flow_queue_enter(&world.queue, world.now_ms * 1000, client->bytes + FLOW_ENTRY_COST);
+		client->since_ms = world.now_ms;
+	}
+	client->waits = flow_queue_wait_us(&world.queue, world.now_ms * 1000, client->ticket) > 0;
+	if (client->waits)
+		return false;
+	choose(client->bytes, true);
+	client->next_ms = world.now_ms + COMMIT_MS;
+	return true;
+}
+
+/* The replica runs one round trip late, which is how the writer sees it. */
+static void
+apply_and_report(Replica *replica)
+{
+	int64_t		then_ms = world.now_ms - world.round_trip_ms;
+	uint64_t	has = then_ms < 0 ? 0 : world.chosen_before[then_ms % HISTORY_MS];
+	FlowReport	report = {.said_ms = world.now_ms, .round_trip_ms = world.round_trip_ms};
+
+	if (replica->is_down)
+	{
+		memset(&replica->seen, 0, sizeof(replica->seen));
+		return;
+	}
+	replica->applied += replica->is_blocked ? 0 : replica->speed / 1000;
+	if (replica->applied > (double) has)
+		replica->applied = (double) has;
+	if (world.now_ms % 200 != 0)
+		return;
+	report.applied_index = (uint64_t) replica->applied;
+	report.lag_ms = report.applied_index < has ? then_ms - chosen_ms[report.applied_index + 1] : 0;
+	report.is_blocked = replica->is_blocked;
+	flow_replica_note(&replica->seen, &world.log, &report);
+}
+
+static void
+control(void)
+{
+	const FlowReplica *seen[REPLICAS];
+
+	flow_log_mark(&world.log, world.chosen, world.now_ms);
+	for (int i = 0; i < REPLICAS; i++)
+		seen[i] = &world.replicas[i].seen;
+	flow_queue_set_rate(&world.queue, world.now_ms * 1000,
+						flow_rule_rate(&world.log, seen, REPLICAS, world.max_lag_ms, &world.limiting));
+}
+
+static double
+least_work_s(void)
+{
+	double		least = 1e9;
+
+	for (int i = 0; i < REPLICAS; i++)
+	{
+		const Replica *replica = &world.replicas[i];
+
+		if (!replica->is_down && replica->speed > 0 &&
+			((double) world.chosen - replica->applied) / replica->speed < least)
+			least = ((double) world.chosen - replica->applied) / replica->speed;
+	}
+	return least;
+}
+
+static Figures
+run(int seconds)
+{
+	Figures		figures = {.lowest_rate = FAST};
+
+	for (int second = 0; second < seconds; second++)
+	{
+		int			rate = 0;
+
+		for (int ms = 0; ms < 1000; ms++, world.now_ms++)
+		{
+			if (world.now_ms % 50 == 0)
+				control();
+			world.chosen_before[world.now_ms % HISTORY_MS] = world.chosen;
+			for (int i = 0; i < REPLICAS; i++)
+				apply_and_report(&world.replicas[i]);
+			for (int i = 0; i < world.foreign_per_ms; i++)
+				choose(100, false);
+			for (int i = 0; i < CLIENTS; i++)
+				rate += commits(&world.clients[i]);
+			if (world.clients[0].waits && world.now_ms - world.clients[0].since_ms > figures.longest_wait_ms)
+				figures.longest_wait_ms = world.now_ms - world.clients[0].since_ms;
+			if (least_work_s() > figures.most_work_s)
+				figures.most_work_s = least_work_s();
+		}
+		figures.lowest_rate = rate < figures.lowest_rate ? rate : figures.lowest_rate;
+		figures.highest_rate = rate > figures.highest_rate ? rate : figures.highest_rate;
+	}
+	return figures;
+}
+
+static bool
+runs_freely(int seconds)
+{
+	return run(seconds).lowest_rate == FULL_RATE;
+}
+
+static void
+test_slow_replicas(void)
+{
+	Figures		figures;
+
+	begin(300, 500);
+	world.max_lag_ms = 0;
+	ok(runs_freely(10) && least_work_s() > 25, "without flow control, 10 s of load leave 30 s of work");
+
+	begin(300, 500);
+	ok(run(5).lowest_rate >= 240, "with it, throughput never falls under half the best replica's speed");
+	figures = run(100);
+	ok(figures.most_work_s < 1, "the best replica stays within max_apply_lag");
+	ok(figures.lowest_rate >= 475 && figures.highest_rate <= 525, "throughput is steady at its speed");
+	ok(figures.longest_wait_ms < 100, "no commit waits long");
+	ok(world.limiting == 1, "that replica is named as the cause");
+	ok(world.replicas[1].seen.backlog_s > 0.4 && world.replicas[1].seen.backlog_s < 0.6,
+	   "its backlog is half of max_apply_lag");
+
+	world.replicas[1].speed = FAST;
+	run(2);
+	ok(runs_freely(5) && world.queue.rate == 0, "the limit ends soon after its cause");
+
+	begin(300, 500);
+	world.max_lag_ms = 20000;
+	ok(runs_freely(1), "a high max_apply_lag lets a burst through");
+	ok(run(30).most_work_s < 20, "and is kept as well");
+
+	begin(300, 500);
+	world.max_lag_ms = 100;
+	run(10);
+	figures = run(30);
+	ok(figures.most_work_s < 0.6 && figures.lowest_rate > 300, "a very low one does not oscillate");
+
+	begin(3, 3);
+	set_clients(1, 10000);
+	run(120);
+	set_clients(CLIENTS, 10000);
+	figures = run(60);
+	ok(figures.most_work_s < 2 && figures.longest_wait_ms < FLOW_LONGEST_WAIT_MS,
+	   "entries slower than a report are paced too");
+}
+
+static void
+test_one_good_replica(void)
+{
+	Figures		figures;
+
+	begin(100, FAST);
+	ok(runs_freely(20), "one slow replica slows nobody");
+	world.replicas[1].is_blocked = true;
+	ok(runs_freely(2), "not even while the good one waits 2 s for a lock");
+	world.replicas[1].is_blocked = false;
+	ok(runs_freely(5), "nor afterwards");
+
+	world.replicas[1].is_down = true;
+	run(1);
+	figures = run(5);
+	ok(figures.lowest_rate >= 45 && figures.highest_rate <= 55 && world.limiting == 0,
+	   "while the good one is down, the slow one catches up");
+	world.replicas[0].speed = 0;
+	run(4);
+	ok(runs_freely(5), "a replica that freezes sets no limit after 3 s");
+
+	begin(0, FAST);
+	ok(runs_freely(10), "one frozen replica slows nobody");
+
+	begin(500, 300);
+	world.replicas[1].is_down = true;
+	run(20);
+	world.replicas[1].is_down = false;
+	ok(run(10).most_work_s < 1, "a replica that returns far behind does not lift the limit");
+}
+
+static void
+set_speeds(double speed)
+{
+	world.replicas[0].speed = world.replicas[1].speed = speed;
+}
+
+static void
+test_ordinary_work(void)
+{
+	bool		is_free = true;
+
+	for (int seconds = 1; seconds <= 6; seconds++)
+	{
+		begin(20000, 20000);
+		run(2);
+		set_speeds(0);
+		is_free &= runs_freely(seconds);
+		set_speeds(20000);
+		is_free &= runs_freely(5);
+	}
+	ok(is_free, "long DDL or one huge transaction on all replicas delays no commit");
+
+	begin(FAST, FAST);
+	run(2);
+	set_speeds(0);
+	run(1);
+	world.replicas[0].applied++;
+	world.replicas[1].applied++;
+	ok(runs_freely(5), "nor does a single step between two pauses");
+
+	begin(FAST, FAST);
+	run(2);
+	is_free = true;
+	world.replicas[0].is_blocked = world.replicas[1].is_blocked = true;
+	for (int i = 0; i < 10; i++)
+	{
+		is_free &= runs_freely(1);
+		world.replicas[0].applied++;
+		world.replicas[1].applied++;
+	}
+	ok(is_free, "nor do replicas that wait for one lock after another");
+
+	begin(FAST, FAST);
+	world.round_trip_ms = 800;
+	ok(runs_freely(20), "distance is not mistaken for lag");
+
+	begin(1, 1);
+	run(3);
+	ok(run(10).lowest_rate >= 12, "however slow the replicas are, some commits pass");
+}
+
+static void
+test_several_writers(void)
+{
+	Figures		figures;
+
+	begin(1500, 1500);
+	world.foreign_per_ms = 1;
+	run(20);
+	figures = run(20);
+	ok(figures.most_work_s < 1 && figures.lowest_rate > 400, "a writer leaves other writers their share");
+}
+
+static void
+test_queue(void)
+{
+	FlowQueue	queue = {0};
+	FlowTicket	first;
+	FlowTicket	second;
+	FlowTicket	small;
+
+	flow_queue_set_rate(&queue, 0, 1000);
+	first = flow_queue_enter(&queue, 0, 1e9);
+	second = flow_queue_enter(&queue, 0, 500);
+	small = flow_queue_enter(&queue, 0, 50);
+	ok(flow_queue_wait_us(&queue, 0, first) == 0, "a lone commit does not wait, however large");
+	ok(flow_queue_wait_us(&queue, 0, second) / 1000 == FLOW_LONGEST_WAIT_MS, "its debt is bounded");
+	ok(flow_queue_wait_us(&queue, 0, small) == 0, "a small commit passes the large ones");
+	small = flow_queue_enter(&queue, 0, 50);
+	ok(flow_queue_wait_us(&queue, 99000, small) > 0 && flow_queue_wait_us(&queue, 101000, small) == 0,
+	   "and gets half of the rate");
+	ok(flow_queue_wait_us(&queue, FLOW_RATE_LIFETIME_US + 1, second) == 0,
+	   "a limit that is not renewed ends");
+}
+
+int
+main(void)
+{
+	test_slow_replicas();
+	test_one_good_replica();
+	test_ordinary_work();
+	test_several_writers();
+	test_queue();
+	return tap_done();
+}
