@@ -27,6 +27,7 @@
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
+#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -61,9 +62,20 @@ typedef struct OpenTable
 	TupleTableSlot *found_slot; /* the row with that key */
 	TupleTableSlot *new_slot;	/* from the log */
 	ShownKey   *shown_key;
+	WholeRowFinder finder;		/* without a primary key */
 } OpenTable;
 
+typedef struct OpenTableEntry
+{
+	uint64		table_id;		/* hash key */
+	OpenTable  *table;
+} OpenTableEntry;
+
+/* A load can spread its rows over thousands of partitions.  Beyond this many, tables are hashed. */
+#define MAX_LISTED_TABLES 16
+
 static OpenTable *open_tables = NULL;	/* in TopTransactionContext */
+static HTAB *hashed_tables = NULL;	/* likewise; all of open_tables, or NULL */
 static uint64 changed_rows = 0;
 
 /* ---- tables ---- */
@@ -130,23 +142,56 @@ add_table(Relation relation, MemoryContext context)
 	table->owner = table->relation->rd_rel->relowner;
 	make_executor_state(table);
 	table->shown_key = apply_make_shown_key(table->relation, table->primary_key);
+	table->finder.context = table->estate->es_query_cxt;
 	table->next = open_tables;
 	open_tables = table;
 	MemoryContextSwitchTo(old_context);
 	return table;
 }
 
+static void
+hash_table(OpenTable *table)
+{
+	((OpenTableEntry *) hash_search(hashed_tables, &table->table_id, HASH_ENTER, NULL))->table = table;
+}
+
+static OpenTable *
+find_open_table(uint64 table_id)
+{
+	HASHCTL		control;
+	int			count = 0;
+
+	if (hashed_tables != NULL)
+	{
+		const OpenTableEntry *entry = hash_search(hashed_tables, &table_id, HASH_FIND, NULL);
+
+		return entry != NULL ? entry->table : NULL;
+	}
+	for (OpenTable *table = open_tables; table != NULL; table = table->next, count++)
+		if (table->table_id == table_id)
+			return table;
+	if (count < MAX_LISTED_TABLES)
+		return NULL;
+	control.keysize = sizeof(uint64);
+	control.entrysize = sizeof(OpenTableEntry);
+	control.hcxt = TopTransactionContext;
+	hashed_tables = hash_create("quorum open tables", count, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	for (OpenTable *table = open_tables; table != NULL; table = table->next)
+		hash_table(table);
+	return NULL;
+}
+
 static OpenTable *
 open_table(uint64 table_id, char expected_state)
 {
-	OpenTable  *table;
+	OpenTable  *table = find_open_table(table_id);
 
-	for (table = open_tables; table != NULL; table = table->next)
-		if (table->table_id == table_id)
-			return table;
-
+	if (table != NULL)
+		return table;
 	table = add_table(open_relation(table_id, expected_state), TopTransactionContext);
 	table->table_id = table_id;
+	if (hashed_tables != NULL)
+		hash_table(table);
 	table->is_quarantined = replicated_table_by_id(table_id)->quarantined_index != 0 && !am_ahead_worker;
 	return table;
 }
@@ -154,11 +199,14 @@ open_table(uint64 table_id, char expected_state)
 void
 row_apply_close_tables(void)
 {
+	hash_destroy(hashed_tables);
+	hashed_tables = NULL;
 	while (open_tables != NULL)
 	{
 		OpenTable  *table = open_tables;
 
 		open_tables = table->next;
+		whole_row_end(&table->finder);
 		ExecCloseIndices(table->result);
 		ExecResetTupleTable(table->estate->es_tupleTable, false);
 		FreeExecutorState(table->estate);
@@ -171,6 +219,7 @@ void
 row_apply_forget_tables(void)
 {
 	open_tables = NULL;
+	hashed_tables = NULL;
 }
 
 uint64
@@ -192,6 +241,7 @@ insert_row(OpenTable *table, WriteSetReader *reader)
 	table_tuple_insert(table->relation, table->new_slot, GetCurrentCommandId(true), table->insert_options, NULL);
 	own_indexes_insert(table->result, table->are_own, table->new_slot, table->estate, false, INDEXES_ALL);
 	service_changes_note(table->relation, NULL, table->new_slot, true);
+	whole_row_note_stored(&table->finder, table->new_slot);
 }
 
 static char *
@@ -226,7 +276,7 @@ is_there(OpenTable *table)
 {
 	return (OidIsValid(table->primary_key) ?
 			RelationFindReplTupleByIndex(table->relation, table->primary_key, LockTupleNoKeyExclusive, table->key_slot, table->found_slot) :
-			whole_row_find(table->relation, table->key_slot, table->found_slot)) ||
+			whole_row_find(&table->finder, table->relation, table->key_slot, table->found_slot)) ||
 		whole_row_find_but_names(table->relation, table->key_slot, table->found_slot);
 }
 
@@ -276,6 +326,7 @@ update_row(OpenTable *table, WriteSetReader *reader)
 	service_changes_note(table->relation, table->found_slot, table->new_slot, true);
 	if (concerned != INDEXES_NONE)
 		own_indexes_insert(table->result, table->are_own, table->new_slot, table->estate, true, concerned);
+	whole_row_note_stored(&table->finder, table->new_slot);
 	ExecClearTuple(table->found_slot);
 }
 

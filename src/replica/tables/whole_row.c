@@ -10,6 +10,10 @@
  *
  * An index with plain columns leads there, if the table has one and the row has values for all of its columns; else all rows are looked at.
  *
+ * One statement can change all rows in a single scan on the origin, while either search here may pass
+ * most of the table for each row.  So once the searches have cost as much as hashing the table would,
+ * a row locator takes over.
+ *
  * Locks: the row.
  */
 #include "postgres.h"
@@ -18,11 +22,13 @@
 #include "access/nbtree.h"
 #include "access/relscan.h"
 #include "access/sysattr.h"
+#include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_am.h"
 #include "miscadmin.h"
 #include "nodes/bitmapset.h"
+#include "storage/bufmgr.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -32,7 +38,13 @@
 #include "base/util/compat.h"
 #include "log/rows/object_names.h"
 #include "log/rows/writeset_row.h"
+#include "replica/tables/row_locator.h"
 #include "replica/tables/whole_row.h"
+
+/* The cost model: its unit is a row that a search passes. */
+#define ROWS_PER_PAGE 64
+#define SCANS_PER_LOCATOR 4
+#define MIN_LOCATOR_COST 10000
 
 typedef struct Search
 {
@@ -42,6 +54,8 @@ typedef struct Search
 	bool		but_names;
 	StringInfo	encoded;		/* `wanted` in the second search, otherwise NULL */
 	MemoryContext row_context;	/* for encoding one row */
+	RowLocator *locator;		/* if set, nothing else is searched */
+	uint64	   *wasted;
 } Search;
 
 static bool
@@ -145,8 +159,13 @@ find_by_index(const Search *search, Relation index, ScanKeyData *keys, Snapshot 
 	bool		is_found = false;
 
 	index_rescan(scan, keys, key_count, NULL, 0);
-	while (!is_found && index_getnext_slot(scan, ForwardScanDirection, found))
-		is_found = is_same(search, found);
+	while (!is_found && index_getnext_tid(scan, ForwardScanDirection) != NULL)
+	{
+		/* Entries of rows that this transaction has deleted take time too. */
+		CHECK_FOR_INTERRUPTS();
+		is_found = index_fetch_heap(scan, found) && is_same(search, found);
+		*search->wasted += !is_found;
+	}
 	if (is_found)
 		ExecMaterializeSlot(found);
 	index_endscan(scan);
@@ -158,29 +177,96 @@ find_by_index(const Search *search, Relation index, ScanKeyData *keys, Snapshot 
 static bool
 find_by_scan(const Search *search, Snapshot snapshot, TupleTableSlot *found)
 {
-	TableScanDesc scan = table_beginscan(search->relation, snapshot, 0, NULL);
+	TableScanDesc scan = table_beginscan_strat(search->relation, snapshot, 0, NULL, true, false);
 	bool		is_found = false;
+	uint64		pages;
 
 	while (!is_found && table_scan_getnextslot(scan, ForwardScanDirection, found))
 	{
 		CHECK_FOR_INTERRUPTS();
 		is_found = is_same(search, found);
 	}
+
+	/* The scan is not synchronized, so it began at the first page. */
+	pages = is_found ? ItemPointerGetBlockNumber(&found->tts_tid) + 1 :
+		RelationGetNumberOfBlocks(search->relation);
+	*search->wasted += pages * ROWS_PER_PAGE;
 	if (is_found)
 		ExecMaterializeSlot(found);
 	table_endscan(scan);
 	return is_found;
 }
 
+/* ---- by a row locator ---- */
+
+typedef struct Candidate
+{
+	const Search *search;
+	Snapshot	snapshot;
+	TupleTableSlot *row;
+} Candidate;
+
+static bool
+is_wanted_row(void *context, ItemPointer tid)
+{
+	const Candidate *candidate = context;
+
+	return table_tuple_fetch_row_version(candidate->search->relation, tid, candidate->snapshot,
+										 candidate->row) &&
+		is_same(candidate->search, candidate->row);
+}
+
+static bool
+locator_pays_off(const WholeRowFinder *finder, Relation relation)
+{
+	uint64		pages;
+
+	if (finder->wasted < MIN_LOCATOR_COST)
+		return false;
+	pages = RelationGetNumberOfBlocks(relation);
+
+	/* Hashing reads all large values, which a search seldom does. */
+	if (OidIsValid(relation->rd_rel->reltoastrelid))
+	{
+		Relation	toast = table_open(relation->rd_rel->reltoastrelid, AccessShareLock);
+
+		pages += RelationGetNumberOfBlocks(toast);
+		table_close(toast, AccessShareLock);
+	}
+	return finder->wasted >= SCANS_PER_LOCATOR * pages * ROWS_PER_PAGE;
+}
+
+void
+whole_row_note_stored(WholeRowFinder *finder, TupleTableSlot *row)
+{
+	if (finder->locator != NULL && !row_locator_add(finder->locator, row))
+		whole_row_end(finder);
+}
+
+void
+whole_row_end(WholeRowFinder *finder)
+{
+	if (finder->locator != NULL)
+		row_locator_free(finder->locator);
+	finder->locator = NULL;
+	finder->wasted = 0;
+}
+
+/* ---- the search ---- */
+
 static bool
 find(const Search *search, TupleTableSlot *found)
 {
 	ScanKeyData keys[INDEX_MAX_KEYS];
-	Relation	index = search->but_names ? NULL : open_leading_index(search->relation, search->wanted, keys);
+	Relation	index = search->but_names || search->locator != NULL ? NULL :
+		open_leading_index(search->relation, search->wanted, keys);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	bool		is_found;
 
-	if (index != NULL)
+	if (search->locator != NULL)
+		is_found = row_locator_take(search->locator, search->wanted, is_wanted_row,
+									&(Candidate) {search, snapshot, found});
+	else if (index != NULL)
 	{
 		is_found = find_by_index(search, index, keys, snapshot, found);
 		index_close(index, NoLock);
@@ -212,16 +298,13 @@ find_and_lock(const Search *search, TupleTableSlot *found)
 	return false;
 }
 
-bool
-whole_row_find(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found)
+static bool
+find_by_encoding(Search search, TupleTableSlot *found)
 {
-	Search		search = {.relation = relation, .wanted = wanted};
 	bool		is_found;
 
-	if (find_and_lock(&search, found))
-		return true;
 	search.encoded = makeStringInfo();
-	writeset_put_row(search.encoded, relation, wanted);
+	writeset_put_row(search.encoded, search.relation, search.wanted);
 	search.row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum row search", ALLOCSET_SMALL_SIZES);
 	is_found = find_and_lock(&search, found);
 	MemoryContextDelete(search.row_context);
@@ -231,9 +314,34 @@ whole_row_find(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found)
 }
 
 bool
+whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted, TupleTableSlot *found)
+{
+	Search		search = {.relation = relation, .wanted = wanted, .wasted = &finder->wasted};
+
+	if (finder->locator == NULL && locator_pays_off(finder, relation))
+		finder->locator = row_locator_build(relation, finder->context);
+	if (finder->locator != NULL)
+	{
+		Search		located = search;
+
+		/* Rows with the same bytes have the same encoding, so one pass finds both kinds. */
+		located.locator = finder->locator;
+		if (find_by_encoding(located, found))
+			return true;
+		located.but_names = true;
+		if (row_names_objects(RelationGetDescr(relation)) && find_and_lock(&located, found))
+			return true;
+
+		/* The locator lacks rows that other processes have stored since it was built. */
+	}
+	return find_and_lock(&search, found) || find_by_encoding(search, found);
+}
+
+bool
 whole_row_find_but_names(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found)
 {
-	Search		search = {.relation = relation, .wanted = wanted, .but_names = true};
+	uint64		wasted = 0;
+	Search		search = {.relation = relation, .wanted = wanted, .but_names = true, .wasted = &wasted};
 	bool		has_names = false;
 
 	search.columns = RelationGetIndexAttrBitmap(relation, INDEX_ATTR_BITMAP_PRIMARY_KEY);

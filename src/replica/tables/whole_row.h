@@ -11,10 +11,23 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
+/* What the searches in one table share while it is open.  Zeroed at first, except for the context. */
+typedef struct WholeRowFinder
+{
+	MemoryContext context;
+	uint64		wasted;			/* rows that searches have passed in vain, roughly */
+	struct RowLocator *locator; /* NULL until it pays off */
+} WholeRowFinder;
+
+/* Call for each row version that is stored in the table, and before the table is closed. */
+extern void whole_row_note_stored(WholeRowFinder *finder, TupleTableSlot *row);
+extern void whole_row_end(WholeRowFinder *finder);
+
 /*
  * Locks the row and leaves it in `found`; false: there is none.  Of several that are the same it does not matter which.  `wanted` has values for all columns.
  */
-extern bool whole_row_find(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found);
+extern bool whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted,
+						   TupleTableSlot *found);
 
 /*
  * The same where the row was not found, neither so nor by its primary key: a value in it may name an object that one of the nodes does not have any more (log/rows/object_names.h).  It

@@ -1,0 +1,72 @@
+# The work of a replica grows with the rows that are changed, and the work of a session with the
+# tables that it uses.  Neither may grow with what else is in the database.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+
+use constant ROWS => 4000;
+
+my $cluster = QuorumCluster->new(
+	nodes => 2,
+	conf => "quorum.election_timeout = '10s'\nquorum.check_interval = 0\nautovacuum = off");
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+
+# ---- tables without a key
+$leader->sql(q{
+	CREATE TYPE pair AS (a int, b int);
+	CREATE TABLE dropped ();
+	CREATE TABLE distinct_rows AS SELECT i, 0 AS n FROM generate_series(1, 4000) i;
+	CREATE TABLE equal_rows AS SELECT i % 2 AS i FROM generate_series(1, 4000) i;
+	CREATE TABLE poor_index AS SELECT i, 0 AS n FROM generate_series(1, 4000) i;
+	CREATE INDEX ON poor_index (n);
+	CREATE TABLE old_form AS SELECT i, (i, i)::pair AS p FROM generate_series(1, 4000) i;
+	CREATE TABLE lost_name AS SELECT i, 'dropped'::regclass AS r FROM generate_series(1, 4000) i;
+	CREATE TABLE growing AS SELECT i FROM generate_series(1, 300) i}, timeout => 120);
+$leader->sql('ALTER TYPE pair ADD ATTRIBUTE c int; DROP TABLE dropped', timeout => 120);
+
+# The rows of scans, and the entries of indexes, that the follower has read to apply the statement.
+sub check_reads
+{
+	my ($table, $changes, $statement, $name) = @_;
+	my $of_table = "FROM pg_stat_user_tables t WHERE relname = '$table'";
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+
+	$leader->sql($statement, timeout => 120);
+	$cluster->wait_applied;
+	my $rows = "SELECT count(*), sum(i) FROM $table";
+	QuorumCluster::wait_until(
+		'the statistics of the follower',
+		sub {
+			$leader->sql('UPDATE tick SET n = n + 1');    # the apply worker reports after a commit
+			$follower->sql("SELECT n_tup_upd + n_tup_del >= $changes $of_table") eq 't';
+		});
+	my $read = $follower->sql(qq{SELECT seq_tup_read +
+		(SELECT coalesce(sum(idx_tup_read), 0) FROM pg_stat_user_indexes WHERE relid = t.relid) $of_table});
+	cmp_ok($read, '<', 25 * ROWS, $name);
+	is($follower->sql($rows), $leader->sql($rows), "$table has the same rows");
+	return;
+}
+
+$leader->sql('CREATE TABLE tick (id int PRIMARY KEY, n int); INSERT INTO tick VALUES (1, 0)');
+check_reads(
+	'distinct_rows', 6000,
+	'UPDATE distinct_rows SET n = 1 WHERE i > 2000; UPDATE distinct_rows SET i = -i WHERE n = 1;'
+	  . 'DELETE FROM distinct_rows WHERE i < 0',
+	'rows that one transaction updates twice and deletes');
+check_reads('equal_rows', 2000, 'DELETE FROM equal_rows WHERE i = 1', 'many equal rows');
+check_reads('poor_index', 2000, 'DELETE FROM poor_index WHERE i > 2000', 'an index with one value');
+check_reads('old_form', 2000, 'DELETE FROM old_form WHERE i > 2000', 'composites of an altered type');
+check_reads('lost_name', 2000, 'DELETE FROM lost_name WHERE i > 2000', 'names of a dropped table');
+check_reads(
+	'growing', 3200,
+	'DELETE FROM growing WHERE i > 100; INSERT INTO growing SELECT generate_series(1001, 7000);'
+	  . 'DELETE FROM growing WHERE i > 4000',
+	'a table that grows within the transaction');
+is($follower->sql('SELECT count(*) FROM pg_ls_tmpdir()'), 0, 'no temporary file is left');
+
+done_testing();
