@@ -32,7 +32,7 @@ sub repack
 	$older->run('BEGIN') if $meanwhile;
 	my $output = '';
 	my $run = IPC::Run::start([ 'pg_repack', '-h', $node->host, '-p', $node->port, '-d', 'postgres', '-t', 'item', @options ],
-		'<', '/dev/null', '>&', \$output, IPC::Run::timeout(300));
+		'<', '/dev/null', '>&', \$output, IPC::Run::timeout(60));
 	if ($meanwhile)
 	{
 		QuorumCluster::wait_until('the copy of the table',

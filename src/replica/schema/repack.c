@@ -171,6 +171,18 @@ is_working_relation(const RangeVar *name, const char *prefix)
 		OidIsValid(oid_in_name(name->relname, prefix));
 }
 
+/* The label of a composite type is gone by the time the server reports the type as dropped. */
+static bool
+drops_key_type(const DropStmt *statement)
+{
+	List	   *names;
+
+	if (statement->removeType != OBJECT_TYPE || list_length(statement->objects) != 1)
+		return false;
+	names = linitial_node(TypeName, statement->objects)->names;
+	return list_length(names) == 2 && is_working_relation(makeRangeVarFromNameList(names), "pk_");
+}
+
 /* With --only-indexes, the copy of an index is built on the table itself. */
 static bool
 is_copy_of_index(const IndexStmt *statement)
@@ -194,7 +206,7 @@ has_trigger(Oid relid)
 	return OidIsValid(relid) && find_trigger(relid) != NULL;
 }
 
-/* What pg_repack does to these objects afterwards is local because they are. */
+/* What else pg_repack does to these objects is local because they are. */
 static bool
 looks_like_repack(Node *statement)
 {
@@ -213,7 +225,8 @@ looks_like_repack(Node *statement)
 		case T_AlterTableStmt:
 			return has_trigger(table_of_enabled_trigger(statement));
 		case T_DropStmt:
-			return has_trigger(table_of_dropped_trigger(statement));
+			return has_trigger(table_of_dropped_trigger(statement)) ||
+				drops_key_type((DropStmt *) statement);
 		default:
 			return false;
 	}
