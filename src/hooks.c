@@ -21,6 +21,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "replica/schema/applied_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
 #include "transaction/capture/large_objects.h"
@@ -45,12 +46,15 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
+	capture_direct_utility,		/* what came before the statement stands before it in the log */
+	extension_limits_utility,
+	extension_script_utility,	/* this one and the next explain catalog rows outside of a bracket */
+	repack_utility,
 	catalog_writes_utility,		/* around every step that may write catalogs */
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	validity_utility,			/* what it logs follows the statement itself */
 	definition_utility,			/* sees the statement as the client wrote it */
 	large_objects_utility,		/* what it captures precedes the statement, whose cluster locks are held */
-	extension_script_utility,	/* in apply workers only */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
 	guard_utility,				/* refuses what would make the nodes differ, before anything is done */
@@ -219,6 +223,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	notifications_note_function(object_id);
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
+	repack_note_function(object_id);
 	barrier_note_function(object_id);
 	large_objects_note_function(object_id); /* notes how far the barrier has got */
 }
@@ -288,4 +293,5 @@ hooks_install(void)
 	TAKE(fmgr_hook, others_function_hook, owner_rights_around_function);
 	TAKE(ClientAuthentication_hook, others_login, login_hook);
 	TAKE(emit_log_hook, others_message, message_hook);
+	applied_tables_init();
 }

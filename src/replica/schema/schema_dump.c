@@ -125,7 +125,9 @@ append_pattern(StringInfo pattern, const char *name)
 static void
 append_exclusions(StringInfo command)
 {
-	List	   *found = internal_query_texts("SELECT n.nspname, c.relname FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid JOIN pg_namespace AS n ON n.oid = c.relnamespace"
+	/* pg_dump cannot exclude a type, so that of a running pg_repack is left out with its schema. */
+	List	   *found = internal_query_texts("SELECT n.nspname, CASE WHEN c.relkind <> 'c' OR n.nspname <> 'repack' THEN c.relname END"
+											 " FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid JOIN pg_namespace AS n ON n.oid = c.relnamespace"
 											 " WHERE l.classoid = 'pg_class'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relkind NOT IN ('i', 'I')"
 											 " UNION ALL SELECT n.nspname, NULL FROM pg_seclabel AS l JOIN pg_namespace AS n ON n.oid = l.objoid"
 											 " WHERE l.classoid = 'pg_namespace'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "'", 0, NULL, NULL);

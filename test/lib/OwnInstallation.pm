@@ -1,0 +1,62 @@
+
+=head1 NAME
+
+OwnInstallation - a copy of the PostgreSQL installation to which a test can add extensions
+
+=head1 SYNOPSIS
+
+  my $installation = OwnInstallation->new;
+  $installation->add_extension_file('toy.control', "default_version = '1'\n");
+  my $cluster = QuorumCluster->new(install_path => $installation->path);
+
+=head1 DESCRIPTION
+
+The server finds its directories relative to its own program file.  So only that file is copied, with
+pg_ctl, which starts the server next to it.  All other files are symbolic links.
+
+=cut
+
+package OwnInstallation;
+
+use strict;
+use warnings;
+
+use File::Basename qw(dirname);
+use File::Copy qw(cp);
+use File::Path qw(make_path);
+use PostgreSQL::Test::Utils;
+
+sub _link_entries
+{
+	my ($root, $directory) = @_;
+	make_path("$root$directory");
+	foreach my $entry (grep { !-e "$root$_" } glob("$directory/*"))
+	{
+		symlink($entry, "$root$entry") or die "$root$entry: $!";
+	}
+	return;
+}
+
+sub new
+{
+	my ($class) = @_;
+	my $root = PostgreSQL::Test::Utils::tempdir;
+	my ($bin, $share, $lib) = split(/\n/, `pg_config --bindir --sharedir --pkglibdir`);
+	make_path("$root$bin");
+	cp("$bin/$_", "$root$bin/$_") or die "$bin/$_: $!" foreach 'postgres', 'pg_ctl';
+	_link_entries($root, $_) foreach "$share/extension", $share, $bin, $lib;
+	return bless { path => dirname("$root$bin"), extensions => "$root$share/extension" }, $class;
+}
+
+sub path { return $_[0]{path}; }
+
+# Replaces an installed file of that name, without writing through its link.
+sub add_extension_file
+{
+	my ($self, $name, $text) = @_;
+	unlink("$self->{extensions}/$name");
+	PostgreSQL::Test::Utils::append_to_file("$self->{extensions}/$name", $text);
+	return;
+}
+
+1;

@@ -1,0 +1,125 @@
+# The tables of an extension are replicated.  Its scripts run on each node and compute other rows there,
+# and then the origin's rows win.  test/soak/extension_failover.pl does this with real extensions.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use OwnInstallation;
+use QuorumCluster;
+use SameDatabase;
+use Test::More;
+
+my $installation = OwnInstallation->new;
+my @options = (install_path => $installation->path, conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(nodes => 2, @options);
+my ($origin, $replica) = $cluster->nodes;
+
+sub install { return $installation->add_extension_file(@_); }
+
+sub assert_same
+{
+	my ($name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$cluster->wait_applied;
+	return SameDatabase::assert_same_database($name, $cluster->nodes);
+}
+
+install('toy.control', "default_version = '1'\nschema = toy\n");
+install('toy--1.sql', q{
+	CREATE TABLE kind (id serial PRIMARY KEY, secret float8 DEFAULT random());
+	CREATE TABLE item (id serial PRIMARY KEY, kind int REFERENCES kind, secret float8 DEFAULT random());
+	CREATE TABLE note (made_by int DEFAULT pg_backend_pid());
+	CREATE TABLE old (id int PRIMARY KEY);
+	INSERT INTO kind SELECT FROM generate_series(1, 3);
+	INSERT INTO item (kind) VALUES (1), (2);
+	INSERT INTO note DEFAULT VALUES;
+	CREATE MATERIALIZED VIEW sample AS SELECT random();});
+install('toy--1--2.sql', q{
+	INSERT INTO kind DEFAULT VALUES;
+	ALTER TABLE item ADD COLUMN added_by int DEFAULT pg_backend_pid(), ADD COLUMN key uuid DEFAULT gen_random_uuid();
+	ALTER TABLE note DISABLE TRIGGER ALL;
+	UPDATE note SET made_by = -pg_backend_pid();
+	ALTER TABLE note ENABLE TRIGGER ALL;
+	ALTER TABLE note RENAME TO remark;
+	DROP TABLE old;
+	CREATE TABLE new AS SELECT random();
+	REFRESH MATERIALIZED VIEW sample;
+	DO $$ BEGIN INSERT INTO public.history (what) VALUES (random()); EXCEPTION WHEN undefined_table THEN END $$;});
+install('toy--2--3.sql', 'TRUNCATE remark; INSERT INTO remark DEFAULT VALUES;');
+install('toy--ANY--3.sql', q{CREATE OR REPLACE FUNCTION forced() RETURNS int RETURN 1; INSERT INTO kind DEFAULT VALUES;});
+install('base.control', "default_version = '1'\n");
+install('base--1.sql', 'CREATE TABLE base_rows AS SELECT random();');
+install('top.control', "default_version = '1'\nrequires = base\n");
+install('top--1.sql', 'INSERT INTO base_rows VALUES (random());');
+install('timescaledb.control', "default_version = '1'\n");
+install('timescaledb--1.sql', '');
+install('toolkit.control', "default_version = '1'\nrequires = timescaledb\n");
+install('toolkit--1.sql', '');
+
+# ---- extensions that exist before the database is replicated
+$origin->sql('CREATE EXTENSION timescaledb');
+my $result = $origin->query('SELECT quorum.replicate_database()', timeout => 120);
+like($result->{stderr}, qr/0A000: cannot replicate a database with extension "timescaledb"/,
+	'replicate_database() refuses an extension that cannot work');
+$origin->sql('DROP EXTENSION timescaledb');
+
+$origin->sql('CREATE EXTENSION toy; DELETE FROM toy.item WHERE id = 1; INSERT INTO toy.kind DEFAULT VALUES');
+$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
+assert_same('the rows from before replicate_database()');
+is($replica->sql('SELECT count(*) FROM toy.kind'), 4, 'include those that the script does not create');
+$origin->sql('DROP EXTENSION toy');
+
+# ---- CREATE EXTENSION
+like($origin->query("CREATE EXTENSION $_ CASCADE")->{stderr}, qr/0A000: cannot replicate extension "timescaledb"/,
+	"CREATE EXTENSION $_ is refused") foreach 'timescaledb', 'toolkit';
+
+$origin->sql(q{BEGIN; CREATE EXTENSION toy; UPDATE toy.kind SET secret = 1 WHERE id = 1; COMMIT;
+	INSERT INTO toy.item (kind) VALUES (3); CREATE EXTENSION top CASCADE});
+assert_same('CREATE EXTENSION, and later writes');
+is($replica->sql('SELECT count(*) FROM base_rows'), 2, 'a script wrote to the table of an extension that it requires');
+is($origin->sql(q{SELECT count(*) FROM quorum.verify('toy.kind') WHERE matches}, timeout => 120), 2,
+	'verify() compares them');
+
+# ---- ALTER EXTENSION UPDATE
+$origin->sql('CREATE TABLE history (id serial PRIMARY KEY, what text)');
+$origin->sql(q{BEGIN; INSERT INTO history (what) VALUES ('before'); DELETE FROM toy.item WHERE id = 1;
+	SAVEPOINT first; ALTER EXTENSION toy UPDATE TO '2'; ROLLBACK TO first;
+	SAVEPOINT second; ALTER EXTENSION toy UPDATE TO '2'; RELEASE second;
+	UPDATE toy.kind SET secret = -secret; INSERT INTO history (what) VALUES ('after'); COMMIT});
+assert_same('an update script that writes, alters, renames, drops and creates tables');
+is($replica->sql('SELECT count(*) FROM history'), 3, 'its row in a table of the user is there once');
+$origin->sql('SET session_replication_role = replica; INSERT INTO toy.remark DEFAULT VALUES');
+is($replica->sql('SELECT count(*) FROM toy.remark'), 2, 'ENABLE TRIGGER ALL in a script does not weaken capture');
+is($_->sql(q{SELECT table_name FROM quorum.replicated_table WHERE relation = 'toy.remark'::regclass}), 'remark',
+	$_->name . ' follows a rename in a script') foreach $cluster->nodes;
+
+# An event trigger runs on the origin only, for the statement and for each statement of the script.
+$origin->sql(q{CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS
+	$$ BEGIN INSERT INTO public.history (what) VALUES (tg_tag); UPDATE toy.remark SET made_by = made_by + 1; END $$;
+	CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
+	CREATE EXTENSION IF NOT EXISTS toy; ALTER EXTENSION toy UPDATE TO '3'; DROP EVENT TRIGGER audit});
+assert_same('an event trigger writes the table that a script has filled');
+
+# ---- an update from a version that is set by hand, as postgis_extensions_upgrade() does it
+my $force = q{UPDATE pg_extension SET extversion = 'ANY' WHERE extname = 'toy'};
+is($origin->query($force)->{sqlstate}, '0A000', 'a version cannot be set by hand alone');
+is($origin->query("BEGIN; $force; ALTER EXTENSION toy UPDATE TO 'ANY'; COMMIT")->{sqlstate}, '0A000',
+	'nor if no script follows');
+$origin->sql("BEGIN; $force; ALTER EXTENSION toy UPDATE TO '3'; COMMIT");
+assert_same('an update from such a version');
+is($replica->sql('SELECT toy.forced()'), 1, 'runs the same script on the replica');
+
+# ---- ADD and DROP
+$result = $origin->query(q{ALTER EXTENSION toy ADD TABLE history; ALTER EXTENSION toy DROP TABLE toy.remark;
+	INSERT INTO history (what) VALUES ('member'); DELETE FROM toy.remark});
+like($result->{stderr}, qr/NOTICE.*may now differ from those that its script creates/, 'ADD and DROP mention copies');
+assert_same('a table stays replicated when it becomes or ceases to be a member');
+$origin->sql('ALTER EXTENSION toy DROP TABLE history; ALTER EXTENSION toy ADD TABLE toy.remark');
+
+# ---- a new node
+my $third = $cluster->add_instance('n3', @options);
+$cluster->join_node($third, $origin);
+$origin->sql('INSERT INTO toy.kind DEFAULT VALUES');
+assert_same('a new node has the rows');
+
+done_testing();
