@@ -10,6 +10,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
@@ -18,6 +19,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "base/catalog/local_objects.h"
@@ -40,13 +42,26 @@ check_label(const ObjectAddress *object, const char *label)
 			 errhint("To create an object on this node only, set quorum.ddl to \"local\".")));
 }
 
+/* The server has checked ownership.  replica/schema/local_rows.c acts on the label. */
 static void
 check_cluster_label(const ObjectAddress *object, const char *label)
 {
-	if (!IsBinaryUpgrade)
+	Oid			relid = object->classId == RelationRelationId && object->objectSubId == 0 ? object->objectId : InvalidOid;
+	char		kind = get_rel_relkind(relid);
+
+	if (IsBinaryUpgrade)
+		return;
+	if (label != NULL && strcmp(label, LOCAL_ROWS_LABEL) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("pg_quorum sets its security labels itself")));
+				 errmsg("pg_quorum sets its security labels itself"),
+				 errhint("To keep the rows of a table on each node, call quorum.keep_rows_local().")));
+	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE) || relid < FirstNormalObjectId ||
+		get_rel_persistence(relid) == RELPERSISTENCE_TEMP || get_rel_namespace(relid) == get_namespace_oid("quorum", true))
+		ereport(ERROR,
+				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
+				 errmsg("%s cannot keep its rows local", getObjectDescription(object, false)),
+				 errdetail("Only tables can, except temporary tables and those of PostgreSQL and pg_quorum.")));
 }
 
 void
@@ -109,26 +124,44 @@ table_keeps_rows_local(Oid relid)
 	return relation_has_cluster_label(relid, LOCAL_ROWS_LABEL);
 }
 
-List *
-local_schemas(void)
+static List *
+list_labeled(Oid class_id, const char *wanted_provider)
 {
 	Relation	catalog = table_open(SecLabelRelationId, AccessShareLock);
-	List	   *schemas = NIL;
+	List	   *objects = NIL;
 	ScanKeyData key;
 	SysScanDesc scan;
 	HeapTuple	tuple;
 
-	ScanKeyInit(&key, Anum_pg_seclabel_classoid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(NamespaceRelationId));
+	ScanKeyInit(&key, Anum_pg_seclabel_classoid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class_id));
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		bool		is_null;
 		Datum		provider = column_of_row(tuple, Anum_pg_seclabel_provider, RelationGetDescr(catalog), &is_null);
 
-		if (strcmp(TextDatumGetCString(provider), LOCAL_OBJECT_PROVIDER) == 0)
-			schemas = lappend_oid(schemas, ((const FormData_pg_seclabel *) GETSTRUCT(tuple))->objoid);
+		if (strcmp(TextDatumGetCString(provider), wanted_provider) == 0)
+			objects = lappend_oid(objects, ((const FormData_pg_seclabel *) GETSTRUCT(tuple))->objoid);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	return schemas;
+	return objects;
+}
+
+List *
+local_schemas(void)
+{
+	return list_labeled(NamespaceRelationId, LOCAL_OBJECT_PROVIDER);
+}
+
+List *
+tables_with_local_rows(void)
+{
+	List	   *relids = list_labeled(RelationRelationId, CLUSTER_LABEL_PROVIDER);
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		if (!table_keeps_rows_local(lfirst_oid(cell)))
+			relids = foreach_delete_current(relids, cell);
+	return relids;
 }

@@ -35,5 +35,6 @@ extern bool relation_has_cluster_label(Oid relid, const char *label);
 
 /* Oid, palloc'd. */
 extern List *local_schemas(void);
+extern List *tables_with_local_rows(void);
 
 #endif							/* QUORUM_LOCAL_OBJECTS_H */

@@ -19,6 +19,7 @@
 #define BEGINS 1
 #define IS_COMPLETE 2
 #define WAS_REPLICATED 4
+#define HAS_LOCAL_ROWS 8
 
 char *
 ddl_record_constant(const DdlRecord *record, const char *name)
@@ -101,11 +102,13 @@ schema_record_put(StringInfo buffer, const SchemaRecord *record)
 {
 	put_operation(buffer, WRITESET_SCHEMA,
 				  (record->begins ? BEGINS : 0) | (record->is_complete ? IS_COMPLETE : 0) |
-				  (record->was_replicated ? WAS_REPLICATED : 0));
+				  (record->was_replicated ? WAS_REPLICATED : 0) | (record->local_rows != NIL ? HAS_LOCAL_ROWS : 0));
 	put_text(buffer, record->schema_name);
 	put_text(buffer, record->script);
 	put_texts(buffer, record->ordinary_roles);
 	put_tables(buffer, record->tables);
+	if (record->local_rows != NIL)
+		put_texts(buffer, record->local_rows);
 }
 
 /* ---- reading ---- */
@@ -208,7 +211,7 @@ schema_record_read(WriteSetReader *reader, SchemaRecord *record)
 {
 	uint8		flags = writeset_read_u8(reader);
 
-	if ((flags & ~(BEGINS | IS_COMPLETE | WAS_REPLICATED)) != 0)
+	if ((flags & ~(BEGINS | IS_COMPLETE | WAS_REPLICATED | HAS_LOCAL_ROWS)) != 0)
 		writeset_malformed("unknown flag of a schema");
 	memset(record, 0, sizeof(SchemaRecord));
 	record->begins = (flags & BEGINS) != 0;
@@ -218,4 +221,6 @@ schema_record_read(WriteSetReader *reader, SchemaRecord *record)
 	record->script = writeset_read_text(reader);
 	record->ordinary_roles = read_texts(reader);
 	record->tables = read_tables(reader);
+	if ((flags & HAS_LOCAL_ROWS) != 0)
+		record->local_rows = read_pairs(reader);
 }

@@ -5,7 +5,7 @@
  * WRITESET_DDL: u8 flags (1: its role is a superuser; 2: the rows of its materialized view follow; 16 times its DdlStep), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
  * statement, list constants (column, value, …), list nulls (column, …), tables that are emptied before it runs (u32 count, u64 ids), new tables, text effects.
  *
- * WRITESET_SCHEMA: u8 flags (1: it begins; from log format 4 on, 2: is_complete, 4: was_replicated), text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
+ * WRITESET_SCHEMA: u8 flags (1: it begins; from log format 4 on, 2: is_complete, 4: was_replicated, 8: the list local_rows ends the record), text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
  *
  * A list is u32 count and the texts; tables are u32 count and for each u64 id, text schema and text name.  The bytes come from a peer or a disk: the reader checks them.
  */
@@ -66,6 +66,7 @@ typedef struct SchemaRecord
 	char	   *script;
 	List	   *ordinary_roles;	/* char * */
 	List	   *tables;			/* DdlTable * */
+	List	   *local_rows;		/* char *: see local_rows_list() */
 } SchemaRecord;
 
 /* The value of that name among the constants, or NULL. */

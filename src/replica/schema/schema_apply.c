@@ -50,6 +50,7 @@
 #include "replica/schema/ddl_secrets.h"
 #include "replica/schema/ddl_session.h"
 #include "replica/schema/local_roles.h"
+#include "replica/schema/local_rows.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/script_versions.h"
@@ -481,6 +482,7 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 	if (!record->was_replicated)
 		schema_apply_note(record->schema_name, true);
 	database_capture_set_complete(record->is_complete);
+	local_rows_install(record->schema_name, record->local_rows);
 	foreach(cell, record->tables)
 	{
 		const DdlTable *table = lfirst(cell);

@@ -31,6 +31,7 @@
 #include "replica/schema/column_order.h"
 #include "replica/schema/ddl_record.h"
 #include "replica/schema/local_roles.h"
+#include "replica/schema/local_rows.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_copy.h"
 #include "replica/schema/schema_dump.h"
@@ -184,6 +185,7 @@ schema_copy_ask(PeerConnection *peer)
 		schema->script = psprintf("%s\n%s", script_for_this_version(found->rows[i][1]),
 								  peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
 		schema->ordinary_roles = ordinary_roles;
+		schema->local_rows = local_rows_ask(peer, name);
 		schemas = lappend(schemas, schema);
 	}
 	return schemas;
@@ -279,6 +281,7 @@ schema_copy_install(List *schemas, bool may_drop_local_objects)
 							   pnstrdup(record->script, schema_dump_definitions(record->script) - record->script));
 		if (!is_known(record->schema_name))
 			schema_apply_note(record->schema_name, true);
+		local_rows_install(record->schema_name, record->local_rows);
 	}
 	schema_apply_forget_others(schemas);
 	database_capture_set_complete(schemas != NIL && ((SchemaRecord *) linitial(schemas))->is_complete);

@@ -36,6 +36,7 @@
 #include "replica/schema/column_order.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_run.h"
+#include "replica/schema/local_rows.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_rebuild.h"
@@ -138,6 +139,24 @@ list_local_objects(const char *schema_name)
 		local->description = getObjectDescription(&local->address, true);
 		if (local->description != NULL)
 			locals = lappend(locals, local);
+	}
+	return locals;
+}
+
+/* Such a table is replicated, but like a local object it is kept if its definition has not changed. */
+static List *
+list_local_rows(void)
+{
+	List	   *locals = NIL;
+	ListCell   *cell;
+
+	foreach(cell, local_rows_nonempty_tables())
+	{
+		LocalObject *local = palloc(sizeof(LocalObject));
+
+		ObjectAddressSet(local->address, RelationRelationId, lfirst_oid(cell));
+		local->description = psprintf("rows of %s", getObjectDescription(&local->address, false));
+		locals = lappend(locals, local);
 	}
 	return locals;
 }
@@ -525,7 +544,7 @@ schema_rebuild(const SchemaRecord *record, bool is_copy, bool may_drop_local_obj
 	Rebuild		rebuild = {.record = record, .kept = new_object_addresses()};
 
 	rebuild.theirs = schema_script_parse(schema_dump_definitions(record->script));
-	rebuild.locals = list_local_objects(record->schema_name);
+	rebuild.locals = list_concat(list_local_objects(record->schema_name), list_local_rows());
 	if (is_copy && rebuild.locals != NIL)
 		rebuild.ours = schema_script_parse(schema_dump_with_oids(record->schema_name));
 	if (rebuild.ours == NULL || !try_to_keep(&rebuild))
