@@ -25,6 +25,7 @@ typedef struct FlowControl
 } FlowControl;
 
 static FlowControl *shared = NULL;
+static bool is_exempt = false;
 
 Size
 flow_control_shmem_size(void)
@@ -58,6 +59,12 @@ flow_control_publish(const FlowState *state)
 
 /* ---- a committing backend ---- */
 
+void
+flow_control_exempt_process(void)
+{
+	is_exempt = true;
+}
+
 static int64
 remaining_wait_us(FlowTicket ticket)
 {
@@ -83,7 +90,7 @@ longest_wait_ms(void)
 FlowPass
 flow_control_wait(uint64 change_bytes)
 {
-	FlowPass	pass = {.has_ticket = shared->is_limited, .change_bytes = change_bytes};
+	FlowPass	pass = {.has_ticket = shared->is_limited && !is_exempt, .change_bytes = change_bytes};
 	int64		began_us;
 	int64		wait_us;
 	Deadline	deadline;

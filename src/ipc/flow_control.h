@@ -40,6 +40,9 @@ extern void flow_control_publish(const FlowState *state);
 
 /* ---- a committing backend ---- */
 
+/* For a process whose few commits must not be late. */
+extern void flow_control_exempt_process(void);
+
 /* All zero for a commit that was not subject to a limit. */
 typedef struct FlowPass
 {

@@ -39,6 +39,7 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "ipc/flow_control.h"
 #include "ipc/lease_clock.h"
 #include "ipc/position.h"
 #include "ipc/turn.h"
@@ -520,6 +521,7 @@ quorum_keeper_main(Datum argument)
 		proc_exit(0);			/* another one was asked for while this one was to be started again */
 	worker_connect();
 	SetConfigOption("quorum.commit_timeout", "2s", PGC_USERSET, PGC_S_OVERRIDE);	/* sessions whose locks can't be kept must hear of it in time */
+	flow_control_exempt_process();	/* or they would lose their locks to a slow replica */
 	before_shmem_exit(at_exit, (Datum) 0);
 	publish(MyLatch);
 

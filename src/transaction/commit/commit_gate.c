@@ -39,6 +39,7 @@
 #include "base/util/wait_events.h"
 #include "base/util/wal_flush.h"
 #include "ipc/doomed.h"
+#include "ipc/flow_control.h"
 #include "ipc/given_up.h"
 #include "ipc/office.h"
 #include "ipc/polling.h"
@@ -88,6 +89,7 @@ typedef struct GateState
 	int			saved_synchronous_commit;
 	int64		queued_at;		/* monotonic_us(), as the next ones */
 	int64		began_at;		/* before it waited for a place in the queue */
+	FlowPass	flow;			/* its wait for flow control, before that */
 	int64		chosen_at;		/* 0: not yet, as far as is known here */
 	int64		granted_at;
 	uint64		log_index;		/* once granted */
@@ -508,7 +510,7 @@ note_waits(uint64 log_index)
 static void
 log_slow_commit(void)
 {
-	int64		took_us = monotonic_us() - gate.began_at;
+	int64		took_us = monotonic_us() - gate.began_at + gate.flow.waited_us;
 
 	if (quorum_log_min_commit_duration_ms < 0 || took_us < quorum_log_min_commit_duration_ms * INT64CONST(1000))
 		return;
@@ -516,7 +518,9 @@ log_slow_commit(void)
 			(errmsg("COMMIT took %.3f ms: %.3f ms for a place in the queue, %.3f ms for the quorum, %.3f ms for commit order",
 					took_us / 1000.0, (gate.queued_at - gate.began_at) / 1000.0, (gate.chosen_at - gate.queued_at) / 1000.0,
 					(gate.granted_at - gate.chosen_at) / 1000.0),
-			 errdetail("Log index %llu.", (unsigned long long) gate.log_index)));
+			 gate.flow.waited_us == 0 ? errdetail("Log index %llu.", (unsigned long long) gate.log_index) :
+			 errdetail("Log index %llu. Flow control delayed the commit by %.3f ms.",
+					   (unsigned long long) gate.log_index, gate.flow.waited_us / 1000.0)));
 }
 
 static void
@@ -541,11 +545,15 @@ pre_commit(void)
 		change_store_close_file();	/* all of it was rolled back */
 		return;
 	}
+
+	/* DDL is never delayed: its locks keep everybody out, and its size says nothing of its cost. */
+	gate.flow = capture_changes_schema() ? (FlowPass) {0} : flow_control_wait(change_store_length());
 	in_pieces = send_ahead(&pieces);
 	sequence_commit_lock_names();
 	check_before_proposing();
 	initStringInfo(&payload);
 	write_set_encode(&payload, in_pieces ? &pieces : NULL);
+	flow_control_note_entry(&gate.flow, payload.len, !in_pieces);
 	write_set_vouch_for_locks(payload.data);
 	stop_transaction_timeout();	/* as the server does before it waits for standbys */
 	CHECK_FOR_INTERRUPTS();		/* it may have run out just before: nothing has left this node yet */
