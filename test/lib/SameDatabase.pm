@@ -14,7 +14,7 @@ SameDatabase - compares whole databases of the nodes
 
 C<assert_same_database> is one test.  It compares what pg_dumpall shows of the roles and of this
 database, the rows of all tables and materialized views (also those of extensions), large objects,
-and the positions of sequences, which may differ by their reserve.  What a node declares to be local
+and the positions of sequences, which may differ by their reserve.  What quorum.unreplicated_objects lists
 is left out.  Call it when the nodes have applied the log and nothing writes.
 
 C<assert_same_schemas> and C<assert_same_rows> compare less, and also suit a database that release
@@ -127,17 +127,15 @@ sub rows_of
 	return map { [ split(/\|/, $_, -1) ] } split(/\n/, $node->sql($sql, timeout => 300, repeated => 1));
 }
 
-# { type => [ quoted names ] } of what stays on this node.  The type is that of pg_identify_object(),
-# or "rows" for a table whose definition is replicated.
+# { kind => [ quoted names ] } of what stays on this node; the kind is "rows" for a table whose
+# definition is replicated.  A table that the view lists without a known cause is not excused.
 sub local_objects
 {
 	my ($node) = @_;
 	my %names;
 	push @{ $names{ $_->[0] } }, $_->[1] foreach rows_of($node, q{
-		SELECT CASE label WHEN 'local' THEN o.type ELSE 'rows' END, o.identity
-		FROM (SELECT classoid, objoid, provider, label FROM pg_seclabel UNION ALL
-			SELECT classoid, objoid, provider, label FROM pg_shseclabel) AS l, pg_identify_object(classoid, objoid, 0) AS o
-		WHERE provider ~ '^pg_quorum' AND label IN ('local', 'local rows')});
+		SELECT CASE WHEN rows_only THEN 'rows' ELSE kind END, object FROM quorum.unreplicated_objects
+		WHERE reason <> 'the rows are not replicated'});
 	return \%names;
 }
 
@@ -179,7 +177,7 @@ sub definitions_of
 sub relations_of
 {
 	my ($node, $local, $kinds, $columns) = @_;
-	my %is_local = map { $_ => 1 } map { @$_ } @$local{ grep { $_ ne 'role' } keys %$local };
+	my %is_local = map { $_ => 1 } map { @$_ } grep { defined } @$local{ 'rows', 'schema', 'table', 'materialized view', 'sequence' };
 	return grep { !$is_local{ $_->[0] } && !$is_local{ $_->[0] =~ s/\..*//r } } rows_of($node, qq{
 		SELECT format('%I.%I', nspname, relname), $columns FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
 		WHERE relkind IN ($kinds) AND relpersistence = 'p' AND nspname !~ '^pg_'
