@@ -149,8 +149,7 @@ on_both('TABLE converted', undef, 'USING with functions that read the catalogs')
 my $result = $origin->query(q{SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';
 	CREATE TABLE t TABLESPACE fast AS SELECT 1});
 like("$result->{sqlstate} $result->{stderr}", qr/^42704 .*HINT: .*CREATE TABLESPACE/s, 'a tablespace is refused, with the remedy');
-$origin->sql('CREATE DATABASE other');
-$origin->safe_psql('other', 'CREATE ROLE stranger');
+$origin->sql(q{SET quorum.ddl = 'local'; CREATE ROLE stranger});
 like($origin->query($_)->{stderr}, qr/role "stranger" does not exist.*HINT: .*CREATE ROLE/s, "so is a role: $_")
   foreach 'ALTER ROLE stranger LOGIN', 'GRANT SELECT ON placed TO stranger', 'ALTER TABLE placed OWNER TO stranger';
 

@@ -17,8 +17,7 @@ $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 $n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 $n1->sql('CREATE ROLE hr CREATEROLE; CREATE EXTENSION pg_stat_statements');
 
-# Statements in another database are not replicated.
-sub locally { my ($node, $sql) = @_; return $node->sql($sql, dbname => 'template1'); }
+sub locally { my ($node, $sql) = @_; return $node->sql("SET quorum.ddl = 'local'; $sql", dbname => 'template1'); }
 
 sub role_of
 {
