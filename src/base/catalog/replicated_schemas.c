@@ -27,6 +27,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/database_state.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
@@ -177,6 +178,7 @@ database_capture_set_complete(bool is_complete)
 {
 	ObjectAddress list = {RelationRelationId, find_relation(), 0};
 
+	database_state_publish_at_commit();
 	if (!OidIsValid(list.objectId) || relation_has_cluster_label(list.objectId, COMPLETE_LABEL) == is_complete)
 		return;
 	SetSecurityLabel(&list, CLUSTER_LABEL_PROVIDER, is_complete ? COMPLETE_LABEL : NULL);

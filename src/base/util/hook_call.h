@@ -65,6 +65,7 @@ extern void concurrent_replay_utility(UtilityCall *call);
 extern void sequence_bounds_utility(UtilityCall *call);
 extern void local_objects_utility(UtilityCall *call);
 extern void local_rows_utility(UtilityCall *call);
+extern void other_databases_utility(UtilityCall *call);
 extern void foreign_utility(UtilityCall *call);
 extern void notify_utility(UtilityCall *call);
 extern void drawn_utility(UtilityCall *call);

@@ -63,6 +63,12 @@ complete_warning_count(void)
 	return pg_atomic_read_u64(warning_count);
 }
 
+void
+complete_count_warning(void)
+{
+	pg_atomic_fetch_add_u64(warning_count, 1);
+}
+
 /* ---- reporting ---- */
 
 static void
@@ -80,7 +86,7 @@ report(int sqlstate, const char *what, const char *detail, const char *hint)
 				 errmsg("cannot replicate %s", what),
 				 errdetail("%s", detail),
 				 errhint("%s", hint)));
-	pg_atomic_fetch_add_u64(warning_count, 1);
+	complete_count_warning();
 	ereport(WARNING,
 			(errmsg("cannot replicate %s", what),
 			 errdetail("The change stays on this node, because the database is still replicated "

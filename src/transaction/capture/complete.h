@@ -23,6 +23,7 @@ extern void report_left_behind(const char *what, const char *detail, const char 
 
 /* The number of such warnings since this server started. */
 extern uint64 complete_warning_count(void);
+extern void complete_count_warning(void);
 
 extern Size complete_shmem_size(void);
 extern void complete_shmem_startup(void);

@@ -1,0 +1,40 @@
+/*
+ * database_state.h
+ *	  Tells sessions in other databases whether quorum.database is replicated as a whole.
+ *
+ * They cannot read quorum.replicated_schema, so shared memory has a copy of the answer.
+ */
+#ifndef QUORUM_DATABASE_STATE_H
+#define QUORUM_DATABASE_STATE_H
+
+#include "postgres.h"
+
+#include "storage/lockdefs.h"
+
+typedef enum DatabaseState
+{
+	DATABASE_UNKNOWN,			/* the server has started, and the apply worker has not looked yet */
+	DATABASE_NOT_REPLICATED,
+	DATABASE_INCOMPLETE,		/* replicated, but not database_capture_is_complete() */
+	DATABASE_COMPLETE
+} DatabaseState;
+
+extern DatabaseState database_state(void);
+
+/*
+ * quorum.replicate_database() holds ShareLock from before it reads the roles.  A transaction of
+ * another database that has changed one takes RowExclusiveLock before it relies on the state.
+ */
+extern void database_state_lock(LOCKMODE mode);
+
+/* Apply worker, in a transaction, when it starts. */
+extern void database_state_initialize(void);
+
+/* The current transaction may have changed the state. */
+extern void database_state_publish_at_commit(void);
+
+extern Size database_state_shmem_size(void);
+extern void database_state_shmem_startup(void);
+extern void database_state_init(void);
+
+#endif							/* QUORUM_DATABASE_STATE_H */
