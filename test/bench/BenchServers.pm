@@ -35,7 +35,8 @@ use POSIX qw(sysconf _SC_CLK_TCK);
 use Time::HiRes qw(time usleep);
 
 our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader wait_caught_up
-  wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return);
+  wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return
+  selection load_tables);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
@@ -309,6 +310,42 @@ sub wait_caught_up
 			wait_until("$name to apply", sub { (observe($name, 'SELECT applied_index FROM quorum.status') || 0) >= $chosen });
 		}
 	}
+	return;
+}
+
+# ---- workloads ------------------------------------------------------------------------------------------------------
+
+# The words in an environment variable, or all known words if it is not set.
+sub selection
+{
+	my ($variable, @known) = @_;
+	my @words = split ' ', $ENV{$variable} // '';
+	foreach my $word (@words)
+	{
+		die "bench: unknown \"$word\" in $variable; choose from: @known\n"
+		  unless grep { $_ eq $word } @known;
+	}
+	return @words ? @words : @known;
+}
+
+sub load_tables
+{
+	my ($system, $workload) = @_;
+
+	# The checkpoint comes before the load.  After it, a short run would consist of little but
+	# full-page images, which synchronous replication has to send and pg_quorum does not.
+	wait_caught_up($system);
+	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
+	sql($head{$system}, $_) foreach 'CREATE SCHEMA bench', @{ $workload->{tables} };
+	wait_caught_up($system);
+
+	# Each node of pg_quorum vacuums for itself.  Empty tables are left alone: once they are known
+	# to be empty, foreign key checks are planned as sequential scans.
+	my $filled = sql($head{$system}, q{SELECT string_agg(relname, ', ') FROM pg_class
+		WHERE relnamespace = 'bench'::regnamespace AND relkind = 'r' AND pg_relation_size(oid) > 0});
+	return unless $filled;
+	sql($_, "VACUUM ANALYZE $filled") foreach $system eq 'quorum' ? @{ $members{quorum} } : $head{$system};
+	wait_caught_up($system);
 	return;
 }
 

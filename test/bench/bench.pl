@@ -13,11 +13,10 @@ use warnings;
 use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
-use IPC::Open2;
-use IO::Select;
+use Failover;
 use List::Util qw(max min sum0);
-use POSIX qw(:sys_wait_h ceil);
-use Time::HiRes qw(time usleep);
+use POSIX qw(ceil);
+use Time::HiRes qw(time);
 use Workloads;
 
 use constant ATTEMPTS => 3;
@@ -62,19 +61,6 @@ foreach my $delay (@links)
 printf "The run took %.0f s.\n", time() - $began;
 exit 0;
 
-# The words in an environment variable, or all known words if it is not set.
-sub selection
-{
-	my ($variable, @known) = @_;
-	my @words = split ' ', $ENV{$variable} // '';
-	foreach my $word (@words)
-	{
-		die "bench: unknown \"$word\" in $variable; choose from: @known\n"
-		  unless grep { $_ eq $word } @known;
-	}
-	return @words ? @words : @known;
-}
-
 sub selected_workloads
 {
 	my @all = Workloads::all(scale => $scale, seconds => $seconds);
@@ -115,27 +101,6 @@ sub measure_workload
 	# Otherwise autovacuum would work on these tables while the next workload is measured.
 	sql($head{$_}, 'DROP SCHEMA bench CASCADE') foreach @measured;
 	return $result;
-}
-
-sub load_tables
-{
-	my ($system, $workload) = @_;
-
-	# The checkpoint comes before the load.  After it, a short run would consist of little but
-	# full-page images, which synchronous replication has to send and pg_quorum does not.
-	wait_caught_up($system);
-	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
-	sql($head{$system}, $_) foreach 'CREATE SCHEMA bench', @{ $workload->{tables} };
-	wait_caught_up($system);
-
-	# Each node of pg_quorum vacuums for itself.  Empty tables are left alone: once they are known
-	# to be empty, foreign key checks are planned as sequential scans.
-	my $filled = sql($head{$system}, q{SELECT string_agg(relname, ', ') FROM pg_class
-		WHERE relnamespace = 'bench'::regnamespace AND relkind = 'r' AND pg_relation_size(oid) > 0});
-	return unless $filled;
-	sql($_, "VACUUM ANALYZE $filled") foreach $system eq 'quorum' ? @{ $members{quorum} } : $head{$system};
-	wait_caught_up($system);
-	return;
 }
 
 # An unplanned failover or a lost link spoils one measurement, not the whole run.  The report
@@ -331,94 +296,17 @@ sub ratio
 
 # ---- failover -------------------------------------------------------------------------------------------------------
 
-# kill -9 of all processes of the leader, until a client that keeps trying on the others has its INSERT acknowledged.  The client has a
-# connection to each of them and tries every 5 ms.
 sub measure_failover
 {
 	my @times;
-	sql($head{quorum}, 'CREATE TABLE public.bench_failover (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), value int)');
+	Failover::prepare();
 	foreach my $round (1 .. $failovers)
 	{
-		wait_until('a leader', sub { find_leader() });
-		wait_caught_up('quorum');
-		wait_until('all three to be reachable', sub { sql($head{quorum}, 'SELECT voters_reachable FROM quorum.status') == 3 });
-		my $old = $instances{ $head{quorum} };
-		my @others = grep { $_ ne $old->{name} } @{ $members{quorum} };
-		my %client = map { $_ => open_client($_) } @others;
-		my @processes = ($old->{pid}, children_of($old->{pid}));
-		my $killed = time();
-		kill('KILL', @processes);
-		push @times, first_success(\%client, $killed);
-		printf STDERR "failover %2d: %s killed, next acknowledged write after %.3f s\n", $round, $old->{name}, $times[-1];
-		close_client($_) foreach values %client;
-		wait_until('the killed processes to end', sub { waitpid($_, WNOHANG) foreach @processes; !grep { -d "/proc/$_" } @processes });
-		start($old);
+		push @times, Failover::measure();
+		printf STDERR "failover %2d: next acknowledged write after %.3f s\n", $round, $times[-1];
 	}
 	my @sorted = sort { $a <=> $b } @times;
 	printf "Failover, from `kill -9` of the leader to the next acknowledged write: %.2f s "
 	  . "(median of %d; %.2f to %.2f).\n\n", median(@sorted), scalar(@sorted), @sorted[ 0, -1 ];
-	return;
-}
-
-sub open_client
-{
-	my ($name) = @_;
-	my $pid = open2(my $from, my $to,
-		"exec psql -XqAt -h $folder -p $instances{$name}{port} -U postgres -d postgres 2>/dev/null");
-	$to->autoflush(1);
-	my $client = { name => $name, pid => $pid, from => $from, to => $to, buffer => '' };
-	ask($client, "SELECT 'connected';");
-	wait_until("a connection to $name", sub { defined answer($client, 0.05) });
-	return $client;
-}
-
-# One statement; its rows, then a line "done".
-sub ask
-{
-	my ($client, $statement) = @_;
-	$client->{buffer} = '';
-	print { $client->{to} } "$statement\n\\echo done\n";
-	$client->{waiting} = 1;
-	return;
-}
-
-# What came before "done", or undef if it is not there within the time.
-sub answer
-{
-	my ($client, $timeout_seconds) = @_;
-	if (IO::Select->new($client->{from})->can_read($timeout_seconds))
-	{
-		sysread($client->{from}, $client->{buffer}, 65536, length($client->{buffer}));
-	}
-	return unless $client->{buffer} =~ /^(.*?)done\n/s;
-	$client->{waiting} = 0;
-	return $1;
-}
-
-sub first_success
-{
-	my ($clients, $killed) = @_;
-	while (time() < $killed + 60)
-	{
-		foreach my $client (values %$clients)
-		{
-			if (!$client->{waiting})
-			{
-				ask($client, "INSERT INTO bench_failover (value) VALUES (1) RETURNING 'acknowledged';");
-			}
-			my $rows = answer($client, 0.0025);
-			return time() - $killed if defined $rows && $rows =~ /acknowledged/;
-		}
-		usleep(2_500);
-	}
-	die "bench: no write was acknowledged within 60 s of the kill\n";
-}
-
-sub close_client
-{
-	my ($client) = @_;
-	close($client->{to});
-	kill('TERM', $client->{pid});
-	waitpid($client->{pid}, 0);
 	return;
 }
