@@ -83,6 +83,15 @@ groups:
           summary: The journal disk of node {{ $labels.node_name }} is slow.
           description: "Each COMMIT waits for the disks of a majority. See journal_sync_time in quorum.nodes."
 
+      # Not by node: two equally slow replicas take turns at setting the limit.
+      - alert: QuorumWritesThrottled
+        expr: max by (job) (pg_quorum_throttle_active) == 1
+        for: 5s
+        labels: {severity: warning}
+        annotations:
+          summary: Commits are being delayed because no replica keeps up.
+          description: "See throttled_by in quorum.status on the writer, and apply_backlog in quorum.nodes."
+
       - alert: QuorumNodeLags
         expr: max by (job, node_name) (pg_quorum_trouble_active{trouble="lagging"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 1
         for: 5s

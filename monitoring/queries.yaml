@@ -26,6 +26,24 @@ pg_quorum_failover:
   metrics:
     - impossible: {usage: GAUGE, description: "1 if it leads and no replica can take over"}
 
+# These two need extension 1.2 as well.
+pg_quorum_throttle:
+  query: |
+    SELECT n.node_name, (n.node_name IS NOT DISTINCT FROM s.throttled_by)::int AS active,
+           extract(epoch FROM n.apply_backlog)::float8 AS backlog_seconds
+    FROM quorum.nodes n CROSS JOIN quorum.status s
+  metrics:
+    - node_name: {usage: LABEL, description: "name of the member"}
+    - active: {usage: GAUGE, description: "1 if commits on the node that was asked are delayed for this member"}
+    - backlog_seconds: {usage: GAUGE, description: "estimated time that it needs to catch up"}
+
+pg_quorum_throttled:
+  query: |
+    SELECT transactions_throttled AS commits_total, throttle_wait_time / 1000 AS wait_seconds_total FROM quorum.stats
+  metrics:
+    - commits_total: {usage: COUNTER, description: "commits that flow control delayed"}
+    - wait_seconds_total: {usage: COUNTER, description: "time by which it delayed them"}
+
 pg_quorum_node:
   query: |
     SELECT node_name, reachable::int AS reachable, is_leader::int AS is_leader, lag_entries, extract(epoch FROM lag_time)::float8 AS lag_seconds,
