@@ -123,6 +123,22 @@ COMMENT ON PROCEDURE quorum.send_view(oid)
 REVOKE ALL ON PROCEDURE quorum.send_view(oid) FROM PUBLIC;
 GRANT EXECUTE ON PROCEDURE quorum.send_view(oid) TO quorum_peer;
 
+/* ---- large objects ---- */
+
+CREATE PROCEDURE quorum.send_large_objects()
+	AS 'MODULE_PATHNAME', 'quorum_send_large_objects' LANGUAGE C;
+COMMENT ON PROCEDURE quorum.send_large_objects()
+	IS 'internal: after send_tables() in the same transaction: all large objects';
+REVOKE ALL ON PROCEDURE quorum.send_large_objects() FROM PUBLIC;
+GRANT EXECUTE ON PROCEDURE quorum.send_large_objects() TO quorum_peer;
+
+CREATE FUNCTION quorum.large_object_checksum(object oid) RETURNS text
+	AS 'MODULE_PATHNAME', 'quorum_large_object_checksum' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.large_object_checksum(oid)
+	IS 'internal: a checksum of a large object on this node, or null if it does not exist';
+REVOKE ALL ON FUNCTION quorum.large_object_checksum(oid) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.large_object_checksum(oid) TO quorum_peer;
+
 /* ---- status ---- */
 
 CREATE FUNCTION quorum.node_status_1_2(OUT node_name text, OUT role text, OUT leader_name text,

@@ -43,6 +43,7 @@
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_text.h"
+#include "transaction/capture/large_objects.h"
 
 /* Version 1.1 keeps these statements local, so its nodes may differ in what they name. */
 #define LOG_FORMAT_FAMILIES_AND_DEPENDS 4
@@ -190,6 +191,9 @@ ddl_note_targets(Node *statement)
 {
 	ListCell   *cell;
 
+	/* Large objects belong to the database, as roles do. */
+	if (large_objects_named_in(statement) != NIL && database_capture_is_complete())
+		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
 	switch (nodeTag(statement))
 	{
 		case T_AlterTableStmt:
