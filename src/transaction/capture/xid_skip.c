@@ -27,6 +27,7 @@
 
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/wait.h"
 #include "transaction/capture/xid_skip.h"
 
 /*
@@ -35,8 +36,7 @@
  */
 #define BATCH_SIZE (3 * PGPROC_MAX_CACHED_SUBXIDS)
 
-/* As in GetNewTransactionId(). */
-#define AUTOVACUUM_SIGNAL_INTERVAL 65536
+#define AUTOVACUUM_SIGNAL_INTERVAL_MS 5000
 
 uint64
 xid_next(void)
@@ -47,15 +47,28 @@ xid_next(void)
 /*
  * The limit lies halfway between forced autovacuum and the first wraparound warning.  It is well past
  * the former, so that a replica keeps up while an ordinary anti-wraparound vacuum runs.  And whatever
- * a peer asks for, the node is left with as many IDs again for real work.  The caller holds XidGenLock.
+ * a peer asks for, the node is left with as many IDs again for real work.
  */
 static bool
-is_near_wraparound(TransactionId xid)
+must_wait_for_vacuum(void)
 {
-	TransactionId forced = TransamVariables->xidVacLimit;
-	uint32		room = (TransamVariables->xidWarnLimit - forced) / 2;
+	static Deadline next_signal = 0;
+	TransactionId next;
+	TransactionId forced;
+	uint32		room;
 
-	return TransactionIdFollows(xid, forced) && xid - forced >= room;
+	LWLockAcquire(XidGenLock, LW_SHARED);
+	next = XidFromFullTransactionId(TransamVariables->nextXid);
+	forced = TransamVariables->xidVacLimit;
+	room = (TransamVariables->xidWarnLimit - forced) / 2;
+	LWLockRelease(XidGenLock);
+	if (TransactionIdPrecedes(next, forced))
+		return false;
+
+	/* With autovacuum off, the server does this only at certain IDs, which we skip or never reach. */
+	if (interval_is_due(&next_signal, AUTOVACUUM_SIGNAL_INTERVAL_MS))
+		SendPostmasterSignal(PMSIGNAL_START_AUTOVAC_LAUNCHER);
+	return next - forced >= room;
 }
 
 /* The caller holds XidGenLock, and is in a subtransaction that has an ID and will be rolled back. */
@@ -64,7 +77,6 @@ skip_batch(void)
 {
 	FullTransactionId next = TransamVariables->nextXid;
 	TransactionId skipped[BATCH_SIZE];
-	bool		wakes_autovacuum = false;
 
 	/*
 	 * The pages come first, because that can fail.  The counter has not moved then, and whoever takes
@@ -77,8 +89,6 @@ skip_batch(void)
 		ExtendCLOG(xid);
 		ExtendCommitTs(xid);
 		ExtendSUBTRANS(xid);
-		wakes_autovacuum |= xid % AUTOVACUUM_SIGNAL_INTERVAL == FirstNormalTransactionId &&
-			TransactionIdFollowsOrEquals(xid, TransamVariables->xidVacLimit);
 		skipped[i] = xid;
 		FullTransactionIdAdvance(&next);
 	}
@@ -93,20 +103,6 @@ skip_batch(void)
 							  InvalidTransactionId, NULL);
 	TransamVariables->nextXid = next;
 	END_CRIT_SECTION();
-
-	if (wakes_autovacuum)
-		SendPostmasterSignal(PMSIGNAL_START_AUTOVAC_LAUNCHER);
-}
-
-static bool
-must_wait_for_vacuum(void)
-{
-	bool		result;
-
-	LWLockAcquire(XidGenLock, LW_SHARED);
-	result = is_near_wraparound(XidFromFullTransactionId(TransamVariables->nextXid));
-	LWLockRelease(XidGenLock);
-	return result;
 }
 
 bool
