@@ -60,6 +60,7 @@
 #include "replica/schema/repack.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/security_labels.h"
+#include "replica/schema/type_oids.h"
 #include "replica/schema/view_rows.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
@@ -360,6 +361,7 @@ put_statement(NotedStatement *noted)
 	}
 	ddl_session_note_current(noted->node, &noted->record);
 	ddl_sets_note(noted->node, &noted->record);
+	type_oids_note(noted->node, noted->effects.touched, &noted->record);
 	security_labels_note(noted->node, noted->labels, &noted->record);
 	noted->record.effects = ddl_effects_text(&noted->effects);
 	put_record(&noted->record, place);

@@ -32,6 +32,7 @@
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_script.h"
 #include "replica/schema/security_labels.h"
+#include "replica/schema/type_oids.h"
 
 #define LOCK_PATIENCE "10s"
 #define DATABASE_SCRIPT_MARK "-- definitions\n"	/* behind what belongs to no schema */
@@ -293,8 +294,8 @@ schema_dump(const char *schema_name)
 
 	if (schema_name[0] != '\0')
 		return script;
-	return psprintf("%s\n%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", schema_dump_roles(),
-					local_roles_describe(), statement_for_public(), ask(extensions_query), database_properties_script(), script);
+	return psprintf("%s\n%s%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", schema_dump_roles(),
+					local_roles_describe(), type_oids_of_database(), statement_for_public(), ask(extensions_query), database_properties_script(), script);
 }
 
 const char *
