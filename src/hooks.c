@@ -21,6 +21,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "transaction/capture/analyzed_tables.h"
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
@@ -65,6 +66,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	local_objects_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
+	analyzed_tables_utility,
 	drawn_utility,				/* changes errors of the statement itself */
 	locks_utility,
 	type_oids_utility,			/* renumbers a new type before anything else looks at it */

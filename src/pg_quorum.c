@@ -50,6 +50,7 @@
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
+#include "replica/apply/unlogged_tables.h"
 #include "replica/schema/type_renumber.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
@@ -190,6 +191,7 @@ _PG_init(void)
 	notifications_init();
 	foreign_tables_init();
 	maintenance_scope_init();
+	unlogged_tables_init();
 	active_snapshot_init();
 	held_peers_init();
 	type_renumber_init();

@@ -241,6 +241,7 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 			read_texts(reader, 4);
 			return;
 		case WRITESET_NOTIFICATION:
+		case WRITESET_ANALYZE:
 			read_texts(reader, 2);
 			return;
 		case WRITESET_SUBSCRIPTION:

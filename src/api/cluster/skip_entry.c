@@ -100,6 +100,7 @@ add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint
 		case WRITESET_NEXT_XID:
 			return true;
 		case WRITESET_NOTIFICATION:
+		case WRITESET_ANALYZE:
 			(void) writeset_read_text(reader);
 			(void) writeset_read_text(reader);
 			return true;

@@ -352,6 +352,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_DEFINITIONS:
 		case WRITESET_LARGE_OBJECT:
 		case WRITESET_NOTIFICATION:
+		case WRITESET_ANALYZE:
 		case WRITESET_TYPE_LABEL:
 		case WRITESET_SKIP:
 		case WRITESET_TOKEN_OWNER:

@@ -68,10 +68,12 @@
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/public_error.h"
 #include "replica/apply/skipped_entry.h"
+#include "replica/apply/unlogged_tables.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/schema_apply.h"
 #include "replica/table_copy/resync.h"
 #include "replica/table_copy/snapshot.h"
+#include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
 #include "replica/tables/own_indexes.h"
@@ -191,7 +193,8 @@ is_row_operation(WriteSetOperation operation)
 {
 	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
 		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
-		operation == WRITESET_NOTIFICATION || operation == WRITESET_NEXT_XID || operation == WRITESET_SEQUENCE_MOVE;
+		operation == WRITESET_NOTIFICATION || operation == WRITESET_NEXT_XID || operation == WRITESET_SEQUENCE_MOVE ||
+		operation == WRITESET_ANALYZE;
 }
 
 static bool
@@ -223,6 +226,11 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 		token_rows_apply(reader, index);
 		return;
 	}
+	if (operation == WRITESET_ANALYZE)
+	{
+		analyze_queue_apply(reader);
+		return;
+	}
 	if (operation == WRITESET_NOTIFICATION)
 	{
 		notification_apply(reader);
@@ -248,6 +256,8 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	{
 		ForceSyncCommit();		/* as in table_apply_operation() */
 		schema_apply_operation(reader, operation, origin);
+		if (operation == WRITESET_SCHEMA)
+			analyze_queue_add_parents();
 	}
 	else
 		table_apply_operation(reader, operation, table_id, index, is_origin, origin);
@@ -299,6 +309,7 @@ perform_entry(uint64 index, const LogItem *item, bool *is_last)
 	apply_note_entry(index, item->origin);
 	*is_last = false;
 	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
+	unlogged_tables_note_entry(&reader, index, item->origin == state.node_id);
 	if (reader.header.piece_count > 0)
 	{
 		*is_last = true;
@@ -618,6 +629,8 @@ go_on(void)
 	bool		progressed;
 
 	pinned_table_follow();
+	if (!state.is_witness)
+		unlogged_tables_follow(snapshot_is_due());
 	if (snapshot_is_due())
 		return copy_tables();
 	if (resync_is_due())

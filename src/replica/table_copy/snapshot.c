@@ -48,6 +48,8 @@
 #include "replica/schema/schema_copy.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_internal.h"
+#include "replica/tables/analyze_queue.h"
+#include "replica/tables/index_builder.h"
 #include "transaction/capture/xid_floor.h"
 
 #define PROGRESS_INTERVAL_MS 100
@@ -431,6 +433,7 @@ copy_from(const Donor *donor, const SnapshotDemand *demand)
 	connect_to_donor(&receiver, donor);
 	receive_everything(&receiver, &incoming, &log_state);
 	peer_close(receiver.peer);
+	analyze_queue_add_parents();
 	if (demand != NULL)
 		commit_with_own_log(&incoming, demand);
 	else
@@ -470,6 +473,7 @@ snapshot_copy(const SnapshotDemand *demand)
 	attempts = 0;
 	asks_whole = false;
 	turn_resume();
+	index_builder_note_commit();
 	snapshot_enter_phase(SNAPSHOT_DONE);
 	return true;
 }

@@ -39,6 +39,7 @@
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
+#include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
 
@@ -133,7 +134,7 @@ index_builder_try_again(void)
 void
 index_builder_note_commit(void)
 {
-	if (is_wanted)
+	if (analyze_queue_note_commit() || is_wanted)
 		start_worker();
 	is_wanted = false;
 }
@@ -208,7 +209,7 @@ drop_remains(void)
 void
 index_builder_look(void)
 {
-	if (OidIsValid(find_next()) || !drop_remains())
+	if (OidIsValid(find_next()) || !drop_remains() || !analyze_queue_is_empty())
 		start_worker();
 }
 
@@ -424,7 +425,9 @@ quorum_index_builder_main(Datum argument)
 	{
 		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
 		(void) drop_remains();
-		build_all(context);
+		do
+			build_all(context);
+		while (analyze_queue_work());
 		all_dropped = drop_remains_concurrently(context);
 		leave(0, (Datum) 0);
 	} while (pg_atomic_read_u32(&shared->wanted) != 0 && become_builder());

@@ -1,6 +1,7 @@
 /*
  * index_builder.h
  *	  Builds indexes of large tables beside the log, as REINDEX CONCURRENTLY does: the apply worker only makes their definition.
+ *	  It also analyzes the tables of analyze_queue.h.
  *
  * Process: a background worker of its own, which ends when there is nothing left to build.
  */

@@ -1,0 +1,227 @@
+/*
+ * unlogged_tables.c
+ *	  Empties unlogged tables at a failover; see the header.
+ *
+ * A file records that another node has been the primary since this one was.  While it exists, the
+ * first entry of this node's own leader term empties the tables, before the node takes a write.  A
+ * primary that is elected again, after a clean restart for example, keeps its rows.
+ *
+ * The tables are also emptied when the file is created.  So a former primary does not show old rows
+ * to readers, and a failover rarely finds any: only those that were written on the replica, or that
+ * it had when a table became unlogged.
+ *
+ * Locks: ACCESS EXCLUSIVE on the tables that are not empty.
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "storage/bufmgr.h"
+#include "storage/fd.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/shmem.h"
+#include "base/util/own_locks.h"
+#include "base/util/run_sql.h"
+#include "ipc/office.h"
+#include "ipc/turn.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/apply/unlogged_tables.h"
+#include "replica/tables/apply_internal.h"
+#include "transaction/capture/written_tables.h"
+
+#define MARKER_PATH QUORUM_DIRECTORY "/other_primary"
+
+static bool marker_is_known = false;
+static bool marker_exists = false;
+static bool wants_emptying = false;
+static uint64 own_term = 0;		/* the marker goes once this index is applied; 0: it stays */
+
+/* ---- the tables ---- */
+
+static bool
+is_emptied(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION &&
+		get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED &&
+		relation_has_replicated_schema(relid) && !table_keeps_rows_local(relid);
+}
+
+static bool
+has_pages(Oid relid)
+{
+	Relation	relation = try_relation_open(relid, AccessShareLock);
+	bool		result = relation != NULL && RelationGetNumberOfBlocks(relation) > 0;
+
+	if (relation != NULL)
+		relation_close(relation, AccessShareLock);
+	return result;
+}
+
+/* Like a crash, this fires no triggers and ignores foreign keys. */
+static void
+empty_tables(void)
+{
+	SqlResult	tables;
+
+	if (!database_capture_is_complete())
+		return;
+	tables = sql_execute("SELECT oid FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'",
+						 (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
+	for (uint64 i = 0; i < tables.row_count; i++)
+	{
+		Oid			relid = (Oid) sql_number(&tables, i, 0);
+
+		if (!is_emptied(relid) || !has_pages(relid))
+			continue;
+		ereport(LOG,
+				(errmsg("emptying unlogged table %s",
+						quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
+												   get_rel_name(relid))),
+				 errdetail("Another node is or has been the primary.")));
+		table_apply_renew(relid);
+	}
+}
+
+/* ---- the marker ---- */
+
+static bool
+has_marker(void)
+{
+	if (!marker_is_known)
+		marker_exists = access(MARKER_PATH, F_OK) == 0;
+	marker_is_known = true;
+	return marker_exists;
+}
+
+static void
+note_other_primary(void)
+{
+	int			file;
+
+	/* An own term that was applied a moment ago has not removed the marker yet. */
+	own_term = 0;
+	if (has_marker())
+		return;
+	file = BasicOpenFile(MARKER_PATH, O_WRONLY | O_CREAT);
+	if (file < 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not create file \"%s\": %m", MARKER_PATH)));
+	close(file);
+	fsync_fname(QUORUM_DIRECTORY, true);
+	marker_exists = wants_emptying = true;
+}
+
+static void
+remove_marker(void)
+{
+	if (unlink(MARKER_PATH) != 0 && errno != ENOENT)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not remove file \"%s\": %m", MARKER_PATH)));
+	fsync_fname(QUORUM_DIRECTORY, true);
+	marker_exists = false;
+	own_term = 0;
+}
+
+/* ---- the apply worker ---- */
+
+/* Such an entry changes nothing, and writes one key; see ipc/office.h. */
+static bool
+begins_term(const WriteSetReader *entry)
+{
+	WriteSetHeader header;		/* the reader's own has no keys */
+	uint8		key[CERTIFIER_KEY_BYTES];
+
+	if (entry->header.change_count != 0 || entry->header.key_count != 1 ||
+		!writeset_peek_header(entry->data.data, entry->data.len, &header))
+		return false;
+	certifier_put_key(key, OFFICE_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0);
+	return memcmp(header.keys, key, sizeof(key)) == 0;
+}
+
+void
+unlogged_tables_note_entry(const WriteSetReader *entry, uint64 index, bool is_own)
+{
+	if (!begins_term(entry))
+		return;
+	if (!is_own)
+		note_other_primary();
+	else if (has_marker())
+	{
+		empty_tables();
+		wants_emptying = false;
+		own_term = index;
+	}
+}
+
+static bool
+other_node_leads(void)
+{
+	uint32		leader_id;
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	leader_id = QuorumShmem->status.leader_id;
+	LWLockRelease(QuorumShmem->lock);
+	return leader_id != 0 && leader_id != identity.node_id;
+}
+
+void
+unlogged_tables_follow(bool is_about_to_copy)
+{
+	if (own_term != 0 && turn_applied_index() >= own_term)
+		remove_marker();
+
+	/* A copy skips the first entry of the other node's term, and pg_quorum 1.1 may have applied it. */
+	if (!has_marker() && office_is_elsewhere() && (is_about_to_copy || other_node_leads()))
+		note_other_primary();
+	if (!wants_emptying)
+		return;
+
+	/* One attempt is enough, and a failure must not keep the node from a resync. */
+	wants_emptying = false;
+	lock_checks_start();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	empty_tables();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/* ---- client backends ---- */
+
+/* A prepared transaction cannot be aborted, so its lock would keep this node from applying. */
+pg_attribute_hot static void
+transaction_callback(XactEvent event, void *argument)
+{
+	ListCell   *cell;
+
+	if (event != XACT_EVENT_PRE_PREPARE || !in_quorum_database() || !database_capture_is_complete())
+		return;
+	foreach(cell, own_locks_list(NoLock))
+		if (is_emptied(lfirst_oid(cell)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot PREPARE a transaction that has used unlogged table \"%s\"",
+							get_rel_name(lfirst_oid(cell))),
+					 errdetail("A failover empties the table, and the locks of a prepared "
+							   "transaction could block that."),
+					 errhint("Use COMMIT, or call quorum.keep_rows_local() for the table.")));
+}
+
+void
+unlogged_tables_init(void)
+{
+	RegisterXactCallback(transaction_callback, NULL);
+}

@@ -1,0 +1,28 @@
+/*
+ * analyze_queue.h
+ *	  Tables that this node is to analyze, because another node has or because autovacuum never will.
+ *
+ * The index builder works the queue off beside the log, so ANALYZE never delays apply.
+ */
+#ifndef QUORUM_ANALYZE_QUEUE_H
+#define QUORUM_ANALYZE_QUEUE_H
+
+#include "postgres.h"
+
+#include "log/entries/writeset.h"
+
+/* In a transaction that applies the log or a copy: the body of WRITESET_ANALYZE. */
+extern void analyze_queue_apply(WriteSetReader *reader);
+
+/* The same for all partitioned tables and inheritance parents, when their rows arrive in bulk. */
+extern void analyze_queue_add_parents(void);
+
+/* After that transaction has committed.  True if it queued a table.  Never raises. */
+extern bool analyze_queue_note_commit(void);
+
+extern bool analyze_queue_is_empty(void);
+
+/* In the index builder, outside of a transaction.  Analyzes some tables; false if there were none. */
+extern bool analyze_queue_work(void);
+
+#endif							/* QUORUM_ANALYZE_QUEUE_H */

@@ -1,0 +1,14 @@
+/*
+ * analyzed_tables.h
+ *	  Tells the other nodes which tables a client has analyzed.  Process: client backend.
+ */
+#ifndef QUORUM_ANALYZED_TABLES_H
+#define QUORUM_ANALYZED_TABLES_H
+
+#include "postgres.h"
+
+#include "base/util/hook_call.h"
+
+extern void analyzed_tables_utility(UtilityCall *call);
+
+#endif							/* QUORUM_ANALYZED_TABLES_H */

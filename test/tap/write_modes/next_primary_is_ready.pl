@@ -1,0 +1,101 @@
+# After a failover the new primary has planner statistics, and its unlogged tables are empty.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+use TransactionIds qw(switch_to);
+use WaitingSession;
+
+# Without autovacuum, all statistics on a replica come from the log.
+my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '20s'\nautovacuum = off\nmax_prepared_transactions = 1");
+my $first = $cluster->wait_for_leader;
+my ($second) = $cluster->followers;
+$first->sql(q{SELECT quorum.set_writes('leader')});
+switch_to($cluster, $first);
+
+my $analyzed = q{SELECT string_agg(DISTINCT tablename || CASE WHEN inherited THEN '*' ELSE '' END COLLATE "C", ' ')
+	FROM pg_stats WHERE schemaname = 'public'};
+
+# Also waits until the queue is empty, so that a table that must not be analyzed has had its chance.
+sub analyzed_on
+{
+	my ($node) = @_;
+	my $queue = $node->data_dir . '/pg_quorum/pgsql_tmp_journal/analyze';
+	$cluster->wait_applied;
+	QuorumCluster::wait_until('the queue of ANALYZE', sub {
+		$node->sql(q{SELECT state FROM pg_stat_activity WHERE backend_type = 'quorum apply'}) eq 'idle' && !(() = glob("$queue/*")) });
+	return $node->sql($analyzed);
+}
+
+sub write_on { my ($node, $sql) = @_; return $node->sql("SET default_transaction_read_only = off;\n$sql"); }
+
+# ---- statistics
+$first->sql(q{CREATE TABLE parted (id int PRIMARY KEY, k int) PARTITION BY RANGE (id);
+	CREATE TABLE part PARTITION OF parted DEFAULT; INSERT INTO parted SELECT i, i % 10 FROM generate_series(1, 100) AS i});
+$first->sql('SELECT quorum.replicate_database()', timeout => 120);
+is(analyzed_on($second), 'parted*', 'a partitioned table that arrives with the database is analyzed');
+
+$first->sql(join(';', map { "CREATE TABLE $_ AS SELECT i % 10 AS a, i % 10 AS b FROM generate_series(1, 100) AS i" }
+	  qw(plain vacuumed undone skipped failing)) . q{;
+	CREATE ROLE visitor; CREATE STATISTICS both_columns (ndistinct) ON a, b FROM plain});
+$first->sql('ANALYZE plain, parted; VACUUM (ANALYZE) vacuumed; VACUUM (ANALYZE false) skipped');
+$first->sql(q{BEGIN; CREATE TABLE fresh AS TABLE plain; ANALYZE fresh; ALTER TABLE fresh RENAME TO renamed;
+	SAVEPOINT a; ANALYZE undone; ROLLBACK TO a; COMMIT});
+$first->sql(q{SET ROLE visitor; ANALYZE skipped; RESET ROLE; SET quorum.ddl = 'local'; ANALYZE skipped});
+is(analyzed_on($second), 'part parted* plain renamed vacuumed', 'a replica analyzes what the primary has analyzed');
+my $estimates = q{SELECT n_distinct FROM pg_stats_ext; SELECT n_distinct FROM pg_stats WHERE tablename = 'parted' AND attname = 'k'};
+is($second->sql($estimates), $first->sql($estimates), 'and gets the same estimates, extended statistics included');
+
+# The expression fails on the replica only.
+$first->sql(sprintf(q{CREATE FUNCTION picky(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN RETURN $1 / (current_setting(''port'')::int - %d); END';
+	CREATE STATISTICS of_picky ON picky(a) FROM failing; ANALYZE failing, undone}, $second->port));
+is(analyzed_on($second), 'part parted* plain renamed undone vacuumed', 'a table that cannot be analyzed holds nothing up');
+
+my $holder = WaitingSession->new($second);
+$holder->run('BEGIN READ WRITE; ANALYZE skipped');
+$first->sql('ANALYZE skipped; INSERT INTO skipped VALUES (0, 0)');
+$cluster->wait_applied;
+is($second->sql('SELECT count(*) FROM skipped'), 101, 'apply goes on while ANALYZE waits for a lock');
+$second->restart;
+$holder->finish;
+like(analyzed_on($second), qr/skipped/, 'the request survives a restart');
+is($second->query('ANALYZE plain')->{stderr}, '', 'ANALYZE works on a replica');
+
+# ---- unlogged tables
+switch_to($cluster, $first);
+$first->sql(q{CREATE UNLOGGED TABLE login (token text PRIMARY KEY); INSERT INTO login VALUES ('old');
+	CREATE UNLOGGED TABLE visit (token text REFERENCES login, page text);
+	INSERT INTO visit SELECT 'old', string_agg(md5(i::text), '') FROM generate_series(1, 500) AS i;
+	CREATE UNLOGGED TABLE kept (id int); INSERT INTO kept VALUES (1);
+	ALTER TABLE plain SET UNLOGGED; DELETE FROM plain;
+	SET quorum.ddl = 'local'; CREATE UNLOGGED TABLE own (id int); INSERT INTO own VALUES (1)});
+$cluster->wait_applied;
+write_on($_, q{SET quorum.ddl = local; INSERT INTO pg_seclabel VALUES ('kept'::regclass, 'pg_class'::regclass, 0, 'pg_quorum_cluster', 'local rows')}) foreach $first, $second;
+write_on($second, q{INSERT INTO login VALUES ('written on a replica'); INSERT INTO kept VALUES (2)});
+like($first->query(q{BEGIN; TABLE login; PREPARE TRANSACTION 'later'})->{stderr}, qr/0A000: cannot PREPARE .* "login"/,
+	'no prepared transaction can keep a table from being emptied');
+
+my $rows = q{SELECT (SELECT count(*) FROM login), (SELECT count(*) FROM visit), (SELECT count(*) FROM plain), (SELECT sum(id) FROM kept)};
+$holder = WaitingSession->new($second);
+$holder->run('BEGIN; TABLE login');
+switch_to($cluster, $second);
+is($second->sql($rows), '0|0|0|2', 'the new primary has only the rows that were declared local, in spite of a reader');
+QuorumCluster::wait_until('the former primary to empty its tables', sub { $first->query($rows)->{rows} eq '0|0|0|1' });
+is($first->sql('TABLE own'), 1, 'a local table keeps its rows');
+
+$second->sql(q{INSERT INTO login VALUES ('old')});
+switch_to($cluster, $first);
+is($first->sql($rows), '0|0|0|1', 'old rows do not come back with a former primary');
+
+# The only voter is elected again after its restart.
+$first->sql(q{INSERT INTO login VALUES ('old'); SELECT quorum.remove_node('} . $second->name . q{')});
+$first->sql(q{INSERT INTO skipped VALUES (0, 0)});
+$second->stop;
+$first->restart;
+QuorumCluster::wait_until('the primary to take writes', sub { $first->query('INSERT INTO skipped VALUES (0, 0)')->{ok} });
+is($first->sql('TABLE login'), 'old', 'a clean restart without a failover keeps the rows');
+
+done_testing();
