@@ -142,8 +142,8 @@ check(const NodeDefinitions *there, List *own_lines, bool follows_script, const 
 					 errmsg("definition of %s differs from that on the %s", difference->line.object, source),
 					 errdetail_internal("%s", definition_difference_text(difference, where, "on the replica")),
 					 difference->line.kind == DEFINITION_ACCESS ?
-					 errhint("If a role is missing, run CREATE ROLE: roles that are created from another database "
-							 "are not replicated. Otherwise see quorum.verify_schema().") :
+					 errhint("If a role is missing, run CREATE ROLE: a local role exists on one node "
+							 "only. Otherwise see quorum.verify_schema().") :
 					 errhint("Use quorum.verify_schema() to see whether the nodes differed before. If not, "
 							 "write the statement so that it has the same result on every node.")));
 		tolerated = lappend(tolerated, difference);

@@ -35,6 +35,7 @@
 #include "replica/schema/local_roles.h"
 #include "replica/schema/schema_script.h"
 #include "replica/schema/security_labels.h"
+#include "replica/tables/large_object_apply.h"
 
 /* ---- freeing a name ---- */
 
@@ -563,6 +564,11 @@ local_roles_drop_obsolete(void *script)
 
 		if (object_is_local(AuthIdRelationId, role))
 			continue;
+
+		/* The resync replaces all large objects anyway, but only after the schema. */
+		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE classid = 'pg_largeobject'::regclass"
+						   " AND dbid = " THIS_DATABASE " AND refobjid = $1 LIMIT 1", role) != NIL)
+			large_object_unlink_all();
 		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
 						   " AND refobjid = $1 LIMIT 1", role) == NIL)
 		{
