@@ -16,6 +16,7 @@
 #include "api/services/keeper.h"
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
+#include "base/catalog/database_state.h"
 #include "base/catalog/local_objects.h"
 #include "base/node/acceptor_mark.h"
 #include "base/node/check_job.h"
@@ -51,6 +52,7 @@
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
@@ -115,6 +117,7 @@ static const struct
 	{resync_state_shmem_startup, .size = resync_state_shmem_size},
 	{failover_watch_shmem_startup, .size = failover_watch_shmem_size},
 	{flow_control_shmem_startup, .size = flow_control_shmem_size},
+	{database_state_shmem_startup, .size = database_state_shmem_size},
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
@@ -191,6 +194,8 @@ _PG_init(void)
 	notifications_init();
 	foreign_tables_init();
 	maintenance_scope_init();
+	database_state_init();
+	other_databases_init();
 	unlogged_tables_init();
 	active_snapshot_init();
 	held_peers_init();

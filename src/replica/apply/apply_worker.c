@@ -39,6 +39,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "base/catalog/database_state.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
@@ -800,6 +801,7 @@ mend_triggers(void)
 {
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
+	database_state_initialize();
 	replicated_tables_mend_triggers();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
