@@ -6,17 +6,26 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use QuorumCluster;
+use SameDatabase;
 use SameExtensions;
 use Test::More;
 
 my $conf = $ENV{PRELOAD} ? "shared_preload_libraries = 'pg_quorum,$ENV{PRELOAD}'\n" : '';
-my $cluster = QuorumCluster->new(nodes => 2, conf => $conf);
+my $cluster = QuorumCluster->new(nodes => 3, conf => $conf);
 my $origin = $cluster->wait_for_leader;
 $origin->sql('CREATE DATABASE plain');
 $origin->sql('SELECT quorum.replicate_database()', timeout => 120);
 
 my $optional = q{NOT IN ('plpgsql', 'pg_quorum')};
 my @names = split ' ', $ENV{EXTENSIONS} || $origin->sql("SELECT name FROM pg_available_extensions WHERE name $optional ORDER BY 1");
+
+sub assert_same
+{
+	my ($name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	SameExtensions::assert_same($cluster, $name);
+	return SameDatabase::assert_same_database($name, $cluster->nodes);
+}
 
 sub create
 {
@@ -36,18 +45,18 @@ foreach my $name (@names)
 	}
 	next unless $result->{ok};
 	push @created, $name;
-	SameExtensions::assert_same($cluster, "$name is the same on all nodes");
+	assert_same("$name is the same on all nodes");
 	my $all = $origin->sql("SELECT string_agg(quote_ident(extname), ', ') FROM pg_extension WHERE extname $optional");
 	$origin->sql("DROP EXTENSION $all CASCADE", timeout => 300);
 	$origin->sql('ALTER DATABASE postgres RESET ALL');
 }
-SameExtensions::assert_same($cluster, 'all are dropped');
+assert_same('all are dropped');
 
 # Some cannot be installed together, because they use the same names.
 my @together = grep { my $result = create($_); $result->{ok} || !unlike($result->{stderr}, qr/cannot apply/, "$_ collides") } @created;
 note("together: @together");
-SameExtensions::assert_same($cluster, 'all together');
-$cluster->join_node($cluster->add_instance('n3', conf => $conf), $origin);
-SameExtensions::assert_same($cluster, 'a new node has them all');
+assert_same('all together');
+$cluster->join_node($cluster->add_instance('n4', conf => $conf), $origin);
+assert_same('a new node has them all');
 
 done_testing();
