@@ -29,8 +29,6 @@ sub analyzed_on
 	return $node->sql($analyzed);
 }
 
-sub write_on { my ($node, $sql) = @_; return $node->sql("SET default_transaction_read_only = off;\n$sql"); }
-
 # ---- statistics
 $first->sql(q{CREATE TABLE parted (id int PRIMARY KEY, k int) PARTITION BY RANGE (id);
 	CREATE TABLE part PARTITION OF parted DEFAULT; INSERT INTO parted SELECT i, i % 10 FROM generate_series(1, 100) AS i});
@@ -69,12 +67,12 @@ switch_to($cluster, $first);
 $first->sql(q{CREATE UNLOGGED TABLE login (token text PRIMARY KEY); INSERT INTO login VALUES ('old');
 	CREATE UNLOGGED TABLE visit (token text REFERENCES login, page text);
 	INSERT INTO visit SELECT 'old', string_agg(md5(i::text), '') FROM generate_series(1, 500) AS i;
-	CREATE UNLOGGED TABLE kept (id int); INSERT INTO kept VALUES (1);
+	CREATE UNLOGGED TABLE kept (id int); SELECT quorum.keep_rows_local('kept'); INSERT INTO kept VALUES (1);
 	ALTER TABLE plain SET UNLOGGED; DELETE FROM plain;
 	SET quorum.ddl = 'local'; CREATE UNLOGGED TABLE own (id int); INSERT INTO own VALUES (1)});
 $cluster->wait_applied;
-write_on($_, q{SET quorum.ddl = local; INSERT INTO pg_seclabel VALUES ('kept'::regclass, 'pg_class'::regclass, 0, 'pg_quorum_cluster', 'local rows')}) foreach $first, $second;
-write_on($second, q{INSERT INTO login VALUES ('written on a replica'); INSERT INTO kept VALUES (2)});
+$second->sql(q{SET default_transaction_read_only = off;
+	INSERT INTO login VALUES ('written on a replica'); INSERT INTO kept VALUES (2)});
 like($first->query(q{BEGIN; TABLE login; PREPARE TRANSACTION 'later'})->{stderr}, qr/0A000: cannot PREPARE .* "login"/,
 	'no prepared transaction can keep a table from being emptied');
 
