@@ -226,15 +226,17 @@ stop_watching(void)
 }
 
 pg_attribute_hot bool
-large_objects_function_takes_oid(Oid function)
+large_objects_function_looks_up(Oid function)
 {
 	switch (function)
 	{
+		case F_LO_CREAT:
 		case F_LO_CREATE:
 		case F_LO_EXPORT:
 		case F_LO_FROM_BYTEA:
 		case F_LO_GET_OID:
 		case F_LO_GET_OID_INT8_INT4:
+		case F_LO_IMPORT_TEXT:
 		case F_LO_IMPORT_TEXT_OID:
 		case F_LO_OPEN:
 		case F_LO_PUT:
@@ -252,7 +254,7 @@ large_objects_note_function(Oid function)
 	bool		writes = function == F_LOWRITE || function == F_LO_PUT ||
 		function == F_LO_TRUNCATE || function == F_LO_TRUNCATE64;
 
-	if ((writes || large_objects_function_takes_oid(function)) && begin_use() &&
+	if ((writes || large_objects_function_looks_up(function)) && begin_use() &&
 		writes && state.watched_index == NULL)
 		start_watching();
 }

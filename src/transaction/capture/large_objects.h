@@ -31,8 +31,8 @@ extern uint64 large_objects_capture_all(void);
 /* The OIDs in a GRANT, REVOKE, COMMENT, SECURITY LABEL or ALTER ... OWNER on large objects. */
 extern List *large_objects_named_in(Node *statement);
 
-/* Does the function find a large object by its OID, rather than use an open descriptor? */
-extern bool large_objects_function_takes_oid(Oid function);
+/* Does the function look up an object or a free OID, rather than use an open descriptor? */
+extern bool large_objects_function_looks_up(Oid function);
 
 /* Apply worker: until its transaction ends, no session commits unreplicated large objects. */
 extern void large_objects_block_local_commits(void);

@@ -29,7 +29,7 @@ calls_function(Node *node, void *context)
 		return false;
 	if (IsA(node, Query))
 		return query_tree_walker((Query *) node, calls_function, context, 0);
-	if (IsA(node, FuncExpr) && large_objects_function_takes_oid(((FuncExpr *) node)->funcid))
+	if (IsA(node, FuncExpr) && large_objects_function_looks_up(((FuncExpr *) node)->funcid))
 		return true;
 	return expression_tree_walker(node, calls_function, context);
 }

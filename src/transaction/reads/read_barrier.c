@@ -426,6 +426,6 @@ barrier_note_function(Oid function)
 		return;
 	if (first_snapshot_is_open())
 		first_statement_barrier(NULL, quorum_read_consistency != READ_LINEARIZABLE);
-	if (large_objects_function_takes_oid(function))
+	if (large_objects_function_looks_up(function))
 		large_object_barrier();
 }
