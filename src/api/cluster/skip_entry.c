@@ -104,6 +104,9 @@ add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint
 			(void) writeset_read_text(reader);
 			(void) writeset_read_text(reader);
 			return true;
+		case WRITESET_LARGE_OBJECT: /* its OID is no table's number */
+			lost_of_table(loss, 0)->is_other = true;
+			return false;
 		default:
 			lost_of_table(loss, table_id)->is_other = true;
 			return false;

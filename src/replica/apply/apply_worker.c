@@ -77,6 +77,7 @@
 #include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/index_builder.h"
+#include "replica/tables/large_object_apply.h"
 #include "replica/tables/own_indexes.h"
 #include "transaction/capture/xid_floor.h"
 
@@ -195,7 +196,8 @@ is_row_operation(WriteSetOperation operation)
 	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
 		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
 		operation == WRITESET_NOTIFICATION || operation == WRITESET_NEXT_XID || operation == WRITESET_SEQUENCE_MOVE ||
-		operation == WRITESET_ANALYZE;
+		operation == WRITESET_ANALYZE ||
+		operation == WRITESET_LARGE_OBJECT;
 }
 
 static bool
@@ -220,6 +222,12 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	if (operation == WRITESET_NEXT_XID)
 	{
 		xid_floor_apply(table_id);
+		return;
+	}
+	if (operation == WRITESET_LARGE_OBJECT)
+	{
+		apply_note_table("pg_catalog", "pg_largeobject");
+		(void) large_object_apply(reader, table_id);
 		return;
 	}
 	if (operation == WRITESET_TOKEN_OWNER)

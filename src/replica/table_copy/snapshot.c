@@ -32,6 +32,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -345,6 +346,8 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 		named_sequences_apply_all(&sequences);
 		if (receiver->schemas != NIL)
 			snapshot_copy_views(receiver);
+		if (database_capture_is_complete())
+			snapshot_copy_large_objects(receiver);
 	}
 	position_record(incoming->index);	/* tables from a backup may be as new already */
 	position_ring_forget(incoming->index);

@@ -50,7 +50,6 @@
 #include "log/sequences/number_shares.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/defined_table.h"
-#include "replica/tables/large_object_apply.h"
 #include "replica/tables/table_definition.h"
 
 #define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
@@ -560,9 +559,6 @@ table_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint6
 				skip_copied_rows(reader);
 			else
 				row_apply_copied_rows(reader, table_id);
-			break;
-		case WRITESET_LARGE_OBJECT:
-			(void) large_object_apply(reader, table_id);
 			break;
 		case WRITESET_TABLE_ACTIVATE:
 			activate_table(table_id, (int64) writeset_read_u64(reader), log_index);
