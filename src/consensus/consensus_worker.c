@@ -109,12 +109,30 @@ append_record(const PaxosRecord *record)
 	}
 	if (record->type != PAXOS_RECORD_CHOSEN)
 		worker.must_sync = true;
+	else if (worker.unhinted_config_slot != 0 && record->slot >= worker.unhinted_config_slot)
+	{
+		worker.must_sync = true;
+		worker.unhinted_config_slot = 0;
+	}
+}
+
+/*
+ * A node that forgets that a configuration was chosen needs a quorum of the old one to learn it
+ * again, and a removed node may be gone by then.  So the hint that follows it goes to disk at once.
+ */
+static void
+note_configurations(const PaxosEffects *effects)
+{
+	for (size_t i = 0; i < effects->chosen_count; i++)
+		if (effects->chosen[i].value->kind == PAXOS_VALUE_CONFIG)
+			worker.unhinted_config_slot = effects->chosen[i].slot;
 }
 
 static void
 carry_out(const PaxosEffects *effects)
 {
 	published_state_update(worker.core);
+	note_configurations(effects);
 	for (size_t i = 0; i < effects->record_count; i++)
 		append_record(&effects->records[i]);
 	for (size_t i = 0; i < effects->message_count; i++)

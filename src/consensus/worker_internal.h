@@ -36,7 +36,8 @@ typedef struct ConsensusWorker
 	uint64		last_record;	/* number of the last record appended */
 	bool		is_syncing;
 	uint64		syncing_record;	/* the last record of the sync that is under way */
-	bool		must_sync;		/* a record other than a CHOSEN hint was appended since the last sync began */
+	bool		must_sync;		/* a record other than an ordinary CHOSEN hint was appended since the last sync began */
+	PaxosSlot	unhinted_config_slot;	/* a configuration that no CHOSEN hint covers yet; 0: none */
 	uint64		journal_syncs;
 
 	bool		leads;
