@@ -291,3 +291,7 @@ GRANT EXECUTE ON FUNCTION quorum.row_hashes(oid) TO quorum_peer;
 REVOKE ALL ON quorum.capture_status, quorum.unreplicated_objects FROM PUBLIC;
 GRANT SELECT ON quorum.capture_status TO PUBLIC;
 GRANT SELECT ON quorum.unreplicated_objects TO quorum_admin, pg_monitor;
+
+-- A session looks up the tables that it uses, instead of reading both lists in full.
+CREATE INDEX replicated_table_relation_idx ON quorum.replicated_table (relation);
+CREATE INDEX table_health_quarantined_idx ON quorum.table_health (table_id) WHERE quarantined_index IS NOT NULL;

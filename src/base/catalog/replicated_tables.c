@@ -7,9 +7,11 @@
  * Invariants
  *	 1. Each change of quorum.replicated_table sends a relcache invalidation for it, so that a process which has locked a table since
  *		then knows whether it is replicated.
- *	 2. The cache is thrown away as a whole: it is small, and changes are rare.
+ *	 2. The cache is thrown away as a whole, since changes are rare.
+ *	 3. It is filled table by table, so a session pays only for the tables that it uses.  All are loaded
+ *		at once when that has become cheaper, or if the extension is older than 1.2 and lacks the indexes.
  *
- * Locks: AccessShareLock on quorum.replicated_table while loading.
+ * Locks: AccessShareLock on quorum.replicated_table, quorum.table_health and their indexes while loading.
  */
 #include "postgres.h"
 
@@ -17,7 +19,7 @@
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/tableam.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/indexing.h"
@@ -27,6 +29,7 @@
 #include "catalog/pg_trigger.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -53,17 +56,23 @@
 #define HEALTH_TABLE_ID_ATTRIBUTE 1
 #define HEALTH_QUARANTINED_INDEX_ATTRIBUTE 4
 
+#define RELATION_INDEX "replicated_table_relation_idx"
+#define QUARANTINE_INDEX "table_health_quarantined_idx"
+#define LOOKUPS_PER_PAGE 4		/* so many index lookups cost as much as loading one page */
+
 /* One entry per replicated table; two ways to find it. */
 typedef struct TableOfRelation
 {
 	Oid			relid;			/* hash key */
-	ReplicatedTable *table;
+	ReplicatedTable *table;		/* NULL: it is not replicated */
 } TableOfRelation;
 
 static HTAB *tables_by_id = NULL;
 static HTAB *tables_by_relid = NULL;
 static MemoryContext cache_context = NULL;
 static bool cache_is_valid = false;
+static bool all_are_loaded = false;
+static int64 lookups_left = 0;	/* before all are loaded instead */
 static bool any_exists = false;
 static bool any_is_quarantined = false;
 static Oid	latest_relid = InvalidOid;	/* asked for last, and most likely the next time */
@@ -111,7 +120,7 @@ create_cache(void)
 	else
 		MemoryContextReset(cache_context);
 
-	any_exists = false;
+	any_exists = any_is_quarantined = all_are_loaded = false;
 	forget_latest();
 	control.hcxt = cache_context;
 	control.keysize = sizeof(uint64);
@@ -128,7 +137,8 @@ add_to_cache(Relation catalog, HeapTuple tuple)
 	TupleDesc	descriptor = RelationGetDescr(catalog);
 	bool		is_null;
 	uint64		table_id = (uint64) DatumGetInt64(column_of_row(tuple, TABLE_ID_ATTRIBUTE, descriptor, &is_null));
-	ReplicatedTable *table = hash_search(tables_by_id, &table_id, HASH_ENTER, NULL);
+	bool		found;
+	ReplicatedTable *table = hash_search(tables_by_id, &table_id, HASH_ENTER, &found);
 	TableOfRelation *entry;
 	Datum		origin_node;
 
@@ -138,11 +148,86 @@ add_to_cache(Relation catalog, HeapTuple tuple)
 	table->origin_node = is_null ? 0 : (uint32) DatumGetInt32(origin_node);
 	(void) column_of_row(tuple, ROW_COUNT_ATTRIBUTE, descriptor, &is_null);
 	table->was_here = !is_null && table->state == REPLICATED_TABLE_COPYING;
-	table->quarantined_index = 0;
+	if (!found)
+		table->quarantined_index = 0;	/* load_cache() has entered all that are quarantined */
 	entry = hash_search(tables_by_relid, &table->relid, HASH_ENTER, NULL);
 	entry->table = table;
 	any_exists = true;
 	forget_latest();			/* the load itself may have asked */
+}
+
+/*
+ * Reads the rows that match the key, or all without one; at most `limit`, unless that is 0.  The
+ * index is looked up under the lock, because REINDEX CONCURRENTLY replaces it.  If it is missing, the
+ * table is scanned.
+ */
+static void
+load_rows(Oid relid, const char *index_name, ScanKey key, int limit,
+		  void (*add) (Relation relation, HeapTuple tuple))
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	Oid			index = index_name != NULL ? get_relname_relid(index_name, RelationGetNamespace(relation)) : InvalidOid;
+
+	/* Without a snapshot of ours the scan takes a fresh one, and not the transaction's own. */
+	SysScanDesc scan = systable_beginscan(relation, index, OidIsValid(index), NULL, key != NULL, key);
+	HeapTuple	tuple;
+
+	for (int count = 0; (limit == 0 || count < limit) && (tuple = systable_getnext(scan)) != NULL; count++)
+		add(relation, tuple);
+	systable_endscan(scan);
+	table_close(relation, AccessShareLock);
+}
+
+static void
+load_all(void)
+{
+	if (!all_are_loaded)
+		load_rows(catalog_relid, NULL, NULL, 0, add_to_cache);
+	all_are_loaded = true;
+}
+
+static void
+load_one(const char *index_name, AttrNumber column, RegProcedure equals, Datum value)
+{
+	ScanKeyData key;
+
+	if (all_are_loaded || lookups_left-- <= 0)
+	{
+		load_all();
+		return;
+	}
+	ScanKeyInit(&key, column, BTEqualStrategyNumber, equals, value);
+	load_rows(catalog_relid, index_name, &key, 1, add_to_cache);
+}
+
+static ReplicatedTable *
+find_by_id(uint64 table_id)
+{
+	ReplicatedTable *table = hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
+
+	if (table != NULL)
+		return table;
+	load_one("replicated_table_pkey", TABLE_ID_ATTRIBUTE, F_INT8EQ, Int64GetDatum((int64) table_id));
+	return hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
+}
+
+static ReplicatedTable *
+find_by_relid(Oid relid)
+{
+	TableOfRelation *entry = hash_search(tables_by_relid, &relid, HASH_FIND, NULL);
+	bool		found;
+
+	if (entry != NULL)
+		return entry->table;
+	if (all_are_loaded || relid < FirstNormalObjectId)
+		return NULL;
+	load_one(RELATION_INDEX, RELATION_ATTRIBUTE, F_OIDEQ, ObjectIdGetDatum(relid));
+
+	/* Misses are noted too.  There are few, since lookups_left runs out. */
+	entry = hash_search(tables_by_relid, &relid, HASH_ENTER, &found);
+	if (!found)
+		entry->table = NULL;
+	return entry->table;
 }
 
 /* What this node knows of its own copy. */
@@ -153,27 +238,22 @@ add_health(Relation health, HeapTuple tuple)
 	bool		is_null;
 	uint64		table_id = (uint64) DatumGetInt64(column_of_row(tuple, HEALTH_TABLE_ID_ATTRIBUTE, descriptor, &is_null));
 	Datum		quarantined_index = column_of_row(tuple, HEALTH_QUARANTINED_INDEX_ATTRIBUTE, descriptor, &is_null);
-	ReplicatedTable *table = hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
+	ReplicatedTable *table = is_null ? NULL : find_by_id(table_id);
 
-	if (table == NULL || is_null)
+	if (table == NULL)
 		return;
 	table->quarantined_index = (uint64) DatumGetInt64(quarantined_index);
 	any_is_quarantined = true;
 }
 
-static void
-load_rows(Oid relid, void (*add) (Relation relation, HeapTuple tuple))
+static int64
+lookups_worth_a_scan(void)
 {
-	Relation	relation = table_open(relid, AccessShareLock);
-	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(relid));	/* fresh, and not the transaction's own */
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
-	HeapTuple	tuple;
+	Relation	catalog = table_open(catalog_relid, AccessShareLock);
+	int64		pages = RelationGetNumberOfBlocks(catalog);
 
-	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
-		add(relation, tuple);
-	table_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	table_close(relation, AccessShareLock);
+	table_close(catalog, AccessShareLock);
+	return pages > 1 && OidIsValid(find_table_of_ours(RELATION_INDEX)) ? pages * LOOKUPS_PER_PAGE : 0;
 }
 
 static void
@@ -182,15 +262,19 @@ load_cache(void)
 	Oid			health_relid;
 
 	create_cache();
-	any_is_quarantined = false;
 	cache_is_valid = true;		/* an invalidation while loading makes it invalid again */
 	catalog_relid = find_catalog();
+	all_are_loaded = !OidIsValid(catalog_relid);
 	if (!OidIsValid(catalog_relid))
 		return;
-	load_rows(catalog_relid, add_to_cache);
+	lookups_left = lookups_worth_a_scan();
+	if (lookups_left == 0)
+		load_all();
+	else
+		load_rows(catalog_relid, NULL, NULL, 1, add_to_cache);	/* for any_exists */
 	health_relid = find_table_of_ours("table_health");
 	if (OidIsValid(health_relid))
-		load_rows(health_relid, add_health);
+		load_rows(health_relid, QUARANTINE_INDEX, NULL, 0, add_health);
 }
 
 pg_attribute_hot static void
@@ -213,13 +297,10 @@ ensure_loaded(void)
 pg_attribute_hot const ReplicatedTable *
 replicated_table_by_relid(Oid relid)
 {
-	TableOfRelation *entry;
-
 	ensure_loaded();
 	if (relid != latest_relid)
 	{
-		entry = hash_search(tables_by_relid, &relid, HASH_FIND, NULL);
-		latest_table = entry != NULL ? entry->table : NULL;
+		latest_table = find_by_relid(relid);
 		latest_relid = relid;
 	}
 	return latest_table;
@@ -231,7 +312,7 @@ replicated_table_by_id(uint64 table_id)
 	ensure_loaded();
 	if (latest_table != NULL && latest_table->table_id == table_id)
 		return latest_table;
-	return hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
+	return find_by_id(table_id);
 }
 
 /* The visitor may look tables up: what is visited are those of now. */
@@ -244,9 +325,11 @@ replicated_tables_visit(void (*visitor) (Oid relid))
 	ListCell   *cell;
 
 	ensure_loaded();
+	load_all();
 	hash_seq_init(&scan, tables_by_relid);
 	while ((entry = hash_seq_search(&scan)) != NULL)
-		relids = lappend_oid(relids, entry->relid);
+		if (entry->table != NULL)
+			relids = lappend_oid(relids, entry->relid);
 	foreach(cell, relids)
 		visitor(lfirst_oid(cell));
 	list_free(relids);
