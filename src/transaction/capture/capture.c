@@ -39,6 +39,7 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "base/util/id_set.h"
 #include "ipc/service_changes.h"
 #include "log/entries/piece.h"
 #include "log/entries/writeset.h"
@@ -63,7 +64,6 @@ PG_FUNCTION_INFO_V1(quorum_capture_trigger);
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 
 #define INITIAL_MARKS 8
-#define INITIAL_TABLES 8
 #define NOT_REPLICATED 0		/* no table has this number */
 #define STATEMENT_OPEN PG_UINT32_MAX	/* places_before of a change whose statement has not ended */
 #define MOST_BYTES_IN_MEMORY (128 * 1024)	/* from log format 3 on */
@@ -94,9 +94,7 @@ typedef struct WriteSet
 	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
 	bool		fills_table;	/* see capture_note_filled_table() */
 	bool		sequences_go_last;	/* a TRUNCATE restarts identity, or a table is made here; either may have been rolled back */
-	uint64	   *inserted_tables;	/* whose sequences may have moved; their insertions may have been rolled back */
-	int			inserted_table_count;
-	int			inserted_table_capacity;
+	IdSet		inserted_tables;	/* whose sequences may have moved; their insertions may have been rolled back */
 } WriteSet;
 
 static WriteSet write_set;
@@ -135,8 +133,6 @@ begin_write_set(void)
 	change_store_begin();
 	write_set.mark_capacity = INITIAL_MARKS;
 	write_set.marks = palloc(INITIAL_MARKS * sizeof(SavepointMark));
-	write_set.inserted_table_capacity = INITIAL_TABLES;
-	write_set.inserted_tables = palloc(INITIAL_TABLES * sizeof(uint64));
 	MemoryContextSwitchTo(old_context);
 	write_set.begun = true;
 }
@@ -274,21 +270,6 @@ end_change(uint32 places_before)
 		change_store_move_to_file();
 }
 
-static void
-note_inserted_table(uint64 table_id)
-{
-	for (int i = write_set.inserted_table_count - 1; i >= 0; i--)
-		if (write_set.inserted_tables[i] == table_id)
-			return;
-	if (write_set.inserted_table_count == write_set.inserted_table_capacity)
-	{
-		write_set.inserted_table_capacity *= 2;
-		write_set.inserted_tables = repalloc(write_set.inserted_tables,
-											 write_set.inserted_table_capacity * sizeof(uint64));
-	}
-	write_set.inserted_tables[write_set.inserted_table_count++] = table_id;
-}
-
 void
 capture_add_rows(const char *bytes, Size length)
 {
@@ -362,7 +343,7 @@ capture_note_filled_table(uint64 table_id)
 {
 	begin_write_set();
 	write_set.fills_table = true;
-	note_inserted_table(table_id);
+	(void) id_set_add(&write_set.inserted_tables, table_id);
 }
 
 void
@@ -373,7 +354,7 @@ capture_add_control(const char *bytes, Size length, uint64 table_id, Oid relid)
 		write_set.makes_table = write_set.sequences_go_last = true;
 	certified_keys_add_lock(row_keys_table_hash(table_id), CERTIFIER_TABLE_EXCLUSIVE, table_id, relid, InvalidOid, NULL);
 	if (bytes[0] == WRITESET_TABLE_ACTIVATE)	/* it brings its rows, hence the state of its sequences */
-		note_inserted_table(table_id);
+		(void) id_set_add(&write_set.inserted_tables, table_id);
 
 	/* What the transaction has written to this table is counted from now on, or no longer. */
 	if (bytes[0] == WRITESET_TABLE_ACTIVATE)
@@ -450,7 +431,7 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 		writeset_put_new_row(data, relation, new_row, NULL);
 		row_keys_add_insert(relation, table_id, new_row);
 		write_set.captured.inserted++;
-		note_inserted_table(table_id);
+		(void) id_set_add(&write_set.inserted_tables, table_id);
 	}
 	else if (new_row != NULL)
 	{
@@ -790,7 +771,7 @@ capture_sequences_go_last(void)
 uint32
 capture_inserted_table_count(void)
 {
-	return (uint32) write_set.inserted_table_count;
+	return (uint32) write_set.inserted_tables.count;
 }
 
 /* After a wraparound, a position that is late in the log would move the other nodes forward again. */
@@ -805,9 +786,9 @@ capture_carried_sequences(void)
 {
 	List	   *sequences = NIL;
 
-	for (int i = 0; i < write_set.inserted_table_count; i++)
+	for (int i = 0; i < write_set.inserted_tables.count; i++)
 	{
-		const ReplicatedTable *table = replicated_table_by_id(write_set.inserted_tables[i]);
+		const ReplicatedTable *table = replicated_table_by_id(write_set.inserted_tables.ids[i]);
 
 		if (table != NULL)
 			sequences = list_concat_unique_oid(sequences, sequences_carried(table->relid, rows_carry_cycling_sequences()));
@@ -820,9 +801,9 @@ capture_put_sequences(StringInfo payload)
 {
 	uint32		count = 0;
 
-	for (int i = 0; i < write_set.inserted_table_count; i++)
+	for (int i = 0; i < write_set.inserted_tables.count; i++)
 	{
-		uint64		table_id = write_set.inserted_tables[i];
+		uint64		table_id = write_set.inserted_tables.ids[i];
 		const ReplicatedTable *table = replicated_table_by_id(table_id);
 
 		if (table != NULL)

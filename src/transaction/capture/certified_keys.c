@@ -28,6 +28,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/util/compat.h"
+#include "base/util/id_set.h"
 #include "base/util/own_locks.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
@@ -58,9 +59,7 @@ static KeyList reads;
 static KeyList epochs;
 static KeyList encoded;
 static uint32 merge_at_count = 0;	/* grows if there are so many savepoints that merging leaves much */
-static Oid *noted_tables = NULL;	/* in TopTransactionContext */
-static int	noted_count = 0;
-static int	noted_capacity = 0;
+static IdSet noted_tables;
 static bool all_noted = false;
 static bool changes_schema = false;
 
@@ -129,13 +128,20 @@ typedef struct TableRows
 	CertifiedKey *key;			/* the last such key, while they are merged; NULL: there is none yet */
 } TableRows;
 
+static int
+compare_table_ids(const void *left, const void *right)
+{
+	uint64		left_id = ((const TableRows *) left)->table_id;
+	uint64		right_id = ((const TableRows *) right)->table_id;
+
+	return left_id < right_id ? -1 : left_id > right_id;
+}
+
+/* The tables are sorted by id. */
 static TableRows *
 find_table(TableRows *tables, int count, uint64 table_id)
 {
-	for (int i = 0; i < count; i++)
-		if (tables[i].table_id == table_id)
-			return &tables[i];
-	return NULL;
+	return bsearch(&(TableRows) {.table_id = table_id}, tables, count, sizeof(TableRows), compare_table_ids);
 }
 
 static int
@@ -173,7 +179,8 @@ choose_whole_tables(uint32 most, int *count)
 		{
 			if (*count == capacity)
 				tables = repalloc(tables, (capacity *= 2) * sizeof(TableRows));
-			table = &tables[(*count)++];
+			for (table = &tables[(*count)++]; table > tables && table[-1].table_id > locks.keys[i].table_id; table--)
+				table[0] = table[-1];
 			*table = (TableRows) {.table_id = locks.keys[i].table_id};
 		}
 		table->rows++;
@@ -185,6 +192,7 @@ choose_whole_tables(uint32 most, int *count)
 		tables[i].is_whole = true;
 		left -= tables[i].rows;
 	}
+	qsort(tables, *count, sizeof(TableRows), compare_table_ids);
 	return tables;
 }
 
@@ -326,21 +334,8 @@ certified_keys_add_epoch(uint64 hash, CertifierMode mode, uint64 base)
 pg_attribute_hot void
 certified_keys_note_table(Oid relid)
 {
-	for (int i = 0; i < noted_count; i++)
-		if (noted_tables[i] == relid)
-			return;
-	if (noted_tables == NULL)
-	{
-		noted_capacity = INITIAL_KEYS;
-		noted_tables = MemoryContextAlloc(TopTransactionContext, INITIAL_KEYS * sizeof(Oid));
-	}
-	else if (noted_count == noted_capacity)
-	{
-		noted_capacity *= 2;
-		noted_tables = repalloc(noted_tables, noted_capacity * sizeof(Oid));
-	}
-	noted_tables[noted_count++] = relid;
-	shown_keys_note_table(relid);
+	if (id_set_add(&noted_tables, relid))
+		shown_keys_note_table(relid);
 }
 
 void
@@ -384,8 +379,7 @@ certified_keys_reset(void)
 	memset(&reads, 0, sizeof(reads));
 	memset(&epochs, 0, sizeof(epochs));
 	memset(&encoded, 0, sizeof(encoded));
-	noted_tables = NULL;
-	noted_count = 0;
+	memset(&noted_tables, 0, sizeof(noted_tables));
 	all_noted = changes_schema = false;
 }
 
@@ -449,8 +443,8 @@ add_table_keys(void)
 			add_table_key(lfirst_oid(cell));
 	}
 	else
-		for (int i = 0; i < noted_count; i++)
-			add_table_key(noted_tables[i]);
+		for (int i = 0; i < noted_tables.count; i++)
+			add_table_key((Oid) noted_tables.ids[i]);
 }
 
 /* ---- taking out ---- */
@@ -618,7 +612,7 @@ certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
 Size
 certified_keys_most_bytes(void)
 {
-	return (Size) (Min(locks.count, most_locks()) + 2 * reads.count + noted_count + epochs.count) * CERTIFIER_KEY_BYTES;
+	return (Size) (Min(locks.count, most_locks()) + 2 * reads.count + noted_tables.count + epochs.count) * CERTIFIER_KEY_BYTES;
 }
 
 /* The bits of a version only look so: they conflict with other nodes' alone. */

@@ -69,4 +69,20 @@ check_reads(
 	'a table that grows within the transaction');
 is($follower->sql('SELECT count(*) FROM pg_ls_tmpdir()'), 0, 'no temporary file is left');
 
+# ---- many tables
+$leader->sql(q{
+	CREATE TABLE parts (id int PRIMARY KEY, n int) PARTITION BY HASH (id);
+	DO $$ BEGIN FOR i IN 0 .. 149 LOOP
+		EXECUTE format('CREATE TABLE part_%s PARTITION OF parts FOR VALUES WITH (MODULUS 150, REMAINDER %s)', i, i);
+	END LOOP; END $$}, timeout => 180);
+my $listed = q{SELECT pg_stat_get_xact_tuples_returned(t) + pg_stat_get_xact_tuples_fetched(t)
+	+ (SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid)) FROM pg_index WHERE indrelid = t)
+	FROM CAST('quorum.replicated_table' AS regclass) t};
+cmp_ok($leader->sql("BEGIN; UPDATE tick SET n = 0; $listed; COMMIT"),
+	'<', 30, 'the first write of a session does not read the list of all tables');
+
+# More tables than are kept in lists, and more rows than an entry has keys.
+$leader->sql('INSERT INTO parts SELECT i, 0 FROM generate_series(1, 26000) i', timeout => 120);
+$cluster->assert_same_digest('parts', 'a load is spread over all partitions');
+
 done_testing();
