@@ -390,13 +390,13 @@ number_shares_begin(Oid relid)
 	return has_changed;
 }
 
-static List *shared_with_others;	/* while the tables are visited */
-
-static void
-note_sequences(Oid relid)
+static bool
+feeds_replicated_table(Oid sequence)
 {
-	if (get_rel_name(relid) != NULL)	/* else it was dropped without being asked */
-		shared_with_others = list_concat(shared_with_others, sequences_of_table(relid));
+	Oid			table = sequence_fed_table(sequence);
+
+	/* A column can own a sequence without using it. */
+	return OidIsValid(table) && list_member_oid(sequences_of_table(table), sequence);
 }
 
 void
@@ -408,10 +408,10 @@ number_shares_end(Oid relid)
 
 	if (get_rel_name(relid) == NULL)
 		return;
-	shared_with_others = NIL;
-	replicated_tables_visit(note_sequences);
-	foreach(cell, list_difference_oid(sequences_of_table(relid), shared_with_others))
+	foreach(cell, sequences_of_table(relid))
 	{
+		if (feeds_replicated_table(lfirst_oid(cell)))
+			continue;
 		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
 		if (is_to_change(lfirst_oid(cell), all, &numbers))
 			set_share(lfirst_oid(cell), &numbers, all, false);
