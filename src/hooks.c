@@ -64,6 +64,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	concurrent_replay_utility,	/* takes the place of the server for some replayed statements */
 	sequence_bounds_utility,
 	local_objects_utility,
+	local_rows_utility,			/* after definition_utility, which acts on the labels that it sets */
 	other_databases_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,

@@ -11,14 +11,13 @@
 
 #include "access/table.h"
 #include "catalog/dependency.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -30,6 +29,7 @@
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "log/rows/table_rows.h"
+#include "replica/verify/verify_large_objects.h"
 #include "transaction/remote/peer_query.h"
 
 #define FETCHED_ROWS 10000
@@ -226,9 +226,16 @@ compare_table(const OtherNode *node, Oid relid)
 static void
 compare_large_objects(const OtherNode *node)
 {
+	LargeObjectComparison found;
+
 	if (!has_result(node, "SELECT 1 FROM pg_catalog.pg_largeobject_metadata LIMIT 1"))
 		return;
 	require_functions(node);
+	found = large_objects_compare(node->peer);
+	if (found.only_there.count > 0)
+		note_loss(node, large_objects_describe(&found.only_there), "lacks");
+	if (found.different.count > 0)
+		note_loss(node, large_objects_describe(&found.different), "has with other contents or privileges");
 }
 
 static void

@@ -25,10 +25,12 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "api/replicate/replaced_data.h"
 #include "api/replicate/table_copy.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -39,12 +41,14 @@
 #include "log/sequences/number_shares.h"
 #include "replica/schema/cluster_locks.h"
 #include "replica/schema/column_order.h"
+#include "replica/schema/database_properties.h"
 #include "replica/schema/ddl_locks.h"
 #include "replica/schema/ddl_record.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_wait.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/extension_limits.h"
+#include "replica/schema/local_rows.h"
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
@@ -345,6 +349,7 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 	shmem_get_identity(&identity);
 	foreach(cell, relids)
 		record->tables = lappend(record->tables, make_table(lfirst_oid(cell), identity.node_id));
+	record->local_rows = local_rows_list(record->schema_name);
 	capture_begin_table();
 	put_schema(record);
 	foreach(cell, relids)
@@ -355,16 +360,18 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 		schema_do_own_work(copy_table, &copy);
 		row_count += copy.row_count;
 	}
-	definition_check_put_schema(record->schema_name);
+	if (!record->was_replicated)
+		definition_check_put_schema(record->schema_name);
 	put_sequences(schema);
 	if (record->is_complete)
 		(void) large_objects_capture_all();
-	if (log_format_in_force() >= LOG_FORMAT_VIEW_ROWS)
-		put_views(schema);
-	else
+	if (log_format_in_force() < LOG_FORMAT_VIEW_ROWS)
 		put_refreshes(schema);
+	else if (!record->was_replicated)
+		put_views(schema);
 	ereport(NOTICE,
-			(record->schema_name[0] == '\0' ? errmsg("the database is replicated from the commit of this transaction on") :
+			(record->was_replicated ? errmsg("the whole database is replicated from the commit of this transaction on") :
+			 record->schema_name[0] == '\0' ? errmsg("the database is replicated from the commit of this transaction on") :
 			 errmsg("schema \"%s\" is replicated from the commit of this transaction on", record->schema_name),
 			 errdetail("%d tables with " UINT64_FORMAT " rows were copied.", list_length(relids), row_count)));
 }
@@ -389,8 +396,70 @@ let_members_connect(void)
 	schema_do_own_work(run_query, psprintf("GRANT CONNECT ON DATABASE %s TO quorum_peer, quorum_admin", quote_identifier(get_database_name(MyDatabaseId))));
 }
 
+static List *
+list_ordinary_roles(void)
+{
+	return internal_query_texts("SELECT rolname FROM pg_roles WHERE NOT rolsuper", 0, NULL, NULL);
+}
+
+static bool
+awaits_completion(void)
+{
+	return database_is_replicated() && !database_capture_is_complete();
+}
+
+/*
+ * A transaction that wrote one of these tables takes the lock on the schemas at its COMMIT, to warn
+ * (complete.c).  So the tables come first, or the two would deadlock.
+ */
 static void
-begin_replication(char *name)
+lock_for_completion(void)
+{
+	List	   *locks = NIL;
+	ListCell   *cell;
+
+	foreach(cell, replaced_data_tables())
+	{
+		TableLock  *lock = palloc(sizeof(TableLock));
+
+		*lock = (TableLock) {.relid = lfirst_oid(cell), .mode = ShareRowExclusiveLock};
+		locks = lappend(locks, lock);
+	}
+	cluster_locks_take(locks);
+	foreach(cell, locks)
+		LockRelationOid(((TableLock *) lfirst(cell))->relid, ShareRowExclusiveLock);
+}
+
+/* Sends what version 1.1 has left out of a replicated database.  Writes to other tables go on. */
+static void
+complete_database(bool may_discard)
+{
+	SchemaRecord record = {.begins = true, .is_complete = true, .was_replicated = true, .schema_name = ""};
+	List	   *relids = NIL;
+	ListCell   *cell;
+
+	if (!database_capture_can_be_complete())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the database is already replicated"),
+				 errhint("To replicate its large objects and the tables of extensions too, upgrade all members "
+						 "to 1.2, run ALTER EXTENSION pg_quorum UPDATE, and call this function again.")));
+	extensions_check_supported();
+	if (!may_discard)
+		replaced_data_check(true);
+
+	/* Large objects need their owners.  Roles that another node has already stay as they are. */
+	record.script = psprintf("%s\n%s", schema_dump_roles(), database_properties_limit());
+	record.ordinary_roles = list_ordinary_roles();
+	schema_do_own_work(set_complete, &record);
+	foreach(cell, replaced_data_tables())
+		if (schema_table_has_rows(lfirst_oid(cell)) && replicated_table_by_relid(lfirst_oid(cell)) == NULL)
+			relids = lappend_oid(relids, lfirst_oid(cell));
+	copy_schema(InvalidOid, &record, relids);
+}
+
+static void
+begin_replication(char *name, bool may_discard)
 {
 	SchemaRecord record = {.begins = true, .schema_name = name};
 	bool		is_database = name[0] == '\0';
@@ -402,7 +471,14 @@ begin_replication(char *name)
 				 errmsg("schema replication must be started before the transaction changes anything"),
 				 errdetail("pg_dump reads the schema, and sees only what is committed.")));
 	check_writer();
+	if (is_database && awaits_completion())
+		lock_for_completion();
 	(void) replicated_schemas_lock(ShareRowExclusiveLock);
+	if (is_database && awaits_completion())
+	{
+		complete_database(may_discard);
+		return;
+	}
 	if (!is_database)
 		schema = find_schema(name, false);
 	else if (replicated_schemas_exist())
@@ -416,15 +492,18 @@ begin_replication(char *name)
 		extensions_check_supported();
 	check_no_single_tables(schema);
 	check_members(name);
+	if (record.is_complete && !may_discard)
+		replaced_data_check(false);
 	(void) lock_tables(schema);
 	if (is_database)
 		let_members_connect();
 	record.script = psprintf("%s\n%s", schema_dump(name), column_order_statements(name));
-	record.ordinary_roles = query_texts("SELECT rolname FROM pg_roles WHERE NOT rolsuper AND $1 IS NOT NULL", schema);
+	record.ordinary_roles = list_ordinary_roles();
 	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
 	schema_do_own_work(set_complete, &record);
 	check_objects(schema);
+	local_rows_check_neighbors();
 	if (is_database)
 		check_event_triggers();
 	else
@@ -435,14 +514,14 @@ begin_replication(char *name)
 Datum
 quorum_replicate_schema(PG_FUNCTION_ARGS)
 {
-	begin_replication(pstrdup(NameStr(*PG_GETARG_NAME(0))));
+	begin_replication(pstrdup(NameStr(*PG_GETARG_NAME(0))), false);
 	PG_RETURN_VOID();
 }
 
 Datum
 quorum_replicate_database(PG_FUNCTION_ARGS)
 {
-	begin_replication(pstrdup(""));
+	begin_replication(pstrdup(""), PG_NARGS() > 0 && !PG_ARGISNULL(0) && PG_GETARG_BOOL(0));
 	PG_RETURN_VOID();
 }
 
