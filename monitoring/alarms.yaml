@@ -19,6 +19,22 @@ groups:
           summary: No replica can take over if the leader fails.
           description: "See failover_problem in quorum.status on the leader, and last_error in quorum.nodes."
 
+      - alert: QuorumChangesLeftBehind
+        expr: max by (job, instance) (pg_quorum_capture_warnings_total > 0 and pg_quorum_capture_incomplete == 1)
+        for: 5s
+        labels: {severity: critical}
+        annotations:
+          summary: Changes on {{ $labels.instance }} were not replicated, and a failover would lose them.
+          description: See quorum.unreplicated_objects there, and "Data that version 1.1 left behind" in docs/UPGRADE.md.
+
+      - alert: QuorumCaptureIncomplete
+        expr: max by (job) (pg_quorum_capture_incomplete) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Large objects and the tables of extensions are not replicated.
+          description: Call quorum.replicate_database() again; see "Data that version 1.1 left behind" in docs/UPGRADE.md.
+
       - alert: QuorumNodeUnreachable
         expr: max by (job, node_name) (pg_quorum_trouble_active{trouble="unreachable"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 1
         for: 5s

@@ -19,7 +19,7 @@ pg_quorum_status:
     - without_quorum_seconds: {usage: GAUGE, description: "for how long it has had no quorum"}
     - worker_silent_seconds: {usage: GAUGE, description: "time since its consensus worker was seen alive"}
 
-# A query of its own, so that the others still work on a node whose extension is at version 1.1.
+# These two are separate queries, so that the others still work on a node whose extension is at version 1.1.
 pg_quorum_failover:
   query: |
     SELECT (failover_problem IS NOT NULL)::int AS impossible FROM quorum.status
@@ -43,6 +43,13 @@ pg_quorum_throttled:
   metrics:
     - commits_total: {usage: COUNTER, description: "commits that flow control delayed"}
     - wait_seconds_total: {usage: COUNTER, description: "time by which it delayed them"}
+
+pg_quorum_capture:
+  query: |
+    SELECT (state = 'incomplete')::int AS incomplete, warnings AS warnings_total FROM quorum.capture_status
+  metrics:
+    - incomplete: {usage: GAUGE, description: "1 if the database is still replicated as in version 1.1"}
+    - warnings_total: {usage: COUNTER, description: "changes that stayed on this node with a warning"}
 
 pg_quorum_node:
   query: |
