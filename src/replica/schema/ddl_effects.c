@@ -420,7 +420,8 @@ ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, in
 void
 ddl_effects_note(Oid class_id, Oid object_id)
 {
-	note_in_context(OAT_POST_ALTER, class_id, object_id, 0);
+	if (current != NULL)
+		note_in_context(OAT_POST_ALTER, class_id, object_id, 0);
 }
 
 static void
