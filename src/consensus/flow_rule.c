@@ -71,7 +71,8 @@ cost_at(const FlowLog *log, uint64_t index)
 static double
 median_speed(const FlowReplica *replica)
 {
-	int			count = replica->sample_count < FLOW_SAMPLES ? (int) replica->sample_count : FLOW_SAMPLES;
+	int			count = replica->sample_count < FLOW_SAMPLES ?
+		(int) replica->sample_count : FLOW_SAMPLES;
 	double		sorted[FLOW_SAMPLES] = {0};
 
 	for (int i = 0; i < count; i++)
@@ -183,7 +184,8 @@ double
 flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count, int max_lag_ms,
 			   int *limiting)
 {
-	double		target_s = max_lag_ms / 2000.0 > LOWEST_TARGET_S ? max_lag_ms / 2000.0 : LOWEST_TARGET_S;
+	double		half_s = max_lag_ms / 2000.0;
+	double		target_s = half_s > LOWEST_TARGET_S ? half_s : LOWEST_TARGET_S;
 	double		best = 0;
 
 	if (max_lag_ms == 0)

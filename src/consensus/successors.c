@@ -234,12 +234,14 @@ look_around(const PaxosStatus *status)
 bool
 successors_hear_leader(const PaxosStatus *status)
 {
+	uint64		patience_ms = (uint64) quorum_election_timeout_ms / 2;
+
 	if (status->role == PAXOS_LEADER)
 		return true;
 	for (uint32 p = 0; p < status->peer_count; p++)
 		if (status->peers[p].node_id == status->leader_id)
 			return status->peers[p].link_up &&
-				worker_now_ms() - status->peers[p].last_contact_ms < (uint64) quorum_election_timeout_ms / 2;
+				worker_now_ms() - status->peers[p].last_contact_ms < patience_ms;
 	return false;
 }
 
@@ -298,7 +300,9 @@ successors_pass_on(const PaxosStatus *status)
 		return;
 	shmem_member_name(target_id, node_name, sizeof(node_name));
 	ereport(LOG,
-			(errmsg("switching over to node \"%s\", because this node has not applied the log", node_name),
+			(errmsg("switching over to node \"%s\", because this node has not applied the log",
+					node_name),
 			 errdetail("This node has applied the log up to index %llu of %llu.",
-					   (unsigned long long) now.applied_index, (unsigned long long) status->chosen_slot)));
+					   (unsigned long long) now.applied_index,
+					   (unsigned long long) status->chosen_slot)));
 }
