@@ -48,7 +48,7 @@ typedef struct DdlRecord
 	char	   *statement;
 	List	   *constants;		/* char *: name, value, …: what the default of a new column gave for the rows that were there;
 								 * a setting FROM CURRENT (ddl_session.h); a script for LIKE (ddl_models.h);
-								 * the objects of a GRANT (ddl_sets.h) */
+								 * the objects of a GRANT (ddl_sets.h); the OIDs of types (type_oids.h) */
 	List	   *nulls;			/* char *: columns of which it gave none */
 	List	   *emptied;		/* uint64 *: tables whose rows the statement computes in its own way: they follow */
 	bool		view_rows_follow;	/* it fills a materialized view, whose query is not to be run (view_rows.h) */

@@ -54,6 +54,7 @@
 #include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/script_versions.h"
+#include "replica/schema/type_oids.h"
 #include "replica/schema/view_rows.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
@@ -233,6 +234,7 @@ apply_statement(DdlRecord *record, uint32 origin_node)
 
 	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
 		return;
+	type_oids_expect_record(record);
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);
 	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record) ||
@@ -393,6 +395,9 @@ run_script(void *argument)
 	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	statements = pg_parse_query(record->script);
 	orders = column_orders_in(statements);
+	type_oids_expect_script(statements);
+	if (record->is_complete)
+		type_oids_separate_counter();
 	text = ddl_text_without_secrets(record->script, statements);
 	statements = local_roles_fit_script(statements, record);
 	foreach(cell, statements)

@@ -23,6 +23,7 @@
 #include "base/util/wait.h"
 #include "ipc/turn.h"
 #include "replica/schema/definition_compare.h"
+#include "replica/schema/type_oids.h"
 #include "replica/verify/verify_schema.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
@@ -200,6 +201,8 @@ compare_in_rounds(Comparison *comparison)
 		comparison->differences = round == 0 ? found : lasting_differences(comparison->differences, found);
 		comparison->outcome = comparison->differences != NIL ? "differs" : "equal";
 	}
+	if (comparison->relation_name[0] == '\0')
+		type_oids_compare(peer, comparison->member->node_name);
 	peer_close(peer);
 }
 
