@@ -260,7 +260,7 @@ CREATE VIEW quorum.unreplicated_objects AS
 		SELECT r.tableoid, r.oid, false, 'the database is not replicated'
 		FROM pg_authid AS r, capture
 		WHERE state = 'off' AND r.oid >= 16384 AND (r.tableoid, r.oid) NOT IN (TABLE declared)
-			AND r.rolname NOT IN ('quorum_admin', 'quorum_client', 'quorum_nobody', 'quorum_peer')
+			AND r.rolname NOT IN ('quorum_admin', 'quorum_client', 'quorum_nobody', 'quorum_peer', 'quorum_writer')
 		UNION ALL
 		SELECT tableoid, oid, false, 'each server has its own' FROM pg_tablespace WHERE oid >= 16384
 		UNION ALL

@@ -245,7 +245,7 @@ name_node(void *name)
 }
 
 static void
-compare_node(const OtherNode *node)
+compare_node(const OtherNode *node, bool must_be_current)
 {
 	ErrorContextCallback context = {error_context_stack, name_node, unconstify(char *, node->name)};
 	ListCell   *cell;
@@ -253,8 +253,9 @@ compare_node(const OtherNode *node)
 	error_context_stack = &context;
 
 	/* A node that lags may have a table under an earlier name, and would seem not to have it. */
-	(void) peer_query(node->peer, psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()),
-					  0, NULL);
+	if (must_be_current)
+		(void) peer_query(node->peer, psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()),
+						  0, NULL);
 	compare_large_objects(node);
 	foreach(cell, replaced_data_tables())
 		compare_table(node, lfirst_oid(cell));
@@ -279,7 +280,7 @@ compare_member(const MemberState *member, bool is_needed, StringInfo losses)
 						 "whatever it has with this node's data.")));
 	if (node.peer == NULL)
 		return;
-	compare_node(&node);
+	compare_node(&node, is_needed);
 	peer_close(node.peer);
 }
 
