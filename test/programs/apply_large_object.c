@@ -8,12 +8,22 @@
 #include "fmgr.h"
 #include "utils/acl.h"
 
+#include "replica/tables/apply_internal.h"
 #include "replica/tables/large_object_apply.h"
 #include "replica/tables/table_definition.h"
 #include "transaction/capture/large_objects.h"
+#include "transaction/sessions/writer.h"
 
 PG_MODULE_MAGIC;
 PG_FUNCTION_INFO_V1(apply_large_object);
+
+bool		apply_is_tentative = false;
+
+bool
+writer_is_each_node(void)
+{
+	return false;
+}
 
 Oid
 role_of_nobody(void)

@@ -165,9 +165,10 @@ put_acl(LargeObjectEncoder *encoder, HeapTuple metadata, TupleDesc descriptor)
 	bool		is_null;
 	Datum		value = column_of_row(metadata, Anum_pg_largeobject_metadata_lomacl, descriptor, &is_null);
 	Acl		   *acl = is_null ? NULL : DatumGetAclP(value);
+	int			count = is_null ? 0 : ArrayGetNItems(ARR_NDIM(acl), ARR_DIMS(acl));
 
-	pq_sendint32(&encoder->operation, acl == NULL ? LARGE_OBJECT_DEFAULT_ACL : (uint32) ACL_NUM(acl));
-	for (int i = 0; acl != NULL && i < ACL_NUM(acl); i++)
+	pq_sendint32(&encoder->operation, is_null ? LARGE_OBJECT_DEFAULT_ACL : (uint32) count);
+	for (int i = 0; i < count; i++)
 	{
 		AclItem		item = ACL_DAT(acl)[i];
 

@@ -31,9 +31,11 @@
 #include "utils/snapmgr.h"
 
 #include "log/rows/large_object_changes.h"
+#include "replica/tables/apply_internal.h"
 #include "replica/tables/large_object_apply.h"
 #include "replica/tables/table_definition.h"
 #include "transaction/capture/large_objects.h"
+#include "transaction/sessions/writer.h"
 
 #define SHORTEST_ACL_ITEM (4 + 4 + 1 + 1)
 
@@ -215,7 +217,12 @@ apply_pages(WriteSetReader *reader, Oid object)
 				 errmsg("large object %u has pages of %u bytes, but this server uses %d", object,
 						page_size, LOBLKSIZE),
 				 errhint("Build all nodes with the same block size.")));
-	if (!LargeObjectExists(object))
+
+	/*
+	 * In multi-primary mode another node may have unlinked the object before this dry run.
+	 * Certification then rejects the transaction, with an error that its client knows to retry.
+	 */
+	if (!LargeObjectExists(object) && !(apply_is_tentative && writer_is_each_node()))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("large object %u does not exist on this node", object),
