@@ -54,8 +54,6 @@
 
 #define LARGE_TABLE_BLOCKS 1024 /* 8 MB: an index of it is built in some 100 ms */
 
-bool		apply_is_tentative = false;
-
 typedef struct Run
 {
 	const DdlRecord *record;

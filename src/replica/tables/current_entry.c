@@ -23,6 +23,7 @@
 #include "utils/rel.h"
 
 #include "base/node/shmem.h"
+#include "replica/tables/apply_internal.h"
 #include "replica/tables/current_entry.h"
 
 #define MAX_SHOWN_COLUMNS 8
@@ -67,6 +68,8 @@ typedef struct WantedLock
 	int			offsets[MAX_SHOWN_COLUMNS]; /* of each column's value, aligned; -1: NULL */
 	char		values[VALUES_LENGTH] pg_attribute_aligned(MAXIMUM_ALIGNOF);
 } WantedLock;
+
+bool		apply_is_tentative = false;
 
 static CurrentEntry current;
 static WantedLock *wanted = NULL;
