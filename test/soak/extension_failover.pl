@@ -94,6 +94,8 @@ is(jobs($follower), 'b SELECT 2, d SELECT 1', 'cron.unschedule() is replicated: 
 
 is($follower->query(q{SET default_transaction_read_only = off; SELECT cron.unschedule('b')})->{sqlstate},
 	'25006', 'a follower refuses it');
+ok($follower->query(q{SET default_transaction_read_only = off; BEGIN; SELECT cron.unschedule('b'); ROLLBACK})->{ok},
+	'but can roll it back');
 is($leader->query(q{UPDATE cron.job SET command = 'SELECT 3' WHERE jobname = 'b' AND cron.unschedule('d')})->{sqlstate},
 	'55000', 'it is refused within a statement that writes the same table');
 is(jobs($_), 'b SELECT 2, d SELECT 1', 'and nothing has changed on ' . $_->name) foreach $leader, $follower;

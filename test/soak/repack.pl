@@ -94,6 +94,13 @@ foreach my $node ($leader, $follower)
 	assert_same('after the indexes');
 }
 
+my $name = 'index_' . $leader->sql(q{SELECT 'item_pkey'::regclass::oid});
+$leader->sql("GRANT CREATE ON SCHEMA public TO app; SET ROLE app; CREATE INDEX CONCURRENTLY $name ON item (id)");
+$cluster->wait_applied;
+is($follower->sql("SELECT to_regclass('$name')"), $name,
+	'an index with such a name is replicated if its owner cannot use pg_repack');
+$leader->sql("DROP INDEX $name");
+
 is(repack($leader, sub { $cluster->join_node($cluster->add_instance('n3'), $leader); write_rows() }), '',
 	'a node joins meanwhile');
 assert_same('with the new node');

@@ -35,6 +35,7 @@
 #include "commands/trigger.h"
 #include "nodes/parsenodes.h"
 #include "storage/proc.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -63,6 +64,12 @@ is_repack_schema(Oid schema)
 
 /* ---- the trigger ---- */
 
+static Form_pg_trigger
+trigger_form(HeapTuple tuple)
+{
+	return (Form_pg_trigger) GETSTRUCT(tuple);
+}
+
 /* Returns a copy of its catalog row, or NULL if the table has no such trigger. */
 static HeapTuple
 find_trigger(Oid relid)
@@ -80,15 +87,9 @@ find_trigger(Oid relid)
 	tuple = heap_copytuple(systable_getnext(scan));
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	if (tuple == NULL || !is_repack_schema(get_func_namespace(((Form_pg_trigger) GETSTRUCT(tuple))->tgfoid)))
+	if (tuple == NULL || !is_repack_schema(get_func_namespace(trigger_form(tuple)->tgfoid)))
 		return NULL;
 	return tuple;
-}
-
-static Form_pg_trigger
-trigger_form(HeapTuple tuple)
-{
-	return (Form_pg_trigger) GETSTRUCT(tuple);
 }
 
 static void
@@ -232,10 +233,18 @@ looks_like_repack(Node *statement)
 	}
 }
 
+/* These statements skip the rules for local objects, so a role must be allowed to use pg_repack. */
 bool
 repack_owns_statement(Node *statement)
 {
-	return looks_like_repack(statement) && OidIsValid(get_extension_oid("pg_repack", true));
+	Oid			schema;
+
+	if (!looks_like_repack(statement))
+		return false;
+	schema = get_namespace_oid(REPACK_SCHEMA, true);
+	return OidIsValid(schema) && is_repack_schema(schema) &&
+		DatumGetBool(DirectFunctionCall2(has_schema_privilege_id, ObjectIdGetDatum(schema),
+										 CStringGetTextDatum("USAGE")));
 }
 
 /* ---- the swap ---- */

@@ -40,6 +40,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/index_remains.h"
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
@@ -247,9 +248,12 @@ forget_table(const ReplicatedTable *table, bool leaves_copy)
 	if (get_rel_name(relid) == NULL)
 		return;
 	number_shares_end(relid);
+
+	/* A copy is dropped when replication begins again, which an extension's table cannot be. */
 	if (is_unfinished)
 		undo_copy(relid, was_here);
-	else if (is_active && leaves_copy)
+	else if (is_active && leaves_copy &&
+			 !(relation_has_replicated_schema(relid) && OidIsValid(getExtensionOfObject(RelationRelationId, relid))))
 		replicated_table_leave_copy(relid);
 }
 

@@ -577,7 +577,11 @@ capture_direct_writes(void)
 void
 capture_direct_utility(UtilityCall *call)
 {
-	if (IsTransactionState() && call->context != PROCESS_UTILITY_SUBCOMMAND)
+	const TransactionStmt *control = (TransactionStmt *) call->statement->utilityStmt;
+
+	/* An error here would keep COMMIT or ROLLBACK from ending the transaction block. */
+	if (IsTransactionState() && call->context != PROCESS_UTILITY_SUBCOMMAND &&
+		(!IsA(control, TransactionStmt) || control->kind == TRANS_STMT_SAVEPOINT))
 		capture_direct_writes();
 	utility_goes_on(call);
 }

@@ -23,12 +23,12 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/relation_cache.h"
 #include "transaction/capture/direct_writes.h"
 
 #define MAX_TABLE_BYTES (64 * 1024 * 1024)
@@ -36,7 +36,8 @@
 /* The first command whose changes to the table may be uncaptured. */
 typedef struct TableMark
 {
-	Oid			relid;
+	CachedRelation header;
+	uint64		transaction;	/* the mark of an earlier one counts as none */
 	CommandId	first_command;
 } TableMark;
 
@@ -54,19 +55,11 @@ typedef struct Search
 	List	   *new_rows;
 } Search;
 
-static List *marks = NIL;		/* TableMark *, in TopTransactionContext */
+static RelationCache marks = {"pg_quorum captured commands", sizeof(TableMark), NULL};
+static uint64 transaction_number = 1;
 static CommandId first_command_of_all = FirstCommandId;
 
 /* ---- marks ---- */
-
-static TableMark *
-find_mark(Oid relid)
-{
-	for (int i = list_length(marks) - 1; i >= 0; i--)
-		if (((TableMark *) list_nth(marks, i))->relid == relid)
-			return list_nth(marks, i);
-	return NULL;
-}
 
 void
 direct_writes_exclude(Oid relid)
@@ -80,23 +73,25 @@ direct_writes_exclude(Oid relid)
 		first_command_of_all = next;
 		return;
 	}
-	mark = find_mark(relid);
-	if (mark == NULL)
-	{
-		MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
-
-		mark = palloc(sizeof(TableMark));
-		mark->relid = relid;
-		marks = lappend(marks, mark);
-		MemoryContextSwitchTo(old_context);
-	}
+	mark = relation_cache_entry(&marks, relid);
+	mark->transaction = transaction_number;
 	mark->first_command = next;
+}
+
+static CommandId
+first_command_of(Oid relid)
+{
+	const TableMark *mark = relation_cache_entry(&marks, relid);
+
+	if (mark->transaction != transaction_number)
+		return first_command_of_all;
+	return Max(first_command_of_all, mark->first_command);
 }
 
 pg_attribute_hot void
 direct_writes_reset(void)
 {
-	marks = NIL;
+	transaction_number++;
 	first_command_of_all = FirstCommandId;
 }
 
@@ -120,8 +115,7 @@ was_deleted(HeapTupleHeader row, CommandId first_command)
 static void
 search_table(Search *search, Relation relation)
 {
-	const TableMark *mark = find_mark(RelationGetRelid(relation));
-	CommandId	first_command = Max(first_command_of_all, mark != NULL ? mark->first_command : 0);
+	CommandId	first_command = first_command_of(RelationGetRelid(relation));
 	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
 	HeapTuple	tuple;
 

@@ -67,6 +67,11 @@ $origin->sql('CREATE EXTENSION toy; DELETE FROM toy.item WHERE id = 1; INSERT IN
 $origin->sql('SELECT quorum.replicate_database()', timeout => 120);
 assert_same('the rows from before replicate_database()');
 is($replica->sql('SELECT count(*) FROM toy.kind'), 4, 'include those that the script does not create');
+
+$origin->sql('SELECT quorum.unreplicate_database(); INSERT INTO toy.kind DEFAULT VALUES');
+$cluster->wait_applied;
+$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
+assert_same('replication ends and begins again');
 $origin->sql('DROP EXTENSION toy');
 
 # ---- CREATE EXTENSION
