@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use OwnInstallation;
+use PowerLoss;
 use QuorumCluster;
 use SameDatabase;
 use Test::More;
@@ -30,6 +31,7 @@ install('toy--1.sql', q{
 	CREATE TABLE item (id serial PRIMARY KEY, kind int REFERENCES kind, secret float8 DEFAULT random());
 	CREATE TABLE note (made_by int DEFAULT pg_backend_pid());
 	CREATE TABLE old (id int PRIMARY KEY);
+	CREATE TABLE pair (id int PRIMARY KEY, v int);
 	INSERT INTO kind SELECT FROM generate_series(1, 3);
 	INSERT INTO item (kind) VALUES (1), (2);
 	INSERT INTO note DEFAULT VALUES;
@@ -71,7 +73,9 @@ is($replica->sql('SELECT count(*) FROM toy.kind'), 4, 'include those that the sc
 $origin->sql('SELECT quorum.unreplicate_database(); INSERT INTO toy.kind DEFAULT VALUES');
 $cluster->wait_applied;
 $origin->sql('SELECT quorum.replicate_database()', timeout => 120);
-assert_same('replication ends and begins again');
+$cluster->wait_applied;
+# The replica keeps its sequences, which were moved past all interleaved values when replication ended.
+SameDatabase::assert_same_rows('replication ends and begins again', $cluster->nodes);
 $origin->sql('DROP EXTENSION toy');
 
 # ---- CREATE EXTENSION
@@ -84,6 +88,21 @@ assert_same('CREATE EXTENSION, and later writes');
 is($replica->sql('SELECT count(*) FROM base_rows'), 2, 'a script wrote to the table of an extension that it requires');
 is($origin->sql(q{SELECT count(*) FROM quorum.verify('toy.kind') WHERE matches}, timeout => 120), 2,
 	'verify() compares them');
+
+# ---- an extension writes its table from C
+my $module = PowerLoss::build('bypass_triggers', '-shared', '-fPIC', '-isystem', $origin->config_data('--includedir-server'));
+$origin->sql("CREATE FUNCTION bypass_$_(regclass, int) RETURNS void AS '$module' LANGUAGE c") foreach 'insert', 'delete';
+$origin->sql(q{CREATE TABLE own (LIKE toy.pair); SELECT bypass_insert('toy.pair', i) FROM generate_series(1, 4) AS i;
+	BEGIN; SELECT bypass_delete('toy.pair', 1); INSERT INTO toy.pair VALUES (1, -1);
+	SELECT bypass_delete('toy.pair', 2); SAVEPOINT s; SELECT bypass_delete('toy.pair', 3); DELETE FROM own; ROLLBACK TO s;
+	SELECT bypass_insert('toy.pair', 5); SELECT bypass_delete('toy.pair', 5); CREATE INDEX ON own (v);
+	INSERT INTO own VALUES (4) RETURNING bypass_delete('toy.pair', id); COMMIT});
+is($replica->sql(q{SELECT string_agg(id || ' ' || (v = -1), ', ' ORDER BY id) FROM toy.pair}), '1 true, 3 false',
+	'such changes are replicated in their order');
+is($origin->query(q{SELECT bypass_insert('toy.pair', 6), bypass_insert('own', 6)})->{sqlstate}, '55000',
+	'they do not excuse a change to another table');
+is($origin->query(q{INSERT INTO toy.pair SELECT 1, 0 WHERE bypass_delete('toy.pair', 1)::text = ''})->{sqlstate}, '55000',
+	'nor are they accepted inside a statement on the same table');
 
 # ---- ALTER EXTENSION UPDATE
 $origin->sql('CREATE TABLE history (id serial PRIMARY KEY, what text)');
