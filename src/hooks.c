@@ -22,7 +22,6 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/analyzed_tables.h"
-#include "replica/schema/applied_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
 #include "transaction/capture/large_objects.h"
@@ -297,5 +296,4 @@ hooks_install(void)
 	TAKE(fmgr_hook, others_function_hook, owner_rights_around_function);
 	TAKE(ClientAuthentication_hook, others_login, login_hook);
 	TAKE(emit_log_hook, others_message, message_hook);
-	applied_tables_init();
 }

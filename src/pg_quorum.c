@@ -52,6 +52,7 @@
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
 #include "replica/tables/current_entry.h"
@@ -205,6 +206,7 @@ _PG_init(void)
 	token_promise_on_use = services_note_use;
 	idle_abort_init();
 	login_triggers_init();
+	applied_tables_init();
 	writer_init();
 	published_state_init();
 	socket_handover_init();
