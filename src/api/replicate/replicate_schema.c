@@ -32,6 +32,7 @@
 
 #include "api/replicate/replaced_data.h"
 #include "api/replicate/table_copy.h"
+#include "base/catalog/database_state.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
@@ -521,6 +522,7 @@ quorum_replicate_schema(PG_FUNCTION_ARGS)
 Datum
 quorum_replicate_database(PG_FUNCTION_ARGS)
 {
+	database_state_lock(ShareLock);
 	begin_replication(pstrdup(""), PG_NARGS() > 0 && !PG_ARGISNULL(0) && PG_GETARG_BOOL(0));
 	PG_RETURN_VOID();
 }

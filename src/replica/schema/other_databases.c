@@ -97,9 +97,7 @@ subject_of_row(Oid catalog, TupleTableSlot *row)
 			if (!OidIsValid(oid_in(row, Anum_pg_db_role_setting_setdatabase)))
 				return SUBJECT_ROLES;
 			return subject_of_object(DatabaseRelationId, oid_in(row, Anum_pg_db_role_setting_setdatabase));
-		case SharedDescriptionRelationId:
-			return subject_of_object(oid_in(row, Anum_pg_shdescription_classoid),
-									 oid_in(row, Anum_pg_shdescription_objoid));
+		case SharedDescriptionRelationId:	/* begins with the same two columns */
 		case SharedSecLabelRelationId:
 			return subject_of_object(oid_in(row, Anum_pg_shseclabel_classoid),
 									 oid_in(row, Anum_pg_shseclabel_objoid));

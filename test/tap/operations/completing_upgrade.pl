@@ -60,6 +60,11 @@ is($n1->sql('TABLE quorum.capture_status'), 'incomplete|2', 'which is counted');
 is(on_each($jobs), 'old,seed,warned / seed,seed / seed', 'and the rows are as local as before');
 is($n1->sql(q{SELECT string_agg(kind || ' ' || object, ', ' ORDER BY kind, object) FROM quorum.unreplicated_objects}),
 	'database postgres, large objects 3 on this node, table public.job, table public.run', 'the view lists them');
+like($n1->query('CREATE ROLE hired', dbname => 'template1')->{stderr}, qr/WARNING: .*role change outside database/,
+	'a role statement in another database commits with a warning');
+like($n1->query('ALTER DATABASE postgres CONNECTION LIMIT 80')->{stderr}, qr/WARNING: .*ALTER DATABASE/,
+	'as does a connection limit');
+$n2->sql('CREATE ROLE rescue', dbname => 'template1');
 
 # ---- nothing is discarded unasked
 
@@ -97,6 +102,10 @@ is($result->{stderr}, '', 'there are no more warnings');
 is(on_each($jobs), join(' / ', ('new,old,seed,warned') x 3), "all nodes have the extension's old and new rows");
 is($n1->sql('SELECT count(DISTINCT id) FROM job'), 4, 'its sequence has followed');
 is(on_each($files), join(' / ', ('100SAME,101mine,102lost,103warned') x 3), 'and the large objects');
+is(on_each(q{SELECT to_regrole('hired'), datconnlimit FROM pg_database WHERE datname = 'postgres'}),
+	join(' / ', ('hired|80') x 3), 'and the role and the limit');
+is($n2->sql(q{SELECT object FROM quorum.unreplicated_objects WHERE kind = 'role'}), 'rescue',
+	'a role that only another node has is local now');
 is(on_each('TABLE run'), join(' / ', map { $_->port } $cluster->nodes), 'local rows are untouched');
 is($n1->sql('SELECT object FROM quorum.unreplicated_objects'), 'public.run', 'and are all that is left behind');
 like(complete()->{stderr}, qr/55000: the database is already replicated/, 'another call is an error, as in 1.1');
