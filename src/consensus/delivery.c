@@ -167,7 +167,11 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	item->offset = place->place.offset;
 	item->length = value->length;
 	item->payload_crc = place->place.crc;
-	worker.apply_is_urgent |= open_requests_note_entry(chosen->slot, item, (const char *) value->bytes);
+	if (open_requests_note_entry(chosen->slot, item, (const char *) value->bytes))
+	{
+		worker.apply_is_urgent = true;
+		worker.last_ddl_index = chosen->slot;
+	}
 	if (item->verdict == LOG_VERDICT_APPLY && log_format >= NONCE_FORMAT && writeset_peek_header((const char *) value->bytes, value->length, &header) &&
 		(header.flags & WRITESET_NONCE) != 0)
 		item->nonce = header.token;

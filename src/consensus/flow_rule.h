@@ -55,7 +55,7 @@ typedef struct FlowReport
 	uint64_t	applied_index;
 	int64_t		lag_ms;			/* age of the oldest entry that it lacks, less the round trip */
 	int64_t		round_trip_ms;
-	bool		is_blocked;		/* apply waits for a lock */
+	bool		is_blocked;		/* apply waits for a lock or runs DDL: no measure of its speed */
 } FlowReport;
 
 /* All zero at the beginning, and after the replica has failed or restarted. */

@@ -74,10 +74,13 @@ successors_note_chosen(const PaxosChosen *chosen, size_t count)
 }
 
 static void
-note_report(MemberFlow *flow, uint32 node_id, uint64 incarnation, const FlowReport *report)
+note_report(MemberFlow *flow, uint32 node_id, uint64 incarnation, FlowReport *report)
 {
 	if (flow->node_id != node_id || flow->incarnation != incarnation)
 		*flow = (MemberFlow) {.node_id = node_id, .incarnation = incarnation};
+
+	/* A few bytes of DDL can take seconds.  That speed would throttle the writes that follow. */
+	report->is_blocked |= worker.last_ddl_index > flow->replica.last.applied_index;
 	flow_replica_note(&flow->replica, &flow_log, report);
 }
 
@@ -116,6 +119,8 @@ follow_self(MemberFlow *flow)
 	};
 
 	note_report(flow, worker.journal_identity.node_id, worker.incarnation, &report);
+	if (report.lag_ms < SUCCESSOR_LAG_MS)
+		return report.lag_ms;
 	return Max(report.lag_ms, (int64) (flow->replica.backlog_s * 1000));
 }
 

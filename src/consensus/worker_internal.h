@@ -40,6 +40,8 @@ typedef struct ConsensusWorker
 	PaxosSlot	unhinted_config_slot;	/* a configuration that no CHOSEN hint covers yet; 0: none */
 	uint64		journal_syncs;
 
+	uint64		last_ddl_index; /* the last entry that opened or closed a request for confirmation */
+
 	bool		leads;
 	uint64		change_sequence;	/* of the change of members that a backend of this node, the leader, waits for; 0: none, or told */
 	uint64		accepted_proposals_ms;	/* when proposals were last accepted, or this process began; these two leave standstills out */

@@ -129,6 +129,12 @@ apply_note_entry(uint64 index, uint32 origin)
 		current.relid = InvalidOid;	/* it may have another name by the next time */
 }
 
+uint64
+apply_noted_index(void)
+{
+	return current.index;
+}
+
 void
 apply_note_row(const ShownKey *key, const TupleTableSlot *row)
 {

@@ -19,6 +19,7 @@ extern void current_entry_shmem_startup(void);
 /* ---- apply worker ---- */
 
 extern void apply_note_entry(uint64 index, uint32 origin);	/* no table yet; index 0: no entry */
+extern uint64 apply_noted_index(void);
 
 /* The table, by name or as a relation that need not be locked yet; NULL: none.  Kept by value. */
 extern void apply_note_table(const char *schema_name, const char *table_name);

@@ -38,6 +38,7 @@
 #include "base/util/compat.h"
 #include "log/rows/object_names.h"
 #include "log/rows/writeset_row.h"
+#include "replica/tables/current_entry.h"
 #include "replica/tables/row_locator.h"
 #include "replica/tables/whole_row.h"
 
@@ -318,6 +319,12 @@ whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted
 {
 	Search		search = {.relation = relation, .wanted = wanted, .wasted = &finder->wasted};
 
+	/* A batch of small entries would end before a locator had paid off. */
+	if (finder->entry_index != apply_noted_index())
+	{
+		finder->entry_index = apply_noted_index();
+		finder->wasted = 0;
+	}
 	if (finder->locator == NULL && locator_pays_off(finder, relation))
 		finder->locator = row_locator_build(relation, finder->context);
 	if (finder->locator != NULL)

@@ -15,7 +15,8 @@
 typedef struct WholeRowFinder
 {
 	MemoryContext context;
-	uint64		wasted;			/* rows that searches have passed in vain, roughly */
+	uint64		entry_index;
+	uint64		wasted;			/* rows that searches for that entry have passed in vain, roughly */
 	struct RowLocator *locator; /* NULL until it pays off */
 } WholeRowFinder;
 

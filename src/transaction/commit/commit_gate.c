@@ -539,15 +539,19 @@ pre_commit(void)
 	confirm_serialize_commits();
 	serializable_check_reads();
 	notifications_capture();
+
+	/*
+	 * Wait before taking the log locks of sequences, which other commits need.  DDL is never
+	 * delayed: its locks keep everybody out, and its size says nothing of its cost.
+	 */
+	gate.flow = capture_is_empty() || capture_changes_schema() ?
+		(FlowPass) {0} : flow_control_wait(change_store_length());
 	sequence_commit_prepare();
 	if (capture_is_empty() && !lock_guard_exists())
 	{
 		change_store_close_file();	/* all of it was rolled back */
 		return;
 	}
-
-	/* DDL is never delayed: its locks keep everybody out, and its size says nothing of its cost. */
-	gate.flow = capture_changes_schema() ? (FlowPass) {0} : flow_control_wait(change_store_length());
 	in_pieces = send_ahead(&pieces);
 	sequence_commit_lock_names();
 	check_before_proposing();

@@ -44,11 +44,13 @@ with_lagging_follower(sub {
 	insert();
 	isnt($cluster->wait_for_leader->name, $lagging->name, 'writes resume after a switchover that names no node');
 
-	$cluster->wait_for_leader->sql("SELECT quorum.transfer_leadership('" . $lagging->name . "')");
-	insert();
+	# On a busy machine it may lose the role in an election before it passes it on.
+	QuorumCluster::wait_until('the lagging node to pass the role on, and log why', sub {
+		$cluster->wait_for_leader->query("SELECT quorum.transfer_leadership('" . $lagging->name . "')");
+		insert();
+		return $lagging->log_contains(qr/switching over to node "n\d", because this node has not applied the log/);
+	});
 	isnt($cluster->wait_for_leader->name, $lagging->name, 'a lagging node that was named passes the role on');
-	ok($lagging->log_contains(qr/switching over to node "n\d", because this node has not applied the log/),
-		'and logs why');
 
 	QuorumCluster::wait_until('the lagging node to say so', sub { $lagging->sql('SELECT quorum.is_ready()') eq 'f' });
 	is($lagging->status('has_quorum'), 't', 'a node whose reads would hang is not ready, though it has a quorum');
