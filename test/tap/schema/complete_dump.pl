@@ -118,9 +118,6 @@ foreach my $sql (
 {
 	is(elsewhere($n1, $sql)->{stderr}, '', 'permitted: ' . $sql =~ s/\s+/ /gr);
 }
-$n2->restart;
-like(elsewhere($n2, 'CREATE ROLE hired')->{stderr}, qr/0A000.*HINT:  createuser .* psql -d "postgres" -c "CREATE USER/s,
-	'a node refuses it right after its start, and says what to type');
 
 # ---- a join
 my $n3 = $cluster->add_instance('n3', conf => $conf);
@@ -129,6 +126,12 @@ $cluster->join_node($n3, $n1);
 assert_same('after a join');
 my $own_roles = q{SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles WHERE rolname ~ '^own_|^monitor'};
 is(join(',', map { $_->sql($own_roles) } $n1, $n2, $n3), 'own_of_n1,monitor,own_of_n3', 'local roles stay on their nodes');
+
+# With three voters, this does not cost the leader its quorum.
+$n2->restart;
+like(elsewhere($n2, 'CREATE ROLE hired')->{stderr}, qr/0A000.*HINT:  createuser .* psql -d "postgres" -c "CREATE USER/s,
+	'a node refuses it right after its start, and says what to type');
+$cluster->wait_applied;
 
 # ---- a resync
 
