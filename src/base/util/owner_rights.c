@@ -147,6 +147,7 @@ typedef struct FunctionState
 {
 	Datum		previous_state; /* of the hook before this one */
 	int			depth;			/* calls that are under way */
+	int			read_only_depth;	/* of the call that made the transaction read-only, or 0 */
 	ChangedCall *changed;
 } FunctionState;
 
@@ -168,6 +169,17 @@ change_call(ChangedCall *call, const FunctionFacts *function)
 		call->has_other_role = false;
 }
 
+/*
+ * A replayed statement runs in a transaction that writes, and often as an ordinary role, so that no
+ * role is changed here.  The functions of its indexes and generated columns must not write either.
+ */
+static bool
+must_become_read_only(Oid function)
+{
+	return process_is_watched && !XactReadOnly && !creating_extension &&
+		function >= FirstNormalObjectId && func_volatile(function) == PROVOLATILE_IMMUTABLE;
+}
+
 static void
 begin_call(FunctionState *state, FmgrInfo *function)
 {
@@ -175,6 +187,11 @@ begin_call(FunctionState *state, FmgrInfo *function)
 	ChangedCall *call;
 
 	state->depth++;
+	if (must_become_read_only(function->fn_oid))
+	{
+		XactReadOnly = true;
+		state->read_only_depth = state->depth;
+	}
 	if (!is_watching() || !superuser() || function->fn_oid < FirstNormalObjectId || !look_up_function(function->fn_oid, &facts))
 		return;
 	call = MemoryContextAlloc(function->fn_mcxt, sizeof(ChangedCall));
@@ -198,6 +215,11 @@ end_call(FunctionState *state)
 		watched_owner = call->watched_owner;
 		state->changed = call->outer;
 		pfree(call);
+	}
+	if (state->read_only_depth == state->depth)
+	{
+		XactReadOnly = false;
+		state->read_only_depth = 0;
 	}
 	state->depth--;
 }

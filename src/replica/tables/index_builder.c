@@ -418,6 +418,12 @@ quorum_index_builder_main(Datum argument)
 	before_shmem_exit(leave, (Datum) 0);
 	worker_connect();
 	owner_rights_watch_process();
+
+	/*
+	 * ANALYZE and REINDEX run the owner's functions, whose writes would not be captured.  Both work
+	 * in read-only transactions.  It has to be the default, because REINDEX starts its own.
+	 */
+	SetConfigOption("default_transaction_read_only", "on", PGC_SUSET, PGC_S_OVERRIDE);
 	context = AllocSetContextCreate(TopMemoryContext, "quorum index builder", ALLOCSET_DEFAULT_SIZES);
 	before_shmem_exit(end_maintenance, (Datum) 0);
 	maintenance_set(true);		/* it would have to begin anew if it were aborted */

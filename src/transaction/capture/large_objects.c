@@ -247,6 +247,22 @@ large_objects_function_looks_up(Oid function)
 	}
 }
 
+/*
+ * Apply runs the functions of users read-only, since nothing would capture their changes.  But the
+ * lo_ functions check that only from PostgreSQL 16 on.  Apply's own changes are not read-only, nor
+ * is an extension's script, which has made the same calls on the origin.
+ */
+static void
+check_not_read_only_apply(void)
+{
+	if (am_apply_worker && XactReadOnly)
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("cannot change large objects in a read-only transaction"),
+				 errdetail("The function runs on a replica, and only this node would have the change."),
+				 errhint("Do not change large objects in functions of indexes, domains or statistics.")));
+}
+
 /* lo_import() and lo_from_bytea() need no watching: a new object is sent whole. */
 pg_attribute_hot void
 large_objects_note_function(Oid function)
@@ -254,6 +270,8 @@ large_objects_note_function(Oid function)
 	bool		writes = function == F_LOWRITE || function == F_LO_PUT ||
 		function == F_LO_TRUNCATE || function == F_LO_TRUNCATE64;
 
+	if (writes)
+		check_not_read_only_apply();
 	if ((writes || large_objects_function_looks_up(function)) && begin_use() &&
 		writes && state.watched_index == NULL)
 		start_watching();
@@ -262,8 +280,10 @@ large_objects_note_function(Oid function)
 void
 large_objects_note_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP) ||
-		!begin_use())
+	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP))
+		return;
+	check_not_read_only_apply();
+	if (!begin_use())
 		return;
 	if (database_capture_is_complete())
 	{

@@ -38,6 +38,22 @@ $cluster->wait_applied;
 is(standing_still(), '', 'a foreign key can refer to it, and a constraint take it');
 QuorumCluster::wait_until('all to be built', sub { on_each('SELECT count(*) FROM pg_index WHERE NOT indisvalid') eq '0 0 0' });
 
+# ---- the owner's function cannot write on a replica, whether the builder or apply builds the index
+$leader->sql(sprintf(q{CREATE ROLE author; GRANT CREATE ON SCHEMA public TO author; ALTER TABLE part OWNER TO author;
+	SET ROLE author; CREATE TABLE trace (i int); CREATE TABLE small AS SELECT 1 AS i;
+	CREATE FUNCTION leave_trace() RETURNS void LANGUAGE plpgsql
+		AS 'BEGIN INSERT INTO public.trace VALUES (1); EXCEPTION WHEN read_only_sql_transaction THEN END';
+	CREATE FUNCTION tracing(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN PERFORM public.leave_trace() WHERE current_setting(''port'') = ''%d''; RETURN $1; END'},
+	$follower->port), timeout => 60);
+foreach my $table ('part', 'small')
+{
+	$leader->sql("SET ROLE author; CREATE INDEX ON $table (tracing(i)) WHERE i = 1", timeout => 60);
+	$cluster->wait_applied;
+	QuorumCluster::wait_until('it to be built', sub { on_each('SELECT count(*) FROM pg_index WHERE NOT indisvalid') eq '0 0 0' });
+	is(on_each('SELECT count(*) FROM trace'), '0 0 0', "an index of table $table is built read-only");
+}
+
 # ---- a session that has forgotten its transaction holds up the build: a change of the table waits for neither
 my $reader = WaitingSession->new($follower);
 my $unbuilt = q{SELECT count(*) FROM pg_index WHERE NOT indisvalid AND indexrelid::regclass::text !~ '_cc(new|old)'};

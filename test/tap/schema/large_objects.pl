@@ -237,6 +237,15 @@ foreach my $also ('', ', lo_create(0)')
 }
 on_all_nodes(text_of(3), 'version 2', 'none of these took effect');
 
+$leader->sql(sprintf(q{CREATE FUNCTION attempt(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
+		IF current_setting('port') = '%d' THEN EXECUTE $1; END IF; RETURN $1;
+		EXCEPTION WHEN read_only_sql_transaction THEN RETURN $1; END $$;
+	CREATE TABLE attempts (statement text); CREATE INDEX ON attempts (attempt(statement));
+	INSERT INTO attempts VALUES ('SELECT lo_create(26)'), ('SELECT lo_put(3, 0, ''x'')'), ('SELECT lo_unlink(2)')},
+	$follower->port));
+on_all_nodes('SELECT count(*) FROM attempts', 3, 'an index function cannot change large objects during apply');
+$leader->sql('DROP TABLE attempts');
+
 # ---- copies and verify()
 
 $leader->sql(q{SELECT count(lo_from_bytea(0, int4send(i))) FROM generate_series(1, 1100) AS i});

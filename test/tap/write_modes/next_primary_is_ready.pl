@@ -52,6 +52,17 @@ $first->sql(sprintf(q{CREATE FUNCTION picky(int) RETURNS int IMMUTABLE LANGUAGE 
 	CREATE STATISTICS of_picky ON picky(a) FROM failing; ANALYZE failing, undone}, $second->port));
 is(analyzed_on($second), 'part parted* plain renamed undone vacuumed', 'a table that cannot be analyzed holds nothing up');
 
+# The expression writes on the replica only.
+$first->sql(sprintf(q{GRANT CREATE ON SCHEMA public TO visitor; SET ROLE visitor;
+	CREATE TABLE trace (a int); CREATE TABLE traced AS SELECT 1 AS a;
+	CREATE FUNCTION leave_trace() RETURNS void LANGUAGE plpgsql
+		AS 'BEGIN INSERT INTO public.trace VALUES (1); EXCEPTION WHEN read_only_sql_transaction THEN END';
+	CREATE FUNCTION tracing(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN PERFORM public.leave_trace() WHERE current_setting(''port'') = ''%d''; RETURN $1; END';
+	CREATE STATISTICS of_tracing ON tracing(a) FROM traced; ANALYZE traced}, $second->port));
+like(analyzed_on($second), qr/traced/, 'a replica evaluates an expression that tries to write');
+is($second->sql('SELECT count(*) FROM trace'), 0, 'but read-only');
+
 my $holder = WaitingSession->new($second);
 $holder->run('BEGIN READ WRITE; ANALYZE skipped');
 $first->sql('ANALYZE skipped; INSERT INTO skipped VALUES (0, 0)');
