@@ -153,7 +153,7 @@ foreach my $upsert ('INSERT INTO raced_all VALUES (%d, 1) ON CONFLICT DO NOTHING
 {
 	$rival->run('SELECT pg_advisory_lock(1)');
 	$session->send(sprintf($upsert, ++$id));
-	QuorumCluster::wait_until('the insertion to pause', sub { $rival->run(q{SELECT count(*) FROM pg_locks WHERE NOT granted}) });
+	QuorumCluster::wait_until('the insertion to pause', sub { $rival->run(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted}) });
 	$rival->run("INSERT INTO raced VALUES ($id, 2); SELECT pg_advisory_unlock(1)");
 	is($session->outcome, '00000', "commits after a lost race: $upsert");
 }
