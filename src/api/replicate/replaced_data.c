@@ -263,14 +263,24 @@ compare_node(const OtherNode *node, bool must_be_current)
 }
 
 static void
+warn_not_compared(const char *name)
+{
+	ereport(WARNING,
+			(errcode(ERRCODE_WARNING),
+			 errmsg("could not compare large objects and tables of extensions with node \"%s\"", name),
+			 errdetail("The node cannot be reached. When it is back, it loses its own large objects and "
+					   "its rows in tables of extensions, and gets those of this node."),
+			 errhint("If you need that data, copy it before the node reconnects to the cluster.")));
+}
+
+static void
 compare_member(const MemberState *member, bool is_needed, StringInfo losses)
 {
 	OtherNode	node = {member->node_name, NULL, losses};
 	char	   *why_not = NULL;
 
-	if (!is_needed && known_node_is_lost(member->node_id))
-		return;
-	node.peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", node.name), &why_not);
+	if (is_needed || !known_node_is_lost(member->node_id))
+		node.peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", node.name), &why_not);
 	if (node.peer == NULL && is_needed)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -279,7 +289,10 @@ compare_member(const MemberState *member, bool is_needed, StringInfo losses)
 				 errhint("Start that node, or call quorum.replicate_database(discard => true) to replace "
 						 "whatever it has with this node's data.")));
 	if (node.peer == NULL)
+	{
+		warn_not_compared(node.name);
 		return;
+	}
 	compare_node(&node, is_needed);
 	peer_close(node.peer);
 }

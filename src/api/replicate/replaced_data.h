@@ -21,6 +21,7 @@ extern List *replaced_data_tables(void);
 /*
  * Raises an error if another node has a large object or such a row that this node lacks, or has with
  * other contents.  With needs_all_nodes, each node must be reachable, and is waited for if it lags.
+ * Without it, a node that cannot be reached causes a warning.
  */
 extern void replaced_data_check(bool needs_all_nodes);
 
