@@ -23,6 +23,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/own_locks.h"
 #include "log/entries/writeset.h"
 #include "replica/schema/ddl_rows.h"
 #include "replica/schema/extension_tables.h"
@@ -38,6 +39,13 @@ extension_tables_follow_script(Node *statement)
 		database_capture_is_complete();
 }
 
+static bool
+is_replicated_member(Oid relid)
+{
+	return replicated_table_by_relid(relid) != NULL && relation_has_replicated_schema(relid) &&
+		OidIsValid(getExtensionOfObject(RelationRelationId, relid));
+}
+
 List *
 extension_tables_lock_scripted(const List *written, const DdlEffects *effects)
 {
@@ -46,10 +54,16 @@ extension_tables_lock_scripted(const List *written, const DdlEffects *effects)
 
 	/* A function in C may have written the extension's tables past the triggers. */
 	FOREACH_WRITTEN(counts)
-		if (has_written(counts) && replicated_table_by_relid(written_relid(counts)) != NULL &&
-			relation_has_replicated_schema(written_relid(counts)) &&
-			OidIsValid(getExtensionOfObject(RelationRelationId, written_relid(counts))))
+		if (has_written(counts) && is_replicated_member(written_relid(counts)))
 			relids = list_append_unique_oid(relids, written_relid(counts));
+
+	/*
+	 * Or it found nothing to change here, but will on another node.  Locks on other tables say
+	 * nothing about the script, because earlier statements of the transaction may have taken them.
+	 */
+	foreach(cell, own_locks_list(RowExclusiveLock))
+		if (is_replicated_member(lfirst_oid(cell)))
+			relids = list_append_unique_oid(relids, lfirst_oid(cell));
 
 	/* ALTER TABLE computes values without firing a trigger, and can disable ours. */
 	foreach(cell, effects->touched)

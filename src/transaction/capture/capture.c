@@ -221,6 +221,8 @@ subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionI
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
+	if (event == SUBXACT_EVENT_ABORT_SUB)
+		direct_writes_roll_back(id);
 	if (!write_set.begun || write_set.mark_count == 0)
 		return;
 	if (event == SUBXACT_EVENT_COMMIT_SUB)
@@ -421,7 +423,6 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	begin_write_set();
 	mark_savepoint();
 	truncated_tables_check(relation);
-	direct_writes_exclude(RelationGetRelid(relation));
 	certified_keys_note_table(RelationGetRelid(relation));	/* who writes without a plan, as logical replication does */
 	data = change_store_begin_change();
 	if (old_row == NULL)
@@ -467,6 +468,7 @@ quorum_capture_trigger(PG_FUNCTION_ARGS)
 				 errhint("Use quorum.replicate() to create the trigger.")));
 	if (am_apply_worker)
 		return PointerGetDatum(NULL);
+	direct_writes_exclude(RelationGetRelid(trigger->tg_relation));
 	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
 		capture_row(trigger->tg_relation, NULL, trigger->tg_trigslot);
 	else
@@ -550,12 +552,18 @@ capture_uncaptured(void)
 	return uncaptured_rows();
 }
 
-void
-capture_keep_uncaptured(RowCounts before)
+static void
+set_uncaptured(RowCounts uncaptured)
 {
 	begin_write_set();
 	mark_savepoint();
-	write_set.skew = row_counts_minus(row_counts_minus(written_row_counts(), write_set.captured), before);
+	write_set.skew = row_counts_minus(row_counts_minus(written_row_counts(), write_set.captured), uncaptured);
+}
+
+void
+capture_keep_uncaptured(RowCounts before)
+{
+	set_uncaptured(before);
 	direct_writes_exclude(InvalidOid);
 }
 
@@ -571,7 +579,7 @@ capture_direct_writes(void)
 
 	/* An update is captured as two changes, and a row that came and went as none. */
 	if (!row_counts_are_zero(uncaptured) && direct_writes_visit(uncaptured, capture_row))
-		capture_keep_uncaptured((RowCounts) {0, 0, 0});
+		set_uncaptured((RowCounts) {0, 0, 0});
 }
 
 void
@@ -647,9 +655,26 @@ run_changing(QueryCall *call)
 	PG_END_TRY();
 }
 
+/* A script's statement that changes no row here may change some on another node. */
+static void
+note_script_targets(const PlannedStmt *plan)
+{
+	ListCell   *cell;
+
+	foreach(cell, plan->resultRelations)
+	{
+		Oid			relid = list_nth_node(RangeTblEntry, plan->rtable, lfirst_int(cell) - 1)->relid;
+
+		if (replicated_table_by_relid(relid) != NULL)
+			(void) is_left_to_script(relid);
+	}
+}
+
 void
 capture_run(QueryCall *call)
 {
+	if (expects_script)
+		note_script_targets(call->query->plannedstmt);
 	capture_direct_writes();
 	run_changing(call);
 }

@@ -23,6 +23,7 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -39,7 +40,18 @@ typedef struct TableMark
 	CachedRelation header;
 	uint64		transaction;	/* the mark of an earlier one counts as none */
 	CommandId	first_command;
+	SubTransactionId set_in;
 } TableMark;
+
+/* A mark as it was before a subtransaction first advanced it. */
+typedef struct SavedMark
+{
+	struct SavedMark *earlier;
+	TableMark  *mark;
+	CommandId	first_command;
+	SubTransactionId set_in;
+	SubTransactionId replaced_in;
+} SavedMark;
 
 typedef struct RowVersion
 {
@@ -51,48 +63,84 @@ typedef struct Search
 {
 	int64		created;		/* versions, including those that came and went */
 	int64		deleted;
+	CommandId	last_command;	/* that created or deleted one of them */
 	List	   *old_rows;		/* RowVersion * */
 	List	   *new_rows;
 } Search;
 
 static RelationCache marks = {"pg_quorum captured commands", sizeof(TableMark), NULL};
 static uint64 transaction_number = 1;
-static CommandId first_command_of_all = FirstCommandId;
+static TableMark mark_of_all;
+static SavedMark *saved_marks = NULL;	/* the latest first, in TopTransactionContext */
 
 /* ---- marks ---- */
+
+static TableMark *
+mark_of(Oid relid)
+{
+	TableMark  *mark = OidIsValid(relid) ? relation_cache_entry(&marks, relid) : &mark_of_all;
+
+	if (mark->transaction != transaction_number)
+	{
+		mark->transaction = transaction_number;
+		mark->first_command = FirstCommandId;
+		mark->set_in = TopSubTransactionId;
+	}
+	return mark;
+}
+
+static void
+advance_mark(Oid relid, CommandId first_command)
+{
+	TableMark  *mark = mark_of(relid);
+	SubTransactionId current = GetCurrentSubTransactionId();
+
+	if (first_command <= mark->first_command)
+		return;
+	if (current != TopSubTransactionId && current != mark->set_in)
+	{
+		SavedMark  *saved = MemoryContextAlloc(TopTransactionContext, sizeof(SavedMark));
+
+		*saved = (SavedMark) {saved_marks, mark, mark->first_command, mark->set_in, current};
+		saved_marks = saved;
+	}
+	mark->first_command = first_command;
+	mark->set_in = current;
+}
 
 void
 direct_writes_exclude(Oid relid)
 {
 	/* Marking the command as used makes sure that the next one has a higher ID. */
-	CommandId	next = GetCurrentCommandId(true) + 1;
-	TableMark  *mark;
-
-	if (!OidIsValid(relid))
-	{
-		first_command_of_all = next;
-		return;
-	}
-	mark = relation_cache_entry(&marks, relid);
-	mark->transaction = transaction_number;
-	mark->first_command = next;
+	advance_mark(relid, GetCurrentCommandId(true) + 1);
 }
 
 static CommandId
 first_command_of(Oid relid)
 {
-	const TableMark *mark = relation_cache_entry(&marks, relid);
+	return Max(mark_of(InvalidOid)->first_command, mark_of(relid)->first_command);
+}
 
-	if (mark->transaction != transaction_number)
-		return first_command_of_all;
-	return Max(first_command_of_all, mark->first_command);
+/* A subtransaction with a higher ID began later, and hence within the one that is rolled back. */
+void
+direct_writes_roll_back(SubTransactionId id)
+{
+	while (saved_marks != NULL && saved_marks->replaced_in >= id)
+	{
+		SavedMark  *saved = saved_marks;
+
+		saved->mark->first_command = saved->first_command;
+		saved->mark->set_in = saved->set_in;
+		saved_marks = saved->earlier;
+		pfree(saved);
+	}
 }
 
 pg_attribute_hot void
 direct_writes_reset(void)
 {
 	transaction_number++;
-	first_command_of_all = FirstCommandId;
+	saved_marks = NULL;
 }
 
 /* ---- the search ---- */
@@ -130,6 +178,10 @@ search_table(Search *search, Relation relation)
 		LockBuffer(buffer, BUFFER_LOCK_SHARE);
 		is_created = was_created(tuple->t_data, first_command);
 		is_deleted = was_deleted(tuple->t_data, first_command);
+		if (is_created)
+			search->last_command = Max(search->last_command, HeapTupleHeaderGetCmin(tuple->t_data));
+		if (is_deleted)
+			search->last_command = Max(search->last_command, HeapTupleHeaderGetCmax(tuple->t_data));
 		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
 		search->created += is_created;
 		search->deleted += is_deleted;
@@ -212,6 +264,9 @@ direct_writes_visit(RowCounts uncaptured, DirectWriteVisitor visitor)
 	{
 		visit_rows(search.old_rows, false, visitor);
 		visit_rows(search.new_rows, true, visitor);
+
+		/* Not past the current command, which may be about to run and to write such rows too. */
+		advance_mark(InvalidOid, search.last_command + 1);
 	}
 	PopActiveSnapshot();
 	foreach(cell, relations)

@@ -22,10 +22,12 @@ typedef void (*DirectWriteVisitor) (Relation relation, TupleTableSlot *old_row, 
 
 /*
  * If later changes to tables of extensions account for exactly those counts, visits their net effect,
- * deletions first, and returns true; the caller then excludes them.  No statement that changes rows
- * may be running.
+ * deletions first, excludes them, and returns true.  No statement that changes rows may be running.
  */
 extern bool direct_writes_visit(RowCounts uncaptured, DirectWriteVisitor visitor);
+
+/* When a subtransaction aborts: takes back its exclusions, as the write set does its changes. */
+extern void direct_writes_roll_back(SubTransactionId id);
 
 /* At the end of the transaction. */
 extern void direct_writes_reset(void);

@@ -49,6 +49,8 @@ install('toy--1--2.sql', q{
 	DO $$ BEGIN INSERT INTO public.history (what) VALUES (random()); EXCEPTION WHEN undefined_table THEN END $$;});
 install('toy--2--3.sql', 'TRUNCATE remark; INSERT INTO remark DEFAULT VALUES;');
 install('toy--ANY--3.sql', q{CREATE OR REPLACE FUNCTION forced() RETURNS int RETURN 1; INSERT INTO kind DEFAULT VALUES;});
+install('tidy.control', "default_version = '1'\n");
+install('tidy--1.sql', sprintf(q{DELETE FROM history WHERE current_setting('port') = '%d';}, $replica->port));
 install('base.control', "default_version = '1'\n");
 install('base--1.sql', 'CREATE TABLE base_rows AS SELECT random();');
 install('top.control', "default_version = '1'\nrequires = base\n");
@@ -103,6 +105,13 @@ is($origin->query(q{SELECT bypass_insert('toy.pair', 6), bypass_insert('own', 6)
 	'they do not excuse a change to another table');
 is($origin->query(q{INSERT INTO toy.pair SELECT 1, 0 WHERE bypass_delete('toy.pair', 1)::text = ''})->{sqlstate}, '55000',
 	'nor are they accepted inside a statement on the same table');
+is($origin->query(q{DO $$ BEGIN PERFORM bypass_delete('toy.pair', 1);
+	BEGIN INSERT INTO toy.pair VALUES (3, 0); EXCEPTION WHEN unique_violation THEN END; END $$})->{sqlstate}, '',
+	'a change survives the rollback of the subtransaction that captured it');
+is($origin->query(q{BEGIN; SELECT bypass_insert('toy.pair', 7);
+	INSERT INTO own (id) SELECT 3 WHERE bypass_delete('toy.pair', 3)::text = ''; COMMIT})->{sqlstate}, '',
+	'a statement before which one change is captured can make another');
+is($replica->sql('SELECT id FROM toy.pair'), 7, 'and all three are replicated');
 
 # ---- ALTER EXTENSION UPDATE
 $origin->sql('CREATE TABLE history (id serial PRIMARY KEY, what text)');
@@ -116,6 +125,13 @@ $origin->sql('SET session_replication_role = replica; INSERT INTO toy.remark DEF
 is($replica->sql('SELECT count(*) FROM toy.remark'), 2, 'ENABLE TRIGGER ALL in a script does not weaken capture');
 is($_->sql(q{SELECT table_name FROM quorum.replicated_table WHERE relation = 'toy.remark'::regclass}), 'remark',
 	$_->name . ' follows a rename in a script') foreach $cluster->nodes;
+
+my $file_of_own = q{SELECT pg_relation_filenode('own'), min(xmin::text) FROM own WHERE id = 3};
+my $before = $replica->sql($file_of_own);
+$origin->sql('BEGIN; INSERT INTO own VALUES (8); CREATE EXTENSION tidy; COMMIT');
+is($replica->sql('SELECT count(*) FROM history'), 3, 'a table is sent even if the script changed no row on the origin');
+is($replica->sql($file_of_own), $before, 'but not one that only an earlier statement wrote');
+$origin->sql('DROP EXTENSION tidy');
 
 # An event trigger runs on the origin only, for the statement and for each statement of the script.
 $origin->sql(q{CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS
@@ -145,5 +161,16 @@ my $third = $cluster->add_instance('n3', @options);
 $cluster->join_node($third, $origin);
 $origin->sql('INSERT INTO toy.kind DEFAULT VALUES');
 assert_same('a new node has the rows');
+
+# ---- replication begins while a node is down
+$origin->sql(q{DROP TABLE own, history; DROP FUNCTION audit, bypass_insert, bypass_delete;
+	SELECT quorum.unreplicate_database()});
+$cluster->wait_applied;
+$third->stop;
+$cluster->wait_for_leader;
+$result = $origin->query('SELECT quorum.replicate_database()', timeout => 120);
+ok($result->{ok}, 'replicate_database() does not need all nodes') or diag($result->{stderr});
+like($result->{stderr}, qr/WARNING: .*could not compare .* node "n3"\nDETAIL: .*loses its own large objects/,
+	'but warns of what that node will lose');
 
 done_testing();
