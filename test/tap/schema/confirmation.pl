@@ -44,8 +44,9 @@ $writer->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 60);
 # An index on this function can be built only on the node with that port.
 $writer->sql(q{CREATE FUNCTION app.only_on(port int, value int) RETURNS int IMMUTABLE LANGUAGE plpgsql
 	AS $$BEGIN RETURN value / (port = current_setting('port')::int)::int; END$$});
-$writer->sql(q{CREATE SEQUENCE app.drawn; CREATE FUNCTION app.draw(value int) RETURNS bigint IMMUTABLE LANGUAGE plpgsql
-	AS $$BEGIN RETURN nextval('app.drawn'); END$$});
+# Replicas would run a function in PL/pgSQL read-only, and so refuse its nextval() anyway.
+$writer->sql(q{CREATE SEQUENCE app.drawn;
+	CREATE FUNCTION app.draw(regclass) RETURNS bigint IMMUTABLE LANGUAGE internal AS 'nextval_oid'});
 $writer->sql('CREATE TABLE app.t (id int PRIMARY KEY, n int); INSERT INTO app.t VALUES (1, 1)');
 my ($port, $lacking) = ($writer->port, $other->name);
 
@@ -87,8 +88,8 @@ foreach my $mode ('any', 'leader')
 	is_refused("$mode: an index that only the writer can build",
 		"CREATE INDEX ON app.t (app.only_on($port, n))", '22012', qr/function app.only_on\S* failed/);
 
-	is_refused("$mode: DDL that calls nextval()", 'CREATE INDEX ON app.t (app.draw(n))', '0A000', qr/.*calls nextval/);
-	is_refused("$mode: also before the script of an extension", 'DO $$ BEGIN CREATE INDEX ON app.t (app.draw(n)); CREATE EXTENSION citext SCHEMA app; END $$',
+	is_refused("$mode: DDL that calls nextval()", q{CREATE INDEX ON app.t ((n + app.draw('app.drawn')))}, '0A000', qr/.*calls nextval/);
+	is_refused("$mode: also before the script of an extension", q{DO $$ BEGIN CREATE INDEX ON app.t ((n + app.draw('app.drawn'))); CREATE EXTENSION citext SCHEMA app; END $$},
 		'0A000', qr/.*calls nextval/);
 
 	$writer->sql("SET ROLE only_here; CREATE TABLE app.$mode\_own (id int PRIMARY KEY, n int);
