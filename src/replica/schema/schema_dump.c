@@ -180,12 +180,14 @@ make_command(const char *schema_name)
 static char *
 without_commands_of_psql(char *script)
 {
-	char	   *begin = strncmp(script, RESTRICT, strlen(RESTRICT)) == 0 ? script : strstr(script, "\n" RESTRICT);
+	char	   *begin = script;
 	char	   *end = NULL;
 
-	if (begin == NULL)
+	/* Only comments come before it.  Further down, such a line is part of a user's string. */
+	while (*begin == '\n' || strncmp(begin, "--", 2) == 0)
+		begin += *begin == '\n' ? 1 : strcspn(begin, "\n");
+	if (strncmp(begin, RESTRICT, strlen(RESTRICT)) != 0)
 		return script;
-	begin += *begin == '\n' ? 1 : 0;
 	memset(begin, ' ', strcspn(begin, "\n"));
 	for (char *found = strstr(begin, "\n" UNRESTRICT); found != NULL; found = strstr(found + 1, "\n" UNRESTRICT))
 		end = found + 1;
@@ -301,7 +303,7 @@ schema_dump(const char *schema_name)
 const char *
 schema_dump_definitions(const char *script)
 {
-	const char *mark = strstr(script, DATABASE_SCRIPT_MARK);
+	const char *mark = schema_script_find_mark(script, DATABASE_SCRIPT_MARK);
 
 	return mark != NULL ? mark : script;
 }

@@ -7,7 +7,9 @@
 #include "postgres.h"
 
 #include "catalog/namespace.h"
+#include "common/keywords.h"
 #include "lib/stringinfo.h"
+#include "parser/scanner.h"
 #include "parser/scansup.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
@@ -259,6 +261,43 @@ schema_script_without(const char *text, bool (*is_unwanted) (Node *, const void 
 	}
 	AtEOXact_GUC(true, level);
 	return copy;
+}
+
+/* From the end of a statement up to the next token, pg_dump prints only blanks and comment lines. */
+static const char *
+find_mark_before_token(const char *text, const char *mark)
+{
+	for (;; text += strcspn(text, "\n"))
+	{
+		while (scanner_isspace(*text))
+			text++;
+		if (!starts_with(text, "--"))
+			return NULL;
+		if (starts_with(text, mark))
+			return text;
+	}
+}
+
+/* With the scanner alone, because the parser may reject a script of another major version. */
+const char *
+schema_script_find_mark(const char *text, const char *mark)
+{
+	const char *found = find_mark_before_token(text, mark);
+	int			level = NewGUCNestLevel();
+	core_yy_extra_type extra;
+	core_yyscan_t scanner;
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			token;
+
+	fix_text_settings();
+	scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
+	while (found == NULL && (token = core_yylex(&value, &location, scanner)) != 0)
+		if (token == ';')
+			found = find_mark_before_token(text + location + 1, mark);
+	scanner_finish(scanner);
+	AtEOXact_GUC(true, level);
+	return found;
 }
 
 ScriptEntry *

@@ -56,4 +56,10 @@ extern bool schema_script_is_same(const SchemaScript *one, const SchemaScript *o
 extern char *schema_script_without(const char *text, bool (*is_unwanted) (Node *, const void *),
 								   const void *argument);
 
+/*
+ * The first comment line between the statements of any script that begins with the mark, or NULL.
+ * Use this instead of strstr(): a user can put any mark into a string or a name.
+ */
+extern const char *schema_script_find_mark(const char *text, const char *mark);
+
 #endif							/* QUORUM_SCHEMA_SCRIPT_H */

@@ -17,9 +17,10 @@
 #include "nodes/value.h"
 #include "parser/scanner.h"
 
+#include "replica/schema/schema_script.h"
 #include "replica/schema/script_versions.h"
 
-#define VERSION_MARK "\n-- Dumped by pg_dump version "
+#define VERSION_MARK "-- Dumped by pg_dump version "
 
 /* The first versions with these features. */
 #define MEMBERSHIP_OPTIONS 16
@@ -244,7 +245,7 @@ copy_statement(const Script *script, int from, StringInfo result)
 char *
 script_for_this_version(char *original)
 {
-	const char *mark = strstr(original, VERSION_MARK);
+	const char *mark = schema_script_find_mark(original, VERSION_MARK);
 	Script		script = {mark != NULL ? atoi(mark + strlen(VERSION_MARK)) : PG_MAJORVERSION_NUM};
 	StringInfoData result;
 	core_yy_extra_type extra;
