@@ -2,7 +2,7 @@
  * database_state.c
  *	  The copy in shared memory of whether the database is replicated; see the header.
  *
- * Locks: a heavyweight lock on the role with OID 0, which stands for all roles.
+ * Locks: two heavyweight locks on the role with OID 0, which stands for all roles.
  */
 #include "postgres.h"
 
@@ -41,6 +41,12 @@ void
 database_state_lock(LOCKMODE mode)
 {
 	LockSharedObject(AuthIdRelationId, InvalidOid, 0, mode);
+}
+
+void
+database_state_lock_commits(LOCKMODE mode)
+{
+	LockSharedObject(AuthIdRelationId, InvalidOid, 1, mode);
 }
 
 void

@@ -27,6 +27,13 @@ extern DatabaseState database_state(void);
  */
 extern void database_state_lock(LOCKMODE mode);
 
+/*
+ * The apply worker holds ShareLock from before it labels the roles that the cluster lacks.  Such a
+ * transaction takes RowExclusiveLock at COMMIT, and reads the state again.  Apply cannot use the
+ * lock above, which a prepared transaction may hold for any time.
+ */
+extern void database_state_lock_commits(LOCKMODE mode);
+
 /* Apply worker, in a transaction, when it starts. */
 extern void database_state_initialize(void);
 

@@ -9,7 +9,7 @@
  *
  * Process: apply worker, except for local_roles_describe() and local_roles_leave_out().
  *
- * Locks: those of ALTER ROLE ... RENAME.
+ * Locks: those of ALTER ROLE ... RENAME; database_state_lock_commits().
  */
 #include "postgres.h"
 
@@ -24,6 +24,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 
+#include "base/catalog/database_state.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/fixed_settings.h"
@@ -413,7 +414,7 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 
 	/* If the other node also uses it outside this database, each node has one for itself. */
 	comment = ask_about_role("SELECT " COMMENT_ON_ROLE ROLES_USED_ELSEWHERE " AND r.oid = $1", role);
-	if (comment != NIL && strstr(record->script, linitial(comment)) != NULL)
+	if (comment != NIL && schema_script_find_mark(record->script, linitial(comment)) != NULL)
 		return ROLE_LEFT_ALONE;
 	if (has_labels)
 		return ROLE_OF_CLUSTER;
@@ -462,6 +463,22 @@ list_other_roles(const List *statements)
 	return others;
 }
 
+/* Release 1.1 did not replicate a DROP ROLE from another database, so this may be a dropped role. */
+static void
+label_other_role(Oid role)
+{
+	if (object_is_local(AuthIdRelationId, role))
+		return;
+	object_make_local(AuthIdRelationId, role);
+	if (database_is_replicated() && !database_capture_is_complete())
+		ereport(WARNING,
+				(errmsg("role \"%s\" is not a role of the cluster, and is now a local role",
+						GetUserNameFromId(role, false)),
+				 errdetail("It keeps its attributes, password and privileges on this node."),
+				 errhint("If the role was dropped on another node, set quorum.ddl to \"local\" "
+						 "and drop it here too.")));
+}
+
 /*
  * Until capture is complete on this node, a role that the cluster lacks may be a local one without
  * a label.  It gets its label now, and so is never dropped by mistake.
@@ -477,7 +494,7 @@ list_own_roles(const List *statements)
 		Oid			role = lfirst_oid(cell);
 
 		if (!database_capture_is_complete() || must_keep_name(GetUserNameFromId(role, false)))
-			object_make_local(AuthIdRelationId, role);
+			label_other_role(role);
 		if (object_is_local(AuthIdRelationId, role))
 			own = lappend_oid(own, role);
 	}
@@ -492,7 +509,7 @@ keep_missing_roles(List *statements)
 	ListCell   *cell;
 
 	foreach(cell, list_other_roles(statements))
-		object_make_local(AuthIdRelationId, lfirst_oid(cell));
+		label_other_role(lfirst_oid(cell));
 	foreach(cell, statements)
 		if (!OidIsValid(get_role_oid(role_described_by(lfirst_node(RawStmt, cell)->stmt), true)))
 			remaining = lappend(remaining, lfirst(cell));
@@ -516,6 +533,8 @@ local_roles_fit_script(List *statements, const SchemaRecord *record)
 	List	   *own = NIL;
 	ListCell   *cell;
 
+	if (record->is_complete && !database_capture_is_complete())
+		database_state_lock_commits(ShareLock);
 	if (record->was_replicated)
 		return keep_missing_roles(statements);
 	foreach(cell, statements)

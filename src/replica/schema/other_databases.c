@@ -9,7 +9,7 @@
  * pg_authid change roles too, while most GRANTs concern no other node.  They are looked at after each
  * utility statement, and at COMMIT, if the transaction's counters show a write to such a catalog.
  *
- * Process: client backend.  Locks: ACCESS SHARE on the catalogs; database_state_lock().
+ * Process: client backend.  Locks: ACCESS SHARE on the catalogs; those of database_state.h.
  */
 #include "postgres.h"
 
@@ -57,6 +57,9 @@ static const Oid catalogs[] = {
 
 /* What earlier commands of the transaction wrote has been judged. */
 static CommandId first_unchecked = FirstCommandId;
+
+/* The transaction has made a change that a complete database would have refused or labeled. */
+static bool relies_on_state = false;
 
 /* ---- what was changed ---- */
 
@@ -166,6 +169,7 @@ report(Subject subject)
 	const char *name = quorum_database;
 	bool		is_refused = state == DATABASE_COMPLETE;
 
+	relies_on_state |= !is_refused;
 	if (state == DATABASE_NOT_REPLICATED)
 		return;
 	if (!is_refused)
@@ -210,6 +214,24 @@ check_changes(bool are_permitted)
 	first_unchecked = GetCurrentCommandId(false);
 }
 
+/*
+ * The apply worker has not seen the uncommitted roles when it labeled the local ones, so the next
+ * resync would drop them.
+ */
+static void
+check_state_again(bool commits)
+{
+	if (commits)
+		database_state_lock_commits(RowExclusiveLock);
+	if (database_state() == DATABASE_COMPLETE)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("replication of database \"%s\" and the roles began during this transaction",
+						quorum_database),
+				 errdetail("The transaction has changed a role or that database on this node only."),
+				 errhint("Run it again in that database, or with quorum.ddl set to \"local\".")));
+}
+
 /* ---- hooks ---- */
 
 /* These change the row of a database in what is each node's own. */
@@ -231,6 +253,8 @@ label_local_role(const char *name)
 	CommandCounterIncrement();
 	if (state == DATABASE_COMPLETE || state == DATABASE_UNKNOWN)
 		object_make_local(AuthIdRelationId, get_role_oid(name, false));
+	else if (!in_quorum_database())
+		relies_on_state = true;
 }
 
 void
@@ -253,9 +277,15 @@ static void
 transaction_callback(XactEvent event, void *argument)
 {
 	if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
+	{
 		first_unchecked = FirstCommandId;
-	else if (has_written_elsewhere() && may_have_written())
+		relies_on_state = false;
+		return;
+	}
+	if (has_written_elsewhere() && may_have_written())
 		check_changes(quorum_ddl == DDL_LOCAL);
+	if (relies_on_state)
+		check_state_again(event == XACT_EVENT_PRE_COMMIT);
 }
 
 void

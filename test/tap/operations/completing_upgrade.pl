@@ -8,9 +8,11 @@ use lib "$FindBin::Bin/../../lib";
 use OlderBuild;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $released = OlderBuild->released('1.1');
-my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension);
+my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension,
+	conf => "quorum.election_timeout = '5s'\n");
 $released->install($_) foreach $cluster->nodes;
 $cluster->form;
 my ($n1, $n2, $n3) = $cluster->nodes;
@@ -95,8 +97,17 @@ wait_for_all(4);
 
 # ---- completing
 
+my ($open, $open_local) = map { WaitingSession->new($_, dbname => 'template1') } $n2, $n3;
+$open->run('BEGIN; CREATE ROLE late');
+$open_local->run(q{BEGIN; SET LOCAL quorum.ddl = 'local'; CREATE ROLE late});
 is(complete()->{sqlstate}, '', 'the call succeeds when the other nodes lose nothing');
 is(on_each('SELECT state FROM quorum.capture_status'), 'complete / complete / complete', 'on all nodes');
+foreach my $session ($open, $open_local)
+{
+	$session->send('COMMIT');
+	is($session->outcome, '40001', 'a role that was uncommitted meanwhile, and so has no label, is not committed');
+	$session->finish;
+}
 $result = $n2->query(q{INSERT INTO job (name) VALUES ('new'); SELECT lo_put(100, 0, 'SAME')});
 is($result->{stderr}, '', 'there are no more warnings');
 is(on_each($jobs), join(' / ', ('new,old,seed,warned') x 3), "all nodes have the extension's old and new rows");
@@ -106,6 +117,9 @@ is(on_each(q{SELECT to_regrole('hired'), datconnlimit FROM pg_database WHERE dat
 	join(' / ', ('hired|80') x 3), 'and the role and the limit');
 is($n2->sql(q{SELECT object FROM quorum.unreplicated_objects WHERE kind = 'role'}), 'rescue',
 	'a role that only another node has is local now');
+ok($n2->log_contains(qr/WARNING: .*role "rescue" is not a role of the cluster/), 'with a warning in its log');
+$n2->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; DROP ROLE rescue});
+is($n2->sql(q{SELECT to_regrole('rescue')}), '', 'and can be dropped there');
 is(on_each('TABLE run'), join(' / ', map { $_->port } $cluster->nodes), 'local rows are untouched');
 is($n1->sql('SELECT object FROM quorum.unreplicated_objects'), 'public.run', 'and are all that is left behind');
 like(complete()->{stderr}, qr/55000: the database is already replicated/, 'another call is an error, as in 1.1');
