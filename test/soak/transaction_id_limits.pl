@@ -30,6 +30,10 @@ my $last = $n1->sql('INSERT INTO outbox DEFAULT VALUES RETURNING tx');
 QuorumCluster::wait_until('n2 to reach the limit', sub { next_xid($n2) > $limit });
 $cluster->assert_same_digest('outbox', 'a node that cannot skip further goes on applying');
 cmp_ok($n2->status('xid_lag'), '>', 1_000_000, 'and shows its lag');
+is($n2->query('SELECT pg_current_xact_id()')->{stderr}, '', 'as a follower it refuses nothing');
+$n1->sql('CREATE TABLE converted (tx text); INSERT INTO converted VALUES (NULL)');
+$n1->sql('ALTER TABLE converted ALTER tx TYPE boolean USING pg_current_xact_id() IS NULL');
+$cluster->assert_same_digest('converted', 'nor does its apply worker');
 
 # It applies no entry after the crash, so only the file can tell it of the gap.
 $n2->sql('CHECKPOINT');
@@ -44,6 +48,7 @@ foreach my $function (qw(pg_current_xact_id pg_current_xact_id_if_assigned pg_cu
 }
 is($n2->query('INSERT INTO outbox DEFAULT VALUES')->{sqlstate}, '55000', 'also in a default');
 ok($n2->query('INSERT INTO outbox (tx) VALUES (NULL)')->{ok}, 'but takes other writes');
+is($n2->query('SELECT pg_current_xact_id()', dbname => 'template1')->{stderr}, '', 'and leaves other databases alone');
 
 my $early = $n2->session;
 $early->query_safe('BEGIN; INSERT INTO outbox (tx) VALUES (NULL)');

@@ -29,6 +29,7 @@
 #include "base/util/file_bytes.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wal_flush.h"
+#include "transaction/capture/written_tables.h"
 #include "transaction/capture/xid_floor.h"
 #include "transaction/capture/xid_skip.h"
 #include "transaction/sessions/writer.h"
@@ -299,6 +300,10 @@ xid_floor_note_function(Oid function)
 		return;
 	floor = pg_atomic_read_u64(&shared->floor);
 	if (floor == 0 || !quorum_sync_transaction_ids || !writer_is_one() || lowest_reported_xid() >= floor)
+		return;
+
+	/* writer_is_one() is false on a follower and in our own workers, but not in another database. */
+	if (!in_quorum_database())
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
