@@ -10,7 +10,10 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/sysattr.h"
+#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_class.h"
@@ -22,7 +25,10 @@
 #include "catalog/pg_statistic_ext_data.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
+#include "utils/fmgroids.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
@@ -126,6 +132,36 @@ updates_only(ResultRelInfo *result, EState *state, const AttrNumber *columns)
 	return bms_is_empty(others);
 }
 
+/* Has the query written the current version of this database's row in pg_database? */
+static bool
+has_updated_this_database(Relation catalog, EState *state)
+{
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+	bool		has_updated;
+
+	ScanKeyInit(&key, Anum_pg_database_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(MyDatabaseId));
+	scan = systable_beginscan(catalog, DatabaseOidIndexId, true, SnapshotSelf, 1, &key);
+	row = systable_getnext(scan);
+	has_updated = row != NULL && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
+		HeapTupleHeaderGetCmin(row->t_data) >= state->es_output_cid;
+	systable_endscan(scan);
+	return has_updated;
+}
+
+static bool
+changes_database_properties(ResultRelInfo *result, EState *state)
+{
+	static const AttrNumber replicated[] = {Anum_pg_database_datdba, Anum_pg_database_datistemplate,
+											Anum_pg_database_datconnlimit, Anum_pg_database_datacl};
+
+	for (int i = 0; i < lengthof(replicated); i++)
+		if (bms_is_member(replicated[i] - FirstLowInvalidHeapAttributeNumber, ExecGetUpdatedCols(result, state)))
+			return has_updated_this_database(result->ri_RelationDesc, state);
+	return false;
+}
+
 /* Each node has its own planner statistics, and its own list of databases. */
 static bool
 changes_definitions(ResultRelInfo *result, EState *state)
@@ -141,8 +177,9 @@ changes_definitions(ResultRelInfo *result, EState *state)
 	/* Rails checks its fixtures by marking each foreign key as not valid, and validating it again. */
 	if (relid == ConstraintRelationId)
 		return !updates_only(result, state, validity);
-	return relid != StatisticRelationId && relid != StatisticExtDataRelationId &&
-		relid != DatabaseRelationId;
+	if (relid == DatabaseRelationId)
+		return changes_database_properties(result, state);
+	return relid != StatisticRelationId && relid != StatisticExtDataRelationId;
 }
 
 /* An extension's script runs on each node. */

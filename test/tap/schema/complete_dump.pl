@@ -73,6 +73,8 @@ CREATE FOREIGN DATA WRAPPER w$n; CREATE SERVER far$n FOREIGN DATA WRAPPER w$n OP
 CREATE USER MAPPING FOR user$n SERVER far$n OPTIONS (b '2'); GRANT USAGE ON FOREIGN SERVER far$n TO group$n;
 SELECT lo_from_bytea(70$n, 'bytes'); GRANT SELECT ON LARGE OBJECT 70$n TO leaver$n;
 COMMENT ON EXTENSION pg_quorum IS 'extension $n';
+CREATE TYPE marks$n AS ENUM (E'\\n-- definitions\\n', E'\\n\\\\restrict a');
+COMMENT ON ROLE owner$n IS E';\\n-- definitions\\n;\\n-- Dumped by pg_dump version 99\\n';
 SQL
 }
 
@@ -87,6 +89,15 @@ assert_same('what came later');
 is($n2->sql(q{SELECT datconnlimit, (SELECT count(*) FROM pg_seclabels WHERE provider = 'tags')
 	FROM pg_database WHERE datname = 'postgres'}), '52|10', 'the replica has the limit and the labels');
 is($n1->query("$load SECURITY LABEL ON TABLE t1 IS 'invalid'")->{sqlstate}, '42602', 'the origin checks a label');
+
+foreach my $change ('datconnlimit = 9', 'datistemplate = false', 'datacl = NULL', 'datdba = 10')
+{
+	like($n1->query("UPDATE pg_database SET $change WHERE datname = 'postgres'")->{stderr},
+		qr/0A000: .*system catalog "pg_database"/, "UPDATE pg_database SET $change is refused");
+}
+is($n1->query(q{BEGIN; ALTER DATABASE postgres CONNECTION LIMIT 52; UPDATE pg_database SET datallowconn = true WHERE datname = 'postgres';
+	UPDATE pg_database SET datconnlimit = -1 WHERE datname = 'template1'; COMMIT})->{stderr},
+	'', 'but not for other columns and databases');
 
 # ---- from another database
 sub elsewhere { my ($node, $sql) = @_; return $node->query($sql, dbname => 'template1'); }
