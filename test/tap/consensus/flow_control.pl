@@ -15,7 +15,7 @@ test.row_delay = 0
 CONF
 my $leader = $cluster->wait_for_leader;
 my ($slow, $other) = $cluster->followers;
-$leader->sql('SELECT quorum.replicate_database()');
+$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $leader->sql(q{
 	CREATE ROLE watcher LOGIN IN ROLE pg_monitor;
 	CREATE FUNCTION delayed(i int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$

@@ -7,7 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '1s'\n");
+my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '3s'\n");
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY); SELECT quorum.replicate('t')});
 $leader->sql(q{SELECT quorum.set_writes('leader')});

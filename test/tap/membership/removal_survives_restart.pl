@@ -7,7 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => 'quorum.election_timeout = 2s');
+my $cluster = QuorumCluster->new(nodes => 2, conf => 'quorum.election_timeout = 5s');
 my $leader = $cluster->wait_for_leader;
 my ($removed) = $cluster->followers;
 

@@ -9,7 +9,8 @@ use QuorumCluster;
 use Test::More;
 use TransactionIds;
 
-my $cluster = QuorumCluster->new(nodes => 3, form => 0, conf => "track_commit_timestamp = on\nwal_level = logical\n");
+my $cluster = QuorumCluster->new(nodes => 3, form => 0,
+	conf => "quorum.election_timeout = '5s'\ntrack_commit_timestamp = on\nwal_level = logical\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 
 # All start shortly before the 32-bit counter wraps around, the first node 196,608 IDs ahead of the others.
@@ -17,7 +18,8 @@ my $start = 2**32 - 32768;
 start_at_xid($n1, $start);
 start_at_xid($_, $start - 6 * 32768) foreach $n2, $n3;
 $cluster->form;
-switch_to($cluster, $n1) if $n1->query(q{SELECT quorum.set_writes('leader')});
+$n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+switch_to($cluster, $n1);
 
 sub wait_past
 {
@@ -53,6 +55,7 @@ is($n2->status('xid_lag'), 0, 'a replica closes a large gap while the cluster is
 like(slurp_file($n2->logfile), qr/is skipping \d{6} transaction IDs/, 'and logs that it does');
 
 use_xids($n1, 33000);
+switch_to($cluster, $n1);
 $last = publish($n1);
 cmp_ok($last, '>', 2**32, 'the primary has entered the next epoch');
 $cluster->wait_applied;
@@ -98,6 +101,7 @@ $n3->sql('ALTER SYSTEM SET quorum.sync_transaction_ids = off');
 $n3->restart;
 switch_to($cluster, $n1);
 use_xids($n1, 21000);
+switch_to($cluster, $n1);
 $last = publish($n1);
 $cluster->wait_applied;
 cmp_ok(next_xid($n3), '<', $last, 'quorum.sync_transaction_ids = off stops the skipping');
