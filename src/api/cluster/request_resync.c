@@ -14,13 +14,16 @@
 #include "utils/builtins.h"
 
 #include "api/cluster/membership.h"
+#include "base/util/wait.h"
 #include "ipc/resync_state.h"
+#include "replica/table_copy/resync.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync);
 
 #define POLL_INTERVAL_MS 100
+#define DONOR_WAIT_MS 5000
 
 static uint32
 find_donor(const NodeStatus *status, uint32 own_id, const char *name)
@@ -37,6 +40,19 @@ find_donor(const NodeStatus *status, uint32 own_id, const char *name)
 			 errmsg("\"%s\" is not another data node of this cluster", name),
 			 errhint("See quorum.nodes for the members.")));
 	return 0;					/* keep compiler quiet */
+}
+
+/*
+ * A node that has just started has no report of the others yet.  If none comes, the apply worker
+ * refuses the request and gives the reason.
+ */
+static void
+wait_for_donor(uint32 donor_id)
+{
+	Deadline	deadline = deadline_in_ms(DONOR_WAIT_MS);
+
+	while (!resync_has_donor(donor_id) && !deadline_has_passed(deadline))
+		wait_for_change(POLL_INTERVAL_MS, "the resync has not started");
 }
 
 Datum
@@ -60,6 +76,7 @@ quorum_resync(PG_FUNCTION_ARGS)
 				 errmsg("cannot resynchronize the leader"),
 				 errdetail("A node serves no replicated tables during a resync."),
 				 errhint("Call quorum.transfer_leadership() first.")));
+	wait_for_donor(request.donor_id);
 	if (!resync_request_submit(&request))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),

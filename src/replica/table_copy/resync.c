@@ -150,6 +150,12 @@ survey_peers(uint64 index, uint32 named_donor)
 	return peers;
 }
 
+bool
+resync_has_donor(uint32 donor_id)
+{
+	return survey_peers(0, donor_id).donors.donor_count > 0;
+}
+
 /* NULL if there is a donor. */
 static const char *
 why_no_donor(const Peers *peers)

@@ -31,6 +31,9 @@ extern bool resync_run(void);
 extern void resync_report_success(void);
 extern void resync_after_error(int sqlerrcode, const char *text);
 
+/* Is a healthy donor in contact?  donor_id 0: any.  For any process. */
+extern bool resync_has_donor(uint32 donor_id);
+
 /* At the start of the apply worker. */
 extern void resync_init(void);
 
