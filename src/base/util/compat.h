@@ -10,6 +10,11 @@
 
 #include "postgres.h"
 
+/* With a newer server the code may compile and yet replicate wrongly. */
+#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 190000
+#error "pg_quorum supports PostgreSQL 15 to 18 only; set PG_CONFIG to the pg_config of one of these versions"
+#endif
+
 #include "access/attnum.h"
 #include "access/htup.h"
 #include "access/tupdesc.h"
