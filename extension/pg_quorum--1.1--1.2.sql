@@ -167,6 +167,42 @@ COMMENT ON COLUMN quorum.status.throttled_by
 	IS 'while flow control delays commits on this node: the fastest replica, which sets the limit';
 COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
 
+/* ---- voters ---- */
+
+CREATE FUNCTION quorum.promote_nodes(VARIADIC names text[]) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_promote_nodes' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.promote_nodes(text[])
+	IS 'makes these learners voters, if all of them have caught up; one voter becomes three in one step';
+
+CREATE FUNCTION quorum.demote_node(node_name text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_demote_node' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.demote_node(text)
+	IS 'makes a voter a learner, after a switchover if it is the leader';
+
+CREATE FUNCTION quorum.request_voters(node_ids int[], vote bool) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_request_voters' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.request_voters(int[], bool)
+	IS 'internal: another node calls it on the leader, which promotes or demotes these members';
+
+CREATE FUNCTION quorum.join_as_witness(node_name text, conninfo text, via text, as_voter bool) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_join_as_witness' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.join_as_witness(text, text, text, bool)
+	IS 'makes this instance a witness; without as_voter, it votes only after promote_nodes()';
+
+CREATE FUNCTION quorum.request_witness(node_name text, conninfo text, instance_id text, as_voter bool,
+	OUT cluster_id text, OUT node_id int, OUT config_slot bigint, OUT config bytea)
+	AS 'MODULE_PATHNAME', 'quorum_request_witness' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.request_witness(text, text, text, bool)
+	IS 'internal: a joining instance calls it on the leader, which adds it to the cluster as a witness';
+
+REVOKE ALL ON FUNCTION quorum.promote_nodes(text[]), quorum.demote_node(text),
+	quorum.request_voters(int[], bool), quorum.join_as_witness(text, text, text, bool),
+	quorum.request_witness(text, text, text, bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.promote_nodes(text[]), quorum.demote_node(text),
+	quorum.request_voters(int[], bool), quorum.join_as_witness(text, text, text, bool),
+	quorum.request_witness(text, text, text, bool) TO quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.request_voters(int[], bool) TO quorum_peer;
+
 /* ---- whole database ---- */
 
 /* No default: the released function without arguments stays, with the privileges granted on it. */

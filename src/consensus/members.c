@@ -294,6 +294,35 @@ move_member(MemberConfig *config, const MemberChange *change)
 	return true;
 }
 
+/*
+ * One step of a promotion or demotion.  The core changes one voter at a time, except that a sole
+ * voter may gain two.  That skips the only size, two, at which losing a new voter stops writes.
+ */
+static bool
+set_voters(MemberConfig *config, const MemberChange *change)
+{
+	int			voters = 0;
+	int			changed = 0;
+	bool		has_data_voter = false;
+
+	for (int i = 0; i < config->member_count; i++)
+		voters += config->members[i].is_voter ? 1 : 0;
+	for (int i = 0; i < change->node_count; i++)
+	{
+		MemberConfigItem *member = (MemberConfigItem *) member_config_find(config, change->node_ids[i]);
+
+		if (member == NULL)
+			return false;
+		if (member->is_voter == change->as_voter || changed == (voters == 1 ? 2 : 1))
+			continue;
+		member->is_voter = member->as_voter = change->as_voter;
+		changed++;
+	}
+	for (int i = 0; i < config->member_count; i++)
+		has_data_voter |= config->members[i].is_voter && !config->members[i].is_witness;
+	return changed > 0 && has_data_voter && config->log_format >= LOG_FORMAT_VOTERS;
+}
+
 static bool
 change_config(MemberConfig *config, const MemberChange *change)
 {
@@ -306,6 +335,8 @@ change_config(MemberConfig *config, const MemberChange *change)
 		case MEMBER_SET_WRITES:
 			config->writes = change->writes;
 			return config->log_format >= LOG_FORMAT_ONE_WRITER;
+		case MEMBER_SET_VOTERS:
+			return set_voters(config, change);
 		case MEMBER_MOVE:
 			return move_member(config, change);
 	}

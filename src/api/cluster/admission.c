@@ -219,5 +219,5 @@ quorum_request_membership(PG_FUNCTION_ARGS)
 Datum
 quorum_request_witness(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_DATUM(take_in(fcinfo, true, true));
+	PG_RETURN_DATUM(take_in(fcinfo, PG_NARGS() < 4 || PG_GETARG_BOOL(3), true));
 }

@@ -376,9 +376,9 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	if (rows.table_count > 0)
 		report_kept_rows();
 	ereport(NOTICE,
-			(wishes->as_witness ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
+			(wishes->as_witness && wishes->as_voter ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
 			 : wishes->as_voter ? errmsg("node \"%s\" has caught up and votes", node_name)
-			 : errmsg("node \"%s\" has caught up, and is a learner that never votes", node_name)));
+			 : errmsg("node \"%s\" has caught up, and is a learner that does not vote", node_name)));
 }
 
 Datum
@@ -393,7 +393,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 Datum
 quorum_join_as_witness(PG_FUNCTION_ARGS)
 {
-	Wishes		wishes = {.as_voter = true, .as_witness = true};
+	Wishes		wishes = {.as_voter = PG_NARGS() < 4 || PG_GETARG_BOOL(3), .as_witness = true};
 
 	join(fcinfo, &wishes);
 	PG_RETURN_VOID();
