@@ -18,6 +18,7 @@
 #include "api/views/stats_view.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/acceptor_mark.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
@@ -55,6 +56,7 @@
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/table_copy/dead_files.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
 #include "replica/verify/check_worker.h"
@@ -121,6 +123,8 @@ static const struct
 	{database_state_shmem_startup, .size = database_state_shmem_size},
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
+	{unfinished_copy_shmem_startup, .size = unfinished_copy_shmem_size},
+	{dead_files_shmem_startup, .size = dead_files_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
 	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},

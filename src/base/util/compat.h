@@ -41,12 +41,15 @@ struct xl_seq_rec;
 #if PG_VERSION_NUM < 160000
 #define RelationSetNewRelfilenumber RelationSetNewRelfilenode
 #define pgstat_get_local_beentry_by_index pgstat_fetch_stat_local_beentry
+#define RelationMapFilenumberToOid RelationMapFilenodeToOid
+#define rd_locator rd_node
 #else
 #include "varatt.h"
 #endif
 
 #if PG_VERSION_NUM < 170000
 #define TransamVariables ShmemVariableCache
+#define INVALID_PROC_NUMBER (-1)
 #endif
 
 /* CleanQuerytext() */

@@ -47,6 +47,7 @@
 #include "log/rows/table_rows.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/schema/schema_copy.h"
+#include "replica/table_copy/dead_files.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_internal.h"
 #include "replica/tables/analyze_queue.h"
@@ -471,7 +472,9 @@ snapshot_copy(const SnapshotDemand *demand)
 			 : errdetail("The log is held from index " UINT64_FORMAT " on, the tables here are at " UINT64_FORMAT ".",
 						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
 	bound_lock_waits(true);
+	dead_files_begin_copy();
 	copy_from(donor, demand);
+	dead_files_end_copy();
 	bound_lock_waits(false);
 	attempts = 0;
 	asks_whole = false;
@@ -508,6 +511,7 @@ void
 snapshot_reset(void)
 {
 	turn_resume();
+	dead_files_remove();
 	if (SnapshotShmem->phase != SNAPSHOT_NONE && SnapshotShmem->phase != SNAPSHOT_DONE)
 		snapshot_enter_phase(SNAPSHOT_WAITING);
 }

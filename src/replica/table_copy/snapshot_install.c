@@ -44,6 +44,7 @@
 #include "replica/schema/schema_copy.h"
 #include "replica/schema/schema_rebuild.h"
 #include "replica/table_copy/snapshot_internal.h"
+#include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/defined_table.h"
 #include "replica/tables/table_definition.h"
@@ -419,6 +420,8 @@ install_table(SnapshotReceiver *receiver, IncomingTable *table)
 	if (rows.copied > 0 || table->is_compared)
 		build_indexes(table);
 	activate(table);
+	if (rows.copied + rows.deleted > 0)
+		analyze_queue_add(table->relid);
 	if (table->is_compared)
 		ereport(LOG,
 				(errmsg("table %s: " UINT64_FORMAT " rows kept, " UINT64_FORMAT " copied, " UINT64_FORMAT " deleted",

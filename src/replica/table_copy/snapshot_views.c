@@ -13,6 +13,7 @@
 #include "base/catalog/local_objects.h"
 #include "replica/schema/view_rows.h"
 #include "replica/table_copy/snapshot_internal.h"
+#include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 
 /* As of the snapshot.  Local ones are left out, even if a replicated view has the same name here. */
@@ -35,8 +36,10 @@ copy_view(SnapshotReceiver *receiver, Oid relid, Oid donor_relid)
 	snapshot_check_answer_end(receiver);
 	receiver->rows_copied += rows;
 	CommandCounterIncrement();
-	if (rows > 0)
-		own_indexes_rebuild(relid, false);
+	if (rows == 0)
+		return;
+	own_indexes_rebuild(relid, false);
+	analyze_queue_add(relid);
 }
 
 void
