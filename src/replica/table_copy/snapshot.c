@@ -49,6 +49,7 @@
 #include "replica/schema/schema_copy.h"
 #include "replica/table_copy/dead_files.h"
 #include "replica/table_copy/snapshot.h"
+#include "replica/table_copy/snapshot_donor.h"
 #include "replica/table_copy/snapshot_internal.h"
 #include "replica/tables/analyze_queue.h"
 #include "replica/tables/index_builder.h"
@@ -57,13 +58,6 @@
 #define PROGRESS_INTERVAL_MS 100
 #define OWN_LOG_TIMEOUT_MS 30000
 #define OWN_LOG_POLL_MS 20
-
-typedef struct Donor
-{
-	uint32		node_id;
-	char		node_name[NAMEDATALEN];
-	char		conninfo[QUORUM_MAX_CONNINFO];
-} Donor;
 
 static uint64 committing_index = 0; /* the transaction that is under way ends at this index; 0: it is none of ours */
 static uint32 attempts = 0;
@@ -173,70 +167,6 @@ snapshot_is_due(void)
 
 /* ---- from whom ---- */
 
-/* Who does not lead hears little of the others, so that one is not in contact counts least: it may be there all the same. */
-static int
-rank_of_donor(const MemberState *member, const NodeStatus *status)
-{
-	int			rank = 0;
-
-	if (!member->is_voter)
-		rank += 4;				/* it may be new itself */
-	if (member->node_id == status->leader_id)
-		rank += 2;				/* it has enough to do */
-	if (!member->reachable)
-		rank += 1;
-	return rank;
-}
-
-static bool
-may_be_donor(const MemberState *member, const SnapshotDemand *demand)
-{
-	if (demand == NULL)
-		return !member->is_witness;
-	for (int i = 0; i < demand->donor_count; i++)
-		if (demand->donor_ids[i] == member->node_id)
-			return true;
-	return false;
-}
-
-/* The best one; with each failed attempt the next.  False: there is no other member. */
-static bool
-choose_donor(Donor *donor, const SnapshotDemand *demand)
-{
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
-	int			candidates[QUORUM_MAX_MEMBERS];
-	int			count = 0;
-	const MemberState *chosen;
-
-	shmem_get_status(status);
-	shmem_get_identity(&identity);
-	for (int rank = 0; rank < 8; rank++)
-		for (int i = 0; i < status->member_count; i++)
-			if (status->members[i].node_id != identity.node_id && may_be_donor(&status->members[i], demand) && rank_of_donor(&status->members[i], status) == rank)
-				candidates[count++] = i;
-	if (count == 0)
-		return false;
-	chosen = &status->members[candidates[attempts % count]];
-	donor->node_id = chosen->node_id;
-	strlcpy(donor->node_name, chosen->node_name, NAMEDATALEN);
-	strlcpy(donor->conninfo, chosen->conninfo, QUORUM_MAX_CONNINFO);
-	pfree(status);
-	return true;
-}
-
-/*
- * In parts the donor waits for us between two statements, while rows are compared and indexes built here: that must not end its transaction.
- * But it is to notice soon when we are gone, and some day when we are there and do nothing, since its snapshot keeps dead rows there.
- */
-static const char *const donor_settings[] = {
-	"SET quorum.read_consistency = 'local'",
-	"SET idle_in_transaction_session_timeout = '24h'",
-	"SET tcp_keepalives_idle = 30",
-	"SET tcp_keepalives_interval = 10",
-	"SET tcp_keepalives_count = 3"
-};
-
 static void
 connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 {
@@ -244,9 +174,7 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	char	   *call;
 
 	shmem_get_identity(&identity);
-	receiver->peer = peer_connect(donor->conninfo, NULL, psprintf("donor node \"%s\"", donor->node_name), NULL);
-	for (int i = 0; i < lengthof(donor_settings); i++)
-		(void) peer_query(receiver->peer, donor_settings[i], 0, NULL);
+	receiver->peer = snapshot_connect(donor->conninfo, donor->node_name);
 	if (receiver->demand != NULL)	/* the donor may lag, and the tables must not go back */
 		(void) peer_query(receiver->peer,
 						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
@@ -256,9 +184,9 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	(void) peer_query(receiver->peer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
 	if (receiver->has_schemas)
 	{
-		/* First, because the donor holds off DDL only until it has sent the scripts. */
-		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
+		/* In this order: from the scripts on, the donor reads its catalogs as of the snapshot. */
 		receiver->schemas = schema_copy_ask(receiver->peer);
+		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
 	}
 	call = psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
 					receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE, identity.cluster_id);
@@ -460,7 +388,7 @@ snapshot_copy(const SnapshotDemand *demand)
 		RegisterXactCallback(at_transaction_end, NULL);
 	is_registered = true;
 	donor = palloc(sizeof(Donor));
-	if (!choose_donor(donor, demand) || !turn_suspend())
+	if (!snapshot_donor_choose(donor, demand) || !turn_suspend())
 		return false;
 	begin_progress(donor);
 	snprintf(activity, sizeof(activity), "copying the replicated tables from node %s", donor->node_name);
@@ -477,6 +405,7 @@ snapshot_copy(const SnapshotDemand *demand)
 	dead_files_end_copy();
 	bound_lock_waits(false);
 	attempts = 0;
+	snapshot_donor_note_outcome(0);
 	asks_whole = false;
 	turn_resume();
 	index_builder_note_commit();
@@ -498,6 +427,7 @@ snapshot_after_error(int sqlerrcode, bool was_demanded)
 {
 	bound_lock_waits(false);
 	attempts++;
+	snapshot_donor_note_outcome(sqlerrcode);
 	asks_whole = asked_in_parts && says_not_to_compare(sqlerrcode);
 	committing_index = 0;
 	turn_resume();
