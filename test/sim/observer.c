@@ -150,6 +150,7 @@ configuration_chosen(Sim *sim, PaxosSlot slot, uint32_t value)
 	if (old_voters == 1 && changed == 2 && added == 2)
 	{
 		sim->leaps_chosen++;
+		sim->leap_ballot = sim_slot(sim, slot)->chosen_ballot;
 		sim_fault_at_leap(sim, old_voter);
 	}
 	else
@@ -203,9 +204,14 @@ settle(Sim *sim)
 		SimSlot    *state = sim_slot(sim, slot);
 		SimVote		found = {.accepted_by = 0};
 
-		/* the lowest ballot with a majority: all higher ones are then held against it */
+		/*
+		 * The lowest ballot with a majority: all higher ones are then held against it.  What two
+		 * learners accepted from an earlier life of a sole voter is not chosen by their promotion
+		 * (proposer.c); a node that took it for chosen would break delivered_is_chosen.
+		 */
 		for (uint32_t i = 0; i < state->vote_count; i++)
 			if (is_majority(&sim->config, state->votes[i].accepted_by) &&
+				paxos_ballot_compare(state->votes[i].ballot, sim->leap_ballot) >= 0 &&
 				(found.accepted_by == 0 || paxos_ballot_compare(state->votes[i].ballot, found.ballot) < 0))
 				found = state->votes[i];
 		if (found.accepted_by == 0)

@@ -430,6 +430,7 @@ typedef struct Sim
 	uint64_t	crashes;
 	uint64_t	configs_chosen;
 	uint64_t	leaps_chosen;	/* of them, from one voter to three */
+	PaxosBallot leap_ballot;	/* in which the last of those was chosen */
 	uint64_t	probes_answered;	/* beside the loop */
 	uint64_t	lease_reads;	/* served without asking anybody */
 	uint64_t	slow_reads;		/* the same, with pauses in between */
