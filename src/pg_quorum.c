@@ -22,6 +22,7 @@
 #include "base/node/acceptor_mark.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
+#include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -112,6 +113,7 @@ static const struct
 	{check_job_shmem_startup, .size = check_job_shmem_size},
 	{pinned_table_shmem_startup, .size = pinned_table_shmem_size},
 	{rows_to_keep_shmem_startup, .size = rows_to_keep_shmem_size},
+	{log_holds_shmem_startup, .size = log_holds_shmem_size},
 	{stats_view_shmem_startup, .size = stats_view_shmem_size},
 	{inbound_shmem_startup, .size = inbound_shmem_size},
 	{compactor_shmem_startup, .size = compactor_shmem_size},

@@ -47,6 +47,17 @@ static Base base;
 
 /* ---- the log state ---- */
 
+/* The position of a physical copy omits the last entries if they had no effect. */
+static bool
+tables_are_at(const LogStateHead *head)
+{
+	uint64		applied_index = turn_applied_index();
+
+	return applied_index == head->tables_index ||
+		(applied_index > 0 && applied_index >= head->last_applied && applied_index < head->index &&
+		 head->index == head->tables_index);
+}
+
 /* The tables are exactly those that the incoming state was copied with.  Else it is a remnant of an attempt to do so. */
 static bool
 fits_tables(const IdentityFile *identity, LogStateHead *head)
@@ -57,7 +68,7 @@ fits_tables(const IdentityFile *identity, LogStateHead *head)
 
 	log_state_begin(&state, CurrentMemoryContext);
 	fits = log_state_load(&state, LOG_STATE_INCOMING_PATH, identity->cluster_id, head, &why) == LOG_STATE_LOADED &&
-		head->node_id != identity->node_id && head->tables_index == turn_applied_index();
+		head->node_id != identity->node_id && tables_are_at(head);
 	log_state_free(&state);
 	if (!fits)
 		ereport(LOG,
@@ -253,7 +264,9 @@ recovery_run(const IdentityFile *identity)
 				 errmsg("journal belongs to another cluster or node than the identity file"),
 				 errhint("Remove this node and join it again as a new node. Do not restore either file from elsewhere.")));
 	fit_together();
-	if (worker.config.member_count == 0)
+
+	/* A physical copy begins with a log snapshot from before it was a member. */
+	if (worker.config.member_count == 0 || worker.config_slot < identity->config_slot)
 		bootstrap(identity);
 	delivery_restored();
 	memory_restore();

@@ -26,6 +26,7 @@
 #include "api/cluster/join_check.h"
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
+#include "api/cluster/physical_copy.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -56,6 +57,14 @@ typedef struct Wishes
 	bool		keep_rows;
 	bool		as_witness;
 } Wishes;
+
+/* What the node begins with, besides its identity. */
+typedef struct Start
+{
+	RowsToKeep	rows;
+	bool		has_lineage;	/* a physical copy from the cluster's current generation */
+	bytea	   *log_state;		/* for a physical copy; NULL: none */
+} Start;
 
 /* ---- asking ---- */
 
@@ -98,7 +107,7 @@ connect_to_leader(const char *via)
 
 /*
  * A backup from before quorum.force_new_cluster(), or of a node that was left behind, may hold what the log of this cluster does not, and its
- * position cannot tell.  So may one of the cluster that this one was made from a backup of.  That it was is known only now; the membership is given back.
+ * position cannot tell.  So may one of the cluster that this one was made from a backup of.  If the backup has no lineage, that is known only now; the membership is given back.
  */
 static void
 refuse_other_history(PeerConnection *leader, uint32 node_id)
@@ -116,7 +125,7 @@ refuse_other_history(PeerConnection *leader, uint32 node_id)
 }
 
 static void
-ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes *wishes)
+ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes *wishes, const Start *start)
 {
 	const char *parameters[3] = {identity->node_name, identity->conninfo, own_instance_id()};
 	PeerResult *answer = peer_query(leader,
@@ -143,21 +152,24 @@ ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes 
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
 				 errmsg("the leader gave no usable answer to the request for membership"),
 				 errhint("Check that all nodes run the same version of pg_quorum.")));
-	if (config->generation.number > 0 && database_has_remains())
+	if (config->generation.number > 0 && !start->has_lineage && database_has_remains())
 		refuse_other_history(leader, identity->node_id);
 	pfree(config);
 }
 
 static void
-ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
+ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
 	PeerConnection *leader = connect_to_leader(via);
 
 	if (wishes->as_witness)
 		check_before_witness(leader);
 	else
-		check_before_join(leader, wishes->keep_rows, rows);
-	ask_for_membership(leader, identity, wishes);
+		start->has_lineage = check_before_join(leader, wishes->keep_rows, &start->rows);
+	start->log_state = NULL;
+	if (start->rows.index == 0 && database_has_remains())
+		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows);
+	ask_for_membership(leader, identity, wishes, start);
 	peer_close(leader);
 }
 
@@ -173,7 +185,7 @@ is_worth_another_try(int sqlstate)
  * deleted with the caller's.
  */
 static bool
-was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows, ErrorData **why_not)
+was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start, ErrorData **why_not)
 {
 	MemoryContext caller_context = CurrentMemoryContext;
 	MemoryContext call_context = AllocSetContextCreate(caller_context, "request for membership", ALLOCSET_DEFAULT_SIZES);
@@ -182,7 +194,7 @@ was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Rows
 	MemoryContextSwitchTo(call_context);
 	PG_TRY();
 	{
-		ask_to_be_taken_in(via, wishes, identity, rows);
+		ask_to_be_taken_in(via, wishes, identity, start);
 		taken_in = true;
 	}
 	PG_CATCH();
@@ -201,12 +213,12 @@ was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Rows
 
 /* Whoever adds nodes one after the other, on a machine that is busy with it, is not to be told of each election. */
 static void
-be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
+be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
 	Deadline	deadline = deadline_in_ms(TAKE_IN_PATIENCE_MS);
 	ErrorData  *why_not = NULL;
 
-	while (!was_taken_in(via, wishes, identity, rows, &why_not))
+	while (!was_taken_in(via, wishes, identity, start, &why_not))
 	{
 		if (deadline_has_passed(deadline))
 			ReThrowError(why_not);
@@ -348,12 +360,13 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	char	   *conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	char	   *via = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	IdentityFile identity;
-	RowsToKeep	rows = {0};
+	Start		start = {0};
 
 	require_shared_state();
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
 	check_conninfo(via, "via");
+	physical_copy_check_server();
 	lock_membership();
 	writer_outlive_change();	/* the cluster may have one, and it is not this node */
 	refuse_if_member();
@@ -363,8 +376,9 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	memset(&identity, 0, sizeof(identity));
 	strlcpy(identity.node_name, node_name, sizeof(identity.node_name));
 	strlcpy(identity.conninfo, conninfo, sizeof(identity.conninfo));
-	be_taken_in(via, wishes, &identity, &rows);
-	rows_to_keep_write(&identity, &rows);
+	be_taken_in(via, wishes, &identity, &start);
+	rows_to_keep_write(&identity, &start.rows);
+	physical_copy_install_log_state(start.log_state);
 	adopt_identity(&identity);
 	ereport(NOTICE,
 			(errmsg("node \"%s\" is a member now, and receives the log up to index " UINT64_FORMAT,
@@ -373,7 +387,7 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	progress_begin(LONG_JOIN, InvalidOid, identity.config_slot);
 	wait_until_in(identity.node_id, identity.config_slot, wishes->as_voter);
 	progress_end();
-	if (rows.table_count > 0)
+	if (start.rows.table_count > 0)
 		report_kept_rows();
 	ereport(NOTICE,
 			(wishes->as_witness && wishes->as_voter ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)

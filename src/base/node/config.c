@@ -35,6 +35,7 @@ int			quorum_read_consistency = READ_LINEARIZABLE;
 int			quorum_log_keep_size_mb = 64;
 int			quorum_log_retention_size_mb = 1024;
 int			quorum_log_retention_age_s = 24 * 60 * 60;
+int			quorum_log_hold_size_mb = 10 * 1024;
 int			quorum_log_min_commit_duration_ms = -1;
 int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
@@ -184,6 +185,11 @@ define_log_retention(void)
 							"Sets the journal size above which entries are removed even if a member still needs them.",
 							"A member that needs removed entries resyncs its tables from another node.",
 							&quorum_log_retention_size_mb, 1024, 32, 1024 * 1024,
+							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.log_hold_size",
+							"Sets the most journal that is kept for a node that is being cloned or copied.",
+							"A hold that needs more is given up; see quorum.log_holds.",
+							&quorum_log_hold_size_mb, 10 * 1024, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.log_retention_age",
 							"Sets the age after which journal entries are removed even if a member still needs them.",

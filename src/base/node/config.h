@@ -44,6 +44,7 @@ extern int	quorum_read_consistency;		/* quorum.read_consistency: ReadConsistency
 extern int	quorum_log_keep_size_mb;		/* quorum.log_keep_size, sighup */
 extern int	quorum_log_retention_size_mb;	/* quorum.log_retention_size, sighup */
 extern int	quorum_log_retention_age_s;		/* quorum.log_retention_age, sighup; 0: whatever its age */
+extern int	quorum_log_hold_size_mb;		/* quorum.log_hold_size, sighup */
 extern int	quorum_log_min_commit_duration_ms;	/* quorum.log_min_commit_duration, superuser; -1: off */
 extern int	quorum_log_level;				/* quorum.log_level: elevel of the workers' own progress messages */
 

@@ -17,6 +17,8 @@ typedef enum MemberChangeKind
 	MEMBER_REMOVE,				/* node_id */
 	MEMBER_SET_WRITES,			/* of all of them: writes */
 	MEMBER_SET_VOTERS,			/* node_ids, as_voter; may take several proposals */
+	MEMBER_HOLD_LOG,			/* node_name, hold_us */
+	MEMBER_RELEASE_LOG,			/* node_name */
 	MEMBER_MOVE					/* node_id, conninfo */
 } MemberChangeKind;
 
@@ -30,6 +32,7 @@ typedef struct MemberChange
 	bool		is_witness;
 	int			log_format;		/* MEMBER_ADD: the newest that its build understands */
 	WritesMode	writes;
+	int64		hold_us;
 	char		node_name[NAMEDATALEN];
 	char		conninfo[QUORUM_MAX_CONNINFO];
 } MemberChange;

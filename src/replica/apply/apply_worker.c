@@ -40,6 +40,7 @@
 #include "utils/wait_event.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
@@ -637,6 +638,7 @@ go_on(void)
 {
 	bool		progressed;
 
+	lineage_record();
 	pinned_table_follow();
 	if (!state.is_witness)
 		unlogged_tables_follow(snapshot_is_due());
@@ -765,6 +767,19 @@ extension_exists(void)
 	exists = OidIsValid(position_relid());
 	CommitTransactionCommand();
 	return exists;
+}
+
+/* A physical copy that has not joined yet must refuse role changes from other databases too. */
+static void
+note_database_state(void)
+{
+	if (!extension_exists())
+		return;
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	database_state_initialize();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
 }
 
 /* Until this instance is a member of a cluster and the extension is there. */
@@ -898,7 +913,9 @@ quorum_apply_worker_main(Datum argument)
 	resync_init();
 	xid_floor_load();
 
+	note_database_state();
 	wait_until_ready();
+	lineage_record();
 	find_position();
 	mend_triggers();
 	index_builder_look();
