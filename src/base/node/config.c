@@ -26,6 +26,7 @@ int			quorum_read_lease_ms = 200;
 int			quorum_commit_timeout_ms = 10000;
 bool		quorum_poll_for_commits = false;
 int			quorum_lock_grace_period_ms = 2000;
+int			quorum_copy_workers = 2;
 int			quorum_copy_lock_timeout_ms = 60 * 1000;
 int			quorum_resync_after_s = 60;
 int			quorum_check_interval_s = 24 * 60 * 60;
@@ -102,6 +103,11 @@ define_timings(void)
 							"for VACUUM FULL, CLUSTER, REINDEX and CREATE INDEX.",
 							&quorum_lock_grace_period_ms, 2000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.copy_workers",
+							"Sets the maximum number of additional workers for a new node's initial sync.",
+							"Each takes one of max_worker_processes, and a connection to the donor.",
+							&quorum_copy_workers, 2, 0, 64,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.copy_lock_timeout",
 							"Sets the maximum time that an initial sync or resync waits for a table lock "
 							"before it starts over.",

@@ -34,6 +34,7 @@ extern int	quorum_read_lease_ms;			/* quorum.read_lease, postmaster; 0: no lease
 extern int	quorum_commit_timeout_ms;		/* quorum.commit_timeout, user; 0 waits without end */
 extern bool quorum_poll_for_commits;		/* quorum.poll_for_commits, sighup */
 extern int	quorum_lock_grace_period_ms;	/* quorum.lock_grace_period, sighup */
+extern int	quorum_copy_workers;	/* quorum.copy_workers, sighup */
 extern int	quorum_copy_lock_timeout_ms;	/* quorum.copy_lock_timeout, sighup */
 extern bool quorum_sync_transaction_ids;	/* quorum.sync_transaction_ids, sighup */
 extern int	quorum_resync_after_s;	/* quorum.resync_after, sighup; 0: never */
