@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 use lib 'test/lib';
+use Manual;
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
@@ -33,7 +34,12 @@ sub refused
 {
 	my ($node, $call, $sqlstate, $pattern, $name) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	like($node->query("SELECT quorum.$call")->{stderr}, qr/ERROR:  $sqlstate: .*$pattern/s, $name);
+	my $result;
+	QuorumCluster::wait_until('a leader to answer', sub {
+		$result = $node->query("SELECT quorum.$call", timeout => 120);
+		return $result->{sqlstate} ne '25006';
+	});
+	like($result->{stderr}, qr/ERROR:  $sqlstate: .*$pattern/s, $name);
 	return;
 }
 
@@ -71,9 +77,13 @@ sub promote_around
 	my $blocker = WaitingSession->new($n1);
 	my $promotion = WaitingSession->new($caller);
 	$blocker->run(q{BEGIN; COMMENT ON SCHEMA quorum IS 'takes the lock of membership changes'});
-	$promotion->send(q{SELECT quorum.promote_nodes('n2', 'n3')});
+	my $statement = Manual->new('docs/OPERATIONS.md', 'learners_and_voters')->block(qr/promote_nodes/);
+	$statement =~ s/;\s*\z//;
+	$promotion->send($statement);
 	QuorumCluster::wait_until('the promotion to wait', sub {
-		$n1->sql(q{SELECT count(*) FROM pg_locks WHERE locktype = 'object' AND NOT granted}) > 0 });
+		$promotion->send($statement) if $promotion->is_done;    # refused, as in change()
+		return $n1->sql(q{SELECT count(*) FROM pg_locks WHERE locktype = 'object' AND NOT granted}) > 0;
+	}, 120, sub { $promotion->error });
 	$code->();
 	$blocker->kill;
 	my $outcome = $promotion->outcome;
@@ -97,7 +107,7 @@ $n2->without_apply(sub {
 	write_row();
 	my $session = WaitingSession->new($n1);
 	$session->send(q{SELECT quorum.promote_nodes('w', 'n2')});
-	refused($n1, "promote_nodes('w', 'n3')", '55000', 'is not ready.*cannot reach', 'a learner that is down');
+	refused($n1, "promote_nodes('n3', 'w')", '55000', 'is not ready.*cannot reach', 'a learner that is down');
 	is($session->outcome, '55000', 'a learner that is behind');
 	$session->finish;
 });
