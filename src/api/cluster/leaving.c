@@ -28,6 +28,7 @@
 
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
+#include "base/catalog/adoption_state.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
@@ -205,6 +206,8 @@ forget_tables(void)
 		database_capture_set_complete(false);
 	}
 	replicated_tables_visit(forget_table);
+	adoption_cancel();
+	adoption_set_index(0);
 	internal_query_run("DELETE FROM quorum.table_health");
 	internal_query_run("DELETE FROM quorum.check_result");
 	internal_query_run("DELETE FROM quorum.table_check");

@@ -31,6 +31,7 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/internal_query.h"
 #include "base/util/monotonic_clock.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_place.h"
@@ -388,6 +389,21 @@ number_shares_begin(Oid relid)
 		has_changed = true;
 	}
 	return has_changed;
+}
+
+bool
+number_shares_may_differ(void)
+{
+	Share		share = unpack(pg_atomic_read_u32(shared_share));
+	SharedNumbers numbers;
+	ListCell   *cell;
+
+	if (share.count != 1)
+		return true;
+	foreach(cell, internal_query_oids("SELECT seqrelid FROM pg_sequence WHERE seqincrement > 1"))
+		if (is_to_change(lfirst_oid(cell), share, &numbers))
+			return true;
+	return false;
 }
 
 static bool

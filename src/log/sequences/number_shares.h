@@ -31,6 +31,9 @@ extern void number_shares_follow(void);
 extern bool number_shares_begin(Oid relid);
 extern void number_shares_end(Oid relid);
 
+/* False: number_shares_begin() would change no sequence of the database.  Locks none of them. */
+extern bool number_shares_may_differ(void);
+
 /*
  * Client backend, before the commit of a transaction with setval() or ALTER SEQUENCE, and the apply worker after the latter: what it left at a number of another node goes on to an own one, and a definition that it
  * changed gives this node's share again.

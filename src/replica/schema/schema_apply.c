@@ -37,6 +37,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/owner_rights.h"
 #include "log/sequences/number_shares.h"
+#include "replica/schema/adoption.h"
 #include "replica/schema/column_order.h"
 #include "replica/schema/concurrent_replay.h"
 #include "replica/schema/ddl_checked.h"
@@ -530,7 +531,9 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 		return;
 	}
 	schema_record_read(reader, &schema);
-	if (schema.begins)
+	if (schema.adopted_at != InvalidXLogRecPtr)
+		adoption_apply(&schema, origin_node);
+	else if (schema.begins)
 		begin_schema(&schema, origin_node);
 	else
 	{
