@@ -175,9 +175,10 @@ extern Datum column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool
 
 /* ---- settings ---- */
 
+struct config_bool;
 struct config_generic;
 
-extern struct config_generic *find_setting(const char *name);	/* one of the server's own, which is there */
+extern struct config_bool *find_bool_setting(const char *name);	/* one of the server's own, which is there */
 extern struct config_generic **all_settings(int *count);
 
 /* ---- waiting ---- */

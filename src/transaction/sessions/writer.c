@@ -491,7 +491,7 @@ writer_word_message(ErrorData *error)
 void
 writer_init(void)
 {
-	struct config_bool *in_hot_standby = (struct config_bool *) find_setting("in_hot_standby");
+	struct config_bool *in_hot_standby = find_bool_setting("in_hot_standby");
 
 	previous_show_hook = in_hot_standby->show_hook;
 	in_hot_standby->show_hook = show_in_hot_standby;
