@@ -15,6 +15,35 @@
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.2'" to load this file. \quit
 
+/* ---- adoption ---- */
+
+CREATE TABLE quorum.adoption
+(
+	after_index	 bigint NOT NULL
+);
+INSERT INTO quorum.adoption VALUES (0);
+COMMENT ON TABLE quorum.adoption
+	IS 'internal: one row, which tells a joining node whether it can catch up from the log';
+COMMENT ON COLUMN quorum.adoption.after_index
+	IS 'the log entry of the last adoption comes after this index; 0 if there was none';
+
+CREATE PROCEDURE quorum.adopt_database()
+	AS 'MODULE_PATHNAME', 'quorum_adopt_database' LANGUAGE C;
+COMMENT ON PROCEDURE quorum.adopt_database()
+	IS 'replicates the database of a cluster of one, with short locks; can be called again';
+
+CREATE FUNCTION quorum.adoption_check(OUT severity text, OUT object text, OUT problem text,
+									  OUT remedy text)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_adoption_check' LANGUAGE C VOLATILE ROWS 10;
+COMMENT ON FUNCTION quorum.adoption_check()
+	IS 'what would stand in the way of replicating the database, and what would stay local';
+
+REVOKE ALL ON quorum.adoption FROM PUBLIC;
+GRANT SELECT ON quorum.adoption TO quorum_admin;
+REVOKE ALL ON ROUTINE quorum.adopt_database(), quorum.adoption_check() FROM PUBLIC;
+GRANT EXECUTE ON ROUTINE quorum.adopt_database(), quorum.adoption_check() TO quorum_admin;
+
 /* ---- backups ---- */
 
 CREATE TABLE quorum.write_mode
@@ -302,7 +331,7 @@ COMMENT ON FUNCTION quorum.node_capture() IS 'internal: beneath the view quorum.
 CREATE VIEW quorum.capture_status AS SELECT state, warnings FROM quorum.node_capture();
 COMMENT ON VIEW quorum.capture_status IS 'whether the whole database is replicated, in one row';
 COMMENT ON COLUMN quorum.capture_status.state
-	IS 'complete; incomplete: replicated as in version 1.1, until replicate_database() is called again; off: the database is not replicated as a whole';
+	IS 'complete; incomplete: replicated as in version 1.1, until replicate_database() is called again; adopting: adopt_database() has not finished; off: the database is not replicated as a whole';
 COMMENT ON COLUMN quorum.capture_status.warnings
 	IS 'changes that stayed on this node with a warning, since the server started';
 
@@ -346,7 +375,7 @@ CREATE VIEW quorum.unreplicated_objects AS
 		UNION ALL
 		SELECT d.tableoid, d.oid, false,
 			   CASE WHEN d.datname <> current_database() THEN 'another database'
-					WHEN state = 'off' THEN 'not replicated as a whole: roles, extensions and settings are local'
+					WHEN state IN ('off', 'adopting') THEN 'not replicated as a whole: roles, extensions and settings are local'
 					ELSE 'capture is incomplete: call replicate_database() again' END
 		FROM pg_database AS d, capture
 		WHERE CASE WHEN d.datname = current_database() THEN state <> 'complete'
@@ -354,7 +383,7 @@ CREATE VIEW quorum.unreplicated_objects AS
 		UNION ALL
 		SELECT r.tableoid, r.oid, false, 'the database is not replicated'
 		FROM pg_authid AS r, capture
-		WHERE state = 'off' AND r.oid >= 16384 AND (r.tableoid, r.oid) NOT IN (TABLE declared)
+		WHERE state IN ('off', 'adopting') AND r.oid >= 16384 AND (r.tableoid, r.oid) NOT IN (TABLE declared)
 			AND r.rolname NOT IN ('quorum_admin', 'quorum_client', 'quorum_nobody', 'quorum_peer', 'quorum_writer')
 		UNION ALL
 		SELECT tableoid, oid, false, 'each server has its own' FROM pg_tablespace WHERE oid >= 16384

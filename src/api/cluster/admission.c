@@ -25,6 +25,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
+#include "base/catalog/adoption_state.h"
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
@@ -204,6 +205,7 @@ take_in(FunctionCallInfo fcinfo, bool as_voter, bool is_witness)
 		check_format_for_witness();
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
+	adoption_refuse_join_if_unfinished();
 	lock_membership();
 
 	shmem_get_status(&status);

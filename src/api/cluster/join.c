@@ -23,6 +23,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/join_adoption.h"
 #include "api/cluster/join_check.h"
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
@@ -161,15 +162,20 @@ static void
 ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
 	PeerConnection *leader = connect_to_leader(via);
+	uint64		adoption_index = adoption_index_of(leader);
 
 	if (wishes->as_witness)
 		check_before_witness(leader);
 	else
+	{
 		start->has_lineage = check_before_join(leader, wishes->keep_rows, &start->rows);
+		copy_past_adoption(leader, adoption_index, &start->rows);
+	}
 	start->log_state = NULL;
 	if (start->rows.index == 0 && database_has_remains())
 		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows);
 	ask_for_membership(leader, identity, wishes, start);
+	refuse_new_adoption(leader, adoption_index);
 	peer_close(leader);
 }
 
