@@ -371,6 +371,8 @@ sole_voter_forgets_that_it_gained_two(void)
 	for (uint32_t i = 0; i < 3 * lease_ms; i++)
 	{
 		run(1);
+		/* It hears the third before it has the configuration, or it would step down for lack of contact. */
+		cluster.nodes[1].disk_is_held = status_of(1).role == PAXOS_LEADER && i < 10;
 		was_stale |= has_lease(2) && times_effective(1, "new") > 0;
 	}
 	ok(times_effective(1, "new") == 1, "new values are chosen without the leader");
