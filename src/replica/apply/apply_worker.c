@@ -336,6 +336,7 @@ perform_entry(uint64 index, const LogItem *item, bool *is_last)
 			perform(&reader, operation, table_id, index, item->origin, item->origin == state.node_id);
 		*is_last |= !is_row_operation(operation) || operation == WRITESET_NOTIFICATION;
 	}
+	row_apply_flush();
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(state.entry_context);
 	return performed;
