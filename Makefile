@@ -256,6 +256,19 @@ override with_llvm = no
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
 
+# quorumctl is a Python package with a launcher, to which the directory of programs has a link.
+.PHONY: install-quorumctl uninstall-quorumctl
+install: install-quorumctl
+install-quorumctl: installdirs
+	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/quorumctl'
+	$(INSTALL_DATA) $(wildcard $(srcdir)/quorumctl/*.py) '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
+
+uninstall: uninstall-quorumctl
+uninstall-quorumctl:
+	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
+
 .PHONY: prepare-installcheck
 prepare-installcheck:
 	@$(srcdir)/test/run/prepare-installcheck '$(bindir)'
