@@ -231,6 +231,8 @@ run_command(const char *command)
 		appendBinaryStringInfo(&script, part, (int) length);
 	}
 	status = ClosePipeStream(pipe);
+	if (status != 0 && catalog_is_pinned())
+		pinned_catalog_check_files();	/* the better explanation, if it applies */
 	if (status != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),

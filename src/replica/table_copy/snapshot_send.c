@@ -34,6 +34,7 @@
 #include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
@@ -41,6 +42,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
@@ -507,19 +509,36 @@ send_everything(Sender *sender)
 
 /* ---- SQL ---- */
 
+/* Up to PostgreSQL 16 this setting lets vacuum remove rows that the snapshot still sees. */
+static void
+check_settings(void)
+{
+	const char *threshold = GetConfigOption("old_snapshot_threshold", true, false);
+
+	if (threshold != NULL && strcmp(threshold, "-1") != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node cannot be a donor while old_snapshot_threshold is set"),
+				 errdetail("Vacuum could remove rows before they are sent."),
+				 errhint("Set old_snapshot_threshold to -1 on the donor, and restart it.")));
+}
+
 void
 send_check_request(NodeIdentity *identity, const char *procedure)
 {
 	shmem_get_identity(identity);
-	if (identity->node_id == 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
+	if (identity->node_id == 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
+		copy_is_unfinished())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node cannot be a donor"),
-				 errdetail("The node is not a member of a cluster, or apply has stopped.")));
+				 errdetail("The node is not a member of a cluster, apply has stopped, or its "
+						   "initial sync has not ended.")));
 	if (!catalog_is_pinned() && (!IsolationUsesXactSnapshot() || !XactReadOnly))
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("%s must be called in a transaction with REPEATABLE READ, READ ONLY", procedure)));
+	check_settings();
 	catalog_pin();
 	disable_timeout(STATEMENT_TIMEOUT, false);
 	pgstat_report_activity(STATE_RUNNING, "sending the replicated tables to another node");
