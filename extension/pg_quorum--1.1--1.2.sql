@@ -152,7 +152,7 @@ CREATE FUNCTION quorum.node_members_1_2(
 	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
 	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
 	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
-	OUT apply_backlog interval)
+	OUT apply_backlog interval, OUT joining bool, OUT join_progress text)
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
 COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
@@ -162,10 +162,13 @@ CREATE OR REPLACE VIEW quorum.nodes AS
 		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
 		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
 		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
-		   apply_backlog
+		   apply_backlog, joining, join_progress
 	FROM quorum.node_members_1_2();
 COMMENT ON COLUMN quorum.nodes.apply_backlog
 	IS 'estimated time that it needs to apply what is committed; NULL while it makes no progress';
+COMMENT ON COLUMN quorum.nodes.joining
+	IS 'it reports that it has joined, and is still copying the tables or catching up';
+COMMENT ON COLUMN quorum.nodes.join_progress IS 'what a joining node is doing, and how far it has got';
 
 CREATE FUNCTION quorum.node_counters_1_2(
 	OUT transactions_committed bigint, OUT transactions_rejected bigint,

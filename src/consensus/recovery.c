@@ -27,7 +27,10 @@
 
 #include "base/node/acceptor_mark.h"
 #include "consensus/log_state_store.h"
+#include "consensus/reports.h"
+#include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
+#include "ipc/known_nodes.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
@@ -277,20 +280,34 @@ recovery_run(const IdentityFile *identity)
 /*
  * A new node with rows that are to be kept takes part only when its tables are where the log can lead on from: what is before is never performed here, as
  * to the log these tables are in the way.  The apply worker copies; then this worker starts anew from there.
+ * Meanwhile it only exchanges reports, on its own links, so that the others show it as joining.
  */
 void
 recovery_await_kept_rows(void)
 {
 	PaxosStatus status;
+	bool		has_published = false;
+	MemoryContext turn_context;
 
 	if (!rows_to_keep_pending())
 		return;
 	acceptor_marks_set_known(false);	/* whoever links is told to come again */
-	paxos_status(worker.core, worker_now_ms(), &status);
-	status.voters_reachable = 0;	/* there are no links, of which the core has not been told */
-	members_publish_status(&status);	/* among the members is the donor */
-	shmem_wake_apply();
-	while (rows_to_keep_pending())
-		worker_wait_a_moment();
+	turn_context = AllocSetContextCreate(CurrentMemoryContext, "quorum initial sync", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(turn_context);
+	do
+	{
+		MemoryContextReset(turn_context);
+		paxos_status(worker.core, worker_now_ms(), &status);
+		status.voters_reachable = 0;	/* the core has not been told of the links */
+		members_publish_status(&status);	/* among the members is the donor */
+		if (!has_published)
+			shmem_wake_apply();
+		has_published = true;
+		reports_exchange();
+		transport_flush();
+		(void) transport_wait(REPORT_INTERVAL_MS / 4, WAIT_CONSENSUS_MAIN);
+		CHECK_FOR_INTERRUPTS();
+		worker_restart_if_wanted();
+	} while (rows_to_keep_pending());
 	proc_exit(1);				/* the postmaster starts it again */
 }
