@@ -366,6 +366,11 @@ trimming_publish_lack(const PaxosStatus *status)
 		needed = chosen_log_first_held();
 	if (needed == pg_atomic_read_u64(&QuorumShmem->snapshot_needed))
 		return;
+	if (needed != 0 && pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0)
+		ereport(LOG,
+				(errmsg("the log that this node needs has been compacted, and begins at index " UINT64_FORMAT, needed),
+				 errhint("The log is kept up to quorum.log_retention_size for an absent node, and up to "
+						 "quorum.log_hold_size during a copy; see quorum.log_holds on the leader.")));
 	pg_atomic_write_u64(&QuorumShmem->snapshot_needed, needed);
 	shmem_wake_apply();			/* it is to copy the tables, or need not any more */
 }
