@@ -393,6 +393,8 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	progress_begin(LONG_JOIN, InvalidOid, identity.config_slot);
 	wait_until_in(identity.node_id, identity.config_slot, wishes->as_voter);
 	progress_end();
+	if (start.has_lineage && start.rows.index == 0)
+		physical_copy_check_definitions();
 	if (start.rows.table_count > 0)
 		report_kept_rows();
 	ereport(NOTICE,

@@ -11,13 +11,17 @@
  * The copy always becomes a new member with a new node id.  It has promised nothing, whichever node
  * it was taken from and whichever name it takes.
  *
- * Locks: ACCESS SHARE on the position tables and quorum.lineage.
+ * Locks: ACCESS SHARE on the position tables and quorum.lineage; those of quorum.verify_schema().
  */
 #include "postgres.h"
+
+#include <fcntl.h>
+#include <unistd.h>
 
 #include "access/xlog.h"
 #include "fmgr.h"
 #include "replication/syncrep.h"
+#include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/guc.h"
@@ -26,9 +30,15 @@
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
 #include "base/catalog/lineage.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "log/entries/log_state_file.h"
+
+/* An empty file.  Base backups skip such a name. */
+#define GUARDED_DIRECTORY "pg_quorum"
+#define GUARDED_PATH GUARDED_DIRECTORY "/pgsql_tmp_loaded_in_recovery"
 
 #define START_OVER_HINT \
 	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
@@ -120,6 +130,55 @@ physical_copy_check_lineage(PeerConnection *leader)
 						   "because of quorum.force_new_cluster()."),
 				 errhint(START_OVER_HINT)));
 	return true;
+}
+
+/* ---- writes before the join ---- */
+
+/* A failure is ignored, because a missing file only costs a comparison. */
+void
+physical_copy_note_recovery(void)
+{
+	int			file;
+
+	if (access(BACKUP_LABEL_FILE, F_OK) != 0 && access(STANDBY_SIGNAL_FILE, F_OK) != 0 &&
+		access(RECOVERY_SIGNAL_FILE, F_OK) != 0)
+		return;
+	(void) MakePGDirectory(GUARDED_DIRECTORY);
+	file = BasicOpenFile(GUARDED_PATH, O_WRONLY | O_CREAT);
+	if (file >= 0)
+		close(file);
+}
+
+/*
+ * The library refuses all replicated changes on a copy.  Where it was not loaded, the capture triggers
+ * have failed every change of rows, but nothing has stopped DDL.
+ */
+void
+physical_copy_check_definitions(void)
+{
+	SqlResult	outcomes;
+
+	if (access(GUARDED_PATH, F_OK) == 0 || !replicated_schemas_exist())
+		return;
+	ereport(WARNING,
+			(errmsg("this copy may have accepted writes while pg_quorum was not loaded"),
+			 errdetail("Its definitions are now compared with those of the other nodes."),
+			 errhint("If the database has large objects, call quorum.verify('pg_largeobject').")));
+
+	/* The copy is unchanged if it equals any node, because the others may differ among themselves. */
+	outcomes = sql_execute("SELECT outcome, node_name, object FROM quorum.verify_schema()"
+						   " ORDER BY outcome = 'equal' DESC, outcome = 'differs' DESC LIMIT 1",
+						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	if (outcomes.row_count == 0 || strcmp(sql_text(&outcomes, 0, 0), "equal") == 0)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node has joined the cluster, but its definitions do not match the cluster's"),
+			 strcmp(sql_text(&outcomes, 0, 0), "differs") == 0 ?
+			 errdetail("The definition of %s differs on node \"%s\".", sql_text(&outcomes, 0, 2),
+					   sql_text(&outcomes, 0, 1)) :
+			 errdetail("No other node could be asked for its definitions."),
+			 errhint("See quorum.verify_schema(). Save what only this node has, and call quorum.resync().")));
 }
 
 /* ---- the log snapshot ---- */

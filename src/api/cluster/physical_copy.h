@@ -11,6 +11,9 @@
 
 #include "transaction/remote/peer_query.h"
 
+/* Postmaster, at each start: notes that the library is loaded before recovery ends. */
+extern void physical_copy_note_recovery(void);
+
 /* For any join: refuses a standby, and warns of the settings that a copy has inherited. */
 extern void physical_copy_check_server(void);
 
@@ -33,5 +36,8 @@ extern bytea *physical_copy_fetch_log_state(PeerConnection *leader, const char *
 
 /* For any join, before the identity is written.  NULL removes what an earlier attempt has left. */
 extern void physical_copy_install_log_state(const bytea *log_state);
+
+/* When the node has caught up: raises 55000 if DDL has changed the copy before it joined. */
+extern void physical_copy_check_definitions(void);
 
 #endif							/* QUORUM_PHYSICAL_COPY_H */

@@ -68,6 +68,14 @@ sub is_refused
 	return;
 }
 
+sub switch_over
+{
+	my ($node) = @_;
+	QuorumCluster::wait_until('a switchover',
+		sub { $node->query(q{SELECT quorum.transfer_leadership('} . $node->name . q{')}, timeout => 60)->{ok} }, 120);
+	return;
+}
+
 sub set_everywhere
 {
 	my ($setting) = @_;
@@ -122,8 +130,8 @@ like($n2->query('SET synchronous_commit = local; CREATE ROLE stray', dbname => '
 	qr/roles can be changed only in database/, 'and roles from another database');
 $n2->sql('SET synchronous_commit = local; INSERT INTO cache VALUES (1)');
 $n1->sql('INSERT INTO t (v) VALUES (3)');
-like(joins_from_log($n2, $n1, 'a promoted standby')->{stderr},
-	qr/WARNING:.*synchronous_standby_names is set/, 'with a warning about the setting that it inherited');
+like(joins_from_log($n2, $n1, 'a promoted standby')->{stderr}, qr/WARNING:.*synchronous_standby_names is set(?!.*WARNING)/s,
+	'with a warning about the setting that it inherited, and no other');
 cmp_ok(first_held($n2), '>', first_held($n1), 'it has received only the log that it lacked');
 QuorumCluster::wait_until('its unlogged table to be emptied', sub { $n2->sql('SELECT count(*) FROM cache') == 0 });
 $n2->append_conf('postgresql.conf', q{synchronous_standby_names = ''});
@@ -155,11 +163,12 @@ $n3->start;
 is($n3->sql(q{SELECT string_agg(what, ' ' ORDER BY what) FROM events}), 'renewal second',
 	'the backup has a commit, and lacks the one before it');
 
-# The hold outlasts quorum.log_retention_size, a switchover and a restart of the new leader.
-write_megabytes($n1, 70);
-$n1->sql(q{SELECT quorum.transfer_leadership('n2')}, timeout => 60);
+# The hold outlasts quorum.log_retention_size, on a node that restarts and then becomes the leader.
+$n2->restart;
+$cluster->write_until_ok(q{UPDATE filler SET body = ''});
+write_megabytes($cluster->wait_for_leader, 70);
+switch_over($n2);
 $cluster->write_until_ok('INSERT INTO t (id) VALUES (1000) ON CONFLICT DO NOTHING');
-$n1->restart;
 my $leader = $cluster->wait_for_leader;
 cmp_ok($leader->sql('SELECT retained_bytes FROM quorum.log_holds'), '>', 64 * 1024 * 1024, 'the view shows what is kept');
 joins_from_log($n3, $n1, 'a base backup');
@@ -182,7 +191,7 @@ $n3->start;
 joins_from_log($n3, $leader, 'a rebuilt voter');
 cmp_ok($n3->sql($id_query), '>', $old_id, 'it votes under its old name, as a new member');
 is($n3->status('voters'), 3, 'in place of the old one');
-$n3->sql(q{SELECT quorum.transfer_leadership('n3')}, timeout => 60);
+switch_over($n3);
 $cluster->write_until_ok('INSERT INTO t (v) VALUES (5)');
 is($n3->sql('SELECT v FROM t WHERE id < 1000 ORDER BY id DESC LIMIT 1'), 5, 'its sequence goes on after all others');
 $cluster->assert_same_digest('t');
@@ -199,6 +208,17 @@ is($n3->sql('SELECT count(*) FROM quorum.nodes'), $members, 'before it is a memb
 joins_from_log($twin, $late, 'a copy from the current generation');
 $_->sql('INSERT INTO t (v) SELECT 6 FROM generate_series(1, 5)') foreach $twin, $late, $twin;
 is($late->sql('SELECT count(*) FROM t WHERE v = 6'), 15, 'in multi-primary mode, it draws its own share of a sequence');
+
+# ---- A copy that has run without the library
+
+my $bare = copy_of($cluster, $twin, 'bare');
+$bare->append_conf('postgresql.conf', q{shared_preload_libraries = ''});
+$bare->start;
+isnt($bare->query('INSERT INTO t (v) VALUES (7)')->{sqlstate}, '', 'without the library, a copy takes no rows');
+$bare->sql('ALTER TABLE t ALTER v SET DEFAULT 7');
+$bare->append_conf('postgresql.conf', q{shared_preload_libraries = 'pg_quorum'});
+$bare->restart;
+like(try_join($bare, $late)->{stderr}, qr/ERROR:\s+55000.*definitions do not match.*public\.t\.v/s, 'and the join finds its DDL');
 
 $cluster->cleanup;
 done_testing();
