@@ -4,6 +4,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use PhysicalCopies;
 use QuorumCluster;
 use SameDatabase;
 use Test::More;
@@ -15,23 +16,6 @@ my ($n1) = $cluster->nodes;
 my $TRIGGERS = q{SELECT count(*) FROM pg_trigger WHERE tgname ~ '^!quorum'};
 
 sub state_of { return $_[0]->sql('SELECT state FROM quorum.capture_status'); }
-
-sub try_join
-{
-	my ($node) = @_;
-	return $node->query("SELECT quorum.join_cluster('" . $node->name . "', '" . $node->peer_conninfo . "', '"
-		  . $n1->peer_conninfo(user => 'quorum_operator') . "')", timeout => 120);
-}
-
-sub restored
-{
-	my ($name) = @_;
-	my $node = QuorumNode->new($name);
-	$node->{peer_address} = '127.0.0.1';
-	$node->init_from_backup($n1, $name);
-	$node->start;
-	return $node;
-}
 
 # It waits for the holder's transaction, and so stands in no table's lock queue.
 sub wait_for_back_off
@@ -111,7 +95,7 @@ $n1->sql("SELECT pg_cancel_backend($adopter->{pid})");
 is($adopter->answer . ' ' . state_of($n1), '57014 I adopting', 'the procedure is interrupted');
 my $n2 = $cluster->add_instance('n2', conf => $conf);
 $n2->{outside} = 1;
-like(try_join($n2)->{stderr}, qr/55000.*has not finished adopting its database/s, 'a join is refused');
+like(try_join($n2, $n1)->{stderr}, qr/55000.*has not finished adopting its database/s, 'a join is refused');
 $n1->sql('SELECT quorum.unreplicate_database()');
 is($n1->sql($TRIGGERS) . ' ' . state_of($n1), '0 off', 'unreplicate_database() takes the triggers back');
 
@@ -124,7 +108,7 @@ is($writer->query(q{
 	INSERT INTO t3 DEFAULT VALUES; INSERT INTO t40 DEFAULT VALUES; ALTER TABLE t1 ADD added int DEFAULT 1;
 	CREATE TABLE later AS SELECT 1 AS id; DROP TABLE t4; ALTER TABLE t5 SET UNLOGGED; ALTER TABLE t6 DISABLE TRIGGER ALL}),
 	'00000 I', 'writes and a migration pass while the procedure waits');
-$n1->backup('early');
+my $early = copy_of($cluster, $n1, 'early');
 
 # This transaction's table has its triggers, but they have captured nothing.
 $writer->value(q{BEGIN; INSERT INTO t3 (v) VALUES ('uncaptured')});
@@ -141,16 +125,15 @@ is($adopter->query('SELECT quorum.replicate_database()'), '55000 I', 'the functi
 
 # ---- Only a copy from after the adoption catches up from the log.
 
-my $early = restored('early');
-like(try_join($early)->{stderr}, qr/55000.*copy was taken before the database was replicated/s, 'a backup from during the adoption is refused');
+$early->start;
+like(try_join($early, $n1)->{stderr}, qr/55000.*copy was taken before the database was replicated/s, 'a backup from during the adoption is refused');
 $early->stop('immediate');
 
-$n1->backup('late');
+my $late = copy_of($cluster, $n1, 'late');
 $writer->value("INSERT INTO $_ DEFAULT VALUES") foreach qw(t1 t3 t6 t40 later);
-my $late = restored('late');
-push @{ $cluster->{nodes} }, $late;
+$late->start;
 $cluster->join_node($_, $n1) foreach $late, $n2;
-is($late->sql('SELECT count(*) FROM quorum.snapshot_progress'), 0, 'a later backup needs no copy');
+ok(!compared_rows($late), 'a later backup needs no copy');
 $n1->sql('INSERT INTO t3 DEFAULT VALUES');
 $cluster->wait_applied;
 SameDatabase::assert_same_database('it has the same database as a node that joined empty', $n1, $late, $n2);
@@ -176,7 +159,7 @@ $cluster->join_node($cluster->add_instance('second', conf => $conf), $n1);
 is($cluster->node('second')->sql('TABLE u'), 1, 'a new node begins with a copy also if the database is no longer replicated');
 
 $n1->sql('UPDATE quorum.adoption SET after_index = 0');
-like(try_join($cluster->add_instance('third', conf => $conf))->{stderr}, qr/data is from before the cluster adopted/,
+like(try_join($cluster->add_instance('third', conf => $conf), $n1)->{stderr}, qr/data is from before the cluster adopted/,
 	'a node that reaches the entry all the same stops there');
 
 done_testing();
