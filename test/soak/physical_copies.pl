@@ -67,7 +67,7 @@ subtest 'rebuilds under load' => sub {
 	my @load = map {
 		PostgreSQL::Test::Utils::append_to_file("$folder/$_", $scripts{$_});
 		IPC::Run::start([ 'pgbench', '-n', '-T', 36000, '-f', "$folder/$_", ($_ eq 'small' ? ('-c', 8, '-R', 300) : ()),
-				$leader->connstr('postgres') ], '>', '/dev/null', '2>', \$errors)
+				$leader->connstr('postgres') . ' application_name=pgbench' ], '>', '/dev/null', '2>', \$errors)
 	} sort keys %scripts;
 
 	foreach my $round (1 .. $rounds)
@@ -77,6 +77,12 @@ subtest 'rebuilds under load' => sub {
 		my $source = $round % 2 ? $leader : $other;
 		$node->kill9;
 		$node->wait_for_remains;
+
+		# The first node has been away for longer than the log reaches back.
+		my $index = $leader->status('chosen_index');
+		QuorumCluster::wait_until('the log to be compacted', sub {
+			$leader->sql('SELECT first_held_index FROM quorum.stats') > $index + 1 or write_megabytes($leader, 16) }, 300)
+		  if $round == 1;
 		$leader->sql("SELECT quorum.hold_log('" . $node->name . "')");
 		rebuild($node, $source);
 		write_megabytes($leader, 20 * ($round % 3)) if $round % 3;
@@ -162,6 +168,15 @@ subtest "$tables tables" => sub {
 	diag(sprintf('base backup: %.1f s, join: %.1f s', $backup_seconds, $join_seconds));
 	cmp_ok($join_seconds, '<', 0.3 * $backup_seconds + 10, 'within 0.3 times the base backup plus 10 s');
 	is($n2->sql("SELECT v FROM t$tables"), 'after the backup', 'and follows the log');
+
+	# A copy begins with its source's part of each interleaved sequence.
+	my $part = q{SELECT string_agg(DISTINCT seqstart % seqincrement || ' of ' || seqincrement, ', ') FROM pg_sequence};
+	$n1->sql(q{SELECT quorum.set_writes('any')}, timeout => 60);
+	QuorumCluster::wait_until('the sequences to be interleaved', sub { $n1->sql($part) eq '1 of 2' }, 300);
+	my $n3 = copy_of($cluster, $n1, 'n3');
+	$n3->start;
+	joins_from_log($n3, $n1, 'in multi-primary mode, the database');
+	is($n3->sql($part), '3 of 4', 'and by then no sequence returns the values of its source');
 	$cluster->cleanup;
 };
 

@@ -36,6 +36,7 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
+#include "log/sequences/number_shares.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -347,6 +348,18 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 	}
 }
 
+/* The sequences of a physical copy return the same values as its source's until apply has changed them. */
+static void
+wait_for_own_sequences(void)
+{
+	while (!number_shares_are_followed())
+	{
+		refuse_failed_apply();
+		shmem_wake_apply();		/* it skips a table that is locked, and then sleeps */
+		wait_for_change(STATUS_INTERVAL_MS, JOIN_GOES_ON);
+	}
+}
+
 static void
 report_kept_rows(void)
 {
@@ -392,6 +405,8 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 
 	progress_begin(LONG_JOIN, InvalidOid, identity.config_slot);
 	wait_until_in(identity.node_id, identity.config_slot, wishes->as_voter);
+	if (start.has_lineage)
+		wait_for_own_sequences();
 	progress_end();
 	if (start.has_lineage && start.rows.index == 0)
 		physical_copy_check_definitions();

@@ -27,6 +27,9 @@ extern void number_share_publish(int highest_place, int place);
 /* Apply worker, in each turn of its loop, outside of a transaction: has the sequences follow when the share has changed. */
 extern void number_shares_follow(void);
 
+/* Any process: has that been done for all tables? */
+extern bool number_shares_are_followed(void);
+
 /* By whoever begins to replicate the table here, or gives it sequences, or has ended that; he holds a strong lock of it.  True: some give another share now. */
 extern bool number_shares_begin(Oid relid);
 extern void number_shares_end(Oid relid);
