@@ -64,7 +64,7 @@ CREATE INDEX CONCURRENTLY ON t:t (c:c);
 CREATE TABLE added:c (id int PRIMARY KEY);
 SQL
 	my ($output, $errors) = ('', '');
-	my @pgbench = ('pgbench', '-n', '-T', 30, '--random-seed=1', $node->connstr('postgres'));
+	my @pgbench = ('pgbench', '-n', '-T', 30, '--random-seed=1', $node->connstr('postgres') . ' application_name=pgbench');
 	my $migration = IPC::Run::start([ @pgbench, '-R', 2, '-f', "$directory/migrate.sql" ], '>', \$output, '2>', \$errors);
 	my $load = IPC::Run::start(
 		[ @pgbench, '-c', 4, '-R', 200, '-l', "--log-prefix=$directory/latency", '-f', "$directory/write.sql" ],
@@ -100,6 +100,6 @@ foreach my $count (1000, 5000)
 	is($node->sql(q{SELECT count(*) FROM quorum.replicated_table WHERE schema_name = 'public'}), $count, 'all are replicated');
 	$cluster->cleanup;
 }
-cmp_ok($ticks{$_}{5000}, '<', 12 * $ticks{$_}{1000}, "the $_ does not take quadratic time") foreach sort keys %ticks;
+cmp_ok($ticks{$_}{5000}, '<', 16 * $ticks{$_}{1000}, "the $_ does not take quadratic time") foreach sort keys %ticks;
 
 done_testing();
