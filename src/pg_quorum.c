@@ -13,7 +13,7 @@
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
-#include "api/cluster/physical_copy.h"
+#include "api/cluster/restored_server.h"
 #include "api/services/keeper.h"
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
@@ -155,8 +155,8 @@ startup_hook(void)
 {
 	if (previous_shmem_startup_hook)
 		previous_shmem_startup_hook();
+	restored_server_start();
 	shmem_startup();
-	physical_copy_note_recovery();
 	socket_handover_drop();		/* of processes that a crash has ended */
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
 	for (int i = 0; i < lengthof(shmem_users); i++)

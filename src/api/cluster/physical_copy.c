@@ -15,13 +15,10 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "access/xlog.h"
 #include "fmgr.h"
+#include "replication/logicallauncher.h"
 #include "replication/syncrep.h"
-#include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/guc.h"
@@ -29,16 +26,14 @@
 
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "api/cluster/restored_server.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "log/entries/log_state_file.h"
-
-/* An empty file.  Base backups skip such a name. */
-#define GUARDED_DIRECTORY "pg_quorum"
-#define GUARDED_PATH GUARDED_DIRECTORY "/pgsql_tmp_loaded_in_recovery"
 
 #define START_OVER_HINT \
 	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
@@ -56,6 +51,40 @@ typedef struct LeaderLog
 
 /* ---- checks ---- */
 
+/*
+ * The copy would share its source's replication slot on the publisher, but not its progress.  Whenever
+ * it got the slot, it would apply again what the source has applied and not yet confirmed.
+ */
+static void
+refuse_subscriptions(void)
+{
+	SqlResult	names;
+
+	if (max_logical_replication_workers == 0)
+		return;
+	names = sql_execute("SELECT subname FROM pg_subscription AS s JOIN pg_database AS d ON d.oid = s.subdbid"
+						" WHERE s.subenabled AND d.datname = current_database() LIMIT 1",
+						(SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	if (names.row_count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("subscription \"%s\" is enabled on this copy", sql_text(&names, 0, 0)),
+				 errdetail("If it also runs on the copy's source, changes can be applied twice."),
+				 errhint("Run ALTER SUBSCRIPTION ... DISABLE here, or start this server with "
+						 "max_logical_replication_workers = 0.")));
+}
+
+static void
+warn_of_prepared_transactions(void)
+{
+	if (internal_query_value("SELECT 1 FROM pg_prepared_xacts LIMIT 1", 0, NULL, NULL) != NULL)
+		ereport(WARNING,
+				(errmsg("this copy has prepared transactions"),
+				 errdetail("Ending them on the copy's source does not end them here, where they keep "
+						   "their locks and hold back VACUUM."),
+				 errhint("See pg_prepared_xacts, and commit or roll them back.")));
+}
+
 void
 physical_copy_check_server(void)
 {
@@ -65,7 +94,11 @@ physical_copy_check_server(void)
 				 errmsg("a server that is in recovery cannot join a cluster"),
 				 errhint("Call quorum.hold_log() on a member, and wait until this server has caught "
 						 "up. Then call pg_promote() here, and join.")));
-	if (SyncRepStandbyNames[0] == '\0' || !database_has_remains())
+	if (identity_exists() || !database_has_remains())
+		return;
+	refuse_subscriptions();
+	warn_of_prepared_transactions();
+	if (SyncRepStandbyNames[0] == '\0')
 		return;
 	ereport(WARNING,
 			(errmsg("synchronous_standby_names is set on this copy"),
@@ -134,21 +167,6 @@ physical_copy_check_lineage(PeerConnection *leader)
 
 /* ---- writes before the join ---- */
 
-/* A failure is ignored, because a missing file only costs a comparison. */
-void
-physical_copy_note_recovery(void)
-{
-	int			file;
-
-	if (access(BACKUP_LABEL_FILE, F_OK) != 0 && access(STANDBY_SIGNAL_FILE, F_OK) != 0 &&
-		access(RECOVERY_SIGNAL_FILE, F_OK) != 0)
-		return;
-	(void) MakePGDirectory(GUARDED_DIRECTORY);
-	file = BasicOpenFile(GUARDED_PATH, O_WRONLY | O_CREAT);
-	if (file >= 0)
-		close(file);
-}
-
 /*
  * The library refuses all replicated changes on a copy.  Where it was not loaded, the capture triggers
  * have failed every change of rows, but nothing has stopped DDL.
@@ -158,7 +176,7 @@ physical_copy_check_definitions(void)
 {
 	SqlResult	outcomes;
 
-	if (access(GUARDED_PATH, F_OK) == 0 || !replicated_schemas_exist())
+	if (restored_server_was_guarded() || !replicated_schemas_exist())
 		return;
 	ereport(WARNING,
 			(errmsg("this copy may have accepted writes while pg_quorum was not loaded"),

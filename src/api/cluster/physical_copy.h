@@ -11,10 +11,7 @@
 
 #include "transaction/remote/peer_query.h"
 
-/* Postmaster, at each start: notes that the library is loaded before recovery ends. */
-extern void physical_copy_note_recovery(void);
-
-/* For any join: refuses a standby, and warns of the settings that a copy has inherited. */
+/* For any join: refuses a standby, and checks what a copy has inherited besides the tables. */
 extern void physical_copy_check_server(void);
 
 /* The tables contain every entry up to this index.  0: they are not those of any index. */

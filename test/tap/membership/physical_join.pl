@@ -13,6 +13,7 @@ my $cluster = QuorumCluster->new(nodes => 1, conf => q{
 	quorum.election_timeout = 10s
 	quorum.commit_timeout = 120s
 	quorum.read_lease = 0
+	max_prepared_transactions = 1
 	quorum.log_keep_size = 16MB
 	quorum.log_retention_size = 32MB});
 my ($n1) = $cluster->nodes;
@@ -208,6 +209,25 @@ is($n3->sql('SELECT count(*) FROM quorum.nodes'), $members, 'before it is a memb
 joins_from_log($twin, $late, 'a copy from the current generation');
 $_->sql('INSERT INTO t (v) SELECT 6 FROM generate_series(1, 5)') foreach $twin, $late, $twin;
 is($late->sql('SELECT count(*) FROM t WHERE v = 6'), 15, 'in multi-primary mode, it draws its own share of a sequence');
+
+# ---- A backup by a tool that copies all files, with the identity and the journal
+
+$late->sql(sprintf(q{
+	CREATE SUBSCRIPTION inherited CONNECTION '%s' PUBLICATION absent WITH (connect = false);
+	ALTER SUBSCRIPTION inherited ENABLE}, $n1->connstr));
+$late->sql(q{BEGIN; PREPARE TRANSACTION 'undecided'});
+my $whole = copy_of($cluster, $late, 'whole');
+PostgreSQL::Test::Utils::system_or_bail('cp', '-a', $late->data_dir . '/pg_quorum', $whole->data_dir);
+$late->sql(q{ROLLBACK PREPARED 'undecided'});
+$late->sql('ALTER SUBSCRIPTION inherited DISABLE; INSERT INTO t (v) VALUES (7)');
+$whole->start;
+ok(!-e $whole->data_dir . '/pg_quorum/pgsql_tmp_journal/identity', "a restored backup does not keep its source's identity");
+is_refused($whole, $late, qr/subscription "inherited" is enabled/, "a copy that would consume its source's subscription");
+$whole->sql('ALTER SUBSCRIPTION inherited DISABLE');
+like(joins_from_log($whole, $late, 'a backup of all files')->{stderr}, qr/WARNING:.*has prepared transactions/,
+	'with a warning about the prepared transaction that it inherited');
+is($whole->sql('SELECT count(*) FROM t WHERE v = 7'), 1, 'it has the later commit, once');
+$whole->sql(q{ROLLBACK PREPARED 'undecided'});
 
 # ---- A copy that has run without the library
 
