@@ -354,9 +354,8 @@ own_indexes_rebuild(Oid relid, bool with_toast)
 	List	   *indexes;
 	ListCell   *cell;
 
-	foreach(cell, index_remains())
-		if (((IndexRemains *) lfirst(cell))->table == relid)
-			index_remains_drop(((IndexRemains *) lfirst(cell))->index);
+	foreach(cell, index_remains_of(relid))
+		index_remains_drop(((IndexRemains *) lfirst(cell))->index);
 	indexes = RelationGetIndexList(table);
 	foreach(cell, indexes)
 		rebuild(lfirst_oid(cell), table);
