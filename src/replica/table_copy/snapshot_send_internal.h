@@ -15,6 +15,7 @@
 #include "storage/buffile.h"
 #include "utils/relcache.h"
 #include "utils/snapshot.h"
+#include "utils/tuplestore.h"
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
@@ -67,8 +68,8 @@ extern void send_spool(FrameStream *stream);
 /* The frames R of all rows of a relation.  Returns false if it no longer has the snapshot's file. */
 extern bool send_all_rows(FrameStream *stream, Oid relid, uint64 *row_count);
 
-/* The same for the present rows of a relation that the caller has locked; returns their number. */
-extern uint64 send_current_rows(FrameStream *stream, Relation relation);
+/* The same for rows of that relation that were read before; returns their number. */
+extern uint64 send_stored_rows(FrameStream *stream, Oid relid, Tuplestorestate *rows);
 
 /* The frame E. */
 extern void send_table_end(FrameStream *stream, Oid relid, uint64 row_count);

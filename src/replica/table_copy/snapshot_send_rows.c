@@ -195,11 +195,27 @@ send_all_rows(FrameStream *stream, Oid relid, uint64 *row_count)
 }
 
 uint64
-send_current_rows(FrameStream *stream, Relation relation)
+send_stored_rows(FrameStream *stream, Oid relid, Tuplestorestate *rows)
 {
-	RowSearch	search = {stream, RelationGetRelid(relation), relation};
+	RowSearch	search = {stream, relid};
+	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum sent rows", ALLOCSET_DEFAULT_SIZES);
+	TupleTableSlot *slot;
 
-	(void) table_slots_visit(relation, InvalidSnapshot, gather_slot, &search);
+	send_scan_begin(stream, relid);
+	search.relation = stream->relation;
+	slot = MakeSingleTupleTableSlot(RelationGetDescr(search.relation), &TTSOpsMinimalTuple);
+	while (tuplestore_gettupleslot(rows, true, false, slot))
+	{
+		MemoryContext old_context = MemoryContextSwitchTo(row_context);
+
+		CHECK_FOR_INTERRUPTS();
+		(void) gather_slot(&search, slot);
+		MemoryContextSwitchTo(old_context);
+		MemoryContextReset(row_context);
+	}
+	ExecDropSingleTupleTableSlot(slot);
+	MemoryContextDelete(row_context);
+	send_scan_end(stream);
 	send_gathered_rows(&search);
 	return search.rows_sent;
 }

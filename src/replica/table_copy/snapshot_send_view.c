@@ -14,10 +14,12 @@
  */
 #include "postgres.h"
 
+#include "access/heaptoast.h"
 #include "access/relation.h"
 #include "catalog/pg_class.h"
 #include "fmgr.h"
 #include "libpq/pqformat.h"
+#include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 
@@ -27,10 +29,28 @@
 
 PG_FUNCTION_INFO_V1(quorum_send_view);
 
+typedef struct CurrentRows
+{
+	FrameStream *stream;
+	Tuplestorestate *store;
+} CurrentRows;
+
+static bool
+store_row(void *context, TupleTableSlot *slot)
+{
+	CurrentRows *rows = context;
+
+	tuplestore_puttuple(rows->store,
+						toast_flatten_tuple(ExecCopySlotHeapTuple(slot), slot->tts_tupleDescriptor));
+	send_progress(rows->stream);
+	return true;
+}
+
 static uint64
 spool_current_rows(FrameStream *stream, Oid relid)
 {
-	uint64		row_count = 0;
+	CurrentRows rows = {stream, tuplestore_begin_heap(false, false, work_mem)};
+	uint64		row_count;
 	Relation	view;
 
 	catalog_unpin();
@@ -38,11 +58,18 @@ spool_current_rows(FrameStream *stream, Oid relid)
 	view = try_relation_open(relid, NoLock);
 	if (view != NULL)
 	{
-		row_count = send_current_rows(stream, view);
+		(void) table_slots_visit(view, InvalidSnapshot, store_row, &rows);
 		relation_close(view, NoLock);
 	}
 	UnlockRelationOid(relid, AccessShareLock);
+
+	/*
+	 * Encode with the snapshot's types, which the receiver has.  An enum label may have been renamed
+	 * since, and after VACUUM FULL no REFRESH follows that would correct the rows.
+	 */
 	catalog_pin();
+	row_count = send_stored_rows(stream, relid, rows.store);
+	tuplestore_end(rows.store);
 	return row_count;
 }
 

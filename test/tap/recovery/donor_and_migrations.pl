@@ -110,6 +110,17 @@ like(scripts_after('CREATE ROLE passing', 'DROP ROLE passing'), qr/A role was ch
 like(scripts_after('VACUUM FULL pg_trigger'), qr/Catalog "pg_trigger" was rewritten/,
 	'a rewritten catalog is not taken for an empty one');
 
+# ---- a materialized view that gets another file without a REFRESH ----
+
+migrate(q{CREATE TYPE hue AS ENUM ('crimson')},
+	q{CREATE MATERIALIZED VIEW hues AS SELECT 'crimson'::hue, body FROM items WHERE id = 1});
+my $psql = join(' ', 'psql -Xq', map { qq{-c "$_"} } 'VACUUM FULL hues', q{ALTER TYPE hue RENAME VALUE 'crimson' TO 'scarlet'});
+my ($sent, $errors) = run_command([ 'psql', '-XAtq', '-d', $leader->connstr('postgres'),
+	map { ('-c', $_) } split(/; /, $begin), 'SELECT 1', "\\! $psql -d \"" . $leader->connstr('postgres') . '"',
+	q{CALL quorum.send_view('hues'::regclass)} ]);
+is($errors . $leader->sql('SELECT hue FROM hues'), 'scarlet', 'the label is renamed after the snapshot');
+like($sent, qr/crimson.*[0-9a-f]{12800}/s, 'the view is sent with the label of the snapshot, and its long value');
+
 # ---- a join ----
 
 # The lock stops the new node at CREATE TYPE: after the donor's snapshot, and before any row.
