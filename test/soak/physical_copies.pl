@@ -173,7 +173,7 @@ subtest "$tables tables" => sub {
 	my $part = q{SELECT string_agg(DISTINCT seqstart % seqincrement || ' of ' || seqincrement, ', ') FROM pg_sequence};
 	$n1->sql(q{SELECT quorum.set_writes('any')}, timeout => 60);
 	QuorumCluster::wait_until('the sequences to be interleaved', sub { $n1->sql($part) eq '1 of 2' }, 300);
-	my $n3 = copy_of($cluster, $n1, 'n3');
+	my $n3 = copy_of($cluster, $n1, 'third');
 	$n3->start;
 	joins_from_log($n3, $n1, 'in multi-primary mode, the database');
 	is($n3->sql($part), '3 of 4', 'and by then no sequence returns the values of its source');
