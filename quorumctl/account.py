@@ -51,14 +51,15 @@ def _identity(as_caller: bool) -> dict[str, Any]:
 
 def run(command: Sequence[object], environment: Optional[Mapping[str, str]] = None,
         as_caller: bool = False) -> str:
-    """Returns the program's output."""
-    done = subprocess.run([str(word) for word in command], env=environment, cwd="/", check=False,
-                          stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                          errors="replace", **_identity(as_caller))
-    if done.returncode != 0:
-        raise Failure(f"{os.path.basename(str(command[0]))} failed: "
-                      f"{(done.stderr or done.stdout).strip()}")
-    return str(done.stdout)
+    """Returns the program's output.  Ctrl-C does not end it, so no restart is left half done."""
+    process = subprocess.Popen([str(word) for word in command], env=environment, cwd="/",
+                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                               stderr=subprocess.PIPE, text=True, errors="replace",
+                               start_new_session=True, **_identity(as_caller))
+    output, errors = process.communicate()
+    if process.returncode != 0:
+        raise Failure(f"{os.path.basename(str(command[0]))} failed: {(errors or output).strip()}")
+    return str(output)
 
 
 @contextlib.contextmanager

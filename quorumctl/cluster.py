@@ -45,6 +45,12 @@ def status_of(connection: Connection) -> Row:
     return connection.rows("SELECT * FROM quorum.status")[0]
 
 
+def is_joining(node: Connection) -> bool:
+    """Asks the node itself, because its reports reach the others later."""
+    return any(row.get("joining") for row in node.rows(
+        "SELECT * FROM quorum.nodes WHERE node_name = (SELECT node_name FROM quorum.status)"))
+
+
 def show_progress(node: Connection, report: Report) -> None:
     """Of the copy or other long operation that runs on the node."""
     for copy in node.rows("SELECT * FROM quorum.snapshot_progress WHERE phase <> 'done'"):

@@ -57,7 +57,10 @@ def name_in_line(line: str) -> str:
 
 
 def setting_line(name: str, value: str) -> str:
-    quoted = value.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n")
+    if "\n" in value:
+        # It could be escaped here, but the next ALTER SYSTEM would write it back unescaped.
+        raise UsageError(f"the value of {name} must not contain a line break")
+    quoted = value.replace("\\", "\\\\").replace("'", "''")
     return f"{name} = '{quoted}'\n"
 
 

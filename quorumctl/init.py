@@ -89,7 +89,7 @@ def _load_library(server: Server, local: Connection, wanted: settings.Settings, 
     local.run("CHECKPOINT")  # the shutdown then has little to write
     local.close()
     server.restart()
-    return server.connect(local.conninfo["dbname"])
+    return server.connect_to_change(local.conninfo["dbname"])
 
 
 def _adopt(local: Connection, writes: str, report: Report) -> None:
@@ -122,7 +122,7 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     _refuse_other_node(server, arguments)
     if not server.is_running() and arguments.restart and report.step("start the server"):
         server.start()
-    local = server.connect(arguments.dbname)
+    local = server.connect_to_change(arguments.dbname)
     if check.show(check.server_findings(local), report):
         raise Refused("this server cannot become a node")
 

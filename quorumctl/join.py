@@ -50,6 +50,8 @@ class Join:
         self.node = init.own_address(arguments.host)
         self.overrides = {files.check_setting_name(name): value
                           for name, value in _parse_pairs(arguments.set, "--set").items()}
+        for name, value in self.overrides.items():
+            files.setting_line(name, value)  # refuses it before the clone
         self.mapping = _parse_pairs(arguments.tablespace_mapping, "--tablespace-mapping")
         via = {"user": access.PEER_ROLE, **db.parse_conninfo(arguments.via)}
         if "host" not in via and "hostaddr" not in via:
@@ -268,7 +270,6 @@ class Join:
                 server.start()
             with server.connect("postgres") as local:
                 self._release_standby(local)
-                mark["slot"] = mark.get("slot") or standby.find_slot(self.cluster, local)
         staging.write_mark(server.data, mark)
         if not self.arguments.logical:
             self._hold_log()
@@ -296,13 +297,13 @@ class Join:
 
     def _create_database(self) -> None:
         database = self.login.database
-        with self.server.connect("postgres") as local:
+        with self.server.connect_to_change("postgres") as local:
             if not local.value("SELECT true FROM pg_database WHERE datname = %s", database):
                 self.report.step(f"create database {database}")
                 options = " ".join(f"{name} {local.literal(value)}"
                                    for name, value in new_data.locale_of(self.donor).items())
                 local.run(f"CREATE DATABASE {local.identifier(database)} TEMPLATE template0 {options}")
-        with self.server.connect(database) as local:
+        with self.server.connect_to_change(database) as local:
             local.run("CREATE EXTENSION IF NOT EXISTS pg_quorum")
             access.create_role(local, self.login, self.report)
 
@@ -340,14 +341,22 @@ class Join:
         with self.server.connect(self.login.database) as local:
             while True:
                 status = clusters.status_of(local)
-                if status["has_quorum"] and (status["applied_index"] or 0) >= target:
+                behind = target - (status["applied_index"] or 0)
+
+                # Of two nodes that join at once, the later one must see the other as finished.
+                if status["has_quorum"] and behind <= 0 and not clusters.is_joining(local):
                     break
-                if status["has_quorum"] and not status["last_error"]:
+                is_copying = local.value("SELECT true FROM quorum.snapshot_progress"
+                                         " WHERE phase NOT IN ('done', 'waiting to retry')")
+                if is_copying or status["has_quorum"] and not status["last_error"]:
                     deadline = time.monotonic() + STALL_PATIENCE_SECONDS
                 elif status["role"] == "removed" or time.monotonic() > deadline:
                     raise Failure("this node does not catch up: "
                                   + (status["last_error"] or "it has no contact with a leader"))
-                clusters.show_progress(local, self.report)
+                if is_copying:
+                    clusters.show_progress(local, self.report)
+                else:
+                    self.report.progress(f"catching up, at log index {status['applied_index']}")
                 time.sleep(standby.POLL_SECONDS)
             slots = local.value("SELECT string_agg(slot_name, ', ') FROM pg_replication_slots"
                                 " WHERE NOT active")

@@ -77,8 +77,12 @@ def initdb(server: Server, donor: Connection, target: Path) -> None:
     options = [f"--{name.replace('_', '-')}={value}" for name, value in locale_of(donor).items()]
     if donor.setting("data_checksums") == "on":
         options.append("--data-checksums")
-    account.run([server.program("initdb"), "--pgdata", target, "--auth-local=peer",
-                 "--auth-host=scram-sha-256", *options], server.environment)
+    command = [server.program("initdb"), "--pgdata", target, "--username", server.superuser,
+               "--auth-local=peer", "--auth-host=scram-sha-256", *options]
+    with account.supervised(command, server.environment, server.lock_descriptor) as process:
+        output, _ = process.communicate()
+        if process.returncode != 0:
+            raise Failure("\n".join(["initdb failed", *output.splitlines()[-5:]]))
 
 
 def adapt_configuration(server: Server, copy: Path, name: str) -> None:

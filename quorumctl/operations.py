@@ -1,6 +1,7 @@
 """switchover, resync and remove: one SQL function each, called on the right node."""
 
 import argparse
+import contextlib
 import time
 
 from . import cluster as clusters
@@ -19,14 +20,13 @@ def switchover(arguments: argparse.Namespace, report: Report) -> Exit:
             raise Refused(f'node "{target}" is a {member["role"] or "learner"}, so it cannot lead')
     before = clusters.status_of(cluster.entry)["leader_name"]
     if before != target and report.step(f"switch over from {before} to {target or 'another node'}"):
-        try:
+        # A former primary closes its connections, before or after it has answered.
+        with contextlib.suppress(Unreachable):
             cluster.entry.run("SELECT quorum.transfer_leadership(%s)", target)
-        except Unreachable:
-            # A former primary closes its connections.
-            cluster.entry = cluster.entry.another()
 
     def new_leader() -> str:
-        leader: str = clusters.status_of(cluster.entry)["leader_name"]
+        with cluster.entry.another() as node:
+            leader: str = clusters.status_of(node)["leader_name"]
         if leader is None or (leader != target if target else leader == before):
             raise Failure(f"the leader is {leader or 'unknown'} after the switchover",
                           "A node that is behind, or has a lower quorum.leader_priority, passes "
@@ -74,7 +74,13 @@ def remove(arguments: argparse.Namespace, report: Report) -> Exit:
         if sum(member["is_voter"] for member in members if member["node_name"] != name) == 2:
             report.warn("two voters remain, which tolerate no failure")
         if report.step(f"remove {name} from the cluster"):
-            cluster.entry.run("SELECT quorum.remove_node(%s)", name)
+            try:
+                cluster.entry.run("SELECT quorum.remove_node(%s)", name)
+            except Unreachable:
+                # A primary that is removed switches over first, which closes its connections.
+                cluster.entry = cluster.entry.another()
+                if clusters.status_of(cluster.entry)["role"] != "removed":
+                    cluster.entry.run("SELECT quorum.remove_node(%s)", name)
             for warning in cluster.entry.take_warnings():
                 report.warn(warning)
     elif (cluster.entry.value("SELECT to_regclass('quorum.log_holds')")

@@ -20,6 +20,7 @@ from .errors import Failure, Refused, Unreachable, UsageError
 
 POLL_SECONDS = 0.05
 LOCK_PATIENCE_SECONDS = 10
+ADVISORY_LOCK = int.from_bytes(b"quorumct", "big")
 PG_CTL_WAIT = ("--silent", "--wait", "--timeout=86400")
 
 # Lines of postmaster.pid.
@@ -135,6 +136,14 @@ class Server:
                 return ""
             raise
 
+    def check_setting(self, name: str, value: str) -> None:
+        """With an invalid value in its configuration, the server would not start again."""
+        try:
+            account.run([self.program("postgres"), "-C", "port", "-D", self.data, *self.options(),
+                         "-c", f"{name}={value}"], self.environment)
+        except Failure as failure:
+            raise UsageError(str(failure)) from None
+
     def system_identifier(self) -> Optional[int]:
         try:
             with open(self.data / "global" / "pg_control", "rb") as control:
@@ -193,25 +202,31 @@ class Server:
             time.sleep(POLL_SECONDS)
         return bool(lines)
 
-    def start(self) -> None:
+    def _control(self, action: str) -> None:
         self._log.parent.mkdir(mode=0o700, exist_ok=True)
         try:
-            account.run([self.program("pg_ctl"), "start", *PG_CTL_WAIT, "--pgdata", self.data,
-                         "--log", self._log, "--options", shlex.join(self.options())],
+            account.run([self.program("pg_ctl"), action, *PG_CTL_WAIT, "--mode=fast", "--pgdata",
+                         self.data, "--log", self._log, "--options", shlex.join(self.options())],
                         self.environment)
         except Failure as failure:
-            # The pg_ctl of an interrupted run may have started it first.
+            raise Failure("\n".join([str(failure), *last_lines(self._log)]),
+                          f'See "{self._log}".') from None
+
+    def start(self) -> None:
+        try:
+            self._control("start")
+        except Failure:
+            # An interrupted run may have started it first.  And pg_ctlcluster gives up after a
+            # minute, which a long recovery exceeds.
             if not self.is_running():
-                raise Failure("\n".join([str(failure), *last_lines(self._log)]),
-                              f'See "{self._log}".') from None
+                raise
 
     def stop(self) -> None:
-        account.run([self.program("pg_ctl"), "stop", *PG_CTL_WAIT, "--mode=fast",
-                     "--pgdata", self.data], self.environment)
+        self._control("stop")
 
     def restart(self) -> None:
-        self.stop()
-        self.start()
+        """In one program, which starts the server again even if quorumctl is killed."""
+        self._control("restart")
 
     def connect(self, database: str) -> Connection:
         """As a superuser.  Waits while the server starts or recovers."""
@@ -229,6 +244,12 @@ class Server:
         return Connection({"host": host, "hostaddr": "", "port": lines[PORT], "dbname": database,
                            "user": self.superuser, "passfile": str(self.passfile),
                            "target_session_attrs": "any"}, "this server")
+
+    def connect_to_change(self, database: str) -> Connection:
+        """Also waits for the session of a killed run, whose last statement may yet commit."""
+        local = self.connect(database)
+        local.run("SELECT pg_advisory_lock(%s)", ADVISORY_LOCK)
+        return local
 
 
 class DebianServer(Server):
@@ -267,20 +288,6 @@ class DebianServer(Server):
         account.run(["pg_ctlcluster", *self._words, action], self.owner.environment(),
                     as_caller=True)
 
-    def start(self) -> None:
-        try:
-            self._control("start")
-        except Failure:
-            # pg_ctlcluster gives up after a minute, which a long recovery exceeds.
-            if not self.is_running():
-                raise
-
-    def stop(self) -> None:
-        self._control("stop")
-
-    def restart(self) -> None:
-        self._control("restart")
-
 
 def major_version(postgres: Path) -> int:
     match = re.search(r"\) ([0-9]+)", account.run([postgres, "--version"]))
@@ -288,6 +295,8 @@ def major_version(postgres: Path) -> int:
 
 
 def last_lines(log: Path) -> list[str]:
+    if not log.is_file():
+        return []
     with open(log, "rb") as file:
         file.seek(max(log.stat().st_size - 2000, 0))
         return file.read().decode(errors="replace").splitlines()[-5:]

@@ -99,6 +99,8 @@ def write(server: Server, wanted: Mapping[str, str], report: Report) -> None:
     written = files.read(server.auto_conf).splitlines(keepends=True)
     changes = {name: value for name, value in changes.items()
                if files.setting_line(name, value) not in written}
+    for name, value in changes.items():
+        server.check_setting(name, value)
     if changes and report.step(f'set {", ".join(changes)} in "{server.auto_conf}"'):
         files.change_settings(server.auto_conf, changes)
 

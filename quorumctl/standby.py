@@ -74,7 +74,7 @@ def _provide_copies(cluster: Cluster, copies: int, report: Report) -> None:
     count = sum(member["is_voter"] for member in members)
     if voters.majority(count) >= copies:
         return
-    learners = voters.waiting_learners(cluster, members)
+    learners = voters.waiting_learners(cluster, members, report)
     if voters.majority(count + len(learners)) < copies:
         raise Refused(f"without this synchronous standby, commits would have fewer than {copies} "
                       "copies", "Join a new node first, and this standby after it. Or use "
@@ -94,15 +94,31 @@ def _clear_names(primary: Connection) -> None:
     clusters.retry(check)
 
 
+def _not_replaying() -> Failure:
+    return Failure("this standby does not replay WAL from its primary",
+                   "See its log. To use it as it is, promote it and run this command again.")
+
+
 def find_slot(cluster: Cluster, local: Connection) -> Optional[dict[str, Any]]:
-    """The replication slot that this standby uses right now, and the node that has it."""
-    slot = local.value("SELECT slot_name FROM pg_stat_wal_receiver")
-    found = []
-    for member in _data_nodes(cluster) if slot else []:
-        with cluster.connect(member) as node:
-            if node.value("SELECT active FROM pg_replication_slots WHERE slot_name = %s", slot):
-                found.append(member)
-    return {"node": found[0]["node_name"], "name": slot} if len(found) == 1 else None
+    """The replication slot that this standby uses, and the member that has it."""
+    slot = local.setting("primary_slot_name")
+    if not slot or not local.setting("primary_conninfo"):
+        return None
+    receiver = "SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"
+
+    def find() -> list[str]:
+        # Several members may have a slot of this name.  Ours is active for as long as we stream.
+        pid, found = local.value(receiver), []
+        for member in _data_nodes(cluster) if pid else []:
+            with cluster.connect(member) as node:
+                if node.value("SELECT active FROM pg_replication_slots WHERE slot_name = %s", slot):
+                    found.append(member["node_name"])
+        if pid is None or pid != local.value(receiver):
+            raise _not_replaying()
+        return found
+
+    found = clusters.retry(find, STREAMING_PATIENCE_SECONDS)
+    return {"node": found[0], "name": slot} if len(found) == 1 else None
 
 
 def drop_slot(cluster: Cluster, slot: dict[str, Any], report: Report) -> None:
@@ -149,8 +165,7 @@ def _catch_up(cluster: Cluster, local: Connection, report: Report) -> None:
         if position != replayed:
             replayed, deadline = position, time.monotonic() + STREAMING_PATIENCE_SECONDS
         elif time.monotonic() > deadline:
-            raise Failure("this standby does not replay WAL from its primary",
-                          "See its log. To use it as it is, promote it and run this command again.")
+            raise _not_replaying()
         time.sleep(POLL_SECONDS)
 
 

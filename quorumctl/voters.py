@@ -34,18 +34,20 @@ def synchronous_standbys(node: Connection) -> tuple[int, list[str]]:
     return (int(match[1]) if match else min(len(names), 1)), names
 
 
-def waiting_learners(cluster: Cluster, members: list[Row]) -> list[str]:
+def waiting_learners(cluster: Cluster, members: list[Row], report: Report) -> list[str]:
     """Those that quorumctl has joined to become voters, and that have their data."""
+    def is_waiting(member: Row) -> bool:
+        with cluster.connect(member) as node:
+            return (node.value("SELECT current_setting(%s, true)", WANTS_VOTE) == "on"
+                    and not clusters.is_joining(node))
+
     names = []
     for member in members:
-        if member["is_voter"] or member.get("joining") or not member["reachable"]:
-            continue
         try:
-            with cluster.connect(member) as node:
-                if node.value("SELECT current_setting(%s, true)", WANTS_VOTE) == "on":
-                    names.append(member["node_name"])
-        except Unreachable:
-            continue
+            if not member["is_voter"] and is_waiting(member):
+                names.append(member["node_name"])
+        except Unreachable as failure:
+            report.warn(f"{failure}\nSo that learner does not become a voter now.")
     return names
 
 
@@ -75,7 +77,7 @@ def after_join(cluster: Cluster, name: str, alone_too: bool, allow_fewer_copies:
         return None
     names = [name]
     if len(voters) == 1:
-        names += [other for other in waiting_learners(cluster, members) if other != name]
+        names += [other for other in waiting_learners(cluster, members, report) if other != name]
         if len(names) == 1 and not alone_too:
             return "another node joins"
         standbys, _ = cluster.on_leader(synchronous_standbys)
