@@ -24,11 +24,13 @@ use JSON::PP;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use Test::More ();
 
 my $root = PostgreSQL::Test::Utils::tempdir_short();
-my $tool = Cwd::abs_path('quorumctl/quorumctl');
+our $tool = Cwd::abs_path('quorumctl/quorumctl');
 my @machines;
 
+our $all_output = '';
 our $password_file = "$root/password";
 our $tls = "sslmode=verify-full sslrootcert=$root/server.crt";
 
@@ -37,7 +39,8 @@ QuorumNode::adopt_orphans();
 sub new
 {
 	my ($class, $name) = @_;
-	my $home = "$root/$name";
+	my $place = $name . '_' . @machines;
+	my $home = "$root/$place";
 	mkdir($home) or die "$home: $!";
 	unless (-e "$root/server.crt")
 	{
@@ -46,7 +49,7 @@ sub new
 		chmod(0600, "$root/server.key");
 	}
 	my $self = bless { name => $name, home => $home, data => "$home/data", port => PostgreSQL::Test::Cluster::get_free_port(),
-		log => "$PostgreSQL::Test::Utils::log_path/quorumctl_$$\_$name.log" }, $class;
+		log => "$PostgreSQL::Test::Utils::log_path/quorumctl_$$\_$place.log", database => 'app' }, $class;
 	push @machines, $self;
 	return $self;
 }
@@ -104,17 +107,25 @@ sub ctl
 	return $result;
 }
 
-# In the background: { harness, out, err }.
-sub begin_ctl
+# One test: the exit code, and a pattern for what it prints.  Returns the output of --json.
+sub ctl_is
 {
-	my ($self, @arguments) = @_;
-	local %ENV = $self->environment;
-	my $running = { out => '', err => '' };
-	$running->{harness} = IPC::Run::start([ $tool, @arguments ], '<', '/dev/null', '>', \$running->{out}, '2>', \$running->{err});
-	return $running;
+	my ($self, $arguments, $status, $pattern, $what) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $result = $self->ctl(@$arguments);
+	$all_output .= my $output = $result->{out} . $result->{err};
+	Test::More::ok($result->{status} == $status && $output =~ $pattern, $what)
+	  or Test::More::diag("exit code $result->{status}\n$output");
+	return $result->{json};
 }
 
-sub psql { my ($self, $sql, $database) = @_; return (qw(psql -XAtq -h), $self->{home}, '-p', $self->{port}, '-d', $database // 'app', '-c', $sql); }
+sub voters
+{
+	my ($self) = @_;
+	return $self->sql(q{SELECT string_agg(node_name, ' ' ORDER BY node_name) FROM quorum.nodes WHERE is_voter});
+}
+
+sub psql { my ($self, $sql, $database) = @_; return (qw(psql -XAtq -h), $self->{home}, '-p', $self->{port}, '-d', $database // $self->{database}, '-c', $sql); }
 sub sql { my ($self, @what) = @_; return $self->run_or_die($self->psql(@what)); }
 
 sub settings
