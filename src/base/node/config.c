@@ -22,6 +22,8 @@ int			quorum_heartbeat_interval_ms = 50;
 int			quorum_election_timeout_ms = 400;
 int			quorum_leader_priority = 0;
 int			quorum_max_apply_lag_ms = 1000;
+int			quorum_apply_workers = 4;
+int			quorum_min_parallel_apply_backlog_ms = 50;
 int			quorum_read_lease_ms = 200;
 int			quorum_commit_timeout_ms = 10000;
 bool		quorum_poll_for_commits = false;
@@ -142,6 +144,23 @@ define_leadership(void)
 							"Commits are delayed to keep it so, which bounds the time that a failover "
 							"takes. 0 disables flow control.",
 							&quorum_max_apply_lag_ms, 1000, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+}
+
+static void
+define_parallel_apply(void)
+{
+	DefineCustomIntVariable("quorum.apply_workers",
+							"Sets the maximum number of parallel workers that apply a backlog.",
+							"They count against max_parallel_workers and max_worker_processes. "
+							"0 or 1 disables parallel apply.",
+							&quorum_apply_workers, 4, 0, 64,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.min_parallel_apply_backlog",
+							"Sets how long one process would need for the backlog before parallel "
+							"workers are used.",
+							"0 uses them whenever possible, even if they are slower.",
+							&quorum_min_parallel_apply_backlog_ms, 50, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
@@ -299,6 +318,7 @@ config_define_settings(void)
 	define_limits();
 	define_log_retention();
 	define_leadership();
+	define_parallel_apply();
 	define_checks();
 	DefineCustomEnumVariable("quorum.read_consistency",
 							 "Sets the consistency of reads from replicated tables.",

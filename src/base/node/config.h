@@ -30,6 +30,8 @@ extern int	quorum_heartbeat_interval_ms;	/* quorum.heartbeat_interval, postmaste
 extern int	quorum_election_timeout_ms;		/* quorum.election_timeout, postmaster */
 extern int	quorum_leader_priority;			/* quorum.leader_priority, sighup */
 extern int	quorum_max_apply_lag_ms;		/* quorum.max_apply_lag, sighup; 0: no flow control */
+extern int	quorum_apply_workers;	/* quorum.apply_workers, sighup */
+extern int	quorum_min_parallel_apply_backlog_ms;	/* quorum.min_parallel_apply_backlog, sighup */
 extern int	quorum_read_lease_ms;			/* quorum.read_lease, postmaster; 0: no leases */
 extern int	quorum_commit_timeout_ms;		/* quorum.commit_timeout, user; 0 waits without end */
 extern bool quorum_poll_for_commits;		/* quorum.poll_for_commits, sighup */

@@ -131,12 +131,14 @@ init_range_table(EState *estate, Relation relation)
 }
 
 void
-insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned)
+insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned,
+					 bool *may_be_duplicate)
 {
 #if PG_VERSION_NUM < 160000
-	list_free(ExecInsertIndexTuples(table, row, estate, is_update, false, NULL, NIL));
+	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL));
 #else
-	list_free(ExecInsertIndexTuples(table, row, estate, is_update, false, NULL, NIL, concerned == INDEXES_SUMMARIZING));
+	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL,
+									concerned == INDEXES_SUMMARIZING));
 #endif
 }
 

@@ -147,9 +147,9 @@ extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_r
 /* Waits for whoever holds the row.  False: he has changed it. */
 extern bool try_update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, ConcernedIndexes *concerned);
 
-/* Of all indexes that the table has open. */
+/* Of all indexes that the table has open.  With may_be_duplicate, a unique index sets that instead of raising an error. */
 extern void insert_index_entries(struct ResultRelInfo *table, struct TupleTableSlot *row, struct EState *estate, bool is_update,
-								 ConcernedIndexes concerned);
+								 ConcernedIndexes concerned, bool *may_be_duplicate);
 
 /* ---- tables ---- */
 

@@ -35,7 +35,7 @@ extern void row_apply_copied_rows(WriteSetReader *reader, uint64 table_id);
 extern void row_apply_view_rows(WriteSetReader *reader, Oid relid, int options);
 
 /* Locks it and keeps it open. */
-extern void row_apply_open_table(uint64 table_id);
+extern Relation row_apply_open_table(uint64 table_id);
 
 /* Repair: the row at that place goes, whatever it is; a row comes in, as writeset_put_row() made it. */
 extern void row_apply_delete_at(uint64 table_id, ItemPointer tid);

@@ -528,10 +528,13 @@ row_apply_view_rows(WriteSetReader *reader, Oid relid, int options)
 	MemoryContextDelete(context);
 }
 
-void
+Relation
 row_apply_open_table(uint64 table_id)
 {
-	apply_note_relation(RelationGetRelid(open_table(table_id, REPLICATED_TABLE_ACTIVE)->relation));
+	Relation	relation = open_table(table_id, REPLICATED_TABLE_ACTIVE)->relation;
+
+	apply_note_relation(RelationGetRelid(relation));
+	return relation;
 }
 
 void
