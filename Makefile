@@ -7,7 +7,7 @@
 PG_CONFIG ?= pg_config
 
 DRIVER_GOALS = help check check-long check-fuzz check-sanitize check-soak check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-services sanitize demo demo-stop dependencies installed
+	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-apply bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -194,6 +194,9 @@ bench-hour: installed
 
 bench-lag: installed
 	@BENCH=bench_lag test/bench/bench
+
+bench-apply: installed
+	@BENCH=bench_apply test/bench/bench
 
 bench-services: installed
 	@programs=$$(test/bench/get-etcd) && env $$programs BENCH="bench_services bench_services_size" test/bench/bench
