@@ -13,6 +13,7 @@
 
 #include "api/cluster/join_adoption.h"
 #include "api/cluster/physical_copy.h"
+#include "base/catalog/adoption_state.h"
 
 static uint64
 ask_number(PeerConnection *leader, const char *query)
@@ -33,6 +34,12 @@ adoption_index_of(PeerConnection *leader)
 void
 copy_past_adoption(PeerConnection *leader, uint64 adoption_index, RowsToKeep *rows)
 {
+	/*
+	 * For a moment after the adoption's commit, the position is still before its chunks.  A copy from
+	 * that moment has the index that the same transaction wrote.
+	 */
+	if (adoption_get_index() == adoption_index)
+		return;
 	if (adoption_index != 0 && rows->index <= adoption_index && physical_copy_position() <= adoption_index)
 		rows->index = ask_number(leader, "SELECT greatest(applied_index, (SELECT pg_catalog.max(log_index)"
 								 " FROM quorum.position_ring)) FROM quorum.position");

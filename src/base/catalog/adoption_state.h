@@ -32,6 +32,7 @@ extern bool adoption_is_unfinished(void);
 extern void adoption_cancel(void);
 
 /* For quorum.adoption: the log entry of the adoption comes after that index.  0: there is none. */
+extern uint64 adoption_get_index(void);
 extern void adoption_set_index(uint64 after_index);
 
 #endif							/* QUORUM_ADOPTION_STATE_H */
