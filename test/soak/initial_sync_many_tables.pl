@@ -28,7 +28,7 @@ sub wait_for_progress
 	my ($condition) = @_;
 	my $started = time();
 	QuorumCluster::wait_until($condition, sub {
-		my ($is_met, $attempts) = split /\|/, $new->sql("SELECT $condition, attempts FROM quorum.snapshot_progress");
+		my ($is_met, $attempts) = split /\|/, $new->sql("SELECT $condition, failed_attempts FROM quorum.snapshot_progress");
 		die 'an attempt failed: ' . $new->sql('SELECT last_error FROM quorum.status') if ($attempts // 0) > 0;
 		return ($is_met // '') eq 't';
 	}, 1200);
