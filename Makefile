@@ -7,7 +7,7 @@
 PG_CONFIG ?= pg_config
 
 DRIVER_GOALS = help check check-long check-fuzz check-sanitize check-soak check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-services sanitize demo demo-stop dependencies installed
+	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-patroni check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-apply bench-move bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -44,7 +44,7 @@ installed: dependencies
 check: installed
 	@test/run/check $(ONLY)
 
-LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations random-migrations migration-tools hibernate extensions upstream bulk monitoring sanitize fuzz soak
+LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations random-migrations migration-tools hibernate patroni extensions upstream bulk monitoring sanitize fuzz soak
 check-long: installed
 	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS=-j1 test/run/check $(or $(ONLY),$(LONG_PHASES))
 
@@ -117,6 +117,9 @@ check-migration-tools: installed
 
 check-hibernate: installed
 	@test/run/check-hibernate
+
+check-patroni: installed
+	@test/run/check-patroni
 
 check-extensions: installed
 	@test/run/check-extensions
@@ -195,6 +198,12 @@ bench-hour: installed
 bench-lag: installed
 	@BENCH=bench_lag test/bench/bench
 
+bench-apply: installed
+	@BENCH=bench_apply test/bench/bench
+
+bench-move: installed
+	@TMPDIR=$(or $(BENCH_DIRECTORY),/var/tmp) PG_TEST_TIMEOUT_DEFAULT=1800 test/run/check-tap test/bench/bench_move.pl
+
 bench-services: installed
 	@programs=$$(test/bench/get-etcd) && env $$programs BENCH="bench_services bench_services_size" test/bench/bench
 
@@ -255,6 +264,19 @@ override with_llvm = no
 
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
+
+# quorumctl is a Python package with a launcher, to which the directory of programs has a link.
+.PHONY: install-quorumctl uninstall-quorumctl
+install: install-quorumctl
+install-quorumctl: installdirs
+	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/quorumctl'
+	$(INSTALL_DATA) $(wildcard $(srcdir)/quorumctl/*.py) '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
+
+uninstall: uninstall-quorumctl
+uninstall-quorumctl:
+	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 
 .PHONY: prepare-installcheck
 prepare-installcheck:

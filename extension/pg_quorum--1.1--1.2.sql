@@ -15,6 +15,35 @@
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.2'" to load this file. \quit
 
+/* ---- adoption ---- */
+
+CREATE TABLE quorum.adoption
+(
+	after_index	 bigint NOT NULL
+);
+INSERT INTO quorum.adoption VALUES (0);
+COMMENT ON TABLE quorum.adoption
+	IS 'internal: one row, which tells a joining node whether it can catch up from the log';
+COMMENT ON COLUMN quorum.adoption.after_index
+	IS 'the log entry of the last adoption comes after this index; 0 if there was none';
+
+CREATE PROCEDURE quorum.adopt_database()
+	AS 'MODULE_PATHNAME', 'quorum_adopt_database' LANGUAGE C;
+COMMENT ON PROCEDURE quorum.adopt_database()
+	IS 'replicates the database of a cluster of one, with short locks; can be called again';
+
+CREATE FUNCTION quorum.adoption_check(OUT severity text, OUT object text, OUT problem text,
+									  OUT remedy text)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_adoption_check' LANGUAGE C VOLATILE ROWS 10;
+COMMENT ON FUNCTION quorum.adoption_check()
+	IS 'what would stand in the way of replicating the database, and what would stay local';
+
+REVOKE ALL ON quorum.adoption FROM PUBLIC;
+GRANT SELECT ON quorum.adoption TO quorum_admin;
+REVOKE ALL ON ROUTINE quorum.adopt_database(), quorum.adoption_check() FROM PUBLIC;
+GRANT EXECUTE ON ROUTINE quorum.adopt_database(), quorum.adoption_check() TO quorum_admin;
+
 /* ---- backups ---- */
 
 CREATE TABLE quorum.write_mode
@@ -31,6 +60,65 @@ CREATE OR REPLACE FUNCTION quorum.create_cluster_from_backup(node_name text, con
 															 writes text DEFAULT 'unchanged')
 	RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_create_cluster_from_backup' LANGUAGE C VOLATILE STRICT;
+
+/* ---- clones ---- */
+
+CREATE FUNCTION quorum.hold_log(node_name text, timeout interval DEFAULT '1 day') RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_hold_log' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.hold_log(text, interval)
+	IS 'keeps the log for a physical copy that will join under this name; returns the first index kept';
+
+CREATE FUNCTION quorum.release_log(node_name text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_release_log' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.release_log(text) IS 'stops keeping the log for this node';
+
+CREATE FUNCTION quorum.request_log_hold(node_name text, microseconds bigint) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_request_log_hold' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.request_log_hold(text, bigint)
+	IS 'internal: another node calls it on the leader, which holds the log, or releases it for 0';
+
+CREATE FUNCTION quorum.node_log_holds(OUT node_name text, OUT state text, OUT is_member bool,
+									  OUT from_index bigint, OUT expires_at timestamptz,
+									  OUT retained_bytes bigint)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_log_holds' LANGUAGE C VOLATILE ROWS 1;
+COMMENT ON FUNCTION quorum.node_log_holds() IS 'internal: beneath the view quorum.log_holds';
+
+CREATE VIEW quorum.log_holds AS SELECT * FROM quorum.node_log_holds();
+GRANT SELECT ON quorum.log_holds TO PUBLIC;
+COMMENT ON VIEW quorum.log_holds IS 'the nodes being cloned or copied for which the log is kept';
+COMMENT ON COLUMN quorum.log_holds.node_name IS 'the name under which the node joins';
+COMMENT ON COLUMN quorum.log_holds.state IS 'active; or expired or too large, which keep nothing';
+COMMENT ON COLUMN quorum.log_holds.is_member
+	IS 'the node has joined and is catching up; false while the hold waits for a physical copy';
+COMMENT ON COLUMN quorum.log_holds.from_index IS 'the first log index that is kept';
+COMMENT ON COLUMN quorum.log_holds.expires_at IS 'when the hold ends unless it is renewed';
+COMMENT ON COLUMN quorum.log_holds.retained_bytes
+	IS 'how much of this node''s journal it keeps; limited by quorum.log_hold_size';
+
+CREATE FUNCTION quorum.log_lineage(copy_position bigint, OUT cluster_id bigint, OUT branch bigint,
+								   OUT copy_index bigint, OUT first_held_index bigint,
+								   OUT chosen_index bigint)
+	AS 'MODULE_PATHNAME', 'quorum_log_lineage' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.log_lineage(bigint)
+	IS 'internal: tells a physical copy whether it can follow this node''s log';
+
+CREATE TABLE quorum.lineage
+(
+	cluster_id	 bigint,
+	branch		 bigint
+);
+INSERT INTO quorum.lineage SELECT cluster_id, branch FROM quorum.log_lineage(0);
+REVOKE ALL ON quorum.lineage FROM PUBLIC;
+COMMENT ON TABLE quorum.lineage IS 'internal: one row, which tells a physical copy where it is from';
+COMMENT ON COLUMN quorum.lineage.cluster_id IS 'the cluster; NULL if it is not known';
+COMMENT ON COLUMN quorum.lineage.branch IS 'the random number of its generation; 0 for the first';
+
+REVOKE ALL ON FUNCTION quorum.hold_log(text, interval), quorum.release_log(text),
+	quorum.request_log_hold(text, bigint), quorum.log_lineage(bigint) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.hold_log(text, interval), quorum.release_log(text),
+	quorum.log_lineage(bigint), quorum.log_state(bigint) TO quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.request_log_hold(text, bigint) TO quorum_peer;
 
 /* ---- definitions ---- */
 
@@ -64,7 +152,7 @@ CREATE FUNCTION quorum.node_members_1_2(
 	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
 	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
 	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
-	OUT apply_backlog interval)
+	OUT apply_backlog interval, OUT joining bool, OUT join_progress text)
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
 COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
@@ -74,10 +162,13 @@ CREATE OR REPLACE VIEW quorum.nodes AS
 		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
 		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
 		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
-		   apply_backlog
+		   apply_backlog, joining, join_progress
 	FROM quorum.node_members_1_2();
 COMMENT ON COLUMN quorum.nodes.apply_backlog
 	IS 'estimated time that it needs to apply what is committed; NULL while it makes no progress';
+COMMENT ON COLUMN quorum.nodes.joining
+	IS 'it reports that it has joined, and is still copying the tables or catching up';
+COMMENT ON COLUMN quorum.nodes.join_progress IS 'what a joining node is doing, and how far it has got';
 
 CREATE FUNCTION quorum.node_counters_1_2(
 	OUT transactions_committed bigint, OUT transactions_rejected bigint,
@@ -167,6 +258,42 @@ COMMENT ON COLUMN quorum.status.throttled_by
 	IS 'while flow control delays commits on this node: the fastest replica, which sets the limit';
 COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
 
+/* ---- voters ---- */
+
+CREATE FUNCTION quorum.promote_nodes(VARIADIC names text[]) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_promote_nodes' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.promote_nodes(text[])
+	IS 'makes these learners voters, if all of them have caught up; one voter becomes three in one step';
+
+CREATE FUNCTION quorum.demote_node(node_name text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_demote_node' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.demote_node(text)
+	IS 'makes a voter a learner, after a switchover if it is the leader';
+
+CREATE FUNCTION quorum.request_voters(node_ids int[], vote bool) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_request_voters' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.request_voters(int[], bool)
+	IS 'internal: another node calls it on the leader, which promotes or demotes these members';
+
+CREATE FUNCTION quorum.join_as_witness(node_name text, conninfo text, via text, as_voter bool) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_join_as_witness' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.join_as_witness(text, text, text, bool)
+	IS 'makes this instance a witness; without as_voter, it votes only after promote_nodes()';
+
+CREATE FUNCTION quorum.request_witness(node_name text, conninfo text, instance_id text, as_voter bool,
+	OUT cluster_id text, OUT node_id int, OUT config_slot bigint, OUT config bytea)
+	AS 'MODULE_PATHNAME', 'quorum_request_witness' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.request_witness(text, text, text, bool)
+	IS 'internal: a joining instance calls it on the leader, which adds it to the cluster as a witness';
+
+REVOKE ALL ON FUNCTION quorum.promote_nodes(text[]), quorum.demote_node(text),
+	quorum.request_voters(int[], bool), quorum.join_as_witness(text, text, text, bool),
+	quorum.request_witness(text, text, text, bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.promote_nodes(text[]), quorum.demote_node(text),
+	quorum.request_voters(int[], bool), quorum.join_as_witness(text, text, text, bool),
+	quorum.request_witness(text, text, text, bool) TO quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.request_voters(int[], bool) TO quorum_peer;
+
 /* ---- whole database ---- */
 
 /* No default: the released function without arguments stays, with the privileges granted on it. */
@@ -207,7 +334,7 @@ COMMENT ON FUNCTION quorum.node_capture() IS 'internal: beneath the view quorum.
 CREATE VIEW quorum.capture_status AS SELECT state, warnings FROM quorum.node_capture();
 COMMENT ON VIEW quorum.capture_status IS 'whether the whole database is replicated, in one row';
 COMMENT ON COLUMN quorum.capture_status.state
-	IS 'complete; incomplete: replicated as in version 1.1, until replicate_database() is called again; off: the database is not replicated as a whole';
+	IS 'complete; incomplete: replicated as in version 1.1, until replicate_database() is called again; adopting: adopt_database() has not finished; off: the database is not replicated as a whole';
 COMMENT ON COLUMN quorum.capture_status.warnings
 	IS 'changes that stayed on this node with a warning, since the server started';
 
@@ -251,7 +378,7 @@ CREATE VIEW quorum.unreplicated_objects AS
 		UNION ALL
 		SELECT d.tableoid, d.oid, false,
 			   CASE WHEN d.datname <> current_database() THEN 'another database'
-					WHEN state = 'off' THEN 'not replicated as a whole: roles, extensions and settings are local'
+					WHEN state IN ('off', 'adopting') THEN 'not replicated as a whole: roles, extensions and settings are local'
 					ELSE 'capture is incomplete: call replicate_database() again' END
 		FROM pg_database AS d, capture
 		WHERE CASE WHEN d.datname = current_database() THEN state <> 'complete'
@@ -259,7 +386,7 @@ CREATE VIEW quorum.unreplicated_objects AS
 		UNION ALL
 		SELECT r.tableoid, r.oid, false, 'the database is not replicated'
 		FROM pg_authid AS r, capture
-		WHERE state = 'off' AND r.oid >= 16384 AND (r.tableoid, r.oid) NOT IN (TABLE declared)
+		WHERE state IN ('off', 'adopting') AND r.oid >= 16384 AND (r.tableoid, r.oid) NOT IN (TABLE declared)
 			AND r.rolname NOT IN ('quorum_admin', 'quorum_client', 'quorum_nobody', 'quorum_peer', 'quorum_writer')
 		UNION ALL
 		SELECT tableoid, oid, false, 'each server has its own' FROM pg_tablespace WHERE oid >= 16384

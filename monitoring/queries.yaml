@@ -26,7 +26,7 @@ pg_quorum_failover:
   metrics:
     - impossible: {usage: GAUGE, description: "1 if it leads and no replica can take over"}
 
-# These two need extension 1.2 as well.
+# These need extension 1.2 as well.
 pg_quorum_throttle:
   query: |
     SELECT n.node_name, (n.node_name IS NOT DISTINCT FROM s.throttled_by)::int AS active,
@@ -36,6 +36,13 @@ pg_quorum_throttle:
     - node_name: {usage: LABEL, description: "name of the member"}
     - active: {usage: GAUGE, description: "1 if commits on the node that was asked are delayed for this member"}
     - backlog_seconds: {usage: GAUGE, description: "estimated time that it needs to catch up"}
+
+pg_quorum_join:
+  query: |
+    SELECT node_name, joining::int AS active FROM quorum.nodes
+  metrics:
+    - node_name: {usage: LABEL, description: "name of the member"}
+    - active: {usage: GAUGE, description: "1 while a new member copies the tables or catches up"}
 
 pg_quorum_throttled:
   query: |

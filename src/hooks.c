@@ -21,6 +21,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "base/util/pinned_catalog.h"
 #include "transaction/capture/analyzed_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
@@ -42,6 +43,7 @@ static emit_log_hook_type others_message = NULL;
 /* ---- statements without a plan ---- */
 
 static void (*const utility_steps[]) (UtilityCall *call) = {
+	pinned_catalog_utility,		/* skips LOCK TABLE, which no other step must act on then */
 	writer_utility,				/* says whether the transaction is one that writes, before anybody asks */
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
@@ -176,6 +178,8 @@ run_hook(EXECUTOR_RUN_PARAMETERS)
 	const QueryCall call = {.query = query, .direction = direction, .count = count, .execute_once = EXECUTOR_RUN_ONCE, .step = -1, .rest = run_rest};
 
 	run_rest(&call);
+	if (unlikely(catalog_is_pinned()))
+		pinned_catalog_after_run(query);
 }
 
 pg_attribute_hot static void

@@ -13,14 +13,17 @@
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
+#include "api/cluster/restored_server.h"
 #include "api/services/keeper.h"
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/acceptor_mark.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
+#include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -55,6 +58,7 @@
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/table_copy/dead_files.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
 #include "replica/verify/check_worker.h"
@@ -110,6 +114,7 @@ static const struct
 	{check_job_shmem_startup, .size = check_job_shmem_size},
 	{pinned_table_shmem_startup, .size = pinned_table_shmem_size},
 	{rows_to_keep_shmem_startup, .size = rows_to_keep_shmem_size},
+	{log_holds_shmem_startup, .size = log_holds_shmem_size},
 	{stats_view_shmem_startup, .size = stats_view_shmem_size},
 	{inbound_shmem_startup, .size = inbound_shmem_size},
 	{compactor_shmem_startup, .size = compactor_shmem_size},
@@ -121,6 +126,8 @@ static const struct
 	{database_state_shmem_startup, .size = database_state_shmem_size},
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
+	{unfinished_copy_shmem_startup, .size = unfinished_copy_shmem_size},
+	{dead_files_shmem_startup, .size = dead_files_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
 	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
@@ -148,6 +155,7 @@ startup_hook(void)
 {
 	if (previous_shmem_startup_hook)
 		previous_shmem_startup_hook();
+	restored_server_start();
 	shmem_startup();
 	socket_handover_drop();		/* of processes that a crash has ended */
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);

@@ -427,6 +427,7 @@ one_turn(void)
 	syncing_begin();
 	wake_apply_worker();
 	publish(&status);
+	reports_follow_join(&status);
 	trimming_run(&status);
 }
 
@@ -502,8 +503,9 @@ start(void)
 	shmem_wake_apply();
 	generation_stand_aside();
 	memory_check_tables(&identity);
-	recovery_await_kept_rows();
+	reports_note_admission(identity.config_slot);
 	links_open(&identity);
+	recovery_await_kept_rows();
 	transport_watch(journal_start_writer(worker.journal));
 	paxos_set_silent(worker.core, true);
 

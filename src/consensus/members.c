@@ -24,6 +24,7 @@
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
 #include "base/node/snapshot_progress.h"
+#include "consensus/holding.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
@@ -227,6 +228,7 @@ members_propose_config(const MemberConfig *config, uint64 sequence)
 		return false;
 	if (complete.log_format >= LOG_FORMAT_NUMBER_SHARES)
 		member_config_assign_places(&complete);
+	holding_drop_finished(&complete, &status);
 	initStringInfo(&bytes);
 	member_config_encode(&complete, &bytes);
 	proposed = worker_propose(PAXOS_VALUE_CONFIG, sequence, bytes.data, bytes.len);
@@ -279,6 +281,7 @@ add_member(MemberConfig *config, const MemberChange *change)
 	item->place = 0;
 	strlcpy(item->node_name, change->node_name, NAMEDATALEN);
 	strlcpy(item->conninfo, change->conninfo, QUORUM_MAX_CONNINFO);
+	holding_add_member(config, item);
 	return true;
 }
 
@@ -294,6 +297,35 @@ move_member(MemberConfig *config, const MemberChange *change)
 	return true;
 }
 
+/*
+ * One step of a promotion or demotion.  The core changes one voter at a time, except that a sole
+ * voter may gain two.  That skips the only size, two, at which losing a new voter stops writes.
+ */
+static bool
+set_voters(MemberConfig *config, const MemberChange *change)
+{
+	int			voters = 0;
+	int			changed = 0;
+	bool		has_data_voter = false;
+
+	for (int i = 0; i < config->member_count; i++)
+		voters += config->members[i].is_voter ? 1 : 0;
+	for (int i = 0; i < change->node_count; i++)
+	{
+		MemberConfigItem *member = (MemberConfigItem *) member_config_find(config, change->node_ids[i]);
+
+		if (member == NULL)
+			return false;
+		if (member->is_voter == change->as_voter || changed == (voters == 1 ? 2 : 1))
+			continue;
+		member->is_voter = member->as_voter = change->as_voter;
+		changed++;
+	}
+	for (int i = 0; i < config->member_count; i++)
+		has_data_voter |= config->members[i].is_voter && !config->members[i].is_witness;
+	return changed > 0 && has_data_voter && config->log_format >= LOG_FORMAT_VOTERS;
+}
+
 static bool
 change_config(MemberConfig *config, const MemberChange *change)
 {
@@ -306,6 +338,11 @@ change_config(MemberConfig *config, const MemberChange *change)
 		case MEMBER_SET_WRITES:
 			config->writes = change->writes;
 			return config->log_format >= LOG_FORMAT_ONE_WRITER;
+		case MEMBER_SET_VOTERS:
+			return set_voters(config, change);
+		case MEMBER_HOLD_LOG:
+		case MEMBER_RELEASE_LOG:
+			return holding_change(config, change);
 		case MEMBER_MOVE:
 			return move_member(config, change);
 	}
@@ -619,6 +656,7 @@ members_publish_status(const PaxosStatus *status)
 		publish_member(&shared->members[i], &worker.config.members[i], status, now_ms, now);
 	LWLockRelease(QuorumShmem->lock);
 	publish_number_share();
+	holding_publish();
 }
 
 /* ---- who this node is ---- */

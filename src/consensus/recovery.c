@@ -27,7 +27,10 @@
 
 #include "base/node/acceptor_mark.h"
 #include "consensus/log_state_store.h"
+#include "consensus/reports.h"
+#include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
+#include "ipc/known_nodes.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
@@ -47,6 +50,17 @@ static Base base;
 
 /* ---- the log state ---- */
 
+/* The position of a physical copy omits the last entries if they had no effect. */
+static bool
+tables_are_at(const LogStateHead *head)
+{
+	uint64		applied_index = turn_applied_index();
+
+	return applied_index == head->tables_index ||
+		(applied_index > 0 && applied_index >= head->last_applied && applied_index < head->index &&
+		 head->index == head->tables_index);
+}
+
 /* The tables are exactly those that the incoming state was copied with.  Else it is a remnant of an attempt to do so. */
 static bool
 fits_tables(const IdentityFile *identity, LogStateHead *head)
@@ -57,7 +71,7 @@ fits_tables(const IdentityFile *identity, LogStateHead *head)
 
 	log_state_begin(&state, CurrentMemoryContext);
 	fits = log_state_load(&state, LOG_STATE_INCOMING_PATH, identity->cluster_id, head, &why) == LOG_STATE_LOADED &&
-		head->node_id != identity->node_id && head->tables_index == turn_applied_index();
+		head->node_id != identity->node_id && tables_are_at(head);
 	log_state_free(&state);
 	if (!fits)
 		ereport(LOG,
@@ -253,7 +267,9 @@ recovery_run(const IdentityFile *identity)
 				 errmsg("journal belongs to another cluster or node than the identity file"),
 				 errhint("Remove this node and join it again as a new node. Do not restore either file from elsewhere.")));
 	fit_together();
-	if (worker.config.member_count == 0)
+
+	/* A physical copy begins with a log snapshot from before it was a member. */
+	if (worker.config.member_count == 0 || worker.config_slot < identity->config_slot)
 		bootstrap(identity);
 	delivery_restored();
 	memory_restore();
@@ -264,20 +280,34 @@ recovery_run(const IdentityFile *identity)
 /*
  * A new node with rows that are to be kept takes part only when its tables are where the log can lead on from: what is before is never performed here, as
  * to the log these tables are in the way.  The apply worker copies; then this worker starts anew from there.
+ * Meanwhile it only exchanges reports, on its own links, so that the others show it as joining.
  */
 void
 recovery_await_kept_rows(void)
 {
 	PaxosStatus status;
+	bool		has_published = false;
+	MemoryContext turn_context;
 
 	if (!rows_to_keep_pending())
 		return;
 	acceptor_marks_set_known(false);	/* whoever links is told to come again */
-	paxos_status(worker.core, worker_now_ms(), &status);
-	status.voters_reachable = 0;	/* there are no links, of which the core has not been told */
-	members_publish_status(&status);	/* among the members is the donor */
-	shmem_wake_apply();
-	while (rows_to_keep_pending())
-		worker_wait_a_moment();
+	turn_context = AllocSetContextCreate(CurrentMemoryContext, "quorum initial sync", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(turn_context);
+	do
+	{
+		MemoryContextReset(turn_context);
+		paxos_status(worker.core, worker_now_ms(), &status);
+		status.voters_reachable = 0;	/* the core has not been told of the links */
+		members_publish_status(&status);	/* among the members is the donor */
+		if (!has_published)
+			shmem_wake_apply();
+		has_published = true;
+		reports_exchange();
+		transport_flush();
+		(void) transport_wait(REPORT_INTERVAL_MS / 4, WAIT_CONSENSUS_MAIN);
+		CHECK_FOR_INTERRUPTS();
+		worker_restart_if_wanted();
+	} while (rows_to_keep_pending());
 	proc_exit(1);				/* the postmaster starts it again */
 }

@@ -15,6 +15,7 @@
 #include "consensus/worker_internal.h"
 #include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
+#include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "log/entries/index_times.h"
 
@@ -23,6 +24,7 @@
 #define NEAR_US 500				/* a node is near that answers sooner than this */
 #define SLOWLY 32				/* an answer that took longer adds such a part of the difference: one late answer says little */
 #define QUESTION_INTERVAL_MS 2
+#define JOINED_LAG_MS 500		/* a joining node has caught up when it is less behind */
 #define LONGEST_SILENCE 5			/* so many reports without an answer, and the link is of no use */
 
 typedef struct Listener
@@ -36,6 +38,7 @@ typedef struct Listener
 
 static uint64 next_round_ms = 0;
 static uint64 next_question_ms = 0;
+static uint64 admission_index = 0;	/* of the entry that made this node a member */
 static Listener listeners[QUORUM_MAX_MEMBERS];
 static IndexTimes chosen_times;		/* when each index was known to be chosen */
 
@@ -268,4 +271,45 @@ reports_fill_member(MemberState *member)
 		return;
 	member->applied_index = node.report.applied_index;
 	measure_lag(member, known_node_is_fresh(&node) ? node.said_at / 1000 : now_ms);
+}
+
+/* ---- joining ---- */
+
+static bool
+lacks_admission(void)
+{
+	return rows_to_keep_pending() || (turn_is_initialised() && turn_applied_index() < admission_index);
+}
+
+static bool
+awaits_promotion(void)
+{
+	const MemberConfigItem *self = member_config_find(&worker.config, worker.journal_identity.node_id);
+
+	return self != NULL && self->as_voter && !self->is_voter;
+}
+
+/* After a restart of the server only the log can tell that the node has not finished joining. */
+void
+reports_note_admission(uint64 config_index)
+{
+	admission_index = config_index;
+	if (lacks_admission() || awaits_promotion())
+		known_nodes_set_joining(true);
+}
+
+/* What was written during its copy comes after its admission, so it must also catch up. */
+void
+reports_follow_join(const PaxosStatus *status)
+{
+	bool		is_close_behind;
+
+	if (!known_nodes_self_is_joining() || !status->has_quorum || lacks_admission() || awaits_promotion())
+		return;
+
+	/* Under steady writes it never has everything.  Lag is known only once it has watched the log. */
+	is_close_behind = chosen_at((int64) worker_now_ms() - JOINED_LAG_MS) >= admission_index &&
+		reports_own_lag_ms() < JOINED_LAG_MS;
+	if (is_close_behind || turn_applied_index() >= Max(status->chosen_slot, status->leader_chosen_slot))
+		known_nodes_set_joining(false);
 }

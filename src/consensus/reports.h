@@ -34,4 +34,8 @@ extern bool reports_quorum_is_near(const PaxosStatus *status);
 /* 0: it is malformed, and the worker is to close the link (links.c). */
 extern size_t reports_answer(uint32 from, const uint8 *frame, size_t length, uint8 *buffer, size_t capacity);
 
+/* Decide whether this node reports itself as joining: at the worker's start, and in each turn. */
+extern void reports_note_admission(uint64 config_index);
+extern void reports_follow_join(const PaxosStatus *status);
+
 #endif							/* QUORUM_REPORTS_H */

@@ -8,6 +8,7 @@
  *	 - every member has delivered those slots, and quorum.log_keep_size is left without it; or
  *	 - the journal is longer than quorum.log_retention_size, or the segment older than quorum.log_retention_age and quorum.log_keep_size is left:
  *	   a member that is away for longer will have to copy the tables.
+ * Neither applies to what a log hold keeps (holding.c).
  * Who leads knows what each member has delivered, and tells the others.  Where no leader says so, a member
  * whose link is up is taken for one that a leader looks after.
  *
@@ -28,6 +29,7 @@
 
 #include "base/node/config.h"
 #include "consensus/compactor.h"
+#include "consensus/holding.h"
 #include "consensus/worker_internal.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -43,6 +45,7 @@ typedef struct SegmentSlots
 {
 	uint64		segment_number;
 	PaxosSlot	highest_slot;
+	uint64		bytes;			/* up to the end of its last acceptance */
 } SegmentSlots;
 
 static SegmentSlots *segments = NULL;
@@ -59,12 +62,16 @@ forget_segments(int count)
 }
 
 static void
-note_acceptance(PaxosSlot slot, uint64 segment_number)
+note_acceptance(PaxosSlot slot, JournalPlace place)
 {
+	uint64		segment_number = place.segment_number;
+	uint64		bytes = (uint64) place.offset + place.length;
+
 	highest_accepted = Max(highest_accepted, slot);
 	if (segment_count > 0 && segments[segment_count - 1].segment_number == segment_number)
 	{
 		segments[segment_count - 1].highest_slot = Max(segments[segment_count - 1].highest_slot, slot);
+		segments[segment_count - 1].bytes = bytes;
 		return;
 	}
 	if (segment_count == segment_capacity)
@@ -74,6 +81,7 @@ note_acceptance(PaxosSlot slot, uint64 segment_number)
 			: repalloc_huge(segments, segment_capacity * sizeof(SegmentSlots));
 	}
 	segments[segment_count].segment_number = segment_number;
+	segments[segment_count].bytes = bytes;
 	segments[segment_count++].highest_slot = slot;
 }
 
@@ -83,13 +91,24 @@ trimming_note_record(const PaxosRecord *record, JournalPlace place)
 	if (paxos_ballot_compare(record->ballot, highest_ballot) > 0)
 		highest_ballot = record->ballot;
 	if (record->type == PAXOS_RECORD_ACCEPTED)
-		note_acceptance(record->slot, place.segment_number);
+		note_acceptance(record->slot, place);
 }
 
 PaxosSlot
 trimming_highest_accepted(void)
 {
 	return highest_accepted;
+}
+
+uint64
+trimming_bytes_from(PaxosSlot slot)
+{
+	uint64		bytes = 0;
+
+	for (int i = 0; i < segment_count; i++)
+		if (bytes > 0 || segments[i].highest_slot >= slot)
+			bytes += segments[i].bytes;
+	return bytes;
 }
 
 /* ---- the log state ---- */
@@ -127,20 +146,21 @@ state_target(void)
 
 /* The position row is to say that all of it is in the tables: without the log nothing else does (ipc/position_ring.h). */
 static void
-want_log_state(uint64 state_index)
+want_log_state(uint64 state_index, uint64 newest_index)
 {
 	static uint64 wanted_target = 0;	/* until the row says so; 0: none */
 	int			behind = 0;
 	uint64		target = state_target();
 
-	if (!compactor_is_idle())
+	target = Min(target, newest_index);
+	if (!compactor_is_idle() || target <= state_index)
 		return;
 	for (int i = segment_count - 1; i >= 0 && segments[i].highest_slot > state_index; i--)
 		if (i == 0 || segments[i - 1].highest_slot < target)
 			behind++;
 	if (behind <= segments_between_states())
 		return;
-	if (wanted_target <= state_index)
+	if (wanted_target <= state_index || wanted_target > target)
 		wanted_target = target;
 	if (!turn_is_recorded(wanted_target))
 		return;
@@ -213,7 +233,7 @@ forget_removed_segments(uint64 first_segment)
 
 /* Segments below what is returned may go; *first_slot: the log is held from there on without them.  *listed: how many entries of `segments` they are. */
 static uint64
-find_first_segment(const PaxosStatus *status, uint64 state_index, PaxosSlot *first_slot, int *listed)
+find_first_segment(const PaxosStatus *status, uint64 first_kept, PaxosSlot *first_slot, int *listed)
 {
 	uint64		segment_number = journal_first_segment(worker.journal);
 	uint64		end = Min(journal_append_segment(worker.journal), segment_number + SEGMENTS_AT_ONCE);
@@ -228,7 +248,7 @@ find_first_segment(const PaxosStatus *status, uint64 state_index, PaxosSlot *fir
 		bool		is_listed = *listed < segment_count && segments[*listed].segment_number == segment_number;
 		PaxosSlot	highest_slot = is_listed ? segments[*listed].highest_slot : 0;
 
-		if (highest_slot >= state_index || !may_go(segment_number, highest_slot, of_all, &journal_bytes))
+		if (highest_slot >= first_kept || !may_go(segment_number, highest_slot, of_all, &journal_bytes))
 			break;
 		*first_slot = Max(*first_slot, highest_slot + 1);
 		*listed += is_listed ? 1 : 0;
@@ -298,17 +318,20 @@ trimming_run(const PaxosStatus *status)
 	uint64		first_segment;
 	PaxosSlot	first_slot;
 	int			listed;
+	HoldLimits	held;
 
 	if (now_ms < last_look_ms + LOOK_INTERVAL_MS)
 		return;
 	last_look_ms = now_ms;
 	(void) turn_is_recorded(turn_highest_committed());	/* nodes of the release before ask for quorum.position when they join */
-	want_log_state(state_index);
+	holding_run(status);
+	held = holding_limits();
+	want_log_state(state_index, held.newest_snapshot);
 	if (is_trimming && !journal_has_recycled(worker.journal))
 		return;
 	if (is_trimming)
 		end_trimming();
-	first_segment = find_first_segment(status, state_index, &first_slot, &listed);
+	first_segment = find_first_segment(status, Min(state_index, held.first_kept), &first_slot, &listed);
 	is_trimming = first_segment > journal_first_segment(worker.journal);
 	if (is_trimming)
 		begin_trimming(first_segment, first_slot, listed);
@@ -343,6 +366,11 @@ trimming_publish_lack(const PaxosStatus *status)
 		needed = chosen_log_first_held();
 	if (needed == pg_atomic_read_u64(&QuorumShmem->snapshot_needed))
 		return;
+	if (needed != 0 && pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0)
+		ereport(LOG,
+				(errmsg("the log that this node needs has been compacted, and begins at index " UINT64_FORMAT, needed),
+				 errhint("The log is kept up to quorum.log_retention_size for an absent node, and up to "
+						 "quorum.log_hold_size during a copy; see quorum.log_holds on the leader.")));
 	pg_atomic_write_u64(&QuorumShmem->snapshot_needed, needed);
 	shmem_wake_apply();			/* it is to copy the tables, or need not any more */
 }

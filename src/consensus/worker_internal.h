@@ -130,6 +130,7 @@ extern void delivery_serve_catch_up(const PaxosCatchUp *request);
 /* ---- trimming.c ---- */
 extern void trimming_note_record(const PaxosRecord *record, JournalPlace place);
 extern PaxosSlot trimming_highest_accepted(void);	/* in the journal since this process began to read it; 0: none */
+extern uint64 trimming_bytes_from(PaxosSlot slot);	/* of the segments that the log from there on needs */
 extern void trimming_set_first_held(PaxosSlot first_slot);
 extern void trimming_run(const PaxosStatus *status);
 extern void trimming_publish_lack(const PaxosStatus *status);	/* snapshot_needed in shared memory */

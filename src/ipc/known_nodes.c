@@ -22,9 +22,11 @@
 #include "ipc/known_nodes.h"
 #include "ipc/read_round.h"
 #include "ipc/resync_state.h"
+#include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 
 #define LOST_AFTER_MS 2000
+#define COPY_FAILURES_TO_REPORT 3
 #define TRANCHE "pg_quorum known nodes"
 #define SLOW_SYNC_US (100 * 1000)	/* some disks take 10 ms; nobody is content with ten times that */
 #define SYNC_REMEMBERED_US (10 * INT64CONST(1000000))
@@ -33,6 +35,7 @@ typedef struct KnownNodes
 {
 	LWLock	   *lock;
 	volatile int leader_priority;	/* this node's, as its consensus worker has read it: a stream's backend keeps that of its login */
+	volatile bool is_joining;	/* this node; it outlasts a restart of the consensus worker */
 	pg_atomic_uint64 awaited_index; /* written under the lock */
 	ConditionVariable report_came;
 	KnownNode	nodes[QUORUM_MAX_MEMBERS];
@@ -66,6 +69,7 @@ known_nodes_forget(void)
 {
 	LWLockAcquire(known->lock, LW_EXCLUSIVE);
 	memset(known->nodes, 0, sizeof(known->nodes));
+	known->is_joining = false;
 	LWLockRelease(known->lock);
 }
 
@@ -73,6 +77,18 @@ void
 known_nodes_set_priority(int leader_priority)
 {
 	known->leader_priority = leader_priority;
+}
+
+void
+known_nodes_set_joining(bool is_joining)
+{
+	known->is_joining = is_joining;
+}
+
+bool
+known_nodes_self_is_joining(void)
+{
+	return known->is_joining;
 }
 
 bool
@@ -159,6 +175,10 @@ own_trouble(const NodeReport *report, bool worker_has_failed)
 		return TROUBLE_NOT_APPLYING;
 	if (report->blocked_by != 0)
 		return TROUBLE_BLOCKED;
+
+	/* last_error is that of an earlier attempt.  Repeated failures must raise a steady alert. */
+	if (report_says_joining(report) && report->copy_state == COPY_RUNNING)
+		return SnapshotShmem->attempts < COPY_FAILURES_TO_REPORT ? TROUBLE_NONE : TROUBLE_IMPAIRED;
 	if (report->last_error[0] != '\0' && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
 		return TROUBLE_IMPAIRED;	/* a quarantine sets last_error, but apply goes on */
 	if (report->last_error[0] != '\0')
@@ -200,6 +220,22 @@ own_copy_state(void)
 	return resync_state_is_announced() ? COPY_ANNOUNCED : COPY_NONE;
 }
 
+/* The caller holds QuorumShmem->lock. */
+static void
+describe_join(char *text, Size size)
+{
+	const SnapshotProgress *copy = SnapshotShmem;
+
+	if (copy->phase == SNAPSHOT_NONE || copy->phase == SNAPSHOT_DONE)
+		strlcpy(text, rows_to_keep_pending() ? "choosing a donor" : "catching up", size);
+	else if (copy->tables_total == 0 || copy->phase == SNAPSHOT_WAITING)
+		strlcpy(text, snapshot_phase_name(copy->phase), size);
+	else
+		snprintf(text, size, "%s: %u of %u tables, " UINT64_FORMAT " of about " UINT64_FORMAT " MB",
+				 snapshot_phase_name(copy->phase), copy->tables_done, copy->tables_total,
+				 copy->bytes_received / (1024 * 1024), copy->bytes_estimated / (1024 * 1024));
+}
+
 /* False: this instance is in no cluster, or does not know yet who it is. */
 static bool
 make_own_report(NodeReport *report)
@@ -216,6 +252,9 @@ make_own_report(NodeReport *report)
 	worker_runs = QuorumShmem->consensus_pid != 0;
 	worker_has_failed = QuorumShmem->consensus_failed_at != 0;
 	report->copy_state = own_copy_state();
+	report->is_in_initial_sync = rows_to_keep_pending();
+	if (known->is_joining)
+		describe_join(report->join_progress, sizeof(report->join_progress));
 	fill_links(report, &QuorumShmem->status);
 	LWLockRelease(QuorumShmem->lock);
 	if (report->node_id == 0)
@@ -292,7 +331,8 @@ is_worth_waiting_for(const KnownNode *node, const NodeStatus *status, uint64 ind
 	const NodeReport *report = &node->report;
 
 	if (!known_node_is_fresh(node) || !report->has_applied_index || report->applied_index >= index ||
-		report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING)
+		report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING ||
+		report->copy_state == COPY_RUNNING)
 		return false;
 	if (node->said_at >= began_at && report->applied_index < node->overdue_index)
 		return false;			/* an older report would not show that it has caught up */

@@ -36,6 +36,8 @@ typedef struct KnownNode
 extern void known_nodes_shmem_request(void);
 extern void known_nodes_shmem_startup(void);
 extern void known_nodes_set_priority(int leader_priority);	/* quorum.leader_priority of this node */
+extern void known_nodes_set_joining(bool is_joining);	/* this node; consensus/reports.c decides */
+extern bool known_nodes_self_is_joining(void);
 extern void known_nodes_forget(void);	/* this instance is in no cluster any more */
 
 extern bool known_node_is_fresh(const KnownNode *node);

@@ -136,6 +136,8 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->awaited_index, 8);
 	put(cursor, report->copy_state, 1);
 	put(cursor, report->has_quarantine ? 1 : 0, 1);
+	put_text(cursor, report->join_progress);
+	put(cursor, report->is_in_initial_sync ? 1 : 0, 1);
 }
 
 static void
@@ -171,6 +173,8 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	report->awaited_index = get(cursor, 8) & PG_INT64_MAX;
 	report->copy_state = (CopyState) get_limited(cursor, COPY_RUNNING);
 	report->has_quarantine = get(cursor, 1) != 0;
+	get_text(cursor, report->join_progress, sizeof(report->join_progress));
+	report->is_in_initial_sync = get(cursor, 1) != 0;
 }
 
 /* ---- frames ---- */

@@ -20,6 +20,7 @@
 #define REPORT_VERSION_BYTES 32
 #define REPORT_ERROR_BYTES 256
 #define REPORT_LINK_ERROR_BYTES 160
+#define REPORT_PROGRESS_BYTES 80
 
 /* What a node finds wrong with itself; the worst of it.  The numbers travel. */
 typedef enum NodeTrouble
@@ -67,6 +68,8 @@ typedef struct NodeReport
 	uint64		awaited_index;	/* a session there waits for the others to apply this; 0: none, or extension 1.1 */
 	CopyState	copy_state;		/* extension 1.1 reports neither this nor the next */
 	bool		has_quarantine;
+	char		join_progress[REPORT_PROGRESS_BYTES];	/* empty: it is not joining, or extension 1.1 */
+	bool		is_in_initial_sync; /* it joins, has no tables yet, and accepts no links */
 	uint32		blocked_by;		/* process that keeps the next entry from being applied; 0: none */
 	uint32		journal_sync_us;	/* how long its journal takes to be durable, of late; 0: not known */
 	uint64		journal_syncs;	/* since its server was started, … */
@@ -76,6 +79,12 @@ typedef struct NodeReport
 	int			link_count;
 	ReportedLink links[QUORUM_MAX_MEMBERS];
 } NodeReport;
+
+static inline bool
+report_says_joining(const NodeReport *report)
+{
+	return report->join_progress[0] != '\0';
+}
 
 /* ---- writing ---- */
 

@@ -391,6 +391,17 @@ position_under_snapshot(Snapshot snapshot)
 }
 
 uint64
+position_without_log(Snapshot snapshot)
+{
+	PositionRing ring;
+	bool		is_newest;
+	uint64		index = recorded_under_snapshot(snapshot, &is_newest);
+
+	position_ring_under_snapshot(snapshot, &ring);
+	return prefix_of(index, &ring, false);
+}
+
+uint64
 position_of_copy(Snapshot snapshot)
 {
 	bool		has_gap;

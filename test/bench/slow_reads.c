@@ -1,15 +1,20 @@
 /*
  * slow_reads.c
  *	  LD_PRELOAD: reading a page of a table or an index takes 2 ms longer, as long as the file
- *	  "slow_reads" exists in the data directory.
+ *	  "slow_reads" exists in the data directory.  -DDELAY_US=n sets another time.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
+
+#ifndef DELAY_US
+#define DELAY_US 2000
+#endif
 
 static void
 delay(int descriptor)
@@ -17,6 +22,7 @@ delay(int descriptor)
 	char		link[64];
 	char		path[4096];
 	ssize_t		length;
+	struct timespec left = {.tv_nsec = DELAY_US * 1000L};
 
 	/* A server's processes run in its data directory. */
 	if (access("slow_reads", F_OK) != 0)
@@ -24,8 +30,12 @@ delay(int descriptor)
 	snprintf(link, sizeof(link), "/proc/self/fd/%d", descriptor);
 	length = readlink(link, path, sizeof(path) - 1);
 	path[length > 0 ? length : 0] = '\0';
-	if (strstr(path, "/base/") != NULL)
-		nanosleep(&(struct timespec) {.tv_nsec = 2000000}, NULL);
+	if (strstr(path, "/base/") == NULL)
+		return;
+
+	/* A signal, such as the apply worker's timer, does not shorten a real read either. */
+	while (nanosleep(&left, &left) != 0 && errno == EINTR)
+		continue;
 }
 
 ssize_t

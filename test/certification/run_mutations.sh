@@ -62,8 +62,8 @@ copy_installation()
 	for folder in "$(pg_config_of_original --bindir)" "$(pg_config_of_original --pkglibdir)" "$(pg_config_of_original --sharedir)" \
 		"$(pg_config_of_original --includedir)"
 	do
-		mkdir -p "$1$(dirname "$folder")"
-		cp -rL "$folder" "$1$(dirname "$folder")/"
+		mkdir -p "$1"
+		find -L "$folder" -type f -exec cp --parents -t "$1" {} +	# without broken links, which other packages may have left
 	done
 }
 

@@ -125,6 +125,16 @@ sub set_up
 	return;
 }
 
+# A newly installed server that is not running.  No template, so that it has its own system identifier.
+sub install
+{
+	my ($node) = @_;
+	local $ENV{QUORUM_DATA_TEMPLATES};
+	$node->init;
+	configure($node);
+	return;
+}
+
 sub configure
 {
 	my ($node) = @_;

@@ -24,11 +24,12 @@
  *	 one_value		a slot never has a second chosen value
  *	 delivered		what a node delivers is chosen there by the quorum that the log assigns to the slot
  *	 one_leader		a ballot is led once: never by two lives of a node, and never carries two values in one slot
- *	 neighbours		quorums of neighbouring configurations intersect
+ *	 neighbours		quorums of neighbouring configurations intersect, unless a sole voter gains two
  *
  * Bounds come from the command line (spin -DNODES=…, see bounds.txt): NODES 2 to 4, BALLOTS 1 to 4, SLOTS 1 to 3, INITIAL (bits of the first
  * voters), TOGGLE (bits of the nodes that a configuration may add or remove), CONFIGS (how many are proposed; CONFIGS_FIRST: before any plain
- * value), CRASHES, FIRST_OWNER and SECOND_OWNER (of ballots 1 and 2), NO_LEARN (only leaders tell what is chosen).  Mutations are MUTATION_…, each
+ * value), CRASHES, FIRST_OWNER and SECOND_OWNER (of ballots 1 and 2), NO_LEARN (only leaders tell what is chosen), LEAP (a sole voter
+ * of three nodes gains the other two at once).  Mutations are MUTATION_…, each
  * a bug that run_model.sh demands to be found.
  */
 
@@ -179,7 +180,7 @@ inline assert_neighbours(old, new)
 	for (k : 1 .. 15)
 	{
 		if
-		:: TRUE_MAJORITY(k, old) -> assert(!TRUE_MAJORITY(15 - k, new))
+		:: TRUE_MAJORITY(k, old) && !(COUNT(old) == 1 && COUNT(new) == 3 && (old & new) != 0) -> assert(!TRUE_MAJORITY(15 - k, new))
 		:: else
 		fi
 	}
@@ -350,6 +351,8 @@ inline adopt(b)
 #endif
 #ifdef MUTATION_TWO_VOTERS_AT_ONCE
 #define CHANGED(n)	(BIT(n) | BIT(n % NODES + 1))
+#elif defined(LEAP)
+#define CHANGED(n)	(COUNT(CONFIG_OF(owner[b])) == 1 -> 7 ^ CONFIG_OF(owner[b]) : BIT(n))
 #else
 #define CHANGED(n)	BIT(n)
 #endif

@@ -358,6 +358,42 @@ step_to_goal(Sim *sim, PaxosConfig *config, uint32_t asker)
 	return false;
 }
 
+/* A sole voter collects two learners and promotes both at once; then voters are demoted until one is left. */
+static bool
+step_with_leaps(Sim *sim, PaxosConfig *config, uint32_t asker)
+{
+	uint32_t	promoted = 0;
+
+	if (config->member_count == 0)
+		return false;
+	if (count_voters(config) > 1)
+	{
+		uint32_t	index = draw_leaver(sim, config, asker);
+
+		if (!config->members[index].is_voter || !another_can_lead(sim, config, index))
+			return false;
+		config->members[index].is_voter = false;
+		return true;
+	}
+	if (config->member_count < 3)
+		return add_learner(sim, config);
+	for (uint32_t i = 0; i < config->member_count && promoted < 2; i++)
+		if (!config->members[i].is_voter && may_promote(sim, config->members[i].node_id))
+		{
+			config->members[i].is_voter = true;
+			promoted++;
+		}
+	return promoted == 2;
+}
+
+static bool
+next_step(Sim *sim, PaxosConfig *config, uint32_t asker)
+{
+	if (sim->plan.leaps)
+		return step_with_leaps(sim, config, asker);
+	return sim->plan.has_goals ? step_to_goal(sim, config, asker) : draw_change(sim, config, asker);
+}
+
 bool
 sim_propose_members(Sim *sim, SimNode *node, const PaxosConfig *config)
 {
@@ -386,9 +422,9 @@ sim_propose_config(Sim *sim)
 	if (id == 0 || !change_is_due(sim))
 		return;
 	sim_node_status(sim, &sim->nodes[id], &status);
-	if (!(sim->plan.has_goals ? step_to_goal(sim, &status.config, id) : draw_change(sim, &status.config, id)))
+	if (!next_step(sim, &status.config, id))
 		return;
-	/* Now and then a second voter is to come or go at once, which a core must refuse. */
+	/* Now and then a second voter is to come or go at once, which a core must refuse unless a sole voter gains two. */
 	if (!sim_chance(sim, SIM_MILLION / 16) || draw_change(sim, &status.config, id))
 		sim_propose_members(sim, &sim->nodes[id], &status.config);
 }

@@ -365,6 +365,37 @@ sim_fault_at_first_word(Sim *sim, SimNode *leader, PaxosBallot ballot)
 	return true;
 }
 
+/*
+ * One voter has just become three, and the two new ones are a majority without it.  Some node
+ * crashes, or the old voter is cut off while clients read there and write elsewhere.  Its disk may
+ * be slow, so that a crash makes it forget that the configuration is chosen.
+ */
+void
+sim_fault_at_leap(Sim *sim, uint32_t sole_voter)
+{
+	SimTime		timeout = SIM_MS(sim->plan.election_timeout_ms);
+	SimTime		soon;
+
+	if (!sim->faulty || sim_chance(sim, SIM_MILLION / 3))
+		return;
+	soon = sim_below(sim, timeout / 8);
+	if (sim_chance(sim, SIM_MILLION / 2))
+		sim->nodes[sole_voter].slow_disk_until = sim->now + 3 * timeout;
+	switch (sim_below(sim, 3))
+	{
+		case 0:
+			act(sim, soon, SIM_DO_CRASH, sim_pick_node(sim), sim_below(sim, 3 * timeout));
+			break;
+		case 1:
+			act(sim, soon, SIM_DO_CRASH, sole_voter, sim_below(sim, 3 * timeout));
+			break;
+		default:
+			act(sim, soon, SIM_DO_ISOLATE, sole_voter, 3 * timeout);
+			break;
+	}
+	requests_around(sim, sole_voter, soon, 3 * timeout);
+}
+
 static SimFaultKind
 draw_kind(Sim *sim)
 {

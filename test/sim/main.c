@@ -97,6 +97,7 @@ run_share(const Options *options, uint64_t first)
 	uint64_t	lease_checks = 0;
 	uint64_t	crashes = 0;
 	uint64_t	configs = 0;
+	uint64_t	leaps = 0;
 	uint64_t	transfers = 0;
 	uint64_t	bases = 0;
 	uint64_t	snapshots = 0;
@@ -127,6 +128,7 @@ run_share(const Options *options, uint64_t first)
 		lease_checks += sim.lease_checks;
 		crashes += sim.crashes;
 		configs += sim.configs_chosen;
+		leaps += sim.leaps_chosen;
 		transfers += sim.transfers;
 		bases += sim.bases;
 		snapshots += sim.snapshots;
@@ -136,11 +138,11 @@ run_share(const Options *options, uint64_t first)
 		printf("%016llx\n", (unsigned long long) hash);
 	else
 		printf("passed: %llu schedules from seed %llu in %.1f s; %llu events, %llu proposals acknowledged, %llu reads, %llu probes, %llu lease reads, %llu slow ones, %llu lease checks, "
-			   "%llu crashes, %llu configurations, %llu transfers, %llu bases, %llu snapshots, %llu stuck by recklessness\n", (unsigned long long) done,
+			   "%llu crashes, %llu configurations (%llu from one voter to three), %llu transfers, %llu bases, %llu snapshots, %llu stuck by recklessness\n", (unsigned long long) done,
 			   (unsigned long long) (options->seed + first), wall_clock() - begin, (unsigned long long) steps,
 			   (unsigned long long) acknowledged, (unsigned long long) reads, (unsigned long long) probes,
 			   (unsigned long long) lease_reads, (unsigned long long) slow_reads, (unsigned long long) lease_checks, (unsigned long long) crashes,
-			   (unsigned long long) configs, (unsigned long long) transfers, (unsigned long long) bases, (unsigned long long) snapshots,
+			   (unsigned long long) configs, (unsigned long long) leaps, (unsigned long long) transfers, (unsigned long long) bases, (unsigned long long) snapshots,
 			   (unsigned long long) stuck);
 	return 0;
 }

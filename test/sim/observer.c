@@ -19,7 +19,7 @@
  *	7. effective_once: an id takes effect in one slot at most, and all nodes agree on which occurrences are duplicates.
  *	8. chosen_claim_is_true: a status, a CHOSEN record or a frame that calls slots chosen is right.
  *	9. ready_leader_knows_all: a leader that is ready has delivered everything that was chosen in lower ballots.
- *	10. configuration_steps: neighbouring configurations differ by at most one voter.
+ *	10. configuration_steps: neighbouring configurations differ by at most one voter, or a sole voter gains two.
  *	11. banned_node_does_not_lead: a node that was told not to lead neither leads nor asks for it, nor does a witness.
  *	12. status_is_true: the status names what was delivered; only a leader that is a voter has a transfer under way.
  *
@@ -130,13 +130,31 @@ configuration_chosen(Sim *sim, PaxosSlot slot, uint32_t value)
 {
 	PaxosConfig next;
 	uint32_t	changed = 0;
+	uint32_t	added = 0;
+	uint32_t	old_voters = 0;
+	uint32_t	old_voter = 0;
 
 	memset(&next, 0, sizeof(next));
 	sim_check(sim, paxos_config_decode(&next, sim->values[value].bytes, sim->values[value].length) > 0,
 			  "configuration_steps", "a chosen configuration does not decode", slot, value);
 	for (uint32_t id = 1; id <= SIM_MAX_NODES; id++)
+	{
 		changed += is_voter(&sim->config, id) != is_voter(&next, id);
-	sim_check(sim, changed <= 1, "configuration_steps", "voters changed at slot", changed, slot);
+		added += !is_voter(&sim->config, id) && is_voter(&next, id);
+		if (is_voter(&sim->config, id))
+		{
+			old_voters++;
+			old_voter = id;
+		}
+	}
+	if (old_voters == 1 && changed == 2 && added == 2)
+	{
+		sim->leaps_chosen++;
+		sim->leap_ballot = sim_slot(sim, slot)->chosen_ballot;
+		sim_fault_at_leap(sim, old_voter);
+	}
+	else
+		sim_check(sim, changed <= 1, "configuration_steps", "voters changed at slot", changed, slot);
 	next.slot = slot;
 	sim->config = next;
 	sim->configs_chosen++;
@@ -186,9 +204,14 @@ settle(Sim *sim)
 		SimSlot    *state = sim_slot(sim, slot);
 		SimVote		found = {.accepted_by = 0};
 
-		/* the lowest ballot with a majority: all higher ones are then held against it */
+		/*
+		 * The lowest ballot with a majority: all higher ones are then held against it.  What two
+		 * learners accepted from an earlier life of a sole voter is not chosen by their promotion
+		 * (proposer.c); a node that took it for chosen would break delivered_is_chosen.
+		 */
 		for (uint32_t i = 0; i < state->vote_count; i++)
 			if (is_majority(&sim->config, state->votes[i].accepted_by) &&
+				paxos_ballot_compare(state->votes[i].ballot, sim->leap_ballot) >= 0 &&
 				(found.accepted_by == 0 || paxos_ballot_compare(state->votes[i].ballot, found.ballot) < 0))
 				found = state->votes[i];
 		if (found.accepted_by == 0)

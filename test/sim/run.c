@@ -188,6 +188,14 @@ draw_plan(Sim *sim, uint64_t max_steps)
 	plan->bulk_share = DRAW(0, SIM_MILLION / 3, SIM_MILLION / 2);
 	plan->has_witness = plan->founder_count >= 3 && sim->seed % 7 == 0;	/* not drawn, or all that follows would be drawn otherwise; nor are these */
 	plan->spare_delay_ms = sim->seed % 2 == 0 ? 10 : 0;
+	if (sim->seed % 11 == 10)
+	{
+		plan->leaps = plan->membership = true;
+		plan->membership_share = SIM_MILLION / 3;
+		plan->client_interval = SIM_MS(plan->election_timeout_ms) / 20;
+		if (!plan->has_witness)
+			plan->founder_count = 1;
+	}
 	if (sim->seed % 4 == 0)
 		plan->leader_share = SIM_MILLION;	/* where others write, too, hardly anything is held back */
 }

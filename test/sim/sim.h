@@ -62,6 +62,7 @@ typedef struct SimPlan
 	bool		reckless;		/* voters are made of nodes that have not caught up, one change right after the other */
 	uint32_t	membership_share;	/* of the clients' requests, then */
 	bool		has_goals;		/* it grows and shrinks by turns; otherwise changes are drawn one by one */
+	bool		leaps;			/* it goes from one voter to three in one step, and back, again and again */
 	uint32_t	transfer_share; /* of the clients' requests */
 	uint32_t	trim_share;		/* of the clients' requests: some node trims its journal */
 	uint32_t	bulk_share;		/* of the clients' requests: a step of a large transaction */
@@ -428,6 +429,8 @@ typedef struct Sim
 	uint64_t	reads_answered;
 	uint64_t	crashes;
 	uint64_t	configs_chosen;
+	uint64_t	leaps_chosen;	/* of them, from one voter to three */
+	PaxosBallot leap_ballot;	/* in which the last of those was chosen */
 	uint64_t	probes_answered;	/* beside the loop */
 	uint64_t	lease_reads;	/* served without asking anybody */
 	uint64_t	slow_reads;		/* the same, with pauses in between */
@@ -554,6 +557,7 @@ extern uint32_t sim_pick_node(Sim *sim);
 /* faults.c */
 extern void sim_fault_plan(Sim *sim);
 extern void sim_fault_next(Sim *sim);
+extern void sim_fault_at_leap(Sim *sim, uint32_t sole_voter);
 extern bool sim_fault_at_first_word(Sim *sim, SimNode *leader, PaxosBallot ballot); /* true: it fell */
 extern void sim_link_up(Sim *sim, SimNode *node, uint32_t peer);
 extern void sim_fault_action(Sim *sim, const SimEvent *event);

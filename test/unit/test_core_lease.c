@@ -332,6 +332,55 @@ sole_voter_starts_at_once(void)
 	stop_cluster();
 }
 
+/*
+ * Node 1 makes 2 and 3 voters in one step, and one of them takes over.  The third loses sight of
+ * that leader, whose lease then rests on node 1 alone.  Node 1 crashes, and takes itself for the
+ * sole voter again.  If it promised itself a ballot at once, it and the third would be a majority.
+ */
+static void
+sole_voter_forgets_that_it_gained_two(void)
+{
+	PaxosConfig config = make_config(1, 2);
+	size_t		records;
+	bool		was_stale = false;
+
+	lease_ms = 10 * LEASE_MS;
+	start_with_leases(1);
+	propose_config(1, &config);
+	run(20);
+	bootstrap_node(2, &config);
+	bootstrap_node(3, &config);
+	run(lease_ms + 50);
+	records = cluster.nodes[1].record_count;
+	config = make_config(3, 0);
+	propose_config(1, &config);
+	run(50);
+	transfer(1, 2);
+	run(50);
+	cluster.cut[2][3] = cluster.cut[3][2] = true;
+	run(lease_ms + 50);
+	ok(leader() == 2 && has_lease(2), "the new leader has a lease by the word of the former sole voter");
+
+	stop_node(1);
+	forget_chosen_since(1, records);
+	cluster.cut[1][2] = cluster.cut[2][1] = true;
+	cluster.nodes[2].loop_is_held = true;	/* or it would step down before its lease ends */
+	start_node(1);
+	ok(status_of(1).voter_count == 1, "which has forgotten the other voters after a crash");
+	propose(1, "new");
+	for (uint32_t i = 0; i < 3 * lease_ms; i++)
+	{
+		run(1);
+		/* It hears the third before it has the configuration, or it would step down for lack of contact. */
+		cluster.nodes[1].disk_is_held = status_of(1).role == PAXOS_LEADER && i < 10;
+		was_stale |= has_lease(2) && times_effective(1, "new") > 0;
+	}
+	ok(times_effective(1, "new") == 1, "new values are chosen without the leader");
+	ok(!was_stale, "but not while it has a lease");
+	stop_cluster();
+	lease_ms = LEASE_MS;
+}
+
 static void
 restarted_voter_waits(void)
 {
@@ -358,6 +407,7 @@ main(void)
 	answers_from_before_a_hand_over();
 	leader_of_an_old_configuration();
 	sole_voter_starts_at_once();
+	sole_voter_forgets_that_it_gained_two();
 	restarted_voter_waits();
 	return tap_done();
 }

@@ -23,10 +23,58 @@ change(uint32_t leader_id, uint32_t voters, uint32_t learners)
 	run(200);
 }
 
+/* One of the two new voters dies `delay_ms` after the change was proposed, for good. */
+static bool
+writes_go_on_without(uint32_t victim, uint64_t delay_ms)
+{
+	PaxosConfig three = make_config(3, 0);
+	bool		go_on;
+
+	start_cluster(1, 16);
+	run(5);
+	change(1, 1, 2);
+	join(2, 1);
+	join(3, 1);
+	run(200);
+	propose_config(1, &three);
+	run(delay_ms);
+	stop_node(victim);
+	propose(1, "meanwhile");
+	run(20);
+	go_on = status_of(1).voter_count == 3 && times_effective(1, "meanwhile") == 1;
+	stop_cluster();
+	return go_on;
+}
+
+static void
+sole_voter_gains_two(void)
+{
+	PaxosConfig config = make_config(4, 0);
+	bool		go_on = true;
+
+	for (uint32_t victim = 2; victim <= 3; victim++)
+		for (uint64_t delay_ms = 0; delay_ms < 12; delay_ms++)
+			go_on &= writes_go_on_without(victim, delay_ms);
+	ok(go_on, "one voter becomes three, and the death of a new one at no moment stops writes");
+
+	start_cluster(1, 16);
+	run(5);
+	config.members[0].is_voter = false;
+	propose_config(1, &config);
+	ok(cluster.nodes[1].refused, "a sole voter is not replaced by three others");
+	stop_cluster();
+
+	start_cluster(3, 16);
+	config = make_config(5, 0);
+	propose_config(run_until_leader(), &config);
+	ok(cluster.nodes[leader()].refused, "three voters do not gain two at once");
+	stop_cluster();
+}
+
 static void
 grow_from_one_to_three(void)
 {
-	PaxosConfig two_more = make_config(3, 0);
+	PaxosConfig three_more = make_config(4, 0);
 
 	start_cluster(1, 16);
 	run(5);
@@ -35,8 +83,8 @@ grow_from_one_to_three(void)
 		propose(1, "old");
 		run(1);
 	}
-	propose_config(1, &two_more);
-	ok(cluster.nodes[1].refused, "a change of two voters at once is refused");
+	propose_config(1, &three_more);
+	ok(cluster.nodes[1].refused, "a change of three voters at once is refused");
 	change(1, 1, 1);
 	ok(status_of(1).config.member_count == 2 && status_of(1).voter_count == 1, "a learner is a member, not a voter");
 	join(2, 1);
@@ -242,6 +290,7 @@ int
 main(void)
 {
 	grow_from_one_to_three();
+	sole_voter_gains_two();
 	one_change_at_a_time();
 	removed_leader_steps_down();
 	overtaken_leader_steps_down();

@@ -10,6 +10,8 @@
  *	 2. A member that does not vote gives way to a new one of its name and conninfo: the instance there belongs to no cluster, as it was interrupted before
  *		it wrote its identity, or has been made anew.  It gets a number of its own: the log may hold transactions of the old one, and the others remember
  *		its journal.
+ *	 3. So does a voter, whose server has been rebuilt.  It is removed first, as by quorum.remove_node(), and its successor begins as a learner.  So no
+ *		node ever votes under a number whose promises it has lost.
  *
  * Locks: see membership.c.
  */
@@ -22,6 +24,8 @@
 
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
+#include "api/cluster/removal.h"
+#include "base/catalog/adoption_state.h"
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
@@ -46,14 +50,15 @@ find_predecessor(const NodeStatus *status, const char *node_name, const char *co
 		bool		same_name = strcmp(member->node_name, node_name) == 0;
 		bool		same_conninfo = strcmp(member->conninfo, conninfo) == 0;
 
-		if (same_name && same_conninfo && !member->is_voter)
+		if (same_name && same_conninfo && member->node_id != status->leader_id)
 			return member->node_id;
 		if (same_name)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("the cluster already has a node named \"%s\"", node_name),
 					 errdetail("The existing node has the conninfo \"%s\".", conninfo_for_display(member->conninfo)),
-					 errhint("Choose another name; quorum.nodes lists those in use.")));
+					 errhint("Choose another name. To replace that node, give the same conninfo, or call "
+							 "quorum.remove_node() first.")));
 		if (same_conninfo)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -200,11 +205,14 @@ take_in(FunctionCallInfo fcinfo, bool as_voter, bool is_witness)
 		check_format_for_witness();
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
+	adoption_refuse_join_if_unfinished();
 	lock_membership();
 
 	shmem_get_status(&status);
 	predecessor_id = find_predecessor(&status, node_name, conninfo);
 	check_joiner(node_name, conninfo, instance_id, &log_format);
+	if (predecessor_id != 0 && status_member(&status, predecessor_id)->is_voter)
+		(void) removal_carry_out(predecessor_id);
 	config_slot = propose_joiner(node_name, conninfo, as_voter, is_witness, predecessor_id, log_format);
 	node_id = read_config(config_slot, node_name, &config);
 	return make_answer(fcinfo, identity.cluster_id, node_id, config_slot, config);
@@ -219,5 +227,5 @@ quorum_request_membership(PG_FUNCTION_ARGS)
 Datum
 quorum_request_witness(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_DATUM(take_in(fcinfo, true, true));
+	PG_RETURN_DATUM(take_in(fcinfo, PG_NARGS() < 4 || PG_GETARG_BOOL(3), true));
 }

@@ -121,9 +121,7 @@ request_address_here(uint32 node_id)
 Datum
 quorum_request_address(PG_FUNCTION_ARGS)
 {
-	NodeIdentity identity;
-
-	require_membership(&identity);
+	require_started_member();
 	new_conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	check_conninfo(new_conninfo, "conninfo");
 	request_address_here((uint32) PG_GETARG_INT32(0));

@@ -23,9 +23,11 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/join_adoption.h"
 #include "api/cluster/join_check.h"
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
+#include "api/cluster/physical_copy.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -34,6 +36,7 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
+#include "log/sequences/number_shares.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -56,6 +59,14 @@ typedef struct Wishes
 	bool		keep_rows;
 	bool		as_witness;
 } Wishes;
+
+/* What the node begins with, besides its identity. */
+typedef struct Start
+{
+	RowsToKeep	rows;
+	bool		has_lineage;	/* a physical copy from the cluster's current generation */
+	bytea	   *log_state;		/* for a physical copy; NULL: none */
+} Start;
 
 /* ---- asking ---- */
 
@@ -98,7 +109,7 @@ connect_to_leader(const char *via)
 
 /*
  * A backup from before quorum.force_new_cluster(), or of a node that was left behind, may hold what the log of this cluster does not, and its
- * position cannot tell.  So may one of the cluster that this one was made from a backup of.  That it was is known only now; the membership is given back.
+ * position cannot tell.  So may one of the cluster that this one was made from a backup of.  If the backup has no lineage, that is known only now; the membership is given back.
  */
 static void
 refuse_other_history(PeerConnection *leader, uint32 node_id)
@@ -116,7 +127,7 @@ refuse_other_history(PeerConnection *leader, uint32 node_id)
 }
 
 static void
-ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes *wishes)
+ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes *wishes, const Start *start)
 {
 	const char *parameters[3] = {identity->node_name, identity->conninfo, own_instance_id()};
 	PeerResult *answer = peer_query(leader,
@@ -143,21 +154,29 @@ ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes 
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
 				 errmsg("the leader gave no usable answer to the request for membership"),
 				 errhint("Check that all nodes run the same version of pg_quorum.")));
-	if (config->generation.number > 0 && database_has_remains())
+	if (config->generation.number > 0 && !start->has_lineage && database_has_remains())
 		refuse_other_history(leader, identity->node_id);
 	pfree(config);
 }
 
 static void
-ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
+ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
 	PeerConnection *leader = connect_to_leader(via);
+	uint64		adoption_index = adoption_index_of(leader);
 
 	if (wishes->as_witness)
 		check_before_witness(leader);
 	else
-		check_before_join(leader, wishes->keep_rows, rows);
-	ask_for_membership(leader, identity, wishes);
+	{
+		start->has_lineage = check_before_join(leader, wishes->keep_rows, &start->rows);
+		copy_past_adoption(leader, adoption_index, &start->rows);
+	}
+	start->log_state = NULL;
+	if (start->rows.index == 0 && database_has_remains())
+		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows);
+	ask_for_membership(leader, identity, wishes, start);
+	refuse_new_adoption(leader, adoption_index);
 	peer_close(leader);
 }
 
@@ -173,7 +192,7 @@ is_worth_another_try(int sqlstate)
  * deleted with the caller's.
  */
 static bool
-was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows, ErrorData **why_not)
+was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start, ErrorData **why_not)
 {
 	MemoryContext caller_context = CurrentMemoryContext;
 	MemoryContext call_context = AllocSetContextCreate(caller_context, "request for membership", ALLOCSET_DEFAULT_SIZES);
@@ -182,7 +201,7 @@ was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Rows
 	MemoryContextSwitchTo(call_context);
 	PG_TRY();
 	{
-		ask_to_be_taken_in(via, wishes, identity, rows);
+		ask_to_be_taken_in(via, wishes, identity, start);
 		taken_in = true;
 	}
 	PG_CATCH();
@@ -201,12 +220,12 @@ was_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Rows
 
 /* Whoever adds nodes one after the other, on a machine that is busy with it, is not to be told of each election. */
 static void
-be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, RowsToKeep *rows)
+be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
 	Deadline	deadline = deadline_in_ms(TAKE_IN_PATIENCE_MS);
 	ErrorData  *why_not = NULL;
 
-	while (!was_taken_in(via, wishes, identity, rows, &why_not))
+	while (!was_taken_in(via, wishes, identity, start, &why_not))
 	{
 		if (deadline_has_passed(deadline))
 			ReThrowError(why_not);
@@ -329,6 +348,18 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 	}
 }
 
+/* The sequences of a physical copy return the same values as its source's until apply has changed them. */
+static void
+wait_for_own_sequences(void)
+{
+	while (!number_shares_are_followed())
+	{
+		refuse_failed_apply();
+		shmem_wake_apply();		/* it skips a table that is locked, and then sleeps */
+		wait_for_change(STATUS_INTERVAL_MS, JOIN_GOES_ON);
+	}
+}
+
 static void
 report_kept_rows(void)
 {
@@ -348,12 +379,13 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	char	   *conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	char	   *via = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	IdentityFile identity;
-	RowsToKeep	rows = {0};
+	Start		start = {0};
 
 	require_shared_state();
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
 	check_conninfo(via, "via");
+	physical_copy_check_server();
 	lock_membership();
 	writer_outlive_change();	/* the cluster may have one, and it is not this node */
 	refuse_if_member();
@@ -363,8 +395,9 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	memset(&identity, 0, sizeof(identity));
 	strlcpy(identity.node_name, node_name, sizeof(identity.node_name));
 	strlcpy(identity.conninfo, conninfo, sizeof(identity.conninfo));
-	be_taken_in(via, wishes, &identity, &rows);
-	rows_to_keep_write(&identity, &rows);
+	be_taken_in(via, wishes, &identity, &start);
+	rows_to_keep_write(&identity, &start.rows);
+	physical_copy_install_log_state(start.log_state);
 	adopt_identity(&identity);
 	ereport(NOTICE,
 			(errmsg("node \"%s\" is a member now, and receives the log up to index " UINT64_FORMAT,
@@ -372,13 +405,17 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 
 	progress_begin(LONG_JOIN, InvalidOid, identity.config_slot);
 	wait_until_in(identity.node_id, identity.config_slot, wishes->as_voter);
+	if (start.has_lineage)
+		wait_for_own_sequences();
 	progress_end();
-	if (rows.table_count > 0)
+	if (start.has_lineage && start.rows.index == 0)
+		physical_copy_check_definitions();
+	if (start.rows.table_count > 0)
 		report_kept_rows();
 	ereport(NOTICE,
-			(wishes->as_witness ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
+			(wishes->as_witness && wishes->as_voter ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
 			 : wishes->as_voter ? errmsg("node \"%s\" has caught up and votes", node_name)
-			 : errmsg("node \"%s\" has caught up, and is a learner that never votes", node_name)));
+			 : errmsg("node \"%s\" has caught up, and is a learner that does not vote", node_name)));
 }
 
 Datum
@@ -393,7 +430,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 Datum
 quorum_join_as_witness(PG_FUNCTION_ARGS)
 {
-	Wishes		wishes = {.as_voter = true, .as_witness = true};
+	Wishes		wishes = {.as_voter = PG_NARGS() < 4 || PG_GETARG_BOOL(3), .as_witness = true};
 
 	join(fcinfo, &wishes);
 	PG_RETURN_VOID();

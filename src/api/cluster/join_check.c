@@ -13,6 +13,7 @@
 
 #include "api/cluster/join_check.h"
 #include "api/cluster/membership.h"
+#include "api/cluster/physical_copy.h"
 #include "api/replicate/table_check.h"
 #include "base/catalog/local_objects.h"
 #include "base/util/internal_query.h"
@@ -179,7 +180,7 @@ is_known_here(const char *table_id)
 	return internal_query_value("SELECT 1 FROM quorum.replicated_table WHERE table_id = $1::pg_catalog.int8", 1, &type, &value) != NULL;
 }
 
-/* An instance that was made from a backup of a node of this cluster is welcome (but see refuse_other_history): its tables are brought to where they should be. */
+/* For a copy that does not record its cluster, a table in common is the evidence (but see refuse_other_history). */
 static void
 check_remains(PeerConnection *leader)
 {
@@ -190,12 +191,40 @@ check_remains(PeerConnection *leader)
 	tables = peer_query(leader, "SELECT table_id FROM quorum.replicated_table", 0, NULL);
 	for (int i = 0; i < tables->row_count; i++)
 		if (is_known_here(tables->rows[i][0]))
-		{
-			ereport(NOTICE,
-					(errmsg("this database is from a backup of a node of the cluster; its replicated tables are brought up to date")));
 			return;
-		}
 	refuse_remains();
+}
+
+/*
+ * The log does not lead from a physical copy that lacks a replicated schema: a cluster of one adopts its tables
+ * without logging their rows.  And nothing has kept clients from writing to those tables on the copy.
+ */
+static bool
+lacks_replicated_schema(PeerConnection *leader, bool keep_rows)
+{
+	PeerResult *schemas = peer_query(leader, "SELECT schema_name FROM quorum.replicated_schema", 0, NULL);
+	bool		lacks = false;
+
+	for (int i = 0; i < schemas->row_count; i++)
+	{
+		const char *name = schemas->rows[i][0];
+		Oid			type = TEXTOID;
+		Datum		value = CStringGetTextDatum(name);
+
+		if (internal_query_value("SELECT 1 FROM quorum.replicated_schema WHERE schema_name IN ($1, '')",
+								 1, &type, &value) != NULL)
+			continue;
+		lacks = true;
+		if (!keep_rows && internal_query_value(schema_contents_query, 1, &type, &value) != NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 name[0] == '\0' ? errmsg("this copy was taken before the database was replicated") :
+					 errmsg("this copy was taken before schema \"%s\" was replicated", name),
+					 errdetail("The log does not lead from this copy to the cluster's tables."),
+					 errhint("Take a new copy. Alternatively, quorum.join_cluster(..., keep_rows => true) "
+							 "keeps the rows that match the cluster's and DELETES everything else.")));
+	}
+	return lacks;
 }
 
 static void
@@ -313,16 +342,22 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 	check_missing_tables(missing);
 }
 
-void
+bool
 check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 {
 	bool		has_schemas = peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0, NULL)->rows[0][0] != NULL;
 	bool		is_new = !database_has_remains();
+	bool		has_lineage;
+	bool		needs_copy = is_new;
 
 	check_same_values(leader, "this node", false);
 	check_extension(leader);
 	check_key_collations(leader);
-	check_remains(leader);
+	has_lineage = !is_new && physical_copy_check_lineage(leader);
+	if (!is_new && !has_lineage)
+		check_remains(leader);
+	if (has_schemas && !is_new)
+		needs_copy = lacks_replicated_schema(leader, keep_rows) || physical_copy_position() == 0;
 	if (has_schemas)
 		check_packages(leader);
 	if (has_schemas && is_new && !keep_rows)
@@ -331,9 +366,10 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 		check_large_objects(leader);
 	}
 	check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
-	if (has_schemas && is_new)
+	if (has_schemas && needs_copy)
 		begin_with_copy(leader, keep_rows, rows);
 	check_types(leader);
+	return has_lineage;
 }
 
 /* It makes no tables, so only what the copy of the log's state looks at has to fit.  What an earlier cluster has left would be taken for this one's. */

@@ -12,9 +12,9 @@
 
 /*
  * ERROR, with what is to be done, if this node could not take part, or would hold other values than the cluster.  Notes in *rows which tables here have rows that are
- * to be kept.  Neither side is changed.
+ * to be kept.  Neither side is changed.  True: the database is known to be a physical copy from the cluster's current generation.
  */
-extern void check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows);
+extern bool check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows);
 extern void check_before_witness(PeerConnection *leader);
 
 #endif							/* QUORUM_JOIN_CHECK_H */

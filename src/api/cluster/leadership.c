@@ -69,6 +69,18 @@ require_leadership(void)
 }
 
 void
+require_started_member(void)
+{
+	NodeIdentity identity;
+
+	require_shared_state();
+	shmem_get_identity(&identity);
+	if (identity.node_id == 0 && has_identity_file())
+		require_leadership();	/* raises an error that the asking node retries */
+	require_membership(&identity);
+}
+
+void
 wait_while_unreached(bool (*lacks) (uint32 node_id), uint32 node_id, const char *background)
 {
 	Deadline	deadline = deadline_in_ms(REACHABILITY_PATIENCE_MS);
@@ -92,18 +104,18 @@ is_passing_error(int sqlstate)
 }
 
 static void
-ask_remote_leader(const MemberState *leader, const char *sql, uint32 node_id)
+ask_remote_leader(const MemberState *leader, const LeaderRequest *request)
 {
 	char	   *target = psprintf("the leader, node \"%s\"", leader->node_name);
 	PeerConnection *peer = peer_connect(leader->conninfo, NULL, target, NULL);
-	const char *parameters[1] = {psprintf("%u", node_id)};
+	const char *parameters[1] = {request->parameter};
 
-	(void) peer_query(peer, sql, 1, parameters);
+	(void) peer_query(peer, request->sql, 1, parameters);
 	peer_close(peer);
 }
 
 static void
-ask_leader(void (*here) (uint32 node_id), const char *sql, uint32 node_id)
+ask_leader(const LeaderRequest *request)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberState *leader;
@@ -111,9 +123,9 @@ ask_leader(void (*here) (uint32 node_id), const char *sql, uint32 node_id)
 	shmem_get_status(status);
 	leader = status_member(status, status->leader_id);
 	if (status->role == NODE_LEADER)
-		here(node_id);
+		request->here(request->argument);
 	else if (leader != NULL)
-		ask_remote_leader(leader, sql, node_id);
+		ask_remote_leader(leader, request);
 	else
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
@@ -122,7 +134,7 @@ ask_leader(void (*here) (uint32 node_id), const char *sql, uint32 node_id)
 }
 
 bool
-leader_try(void (*here) (uint32 node_id), const char *sql, uint32 node_id, ErrorData **why_not)
+leader_try_request(const LeaderRequest *request, ErrorData **why_not)
 {
 	MemoryContext caller_context = CurrentMemoryContext;
 	MemoryContext call_context = AllocSetContextCreate(caller_context, "question to the leader", ALLOCSET_SMALL_SIZES);
@@ -131,7 +143,7 @@ leader_try(void (*here) (uint32 node_id), const char *sql, uint32 node_id, Error
 	MemoryContextSwitchTo(call_context);
 	PG_TRY();
 	{
-		ask_leader(here, sql, node_id);
+		ask_leader(request);
 		done = true;
 	}
 	PG_CATCH();
@@ -146,6 +158,31 @@ leader_try(void (*here) (uint32 node_id), const char *sql, uint32 node_id, Error
 	MemoryContextSwitchTo(caller_context);
 	MemoryContextDelete(call_context);	/* closes the connection, however it ended */
 	return done;
+}
+
+typedef struct NodeCall
+{
+	void		(*here) (uint32 node_id);
+	uint32		node_id;
+} NodeCall;
+
+static void
+call_with_node(const void *argument)
+{
+	const NodeCall *call = argument;
+
+	call->here(call->node_id);
+}
+
+bool
+leader_try(void (*here) (uint32 node_id), const char *sql, uint32 node_id, ErrorData **why_not)
+{
+	NodeCall	call = {here, node_id};
+	char		parameter[12];
+	LeaderRequest request = {call_with_node, &call, sql, parameter};
+
+	snprintf(parameter, sizeof(parameter), "%u", node_id);
+	return leader_try_request(&request, why_not);
 }
 
 /* ---- transfer ---- */
@@ -212,9 +249,8 @@ check_target_can_lead(const NodeStatus *status, uint32 node_id)
 				 errhint("See quorum.nodes.")));
 }
 
-/* On the leader. */
-static void
-request_transfer_here(uint32 node_id)
+void
+leader_request_transfer(uint32 node_id)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 
@@ -230,10 +266,8 @@ request_transfer_here(uint32 node_id)
 Datum
 quorum_request_transfer(PG_FUNCTION_ARGS)
 {
-	NodeIdentity identity;
-
-	require_membership(&identity);
-	request_transfer_here((uint32) PG_GETARG_INT32(0));
+	require_started_member();
+	leader_request_transfer((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }
 
@@ -272,7 +306,7 @@ transfer_and_wait(uint32 old_leader_id, uint32 target_id)
 					 why_not != NULL ? errdetail_internal("%s", why_not->message) : 0,
 					 errhint("See quorum.status and quorum.nodes.")));
 		if (interval_is_due(&next_request, 2 * quorum_election_timeout_ms))
-			(void) leader_try(request_transfer_here, "SELECT quorum.request_transfer($1)", target_id, &why_not);
+			(void) leader_try(leader_request_transfer, "SELECT quorum.request_transfer($1)", target_id, &why_not);
 		wait_for_change(STATUS_INTERVAL_MS, TRANSFER_GOES_ON);
 	}
 }

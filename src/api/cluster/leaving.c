@@ -28,9 +28,11 @@
 
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
+#include "base/catalog/adoption_state.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
@@ -198,6 +200,13 @@ forget_table(Oid relid)
 static void
 forget_tables(void)
 {
+	if (copy_is_unfinished())
+	{
+		ereport(WARNING,
+				(errmsg("the tables in this database are incomplete, because its initial sync had not ended"),
+				 errhint("Drop them, or complete them with quorum.join_cluster(..., keep_rows => true).")));
+		copy_unmark();
+	}
 	if (replicated_schemas_exist())
 	{
 		internal_query_run("DELETE FROM quorum.replicated_schema");
@@ -205,6 +214,8 @@ forget_tables(void)
 		database_capture_set_complete(false);
 	}
 	replicated_tables_visit(forget_table);
+	adoption_cancel();
+	adoption_set_index(0);
 	internal_query_run("DELETE FROM quorum.table_health");
 	internal_query_run("DELETE FROM quorum.check_result");
 	internal_query_run("DELETE FROM quorum.table_check");
@@ -239,7 +250,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	require_shared_state();
 	refuse_transaction_block();
 	shmem_get_identity(&identity);
-	if (identity.node_id == 0 && !database_has_remains())
+	if (identity.node_id == 0 && !database_has_remains() && !copy_is_unfinished())
 		require_membership(&identity);
 	writer_outlive_change();
 	lock_membership();

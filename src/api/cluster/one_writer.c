@@ -81,9 +81,7 @@ request_writes_here(uint32 writes)
 Datum
 quorum_request_writes(PG_FUNCTION_ARGS)
 {
-	NodeIdentity identity;
-
-	require_membership(&identity);
+	require_started_member();
 	if (PG_GETARG_INT32(0) != WRITES_ANY && PG_GETARG_INT32(0) != WRITES_LEADER)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid write mode: %d", PG_GETARG_INT32(0))));
 	request_writes_here((uint32) PG_GETARG_INT32(0));

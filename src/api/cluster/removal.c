@@ -116,6 +116,20 @@ lacks_reachable_voters(uint32 node_id)
 	return lacks;
 }
 
+void
+removal_require_quorum_without(uint32 node_id, const char *background)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const MemberState *member;
+
+	wait_while_unreached(lacks_reachable_voters, node_id, background);
+	shmem_get_status(status);
+	member = status_member(status, node_id);
+	if (member != NULL && member->is_voter)
+		check_others_can_do_without(status, member);
+	pfree(status);
+}
+
 /* Unless that removed the node, too. */
 static void
 report_another_came_first(uint32 node_id)
@@ -174,9 +188,7 @@ request_removal_here(uint32 node_id)
 Datum
 quorum_request_removal(PG_FUNCTION_ARGS)
 {
-	NodeIdentity identity;
-
-	require_membership(&identity);
+	require_started_member();
 	request_removal_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }

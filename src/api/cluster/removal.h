@@ -16,4 +16,7 @@ extern bool removal_carry_out(uint32 node_id);
 /* The second half of it.  False: not within the time that it takes. */
 extern bool removal_wait_until_known(uint32 node_id);
 
+/* On the leader: 55000 unless the other voters include a data node, and a majority of them is up. */
+extern void removal_require_quorum_without(uint32 node_id, const char *background);
+
 #endif							/* QUORUM_REMOVAL_H */

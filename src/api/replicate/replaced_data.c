@@ -26,7 +26,6 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
-#include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/verify_large_objects.h"
@@ -279,8 +278,7 @@ compare_member(const MemberState *member, bool is_needed, StringInfo losses)
 	OtherNode	node = {member->node_name, NULL, losses};
 	char	   *why_not = NULL;
 
-	if (is_needed || !known_node_is_lost(member->node_id))
-		node.peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", node.name), &why_not);
+	node.peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", node.name), &why_not);
 	if (node.peer == NULL && is_needed)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -8,7 +8,7 @@
  * read to the end of the transaction.
  *
  * The other nodes run the script of pg_dump, get the rows of each table as those that quorum.replicate() copies, and the places of sequences.  All of it is one
- * transaction: an interruption leaves nothing.
+ * transaction: an interruption leaves nothing.  A cluster of one adopts its database instead (adopt.c).
  *
  * Locks: SHARE ROW EXCLUSIVE of quorum.replicated_schema, and of each table.
  */
@@ -19,10 +19,7 @@
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
-#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_type.h"
-#include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
@@ -30,8 +27,11 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "api/replicate/adopt.h"
 #include "api/replicate/replaced_data.h"
+#include "api/replicate/schema_check.h"
 #include "api/replicate/table_copy.h"
+#include "base/catalog/adoption_state.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -45,12 +45,10 @@
 #include "replica/schema/database_properties.h"
 #include "replica/schema/ddl_locks.h"
 #include "replica/schema/ddl_record.h"
-#include "replica/schema/ddl_targets.h"
 #include "replica/schema/ddl_wait.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/extension_limits.h"
 #include "replica/schema/local_rows.h"
-#include "replica/schema/partition_keys.h"
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
@@ -58,10 +56,6 @@
 #include "transaction/capture/large_objects.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/node_check.h"
-#include "transaction/sessions/may_write.h"
-#include "transaction/sessions/writer.h"
-
-#define SCHEMA_FORMAT 3			/* of the log, that knows statements */
 
 PG_FUNCTION_INFO_V1(quorum_replicate_schema);
 PG_FUNCTION_INFO_V1(quorum_unreplicate_schema);
@@ -70,19 +64,6 @@ PG_FUNCTION_INFO_V1(quorum_unreplicate_database);
 
 /* ---- queries ---- */
 
-/* For queries whose $1 is the schema, or 0 for all that a replicated database has. */
-#define IS_WANTED(column) \
-	"(" column " = $1 OR ($1 = 0 AND " column " IN (SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname NOT IN ('quorum', 'information_schema'))))"
-
-static List *
-query_texts(const char *sql, Oid schema)
-{
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(schema);
-
-	return internal_query_texts(sql, 1, &type, &value);
-}
-
 static Oid
 to_oid(const ListCell *cell)
 {
@@ -90,21 +71,6 @@ to_oid(const ListCell *cell)
 }
 
 /* ---- checks ---- */
-
-static void
-check_writer(void)
-{
-	NodeIdentity identity;
-
-	require_membership(&identity);
-	gate_check_may_write();
-	writer_check();
-	if (log_format_in_force() < SCHEMA_FORMAT)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("schemas are replicated only when all members run this release")));
-	cluster_locks_take(NIL);
-}
 
 static Oid
 find_schema(const char *name, bool is_replicated)
@@ -121,18 +87,6 @@ find_schema(const char *name, bool is_replicated)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg(is_replicated ? "schema \"%s\" is not replicated" : "schema \"%s\" is already replicated", name)));
 	return schema;
-}
-
-static void
-check_no_single_tables(Oid schema)
-{
-	List	   *tables = query_texts("SELECT c.oid::regclass FROM quorum.replicated_table AS r JOIN pg_class AS c ON c.oid = r.relation WHERE " IS_WANTED("c.relnamespace") " LIMIT 1", schema);
-
-	if (tables != NIL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table %s is already replicated individually", (char *) linitial(tables)),
-				 errhint("Call quorum.unreplicate() for it, drop its copies on the other nodes, and call this function again.")));
 }
 
 static void
@@ -178,7 +132,7 @@ check_members(const char *schema_name)
 static void
 check_children(Oid schema, const char *name)
 {
-	List	   *children = query_texts("SELECT c.oid::regclass FROM pg_inherits AS i JOIN pg_class AS p ON p.oid = i.inhparent JOIN pg_class AS c ON c.oid = i.inhrelid"
+	List	   *children = schema_query_texts("SELECT c.oid::regclass FROM pg_inherits AS i JOIN pg_class AS p ON p.oid = i.inhparent JOIN pg_class AS c ON c.oid = i.inhrelid"
 									   " JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE p.relnamespace = $1 AND c.relnamespace <> $1 AND c.relpersistence <> 't'"
 									   " AND n.nspname NOT IN (SELECT schema_name FROM quorum.replicated_schema) LIMIT 1", schema);
 
@@ -187,29 +141,6 @@ check_children(Oid schema, const char *name)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("table \"%s\" belongs to one of schema \"%s\", and is in a schema that is not replicated", (char *) linitial(children), name),
 				 errhint("Move the table to that schema with ALTER TABLE ... SET SCHEMA, and call this function again.")));
-}
-
-/* Everything in the schema, and what belongs to that: constraints, defaults, rules, triggers. */
-static const char objects_query[] =
-	"WITH RECURSIVE object(classid, objid) AS (SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND " IS_WANTED("refobjid")
-	" UNION SELECT d.classid, d.objid FROM object AS o JOIN pg_depend AS d ON d.refclassid = o.classid AND d.refobjid = o.objid AND d.deptype IN ('a', 'i'))"
-	" SELECT classid::oid, objid FROM object AS o WHERE NOT EXISTS (SELECT FROM pg_depend AS e WHERE e.classid = o.classid AND e.objid = o.objid AND e.deptype = 'e')";
-
-static void
-check_objects(Oid schema)
-{
-	List	   *numbers = query_texts(objects_query, schema);
-	List	   *objects = NIL;
-
-	for (int i = 0; i < list_length(numbers); i += 2)
-	{
-		ObjectAddress *object = palloc(sizeof(ObjectAddress));
-
-		ObjectAddressSet(*object, to_oid(list_nth_cell(numbers, i)), to_oid(list_nth_cell(numbers, i + 1)));
-		objects = lappend(objects, object);
-	}
-	(void) ddl_check_dependencies(objects);
-	partition_keys_check(objects);
 }
 
 /* ---- what the others get ---- */
@@ -232,7 +163,7 @@ lock_tables(Oid schema)
 	List	   *tables = NIL;
 	ListCell   *cell;
 
-	foreach(cell, query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'r' ORDER BY oid", schema))
+	foreach(cell, schema_query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'r' ORDER BY oid", schema))
 	{
 		Relation	relation = try_table_open(to_oid(cell), ShareRowExclusiveLock);
 
@@ -293,7 +224,7 @@ put_sequences(Oid schema)
 {
 	ListCell   *cell;
 
-	foreach(cell, query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'S'", schema))
+	foreach(cell, schema_query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'S'", schema))
 	{
 		StringInfoData bytes;
 
@@ -310,7 +241,7 @@ put_views(Oid schema)
 {
 	ListCell   *cell;
 
-	foreach(cell, query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'm'", schema))
+	foreach(cell, schema_query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'm'", schema))
 		if (relation_has_replicated_schema(to_oid(cell)) &&
 			!(OidIsValid(schema) && OidIsValid(getExtensionOfObject(RelationRelationId, to_oid(cell)))))
 			view_rows_capture(to_oid(cell), false);
@@ -320,7 +251,7 @@ put_views(Oid schema)
 static void
 put_refreshes(Oid schema)
 {
-	List	   *views = query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
+	List	   *views = schema_query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
 									" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_roles AS r ON r.oid = c.relowner"
 									" WHERE " IS_WANTED("c.relnamespace") " AND c.relkind = 'm' AND c.relispopulated ORDER BY c.oid", schema);
 
@@ -375,26 +306,6 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 			 record->schema_name[0] == '\0' ? errmsg("the database is replicated from the commit of this transaction on") :
 			 errmsg("schema \"%s\" is replicated from the commit of this transaction on", record->schema_name),
 			 errdetail("%d tables with " UINT64_FORMAT " rows were copied.", list_length(relids), row_count)));
-}
-
-/* They would run on the other nodes, too, where what they do has come by the log. */
-static void
-check_event_triggers(void)
-{
-	List	   *triggers = internal_query_texts("SELECT evtname FROM pg_event_trigger WHERE evtenabled IN ('A', 'R') LIMIT 1", 0, NULL, NULL);
-
-	if (triggers != NIL)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("event trigger \"%s\" would fire on all nodes", (char *) linitial(triggers)),
-				 errhint("Run ALTER EVENT TRIGGER %s ENABLE, and call this function again.", quote_identifier(linitial(triggers)))));
-}
-
-/* Whoever takes CONNECT from PUBLIC does so on all nodes, and must not part them from each other by that. */
-static void
-let_members_connect(void)
-{
-	schema_do_own_work(run_query, psprintf("GRANT CONNECT ON DATABASE %s TO quorum_peer, quorum_admin", quote_identifier(get_database_name(MyDatabaseId))));
 }
 
 static List *
@@ -471,7 +382,9 @@ begin_replication(char *name, bool may_discard)
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("schema replication must be started before the transaction changes anything"),
 				 errdetail("pg_dump reads the schema, and sees only what is committed.")));
-	check_writer();
+	schema_check_writer();
+	if (is_database && adopt_in_this_transaction())
+		return;
 	if (is_database && awaits_completion())
 		lock_for_completion();
 	(void) replicated_schemas_lock(ShareRowExclusiveLock);
@@ -491,22 +404,22 @@ begin_replication(char *name, bool may_discard)
 	record.is_complete = is_database && database_capture_can_be_complete();
 	if (record.is_complete)
 		extensions_check_supported();
-	check_no_single_tables(schema);
+	schema_refuse_single_tables(schema_single_tables(schema));
 	check_members(name);
 	if (record.is_complete && !may_discard)
 		replaced_data_check(false);
 	(void) lock_tables(schema);
 	if (is_database)
-		let_members_connect();
+		database_properties_let_members_connect();
 	record.script = psprintf("%s\n%s", schema_dump(name), column_order_statements(name));
 	record.ordinary_roles = list_ordinary_roles();
 	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
 	schema_do_own_work(set_complete, &record);
-	check_objects(schema);
+	schema_check_objects(schema_objects(schema));
 	local_rows_check_neighbors();
 	if (is_database)
-		check_event_triggers();
+		schema_refuse_event_triggers(schema_replica_event_triggers());
 	else
 		check_children(schema, name);
 	copy_schema(schema, &record, lock_tables(schema));
@@ -570,7 +483,7 @@ quorum_unreplicate_schema(PG_FUNCTION_ARGS)
 	char	   *name = pstrdup(NameStr(*PG_GETARG_NAME(0)));
 	Oid			schema;
 
-	check_writer();
+	schema_check_writer();
 	(void) replicated_schemas_lock(ShareRowExclusiveLock);
 	schema = find_schema(name, true);
 	if (database_is_replicated())
@@ -585,8 +498,13 @@ quorum_unreplicate_schema(PG_FUNCTION_ARGS)
 Datum
 quorum_unreplicate_database(PG_FUNCTION_ARGS)
 {
-	check_writer();
+	schema_check_writer();
 	(void) replicated_schemas_lock(ShareRowExclusiveLock);
+	if (adoption_is_unfinished())
+	{
+		adoption_cancel();
+		PG_RETURN_VOID();
+	}
 	if (!database_is_replicated())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

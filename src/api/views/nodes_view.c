@@ -120,11 +120,27 @@ name_of(const Picture *picture, uint32 node_id)
 
 /* ---- columns ---- */
 
+/* NULL unless the node is heard, and says that it is joining. */
+static const char *
+join_progress(const KnownNode *node)
+{
+	return node != NULL && known_node_is_fresh(node) && report_says_joining(&node->report) ?
+		node->report.join_progress : NULL;
+}
+
+/* Such a node reports over its own links, but accepts none. */
+static bool
+is_in_initial_sync(const KnownNode *node)
+{
+	return join_progress(node) != NULL && node->report.is_in_initial_sync;
+}
+
 /* Only the leader hears each member all the time.  Others have little to say to each other: then the link counts. */
 static bool
 is_reachable(const Picture *picture, const MemberState *member)
 {
-	return member->reachable || (picture->status.role != NODE_LEADER && member->link.state == LINK_UP);
+	return member->reachable || (picture->status.role != NODE_LEADER && member->link.state == LINK_UP) ||
+		is_in_initial_sync(find_known(picture, member->node_id));
 }
 
 /* Those of extension 1.0, which had neither NULL for an unknown index, nor links. */
@@ -220,13 +236,15 @@ find_trouble(const KnownNode *node, const Links *links, int64 lag_ms)
 		return trouble_name(node->report.trouble);
 	if (links->worst != NULL && links->worst->state == LINK_REFUSED)
 		return "refused";
+	if (is_in_initial_sync(node))
+		return trouble_name(node->report.trouble);
 	if (!is_heard && links->worst != NULL && !links->is_reached)
 		return "unreachable";
 	if (links->worst != NULL && links->worst->state == LINK_DOWN)
 		return "link down";
 	if (is_heard && node->report.trouble != TROUBLE_NONE)
 		return trouble_name(node->report.trouble);
-	return lag_ms >= LAGGING_MS ? "lagging" : NULL;
+	return lag_ms >= LAGGING_MS && join_progress(node) == NULL ? "lagging" : NULL;
 }
 
 /* What 1.1 has beyond 1.0.  Of a node that is not heard only what does not change by itself. */
@@ -259,7 +277,7 @@ put_report(RowBuilder *row, const Picture *picture, const MemberState *member, u
 	else
 		put_null(row);
 	put_interval(row, lag_ms >= 0 ? lag_ms * 1000 : -1);
-	put_interval(row, is_heard && report->journal_sync_us != 0 ? report->journal_sync_us : -1);
+	put_interval(row, is_heard && report->journal_sync_us != 0 ? (int64) report->journal_sync_us : -1);
 	if (report != NULL)
 		put(row, Int32GetDatum(report->leader_priority));
 	else
@@ -311,6 +329,16 @@ put_row(RowBuilder *row, const Picture *picture, const MemberState *member, bool
 		put_report(row, picture, member, lag_entries);
 }
 
+static void
+put_columns_of_1_2(RowBuilder *row, const Picture *picture, uint32 node_id)
+{
+	const char *progress = join_progress(find_known(picture, node_id));
+
+	put_interval(row, flow_control_backlog_us(node_id));
+	put(row, BoolGetDatum(progress != NULL));
+	put_foreign_text(row, progress != NULL ? progress : "");
+}
+
 /* A row per member, in the columns of extension 1.<minor_version>. */
 static void
 return_members(FunctionCallInfo fcinfo, int minor_version)
@@ -327,7 +355,7 @@ return_members(FunctionCallInfo fcinfo, int minor_version)
 
 		put_row(&row, picture, &picture->status.members[i], minor_version >= 1);
 		if (minor_version >= 2)
-			put_interval(&row, flow_control_backlog_us(picture->status.members[i].node_id));
+			put_columns_of_1_2(&row, picture, picture->status.members[i].node_id);
 		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 	}
 }

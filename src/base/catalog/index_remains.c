@@ -15,6 +15,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/index_remains.h"
@@ -48,11 +49,11 @@ look_at(const FormData_pg_index *index)
 	return remains;
 }
 
-List *
-index_remains(void)
+static List *
+list_remains(ScanKey table)
 {
 	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
-	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	SysScanDesc scan = systable_beginscan(catalog, IndexIndrelidIndexId, table != NULL, NULL, table != NULL, table);
 	List	   *remains = NIL;
 	HeapTuple	tuple;
 
@@ -66,6 +67,21 @@ index_remains(void)
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return remains;
+}
+
+List *
+index_remains(void)
+{
+	return list_remains(NULL);
+}
+
+List *
+index_remains_of(Oid table)
+{
+	ScanKeyData key;
+
+	ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
+	return list_remains(&key);
 }
 
 void

@@ -23,6 +23,7 @@ typedef struct IndexRemains
 } IndexRemains;
 
 extern List *index_remains(void);	/* of IndexRemains */
+extern List *index_remains_of(Oid table);
 extern bool is_name_of_remains(const char *name);
 
 /* Of those, the ones that are valid by now.  The transaction has their tables for itself, as it has built them. */

@@ -43,6 +43,7 @@ static List *schemas = NIL;		/* Oid, in TopMemoryContext */
 static bool has_database = false;	/* then these are all but those */
 static List *own_schemas = NIL; /* Oid, in TopMemoryContext: of this node alone */
 static bool has_complete_capture = false;
+static bool is_assumed = false;
 static bool are_listed = false;
 static Oid	listed_relid = InvalidOid;	/* InvalidOid: there is no such table, so far */
 
@@ -132,9 +133,10 @@ ensure_listed(void)
 	PG_TRY();
 	{
 		read_list();
+		has_database |= is_assumed;
 		if (has_database)
 			read_own_schemas();
-		has_complete_capture = has_database && relation_has_cluster_label(listed_relid, COMPLETE_LABEL);
+		has_complete_capture = is_assumed || (has_database && relation_has_cluster_label(listed_relid, COMPLETE_LABEL));
 	}
 	PG_CATCH();
 	{
@@ -142,6 +144,13 @@ ensure_listed(void)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+}
+
+void
+replicated_schemas_assume_database(bool assumes)
+{
+	are_listed &= is_assumed == assumes;
+	is_assumed = assumes;
 }
 
 bool

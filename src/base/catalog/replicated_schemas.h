@@ -29,6 +29,12 @@ extern bool database_capture_is_complete(void);
 /* Would quorum.replicate_database() make it true, if it were called on this node now? */
 extern bool database_capture_can_be_complete(void);
 
+/*
+ * For checks before an adoption: this process answers as if the whole database were replicated.  The
+ * caller writes nothing meanwhile, and switches it off also after an error.
+ */
+extern void replicated_schemas_assume_database(bool assumes);
+
 /* Changes only this node, and writes pg_seclabel.  The caller tells the other nodes. */
 extern void database_capture_set_complete(bool is_complete);
 

@@ -483,12 +483,19 @@ create_trigger(Oid relid, const char *name, const char *events, const char *func
 	(void) hide_trigger(relid, name);
 }
 
-static void
-create_triggers(Oid relid)
+void
+replicated_table_create_triggers(Oid relid)
 {
 	drop_trigger(relid, COPY_TRIGGER_NAME);
 	create_trigger(relid, CAPTURE_TRIGGER_NAME, "AFTER INSERT OR UPDATE OR DELETE", "FOR EACH ROW EXECUTE FUNCTION quorum.capture()");
 	create_trigger(relid, TRUNCATE_TRIGGER_NAME, "BEFORE TRUNCATE", "FOR EACH STATEMENT EXECUTE FUNCTION quorum.capture_truncate()");
+}
+
+void
+replicated_table_drop_triggers(Oid relid)
+{
+	drop_trigger(relid, CAPTURE_TRIGGER_NAME);
+	drop_trigger(relid, TRUNCATE_TRIGGER_NAME);
 }
 
 static void
@@ -499,7 +506,7 @@ mend_triggers(Oid relid)
 	if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE || get_rel_name(relid) == NULL)
 		return;
 	if (!hide_trigger(relid, CAPTURE_TRIGGER_NAME) || !hide_trigger(relid, TRUNCATE_TRIGGER_NAME))
-		create_triggers(relid);
+		replicated_table_create_triggers(relid);
 }
 
 void
@@ -527,8 +534,8 @@ replicated_table_end_copy(Oid relid)
  * What a failed CREATE UNIQUE INDEX CONCURRENTLY has left is unknown to the other nodes.  Valid, it would refuse here what they take; and TRUNCATE would make it so, if it
  * were not dead.
  */
-static void
-bury_invalid_unique_indexes(Oid relid)
+void
+replicated_table_bury_invalid_indexes(Oid relid)
 {
 	Relation	relation = table_open(relid, AccessShareLock);
 	List	   *indexes = RelationGetIndexList(relation);
@@ -558,8 +565,8 @@ bury_invalid_unique_indexes(Oid relid)
 void
 replicated_table_activate_locally(Oid relid, uint64 table_id, int64 row_count)
 {
-	create_triggers(relid);
-	bury_invalid_unique_indexes(relid);
+	replicated_table_create_triggers(relid);
+	replicated_table_bury_invalid_indexes(relid);
 	if (run_as_superuser(psprintf("UPDATE quorum.replicated_table SET state = 'a', row_count = %lld WHERE table_id = %lld",
 								  (long long) row_count, (long long) table_id)) != 1)
 		ereport(ERROR,
@@ -593,8 +600,5 @@ replicated_table_forget_locally(uint64 table_id)
 							  " DELETE FROM quorum.check_result r USING gone WHERE r.check_index = gone.check_index", (long long) table_id));
 	replicated_tables_invalidate();
 	if (get_rel_name(relid) != NULL)	/* else it was dropped without being asked */
-	{
-		drop_trigger(relid, CAPTURE_TRIGGER_NAME);
-		drop_trigger(relid, TRUNCATE_TRIGGER_NAME);
-	}
+		replicated_table_drop_triggers(relid);
 }

@@ -61,6 +61,11 @@ extern void replicated_table_activate_locally(Oid relid, uint64 table_id, int64 
 extern void replicated_table_set_activated_index(uint64 table_id, uint64 log_index);
 extern void replicated_table_forget_locally(uint64 table_id);
 
+/* Steps of the above, for an adoption, which lists all tables at once. */
+extern void replicated_table_create_triggers(Oid relid);
+extern void replicated_table_drop_triggers(Oid relid);
+extern void replicated_table_bury_invalid_indexes(Oid relid);
+
 /*
  * A table that is not replicated any more, and goes on on another node: what is written to this copy would be lost when that is replicated anew.  end_copy makes it
  * an ordinary table; false: it was no such copy.

@@ -22,10 +22,13 @@ int			quorum_heartbeat_interval_ms = 50;
 int			quorum_election_timeout_ms = 400;
 int			quorum_leader_priority = 0;
 int			quorum_max_apply_lag_ms = 1000;
+int			quorum_apply_workers = 4;
+int			quorum_min_parallel_apply_backlog_ms = 50;
 int			quorum_read_lease_ms = 200;
 int			quorum_commit_timeout_ms = 10000;
 bool		quorum_poll_for_commits = false;
 int			quorum_lock_grace_period_ms = 2000;
+int			quorum_copy_workers = 2;
 int			quorum_copy_lock_timeout_ms = 60 * 1000;
 int			quorum_resync_after_s = 60;
 int			quorum_check_interval_s = 24 * 60 * 60;
@@ -35,6 +38,7 @@ int			quorum_read_consistency = READ_LINEARIZABLE;
 int			quorum_log_keep_size_mb = 64;
 int			quorum_log_retention_size_mb = 1024;
 int			quorum_log_retention_age_s = 24 * 60 * 60;
+int			quorum_log_hold_size_mb = 10 * 1024;
 int			quorum_log_min_commit_duration_ms = -1;
 int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
@@ -101,6 +105,11 @@ define_timings(void)
 							"for VACUUM FULL, CLUSTER, REINDEX and CREATE INDEX.",
 							&quorum_lock_grace_period_ms, 2000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.copy_workers",
+							"Sets the maximum number of additional workers for a new node's initial sync.",
+							"Each takes one of max_worker_processes, and a connection to the donor.",
+							&quorum_copy_workers, 2, 0, 64,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.copy_lock_timeout",
 							"Sets the maximum time that an initial sync or resync waits for a table lock "
 							"before it starts over.",
@@ -135,6 +144,23 @@ define_leadership(void)
 							"Commits are delayed to keep it so, which bounds the time that a failover "
 							"takes. 0 disables flow control.",
 							&quorum_max_apply_lag_ms, 1000, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+}
+
+static void
+define_parallel_apply(void)
+{
+	DefineCustomIntVariable("quorum.apply_workers",
+							"Sets the maximum number of parallel workers that apply a backlog.",
+							"They count against max_parallel_workers and max_worker_processes. "
+							"0 or 1 disables parallel apply.",
+							&quorum_apply_workers, 4, 0, 64,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.min_parallel_apply_backlog",
+							"Sets how long one process would need for the backlog before parallel "
+							"workers are used.",
+							"0 uses them whenever possible, even if they are slower.",
+							&quorum_min_parallel_apply_backlog_ms, 50, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
@@ -184,6 +210,11 @@ define_log_retention(void)
 							"Sets the journal size above which entries are removed even if a member still needs them.",
 							"A member that needs removed entries resyncs its tables from another node.",
 							&quorum_log_retention_size_mb, 1024, 32, 1024 * 1024,
+							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.log_hold_size",
+							"Sets the most journal that is kept for a node that is being cloned or copied.",
+							"A hold that needs more is given up; see quorum.log_holds.",
+							&quorum_log_hold_size_mb, 10 * 1024, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.log_retention_age",
 							"Sets the age after which journal entries are removed even if a member still needs them.",
@@ -287,6 +318,7 @@ config_define_settings(void)
 	define_limits();
 	define_log_retention();
 	define_leadership();
+	define_parallel_apply();
 	define_checks();
 	DefineCustomEnumVariable("quorum.read_consistency",
 							 "Sets the consistency of reads from replicated tables.",

@@ -30,10 +30,13 @@ extern int	quorum_heartbeat_interval_ms;	/* quorum.heartbeat_interval, postmaste
 extern int	quorum_election_timeout_ms;		/* quorum.election_timeout, postmaster */
 extern int	quorum_leader_priority;			/* quorum.leader_priority, sighup */
 extern int	quorum_max_apply_lag_ms;		/* quorum.max_apply_lag, sighup; 0: no flow control */
+extern int	quorum_apply_workers;	/* quorum.apply_workers, sighup */
+extern int	quorum_min_parallel_apply_backlog_ms;	/* quorum.min_parallel_apply_backlog, sighup */
 extern int	quorum_read_lease_ms;			/* quorum.read_lease, postmaster; 0: no leases */
 extern int	quorum_commit_timeout_ms;		/* quorum.commit_timeout, user; 0 waits without end */
 extern bool quorum_poll_for_commits;		/* quorum.poll_for_commits, sighup */
 extern int	quorum_lock_grace_period_ms;	/* quorum.lock_grace_period, sighup */
+extern int	quorum_copy_workers;	/* quorum.copy_workers, sighup */
 extern int	quorum_copy_lock_timeout_ms;	/* quorum.copy_lock_timeout, sighup */
 extern bool quorum_sync_transaction_ids;	/* quorum.sync_transaction_ids, sighup */
 extern int	quorum_resync_after_s;	/* quorum.resync_after, sighup; 0: never */
@@ -44,6 +47,7 @@ extern int	quorum_read_consistency;		/* quorum.read_consistency: ReadConsistency
 extern int	quorum_log_keep_size_mb;		/* quorum.log_keep_size, sighup */
 extern int	quorum_log_retention_size_mb;	/* quorum.log_retention_size, sighup */
 extern int	quorum_log_retention_age_s;		/* quorum.log_retention_age, sighup; 0: whatever its age */
+extern int	quorum_log_hold_size_mb;		/* quorum.log_hold_size, sighup */
 extern int	quorum_log_min_commit_duration_ms;	/* quorum.log_min_commit_duration, superuser; -1: off */
 extern int	quorum_log_level;				/* quorum.log_level: elevel of the workers' own progress messages */
 

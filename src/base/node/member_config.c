@@ -85,6 +85,8 @@ send_wishes(const MemberConfig *config, StringInfo buffer)
 		send_text(buffer, config->left_behind[i].node_name);
 		send_text(buffer, config->left_behind[i].conninfo);
 	}
+	if (config->holds.count > 0)
+		log_holds_encode(&config->holds, buffer);
 }
 
 static bool
@@ -218,6 +220,8 @@ read_wishes(ConfigReader *reader, MemberConfig *config)
 		return false;
 	if (version == EXTENSION_VERSION_FORCED && config->generation.number == 0)
 		return false;
+	if (reader->length > 0 && config->log_format >= LOG_FORMAT_HOLDS)
+		return log_holds_decode(&config->holds, reader->bytes, reader->length);
 	return reader->length == 0;
 }
 

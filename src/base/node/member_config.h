@@ -8,6 +8,7 @@
  *	  generation (generation.h), and u8 count of the nodes that were left behind, with u32 node id, node name and conninfo each.
  *	  From log format 3 on it is version 3: u8 log format, u8 WritesMode, per member a u8 with its place, and then what version 2 has, whether a generation was forced or not.  Builds that do not know
  *	  the version find the bytes malformed, and stop; those that do tell a log format that they do not understand by its first two bytes, which stay.
+ *	  From log format 4 on, the log holds come last if there are any (log_holds.h).
  */
 #ifndef QUORUM_MEMBER_CONFIG_H
 #define QUORUM_MEMBER_CONFIG_H
@@ -17,6 +18,7 @@
 #include "lib/stringinfo.h"
 
 #include "base/node/generation.h"
+#include "base/node/log_holds.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 
@@ -48,6 +50,7 @@ typedef struct MemberConfig
 	ClusterGeneration generation;
 	int			left_behind_count;
 	MemberConfigItem left_behind[QUORUM_MAX_MEMBERS - 1];	/* were members when a generation was forced; is_voter and as_voter do not count */
+	LogHolds	holds;			/* none below log format 4 */
 } MemberConfig;
 
 /* Gives the lowest free place to each member that has none. */

@@ -131,12 +131,14 @@ init_range_table(EState *estate, Relation relation)
 }
 
 void
-insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned)
+insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned,
+					 bool *may_be_duplicate)
 {
 #if PG_VERSION_NUM < 160000
-	list_free(ExecInsertIndexTuples(table, row, estate, is_update, false, NULL, NIL));
+	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL));
 #else
-	list_free(ExecInsertIndexTuples(table, row, estate, is_update, false, NULL, NIL, concerned == INDEXES_SUMMARIZING));
+	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL,
+									concerned == INDEXES_SUMMARIZING));
 #endif
 }
 
@@ -358,16 +360,20 @@ all_settings(int *count)
 #endif
 }
 
-struct config_generic *
-find_setting(const char *name)
+struct config_bool *
+find_bool_setting(const char *name)
 {
 	int			count;
 	struct config_generic **settings = all_settings(&count);
 
 	for (int i = 0; i < count; i++)
-		if (strcmp(settings[i]->name, name) == 0)
-			return settings[i];
-	elog(ERROR, "the server has no setting \"%s\"", name);
+		if (strcmp(settings[i]->name, name) == 0 && settings[i]->vartype == PGC_BOOL)
+		{
+			/* PostgreSQL 19 nests the structs the other way round, and the cast alone would compile. */
+			StaticAssertStmt(offsetof(struct config_bool, gen) == 0, "unknown layout of settings");
+			return (struct config_bool *) settings[i];
+		}
+	elog(ERROR, "the server has no Boolean setting \"%s\"", name);
 }
 
 /* ---- waiting ---- */

@@ -10,6 +10,11 @@
 
 #include "postgres.h"
 
+/* With a newer server the code may compile and yet replicate wrongly. */
+#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 190000
+#error "pg_quorum supports PostgreSQL 15 to 18 only; set PG_CONFIG to the pg_config of one of these versions"
+#endif
+
 #include "access/attnum.h"
 #include "access/htup.h"
 #include "access/tupdesc.h"
@@ -36,12 +41,15 @@ struct xl_seq_rec;
 #if PG_VERSION_NUM < 160000
 #define RelationSetNewRelfilenumber RelationSetNewRelfilenode
 #define pgstat_get_local_beentry_by_index pgstat_fetch_stat_local_beentry
+#define RelationMapFilenumberToOid RelationMapFilenodeToOid
+#define rd_locator rd_node
 #else
 #include "varatt.h"
 #endif
 
 #if PG_VERSION_NUM < 170000
 #define TransamVariables ShmemVariableCache
+#define INVALID_PROC_NUMBER (-1)
 #endif
 
 /* CleanQuerytext() */
@@ -139,9 +147,9 @@ extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_r
 /* Waits for whoever holds the row.  False: he has changed it. */
 extern bool try_update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, ConcernedIndexes *concerned);
 
-/* Of all indexes that the table has open. */
+/* Of all indexes that the table has open.  With may_be_duplicate, a unique index sets that instead of raising an error. */
 extern void insert_index_entries(struct ResultRelInfo *table, struct TupleTableSlot *row, struct EState *estate, bool is_update,
-								 ConcernedIndexes concerned);
+								 ConcernedIndexes concerned, bool *may_be_duplicate);
 
 /* ---- tables ---- */
 
@@ -167,9 +175,10 @@ extern Datum column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool
 
 /* ---- settings ---- */
 
+struct config_bool;
 struct config_generic;
 
-extern struct config_generic *find_setting(const char *name);	/* one of the server's own, which is there */
+extern struct config_bool *find_bool_setting(const char *name);	/* one of the server's own, which is there */
 extern struct config_generic **all_settings(int *count);
 
 /* ---- waiting ---- */

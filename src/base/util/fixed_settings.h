@@ -14,6 +14,7 @@ extern void fix_text_settings(void);
 
 /* How the application_name of each connection that the extension opens begins. */
 #define INTERNAL_APPLICATION_PREFIX "pg_quorum "
+#define DUMP_APPLICATION_NAME INTERNAL_APPLICATION_PREFIX "dump"
 
 /* Values of libpq's parameter "options": for a connection to a peer, and for pg_dump. */
 extern const char *fixed_settings_of_connection(void);

@@ -37,6 +37,18 @@ internal_query_texts(const char *sql, int parameter_count, const Oid *types, con
 	return texts;
 }
 
+List *
+internal_query_oids(const char *sql)
+{
+	SqlResult	result = sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
+	List	   *oids = NIL;
+
+	for (uint64 row = 0; row < result.row_count; row++)
+		oids = lappend_oid(oids, (Oid) sql_number(&result, row, 0));
+	sql_result_free(&result);
+	return oids;
+}
+
 void
 internal_query_run(const char *sql)
 {

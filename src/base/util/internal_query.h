@@ -22,6 +22,9 @@ extern char *internal_query_value(const char *sql, int parameter_count, const Oi
 /* All rows, column by column: palloc'd texts, and NULL.  Changes nothing. */
 extern List *internal_query_texts(const char *sql, int parameter_count, const Oid *types, const Datum *values);
 
+/* The first column of all rows, under the latest snapshot. */
+extern List *internal_query_oids(const char *sql);
+
 /* Runs a script of statements for its effects. */
 extern void internal_query_run(const char *sql);
 

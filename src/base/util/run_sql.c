@@ -10,6 +10,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/internal_identity.h"
+#include "base/util/pinned_catalog.h"
 #include "base/util/run_sql.h"
 
 /* Returns SPI's result code. */
@@ -28,7 +29,7 @@ execute(const char *sql, const SqlOptions *options)
 									 read_only, options->row_limit);
 
 	/* SPI takes a snapshot only together with a prepared plan. */
-	latest = RegisterSnapshot(GetLatestSnapshot());
+	latest = RegisterSnapshot(latest_or_pinned_snapshot());
 	plan = SPI_prepare(sql, options->parameters.count, types);
 	code = plan == NULL ? SPI_result :
 		SPI_execute_snapshot(plan, values, NULL, latest, InvalidSnapshot, read_only, true,

@@ -113,14 +113,20 @@ config_self_is_witness(const PaxosCore *core)
 	return core->self_index >= 0 && core->config.members[core->self_index].is_witness;
 }
 
-uint32_t
-config_voter_count(const PaxosCore *core)
+static uint32_t
+count_voters(const PaxosConfig *config)
 {
 	uint32_t	count = 0;
 
-	for (uint32_t i = 0; i < core->config.member_count; i++)
-		count += core->config.members[i].is_voter ? 1 : 0;
+	for (uint32_t i = 0; i < config->member_count; i++)
+		count += config->members[i].is_voter ? 1 : 0;
 	return count;
+}
+
+uint32_t
+config_voter_count(const PaxosCore *core)
+{
+	return count_voters(&core->config);
 }
 
 uint32_t
@@ -148,7 +154,10 @@ is_voter_of(const PaxosConfig *config, uint32_t node_id)
 	return index >= 0 && config->members[index].is_voter;
 }
 
-/* At most one voter differs, so a majority of one configuration intersects each majority of the other. */
+/*
+ * At most one voter differs, so a majority of one configuration intersects each majority of the
+ * other.  Or a sole voter gains two: lease.c proves that reads need no intersection then.
+ */
 bool
 config_change_is_allowed(const PaxosConfig *from, const PaxosConfig *to)
 {
@@ -160,7 +169,26 @@ config_change_is_allowed(const PaxosConfig *from, const PaxosConfig *to)
 	for (uint32_t i = 0; i < from->member_count; i++)
 		if (from->members[i].is_voter && !is_voter_of(to, from->members[i].node_id))
 			differences++;
+	if (count_voters(from) == 1 && count_voters(to) == 3)
+		return differences == 2;	/* so the sole voter is one of the three */
 	return differences <= 1;
+}
+
+/* Has this node accepted a configuration of three or more voters that it has not delivered? */
+bool
+config_three_voters_are_pending(const PaxosCore *core)
+{
+	for (PaxosSlot slot = core->delivered_slot + 1; slot <= core->window.max_accepted_slot; slot++)
+	{
+		const Slot *entry = window_get(core, slot);
+		PaxosConfig config;
+
+		if (entry != NULL && entry->value != NULL && entry->value->kind == PAXOS_VALUE_CONFIG &&
+			paxos_config_decode(&config, entry->value->bytes, entry->value->length) > 0 &&
+			count_voters(&config) >= 3)
+			return true;
+	}
+	return false;
 }
 
 /* ---- a configuration takes effect ---- */

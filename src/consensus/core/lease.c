@@ -13,7 +13,7 @@
  *	 2. That holds whatever becomes of link, leader or role.  Only a newer HEARTBEAT or HAND_OVER of the same ballot changes it.  sent_ms says which is newer; of the same
  *		millisecond a release is.
  *	 3. Who was started promises nobody anything for LONGEST: it may have been bound just before.  Exceptions: the first start of a journal, and a sole voter's
- *		promise to itself.
+ *		promise to itself, unless it has accepted a configuration of three voters.
  *	 4. Who comes to follow a higher ballot promises nothing to anybody until the older promise has run out, not to the new leader either.  It may accept its values.
  *	 5. A PREPARE that comes too early is kept, and answered when it may be; so is a HAND_OVER.  Else they would come again after a resend interval, which may be long.
  *	 6. Who is bound says no to pre-votes, and campaigns when its time is over (election.c).  That is for speed alone.
@@ -35,6 +35,13 @@
  *	 - Rule 4 is for a leader that was elected under an older configuration than c: it needs the promise of a voter in Q to get further.
  *	 - A sole voter may promise itself a ballot at once: whoever led beside it had delivered the configuration that made it one, and was no voter any more.  If it is sole
  *	   voter only as far as it knows, all that it can choose so is chosen already.
+ *	 - A sole voter may gain two voters in one step, and these two are a majority without it.  But its own vote alone chooses
+ *	   that configuration, and it delivers it in the step in which the vote becomes durable, before it can tell anybody.  So
+ *	   while it is a ready leader under c, no node has the next configuration, and none can propose under it.  The same holds
+ *	   for reads confirmed by a round or a probe.
+ *	 - After a restart it may have forgotten that this configuration is chosen, and that it was bound to a leader elected by
+ *	   the other two.  Its own promise would later count toward a majority of the three, so rule 3 makes no exception for it.
+ *	   It can tell, because it finds its own acceptance of the configuration in its journal.
  *	 - quorum.force_new_cluster() makes a sole voter without the others' leave.  Its worker starts anew for that, after longer than LONGEST.
  * The clocks: a peer that is bound for n ms of its own clock is so for n / (1 + d) at least, and the leader's clock may show (1 - d) times that.  It is more than n (1 - 2 d).
  */
@@ -72,7 +79,7 @@ lease_may_promise(const PaxosCore *core, PaxosBallot ballot)
 uint64_t
 lease_free_ms(const PaxosCore *core)
 {
-	if (config_self_is_voter(core) && config_voter_count(core) == 1)
+	if (config_self_is_voter(core) && config_voter_count(core) == 1 && !config_three_voters_are_pending(core))
 		return 0;
 	return max_u64(core->bound_to_none_ms, core->bound_until_ms);
 }

@@ -103,7 +103,7 @@ typedef struct PaxosMember
 /*
  * The members in force from slot + 1 on.  A configuration that is proposed in slot s is alone: its proposer proposes
  * nothing after s until every slot up to s is chosen, so the quorum of a slot follows from the chosen prefix
- * below it; at most one voter differs between neighbours, so their majorities intersect.
+ * below it; at most one voter differs between neighbours, except that a sole voter may gain two.
  */
 typedef struct PaxosConfig
 {

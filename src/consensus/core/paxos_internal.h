@@ -364,6 +364,7 @@ extern uint32_t config_voter_count(const PaxosCore *core);
 extern uint32_t config_quorum_size(const PaxosCore *core);
 extern bool config_is_quorum(const PaxosCore *core, uint32_t member_bits);
 extern bool config_change_is_allowed(const PaxosConfig *from, const PaxosConfig *to);
+extern bool config_three_voters_are_pending(const PaxosCore *core);
 extern void config_install(PaxosCore *core, PaxosSlot slot, const PaxosValue *value);
 extern void config_install_members(PaxosCore *core, const PaxosConfig *config);
 

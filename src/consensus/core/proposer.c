@@ -25,9 +25,12 @@
  *	 log, chosen or not", which made single-server changes of Raft unsafe before a leader had committed an entry of its term.
  *	 After a configuration is delivered the leader lacks, perhaps, promises of a majority of it; it then sends PREPARE in the same
  *	 ballot for the slots after it, and waits, before it goes on (election_has_promises is asked before each proposal).
- *	 A configuration is proposed only in the slot after the delivered prefix, so neighbours in the log differ by at most one voter,
- *	 whoever adopts it later.  The argument above does not need that; it keeps a change from demanding several new
- *	 nodes at once, and since majorities of neighbours intersect, a deposed leader hears of it.
+ *	 A configuration is proposed only in the slot after the delivered prefix, so neighbours in the log differ by a step that
+ *	 config_change_is_allowed permits, whoever adopts it later.  The argument above does not need that; reads do (lease.c).
+ *	 New voters may hold values after slot s that an older ballot proposed while it had another value in s; when a sole voter
+ *	 gains two, they may even be a majority.  Such a value is not chosen: its proposer never delivers s, so nobody counts those
+ *	 votes.  Nor can it displace a chosen value, because its ballot is below every ballot that proposes under the new
+ *	 configuration.  It may be adopted, like any value that was accepted and not chosen.
  */
 #include "paxos_internal.h"
 

@@ -60,6 +60,15 @@ table_slots_visit(Relation relation, Snapshot snapshot, TableSlotVisitor visitor
 	return goes_on;
 }
 
+void
+table_rows_report_invisible(Relation relation, ItemPointer tid)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_DATA_CORRUPTED),
+			 errmsg("table \"%s\" contains an invisible tuple on a page marked all-visible", RelationGetRelationName(relation)),
+			 errdetail("The tuple is at (%u,%u).", ItemPointerGetBlockNumber(tid), ItemPointerGetOffsetNumber(tid))));
+}
+
 /*
  * A scan believes the page that says that everybody sees all its rows; whoever comes by an index looks at the row itself.  Where these differ the copy is
  * damaged: the sum of what a scan shows would hide rows that are lost for others, and what does not exist could not be deleted.
@@ -76,10 +85,7 @@ check_visibility(Relation relation, TupleTableSlot *slot, Snapshot snapshot)
 	visible = HeapTupleSatisfiesVisibility(stored->base.tuple, snapshot, stored->buffer);
 	LockBuffer(stored->buffer, BUFFER_LOCK_UNLOCK);
 	if (!visible)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("table \"%s\" contains an invisible tuple on a page marked all-visible", RelationGetRelationName(relation)),
-				 errdetail("The tuple is at (%u,%u).", ItemPointerGetBlockNumber(&slot->tts_tid), ItemPointerGetOffsetNumber(&slot->tts_tid))));
+		table_rows_report_invisible(relation, &slot->tts_tid);
 }
 
 static bool
@@ -105,17 +111,25 @@ visit_row(void *context, TupleTableSlot *slot)
 }
 
 bool
-table_rows_visit(Relation relation, Snapshot snapshot, uint32 bucket_count, TableRowVisitor visitor, void *context)
+table_rows_visit_by(TableScanner scanner, void *own_scan, Relation relation, Snapshot snapshot,
+					uint32 bucket_count, TableRowVisitor visitor, void *context)
 {
 	RowScan		scan = {relation, snapshot, bucket_count, visitor, context};
 	bool		is_complete;
 
 	initStringInfo(&scan.row);
 	initStringInfo(&scan.key);
-	is_complete = table_slots_visit(relation, snapshot, visit_row, &scan);
+	is_complete = scanner != NULL ? scanner(own_scan, visit_row, &scan) :
+		table_slots_visit(relation, snapshot, visit_row, &scan);
 	pfree(scan.row.data);
 	pfree(scan.key.data);
 	return is_complete;
+}
+
+bool
+table_rows_visit(Relation relation, Snapshot snapshot, uint32 bucket_count, TableRowVisitor visitor, void *context)
+{
+	return table_rows_visit_by(NULL, NULL, relation, snapshot, bucket_count, visitor, context);
 }
 
 static bool

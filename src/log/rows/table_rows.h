@@ -45,6 +45,14 @@ typedef bool (*TableRowVisitor) (void *context, const TableRow *row);
  */
 extern bool table_rows_visit(Relation relation, Snapshot snapshot, uint32 bucket_count, TableRowVisitor visitor, void *context);
 
+/* The same for a caller with its own scan, which calls the visitor as table_slots_visit() does. */
+typedef bool (*TableScanner) (void *scan, TableSlotVisitor visitor, void *context);
+extern bool table_rows_visit_by(TableScanner scanner, void *scan, Relation relation, Snapshot snapshot,
+								uint32 bucket_count, TableRowVisitor visitor, void *context);
+
+/* For such a scan, when it finds an invisible tuple on a page that is marked all-visible. */
+extern void table_rows_report_invisible(Relation relation, ItemPointer tid);
+
 /* Rows and sum of each bucket; palloc'd. */
 extern TableSum *bucket_sums(Relation relation, Snapshot snapshot, uint32 bucket_count);
 

@@ -17,6 +17,7 @@
 
 #include "access/transam.h"
 #include "catalog/pg_type.h"
+#include "common/hashfn.h"
 #include "fmgr.h"
 #include "libpq/pqformat.h"
 #include "mb/pg_wchar.h"
@@ -784,6 +785,59 @@ void
 writeset_skip_updated_row(WriteSetReader *reader)
 {
 	skip_row(reader, true);
+}
+
+/* A column as it is in the write set, with its format and length. */
+typedef struct EncodedColumn
+{
+	const char *bytes;
+	int			length;
+} EncodedColumn;
+
+static void
+locate_columns(WriteSetReader *reader, int count, bool may_be_same, EncodedColumn *columns)
+{
+	for (EncodedColumn *column = columns; column < columns + count; column++)
+	{
+		int			start = reader->data.cursor;
+
+		(void) skip_column(reader, may_be_same);
+		*column = (EncodedColumn) {reader->data.data + start, reader->data.cursor - start};
+	}
+}
+
+uint32
+writeset_skip_change(WriteSetReader *reader, Relation relation, WriteSetOperation operation,
+					 bool *changes_key)
+{
+	static EncodedColumn old_key[MaxHeapAttributeNumber];
+	static EncodedColumn new_row[MaxHeapAttributeNumber];
+	RelationCodec *codec = get_codec(relation);
+	uint32		hash = RelationGetRelid(relation);
+
+	if (operation != WRITESET_INSERT)
+	{
+		check_column_count(reader, relation, codec->key_count, "primary key");
+		locate_columns(reader, codec->key_count, false, old_key);
+	}
+	if (operation != WRITESET_DELETE)
+	{
+		check_column_count(reader, relation, codec->column_count, "row");
+		locate_columns(reader, codec->column_count, operation == WRITESET_UPDATE, new_row);
+	}
+	*changes_key = false;
+	for (int i = 0; i < codec->key_count; i++)
+	{
+		const EncodedColumn *in_row = &new_row[codec->key_columns[i] - codec->columns];
+		const EncodedColumn *key = operation == WRITESET_INSERT ? in_row : &old_key[i];
+
+		hash = hash_combine(hash, hash_bytes((const unsigned char *) key->bytes, key->length));
+		if (operation == WRITESET_UPDATE && in_row->bytes[0] != WRITESET_COLUMN_SAME)
+			*changes_key |= in_row->length != key->length ||
+				memcmp(in_row->bytes, key->bytes, key->length) != 0;
+	}
+	put_codec(codec);
+	return hash;
 }
 
 void

@@ -74,4 +74,11 @@ extern void writeset_complete_row(TupleTableSlot *row, const Bitmapset *unchange
 								  TupleTableSlot *old_row);
 extern void writeset_skip_updated_row(WriteSetReader *reader);
 
+/*
+ * Skips the body of an INSERT, UPDATE or DELETE without decoding a value.  Returns a hash of the
+ * table and the bytes of the row's key.  *changes_key: an UPDATE gives the key other bytes.
+ */
+extern uint32 writeset_skip_change(WriteSetReader *reader, Relation relation,
+								   WriteSetOperation operation, bool *changes_key);
+
 #endif							/* QUORUM_WRITESET_ROW_H */

@@ -177,12 +177,13 @@ named_sequence_may_move_back(const WriteSetReader *change)
 }
 
 void
-named_sequences_apply_all(WriteSetReader *reader)
+named_sequences_apply_all(WriteSetReader *reader, void (*after_each) (void))
 {
 	while (reader->data.cursor < reader->data.len)
 	{
 		if (writeset_read_u8(reader) != WRITESET_SEQUENCE_MOVE || writeset_read_u64(reader) != 0)
 			writeset_malformed("a list of sequences holds another operation");
 		named_sequence_apply(reader, WRITESET_SEQUENCE_MOVE);
+		after_each();
 	}
 }

@@ -30,7 +30,7 @@ extern void named_sequence_apply(WriteSetReader *reader, WriteSetOperation opera
 
 /* For a table copy: the positions of all sequences, to the end of the buffer. */
 extern void named_sequences_put_all(StringInfo buffer, bool is_multi_primary);
-extern void named_sequences_apply_all(WriteSetReader *reader);
+extern void named_sequences_apply_all(WriteSetReader *reader, void (*after_each) (void));
 
 /* For one change of a stream of pieces, which is not read by this: is it an exact move? */
 extern bool named_sequence_may_move_back(const WriteSetReader *change);

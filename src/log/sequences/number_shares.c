@@ -28,9 +28,11 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/internal_query.h"
 #include "base/util/monotonic_clock.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_place.h"
@@ -58,10 +60,13 @@ typedef struct SharedNumbers
 /* This node's Share, packed; 0: not known.  The consensus worker writes it. */
 static pg_atomic_uint32 *shared_share = NULL;
 
+/* The same for the last one that all sequences have followed.  The apply worker writes it. */
+static pg_atomic_uint32 *followed_share = NULL;
+
 Size
 number_shares_shmem_size(void)
 {
-	return MAXALIGN(sizeof(pg_atomic_uint32));
+	return MAXALIGN(2 * sizeof(pg_atomic_uint32));
 }
 
 void
@@ -70,14 +75,18 @@ number_shares_shmem_startup(void)
 	bool		found;
 
 	shared_share = ShmemInitStruct("pg_quorum number share", number_shares_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u32(shared_share, 0);
+	followed_share = shared_share + 1;
+	if (found)
+		return;
+	pg_atomic_init_u32(shared_share, 0);
+	pg_atomic_init_u32(followed_share, 0);
 }
 
 void
 number_shares_forget(void)
 {
 	pg_atomic_write_u32(shared_share, 0);
+	pg_atomic_write_u32(followed_share, 0);
 }
 
 /* ---- which share this node has ---- */
@@ -390,6 +399,21 @@ number_shares_begin(Oid relid)
 	return has_changed;
 }
 
+bool
+number_shares_may_differ(void)
+{
+	Share		share = unpack(pg_atomic_read_u32(shared_share));
+	SharedNumbers numbers;
+	ListCell   *cell;
+
+	if (share.count != 1)
+		return true;
+	foreach(cell, internal_query_oids("SELECT seqrelid FROM pg_sequence WHERE seqincrement > 1"))
+		if (is_to_change(lfirst_oid(cell), share, &numbers))
+			return true;
+	return false;
+}
+
 static bool
 feeds_replicated_table(Oid sequence)
 {
@@ -547,7 +571,18 @@ number_shares_follow(void)
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	followed = all_follow ? share : followed;
+	pg_atomic_write_u32(followed_share, followed);
 	tried_at = all_follow || changed_tables == TABLES_AT_ONCE ? 0 : monotonic_us();
 	if (!all_follow && tried_at == 0)
 		SetLatch(MyLatch);		/* the next ones follow at once */
+}
+
+bool
+number_shares_are_followed(void)
+{
+	uint32		share = pg_atomic_read_u32(shared_share);
+
+	if (share == 0)
+		return log_format_in_force() < LOG_FORMAT_NUMBER_SHARES;
+	return share == pg_atomic_read_u32(followed_share);
 }

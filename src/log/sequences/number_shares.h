@@ -27,9 +27,15 @@ extern void number_share_publish(int highest_place, int place);
 /* Apply worker, in each turn of its loop, outside of a transaction: has the sequences follow when the share has changed. */
 extern void number_shares_follow(void);
 
+/* Any process: has that been done for all tables? */
+extern bool number_shares_are_followed(void);
+
 /* By whoever begins to replicate the table here, or gives it sequences, or has ended that; he holds a strong lock of it.  True: some give another share now. */
 extern bool number_shares_begin(Oid relid);
 extern void number_shares_end(Oid relid);
+
+/* False: number_shares_begin() would change no sequence of the database.  Locks none of them. */
+extern bool number_shares_may_differ(void);
 
 /*
  * Client backend, before the commit of a transaction with setval() or ALTER SEQUENCE, and the apply worker after the latter: what it left at a number of another node goes on to an own one, and a definition that it

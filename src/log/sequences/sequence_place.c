@@ -24,6 +24,7 @@
 
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/pinned_catalog.h"
 #include "log/sequences/sequence_place.h"
 
 /* As the server logs a setval(). */
@@ -99,6 +100,17 @@ sequence_state_read(Oid sequence, SequenceState *state)
 	relation = try_relation_open(sequence, mode);
 	if (relation == NULL)
 		return false;
+	if (catalog_is_pinned() && !pinned_file_is_current(sequence))
+	{
+		bool		exists;
+
+		/* A copy wants the present value, and ALTER SEQUENCE has moved that to another file. */
+		relation_close(relation, mode);
+		catalog_unpin();
+		exists = sequence_state_read(sequence, state);
+		catalog_pin();
+		return exists;
+	}
 	buffer = ReadBuffer(relation, 0);
 	LockBuffer(buffer, BUFFER_LOCK_SHARE);
 	item = item_of(sequence, buffer);

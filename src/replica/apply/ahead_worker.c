@@ -185,6 +185,7 @@ perform_what_is_there(uint64 entry_index)
 		if (entry_index == 0)
 			entry_index = ahead_entry_index();
 	}
+	row_apply_flush();
 	PopActiveSnapshot();
 }
 
@@ -332,6 +333,7 @@ finish(uint64 entry_index)
 		writeset_malformed("its chunks differ from those already applied");
 	finish_tentative_changes(entry_index);
 	apply_perform_changes(&last, entry_index, ahead.task.origin);
+	row_apply_flush();
 	position_update(entry_index);
 	row_apply_close_tables();
 	service_changes_notify();

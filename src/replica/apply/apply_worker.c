@@ -40,6 +40,7 @@
 #include "utils/wait_event.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
@@ -66,6 +67,7 @@
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
+#include "replica/apply/parallel_apply.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/public_error.h"
 #include "replica/apply/skipped_entry.h"
@@ -98,6 +100,7 @@ typedef struct Batch
 	uint64		last_index;
 	Size		bytes;
 	uint64		applied_entries;
+	uint64		rows_of_workers;	/* changed by parallel workers */
 	int64		began_us;
 } Batch;
 
@@ -324,17 +327,21 @@ perform_entry(uint64 index, const LogItem *item, bool *is_last)
 		*is_last = true;
 		performed = batch.applied_entries == 0;
 		if (performed)
+		{
+			parallel_apply_stop();
 			perform_pieces(&reader.header, index, item->origin);
+		}
 	}
 	while (performed && writeset_read_operation(&reader, &operation, &table_id))
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (!is_row_operation(operation) && reader.changes_read == 1 && batch.applied_entries > 0)
 			performed = false;
-		else
+		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
 			perform(&reader, operation, table_id, index, item->origin, item->origin == state.node_id);
 		*is_last |= !is_row_operation(operation) || operation == WRITESET_NOTIFICATION;
 	}
+	row_apply_flush();
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(state.entry_context);
 	return performed;
@@ -345,6 +352,8 @@ batch_has_room(uint64 index)
 {
 	if (batch.applied_entries == 0)
 		return true;
+	if (parallel_apply_is_collecting())
+		return parallel_apply_has_room(index) && !turn_is_owned(index);
 	return index > state.one_by_one_until && batch.first_index > state.one_by_one_until &&
 		index - batch.first_index < BATCH_MAX_ENTRIES && batch.bytes < BATCH_MAX_BYTES &&
 		ms_since(batch.began_us) < BATCH_MAX_MS && !turn_is_owned(index);
@@ -393,8 +402,16 @@ static void
 count_batch(void)
 {
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied, batch.applied_entries);
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count());
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count() + batch.rows_of_workers);
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
+}
+
+/* Not while an error is being traced to its entry, or an entry is being retried. */
+static bool
+may_be_round(uint64 first_index)
+{
+	return !state.is_witness && !state.failed && state.retry_delay_ms == 0 &&
+		first_index > state.one_by_one_until;
 }
 
 static void
@@ -406,7 +423,9 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
+	parallel_apply_begin(first_index, chosen_index, may_be_round(first_index));
 	fill_batch(first_index, chosen_index);
+	batch.rows_of_workers = parallel_apply_finish(batch.last_index);
 	apply_note_entry(batch.last_index, 0);
 	position_update(batch.last_index);
 	row_apply_close_tables();
@@ -637,6 +656,7 @@ go_on(void)
 {
 	bool		progressed;
 
+	lineage_record();
 	pinned_table_follow();
 	if (!state.is_witness)
 		unlogged_tables_follow(snapshot_is_due());
@@ -683,11 +703,13 @@ try_to_go_on(void)
 	{
 		ErrorData  *error;
 		uint64		first_index = turn_applied_index() + 1;
+		bool		was_round = parallel_apply_is_round();
 
 		HOLD_INTERRUPTS();
 		MemoryContextSwitchTo(state.loop_context);
 		error = CopyErrorData();
-		public_error_log(error, state.failed ? turn_applied_index() + 1 : 0);
+		if (!was_round)
+			public_error_log(error, state.failed ? turn_applied_index() + 1 : 0);
 		AbortOutOfAnyTransaction();
 		FlushErrorState();
 		row_apply_forget_tables();
@@ -697,6 +719,8 @@ try_to_go_on(void)
 		MemoryContextReset(state.entry_context);
 		if (state.copies || state.resyncs)
 			handle_failed_copy(error);
+		else if (was_round)
+			parallel_apply_after_error(error);
 		else
 			handle_error(error, first_index);
 		memset(&batch, 0, sizeof(batch));
@@ -765,6 +789,19 @@ extension_exists(void)
 	exists = OidIsValid(position_relid());
 	CommitTransactionCommand();
 	return exists;
+}
+
+/* A physical copy that has not joined yet must refuse role changes from other databases too. */
+static void
+note_database_state(void)
+{
+	if (!extension_exists())
+		return;
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	database_state_initialize();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
 }
 
 /* Until this instance is a member of a cluster and the extension is there. */
@@ -898,7 +935,9 @@ quorum_apply_worker_main(Datum argument)
 	resync_init();
 	xid_floor_load();
 
+	note_database_state();
 	wait_until_ready();
+	lineage_record();
 	find_position();
 	mend_triggers();
 	index_builder_look();

@@ -24,6 +24,7 @@
 #define LOOK_EVERY_CHECKS 100	/* within the grace period quorum.nodes tells who is waited for */
 #define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
 #define WAKE_AFTER_CHECKS 1		/* who waits for this entry himself (transaction/reads/give_way.h) */
+#define CANCEL_AFTER_CHECKS 4
 
 static TimeoutId timer;
 static bool is_running = false;
@@ -93,6 +94,24 @@ check_for_blocked_wait(void)
 	pg_atomic_write_u32(&QuorumShmem->watcher_only_looks, 0);
 	apply_publish_place();
 	shmem_wake_watcher();
+}
+
+/* The same timer, in a process that gives up instead. */
+static void
+cancel_blocked_wait(void)
+{
+	static int	checks = 0;
+	LOCK	   *lock = MyProc != NULL ? *(LOCK *volatile *) &MyProc->waitLock : NULL;
+
+	checks = lock != NULL && !is_held_for_a_moment(lock) ? checks + 1 : 0;
+	if (checks >= CANCEL_AFTER_CHECKS)
+		cancel_statement();
+}
+
+void
+lock_checks_init_without_waits(void)
+{
+	timer = RegisterTimeout(USER_TIMEOUT, cancel_blocked_wait);
 }
 
 void

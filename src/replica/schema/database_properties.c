@@ -21,6 +21,7 @@
 #include "base/util/internal_query.h"
 #include "replica/schema/database_properties.h"
 #include "replica/schema/ddl_roles.h"
+#include "replica/schema/schema_tables.h"
 #include "transaction/capture/complete.h"
 
 #define THIS_DATABASE "(SELECT * FROM pg_database WHERE datname = current_database())"
@@ -288,4 +289,17 @@ database_properties_reset_definitions(const List *own_roles)
 			  " AND " IS_OTHERS_LABEL " AND objoid NOT IN " LOCAL_SCHEMAS);
 	restore_acls(with, schema_acls_query);
 	restore_acls(with, builtin_acls_query);
+}
+
+static void
+grant_connect(void *unused)
+{
+	internal_query_run(psprintf("GRANT CONNECT ON DATABASE %s TO quorum_peer, quorum_admin",
+								quote_identifier(get_database_name(MyDatabaseId))));
+}
+
+void
+database_properties_let_members_connect(void)
+{
+	schema_do_own_work(grant_connect, NULL);
 }

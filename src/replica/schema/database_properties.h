@@ -29,6 +29,9 @@ extern char *database_properties_script(void);
 /* The one among them that sets the connection limit, if there is a limit. */
 extern char *database_properties_limit(void);
 
+/* So that a REVOKE CONNECT FROM PUBLIC, which runs on all nodes, does not cut their links. */
+extern void database_properties_let_members_connect(void);
+
 /* Apply worker.  The roles in own_roles (Oid) keep all that they have. */
 extern void database_properties_reset(const List *own_roles);
 

@@ -20,6 +20,7 @@
 #define IS_COMPLETE 2
 #define WAS_REPLICATED 4
 #define HAS_LOCAL_ROWS 8
+#define IS_ADOPTION 16
 
 char *
 ddl_record_constant(const DdlRecord *record, const char *name)
@@ -102,13 +103,19 @@ schema_record_put(StringInfo buffer, const SchemaRecord *record)
 {
 	put_operation(buffer, WRITESET_SCHEMA,
 				  (record->begins ? BEGINS : 0) | (record->is_complete ? IS_COMPLETE : 0) |
-				  (record->was_replicated ? WAS_REPLICATED : 0) | (record->local_rows != NIL ? HAS_LOCAL_ROWS : 0));
+				  (record->was_replicated ? WAS_REPLICATED : 0) | (record->local_rows != NIL ? HAS_LOCAL_ROWS : 0) |
+				  (record->adopted_at != InvalidXLogRecPtr ? IS_ADOPTION : 0));
 	put_text(buffer, record->schema_name);
 	put_text(buffer, record->script);
 	put_texts(buffer, record->ordinary_roles);
 	put_tables(buffer, record->tables);
 	if (record->local_rows != NIL)
 		put_texts(buffer, record->local_rows);
+	if (record->adopted_at != InvalidXLogRecPtr)
+	{
+		pq_sendint64(buffer, record->adopted_at);
+		pq_sendint32(buffer, record->adopted_timeline);
+	}
 }
 
 /* ---- reading ---- */
@@ -211,7 +218,7 @@ schema_record_read(WriteSetReader *reader, SchemaRecord *record)
 {
 	uint8		flags = writeset_read_u8(reader);
 
-	if ((flags & ~(BEGINS | IS_COMPLETE | WAS_REPLICATED | HAS_LOCAL_ROWS)) != 0)
+	if ((flags & ~(BEGINS | IS_COMPLETE | WAS_REPLICATED | HAS_LOCAL_ROWS | IS_ADOPTION)) != 0)
 		writeset_malformed("unknown flag of a schema");
 	memset(record, 0, sizeof(SchemaRecord));
 	record->begins = (flags & BEGINS) != 0;
@@ -223,4 +230,11 @@ schema_record_read(WriteSetReader *reader, SchemaRecord *record)
 	record->tables = read_tables(reader);
 	if ((flags & HAS_LOCAL_ROWS) != 0)
 		record->local_rows = read_pairs(reader);
+	if ((flags & IS_ADOPTION) != 0)
+	{
+		record->adopted_at = writeset_read_u64(reader);
+		record->adopted_timeline = writeset_read_u32(reader);
+		if (record->adopted_at == InvalidXLogRecPtr)
+			writeset_malformed("an adoption without a place in the WAL");
+	}
 }

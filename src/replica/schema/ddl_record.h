@@ -5,7 +5,7 @@
  * WRITESET_DDL: u8 flags (1: its role is a superuser; 2: the rows of its materialized view follow; 16 times its DdlStep), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
  * statement, list constants (column, value, …), list nulls (column, …), tables that are emptied before it runs (u32 count, u64 ids), new tables, text effects.
  *
- * WRITESET_SCHEMA: u8 flags (1: it begins; from log format 4 on, 2: is_complete, 4: was_replicated, 8: the list local_rows ends the record), text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
+ * WRITESET_SCHEMA: u8 flags (1: it begins; from log format 4 on, 2: is_complete, 4: was_replicated, 8: the list local_rows follows the tables, 16: u64 adopted_at and u32 adopted_timeline end the record), text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
  *
  * A list is u32 count and the texts; tables are u32 count and for each u64 id, text schema and text name.  The bytes come from a peer or a disk: the reader checks them.
  */
@@ -14,6 +14,7 @@
 
 #include "postgres.h"
 
+#include "access/xlogdefs.h"
 #include "datatype/timestamp.h"
 #include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
@@ -67,6 +68,8 @@ typedef struct SchemaRecord
 	List	   *ordinary_roles;	/* char * */
 	List	   *tables;			/* DdlTable * */
 	List	   *local_rows;		/* char *: see local_rows_list() */
+	XLogRecPtr	adopted_at;		/* the origin's flushed WAL at an adoption (adoption.h); else 0 */
+	TimeLineID	adopted_timeline;
 } SchemaRecord;
 
 /* The value of that name among the constants, or NULL. */

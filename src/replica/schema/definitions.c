@@ -42,6 +42,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/attempt.h"
 #include "base/util/internal_identity.h"
+#include "base/util/pinned_catalog.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/definition_catalogs.h"
 #include "replica/schema/definition_text.h"
@@ -442,7 +443,7 @@ begin_reading(Reading *reading)
 													ALLOCSET_DEFAULT_SIZES);
 	CommandCounterIncrement();
 	AcceptInvalidationMessages();
-	PushActiveSnapshot(GetLatestSnapshot());	/* for pg_get_ruledef() */
+	PushActiveSnapshot(latest_or_pinned_snapshot());	/* for pg_get_ruledef() */
 	internal_identity_assume(&reading->caller);
 }
 

@@ -37,8 +37,10 @@
 #include "base/util/internal_query.h"
 #include "base/util/owner_rights.h"
 #include "log/sequences/number_shares.h"
+#include "replica/schema/adoption.h"
 #include "replica/schema/column_order.h"
 #include "replica/schema/concurrent_replay.h"
+#include "replica/schema/copy_steps.h"
 #include "replica/schema/ddl_checked.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_fit.h"
@@ -52,6 +54,7 @@
 #include "replica/schema/local_roles.h"
 #include "replica/schema/local_rows.h"
 #include "replica/schema/schema_apply.h"
+#include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/script_versions.h"
 #include "replica/schema/type_oids.h"
@@ -379,40 +382,83 @@ run_statement(RawStmt *statement, const char *script, Oid grantor)
 		ddl_run_parsed(statement, script);
 }
 
-static void
-run_script(void *argument)
+/* A script that is being run.  A copy in steps (copy_steps.h) commits between its parts. */
+typedef struct ScriptRun
 {
-	const SchemaRecord *record = argument;
-	char	   *own_role = GetUserNameFromId(GetUserId(), false);
-	DdlRecord	facts = {.step = DDL_STEP_FIRST, .role = own_role, .session_role = own_role, .ordinary_roles = record->ordinary_roles};
-	Oid			grantor = InvalidOid;
+	const SchemaRecord *record;
+	char	   *text;			/* without secrets; NULL before the first part */
 	List	   *statements;
+	int			next;			/* position among them */
+	int			head_length;	/* of the text before pg_dump's part */
+	List	   *selects;		/* the statements that describe column orders and type OIDs */
 	List	   *orders;
-	char	   *text;
+	List	   *settings;		/* VariableSetStmt *: the last one so far of each name */
+	Oid			grantor;
+} ScriptRun;
+
+static void
+prepare_script(ScriptRun *run)
+{
+	const char *script = run->record->script;
+	List	   *statements = pg_parse_query(script);
+	ListCell   *cell;
+
+	foreach(cell, statements)
+		if (IsA(lfirst_node(RawStmt, cell)->stmt, SelectStmt))
+			run->selects = lappend(run->selects, lfirst(cell));
+	run->orders = column_orders_in(run->selects);
+	if (run->record->is_complete)
+		type_oids_separate_counter();
+	if (copy_is_in_steps())
+		run->head_length = (int) (schema_dump_definitions(script) - script);
+	run->text = ddl_text_without_secrets(script, statements);
+	run->statements = local_roles_fit_script(statements, run->record);
+}
+
+static void
+assume_and_remember(ScriptRun *run, VariableSetStmt *setting)
+{
+	ListCell   *cell;
+
+	assume_setting(setting);
+	foreach(cell, run->settings)
+		if (strcmp(lfirst_node(VariableSetStmt, cell)->name, setting->name) == 0)
+			run->settings = foreach_delete_current(run->settings, cell);
+	run->settings = lappend(run->settings, setting);
+}
+
+/* To the end of the script, or until it is time to commit. */
+static void
+run_part_of_script(void *argument)
+{
+	ScriptRun  *run = argument;
+	char	   *own_role = GetUserNameFromId(GetUserId(), false);
+	DdlRecord	facts = {.step = DDL_STEP_FIRST, .role = own_role, .session_role = own_role, .ordinary_roles = run->record->ordinary_roles};
 	ListCell   *cell;
 
 	fix_text_settings();
 	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	statements = pg_parse_query(record->script);
-	orders = column_orders_in(statements);
-	type_oids_expect_script(statements);
-	if (record->is_complete)
-		type_oids_separate_counter();
-	text = ddl_text_without_secrets(record->script, statements);
-	statements = local_roles_fit_script(statements, record);
-	foreach(cell, statements)
+	if (run->text == NULL)
+		prepare_script(run);
+	type_oids_expect_script(run->selects);
+	foreach(cell, run->settings)
+		assume_setting(lfirst(cell));
+	for (; run->next < list_length(run->statements); run->next++)
 	{
-		RawStmt    *statement = lfirst_node(RawStmt, cell);
+		RawStmt    *statement = list_nth_node(RawStmt, run->statements, run->next);
 
+		/* The roles commit together: the next attempt would misjudge one that is half defined. */
+		if (statement->stmt_location > run->head_length && copy_step_is_full())
+			return;
 		if (!IsA(statement->stmt, VariableSetStmt))
 		{
-			if (fit_to_script(statement->stmt, &facts) && !column_order_create_child(statement, text, orders))
-				run_statement(statement, text, grantor);
+			if (fit_to_script(statement->stmt, &facts) && !column_order_create_child(statement, run->text, run->orders))
+				run_statement(statement, run->text, run->grantor);
 		}
-		else if (!is_grantor((VariableSetStmt *) statement->stmt, &grantor))
-			assume_setting((VariableSetStmt *) statement->stmt);
+		else if (!is_grantor((VariableSetStmt *) statement->stmt, &run->grantor))
+			assume_and_remember(run, (VariableSetStmt *) statement->stmt);
 	}
-	column_order_check(orders);
+	column_order_check(run->orders);
 }
 
 static bool
@@ -427,7 +473,14 @@ is_own_node(uint32 node_id)
 void
 schema_apply_script(SchemaRecord *record)
 {
-	schema_do_own_work(run_script, record);
+	ScriptRun	run = {.record = record};
+
+	schema_do_own_work(run_part_of_script, &run);
+	while (run.next < list_length(run.statements))
+	{
+		copy_step_commit();
+		schema_do_own_work(run_part_of_script, &run);
+	}
 }
 
 void
@@ -530,7 +583,9 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 		return;
 	}
 	schema_record_read(reader, &schema);
-	if (schema.begins)
+	if (schema.adopted_at != InvalidXLogRecPtr)
+		adoption_apply(&schema, origin_node);
+	else if (schema.begins)
 		begin_schema(&schema, origin_node);
 	else
 	{

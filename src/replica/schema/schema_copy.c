@@ -2,31 +2,23 @@
  * schema_copy.c
  *	  Replicated schemas for a node that copies the tables; see the header.
  *
- * A snapshot does not protect from changes of the schema: pg_dump reads definitions as they are now.  So they are locked before the donor's transaction has a snapshot.
+ * The donor's half is in table_copy/snapshot_send_schemas.c.
  *
- * Locks: there SHARE ROW EXCLUSIVE of quorum.replicated_schema until they are read, then ACCESS SHARE of the tables; here what DROP and CREATE take.
+ * Locks: what DROP and CREATE take.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
-#include "fmgr.h"
-#include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/lmgr.h"
-#include "storage/lock.h"
 #include "utils/builtins.h"
-#include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
-#include "utils/timestamp.h"
-#include "utils/varlena.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
-#include "base/util/wait.h"
 #include "ipc/rows_to_keep.h"
 #include "replica/schema/column_order.h"
 #include "replica/schema/ddl_record.h"
@@ -41,107 +33,7 @@
 #include "replica/schema/script_versions.h"
 #include "transaction/remote/catalog_difference.h"
 
-#define HOLD_PATIENCE_MS 3000
-#define HOLD_LOOK_MS 20
-
-PG_FUNCTION_INFO_V1(quorum_hold_schemas);
-PG_FUNCTION_INFO_V1(quorum_schema_scripts);
-
-static bool is_held = false;	/* by this session, beyond its transaction */
-
-/* ---- the donor ---- */
-
-static LockRelId
-lock_of_schemas(void)
-{
-	LockRelId	id = {get_relname_relid("replicated_schema", get_namespace_oid("quorum", false)), MyDatabaseId};
-
-	return id;
-}
-
-/* Without standing in the queue, where others who change the schema would have to wait behind it. */
-static bool
-try_to_hold(void)
-{
-	LockRelId	id = lock_of_schemas();
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, id.dbId, id.relId);
-	return LockAcquire(&tag, ShareRowExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
-}
-
-/*
- * Until quorum_schema_scripts() has read them.  Where no schema is replicated nobody is to be waited for.  A transaction may stay open for long after it has changed the
- * schema; then the copy asks another node.
- */
-Datum
-quorum_hold_schemas(PG_FUNCTION_ARGS)
-{
-	Deadline	deadline = deadline_in_ms(HOLD_PATIENCE_MS);
-
-	if (is_held || !replicated_schemas_exist())
-		PG_RETURN_VOID();
-	while (!try_to_hold())
-		if (!wait_until(deadline, HOLD_LOOK_MS, WAIT_TABLE_COPY))
-			ereport(ERROR,
-					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-					 errmsg("a transaction that changed the schema is still open on the donor")));
-	is_held = true;
-	PG_RETURN_VOID();
-}
-
-static void
-lock_table(Oid relid)
-{
-	LockRelationOid(relid, AccessShareLock);
-}
-
-/* The copy takes as long as the rows do.  Meanwhile only the tables themselves must stay what they are: whoever makes others does not wait. */
-static void
-hold_tables_instead(void)
-{
-	LockRelId	id = lock_of_schemas();
-
-	replicated_tables_visit(lock_table);
-	UnlockRelationIdForSession(&id, ShareRowExclusiveLock);
-	is_held = false;
-}
-
-static char *
-names_of_schemas(void)
-{
-	return internal_query_value("SELECT string_agg(quote_ident(schema_name), ',' ORDER BY schema_name) FROM quorum.replicated_schema", 0, NULL, NULL);
-}
-
-Datum
-quorum_schema_scripts(PG_FUNCTION_ARGS)
-{
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	char	   *list = names_of_schemas();
-	List	   *names = NIL;
-	ListCell   *cell;
-
-	InitMaterializedSRF(fcinfo, 0);
-	if (list != NULL && !is_held)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("a schema has begun to be replicated meanwhile"),
-				 errhint("Call quorum.hold_schemas() before the transaction.")));
-	if (list != NULL && !SplitIdentifierString(list, ',', &names))
-		elog(ERROR, "the names of the schemas could not be read");
-	foreach(cell, names)
-	{
-		Datum		values[2] = {DirectFunctionCall1(namein, CStringGetDatum(lfirst(cell))), CStringGetTextDatum(schema_dump(lfirst(cell)))};
-		bool		nulls[2] = {false, false};
-
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
-	}
-	if (is_held)
-		hold_tables_instead();
-	return (Datum) 0;
-}
-
-/* ---- asking it ---- */
+/* ---- asking the donor ---- */
 
 bool
 schema_copy_hold(PeerConnection *peer)

@@ -13,7 +13,10 @@
 
 #include "transaction/remote/peer_query.h"
 
-/* Before a transaction there: from now on nobody changes the schema there until schema_copy_ask() has read it; its tables stay as they are to the end of that transaction.  False: that node knows of no schemas. */
+/*
+ * Before a transaction there.  A donor with release 1.1 then holds off DDL until schema_copy_ask()
+ * has read the schemas.  Returns false if the donor knows of no replicated schemas.
+ */
 extern bool schema_copy_hold(PeerConnection *peer);
 
 /* As its first statement: what is to be here, a list of SchemaRecord (ddl_record.h) without tables. */

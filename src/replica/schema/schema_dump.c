@@ -5,12 +5,20 @@
  * The server has no other way to tell that sorted by what needs what.  pg_dump logs in by the server's socket as the bootstrap superuser, as whoever may run the server
  * does; so no password is needed where pg_hba.conf has "peer" or "trust" for that, and else the passfile has it.
  *
- * Locks: pg_dump takes ACCESS SHARE on the tables.
+ * If the caller's catalogs are pinned (base/util/pinned_catalog.h), so are pg_dump's, to the same
+ * snapshot.  DDL may then run meanwhile.
+ *
+ * Locks: otherwise pg_dump takes ACCESS SHARE on the tables.
  */
 #include "postgres.h"
 
 #include "catalog/namespace.h"
+#include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_parameter_acl.h"
+#include "catalog/pg_shdescription.h"
+#include "catalog/pg_shseclabel.h"
 #include "catalog/pg_type.h"
 #include "commands/dbcommands.h"
 #include "lib/stringinfo.h"
@@ -20,11 +28,13 @@
 #include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
+#include "base/util/pinned_catalog.h"
 #include "replica/schema/concurrent_replay.h"
 #include "replica/schema/database_properties.h"
 #include "replica/schema/extension_guard.h"
@@ -85,7 +95,7 @@ own_conninfo(void)
 	append_parameter(&conninfo, "port", psprintf("%d", PostPortNumber));
 	append_parameter(&conninfo, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
 	append_parameter(&conninfo, "dbname", get_database_name(MyDatabaseId));
-	append_parameter(&conninfo, "application_name", INTERNAL_APPLICATION_PREFIX "dump");
+	append_parameter(&conninfo, "application_name", DUMP_APPLICATION_NAME);
 	append_parameter(&conninfo, "options", fixed_settings_of_dump());
 	return conninfo.data;
 }
@@ -161,6 +171,8 @@ make_command(const char *schema_name)
 
 	append_program(&command, "pg_dump");
 	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces");
+	if (catalog_is_pinned())
+		append_argument(&command, psprintf("--snapshot=%s", ExportSnapshot(pinned_snapshot)));
 	if (log_format_in_force() < LOG_FORMAT_SECURITY_LABELS)
 		appendStringInfoString(&command, " --no-security-labels");
 	if (schema_name[0] != '\0')
@@ -199,12 +211,15 @@ without_commands_of_psql(char *script)
 static char *
 run_command(const char *command)
 {
-	FILE	   *pipe = OpenPipeStream(command, PG_BINARY_R);
+	FILE	   *pipe;
 	StringInfoData script;
 	char		part[8192];
 	size_t		length;
 	int			status;
 
+	if (catalog_is_pinned())
+		pinned_catalog_release_locks(); /* not to be kept while we wait */
+	pipe = OpenPipeStream(command, PG_BINARY_R);
 	if (pipe == NULL)
 		ereport(ERROR,
 				(errcode_for_file_access(),
@@ -216,6 +231,8 @@ run_command(const char *command)
 		appendBinaryStringInfo(&script, part, (int) length);
 	}
 	status = ClosePipeStream(pipe);
+	if (status != 0 && catalog_is_pinned())
+		pinned_catalog_check_files();	/* the better explanation, if it applies */
 	if (status != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
@@ -245,10 +262,28 @@ dump_definitions(const char *command)
 	return schema_script_without(script, is_our_label, NULL);
 }
 
+/* pg_dumpall cannot import a snapshot, so what it has read must not have changed since ours. */
+static void
+check_roles_unchanged(void)
+{
+	static const Oid catalogs[] = {
+		AuthIdRelationId, AuthMemRelationId, DbRoleSettingRelationId, ParameterAclRelationId,
+		SharedDescriptionRelationId, SharedSecLabelRelationId
+	};
+
+	for (int i = 0; i < lengthof(catalogs); i++)
+		if (pinned_catalog_has_changed(catalogs[i]))
+			pinned_catalog_report_change("A role was changed while the roles were dumped.");
+}
+
 char *
 schema_dump_roles(void)
 {
-	return local_roles_leave_out(run_command(make_command_for_roles()));
+	char	   *script = run_command(make_command_for_roles());
+
+	if (catalog_is_pinned())
+		check_roles_unchanged();
+	return local_roles_leave_out(script);
 }
 
 /* ---- what pg_dump leaves out ---- */
@@ -292,11 +327,12 @@ statement_for_public(void)
 char *
 schema_dump(const char *schema_name)
 {
+	char	   *roles = schema_name[0] == '\0' ? schema_dump_roles() : NULL;	/* soon after the snapshot */
 	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name)), ask(own_indexes_query), concurrent_replay_script(schema_name));
 
 	if (schema_name[0] != '\0')
 		return script;
-	return psprintf("%s\n%s%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", schema_dump_roles(),
+	return psprintf("%s\n%s%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", roles,
 					local_roles_describe(), type_oids_of_database(), statement_for_public(), ask(extensions_query), database_properties_script(), script);
 }
 

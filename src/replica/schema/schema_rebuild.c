@@ -11,22 +11,30 @@
  * any other object.  Owners, privileges and comments are set again.  A kept table is emptied, because
  * its old rows might violate a new constraint; the resync copies the rows afterwards.
  *
+ * A copy in steps (copy_steps.h) that resumes keeps more: each unchanged table with its rows, indexes
+ * and constraints.  It empties only the tables whose old rows a statement of the script would check.
+ *
  * Locks: what DROP and CREATE take.
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_attrdef.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
 #include "lib/stringinfo.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
@@ -34,6 +42,7 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "replica/schema/column_order.h"
+#include "replica/schema/copy_steps.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_run.h"
 #include "replica/schema/local_rows.h"
@@ -63,7 +72,8 @@ typedef struct Rebuild
 	SchemaScript *theirs;
 	SchemaScript *ours;			/* NULL: nothing is kept */
 	List	   *locals;			/* LocalObject * */
-	ObjectAddresses *kept;
+	int64	   *kept;			/* their keys, sorted */
+	int			kept_count;
 	char	   *kept_keys;
 } Rebuild;
 
@@ -79,6 +89,30 @@ static void
 append_key(StringInfo keys, Oid class_id, Oid object_id)
 {
 	appendStringInfo(keys, "%s" UINT64_FORMAT, keys->len > 0 ? "," : "", (uint64) class_id << 32 | object_id);
+}
+
+static int
+compare_keys(const void *left, const void *right)
+{
+	int64		one = *(const int64 *) left;
+	int64		other = *(const int64 *) right;
+
+	return (one > other) - (one < other);
+}
+
+static int64
+key_of(const ObjectAddress *object)
+{
+	return (int64) ((uint64) object->classId << 32 | object->objectId);
+}
+
+static bool
+is_kept(const Rebuild *rebuild, const ObjectAddress *object)
+{
+	int64		key = key_of(object);
+
+	return rebuild->kept_count > 0 &&
+		bsearch(&key, rebuild->kept, rebuild->kept_count, sizeof(int64), compare_keys) != NULL;
 }
 
 static List *
@@ -223,7 +257,7 @@ static const char kept_query[] =
 	"SELECT " DEPENDENT ", " REFERENCED " FROM pg_depend AS d WHERE refclassid <> 'pg_namespace'::regclass"
 	" UNION SELECT " REFERENCED ", " DEPENDENT " FROM pg_depend AS d WHERE deptype IN ('i', 'P')"
 	"  OR (deptype = 'a' AND classid IN ('pg_attrdef'::regclass, 'pg_constraint'::regclass,"
-	"   'pg_amop'::regclass, 'pg_amproc'::regclass) AND " DEPENDENT " <> ALL ($2::int8[]))"
+	"   'pg_amop'::regclass, 'pg_amproc'::regclass) AND " DEPENDENT " NOT IN (SELECT unnest($2::int8[])))"
 	"  OR (deptype = 'a' AND classid = 'pg_constraint'::regclass"
 	"   AND objid IN (SELECT oid FROM pg_constraint WHERE contype IN ('c', 'n')))),"
 	" needed (object) AS (SELECT unnest($1::int8[]) UNION SELECT other FROM needed JOIN needs USING (object)),"
@@ -260,6 +294,53 @@ find_altered_relation(ScriptEntry *entry)
 		ObjectAddressSet(entry->object, RelationRelationId, RangeVarGetRelid(relation, NoLock, false));
 }
 
+/* The first command of an ALTER TABLE, or NULL.  pg_dump prints only one. */
+static const AlterTableCmd *
+command_of(const DumpedStatement *statement)
+{
+	Node	   *node = statement->parsed->stmt;
+
+	return IsA(node, AlterTableStmt) ? linitial_node(AlterTableCmd, ((AlterTableStmt *) node)->cmds) : NULL;
+}
+
+/* ATTACH PARTITION would create the partition's copy of a kept index, and the script creates it too. */
+static void
+add_indexes_of_growing_parents(const Rebuild *rebuild, StringInfo changed)
+{
+	ListCell   *cell;
+	ListCell   *index;
+
+	foreach(cell, rebuild->theirs->sorted)
+	{
+		const DumpedStatement *last = llast(((ScriptEntry *) lfirst(cell))->statements);
+		const AlterTableCmd *command = command_of(last);
+		Oid			relid;
+		Relation	parent;
+
+		if (command == NULL || command->subtype != AT_AttachPartition ||
+			schema_script_find(rebuild->ours, lfirst(cell)) != NULL)
+			continue;
+		relid = RangeVarGetRelid(((AlterTableStmt *) last->parsed->stmt)->relation, NoLock, true);
+		if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+			continue;
+		parent = table_open(relid, AccessShareLock);
+		foreach(index, RelationGetIndexList(parent))
+			append_key(changed, RelationRelationId, lfirst_oid(index));
+		table_close(parent, AccessShareLock);
+	}
+}
+
+/* Everything else is cheap to create again. */
+static bool
+belongs_to_table(const ObjectAddress *object)
+{
+	char		kind = object->classId == RelationRelationId ? get_rel_relkind(object->objectId) : '\0';
+
+	return object->classId == ConstraintRelationId || object->classId == AttrDefaultRelationId ||
+		kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_INDEX ||
+		kind == RELKIND_PARTITIONED_INDEX || kind == RELKIND_SEQUENCE;
+}
+
 static void
 add_other_changes(const Rebuild *rebuild, StringInfo changed)
 {
@@ -268,6 +349,8 @@ add_other_changes(const Rebuild *rebuild, StringInfo changed)
 
 	foreach(cell, column_order_differences(column_orders_in(rebuild->theirs->statements)))
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
+	if (copy_is_in_steps())
+		add_indexes_of_growing_parents(rebuild, changed);
 	if (rebuild->record->schema_name[0] == '\0')
 		foreach(cell, query_with_text(updated_extensions_query,
 									  pnstrdup(script, schema_dump_definitions(script) - script)))
@@ -299,6 +382,8 @@ choose_kept(Rebuild *rebuild)
 		if (!OidIsValid(entry->object.classId))
 			find_altered_relation(entry);
 		append_key(&dumped, entry->object.classId, entry->object.objectId);
+		if (copy_is_in_steps() && belongs_to_table(&entry->object))
+			append_key(&locals, entry->object.classId, entry->object.objectId);
 		if (schema_script_find(rebuild->theirs, entry) == NULL)
 			append_key(&changed, entry->object.classId, entry->object.objectId);
 	}
@@ -307,13 +392,15 @@ choose_kept(Rebuild *rebuild)
 	values[1] = CStringGetTextDatum(psprintf("{%s}", dumped.data));
 	values[2] = CStringGetTextDatum(psprintf("{%s}", changed.data));
 	found = internal_query_texts(kept_query, 3, types, values);
+	rebuild->kept = palloc(sizeof(int64) * list_length(found));
 	for (int i = 0; i < list_length(found); i += 2)
 	{
 		ObjectAddress object = address_at(found, i);
 
-		add_exact_object_address(&object, rebuild->kept);
+		rebuild->kept[rebuild->kept_count++] = key_of(&object);
 		append_key(&kept, object.classId, object.objectId);
 	}
+	qsort(rebuild->kept, rebuild->kept_count, sizeof(int64), compare_keys);
 	rebuild->kept_keys = psprintf("{%s}", kept.data);
 }
 
@@ -343,47 +430,26 @@ static const char others_query[] =
 
 /*
  * The indexes, triggers and so on of kept objects.  Those of an extension's tables stay, because no
- * script would create them again.
+ * script would create them again.  So do the triggers that capture the rows.
  */
 static const char attachments_query[] =
-	"SELECT DISTINCT classid, objid FROM pg_depend AS d WHERE deptype = 'a' AND " REFERENCED " = ANY ($1::int8[])"
+	"SELECT DISTINCT classid, objid FROM pg_depend AS d WHERE deptype = 'a' AND " REFERENCED " IN (SELECT unnest($1::int8[]))"
 	" AND refobjid >= 16384 AND NOT EXISTS (SELECT FROM pg_depend AS e"
 	"  WHERE e.classid = d.refclassid AND e.objid = d.refobjid AND e.deptype = 'e')"
+	" AND (classid <> 'pg_trigger'::regclass OR objid NOT IN (SELECT oid FROM pg_trigger WHERE tgisinternal))"
 	" AND NOT EXISTS (SELECT FROM pg_depend AS o WHERE o.classid = d.classid AND o.objid = d.objid"
 	"  AND o.deptype IN ('i', 'P') AND o.objsubid = 0)";
 
 static void
-drop_unless_kept(const Rebuild *rebuild, List *found)
+drop_objects(ObjectAddresses *objects)
 {
-	ObjectAddresses *objects = new_object_addresses();
-
-	for (int i = 0; i < list_length(found); i += 2)
-	{
-		ObjectAddress object = address_at(found, i);
-
-		if (!object_address_present(&object, rebuild->kept) && !is_local(&object, rebuild->record->schema_name))
-			add_exact_object_address(&object, objects);
-	}
-	performMultipleDeletions(objects, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
-	free_object_addresses(objects);
-	CommandCounterIncrement();
-}
-
-static void
-drop_contents(const Rebuild *rebuild)
-{
-	const char *name = rebuild->record->schema_name;
-	List	   *found = query_with_text(contents_query, name);
 	DdlEffects	effects;
 
-	if (rebuild->ours != NULL)
-		found = list_concat(found, query_with_text(attachments_query, rebuild->kept_keys));
 	ddl_effects_begin(&effects, NULL);
 	PG_TRY();
 	{
-		drop_unless_kept(rebuild, found);
-		if (name[0] == '\0')
-			drop_unless_kept(rebuild, internal_query_texts(others_query, 0, NULL, NULL));
+		performMultipleDeletions(objects, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
+		CommandCounterIncrement();
 	}
 	PG_FINALLY();
 	{
@@ -391,6 +457,49 @@ drop_contents(const Rebuild *rebuild)
 	}
 	PG_END_TRY();
 	schema_tables_forget(effects.dropped_tables, NIL);
+	free_object_addresses(objects);
+}
+
+/*
+ * Plain tables go first, so that the cascade from a parent, a type or an extension does not lock
+ * thousands of them in one step.
+ */
+static void
+drop_unless_kept(const Rebuild *rebuild, List *found)
+{
+	ObjectAddresses *objects = new_object_addresses();
+
+	for (int pass = 0; pass < 2; pass++)
+		for (int i = 0; i < list_length(found); i += 2)
+		{
+			ObjectAddress object = address_at(found, i);
+			bool		is_table = object.classId == RelationRelationId &&
+				get_rel_relkind(object.objectId) == RELKIND_RELATION;
+
+			if (is_table != (pass == 0) || is_kept(rebuild, &object) || !still_exists(&object) ||
+				is_local(&object, rebuild->record->schema_name))
+				continue;
+			add_exact_object_address(&object, objects);
+			if (!copy_step_is_full())
+				continue;
+			drop_objects(objects);
+			copy_step_commit();
+			objects = new_object_addresses();
+		}
+	drop_objects(objects);
+}
+
+static void
+drop_contents(const Rebuild *rebuild)
+{
+	const char *name = rebuild->record->schema_name;
+	List	   *found = query_with_text(contents_query, name);
+
+	if (rebuild->ours != NULL)
+		found = list_concat(found, query_with_text(attachments_query, rebuild->kept_keys));
+	drop_unless_kept(rebuild, found);
+	if (name[0] == '\0')
+		drop_unless_kept(rebuild, internal_query_texts(others_query, 0, NULL, NULL));
 }
 
 /* ---- preparing what is kept ---- */
@@ -450,11 +559,73 @@ list_kept_tables(const Rebuild *rebuild)
 	{
 		const ObjectAddress *object = &((ScriptEntry *) lfirst(cell))->object;
 
-		if (object->classId == RelationRelationId && object_address_present(object, rebuild->kept) &&
+		if (object->classId == RelationRelationId && is_kept(rebuild, object) &&
 			replicated_table_by_relid(object->objectId) != NULL)
 			relids = list_append_unique_oid(relids, object->objectId);
 	}
 	return relids;
+}
+
+static bool
+entry_is_kept(const Rebuild *rebuild, const ScriptEntry *theirs)
+{
+	const ScriptEntry *own = rebuild->ours != NULL ? schema_script_find(rebuild->ours, theirs) : NULL;
+
+	return own != NULL && is_kept(rebuild, &own->object);
+}
+
+/* The tables whose rows the statement checks, or computes something from.  They need not exist. */
+static List *
+tables_checked_by(const DumpedStatement *statement)
+{
+	Node	   *node = statement->parsed->stmt;
+	const AlterTableCmd *command = command_of(statement);
+
+	if (IsA(node, IndexStmt))
+	{
+		const IndexStmt *index = (IndexStmt *) node;
+		bool		can_fail = index->unique || index->whereClause != NULL;
+		ListCell   *cell;
+
+		foreach(cell, index->indexParams)
+			can_fail |= lfirst_node(IndexElem, cell)->expr != NULL;
+		return can_fail ? list_make1(index->relation) : NIL;
+	}
+	if (command != NULL && command->subtype == AT_AddConstraint)
+		return list_make1(((AlterTableStmt *) node)->relation);
+	if (command != NULL && command->subtype == AT_AttachPartition)
+		return list_make2(((AlterTableStmt *) node)->relation, castNode(PartitionCmd, command->def)->name);
+	return NIL;
+}
+
+/* Rows of an earlier attempt need not satisfy a constraint that was added since. */
+static void
+empty_checked_tables(const Rebuild *rebuild)
+{
+	List	   *relids = NIL;
+	ListCell   *entry;
+	ListCell   *cell;
+	ListCell   *table;
+
+	foreach(entry, rebuild->theirs->entries)
+		if (!entry_is_kept(rebuild, lfirst(entry)))
+			foreach(cell, ((ScriptEntry *) lfirst(entry))->statements)
+				foreach(table, tables_checked_by(lfirst(cell)))
+					relids = lappend_oid(relids, RangeVarGetRelid(lfirst(table), NoLock, true));
+	list_sort(relids, list_oid_cmp);
+	list_deduplicate_oid(relids);
+	foreach(cell, relids)
+	{
+		if (!OidIsValid(lfirst_oid(cell)))
+			continue;
+		foreach(table, find_all_inheritors(lfirst_oid(cell), NoLock, NULL))
+		{
+			/* Rows that are local cannot be copied again. */
+			if (replicated_table_by_relid(lfirst_oid(table)) != NULL)
+				schema_apply_empty_table(lfirst_oid(table));
+			copy_step_commit_if_full();
+		}
+	}
 }
 
 /* ---- creating ---- */
@@ -471,14 +642,13 @@ script_without_kept(const Rebuild *rebuild)
 	appendBinaryStringInfo(&script, whole, (int) (schema_dump_definitions(whole) - whole));
 	foreach(entry, rebuild->theirs->entries)
 	{
-		const ScriptEntry *own = rebuild->ours != NULL ? schema_script_find(rebuild->ours, lfirst(entry)) : NULL;
-		bool		is_kept = own != NULL && object_address_present(&own->object, rebuild->kept);
+		bool		is_here = entry_is_kept(rebuild, lfirst(entry));
 
 		foreach(cell, ((ScriptEntry *) lfirst(entry))->statements)
 		{
 			const DumpedStatement *statement = lfirst(cell);
 
-			if (!is_kept || statement->role != SCRIPT_DEFINITION)
+			if (!is_here || statement->role != SCRIPT_DEFINITION)
 				appendStringInfo(&script, "%s;\n", statement->text);
 		}
 	}
@@ -496,12 +666,14 @@ replace_definitions(Rebuild *rebuild)
 	{
 		choose_kept(rebuild);
 		schema_do_own_work(undo_changed_properties, rebuild);
-		kept_tables = list_kept_tables(rebuild);
+		kept_tables = copy_is_in_steps() ? NIL : list_kept_tables(rebuild);
 		schema_tables_forget(kept_tables, NIL);
 	}
 	drop_contents(rebuild);
 	foreach(cell, kept_tables)
 		schema_apply_empty_table(lfirst_oid(cell));
+	if (rebuild->ours != NULL && copy_is_in_steps())
+		empty_checked_tables(rebuild);
 	record.script = script_without_kept(rebuild);
 	schema_apply_script(&record);
 }
@@ -538,19 +710,48 @@ try_to_keep(Rebuild *rebuild)
 	return false;
 }
 
+/*
+ * The same for a copy in steps, which cannot roll back.  The error ends the attempt, and the next
+ * one keeps nothing.
+ */
+static bool
+try_to_keep_in_steps(Rebuild *rebuild)
+{
+	static bool has_failed = false;
+	MemoryContext context = CurrentMemoryContext;
+
+	if (has_failed)
+	{
+		has_failed = false;
+		return false;
+	}
+	PG_TRY();
+	{
+		replace_definitions(rebuild);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		has_failed = !ddl_error_is_transient(CopyErrorData());
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	return true;
+}
+
 void
 schema_rebuild(const SchemaRecord *record, bool is_copy, bool may_drop_local_objects)
 {
-	Rebuild		rebuild = {.record = record, .kept = new_object_addresses()};
+	Rebuild		rebuild = {.record = record};
 
 	rebuild.theirs = schema_script_parse(schema_dump_definitions(record->script));
 	rebuild.locals = list_concat(list_local_objects(record->schema_name), list_local_rows());
-	if (is_copy && rebuild.locals != NIL)
+	if (is_copy && (rebuild.locals != NIL || copy_is_in_steps()))
 		rebuild.ours = schema_script_parse(schema_dump_with_oids(record->schema_name));
-	if (rebuild.ours == NULL || !try_to_keep(&rebuild))
+	if (rebuild.ours == NULL || !(copy_is_in_steps() ? try_to_keep_in_steps(&rebuild) : try_to_keep(&rebuild)))
 	{
 		rebuild.ours = NULL;
-		rebuild.kept = new_object_addresses();
+		rebuild.kept_count = 0;
 		replace_definitions(&rebuild);
 	}
 	report_dropped(rebuild.locals, may_drop_local_objects);

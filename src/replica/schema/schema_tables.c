@@ -87,6 +87,28 @@ schema_table_has_rows(Oid relid)
 		(database_capture_is_complete() || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)));
 }
 
+List *
+schema_tables_to_adopt(const List *relids)
+{
+	List	   *volatile wanted = NIL;
+
+	replicated_schemas_assume_database(true);
+	PG_TRY();
+	{
+		ListCell   *cell;
+
+		foreach(cell, relids)
+			if (schema_table_has_rows(lfirst_oid(cell)))
+				wanted = lappend_oid(wanted, lfirst_oid(cell));
+	}
+	PG_FINALLY();
+	{
+		replicated_schemas_assume_database(false);
+	}
+	PG_END_TRY();
+	return wanted;
+}
+
 typedef struct NewTable
 {
 	Oid			relid;

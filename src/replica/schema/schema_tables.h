@@ -18,6 +18,9 @@
  */
 extern bool schema_table_has_rows(Oid relid);
 
+/* Those of the relations (Oid) for which that is true once the whole database is replicated. */
+extern List *schema_tables_to_adopt(const List *relids);
+
 extern void schema_table_register(Oid relid, uint64 table_id, uint32 origin_node);
 
 /* After a statement that has dropped these relations and schemas (names). */

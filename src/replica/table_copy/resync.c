@@ -132,7 +132,7 @@ survey_peers(uint64 index, uint32 named_donor)
 		const NodeReport *report = &node.report;
 
 		if (member->is_witness || !known_nodes_find(member->node_id, &node) ||
-			!known_node_is_fresh(&node))
+			!known_node_is_fresh(&node) || report->is_in_initial_sync)
 			continue;
 		peers.count++;
 		if (report->copy_state == COPY_RUNNING ||

@@ -10,7 +10,8 @@
  *
  * Invariants
  *	 1. Tables, their list and the position row change in one local transaction, whose commit is flushed.  Killed at any moment, this node is where it
- *		was, or at the snapshot's index.
+ *		was, or at the snapshot's index.  A copy in steps commits the tables earlier, but under a mark that this transaction removes, after all of
+ *		them were copied from, or compared with, the one snapshot of this attempt.
  *	 2. The log state is durable before that commit, and the consensus worker does not look at it in between (log_state_lock).  It takes it iff the
  *		position row has the index that it was made for, so one without the other never counts.
  *	 3. Meanwhile no local transaction has its turn: applied_index moves by this commit alone.
@@ -33,6 +34,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -46,8 +48,11 @@
 #include "log/entries/log_state_file.h"
 #include "log/rows/table_rows.h"
 #include "log/sequences/named_sequences.h"
+#include "replica/schema/copy_steps.h"
 #include "replica/schema/schema_copy.h"
+#include "replica/table_copy/dead_files.h"
 #include "replica/table_copy/snapshot.h"
+#include "replica/table_copy/snapshot_donor.h"
 #include "replica/table_copy/snapshot_internal.h"
 #include "replica/tables/analyze_queue.h"
 #include "replica/tables/index_builder.h"
@@ -57,14 +62,8 @@
 #define OWN_LOG_TIMEOUT_MS 30000
 #define OWN_LOG_POLL_MS 20
 
-typedef struct Donor
-{
-	uint32		node_id;
-	char		node_name[NAMEDATALEN];
-	char		conninfo[QUORUM_MAX_CONNINFO];
-} Donor;
-
 static uint64 committing_index = 0; /* the transaction that is under way ends at this index; 0: it is none of ours */
+static MemoryContext attempt_context = NULL;
 static uint32 attempts = 0;
 static bool asked_in_parts = false; /* in the attempt that is under way */
 static bool asks_whole = false; /* the last attempt has shown that tables cannot be compared */
@@ -89,17 +88,20 @@ snapshot_note_table(const char *schema_name, const char *table_name)
 	LWLockRelease(QuorumShmem->lock);
 }
 
-/* The caller holds the lock. */
+/* Adds what is new, because copy workers report too.  The caller holds the lock. */
 static void
-show_rows(const SnapshotReceiver *receiver, uint64 rows_of_table)
+show_rows(SnapshotReceiver *receiver, uint64 rows_of_table)
 {
-	SnapshotShmem->rows_copied = receiver->rows_copied + rows_of_table;
-	SnapshotShmem->tables_done = receiver->tables_done;
-	SnapshotShmem->bytes_received = receiver->bytes;
+	uint64		rows = receiver->rows_copied + rows_of_table;
+
+	SnapshotShmem->rows_copied += rows - receiver->rows_shown;
+	SnapshotShmem->bytes_received += receiver->bytes - receiver->bytes_shown;
+	receiver->rows_shown = rows;
+	receiver->bytes_shown = receiver->bytes;
 }
 
 void
-snapshot_note_rows(const SnapshotReceiver *receiver, uint64 rows_of_table)
+snapshot_note_rows(SnapshotReceiver *receiver, uint64 rows_of_table)
 {
 	static Deadline next_note = 0;
 
@@ -111,10 +113,11 @@ snapshot_note_rows(const SnapshotReceiver *receiver, uint64 rows_of_table)
 }
 
 void
-snapshot_note_table_done(const SnapshotReceiver *receiver, uint64 kept_rows, uint64 deleted_rows)
+snapshot_note_table_done(SnapshotReceiver *receiver, uint64 kept_rows, uint64 deleted_rows)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	show_rows(receiver, 0);
+	SnapshotShmem->tables_done++;
 	SnapshotShmem->rows_kept += kept_rows;
 	SnapshotShmem->rows_deleted += deleted_rows;
 	LWLockRelease(QuorumShmem->lock);
@@ -172,70 +175,6 @@ snapshot_is_due(void)
 
 /* ---- from whom ---- */
 
-/* Who does not lead hears little of the others, so that one is not in contact counts least: it may be there all the same. */
-static int
-rank_of_donor(const MemberState *member, const NodeStatus *status)
-{
-	int			rank = 0;
-
-	if (!member->is_voter)
-		rank += 4;				/* it may be new itself */
-	if (member->node_id == status->leader_id)
-		rank += 2;				/* it has enough to do */
-	if (!member->reachable)
-		rank += 1;
-	return rank;
-}
-
-static bool
-may_be_donor(const MemberState *member, const SnapshotDemand *demand)
-{
-	if (demand == NULL)
-		return !member->is_witness;
-	for (int i = 0; i < demand->donor_count; i++)
-		if (demand->donor_ids[i] == member->node_id)
-			return true;
-	return false;
-}
-
-/* The best one; with each failed attempt the next.  False: there is no other member. */
-static bool
-choose_donor(Donor *donor, const SnapshotDemand *demand)
-{
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
-	int			candidates[QUORUM_MAX_MEMBERS];
-	int			count = 0;
-	const MemberState *chosen;
-
-	shmem_get_status(status);
-	shmem_get_identity(&identity);
-	for (int rank = 0; rank < 8; rank++)
-		for (int i = 0; i < status->member_count; i++)
-			if (status->members[i].node_id != identity.node_id && may_be_donor(&status->members[i], demand) && rank_of_donor(&status->members[i], status) == rank)
-				candidates[count++] = i;
-	if (count == 0)
-		return false;
-	chosen = &status->members[candidates[attempts % count]];
-	donor->node_id = chosen->node_id;
-	strlcpy(donor->node_name, chosen->node_name, NAMEDATALEN);
-	strlcpy(donor->conninfo, chosen->conninfo, QUORUM_MAX_CONNINFO);
-	pfree(status);
-	return true;
-}
-
-/*
- * In parts the donor waits for us between two statements, while rows are compared and indexes built here: that must not end its transaction.
- * But it is to notice soon when we are gone, and some day when we are there and do nothing, since its snapshot keeps dead rows there.
- */
-static const char *const donor_settings[] = {
-	"SET quorum.read_consistency = 'local'",
-	"SET idle_in_transaction_session_timeout = '24h'",
-	"SET tcp_keepalives_idle = 30",
-	"SET tcp_keepalives_interval = 10",
-	"SET tcp_keepalives_count = 3"
-};
-
 static void
 connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 {
@@ -243,9 +182,7 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	char	   *call;
 
 	shmem_get_identity(&identity);
-	receiver->peer = peer_connect(donor->conninfo, NULL, psprintf("donor node \"%s\"", donor->node_name), NULL);
-	for (int i = 0; i < lengthof(donor_settings); i++)
-		(void) peer_query(receiver->peer, donor_settings[i], 0, NULL);
+	receiver->peer = snapshot_connect(donor->conninfo, donor->node_name);
 	if (receiver->demand != NULL)	/* the donor may lag, and the tables must not go back */
 		(void) peer_query(receiver->peer,
 						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
@@ -255,9 +192,9 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 	(void) peer_query(receiver->peer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
 	if (receiver->has_schemas)
 	{
-		/* First, because the donor holds off DDL only until it has sent the scripts. */
-		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
+		/* In this order: from the scripts on, the donor reads its catalogs as of the snapshot. */
 		receiver->schemas = schema_copy_ask(receiver->peer);
+		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
 	}
 	call = psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
 					receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE, identity.cluster_id);
@@ -337,13 +274,18 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 		receive_end(receiver, tables, &sequences);
 	if (!identity.is_witness)
 	{
+		if (snapshot_may_take_steps(receiver, tables))
+			copy_steps_begin(receiver->schemas);
 		snapshot_prepare_tables(receiver, tables, identity.node_id);
 		snapshot_enter_phase(SNAPSHOT_ROWS);
-		snapshot_install_rows(receiver, tables, incoming->index);
+		if (copy_is_in_steps())
+			snapshot_install_each(receiver, tables, incoming->index);
+		else
+			snapshot_install_rows(receiver, tables, incoming->index);
 		if (!receiver->in_parts)
 			receive_end(receiver, tables, &sequences);
 		xid_floor_apply_from_copy(&sequences);
-		named_sequences_apply_all(&sequences);
+		named_sequences_apply_all(&sequences, copy_step_commit_if_full);
 		if (receiver->schemas != NIL)
 			snapshot_copy_views(receiver);
 		if (database_capture_is_complete())
@@ -373,10 +315,18 @@ at_transaction_end(XactEvent event, void *argument)
 static void
 commit_tables(const IncomingSnapshot *incoming)
 {
+	if (copy_is_in_steps())
+	{
+		copy_unmark();
+		copy_note_last_commit_begins();
+	}
 	committing_index = incoming->index;
 	ForceSyncCommit();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
+	if (copy_is_in_steps())
+		copy_note_last_commit_ended();
+	copy_steps_end();
 }
 
 /* Invariant 6.  Tables that are ahead of the journal would look like a journal that has lost entries. */
@@ -412,8 +362,8 @@ commit_with_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
 }
 
 /* While a copy waits for a lock its donor waits too, whose snapshot keeps dead rows there: then rather begin anew. */
-static void
-bound_lock_waits(bool are_bounded)
+void
+snapshot_bound_lock_waits(bool are_bounded)
 {
 	char		milliseconds[12];
 
@@ -425,13 +375,13 @@ static void
 copy_from(const Donor *donor, const SnapshotDemand *demand)
 {
 	IncomingSnapshot incoming;
-	SnapshotReceiver receiver = {.demand = demand};
+	SnapshotReceiver receiver = {.donor = donor, .demand = demand};
 	StringInfoData log_state;
 
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	MemoryContextSwitchTo(TopTransactionContext);
+	/* Connections to the donor end with this memory, which outlives the transactions of a copy in steps. */
+	attempt_context = AllocSetContextCreate(TopMemoryContext, "quorum copy attempt", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(attempt_context);
+	copy_transaction_begin();
 	initStringInfo(&log_state);
 	connect_to_donor(&receiver, donor);
 	receive_everything(&receiver, &incoming, &log_state);
@@ -448,10 +398,22 @@ copy_from(const Donor *donor, const SnapshotDemand *demand)
 					incoming.index)));
 }
 
+/* Outside of a transaction. */
+static void
+end_attempt(void)
+{
+	copy_steps_end();
+	snapshot_bound_lock_waits(false);
+	if (attempt_context != NULL)
+		MemoryContextDelete(attempt_context);
+	attempt_context = NULL;
+}
+
 bool
 snapshot_copy(const SnapshotDemand *demand)
 {
 	static bool is_registered = false;
+	MemoryContext caller_context = CurrentMemoryContext;
 	Donor	   *donor;
 	char		activity[NAMEDATALEN + 64];
 
@@ -459,7 +421,7 @@ snapshot_copy(const SnapshotDemand *demand)
 		RegisterXactCallback(at_transaction_end, NULL);
 	is_registered = true;
 	donor = palloc(sizeof(Donor));
-	if (!choose_donor(donor, demand) || !turn_suspend())
+	if (!snapshot_donor_choose(donor, demand) || !turn_suspend())
 		return false;
 	begin_progress(donor);
 	snprintf(activity, sizeof(activity), "copying the replicated tables from node %s", donor->node_name);
@@ -470,10 +432,14 @@ snapshot_copy(const SnapshotDemand *demand)
 			 rows_to_keep_pending() ? errdetail("This node is new, and its existing rows are kept where they match.")
 			 : errdetail("The log is held from index " UINT64_FORMAT " on, the tables here are at " UINT64_FORMAT ".",
 						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
-	bound_lock_waits(true);
+	snapshot_bound_lock_waits(true);
+	dead_files_begin_copy();
 	copy_from(donor, demand);
-	bound_lock_waits(false);
+	MemoryContextSwitchTo(caller_context);
+	dead_files_end_copy();
+	end_attempt();
 	attempts = 0;
+	snapshot_donor_note_outcome(0);
 	asks_whole = false;
 	turn_resume();
 	index_builder_note_commit();
@@ -493,8 +459,9 @@ says_not_to_compare(int sqlerrcode)
 void
 snapshot_after_error(int sqlerrcode, bool was_demanded)
 {
-	bound_lock_waits(false);
+	end_attempt();
 	attempts++;
+	snapshot_donor_note_outcome(sqlerrcode);
 	asks_whole = asked_in_parts && says_not_to_compare(sqlerrcode);
 	committing_index = 0;
 	turn_resume();
@@ -508,6 +475,7 @@ void
 snapshot_reset(void)
 {
 	turn_resume();
+	dead_files_remove();
 	if (SnapshotShmem->phase != SNAPSHOT_NONE && SnapshotShmem->phase != SNAPSHOT_DONE)
 		snapshot_enter_phase(SNAPSHOT_WAITING);
 }

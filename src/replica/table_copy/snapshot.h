@@ -3,7 +3,8 @@
  *	  Copying the replicated tables from another node, when the log that would lead there is no longer held.
  *
  * The apply worker does it, in between of applying: whoever moves the applied index is one process, and meanwhile no local transaction may
- * (turn_suspend).  All of it is one local transaction, so nothing of it is ever seen half done.
+ * (turn_suspend).  All of it is one local transaction, so nothing of it is ever seen half done.  Only a new node of a replicated schema or
+ * database commits in steps, and refuses queries until the last (replica/schema/copy_steps.h).
  */
 #ifndef QUORUM_SNAPSHOT_H
 #define QUORUM_SNAPSHOT_H
@@ -38,5 +39,8 @@ extern void snapshot_after_error(int sqlerrcode, bool was_demanded);
 
 /* At the start of the apply worker: its predecessor may have ended in the middle of a copy. */
 extern void snapshot_reset(void);
+
+/* All that a copy worker does.  The argument is the handle of the apply worker's queue of tables. */
+extern void snapshot_work_for(uint32 handle);
 
 #endif							/* QUORUM_SNAPSHOT_H */

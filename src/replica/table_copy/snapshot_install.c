@@ -2,11 +2,14 @@
  * snapshot_install.c
  *	  The tables of another node's snapshot, made and filled here.
  *
- * Process: apply worker, within the one transaction of the copy.  Must never leave a replicated table of before as it was: afterwards each is
+ * Process: apply worker and copy workers.  Must never leave a replicated table of before as it was: afterwards each is
  * at the snapshot's index, or not replicated any more, as on the donor.
  *
  * A table that is here and has rows is compared with the donor's, if that one can be asked, and only what differs is copied
  * (snapshot_correct.c); all others are emptied and filled (snapshot_load.c).
+ *
+ * In a copy in steps (replica/schema/copy_steps.h) a table is compared or emptied only when its turn
+ * comes.  One that an earlier attempt has finished is active, and so is compared like any other.
  *
  * Invariants
  *	 1. A table is kept if it has the number and the shape that it has there; else it is dropped, if it was a replicated one, and made anew.
@@ -34,35 +37,52 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "ipc/rows_to_keep.h"
+#include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequences.h"
+#include "replica/schema/copy_steps.h"
 #include "replica/schema/definition_check.h"
+#include "replica/schema/schema_apply.h"
 #include "replica/schema/schema_copy.h"
 #include "replica/schema/schema_rebuild.h"
 #include "replica/table_copy/snapshot_internal.h"
+#include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/defined_table.h"
 #include "replica/tables/table_definition.h"
+#include "transaction/remote/catalog_difference.h"
 
 /* ---- which tables ---- */
 
-static IncomingTable *
-incoming_by_id(List *tables, uint64 table_id)
+static int
+compare_ids(const ListCell *left, const ListCell *right)
 {
-	ListCell   *cell;
+	uint64		one = ((const IncomingTable *) lfirst(left))->table_id;
+	uint64		other = ((const IncomingTable *) lfirst(right))->table_id;
 
-	foreach(cell, tables)
-	{
-		IncomingTable *table = lfirst(cell);
+	return (one > other) - (one < other);
+}
 
-		if (table->table_id == table_id)
-			return table;
-	}
-	return NULL;
+static int
+compare_ids_in_search(const void *left, const void *right)
+{
+	return compare_ids(left, right);
+}
+
+static IncomingTable *
+incoming_by_id(const List *sorted, uint64 table_id)
+{
+	IncomingTable table = {.table_id = table_id};
+	ListCell	wanted = {.ptr_value = &table};
+	const ListCell *found = sorted == NIL ? NULL :
+		bsearch(&wanted, list_head(sorted), list_length(sorted), sizeof(ListCell), compare_ids_in_search);
+
+	return found != NULL ? lfirst(found) : NULL;
 }
 
 static bool
@@ -153,8 +173,10 @@ list_relid(Oid relid)
 static void
 sort_out_tables(const SnapshotReceiver *receiver, List *tables, uint32 own_node_id)
 {
+	List	   *sorted = list_copy(tables);
 	ListCell   *cell;
 
+	list_sort(sorted, compare_ids);
 	relids_here = NIL;
 	replicated_tables_visit(list_relid);
 	foreach(cell, relids_here)
@@ -164,13 +186,14 @@ sort_out_tables(const SnapshotReceiver *receiver, List *tables, uint32 own_node_
 		ReplicatedTable here;
 		IncomingTable *there;
 
+		copy_step_commit_if_full();
 		if (get_rel_name(relid) != NULL)
 			LockRelationOid(relid, AccessExclusiveLock);
 		found = replicated_table_by_relid(relid);
 		if (found == NULL)
 			continue;
 		here = *found;
-		there = incoming_by_id(tables, here.table_id);
+		there = incoming_by_id(sorted, here.table_id);
 		if (!can_be_kept(&here, there))
 		{
 			let_table_go(receiver, tables, &here);
@@ -260,6 +283,38 @@ compare_tables(SnapshotReceiver *receiver, List *tables)
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 }
 
+/* Data that the node came with is replaced in one transaction, so that a failed join loses none of it. */
+bool
+snapshot_may_take_steps(const SnapshotReceiver *receiver, const List *tables)
+{
+	ListCell   *cell;
+
+	if (copy_is_unfinished())
+		return true;
+
+	/* While that is pending the node takes no part in the consensus, even after a restart. */
+	if (!rows_to_keep_pending() || receiver->demand != NULL || receiver->schemas == NIL ||
+		turn_applied_index() != 0 || replicated_tables_exist())
+		return false;
+	foreach(cell, receiver->schemas)
+	{
+		Oid			type = TEXTOID;
+		Datum		name = CStringGetTextDatum(((SchemaRecord *) lfirst(cell))->schema_name);
+
+		if (internal_query_value(schema_contents_query, 1, &type, &name) != NULL)
+			return false;
+	}
+	foreach(cell, tables)
+	{
+		const IncomingTable *table = lfirst(cell);
+		Oid			schema = get_namespace_oid(table->schema_name, true);
+
+		if (OidIsValid(get_relname_relid(table->table_name, schema)) && rows_to_keep_has(table->table_id))
+			return false;
+	}
+	return true;
+}
+
 void
 snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_node_id)
 {
@@ -270,16 +325,17 @@ snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_nod
 	definition_check_copy(receiver->definitions);
 	sort_out_tables(receiver, tables, own_node_id);
 	CommandCounterIncrement();
-	if (rows_to_keep_pending())
+	if (rows_to_keep_pending() && !copy_is_in_steps())
 		foreach(cell, tables)
 			if (!OidIsValid(((IncomingTable *) lfirst(cell))->relid))
 				adopt_with_rows(receiver, lfirst(cell));
-	compare_tables(receiver, tables);
+	if (!copy_is_in_steps())
+		compare_tables(receiver, tables);
 	foreach(cell, tables)
 	{
 		IncomingTable *table = lfirst(cell);
 
-		if (table->is_emptied)
+		if (table->is_emptied && !copy_is_in_steps())
 			table_apply_renew(table->relid);
 		if (OidIsValid(table->relid) || adopt_original(table, own_node_id))
 			continue;
@@ -288,6 +344,7 @@ snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_nod
 		if (!OidIsValid(table->relid))
 			table->relid = table_apply_create(table->table_id, table->schema_name, table->table_name, table->definition, table->origin_node);
 		CommandCounterIncrement();
+		copy_step_commit_if_full();
 	}
 	snapshot_note_table("", "");
 }
@@ -399,16 +456,17 @@ correct_rows(SnapshotReceiver *receiver, IncomingTable *table, CorrectedRows *ro
 	rows->copied = receive_rows(receiver, table);
 }
 
-static void
-install_table(SnapshotReceiver *receiver, IncomingTable *table)
+/* is_own: this node's initial sync has built the table's indexes, so they are as right as its rows. */
+static CorrectedRows
+install_table(SnapshotReceiver *receiver, IncomingTable *table, bool is_own)
 {
 	CorrectedRows rows = {0};
 
 	if (table->keeps_rows)
 	{
 		skip_rows(receiver);
-		receiver->tables_done++;
-		return;
+		snapshot_note_table_done(receiver, 0, 0);
+		return rows;
 	}
 	if (table->is_compared)
 		correct_rows(receiver, table, &rows);
@@ -416,15 +474,15 @@ install_table(SnapshotReceiver *receiver, IncomingTable *table)
 		rows.copied = receive_rows(receiver, table);
 	receiver->rows_copied += rows.copied;
 	CommandCounterIncrement();
-	if (rows.copied > 0 || table->is_compared)
+	if (rows.copied + rows.deleted > 0 || (table->is_compared && !is_own))
 		build_indexes(table);
 	activate(table);
 	if (table->is_compared)
 		ereport(LOG,
 				(errmsg("table %s: " UINT64_FORMAT " rows kept, " UINT64_FORMAT " copied, " UINT64_FORMAT " deleted",
 						qualified_name_of(table->relid), rows.kept, rows.copied, rows.deleted)));
-	receiver->tables_done++;
 	snapshot_note_table_done(receiver, rows.kept, rows.deleted);
+	return rows;
 }
 
 /* What was found of the rows before says nothing of these; the next check does. */
@@ -443,12 +501,37 @@ snapshot_install_rows(SnapshotReceiver *receiver, List *tables, uint64 index)
 	foreach(cell, tables)
 	{
 		IncomingTable *table = lfirst(cell);
+		CorrectedRows rows;
 
 		snapshot_note_table(table->schema_name, table->table_name);
 		apply_note_table(table->schema_name, table->table_name);
-		install_table(receiver, table);
+		rows = install_table(receiver, table, false);
+		if (rows.copied + rows.deleted > 0)
+			analyze_queue_add(table->relid);
 		note_copied(index, table);
 	}
 	snapshot_note_table("", "");
 	apply_note_table(NULL, NULL);
+}
+
+bool
+snapshot_install_alone(SnapshotReceiver *receiver, IncomingTable *table, uint64 index)
+{
+	CorrectedRows rows;
+
+	snapshot_note_table(table->schema_name, table->table_name);
+	apply_note_table(table->schema_name, table->table_name);
+	if (!table->keeps_rows)
+	{
+		LockRelationOid(table->relid, AccessExclusiveLock);
+		table->is_compared = table->is_compared && snapshot_compare(receiver, table);
+
+		/* This also frees the space of rows whose transaction was interrupted. */
+		if (!table->is_compared)
+			schema_apply_empty_table(table->relid);
+	}
+	rows = install_table(receiver, table, true);
+	note_copied(index, table);
+	apply_note_table(NULL, NULL);
+	return rows.kept + rows.copied > 0;
 }

@@ -20,6 +20,7 @@
 #include "log/entries/writeset.h"
 #include "replica/schema/definition_compare.h"
 #include "replica/table_copy/snapshot.h"
+#include "replica/table_copy/snapshot_donor.h"
 #include "replica/table_copy/snapshot_format.h"
 #include "replica/verify/table_diff.h"
 #include "transaction/remote/peer_query.h"
@@ -28,8 +29,11 @@
 extern void snapshot_enter_phase(SnapshotPhase phase);
 extern void snapshot_note_table(const char *schema_name, const char *table_name);
 struct SnapshotReceiver;
-extern void snapshot_note_rows(const struct SnapshotReceiver *receiver, uint64 rows_of_table);	/* now and then, while those of a table come */
-extern void snapshot_note_table_done(const struct SnapshotReceiver *receiver, uint64 kept_rows, uint64 deleted_rows);
+extern void snapshot_note_rows(struct SnapshotReceiver *receiver, uint64 rows_of_table);	/* now and then, while those of a table come */
+extern void snapshot_note_table_done(struct SnapshotReceiver *receiver, uint64 kept_rows, uint64 deleted_rows);
+
+/* Sets lock_timeout to quorum.copy_lock_timeout, or back. */
+extern void snapshot_bound_lock_waits(bool are_bounded);
 
 /* ---- snapshot_receive.c ---- */
 
@@ -68,6 +72,7 @@ typedef struct IncomingTable
 typedef struct SnapshotReceiver
 {
 	PeerConnection *peer;
+	const Donor *donor;			/* NULL in a copy worker */
 	const SnapshotDemand *demand;	/* NULL: the log that this node needs is no longer held */
 	bool		in_parts;		/* SNAPSHOT_VERSION_PARTS: the rows of each table are asked for */
 	bool		has_schemas;	/* the donor knows of replicated schemas (replica/schema/schema_copy.h) */
@@ -77,7 +82,8 @@ typedef struct SnapshotReceiver
 	uint64		frames;
 	uint64		bytes;
 	uint64		rows_copied;	/* into tables that are done */
-	uint32		tables_done;
+	uint64		rows_shown;		/* what this process has added to quorum.snapshot_progress */
+	uint64		bytes_shown;
 } SnapshotReceiver;
 
 /* Reads the next frame and checks it; ERRCODE_PROTOCOL_VIOLATION if there is none. */
@@ -101,17 +107,28 @@ pg_noreturn extern void snapshot_malformed(const char *what);
 
 /* ---- snapshot_install.c ---- */
 
+/* Is this a new node, whose copy may commit in steps (replica/schema/copy_steps.h)? */
+extern bool snapshot_may_take_steps(const SnapshotReceiver *receiver, const List *tables);
+
 /* Makes what is not there, compares or empties what is, forgets what is no longer replicated. */
 extern void snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_node_id);
 
 /* Receives and stores the rows of each. */
 extern void snapshot_install_rows(SnapshotReceiver *receiver, List *tables, uint64 index);
 
+/* The same for one table of a copy in steps, in a transaction of its own.  True if it has rows. */
+extern bool snapshot_install_alone(SnapshotReceiver *receiver, IncomingTable *table, uint64 index);
+
 /* Stores the frames R in an empty relation, and returns the number of rows, as read from the frame E. */
 extern uint64 snapshot_receive_rows(SnapshotReceiver *receiver, Oid relid);
 
 /* Reads how far the table's sequences are there, the rest of the frame E, and moves them here. */
 extern void snapshot_advance_sequences(SnapshotReceiver *receiver, const IncomingTable *table);
+
+/* ---- snapshot_workers.c ---- */
+
+/* For a copy in steps, instead of snapshot_install_rows().  Commits, and returns in a new transaction. */
+extern void snapshot_install_each(SnapshotReceiver *receiver, const List *tables, uint64 index);
 
 /* ---- snapshot_views.c ---- */
 

@@ -4,23 +4,22 @@
  *	  the client asks for these by quorum.send_rows() (snapshot_send_rows.c).
  *
  * Runs in an ordinary backend, whose client is the apply worker of another member, with the rights of quorum_peer: tables are read beneath
- * privileges and row-level security, because a copy that leaves rows out would be none.  Must never write, and never keep this node's apply worker
- * waiting: whatever is in its way is a lock that the lock watcher takes from us, and our client begins again.
+ * privileges and row-level security, because a copy that leaves rows out would be none.
+ * It never writes, and keeps neither DDL nor this node's apply worker waiting.
  *
  * Invariants
  *	 1. Everything is read under the snapshot of one REPEATABLE READ transaction, and its index is that snapshot's (position.h).
- *	 2. A snapshot does not protect from what is not under MVCC: TRUNCATE and a new definition.  So all tables are locked before the first is read,
- *		and each must then be the same file, of the same number, that the snapshot sees.
+ *	 2. So are the catalogs (base/util/pinned_catalog.h).  TRUNCATE, a rewrite and DROP are not MVCC-safe: a table that no longer has
+ *		the snapshot's file is an error, and the client begins again.
  *	 3. A client that takes nothing for STALL_TIMEOUT_MS loses its connection: its snapshot would keep dead rows here for ever.
  *
- * Locks: ACCESS SHARE on each replicated table, to the end of the transaction.
+ * Locks: ACCESS SHARE on one table at a time, never while we wait for the client.
  */
 #include "postgres.h"
 
 /* libpq.h would ask for gssapi.h, which the server's headers do not bring along.  No field of Port is touched here. */
 #undef ENABLE_GSS
 
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
@@ -35,18 +34,20 @@
 #include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
-#include "utils/snapmgr.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/pinned_catalog.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -61,6 +62,7 @@
 #include "transaction/capture/xid_floor.h"
 
 #define STALL_TIMEOUT_MS 60000
+#define PROGRESS_INTERVAL_MS 5000	/* far less than what the client waits for a message */
 
 PG_FUNCTION_INFO_V1(quorum_send_tables);
 
@@ -68,12 +70,11 @@ typedef struct SentTable
 {
 	uint64		table_id;
 	Oid			relid;
-	Oid			file_number;	/* that the snapshot sees */
 	char		state;
 	uint32		origin_node;
 	uint64		activated_index;
 	uint64		row_count;
-	Relation	relation;
+	List	   *referenced;		/* SentTable, by its foreign keys */
 	bool		is_listed;		/* in the order in which they are sent */
 } SentTable;
 
@@ -83,7 +84,6 @@ typedef struct Sender
 	uint64		cluster_id;
 	uint32		own_node_id;
 	uint64		index;
-	Snapshot	snapshot;
 	SentTable  *tables;
 	int			table_count;
 	SentTable **order;
@@ -97,7 +97,7 @@ send_stream_begin(FrameStream *stream)
 {
 	StringInfoData message;
 
-	stream->frames = 0;
+	*stream = (FrameStream) {.progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS)};
 	stream->frame_context = AllocSetContextCreate(CurrentMemoryContext, "quorum snapshot frame", ALLOCSET_DEFAULT_SIZES);
 	pq_beginmessage(&message, 'H');
 	pq_sendbyte(&message, 1);	/* binary */
@@ -135,6 +135,7 @@ wait_until_sent(void)
 void
 send_stream_end(void)
 {
+	pinned_catalog_check_files();
 	pq_putemptymessage('c');
 }
 
@@ -152,11 +153,12 @@ put_text(StringInfo frame, const char *text)
 	appendBinaryStringInfo(frame, text, (int) strlen(text));
 }
 
-void
-send_frame(FrameStream *stream, StringInfo frame)
+static void
+transmit(FrameStream *stream, StringInfo frame)
 {
 	pg_crc32c	crc;
 
+	send_scan_unlock(stream);
 	INIT_CRC32C(crc);
 	COMP_CRC32C(crc, frame->data, frame->len);
 	FIN_CRC32C(crc);
@@ -165,19 +167,79 @@ send_frame(FrameStream *stream, StringInfo frame)
 	pfree(frame->data);
 	stream->frames++;
 	wait_until_sent();
+	stream->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	CHECK_FOR_INTERRUPTS();
+}
+
+void
+send_progress(FrameStream *stream)
+{
+	StringInfoData frame;
+
+	if (!deadline_has_passed(stream->progress_due))
+		return;
+	send_frame_begin(&frame, SNAPSHOT_FRAME_PROGRESS);
+	pq_sendint64(&frame, stream->rows_seen);
+	transmit(stream, &frame);
+}
+
+void
+send_frame(FrameStream *stream, StringInfo frame)
+{
+	if (stream->spool == NULL)
+	{
+		transmit(stream, frame);
+		return;
+	}
+	BufFileWrite(stream->spool, &frame->len, sizeof(frame->len));
+	BufFileWrite(stream->spool, frame->data, frame->len);
+	pfree(frame->data);
+}
+
+void
+send_spool(FrameStream *stream)
+{
+	bool		is_readable = BufFileSeek(stream->spool, 0, 0, SEEK_SET) == 0;
+	int			length;
+
+	while (is_readable && BufFileRead(stream->spool, &length, sizeof(length)) == sizeof(length))
+	{
+		StringInfoData frame;
+
+		initStringInfo(&frame);
+		enlargeStringInfo(&frame, length);
+		frame.len = (int) BufFileRead(stream->spool, frame.data, length);
+		is_readable = frame.len == length;
+		if (is_readable)
+			transmit(stream, &frame);
+	}
+	if (!is_readable)
+		ereport(ERROR,
+				(errcode(ERRCODE_IO_ERROR),
+				 errmsg("could not read rows back from a temporary file")));
+	BufFileClose(stream->spool);
+	stream->spool = NULL;
 }
 
 /* ---- what is sent ---- */
 
-pg_noreturn static void
-report_changed(const char *detail)
+void
+send_report_rewritten(Oid relid)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("the replicated tables have changed since the snapshot was taken"),
-			 errdetail_internal("%s", detail),
-			 errhint("Begin again with a new snapshot.")));
+	pinned_catalog_report_change(psprintf("Table \"%s.%s\" was truncated, rewritten or dropped.",
+										  get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
+}
+
+void
+send_check_own_files(void)
+{
+	ListCell   *cell;
+
+	pinned_catalog_check_files();
+	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class"
+									   " WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r'", 0, NULL, NULL))
+		if (!pinned_file_is_current(atooid(lfirst(cell))))
+			send_report_rewritten(atooid(lfirst(cell)));
 }
 
 static void
@@ -189,7 +251,6 @@ read_table_row(SentTable *table, const SqlResult *rows, int row)
 	table->origin_node = (uint32) sql_number(rows, row, 3);
 	table->activated_index = sql_number(rows, row, 4);
 	table->row_count = sql_text(rows, row, 5) != NULL ? sql_number(rows, row, 5) : PG_UINT64_MAX;
-	table->file_number = (Oid) sql_number(rows, row, 6);
 }
 
 /* What the snapshot says of the tables. */
@@ -197,9 +258,8 @@ static void
 list_tables(Sender *sender)
 {
 	SqlResult	rows = sql_execute("SELECT r.table_id, r.relation::oid, r.state, r.origin_node,"
-								   " r.activated_index, r.row_count, c.relfilenode"
+								   " r.activated_index, r.row_count"
 								   " FROM quorum.replicated_table AS r"
-								   " LEFT JOIN pg_catalog.pg_class AS c ON c.oid = r.relation"
 								   " ORDER BY r.table_id",
 								   (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_READ_ONLY});
 
@@ -210,27 +270,24 @@ list_tables(Sender *sender)
 	sql_result_free(&rows);
 }
 
-/* Invariant 2. */
+/* A table that is gone already would make the client begin again later, so say it now. */
 static void
-lock_table(const Sender *sender, SentTable *table)
+check_table(const Sender *sender, const SentTable *table)
 {
-	const ReplicatedTable *now;
+	const ReplicatedTable *known;
 
-	table->relation = try_table_open(table->relid, AccessShareLock);
-	now = replicated_table_by_id(table->table_id);
-	if (table->relation == NULL || now == NULL || now->relid != table->relid)
-		report_changed(psprintf("Table number " UINT64_FORMAT " is no longer replicated.", table->table_id));
-	if (table->relation->rd_rel->relfilenode != table->file_number)
-		report_changed(psprintf("Table \"%s\" was truncated or rewritten.", RelationGetRelationName(table->relation)));
-	if (now->quarantined_index != 0)
+	if (!pinned_file_is_current(table->relid))
+		send_report_rewritten(table->relid);
+	known = replicated_table_by_id(table->table_id);
+	if (known != NULL && known->quarantined_index != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node's copy of table \"%s\" is known to differ from that of a majority", RelationGetRelationName(table->relation)),
+				 errmsg("this node's copy of table \"%s\" is known to differ from that of a majority", get_rel_name(table->relid)),
 				 errhint("Use another node as the donor until quorum.repair() has been called on this one.")));
 	if (table->state == REPLICATED_TABLE_COPYING && table->origin_node == sender->own_node_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table \"%s\" is being replicated from this node just now", RelationGetRelationName(table->relation)),
+				 errmsg("table \"%s\" is being replicated from this node just now", get_rel_name(table->relid)),
 				 errdetail("This node cannot tell which of the table's rows are in the log at that index."),
 				 errhint("Retry after quorum.replicate() has finished. If it was interrupted, call it again.")));
 }
@@ -244,19 +301,30 @@ find_table(const Sender *sender, Oid relid)
 	return NULL;
 }
 
+static void
+find_references(const Sender *sender)
+{
+	List	   *pairs = internal_query_texts("SELECT conrelid, confrelid FROM pg_catalog.pg_constraint"
+											 " WHERE contype = 'f' AND conrelid <> confrelid", 0, NULL, NULL);
+
+	for (int i = 0; i < list_length(pairs); i += 2)
+	{
+		SentTable  *table = find_table(sender, atooid(list_nth(pairs, i)));
+		SentTable  *referenced = find_table(sender, atooid(list_nth(pairs, i + 1)));
+
+		if (table != NULL && referenced != NULL)
+			table->referenced = lappend(table->referenced, referenced);
+	}
+}
+
 static bool
-refers_to_later_one(const Sender *sender, const SentTable *table)
+refers_to_later_one(const SentTable *table)
 {
 	ListCell   *cell;
 
-	foreach(cell, RelationGetFKeyList(table->relation))
-	{
-		ForeignKeyCacheInfo *key = lfirst(cell);
-		SentTable  *referenced = find_table(sender, key->confrelid);
-
-		if (referenced != NULL && referenced != table && !referenced->is_listed)
+	foreach(cell, table->referenced)
+		if (!((SentTable *) lfirst(cell))->is_listed)
 			return true;
-	}
 	return false;
 }
 
@@ -266,6 +334,7 @@ order_tables(Sender *sender)
 {
 	int			listed = 0;
 
+	find_references(sender);
 	sender->order = palloc(sizeof(SentTable *) * Max(sender->table_count, 1));
 	while (listed < sender->table_count)
 	{
@@ -276,7 +345,7 @@ order_tables(Sender *sender)
 			{
 				SentTable  *table = &sender->tables[i];
 
-				if (table->is_listed || (pass == 0 && refers_to_later_one(sender, table)))
+				if (table->is_listed || (pass == 0 && refers_to_later_one(table)))
 					continue;
 				table->is_listed = true;
 				sender->order[listed++] = table;
@@ -344,7 +413,6 @@ send_log_state(Sender *sender)
 	pfree(state);
 }
 
-/* Of the catalogs as they are now: what the definition says can't change while the table is replicated. */
 static char *
 describe_table(const char *function, Oid relid)
 {
@@ -352,7 +420,9 @@ describe_table(const char *function, Oid relid)
 	Datum		value = ObjectIdGetDatum(relid);
 	char	   *text = internal_query_value(psprintf("SELECT quorum.%s($1::pg_catalog.regclass)", function), 1, &type, &value);
 
-	/* The table is locked, so it exists.  One without columns has neither shape nor definition. */
+	pinned_catalog_release_locks();
+
+	/* A table without columns has neither shape nor definition. */
 	return text != NULL ? text : "";
 }
 
@@ -363,14 +433,17 @@ send_table(Sender *sender, const SentTable *table)
 
 	send_frame_begin(&frame, SNAPSHOT_FRAME_TABLE);
 	pq_sendint64(&frame, table->table_id);
-	put_text(&frame, get_namespace_name(RelationGetNamespace(table->relation)));
-	put_text(&frame, RelationGetRelationName(table->relation));
+	put_text(&frame, get_namespace_name(get_rel_namespace(table->relid)));
+	put_text(&frame, get_rel_name(table->relid));
 	pq_sendbyte(&frame, table->state);
 	pq_sendint32(&frame, table->origin_node);
 	pq_sendint64(&frame, table->activated_index);
 	pq_sendint64(&frame, table->row_count);
 	put_text(&frame, describe_table("table_shape", table->relid));
-	put_text(&frame, describe_table("table_definition", table->relid));
+
+	/* The script of a replicated schema has the definition already, and to make it is slow. */
+	put_text(&frame, schema_is_replicated(get_rel_namespace(table->relid)) ? "" :
+			 describe_table("table_definition", table->relid));
 	send_frame(&sender->stream, &frame);
 }
 
@@ -400,8 +473,11 @@ send_tables_whole(Sender *sender)
 	for (int i = 0; i < sender->table_count; i++)
 	{
 		SentTable  *table = sender->order[i];
+		uint64		row_count;
 
-		send_table_end(&sender->stream, table->relid, send_all_rows(&sender->stream, table->relation, sender->snapshot));
+		if (!send_all_rows(&sender->stream, table->relid, &row_count))
+			send_report_rewritten(table->relid);
+		send_table_end(&sender->stream, table->relid, row_count);
 	}
 }
 
@@ -412,8 +488,9 @@ send_everything(Sender *sender)
 
 	list_tables(sender);
 	for (int i = 0; i < sender->table_count; i++)
-		lock_table(sender, &sender->tables[i]);
+		check_table(sender, &sender->tables[i]);
 	order_tables(sender);
+	send_check_own_files();
 	send_stream_begin(&sender->stream);
 	send_begin(sender);
 	send_log_state(sender);
@@ -425,27 +502,44 @@ send_everything(Sender *sender)
 	pq_sendint64(&frame, sender->stream.frames);
 	xid_floor_put_in_copy(&frame);
 	named_sequences_put_all(&frame, pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER);
+	send_check_own_files();
 	send_frame(&sender->stream, &frame);
 	send_stream_end();
-	for (int i = 0; i < sender->table_count; i++)
-		table_close(sender->tables[i].relation, NoLock);
 }
 
 /* ---- SQL ---- */
+
+/* Up to PostgreSQL 16 this setting lets vacuum remove rows that the snapshot still sees. */
+static void
+check_settings(void)
+{
+	const char *threshold = GetConfigOption("old_snapshot_threshold", true, false);
+
+	if (threshold != NULL && strcmp(threshold, "-1") != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node cannot be a donor while old_snapshot_threshold is set"),
+				 errdetail("Vacuum could remove rows before they are sent."),
+				 errhint("Set old_snapshot_threshold to -1 on the donor, and restart it.")));
+}
 
 void
 send_check_request(NodeIdentity *identity, const char *procedure)
 {
 	shmem_get_identity(identity);
-	if (identity->node_id == 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
+	if (identity->node_id == 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
+		copy_is_unfinished())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node cannot be a donor"),
-				 errdetail("The node is not a member of a cluster, or apply has stopped.")));
-	if (!IsolationUsesXactSnapshot() || !XactReadOnly)
+				 errdetail("The node is not a member of a cluster, apply has stopped, or its "
+						   "initial sync has not ended.")));
+	if (!catalog_is_pinned() && (!IsolationUsesXactSnapshot() || !XactReadOnly))
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("%s must be called in a transaction with REPEATABLE READ, READ ONLY", procedure)));
+	check_settings();
+	catalog_pin();
 	disable_timeout(STATEMENT_TIMEOUT, false);
 	pgstat_report_activity(STATE_RUNNING, "sending the replicated tables to another node");
 }
@@ -481,8 +575,7 @@ quorum_send_tables(PG_FUNCTION_ARGS)
 	send_check_request(&identity, "quorum.send_tables()");
 	sender.cluster_id = identity.cluster_id;
 	sender.own_node_id = identity.node_id;
-	sender.snapshot = GetActiveSnapshot();
-	sender.index = turn_index_of_position(position_of_copy(sender.snapshot));
+	sender.index = turn_index_of_position(position_of_copy(pinned_snapshot));
 	send_everything(&sender);
 	PG_RETURN_VOID();
 }

@@ -3,36 +3,30 @@
  *	  The donor's answers about one table, after it has sent the list of all (snapshot_send.c): sums of its rows by buckets, and the rows of
  *	  some buckets.
  *
- * Runs in the same backend and the same transaction, for a client that has rows of that table already and wants only what differs.  Must never
- * answer about a table that quorum.send_tables() has not locked and found to be what the snapshot sees.
+ * Runs in the same transaction, or in another that has imported its snapshot, so that the client can
+ * copy several tables at a time.
  *
  * Bucket, hash and bytes of a row are those of table_rows.h: two rows are the same if and only if they travel in the same bytes.
  *
- * Locks: ACCESS SHARE, which the transaction holds already.
+ * Locks: those of snapshot_send_scan.c.
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "fmgr.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
-#include "storage/lock.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
-#include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
-#include "base/util/wait.h"
+#include "base/util/pinned_catalog.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
 #include "replica/table_copy/snapshot_send_internal.h"
 
 #define ROWS_PER_FRAME 1000
-#define PROGRESS_INTERVAL_MS 5000	/* far less than what the client waits for a message */
-#define PROGRESS_LOOK_ROWS 16		/* a row may be large */
 
 PG_FUNCTION_INFO_V1(quorum_send_sums);
 PG_FUNCTION_INFO_V1(quorum_send_rows);
@@ -40,10 +34,9 @@ PG_FUNCTION_INFO_V1(quorum_send_rows);
 typedef struct RowSearch
 {
 	FrameStream *stream;
+	Oid			relid;
 	Relation	relation;
 	uint32		bucket_count;
-	Deadline	progress_due;	/* unless another frame is sent before */
-	uint64		rows_seen;
 	TableSum   *sums;			/* send_sums */
 	const uint8 *wanted;		/* send_rows: bit i % 8 of byte i / 8 is bucket i */
 	StringInfoData frame;		/* that is being filled; data is NULL between two */
@@ -51,20 +44,17 @@ typedef struct RowSearch
 	uint64		rows_sent;
 } RowSearch;
 
-static Relation
-open_sent_table(int64 table_id)
+static Oid
+find_sent_table(int64 table_id, bool has_snapshot_of_copy)
 {
 	const ReplicatedTable *table = replicated_table_by_id((uint64) table_id);
-	LOCKTAG		tag;
 
-	if (table != NULL)
-		SET_LOCKTAG_RELATION(tag, MyDatabaseId, table->relid);
-	if (table == NULL || !lock_is_held(&tag, AccessShareLock))
+	if (table == NULL || !has_snapshot_of_copy)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table number %lld was not sent in this transaction", (long long) table_id),
-				 errhint("Call quorum.send_tables() first.")));
-	return table_open(table->relid, AccessShareLock);
+				 errhint("Call quorum.send_tables() first, or import the snapshot of a transaction that has.")));
+	return table->relid;
 }
 
 static void
@@ -72,6 +62,7 @@ begin_search(RowSearch *search, FunctionCallInfo fcinfo, const char *procedure, 
 {
 	NodeIdentity identity;
 	int32		bucket_count;
+	bool		has_snapshot_of_copy = catalog_is_pinned() || snapshot_was_imported();
 
 	for (int i = 0; i < PG_NARGS(); i++)
 		if (PG_ARGISNULL(i))
@@ -85,25 +76,25 @@ begin_search(RowSearch *search, FunctionCallInfo fcinfo, const char *procedure, 
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("number of buckets must be between %d and %d", least_buckets, TABLE_ROWS_MAX_BUCKETS)));
 	search->bucket_count = (uint32) bucket_count;
-	search->relation = open_sent_table(PG_GETARG_INT64(0));
-	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
+	search->relid = find_sent_table(PG_GETARG_INT64(0), has_snapshot_of_copy);
 }
 
-/* So that the client does not take us for dead while there is nothing to send. */
 static void
 note_row(RowSearch *search)
 {
-	MemoryContext old_context;
-	StringInfoData frame;
+	search->stream->rows_seen++;
+	send_progress(search->stream);
+}
 
-	if (++search->rows_seen % PROGRESS_LOOK_ROWS != 0 || !deadline_has_passed(search->progress_due))
-		return;
-	old_context = MemoryContextSwitchTo(search->stream->frame_context);
-	send_frame_begin(&frame, SNAPSHOT_FRAME_PROGRESS);
-	pq_sendint64(&frame, search->rows_seen);
-	send_frame(search->stream, &frame);
-	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
-	MemoryContextSwitchTo(old_context);
+static void
+visit_rows(RowSearch *search, TableRowVisitor visitor)
+{
+	send_scan_begin(search->stream, search->relid);
+	search->relation = search->stream->relation;
+	if (!table_rows_visit_by(send_scan_visit, search->stream, search->relation, pinned_snapshot,
+							 search->bucket_count, visitor, search))
+		send_report_rewritten(search->relid);
+	send_scan_end(search->stream);
 }
 
 /* ---- sums ---- */
@@ -128,13 +119,12 @@ quorum_send_sums(PG_FUNCTION_ARGS)
 	begin_search(&search, fcinfo, "quorum.send_sums()", 1);
 	search.sums = palloc0(search.bucket_count * sizeof(TableSum));
 	send_stream_begin(&stream);
-	(void) table_rows_visit(search.relation, GetActiveSnapshot(), search.bucket_count, add_row, &search);
+	visit_rows(&search, add_row);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_SUMS);
 	pq_sendint32(&frame, search.bucket_count);
 	bucket_sums_put(&frame, search.sums, search.bucket_count);
 	send_frame(&stream, &frame);
 	send_stream_end();
-	table_close(search.relation, NoLock);
 	PG_RETURN_VOID();
 }
 
@@ -149,7 +139,6 @@ send_gathered_rows(RowSearch *search)
 		return;
 	memcpy(search->frame.data + 1, &count_in_order, sizeof(count_in_order));
 	send_frame(search->stream, &search->frame);
-	search->progress_due = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	search->rows_sent += search->frame_rows;
 	search->frame_rows = 0;
 	search->frame.data = NULL;
@@ -175,6 +164,7 @@ end_row(RowSearch *search)
 {
 	if (++search->frame_rows >= ROWS_PER_FRAME || search->frame.len >= BYTES_PER_FRAME)
 		send_gathered_rows(search);
+	note_row(search);
 }
 
 static bool
@@ -188,12 +178,44 @@ gather_slot(void *context, TupleTableSlot *slot)
 	return true;
 }
 
-uint64
-send_all_rows(FrameStream *stream, Relation relation, Snapshot snapshot)
+bool
+send_all_rows(FrameStream *stream, Oid relid, uint64 *row_count)
 {
-	RowSearch	search = {stream, relation};
+	RowSearch	search = {stream, relid};
+	bool		is_complete;
 
-	(void) table_slots_visit(relation, snapshot, gather_slot, &search);
+	send_scan_begin(stream, relid);
+	search.relation = stream->relation;
+	is_complete = send_scan_visit(stream, gather_slot, &search);
+	send_scan_end(stream);
+	if (is_complete)
+		send_gathered_rows(&search);
+	*row_count = search.rows_sent;
+	return is_complete;
+}
+
+uint64
+send_stored_rows(FrameStream *stream, Oid relid, Tuplestorestate *rows)
+{
+	RowSearch	search = {stream, relid};
+	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum sent rows", ALLOCSET_DEFAULT_SIZES);
+	TupleTableSlot *slot;
+
+	send_scan_begin(stream, relid);
+	search.relation = stream->relation;
+	slot = MakeSingleTupleTableSlot(RelationGetDescr(search.relation), &TTSOpsMinimalTuple);
+	while (tuplestore_gettupleslot(rows, true, false, slot))
+	{
+		MemoryContext old_context = MemoryContextSwitchTo(row_context);
+
+		CHECK_FOR_INTERRUPTS();
+		(void) gather_slot(&search, slot);
+		MemoryContextSwitchTo(old_context);
+		MemoryContextReset(row_context);
+	}
+	ExecDropSingleTupleTableSlot(slot);
+	MemoryContextDelete(row_context);
+	send_scan_end(stream);
 	send_gathered_rows(&search);
 	return search.rows_sent;
 }
@@ -232,7 +254,7 @@ send_rows_of_buckets(RowSearch *search, bytea *buckets)
 				 errmsg("length of the bucket list does not match the number of buckets")));
 	send_stream_begin(search->stream);
 	if (any_is_wanted(search))
-		(void) table_rows_visit(search->relation, GetActiveSnapshot(), search->bucket_count, gather_row, search);
+		visit_rows(search, gather_row);
 	send_gathered_rows(search);
 }
 
@@ -248,10 +270,10 @@ quorum_send_rows(PG_FUNCTION_ARGS)
 	else
 	{
 		send_stream_begin(&stream);
-		search.rows_sent = send_all_rows(&stream, search.relation, GetActiveSnapshot());
+		if (!send_all_rows(&stream, search.relid, &search.rows_sent))
+			send_report_rewritten(search.relid);
 	}
-	send_table_end(&stream, RelationGetRelid(search.relation), search.rows_sent);
+	send_table_end(&stream, search.relid, search.rows_sent);
 	send_stream_end();
-	table_close(search.relation, NoLock);
 	PG_RETURN_VOID();
 }

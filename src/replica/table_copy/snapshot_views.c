@@ -2,7 +2,7 @@
  * snapshot_views.c
  *	  Copies the rows of the replicated materialized views from the donor.
  *
- * Process: apply worker, within the one transaction of the copy, after the schemas are installed.
+ * Process: apply worker, after the schemas are installed.
  *
  * Locks: ACCESS EXCLUSIVE on each view, to the end of the transaction.
  */
@@ -11,8 +11,10 @@
 #include "access/xact.h"
 
 #include "base/catalog/local_objects.h"
+#include "replica/schema/copy_steps.h"
 #include "replica/schema/view_rows.h"
 #include "replica/table_copy/snapshot_internal.h"
+#include "replica/tables/analyze_queue.h"
 #include "replica/tables/apply_internal.h"
 
 /* As of the snapshot.  Local ones are left out, even if a replicated view has the same name here. */
@@ -35,8 +37,10 @@ copy_view(SnapshotReceiver *receiver, Oid relid, Oid donor_relid)
 	snapshot_check_answer_end(receiver);
 	receiver->rows_copied += rows;
 	CommandCounterIncrement();
-	if (rows > 0)
-		own_indexes_rebuild(relid, false);
+	if (rows == 0)
+		return;
+	own_indexes_rebuild(relid, false);
+	analyze_queue_add(relid);
 }
 
 void
@@ -64,6 +68,7 @@ snapshot_copy_views(SnapshotReceiver *receiver)
 					(errmsg("materialized view \"%s.%s\" is left unpopulated on this node", view[1], view[2]),
 					 errdetail("The donor's extension is older than version 1.2, and cannot send the rows."),
 					 errhint("Run REFRESH MATERIALIZED VIEW without CONCURRENTLY on a writable node.")));
+		copy_step_commit();
 	}
 	snapshot_note_table("", "");
 	apply_note_table(NULL, NULL);

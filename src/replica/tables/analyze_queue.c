@@ -41,8 +41,8 @@
 /* OIDs, in TopMemoryContext.  Those of an aborted transaction stay; analyzing them does no harm. */
 static List *uncommitted = NIL;
 
-static void
-add_table(Oid relid)
+void
+analyze_queue_add(Oid relid)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
 
@@ -57,7 +57,7 @@ analyze_queue_apply(WriteSetReader *reader)
 	Oid			relid = get_relname_relid(writeset_read_text(reader), schema);
 
 	if (OidIsValid(relid))
-		add_table(relid);
+		analyze_queue_add(relid);
 }
 
 void
@@ -71,7 +71,7 @@ analyze_queue_add_parents(void)
 						  (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
 	for (uint64 i = 0; i < parents.row_count; i++)
 		if (relation_has_replicated_schema((Oid) sql_number(&parents, i, 0)))
-			add_table((Oid) sql_number(&parents, i, 0));
+			analyze_queue_add((Oid) sql_number(&parents, i, 0));
 	sql_result_free(&parents);
 }
 
@@ -150,6 +150,7 @@ analyze(Oid relid)
 
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
+	XactReadOnly = true;		/* what the owner's functions write would not be captured */
 	PushActiveSnapshot(GetTransactionSnapshot());
 	pgstat_report_activity(STATE_RUNNING, psprintf("analyzing the table with OID %u", relid));
 	analyze_rel(relid, NULL, &parameters, NIL, false, GetAccessStrategy(BAS_VACUUM));
@@ -158,7 +159,7 @@ analyze(Oid relid)
 }
 
 /* An expression or a foreign server may fail every time, so a failed table is not tried again. */
-static void
+void
 analyze_or_log(Oid relid)
 {
 	PG_TRY();
@@ -168,7 +169,7 @@ analyze_or_log(Oid relid)
 	PG_CATCH();
 	{
 		HOLD_INTERRUPTS();
-		errcontext("analyzing the table with OID %u, as another node has", relid);
+		errcontext("analyzing the table with OID %u", relid);
 		EmitErrorReport();
 		AbortOutOfAnyTransaction();
 		FlushErrorState();

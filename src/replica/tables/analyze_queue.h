@@ -14,6 +14,9 @@
 /* In a transaction that applies the log or a copy: the body of WRITESET_ANALYZE. */
 extern void analyze_queue_apply(WriteSetReader *reader);
 
+/* The same for one table. */
+extern void analyze_queue_add(Oid relid);
+
 /* The same for all partitioned tables and inheritance parents, when their rows arrive in bulk. */
 extern void analyze_queue_add_parents(void);
 
@@ -24,5 +27,8 @@ extern bool analyze_queue_is_empty(void);
 
 /* In the index builder, outside of a transaction.  Analyzes some tables; false if there were none. */
 extern bool analyze_queue_work(void);
+
+/* Without the queue, outside of a transaction.  An error is only logged. */
+extern void analyze_or_log(Oid relid);
 
 #endif							/* QUORUM_ANALYZE_QUEUE_H */

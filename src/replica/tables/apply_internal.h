@@ -35,7 +35,7 @@ extern void row_apply_copied_rows(WriteSetReader *reader, uint64 table_id);
 extern void row_apply_view_rows(WriteSetReader *reader, Oid relid, int options);
 
 /* Locks it and keeps it open. */
-extern void row_apply_open_table(uint64 table_id);
+extern Relation row_apply_open_table(uint64 table_id);
 
 /* Repair: the row at that place goes, whatever it is; a row comes in, as writeset_put_row() made it. */
 extern void row_apply_delete_at(uint64 table_id, ItemPointer tid);
@@ -43,6 +43,12 @@ extern void row_apply_put_row(uint64 table_id, const char *bytes, uint32 length)
 
 /* Closes the tables that this transaction has open: before its commit, and before DDL. */
 extern void row_apply_close_tables(void);
+
+/*
+ * row_apply_change() may hold inserted rows back.  This stores them, and needs an active snapshot.
+ * Call it at the end of an entry, so that an error or a lock wait is attributed to that entry.
+ */
+extern void row_apply_flush(void);
 
 /* After an abort, which has closed them. */
 extern void row_apply_forget_tables(void);

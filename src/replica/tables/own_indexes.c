@@ -49,6 +49,7 @@ typedef struct FailedIndex
 
 static FailedIndex current;		/* that may be given up, and is being worked on; index InvalidOid: none */
 static List *to_give_up = NIL;	/* of FailedIndex, in TopMemoryContext */
+static DeferredCheck defer_check = NULL;
 
 static bool
 may_be_given_up(Relation index)
@@ -227,6 +228,12 @@ own_indexes_open(ResultRelInfo *table)
 	return are_own;
 }
 
+void
+own_indexes_defer_unique_checks(DeferredCheck callback)
+{
+	defer_check = callback;
+}
+
 /* The server's function works on all indexes of the table: it is shown one at a time. */
 void
 own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned)
@@ -238,10 +245,17 @@ own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *ro
 	table->ri_NumIndices = 1;
 	for (int i = 0; i < count; i++)
 	{
+		Form_pg_index index = indexes[i]->rd_index;
+		bool		defers = defer_check != NULL && index->indisunique && !index->indisprimary &&
+			!index->indisexclusion;
+		bool		may_be_duplicate = false;
+
 		table->ri_IndexRelationDescs = &indexes[i];
 		table->ri_IndexRelationInfo = &infos[i];
 		work_on(indexes[i], are_own[i]);
-		insert_index_entries(table, row, estate, is_update, concerned);
+		insert_index_entries(table, row, estate, is_update, concerned, defers ? &may_be_duplicate : NULL);
+		if (may_be_duplicate)
+			defer_check(indexes[i], &row->tts_tid);
 	}
 	current.index = InvalidOid;
 	table->ri_NumIndices = count;
@@ -354,9 +368,8 @@ own_indexes_rebuild(Oid relid, bool with_toast)
 	List	   *indexes;
 	ListCell   *cell;
 
-	foreach(cell, index_remains())
-		if (((IndexRemains *) lfirst(cell))->table == relid)
-			index_remains_drop(((IndexRemains *) lfirst(cell))->index);
+	foreach(cell, index_remains_of(relid))
+		index_remains_drop(((IndexRemains *) lfirst(cell))->index);
 	indexes = RelationGetIndexList(table);
 	foreach(cell, indexes)
 		rebuild(lfirst_oid(cell), table);

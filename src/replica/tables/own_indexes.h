@@ -25,6 +25,13 @@ extern bool *own_indexes_open(ResultRelInfo *table);
 extern void own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned);
 
 /*
+ * For parallel apply, where a unique value may reach its new row before it has left the old one.  From
+ * now on a duplicate is no error, except in a primary key: the callback has to check it again later.
+ */
+typedef void (*DeferredCheck) (Relation index, ItemPointer row);
+extern void own_indexes_defer_unique_checks(DeferredCheck callback);
+
+/*
  * After an error, outside of any transaction: was it a node's own index that could not take a row?  Then the next attempt marks it invalid, and succeeds; the caller
  * begins it at once.  is_passing: it may go by itself, as a full disk does.
  */

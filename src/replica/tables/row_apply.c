@@ -33,6 +33,7 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/service_tables.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"
@@ -77,6 +78,22 @@ typedef struct OpenTableEntry
 static OpenTable *open_tables = NULL;	/* in TopTransactionContext */
 static HTAB *hashed_tables = NULL;	/* likewise; all of open_tables, or NULL */
 static uint64 changed_rows = 0;
+
+/* Consecutive insertions into one table are stored together, with one WAL record per page. */
+#define MIN_INSERT_RUN 16		/* so many are stored one by one first */
+#define MAX_PENDING_ROWS 256
+#define MAX_PENDING_BYTES (64 * 1024)
+
+typedef struct InsertRun
+{
+	OpenTable  *table;			/* NULL: the last change was no insertion */
+	int			single_rows;
+	int			pending_rows;	/* read, and not yet stored; in the table's per-tuple memory */
+	Size		pending_bytes;
+	TupleTableSlot *rows[MAX_PENDING_ROWS];
+} InsertRun;
+
+static InsertRun run;
 
 /* ---- tables ---- */
 
@@ -199,6 +216,7 @@ open_table(uint64 table_id, char expected_state)
 void
 row_apply_close_tables(void)
 {
+	row_apply_flush();
 	hash_destroy(hashed_tables);
 	hashed_tables = NULL;
 	while (open_tables != NULL)
@@ -220,6 +238,9 @@ row_apply_forget_tables(void)
 {
 	open_tables = NULL;
 	hashed_tables = NULL;
+	run.table = NULL;
+	run.pending_rows = 0;
+	run.pending_bytes = 0;
 }
 
 uint64
@@ -374,11 +395,92 @@ change_row(OpenTable *table, WriteSetReader *reader, WriteSetOperation operation
 	ResetPerTupleExprContext(table->estate);
 }
 
+static void
+store_pending_rows(void)
+{
+	OpenTable  *table = run.table;
+	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
+	OwnerRights saved;
+
+	apply_note_relation(RelationGetRelid(table->relation));
+	owner_rights_assume(&saved, table->owner);
+	table_multi_insert(table->relation, run.rows, run.pending_rows, GetCurrentCommandId(true),
+					   table->insert_options, NULL);
+	for (int i = 0; i < run.pending_rows; i++)
+	{
+		apply_note_row(table->shown_key, run.rows[i]);
+		own_indexes_insert(table->result, table->are_own, run.rows[i], table->estate, false, INDEXES_ALL);
+		whole_row_note_stored(&table->finder, run.rows[i]);
+		apply_note_row(NULL, NULL);
+		ExecDropSingleTupleTableSlot(run.rows[i]);
+	}
+	owner_rights_restore(&saved);
+	CommandCounterIncrement();
+	changed_rows += run.pending_rows;
+	run.pending_rows = 0;
+	run.pending_bytes = 0;
+	MemoryContextSwitchTo(old_context);
+	ResetPerTupleExprContext(table->estate);
+}
+
+void
+row_apply_flush(void)
+{
+	if (run.pending_rows > 0)
+		store_pending_rows();
+	run.table = NULL;
+}
+
+static void
+add_pending_row(OpenTable *table, WriteSetReader *reader)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
+	TupleTableSlot *row = MakeSingleTupleTableSlot(RelationGetDescr(table->relation), &TTSOpsVirtual);
+	int			start = reader->data.cursor;
+	OwnerRights saved;
+
+	owner_rights_assume(&saved, table->owner);
+	writeset_read_row(reader, table->relation, row);
+	owner_rights_restore(&saved);
+	MemoryContextSwitchTo(old_context);
+	run.rows[run.pending_rows++] = row;
+	run.pending_bytes += reader->data.cursor - start;
+	if (run.pending_rows == MAX_PENDING_ROWS || run.pending_bytes >= MAX_PENDING_BYTES)
+		store_pending_rows();
+}
+
+static void
+insert_in_run(OpenTable *table, WriteSetReader *reader)
+{
+	if (run.table != table)
+	{
+		row_apply_flush();
+		run.table = table;
+		run.single_rows = 0;
+	}
+	apply_note_relation(RelationGetRelid(table->relation));
+
+	/* Other operations of an entry read the tables of the services. */
+	if (run.single_rows >= MIN_INSERT_RUN && service_table_of(table->relation) == SERVICE_TABLE_COUNT)
+	{
+		add_pending_row(table, reader);
+		return;
+	}
+	run.single_rows++;
+	change_row(table, reader, WRITESET_INSERT, NULL);
+}
+
 void
 row_apply_change(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id)
 {
 	OpenTable  *table = open_table(table_id, REPLICATED_TABLE_ACTIVE);
 
+	if (operation == WRITESET_INSERT)
+	{
+		insert_in_run(table, reader);
+		return;
+	}
+	row_apply_flush();
 	apply_note_relation(RelationGetRelid(table->relation));
 	change_row(table, reader, operation, NULL);
 }
@@ -426,10 +528,13 @@ row_apply_view_rows(WriteSetReader *reader, Oid relid, int options)
 	MemoryContextDelete(context);
 }
 
-void
+Relation
 row_apply_open_table(uint64 table_id)
 {
-	apply_note_relation(RelationGetRelid(open_table(table_id, REPLICATED_TABLE_ACTIVE)->relation));
+	Relation	relation = open_table(table_id, REPLICATED_TABLE_ACTIVE)->relation;
+
+	apply_note_relation(RelationGetRelid(relation));
+	return relation;
 }
 
 void

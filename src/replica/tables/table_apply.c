@@ -522,7 +522,7 @@ table_apply_renew(Oid relid)
 {
 	Relation	relation = table_open(relid, AccessExclusiveLock);
 	Oid			toast_relid = relation->rd_rel->reltoastrelid;
-	List	   *remains = index_remains();
+	List	   *remains = index_remains_of(relid);
 
 	RelationSetNewRelfilenumber(relation, relation->rd_rel->relpersistence);
 	if (OidIsValid(toast_relid))

@@ -25,6 +25,7 @@
 #include "utils/snapmgr.h"
 #include "utils/tuplestore.h"
 
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/check_job.h"
 #include "base/util/wait.h"
 #include "log/rows/table_rows.h"
@@ -42,8 +43,10 @@ PG_FUNCTION_INFO_V1(quorum_bucket_rows);
 static ReplicatedTable
 donated_table(int64 table_id)
 {
-	const ReplicatedTable *table = replicated_table_by_id((uint64) table_id);
+	const ReplicatedTable *table;
 
+	refuse_unfinished_copy();
+	table = replicated_table_by_id((uint64) table_id);
 	if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),

@@ -20,6 +20,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/attempt.h"
+#include "base/util/pinned_catalog.h"
 #include "base/util/wait.h"
 #include "ipc/turn.h"
 #include "replica/schema/definition_compare.h"
@@ -69,7 +70,8 @@ read_locked(const char *schema_name, const char *relation_name)
 
 	if (relation_name[0] == '\0')
 	{
-		hold_off_ddl(get_relname_relid("replicated_schema", get_namespace_oid("quorum", false)), ShareLock);
+		if (!catalog_is_pinned())	/* as they are for a copy */
+			hold_off_ddl(get_relname_relid("replicated_schema", get_namespace_oid("quorum", false)), ShareLock);
 		return definitions_of_schema(schema_name, NULL);
 	}
 	relid = get_relname_relid(relation_name, get_namespace_oid(schema_name, true));

@@ -16,7 +16,7 @@
  *	 2. counted rows - skew - captured rows = rows changed and not captured yet; zero while no changing statement runs.
  *	 3. TRUNCATE makes the server's counts of the table's earlier changes disappear; skew makes up for that.
  *
- * Locks: none.
+ * Locks: see adoption_note_uncaptured_write().
  */
 #include "postgres.h"
 
@@ -31,6 +31,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "base/catalog/adoption_state.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
@@ -396,7 +397,7 @@ is_left_to_script(Oid relid)
 	return true;
 }
 
-/* A table that was restored from a dump may have our triggers, and is an ordinary one. */
+/* A table has our triggers and is an ordinary one if it was restored from a dump, or is about to be adopted. */
 static uint64
 id_of_table(Relation relation)
 {
@@ -404,7 +405,7 @@ id_of_table(Relation relation)
 
 	if (table == NULL)
 	{
-		replicated_tables_invalidate();
+		adoption_note_uncaptured_write();
 		table = replicated_table_by_relid(RelationGetRelid(relation));
 	}
 	return table == NULL || table->state != REPLICATED_TABLE_ACTIVE ? NOT_REPLICATED : table->table_id;

@@ -104,7 +104,7 @@ written_counts_are_reliable(void)
 void
 written_tables_init(void)
 {
-	((struct config_bool *) find_setting("track_counts"))->assign_hook = assign_track_counts;
+	find_bool_setting("track_counts")->assign_hook = assign_track_counts;
 }
 
 /* ---- counting ---- */

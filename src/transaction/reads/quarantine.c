@@ -1,6 +1,7 @@
 /*
  * quarantine.c
  *	  Refuses statements that use a table whose copy on this node is known to differ from that of a majority (base/catalog/table_health.h).
+ *	  The same goes for all replicated tables while the initial sync is unfinished (base/catalog/unfinished_copy.h).
  *
  * Process: client backend, parallel workers, any other that runs queries; not the apply worker.  Whatever the read consistency:
  * local reads promise a prefix of the log, and rows that differ are none.  Maintenance goes through (VACUUM, REINDEX), and so do
@@ -22,7 +23,9 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
@@ -35,15 +38,38 @@
 static bool
 may_be_quarantined(void)
 {
-	return !am_apply_worker && IsTransactionState() && in_quorum_database() && replicated_tables_quarantined();
+	return !am_apply_worker && IsTransactionState() && in_quorum_database() &&
+		(replicated_tables_quarantined() || copy_is_unfinished_for_snapshot());
+}
+
+/* A table of a replicated schema exists before it is registered. */
+static void
+refuse_if_half_copied(Oid relid)
+{
+	if (!OidIsValid(relid) || !copy_is_unfinished_for_snapshot() ||
+		(replicated_table_by_relid(relid) == NULL && !relation_has_replicated_schema(relid)))
+		return;
+	if (!copy_is_unfinished())
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("cannot use \"%s\" with a snapshot from before the end of this node's initial sync",
+						get_rel_name(relid)),
+				 errhint("Retry the transaction.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("cannot use \"%s\" before this node's initial sync has ended", get_rel_name(relid)),
+			 errdetail("The replicated tables are incomplete."),
+			 errhint("Connect to another node. quorum.snapshot_progress shows the progress.")));
 }
 
 static void
 refuse_if_quarantined(Oid relid)
 {
-	const ReplicatedTable *table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
+	const ReplicatedTable *table;
 	char	   *name;
 
+	refuse_if_half_copied(relid);
+	table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
 	if (table == NULL || table->quarantined_index == 0)
 		return;
 	name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));

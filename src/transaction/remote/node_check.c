@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
 #include "transaction/remote/node_check.h"
@@ -65,7 +66,10 @@ refuse_if_member(void)
 
 	shmem_get_identity(&identity);
 	if (identity.node_id == 0 && !identity_exists())
+	{
+		refuse_unfinished_copy();	/* a backup of a member that was still joining */
 		return;
+	}
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

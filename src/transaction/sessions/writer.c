@@ -53,6 +53,7 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/office.h"
+#include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
@@ -105,8 +106,9 @@ wait_for_election(void)
 {
 	Deadline	deadline = deadline_in_ms(ELECTION_PATIENCE_MS);
 
+	/* A new node hears of no election until its initial sync has ended. */
 	while ((is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0)) &&
-		   !deadline_has_passed(deadline))
+		   !rows_to_keep_pending() && !deadline_has_passed(deadline))
 		wait_for_change(WAKE_UP_MS);
 	ConditionVariableCancelSleep();
 }
@@ -491,7 +493,7 @@ writer_word_message(ErrorData *error)
 void
 writer_init(void)
 {
-	struct config_bool *in_hot_standby = (struct config_bool *) find_setting("in_hot_standby");
+	struct config_bool *in_hot_standby = find_bool_setting("in_hot_standby");
 
 	previous_show_hook = in_hot_standby->show_hook;
 	in_hot_standby->show_hook = show_in_hot_standby;

@@ -103,7 +103,7 @@ $bystander->start;
 my $refusal = $bystander->query("SELECT quorum.join_cluster('n5', '" . $bystander->peer_conninfo . "', via => '"
 	  . $survivor->peer_conninfo(user => 'quorum_operator') . "')", timeout => 60);
 is($refusal->{sqlstate}, '55000', 'tables that may hold what the log does not are not taken in');
-like($refusal->{stderr}, qr/restored from a backup cannot join a cluster that was created .* by quorum\.force_new_cluster\(\)/, 'and the refusal says why');
+like($refusal->{stderr}, qr/another generation.*quorum\.force_new_cluster\(\)/s, 'and the refusal says why');
 QuorumCluster::wait_until('the membership to be given back',
 	sub { $survivor->query(q{SELECT string_agg(node_name, ',' ORDER BY node_name) FROM quorum.nodes})->{rows} eq join(',', sort $survivor->name, 'n4') });
 pass('and it is no member');

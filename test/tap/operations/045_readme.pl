@@ -1,4 +1,5 @@
-# What the README says under "Set up a cluster" works as written, on three new servers with the addresses that it names.
+# Both ways to set up a cluster work as written, each on three new machines with the addresses that
+# the manual names: quorumctl in README.md, and SQL in docs/GETTING-STARTED.md.
 use strict;
 use warnings;
 use FindBin;
@@ -6,68 +7,84 @@ use lib "$FindBin::Bin/../../lib";
 use Manual;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use Shell;
 use Test::More;
 
 QuorumCluster->skip_all_without_namespaces;
 
-my $readme = Manual->new('README.md', '045_readme');
-my ($postgresql_conf, $pg_hba_conf) = split(/^# pg_hba\.conf.*\n/m, $readme->block(qr/^# postgresql\.conf/));
-my ($sql, $one_writer, $one_table) = map { $readme->block($_) } qr/create_cluster/, qr/set_writes/, qr/replicate\('account'\)/;
+my ($readme, $getting_started, $moving) =
+  map { Manual->new($_, '045_readme') } 'README.md', 'docs/GETTING-STARTED.md', 'docs/MOVING.md';
 
-# ---- three servers as a distribution leaves them, each a machine of its own: port 5432, and a database "app" ----------
-my $cluster = QuorumCluster->new(nodes => [], namespaces => 1, network => '10.0.0', form => 0);
-$ENV{PGPASSFILE} = PostgreSQL::Test::Utils::tempdir . '/pgpass';
-PostgreSQL::Test::Utils::append_to_file($ENV{PGPASSFILE}, "*:*:*:quorum_link:...\n");
-chmod(0600, $ENV{PGPASSFILE});
-Manual::set_up(Manual::machine($cluster, $_, $postgresql_conf, $pg_hba_conf)) foreach 'n1', 'n2', 'n3';
-my ($first, @others) = $cluster->nodes;
-$first->sql('CREATE TABLE account (id int PRIMARY KEY, balance numeric); INSERT INTO account VALUES (1, 100)');
+# PostgreSQL's defaults, which the test framework changes, and patience for a busy machine.
+my $defaults = "wal_level = replica\nmax_wal_senders = 10\nquorum.election_timeout = 10s\n";
 
-# ---- the statements, each where its heading says; who reads them puts the name and address of the third server in place of the second's
-my %nodes_of = (
-	'on each;' => [ $cluster->nodes ],
-	'on the first' => [$first],
-	'on each other one' => \@others,
-	'on the node that has the table' => [$first],
-	'on the leader' => [$first]);
-my $performed = 0;
-
-sub perform
+sub new_machines
 {
-	my ($step) = @_;
-	my ($heading) = grep { $step =~ /^-- \Q$_\E/ } keys %nodes_of or BAIL_OUT("where is this to be run: $step");
-	foreach my $node (@{ $nodes_of{$heading} })
-	{
-		(my $statements = $step) =~ s/'n2'(.*?)10\.0\.0\.2/"'" . $node->name . "'$1$node->{peer_address}"/se;
-		my $result = $node->query($statements, timeout => 120);
-		ok($result->{ok}, $node->name . ": $heading") or diag($result->{stderr});
-		$performed++;
-	}
+	my ($postgresql_conf, $pg_hba_conf, @names) = @_;
+	my $cluster = QuorumCluster->new(nodes => [], namespaces => 1, network => '10.0.0', form => 0);
+	Manual::machine($cluster, $_, $defaults . $postgresql_conf, $pg_hba_conf) foreach @names;
+	return $cluster;
+}
+
+sub set_up_first
+{
+	my ($node) = @_;
+	Shell::as_account_of($node, sub { Manual::set_up($node) });
+	$node->sql('CREATE ROLE shop LOGIN; CREATE TABLE account (id int PRIMARY KEY, balance numeric); INSERT INTO account VALUES (1, 100)');
 	return;
 }
 
-perform($_) foreach split(/\n\n/, $sql);
-is($performed, 6, 'all steps were run');
-
-# ---- any node writes
-perform($one_table);
-foreach my $other (@others)
+sub assert_three_voters
 {
-	QuorumCluster::wait_until('the table to arrive at ' . $other->name, sub { $other->sql(q{SELECT to_regclass('account') IS NOT NULL}) eq 't' });
+	my ($cluster) = @_;
+	my $leader = $cluster->wait_for_leader;
+	$leader->sql('ALTER TABLE account ADD COLUMN owner text; GRANT ALL ON account TO shop; UPDATE account SET balance = balance - 10');
+	$cluster->wait_applied;
+	unlike(slurp_file($_->logfile), qr/copying the replicated tables/, $_->name . ' has joined from the log alone') foreach $cluster->followers;
+	is($_->sql(q{SELECT voters, writes, balance, owner, has_table_privilege('shop', 'account', 'INSERT') FROM account, quorum.status}),
+		'3|leader|90||t', $_->name . ' is one of three voters, with the rows and a later migration') foreach $cluster->nodes;
+	return;
 }
 
-$others[0]->sql('UPDATE account SET balance = balance - 10 WHERE id = 1');
-is($_->sql('SELECT balance FROM account'), 90, $_->name . ' has what another one wrote') foreach $cluster->nodes;
+# ---- quorumctl, on servers as a distribution leaves them
 
-# ---- or one of them, and the whole database is replicated
-$first->sql(q{SELECT quorum.unreplicate('account')});
-$cluster->wait_applied;
-$_->sql('DROP TABLE account') foreach @others;
-$first->sql('CREATE ROLE shop LOGIN');
-perform($one_writer);
-$first->sql('ALTER TABLE account ADD COLUMN owner text; GRANT ALL ON account TO shop');
-$cluster->wait_applied;
-is($_->sql(q{SELECT has_table_privilege('shop', 'account', 'INSERT'), count(owner) FROM account}), 't|0', $_->name . ' has the role, its rights and the new column') foreach $cluster->nodes;
-like($first->sql('SELECT quorum.connection_string()'), qr/host=10\.0\.0\.1,10\.0\.0\.2,10\.0\.0\.3 .*target_session_attrs=read-write/, 'a driver finds the writer');
-$readme->assert_all_used;
+my $cluster = new_machines('', '', 'n1', 'n2', 'n3');
+my ($first, @others) = $cluster->nodes;
+set_up_first($first);
+Manual::install($_) foreach @others;
+Shell::run($first, $moving->block(qr/quorumctl check/), status => 4);
+my %command_on = Shell::by_machine($readme->block(qr/quorumctl init/));
+Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
+assert_three_voters($cluster);
+like($first->sql($readme->block(qr/connection_string/)),
+	qr/host=10\.0\.0\.1,10\.0\.0\.2,10\.0\.0\.3 .*target_session_attrs=read-write/, 'a driver finds the primary');
+$cluster->cleanup;
+
+# ---- SQL
+
+$cluster = new_machines(split(/^# pg_hba\.conf.*\n/m, $getting_started->block(qr/^# postgresql\.conf/)), 'sql1', 'sql2', 'sql3');
+($first, @others) = $cluster->nodes;
+foreach my $passfile (map { $_->basedir . '/.pgpass' } $cluster->nodes)
+{
+	append_to_file($passfile, "10.0.0.$_:5432:*:quorum_link:...\n") foreach 1 .. 3;
+	chmod(0600, $passfile);
+}
+set_up_first($first);
+$first->sql($getting_started->block(qr/create_cluster/), timeout => 120);
+foreach my $number (2, 3)
+{
+	my $node = $others[ $number - 2 ];
+	Shell::run($node, $getting_started->block(qr/^pg_basebackup/) =~ s{/srv/pgdata}{$node->data_dir}er);
+	$node->append_conf('postgresql.conf', "unix_socket_directories = '" . $node->host . "'");
+	Shell::as_account_of($node, sub { $node->start });
+	$node->sql($getting_started->block(qr/join_cluster/) =~ s/'n2', 'host=10\.0\.0\.2/'n$number', 'host=10.0.0.$number/r, timeout => 120);
+}
+is($first->status('voters'), 1, 'learners do not vote');
+$first->sql($getting_started->block(qr/promote_nodes/), timeout => 120);
+
+# The nodes needed other names for their directories; the harness finds the leader by its member name.
+$_->{_name} =~ s/sql/n/ foreach $cluster->nodes;
+assert_three_voters($cluster);
+
+$_->assert_all_used foreach $readme, $getting_started, $moving;
 done_testing();

@@ -1,0 +1,1 @@
+"""quorumctl: creates and operates pg_quorum clusters.  See README in this directory."""

@@ -1,0 +1,165 @@
+"""How nodes log in to each other: the peer role, its password, and pg_hba.conf."""
+
+import getpass
+import os
+import re
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Iterable, Optional
+
+from . import address, files
+from .address import Address
+from .db import Connection
+from .errors import Refused, UsageError
+from .report import Report
+from .server import Server
+
+PEER_ROLE = "quorum_link"
+
+# A setting of the peer role, so that "join" learns which machines "init" was told to expect.
+PEERS_SETTING = "quorumctl.peers"
+
+
+@dataclass
+class Login:
+    role: str
+    database: str
+    password: Optional[str]  # None: a client certificate or an existing rule is enough
+    needs_tls: bool
+
+
+# ---- the password ----
+
+def read_password_file(path: Path) -> str:
+    try:
+        password = path.read_text().split("\n")[0]
+    except UnicodeError:
+        password = ""
+    if not password:
+        raise UsageError(f'the first line of "{path}" is not a password')
+    return password
+
+
+def ask_for_password(role: str) -> Optional[str]:
+    if password := os.environ.get("PGPASSWORD"):
+        if "\n" in password or "\r" in password:
+            raise UsageError("a password file cannot hold PGPASSWORD, which has a line break")
+        return password
+    return getpass.getpass(f"Password for role {role}: ") or None if sys.stdin.isatty() else None
+
+
+def _lines(passfile: Path) -> list[str]:
+    """Not splitlines(), which also splits at characters that a password may contain."""
+    return re.findall(r"[^\r\n]+", files.read(passfile))
+
+
+def _fields(line: str) -> list[str]:
+    return [re.sub(r"\\(.)", r"\1", field) for field in re.findall(r"((?:\\.|[^:\\])*):", line + ":")]
+
+
+def stored_password(passfile: Path, role: str, database: str, node: Address) -> Optional[str]:
+    """What libpq would find: the first line that matches."""
+    wanted = (node.host, str(node.port), database, role)
+    for line in _lines(passfile):
+        fields = _fields(line)
+        if len(fields) >= 5 and all(field in ("*", value) for field, value in zip(fields, wanted)):
+            return fields[4]
+    return None
+
+
+def store_password(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
+    """Each line names its host: a password for "*" is sent to any server that asks for it."""
+    missing = [node for node in dict.fromkeys(nodes) if not node.is_network and any(
+        stored_password(server.passfile, login.role, database, node) != login.password
+        for database in (login.database, "replication"))]
+    if login.password is None or not missing:
+        return
+    if report.step(f'add {", ".join(map(str, missing))} to "{server.passfile}"'):
+        entries = [[node.host, str(node.port), "*", login.role] for node in missing]
+        new = [":".join(re.sub(r"([:\\])", r"\\\1", field) for field in [*entry, login.password])
+               for entry in entries]
+        old = [line for line in _lines(server.passfile) if _fields(line)[:4] not in entries]
+        files.write(server.passfile, "\n".join(new + old) + "\n", mode=0o600)
+
+
+# ---- pg_hba.conf ----
+
+def _hba_name(name: str) -> str:
+    """Quotes keep a name from being a keyword, a list, a group or a file."""
+    if not name.isprintable() or '"' in name or name.startswith("/"):
+        raise Refused(f'the name "{name}" cannot be written to pg_hba.conf')
+    return f'"{name}"'
+
+
+def allow_logins(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
+    """The lines go last, so that they never override a stricter rule.  The caller reloads."""
+    path = Path(server.setting("hba_file"))
+    text = files.read(path)
+    present = {tuple(line.split()) for line in text.splitlines()}
+    networks = dict.fromkeys(network for node in nodes for network in node.networks())
+    lines = {network: f"{'hostssl' if login.needs_tls else 'host'}  "
+                      f"{_hba_name(login.database)},replication  {_hba_name(login.role)}  "
+                      f"{network}  scram-sha-256" for network in networks}
+    missing = {network: line for network, line in lines.items()
+               if tuple(line.split()) not in present}
+    if missing and report.step(f'allow {login.role} from {", ".join(missing)} in "{path}"'):
+        files.write(path, "\n".join([text, "# Nodes of pg_quorum", *missing.values(), ""]))
+
+
+def reload(local: Connection) -> None:
+    """A server would ignore a faulty file at a reload, and then fail to start with it."""
+    errors = local.run("SELECT 'pg_hba.conf', line_number, error FROM pg_hba_file_rules"
+                       " WHERE error IS NOT NULL")
+    if errors:
+        raise Refused("{}, line {}: {}".format(*errors[0]))
+    local.run("SELECT pg_reload_conf()")
+
+
+# ---- the role ----
+
+def role_exists(local: Connection, role: str) -> bool:
+    return bool(local.value("SELECT true FROM pg_roles WHERE rolname = %s", role))
+
+
+def create_role(local: Connection, login: Login, report: Report) -> None:
+    """An existing peer role keeps its password.  Any other role of that name gains nothing."""
+    role = local.identifier(login.role)
+    statements = []
+    if not role_exists(local, login.role):
+        password = "NULL" if login.password is None else local.literal(
+            local.password_verifier(login.role, login.password))
+        statements = [f"CREATE ROLE {role} LOGIN REPLICATION PASSWORD {password} IN ROLE quorum_peer"]
+    elif not local.value("SELECT pg_has_role(%s, 'quorum_peer', 'member')", login.role):
+        raise Refused(f'role "{login.role}" exists, but is not a member of quorum_peer',
+                      "Grant quorum_peer to it, or choose another role with --peer-role.")
+    elif local.value("SELECT has_parameter_privilege(%s, 'synchronous_standby_names',"
+                     " 'ALTER SYSTEM')", login.role):
+        return
+
+    # Beyond what the nodes need, quorumctl compares and changes the settings of other nodes, and
+    # ends synchronous replication to a standby that joins.
+    settings = [name for name, in local.run("SELECT name FROM pg_settings WHERE name LIKE 'quorum.%'"
+                                            " AND context <> 'internal'")]
+    settings += ["max_worker_processes", "synchronous_standby_names"]
+    statements += [
+        f"GRANT quorum_admin, pg_monitor TO {role}",
+        f"GRANT CONNECT ON DATABASE {local.identifier(login.database)} TO {role}",
+        f"GRANT EXECUTE ON FUNCTION pg_reload_conf() TO {role}",
+        f"GRANT ALTER SYSTEM ON PARAMETER {', '.join(settings)} TO {role}"]
+    if report.step(f"set up role {login.role}"):
+        local.run("; ".join(statements))  # one transaction
+
+
+def expected_peers(connection: Connection, role: str) -> list[Address]:
+    return address.parse_list(connection.value(
+        "SELECT split_part(entry, '=', 2) FROM pg_roles, unnest(rolconfig) AS entry"
+        " WHERE rolname = %s AND split_part(entry, '=', 1) = %s", role, PEERS_SETTING) or "")
+
+
+def expect_peers(local: Connection, role: str, peers: Iterable[Address], report: Report) -> None:
+    known = expected_peers(local, role)
+    listed = list(dict.fromkeys([*known, *peers]))
+    text = ",".join(map(str, listed))
+    if listed != known and report.step(f"record the addresses {text} for later joins"):
+        local.run(f"ALTER ROLE {local.identifier(role)} SET {PEERS_SETTING} = {local.literal(text)}")

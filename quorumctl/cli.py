@@ -1,0 +1,137 @@
+"""The command line."""
+
+import argparse
+import os
+import re
+from pathlib import Path
+from typing import Callable
+
+from . import access, check, config, init, join, operations, status, top
+from .errors import Exit, Failure
+from .report import Report
+
+Command = Callable[[argparse.Namespace, Report], Exit]
+
+EXIT_CODES = """exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 restart needed,
+5 no connection, 6 a node has trouble, 7 no quorum"""
+
+
+def _path(text: str) -> Path:
+    return Path(os.path.abspath(text))
+
+
+def _node_name(text: str) -> str:
+    """The server's rule, checked here before a restart or a clone."""
+    if not re.fullmatch(r"[a-z0-9][a-z0-9_-]{0,62}", text):
+        raise argparse.ArgumentTypeError("use up to 63 lower-case letters, digits, _ and -")
+    return text
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="quorumctl", epilog=EXIT_CODES, allow_abbrev=False,
+                                     description="Creates and operates pg_quorum clusters.")
+    commands = parser.add_subparsers(required=True, metavar="COMMAND")
+
+    def command(function: Command, summary: str, is_local: bool = False) -> argparse.ArgumentParser:
+        sub = commands.add_parser(function.__name__, help=summary, description=summary,
+                                  epilog=EXIT_CODES, allow_abbrev=False)
+        sub.set_defaults(function=function, bindir=None, log=None)
+        server = sub.add_mutually_exclusive_group(required=is_local)
+        server.add_argument("--cluster", metavar="VERSION/NAME", help="a local cluster of Debian")
+        server.add_argument("-D", "--pgdata", type=_path, metavar="DIR", help="a local data directory")
+        if is_local:
+            sub.add_argument("--bindir", type=_path, metavar="DIR", help="PostgreSQL's programs")
+            sub.add_argument("--log", type=_path, metavar="FILE", help="the server's log, with -D")
+        else:
+            sub.add_argument("-d", "--dbname", metavar="CONNINFO", help="connection string of any node")
+        sub.add_argument("-U", "--username", metavar="ROLE", help="the role to connect as")
+        sub.add_argument("--json", action="store_true", help="print one JSON object")
+        sub.add_argument("--dry-run", action="store_true", help="show the steps, and change nothing")
+        return sub
+
+    def flag(sub: "argparse._ActionsContainer", name: str, summary: str) -> None:
+        sub.add_argument(name, action="store_true", help=summary)
+
+    def new_node(sub: argparse.ArgumentParser) -> None:
+        sub.add_argument("--name", required=True, type=_node_name, help="this node's name")
+        sub.add_argument("--host", required=True, metavar="HOST[:PORT]",
+                         help="where the other nodes reach this one")
+        sub.add_argument("--password-file", type=_path, metavar="FILE",
+                         help="the peer role's password; init creates the file if it is missing")
+
+    sub = command(check.check, "show what would prevent adoption, and what would stay local", True)
+    sub.add_argument("-d", "--dbname", required=True, help="the database to replicate")
+
+    sub = command(init.init, "make this server the first node of a cluster", True)
+    sub.add_argument("-d", "--dbname", required=True, help="the database to replicate")
+    new_node(sub)
+    sub.add_argument("--peers", default="", metavar="HOST[:PORT],...",
+                     help="the machines that will join")
+    sub.add_argument("--tls", metavar="OPTIONS",
+                     help="libpq's options for the links, such as 'sslmode=verify-full sslrootcert=FILE'")
+    sub.add_argument("--peer-role", default=access.PEER_ROLE, metavar="ROLE",
+                     help="the role that nodes connect as (%(default)s)")
+    sub.add_argument("--writes", choices=("leader", "any"), default="leader",
+                     help="single-primary or multi-primary mode (%(default)s)")
+    flag(sub, "--restart", "restart the server if that is needed to load the library")
+    flag(sub, "--no-adopt", "do not replicate the whole database")
+
+    sub = command(join.join, "make this server a member, by cloning one if necessary", True)
+    new_node(sub)
+    sub.add_argument("--via", required=True, metavar="CONNINFO", help="the member to clone or ask")
+    sub.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
+                     help="a setting for this server")
+    flag(sub, "--logical", "copy rows instead of files, as for another major version")
+    flag(sub, "--replace-data", "DELETE the directory's data, unless it is a standby or backup")
+    flag(sub, "--rebuild", "DELETE them in any case, and replace the member of this name")
+    vote = sub.add_mutually_exclusive_group()
+    flag(vote, "--learner", "remain a read replica")
+    flag(vote, "--voter", "vote even as the second node")
+    flag(sub, "--allow-fewer-copies", "go on even if commits will have fewer copies than now")
+    sub.add_argument("--max-rate", metavar="RATE", help="as for pg_basebackup")
+    sub.add_argument("--tablespace-mapping", action="append", default=[], metavar="OLD=NEW",
+                     help="as for pg_basebackup")
+
+    sub = command(init.allow, "let more machines connect to this node as peers", True)
+    sub.add_argument("hosts", nargs="+", metavar="HOST[:PORT]")
+
+    command(status.status, "show the members and their health")
+
+    sub = command(top.top, "watch the cluster")
+    sub.add_argument("conninfo", nargs="?", help="the same as -d")
+    sub.add_argument("--interval", type=float, default=1.0, metavar="SECONDS")
+    flag(sub, "--once", "print the view once")
+
+    sub = command(operations.switchover, "make another node the leader")
+    sub.add_argument("node", nargs="?", help="by default, the most up-to-date node")
+
+    sub = command(operations.resync, "replace a node's replicated data with another node's")
+    sub.add_argument("node")
+    sub.add_argument("--donor", metavar="NODE")
+    flag(sub, "--drop-local-objects", "drop local objects that are in the way")
+
+    sub = command(operations.remove, "remove a node from the cluster; it keeps its data")
+    sub.add_argument("node")
+
+    sub = command(config.config, "show settings that differ between nodes, or set one on all")
+    sub.add_argument("setting", nargs="?")
+    sub.add_argument("value", nargs="?")
+    flag(sub, "--reset", "undo the setting's ALTER SYSTEM on all nodes")
+    flag(sub, "--all", "include settings that are expected to differ, such as port")
+    return parser
+
+
+def main() -> int:
+    arguments = _parser().parse_args()
+    report = Report(arguments.json, arguments.dry_run)
+    failure = None
+    try:
+        code: Exit = arguments.function(arguments, report)
+    except Failure as error:
+        code, failure = error.code, error
+    except OSError as error:
+        code, failure = Exit.FAILED, Failure(str(error))
+    except KeyboardInterrupt:
+        code, failure = Exit.INTERRUPTED, Failure("interrupted", "Run the command again to finish.")
+    report.finish(code, failure)
+    return code

@@ -1,0 +1,143 @@
+"""A cluster, seen from the node that the user named, and connections to its other members."""
+
+import argparse
+import os
+import time
+from typing import Callable, Optional, TypeVar
+
+from . import db, server
+from .address import Address
+from .db import Connection, Conninfo, Row
+from .errors import Failure, Refused, Unreachable, UsageError
+from .report import Report
+
+PATIENCE_SECONDS = 30
+RETRY_SECONDS = 0.2
+
+T = TypeVar("T")
+
+
+def retry(attempt: Callable[[], T], seconds: float = PATIENCE_SECONDS) -> T:
+    """Repeats an idempotent action for as long as an election or a reconnection may take."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            return attempt()
+        except Failure as failure:
+            if isinstance(failure, Refused) or time.monotonic() > deadline:
+                raise
+        time.sleep(RETRY_SECONDS)
+
+
+def conninfo_of(member: Row) -> Conninfo:
+    return db.parse_conninfo(member["conninfo"])
+
+
+def address_of(member: Row) -> Address:
+    conninfo = conninfo_of(member)
+    return Address(conninfo.get("host") or conninfo["hostaddr"], int(conninfo.get("port", 5432)))
+
+
+def status_of(connection: Connection) -> Row:
+    if connection.value("SELECT to_regclass('quorum.status')") is None:
+        raise Refused(f'database "{connection.database}" of {connection.label} does not have the '
+                      "extension pg_quorum", "Name the database of the setting quorum.database.")
+    return connection.rows("SELECT * FROM quorum.status")[0]
+
+
+def is_joining(node: Connection) -> bool:
+    """Asks the node itself, because its reports reach the others later."""
+    return any(row.get("joining") for row in node.rows(
+        "SELECT * FROM quorum.nodes WHERE node_name = (SELECT node_name FROM quorum.status)"))
+
+
+def show_progress(node: Connection, report: Report) -> None:
+    """Of the copy or other long operation that runs on the node."""
+    for copy in node.rows("SELECT * FROM quorum.snapshot_progress WHERE phase <> 'done'"):
+        report.progress(f"{copy['phase']}, {copy['tables_done']} of {copy['tables_total']} tables",
+                        (copy["bytes_received"] or 0) / max(copy["bytes_estimated"] or 0, 1))
+        return
+    for work in node.rows("SELECT * FROM quorum.progress WHERE total > 0 LIMIT 1"):
+        report.progress(f"{work['done']} of {work['total']} {work['unit']}",
+                        work["done"] / work["total"])
+
+
+class Cluster:
+    def __init__(self, entry: Connection, credentials: Conninfo) -> None:
+        """The credentials override those in the members' connection strings."""
+        self.entry = entry
+        self._credentials = credentials
+        self.entry_name: str = status_of(entry)["node_name"]
+        if self.entry_name is None:
+            raise Refused(f"{entry.label} is not a member of a cluster")
+
+    def members(self, seen_from: Optional[Connection] = None) -> list[Row]:
+        return (seen_from or self.entry).rows(
+            "SELECT *, extract(epoch FROM lag_time) AS lag_seconds FROM quorum.nodes"
+            " ORDER BY node_name")
+
+    def member(self, name: str) -> Row:
+        for member in self.members():
+            if member["node_name"] == name:
+                return member
+        raise Refused(f'the cluster has no node named "{name}"')
+
+    def connect(self, member: Row) -> Connection:
+        if member["node_name"] == self.entry_name:
+            return self.entry.another()
+        conninfo = {"hostaddr": "", "port": "5432", **conninfo_of(member)}
+        if self._credentials.get("user", conninfo.get("user")) != conninfo.get("user"):
+            for option in ("sslcert", "sslkey", "passfile"):  # these are the peer role's
+                conninfo.pop(option, None)
+        return Connection({**conninfo, **self._credentials}, f'node "{member["node_name"]}"')
+
+    def on_leader(self, action: Callable[[Connection], T]) -> T:
+        """Runs an idempotent action on the leader, and again if there is a failover."""
+
+        def attempt() -> T:
+            leaders = [member for member in self.members() if member["is_leader"]]
+            if leaders:
+                with self.connect(leaders[0]) as leader:
+                    status = status_of(leader)
+                    if status["role"] == "leader" and status["has_quorum"]:
+                        return action(leader)
+            raise Failure("the cluster has no leader", "Start a majority of its voters.")
+
+        def attempt_unless_cut_off() -> T:
+            try:
+                return attempt()
+            except Unreachable:
+                # A failover closes the connections of the former primary.
+                self.entry.close()
+                self.entry = self.entry.another()
+                raise
+
+        return retry(attempt_unless_cut_off)
+
+    def current_members(self) -> list[Row]:
+        """As the leader knows them; another node may be behind."""
+        return self.on_leader(self.members)
+
+
+def connect(arguments: argparse.Namespace, allow_password: bool = False) -> Connection:
+    """To the node that the command line names.  There is no default."""
+    if arguments.cluster or arguments.pgdata:
+        local = server.find(arguments)
+        return local.connect(arguments.dbname or local.setting("quorum.database") or "postgres")
+    if arguments.dbname is None and not os.environ.keys() & {"PGHOST", "PGSERVICE"}:
+        raise UsageError("no node is named", "Use -d with a connection string, --cluster or -D.")
+    conninfo = db.parse_conninfo(arguments.dbname or "", allow_password)
+    if arguments.username:
+        conninfo["user"] = arguments.username
+    return Connection(conninfo, "the node")
+
+
+def find(arguments: argparse.Namespace) -> Cluster:
+    entry = connect(arguments)
+    if entry.is_local or arguments.cluster or arguments.pgdata:
+        # A local login means nothing to the other nodes, so use the peer role as the server does.
+        return Cluster(entry, {name: value for name, value in entry.conninfo.items()
+                               if name == "passfile"})
+    credentials = {name: value for name, value in entry.conninfo.items()
+                   if name not in ("host", "hostaddr", "port", "dbname", "target_session_attrs")}
+    return Cluster(entry, {**credentials, "user": entry.user})

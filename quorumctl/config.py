@@ -1,0 +1,122 @@
+"""config: shows the settings that differ between nodes, or changes one on all of them."""
+
+import argparse
+from typing import Optional
+
+from . import cluster as clusters
+from . import files, settings
+from .cluster import Cluster
+from .db import Connection
+from .errors import Exit, Failure, Refused, Unreachable, UsageError
+from .report import Report, table
+
+# These may contain passwords.
+SECRET = ("primary_conninfo", "ssl_passphrase_command", "archive_command", "restore_command")
+
+# As for a new session, but without what a client, role or database sets.  Followers differ from
+# the primary in being read-only.
+SETTINGS = """
+SELECT lower(name), current_setting(name) || CASE WHEN pending_restart THEN ' (restart pending)' ELSE '' END
+FROM pg_settings
+WHERE source NOT IN ('client', 'session', 'user', 'database', 'database user')
+  AND name NOT IN ('default_transaction_read_only', 'transaction_read_only')
+"""
+
+# Their values are lists of quoted items, which ALTER SYSTEM takes as separate strings.
+QUOTED_LISTS = ("search_path", "temp_tablespaces", "unix_socket_directories",
+                "shared_preload_libraries", "session_preload_libraries", "local_preload_libraries")
+
+
+def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Report) -> Exit:
+    values: dict[str, dict[str, str]] = {}
+    names = []
+    members = cluster.members()
+    for member in members:
+        try:
+            with cluster.connect(member) as node:
+                rows = node.run(SETTINGS)
+                if name is not None and all(row[0] != name for row in rows):
+                    rows = node.run("SELECT %s, current_setting(%s)", name, name)
+        except Unreachable as failure:
+            report.warn(str(failure))
+            continue
+        names.append(member["node_name"])
+        for setting, value in rows:
+            values.setdefault(setting, {})[member["node_name"]] = value
+
+    # A setting that a node does not have, as in another major version, is not a difference.
+    shown = {setting: {node: "(hidden)" if setting in SECRET and value else value
+                       for node, value in by_node.items()}
+             for setting, by_node in sorted(values.items())
+             if setting == name or name is None and len(set(by_node.values())) > 1
+             and (per_node_too or not settings.is_per_node(setting))}
+    report.result["settings"] = shown
+    if shown:
+        report.say(*table([["SETTING", *names]] + [
+            [setting, *(by_node.get(node, "-") for node in names)]
+            for setting, by_node in shown.items()]))
+    else:
+        report.say("No settings differ.")
+    return Exit.OK if len(names) == len(members) else Exit.DEGRADED
+
+
+def _statement(node: Connection, name: str, value: Optional[str]) -> str:
+    target = ".".join(map(node.identifier, name.split(".")))
+    if value is None:
+        return f"ALTER SYSTEM RESET {target}"
+    items = [item.strip('"') for item in settings.split(value)] if name in QUOTED_LISTS else [value]
+    if not items:
+        raise UsageError(f"ALTER SYSTEM cannot make {name} empty", "Use --reset.")
+    if name == "shared_preload_libraries" and "pg_quorum" not in value:
+        raise Refused("shared_preload_libraries must contain pg_quorum")
+    return f"ALTER SYSTEM SET {target} = {', '.join(map(node.literal, items))}"
+
+
+def _reload(node: Connection) -> None:
+    before = node.value("SELECT pg_conf_load_time()")
+    node.run("SELECT pg_reload_conf()")
+
+    def check() -> None:
+        if node.value("SELECT pg_conf_load_time()") == before:
+            raise Failure(f"{node.label} has not reloaded its configuration")
+
+    clusters.retry(check)
+
+
+def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
+    # Nothing changes unless all nodes can be reached, and permit it.
+    nodes = {member["node_name"]: cluster.connect(member) for member in cluster.members()}
+    statements = {key: _statement(node, name, value) for key, node in nodes.items()}
+    for node in nodes.values():
+        node.run("SELECT current_setting(%s)", name)
+        if not node.value("SELECT has_parameter_privilege(%s, 'ALTER SYSTEM')"
+                          " AND has_function_privilege('pg_reload_conf()', 'EXECUTE')", name):
+            raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
+                          "Connect with -d as a superuser, or on the leader run: "
+                          f"GRANT ALTER SYSTEM ON PARAMETER {name} TO {node.identifier(node.user)}")
+
+    pending = []
+    for key, node in nodes.items():
+        if report.step(f"{'reset' if value is None else 'set'} {name} on {key}"):
+            node.run(statements[key])
+            _reload(node)
+            for source, is_pending in node.run("SELECT source, pending_restart FROM pg_settings"
+                                               " WHERE lower(name) = %s", name):
+                if source in ("command line", "database"):
+                    report.warn(f"on {key}, the {source} overrides {name}")
+                if is_pending:
+                    pending.append(key)
+    report.result["restart_needed"] = pending
+    if pending:
+        report.say(f"Restart {', '.join(pending)}, one at a time.")
+    return Exit.RESTART_NEEDED if pending else Exit.OK
+
+
+def config(arguments: argparse.Namespace, report: Report) -> Exit:
+    name = arguments.setting and files.check_setting_name(arguments.setting)
+    if arguments.reset and (not name or arguments.value is not None):
+        raise UsageError("--reset takes the name of a setting, and no value")
+    cluster = clusters.find(arguments)
+    if arguments.reset or arguments.value is not None:
+        return _change(cluster, name, arguments.value, report)
+    return _show(cluster, name, arguments.all, report)

@@ -1,0 +1,416 @@
+"""join: makes the server on this machine a member.
+
+  1. Its data: a base backup, an empty server (--logical), or the standby or backup that is there.
+  2. Its configuration, and a start or restart.  A standby is promoted.
+  3. quorum.join_cluster(), as a learner.
+  4. The vote; see voters.py.
+"""
+
+import argparse
+import time
+from enum import Enum, auto
+from typing import Optional
+
+from . import access, check, db, files, init, new_data, settings, staging, standby, voters
+from . import cluster as clusters
+from . import server as servers
+from .access import Login
+from .cluster import Cluster
+from .db import Connection, Row
+from .errors import Exit, Failure, Refused, Unreachable, UsageError
+from .report import Report
+
+HOLD_RENEWAL_SECONDS = 600
+STALL_PATIENCE_SECONDS = 60
+
+RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
+
+
+class Data(Enum):
+    """What the data directory contains."""
+
+    NOTHING = auto()
+    STAGED = auto()  # new data that is complete, but not yet in its place
+    USABLE = auto()  # a physical copy of a member; with --logical, a server without the tables
+    MEMBER = auto()
+    OTHER = auto()
+
+
+def _parse_pairs(texts: list[str], option: str) -> dict[str, str]:
+    if not all("=" in text for text in texts):
+        raise UsageError(f"{option} takes two values with an equals sign between them")
+    return {name: value for name, _, value in (text.partition("=") for text in texts)}
+
+
+class Join:
+    def __init__(self, arguments: argparse.Namespace, report: Report) -> None:
+        self.arguments = arguments
+        self.report = report
+        self.name: str = arguments.name
+        self.node = init.own_address(arguments.host)
+        self.overrides = {files.check_setting_name(name): value
+                          for name, value in _parse_pairs(arguments.set, "--set").items()}
+        for name, value in self.overrides.items():
+            files.setting_line(name, value)  # refuses it before the clone
+        self.mapping = _parse_pairs(arguments.tablespace_mapping, "--tablespace-mapping")
+        via = {"user": access.PEER_ROLE, **db.parse_conninfo(arguments.via)}
+        if "host" not in via and "hostaddr" not in via:
+            raise UsageError("--via must name a host")
+        password = arguments.password_file and access.read_password_file(arguments.password_file)
+        self.server = servers.find(arguments, may_be_new=True)
+        if self.server.data.exists():
+            self.server.lock()
+        self._held_at: Optional[float] = None
+        self._connect(via, password)
+
+    def _connect(self, via: db.Conninfo, password: Optional[str]) -> None:
+        entry = clusters.address_of({"conninfo": db.format_conninfo(via)})
+        password = (password or access.stored_password(self.server.passfile, via["user"],
+                                                       via.get("dbname", ""), entry)
+                    or access.ask_for_password(via["user"]))
+        credentials = {"password": password} if password else {}
+        self.cluster = Cluster(Connection({"hostaddr": "", "port": "5432", **via, **credentials},
+                                          "the node of --via"), credentials)
+        donor = self.cluster.member(self.cluster.entry_name)
+        if self.name == donor["node_name"] or donor["role"] == "witness":
+            raise Refused("--via must lead to another node that has the tables")
+
+        # From here on, connect as the nodes do, with the cluster's TLS options.
+        self.via = clusters.conninfo_of(donor)
+        self.donor = Connection({"hostaddr": "", "port": "5432", **self.via, **credentials},
+                                f'node "{donor["node_name"]}"')
+        self.login = Login(self.donor.user, self.donor.database, password, init.needs_tls(self.via))
+        if self.donor.value("SELECT to_regclass('quorum.log_holds')") is None:
+            raise Refused("the cluster's extension is older than version 1.2",
+                          "Upgrade the cluster, or call quorum.join_cluster().")
+
+    # ---- 1. the data ----
+
+    def _classify(self, members: list[Row]) -> Data:
+        data = self.server.data
+        if staging.is_ready(data):
+            return Data.STAGED
+        if not staging.old_entries(data):
+            return Data.NOTHING
+        if staging.is_begun(data) or not (data / "PG_VERSION").exists():
+            return Data.OTHER
+        mark = staging.read_mark(data)
+        is_marked = mark is not None and mark["name"] == self.name
+        if self.arguments.rebuild and not is_marked:
+            return Data.OTHER
+        if self.server.node_name is not None:
+            is_listed = any(member["node_name"] == self.name and self._is_at_own_address(member)
+                            for member in members)
+            return Data.MEMBER if self.server.node_name == self.name and is_listed else Data.OTHER
+        if is_marked:
+            return Data.USABLE
+        if self.arguments.logical:
+            return Data.USABLE if self._is_empty_server() else Data.OTHER
+        return Data.USABLE if self._is_physical_copy(members) else Data.OTHER
+
+    def _is_at_own_address(self, member: Row) -> bool:
+        theirs = clusters.address_of(member)
+        return theirs.host == self.node.host and self.node.port in (None, theirs.port)
+
+    def _is_physical_copy(self, members: list[Row]) -> bool:
+        # The system identifier is not enough: machines from one image share that of its empty
+        # server.
+        data = self.server.data
+        if not any((data / name).exists() for name in RECOVERY_FILES):
+            table = self.donor.value("SELECT pg_relation_filepath('quorum.lineage')")
+            if self.arguments.replace_data or not (data / table).parent.exists():
+                return False
+        for member in members:
+            try:
+                with self.cluster.connect(member) as node:
+                    identifier = node.value("SELECT system_identifier FROM pg_control_system()")
+            except Unreachable:
+                continue
+            if identifier % 2**64 == self.server.system_identifier():
+                return True
+        return False
+
+    def _is_empty_server(self) -> bool:
+        if not self.server.is_running():
+            return False
+        with self.server.connect("postgres") as local:
+            if standby.in_recovery(local):
+                return False
+            names = [name for name, in local.run("SELECT datname FROM pg_database WHERE NOT datistemplate")]
+        for name in names:
+            with self.server.connect(name) as local:
+                if local.value("SELECT true FROM pg_stat_user_tables WHERE schemaname <> 'quorum'"):
+                    return False
+        return True
+
+    def _check_may_replace(self, found: Data, members: list[Row]) -> None:
+        arguments, data = self.arguments, self.server.data
+        current = None if staging.is_begun(data) else self.server.node_name
+        if current not in (None, self.name) and any(m["node_name"] == current for m in members):
+            raise Refused(f'"{data}" belongs to node "{current}"',
+                          f"If it is a copy of that node's files, delete its directory pg_quorum. "
+                          f'Otherwise run "quorumctl remove {current}" first.')
+        if current is not None and not arguments.rebuild:
+            raise Refused(f'"{data}" belongs to a node "{current}" that is not a member of this '
+                          "cluster at this address", "--rebuild DELETES its data and joins again.")
+        if found == Data.OTHER and not (arguments.replace_data or arguments.rebuild):
+            wanted = "a running, empty server" if arguments.logical else "a copy of a member"
+            raise Refused(f'"{data}" is neither empty nor {wanted}',
+                          "--replace-data DELETES what it contains.")
+        if found == Data.OTHER and not (staging.is_begun(data) or (data / "PG_VERSION").exists()):
+            raise Refused(f'"{data}" is not empty, and is not a data directory')
+
+    def _make_way(self, members: list[Row]) -> None:
+        """Removes a member of this name.  The cluster refuses if it cannot do without it."""
+        for member in members:
+            if member["node_name"] != self.name:
+                continue
+            if not self.arguments.rebuild:
+                raise Refused(f'the cluster already has a node named "{self.name}"',
+                              "Choose another name, or replace that node with --rebuild.")
+            if member["reachable"] and not self._is_at_own_address(member):
+                raise Refused(f'node "{self.name}" is running at another address')
+            if (member["is_voter"] and sum(each["is_voter"] for each in members) == 2
+                    and not self.arguments.allow_fewer_copies):
+                raise Refused("during the rebuild, commits would have only one copy",
+                              "Join a third node first, or use --allow-fewer-copies.")
+            if self.report.step(f"remove the old node {self.name} from the cluster"):
+                self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.remove_node(%s)",
+                                                                 self.name))
+
+    def _hold_log(self) -> None:
+        if self._held_at is None or time.monotonic() - self._held_at > HOLD_RENEWAL_SECONDS:
+            if self._held_at is not None or self.report.step(f"keep the log for {self.name}"):
+                self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.hold_log(%s)",
+                                                                 self.name))
+                self._held_at = time.monotonic()
+
+    def _create_data(self, found: Data, members: list[Row]) -> None:
+        server, report, is_logical = self.server, self.report, self.arguments.logical
+
+        # All that can be checked is checked before anything is deleted.
+        self._check_may_replace(found, members)
+        server.find_programs(None if is_logical else self.donor.major_version)
+        tablespaces = []
+        if not is_logical:
+            if servers.major_version(server.program("postgres")) != self.donor.major_version:
+                raise Refused(f"{self.donor.label} runs PostgreSQL {self.donor.major_version}, and "
+                              "this server another major version", "Use --logical.")
+            new_data.check_replication_login(self.donor)
+            tablespaces = new_data.tablespace_directories(server, self.donor, self.mapping)
+        if server.is_running() and (server.data / "standby.signal").exists():
+            with server.connect("postgres") as local:
+                self._release_standby(local)
+        self._make_way(members)
+
+        if server.is_running() and report.step("stop the server"):
+            server.stop()
+        if found == Data.OTHER:
+            report.step(f'delete the data in "{server.data}"')
+            if (server.data / "pg_wal").is_symlink():
+                report.warn(f'"{(server.data / "pg_wal").resolve()}" is no longer used for pg_wal')
+        if not is_logical:
+            access.store_password(server, self.login, map(clusters.address_of, members), report)
+            self._hold_log()
+        if not report.step("create an empty server" if is_logical else
+                           f"clone {self.cluster.entry_name} with pg_basebackup"):
+            return
+        copy = staging.begin(server.data, tablespaces)
+        if is_logical:
+            new_data.initdb(server, self.donor, copy)
+        else:
+            options = [f"--tablespace-mapping={pair}" for pair in self.arguments.tablespace_mapping]
+            options += [f"--max-rate={self.arguments.max_rate}"] if self.arguments.max_rate else []
+            new_data.base_backup(server, self.donor, copy, options, report, self._hold_log)
+        new_data.adapt_configuration(server, copy, self.name)
+        staging.write_mark(copy, {"name": self.name})
+        staging.complete(server.data)
+
+    # ---- 2. the server ----
+
+    def _release_standby(self, local: Connection) -> None:
+        standby.leave_synchronous_replication(self.cluster, local,
+                                              self.arguments.allow_fewer_copies, self.report)
+
+    def _wanted_settings(self) -> settings.Settings:
+        wanted = settings.for_joiner(self.server, self.donor, self.node)
+        wanted[voters.WANTS_VOTE] = "off" if self.arguments.learner else "on"
+        wanted["synchronous_standby_names"] = ""
+        if not self.arguments.logical:
+            # A copy must not write to the original's archive, or consume its subscriptions.
+            if self.server.setting("archive_mode") != "off" and "archive_mode" not in self.overrides:
+                wanted["archive_mode"] = "off"
+                self.report.warn("archive_mode is turned off here: each node needs its own archive")
+            if self.donor.value("SELECT count(*) FROM pg_subscription WHERE subenabled"):
+                wanted["max_logical_replication_workers"] = "0"
+                self.report.warn("max_logical_replication_workers is 0 here, because the copy has "
+                                 "the donor's subscriptions")
+        return {**wanted, **self.overrides}
+
+    def _configure(self, members: list[Row]) -> settings.Settings:
+        server = self.server
+        new_data.complete_configuration(server, self.donor)
+        wanted = self._wanted_settings()
+        settings.write(server, wanted, self.report)
+        self.node = self.node.with_default_port(int(server.setting("port")))
+        expected = access.expected_peers(self.donor, self.login.role)
+        nodes = [self.node, *map(clusters.address_of, members), *expected]
+        access.store_password(server, self.login, nodes, self.report)
+        access.allow_logins(server, self.login, nodes, self.report)
+        return wanted
+
+    def _start(self, members: list[Row], mark: Row) -> None:
+        """Ends with a server that runs with its final settings and is not in recovery."""
+        server, report = self.server, self.report
+        is_standby = (server.data / "standby.signal").exists()
+        if is_standby:
+            if not server.is_running():
+                self._configure(members)
+                report.step("start the server")
+                server.start()
+            with server.connect("postgres") as local:
+                self._release_standby(local)
+        staging.write_mark(server.data, mark)
+        if not self.arguments.logical:
+            self._hold_log()
+
+        wanted = self._configure(members)
+        if not server.is_running():
+            report.step("start the server")
+            server.start()
+        with server.connect("postgres") as local:
+            access.reload(local)
+            pending = settings.need_restart(local, wanted)
+        if pending:
+            report.step("restart the server")
+            server.restart()
+        with server.connect("postgres") as local:
+            if standby.in_recovery(local):
+                if is_standby:
+                    mark["slot"] = mark.get("slot") or standby.find_slot(self.cluster, local)
+                    staging.write_mark(server.data, mark)
+                standby.promote(self.cluster, local, is_standby, report)
+            settings.write(server, {"primary_conninfo": "", "primary_slot_name": ""}, report)
+            access.reload(local)
+        if mark.get("slot"):
+            standby.drop_slot(self.cluster, mark["slot"], report)
+
+    def _create_database(self) -> None:
+        database = self.login.database
+        with self.server.connect_to_change("postgres") as local:
+            if not local.value("SELECT true FROM pg_database WHERE datname = %s", database):
+                self.report.step(f"create database {database}")
+                options = " ".join(f"{name} {local.literal(value)}"
+                                   for name, value in new_data.locale_of(self.donor).items())
+                local.run(f"CREATE DATABASE {local.identifier(database)} TEMPLATE template0 {options}")
+        with self.server.connect_to_change(database) as local:
+            local.run("CREATE EXTENSION IF NOT EXISTS pg_quorum")
+            access.create_role(local, self.login, self.report)
+
+    # ---- 3. the membership ----
+
+    def _call_join(self) -> None:
+        conninfo = {name: value for name, value in self.via.items() if name != "hostaddr"}
+        conninfo.update(host=self.node.host, port=str(self.node.port))
+        with self.server.connect(self.login.database) as local, local.another() as watcher:
+            if not check.has_extension(local) or not access.role_exists(local, self.login.role):
+                staging.remove_mark(self.server.data)
+                raise Refused("this copy is older than the cluster", "--rebuild takes a new one.")
+            init.check_login(self.server, conninfo)
+            self.report.step(f"join the cluster as {self.name}")
+            try:
+                local.run_watched(lambda: clusters.show_progress(watcher, self.report),
+                                  "SELECT quorum.join_cluster(%s, %s, %s, as_voter => false)",
+                                  self.name, db.format_conninfo(conninfo), db.format_conninfo(self.via))
+            except Failure as failure:
+                # The call of an interrupted run may have come first.  Once the node is a member,
+                # it goes on by itself, and _wait_until_caught_up() reports what stops it.
+                if self.server.node_name is None:
+                    if failure.sqlstate.startswith("08"):
+                        failure.hint = (f'Run "quorumctl allow {self.node}" on every member, unless '
+                                        "--peers named this address. " + failure.hint)
+                    elif failure.sqlstate == "55000":
+                        staging.remove_mark(self.server.data)  # so that --rebuild starts again
+                    raise
+            for warning in local.take_warnings():
+                self.report.warn(warning)
+
+    def _wait_until_caught_up(self) -> None:
+        target = self.cluster.on_leader(clusters.status_of)["chosen_index"]
+        deadline = time.monotonic() + STALL_PATIENCE_SECONDS
+        with self.server.connect(self.login.database) as local:
+            while True:
+                status = clusters.status_of(local)
+                behind = target - (status["applied_index"] or 0)
+
+                # Of two nodes that join at once, the later one must see the other as finished.
+                if status["has_quorum"] and behind <= 0 and not clusters.is_joining(local):
+                    break
+                is_copying = local.value("SELECT true FROM quorum.snapshot_progress"
+                                         " WHERE phase NOT IN ('done', 'waiting to retry')")
+                if is_copying or status["has_quorum"] and not status["last_error"]:
+                    deadline = time.monotonic() + STALL_PATIENCE_SECONDS
+                elif status["role"] == "removed" or time.monotonic() > deadline:
+                    raise Failure("this node does not catch up: "
+                                  + (status["last_error"] or "it has no contact with a leader"))
+                if is_copying:
+                    clusters.show_progress(local, self.report)
+                else:
+                    self.report.progress(f"catching up, at log index {status['applied_index']}")
+                time.sleep(standby.POLL_SECONDS)
+            slots = local.value("SELECT string_agg(slot_name, ', ') FROM pg_replication_slots"
+                                " WHERE NOT active")
+        if slots:
+            self.report.warn(f"unused replication slots keep WAL on this server: {slots}")
+
+    # ---- all of it ----
+
+    def _describe_the_rest(self, found: Data) -> None:
+        """A dry run cannot look at a server that does not exist yet."""
+        if found == Data.USABLE and (self.server.data / "standby.signal").exists():
+            if self.server.is_running():
+                with self.server.connect("postgres") as local:
+                    self._release_standby(local)
+            self.report.step("promote this server")
+        self.report.step("configure the server, and start or restart it")
+        self.report.step(f"join the cluster as {self.name}")
+
+    def run(self) -> Exit:
+        server, report = self.server, self.report
+        members = self.cluster.current_members()
+        found = self._classify(members)
+        if found in (Data.NOTHING, Data.OTHER):
+            self._create_data(found, members)
+        if report.dry_run and found != Data.MEMBER:
+            self._describe_the_rest(found)
+            return Exit.OK
+        if staging.is_ready(server.data):
+            staging.install(server.data)
+
+        if found != Data.MEMBER:
+            self._start(members, {**(staging.read_mark(server.data) or {}), "name": self.name})
+            if self.arguments.logical:
+                self._create_database()
+            self._call_join()
+        elif not server.is_running() and report.step("start the server"):
+            server.start()
+        if not report.dry_run:
+            self._wait_until_caught_up()
+
+        condition = None
+        if not self.arguments.learner:
+            condition = voters.after_join(self.cluster, self.name, self.arguments.voter,
+                                          self.arguments.allow_fewer_copies, report)
+        if report.dry_run:
+            return Exit.OK
+        staging.remove_mark(server.data)
+        is_voter = any(member["node_name"] == self.name and member["is_voter"]
+                       for member in self.cluster.current_members())
+        report.result.update(node_name=self.name, is_voter=is_voter)
+        report.say(f"{self.name} is a {'voter' if is_voter else 'learner'}"
+                   + (f" until {condition}." if condition else "."))
+        return Exit.OK
+
+
+def join(arguments: argparse.Namespace, report: Report) -> Exit:
+    return Join(arguments, report).run()

@@ -1,0 +1,122 @@
+"""A new data directory for a joining node: a base backup of the donor, or an empty server."""
+
+import re
+from pathlib import Path
+from typing import Callable, Mapping
+
+from . import account, db, files, settings, staging
+from .db import Connection, Row
+from .errors import Failure, Refused
+from .report import Report
+from .server import Server
+
+PROGRESS = re.compile(r"\s*([0-9]+)/([0-9]+) kB")
+
+# Settings that would make a copy use the files of the server that it was made from.
+LOCATIONS = ("data_directory", "hba_file", "ident_file", "external_pid_file")
+
+
+def check_replication_login(donor: Connection) -> None:
+    """pg_hba.conf has separate rules for the connections of pg_basebackup."""
+    Connection({**donor.conninfo, "dbname": "replication", "replication": "true"},
+               f"{donor.label} for a base backup").close()
+
+
+def tablespace_directories(server: Server, donor: Connection,
+                           mapping: Mapping[str, str]) -> list[Path]:
+    """The directories that pg_basebackup will create.  Their parents must be unused."""
+    version = donor.value("SELECT catalog_version_no FROM pg_control_system()")
+    ours = staging.tablespace_directories(server.data) + staging.unfinished_tablespaces(server.data)
+    directories = []
+    for location, in donor.run("SELECT pg_tablespace_location(oid) FROM pg_tablespace"):
+        if location.startswith("/"):
+            parent = Path(mapping.get(location, location)).resolve()
+            if parent.exists() and any(entry not in ours for entry in parent.iterdir()):
+                raise Refused(f'tablespace directory "{parent}" is not empty',
+                              "Empty it, or use --tablespace-mapping.")
+            directories.append(parent / f"PG_{donor.major_version}_{version}")
+    return directories
+
+
+def base_backup(server: Server, donor: Connection, target: Path, options: list[str],
+                report: Report, renew_hold: Callable[[], None]) -> None:
+    conninfo = {**db.DEFAULTS, **donor.conninfo}
+    if conninfo.pop("password", None) is not None:
+        conninfo["passfile"] = str(server.passfile)
+    command = [server.program("pg_basebackup"), "--pgdata", target, "--checkpoint=fast",
+               "--wal-method=stream", "--no-manifest", "--progress", "--no-password",
+               "--dbname", db.format_conninfo(conninfo), *options]
+    messages = []
+    with account.supervised(command, {**server.environment, "LC_ALL": "C"},
+                            server.lock_descriptor) as process:
+        assert process.stdout is not None
+        for line in process.stdout:
+            if match := PROGRESS.match(line):
+                done, total = int(match[1]), int(match[2])
+                report.progress(f"{done // 1024} of {total // 1024} MB", done / max(total, 1))
+                renew_hold()
+            else:
+                messages.append(line.strip())
+        if process.wait() != 0:
+            raise Failure("\n".join(["the base backup failed", *messages[-5:]]))
+
+
+def locale_of(donor: Connection) -> Row:
+    """The options of CREATE DATABASE that a member must share with the others."""
+    database = donor.rows("SELECT *, pg_encoding_to_char(encoding) AS encoding_name"
+                          " FROM pg_database WHERE datname = current_database()")[0]
+    provider = {"c": "libc", "i": "icu", "b": "builtin"}[database["datlocprovider"]]
+    options = {"encoding": database["encoding_name"], "lc_collate": database["datcollate"],
+               "lc_ctype": database["datctype"], "locale_provider": provider,
+               f"{provider}_locale": database.get("datlocale") or database.get("daticulocale"),
+               "icu_rules": database.get("daticurules")}
+    return {name: value for name, value in options.items() if value}
+
+
+def initdb(server: Server, donor: Connection, target: Path) -> None:
+    options = [f"--{name.replace('_', '-')}={value}" for name, value in locale_of(donor).items()]
+    if donor.setting("data_checksums") == "on":
+        options.append("--data-checksums")
+    command = [server.program("initdb"), "--pgdata", target, "--username", server.superuser,
+               "--auth-local=peer", "--auth-host=scram-sha-256", *options]
+    with account.supervised(command, server.environment, server.lock_descriptor) as process:
+        output, _ = process.communicate()
+        if process.returncode != 0:
+            raise Failure("\n".join(["initdb failed", *output.splitlines()[-5:]]))
+
+
+def adapt_configuration(server: Server, copy: Path, name: str) -> None:
+    """Runs before the copy is installed, while it is still known whose files are whose."""
+    inherited = files.read(copy / files.AUTO_CONF).splitlines(keepends=True)
+    own = files.read(server.auto_conf).splitlines(keepends=True)
+    if server.config_file.exists():
+        inherited = [line for line in inherited
+                     if not settings.is_per_node(files.name_in_line(line))]
+        for unused in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
+            (copy / unused).unlink(missing_ok=True)
+    elif (copy / "postgresql.conf").exists():
+        lines = files.read(copy / "postgresql.conf").splitlines(keepends=True)
+        files.write(copy / "postgresql.conf", "".join(
+            "#" + line if files.name_in_line(line) in LOCATIONS else line for line in lines))
+        inherited += [files.setting_line("cluster_name", name),
+                      files.setting_line("quorum.leader_priority", "0")]
+
+    # Of several lines for one setting the last counts, but pg_file_settings would list them all.
+    last = {files.name_in_line(line): line.rstrip("\n") + "\n" for line in inherited + own}
+    files.write(copy / files.AUTO_CONF, "".join(line for key, line in last.items() if key))
+
+
+def complete_configuration(server: Server, donor: Connection) -> None:
+    """A backup of a Debian cluster has no configuration files, which are in /etc there."""
+    if server.config_file.parent != server.data:
+        return
+    if not server.config_file.exists():
+        rows = donor.run("SELECT name, setting FROM pg_settings WHERE source = 'configuration file'")
+        files.write(server.config_file, "".join(
+            files.setting_line(name, value) for name, value in rows
+            if not settings.is_per_node(name)))
+    contents: dict[str, str] = {"hba_file": "local  all  all  peer\n", "ident_file": ""}
+    for setting, text in contents.items():
+        path = Path(server.setting(setting))
+        if path.parent == server.data and not path.exists():
+            files.write(path, text)

@@ -1,0 +1,92 @@
+"""switchover, resync and remove: one SQL function each, called on the right node."""
+
+import argparse
+import contextlib
+import time
+
+from . import cluster as clusters
+from .errors import Exit, Failure, Refused, Unreachable
+from .report import Report
+
+OBJECT_IN_USE = "55006"
+
+
+def switchover(arguments: argparse.Namespace, report: Report) -> Exit:
+    cluster = clusters.find(arguments)
+    target = arguments.node
+    if target is not None:
+        member = cluster.member(target)
+        if not member["is_voter"] or member["role"] == "witness":
+            raise Refused(f'node "{target}" is a {member["role"] or "learner"}, so it cannot lead')
+    before = clusters.status_of(cluster.entry)["leader_name"]
+    if before != target and report.step(f"switch over from {before} to {target or 'another node'}"):
+        # A former primary closes its connections, before or after it has answered.
+        with contextlib.suppress(Unreachable):
+            cluster.entry.run("SELECT quorum.transfer_leadership(%s)", target)
+
+    def new_leader() -> str:
+        with cluster.entry.another() as node:
+            leader: str = clusters.status_of(node)["leader_name"]
+        if leader is None or (leader != target if target else leader == before):
+            raise Failure(f"the leader is {leader or 'unknown'} after the switchover",
+                          "A node that is behind, or has a lower quorum.leader_priority, passes "
+                          "the role on.")
+        return leader
+
+    if not report.dry_run:
+        report.result["leader"] = clusters.retry(new_leader, seconds=10)
+        report.say(f"{report.result['leader']} is the leader.")
+    return Exit.OK
+
+
+def resync(arguments: argparse.Namespace, report: Report) -> Exit:
+    cluster = clusters.find(arguments)
+    member = cluster.member(arguments.node)
+    if arguments.donor is not None:
+        cluster.member(arguments.donor)
+    with cluster.connect(member) as node, node.another() as watcher:
+        if not report.step(f"replace the replicated data of {arguments.node} with that of "
+                           f"{arguments.donor or 'another node'}"):
+            return Exit.OK
+        while True:
+            try:
+                node.run_watched(lambda: clusters.show_progress(watcher, report),
+                                 "SELECT quorum.resync(%s, %s)", arguments.donor,
+                                 arguments.drop_local_objects)
+                break
+            except Failure as failure:
+                # The resync of an interrupted run goes on, and nobody learns how it ends.
+                if failure.sqlstate != OBJECT_IN_USE:
+                    raise
+                clusters.show_progress(watcher, report)
+                time.sleep(clusters.RETRY_SECONDS)
+    report.say(f"{arguments.node} is resynchronized.")
+    return Exit.OK
+
+
+def remove(arguments: argparse.Namespace, report: Report) -> Exit:
+    """The node keeps its data.  The name may also be that of a join which was given up."""
+    cluster = clusters.find(arguments)
+    name = arguments.node
+    members = cluster.members()
+    is_member = any(member["node_name"] == name for member in members)
+    if is_member:
+        if sum(member["is_voter"] for member in members if member["node_name"] != name) == 2:
+            report.warn("two voters remain, which tolerate no failure")
+        if report.step(f"remove {name} from the cluster"):
+            try:
+                cluster.entry.run("SELECT quorum.remove_node(%s)", name)
+            except Unreachable:
+                # A primary that is removed switches over first, which closes its connections.
+                cluster.entry = cluster.entry.another()
+                if clusters.status_of(cluster.entry)["role"] != "removed":
+                    cluster.entry.run("SELECT quorum.remove_node(%s)", name)
+            for warning in cluster.entry.take_warnings():
+                report.warn(warning)
+    elif (cluster.entry.value("SELECT to_regclass('quorum.log_holds')")
+          and cluster.entry.value("SELECT true FROM quorum.log_holds WHERE node_name = %s", name)):
+        if report.step(f"stop keeping the log for {name}"):
+            cluster.entry.run("SELECT quorum.release_log(%s)", name)
+    else:
+        report.warn(f'the cluster has no node named "{name}"')
+    return Exit.OK

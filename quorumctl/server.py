@@ -1,0 +1,330 @@
+"""The PostgreSQL server on this machine: a plain data directory, or a cluster of Debian."""
+
+import argparse
+import fcntl
+import json
+import os
+import pwd
+import re
+import shlex
+import shutil
+import sys
+import time
+from pathlib import Path
+from typing import Iterable, Optional
+
+from . import account, files
+from .account import Account
+from .db import Connection
+from .errors import Failure, Refused, Unreachable, UsageError
+
+POLL_SECONDS = 0.05
+LOCK_PATIENCE_SECONDS = 10
+ADVISORY_LOCK = int.from_bytes(b"quorumct", "big")
+PG_CTL_WAIT = ("--silent", "--wait", "--timeout=86400")
+
+# Lines of postmaster.pid.
+PID, PORT, SOCKET_DIRECTORY, LISTEN_ADDRESS, STATUS = 0, 3, 4, 5, 7
+
+# Options of postgres that take an argument, and the settings that they stand for.
+SHORT_OPTIONS = {"-h": "listen_addresses", "-k": "unix_socket_directories", "-p": "port",
+                 "-B": "shared_buffers", "-N": "max_connections"}
+
+
+class Server:
+    """A plain data directory, which pg_ctl controls."""
+
+    def __init__(self, data: Path, owner: Account, arguments: argparse.Namespace) -> None:
+        self.data = data
+        self.owner = owner
+        self._dropped: set[str] = set()
+        self.config_file = data / self.command_line().get("config_file", "postgresql.conf")
+        self.superuser: str = arguments.username or owner.name
+        self.lock_descriptor = -1
+        self._bindir: Optional[Path] = arguments.bindir
+        self._log: Path = arguments.log or self._current_log() or data / "log" / "server.log"
+        self.environment = self._current_environment() or owner.environment()
+        for path in (data, self._log, self._bindir):
+            # pg_ctl passes these to a shell, in double quotes.
+            if re.search(r'["$`\\\n]', str(path)):
+                raise UsageError(f'pg_ctl cannot use the path "{path}"',
+                                 "It must not contain quotes, backslashes or dollar signs.")
+
+    # ---- what it is ----
+
+    @property
+    def auto_conf(self) -> Path:
+        return self.data / files.AUTO_CONF
+
+    @property
+    def passfile(self) -> Path:
+        """Where the server's own libpq looks for passwords."""
+        home = Path(self.environment.get("HOME", self.owner.home))
+        return Path(self.environment.get("PGPASSFILE", home / ".pgpass"))
+
+    @property
+    def node_name(self) -> Optional[str]:
+        """From the identity file, which only a member or a removed member has."""
+        identity = files.read(self.data / "pg_quorum" / "pgsql_tmp_journal" / "identity")
+        match = re.search(r"^node_name = (.*)$", identity, re.MULTILINE)
+        if not match:
+            return None
+        return re.sub(r"\\x(..)", lambda escape: chr(int(escape[1], 16)), match[1])
+
+    def find_programs(self, major: Optional[int] = None) -> None:
+        """Chooses the programs of that major version; by default, of the data directory's."""
+        major = major or int(files.read(self.data / "PG_VERSION") or 0)
+        if self._bindir is None:
+            running = files.read(self.data / "postmaster.opts").partition(' "')[0].strip()
+            candidates = [running, os.environ.get("QUORUMCTL_BINDIR", "") + "/postgres",
+                          shutil.which("postgres"), f"/usr/lib/postgresql/{major}/bin/postgres"]
+            for candidate in filter(None, candidates):
+                if os.access(candidate, os.X_OK) and major in (0, major_version(Path(candidate))):
+                    self._bindir = Path(candidate).absolute().parent
+                    break
+            else:
+                raise Refused(f"could not find the programs of PostgreSQL {major or ''}".strip(),
+                              "Name their directory with --bindir.")
+
+    def program(self, name: str) -> Path:
+        self.find_programs()
+        assert self._bindir is not None
+        return self._bindir / name
+
+    def _last_options(self) -> list[tuple[str, str, list[str]]]:
+        """Each option of its last start: the setting that it changes, the value, and its words."""
+        line = files.read(self.data / "postmaster.opts").strip()
+        words = iter(re.findall(r'"(.*?)"(?= "|$)', line))
+        options = []
+        for word in words:
+            if word in ("-c", "-D", *SHORT_OPTIONS):
+                flag, value = word, next(words, "")
+                spelling = [flag, value]
+            else:
+                flag, value, spelling = word[:2], word[2:], [word]
+            name = SHORT_OPTIONS.get(flag, "")
+            if flag in ("-c", "--"):
+                name, _, value = value.partition("=")
+            if flag != "-D":
+                options.append((name.replace("-", "_").lower(), value, spelling))
+            elif os.path.isabs(value) and Path(value).resolve() != self.data:
+                return []  # the file was copied from another server
+        return options
+
+    def command_line(self) -> dict[str, str]:
+        """The settings that its command line overrides."""
+        return {name: value for name, value, _ in self._last_options()
+                if name and name not in self._dropped}
+
+    def drop_options(self, names: Iterable[str]) -> None:
+        """The next start leaves them out, so that the configuration files count."""
+        self._dropped.update(names)
+
+    def options(self) -> list[str]:
+        """The command line of its last start, which a restart must keep."""
+        return [word for name, _, spelling in self._last_options() if name not in self._dropped
+                for word in spelling]
+
+    def setting(self, name: str) -> str:
+        """The value, in its base unit, that the next start would use."""
+        command = [self.program("postgres"), "-C", name, "-D", self.data, *self.options()]
+        try:
+            return account.run(command, self.environment).rstrip("\n")
+        except Failure as failure:
+            # postgres -C loads no library, so it knows their settings only if a file has them.
+            if "." in name and f'"{name}"' in str(failure):
+                return ""
+            raise
+
+    def check_setting(self, name: str, value: str) -> None:
+        """With an invalid value in its configuration, the server would not start again."""
+        try:
+            account.run([self.program("postgres"), "-C", "port", "-D", self.data, *self.options(),
+                         "-c", f"{name}={value}"], self.environment)
+        except Failure as failure:
+            raise UsageError(str(failure)) from None
+
+    def system_identifier(self) -> Optional[int]:
+        try:
+            with open(self.data / "global" / "pg_control", "rb") as control:
+                return int.from_bytes(control.read(8), sys.byteorder)
+        except FileNotFoundError:
+            return None
+
+    def lock(self) -> None:
+        """Keeps out a second quorumctl, and waits for the children of one that was killed."""
+        self.lock_descriptor = os.open(self.data, os.O_RDONLY)
+        deadline = time.monotonic() + LOCK_PATIENCE_SECONDS
+        while True:
+            try:
+                fcntl.flock(self.lock_descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                return
+            except BlockingIOError:
+                if time.monotonic() > deadline:
+                    raise Refused(f'another quorumctl is working on "{self.data}"') from None
+                time.sleep(POLL_SECONDS)
+
+    # ---- its process ----
+
+    def _pid_file(self) -> list[str]:
+        """Empty unless the process exists and works in this directory."""
+        lines = files.read(self.data / "postmaster.pid").splitlines()
+        if not lines or not lines[PID].isdigit():
+            return []
+        try:
+            if Path(os.readlink(f"/proc/{lines[PID]}/cwd")) != self.data:
+                return []
+        except (FileNotFoundError, ProcessLookupError):
+            return []
+        except PermissionError:
+            # Containers may hide that link.  A zombie has no command line.
+            if "post" not in files.read(Path(f"/proc/{lines[PID]}/cmdline")):
+                return []
+        return [line.strip() for line in lines] + [""] * STATUS
+
+    def _current_environment(self) -> dict[str, str]:
+        try:
+            text = files.read(Path(f"/proc/{self._pid_file()[PID]}/environ"))
+        except (IndexError, OSError):
+            return {}
+        return dict(entry.split("=", 1) for entry in text.split("\0") if "=" in entry)
+
+    def _current_log(self) -> Optional[Path]:
+        try:
+            log = Path(os.readlink(f"/proc/{self._pid_file()[PID]}/fd/2"))
+        except (IndexError, OSError):
+            return None
+        return log if log.is_absolute() and log.is_file() else None
+
+    def is_running(self) -> bool:
+        """Waits for the end of a shutdown that is in progress."""
+        while (lines := self._pid_file()) and lines[STATUS] == "stopping":
+            time.sleep(POLL_SECONDS)
+        return bool(lines)
+
+    def _control(self, action: str) -> None:
+        self._log.parent.mkdir(mode=0o700, exist_ok=True)
+        try:
+            account.run([self.program("pg_ctl"), action, *PG_CTL_WAIT, "--mode=fast", "--pgdata",
+                         self.data, "--log", self._log, "--options", shlex.join(self.options())],
+                        self.environment)
+        except Failure as failure:
+            raise Failure("\n".join([str(failure), *last_lines(self._log)]),
+                          f'See "{self._log}".') from None
+
+    def start(self) -> None:
+        try:
+            self._control("start")
+        except Failure:
+            # An interrupted run may have started it first.  And pg_ctlcluster gives up after a
+            # minute, which a long recovery exceeds.
+            if not self.is_running():
+                raise
+
+    def stop(self) -> None:
+        self._control("stop")
+
+    def restart(self) -> None:
+        """In one program, which starts the server again even if quorumctl is killed."""
+        self._control("restart")
+
+    def connect(self, database: str) -> Connection:
+        """As a superuser.  Waits while the server starts or recovers."""
+        while (lines := self._pid_file()) and lines[STATUS] in ("", "starting"):
+            time.sleep(POLL_SECONDS)
+        if not lines:
+            raise Unreachable(f'the server in "{self.data}" is not running')
+        if lines[SOCKET_DIRECTORY]:
+            host = lines[SOCKET_DIRECTORY]
+            host = host if host.startswith("@") else str(self.data / host)
+        else:
+            host = lines[LISTEN_ADDRESS]
+            host = "localhost" if host in ("*", "0.0.0.0", "::") else host
+        # Every parameter is given, so that libpq's environment cannot lead elsewhere.
+        return Connection({"host": host, "hostaddr": "", "port": lines[PORT], "dbname": database,
+                           "user": self.superuser, "passfile": str(self.passfile),
+                           "target_session_attrs": "any"}, "this server")
+
+    def connect_to_change(self, database: str) -> Connection:
+        """Also waits for the session of a killed run, whose last statement may yet commit."""
+        local = self.connect(database)
+        local.run("SELECT pg_advisory_lock(%s)", ADVISORY_LOCK)
+        return local
+
+
+class DebianServer(Server):
+    """A cluster of postgresql-common, with its configuration in /etc/postgresql."""
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        match = re.fullmatch(r"([0-9]+)[/-](\w[\w.-]*)", arguments.cluster, re.ASCII)
+        if not match:
+            raise UsageError("--cluster takes a version and a name, such as 15/main")
+        self._words = [match[1], match[2]]
+        try:
+            info = json.loads(account.run(["pg_lsclusters", "--json", *self._words]))[0]
+        except Failure as failure:
+            raise Refused(str(failure), "pg_createcluster creates a cluster.") from None
+        self._config_directory = Path(info["configdir"])
+        owner = Account(int(info.get("owneruid") or self._config_directory.stat().st_uid))
+        super().__init__(Path(info["pgdata"]).resolve(), owner, arguments)
+        self.config_file = self._config_directory / "postgresql.conf"
+        self._bindir = Path(f"/usr/lib/postgresql/{match[1]}/bin")
+
+    @property
+    def passfile(self) -> Path:
+        """pg_ctlcluster gives the server only the variables of the cluster's environment file."""
+        variables = dict(re.findall(r"^\s*(\w+)\s*=\s*'?([^'#\n]*[^'#\s])",
+                                    files.read(self._config_directory / "environment"), re.MULTILINE))
+        home = Path(variables.get("HOME", self.owner.home))
+        return Path(variables.get("PGPASSFILE", home / ".pgpass"))
+
+    def command_line(self) -> dict[str, str]:
+        return {}
+
+    def options(self) -> list[str]:
+        return ["-c", f"config_file={self.config_file}"]
+
+    def _control(self, action: str) -> None:
+        account.run(["pg_ctlcluster", *self._words, action], self.owner.environment(),
+                    as_caller=True)
+
+
+def major_version(postgres: Path) -> int:
+    match = re.search(r"\) ([0-9]+)", account.run([postgres, "--version"]))
+    return int(match[1]) if match else 0
+
+
+def last_lines(log: Path) -> list[str]:
+    if not log.is_file():
+        return []
+    with open(log, "rb") as file:
+        file.seek(max(log.stat().st_size - 2000, 0))
+        return file.read().decode(errors="replace").splitlines()[-5:]
+
+
+def find(arguments: argparse.Namespace, may_be_new: bool = False) -> Server:
+    """The server that the command line names.  This process then acts as its account."""
+    server: Server
+    if arguments.cluster:
+        server = DebianServer(arguments)
+    elif arguments.pgdata:
+        data: Path = arguments.pgdata.resolve()
+        if data.exists():
+            uid = data.stat().st_uid
+        else:
+            uid = os.getuid() or pwd.getpwnam("postgres").pw_uid
+        server = Server(data, Account(uid), arguments)
+        if any("config_file=/etc/postgresql/" in word for word in server.options()):
+            raise UsageError(f'"{data}" belongs to a cluster of Debian',
+                             "Name it with --cluster; pg_lsclusters lists the clusters.")
+    else:
+        raise UsageError("no server is named", "Use --cluster or -D.")
+
+    if not may_be_new and not (server.data / "PG_VERSION").exists():
+        raise Refused(f'"{server.data}" is not a data directory')
+    if not server.data.exists() and not arguments.dry_run:
+        server.data.mkdir(mode=0o700)
+        if os.getuid() == 0:
+            os.chown(server.data, server.owner.uid, server.owner.gid, follow_symlinks=False)
+    server.owner.assume()
+    return server

@@ -1,0 +1,116 @@
+"""The settings that a node needs.  They are written to postgresql.auto.conf."""
+
+from typing import Iterable, Mapping
+
+from . import files
+from .address import Address
+from .db import Connection
+from .report import Report
+from .server import Server
+
+Settings = dict[str, str]
+
+# The default of 8 workers is enough to run, but not for parallel apply.
+MINIMUM = {"max_worker_processes": 16, "max_wal_senders": 10}
+
+# A node needs as much of these as the others.  A standby does not even run with less.
+CAPACITY = ("max_connections", "max_worker_processes", "max_wal_senders",
+            "max_locks_per_transaction", "max_prepared_transactions")
+
+WILDCARDS = ("*", "0.0.0.0", "::")
+
+
+def is_per_node(name: str) -> bool:
+    """Whether the setting describes a machine, or the way that a copy was made."""
+    return name.startswith(("ssl_", "unix_socket_", "archive_", "recovery_", "primary_",
+                            "quorumctl.")) or name in (
+        "data_directory", "config_file", "hba_file", "ident_file", "external_pid_file", "port",
+        "listen_addresses", "cluster_name", "log_directory", "restore_command", "ssl",
+        "krb_server_keyfile", "synchronous_standby_names", "quorum.leader_priority")
+
+
+def split(value: str) -> list[str]:
+    return [item.strip() for item in value.split(",") if item.strip()]
+
+
+def _with_libraries(value: str, libraries: Iterable[str]) -> str:
+    def stem(library: str) -> str:
+        return library.strip('"').rpartition("/")[2].removesuffix(".so")
+
+    for library in libraries:
+        if stem(library) not in map(stem, split(value)):
+            value = ", ".join([*split(value), library])
+    return value
+
+
+def _with_listener(value: str, node: Address) -> str:
+    listeners = split(value)
+    wanted = set(node.networks())
+    if "*" in listeners:
+        return value
+    for listener in listeners:
+        if listener in WILDCARDS:
+            if any((":" in network) == (listener == "::") for network in wanted):
+                return value
+        elif wanted & set(Address(listener).networks()):
+            return value
+    return ",".join([*listeners, node.host])
+
+
+def for_node(server: Server, database: str, node: Address, libraries: Iterable[str] = ()) -> Settings:
+    wanted = {"shared_preload_libraries": _with_libraries(server.setting("shared_preload_libraries"),
+                                                          [*libraries, "pg_quorum"]),
+              "quorum.database": database,
+              "listen_addresses": _with_listener(server.setting("listen_addresses"), node)}
+    for name, minimum in MINIMUM.items():
+        wanted[name] = str(max(int(server.setting(name)), minimum))
+    return wanted
+
+
+def for_joiner(server: Server, donor: Connection, node: Address) -> Settings:
+    wanted = for_node(server, donor.database, node, split(donor.setting("shared_preload_libraries")))
+    listeners = server.setting("listen_addresses")
+    if listeners == donor.setting("listen_addresses") and not server.is_running():
+        # A copy has inherited the donor's own addresses.
+        general = [item for item in split(listeners) if item in (*WILDCARDS, "localhost")]
+        wanted["listen_addresses"] = _with_listener(",".join(general), node)
+    for name in CAPACITY:
+        wanted[name] = str(max(int(wanted.get(name) or server.setting(name)),
+                               int(donor.setting(name))))
+    if donor.setting("wal_level") == "logical":
+        wanted["wal_level"] = "logical"
+    for name, value in donor.run("SELECT name, setting FROM pg_settings WHERE name LIKE 'quorum.%'"
+                                 " AND source IN ('configuration file', 'command line')"):
+        if not is_per_node(name):
+            wanted[name] = value
+    if node.port is not None:
+        wanted["port"] = str(node.port)
+    return wanted
+
+
+def write(server: Server, wanted: Mapping[str, str], report: Report) -> None:
+    before = {name: server.setting(name) for name in wanted}
+    changes = {name: value for name, value in wanted.items() if before[name] != value}
+    if overridden := [name for name in server.command_line() if name in changes]:
+        server.drop_options(overridden)
+        report.warn(f"the server's command line sets {', '.join(overridden)}; quorumctl starts it "
+                    "without that, and so must whatever else starts it")
+    # A value with a unit differs from what the server reports, even after it was written.
+    written = files.read(server.auto_conf).splitlines(keepends=True)
+    changes = {name: value for name, value in changes.items()
+               if files.setting_line(name, value) not in written}
+    for name, value in changes.items():
+        server.check_setting(name, value)
+    if changes and report.step(f'set {", ".join(changes)} in "{server.auto_conf}"'):
+        files.change_settings(server.auto_conf, changes)
+
+
+def need_restart(local: Connection, wanted: Mapping[str, str]) -> list[str]:
+    """Those that the running server does not have, and cannot get by a reload."""
+    running = dict((name, value) for name, value in local.run(
+        "SELECT lower(name), setting FROM pg_settings WHERE context = 'postmaster'"))
+    # A reload does not replace a value from the command line either.
+    running.update((name, value) for name, value in local.run(
+        "SELECT lower(name), setting FROM pg_settings WHERE source = 'command line'"))
+    return [name for name, value in wanted.items() if running.get(name, value) != value
+            and local.value("SELECT current_setting(%s)", name) != value]

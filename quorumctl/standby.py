@@ -1,0 +1,183 @@
+"""From a physical standby, or a backup in recovery, to a promoted copy."""
+
+import time
+from typing import Any, Optional
+
+from . import cluster as clusters
+from . import db, voters
+from .cluster import Cluster
+from .db import Connection, Row
+from .errors import Failure, Refused
+from .report import Report
+
+POLL_SECONDS = 0.1
+STREAMING_PATIENCE_SECONDS = 30
+
+# Links between nodes appear in pg_stat_replication too, but never stream.
+STANDBYS = "SELECT lower(application_name) FROM pg_stat_replication WHERE state = 'streaming'"
+
+
+def in_recovery(local: Connection) -> bool:
+    return bool(local.value("SELECT pg_is_in_recovery()"))
+
+
+def _application_name(local: Connection) -> str:
+    conninfo = db.parse_conninfo(local.setting("primary_conninfo"), allow_password=True)
+    return (conninfo.get("application_name") or local.setting("cluster_name") or "walreceiver").lower()
+
+
+def _copies_lost_without(name: str, primary: Connection) -> int:
+    """How many copies the primary's commits have, if they cannot do without that standby; else 0."""
+    count, names = voters.synchronous_standbys(primary)
+    if name not in names and "*" not in names:
+        return 0
+    others = [other for other, in primary.run(STANDBYS) if other in names or "*" in names]
+    if name in others:
+        others.remove(name)
+    return 0 if len(others) >= count else count + 1
+
+
+def _data_nodes(cluster: Cluster) -> list[Row]:
+    return [member for member in cluster.current_members()
+            if member["role"] != "witness" and member["reachable"]]
+
+
+def leave_synchronous_replication(cluster: Cluster, local: Connection, allow_fewer_copies: bool,
+                                  report: Report) -> None:
+    """Before the standby restarts or is promoted, no commit may wait for it.
+
+    But first the voters must provide the copies that it did.
+    """
+    name = _application_name(local)
+    for member in _data_nodes(cluster):
+        with cluster.connect(member) as primary:
+            copies = _copies_lost_without(name, primary)
+            if copies == 0:
+                continue
+            if not allow_fewer_copies:
+                _refuse_other_databases(primary)
+                _provide_copies(cluster, copies, report)
+            if report.step(f"clear synchronous_standby_names on {member['node_name']}"):
+                _clear_names(primary)
+
+
+def _refuse_other_databases(primary: Connection) -> None:
+    others = primary.value("SELECT string_agg(datname, ', ' ORDER BY datname) FROM pg_database"
+                           " WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())")
+    if others:
+        raise Refused(f"this synchronous standby also protects databases that pg_quorum does not "
+                      f"replicate: {others}", "Move them elsewhere, or use --allow-fewer-copies.")
+
+
+def _provide_copies(cluster: Cluster, copies: int, report: Report) -> None:
+    members = cluster.current_members()
+    count = sum(member["is_voter"] for member in members)
+    if voters.majority(count) >= copies:
+        return
+    learners = voters.waiting_learners(cluster, members, report)
+    if voters.majority(count + len(learners)) < copies:
+        raise Refused(f"without this synchronous standby, commits would have fewer than {copies} "
+                      "copies", "Join a new node first, and this standby after it. Or use "
+                      "--allow-fewer-copies.")
+    voters.promote(cluster, learners, report)
+
+
+def _clear_names(primary: Connection) -> None:
+    primary.run("ALTER SYSTEM SET synchronous_standby_names = ''")
+    primary.run("SELECT pg_reload_conf()")
+
+    def check() -> None:
+        if primary.setting("synchronous_standby_names"):
+            raise Failure(f"{primary.label} still has synchronous_standby_names",
+                          "Remove the setting from its command line.")
+
+    clusters.retry(check)
+
+
+def _not_replaying() -> Failure:
+    return Failure("this standby does not replay WAL from its primary",
+                   "See its log. To use it as it is, promote it and run this command again.")
+
+
+def find_slot(cluster: Cluster, local: Connection) -> Optional[dict[str, Any]]:
+    """The replication slot that this standby uses, and the member that has it."""
+    slot = local.setting("primary_slot_name")
+    if not slot or not local.setting("primary_conninfo"):
+        return None
+    receiver = "SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"
+
+    def find() -> list[str]:
+        # Several members may have a slot of this name.  Ours is active for as long as we stream.
+        pid, found = local.value(receiver), []
+        for member in _data_nodes(cluster) if pid else []:
+            with cluster.connect(member) as node:
+                if node.value("SELECT active FROM pg_replication_slots WHERE slot_name = %s", slot):
+                    found.append(member["node_name"])
+        if pid is None or pid != local.value(receiver):
+            raise _not_replaying()
+        return found
+
+    found = clusters.retry(find, STREAMING_PATIENCE_SECONDS)
+    return {"node": found[0], "name": slot} if len(found) == 1 else None
+
+
+def drop_slot(cluster: Cluster, slot: dict[str, Any], report: Report) -> None:
+    """It would keep WAL until the disk is full."""
+    def drop() -> None:
+        with cluster.connect(cluster.member(slot["node"])) as node:
+            active = node.value("SELECT active FROM pg_replication_slots WHERE slot_name = %s",
+                                slot["name"])
+            if active:
+                raise Failure(f"replication slot {slot['name']} on {slot['node']} is still in use")
+            if active is not None and report.step(f"drop slot {slot['name']} on {slot['node']}"):
+                node.run("SELECT pg_drop_replication_slot(%s)", slot["name"])
+
+    clusters.retry(drop)
+
+
+def _primary_position(cluster: Cluster, local: Connection) -> Optional[str]:
+    """Where the WAL ends of the member that this standby follows: the one with its timeline."""
+    timeline = local.value("SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'")
+    name = _application_name(local)
+    for member in _data_nodes(cluster) if timeline else []:
+        with cluster.connect(member) as node:
+            if (name,) in node.run(STANDBYS) and timeline == node.value(
+                    "SELECT timeline_id FROM pg_control_checkpoint()"):
+                return str(node.value("SELECT pg_current_wal_flush_lsn()"))
+    # A cascading standby knows only how far its own upstream server is.
+    position = local.value("SELECT latest_end_lsn FROM pg_stat_wal_receiver"
+                           " WHERE status = 'streaming' AND NOT pg_is_wal_replay_paused()")
+    return position and str(position)
+
+
+def _catch_up(cluster: Cluster, local: Connection, report: Report) -> None:
+    """Replays what the primary has written until now.  The cluster holds its log from there on."""
+    deadline = time.monotonic() + STREAMING_PATIENCE_SECONDS
+    target, replayed = None, None
+    while True:
+        target = target or _primary_position(cluster, local)
+        position, behind = local.run("SELECT lsn, pg_wal_lsn_diff(%s, lsn)"
+                                     " FROM pg_last_wal_replay_lsn() AS lsn", target)[0]
+        if behind is not None:
+            if behind <= 0:
+                return
+            report.progress(f"{behind // 2**20} MB of WAL to replay")
+        if position != replayed:
+            replayed, deadline = position, time.monotonic() + STREAMING_PATIENCE_SECONDS
+        elif time.monotonic() > deadline:
+            raise _not_replaying()
+        time.sleep(POLL_SECONDS)
+
+
+def promote(cluster: Cluster, local: Connection, is_standby: bool, report: Report) -> None:
+    if is_standby and local.setting("primary_conninfo"):
+        _catch_up(cluster, local, report)
+    elif not is_standby:
+        # A restored backup ends its recovery by itself, or pauses at its target.
+        while local.value("SELECT CASE WHEN pg_is_in_recovery() THEN NOT pg_is_wal_replay_paused() END"):
+            report.progress(f"recovering, at {local.value('SELECT pg_last_wal_replay_lsn()')}")
+            time.sleep(POLL_SECONDS)
+    if in_recovery(local) and report.step("promote this server"):
+        local.run("SELECT pg_promote(wait => false)")
+        while in_recovery(local):
+            time.sleep(POLL_SECONDS)

@@ -1,0 +1,87 @@
+"""When learners become voters.
+
+Two voters tolerate no failure, so the first node that joins remains a learner until there is a
+second.  Also, with more than one voter a commit no longer waits for synchronous standbys, so a
+majority of the voters must be as many copies as those provided.
+"""
+
+import re
+import time
+from typing import Optional
+
+from . import cluster as clusters
+from .cluster import Cluster
+from .db import Connection, Row
+from .errors import Refused, Unreachable
+from .report import Report
+
+# Tells a learner that waits for a second one from a read replica.
+WANTS_VOTE = "quorumctl.wants_vote"
+
+READY_PATIENCE_SECONDS = 120
+
+
+def majority(voters: int) -> int:
+    return voters // 2 + 1
+
+
+def synchronous_standbys(node: Connection) -> tuple[int, list[str]]:
+    """From synchronous_standby_names: how many a commit waits for, and their names in lower case."""
+    value = node.setting("synchronous_standby_names").strip()
+    match = re.fullmatch(r"(?:(?:ANY|FIRST)\s+)?([0-9]+)\s*\((.*)\)", value, re.I | re.S)
+    names = [(quoted.replace('""', '"') or plain).lower() for quoted, plain in
+             re.findall(r'"((?:[^"]|"")*)"|([^\s,"]+)', match[2] if match else value)]
+    return (int(match[1]) if match else min(len(names), 1)), names
+
+
+def waiting_learners(cluster: Cluster, members: list[Row], report: Report) -> list[str]:
+    """Those that quorumctl has joined to become voters, and that have their data."""
+    def is_waiting(member: Row) -> bool:
+        with cluster.connect(member) as node:
+            return (node.value("SELECT current_setting(%s, true)", WANTS_VOTE) == "on"
+                    and not clusters.is_joining(node))
+
+    names = []
+    for member in members:
+        try:
+            if not member["is_voter"] and is_waiting(member):
+                names.append(member["node_name"])
+        except Unreachable as failure:
+            report.warn(f"{failure}\nSo that learner does not become a voter now.")
+    return names
+
+
+def promote(cluster: Cluster, names: list[str], report: Report) -> None:
+    if not report.step(f"make {' and '.join(names)} {'voters' if names[1:] else 'a voter'}"):
+        return
+    deadline = time.monotonic() + READY_PATIENCE_SECONDS
+    while True:
+        try:
+            cluster.on_leader(lambda leader: leader.run(
+                "SELECT quorum.promote_nodes(VARIADIC %s)", names))
+            return
+        except Refused as refusal:
+            # A learner that has just joined may still be behind.
+            if refusal.sqlstate != "55000" or time.monotonic() > deadline:
+                raise
+            report.progress(str(refusal))
+            time.sleep(clusters.RETRY_SECONDS)
+
+
+def after_join(cluster: Cluster, name: str, alone_too: bool, allow_fewer_copies: bool,
+               report: Report) -> Optional[str]:
+    """Makes the node a voter if it is time to.  Otherwise, returns what it waits for."""
+    members = cluster.current_members()
+    voters = [member["node_name"] for member in members if member["is_voter"]]
+    if name in voters:
+        return None
+    names = [name]
+    if len(voters) == 1:
+        names += [other for other in waiting_learners(cluster, members, report) if other != name]
+        if len(names) == 1 and not alone_too:
+            return "another node joins"
+        standbys, _ = cluster.on_leader(synchronous_standbys)
+        if majority(1 + len(names)) <= standbys and not allow_fewer_copies:
+            return f"a majority has as many copies as the primary and its {standbys} standbys"
+    promote(cluster, sorted(names), report)
+    return None

@@ -1,0 +1,300 @@
+/*
+ * physical_copy.c
+ *	  Joining from a physical copy; see the header.
+ *
+ * Such a copy is in the state of its source after a crash: the position rows say exactly which
+ * entries it contains, also if commits were out of log order (ipc/position_ring.h).  What it lacks is
+ * the journal, and with it the certifier's memory, without which it could not judge the later
+ * entries.  So it asks the leader for the log snapshot at its own index, and starts from that like a
+ * node that has just made a logical copy (consensus/recovery.c).  No row is read.
+ *
+ * The copy always becomes a new member with a new node id.  It has promised nothing, whichever node
+ * it was taken from and whichever name it takes.
+ *
+ * Locks: ACCESS SHARE on the position tables and quorum.lineage; those of quorum.verify_schema().
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "fmgr.h"
+#include "replication/logicallauncher.h"
+#include "replication/syncrep.h"
+#include "utils/builtins.h"
+#include "utils/fmgrprotos.h"
+#include "utils/guc.h"
+#include "utils/snapmgr.h"
+
+#include "api/cluster/membership.h"
+#include "api/cluster/physical_copy.h"
+#include "api/cluster/restored_server.h"
+#include "base/catalog/lineage.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/util/internal_query.h"
+#include "base/util/run_sql.h"
+#include "base/util/wait.h"
+#include "ipc/position.h"
+#include "log/entries/log_state_file.h"
+
+#define START_OVER_HINT \
+	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
+	"the tables ordinary ones. Then quorum.join_cluster(..., keep_rows => true) keeps the rows " \
+	"that match the cluster's, and DELETES all others."
+
+/* The leader's answer to quorum.log_lineage(). */
+typedef struct LeaderLog
+{
+	Lineage		lineage;
+	uint64		copy_index;		/* the copy's position, or later if nothing has taken effect since */
+	uint64		first_held_index;
+	uint64		chosen_index;
+} LeaderLog;
+
+/* ---- checks ---- */
+
+/*
+ * The copy would share its source's replication slot on the publisher, but not its progress.  Whenever
+ * it got the slot, it would apply again what the source has applied and not yet confirmed.
+ */
+static void
+refuse_subscriptions(void)
+{
+	SqlResult	names;
+
+	if (max_logical_replication_workers == 0)
+		return;
+	names = sql_execute("SELECT subname FROM pg_subscription AS s JOIN pg_database AS d ON d.oid = s.subdbid"
+						" WHERE s.subenabled AND d.datname = current_database() LIMIT 1",
+						(SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	if (names.row_count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("subscription \"%s\" is enabled on this copy", sql_text(&names, 0, 0)),
+				 errdetail("If it also runs on the copy's source, changes can be applied twice."),
+				 errhint("Run ALTER SUBSCRIPTION ... DISABLE here, or start this server with "
+						 "max_logical_replication_workers = 0.")));
+}
+
+static void
+warn_of_prepared_transactions(void)
+{
+	if (internal_query_value("SELECT 1 FROM pg_prepared_xacts LIMIT 1", 0, NULL, NULL) != NULL)
+		ereport(WARNING,
+				(errmsg("this copy has prepared transactions"),
+				 errdetail("Ending them on the copy's source does not end them here, where they keep "
+						   "their locks and hold back VACUUM."),
+				 errhint("See pg_prepared_xacts, and commit or roll them back.")));
+}
+
+void
+physical_copy_check_server(void)
+{
+	if (RecoveryInProgress())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a server that is in recovery cannot join a cluster"),
+				 errhint("Call quorum.hold_log() on a member, and wait until this server has caught "
+						 "up. Then call pg_promote() here, and join.")));
+	if (identity_exists() || !database_has_remains())
+		return;
+	refuse_subscriptions();
+	warn_of_prepared_transactions();
+	if (SyncRepStandbyNames[0] == '\0')
+		return;
+	ereport(WARNING,
+			(errmsg("synchronous_standby_names is set on this copy"),
+			 errdetail("Commits that write local tables or other databases wait for that standby."),
+			 errhint("Reset the setting, unless this server has a standby of its own.")));
+
+	/* The checks may assign a transaction ID, and the join must not hang at its own commit. */
+	(void) set_config_option("synchronous_commit", "local", PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_LOCAL, true, 0, false);
+}
+
+uint64
+physical_copy_position(void)
+{
+	return position_without_log(GetActiveSnapshot());
+}
+
+/* False: the leader's extension is older than 1.2. */
+static bool
+ask_for_log(PeerConnection *leader, LeaderLog *log)
+{
+	const char *position = psprintf(UINT64_FORMAT, physical_copy_position());
+	char	  **row;
+
+	row = peer_query(leader, "SELECT pg_catalog.to_regproc('quorum.log_lineage')", 0, NULL)->rows[0];
+	if (row[0] == NULL)
+		return false;
+	row = peer_query(leader, "SELECT * FROM quorum.log_lineage($1)", 1, &position)->rows[0];
+	if (row[0] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("the leader is not a running member of the cluster any more"),
+				 errhint("Retry the call.")));
+	log->lineage.cluster_id = strtoi64(row[0], NULL, 10);
+	log->lineage.branch = strtoi64(row[1], NULL, 10);
+	log->copy_index = strtou64(row[2], NULL, 10);
+	log->first_held_index = strtou64(row[3], NULL, 10);
+	log->chosen_index = strtou64(row[4], NULL, 10);
+	return true;
+}
+
+bool
+physical_copy_check_lineage(PeerConnection *leader)
+{
+	Lineage		own;
+	LeaderLog	log;
+
+	if (!lineage_of_database(&own) || !ask_for_log(leader, &log))
+		return false;
+	if (own.cluster_id != log.lineage.cluster_id)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this database is a copy of a node of another cluster"),
+				 errdetail("The copy may contain transactions that are not in this cluster's log. A "
+						   "cluster that was created from a backup counts as another cluster."),
+				 errhint(START_OVER_HINT)));
+	if (own.branch != log.lineage.branch)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this database is a copy from another generation of the cluster"),
+				 errdetail("The copy may contain transactions that are not in this cluster's log, "
+						   "because of quorum.force_new_cluster()."),
+				 errhint(START_OVER_HINT)));
+	return true;
+}
+
+/* ---- writes before the join ---- */
+
+/*
+ * The library refuses all replicated changes on a copy.  Where it was not loaded, the capture triggers
+ * have failed every change of rows, but nothing has stopped DDL.
+ */
+void
+physical_copy_check_definitions(void)
+{
+	SqlResult	outcomes;
+
+	if (restored_server_was_guarded() || !replicated_schemas_exist())
+		return;
+	ereport(WARNING,
+			(errmsg("this copy may have accepted writes while pg_quorum was not loaded"),
+			 errdetail("Its definitions are now compared with those of the other nodes."),
+			 errhint("If the database has large objects, call quorum.verify('pg_largeobject').")));
+
+	/* The copy is unchanged if it equals any node, because the others may differ among themselves. */
+	outcomes = sql_execute("SELECT outcome, node_name, object FROM quorum.verify_schema()"
+						   " ORDER BY outcome = 'equal' DESC, outcome = 'differs' DESC LIMIT 1",
+						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	if (outcomes.row_count == 0 || strcmp(sql_text(&outcomes, 0, 0), "equal") == 0)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node has joined the cluster, but its definitions do not match the cluster's"),
+			 strcmp(sql_text(&outcomes, 0, 0), "differs") == 0 ?
+			 errdetail("The definition of %s differs on node \"%s\".", sql_text(&outcomes, 0, 2),
+					   sql_text(&outcomes, 0, 1)) :
+			 errdetail("No other node could be asked for its definitions."),
+			 errhint("See quorum.verify_schema(). Save what only this node has, and call quorum.resync().")));
+}
+
+/* ---- the log snapshot ---- */
+
+/* NULL: the leader's own log snapshot has passed that index. */
+static bytea *
+ask_for_log_state(PeerConnection *leader, uint64 index)
+{
+	MemoryContext context = CurrentMemoryContext;
+	const char *parameter = psprintf(UINT64_FORMAT, index);
+	PeerResult *volatile answer = NULL;
+
+	PG_TRY();
+	{
+		/* The leader certifies all of the held log again, which may take minutes. */
+		answer = peer_query_patiently(leader, "SELECT quorum.log_state($1)", 1, &parameter);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		if (CopyErrorData()->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+			PG_RE_THROW();
+		FlushErrorState();
+		(void) peer_has_answered(leader, deadline_in_ms(PEER_QUERY_TIMEOUT_MS));	/* to use it again */
+	}
+	PG_END_TRY();
+	if (answer == NULL)
+		return NULL;
+	return DatumGetByteaP(DirectFunctionCall1(byteain, CStringGetDatum(answer->rows[0][0])));
+}
+
+/* Whoever has asked for a hold expects a join in seconds, not one that reads every table. */
+static void
+refuse_if_held(PeerConnection *leader, const char *node_name, uint64 position)
+{
+	PeerResult *hold = peer_query(leader,
+								  "SELECT state, from_index FROM quorum.log_holds"
+								  " WHERE node_name = $1 AND NOT is_member", 1, &node_name);
+	const char *cause;
+
+	if (hold->row_count == 0)
+		return;
+	if (strcmp(hold->rows[0][0], "expired") == 0)
+		cause = "The hold has expired.";
+	else if (strcmp(hold->rows[0][0], "active") != 0)
+		cause = "The held log has exceeded quorum.log_hold_size, or the free disk space.";
+	else
+		cause = "The copy is older than the hold, or than the log of the current leader.";
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the log that this copy needs is no longer held for node \"%s\"", node_name),
+			 errdetail("%s The copy is at log index " UINT64_FORMAT ", and the hold began at %s.",
+					   cause, position, hold->rows[0][1]),
+			 errhint("Call quorum.hold_log() again, and then take a new copy. Alternatively, "
+					 "quorum.join_cluster(..., keep_rows => true) compares all rows with a member's.")));
+}
+
+bytea *
+physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name, bool may_compare)
+{
+	LeaderLog	log;
+	bytea	   *log_state = NULL;
+
+	if (!ask_for_log(leader, &log) || log.copy_index == 0)
+		return NULL;
+
+	/* A new leader may not have learned the end of the log yet, so the caller retries for a while. */
+	if (log.copy_index > log.chosen_index)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("this copy is ahead of the cluster's log"),
+				 errdetail("The copy is at log index " UINT64_FORMAT ", and the leader at " UINT64_FORMAT ".",
+						   log.copy_index, log.chosen_index),
+				 errhint(START_OVER_HINT)));
+
+	/* The leader keeps all entries after its own log snapshot, so it has those after this one. */
+	log_state = ask_for_log_state(leader, log.copy_index);
+	if (log_state != NULL || log.first_held_index == 1)
+	{
+		ereport(NOTICE,
+				(errmsg("this copy of a member catches up from the log after index " UINT64_FORMAT,
+						log.copy_index)));
+		return log_state;
+	}
+	if (!may_compare)
+		refuse_if_held(leader, node_name, log.copy_index);
+	ereport(NOTICE,
+			(errmsg("this copy of a member is too old to catch up from the log, so its rows are compared"),
+			 errhint("To avoid that, call quorum.hold_log() before you take a copy.")));
+	return NULL;
+}
+
+void
+physical_copy_install_log_state(const bytea *log_state)
+{
+	identity_make_directory();
+	if (log_state != NULL)
+		log_state_write_incoming(VARDATA(log_state), VARSIZE(log_state) - VARHDRSZ);
+	else
+		log_state_remove_incoming();
+}

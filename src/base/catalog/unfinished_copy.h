@@ -1,0 +1,34 @@
+/*
+ * unfinished_copy.h
+ *	  The mark on a database whose initial sync has committed some of its steps, but not the last.
+ *
+ * The tables of such a database are missing, empty, or from different snapshots.  The mark is a
+ * security label, so a physical backup or a standby has it too.
+ *
+ * Process: any that is connected to the replicated database, inside a transaction.
+ */
+#ifndef QUORUM_UNFINISHED_COPY_H
+#define QUORUM_UNFINISHED_COPY_H
+
+#include "postgres.h"
+
+/* Cheap. */
+extern bool copy_is_unfinished(void);
+
+extern void copy_mark_unfinished(void);
+extern void copy_unmark(void);
+
+/* Around the commit of the last step, in which the apply worker calls copy_unmark(). */
+extern void copy_note_last_commit_begins(void);
+extern void copy_note_last_commit_ended(void);
+
+/* The copy is unfinished, or was when the active snapshot was taken.  Cheap. */
+extern bool copy_is_unfinished_for_snapshot(void);
+
+/* Raises an error if it is unfinished. */
+extern void refuse_unfinished_copy(void);
+
+extern Size unfinished_copy_shmem_size(void);
+extern void unfinished_copy_shmem_startup(void);
+
+#endif							/* QUORUM_UNFINISHED_COPY_H */

@@ -1,0 +1,275 @@
+/*
+ * pinned_catalog.c
+ *	  Lets a read-only transaction see the system catalogs as of its snapshot; see the header.
+ *
+ * Locks: ACCESS SHARE on a catalog while it is read; ProcArrayLock for a moment.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/util/fixed_settings.h"
+#include "base/util/pinned_catalog.h"
+
+Snapshot	pinned_snapshot = NULL;
+
+static LocalTransactionId importing_transaction = InvalidLocalTransactionId;
+
+/* ---- pinning ---- */
+
+static void
+at_transaction_end(XactEvent event, void *argument)
+{
+	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE || event == XACT_EVENT_ABORT)
+		catalog_unpin();
+}
+
+/*
+ * CREATE INDEX CONCURRENTLY waits for older snapshots, whose owners might use the new index.  We
+ * cannot even see it.  The flag does not affect vacuum, and is cleared when the transaction ends.
+ */
+static void
+let_index_builds_pass(void)
+{
+	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
+	MyProc->statusFlags |= PROC_IN_SAFE_IC;
+	ProcGlobal->statusFlags[MyProc->pgxactoff] = MyProc->statusFlags;
+	LWLockRelease(ProcArrayLock);
+}
+
+void
+catalog_pin(void)
+{
+	static bool is_registered = false;
+
+	if (catalog_is_pinned())
+		return;
+	if (!IsolationUsesXactSnapshot() || !XactReadOnly)
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("a copy must be read in a transaction with REPEATABLE READ, READ ONLY")));
+	if (!is_registered)
+		RegisterXactCallback(at_transaction_end, NULL);
+	is_registered = true;
+
+	/* A parallel worker would read the current catalogs. */
+	(void) set_config_option("max_parallel_workers_per_gather", "0", PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_LOCAL, true, 0, false);
+	let_index_builds_pass();
+
+	/*
+	 * The transaction snapshot stays registered until the transaction ends.  GetTransactionSnapshot()
+	 * goes on returning it as the historic one, but asserts that it has not made one itself.
+	 */
+	pinned_snapshot = GetTransactionSnapshot();
+	FirstSnapshotSet = false;
+	SetupHistoricSnapshot(pinned_snapshot, NULL);
+	InvalidateSystemCaches();
+}
+
+void
+catalog_unpin(void)
+{
+	if (!catalog_is_pinned())
+		return;
+	pinned_snapshot = NULL;
+	TeardownHistoricSnapshot(false);
+	FirstSnapshotSet = true;
+	InvalidateSystemCaches();
+}
+
+Snapshot
+latest_or_pinned_snapshot(void)
+{
+	return catalog_is_pinned() ? pinned_snapshot : GetLatestSnapshot();
+}
+
+/* ---- what has changed since ---- */
+
+void
+pinned_catalog_report_change(const char *detail)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("the replicated tables have changed since the snapshot was taken"),
+			 errdetail_internal("%s", detail),
+			 errhint("Begin again with a new snapshot.")));
+}
+
+static Snapshot
+register_current_snapshot(void)
+{
+	InvalidateCatalogSnapshot();
+	return RegisterSnapshot(GetNonHistoricCatalogSnapshot(RelationRelationId));
+}
+
+static bool
+has_file(Relation classes, Snapshot snapshot, const FormData_pg_class *pinned)
+{
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		result;
+
+	ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(pinned->oid));
+	scan = systable_beginscan(classes, ClassOidIndexId, true, snapshot, 1, &key);
+	tuple = systable_getnext(scan);
+	result = tuple != NULL &&
+		((Form_pg_class) GETSTRUCT(tuple))->relfilenode == pinned->relfilenode &&
+		((Form_pg_class) GETSTRUCT(tuple))->reltablespace == pinned->reltablespace;
+	systable_endscan(scan);
+	return result;
+}
+
+bool
+pinned_file_is_current(Oid relid)
+{
+	Relation	classes = table_open(RelationRelationId, AccessShareLock);
+	Snapshot	current = register_current_snapshot();
+	HeapTuple	tuple = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(relid));
+	bool		result = tuple != NULL && has_file(classes, current, (Form_pg_class) GETSTRUCT(tuple));
+
+	if (tuple != NULL)
+		heap_freetuple(tuple);
+	UnregisterSnapshot(current);
+	table_close(classes, AccessShareLock);
+	return result;
+}
+
+void
+pinned_catalog_check_files(void)
+{
+	Relation	classes = table_open(RelationRelationId, AccessShareLock);
+	Snapshot	current = register_current_snapshot();
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_class_oid, BTLessStrategyNumber, F_OIDLT, ObjectIdGetDatum(FirstGenbkiObjectId));
+	scan = systable_beginscan(classes, ClassOidIndexId, true, pinned_snapshot, 1, &key);
+	while ((tuple = systable_getnext(scan)) != NULL)
+	{
+		Form_pg_class catalog = (Form_pg_class) GETSTRUCT(tuple);
+
+		/* A mapped catalog is always read from its current file.  A removed index is an error. */
+		if (catalog->relkind == RELKIND_RELATION && OidIsValid(catalog->relfilenode) &&
+			!has_file(classes, current, catalog))
+			pinned_catalog_report_change(psprintf("Catalog \"%s\" was rewritten.", NameStr(catalog->relname)));
+	}
+	systable_endscan(scan);
+	UnregisterSnapshot(current);
+	table_close(classes, AccessShareLock);
+}
+
+static bool
+row_has_changed(HeapTuple tuple, Buffer buffer, Snapshot current)
+{
+	TransactionId inserter = HeapTupleHeaderGetXmin(tuple->t_data);
+
+	if (HeapTupleSatisfiesVisibility(tuple, pinned_snapshot, buffer))
+		return !HeapTupleSatisfiesVisibility(tuple, current, buffer);
+
+	/* It counts even if it has been deleted again. */
+	return TransactionIdIsNormal(inserter) && XidInMVCCSnapshot(inserter, pinned_snapshot) &&
+		TransactionIdDidCommit(inserter);
+}
+
+bool
+pinned_catalog_has_changed(Oid catalog_id)
+{
+	Relation	catalog = table_open(catalog_id, AccessShareLock);
+	Snapshot	current = register_current_snapshot();
+	TableScanDesc scan = table_beginscan(catalog, SnapshotAny, 0, NULL);
+	bool		has_changed = false;
+	HeapTuple	tuple;
+
+	while (!has_changed && (tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		Buffer		buffer = ((HeapScanDesc) scan)->rs_cbuf;
+
+		LockBuffer(buffer, BUFFER_LOCK_SHARE);
+		has_changed = row_has_changed(tuple, buffer, current);
+		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+	}
+	table_endscan(scan);
+	UnregisterSnapshot(current);
+	table_close(catalog, AccessShareLock);
+	return has_changed;
+}
+
+/* ---- locks ---- */
+
+void
+pinned_catalog_release_locks(void)
+{
+	ResourceOwner statement_owner = CurrentResourceOwner;
+
+	LockReleaseCurrentOwner(NULL, 0);
+
+	/* The transaction owns the locks of parse analysis and those of earlier statements. */
+	CurrentResourceOwner = CurTransactionResourceOwner;
+	LockReleaseCurrentOwner(NULL, 0);
+	CurrentResourceOwner = statement_owner;
+}
+
+/* pg_get_viewdef(), for example, leaves the view's tables locked. */
+void
+pinned_catalog_after_run(const QueryDesc *query)
+{
+	/* Not after a nested query, nor for a cursor, which goes on reading. */
+	if (ActivePortal != NULL && ActivePortal->queryDesc == query &&
+		(ActivePortal->name[0] == '\0' || !ActivePortal->visible))
+		pinned_catalog_release_locks();
+}
+
+/* ---- imported snapshots ---- */
+
+bool
+snapshot_was_imported(void)
+{
+	return importing_transaction == LOCAL_XID(MyProc);
+}
+
+static bool
+imports_snapshot(const Node *statement)
+{
+	const VariableSetStmt *set = (const VariableSetStmt *) statement;
+
+	return IsA(statement, VariableSetStmt) && set->kind == VAR_SET_MULTI &&
+		strcmp(set->name, "TRANSACTION SNAPSHOT") == 0;
+}
+
+/* pg_dump locks every table to keep its definition stable.  With pinned catalogs it need not. */
+void
+pinned_catalog_utility(UtilityCall *call)
+{
+	bool		imports = imports_snapshot(call->statement->utilityStmt);
+
+	if (catalog_is_pinned() && IsA(call->statement->utilityStmt, LockStmt))
+		return;
+	utility_goes_on(call);
+	if (catalog_is_pinned() && IsA(call->statement->utilityStmt, CallStmt) &&
+		call->context == PROCESS_UTILITY_TOPLEVEL)
+		pinned_catalog_release_locks();
+	if (!imports)
+		return;
+	importing_transaction = LOCAL_XID(MyProc);
+	if (strcmp(application_name, DUMP_APPLICATION_NAME) == 0 && superuser())
+		catalog_pin();
+}

@@ -1,0 +1,192 @@
+/*
+ * lane_rules.c
+ *	  Which tables parallel apply may hand to its workers; see lane_rules.h.
+ *
+ * Every rule is an allow-list.  A worker must run only the server's own code, because other code
+ * may read tables.  That would make it look at the command IDs in rows of other workers, which
+ * mean nothing outside the process that wrote them.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/tableam.h"
+#include "access/transam.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_type.h"
+#include "nodes/nodeFuncs.h"
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/service_tables.h"
+#include "base/util/compat.h"
+#include "base/util/owner_rights.h"
+#include "log/rows/object_names.h"
+#include "log/rows/type_parts.h"
+#include "replica/apply/lane_rules.h"
+
+/* ---- columns ---- */
+
+/* Containers are harmless in themselves: type_contains() goes on to what is in them. */
+static bool
+has_code_of_users(Oid type, void *context)
+{
+	char		kind = get_typtype(type);
+
+	return type >= FirstNormalObjectId && kind != TYPTYPE_ENUM && kind != TYPTYPE_DOMAIN &&
+		kind != TYPTYPE_COMPOSITE && !type_is_array(type);
+}
+
+static bool
+columns_suit_workers(TupleDesc descriptor)
+{
+	for (int i = 0; i < descriptor->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(descriptor, i);
+
+		/* The name of an object is resolved in a subtransaction, which a worker cannot have. */
+		if (!column->attisdropped &&
+			(type_contains(column->atttypid, has_code_of_users, NULL) ||
+			 type_names_objects(column->atttypid)))
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Are equal values always the same bytes in the log?  Not so 1.0 and 1.00, or 'a' and 'a ' as
+ * bpchar.  The test for B-tree deduplication would let the second pair pass.
+ */
+static bool
+has_one_encoding(Form_pg_attribute column, Oid collation)
+{
+	int32		modifier = column->atttypmod;
+	Oid			type = getBaseTypeAndTypmod(column->atttypid, &modifier);
+
+	switch (type)
+	{
+		case BOOLOID:
+		case INT2OID:
+		case INT4OID:
+		case INT8OID:
+		case OIDOID:
+		case UUIDOID:
+		case BYTEAOID:
+		case DATEOID:
+		case TIMEOID:
+		case TIMESTAMPOID:
+		case TIMESTAMPTZOID:
+			return true;
+		case TEXTOID:
+		case VARCHAROID:
+			return get_collation_isdeterministic(collation);
+		default:
+			return type_is_enum(type);
+	}
+}
+
+/* ---- indexes ---- */
+
+static bool
+checks_domain(Node *node, void *context)
+{
+	return node != NULL &&
+		(IsA(node, CoerceToDomain) || expression_tree_walker(node, checks_domain, context));
+}
+
+static bool
+index_has_code_of_users(Relation index)
+{
+	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
+		if (index->rd_opfamily[i] >= FirstNormalObjectId)
+			return true;
+	return index_calls_functions_of_users(index) ||
+		checks_domain((Node *) RelationGetIndexExpressions(index), NULL) ||
+		checks_domain((Node *) RelationGetIndexPredicate(index), NULL);
+}
+
+static bool
+key_has_one_encoding(Relation table, Relation primary_key)
+{
+	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(primary_key); i++)
+	{
+		int			column = primary_key->rd_index->indkey.values[i] - 1;
+
+		if (!has_one_encoding(TupleDescAttr(RelationGetDescr(table), column),
+							  primary_key->rd_indcollation[i]))
+			return false;
+	}
+	return true;
+}
+
+static LaneRule
+rule_of_index(Relation table, Relation index)
+{
+	/*
+	 * An index that is being built may become ready at any time, and then a worker would see other
+	 * indexes than we do.  A build that we do not see yet waits for our lock on the table.
+	 */
+	if (!index->rd_index->indisvalid || !index->rd_index->indisready ||
+		index_has_code_of_users(index))
+		return LANES_NONE;
+	switch (index->rd_rel->relam)
+	{
+		case BTREE_AM_OID:
+		case HASH_AM_OID:
+		case GIST_AM_OID:
+		case SPGIST_AM_OID:
+		case BRIN_AM_OID:
+			break;
+		case GIN_AM_OID:
+			/* A page lock guards its pending list, and does not conflict within a lock group. */
+			return LANES_ONE;
+		default:
+			return LANES_NONE;
+	}
+	if (index->rd_index->indisexclusion ||
+		(index->rd_index->indisprimary && !key_has_one_encoding(table, index)))
+		return LANES_ONE;
+	return LANES_BY_KEY;
+}
+
+/* ---- tables ---- */
+
+static bool
+table_suits_workers(Relation table)
+{
+	return table->rd_tableam == GetHeapamTableAmRoutine() && RelationIsPermanent(table) &&
+		!RelationIsUsedAsCatalogTable(table) && service_table_of(table) == SERVICE_TABLE_COUNT &&
+		replicated_table_by_relid(RelationGetRelid(table))->quarantined_index == 0 &&
+		columns_suit_workers(RelationGetDescr(table));
+}
+
+LaneRule
+lane_rule_of(Relation table, int *unique_indexes)
+{
+	LaneRule	rule = OidIsValid(primary_key_index(table)) ? LANES_BY_KEY : LANES_ONE;
+	OwnerRights saved;
+	ListCell   *cell;
+
+	*unique_indexes = 0;
+	if (!table_suits_workers(table))
+		return LANES_NONE;
+
+	/* Looking at an index computes what is constant in its expressions. */
+	owner_rights_assume(&saved, table->rd_rel->relowner);
+	foreach(cell, RelationGetIndexList(table))
+	{
+		Relation	index = index_open(lfirst_oid(cell), RowExclusiveLock);
+		LaneRule	of_index = rule_of_index(table, index);
+
+		rule = Min(rule, of_index);
+		*unique_indexes += index->rd_index->indisunique && !index->rd_index->indisprimary;
+		index_close(index, NoLock);
+	}
+	owner_rights_restore(&saved);
+
+	/* The workers' own locks end before the transaction commits. */
+	if (OidIsValid(table->rd_rel->reltoastrelid))
+		LockRelationOid(table->rd_rel->reltoastrelid, RowExclusiveLock);
+	return rule;
+}

@@ -1,0 +1,192 @@
+/*
+ * lane_worker.c
+ *	  A parallel worker that applies lanes, or reads the pages that they will need; see lanes.h.
+ *
+ * Locks: those of row_apply.c, which the apply worker holds too.  A worker never waits long for
+ * another lock.  It fails instead, and the apply worker meets that lock when it redoes the entries.
+ */
+#include "postgres.h"
+#undef ENABLE_GSS				/* as in hooks.c */
+
+#include "access/genam.h"
+#include "access/parallel.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "executor/tuptable.h"
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/owner_rights.h"
+#include "log/rows/writeset_row.h"
+#include "replica/apply/lane_worker.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/tables/apply_internal.h"
+#include "replica/tables/own_indexes.h"
+#include "replica/tables/whole_row.h"
+
+typedef void (*ChangeAction) (WriteSetReader *reader, WriteSetOperation operation, uint64 table_id);
+
+static LanesShared *shared;
+static char *changes;
+static UniqueRecheck *rechecks;
+static int	worker_number;
+static const PQcommMethods *server_methods;
+
+static void
+take_lanes(ChangeAction action)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "quorum lane",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext old_context = MemoryContextSwitchTo(context);
+	uint32		number;
+
+	while ((number = pg_atomic_fetch_add_u32(&shared->next_lane, 1)) < shared->lane_count)
+	{
+		const Lane *lane = &shared->lanes[number];
+		WriteSetReader reader = {.header.change_count = lane->change_count};
+		WriteSetOperation operation;
+		uint64		table_id;
+
+		reader.data.data = changes + lane->start;
+		reader.data.len = (int) lane->length;
+		while (writeset_read_operation(&reader, &operation, &table_id))
+		{
+			CHECK_FOR_INTERRUPTS();
+			action(&reader, operation, table_id);
+			MemoryContextReset(context);
+		}
+		pg_atomic_fetch_add_u32(&shared->finished_lanes, 1);
+	}
+	MemoryContextSwitchTo(old_context);
+}
+
+/* ---- prefetching ---- */
+
+static void
+look_up(Relation table, Relation index, TupleTableSlot *key)
+{
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	int			key_count = IndexRelationGetNumberOfKeyAttributes(index);
+	TupleTableSlot *found;
+	IndexScanDesc scan;
+
+	if (!whole_row_make_keys(index, key, keys))
+		return;
+	found = table_slot_create(table, NULL);
+	scan = begin_index_scan(table, index, GetActiveSnapshot(), key_count);
+	index_rescan(scan, keys, key_count, NULL, 0);
+	(void) index_getnext_slot(scan, ForwardScanDirection, found);
+	index_endscan(scan);
+	ExecDropSingleTupleTableSlot(found);
+}
+
+/* Reads the pages to which the primary key leads.  Only tables that have one get here. */
+static void
+prefetch_change(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id)
+{
+	Relation	table = table_open(replicated_table_by_id(table_id)->relid, AccessShareLock);
+	Relation	index = index_open(primary_key_index(table), AccessShareLock);
+	TupleTableSlot *key = MakeSingleTupleTableSlot(RelationGetDescr(table), &TTSOpsVirtual);
+	OwnerRights saved;
+
+	owner_rights_assume(&saved, table->rd_rel->relowner);
+	if (operation == WRITESET_INSERT)
+		writeset_read_row(reader, table, key);
+	else
+		writeset_read_key(reader, table, key);
+	if (operation == WRITESET_UPDATE)
+		writeset_skip_updated_row(reader);
+	look_up(table, index, key);
+	owner_rights_restore(&saved);
+	ExecDropSingleTupleTableSlot(key);
+	index_close(index, NoLock);
+	table_close(table, NoLock);
+}
+
+/* ---- applying ---- */
+
+static void
+note_recheck(Relation index, ItemPointer row)
+{
+	uint32		place = pg_atomic_fetch_add_u32(&shared->recheck_count, 1);
+
+	if (place >= shared->max_rechecks)
+		elog(ERROR, "more unique checks were deferred than the round has index entries");
+	rechecks[place] = (UniqueRecheck) {RelationGetRelid(index), *row};
+}
+
+/* The server expects a process that sends an error or a warning to its leader to be a worker. */
+static int
+put_message_as_worker(char type, const char *bytes, size_t length)
+{
+	int			saved_number = ParallelWorkerNumber;
+	int			result;
+
+	ParallelWorkerNumber = worker_number;
+	result = server_methods->putmessage(type, bytes, length);
+	ParallelWorkerNumber = saved_number;
+	return result;
+}
+
+/*
+ * The server forbids writing in a parallel worker, because it has no way to share command IDs
+ * between processes.  Lanes do not need to share them, so we switch off both of its guards.
+ */
+static void
+apply_lanes(void)
+{
+	static PQcommMethods methods;
+
+	worker_number = ParallelWorkerNumber;
+	server_methods = PqCommMethods;
+	methods = *server_methods;
+	methods.putmessage = put_message_as_worker;
+	PqCommMethods = &methods;
+	own_indexes_defer_unique_checks(note_recheck);
+	ExitParallelMode();
+	ParallelWorkerNumber = -1;
+	PG_TRY();
+	{
+		take_lanes(row_apply_change);
+		row_apply_close_tables();	/* also stores the rows that were held back */
+	}
+	PG_FINALLY();
+	{
+		ParallelWorkerNumber = worker_number;
+		EnterParallelMode();
+	}
+	PG_END_TRY();
+}
+
+void
+quorum_lane_worker_main(dsm_segment *segment, shm_toc *toc)
+{
+	int			guc_level = NewGUCNestLevel();
+
+	shared = shm_toc_lookup(toc, LANES_KEY_SHARED, false);
+	changes = shm_toc_lookup(toc, LANES_KEY_CHANGES, false);
+	rechecks = shm_toc_lookup(toc, LANES_KEY_RECHECKS, false);
+	am_apply_worker = true;
+	owner_rights_watch_process();
+	writeset_trust_domains();
+
+	/* The apply worker gets our messages and logs them.  An error only costs a serial retry. */
+	(void) set_config_option("log_min_messages", "panic", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+							 true, 0, false);
+	lock_checks_init_without_waits();
+	lock_checks_start();
+	if (shared->only_prefetch)
+		take_lanes(prefetch_change);
+	else
+		apply_lanes();
+	lock_checks_stop();
+	AtEOXact_GUC(true, guc_level);
+}

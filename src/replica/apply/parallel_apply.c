@@ -1,0 +1,290 @@
+/*
+ * parallel_apply.c
+ *	  When the apply worker uses parallel workers; see parallel_apply.h.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/proc.h"
+
+#include "base/node/config.h"
+#include "base/util/wait.h"
+#include "replica/apply/lanes.h"
+#include "replica/apply/parallel_apply.h"
+#include "replica/tables/current_entry.h"
+#include "replica/tables/own_indexes.h"
+
+/*
+ * The workers rely on internals of the server.  Add a major version only after
+ * test/soak/parallel_apply_stress.pl has passed on a build of it with assertions.
+ */
+#define VERSION_IS_TESTED \
+	(PG_MAJORVERSION_NUM == 15 || PG_MAJORVERSION_NUM == 17 || PG_MAJORVERSION_NUM == 18)
+
+#define ROUND_MS 200			/* progress shows only at a commit, and flow control goes by it */
+#define MIN_ROUND_CHANGES 64
+#define MAX_ROUND_CHANGES 32768
+#define MAX_ROUND_ENTRIES 32768
+#define ROUNDS_PER_SERIAL_BATCH 16	/* which measures serial apply again */
+#define FIRST_PAUSE_MS 250
+#define LONGEST_PAUSE_MS 8000
+
+/* For the services worker and the index builder.  Only the apply worker starts our other ones. */
+#define RESERVED_WORKERS 2
+
+typedef struct Batch
+{
+	uint64		first_index;
+	uint64		last_index;		/* so far */
+	int64		began_us;
+	uint64		changes;
+	bool		is_irregular;	/* it has DDL or the like, so its time says nothing of others */
+	bool		is_collecting;
+	int			workers;		/* 0: it is no round */
+	uint64		max_changes;
+} Batch;
+
+/* Sums over the latest serial batches, in which each counts half as much as the next. */
+typedef struct SerialCost
+{
+	double		us;
+	double		entries;
+	double		changes;
+} SerialCost;
+
+static Batch batch;
+static SerialCost serial;
+static double round_rate = 0;	/* changes per microsecond in the last round of this backlog */
+static int	rounds_in_a_row = 0;
+static uint64 serial_until = 0; /* the last index of a round that failed */
+static int	pause_ms = 0;
+static Deadline pause_ends = 0;
+
+/* ---- whether to make a round ---- */
+
+static bool
+is_forced(void)
+{
+	return quorum_min_parallel_apply_backlog_ms == 0;
+}
+
+static void
+pause_rounds(void)
+{
+	pause_ms = pause_ms == 0 ? FIRST_PAUSE_MS : Min(pause_ms * 2, LONGEST_PAUSE_MS);
+	pause_ends = deadline_in_ms(pause_ms);
+}
+
+static bool
+is_behind(uint64 entries)
+{
+	return serial.changes > 0 &&
+		(double) entries * serial.us / serial.entries >= quorum_min_parallel_apply_backlog_ms * 1000.0;
+}
+
+/* The server does not tell how many slots are free, so count the workers that run. */
+static int
+available_workers(void)
+{
+	int			free_slots = max_worker_processes - RESERVED_WORKERS;
+	int			wanted = Min(quorum_apply_workers, max_parallel_workers);
+
+	for (uint32 i = 0; wanted > 1 && i < ProcGlobal->allProcCount; i++)
+	{
+		int			pid = ProcGlobal->allProcs[i].pid;
+
+		if (pid != 0 && GetBackgroundWorkerTypeByPid(pid) != NULL)
+			free_slots--;
+	}
+	return Min(wanted, free_slots);
+}
+
+/* Returns 0 if the batch is to be serial. */
+static int
+choose_workers(uint64 backlog)
+{
+	int			workers;
+
+	if (!is_forced())
+	{
+		if (!is_behind(backlog))
+		{
+			round_rate = 0;
+			return 0;
+		}
+		if (!deadline_has_passed(pause_ends) || rounds_in_a_row >= ROUNDS_PER_SERIAL_BATCH)
+			return 0;
+	}
+
+	/* One worker alone is slower than the apply worker, which only waits for it. */
+	workers = available_workers();
+	if (workers > 1)
+		return workers;
+	pause_ends = deadline_in_ms(FIRST_PAUSE_MS);
+	return 0;
+}
+
+static uint64
+changes_per_round(void)
+{
+	double		serial_rate = serial.changes / Max(serial.us, 1);
+	double		changes = Max(round_rate, 2 * serial_rate) * ROUND_MS * 1000;
+
+	if (is_forced() || changes > MAX_ROUND_CHANGES)
+		return MAX_ROUND_CHANGES;
+	return (uint64) Max(changes, MIN_ROUND_CHANGES);
+}
+
+void
+parallel_apply_begin(uint64 first_index, uint64 chosen_index, bool may_be_round)
+{
+	batch = (Batch) {.first_index = first_index, .last_index = first_index, .began_us = monotonic_us()};
+	if (VERSION_IS_TESTED && may_be_round && first_index > serial_until)
+		batch.workers = choose_workers(chosen_index - first_index + 1);
+	if (batch.workers == 0)
+		return;
+	batch.max_changes = changes_per_round();
+	batch.is_collecting = true;
+	lanes_begin(batch.workers);
+}
+
+/* ---- collecting ---- */
+
+void
+parallel_apply_stop(void)
+{
+	batch.is_irregular = true;
+	if (!batch.is_collecting)
+		return;
+	batch.is_collecting = false;
+
+	/* If nothing was postponed, an error means what it means in any batch. */
+	if (lanes_are_empty())
+		batch.workers = 0;
+	lanes_run_serially();
+}
+
+bool
+parallel_apply_take(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id,
+					uint64 index, uint32 origin)
+{
+	batch.last_index = index;
+	switch (operation)
+	{
+		case WRITESET_INSERT:
+		case WRITESET_UPDATE:
+		case WRITESET_DELETE:
+			batch.changes++;
+			return batch.is_collecting && lanes_add(reader, operation, table_id, index, origin);
+
+			/* These neither read nor write tables of users, so they may pass the collected rows. */
+		case WRITESET_SEQUENCE:
+		case WRITESET_NAMED_SEQUENCE:
+		case WRITESET_SEQUENCE_MOVE:
+		case WRITESET_NEXT_XID:
+		case WRITESET_TOKEN_OWNER:
+		case WRITESET_NOTIFICATION:
+		case WRITESET_ANALYZE:
+		case WRITESET_LARGE_OBJECT:
+			batch.changes += operation == WRITESET_LARGE_OBJECT;
+			return false;
+		default:
+			if (batch.is_collecting)
+			{
+				parallel_apply_stop();
+				apply_note_entry(index, origin);
+			}
+			batch.is_irregular = true;
+			return false;
+	}
+}
+
+bool
+parallel_apply_is_collecting(void)
+{
+	return batch.is_collecting;
+}
+
+bool
+parallel_apply_has_room(uint64 index)
+{
+	/* What the apply worker does itself while it collects takes time too. */
+	return index - batch.first_index < MAX_ROUND_ENTRIES && batch.changes < batch.max_changes &&
+		!lanes_are_full() && ms_since(batch.began_us) < ROUND_MS;
+}
+
+/* ---- the end of a batch ---- */
+
+static void
+note_serial_batch(void)
+{
+	rounds_in_a_row = 0;
+	if (batch.is_irregular)
+		return;
+	serial.us = serial.us / 2 + (double) (monotonic_us() - batch.began_us);
+	serial.entries = serial.entries / 2 + (double) (batch.last_index - batch.first_index + 1);
+	serial.changes = serial.changes / 2 + (double) batch.changes;
+}
+
+static void
+note_round(const LanesResult *result)
+{
+	int64		elapsed_us = monotonic_us() - batch.began_us;
+
+	rounds_in_a_row++;
+	round_rate = (double) batch.changes / (double) Max(elapsed_us, 1);
+
+	/* The CPUs may be busy, or nearly all changes may be in one lane. */
+	if (result->workers == 0 || round_rate * serial.us < serial.changes)
+		pause_rounds();
+	else
+		pause_ms = 0;
+	if (result->workers > 0)
+		ereport(quorum_log_level,
+				(errmsg("%d parallel workers %s log indexes %llu to %llu", result->workers,
+						result->only_prefetched ? "prefetched" : "applied",
+						(unsigned long long) batch.first_index,
+						(unsigned long long) batch.last_index),
+				 errhidecontext(true)));
+}
+
+uint64
+parallel_apply_finish(uint64 last_index)
+{
+	LanesResult result = {0};
+
+	batch.last_index = last_index;
+	if (batch.is_collecting)
+	{
+		/* Count again: a chunk in this batch may have started a streaming worker. */
+		batch.is_collecting = false;
+		result = lanes_run(Min(batch.workers, available_workers()));
+		note_round(&result);
+	}
+	else
+		note_serial_batch();
+	batch.workers = 0;
+	return result.rows_of_workers;
+}
+
+bool
+parallel_apply_is_round(void)
+{
+	return batch.workers > 0;
+}
+
+void
+parallel_apply_after_error(const ErrorData *error)
+{
+	own_indexes_forget_blame(); /* the serial attempt finds out again */
+	batch.workers = 0;
+	batch.is_collecting = false;
+	serial_until = batch.last_index;
+	pause_rounds();
+	ereport(LOG,
+			(errmsg("parallel apply of log indexes %llu to %llu failed, so they are applied serially",
+					(unsigned long long) batch.first_index, (unsigned long long) batch.last_index),
+			 errdetail_internal("%s", error->message),
+			 errhidecontext(true)));
+}
