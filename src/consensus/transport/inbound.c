@@ -197,7 +197,7 @@ attach_stream(InboundStream *stream, uint32 node_id, dsm_handle handle)
 }
 
 void
-inbound_adopt(void (*arrived) (uint32 node_id))
+inbound_adopt(void (*arrived) (uint32 node_id, int version))
 {
 	for (int slot = 0; slot < QUORUM_MAX_MEMBERS; slot++)
 	{
@@ -214,7 +214,7 @@ inbound_adopt(void (*arrived) (uint32 node_id))
 		stream->generation = published.generation;
 		if (published.node_id != 0 && published.dsm_handle != DSM_HANDLE_INVALID &&
 			attach_stream(stream, published.node_id, published.dsm_handle))
-			arrived(published.node_id);
+			arrived(published.node_id, published.version);
 	}
 }
 

@@ -14,6 +14,7 @@
 typedef struct StreamSlot
 {
 	uint32		node_id;		/* of the sender; 0: free */
+	int			version;		/* of its handshake */
 	uint32		dsm_handle;		/* 0: none */
 	uint64		generation;		/* grows with each new stream; an older backend then leaves */
 	int			backend_pid;
@@ -29,7 +30,7 @@ extern void inbound_shmem_startup(void);
 extern void inbound_init(void);
 
 /* Takes up streams that were published since the last call, lets go of those that were replaced; tells the sender of each new one. */
-extern void inbound_adopt(void (*arrived) (uint32 node_id));
+extern void inbound_adopt(void (*arrived) (uint32 node_id, int version));
 
 /*
  * The caller waits for the sockets of the streams, too.  They are to be added to a new set whenever they have changed; the event's user_data of each that is

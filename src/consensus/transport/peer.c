@@ -224,6 +224,20 @@ peer_hurry(Peer *peer, int64 now_us)
 		peer->timer_us = now_us;
 }
 
+/*
+ * The node may have been upgraded between refusing a version and accepting the next older one.  The
+ * link would then announce an old log format for as long as it lasts, and the upgrade would not end.
+ */
+void
+peer_check_version(Peer *peer, int64 now_us)
+{
+	if (peer->state != PEER_STREAMING || peer->version >= peer->its_version)
+		return;
+	peer->its_version = 0;		/* only once: it may have been downgraded again */
+	peer_lose(peer, "the node has been upgraded", now_us);
+	peer_hurry(peer, now_us);
+}
+
 bool
 peer_timer_is_due(const Peer *peer, int64 now_us)
 {

@@ -50,6 +50,7 @@ typedef struct Peer
 	Resolver	resolver;
 	LinkKind	kind;			/* of this attempt or stream, or in PEER_BACKOFF of the next */
 	int			version;		/* of the handshake: what is offered, and once STREAMING what is spoken */
+	int			its_version;	/* of the latest stream from that node; 0: none to compare with */
 	bool		says_removed;	/* it refused the last handshake because this node was removed */
 
 	char		successor[GENERATION_TEXT_BYTES];	/* it refused because the cluster went on as that generation; empty, or told */
@@ -80,6 +81,9 @@ extern bool peer_timer_is_due(const Peer *peer, int64 now_us);
 
 /* The peer is known to be alive: do not wait for the end of the backoff. */
 extern void peer_hurry(Peer *peer, int64 now_us);
+
+/* Reconnects if the link uses an older version than both nodes know. */
+extern void peer_check_version(Peer *peer, int64 now_us);
 
 extern bool peer_enqueue(Peer *peer, const uint8 *frame, size_t length, bool is_urgent);
 extern bool peer_has_backlog(const Peer *peer); /* of frames that are not urgent */

@@ -229,6 +229,7 @@ publish_stream(PeerStream *stream)
 
 		older_pid = slot->backend_pid;
 		slot->node_id = stream->said.from_node_id;
+		slot->version = stream->said.protocol_version;
 		slot->dsm_handle = dsm_segment_handle(stream->segment);
 		slot->backend_pid = MyProcPid;
 		stream->generation = ++slot->generation;

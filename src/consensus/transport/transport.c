@@ -356,12 +356,14 @@ tell_refusals(void)
 }
 
 static void
-stream_arrived(uint32 node_id)
+stream_arrived(uint32 node_id, int version)
 {
 	Peer	   *peer = find_peer(node_id);
 
-	if (peer != NULL)
-		peer_hurry(peer, transport_now_us());
+	if (peer == NULL)
+		return;
+	peer->its_version = version;
+	peer_hurry(peer, transport_now_us());
 }
 
 static void
@@ -479,6 +481,8 @@ transport_wait(long timeout_ms, QuorumWait wait)
 	run_due_timers(now_us);
 
 	inbound_adopt(stream_arrived);
+	for (int i = 0; i < peer_count; i++)
+		peer_check_version(peers[i], now_us);
 	tell_refusals();
 	tell_links();
 	drain_answers(now_us);

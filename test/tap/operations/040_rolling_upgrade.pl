@@ -65,6 +65,25 @@ is($first->query("SELECT quorum.request_witness('w', '$unused_socket', '1-1')")-
 	'55000', 'and takes no witness');
 my $before = configurations($first);
 
+# ---- A node can be upgraded between refusing the newest version and being offered the next one.
+# This overload refuses once, as the older build would.
+$second->sql(<<'SQL');
+CREATE PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text) LANGUAGE plpgsql AS $$
+BEGIN
+	DROP PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text);
+	COMMIT;
+	RAISE protocol_violation;
+END $$;
+ALTER PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text) OWNER TO quorum_link;
+SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pg_quorum n1 -> n2';
+SQL
+my $older_link = qr/link to node "n2" is up\n.*older version 5 /;
+QuorumCluster::wait_until('a link with the older version', sub { log_of($first) =~ $older_link });
+QuorumCluster::wait_until('a link with the newest version', sub { $first->sql(
+	q{SELECT link_state, newest_log_format FROM quorum.nodes WHERE node_name = 'n2'}) eq 'up|4' });
+like(log_of($first), qr/lost the link to node "n2": the node has been upgraded/,
+	'a link that fell back to an older version for nothing is replaced');
+
 # ---- the_last_one_to_be_upgraded_ends_that
 upgrade($third);
 QuorumCluster::wait_until('the format to be raised', sub { ($first->status('log_format') // '') eq '4' });
