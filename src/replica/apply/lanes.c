@@ -41,6 +41,9 @@
 #define MAX_CHANGES_OF_ROW 2048
 #define ROW_COUNTERS 4096
 
+/* The same holds for a unique value that moves from row to row, and values are not counted. */
+#define MAX_RECHECKS (2 * MAX_CHANGES_OF_ROW)
+
 typedef struct LaneTable
 {
 	uint64		table_id;		/* hash key */
@@ -159,8 +162,8 @@ bool
 lanes_are_full(void)
 {
 	/* The next entry may bring any number of new tables, so stop well before max_locks. */
-	return current->has_hot_row || current->bytes.len >= MAX_ROUND_BYTES ||
-		current->locks >= current->max_locks / 2;
+	return current->has_hot_row || current->max_rechecks >= MAX_RECHECKS ||
+		current->bytes.len >= MAX_ROUND_BYTES || current->locks >= current->max_locks / 2;
 }
 
 static const Change *
