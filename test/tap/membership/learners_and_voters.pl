@@ -86,7 +86,12 @@ sub promote_around
 	}, 120, sub { $promotion->error });
 	$code->();
 	$blocker->kill;
-	my $outcome = $promotion->outcome;
+	my $outcome;
+	QuorumCluster::wait_until('the promotion to end', sub {
+		$outcome = $promotion->outcome;
+		$promotion->send($statement) if $outcome eq '55000';    # a restarted leader checks the learners again
+		return $outcome ne '55000';
+	}, 120, sub { $promotion->error });
 	$promotion->finish;
 	return $outcome;
 }

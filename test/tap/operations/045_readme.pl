@@ -80,7 +80,11 @@ foreach my $number (2, 3)
 	$node->sql($getting_started->block(qr/join_cluster/) =~ s/'n2', 'host=10\.0\.0\.2/'n$number', 'host=10.0.0.$number/r, timeout => 120);
 }
 is($first->status('voters'), 1, 'learners do not vote');
-$first->sql($getting_started->block(qr/promote_nodes/), timeout => 120);
+my $promotion;
+QuorumCluster::wait_until('the learners to be ready to vote', sub {
+	$promotion = $first->query($getting_started->block(qr/promote_nodes/), timeout => 120);
+	return $promotion->{sqlstate} ne '55000';
+}, 120, sub { $promotion->{stderr} });
 
 # The nodes needed other names for their directories; the harness finds the leader by its member name.
 $_->{_name} =~ s/sql/n/ foreach $cluster->nodes;

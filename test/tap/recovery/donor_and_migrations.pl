@@ -140,7 +140,7 @@ foreach my $node ($leader, $follower, $new)
 	my $shown;
 	QuorumCluster::wait_until($node->name . ' to show the progress', sub {
 		$shown = $node->sql(q{SELECT joining, reachable, trouble, journal_sync_time, join_progress FROM quorum.nodes WHERE node_name = 'n3'});
-		return $shown =~ /of \d+ tables/;
+		return $shown =~ /preparing tables: \d+ of \d+ tables/;
 	}, 120);
 	like($shown, qr/^t\|t\|\|\|preparing tables: 0 of \d+ tables/, $node->name . ' shows a joining node without trouble');
 }

@@ -120,6 +120,7 @@ like($replica->status('last_error'), qr/table public\.t: .*"t_v"/, 'a true dupli
 is($replica->sql('SET quorum.read_consistency = local; SELECT count(DISTINCT v) FROM t'), 200, 'and is not committed');
 set_unique('false');
 $replica->reload;
+QuorumCluster::wait_until('apply to resume', sub { slurp_file($replica->logfile) =~ /has resumed applying the log/ });
 $cluster->assert_same_digest('t', 'apply resumes when the cause is gone');
 
 done_testing();
