@@ -175,6 +175,8 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 	start->log_state = NULL;
 	if (start->rows.index == 0 && database_has_remains())
 		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows);
+	if (!wishes->as_witness && start->log_state == NULL)
+		check_locks_for_copy(leader, &start->rows);
 	ask_for_membership(leader, identity, wishes, start);
 	refuse_new_adoption(leader, adoption_index);
 	peer_close(leader);

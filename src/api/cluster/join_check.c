@@ -16,8 +16,10 @@
 #include "api/cluster/physical_copy.h"
 #include "api/replicate/table_check.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
 #include "log/rows/large_object_changes.h"
+#include "replica/schema/copy_locks.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 #include "transaction/remote/same_values.h"
@@ -370,6 +372,42 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 		begin_with_copy(leader, keep_rows, rows);
 	check_types(leader);
 	return has_lineage;
+}
+
+/* An empty node that copies a replicated schema commits in steps (snapshot_may_take_steps()). */
+static bool
+copy_takes_steps(PeerConnection *leader, const RowsToKeep *rows)
+{
+	PeerResult *schemas;
+
+	if (rows->index == 0 || replicated_tables_exist() ||
+		peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0, NULL)->rows[0][0] == NULL)
+		return false;
+	schemas = peer_query(leader, "SELECT schema_name FROM quorum.replicated_schema", 0, NULL);
+	for (int i = 0; i < schemas->row_count; i++)
+	{
+		Oid			type = TEXTOID;
+		Datum		value = CStringGetTextDatum(schemas->rows[i][0]);
+
+		if (internal_query_value(schema_contents_query, 1, &type, &value) != NULL)
+			return false;
+	}
+	return schemas->row_count > 0;
+}
+
+void
+check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows)
+{
+	CopyLocks	locks;
+
+	/* The tables come by the log if nothing has been compacted. */
+	if (rows->index == 0 &&
+		peer_query(leader, "SELECT FROM quorum.stats WHERE first_held_index > 1", 0, NULL)->row_count == 0)
+		return;
+	if (copy_takes_steps(leader, rows))
+		return;
+	locks = copy_locks_ask(leader);
+	copy_locks_check(&locks);
 }
 
 /* It makes no tables, so only what the copy of the log's state looks at has to fit.  What an earlier cluster has left would be taken for this one's. */

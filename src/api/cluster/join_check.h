@@ -17,4 +17,7 @@
 extern bool check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows);
 extern void check_before_witness(PeerConnection *leader);
 
+/* For a data node that gets no log snapshot: ERROR if its copy would overflow the lock table. */
+extern void check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows);
+
 #endif							/* QUORUM_JOIN_CHECK_H */

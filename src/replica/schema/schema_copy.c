@@ -130,7 +130,7 @@ has_other_column_order(const SchemaScript *theirs)
 
 /* Where all schemas are the same, there may still be other roles, rights and settings. */
 static void
-install(SchemaRecord *record, bool may_drop_local_objects)
+install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_objects)
 {
 	const char *definitions = schema_dump_definitions(record->script);
 	SchemaScript *theirs = schema_script_parse(definitions);
@@ -139,7 +139,7 @@ install(SchemaRecord *record, bool may_drop_local_objects)
 
 	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs))
 	{
-		schema_rebuild(record, true, may_drop_local_objects);
+		schema_rebuild(record, locks, true, may_drop_local_objects);
 		return;
 	}
 	others.script = pnstrdup(record->script, definitions - record->script);
@@ -148,7 +148,7 @@ install(SchemaRecord *record, bool may_drop_local_objects)
 }
 
 void
-schema_copy_install(List *schemas, bool may_drop_local_objects)
+schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects)
 {
 	ListCell   *cell;
 
@@ -160,13 +160,13 @@ schema_copy_install(List *schemas, bool may_drop_local_objects)
 		SchemaRecord *record = lfirst(cell);
 
 		if (may_be_the_same(record->schema_name))
-			install(record, may_drop_local_objects);
+			install(record, locks, may_drop_local_objects);
 		else
 		{
 			/* The schema is not replicated here yet, so its contents are local without a label. */
 			if (!may_drop_local_objects && some_contents(record->schema_name) != NULL)
 				schema_rebuild_refuse_drop(some_contents(record->schema_name));
-			schema_rebuild(record, false, may_drop_local_objects);
+			schema_rebuild(record, locks, false, may_drop_local_objects);
 		}
 		if (record->is_complete)
 			schema_do_own_work(local_roles_drop_obsolete,

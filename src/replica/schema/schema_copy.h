@@ -11,6 +11,7 @@
 
 #include "nodes/pg_list.h"
 
+#include "replica/schema/copy_locks.h"
 #include "transaction/remote/peer_query.h"
 
 /*
@@ -23,7 +24,7 @@ extern bool schema_copy_hold(PeerConnection *peer);
 extern List *schema_copy_ask(PeerConnection *peer);
 
 /* Makes the schemas here what they are there.  One that is the same keeps its tables; all others are emptied and made anew. */
-extern void schema_copy_install(List *schemas, bool may_drop_local_objects);
+extern void schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects);
 
 /* A table of such a schema is here by now; it gets that number. */
 extern Oid	schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id, uint32 origin_node);

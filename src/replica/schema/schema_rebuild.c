@@ -740,10 +740,13 @@ try_to_keep_in_steps(Rebuild *rebuild)
 }
 
 void
-schema_rebuild(const SchemaRecord *record, bool is_copy, bool may_drop_local_objects)
+schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
+			   bool may_drop_local_objects)
 {
 	Rebuild		rebuild = {.record = record};
 
+	if (!copy_is_in_steps())
+		copy_locks_check_drop(locks, contents_query, record->schema_name);
 	rebuild.theirs = schema_script_parse(schema_dump_definitions(record->script));
 	rebuild.locals = list_concat(list_local_objects(record->schema_name), list_local_rows());
 	if (is_copy && (rebuild.locals != NIL || copy_is_in_steps()))

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "base/util/compat.h"
+#include "replica/schema/copy_locks.h"
 #include "replica/schema/ddl_record.h"
 
 /*
@@ -17,7 +18,8 @@
  * is logged, or is an error unless may_drop_local_objects.  If the schema is not a copy of the donor's,
  * nothing in it is kept for their sake.
  */
-extern void schema_rebuild(const SchemaRecord *record, bool is_copy, bool may_drop_local_objects);
+extern void schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
+						   bool may_drop_local_objects);
 
 /* Raises that error. */
 pg_noreturn extern void schema_rebuild_refuse_drop(const char *objects);

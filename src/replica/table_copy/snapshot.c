@@ -188,6 +188,8 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
 	receiver->in_parts = !asks_whole || identity.is_witness;	/* a witness asks for no rows */
 	asked_in_parts = receiver->in_parts;
+	if (!identity.is_witness)
+		receiver->locks = copy_locks_ask(receiver->peer);
 	receiver->has_schemas = !identity.is_witness && schema_copy_hold(receiver->peer);
 	(void) peer_query(receiver->peer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
 	if (receiver->has_schemas)
@@ -276,6 +278,8 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	{
 		if (snapshot_may_take_steps(receiver, tables))
 			copy_steps_begin(receiver->schemas);
+		else
+			copy_locks_check(&receiver->locks);
 		snapshot_prepare_tables(receiver, tables, identity.node_id);
 		snapshot_enter_phase(SNAPSHOT_ROWS);
 		if (copy_is_in_steps())

@@ -321,7 +321,7 @@ snapshot_prepare_tables(SnapshotReceiver *receiver, List *tables, uint32 own_nod
 	ListCell   *cell;
 
 	if (receiver->has_schemas)
-		schema_copy_install(receiver->schemas, may_drop_local_objects(receiver));
+		schema_copy_install(receiver->schemas, &receiver->locks, may_drop_local_objects(receiver));
 	definition_check_copy(receiver->definitions);
 	sort_out_tables(receiver, tables, own_node_id);
 	CommandCounterIncrement();

@@ -18,6 +18,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "log/entries/writeset.h"
+#include "replica/schema/copy_locks.h"
 #include "replica/schema/definition_compare.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_donor.h"
@@ -78,6 +79,7 @@ typedef struct SnapshotReceiver
 	bool		has_schemas;	/* the donor knows of replicated schemas (replica/schema/schema_copy.h) */
 	List	   *schemas;
 	NodeDefinitions *definitions;	/* of those schemas; NULL if the donor is too old to report them */
+	CopyLocks	locks;			/* that the copy takes if it is one transaction */
 	WriteSetReader reader;		/* over the frame that was read last; valid until the next is read */
 	uint64		frames;
 	uint64		bytes;
