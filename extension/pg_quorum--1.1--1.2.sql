@@ -98,7 +98,7 @@ COMMENT ON COLUMN quorum.log_holds.retained_bytes
 
 CREATE FUNCTION quorum.log_lineage(copy_position bigint, OUT cluster_id bigint, OUT branch bigint,
 								   OUT copy_index bigint, OUT first_held_index bigint,
-								   OUT chosen_index bigint)
+								   OUT chosen_index bigint, OUT node_id bigint)
 	AS 'MODULE_PATHNAME', 'quorum_log_lineage' LANGUAGE C VOLATILE STRICT;
 COMMENT ON FUNCTION quorum.log_lineage(bigint)
 	IS 'internal: tells a physical copy whether it can follow this node''s log';
@@ -106,13 +106,20 @@ COMMENT ON FUNCTION quorum.log_lineage(bigint)
 CREATE TABLE quorum.lineage
 (
 	cluster_id	 bigint,
-	branch		 bigint
+	branch		 bigint,
+	node_id		 bigint,
+	start_ids	 uuid[] NOT NULL DEFAULT ARRAY[pg_catalog.gen_random_uuid()],
+	start_indexes bigint[] NOT NULL DEFAULT '{0}'
 );
-INSERT INTO quorum.lineage SELECT cluster_id, branch FROM quorum.log_lineage(0);
+INSERT INTO quorum.lineage SELECT cluster_id, branch, node_id FROM quorum.log_lineage(0);
 REVOKE ALL ON quorum.lineage FROM PUBLIC;
+GRANT SELECT ON quorum.lineage TO quorum_admin;
 COMMENT ON TABLE quorum.lineage IS 'internal: one row, which tells a physical copy where it is from';
 COMMENT ON COLUMN quorum.lineage.cluster_id IS 'the cluster; NULL if it is not known';
 COMMENT ON COLUMN quorum.lineage.branch IS 'the random number of its generation; 0 for the first';
+COMMENT ON COLUMN quorum.lineage.node_id IS 'the node';
+COMMENT ON COLUMN quorum.lineage.start_ids IS 'a random ID for each recent start of the server, the latest first';
+COMMENT ON COLUMN quorum.lineage.start_indexes IS 'the highest log index that the tables had at each of those starts';
 
 REVOKE ALL ON FUNCTION quorum.hold_log(text, interval), quorum.release_log(text),
 	quorum.request_log_hold(text, bigint), quorum.log_lineage(bigint) FROM PUBLIC;

@@ -36,7 +36,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
 		  'adopt_database', 'adoption_check', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_admin')$$,
-	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'progress'],
+	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'lineage', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'progress'],
 	'quorum_admin reads the log');
 SELECT set_eq($$SELECT pg_temp.executable_by('pg_monitor') EXCEPT SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['log_entries', 'last_conflicts', 'node_progress'],
 	'pg_monitor looks at the log and at conflicts');

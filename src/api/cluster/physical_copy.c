@@ -137,7 +137,27 @@ ask_for_log(PeerConnection *leader, LeaderLog *log)
 	log->copy_index = strtou64(row[2], NULL, 10);
 	log->first_held_index = strtou64(row[3], NULL, 10);
 	log->chosen_index = strtou64(row[4], NULL, 10);
+	log->lineage.node_id = (uint32) strtou64(row[5], NULL, 10);
 	return true;
+}
+
+/* For a copy of the leader itself, as every copy of a sole voter is.  See base/catalog/lineage.h. */
+static void
+refuse_lost_history(PeerConnection *leader)
+{
+	SqlResult	own = sql_execute("SELECT start_ids[1], " LINEAGE_LAST_INDEX " FROM quorum.lineage",
+								  (SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	const char *parameters[2] = {sql_text(&own, 0, 0), sql_text(&own, 0, 1)};
+
+	if (peer_query(leader,
+				   "SELECT FROM quorum.lineage, pg_catalog.array_position(start_ids, $1::pg_catalog.uuid) AS place"
+				   " WHERE place = 1 OR start_indexes[place - 1] >= $2", 2, parameters)->row_count == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this copy may contain transactions that its source no longer has"),
+				 errdetail("The source was restored from a disk snapshot that is older than the copy, or "
+						   "has been restarted too often since the copy was taken."),
+				 errhint(START_OVER_HINT)));
 }
 
 bool
@@ -162,6 +182,8 @@ physical_copy_check_lineage(PeerConnection *leader)
 				 errdetail("The copy may contain transactions that are not in this cluster's log, "
 						   "because of quorum.force_new_cluster()."),
 				 errhint(START_OVER_HINT)));
+	if (own.node_id == log.lineage.node_id)
+		refuse_lost_history(leader);
 	return true;
 }
 

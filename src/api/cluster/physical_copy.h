@@ -19,7 +19,7 @@ extern uint64 physical_copy_position(void);
 
 /*
  * True: the copy is of the leader's cluster and generation.  False: one side is too old to record
- * that.  Raises 55000 if it is of another.
+ * that.  Raises 55000 if it is of another, or from a history that the leader has lost.
  */
 extern bool physical_copy_check_lineage(PeerConnection *leader);
 

@@ -63,5 +63,6 @@ quorum_log_lineage(PG_FUNCTION_ARGS)
 	put_uint64(&row, turn_index_of_position((uint64) PG_GETARG_INT64(0)));
 	put_uint64(&row, chosen_log_first_held());
 	put_uint64(&row, turn_chosen_index());
+	put_uint64(&row, lineage.node_id);
 	PG_RETURN_DATUM(row_datum(fcinfo, &row));
 }

@@ -15,6 +15,8 @@
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
 
+#define STARTS_KEPT 64
+
 static bool
 table_exists(void)
 {
@@ -34,6 +36,7 @@ lineage_of_node(Lineage *lineage)
 	last = generation_entry(&identity.generation, identity.generation.number);
 	lineage->cluster_id = (int64) identity.cluster_id;
 	lineage->branch = last != NULL ? (int64) last->branch : 0;
+	lineage->node_id = identity.node_id;
 	return true;
 }
 
@@ -44,12 +47,13 @@ lineage_of_database(Lineage *lineage)
 
 	if (!table_exists())
 		return false;
-	row = sql_execute("SELECT cluster_id, branch FROM quorum.lineage WHERE cluster_id IS NOT NULL",
+	row = sql_execute("SELECT cluster_id, branch, node_id FROM quorum.lineage WHERE cluster_id IS NOT NULL",
 					  (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 	if (row.row_count != 1)
 		return false;
 	lineage->cluster_id = strtoi64(sql_text(&row, 0, 0), NULL, 10);
 	lineage->branch = strtoi64(sql_text(&row, 0, 1), NULL, 10);
+	lineage->node_id = (uint32) sql_number(&row, 0, 2);
 	return true;
 }
 
@@ -67,17 +71,28 @@ lineage_record(void)
 		return;
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	values = !lineage_of_node(&lineage) ? "NULL::bigint, NULL::bigint" :
-		psprintf("'" INT64_FORMAT "'::bigint, '" INT64_FORMAT "'::bigint",
-				 lineage.cluster_id, lineage.branch);
+	values = !lineage_of_node(&lineage) ? "NULL::bigint, NULL::bigint, NULL::bigint" :
+		psprintf("'" INT64_FORMAT "'::bigint, '" INT64_FORMAT "'::bigint, %u::bigint",
+				 lineage.cluster_id, lineage.branch, lineage.node_id);
 
 	/* The table comes with extension 1.2, whose script fills it. */
 	if (table_exists())
-		(void) sql_execute(psprintf("UPDATE quorum.lineage SET (cluster_id, branch) = (%s)"
-									" WHERE (cluster_id, branch) IS DISTINCT FROM (%s)", values, values),
+		(void) sql_execute(psprintf("UPDATE quorum.lineage SET (cluster_id, branch, node_id) = (%s)"
+									" WHERE (cluster_id, branch, node_id) IS DISTINCT FROM (%s)",
+									values, values),
 						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	recorded_incarnation = incarnation;
+}
+
+void
+lineage_note_start(void)
+{
+	if (table_exists())
+		(void) sql_execute(psprintf("UPDATE quorum.lineage SET start_ids = (gen_random_uuid() || start_ids)[:%d],"
+									" start_indexes = (" LINEAGE_LAST_INDEX " || start_indexes)[:%d]",
+									STARTS_KEPT, STARTS_KEPT),
+						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 }

@@ -835,6 +835,7 @@ find_position(void)
 	index = turn_index_of_position(position_find());
 	PushActiveSnapshot(GetTransactionSnapshot());
 	table_health_publish();		/* before anybody can be told by this node to lead */
+	lineage_note_start();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	turn_set_applied(index);
