@@ -686,6 +686,7 @@ members_publish_identity(const IdentityFile *identity)
 	QuorumShmem->identity.cluster_id = identity->cluster_id;
 	QuorumShmem->identity.node_id = identity->node_id;
 	QuorumShmem->identity.incarnation = worker.incarnation;
+	QuorumShmem->identity.admission_index = identity->config_slot;
 	strlcpy(QuorumShmem->identity.node_name, identity->node_name, NAMEDATALEN);
 	strlcpy(QuorumShmem->identity.conninfo, identity->conninfo, QUORUM_MAX_CONNINFO);
 	QuorumShmem->identity.generation = worker.config.generation;

@@ -350,11 +350,11 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 	}
 }
 
-/* The sequences of a physical copy return the same values as its source's until apply has changed them. */
+/* Until then the node commits no transaction that has used a sequence. */
 static void
 wait_for_own_sequences(void)
 {
-	while (!number_shares_are_followed())
+	while (number_shares_are_joining())
 	{
 		refuse_failed_apply();
 		shmem_wake_apply();		/* it skips a table that is locked, and then sleeps */
@@ -407,7 +407,7 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 
 	progress_begin(LONG_JOIN, InvalidOid, identity.config_slot);
 	wait_until_in(identity.node_id, identity.config_slot, wishes->as_voter);
-	if (start.has_lineage)
+	if (!wishes->as_witness)
 		wait_for_own_sequences();
 	progress_end();
 	if (start.has_lineage && start.rows.index == 0)

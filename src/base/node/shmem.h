@@ -90,6 +90,7 @@ typedef struct NodeIdentity
 	uint64		cluster_id;
 	uint32		node_id;
 	uint64		incarnation;	/* of this start of the worker */
+	uint64		admission_index;	/* of the configuration that made it a member */
 	char		node_name[NAMEDATALEN];
 	char		conninfo[QUORUM_MAX_CONNINFO];
 	bool		is_witness;		/* performs nothing of the log */

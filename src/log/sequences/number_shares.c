@@ -26,6 +26,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/timestamp.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
@@ -60,13 +61,16 @@ typedef struct SharedNumbers
 /* This node's Share, packed; 0: not known.  The consensus worker writes it. */
 static pg_atomic_uint32 *shared_share = NULL;
 
-/* The same for the last one that all sequences have followed.  The apply worker writes it. */
-static pg_atomic_uint32 *followed_share = NULL;
+/* A TimestampTz: when this node's join ended.  DT_NOEND until then; 0 if that was before this start. */
+static pg_atomic_uint64 *joined_at = NULL;
+
+/* Apply worker: the last packed Share that all sequences have followed. */
+static uint32 followed = 0;
 
 Size
 number_shares_shmem_size(void)
 {
-	return MAXALIGN(2 * sizeof(pg_atomic_uint32));
+	return MAXALIGN(sizeof(pg_atomic_uint64) + sizeof(pg_atomic_uint32));
 }
 
 void
@@ -74,19 +78,19 @@ number_shares_shmem_startup(void)
 {
 	bool		found;
 
-	shared_share = ShmemInitStruct("pg_quorum number share", number_shares_shmem_size(), &found);
-	followed_share = shared_share + 1;
+	joined_at = ShmemInitStruct("pg_quorum number share", number_shares_shmem_size(), &found);
+	shared_share = (pg_atomic_uint32 *) (joined_at + 1);
 	if (found)
 		return;
 	pg_atomic_init_u32(shared_share, 0);
-	pg_atomic_init_u32(followed_share, 0);
+	pg_atomic_init_u64(joined_at, 0);
 }
 
 void
 number_shares_forget(void)
 {
 	pg_atomic_write_u32(shared_share, 0);
-	pg_atomic_write_u32(followed_share, 0);
+	pg_atomic_write_u64(joined_at, 0);
 }
 
 /* ---- which share this node has ---- */
@@ -225,7 +229,7 @@ number_share_least(Form_pg_sequence form, int64 value)
 {
 	int64		least;
 
-	if (is_own(form, value))
+	if (is_own(form, value) || number_shares_are_joining())
 		return value;
 	return pg_sub_s64_overflow(value, STEPS_BEHIND * form->seqincrement, &least) ? PG_INT64_MIN : least;
 }
@@ -555,7 +559,6 @@ follow(Oid relid)
 void
 number_shares_follow(void)
 {
-	static uint32 followed = 0;
 	static int64 tried_at = 0;
 	uint32		share = pg_atomic_read_u32(shared_share);
 
@@ -571,18 +574,55 @@ number_shares_follow(void)
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	followed = all_follow ? share : followed;
-	pg_atomic_write_u32(followed_share, followed);
 	tried_at = all_follow || changed_tables == TABLES_AT_ONCE ? 0 : monotonic_us();
 	if (!all_follow && tried_at == 0)
 		SetLatch(MyLatch);		/* the next ones follow at once */
 }
 
+/* ---- joining ---- */
+
+void
+number_shares_begin_join(void)
+{
+	pg_atomic_write_u64(joined_at, DT_NOEND);
+}
+
 bool
-number_shares_are_followed(void)
+number_shares_are_joining(void)
+{
+	return pg_atomic_read_u64(joined_at) == DT_NOEND;
+}
+
+void
+number_shares_end_join(void)
 {
 	uint32		share = pg_atomic_read_u32(shared_share);
 
-	if (share == 0)
-		return log_format_in_force() < LOG_FORMAT_NUMBER_SHARES;
-	return share == pg_atomic_read_u32(followed_share);
+	if (number_shares_are_joining() &&
+		(share != 0 ? share == followed : log_format_in_force() < LOG_FORMAT_NUMBER_SHARES))
+		pg_atomic_write_u64(joined_at, GetCurrentTimestamp());
+}
+
+void
+number_shares_check_joined(Oid sequence)
+{
+	TimestampTz end = (TimestampTz) pg_atomic_read_u64(joined_at);
+
+	if (GetCurrentTransactionStartTimestamp() > end || unpack(pg_atomic_read_u32(shared_share)).count <= 1)
+		return;
+
+	/* The clock has been set back.  That must not keep the node from writing. */
+	if (end != DT_NOEND && end > GetCurrentTimestamp())
+	{
+		uint64		expected = (uint64) end;
+
+		(void) pg_atomic_compare_exchange_u64(joined_at, &expected, GetCurrentTimestamp());
+	}
+	shmem_wake_apply();			/* it skips a table that is locked, and then sleeps */
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not commit: sequence \"%s\" was used before this node had finished joining",
+					get_rel_name(sequence)),
+			 errdetail("Another node may have generated the same values."),
+			 errhint("Retry the transaction.")));
 }

@@ -27,8 +27,19 @@ extern void number_share_publish(int highest_place, int place);
 /* Apply worker, in each turn of its loop, outside of a transaction: has the sequences follow when the share has changed. */
 extern void number_shares_follow(void);
 
-/* Any process: has that been done for all tables? */
-extern bool number_shares_are_followed(void);
+/*
+ * A joining node's share was drawn from by others until its admission, and a physical copy even begins
+ * with its source's share.  So until it has applied the log up to there and all sequences have followed,
+ * it moves them past every value that it sees, and commits no transaction that has used one.
+ *
+ * The apply worker begins that before the node can commit, and may try to end it in each turn of its loop.
+ */
+extern void number_shares_begin_join(void);
+extern void number_shares_end_join(void);
+extern bool number_shares_are_joining(void);
+
+/* Client backend, at COMMIT: raises 40001 if the transaction began before that had ended. */
+extern void number_shares_check_joined(Oid sequence);
 
 /* By whoever begins to replicate the table here, or gives it sequences, or has ended that; he holds a strong lock of it.  True: some give another share now. */
 extern bool number_shares_begin(Oid relid);

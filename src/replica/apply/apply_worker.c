@@ -107,6 +107,7 @@ typedef struct Batch
 typedef struct WorkerState
 {
 	uint32		node_id;
+	uint64		admission_index;
 	bool		is_witness;
 	MemoryContext loop_context; /* reset with each turn of the loop */
 	MemoryContext entry_context;	/* reset after each entry */
@@ -665,6 +666,8 @@ go_on(void)
 	if (resync_is_due())
 		return resync();
 	number_shares_follow();
+	if (turn_applied_index() >= state.admission_index)
+		number_shares_end_join();
 	index_builder_try_again();
 	record_position();
 	progressed = apply_next();
@@ -816,6 +819,7 @@ wait_until_ready(void)
 		handle_signals();
 		shmem_get_identity(&identity);
 		state.node_id = identity.node_id;
+		state.admission_index = identity.admission_index;
 		state.is_witness = identity.is_witness;
 		if (identity.node_id != 0 && extension_exists())
 			return;
@@ -838,6 +842,8 @@ find_position(void)
 	lineage_note_start();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
+	if (index < state.admission_index)
+		number_shares_begin_join();
 	turn_set_applied(index);
 	ereport(LOG, (errmsg("applying the log after index %llu", (unsigned long long) index)));
 }

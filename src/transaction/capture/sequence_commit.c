@@ -366,6 +366,7 @@ replicate(UsedSequence *used, int calls)
 		return false;
 	if (writer_is_each_node())
 	{
+		number_shares_check_joined(used->relid);
 		if (log_format_in_force() >= LOG_FORMAT_SEQUENCE_MOVES)
 			replicate_as_peer(used, calls);
 	}
