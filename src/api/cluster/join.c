@@ -382,6 +382,7 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	char	   *via = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	IdentityFile identity;
 	Start		start = {0};
+	bool		is_unguarded;
 
 	require_shared_state();
 	check_node_name(node_name);
@@ -398,6 +399,7 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	strlcpy(identity.node_name, node_name, sizeof(identity.node_name));
 	strlcpy(identity.conninfo, conninfo, sizeof(identity.conninfo));
 	be_taken_in(via, wishes, &identity, &start);
+	is_unguarded = start.has_lineage && start.rows.index == 0 && physical_copy_warn_if_unguarded();
 	rows_to_keep_write(&identity, &start.rows);
 	physical_copy_install_log_state(start.log_state);
 	adopt_identity(&identity);
@@ -410,7 +412,7 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	if (!wishes->as_witness)
 		wait_for_own_sequences();
 	progress_end();
-	if (start.has_lineage && start.rows.index == 0)
+	if (is_unguarded)
 		physical_copy_check_definitions();
 	if (start.rows.table_count > 0)
 		report_kept_rows();

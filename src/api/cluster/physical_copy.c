@@ -193,17 +193,23 @@ physical_copy_check_lineage(PeerConnection *leader)
  * The library refuses all replicated changes on a copy.  Where it was not loaded, the capture triggers
  * have failed every change of rows, but nothing has stopped DDL.
  */
+bool
+physical_copy_warn_if_unguarded(void)
+{
+	if (restored_server_was_guarded() || !replicated_schemas_exist())
+		return false;
+	ereport(WARNING,
+			(errmsg("this copy may have accepted writes while pg_quorum was not loaded"),
+			 errdetail("Its definitions are compared with those of the other nodes when it has caught up."),
+			 errhint("If this call is interrupted, call quorum.verify_schema(). If the database has large "
+					 "objects, call quorum.verify('pg_largeobject').")));
+	return true;
+}
+
 void
 physical_copy_check_definitions(void)
 {
 	SqlResult	outcomes;
-
-	if (restored_server_was_guarded() || !replicated_schemas_exist())
-		return;
-	ereport(WARNING,
-			(errmsg("this copy may have accepted writes while pg_quorum was not loaded"),
-			 errdetail("Its definitions are now compared with those of the other nodes."),
-			 errhint("If the database has large objects, call quorum.verify('pg_largeobject').")));
 
 	/* The copy is unchanged if it equals any node, because the others may differ among themselves. */
 	outcomes = sql_execute("SELECT outcome, node_name, object FROM quorum.verify_schema()"

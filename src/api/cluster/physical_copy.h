@@ -34,7 +34,10 @@ extern bytea *physical_copy_fetch_log_state(PeerConnection *leader, const char *
 /* For any join, before the identity is written.  NULL removes what an earlier attempt has left. */
 extern void physical_copy_install_log_state(const bytea *log_state);
 
-/* When the node has caught up: raises 55000 if DDL has changed the copy before it joined. */
+/* Before the identity is written, since the join goes on even if its caller does not.  True if it has warned. */
+extern bool physical_copy_warn_if_unguarded(void);
+
+/* After that warning, when the node has caught up: raises 55000 if DDL has changed the copy before it joined. */
 extern void physical_copy_check_definitions(void);
 
 #endif							/* QUORUM_PHYSICAL_COPY_H */

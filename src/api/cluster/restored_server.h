@@ -13,7 +13,7 @@
 extern void restored_server_start(void);
 
 /*
- * Client backend, at the end of a join: was the library loaded for this database before recovery
+ * Client backend, during a join: was the library loaded for this database before recovery
  * ended?  Answers true only once.
  */
 extern bool restored_server_was_guarded(void);

@@ -238,7 +238,9 @@ isnt($bare->query('INSERT INTO t (v) VALUES (7)')->{sqlstate}, '', 'without the 
 $bare->sql('ALTER TABLE t ALTER v SET DEFAULT 7');
 $bare->append_conf('postgresql.conf', q{shared_preload_libraries = 'pg_quorum'});
 $bare->restart;
-like(try_join($bare, $late)->{stderr}, qr/ERROR:\s+55000.*definitions do not match.*public\.t\.v/s, 'and the join finds its DDL');
+my $messages = try_join($bare, $late)->{stderr};
+like($messages, qr/WARNING:.*pg_quorum was not loaded.*is a member now/s, 'the join warns before it goes on in the background');
+like($messages, qr/ERROR:\s+55000.*definitions do not match.*public\.t\.v/s, 'and finds its DDL');
 
 $cluster->cleanup;
 done_testing();
