@@ -130,17 +130,33 @@ foreach my $fault (@faults)
 # ---- tables that lose their files all the time ----
 
 $donor->sql('CREATE TABLE cache_1 (id int); CREATE TABLE cache_2 (id int); CREATE TABLE staging (id int)');
-my $churn = start_load('churn', <<'SQL');
+my $replace = <<'SQL';
 BEGIN; TRUNCATE cache_1, cache_2; INSERT INTO cache_1 VALUES (1); INSERT INTO cache_2 VALUES (2); COMMIT;
 BEGIN; DROP TABLE staging; CREATE TABLE staging AS SELECT 3 AS id; COMMIT;
 REFRESH MATERIALIZED VIEW summary;
-\sleep 5 s
 SQL
+
+# Without a pause no attempt gets past the definitions, but the node says why.
+my $churn = start_load('churn', $replace);
 my ($node, $session) = begin_join('last');
-wait_for_stage($node, 'false');
-note('attempts that failed: ' . $node->sql('SELECT failed_attempts FROM quorum.snapshot_progress'));
-ok($churn->pumpable, 'the migrations have gone on without an error');
-finish_join($node, $session, 'periodic TRUNCATE and DROP', $load, $churn);
+wait_for_stage($node, 'failed_attempts >= 2');
+like($node->sql('SELECT last_error FROM quorum.status'), qr/Table "public\.(cache_.|staging)" was truncated/,
+	'constant TRUNCATE and DROP make the attempts fail');
+ok($churn->pumpable, 'and go on without an error themselves');
+$churn->kill_kill(grace => 1);
+
+# Now once in each attempt, after a third of the tables.  Each failure moves a table to the front.
+my ($attempts, $last_start) = (0, '');
+while (1)
+{
+	wait_for_stage($node, "phase <> 'waiting to retry' AND tables_done > $count / 3 AND started_at::text <> '$last_start'");
+	(my $phase, $last_start) = split /\|/, $node->sql('SELECT phase, started_at FROM quorum.snapshot_progress');
+	last if $phase eq 'done';
+	++$attempts <= 5 or die 'the copy is starved';
+	$donor->sql($replace, timeout => 120);
+}
+cmp_ok($attempts, '>', 0, "the copy ends although the tables are replaced during each of its $attempts attempts");
+finish_join($node, $session, 'periodic TRUNCATE and DROP', $load);
 
 $cluster->cleanup;
 done_testing();

@@ -1,5 +1,5 @@
-# A database with more tables than one transaction can lock joins by a logical copy, with the default
-# size of the lock table.  The new node is killed on the way, a migration runs meanwhile, and the
+# A database with more tables than one transaction can lock is adopted, and joined by a logical copy,
+# with the default size of the lock table.  The new node is killed on the way, a migration runs meanwhile, and the
 # second attempt has no free worker slot.  TABLES sets their number.
 use strict;
 use warnings;
@@ -15,12 +15,12 @@ my $donor = $cluster->wait_for_leader;
 my $new = $cluster->add_instance('new', conf => $conf);
 $new->{outside} = 1;
 
-$donor->sql('SELECT quorum.replicate_database()', timeout => 120);
 for (my $first = 1; $first <= $count; $first += 100)
 {
 	$donor->sql(join(';', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); INSERT INTO t$_ (v) VALUES ($_)" }
 		grep { $_ <= $count } $first .. $first + 99), timeout => 600);
 }
+$donor->sql('CALL quorum.adopt_database()', timeout => 600);
 
 # Any error but the one that the test provokes would be retried without end.
 sub wait_for_progress
