@@ -21,10 +21,20 @@ relation_cache_invalidate(RelationCache *cache, Oid relid)
 
 	if (cache->entries == NULL)
 		return;
+
+	/* A scan for each invalidation would make DDL on thousands of tables take quadratic time. */
+	if (OidIsValid(relid))
+	{
+		entry = hash_search(cache->entries, &relid, HASH_FIND, NULL);
+		if (entry != NULL)
+			entry->valid = false;
+		if (entry == NULL || !entry->is_watched)
+			return;
+	}
 	hash_seq_init(&scan, cache->entries);
 	while ((entry = hash_seq_search(&scan)) != NULL)
 	{
-		if (relid == InvalidOid || entry->relid == relid)
+		if (relid == InvalidOid)
 			entry->valid = false;
 		if (cache->note_invalidation != NULL)
 			cache->note_invalidation(entry, relid);
@@ -62,4 +72,10 @@ relation_cache_search(RelationCache *cache, Oid relid)
 		cache->latest->relid = relid;
 	}
 	return cache->latest;
+}
+
+void
+relation_cache_watch(RelationCache *cache, Oid relid)
+{
+	((CachedRelation *) relation_cache_search(cache, relid))->is_watched = true;
 }

@@ -17,6 +17,7 @@ typedef struct CachedRelation
 {
 	Oid			relid;			/* hash key */
 	bool		valid;
+	bool		is_watched;		/* other entries may depend on this relation */
 } CachedRelation;
 
 /* A static variable of the owner, which sets the first three members. */
@@ -25,7 +26,7 @@ typedef struct RelationCache
 	const char *name;
 	Size		entry_size;
 
-	/* Optional.  Called for every entry when any relation is invalidated; InvalidOid means all. */
+	/* Optional.  Called for every entry when a watched relation is invalidated; InvalidOid means all. */
 	void		(*note_invalidation) (void *entry, Oid relid);
 
 	HTAB	   *entries;
@@ -35,6 +36,9 @@ typedef struct RelationCache
 
 /* Acts on this cache as a relcache invalidation of the relation would. */
 extern void relation_cache_invalidate(RelationCache *cache, Oid relid);
+
+/* From now on, an invalidation of this relation calls note_invalidation. */
+extern void relation_cache_watch(RelationCache *cache, Oid relid);
 
 /* The slow path of relation_cache_entry(). */
 extern void *relation_cache_search(RelationCache *cache, Oid relid);

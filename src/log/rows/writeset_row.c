@@ -248,10 +248,16 @@ static void
 watch_composites(RelationCodec *codec, TupleDesc descriptor)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(codec->context);
+	ListCell   *cell;
 
 	for (int i = 0; i < descriptor->natts; i++)
-		if (!TupleDescAttr(descriptor, i)->attisdropped)
-			codec->composites = composites_within(codec->composites, TupleDescAttr(descriptor, i)->atttypid);
+	{
+		if (TupleDescAttr(descriptor, i)->attisdropped)
+			continue;
+		codec->composites = composites_within(codec->composites, TupleDescAttr(descriptor, i)->atttypid);
+		foreach(cell, codec->composites)
+			relation_cache_watch(&codecs, lfirst_oid(cell));
+	}
 	MemoryContextSwitchTo(old_context);
 }
 

@@ -44,6 +44,7 @@
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
 #include "base/util/relation_cache.h"
+#include "base/util/relcache_callbacks.h"
 #include "log/entries/writeset.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_place.h"
@@ -145,11 +146,16 @@ find_sequences(SequencesOfTable *table)
 }
 
 static void
+note_catalog_change(Datum argument, Oid relid)
+{
+	catalog_version++;
+}
+
+static void
 note_invalidation(void *entry, Oid relid)
 {
 	SequencesOfTable *table = entry;
 
-	catalog_version++;
 	for (int i = 0; i < table->count; i++)
 		if (table->sequences[i].sequence == relid)
 			table->sequences[i].is_known = false;	/* TRUNCATE may have started it again */
@@ -310,6 +316,7 @@ sequence_scope(Oid sequence)
 
 	if (entry->scope_version != version)
 	{
+		relcache_callback_add(note_catalog_change);
 		entry->scope = find_scope(sequence);
 		entry->scope_version = version;
 	}
@@ -580,6 +587,7 @@ advance(TableSequence *entry, int64 value, Form_pg_sequence form)
 	if (value < form->seqmin || value > form->seqmax || !ConditionalLockRelationOid(entry->sequence, RowExclusiveLock))
 		return;
 	place = sequence_place_change(entry->sequence, advance_place, &goal);
+	relation_cache_watch(&tables, entry->sequence);
 	entry->known_value = place.value;
 	entry->is_known = place.is_called;
 }
