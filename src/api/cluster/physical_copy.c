@@ -211,8 +211,12 @@ physical_copy_check_definitions(void)
 {
 	SqlResult	outcomes;
 
-	/* The copy is unchanged if it equals any node, because the others may differ among themselves. */
+	/*
+	 * The copy is unchanged if it equals any voter, because those may differ among themselves.  A
+	 * learner may be another copy with the same changes.
+	 */
 	outcomes = sql_execute("SELECT outcome, node_name, object FROM quorum.verify_schema()"
+						   " WHERE node_name IN (SELECT node_name FROM quorum.node_members() WHERE is_voter)"
 						   " ORDER BY outcome = 'equal' DESC, outcome = 'differs' DESC LIMIT 1",
 						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 	if (outcomes.row_count == 0 || strcmp(sql_text(&outcomes, 0, 0), "equal") == 0)
@@ -223,7 +227,7 @@ physical_copy_check_definitions(void)
 			 strcmp(sql_text(&outcomes, 0, 0), "differs") == 0 ?
 			 errdetail("The definition of %s differs on node \"%s\".", sql_text(&outcomes, 0, 2),
 					   sql_text(&outcomes, 0, 1)) :
-			 errdetail("No other node could be asked for its definitions."),
+			 errdetail("No other voter could be asked for its definitions."),
 			 errhint("See quorum.verify_schema(). Save what only this node has, and call quorum.resync().")));
 }
 
