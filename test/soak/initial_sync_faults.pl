@@ -140,7 +140,7 @@ SQL
 my $churn = start_load('churn', $replace);
 my ($node, $session) = begin_join('last');
 wait_for_stage($node, 'failed_attempts >= 2');
-like($node->sql('SELECT last_error FROM quorum.status'), qr/Table "public\.(cache_.|staging)" was truncated/,
+like(PostgreSQL::Test::Utils::slurp_file($node->logfile), qr/Table "public\.(cache_.|staging)" was truncated/,
 	'constant TRUNCATE and DROP make the attempts fail');
 ok($churn->pumpable, 'and go on without an error themselves');
 $churn->kill_kill(grace => 1);

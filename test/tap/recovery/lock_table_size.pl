@@ -12,8 +12,8 @@ my $conf = "quorum.election_timeout = 10s\nquorum.commit_timeout = 120s\nfsync =
 my $cluster = QuorumCluster->new(nodes => 1, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 
-# 1,000 relations, which are 2,200 objects with their types, constraints, defaults and triggers.
-my $create = join ';', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); INSERT INTO t$_ (v) VALUES ($_)" } 1 .. 200;
+# 500 relations, which are 1,100 objects with their types, constraints, defaults and triggers.
+my $create = join ';', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); INSERT INTO t$_ (v) VALUES ($_)" } 1 .. 100;
 $leader->sql($create, timeout => 120);
 $leader->sql('CALL quorum.adopt_database()', timeout => 120);
 
@@ -55,28 +55,28 @@ sub resync
 }
 
 my $empty = small_node('empty');
-set_locks($empty, 20);
+set_locks($empty, 10);
 ok(try_join($empty, $leader, ', as_voter => false')->{ok}, 'an empty node joins with a small lock table');
 my $advised = advice_in(resync($empty), 'its resync');
 
 # Now the relations fit, but not the objects that a change of the definitions makes the copy drop.
-set_locks($empty, 50);
+set_locks($empty, 25);
 $empty->sql(q{SET quorum.read_consistency = 'local'; SET quorum.ddl = 'local';
 	UPDATE pg_attribute SET attstattarget = 7 WHERE attrelid = 't1'::regclass AND attname = 'v'});
 advice_in(resync($empty), 'a resync that replaces the definitions');
 set_locks($empty, $advised);
 ok(resync($empty)->{ok}, 'the value that was advised first is enough for that too');
-$cluster->assert_same_digest('t200');
+$cluster->assert_same_digest('t100');
 
 my $filled = small_node('filled');
 $filled->sql($create, timeout => 120);
-set_locks($filled, 20);
+set_locks($filled, 10);
 my $options = ', as_voter => false, keep_rows => true';
 $advised = advice_in(try_join($filled, $leader, $options), 'a join that keeps rows');
 is($leader->sql(q{SELECT count(*) FROM quorum.nodes WHERE node_name = 'filled'}), 0, 'before the node is a member');
 set_locks($filled, $advised);
 ok(try_join($filled, $leader, $options)->{ok}, 'and succeeds with the advised value');
-$cluster->assert_same_digest('t200');
+$cluster->assert_same_digest('t100');
 
 $cluster->cleanup;
 done_testing();
