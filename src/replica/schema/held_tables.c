@@ -33,11 +33,13 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/pinned_table.h"
+#include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "transaction/capture/capture.h"
 
@@ -66,6 +68,19 @@ typedef struct HeldTable
 } HeldTable;
 
 /*
+ * A node that copies the tables applies nothing, so a lock would stay until the copy has ended.  But
+ * the copy's workers and its pg_dump need that lock.  Such a node has no writers to hold off anyway.
+ */
+static bool
+node_is_copying(void)
+{
+	SnapshotPhase phase = *(volatile SnapshotPhase *) &SnapshotShmem->phase;
+
+	return rows_to_keep_pending() ||
+		(phase != SNAPSHOT_NONE && phase != SNAPSHOT_WAITING && phase != SNAPSHOT_DONE);
+}
+
+/*
  * In the signal handler of a timer.  The processes of that node may stand still, and its connections stay open.  An apply worker that has started anew is in another lock group, and would wait for
  * this session.  Nor is one kept for long that nobody uses.
  */
@@ -75,7 +90,8 @@ look_for_others(void)
 	static int	idle = 0;
 
 	idle = MyProc != NULL && LOCAL_XID(MyProc) == InvalidLocalTransactionId ? idle + 1 : 0;
-	if (known_node_is_lost(origin) || QuorumShmem->apply_pid != apply_pid || idle > MOST_IDLE_LOOKS)
+	if (known_node_is_lost(origin) || QuorumShmem->apply_pid != apply_pid || idle > MOST_IDLE_LOOKS ||
+		node_is_copying())
 		(void) kill(MyProcPid, SIGTERM);
 }
 
@@ -271,6 +287,8 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 	if (!join_apply_worker())
 		PG_RETURN_NULL();
 	watch_origin((uint32) PG_GETARG_INT32(0));
+	if (node_is_copying())
+		PG_RETURN_NULL();		/* the timer ends this session, so that none pile up */
 	level = NewGUCNestLevel();
 	set_for_now("lock_timeout", psprintf("%d", PG_GETARG_INT32(3)));
 	set_for_now("deadlock_timeout", NO_LOOK_FOR_DEADLOCKS);

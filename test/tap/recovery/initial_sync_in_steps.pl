@@ -55,6 +55,12 @@ $joiner->query_until(qr/started/, "\\echo started\n" . join_call($new, ', as_vot
 wait_at_gate();
 pass('the other tables are committed while one worker is busy');
 
+# In multi-primary mode a migration locks its tables on all nodes until they have applied it.
+$donor->sql('ALTER TABLE filler_1 ADD added int', timeout => 120);
+is(locally($new, q{SELECT count(*) FROM pg_locks WHERE relation = 'filler_1'::regclass AND mode = 'AccessExclusiveLock'})->{rows},
+	0, 'a migration leaves no lock that the copy would wait for');
+wait_for("the migration's session has ended", q{SELECT count(*) = 0 FROM pg_stat_activity WHERE query LIKE 'SELECT quorum.wait_for%'});
+
 # ---- a half-copied node serves nothing ----
 
 like(locally($new, $_)->{stderr}, qr/before this node's initial sync has ended/, "refused: $_")
