@@ -10,7 +10,9 @@
 #define CALM_REPORTS 8			/* after so many, a replica's speed is forgotten */
 #define CORRECTION_S 1.0		/* the backlog is steered to its target in about this time */
 #define LOWEST_TARGET_S 0.3		/* with less, it is not busy from one report to the next */
-#define LOWEST_FACTOR 0.5
+#define DRAINING_FACTOR 0.5
+#define LOWEST_FACTOR 0.1
+#define LONG_BACKLOG_S 2.0		/* beyond the target; from there on the factor falls again */
 #define FADING_MS 1000.0
 
 /* ---- the log ---- */
@@ -180,6 +182,20 @@ own_share(const FlowLog *log, int replica_count)
 	return share > least_share ? share : least_share;
 }
 
+/* The share of its own speed that a replica allows when its backlog is so much over the target. */
+static double
+speed_factor(double excess_s)
+{
+	double		factor = 1 - excess_s / CORRECTION_S;
+
+	if (excess_s <= LONG_BACKLOG_S)
+		return factor > DRAINING_FACTOR ? factor : DRAINING_FACTOR;
+
+	/* A failover would take that long, so draining matters more than throughput. */
+	factor = DRAINING_FACTOR * LONG_BACKLOG_S / excess_s;
+	return factor > LOWEST_FACTOR ? factor : LOWEST_FACTOR;
+}
+
 double
 flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count, int max_lag_ms,
 			   int *limiting)
@@ -193,8 +209,7 @@ flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count
 	for (int i = 0; i < count; i++)
 	{
 		const FlowReplica *replica = replicas[i];
-		double		factor = 1 + (target_s - replica->backlog_s) / CORRECTION_S;
-		double		allowed = replica->speed * (factor > LOWEST_FACTOR ? factor : LOWEST_FACTOR);
+		double		allowed = replica->speed * speed_factor(replica->backlog_s - target_s);
 
 		/* One that kept up a moment ago lifts the limit.  One that returns far behind does not. */
 		if (replica->speed == 0 && replica->last.said_ms < replica->grace_ends_ms)

@@ -5,7 +5,7 @@
  * A replica is *behind* if it has been busy since its previous report.  Only then does its progress
  * show its *speed*.  Its *backlog* is the time that it needs at that speed to apply what is
  * committed.  It allows the writer its own speed, more while the backlog is under half of
- * quorum.max_apply_lag, and less, down to one half, while it is over.  The replica that allows most
+ * quorum.max_apply_lag, and less, down to a tenth, while it is over.  The replica that allows most
  * sets the limit, so one slow replica slows nobody.
  *
  * A replica that does not move at all sets no limit.  It waits for a lock, runs long DDL or applies

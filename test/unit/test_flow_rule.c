@@ -235,6 +235,16 @@ test_slow_replicas(void)
 }
 
 static void
+test_sudden_burst(void)
+{
+	begin(20, 20);
+	set_clients(CLIENTS, 1000);
+	ok(run(2).most_work_s > 30, "a writer that is 100 times as fast leaves half a minute of work at once");
+	run(58);
+	ok(least_work_s() < 1, "which is gone within a minute");
+}
+
+static void
 test_one_good_replica(void)
 {
 	Figures		figures;
@@ -249,7 +259,7 @@ test_one_good_replica(void)
 	world.replicas[1].is_down = true;
 	run(1);
 	figures = run(5);
-	ok(figures.lowest_rate >= 45 && figures.highest_rate <= 55 && world.limiting == 0,
+	ok(figures.lowest_rate >= 10 && figures.highest_rate <= 20 && world.limiting == 0,
 	   "while the good one is down, the slow one catches up");
 	world.replicas[0].speed = 0;
 	run(4);
@@ -354,6 +364,7 @@ int
 main(void)
 {
 	test_slow_replicas();
+	test_sudden_burst();
 	test_one_good_replica();
 	test_ordinary_work();
 	test_several_writers();
