@@ -172,9 +172,12 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 		worker.apply_is_urgent = true;
 		worker.last_ddl_index = chosen->slot;
 	}
-	if (item->verdict == LOG_VERDICT_APPLY && log_format >= NONCE_FORMAT && writeset_peek_header((const char *) value->bytes, value->length, &header) &&
-		(header.flags & WRITESET_NONCE) != 0)
+	if (item->verdict != LOG_VERDICT_APPLY || !writeset_peek_header((const char *) value->bytes, value->length, &header))
+		return;
+	if (log_format >= NONCE_FORMAT && (header.flags & WRITESET_NONCE) != 0)
 		item->nonce = header.token;
+	if (header.piece_count > 0 && worker.last_ddl_index != chosen->slot)
+		worker.last_streamed_index = chosen->slot;
 }
 
 /* True: a backend is to commit it.  A duplicate whose first occurrence told finds nobody; one that is too old to be known took no effect. */

@@ -225,3 +225,17 @@ flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count
 	best *= own_share(log, count);
 	return best > FLOW_LOWEST_RATE ? best : FLOW_LOWEST_RATE;
 }
+
+bool
+flow_rule_holds_streamed(const FlowReplica *const *replicas, int count, int max_lag_ms,
+						 uint64_t last_streamed_index)
+{
+	for (int i = 0; i < count; i++)
+	{
+		const FlowReport *report = &replicas[i]->last;
+
+		if (report->applied_index >= last_streamed_index || report->lag_ms <= max_lag_ms / 2)
+			return false;
+	}
+	return count > 0 && max_lag_ms != 0;
+}

@@ -8,7 +8,7 @@
  * quorum.max_apply_lag, and less, down to a tenth, while it is over.  The replica that allows most
  * sets the limit, so one slow replica slows nobody.
  *
- * A replica that does not move at all sets no limit.  It waits for a lock, runs long DDL or applies
+ * A replica that does not move at all sets no rate.  It waits for a lock, runs long DDL or applies
  * one huge transaction, and slower writes would not help it.
  *
  * Amounts of log are costs, as in ipc/flow_queue.h.
@@ -82,5 +82,12 @@ extern void flow_replica_note(FlowReplica *replica, const FlowLog *log, const Fl
  */
 extern double flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count,
 							 int max_lag_ms, int *limiting);
+
+/*
+ * Is the next streamed transaction to wait, because all replicas are still busy with the one at that
+ * index?  A series of them shows too little progress for a rate, and would pile up without bound.
+ */
+extern bool flow_rule_holds_streamed(const FlowReplica *const *replicas, int count, int max_lag_ms,
+									 uint64_t last_streamed_index);
 
 #endif							/* QUORUM_FLOW_RULE_H */

@@ -194,6 +194,8 @@ successors_control_flow(const PaxosStatus *status)
 	}
 	state.rate = flow_rule_rate(&flow_log, replicas, count, quorum_max_apply_lag_ms, &limiting);
 	state.limiting_node_id = replica_ids[limiting];
+	state.holds_streamed = state.rate == 0 &&
+		flow_rule_holds_streamed(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);
 	flow_control_publish(&state);
 	if (state.rate != 0)
 		log_throttling();

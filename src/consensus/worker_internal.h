@@ -41,6 +41,7 @@ typedef struct ConsensusWorker
 	uint64		journal_syncs;
 
 	uint64		last_ddl_index; /* the last entry that opened or closed a request for confirmation */
+	uint64		last_streamed_index;	/* the last commit of a streamed transaction without DDL */
 
 	bool		leads;
 	uint64		change_sequence;	/* of the change of members that a backend of this node, the leader, waits for; 0: none, or told */

@@ -87,22 +87,40 @@ longest_wait_ms(void)
 	return Min(quorum_commit_timeout_ms, FLOW_LONGEST_WAIT_MS);
 }
 
-FlowPass
-flow_control_wait(uint64 change_bytes)
+static bool
+is_held(bool is_streamed)
 {
-	FlowPass	pass = {.has_ticket = shared->is_limited && !is_exempt, .change_bytes = change_bytes};
+	return is_streamed && !is_exempt && *(volatile bool *) &shared->state.holds_streamed;
+}
+
+static int64
+next_wait_us(FlowPass *pass, bool is_streamed)
+{
+	if (is_held(is_streamed))
+		return POLL_MS * INT64CONST(1000);
+	if (!pass->has_ticket && shared->is_limited && !is_exempt)
+	{
+		int64		now_us = monotonic_us();
+
+		SpinLockAcquire(&shared->mutex);
+		pass->ticket = flow_queue_enter(&shared->queue, now_us, (double) pass->change_bytes + FLOW_ENTRY_COST);
+		SpinLockRelease(&shared->mutex);
+		pass->has_ticket = true;
+	}
+	return pass->has_ticket ? remaining_wait_us(pass->ticket) : 0;
+}
+
+FlowPass
+flow_control_wait(uint64 change_bytes, bool is_streamed)
+{
+	FlowPass	pass = {.change_bytes = change_bytes};
 	int64		began_us;
 	int64		wait_us;
 	Deadline	deadline;
 
-	if (!pass.has_ticket)
+	if ((wait_us = next_wait_us(&pass, is_streamed)) == 0)
 		return pass;
 	began_us = monotonic_us();
-	SpinLockAcquire(&shared->mutex);
-	pass.ticket = flow_queue_enter(&shared->queue, began_us, (double) change_bytes + FLOW_ENTRY_COST);
-	SpinLockRelease(&shared->mutex);
-	if ((wait_us = remaining_wait_us(pass.ticket)) == 0)
-		return pass;
 
 	/*
 	 * The transaction holds its locks meanwhile.  If one of them blocks apply, it is marked for
@@ -112,7 +130,7 @@ flow_control_wait(uint64 change_bytes)
 	deadline = deadline_in_ms(longest_wait_ms());
 	while (wait_us > 0 && !proposal_own_doom(NULL) &&
 		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))
-		wait_us = remaining_wait_us(pass.ticket);
+		wait_us = next_wait_us(&pass, is_streamed);
 
 	pass.waited_us = monotonic_us() - began_us;
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_throttled, 1);

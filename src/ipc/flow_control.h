@@ -26,6 +26,7 @@ typedef struct FlowState
 {
 	double		rate;			/* cost per second; 0: no limit */
 	uint32		limiting_node_id;
+	bool		holds_streamed; /* there is no rate, but streamed transactions wait */
 	int64		current_until_us;	/* until then a read on this node would not wait for long */
 	int			node_count;
 	NodeBacklog nodes[QUORUM_MAX_MEMBERS];
@@ -56,7 +57,7 @@ typedef struct FlowPass
  * Waits until a transaction with so many bytes of changes may be proposed.  Nothing is decided yet,
  * so a cancel is an ordinary one.
  */
-extern FlowPass flow_control_wait(uint64 change_bytes);
+extern FlowPass flow_control_wait(uint64 change_bytes, bool is_streamed);
 
 /* Charges for the rest of its log entry, such as the keys, once that has been encoded. */
 extern void flow_control_note_entry(const FlowPass *pass, uint64 entry_bytes, bool holds_changes);

@@ -545,7 +545,7 @@ pre_commit(void)
 	 * delayed: its locks keep everybody out, and its size says nothing of its cost.
 	 */
 	gate.flow = capture_is_empty() || capture_changes_schema() ?
-		(FlowPass) {0} : flow_control_wait(change_store_length());
+		(FlowPass) {0} : flow_control_wait(change_store_length(), write_set_needs_pieces());
 	sequence_commit_prepare();
 	if (capture_is_empty() && !lock_guard_exists())
 	{

@@ -118,6 +118,21 @@ cmp_ok($slow->status('chosen_index - applied_index'), '>', 0, 'one slow replica 
 
 configure($slow, 'test.row_delay', 0);
 $cluster->assert_same_digest('t');
+
+# ---- Streamed transactions give no rate, so each waits for the one before.
+$leader->sql('CREATE TABLE loaded (v text)');
+$cluster->wait_applied;
+my $load = 'INSERT INTO loaded SELECT md5(i::text) FROM generate_series(1, 20000) i';
+$slow->without_apply(sub { $other->without_apply(sub {
+	$leader->sql($load);
+	QuorumCluster::wait_until('the next load to be delayed without a rate', sub {
+		my $before_load = throttled();
+		$leader->query("SET quorum.commit_timeout = '1s'; $load");
+		return throttled() > $before_load && $leader->sql('SELECT write_limit FROM quorum.status') eq '' && !is_delayed();
+	});
+	pass('a streamed transaction waits for replicas that lack the last one, and small ones pass');
+}) });
+$cluster->assert_same_digest('loaded');
 if ($monitoring)
 {
 	$monitoring->wait_for('');
