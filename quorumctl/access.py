@@ -1,9 +1,14 @@
 """How nodes log in to each other: the peer role, its password, and pg_hba.conf."""
 
+import base64
 import getpass
+import hashlib
+import hmac
 import os
 import re
+import stringprep
 import sys
+import unicodedata
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Iterable, Optional
@@ -120,6 +125,23 @@ def reload(local: Connection) -> None:
 
 def role_exists(local: Connection, role: str) -> bool:
     return bool(local.value("SELECT true FROM pg_roles WHERE rolname = %s", role))
+
+
+def is_wrong_password(local: Connection, role: str, password: str) -> bool:
+    """Compares with the role's SCRAM secret, if any.  A login would prove nothing under "trust"."""
+    secret = local.value("SELECT rolpassword FROM pg_authid WHERE rolname = %s", role)
+    match = re.fullmatch(r"SCRAM-SHA-256\$([0-9]+):(.+)\$.+:(.+)", secret or "")
+    if not match:
+        return False
+
+    # PostgreSQL normalizes a password with SASLprep, or uses it as it is if that fails.
+    normalized = unicodedata.normalize("NFKC", "".join(
+        " " if stringprep.in_table_c12(each) else "" if stringprep.in_table_b1(each) else each
+        for each in password))
+    keys = [hashlib.pbkdf2_hmac("sha256", text.encode(errors="surrogateescape"),
+                                base64.b64decode(match[2]), int(match[1]))
+            for text in (password, normalized)]
+    return all(hmac.digest(key, b"Server Key", "sha256") != base64.b64decode(match[3]) for key in keys)
 
 
 def create_role(local: Connection, login: Login, report: Report) -> None:

@@ -4,6 +4,7 @@ import contextlib
 import os
 import pwd
 import subprocess
+from pathlib import Path
 from typing import Any, Iterator, Mapping, Optional, Sequence
 
 from .errors import Failure, Refused
@@ -20,7 +21,7 @@ class Account:
         entry = pwd.getpwuid(uid)
         self.uid, self.gid, self.name, self.home = uid, entry.pw_gid, entry.pw_name, entry.pw_dir
 
-    def assume(self) -> None:
+    def assume(self, home: Path) -> None:
         """From now on, files and peer authentication see this account.
 
         The real user stays root, because only root may restart a server that systemd manages.
@@ -29,6 +30,8 @@ class Account:
             os.initgroups(self.name, self.gid)
             os.setegid(self.gid)
             os.seteuid(self.uid)
+            # libpq looks for certificates below HOME, and gives up on TLS if it may not look there.
+            os.environ["HOME"] = str(home)
 
     def environment(self) -> dict[str, str]:
         """Without libpq's variables: a server would use PGPASSWORD for all its connections."""
@@ -38,6 +41,19 @@ class Account:
             kept.pop("PGPASSFILE", None)
             kept.update(HOME=self.home, USER=self.name, LOGNAME=self.name)
         return kept
+
+
+@contextlib.contextmanager
+def privileges_of_caller() -> Iterator[None]:
+    """Suspends assume(), for a file that belongs to whoever runs this program."""
+    uid, gid = os.geteuid(), os.getegid()
+    os.seteuid(os.getuid())
+    os.setegid(os.getgid())
+    try:
+        yield
+    finally:
+        os.setegid(gid)
+        os.seteuid(uid)
 
 
 def _identity(as_caller: bool) -> dict[str, Any]:

@@ -71,8 +71,8 @@ def _parser() -> argparse.ArgumentParser:
                      help="libpq's options for the links, such as 'sslmode=verify-full sslrootcert=FILE'")
     sub.add_argument("--peer-role", default=access.PEER_ROLE, metavar="ROLE",
                      help="the role that nodes connect as (%(default)s)")
-    sub.add_argument("--writes", choices=("leader", "any"), default="leader",
-                     help="single-primary or multi-primary mode (%(default)s)")
+    sub.add_argument("--writes", choices=("leader", "any"),
+                     help="single-primary or multi-primary mode (for a new cluster, leader)")
     flag(sub, "--restart", "restart the server if that is needed to load the library")
     flag(sub, "--no-adopt", "do not replicate the whole database")
 

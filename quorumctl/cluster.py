@@ -45,6 +45,10 @@ def status_of(connection: Connection) -> Row:
     return connection.rows("SELECT * FROM quorum.status")[0]
 
 
+def capture_state(node: Connection) -> str:
+    return str(node.value("SELECT state FROM quorum.capture_status"))
+
+
 def is_joining(node: Connection) -> bool:
     """Asks the node itself, because its reports reach the others later."""
     return any(row.get("joining") for row in node.rows(

@@ -61,14 +61,13 @@ def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Rep
 
 
 def _statement(node: Connection, name: str, value: Optional[str]) -> str:
+    settings.check_change(name, value, node.database)
     target = ".".join(map(node.identifier, name.split(".")))
     if value is None:
         return f"ALTER SYSTEM RESET {target}"
     items = [item.strip('"') for item in settings.split(value)] if name in QUOTED_LISTS else [value]
     if not items:
         raise UsageError(f"ALTER SYSTEM cannot make {name} empty", "Use --reset.")
-    if name == "shared_preload_libraries" and "pg_quorum" not in value:
-        raise Refused("shared_preload_libraries must contain pg_quorum")
     return f"ALTER SYSTEM SET {target} = {', '.join(map(node.literal, items))}"
 
 

@@ -6,7 +6,7 @@ import shlex
 from pathlib import Path
 from typing import Optional
 
-from . import access, address, check, cluster, db, files, settings
+from . import access, account, address, check, cluster, db, files, settings
 from . import server as servers
 from .access import Login
 from .address import Address
@@ -92,11 +92,9 @@ def _load_library(server: Server, local: Connection, wanted: settings.Settings, 
     return server.connect_to_change(local.conninfo["dbname"])
 
 
-def _adopt(local: Connection, writes: str, report: Report) -> None:
-    if local.value("SELECT state FROM quorum.capture_status") == "complete":
+def _adopt(local: Connection, report: Report) -> None:
+    if cluster.capture_state(local) == "complete":
         return
-    if cluster.status_of(local)["writes"] != writes and report.step(f"set writes to {writes}"):
-        local.run("SELECT quorum.set_writes(%s)", writes)
     if report.step(f"replicate database {local.database}"):
         with local.another() as watcher:
             local.run_watched(lambda: cluster.show_progress(watcher, report),
@@ -106,17 +104,30 @@ def _adopt(local: Connection, writes: str, report: Report) -> None:
 
 
 def _password(server: Server, local: Connection, node: Address, given: Optional[str],
-              role: str) -> Optional[str]:
+              role: str, path: Optional[Path], report: Report) -> Optional[str]:
+    """An existing role keeps its password, so no other may reach the server's password file."""
     password = given or access.stored_password(server.passfile, role, local.database, node)
-    if password is None and not access.role_exists(local, role):
-        return secrets.token_urlsafe(24)
+    missing_file = path if given is None else None
+    hint = "Put it into the file of --password-file, or change it with ALTER ROLE."
+    if not access.role_exists(local, role):
+        if password is None or missing_file:
+            password = secrets.token_urlsafe(24)
+    elif password is None and missing_file:
+        raise Refused(f'role "{role}" exists, and its password is not known', hint)
+    elif password is not None and access.is_wrong_password(local, role, password):
+        raise Refused(f'role "{role}" has another password than the one in '
+                      f'"{path if given else server.passfile}"', hint)
+    if missing_file and report.step(f'write the password of {role} to "{missing_file}"'):
+        with account.privileges_of_caller():
+            files.write(missing_file, f"{password}\n", mode=0o600)
     return password
 
 
 def init(arguments: argparse.Namespace, report: Report) -> Exit:
     node = own_address(arguments.host)
     peers = address.parse_list(arguments.peers)
-    given = _password_from_file(arguments.password_file, report)
+    path: Optional[Path] = arguments.password_file
+    given = access.read_password_file(path) if path and path.exists() else None
     server = servers.find(arguments)
     server.lock()
     _refuse_other_node(server, arguments)
@@ -132,8 +143,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     conninfo = _link_conninfo(local, node, arguments)
     if server.node_name is not None:
         conninfo = cluster.conninfo_of(cluster.Cluster(local, {}).member(arguments.name))
-    login = Login(conninfo["user"], local.database,
-                  _password(server, local, node, given, conninfo["user"]), needs_tls(conninfo))
+    password = _password(server, local, node, given, conninfo["user"], path, report)
+    login = Login(conninfo["user"], local.database, password, needs_tls(conninfo))
     wanted = _wanted_settings(server, local, node, report)
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
@@ -159,16 +170,19 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         check_login(server, conninfo)
         report.step(f"create a cluster with node {arguments.name}")
         local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
-                  db.format_conninfo(conninfo), arguments.writes)
+                  db.format_conninfo(conninfo), arguments.writes or "leader")
     cluster.retry(lambda: _check_quorum(local))
+    if (arguments.writes not in (None, cluster.status_of(local)["writes"])
+            and report.step(f"set writes to {arguments.writes}")):
+        local.run("SELECT quorum.set_writes(%s)", arguments.writes)
     if not arguments.no_adopt:
-        _adopt(local, arguments.writes, report)
+        _adopt(local, report)
 
     via = db.format_conninfo({name: value for name, value in conninfo.items()
                               if (name, value) != ("user", access.PEER_ROLE)})
     report.result["via"] = via
     report.say(f"{arguments.name} is ready. Other machines join with --via {shlex.quote(via)}")
-    if given is None and login.password is not None:
+    if path is None and login.password is not None:
         report.say(f'The password of {login.role} is in "{server.passfile}".')
     return Exit.OK
 
@@ -177,18 +191,6 @@ def _check_quorum(local: Connection) -> None:
     status = cluster.status_of(local)
     if not status["has_quorum"] or not local.value("SELECT quorum.is_ready()"):
         raise Failure("this node has no quorum", status["last_error"] or "")
-
-
-def _password_from_file(path: Optional[Path], report: Report) -> Optional[str]:
-    """This runs with the caller's privileges, before the server's account is assumed."""
-    if path is None:
-        return None
-    if path.exists():
-        return access.read_password_file(path)
-    password = secrets.token_urlsafe(24)
-    if report.step(f'write a new password to "{path}"'):
-        files.write(path, password + "\n", mode=0o600)
-    return password
 
 
 def allow(arguments: argparse.Namespace, report: Report) -> Exit:

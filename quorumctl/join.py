@@ -7,6 +7,7 @@
 """
 
 import argparse
+import contextlib
 import time
 from enum import Enum, auto
 from typing import Optional
@@ -22,6 +23,7 @@ from .report import Report
 
 HOLD_RENEWAL_SECONDS = 600
 STALL_PATIENCE_SECONDS = 60
+LOG_FORMAT_NEEDED = 4  # for quorum.hold_log() and quorum.promote_nodes()
 
 RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
 
@@ -62,6 +64,8 @@ class Join:
             self.server.lock()
         self._held_at: Optional[float] = None
         self._connect(via, password)
+        for name, value in self.overrides.items():
+            settings.check_change(name, value, self.login.database)
 
     def _connect(self, via: db.Conninfo, password: Optional[str]) -> None:
         entry = clusters.address_of({"conninfo": db.format_conninfo(via)})
@@ -86,6 +90,12 @@ class Join:
 
     # ---- 1. the data ----
 
+    def _mark(self) -> Row:
+        return staging.read_mark(self.server.data) or {}
+
+    def _change_mark(self, **changes: object) -> None:
+        staging.write_mark(self.server.data, {**self._mark(), **changes})
+
     def _classify(self, members: list[Row]) -> Data:
         data = self.server.data
         if staging.is_ready(data):
@@ -94,9 +104,11 @@ class Join:
             return Data.NOTHING
         if staging.is_begun(data) or not (data / "PG_VERSION").exists():
             return Data.OTHER
-        mark = staging.read_mark(data)
-        is_marked = mark is not None and mark["name"] == self.name
-        if self.arguments.rebuild and not is_marked:
+        mark = self._mark()
+        is_marked = (mark.get("name"), mark.get("is_logical")) == (self.name, self.arguments.logical)
+
+        # Only the data that an interrupted run has created is not created again.
+        if self.arguments.rebuild and not (is_marked and mark.get("is_new")):
             return Data.OTHER
         if self.server.node_name is not None:
             is_listed = any(member["node_name"] == self.name and self._is_at_own_address(member)
@@ -160,8 +172,30 @@ class Join:
         if found == Data.OTHER and not (staging.is_begun(data) or (data / "PG_VERSION").exists()):
             raise Refused(f'"{data}" is not empty, and is not a data directory')
 
-    def _make_way(self, members: list[Row]) -> None:
-        """Removes a member of this name.  The cluster refuses if it cannot do without it."""
+    def _check_cluster(self, found: Data, members: list[Row]) -> None:
+        """What the cluster would refuse only after a removal, a clone or a promotion."""
+        arguments = self.arguments
+        if found == Data.MEMBER:
+            needs_format = not arguments.learner and not self._is_voter(members)
+        else:
+            needs_format = not (arguments.learner and arguments.logical)
+        if needs_format and self.cluster.on_leader(clusters.status_of)["log_format"] < LOG_FORMAT_NEEDED:
+            raise Refused("a member of the cluster runs a release older than 1.2",
+                          "Upgrade all nodes, or call quorum.join_cluster().")
+        if found != Data.MEMBER and clusters.capture_state(self.donor) == "adopting":
+            raise Refused("the cluster has not finished adopting its database",
+                          'Let "quorumctl init" finish, or run it again.')
+
+        # A member of this name and address may be left from an interrupted run, and gives way.
+        if found == Data.USABLE and any(member["node_name"] == self.name
+                                        and not self._is_at_own_address(member) for member in members):
+            raise Refused(f'the cluster already has a node named "{self.name}"',
+                          f'Choose another name, or run "quorumctl remove {self.name}" first.')
+
+    def _is_voter(self, members: list[Row]) -> bool:
+        return any(member["node_name"] == self.name and member["is_voter"] for member in members)
+
+    def _check_may_remove(self, members: list[Row]) -> None:
         for member in members:
             if member["node_name"] != self.name:
                 continue
@@ -174,9 +208,26 @@ class Join:
                     and not self.arguments.allow_fewer_copies):
                 raise Refused("during the rebuild, commits would have only one copy",
                               "Join a third node first, or use --allow-fewer-copies.")
-            if self.report.step(f"remove the old node {self.name} from the cluster"):
-                self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.remove_node(%s)",
-                                                                 self.name))
+
+    def _retire_standby(self, members: list[Row]) -> Optional[Row]:
+        """For a standby whose data is to be deleted.  Returns the slot to drop once it has stopped."""
+        server, slot = self.server, self._mark().get("slot")
+        if staging.is_begun(server.data) or not (server.data / "standby.signal").exists():
+            return slot
+        if server.is_running():
+            with server.connect("postgres") as local:
+                self._release_standby(local)
+                if not slot and local.value(standby.RECEIVER) and self._is_physical_copy(members):
+                    slot = standby.find_slot(self.cluster, local, self.report)
+                    if not self.report.dry_run:
+                        self._change_mark(slot=slot)
+                    return slot
+
+        # Unless it streams from a member, a slot of that name may be another standby's.
+        with contextlib.suppress(Failure):  # its configuration may be what is broken
+            if not slot and (name := server.setting("primary_slot_name")):
+                standby.warn_of_slot(name, self.report)
+        return slot
 
     def _hold_log(self) -> None:
         if self._held_at is None or time.monotonic() - self._held_at > HOLD_RENEWAL_SECONDS:
@@ -198,20 +249,24 @@ class Join:
                               "this server another major version", "Use --logical.")
             new_data.check_replication_login(self.donor)
             tablespaces = new_data.tablespace_directories(server, self.donor, self.mapping)
-        if server.is_running() and (server.data / "standby.signal").exists():
-            with server.connect("postgres") as local:
-                self._release_standby(local)
-        self._make_way(members)
+        self._check_may_remove(members)
 
+        slot = self._retire_standby(members)
+        if (any(member["node_name"] == self.name for member in members)
+                and report.step(f"remove the old node {self.name} from the cluster")):
+            # The cluster refuses if it cannot do without that node.
+            self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.remove_node(%s)", self.name))
+        if not is_logical:
+            access.store_password(server, self.login, map(clusters.address_of, members), report)
+            self._hold_log()
         if server.is_running() and report.step("stop the server"):
             server.stop()
+        if slot:
+            standby.drop_slot(self.cluster, slot, report)
         if found == Data.OTHER:
             report.step(f'delete the data in "{server.data}"')
             if (server.data / "pg_wal").is_symlink():
                 report.warn(f'"{(server.data / "pg_wal").resolve()}" is no longer used for pg_wal')
-        if not is_logical:
-            access.store_password(server, self.login, map(clusters.address_of, members), report)
-            self._hold_log()
         if not report.step("create an empty server" if is_logical else
                            f"clone {self.cluster.entry_name} with pg_basebackup"):
             return
@@ -223,7 +278,7 @@ class Join:
             options += [f"--max-rate={self.arguments.max_rate}"] if self.arguments.max_rate else []
             new_data.base_backup(server, self.donor, copy, options, report, self._hold_log)
         new_data.adapt_configuration(server, copy, self.name)
-        staging.write_mark(copy, {"name": self.name})
+        staging.write_mark(copy, {"name": self.name, "is_logical": is_logical, "is_new": True})
         staging.complete(server.data)
 
     # ---- 2. the server ----
@@ -234,7 +289,7 @@ class Join:
 
     def _wanted_settings(self) -> settings.Settings:
         wanted = settings.for_joiner(self.server, self.donor, self.node)
-        wanted[voters.WANTS_VOTE] = "off" if self.arguments.learner else "on"
+        wanted[voters.WANTS_VOTE] = "off"  # until the join has succeeded
         wanted["synchronous_standby_names"] = ""
         if not self.arguments.logical:
             # A copy must not write to the original's archive, or consume its subscriptions.
@@ -259,7 +314,7 @@ class Join:
         access.allow_logins(server, self.login, nodes, self.report)
         return wanted
 
-    def _start(self, members: list[Row], mark: Row) -> None:
+    def _start(self, members: list[Row]) -> None:
         """Ends with a server that runs with its final settings and is not in recovery."""
         server, report = self.server, self.report
         is_standby = (server.data / "standby.signal").exists()
@@ -270,7 +325,7 @@ class Join:
                 server.start()
             with server.connect("postgres") as local:
                 self._release_standby(local)
-        staging.write_mark(server.data, mark)
+        self._change_mark(name=self.name, is_logical=self.arguments.logical)
         if not self.arguments.logical:
             self._hold_log()
 
@@ -286,14 +341,13 @@ class Join:
             server.restart()
         with server.connect("postgres") as local:
             if standby.in_recovery(local):
-                if is_standby:
-                    mark["slot"] = mark.get("slot") or standby.find_slot(self.cluster, local)
-                    staging.write_mark(server.data, mark)
+                if is_standby and not self._mark().get("slot"):
+                    self._change_mark(slot=standby.find_slot(self.cluster, local, report))
                 standby.promote(self.cluster, local, is_standby, report)
             settings.write(server, {"primary_conninfo": "", "primary_slot_name": ""}, report)
             access.reload(local)
-        if mark.get("slot"):
-            standby.drop_slot(self.cluster, mark["slot"], report)
+        if slot := self._mark().get("slot"):
+            standby.drop_slot(self.cluster, slot, report)
 
     def _create_database(self) -> None:
         database = self.login.database
@@ -309,10 +363,13 @@ class Join:
 
     # ---- 3. the membership ----
 
-    def _call_join(self) -> None:
+    def _call_join(self) -> bool:
+        """Returns False if the node is a member, but the outcome of the call is not known."""
         conninfo = {name: value for name, value in self.via.items() if name != "hostaddr"}
         conninfo.update(host=self.node.host, port=str(self.node.port))
-        with self.server.connect(self.login.database) as local, local.another() as watcher:
+        with self.server.connect_to_change(self.login.database) as local, local.another() as watcher:
+            if self.server.node_name is not None:
+                return False  # the call of an interrupted run has come first
             if not check.has_extension(local) or not access.role_exists(local, self.login.role):
                 staging.remove_mark(self.server.data)
                 raise Refused("this copy is older than the cluster", "--rebuild takes a new one.")
@@ -323,17 +380,20 @@ class Join:
                                   "SELECT quorum.join_cluster(%s, %s, %s, as_voter => false)",
                                   self.name, db.format_conninfo(conninfo), db.format_conninfo(self.via))
             except Failure as failure:
-                # The call of an interrupted run may have come first.  Once the node is a member,
-                # it goes on by itself, and _wait_until_caught_up() reports what stops it.
-                if self.server.node_name is None:
-                    if failure.sqlstate.startswith("08"):
-                        failure.hint = (f'Run "quorumctl allow {self.node}" on every member, unless '
-                                        "--peers named this address. " + failure.hint)
-                    elif failure.sqlstate == "55000":
-                        staging.remove_mark(self.server.data)  # so that --rebuild starts again
-                    raise
-            for warning in local.take_warnings():
-                self.report.warn(warning)
+                if self.server.node_name is not None:
+                    if isinstance(failure, Unreachable):
+                        return False
+                elif failure.sqlstate.startswith("08"):
+                    failure.hint = (f'Run "quorumctl allow {self.node}" on every member, unless '
+                                    "--peers named this address. " + failure.hint)
+                elif failure.sqlstate == "55000" or (isinstance(failure, Refused)
+                                                     and not self._mark().get("is_new")):
+                    staging.remove_mark(self.server.data)  # so that --replace-data starts again
+                raise
+            finally:
+                for warning in local.take_warnings():
+                    self.report.warn(warning)
+        return True
 
     def _wait_until_caught_up(self) -> None:
         target = self.cluster.on_leader(clusters.status_of)["chosen_index"]
@@ -351,6 +411,8 @@ class Join:
                 if is_copying or status["has_quorum"] and not status["last_error"]:
                     deadline = time.monotonic() + STALL_PATIENCE_SECONDS
                 elif status["role"] == "removed" or time.monotonic() > deadline:
+                    if self._mark():
+                        self._change_mark(is_new=False)
                     raise Failure("this node does not catch up: "
                                   + (status["last_error"] or "it has no contact with a leader"))
                 if is_copying:
@@ -363,7 +425,53 @@ class Join:
         if slots:
             self.report.warn(f"unused replication slots keep WAL on this server: {slots}")
 
+    def _compare_definitions(self) -> None:
+        """The last step of quorum.join_cluster(), for a copy that may have run without the library."""
+        voting = [member["node_name"] for member in self.cluster.current_members() if member["is_voter"]]
+        with self.server.connect(self.login.database) as local:
+            rows = local.rows("SELECT * FROM quorum.verify_schema() WHERE node_name = ANY (%s)", voting)
+        if any(row["outcome"] == "equal" for row in rows):
+            return
+        for row in rows:
+            if row["outcome"] == "differs":
+                raise Refused("this node has joined the cluster, but its definitions do not match the "
+                              f'cluster\'s: {row["object"]} differs on node "{row["node_name"]}"',
+                              "See quorum.verify_schema(). Save what only this node has, and run "
+                              f'"quorumctl resync {self.name}".')
+        raise Failure("no voter could be asked for its definitions")
+
+    def _set_wants_vote(self) -> None:
+        """From now on, the join of another node may make this one a voter."""
+        wanted = "off" if self.arguments.learner else "on"
+        with self.server.connect(self.login.database) as local:
+            def has_it() -> None:
+                if local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) != wanted:
+                    raise Failure("this server has not reloaded its configuration")
+
+            files.change_settings(self.server.auto_conf, {voters.WANTS_VOTE: wanted})
+            local.run("SELECT pg_reload_conf()")
+            clusters.retry(has_it)
+
     # ---- all of it ----
+
+    def _become_member(self, found: Data, members: list[Row]) -> None:
+        """Ends with a member that has caught up, and is fit to vote."""
+        has_succeeded = False
+        if found != Data.MEMBER:
+            self._start(members)
+            if self.arguments.logical:
+                self._create_database()
+            has_succeeded = self._call_join()
+        elif not self.server.is_running() and self.report.step("start the server"):
+            self.server.start()
+        if self.report.dry_run:
+            return
+        self._wait_until_caught_up()
+        if not self._is_voter(members) or found != Data.MEMBER:
+            mark = self._mark()
+            if not has_succeeded and mark and not mark.get("is_new") and not mark.get("is_logical"):
+                clusters.retry(self._compare_definitions)
+            self._set_wants_vote()
 
     def _describe_the_rest(self, found: Data) -> None:
         """A dry run cannot look at a server that does not exist yet."""
@@ -379,6 +487,7 @@ class Join:
         server, report = self.server, self.report
         members = self.cluster.current_members()
         found = self._classify(members)
+        self._check_cluster(found, members)
         if found in (Data.NOTHING, Data.OTHER):
             self._create_data(found, members)
         if report.dry_run and found != Data.MEMBER:
@@ -387,15 +496,14 @@ class Join:
         if staging.is_ready(server.data):
             staging.install(server.data)
 
-        if found != Data.MEMBER:
-            self._start(members, {**(staging.read_mark(server.data) or {}), "name": self.name})
-            if self.arguments.logical:
-                self._create_database()
-            self._call_join()
-        elif not server.is_running() and report.step("start the server"):
-            server.start()
-        if not report.dry_run:
-            self._wait_until_caught_up()
+        try:
+            self._become_member(found, members)
+        except Failure as failure:
+            if isinstance(failure, Refused) and server.node_name is not None and self._mark():
+                self._change_mark(is_new=False)
+            if self._mark() and not self._mark().get("is_new"):
+                failure.hint = f"{failure.hint} If this copy is unusable, --rebuild DELETES it.".lstrip()
+            raise
 
         condition = None
         if not self.arguments.learner:
@@ -404,8 +512,7 @@ class Join:
         if report.dry_run:
             return Exit.OK
         staging.remove_mark(server.data)
-        is_voter = any(member["node_name"] == self.name and member["is_voter"]
-                       for member in self.cluster.current_members())
+        is_voter = self._is_voter(self.cluster.current_members())
         report.result.update(node_name=self.name, is_voter=is_voter)
         report.say(f"{self.name} is a {'voter' if is_voter else 'learner'}"
                    + (f" until {condition}." if condition else "."))

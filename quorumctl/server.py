@@ -56,11 +56,17 @@ class Server:
     def auto_conf(self) -> Path:
         return self.data / files.AUTO_CONF
 
+    def _variables(self) -> dict[str, str]:
+        return self.environment
+
+    @property
+    def home(self) -> Path:
+        return Path(self._variables().get("HOME", self.owner.home))
+
     @property
     def passfile(self) -> Path:
         """Where the server's own libpq looks for passwords."""
-        home = Path(self.environment.get("HOME", self.owner.home))
-        return Path(self.environment.get("PGPASSFILE", home / ".pgpass"))
+        return Path(self._variables().get("PGPASSFILE", self.home / ".pgpass"))
 
     @property
     def node_name(self) -> Optional[str]:
@@ -270,13 +276,10 @@ class DebianServer(Server):
         self.config_file = self._config_directory / "postgresql.conf"
         self._bindir = Path(f"/usr/lib/postgresql/{match[1]}/bin")
 
-    @property
-    def passfile(self) -> Path:
+    def _variables(self) -> dict[str, str]:
         """pg_ctlcluster gives the server only the variables of the cluster's environment file."""
-        variables = dict(re.findall(r"^\s*(\w+)\s*=\s*'?([^'#\n]*[^'#\s])",
-                                    files.read(self._config_directory / "environment"), re.MULTILINE))
-        home = Path(variables.get("HOME", self.owner.home))
-        return Path(variables.get("PGPASSFILE", home / ".pgpass"))
+        return dict(re.findall(r"^\s*(\w+)\s*=\s*'?([^'#\n]*[^'#\s])",
+                               files.read(self._config_directory / "environment"), re.MULTILINE))
 
     def command_line(self) -> dict[str, str]:
         return {}
@@ -326,5 +329,5 @@ def find(arguments: argparse.Namespace, may_be_new: bool = False) -> Server:
         server.data.mkdir(mode=0o700)
         if os.getuid() == 0:
             os.chown(server.data, server.owner.uid, server.owner.gid, follow_symlinks=False)
-    server.owner.assume()
+    server.owner.assume(server.home)
     return server

@@ -1,10 +1,11 @@
 """The settings that a node needs.  They are written to postgresql.auto.conf."""
 
-from typing import Iterable, Mapping
+from typing import Iterable, Mapping, Optional
 
 from . import files
 from .address import Address
 from .db import Connection
+from .errors import Refused
 from .report import Report
 from .server import Server
 
@@ -41,6 +42,18 @@ def _with_libraries(value: str, libraries: Iterable[str]) -> str:
         if stem(library) not in map(stem, split(value)):
             value = ", ".join([*split(value), library])
     return value
+
+
+def check_change(name: str, value: Optional[str], database: str) -> None:
+    """Refuses what would take a node out of its cluster at the next start.  None is a reset."""
+    if name == "shared_preload_libraries" and (value is None
+                                               or _with_libraries(value, ["pg_quorum"]) != value):
+        raise Refused("shared_preload_libraries must contain pg_quorum")
+    if name == "quorum.database" and value != database:
+        raise Refused(f'quorum.database must remain "{database}"')
+    if name in ("listen_addresses", "port") and value is None:
+        raise Refused(f"after a reset of {name}, the nodes might not reach each other",
+                      "Use ALTER SYSTEM on one node at a time.")
 
 
 def _with_listener(value: str, node: Address) -> str:

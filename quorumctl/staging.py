@@ -5,6 +5,9 @@ The directory itself stays, because it may be a mount point.  The new data is cr
   quorumctl.new/      is being written; it is deleted when the command runs again
   quorumctl.ready/    is complete; its entries are being moved up
   quorumctl.joining   a file that marks the data as that of a node whose join is not finished
+
+The mark has the node's "name", "is_logical" for the kind of join, the "slot" that a standby leaves
+on its primary, and "is_new" while the data is quorumctl's own work and not known to be unusable.
 """
 
 import json

@@ -12,9 +12,11 @@ from .report import Report
 
 POLL_SECONDS = 0.1
 STREAMING_PATIENCE_SECONDS = 30
+TABLES_NAMED = 10
 
 # Links between nodes appear in pg_stat_replication too, but never stream.
 STANDBYS = "SELECT lower(application_name) FROM pg_stat_replication WHERE state = 'streaming'"
+RECEIVER = "SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"
 
 
 def in_recovery(local: Connection) -> bool:
@@ -56,7 +58,9 @@ def leave_synchronous_replication(cluster: Cluster, local: Connection, allow_few
                 continue
             if not allow_fewer_copies:
                 _refuse_other_databases(primary)
+                _refuse_partial_replication(primary)
                 _provide_copies(cluster, copies, report)
+            _warn_of_local_tables(primary, report)
             if report.step(f"clear synchronous_standby_names on {member['node_name']}"):
                 _clear_names(primary)
 
@@ -67,6 +71,25 @@ def _refuse_other_databases(primary: Connection) -> None:
     if others:
         raise Refused(f"this synchronous standby also protects databases that pg_quorum does not "
                       f"replicate: {others}", "Move them elsewhere, or use --allow-fewer-copies.")
+
+
+def _refuse_partial_replication(primary: Connection) -> None:
+    if clusters.capture_state(primary) != "complete":
+        raise Refused("this synchronous standby also protects data that pg_quorum does not replicate, "
+                      f'because database "{primary.database}" is not replicated as a whole',
+                      "See quorum.unreplicated_objects. Replicate the database first, or use "
+                      "--allow-fewer-copies.")
+
+
+def _warn_of_local_tables(primary: Connection, report: Report) -> None:
+    """A standby does not have the rows of unlogged tables either."""
+    names = [name for name, in primary.run(
+        "SELECT object FROM quorum.unreplicated_objects JOIN pg_class ON oid = objid"
+        " WHERE kind = 'table' AND relpersistence = 'p' ORDER BY object")]
+    if names:
+        more = f" and {len(names) - TABLES_NAMED} more" if names[TABLES_NAMED:] else ""
+        report.warn(f"local tables of {primary.label} lose their synchronous copy: "
+                    + ", ".join(names[:TABLES_NAMED]) + more)
 
 
 def _provide_copies(cluster: Cluster, copies: int, report: Report) -> None:
@@ -99,26 +122,33 @@ def _not_replaying() -> Failure:
                    "See its log. To use it as it is, promote it and run this command again.")
 
 
-def find_slot(cluster: Cluster, local: Connection) -> Optional[dict[str, Any]]:
+def warn_of_slot(slot: str, report: Report) -> None:
+    report.warn(f"replication slot {slot} may remain on this standby's upstream server, and keep "
+                "WAL until the disk is full; drop it there with pg_drop_replication_slot()")
+
+
+def find_slot(cluster: Cluster, local: Connection, report: Report) -> Optional[dict[str, Any]]:
     """The replication slot that this standby uses, and the member that has it."""
     slot = local.setting("primary_slot_name")
     if not slot or not local.setting("primary_conninfo"):
         return None
-    receiver = "SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"
 
     def find() -> list[str]:
         # Several members may have a slot of this name.  Ours is active for as long as we stream.
-        pid, found = local.value(receiver), []
+        pid, found = local.value(RECEIVER), []
         for member in _data_nodes(cluster) if pid else []:
             with cluster.connect(member) as node:
                 if node.value("SELECT active FROM pg_replication_slots WHERE slot_name = %s", slot):
                     found.append(member["node_name"])
-        if pid is None or pid != local.value(receiver):
+        if pid is None or pid != local.value(RECEIVER):
             raise _not_replaying()
         return found
 
     found = clusters.retry(find, STREAMING_PATIENCE_SECONDS)
-    return {"node": found[0], "name": slot} if len(found) == 1 else None
+    if len(found) != 1:
+        warn_of_slot(slot, report)
+        return None
+    return {"node": found[0], "name": slot}
 
 
 def drop_slot(cluster: Cluster, slot: dict[str, Any], report: Report) -> None:
@@ -127,7 +157,7 @@ def drop_slot(cluster: Cluster, slot: dict[str, Any], report: Report) -> None:
         with cluster.connect(cluster.member(slot["node"])) as node:
             active = node.value("SELECT active FROM pg_replication_slots WHERE slot_name = %s",
                                 slot["name"])
-            if active:
+            if active and not report.dry_run:
                 raise Failure(f"replication slot {slot['name']} on {slot['node']} is still in use")
             if active is not None and report.step(f"drop slot {slot['name']} on {slot['node']}"):
                 node.run("SELECT pg_drop_replication_slot(%s)", slot["name"])

@@ -15,7 +15,7 @@ from .db import Connection, Row
 from .errors import Refused, Unreachable
 from .report import Report
 
-# Tells a learner that waits for a second one from a read replica.
+# Tells a learner that waits for a second one from a read replica, or from one whose join has failed.
 WANTS_VOTE = "quorumctl.wants_vote"
 
 READY_PATIENCE_SECONDS = 120
@@ -61,7 +61,7 @@ def promote(cluster: Cluster, names: list[str], report: Report) -> None:
                 "SELECT quorum.promote_nodes(VARIADIC %s)", names))
             return
         except Refused as refusal:
-            # A learner that has just joined may still be behind.
+            # The server waits only 5 s for a learner, which on a busy machine may be further behind.
             if refusal.sqlstate != "55000" or time.monotonic() > deadline:
                 raise
             report.progress(str(refusal))

@@ -124,9 +124,10 @@ foreach my $victim (split(' ', $ENV{VICTIMS} // 'tool node donor'))
 	  : survives($victim, $n1, \@init, 'init', [ '(?:re)?start', 'create extension', 'create a cluster', 'replicate' ]);
 	is($n1->sql('SELECT state FROM quorum.capture_status'), 'complete', 'the database is replicated');
 
-	# The data that is replaced is that of another server.
+	# The data that is replaced is that of another server.  If an earlier step kills it, it is not stopped.
 	$n2->create_server;
-	survives($victim, $n2, [ $n2->join_through($n1), '--replace-data' ], 'a clone', [qw(stop delete clone start join)]);
+	survives($victim, $n2, [ $n2->join_through($n1), '--replace-data' ], 'a clone',
+		[ $victim eq 'node' ? () : 'stop', qw(delete clone start join) ]);
 	is($n1->voters, 'n1', 'it is a learner');
 
 	my $unprotected = 0;

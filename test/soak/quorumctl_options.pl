@@ -5,6 +5,7 @@ use warnings;
 use lib 'test/lib';
 use IPC::Run;
 use Machine;
+use OlderBuild;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -42,7 +43,8 @@ sub rows { my ($machine) = @_; return $machine->sql('SELECT count(*) FROM t'); }
 	$n1->ctl_is([ @init, '--no-adopt' ], 0, qr/n1 is ready/, 'init with unusual names');
 	is($n1->sql('SELECT writes, state FROM quorum.status, quorum.capture_status'), 'any|off', '--writes, --no-adopt');
 	is((stat $Machine::password_file)[2] & 0777, 0600, 'the new password file is private');
-	my $via = $n1->ctl_is([ @init, '--json' ], 0, qr/replicate database/, 'init adopts the database later')->{via};
+	my $via = $n1->ctl_is([ (grep { !/^(--writes|any)$/ } @init), '--json' ], 0, qr/replicate database/, 'init adopts the database later')->{via};
+	is($n1->sql('SELECT writes FROM quorum.status'), 'any', 'and keeps the mode without --writes');
 	$n1->ctl_is([ @init, '--name', 'other' ], 3, qr/already node "n1"/, 'a node keeps its name');
 
 	my $text = qq{it's \\ "\$(id)" # %s};
@@ -58,6 +60,94 @@ sub rows { my ($machine) = @_; return $machine->sql('SELECT count(*) FROM t'); }
 	is(rows($_), 2, $_->name . ' has the rows') foreach @machines;
 	$n2->ctl_is([ 'config', $n2->server, 'quorum.lock_grace_period', '2s' ], 0, qr/on n3/, 'the peer role reaches all nodes');
 	$_->kill9 foreach @machines;
+}
+
+# ---- Joins that must be refused, or have failed.
+{
+	my ($n1, $n2, $n3, $n4, $n5) = my @machines = map { Machine->new($_) } qw(n1 n2 n3 n4 n5);
+	my $slots = sub { $n1->sql(q{SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots}) };
+	$n1->create_server;
+	$n1->sql(join('; ', map { "CREATE TABLE a$_ (id int PRIMARY KEY)" } 1 .. 20));
+	$n1->sql('CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1)');
+	$_->create_standby($n1) foreach $n3, $n4, $n5;
+	$n1->sql($_) foreach q{ALTER SYSTEM SET synchronous_standby_names = 'n3'}, 'SELECT pg_reload_conf()';
+	my @init = ('init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart', '--peers', join(',', map { $_->address } @machines));
+	$n1->ctl_is([ @init, '--no-adopt' ], 0, qr/n1 is ready/, 'init without adoption');
+	$n3->ctl_is([ $n3->join_through($n1) ], 3, qr/not replicated as a whole/, 'the synchronous standby has the only second copy of the tables');
+
+	# An open transaction stops the adoption after its first 16 tables.
+	{
+		local %ENV = $n1->environment;
+		my ($input, $output) = ("BEGIN; INSERT INTO t VALUES (2) RETURNING 'written';\n", '');
+		my @psql = $n1->psql('');
+		my $writer = IPC::Run::start([ @psql[ 0 .. $#psql - 2 ] ], '<', \$input, '>', \$output, IPC::Run::timeout(180));
+		$writer->pump until $output =~ /written/;
+		$n1->run($n1->psql(q{SET lock_timeout = '1s'}), '-c', 'CALL quorum.adopt_database()');
+		$writer->finish;
+	}
+	is($n1->sql('SELECT state FROM quorum.capture_status'), 'adopting', 'the adoption is interrupted');
+	$_->ctl_is([ $_->join_through($n1) ], 3, qr/\A[^\n]*not finished adopting/, $_->name . ' is refused before any step') foreach $n2, $n4;
+	is($n4->sql('SELECT pg_is_in_recovery()'), 't', 'the standby is still one');
+	$n1->ctl_is(\@init, 0, qr/replicate database/, 'init finishes the adoption');
+	$n4->ctl_is([ $n4->join_through($n1), '--set', 'shared_preload_libraries=' ], 3, qr/\A[^\n]*must contain pg_quorum/, '--set cannot unload the library');
+
+	# This backup has run without the library, and has a definition of its own.
+	copy_backup($n2, $n1);
+	append_to_file("$n2->{data}/postgresql.auto.conf", $n2->settings . "shared_preload_libraries = ''\nsynchronous_standby_names = ''\n");
+	$n2->start;
+	$n2->sql('ALTER TABLE t ALTER v SET DEFAULT 7');
+	$n2->ctl_is([ $n2->join_through($n1), '--voter' ], 3, qr/definitions do not match.*public\.t\.v/s, "a diverged copy fails at the $_ run")
+	  foreach 'first', 'second';
+
+	$_->ctl_is([ $_->join_through($n1), '--set', 'fsync=maybe' ], 2, qr/--rebuild DELETES/, 'the join of standby ' . $_->name . ' fails') foreach $n4, $n5;
+	$n4->ctl_is([ $n4->join_through($n1), '--rebuild', '--dry-run' ], 0, qr/would drop slot n4.*would delete/s, 'a dry run of its rebuild');
+	$n4->ctl_is([ $n4->join_through($n1), '--rebuild' ], 0, qr/drop slot n4 on n1.*clone n1.*n4 is a learner until/s,
+		'--rebuild replaces it, and the diverged node is not the second learner');
+	$n5->ctl_is([ $n5->join_through($n1), '--logical', '--replace-data', '--learner' ], 0, qr/drop slot n5 on n1.*create an empty server/s,
+		'so does --logical --replace-data');
+	is($slots->() . ' ' . $n1->voters, 'n3 n1', 'their slots are gone, and no other node votes');
+
+	# The promotion outlasts the server's patience with a learner that is behind.
+	{
+		my $apply = $n4->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum apply'});
+		local %ENV = $n2->environment;
+		kill('STOP', $apply);
+		$n1->sql('INSERT INTO t VALUES (3)');
+		my $output = '';
+		my $join = IPC::Run::start([ $Machine::tool, $n2->join_through($n1), '--rebuild' ], '<', '/dev/null', '>&', \$output);
+		my $was_refused = eval {
+			QuorumCluster::wait_until('the refusal', sub { slurp_file($n1->{log}) =~ /"n4" is not ready to become a voter/ }, 180);
+			1;
+		};
+		kill('CONT', $apply);
+		ok($join->finish && $was_refused, 'join repeats a promotion that was refused') or diag($output);
+		like($output, qr/remove the old node n2.*clone n1.*make n2 and n4 voters/s, '--rebuild replaces the diverged node');
+	}
+	is($n2->sql('SELECT count(*) FROM pg_attrdef WHERE adrelid = $$t$$::regclass'), 0, 'which has lost its own definition');
+
+	$n3->kill9;
+	$n3->ctl_is([ $n3->join_through($n1), '--rebuild', '--dry-run' ], 0, qr/\A(?!.*would drop slot).*slot n3 may remain/s,
+		'the slot of a standby that is down is only named');
+	$_->kill9 foreach @machines;
+}
+
+# ---- A cluster in the middle of a rolling upgrade.
+SKIP:
+{
+	skip($ENV{QUORUM_NO_RELEASED_BUILD}, 2) if $ENV{QUORUM_NO_RELEASED_BUILD};
+	my $released = OlderBuild->released('1.1');
+	my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension, conf => 'quorum.election_timeout = 3s');
+	$released->install($_) foreach $cluster->nodes;
+	$cluster->form;
+	my ($n1, $n2, $n3) = $cluster->nodes;
+	$_->sql('GRANT quorum_admin, pg_monitor TO quorum_link') foreach $cluster->nodes;
+	$released->remove($n2);
+	$cluster->wait_for_leader;
+	$n2->sql('ALTER EXTENSION pg_quorum UPDATE');
+	Machine->new('n3')->ctl_is([ 'join', '-D', $n3->data_dir, '--name', 'n3', '--host', '127.0.0.1:' . $n3->port, '--via', $n2->peer_conninfo, '--rebuild' ],
+		3, qr/\A[^\n]*older than 1\.2/, 'a rebuild is refused before any step');
+	is($n3->sql('SELECT voters FROM quorum.status'), 3, 'the node runs and votes');
+	$cluster->cleanup;
 }
 
 # ---- The kinds of data directory.

@@ -36,6 +36,12 @@ is($n1->postmaster, $postmaster, 'the server still runs');
 $n1->ctl_is([ @init, '--restart' ], 0, qr/max_worker_processes stays at 8/, 'init, which does not make the standby pause');
 is($n1->sql('SELECT writes, state FROM quorum.status, quorum.capture_status'), 'leader|complete', 'the database is replicated');
 is_deeply($n1->ctl_is([ @init, '--restart', '--json' ], 0, qr/verify-full/, 'init again')->{steps}, [], 'has nothing to do');
+$files = files_of_n1();
+$n1->ctl_is([ @init, '--password-file', "$n1->{home}/lost" ], 0, qr/write the password/, 'init with a missing password file');
+is(slurp_file("$n1->{home}/lost"), "$password\n", 'writes the password that works');
+append_to_file("$n1->{home}/wrong", "wrong\n");
+$n1->ctl_is([ @init, '--password-file', "$n1->{home}/wrong" ], 3, qr/has another password/, 'a wrong one is refused');
+is(files_of_n1(), $files, "neither changes the server's password file");
 $n1->ctl_is([ 'check', $n1->server, '-d', 'app' ], 0, qr/^local: .*scratch/m, 'check lists what stays local');
 is($n1->sql(q{SELECT DISTINCT type, auth_method FROM pg_hba_file_rules WHERE type <> 'local'}), 'hostssl|scram-sha-256', 'peers need TLS and a password');
 
@@ -58,9 +64,11 @@ is($n1->voters, 'n1', 'no two voters');
 $n1->sql('CREATE DATABASE other', 'postgres');
 $n3->ctl_is(\@join3, 3, qr/does not replicate: other/, 'another database would lose its synchronous copy');
 $n1->sql('DROP DATABASE other', 'postgres');
-$n1->sql('INSERT INTO t VALUES (0)');
-$n3->ctl_is(\@join3, 0, qr/make n2 a voter.*clear synchronous_standby_names on n1.*restart.*promote.*n3 is a voter/s,
-	'the standby stays synchronous until a second node votes');
+$n3->ctl_is([ @join3, '--name', 'n2' ], 3, qr/\A[^\n]*already has a node named "n2"/, 'a name that is taken is refused before any step');
+$n1->sql($_) foreach 'INSERT INTO t VALUES (0)', q{SET quorum.ddl = 'local'; CREATE TABLE notes (id int)};
+$n3->ctl_is(\@join3, 0,
+	qr/make n2 a voter.*clear synchronous_standby_names on n1.*restart.*promote.*n3 is a voter.*synchronous copy: public\.notes\n/s,
+	'the standby stays synchronous until a second node votes; a local table gets a warning');
 is($n1->voters, 'n1 n2 n3', 'three voters');
 is($_->sql(q{SELECT count(*), current_setting('synchronous_standby_names'), (SELECT count(*) FROM pg_replication_slots) FROM t}), '1001||0',
 	$_->name . ' has the rows, and neither a synchronous standby nor a slot') foreach $n1, $n2, $n3;
@@ -83,6 +91,9 @@ $n1->ctl_is([ 'config', @remote, 'quorum.lock_grace_period', q{1'; DROP TABLE t;
 $n1->ctl_is([ 'config', @remote, 'quorum.lock_grace_period', '3s' ], 0, qr/on n3/, 'a setting for all nodes');
 is($_->sql('SHOW quorum.lock_grace_period'), '3s', $_->name . ' has it') foreach $n1, $n2, $n3;
 $n1->ctl_is([ 'config', @remote, 'quorum.read_lease', '100ms' ], 4, qr/Restart n1, n2, n3/, 'a setting that needs a restart');
+$n1->ctl_is([ 'config', $n1->server, @$_ ], 3, qr/must contain pg_quorum|must remain "app"|might not reach/, "config @$_ is refused")
+  foreach [qw(shared_preload_libraries --reset)], [qw(shared_preload_libraries pg_quorum2)], [qw(quorum.database --reset)],
+  [qw(quorum.database postgres)], [qw(listen_addresses --reset)];
 
 # ---- switchover, resync, remove
 $n1->ctl_is([ 'switchover', @remote, q{n2'} ], 3, qr/no node named "n2'"/, 'an unknown node');
