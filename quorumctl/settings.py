@@ -109,9 +109,11 @@ def write(server: Server, wanted: Mapping[str, str], report: Report) -> None:
         report.warn(f"the server's command line sets {', '.join(overridden)}; quorumctl starts it "
                     "without that, and so must whatever else starts it")
     # A value with a unit differs from what the server reports, even after it was written.
-    written = files.read(server.auto_conf).splitlines(keepends=True)
+    # Of several lines for one setting, the last counts.
+    written = {files.name_in_line(line): line
+               for line in files.read(server.auto_conf).splitlines(keepends=True)}
     changes = {name: value for name, value in changes.items()
-               if files.setting_line(name, value) not in written}
+               if files.setting_line(name, value) != written.get(name)}
     for name, value in changes.items():
         server.check_setting(name, value)
     if changes and report.step(f'set {", ".join(changes)} in "{server.auto_conf}"'):
