@@ -22,6 +22,8 @@ CREATE TABLE quorum.adoption
 	after_index	 bigint NOT NULL
 );
 INSERT INTO quorum.adoption VALUES (0);
+-- With a publication FOR ALL TABLES, the server refuses to update a table that has no replica identity.
+ALTER TABLE quorum.adoption REPLICA IDENTITY FULL;
 COMMENT ON TABLE quorum.adoption
 	IS 'internal: one row, which tells a joining node whether it can catch up from the log';
 COMMENT ON COLUMN quorum.adoption.after_index
@@ -51,6 +53,7 @@ CREATE TABLE quorum.write_mode
 	writes		 text
 );
 INSERT INTO quorum.write_mode SELECT writes FROM quorum.status;
+ALTER TABLE quorum.write_mode REPLICA IDENTITY FULL;
 REVOKE ALL ON quorum.write_mode FROM PUBLIC;
 COMMENT ON TABLE quorum.write_mode
 	IS 'internal: one row, from which create_cluster_from_backup() restores the write mode';
@@ -112,6 +115,7 @@ CREATE TABLE quorum.lineage
 	start_indexes bigint[] NOT NULL DEFAULT '{0}'
 );
 INSERT INTO quorum.lineage SELECT cluster_id, branch, node_id FROM quorum.log_lineage(0);
+ALTER TABLE quorum.lineage REPLICA IDENTITY FULL;
 REVOKE ALL ON quorum.lineage FROM PUBLIC;
 GRANT SELECT ON quorum.lineage TO quorum_admin;
 COMMENT ON TABLE quorum.lineage IS 'internal: one row, which tells a physical copy where it is from';
