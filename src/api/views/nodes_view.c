@@ -132,7 +132,7 @@ join_progress(const KnownNode *node)
 static bool
 is_in_initial_sync(const KnownNode *node)
 {
-	return join_progress(node) != NULL && node->report.is_in_initial_sync;
+	return node != NULL && join_progress(node) != NULL && node->report.is_in_initial_sync;
 }
 
 /* Only the leader hears each member all the time.  Others have little to say to each other: then the link counts. */

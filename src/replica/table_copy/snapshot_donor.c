@@ -120,7 +120,7 @@ snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeIdentity identity;
 	const MemberState *candidates[QUORUM_MAX_MEMBERS];
-	int			ranks[QUORUM_MAX_MEMBERS];
+	int			ranks[QUORUM_MAX_MEMBERS] = {0};
 	int			count = 0;
 
 	shmem_get_identity(&identity);

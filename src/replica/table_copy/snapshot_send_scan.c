@@ -158,7 +158,7 @@ read_page(Relation relation, BlockNumber block, BufferAccessStrategy strategy, P
 
 	LockBuffer(buffer, BUFFER_LOCK_SHARE);
 	rows->count = 0;
-	for (OffsetNumber offset = FirstOffsetNumber; offset <= PageGetMaxOffsetNumber(page); offset++)
+	for (Size offset = FirstOffsetNumber; offset <= PageGetMaxOffsetNumber(page); offset++)
 	{
 		HeapTupleData tuple;
 

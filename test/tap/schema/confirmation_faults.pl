@@ -170,14 +170,14 @@ is($writer->query('BEGIN; CREATE TABLE with_witness (); COMMIT')->{stderr}, '', 
 # ---- the only replica is copying the database, which has to wait for the open DDL
 {
 	my ($migration, $resync) = map { WaitingSession->new($_) } $writer, $one;
-	$migration->run('BEGIN; CREATE TABLE beside_copy ()');
+	$migration->run('BEGIN; ALTER TABLE t ADD beside_copy int');
 	$resync->send('SELECT quorum.resync()');
 	QuorumCluster::wait_until('the copy to begin', sub { $one->sql('SELECT phase FROM quorum.snapshot_progress') ne '' });
 	$migration->send('COMMIT');
 	is($migration->outcome, '55000', 'COMMIT does not wait for a replica that is copying');
 	is($resync->outcome, '00000', 'and the copy goes on');
 	$cluster->wait_applied($one);
-	QuorumCluster::wait_until('DDL to commit', sub { $writer->query('CREATE TABLE beside_copy ()')->{ok} });
+	QuorumCluster::wait_until('DDL to commit', sub { $writer->query('ALTER TABLE t ADD beside_copy int')->{ok} });
 }
 
 # ---- only the witness is left
