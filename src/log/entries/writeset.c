@@ -357,6 +357,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_SKIP:
 		case WRITESET_TOKEN_OWNER:
 		case WRITESET_NEXT_XID:
+		case WRITESET_STREAM:
 			break;
 		default:
 			writeset_malformed("unknown operation");
