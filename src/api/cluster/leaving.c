@@ -227,8 +227,17 @@ forget_tables(void)
 static void
 empty_service_tables(void)
 {
-	for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
+	for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
 		internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
+}
+
+/* What these tables describe, such as cluster slots, does not outlive the membership. */
+static void
+empty_other_service_tables(void)
+{
+	for (int i = COORDINATION_TABLE_COUNT; i < SERVICE_TABLE_COUNT; i++)
+		if (OidIsValid(service_table_relid((ServiceTable) i)))
+			internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
 }
 
 /* Nobody else has them.  Locks end with their cluster.  Messages stay in their order; but places in its log say nothing in the next one, which begins at 1. */
@@ -274,6 +283,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 		else
 			end_service_tables();
 	}
+	empty_other_service_tables();
 	ereport(NOTICE,
 			(errmsg("this server no longer belongs to a cluster"),
 			 errdetail("The replicated tables keep their rows and are now ordinary tables.")));
