@@ -314,7 +314,7 @@ replicate_tables(void)
 	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_PIECES)
 	{
 		pg_atomic_write_u32(&shared->is_preparing, 1);
-		for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
+		for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
 			(void) run(psprintf("SELECT 1 FROM quorum.replicate('quorum.%s')", service_table_names[i]), 0, NULL, NULL);
 	}
 	end_transaction();
