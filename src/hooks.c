@@ -22,11 +22,14 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/pinned_catalog.h"
+#include "replica/schema/new_table_rows.h"
 #include "transaction/capture/analyzed_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
 #include "transaction/capture/large_objects.h"
+#include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
+#include "transaction/commit/logical_messages.h"
 #include "transaction/reads/large_object_reads.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
@@ -217,17 +220,21 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	}
 	if (access == OAT_POST_ALTER)
 		local_effects_note_change(class_id, object_id);
+	if (access == OAT_TRUNCATE)
+		stream_truncates_note_access(object_id);
 	if (access != OAT_FUNCTION_EXECUTE)
 	{
 		catalog_writes_note_access(access, class_id, object_id, argument);
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		large_objects_note_access(access, class_id, object_id);
+		new_table_note_access(access, class_id, object_id, sub_id, argument);
 		return;
 	}
 	owner_rights_note_function(object_id);
 	local_effects_note_function(object_id);
 	notifications_note_function(object_id);
+	logical_messages_note_function(object_id);
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
 	repack_note_function(object_id);
@@ -251,6 +258,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	PlannedStmt *plan;
 
 	notifications_note_planned(query);
+	logical_messages_note_planned(query);
 	type_renumber_refresh_cache();
 	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 	if (uses_large_objects)
@@ -261,7 +269,8 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 static bool
 claims_hook(Oid function)
 {
-	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) || notifications_claims(function);
+	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) || notifications_claims(function) ||
+		logical_messages_claims(function);
 }
 
 static void

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_inherits.h"
 #include "replication/origin.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -56,15 +57,42 @@ has_capture_trigger(Relation relation)
 	return false;
 }
 
+/* A partitioned table has no trigger, but a TRUNCATE names it, and publications may need that. */
+static bool
+has_captured_partition(Relation parent)
+{
+	List	   *relids = find_all_inheritors(RelationGetRelid(parent), NoLock, NULL);
+	bool		found = false;
+
+	for (int i = 0; i < list_length(relids) && !found; i++)
+	{
+		Relation	partition = RelationIdGetRelation(list_nth_oid(relids, i));
+
+		if (!RelationIsValid(partition))
+			elog(ERROR, "could not open relation with OID %u", list_nth_oid(relids, i));
+		found = has_capture_trigger(partition);
+		RelationClose(partition);
+	}
+	list_free(relids);
+	return found;
+}
+
+static bool
+is_replicated(const ChangeFilter *filter, Relation relation)
+{
+	if (relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
+		return has_captured_partition(relation);
+	return has_capture_trigger(relation) ||
+		list_member_oid(filter->filled_tables, RelationGetRelid(relation));
+}
+
 bool
 change_filter_passes(const ChangeFilter *filter, Relation relation, const ReorderBufferChange *change)
 {
 	char	   *schema;
 	bool		is_own_table;
 
-	if (origin_is_muted(change->origin_id) ||
-		!(has_capture_trigger(relation) ||
-		  list_member_oid(filter->filled_tables, RelationGetRelid(relation))))
+	if (origin_is_muted(change->origin_id) || !is_replicated(filter, relation))
 		return false;
 	schema = get_namespace_name(RelationGetNamespace(relation));
 	is_own_table = strcmp(schema, "quorum") == 0;

@@ -19,7 +19,9 @@
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "log/markers/change_filter.h"
 #include "log/markers/marked_commits.h"
 #include "log/markers/markers.h"
 
@@ -34,6 +36,7 @@ typedef struct MarkedCommits
 	uint64		next;			/* ... up to here are known, unless they were overwritten */
 	XLogRecPtr	open_since;		/* the open transaction of invariant 1 commits after this LSN */
 	uint64		unordered_until;	/* see marked_commits_start() */
+	uint64		last_gap;
 	MarkedCommit ring[RING_SIZE];
 } MarkedCommits;
 
@@ -41,8 +44,9 @@ static MarkedCommits *shared = NULL;	/* NULL if the setting is off */
 
 /* Of the current transaction. */
 static bool is_open = false;
-static bool has_gap = false;
-static uint64 last_index = 0;	/* marked after any gap; 0: none */
+static bool has_break = false;
+static uint64 gap_index = 0;
+static uint64 last_index = 0;	/* marked after any break; 0: none */
 
 Size
 marked_commits_shmem_size(void)
@@ -89,7 +93,7 @@ static void
 write_break(MarkerKind kind, uint64 index)
 {
 	write_marker(kind, index);
-	has_gap = true;
+	has_break = true;
 	last_index = 0;
 }
 
@@ -98,20 +102,18 @@ mark_entry_end(uint64 index)
 {
 	if (!writes_markers())
 		return;
-	if (index <= shared->unordered_until)
+	if (am_apply_worker)
+		(void) changes_set_muted(false);
+
+	/* Apply skips the rows that a quarantined table lacks, and its other rows may be wrong. */
+	if (index <= shared->unordered_until || pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
 	{
-		mark_gap(index);
+		write_break(MARKER_GAP, index);
+		gap_index = index;
 		return;
 	}
 	write_marker(MARKER_ENTRY_END, index);
 	last_index = index;
-}
-
-void
-mark_gap(uint64 index)
-{
-	if (writes_markers())
-		write_break(MARKER_GAP, index);
 }
 
 void
@@ -135,14 +137,17 @@ static void
 end_transaction(bool is_committed)
 {
 	SpinLockAcquire(&shared->mutex);
-	if (is_committed && has_gap)
+	if (is_committed && has_break)
+	{
 		shared->first = shared->next;
+		shared->last_gap = Max(shared->last_gap, gap_index);
+	}
 	if (is_committed && last_index != 0)
 		shared->ring[shared->next++ % RING_SIZE] = (MarkedCommit) {last_index, XactLastCommitEnd};
 	shared->open_since = InvalidXLogRecPtr;
 	SpinLockRelease(&shared->mutex);
-	is_open = has_gap = false;
-	last_index = 0;
+	is_open = has_break = false;
+	last_index = gap_index = 0;
 }
 
 void
@@ -155,6 +160,8 @@ marked_commits_at_commit(void)
 void
 marked_commits_at_abort(void)
 {
+	if (am_apply_worker)
+		(void) changes_set_muted(false);
 	if (is_open)
 		end_transaction(false);
 }
@@ -235,4 +242,17 @@ marked_commits_latest(MarkedCommit *commit)
 		*commit = shared->ring[(shared->next - 1) % RING_SIZE];
 	SpinLockRelease(&shared->mutex);
 	return is_known;
+}
+
+uint64
+marked_commits_last_gap(void)
+{
+	uint64		index;
+
+	if (shared == NULL)
+		return 0;
+	SpinLockAcquire(&shared->mutex);
+	index = shared->last_gap;
+	SpinLockRelease(&shared->mutex);
+	return index;
 }

@@ -35,13 +35,13 @@ extern uint64 marked_commits_index_at(XLogRecPtr lsn);
 /* Never waits.  False: none is known. */
 extern bool marked_commits_latest(MarkedCommit *commit);
 
+/* The highest index that was committed with a MARKER_GAP since the server started, or 0. */
+extern uint64 marked_commits_last_gap(void);
+
 /* ---- in the transaction that commits entries ---- */
 
-/* After the last change of each entry whose verdict is APPLY. */
+/* After the last change of each entry whose verdict is APPLY.  Marks a gap if it has to. */
 extern void mark_entry_end(uint64 index);
-
-/* This node's WAL will not have all changes of the entry. */
-extern void mark_gap(uint64 index);
 
 /* Before the first change of a copy of the tables, even with the setting off; and after the last. */
 extern void mark_copy_begin(uint64 index);
