@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
@@ -58,6 +59,7 @@
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/slots/slot_requests.h"
 #include "replica/table_copy/dead_files.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
@@ -130,6 +132,7 @@ static const struct
 	{dead_files_shmem_startup, .size = dead_files_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
 	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
+	{slot_requests_shmem_startup, .size = slot_requests_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},
@@ -224,4 +227,6 @@ _PG_init(void)
 	register_worker(worker_names[WORKER_APPLY], "quorum_apply_worker_main", true);
 	register_worker(worker_names[WORKER_LOCK_WATCHER], "quorum_lock_watcher_main", false);
 	register_worker(worker_names[WORKER_CHECK], "quorum_check_worker_main", true);
+	if (XLogLogicalInfoActive())
+		register_worker(SLOTS_WORKER_NAME, SLOTS_WORKER_FUNCTION, true);
 }

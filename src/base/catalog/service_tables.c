@@ -18,6 +18,8 @@ const char *const service_table_names[SERVICE_TABLE_COUNT] = {
 	[SERVICE_SETTING] = "setting",
 	[SERVICE_RULE] = "name_rule",
 	[SERVICE_TOKEN] = "transaction_token",
+	[SERVICE_SLOT] = "slot",
+	[SERVICE_NODE_SLOT] = "node_slot",
 };
 
 /* Asked for each row that is written: the name first, which tells nearly always. */

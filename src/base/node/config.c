@@ -45,6 +45,7 @@ int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
 bool		quorum_confirm_ddl = true;
 bool		quorum_cluster_slots = false;
+int			quorum_slot_sync_interval_ms = 10 * 1000;
 bool		quorum_sync_transaction_ids = true;
 char	   *quorum_token = NULL;
 char	   *quorum_token_after_index = NULL;
@@ -304,6 +305,11 @@ define_cluster_slots(void)
 							 "on all nodes. Requires wal_level = logical.",
 							 &quorum_cluster_slots, false,
 							 PGC_POSTMASTER, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.slot_sync_interval",
+							"Sets how often this node reports the positions of its replication slots.",
+							"WAL is retained for at least six times this long.",
+							&quorum_slot_sync_interval_ms, 10 * 1000, 50, 10 * 60 * 1000,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 
 	/* Not in a check hook, which would let the server start with the setting off. */
 	if (quorum_cluster_slots && !XLogLogicalInfoActive())

@@ -66,7 +66,7 @@ extern bool slot_catalog_try_read(SlotCatalog *catalog);
 /* NULL: there is none. */
 extern ClusterSlot *slot_catalog_find(const SlotCatalog *catalog, const char *name);
 extern NodeSlot *slot_catalog_find_report(const SlotCatalog *catalog, uint32 node_id,
-										  const char *name);
+										  const char *name, NodeSlotKind kind);
 
 /* A node other than `node_id` that has a local slot of this name; 0: none. */
 extern uint32 slot_catalog_find_local(const SlotCatalog *catalog, const char *name, uint32 node_id);

@@ -19,7 +19,8 @@
 #include "replica/slots/anchor.h"
 #include "replica/slots/slot_requests.h"
 
-#define REQUEST_TIMEOUT_MS 60000
+#define REQUEST_TIMEOUT_MS 30000
+#define COPIES_TIMEOUT_MS 1500	/* below the shortest connect_timeout of libpq */
 #define POLL_MS 10
 #define START_INTERVAL_MS 3000	/* a worker that was requested may still be starting */
 #define ERROR_SIZE 256
@@ -35,6 +36,9 @@ typedef struct SlotRequests
 	slock_t		mutex;
 	Latch	   *worker_latch;	/* NULL: it is not running */
 	bool		is_ready;
+	XLogRecPtr	resync_lsn;
+	pg_atomic_uint64 last_request;
+	pg_atomic_uint64 answered_request;
 	char		error[ERROR_SIZE];
 	CreationEntry entries[FLEXIBLE_ARRAY_MEMBER];	/* parallel to the server's array of slots */
 } SlotRequests;
@@ -57,6 +61,8 @@ slot_requests_shmem_startup(void)
 		return;
 	memset(shared, 0, slot_requests_shmem_size());
 	SpinLockInit(&shared->mutex);
+	pg_atomic_init_u64(&shared->last_request, 0);
+	pg_atomic_init_u64(&shared->answered_request, 0);
 }
 
 static CreationEntry *
@@ -174,7 +180,46 @@ slot_register(bool is_cluster_slot)
 				 errhint("See quorum.slots.")));
 }
 
+/* ---- a consumer's login ---- */
+
+void
+slots_await_copies(void)
+{
+	Deadline	deadline = deadline_in_ms(COPIES_TIMEOUT_MS);
+	uint64		request = pg_atomic_add_fetch_u64(&shared->last_request, 1);
+
+	(void) wake_worker();
+	while (pg_atomic_read_u64(&shared->answered_request) < request)
+		if (!wait_until(deadline, POLL_MS, WAIT_SLOTS))
+			return;
+}
+
+/* ---- the apply worker ---- */
+
+void
+slots_note_resync(void)
+{
+	XLogRecPtr	lsn = GetXLogInsertRecPtr();
+
+	/* The worker may have been creating another since the resync began. */
+	anchor_drop();
+	SpinLockAcquire(&shared->mutex);
+	shared->resync_lsn = lsn;
+	SpinLockRelease(&shared->mutex);
+}
+
 /* ---- the worker ---- */
+
+XLogRecPtr
+slots_last_resync(void)
+{
+	XLogRecPtr	lsn;
+
+	SpinLockAcquire(&shared->mutex);
+	lsn = shared->resync_lsn;
+	SpinLockRelease(&shared->mutex);
+	return lsn;
+}
 
 SlotCreation
 slot_creation_get(const ReplicationSlot *slot, const char *name)
@@ -225,6 +270,18 @@ slots_worker_detach(void)
 		shared->is_ready = false;
 	}
 	SpinLockRelease(&shared->mutex);
+}
+
+uint64
+slots_worker_last_request(void)
+{
+	return pg_atomic_read_u64(&shared->last_request);
+}
+
+void
+slots_worker_answer(uint64 request)
+{
+	pg_atomic_write_u64(&shared->answered_request, request);
 }
 
 void

@@ -33,6 +33,19 @@ extern void slots_await_anchor(void);
  */
 extern void slot_register(bool is_cluster_slot);
 
+/* ---- a consumer's login ---- */
+
+/*
+ * Gives the worker a moment to create the copies that this node still lacks, after a restart or
+ * a creation on another node.  Some consumers give up for good if their slot does not exist.
+ */
+extern void slots_await_copies(void);
+
+/* ---- the apply worker ---- */
+
+/* Just before a resync commits.  No slot can be decoded across it. */
+extern void slots_note_resync(void);
+
 /* ---- the worker ---- */
 
 typedef enum CreationState
@@ -54,9 +67,16 @@ extern SlotCreation slot_creation_get(const ReplicationSlot *slot, const char *n
 extern void slot_creation_answer(int64 id, CreationState state);
 extern void slot_creation_forget(const ReplicationSlot *slot);
 
+/* Where in the WAL the last resync since the server's start has ended; 0: there was none. */
+extern XLogRecPtr slots_last_resync(void);
+
 /* False: another worker is running. */
 extern bool slots_worker_attach(void);
 extern void slots_worker_detach(void);
+
+/* For slots_await_copies(): a round answers the requests that were made before it began. */
+extern uint64 slots_worker_last_request(void);
+extern void slots_worker_answer(uint64 request);
 
 extern void slots_worker_set_ready(bool is_ready);	/* for slots_await_anchor() */
 extern void slots_worker_set_error(const char *message);	/* for those who wait in vain */

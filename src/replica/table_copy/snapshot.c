@@ -50,6 +50,8 @@
 #include "log/sequences/named_sequences.h"
 #include "replica/schema/copy_steps.h"
 #include "replica/schema/schema_copy.h"
+#include "replica/slots/anchor.h"
+#include "replica/slots/slot_requests.h"
 #include "replica/table_copy/dead_files.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_donor.h"
@@ -268,6 +270,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	/* The donor had applied as much as this node, but its index omits the last entries if they had no effect. */
 	if (receiver->demand != NULL)
 		incoming->index = Max(incoming->index, turn_applied_index());
+	anchor_drop();
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	if (receiver->in_parts)
@@ -320,6 +323,7 @@ commit_tables(const IncomingSnapshot *incoming)
 		copy_unmark();
 		copy_note_last_commit_begins();
 	}
+	slots_note_resync();
 	committing_index = incoming->index;
 	ForceSyncCommit();
 	PopActiveSnapshot();
