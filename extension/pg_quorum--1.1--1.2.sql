@@ -152,7 +152,7 @@ CREATE FUNCTION quorum.node_members_1_2(
 	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
 	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
 	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
-	OUT apply_backlog interval, OUT joining bool, OUT join_progress text)
+	OUT apply_backlog interval, OUT joining bool, OUT join_progress text, OUT cluster_slots bool)
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
 COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
@@ -162,13 +162,15 @@ CREATE OR REPLACE VIEW quorum.nodes AS
 		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
 		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
 		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
-		   apply_backlog, joining, join_progress
+		   apply_backlog, joining, join_progress, cluster_slots
 	FROM quorum.node_members_1_2();
 COMMENT ON COLUMN quorum.nodes.apply_backlog
 	IS 'estimated time that it needs to apply what is committed; NULL while it makes no progress';
 COMMENT ON COLUMN quorum.nodes.joining
 	IS 'it reports that it has joined, and is still copying the tables or catching up';
 COMMENT ON COLUMN quorum.nodes.join_progress IS 'what a joining node is doing, and how far it has got';
+COMMENT ON COLUMN quorum.nodes.cluster_slots
+	IS 'its setting quorum.cluster_slots, which should be the same on all nodes with tables';
 
 CREATE FUNCTION quorum.node_counters_1_2(
 	OUT transactions_committed bigint, OUT transactions_rejected bigint,
@@ -566,6 +568,18 @@ GRANT EXECUTE ON FUNCTION quorum.row_hashes(oid) TO quorum_peer;
 REVOKE ALL ON quorum.capture_status, quorum.unreplicated_objects FROM PUBLIC;
 GRANT SELECT ON quorum.capture_status TO PUBLIC;
 GRANT SELECT ON quorum.unreplicated_objects TO quorum_admin, pg_monitor;
+
+-- With quorum.cluster_slots, these take the place of pg_logical_emit_message(), and check its privileges.
+CREATE FUNCTION quorum.emit_message(transactional bool, prefix text, message text, flush bool DEFAULT false)
+	RETURNS pg_lsn AS 'MODULE_PATHNAME', 'quorum_emit_message' LANGUAGE C VOLATILE STRICT;
+CREATE FUNCTION quorum.emit_message(transactional bool, prefix text, message bytea, flush bool DEFAULT false)
+	RETURNS pg_lsn AS 'MODULE_PATHNAME', 'quorum_emit_message' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.emit_message(bool, text, text, bool)
+	IS 'internal: replaces pg_logical_emit_message(), so that all nodes decode the message';
+COMMENT ON FUNCTION quorum.emit_message(bool, text, bytea, bool)
+	IS 'internal: replaces pg_logical_emit_message(), so that all nodes decode the message';
+GRANT EXECUTE ON FUNCTION quorum.emit_message(bool, text, text, bool),
+	quorum.emit_message(bool, text, bytea, bool) TO PUBLIC;
 
 -- A session looks up the tables that it uses, instead of reading both lists in full.
 CREATE INDEX replicated_table_relation_idx ON quorum.replicated_table (relation);

@@ -52,6 +52,7 @@
 #include "ipc/service_changes.h"
 #include "ipc/waiting_line.h"
 #include "log/entries/token_memory.h"
+#include "log/markers/marked_commits.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
@@ -133,6 +134,7 @@ static const struct
 	{complete_shmem_startup, .size = complete_shmem_size},
 	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
 	{slot_requests_shmem_startup, .size = slot_requests_shmem_size},
+	{marked_commits_shmem_startup, .size = marked_commits_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},

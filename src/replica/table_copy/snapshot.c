@@ -46,6 +46,7 @@
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/log_state_file.h"
+#include "log/markers/marked_commits.h"
 #include "log/rows/table_rows.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/schema/copy_steps.h"
@@ -271,6 +272,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	if (receiver->demand != NULL)
 		incoming->index = Max(incoming->index, turn_applied_index());
 	anchor_drop();
+	mark_copy_begin(incoming->index);
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	if (receiver->in_parts)
@@ -294,6 +296,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 		if (database_capture_is_complete())
 			snapshot_copy_large_objects(receiver);
 	}
+	mark_copy_end(incoming->index);
 	position_record(incoming->index);	/* tables from a backup may be as new already */
 	position_ring_forget(incoming->index);
 }
