@@ -72,6 +72,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	other_databases_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
+	expiry_utility,
 	analyzed_tables_utility,
 	drawn_utility,				/* changes errors of the statement itself */
 	locks_utility,

@@ -15,6 +15,7 @@
 #include "storage/shmem.h"
 
 #include "api/cluster/restored_server.h"
+#include "api/services/expiry.h"
 #include "api/services/keeper.h"
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
@@ -110,6 +111,7 @@ static const struct
 	{sequence_reserves_shmem_startup, .size = sequence_reserves_shmem_size},
 	{service_changes_shmem_startup, .size = service_changes_shmem_size},
 	{keeper_shmem_startup, .size = keeper_shmem_size},
+	{expiry_shmem_startup, .size = expiry_shmem_size},
 	{messages_shmem_startup, .size = messages_shmem_size},
 	{worker_failures_shmem_startup, .size = worker_failures_shmem_size},
 	{maintenance_shmem_startup, .size = maintenance_shmem_size},
@@ -217,6 +219,7 @@ _PG_init(void)
 	commit_gate_init();
 	read_wait_before_snapshot = log_order_before_snapshot;
 	token_promise_on_use = services_note_use;
+	service_changes_on_locks = expiry_note_change;
 	idle_abort_init();
 	login_triggers_init();
 	applied_tables_init();
