@@ -26,6 +26,7 @@
 #include "transaction/capture/analyzed_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/large_objects.h"
 #include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
@@ -52,6 +53,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
 	capture_direct_utility,		/* what came before the statement stands before it in the log */
+	subscriptions_utility,		/* what it records follows the statement in the write set */
 	extension_limits_utility,
 	extension_script_utility,	/* this one and the next explain catalog rows outside of a bracket */
 	repack_utility,
@@ -239,6 +241,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
 	repack_note_function(object_id);
+	subscriptions_note_function(object_id);
 	barrier_note_function(object_id);
 	large_objects_note_function(object_id); /* notes how far the barrier has got */
 }

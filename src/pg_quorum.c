@@ -62,6 +62,7 @@
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
 #include "replica/slots/slot_requests.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "replica/table_copy/dead_files.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
@@ -113,6 +114,7 @@ static const struct
 	{keeper_shmem_startup, .size = keeper_shmem_size},
 	{expiry_shmem_startup, .size = expiry_shmem_size},
 	{messages_shmem_startup, .size = messages_shmem_size},
+	{subscriptions_shmem_startup, .size = subscriptions_shmem_size},
 	{worker_failures_shmem_startup, .size = worker_failures_shmem_size},
 	{maintenance_shmem_startup, .size = maintenance_shmem_size},
 	{acceptor_marks_shmem_startup, .size = acceptor_marks_shmem_size},
@@ -223,6 +225,8 @@ _PG_init(void)
 	idle_abort_init();
 	login_triggers_init();
 	applied_tables_init();
+	subscription_statements_init();
+	subscription_workers_init();
 	writer_init();
 	published_state_init();
 	socket_handover_init();

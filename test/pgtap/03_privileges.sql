@@ -36,12 +36,12 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
 		  'adopt_database', 'adoption_check', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_admin')$$,
-	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'slots', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'progress'],
+	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'slots', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'],
 	'quorum_admin reads the log');
 SELECT set_eq($$SELECT pg_temp.executable_by('pg_monitor') EXCEPT SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['log_entries', 'last_conflicts', 'node_progress', 'wal_free_bytes'],
 	'pg_monitor looks at the log and at conflicts');
 SELECT set_eq($$SELECT pg_temp.readable_by('pg_monitor') EXCEPT SELECT pg_temp.readable_by('tap_nobody')$$,
-	ARRAY['log', 'conflicts', 'checks', 'position', 'replicated_table', 'table_check', 'check_result', 'table_health', 'replicated_schema', 'unreplicated_objects', 'progress'], 'and reads what tells how the cluster is');
+	ARRAY['log', 'conflicts', 'checks', 'position', 'replicated_table', 'table_check', 'check_result', 'table_health', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'], 'and reads what tells how the cluster is');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_client') EXCEPT SELECT pg_temp.executable_by('tap_nobody')$$,
 	ARRAY['try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'may_use_name', 'place_age'],
 	'quorum_client uses locks, queues and settings');

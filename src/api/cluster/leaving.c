@@ -40,6 +40,7 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"
@@ -254,6 +255,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 {
 	bool		force = PG_GETARG_BOOL(0);
 	bool		others_go_on = false;
+	Departure	departure = DEPARTURE_IN_DOUBT;
 	NodeIdentity identity;
 
 	require_shared_state();
@@ -269,13 +271,17 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 
 		require_membership(&identity);
 		others_go_on = !force && !is_only_member(&identity);
+		if (!force)
+			departure = others_go_on ? DEPARTURE_OTHERS_GO_ON : DEPARTURE_OF_LAST_MEMBER;
 		is_needed = force || !leave_log(&identity);
 		set_journal_aside(&identity, is_needed);
 	}
 	if (identity.node_id != 0)
 		restart_workers();
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
+	subscriptions_stop();
 	forget_tables();
+	subscriptions_leave_cluster(departure);
 	if (OidIsValid(service_table_relid(SERVICE_LEASE)))
 	{
 		if (others_go_on)

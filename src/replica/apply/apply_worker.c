@@ -77,6 +77,7 @@
 #include "replica/apply/unlogged_tables.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/schema_apply.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "replica/table_copy/resync.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/tables/analyze_queue.h"
@@ -674,6 +675,7 @@ go_on(void)
 	bool		progressed;
 
 	lineage_record();
+	subscriptions_follow();
 	pinned_table_follow();
 	if (!state.is_witness)
 		unlogged_tables_follow(snapshot_is_due());
@@ -886,8 +888,8 @@ wait_timeout_ms(void)
 	if (state.retry_delay_ms > 0)
 		return Max(0, -ms_since(state.retry_at)) + 1;
 	if (xid_floor_timeout_ms() >= 0)
-		return xid_floor_timeout_ms();
-	return index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1;
+		return subscriptions_timeout_ms(xid_floor_timeout_ms());
+	return subscriptions_timeout_ms(index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1);
 }
 
 /*

@@ -279,6 +279,7 @@ is_own_worker(void)
 {
 	return MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0 &&
 		strcmp(MyBgworkerEntry->bgw_type, "quorum slots") != 0 &&
+		strcmp(MyBgworkerEntry->bgw_type, "quorum subscriptions") != 0 &&
 		strcmp(MyBgworkerEntry->bgw_type, "quorum keeper") != 0;
 }
 
