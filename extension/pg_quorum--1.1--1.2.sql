@@ -199,6 +199,28 @@ COMMENT ON COLUMN quorum.stats.transactions_throttled
 	IS 'transactions whose COMMIT flow control has delayed (quorum.max_apply_lag)';
 COMMENT ON COLUMN quorum.stats.throttle_wait_time IS 'time by which it has delayed them';
 
+/* ---- publications ---- */
+
+-- One for PostgreSQL 15 and one for later versions, so that pg_upgrade need not change them.
+CREATE FUNCTION quorum.publication_tables(pubname text,
+		OUT relid oid, OUT attrs int2vector, OUT qual pg_node_tree)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_publication_tables' LANGUAGE C STABLE STRICT PARALLEL SAFE;
+CREATE FUNCTION quorum.publication_tables(VARIADIC pubname text[],
+		OUT pubid oid, OUT relid oid, OUT attrs int2vector, OUT qual pg_node_tree)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_publication_tables' LANGUAGE C STABLE STRICT PARALLEL SAFE;
+COMMENT ON FUNCTION quorum.publication_tables(text)
+	IS 'internal: replaces pg_get_publication_tables(), and omits the tables of pg_quorum';
+COMMENT ON FUNCTION quorum.publication_tables(text[])
+	IS 'internal: the same for PostgreSQL 16 and later';
+GRANT EXECUTE ON FUNCTION quorum.publication_tables(text), quorum.publication_tables(text[]) TO PUBLIC;
+
+-- With a publication FOR ALL TABLES, the server refuses to update a table that has no replica identity.
+ALTER TABLE quorum.adoption REPLICA IDENTITY FULL;
+ALTER TABLE quorum.write_mode REPLICA IDENTITY FULL;
+ALTER TABLE quorum.lineage REPLICA IDENTITY FULL;
+
 /* ---- resync ---- */
 
 CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false)

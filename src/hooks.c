@@ -24,6 +24,9 @@
 #include "base/util/pinned_catalog.h"
 #include "replica/schema/new_table_rows.h"
 #include "transaction/capture/analyzed_tables.h"
+#include "replica/decoding/consumer_connection.h"
+#include "replica/decoding/plugin_wrapper.h"
+#include "replica/decoding/publication_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -242,6 +245,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	xid_floor_note_function(object_id);
 	repack_note_function(object_id);
 	subscriptions_note_function(object_id);
+	plugin_wrapper_note_function(object_id);
 	barrier_note_function(object_id);
 	large_objects_note_function(object_id); /* notes how far the barrier has got */
 }
@@ -263,6 +267,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 
 	notifications_note_planned(query);
 	logical_messages_note_planned(query);
+	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
 	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 	if (uses_large_objects)
@@ -283,6 +288,7 @@ login_hook(Port *port, int status)
 	if (others_login != NULL)
 		others_login(port, status);
 	writer_note_login(port, status);
+	consumer_note_login(port, status);
 }
 
 static void

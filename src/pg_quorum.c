@@ -58,6 +58,7 @@
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/decoding/plugin_wrapper.h"
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
@@ -194,6 +195,8 @@ _PG_init(void)
 		return;
 	}
 
+	if (plugin_wrapper_is_second_copy())
+		return;
 	if (!process_shared_preload_libraries_in_progress)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -228,6 +231,7 @@ _PG_init(void)
 	subscription_statements_init();
 	subscription_workers_init();
 	writer_init();
+	plugin_wrapper_init();
 	published_state_init();
 	socket_handover_init();
 

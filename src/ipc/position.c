@@ -242,6 +242,23 @@ position_record(uint64 index)
 	(void) move_row(index, &previous);
 }
 
+/* Not by SQL, which a publication FOR ALL TABLES would refuse for want of a replica identity. */
+void
+position_reset(void)
+{
+	Relation	relation = open_position(RowExclusiveLock);
+	HeapTupleData tuple;
+	Buffer		buffer;
+
+	if (fetch_by_scan(relation, &tuple, &buffer))
+	{
+		if (index_of(relation, &tuple) != 0)
+			update_heap_row(relation, &tuple.t_self, make_successor(relation, &tuple, 0));
+		ReleaseBuffer(buffer);
+	}
+	table_close(relation, NoLock);
+}
+
 void
 position_note_own(uint64 index)
 {

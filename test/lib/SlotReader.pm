@@ -85,7 +85,7 @@ sub create_slot
 		my $length = unpack('l>', substr($row, 0, 4, ''));
 		push @values, $length < 0 ? undef : substr($row, 0, $length, '');
 	}
-	return @values[ 1, 2 ];
+	return wantarray ? @values[ 1, 2 ] : $values[1];
 }
 
 # The next message that is neither a notice nor an error; nothing if the stream has ended.

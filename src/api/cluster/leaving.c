@@ -36,6 +36,7 @@
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
+#include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -220,7 +221,7 @@ forget_tables(void)
 	internal_query_run("DELETE FROM quorum.table_health");
 	internal_query_run("DELETE FROM quorum.check_result");
 	internal_query_run("DELETE FROM quorum.table_check");
-	internal_query_run("UPDATE quorum.position SET applied_index = 0 WHERE applied_index <> 0");
+	position_reset();
 	position_ring_forget(0);
 }
 
