@@ -58,6 +58,7 @@
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/decoding/diversion.h"
 #include "replica/decoding/plugin_wrapper.h"
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
@@ -135,6 +136,7 @@ static const struct
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
 	{unfinished_copy_shmem_startup, .size = unfinished_copy_shmem_size},
+	{diversion_shmem_startup, .size = diversion_shmem_size},
 	{dead_files_shmem_startup, .size = dead_files_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
 	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},

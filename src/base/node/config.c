@@ -46,6 +46,7 @@ int			quorum_ddl = DDL_REPLICATED;
 bool		quorum_confirm_ddl = true;
 bool		quorum_cluster_slots = false;
 int			quorum_slot_sync_interval_ms = 10 * 1000;
+bool		quorum_local_slot = false;
 bool		quorum_sync_transaction_ids = true;
 char	   *quorum_token = NULL;
 char	   *quorum_token_after_index = NULL;
@@ -310,6 +311,11 @@ define_cluster_slots(void)
 							"WAL is retained for at least six times this long.",
 							&quorum_slot_sync_interval_ms, 10 * 1000, 50, 10 * 60 * 1000,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.local_slot",
+							 "Makes new logical replication slots belong to this node only.",
+							 "Has an effect only if quorum.cluster_slots is on.",
+							 &quorum_local_slot, false,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
 
 	/* Not in a check hook, which would let the server start with the setting off. */
 	if (quorum_cluster_slots && !XLogLogicalInfoActive())

@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "replication/slot.h"
 #include "utils/rel.h"
@@ -165,8 +166,21 @@ local_stream_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecP
 }
 
 void
-local_stream_wrap(OutputPluginCallbacks *callbacks)
+local_stream_wrap(OutputPluginCallbacks *callbacks, const char *other_node)
 {
+	/*
+	 * A consumer with a host list would bring the other node's LSN, and most values cannot be told
+	 * from this node's.  The SQL functions, which run in a transaction, take no start position.
+	 */
+	if (other_node[0] != '\0' && !IsTransactionState())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("local replication slot \"%s\" also exists on node \"%s\"",
+						NameStr(MyReplicationSlot->data.name), other_node),
+				 errdetail("Each node has its own LSNs, so a consumer that changes nodes would skip "
+						   "changes."),
+				 errhint("Drop the slot on all nodes but one, or use a cluster slot: see "
+						 "quorum.cluster_slots.")));
 	plugin = *callbacks;
 	callbacks->startup_cb = local_startup;
 	callbacks->change_cb = local_change;

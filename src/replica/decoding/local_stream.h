@@ -9,7 +9,10 @@
 
 #include "replication/output_plugin.h"
 
-/* Takes the plugin's callbacks, and replaces some of them. */
-extern void local_stream_wrap(OutputPluginCallbacks *callbacks);
+/*
+ * Takes the plugin's callbacks, and replaces some of them.  other_node has a slot of the same name,
+ * or is empty.
+ */
+extern void local_stream_wrap(OutputPluginCallbacks *callbacks, const char *other_node);
 
 #endif							/* QUORUM_LOCAL_STREAM_H */

@@ -18,13 +18,18 @@
 #include <unistd.h>
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 
+#include "log/markers/markers.h"
+#include "replica/decoding/cluster_stream.h"
 #include "replica/decoding/local_stream.h"
 #include "replica/decoding/plugin_wrapper.h"
+#include "replica/decoding/slot_creation.h"
+#include "replica/slots/slot_catalog.h"
 #include "transaction/capture/written_tables.h"
 
 #define PATH_PREFIX "$libdir/" PLUGIN_LINK_DIRECTORY ":"
@@ -107,6 +112,51 @@ load_plugin(const char *name)
 	return init;
 }
 
+/*
+ * A walsender has no transaction here.  It could not use one later either, when it has excluded
+ * itself from the horizon of vacuum.
+ */
+static SlotListing
+look_up_slot(const char *name)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SlotListing listing;
+
+	if (IsTransactionState())
+		return slot_lookup(name);
+	StartTransactionCommand();
+	listing = slot_lookup(name);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	return listing;
+}
+
+static void
+wrap_stream(OutputPluginCallbacks *callbacks)
+{
+	const char *name = NameStr(MyReplicationSlot->data.name);
+	SlotListing listing = {0};
+
+	if (strcmp(name, ANCHOR_SLOT_NAME) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_RESERVED_NAME),
+				 errmsg("cannot read replication slot \"%s\"", name),
+				 errdetail("It retains the WAL for all cluster slots of this node."),
+				 errhint("Create a slot of your own.")));
+
+	/* The slots of a physical standby are its own, whatever its primary's tables list. */
+	if (!RecoveryInProgress())
+		listing = look_up_slot(name);
+	if (listing.is_lost)
+		slot_report_lost(name);
+
+	/* In old minor releases, a consumer's feedback can move a slot back to a real LSN. */
+	if (listing.is_cluster_slot || lsn_is_position(MyReplicationSlot->data.confirmed_flush))
+		cluster_stream_wrap(callbacks);
+	else
+		local_stream_wrap(callbacks, listing.other_node);
+}
+
 static void
 wrap_plugin(OutputPluginCallbacks *callbacks)
 {
@@ -135,8 +185,10 @@ wrap_plugin(OutputPluginCallbacks *callbacks)
 	/* The server refuses such a plugin, unless our callbacks hide the omission. */
 	if (callbacks->begin_cb == NULL || callbacks->change_cb == NULL || callbacks->commit_cb == NULL)
 		return;
-	if (!XLogRecPtrIsInvalid(MyReplicationSlot->data.confirmed_flush))
-		local_stream_wrap(callbacks);
+	if (XLogRecPtrIsInvalid(MyReplicationSlot->data.confirmed_flush))
+		slot_creation_wrap(callbacks);
+	else
+		wrap_stream(callbacks);
 }
 
 /*
