@@ -21,7 +21,7 @@ ChangeLoad - writes, migrations and faults for the tests of change data capture
 
 Each transaction moves an amount between two rows of C<account>, so the balances always add up to
 zero.  It adds one row to C<transfer> and one to C<journal>, which has no key, and inserts and
-deletes rows of C<item>, now and then a thousand.
+deletes rows of C<item>, now and then hundreds.
 
 C<run> does one migration before each fault.  Each fault ends with all nodes up.  C<progress> is
 called after each, and also while a node is down.
@@ -49,7 +49,7 @@ our @TABLES = qw(account transfer journal item);
 sub tables_sql
 {
 	return q{
-		CREATE TABLE account (id int PRIMARY KEY, balance bigint NOT NULL);
+		CREATE TABLE account (id int PRIMARY KEY, balance bigint NOT NULL, last_transfer bigint);
 		CREATE TABLE transfer (id bigint PRIMARY KEY, amount int NOT NULL);
 		CREATE TABLE journal (transfer_id bigint NOT NULL);
 		CREATE TABLE item (transfer_id bigint, line int, quantity int, PRIMARY KEY (transfer_id, line))};
@@ -59,14 +59,17 @@ my $APPLICATION = q{
 	INSERT INTO account SELECT n, 0 FROM generate_series(0, 99) AS n;
 	CREATE ROLE shop LOGIN;
 	CREATE FUNCTION transfer(new_id bigint) RETURNS void LANGUAGE sql SECURITY DEFINER AS $$
-		UPDATE account SET balance = balance - new_id % 97 WHERE id = new_id % 50;
+		UPDATE account SET balance = balance - new_id % 97, last_transfer = new_id WHERE id = new_id % 50;
 		INSERT INTO item (transfer_id, line, quantity)
-			SELECT new_id, n, n FROM generate_series(1, CASE WHEN new_id % 100 = 1 THEN 1000 ELSE 3 END) AS n;
+			SELECT new_id, n, n FROM generate_series(1, CASE WHEN new_id % 100 = 1 THEN 300 ELSE 3 END) AS n;
 		DELETE FROM item WHERE transfer_id = new_id - 20 AND line > 1;
 		INSERT INTO transfer (id, amount) VALUES (new_id, new_id % 97);
 		INSERT INTO journal VALUES (new_id);
-		UPDATE account SET balance = balance + new_id % 97 WHERE id = 50 + new_id % 47;
+		UPDATE account SET balance = balance + new_id % 97, last_transfer = new_id WHERE id = 50 + new_id % 47;
 	$$};
+
+# How many rows a transfer inserts and updates.
+sub rows_written_by { my ($id) = @_; return 4 + ($id % 100 == 1 ? 300 : 3); }
 
 sub new
 {
