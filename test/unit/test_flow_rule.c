@@ -245,6 +245,22 @@ test_sudden_burst(void)
 }
 
 static void
+test_streamed_transactions(void)
+{
+	FlowReplica one = {.last = {.applied_index = 9, .lag_ms = 600}};
+	FlowReplica other = one;
+	const FlowReplica *both[] = {&one, &other};
+
+	ok(flow_rule_holds_streamed(both, 2, 1000, 10), "a streamed transaction waits while all lack the last one");
+	ok(!flow_rule_holds_streamed(both, 2, 0, 10), "but not with flow control off");
+	ok(!flow_rule_holds_streamed(both, 0, 1000, 10), "nor without a replica that could take over");
+	other.last.lag_ms = 400;
+	ok(!flow_rule_holds_streamed(both, 2, 1000, 10), "nor if one lags only a little");
+	other.last = (FlowReport) {.applied_index = 10, .lag_ms = 600};
+	ok(!flow_rule_holds_streamed(both, 2, 1000, 10), "nor if one has applied the last one");
+}
+
+static void
 test_one_good_replica(void)
 {
 	Figures		figures;
@@ -365,6 +381,7 @@ main(void)
 {
 	test_slow_replicas();
 	test_sudden_burst();
+	test_streamed_transactions();
 	test_one_good_replica();
 	test_ordinary_work();
 	test_several_writers();
