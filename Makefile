@@ -281,6 +281,20 @@ uninstall: uninstall-quorumctl
 uninstall-quorumctl:
 	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 
+# Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
+WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
+.PHONY: install-plugin-links uninstall-plugin-links
+install: install-plugin-links
+install-plugin-links: installdirs
+	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/pg_quorum_plugins'
+	for plugin in $(WRAPPED_PLUGINS); do \
+		ln -sfn ../pg_quorum$(DLSUFFIX) '$(DESTDIR)$(pkglibdir)/pg_quorum_plugins/'$$plugin$(DLSUFFIX) || exit; \
+	done
+
+uninstall: uninstall-plugin-links
+uninstall-plugin-links:
+	rm -rf '$(DESTDIR)$(pkglibdir)/pg_quorum_plugins'
+
 .PHONY: prepare-installcheck
 prepare-installcheck:
 	@$(srcdir)/test/run/prepare-installcheck '$(bindir)'

@@ -61,6 +61,7 @@
 #include "transaction/capture/notifications.h"
 #include "transaction/capture/sequence_commit.h"
 #include "transaction/capture/serializable.h"
+#include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/commit/confirm.h"
 #include "transaction/commit/conflict_report.h"
@@ -533,6 +534,7 @@ pre_commit(void)
 
 	if (am_apply_worker)
 		return;
+	stream_truncates_finish();
 	capture_direct_writes();
 	large_objects_capture();
 	complete_check();
