@@ -227,11 +227,6 @@ COMMENT ON FUNCTION quorum.publication_tables(text[])
 	IS 'internal: the same for PostgreSQL 16 and later';
 GRANT EXECUTE ON FUNCTION quorum.publication_tables(text), quorum.publication_tables(text[]) TO PUBLIC;
 
--- With a publication FOR ALL TABLES, the server refuses to update a table that has no replica identity.
-ALTER TABLE quorum.adoption REPLICA IDENTITY FULL;
-ALTER TABLE quorum.write_mode REPLICA IDENTITY FULL;
-ALTER TABLE quorum.lineage REPLICA IDENTITY FULL;
-
 /* ---- resync ---- */
 
 CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false)
