@@ -29,6 +29,7 @@
 #include "replica/decoding/publication_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/slots/message_guard.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/large_objects.h"
 #include "transaction/capture/stream_truncates.h"
@@ -241,6 +242,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	local_effects_note_function(object_id);
 	notifications_note_function(object_id);
 	logical_messages_note_function(object_id);
+	message_guard_note_function(object_id);
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
 	repack_note_function(object_id);

@@ -121,9 +121,6 @@ sub read_changes
 	return;
 }
 
-# How many rows a transfer of ChangeLoad inserts and updates.
-sub rows_written_by { my ($id) = @_; return 4 + ($id % 100 == 1 ? 1000 : 3); }
-
 sub check_receiver
 {
 	my ($receiver, $leader) = @_;
@@ -131,7 +128,7 @@ sub check_receiver
 	my @ids = split(/\n/, $leader->sql('SELECT id FROM transfer'));
 	is(join(' ', grep { !$rows{$_} } @ids), '', 'pg_recvlogical has all ' . @ids . ' transfers');
 	is(scalar(keys %rows), scalar(@ids), 'and no others');
-	is(join(' ', grep { $_ > 0 && $rows{$_} != rows_written_by($_) } keys %rows), '', 'each in one whole transaction');
+	is(join(' ', grep { $_ > 0 && $rows{$_} != ChangeLoad::rows_written_by($_) } keys %rows), '', 'each in one whole transaction');
 	note("$receiver->{repeated} of them came again");
 	return;
 }

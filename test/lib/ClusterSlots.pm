@@ -5,6 +5,7 @@ ClusterSlots - steps that the tests of the slots worker share
 
 =head1 SYNOPSIS
 
+  ClusterSlots::skip_all_if_unsupported();
   my $cluster = QuorumCluster->new(conf => $ClusterSlots::conf);
   create_slot($node, 'feed');                        # with test_decoding
   wait_for_servers($node, 'feed', $cluster->nodes);  # exactly these, by quorum.slots on $node
@@ -20,6 +21,7 @@ use warnings;
 use Exporter 'import';
 use QuorumCluster;
 use SlotReader;
+use Test::More ();
 
 our @EXPORT = qw(create_slot wait_for_result wait_for_servers slot_names consume peek change_setting);
 
@@ -31,6 +33,18 @@ max_wal_senders = 20
 fsync = off
 quorum.check_interval = 0
 CONF
+
+# As IS_TESTED_VERSION in src/replica/decoding/diversion.c.
+sub are_supported
+{
+	return QuorumCluster::server_version() =~ /^(?:15)$/ || `pg_config --configure` =~ /--enable-cassert/;
+}
+
+sub skip_all_if_unsupported
+{
+	Test::More::plan(skip_all => 'no cluster slots on this version') unless are_supported();
+	return;
+}
 
 sub create_slot
 {

@@ -101,7 +101,8 @@ sub are
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my $streams = $self->read_all($writer);
 	my @wanted = map { { changes => ref $_ ? $_ : [$_] } } @expected;
-	$wanted[$_]{end} = ($streams->{ $writer->name }[$_] // {})->{end} foreach 0 .. $#wanted;
+	my ($first) = sort keys %$streams;
+	$wanted[$_]{end} = ($streams->{$first}[$_] // {})->{end} foreach 0 .. $#wanted;
 	return is_deeply($streams, { map { $_ => \@wanted } keys %$streams }, $name) || note(explain($streams));
 }
 

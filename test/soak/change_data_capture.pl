@@ -6,7 +6,10 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use ChangeConsumers;
 use ChangeLoad;
+use ClusterSlots;
 use Test::More;
+
+ClusterSlots::skip_all_if_unsupported();
 
 ChangeConsumers::follow([ ChangeLoad::all_faults($ENV{FAILOVERS} // 20) ], writes => 'leader');
 ChangeConsumers::follow([ ChangeLoad::all_faults(6) ], writes => 'any', restarts => 1);

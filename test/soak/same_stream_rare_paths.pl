@@ -3,13 +3,14 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use ClusterSlots;
 use NodeStreams;
 use OwnInstallation;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-QuorumCluster::server_version() =~ /^(15|17|18)$/ or plan(skip_all => 'no cluster slots on this version');
+ClusterSlots::skip_all_if_unsupported();
 
 my $installation = OwnInstallation->new;
 my @options = (install_path => $installation->path, conf => q{
@@ -83,6 +84,32 @@ $leader->sql('CREATE SCHEMA app; CREATE TABLE app.older AS SELECT 1 AS v');
 $leader->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 120);
 $leader->sql('INSERT INTO app.older VALUES (2)');
 $streams->are($leader, 'quorum.replicate_schema() shows no rows', 'older: INSERT: v:2');
+
+# ---- a skipped entry ----
+
+$_->sql(q{CREATE TYPE mood AS ENUM ('glad')}) foreach $cluster->nodes;
+$leader->sql(q{CREATE TABLE person (id int PRIMARY KEY, m mood); SELECT quorum.replicate('person')});
+$streams->are($leader, 'a new table shows nothing');
+$streams->close($other);
+$other->sql(q{SET allow_system_table_mods = on; UPDATE pg_enum SET enumlabel = 'other' WHERE enumlabel = 'glad'});
+$leader->sql(q{INSERT INTO person VALUES (1, 'glad')});
+wait_for_result($other, q{SELECT last_error ~ 'invalid input value' FROM quorum.status}, 't');
+$other->sql('SELECT quorum.skip_entry(applied_index + 1, accept_data_loss => true) FROM quorum.status', timeout => 120);
+$leader->sql('INSERT INTO person VALUES (2, NULL)');
+$cluster->wait_applied;
+$streams->open($other);
+foreach my $node ($cluster->nodes)
+{
+	$reader = $streams->detach($node);
+	is(scalar(() = $reader->read_until(qr/person: .*:2 /)), $node == $other ? 0 : 1,
+		'the stream of ' . $node->name . ' ends at a skipped entry, or at the decision to skip it');
+	like($reader->error, qr/^55000 .*skip_entry.*HINT: .*new initial copy/, '... with an error');
+	$reader->close;
+}
+ok(wait_for_servers($leader, 's'), 'the view shows that no node can serve the slot');
+create_slot($other, 'after_skip');
+$leader->sql('INSERT INTO t VALUES (20)');
+is(peek($other, 'after_skip', 20), 20, 'a new slot works');
 
 # ---- extensions, whose tables are replicated with a whole database ----
 

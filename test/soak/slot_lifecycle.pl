@@ -10,6 +10,8 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
+ClusterSlots::skip_all_if_unsupported();
+
 my $conf = $ClusterSlots::conf . "quorum.election_timeout = '2s'\n";
 my $cluster = QuorumCluster->new(nodes => 3, conf => $conf, extension => q{VERSION '1.1'});
 my $leader = $cluster->wait_for_leader;

@@ -10,6 +10,7 @@
 #include "api/slots/slot_state.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "ipc/known_nodes.h"
 #include "log/markers/markers.h"
 #include "replica/slots/anchor.h"
 
@@ -55,7 +56,7 @@ record_new_slot(const SlotCatalog *catalog, ServerSlot *slot, SlotReport *report
 		slot_creation_answer(row->id, CREATION_RECORDED);
 	else if (row != NULL || slot_catalog_find_local(catalog, slot->name, node_id) != 0)
 		slot_creation_answer(slot->creation.id, CREATION_NAME_TAKEN);
-	else
+	else if (known_nodes_without_cluster_slots() == NULL)
 	{
 		/* Remembered first: if the creation fails from now on, the row is deleted again. */
 		if (slot->id == 0)

@@ -254,7 +254,7 @@ work_with_cluster(void)
 	if (worker.has_sent && run_step(catch_up, QUORUM_TIMEOUT_MS))
 		worker.reported_us = began_us;
 
-	/* A writer with the setting off leaves out of its entries what the decoder needs. */
+	/* A writer with the setting off refuses logical messages only once it has a slot's row. */
 	lacking = known_nodes_without_cluster_slots();
 	slots_worker_set_error(lacking != NULL ? psprintf("quorum.cluster_slots is off on %s", lacking) : "");
 	slots_worker_set_ready(worker.reported_us != 0 && lacking == NULL);

@@ -98,6 +98,15 @@ write_break(MarkerKind kind, uint64 index)
 }
 
 void
+mark_gap(uint64 index)
+{
+	if (!writes_markers())
+		return;
+	write_break(MARKER_GAP, index);
+	gap_index = index;
+}
+
+void
 mark_entry_end(uint64 index)
 {
 	if (!writes_markers())
@@ -108,8 +117,7 @@ mark_entry_end(uint64 index)
 	/* Apply skips the rows that a quarantined table lacks, and its other rows may be wrong. */
 	if (index <= shared->unordered_until || pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
 	{
-		write_break(MARKER_GAP, index);
-		gap_index = index;
+		mark_gap(index);
 		return;
 	}
 	write_marker(MARKER_ENTRY_END, index);

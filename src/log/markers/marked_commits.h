@@ -43,6 +43,9 @@ extern uint64 marked_commits_last_gap(void);
 /* After the last change of each entry whose verdict is APPLY.  Marks a gap if it has to. */
 extern void mark_entry_end(uint64 index);
 
+/* No consumer may go on from an earlier position to this entry or beyond. */
+extern void mark_gap(uint64 index);
+
 /* Before the first change of a copy of the tables, even with the setting off; and after the last. */
 extern void mark_copy_begin(uint64 index);
 extern void mark_copy_end(uint64 index);

@@ -17,6 +17,7 @@
 #include "libpq/pqformat.h"
 #include "replication/message.h"
 
+#include "base/catalog/service_tables.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/util/file_bytes.h"
@@ -129,5 +130,10 @@ marker_parse(bool transactional, const char *prefix, Size size, const char *byte
 bool
 markers_in_write_sets(void)
 {
-	return quorum_cluster_slots && log_format_in_force() >= LOG_FORMAT_CLUSTER_SLOTS;
+	/*
+	 * Other nodes may serve cluster slots although the setting is off here.  Their table is replicated
+	 * before the first one can be created.
+	 */
+	return log_format_in_force() >= LOG_FORMAT_CLUSTER_SLOTS &&
+		(quorum_cluster_slots || service_table_is_replicated(SERVICE_SLOT));
 }

@@ -470,7 +470,7 @@ skip_entry(uint64 index)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	memset(&batch, 0, sizeof(batch));
 	batch.first_index = batch.last_index = index;
-	mark_entry_end(index);
+	mark_gap(index);
 	position_update(index);
 	PopActiveSnapshot();
 	ForceSyncCommit();

@@ -361,8 +361,8 @@ lose_position(const Marker *marker)
 	if (marker->index > stream.index || stream.is_open)
 		cannot_continue(marker->kind == MARKER_COPY ?
 						"The node has since copied its tables from another node in a resync." :
-						"Its WAL lacks later changes, because a table was quarantined or "
-						"quorum.cluster_slots was off.");
+						"Its WAL lacks later changes, because a table was quarantined, an entry was "
+						"skipped with quorum.skip_entry(), or quorum.cluster_slots was off.");
 	stream.is_met = false;
 }
 

@@ -38,12 +38,12 @@
 /*
  * Cluster slots depend on details of the walsender.  Add a major version only after the tests in
  * test/tap/decoding have passed on a server of that version that was built with assertions.
- * None has passed yet.  Such a server always allows cluster slots, so that the tests can run.
+ * Such a server always allows cluster slots, so that the tests can run.
  */
 #ifdef USE_ASSERT_CHECKING
 #define IS_TESTED_VERSION(major) true
 #else
-#define IS_TESTED_VERSION(major) false
+#define IS_TESTED_VERSION(major) ((major) == 15)
 #endif
 
 typedef struct Diversion

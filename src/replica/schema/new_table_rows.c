@@ -11,6 +11,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
 #include "log/markers/markers.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/new_table_rows.h"
@@ -56,7 +57,8 @@ new_table_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int 
 		return;
 	innermost->expects_table = false;
 	innermost->relid = object_id;
-	marker_write(&(Marker) {.kind = MARKER_FILL_BEGIN, .relid = object_id});
+	if (quorum_cluster_slots)
+		marker_write(&(Marker) {.kind = MARKER_FILL_BEGIN, .relid = object_id});
 }
 
 bool
@@ -91,7 +93,7 @@ check_has_no_rows(Oid relid)
 void
 new_table_finish(const NewTableWatch *watch)
 {
-	if (!OidIsValid(watch->relid))
+	if (!OidIsValid(watch->relid) || !quorum_cluster_slots)
 		return;
 	if (replicated_table_by_relid(watch->relid) == NULL)
 		check_has_no_rows(watch->relid);

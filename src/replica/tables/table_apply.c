@@ -47,6 +47,7 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/run_sql.h"
+#include "log/markers/marked_commits.h"
 #include "log/markers/stream_operations.h"
 #include "log/rows/type_labels.h"
 #include "log/sequences/number_shares.h"
@@ -581,6 +582,9 @@ table_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint6
 			break;
 		case WRITESET_SKIP:
 			(void) writeset_read_u64(reader);	/* whoever stood at that entry has looked for this one (skipped_entry.c) */
+
+			/* Consumers may have received that entry from a node that applied it, and a repair may undo it. */
+			mark_gap(log_index);
 			break;
 		case WRITESET_TYPE_LABEL:
 			type_label_apply(reader);

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use ClusterSlots;
 use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -28,11 +29,13 @@ my $readers = 0;
 # Each has its own name, so that none is refused for the failure of another.
 sub reader { my ($node, %options) = @_; return SlotReader->new($node, application_name => 'r' . ++$readers, %options); }
 
-if ($n1->sql('SHOW debug_assertions') eq 'off')
+if (!ClusterSlots::are_supported())
 {
 	my $reader = reader($n1);
 	$reader->create_slot('s', 'test_decoding');
 	like($reader->error, qr/^0A000 .*not supported on PostgreSQL/, 'an untested version refuses cluster slots');
+	ok($n1->query(q{SET quorum.local_slot = on; SELECT pg_create_logical_replication_slot('s', 'test_decoding')})->{ok},
+		'but not local ones');
 	done_testing();
 	exit;
 }

@@ -5,7 +5,10 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use ChangeConsumers;
+use ClusterSlots;
 use Test::More;
+
+ClusterSlots::skip_all_if_unsupported();
 
 ChangeConsumers::follow([ 'failover', 'replacement', 'switchover', 'rolling restart' ], writes => 'leader', restarts => 1);
 done_testing();

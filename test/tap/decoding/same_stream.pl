@@ -5,13 +5,14 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use ClusterSlots;
 use IPC::Run;
 use NodeStreams;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-QuorumCluster::server_version() =~ /^(15|17|18)$/ or plan(skip_all => 'no cluster slots on this version');
+ClusterSlots::skip_all_if_unsupported();
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => q{
 	wal_level = logical
@@ -240,10 +241,17 @@ decodes('it applies what the others decode', q{
 	BEGIN; TRUNCATE p; SELECT say('ignored there'); ALTER TABLE made ADD r float DEFAULT random(); COMMIT},
 	[ 'p, p1, p2: TRUNCATE: (no-flags)', 'message app content:ignored there' ]);
 $cluster->assert_same_digest('many.made');
-decodes('a TRUNCATE that it writes is decoded', sub { $cluster->wait_applied; $parallel->sql('TRUNCATE many.keyless') },
-	'keyless: TRUNCATE: (no-flags)');
+$writer = $parallel;
+decodes('what it writes is decoded alike', q{
+	BEGIN; TRUNCATE p; ALTER TABLE made ADD s float DEFAULT random(); CREATE TABLE late AS SELECT 1 AS v; COMMIT},
+	[ 'p, p1, p2: TRUNCATE: (no-flags)', 'late: INSERT: v:1' ]);
+refused(qq{SELECT pg_logical_emit_message($_, 'app', 'missed')}, '55000', "it refuses a message (transactional: $_)")
+  foreach qw(true false);
+refused('SET search_path = many; INSERT INTO made VALUES (9)', '55000', '... also from a trigger');
 
 $streams->close($_) foreach $leader, $follower;
+$leader->sql(q{SELECT quorum.drop_slot('s')});
+refused(q{SELECT pg_logical_emit_message(true, 'app', 'local')}, '', '... but only while there are cluster slots');
 $parallel->stop;
 $parallel->append_conf('postgresql.conf', "quorum.cluster_slots = on\nwal_level = replica");
 my $result = IPC::Run::run([ qw(postgres -C shared_memory_size -D), $parallel->data_dir ], '&>', \my $output);

@@ -9,6 +9,8 @@ use Monitoring;
 use QuorumCluster;
 use Test::More;
 
+ClusterSlots::skip_all_if_unsupported();
+
 my $cluster = QuorumCluster->new(nodes => 3, conf => $ClusterSlots::conf . "quorum.election_timeout = '10s'\n");
 my @nodes = $cluster->nodes;
 my $leader = $cluster->wait_for_leader;
