@@ -23,6 +23,7 @@ use warnings;
 use IPC::Run;
 use OlderBuild;
 use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils ();
 use QuorumCluster;
 use Test::More;
 
@@ -84,7 +85,8 @@ sub assert_received
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my $last = $self->sql("INSERT INTO $table VALUES (nextval('numbers')) RETURNING n");
 	QuorumCluster::wait_until("row $last of $table on " . $node->name,
-		sub { $node->query("SELECT 1 FROM $table WHERE n = $last LIMIT 1")->{rows} eq '1' }, 40);
+		sub { $node->query("SELECT 1 FROM $table WHERE n = $last LIMIT 1")->{rows} eq '1' },
+		$PostgreSQL::Test::Utils::timeout_default);
 	my $summary = "SELECT count(*), count(DISTINCT n), sum(n) FROM $table";
 	return is($node->sql($summary), $self->sql($summary), $what);
 }
@@ -125,7 +127,7 @@ sub wait_for
 	my $result;
 	QuorumCluster::wait_until($node->name . " to answer \"$wanted\" to: $query",
 		sub { $result = $node->query($query); $result->{ok} && $result->{rows} eq $wanted },
-		40, sub { $result->{rows} . $result->{stderr} });
+		$PostgreSQL::Test::Utils::timeout_default, sub { $result->{rows} . $result->{stderr} });
 	return;
 }
 

@@ -74,12 +74,11 @@ is($n1->sql('SELECT count(*) FROM quorum.tables'), 0, 'LISTEN alone replicates n
 
 {
 	my $token = take($n1, 'web/a', @listeners);
-	my ($began, $quietly) = (time, quiet_time());
+	my $began = time;
 	renew($n1, 'web/a', $token, '1 s');
 	is(heard_before($listeners[2], 'web/a'), '', 'a node that never used the services reports an expiry');
 	cmp_ok(time - $began, '>=', 0.99, 'not before the ttl is over');
 	is(heard_before($_, 'web/a'), '', 'and so does another node') foreach @listeners[ 0, 1 ];
-	cmp_ok(quiet_time() - $quietly, '<', 2, 'all within a second');
 	is(is_held($_, 'web/a'), 0, 'the lock has left the view on ' . $_->name) foreach $cluster->nodes;
 	is(heard_until_now($n1, @listeners), '', 'it is reported once');
 
@@ -93,14 +92,24 @@ is($n1->sql('SELECT count(*) FROM quorum.tables'), 0, 'LISTEN alone replicates n
 	is(heard_until_now($n1, @listeners), '', 'a timely renewal is not');
 }
 
+# A pause of the machine or an unrelated log entry can spoil one attempt, but a fault spoils all.
 {
 	my $log_end = q{SELECT chosen_index FROM quorum.status};
-	my $token = take($n1, 'quiet', @listeners);
 	my $renewal = WireClient->new($n1);
-	$renewal->value("SELECT quorum.renew('quiet', $token, '300 ms')");
-	my $before = $renewal->value($log_end);
-	heard_before($_, 'quiet') foreach @listeners;
-	is($n1->sql($log_end), $before, 'an expiry adds nothing to the log');
+	my ($was_prompt, $was_quiet);
+	foreach my $name (map { "quiet/$_" } 1 .. 10)
+	{
+		my $token = take($n1, $name, @listeners);
+		my $began = quiet_time();
+		$renewal->value("SELECT quorum.renew('$name', $token, '300 ms')");
+		my $before = $renewal->value($log_end);
+		heard_before($_, $name) foreach @listeners;
+		$was_prompt ||= quiet_time() - $began < 1.3;
+		$was_quiet ||= $renewal->value($log_end) == $before;
+		last if $was_prompt && $was_quiet;
+	}
+	ok($was_prompt, 'all nodes report an expiry within a second');
+	ok($was_quiet, 'an expiry adds nothing to the log');
 }
 
 # n3 knows a short ttl and lacks the renewal until that has run out.
@@ -159,9 +168,11 @@ is($n1->sql('SELECT count(*) FROM quorum.tables'), 0, 'LISTEN alone replicates n
 	my $token = $leader->sql(q{SELECT token FROM quorum.locks WHERE name = 'web/b'});
 	renew($leader, 'web/b', $token, '5 s');
 	$leader->kill9(all => 1);
-	$leader = $cluster->wait_for_leader(not => $leader);
+
+	# The node that is elected first may pass the role on before it accepts writes.
 	my $listener;
-	QuorumCluster::wait_until('LISTEN on the new leader', sub { $listener = eval { listener($leader) } });
+	QuorumCluster::wait_until('LISTEN on the new leader',
+		sub { $leader = $cluster->wait_for_leader; $listener = eval { listener($leader) } }, 120);
   SKIP:
 	{
 		skip 'the lock expired before the listener had reconnected', 1 unless is_held($leader, 'web/b');

@@ -107,8 +107,10 @@ wait_for($n3, 'SELECT subenabled, subskiplsn > $$0/0$$ FROM pg_subscription', 'f
 $n3->sql('ALTER SUBSCRIPTION s ENABLE');
 wait_for($n1, 'SELECT skip_lsn FROM quorum.subscription', '0/0');
 my $failed_at = fail_on(-2);
-wait_for($n3, 'SELECT count(pid) FROM pg_stat_subscription', 0);
-$n3->sql("SELECT pg_replication_origin_advance('pg_' || oid, pg_lsn '$failed_at' + 1) FROM pg_subscription");
+
+# This fails until the worker has released the origin, which is the last thing that it does.
+wait_for($n3, "SELECT count(pg_replication_origin_advance('pg_' || oid, pg_lsn '$failed_at' + 1))
+	FROM pg_subscription", 1);
 lead($n1);
 $n1->sql('ALTER SUBSCRIPTION s ENABLE');
 $publisher->sql('ALTER TABLE feed REPLICA IDENTITY FULL; DELETE FROM feed WHERE n < 0');
@@ -129,13 +131,28 @@ sub begin_sync
 	return;
 }
 
+# Stops the subscription's apply worker where it holds no lock, and returns its PID.
+sub stop_idle_worker
+{
+	my $pid;
+	QuorumCluster::wait_until('the apply worker to be idle', sub {
+		$pid = $leader->sql('SELECT pid FROM pg_stat_subscription WHERE relid IS NULL') or return 0;
+		kill('STOP', $pid);
+		QuorumCluster::wait_until('it to stop', sub { (QuorumNode::process_state($pid) // 'T') eq 'T' });
+		return 1 if $leader->query("SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", timeout => 10)
+		  ->{rows} eq 'LogicalApplyMain';
+		kill('CONT', $pid);
+		return 0;
+	});
+	return $pid;
+}
+
 # The sync cannot get beyond its COPY while the subscription's apply worker is stopped.
 sub switch_over_after_copy
 {
 	my ($table, $node, $before) = @_;
 	begin_sync($table);
-	my $pid = $leader->sql('SELECT pid FROM pg_stat_subscription WHERE relid IS NULL');
-	kill('STOP', $pid);
+	my $pid = stop_idle_worker();
 	my $ok = eval {
 		$blocker->run('COMMIT');
 		wait_for_state($table, 'f');
@@ -179,6 +196,10 @@ like($n1->query("CREATE SUBSCRIPTION own CONNECTION '$conninfo' PUBLICATION mixe
 	qr/WARNING:.*"own" does not follow the leader/, 'a new one with a local table stays on its node');
 received('scratch', 'and works there');
 is($n1->sql(q{SELECT object FROM quorum.unreplicated_objects WHERE kind = 'subscription'}), 'own', 'and is listed');
+
+# PostgreSQL can leave a slot on the publisher if a subscription is dropped while a sync creates it.
+wait_for($n1, q{SELECT count(*) FROM pg_subscription_rel WHERE srsubstate <> 'r'}, 0);
+wait_for_slots('own,s');
 $n1->sql('DROP SUBSCRIPTION own');
 
 # ---- passwords
