@@ -168,3 +168,11 @@ groups:
         annotations:
           summary: Replication slots keep more WAL on {{ $labels.instance }} than its disk has space left.
           description: "Drop the slot that quorum.slots or pg_replication_slots shows, or set max_slot_wal_keep_size."
+
+      - alert: QuorumSubscriptionNotRunning
+        expr: max by (job) (pg_quorum_subscriptions_not_running and on (job, instance) pg_quorum_status_is_leader == 1) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: A subscription does not run on the leader, and its publisher retains WAL.
+          description: "See last_error in quorum.subscriptions."

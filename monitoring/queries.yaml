@@ -156,3 +156,12 @@ pg_quorum_wal:
     - retained_bytes: {usage: GAUGE, description: "WAL that this server keeps for replication slots"}
     - free_bytes: {usage: GAUGE, description: "free space on the file system of its WAL"}
     - limit_bytes: {usage: GAUGE, description: "max_slot_wal_keep_size; -1 if there is no limit"}
+
+# Needs extension 1.2.  The view reads replicated tables, and a scrape must not wait for a quorum or a resync.
+pg_quorum_subscriptions:
+  query: |
+    SET LOCAL quorum.read_consistency = 'local';
+    SET LOCAL lock_timeout = '100ms';
+    SELECT count(last_error) AS not_running FROM quorum.subscriptions
+  metrics:
+    - not_running: {usage: GAUGE, description: "subscriptions that the leader could not take over, or has disabled"}
