@@ -16,6 +16,7 @@
 #include "access/xact.h"
 #include "catalog/pg_publication.h"
 #include "commands/defrem.h"
+#include "common/hashfn.h"
 #include "replication/origin.h"
 #include "replication/slot.h"
 #include "replication/snapbuild.h"
@@ -41,15 +42,6 @@
 
 #define LOG_POLL_MS 10
 
-/*
- * A change is sent at its local LSN, with two additions for consumers that store it, as Debezium does.
- * The high bit puts it above the restart_lsn of every node, and below every position.  The low bits,
- * which alignment leaves free, tell the nodes apart, because the consumer looks for the same value when
- * it resumes.
- */
-#define CHANGE_LSN_BIT (FIRST_POSITION >> 1)
-#define NODE_PLACES 8
-
 static OutputPluginCallbacks plugin;
 
 static struct
@@ -60,7 +52,8 @@ static struct
 	ReorderBufferTXN txn;		/* that transaction */
 	bool		has_written;	/* the plugin has begun a message for it */
 	LogicalOutputPluginWriterPrepareWrite server_prepare_write;
-	XLogRecPtr	node_tag;		/* is added to the LSN of each change */
+	XLogRecPtr	node_offset;	/* is added to the LSN of each change */
+	XLogRecPtr	change_lsn;		/* at which the entry's last change was sent */
 	ChangeFilter filter;
 	List	   *warned_tables;	/* Oid */
 	List	   *local_publications; /* names; see check_publications() */
@@ -134,19 +127,18 @@ decode_from_anchor(LogicalDecodingContext *ctx)
 													InvalidXLogRecPtr);
 }
 
+/*
+ * Debezium stores the LSN of its last change, and on resuming skips the stream up to an equal one.  So
+ * the LSNs of two nodes must not meet, even if their WAL is equally long.  It also requires the stored
+ * LSN to be above the restart_lsn of whichever node it has reached.  All stay below the positions.
+ */
 static XLogRecPtr
-own_node_tag(void)
+own_node_offset(void)
 {
-	NodeStatus	status;
 	NodeIdentity identity;
-	int			place = 0;
 
-	shmem_get_status(&status);
 	shmem_get_identity(&identity);
-	for (int i = 0; i < status.member_count; i++)
-		if (status.members[i].node_id < identity.node_id)
-			place++;
-	return CHANGE_LSN_BIT | (place % NODE_PLACES);
+	return FIRST_POSITION / 2 + hash_bytes_uint32_extended(identity.node_id, 0) % (FIRST_POSITION / 4);
 }
 
 /* Those that the consumer asks pgoutput for, unless publications are replicated. */
@@ -195,7 +187,7 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 						 "with quorum.local_slot on.")));
 	memset(&stream, 0, sizeof(stream));
 	stream.filter.context = ctx->context;
-	stream.node_tag = own_node_tag();
+	stream.node_offset = own_node_offset();
 	stream.server_prepare_write = ctx->prepare_write;
 	ctx->prepare_write = prepare_write;
 
@@ -247,7 +239,10 @@ check_publications(void)
 static ReorderBufferTXN *
 open_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn)
 {
-	ctx->write_location |= stream.node_tag;
+	/* Apply puts many inserted rows into one WAL record, but a consumer may stop after any of them. */
+	stream.change_lsn = Max(stream.node_offset + ctx->write_location,
+							stream.is_open ? stream.change_lsn + 1 : 0);
+	ctx->write_location = stream.change_lsn;
 	if (stream.is_open)
 		return &stream.txn;
 	check_publications();
@@ -381,8 +376,12 @@ cluster_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr l
 	else if (marker.kind == MARKER_COPY || marker.kind == MARKER_GAP)
 		lose_position(&marker);
 	else if (marker.kind == MARKER_MESSAGE && stream.is_met && plugin.message_cb != NULL)
-		plugin.message_cb(ctx, open_entry(ctx, txn), lsn | stream.node_tag, true, marker.prefix,
-						  marker.content_size, marker.content);
+	{
+		ReorderBufferTXN *entry = open_entry(ctx, txn);
+
+		plugin.message_cb(ctx, entry, stream.change_lsn, true, marker.prefix, marker.content_size,
+						  marker.content);
+	}
 }
 
 /* ---- local transactions, which the consumer does not see ---- */

@@ -129,6 +129,20 @@ ok($begin > SlotReader::lsn_number($expected[0]{end}) && $begin % 16 == 8 && $be
 is($change >> 61, 1, 'a change lies above all LSNs and below all positions');
 is_deeply([ $commit, unpack('x2 Q> Q>', $messages[3][1]) ], [ SlotReader::lsn_number($expected[1]{end}), $begin, $commit ],
 	'COMMIT has the position');
+
+# Debezium resumes after the first change that has the LSN which it has stored.
+sub change_lsns
+{
+	my ($node) = @_;
+	my $reader = start(reader($node), 'on_writer', $expected[2]{end});
+	my (undef, @lsns) = map { SlotReader::lsn_number(($reader->read_data)[0]) } 0 .. 2000;
+	$reader->close;
+	return @lsns;
+}
+my @lsns = map { [ change_lsns($_) ] } $n1, $n2, $n3;
+is(scalar(grep { $lsns[1][$_] <= $lsns[1][ $_ - 1 ] } 1 .. 1999), 0, 'rows that were applied together have ascending LSNs');
+is(scalar(grep { abs($lsns[$_][0] - $lsns[ $_ - 1 ][0]) < 1 << 50 } 0 .. 2), 0, 'the LSNs of different nodes are far apart');
+is_deeply([ change_lsns($n2) ], $lsns[1], 'a node sends a change at the same LSN each time');
 $position = $expected[-1]{end};
 
 # ---- keepalives, and tables that are not replicated
