@@ -18,12 +18,23 @@ our @EXPORT = qw(copy_of rebuild try_join compared_rows);
 
 my $backups = 0;
 
+# A new cluster records its position a moment after its first commit.  A copy from before that joins
+# by comparing rows.
+sub wait_for_position
+{
+	my ($source) = @_;
+	my $query = 'SELECT applied_index > 0 OR (SELECT max(log_index) FROM quorum.position_ring) = 0 FROM quorum.position';
+	QuorumCluster::wait_until('a recorded position', sub { $source->sql($query) eq 't' });
+	return;
+}
+
 # copy_of($cluster, $source, $name, has_streaming => 1): a server that is not started, and no member.
 sub copy_of
 {
 	my ($cluster, $source, $name, %options) = @_;
 	my $copy = QuorumNode->new($name);
 	my $backup = 'copy' . ++$backups;
+	wait_for_position($source);
 	$source->backup($backup);
 	$copy->init_from_backup($source, $backup, %options);
 	rmtree($source->backup_dir . "/$backup");

@@ -18,6 +18,7 @@
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
 #include "base/util/wait.h"
+#include "ipc/turn.h"
 #include "transaction/capture/capture.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/node_check.h"
@@ -25,6 +26,8 @@
 
 #define LEADER_PATIENCE_MS 30000
 #define RETRY_MS 200
+#define POSITION_PATIENCE_MS 10000
+#define POSITION_POLL_MS 10
 #define LONGEST_HOLD_DAYS 365
 
 PG_FUNCTION_INFO_V1(quorum_hold_log);
@@ -90,6 +93,20 @@ carry_out(const MemberChange *change)
 		gate_report_no_writes();
 }
 
+/*
+ * A new cluster records its position a moment after its first commit.  A copy from before that joins
+ * by comparing rows, which is slower but right, so this gives up without an error.
+ */
+static void
+wait_for_position(void)
+{
+	Deadline	deadline = deadline_in_ms(POSITION_PATIENCE_MS);
+
+	while (turn_highest_committed() > 0 && !turn_is_recorded(1) &&
+		   wait_until(deadline, POSITION_POLL_MS, WAIT_QUORUM))
+		;
+}
+
 Datum
 quorum_hold_log(PG_FUNCTION_ARGS)
 {
@@ -106,6 +123,7 @@ quorum_hold_log(PG_FUNCTION_ARGS)
 				 errmsg("timeout must be positive, and at most %d days", LONGEST_HOLD_DAYS)));
 	change = make_change(PG_GETARG_TEXT_PP(0), (int64) duration_us);
 	carry_out(&change);
+	wait_for_position();
 	log_holds_get(&published);
 	hold = log_holds_find(&published.holds, change.node_name);
 	if (hold == NULL)

@@ -13,7 +13,9 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => 1, conf => "quorum.commit_timeout = 120s\nfsync = off\n");
 my $source = $cluster->wait_for_leader;
 $source->sql(q{CREATE TABLE events (what text); INSERT INTO events VALUES ('first')});
-$source->sql('SELECT quorum.replicate_database()', timeout => 60);
+$source->sql(q{SELECT quorum.replicate_database(); SELECT quorum.hold_log('older')}, timeout => 60);
+cmp_ok($source->sql('SELECT applied_index FROM quorum.position'), '>', 0, 'with a hold, even a new cluster has a position to copy');
+$source->sql(q{SELECT quorum.release_log('older')}, timeout => 60);
 
 sub note_event { my ($what) = @_; $cluster->write_until_ok("INSERT INTO events VALUES ('$what')"); return; }
 

@@ -20,9 +20,6 @@ sub insert { my ($table, $rows) = @_; return "INSERT INTO $table SELECT FROM gen
 
 # The last values are odd, so they are not in the share of the second node.
 $source->sql(insert('busy', 1));
-
-# A copy without a position would have its rows compared, which the lock below stops.
-QuorumCluster::wait_until('a position', sub { $source->sql('SELECT applied_index FROM quorum.position') > 0 });
 my $copy = copy_of($cluster, $source, 'copy');
 $source->sql(insert('busy', 100));
 $source->sql('CREATE TABLE created (id serial)');
