@@ -37,7 +37,7 @@ CONF
 # As IS_TESTED_VERSION in src/replica/decoding/diversion.c.
 sub are_supported
 {
-	return QuorumCluster::server_version() =~ /^(?:15)$/ || `pg_config --configure` =~ /--enable-cassert/;
+	return QuorumCluster::server_version() =~ /^(?:15|18)$/ || `pg_config --configure` =~ /--enable-cassert/;
 }
 
 sub skip_all_if_unsupported
