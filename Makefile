@@ -7,7 +7,7 @@
 PG_CONFIG ?= pg_config
 
 DRIVER_GOALS = help check check-long check-fuzz check-sanitize check-soak check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-patroni check-sudo check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-apply bench-move bench-services sanitize demo demo-stop dependencies installed
+	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-debezium check-patroni check-sudo check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-apply bench-move bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -44,7 +44,7 @@ installed: dependencies
 check: installed
 	@test/run/check $(ONLY)
 
-LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations random-migrations migration-tools hibernate patroni sudo extensions upstream bulk monitoring sanitize fuzz soak
+LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations random-migrations migration-tools hibernate debezium patroni sudo extensions upstream bulk monitoring sanitize fuzz soak
 check-long: installed
 	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS=-j1 test/run/check $(or $(ONLY),$(LONG_PHASES))
 
@@ -117,6 +117,9 @@ check-migration-tools: installed
 
 check-hibernate: installed
 	@test/run/check-hibernate
+
+check-debezium: installed
+	@test/run/check-debezium
 
 check-patroni: installed
 	@test/run/check-patroni
