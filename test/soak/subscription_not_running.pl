@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use Monitoring;
+use OlderBuild;
 use Publisher;
 use QuorumCluster;
 use Test::More;
@@ -23,15 +24,29 @@ sub wait_for_error
 
 $n2->append_conf('postgresql.conf', 'max_logical_replication_workers = 0');
 $n2->restart;
-$cluster->write_until_ok(q{SELECT quorum.set_writes('leader')});
-$_->sql('BEGIN READ WRITE; CREATE ROLE watcher LOGIN IN ROLE pg_monitor; COMMIT') foreach $cluster->nodes;
-$_->sql('BEGIN READ WRITE; CREATE ROLE boss SUPERUSER LOGIN; COMMIT') foreach $n1, $n2;
-lead($n1);
+$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->nodes;
+$_->sql('CREATE ROLE boss SUPERUSER LOGIN; ALTER ROLE boss SET default_transaction_read_only = on') foreach $n1, $n2;
 $publisher->sql('CREATE TABLE feed (n bigint PRIMARY KEY); CREATE PUBLICATION feed FOR TABLE feed');
-$n1->sql(q{CREATE TABLE feed (n bigint PRIMARY KEY); SELECT quorum.replicate('feed')});
-$n1->sql("CREATE SUBSCRIPTION s CONNECTION '" . $publisher->conninfo . "' PUBLICATION feed");
+$n1->sql('CREATE TABLE feed (n bigint PRIMARY KEY)');
+OlderBuild::make_leader($cluster, $n2);
+$n1->sql(q{SELECT quorum.replicate('feed')});
+$cluster->wait_applied;
+
+# As if n2 had been cloned from n1, it has an idle duplicate of the subscription.  And it leads first.
+my $create = "CREATE SUBSCRIPTION s CONNECTION '" . $publisher->conninfo . "' PUBLICATION feed";
+$n1->sql($create);
+$n2->sql("$create WITH (create_slot = false)");
+$n2->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+lead($n2);
+$n2->sql('ALTER SUBSCRIPTION s SET (binary = true)');
+lead($n1);
+Publisher::wait_for($n1, q{SELECT node_name, options ~ 'binary = false' FROM quorum.subscription}, 'n1|t');
+Publisher::wait_for($n2, 'SELECT count(*) FROM pg_subscription', 0);
+pass('the subscription that runs is adopted, and its duplicate is removed');
+
 $n1->sql('ALTER SUBSCRIPTION s OWNER TO boss');
-$publisher->assert_received($n1, 'feed', 'the subscription runs');
+$publisher->assert_received($n1, 'feed', "it runs although its owner's transactions are read-only by default");
+is($n1->query(q{SELECT quorum.unreplicate('feed')})->{sqlstate}, '0A000', 'its table stays replicated');
 my $monitoring = Monitoring->new($cluster);
 
 lead($n2);
@@ -41,7 +56,7 @@ $publisher->insert('feed', 10);
 
 lead($n3);
 wait_for_error($n1, 'role "boss".* does not exist');
-$n3->sql('CREATE ROLE boss SUPERUSER LOGIN');
+$n3->sql('CREATE ROLE boss SUPERUSER LOGIN; ALTER ROLE boss SET default_transaction_read_only = on');
 wait_for_error($n1, '^$');
 $publisher->assert_received($n3, 'feed', 'the subscription resumes by itself once its owner exists');
 

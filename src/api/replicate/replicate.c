@@ -434,5 +434,6 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 	number_shares_end(relation_id);
 	catalog_bracket_close(&bracket);
 	capture_add_control(control.data, control.len, table.table_id, relation_id);
+	subscriptions_require_replicated_tables();
 	PG_RETURN_VOID();
 }

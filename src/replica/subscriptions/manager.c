@@ -263,7 +263,7 @@ adopt(const char *subid_text)
 {
 	Oid			subid = atooid(subid_text);
 
-	if (!registry_can_adopt() || !registry_is_adoptable(subid))
+	if (!registry_can_adopt() || !registry_is_adoptable(subid) || !registry_is_streaming(subid))
 		return;
 	registry_replicate();
 	LockSharedObject(SubscriptionRelationId, subid, 0, AccessExclusiveLock);
@@ -359,7 +359,7 @@ run_round(void)
 		for (uint64 i = 0; i < rows.row_count; i++)
 			run_step(adopt, sql_text(&rows, i, 0));
 
-		/* An upgrade, or the replication of its tables, can make one of them adoptable at any time. */
+		/* An upgrade, replicating its tables, or its start can make one of them adoptable at any time. */
 		if (rows.row_count > 0)
 			repeat_after(RECHECK_MS);
 	}

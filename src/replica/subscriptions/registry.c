@@ -254,6 +254,38 @@ registry_is_adoptable(Oid subid)
 						  subid, database_is_replicated() ? "true" : "false").processed > 0;
 }
 
+bool
+registry_is_streaming(Oid subid)
+{
+	return registry_query("SELECT FROM pg_stat_subscription"
+						  " WHERE subid = %u AND relid IS NULL AND received_lsn IS NOT NULL",
+						  subid).processed > 0;
+}
+
+void
+subscriptions_require_replicated_tables(void)
+{
+	SqlResult	row;
+
+	if (!registry_is_replicated())
+		return;
+	row = registry_query("SELECT r.name, t.relid::regclass FROM quorum.subscription AS r"
+						 " JOIN quorum.subscription_progress AS p USING (id)"
+						 " JOIN pg_namespace AS n ON n.nspname = p.schema_name"
+						 " JOIN pg_class AS c ON c.relnamespace = n.oid AND c.relname = p.table_name,"
+						 " LATERAL (SELECT c.oid WHERE c.relkind <> 'p' UNION"
+						 "  SELECT relid::oid FROM pg_partition_tree(c.oid) WHERE isleaf) AS t (relid)"
+						 " WHERE t.relid NOT IN " REPLICATED_RELIDS " LIMIT 1");
+	if (row.row_count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("subscription \"%s\" follows the leader, so table \"%s\" must be replicated",
+						sql_text(&row, 0, 0), sql_text(&row, 0, 1)),
+				 errdetail("After a failover, the new leader would never receive the rows that the "
+						   "subscription had written to a local table."),
+				 errhint("Remove the table from the subscription, or drop the subscription.")));
+}
+
 /* ---- writing ---- */
 
 void

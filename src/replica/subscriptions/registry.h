@@ -97,6 +97,12 @@ extern bool registry_matches(const char *id, Oid subid);
 /* Whether this node's own subscription can become a cluster subscription. */
 extern bool registry_is_adoptable(Oid subid);
 
+/*
+ * Whether its apply worker has the publisher's slot.  If not, the subscription may have come with a
+ * physical copy of another node, and its progress and its list of tables may be outdated.
+ */
+extern bool registry_is_streaming(Oid subid);
+
 /* The callers of these hold ACCESS EXCLUSIVE on the subscription. */
 extern void registry_adopt(Oid subid);
 extern void registry_record_definition(const char *id, Oid subid);

@@ -228,7 +228,7 @@ is_true_of(Oid subid, const char *condition)
 }
 
 static void
-after_statement_on_own(Oid subid, bool has_new_tables)
+after_statement_on_own(Oid subid, bool is_new, bool has_new_tables)
 {
 	char	   *name = get_subscription_name(subid, false);
 
@@ -241,7 +241,11 @@ after_statement_on_own(Oid subid, bool has_new_tables)
 						"follows the leader", name),
 				 errhint("Use another slot, or first set slot_name = NONE for the other subscription.")));
 	if (registry_can_adopt() && registry_is_replicated() && registry_is_adoptable(subid))
-		registry_adopt(subid);
+	{
+		/* Otherwise the manager adopts it once it streams. */
+		if (is_new || registry_is_streaming(subid))
+			registry_adopt(subid);
+	}
 	else if (has_new_tables && !writer_is_each_node() && is_true_of(subid, HAS_REPLICATED_TABLE))
 		ereport(WARNING,
 				(errmsg("subscription \"%s\" does not follow the leader", name),
@@ -266,7 +270,7 @@ after_statement_on_copy(const char *id, const Subscription *before, bool has_new
 					 errdetail("Neither the rows of a local table nor prepared transactions survive a failover."),
 					 errhint("Replicate the tables, or use a separate subscription.")));
 		(void) registry_forget(id, subid);
-		after_statement_on_own(subid, has_new_tables);
+		after_statement_on_own(subid, false, has_new_tables);
 		return;
 	}
 	registry_record_definition(id, subid);
@@ -310,7 +314,7 @@ run_on_subscription(const UtilityCall *call, const char *name)
 	CommandCounterIncrement();
 	has_new_tables = written_rows_of(SubscriptionRelRelationId).inserted != inserted_before;
 	if (IsA(statement, CreateSubscriptionStmt))
-		after_statement_on_own(get_subscription_oid(name, false), has_new_tables);
+		after_statement_on_own(get_subscription_oid(name, false), true, has_new_tables);
 	else if (before == NULL)
 		return;
 	else if (IsA(statement, DropSubscriptionStmt))
@@ -318,10 +322,10 @@ run_on_subscription(const UtilityCall *call, const char *name)
 	else if (id != NULL)
 		after_statement_on_copy(id, before, has_new_tables);
 	else
-		after_statement_on_own(before->oid, has_new_tables);
+		after_statement_on_own(before->oid, false, has_new_tables);
 }
 
-/* ---- statements that change recorded names ---- */
+/* ---- statements on the recorded tables and owners ---- */
 
 /* A statement that is not replicated concerns only the subscriptions that run on this node. */
 static const char *
@@ -400,10 +404,29 @@ run_on_roles(const UtilityCall *call)
 					 get_rolespec_name(((AlterRoleStmt *) statement)->role));
 }
 
-typedef void (*NameTracker) (const UtilityCall *call);
+static bool
+sets_unlogged(const AlterTableStmt *statement)
+{
+	ListCell   *cell;
 
-/* NULL: the statement changes no name in the rows. */
-static NameTracker
+	foreach(cell, statement->cmds)
+		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_SetUnLogged)
+			return true;
+	return false;
+}
+
+static void
+run_making_local(const UtilityCall *call)
+{
+	utility_goes_on(call);
+	CommandCounterIncrement();
+	subscriptions_require_replicated_tables();
+}
+
+typedef void (*Tracker) (const UtilityCall *call);
+
+/* NULL: the statement does not concern the tables and roles that the rows name. */
+static Tracker
 tracker_of(Node *statement)
 {
 	ObjectType	renamed;
@@ -424,6 +447,10 @@ tracker_of(Node *statement)
 			return ((DropStmt *) statement)->removeType != OBJECT_INDEX ? run_drop : NULL;
 		case T_DropOwnedStmt:
 			return run_drop;
+		case T_AlterTableStmt:
+			return sets_unlogged((AlterTableStmt *) statement) ? run_making_local : NULL;
+		case T_SecLabelStmt:	/* as from quorum.keep_rows_local() */
+			return ((SecLabelStmt *) statement)->objtype == OBJECT_TABLE ? run_making_local : NULL;
 		case T_ReassignOwnedStmt:
 			return run_on_roles;
 		case T_AlterRoleStmt:
@@ -444,7 +471,7 @@ void
 subscriptions_utility(UtilityCall *call)
 {
 	const char *name = subscription_name_in(call->statement->utilityStmt);
-	NameTracker tracker = tracker_of(call->statement->utilityStmt);
+	Tracker		tracker = tracker_of(call->statement->utilityStmt);
 
 	if (name != NULL && is_client_of_cluster())
 		run_on_subscription(call, name);

@@ -31,6 +31,9 @@ extern long subscriptions_timeout_ms(long timeout_ms);
 /* Is it one of the replicated tables that hold cluster subscriptions? */
 extern bool is_subscription_table(Relation relation);
 
+/* Call after tables have become local.  Raises 0A000 if a cluster subscription writes a local table. */
+extern void subscriptions_require_replicated_tables(void);
+
 typedef enum Departure
 {
 	DEPARTURE_OTHERS_GO_ON,		/* the subscriptions stay with the cluster */

@@ -128,6 +128,10 @@ find_role(void)
 
 	/* Workers of one subscription update the same rows, one after the other. */
 	SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
+
+	/* PostgreSQL applies changes in a read-only database too, so progress must be recorded there. */
+	SetConfigOption("default_transaction_read_only", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	XactReadOnly = false;
 }
 
 static void

@@ -192,6 +192,9 @@ is($n1->sql('SELECT srrelid::regclass::text FROM pg_subscription_rel ORDER BY 1'
 $publisher->sql('CREATE PUBLICATION mixed FOR TABLE scratch, copying');
 is($n1->query('ALTER SUBSCRIPTION s ADD PUBLICATION mixed')->{sqlstate}, '0A000',
 	'a subscription that follows the leader cannot gain a local table');
+like($n1->query($_)->{stderr}, qr/0A000: subscription "s" follows the leader, so table "public\.\w+" must be/,
+	"nor can its tables become local: $_")
+  foreach 'ALTER TABLE feed SET UNLOGGED', q{SELECT quorum.keep_rows_local('feed')}, 'SELECT quorum.unreplicate_database()';
 like($n1->query("CREATE SUBSCRIPTION own CONNECTION '$conninfo' PUBLICATION mixed")->{stderr},
 	qr/WARNING:.*"own" does not follow the leader/, 'a new one with a local table stays on its node');
 received('scratch', 'and works there');
