@@ -60,6 +60,8 @@
 #include "commands/defrem.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "optimizer/optimizer.h"
+#include "rewrite/rewriteManip.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -183,9 +185,15 @@ static char *
 deparse_expression_in(const CatalogRow *row, const char *column, Oid relid)
 {
 	Datum		tree;
+	Node	   *expression;
 
 	if (!catalog_row_value(row, column, &tree, NULL))
 		return NULL;
+
+	/* Naming the table's columns takes quadratic time, for each default, and few defaults need them. */
+	expression = stringToNode(TextDatumGetCString(tree));
+	if (!contain_var_clause(expression) && !checkExprHasSubLink(expression))
+		relid = InvalidOid;
 	return deparse(F_PG_GET_EXPR_PG_NODE_TREE_OID, tree, ObjectIdGetDatum(relid));
 }
 
