@@ -47,6 +47,7 @@ static OutputPluginCallbacks plugin;
 static struct
 {
 	uint64		index;			/* the consumer has all entries up to here, or they are on the way */
+	XLogRecPtr	start_position;
 	bool		is_met;			/* the WAL has shown the end of that entry, and no gap since */
 	bool		is_open;		/* the plugin has begun a transaction for the next entry */
 	ReorderBufferTXN txn;		/* that transaction */
@@ -213,7 +214,8 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 						   "that slot, or has a local slot of the same name."),
 				 errhint("Retry.  If quorum.slots shows a local slot, drop that one.")));
 	stream.index = index_of_position(start);
-	consumer_set_position(position_of_index(stream.index));
+	stream.start_position = position_of_index(stream.index);
+	consumer_set_position(stream.start_position);
 	await_log();
 	decode_from_anchor(ctx);
 }
@@ -246,6 +248,12 @@ open_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn)
 	if (stream.is_open)
 		return &stream.txn;
 	check_publications();
+
+	/*
+	 * The JDBC driver confirms a keepalive by itself if the last message lies below what the consumer
+	 * has flushed.  Every change does, so it would confirm transactions that are not stored yet.
+	 */
+	consumer_set_position(stream.start_position);
 
 	/*
 	 * BEGIN announces where the transaction commits, but the entry's index comes with its last record.

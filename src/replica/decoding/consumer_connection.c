@@ -143,7 +143,7 @@ flush_if_writable(void)
 		 * The server sends no keepalives to a consumer that has confirmed more than its WAL.  But only
 		 * they let a consumer advance past entries that have nothing for it.
 		 */
-		if (stream.reported_position != stream.position &&
+		if (stream.reported_position < stream.position &&
 			(is_due || stream.ctx->reader->EndRecPtr >= GetFlushRecPtr(NULL)))
 			put_keepalive(false);
 	}

@@ -143,6 +143,23 @@ my @lsns = map { [ change_lsns($_) ] } $n1, $n2, $n3;
 is(scalar(grep { $lsns[1][$_] <= $lsns[1][ $_ - 1 ] } 1 .. 1999), 0, 'rows that were applied together have ascending LSNs');
 is(scalar(grep { abs($lsns[$_][0] - $lsns[ $_ - 1 ][0]) < 1 << 50 } 0 .. 2), 0, 'the LSNs of different nodes are far apart');
 is_deeply([ change_lsns($n2) ], $lsns[1], 'a node sends a change at the same LSN each time');
+
+# The JDBC driver confirms a keepalive by itself if the last message lies below what it has flushed, as
+# every change does.  The large transaction fills the socket, so the request arrives in its middle.
+$raw = start(reader($n2), 'on_writer', $expected[1]{end});
+QuorumCluster::wait_until('the socket to be full',
+	sub { $n2->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'WalSenderWriteData'}) });
+$raw->send('d', pack('a Q> Q> Q> Q> C', 'r', 0, 0, 0, 0, 1));
+$raw->read_transaction;
+$raw->read_data;
+my %within;
+while (my ($kind, $at, $data) = $raw->read_any)
+{
+	$within{$at} = 1 if $kind eq 'k';
+	last if $kind eq 'w' && $data =~ /^COMMIT/;
+}
+$raw->close;
+is(join(' ', keys %within), $expected[1]{end}, 'a keepalive within a transaction has the start position');
 $position = $expected[-1]{end};
 
 # ---- keepalives, and tables that are not replicated
