@@ -297,7 +297,7 @@ slots_worker_set_error(const char *message)
 {
 	char		error[ERROR_SIZE] = {0};
 
-	memcpy(error, message, pg_mbcliplen(message, (int) strlen(message), ERROR_SIZE - 1));
+	strlcpy(error, message, pg_mbcliplen(message, (int) strlen(message), ERROR_SIZE - 1) + 1);
 	SpinLockAcquire(&shared->mutex);
 	memcpy(shared->error, error, ERROR_SIZE);
 	SpinLockRelease(&shared->mutex);
