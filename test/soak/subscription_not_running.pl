@@ -40,9 +40,8 @@ $n2->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 lead($n2);
 $n2->sql('ALTER SUBSCRIPTION s SET (binary = true)');
 lead($n1);
-Publisher::wait_for($n1, q{SELECT node_name, options ~ 'binary = false' FROM quorum.subscription}, 'n1|t');
-Publisher::wait_for($n2, 'SELECT count(*) FROM pg_subscription', 0);
-pass('the subscription that runs is adopted, and its duplicate is removed');
+Publisher::wait_for($n1, 'SELECT node_name FROM quorum.subscriptions', 'n1');
+is($n1->sql('SELECT subbinary FROM pg_subscription'), 'f', 'the subscription that runs is adopted');
 
 $n1->sql('ALTER SUBSCRIPTION s OWNER TO boss');
 $publisher->assert_received($n1, 'feed', "it runs although its owner's transactions are read-only by default");
@@ -51,6 +50,7 @@ my $monitoring = Monitoring->new($cluster);
 
 lead($n2);
 wait_for_error($n1, 'max_logical_replication_workers is 0');
+is($n2->sql('SELECT subbinary FROM pg_subscription'), 'f', 'it replaces the duplicate when that node leads');
 $monitoring->wait_for('QuorumSubscriptionNotRunning') if $monitoring;
 $publisher->insert('feed', 10);
 
