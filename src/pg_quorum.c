@@ -6,7 +6,6 @@
  */
 #include "postgres.h"
 
-#include "access/xlog.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
@@ -242,6 +241,6 @@ _PG_init(void)
 	register_worker(worker_names[WORKER_APPLY], "quorum_apply_worker_main", true);
 	register_worker(worker_names[WORKER_LOCK_WATCHER], "quorum_lock_watcher_main", false);
 	register_worker(worker_names[WORKER_CHECK], "quorum_check_worker_main", true);
-	if (XLogLogicalInfoActive())
+	if (quorum_cluster_slots)
 		register_worker(SLOTS_WORKER_NAME, SLOTS_WORKER_FUNCTION, true);
 }

@@ -144,11 +144,11 @@ sub follow
 	my ($faults, %options) = @_;
 	my $writes = $options{writes};
 	my $cluster = QuorumCluster->new(nodes => [ map { "$writes$_" } 1 .. 3 ],
-		conf => $ClusterSlots::conf . "max_replication_slots = 20\nquorum.election_timeout = '1s'\n");
+		conf => $ClusterSlots::conf . "max_replication_slots = 20\nquorum.election_timeout = '2s'\n");
+	wait_for_anchors($cluster);
 	my $load = ChangeLoad->new($cluster, writes => $writes);
 	$load->write('CREATE PUBLICATION everything FOR ALL TABLES');
 	$cluster->wait_applied;
-	wait_for_servers($cluster->wait_for_leader, 'pg_quorum_anchor', $cluster->nodes);
 	$receiver = start_receiver($cluster, $options{restarts});
 	$load->start;
 	my $subscriber = start_subscriber($cluster, "subscriber_$writes");

@@ -82,15 +82,16 @@ sub new
 	return $self;
 }
 
-# On whichever node leads.  Only failures that leave nothing behind are retried.
+# On whichever node leads.  A statement with an unknown outcome is retried only if it is idempotent.
 sub write
 {
-	my ($self, $sql) = @_;
+	my ($self, $sql, %options) = @_;
 	my $result;
 	QuorumCluster::wait_until(
 		$sql,
 		sub {
 			$result = $self->{cluster}->wait_for_leader->query($sql, timeout => 120);
+			return 0 if $options{idempotent} && $result->{sqlstate} eq '08007';
 			return $result->{sqlstate} !~ /^(?:25006|40001|40P01)$/;
 		},
 		120,
@@ -124,7 +125,7 @@ sub stop
 		!grep { $_->sql(q{SELECT count(*) FROM pg_stat_activity WHERE usename = 'shop'}) } $self->{cluster}->awake_nodes;
 	});
 	my $id = -(++$self->{own_transfers});
-	$self->write("INSERT INTO transfer (id, amount) VALUES ($id, 0)");
+	$self->write("INSERT INTO transfer (id, amount) VALUES ($id, 0) ON CONFLICT DO NOTHING", idempotent => 1);
 	return $id;
 }
 
@@ -144,9 +145,9 @@ sub assert_no_write_lost
 
 # DDL that a subscriber must run first, then statements for the cluster alone.  N is a new number.
 my @MIGRATIONS = (
-	[ 'ALTER TABLE account ADD COLUMN score_N int', 'UPDATE account SET score_N = id + N' ],
+	[ 'ALTER TABLE account ADD COLUMN IF NOT EXISTS score_N int', 'UPDATE account SET score_N = id + N' ],
 	[ 'ALTER TABLE item ALTER quantity TYPE bigint' ],
-	[ undef, 'CREATE INDEX CONCURRENTLY transfer_N ON transfer (amount)', 'DROP INDEX transfer_N' ],
+	[ undef, 'CREATE INDEX CONCURRENTLY IF NOT EXISTS transfer_N ON transfer (amount)', 'DROP INDEX IF EXISTS transfer_N' ],
 	[ undef, 'TRUNCATE item' ],
 	[ 'ALTER TABLE item ALTER quantity TYPE int' ],
 	[ undef, 'VACUUM FULL account' ]);
@@ -157,7 +158,7 @@ sub migrate
 	my $number = $self->{migrations}++;
 	my ($ddl, @others) = map { defined $_ ? s/(?<![A-Z])N\b/$number/gr : undef } @{ $MIGRATIONS[ $number % @MIGRATIONS ] };
 	$before->($ddl) if $before && $ddl;
-	$self->write($_) foreach $ddl // (), @others;
+	$self->write($_, idempotent => 1) foreach $ddl // (), @others;
 	return;
 }
 

@@ -23,7 +23,7 @@ use QuorumCluster;
 use SlotReader;
 use Test::More ();
 
-our @EXPORT = qw(create_slot wait_for_result wait_for_servers slot_names consume peek change_setting);
+our @EXPORT = qw(create_slot wait_for_result wait_for_servers wait_for_anchors slot_names consume peek change_setting);
 
 our $conf = <<'CONF';
 wal_level = logical
@@ -37,7 +37,7 @@ CONF
 # As IS_TESTED_VERSION in src/replica/decoding/diversion.c.
 sub are_supported
 {
-	return QuorumCluster::server_version() =~ /^(?:15|18)$/ || `pg_config --configure` =~ /--enable-cassert/;
+	return QuorumCluster::server_version() =~ /^(?:15|17|18)$/ || `pg_config --configure` =~ /--enable-cassert/;
 }
 
 sub skip_all_if_unsupported
@@ -70,6 +70,14 @@ sub wait_for_servers
 		join("\n", sort map { $_->name } @servers));
 }
 
+# From then on every node can serve a new slot, and the tables of slots are replicated.
+sub wait_for_anchors
+{
+	my ($cluster) = @_;
+	wait_for_servers($_, 'pg_quorum_anchor', $cluster->nodes) foreach $cluster->nodes;
+	return;
+}
+
 # A query for the server's own slots.
 sub slot_names { return q{SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots}; }
 
@@ -79,11 +87,7 @@ my $readers = 0;
 sub read_ids
 {
 	my ($node, $slot, $last_id, $confirms) = @_;
-	my $reader;
-	QuorumCluster::wait_until('a replication connection to ' . $node->name, sub {
-		$reader = SlotReader->try_new($node, application_name => 'reader' . ++$readers);
-		return !$reader->error;
-	}, 120, sub { $reader->error });
+	my $reader = SlotReader->new($node, application_name => 'reader' . ++$readers);
 	my @transactions = $reader->start($slot, '0/0', 'skip-empty-xacts' => 1)
 	  ? $reader->read_until(qr/public\.t: INSERT: id\[integer\]:$last_id\b/) : ();
 	my $error = $reader->error;

@@ -22,6 +22,7 @@ package NodeStreams;
 use strict;
 use warnings;
 
+use ClusterSlots;
 use QuorumCluster;
 use SlotReader;
 use Test::More;
@@ -31,6 +32,7 @@ sub new
 	my ($class, $cluster) = @_;
 	my $self = bless { readers => {}, fences => 0, logins => 0 }, $class;
 	my $leader = $cluster->wait_for_leader;
+	wait_for_anchors($cluster);
 	$leader->sql('CREATE TABLE public.fence (id int PRIMARY KEY)');
 	$leader->sql(q{SELECT quorum.replicate('public.fence')})
 	  unless $leader->sql(q{SELECT 1 FROM quorum.tables WHERE table_name = 'fence'});
@@ -50,13 +52,8 @@ sub open
 		$node->sql(q{SELECT confirmed_flush_lsn >= '40000000/0' FROM pg_replication_slots WHERE slot_name = 's'}) eq 't';
 	});
 
-	# A node refuses logins until it has a quorum, and its slots worker holds the slot now and then.
-	my $reader;
-	QuorumCluster::wait_until('a login', sub {
-		$reader = SlotReader->try_new($node, application_name => 'reader' . ++$self->{logins});
-		return !$reader->error;
-	});
-	QuorumCluster::wait_until('the slot to be free', sub { $reader->start('s', $self->{position}) || $reader->error !~ /^55006/ });
+	my $reader = SlotReader->new($node, application_name => 'node_stream' . ++$self->{logins});
+	$reader->start('s', $self->{position}) or die $node->name . ': ' . $reader->error;
 	return $self->{readers}{ $node->name } = $reader;
 }
 

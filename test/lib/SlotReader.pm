@@ -5,7 +5,7 @@ SlotReader - a consumer of a logical replication slot that speaks the replicatio
 
 =head1 SYNOPSIS
 
-  my $reader = SlotReader->new($node, application_name => 'feed');    # dies if the login fails
+  my $reader = SlotReader->new($node, application_name => 'feed');    # retries after 57P03
   my ($position, $snapshot) = $reader->create_slot('s', 'test_decoding');
   $reader->start('s', $position, 'skip-empty-xacts' => 1) or die $reader->error;
   my @transactions = $reader->read_until(qr/id\[integer\]:7/);
@@ -27,6 +27,7 @@ use strict;
 use warnings;
 
 use IO::Socket::UNIX;
+use QuorumCluster;
 use WireClient;
 
 our @ISA = ('WireClient');
@@ -53,7 +54,9 @@ sub try_new
 sub new
 {
 	my ($class, $node, %options) = @_;
-	my $self = $class->try_new($node, %options);
+	my $self;
+	QuorumCluster::wait_until($node->name . ' to accept consumers',
+		sub { ($self = $class->try_new($node, %options))->error !~ /^57P03/ }, 120, sub { $self->error });
 	die $node->name . ': no replication connection: ' . $self->error if $self->{error} || $self->{login} ne '00000 I';
 	return $self;
 }
@@ -102,14 +105,18 @@ sub next_message
 	return;
 }
 
-# Returns whether the stream has started.
+# Returns whether the stream has started.  Waits while the slots worker or an earlier reader has the slot.
 sub start
 {
 	my ($self, $slot, $position, %options) = @_;
 	my $list = join(', ', map { qq{"$_" '$options{$_}'} } sort keys %options);
-	delete @$self{qw(error keepalive)};
-	$self->ask("START_REPLICATION SLOT $slot LOGICAL " . ($position // '0/0') . ($list ? " ($list)" : ''));
-	my ($type) = $self->next_message;
+	my $type;
+	QuorumCluster::wait_until("slot $slot to be free", sub {
+		delete @$self{qw(error keepalive)};
+		$self->ask("START_REPLICATION SLOT $slot LOGICAL " . ($position // '0/0') . ($list ? " ($list)" : ''));
+		($type) = $self->next_message;
+		return $self->error !~ /^55006/;
+	});
 	return ($type // '') eq 'W';
 }
 

@@ -117,6 +117,7 @@ $cluster->cleanup;
 $cluster = QuorumCluster->new(nodes => [qw(m1 m2)], @options);
 $leader = $cluster->wait_for_leader;
 ($follower) = $cluster->followers;
+wait_for_anchors($cluster);
 $leader->sql(q{SELECT quorum.set_writes('leader')});
 $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $streams = NodeStreams->new($cluster);

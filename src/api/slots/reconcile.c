@@ -158,8 +158,12 @@ reconcile_lowest_index(const SlotCatalog *catalog)
 	{
 		const ServerSlot *slot = lfirst(cell);
 
-		if (slot->data.persistency != RS_PERSISTENT && lsn_is_position(slot->data.confirmed_flush))
+		if (slot->data.persistency == RS_PERSISTENT)
+			continue;
+		if (lsn_is_position(slot->data.confirmed_flush))
 			lowest = Min(lowest, index_of_position(slot->data.confirmed_flush));
+		else if (slot->data.persistency == RS_EPHEMERAL)
+			return 0;			/* its position is not known yet */
 	}
 	return lowest;
 }

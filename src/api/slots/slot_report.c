@@ -17,6 +17,7 @@
 #include "base/util/compat.h"
 #include "base/util/run_sql.h"
 #include "log/markers/markers.h"
+#include "replica/decoding/diversion.h"
 #include "replica/slots/anchor.h"
 
 #define RECORD_SQL "SELECT quorum.record_slots($1::jsonb)"
@@ -72,6 +73,8 @@ slot_report_add_slots(SlotReport *report, const SlotCatalog *catalog)
 		row->is_active = slot->is_active;
 		if (SLOT_IS_INVALIDATED(&slot->data))
 			row->problem = pstrdup("the server has invalidated the slot");
+		else if (slot->kind == NODE_SLOT_COPY && !cluster_slots_are_supported())
+			row->problem = pstrdup("cluster slots are not supported on PostgreSQL " PG_MAJORVERSION);
 		else if (slot->kind == NODE_SLOT_LOCAL && slot->data.confirmed_flush < slot_state.resync_lsn)
 			row->problem = pstrdup("the node has been resynchronized since; drop the slot");
 		if (!SLOT_IS_INVALIDATED(&slot->data) && !XLogRecPtrIsInvalid(lsn))

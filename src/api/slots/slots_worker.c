@@ -2,8 +2,9 @@
  * slots_worker.c
  *	  The process that keeps this node's logical slots in step with the cluster; see the README.
  *
- * It starts with the server if wal_level is logical, and exits if it has nothing to look after, which
- * frees its place.  Creating a slot starts it again (replica/slots/slot_requests.c).
+ * With quorum.cluster_slots it starts with the server.  Otherwise the apply worker starts it if wal_level
+ * is logical, and it exits when it has nothing to look after, which frees its place.  Creating a slot
+ * starts it again (replica/slots/slot_requests.c).
  *
  * Locks: those of its transactions.
  */

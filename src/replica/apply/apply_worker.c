@@ -77,6 +77,7 @@
 #include "replica/apply/unlogged_tables.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/schema_apply.h"
+#include "replica/slots/slot_requests.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "replica/table_copy/resync.h"
 #include "replica/table_copy/snapshot.h"
@@ -960,6 +961,7 @@ quorum_apply_worker_main(Datum argument)
 	snapshot_reset();
 	resync_init();
 	xid_floor_load();
+	slots_start_worker();
 
 	note_database_state();
 	wait_until_ready();

@@ -13,7 +13,6 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "catalog/pg_publication.h"
 #include "commands/defrem.h"
 #include "common/hashfn.h"
@@ -36,7 +35,6 @@
 #include "replica/decoding/cluster_stream.h"
 #include "replica/decoding/consumer_connection.h"
 #include "replica/decoding/decoding_context.h"
-#include "replica/decoding/diversion.h"
 #include "replica/decoding/publication_tables.h"
 #include "replica/slots/anchor.h"
 
@@ -177,16 +175,6 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 {
 	XLogRecPtr	start = decoding_start_position(ctx);
 
-	/* START_REPLICATION runs outside of transactions. */
-	if (IsTransactionState())
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot read cluster slot \"%s\" with an SQL function",
-						NameStr(ctx->slot->data.name)),
-				 errdetail("These functions confirm LSNs of this node, not cluster positions."),
-				 errhint("Use the replication protocol, as pg_recvlogical does, or create the slot "
-						 "with quorum.local_slot on.")));
-	memset(&stream, 0, sizeof(stream));
 	stream.filter.context = ctx->context;
 	stream.node_offset = own_node_offset();
 	stream.server_prepare_write = ctx->prepare_write;
@@ -204,7 +192,6 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 	options->receive_rewrites = false;
 
 	consumer_begin_stream(ctx);
-	diversion_check_node();
 	if (!lsn_is_position(start))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -213,7 +200,7 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 				 errdetail("A cluster slot has this name.  This node has not finished its copy of "
 						   "that slot, or has a local slot of the same name."),
 				 errhint("Retry.  If quorum.slots shows a local slot, drop that one.")));
-	stream.index = index_of_position(start);
+	stream.index = Max(stream.index, index_of_position(start));
 	stream.start_position = position_of_index(stream.index);
 	consumer_set_position(stream.start_position);
 	await_log();
@@ -407,8 +394,10 @@ cluster_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr co
 }
 
 void
-cluster_stream_wrap(OutputPluginCallbacks *callbacks)
+cluster_stream_wrap(OutputPluginCallbacks *callbacks, uint64 confirmed_index)
 {
+	memset(&stream, 0, sizeof(stream));
+	stream.index = confirmed_index;
 	plugin = *callbacks;
 	callbacks->startup_cb = cluster_startup;
 	callbacks->begin_cb = cluster_begin;

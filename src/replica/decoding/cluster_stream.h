@@ -9,7 +9,7 @@
 
 #include "replication/output_plugin.h"
 
-/* Takes the plugin's callbacks, and replaces most of them. */
-extern void cluster_stream_wrap(OutputPluginCallbacks *callbacks);
+/* Takes the plugin's callbacks, and replaces most of them.  The stream starts at the index or later. */
+extern void cluster_stream_wrap(OutputPluginCallbacks *callbacks, uint64 confirmed_index);
 
 #endif							/* QUORUM_CLUSTER_STREAM_H */

@@ -178,12 +178,12 @@ check_other_slot(void)
 
 /* The body of ERROR_RESPONSE is a list of strings, each of which begins with the field's letter. */
 static bool
-is_fatal(const char *fields, size_t length)
+has_field(const char *fields, size_t length, char letter, const char *value)
 {
 	for (size_t at = 0; at < length && fields[at] != '\0'; at += strlen(fields + at) + 1)
-		if (fields[at] == PG_DIAG_SEVERITY_NONLOCALIZED)
-			return strcmp(fields + at + 1, "ERROR") != 0;
-	return true;
+		if (fields[at] == letter)
+			return strcmp(fields + at + 1, value) == 0;
+	return false;
 }
 
 static int
@@ -195,8 +195,12 @@ put_message(char type, const char *data, size_t length)
 		check_other_slot();
 	else if (type == ERROR_RESPONSE && stream.ctx != NULL)
 	{
-		/* This covers errors of the plugin and of the server too, such as missing WAL. */
-		if (!is_fatal(data, length))
+		/*
+		 * This covers errors of the plugin and of the server too, such as missing WAL.  A node that
+		 * can serve no slot, as without a quorum, refuses logins anyway, and only while that lasts.
+		 */
+		if (has_field(data, length, PG_DIAG_SEVERITY_NONLOCALIZED, "ERROR") &&
+			!has_field(data, length, PG_DIAG_SQLSTATE, unpack_sql_state(ERRCODE_CANNOT_CONNECT_NOW)))
 			diversion_remember();
 		memset(&stream, 0, sizeof(stream));
 	}

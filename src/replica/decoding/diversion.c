@@ -35,6 +35,9 @@
 /* An ordinary election is no reason to end a stream. */
 #define MIN_QUORUM_PATIENCE_MS 2000
 
+#define CATCH_UP_TIMEOUT_MS 20000
+#define CATCH_UP_POLL_MS 50
+
 /*
  * Cluster slots depend on details of the walsender.  Add a major version only after the tests in
  * test/tap/decoding have passed on a server of that version that was built with assertions.
@@ -43,7 +46,7 @@
 #ifdef USE_ASSERT_CHECKING
 #define IS_TESTED_VERSION(major) true
 #else
-#define IS_TESTED_VERSION(major) ((major) == 15 || (major) == 18)
+#define IS_TESTED_VERSION(major) ((major) == 15 || (major) == 17 || (major) == 18)
 #endif
 
 typedef struct Diversion
@@ -83,6 +86,12 @@ diversion_shmem_startup(void)
 
 /* ---- this node ---- */
 
+bool
+cluster_slots_are_supported(void)
+{
+	return IS_TESTED_VERSION(PG_MAJORVERSION_NUM);
+}
+
 /* A sentence, or NULL if this node can serve cluster slots. */
 static const char *
 node_problem(void)
@@ -115,7 +124,7 @@ diversion_check_node(void)
 {
 	const char *problem;
 
-	if (!IS_TESTED_VERSION(PG_VERSION_NUM / 10000))
+	if (!cluster_slots_are_supported())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cluster slots are not supported on PostgreSQL %s", PG_MAJORVERSION),
@@ -124,6 +133,29 @@ diversion_check_node(void)
 	problem = quorum_cluster_slots ? node_problem() : "quorum.cluster_slots is off on this node.";
 	if (problem != NULL)
 		report_problem(ERROR, problem);
+}
+
+void
+diversion_await_cluster(void)
+{
+	Deadline	deadline = deadline_in_ms(CATCH_UP_TIMEOUT_MS);
+	ReaderState state = READER_FAILED;
+	uint64		read_index;
+
+	/* Such a node accepts logins for the sake of its local slots, so this consumer needs a diversion. */
+	if (!cluster_slots_are_supported() || !quorum_cluster_slots)
+		diversion_remember();
+	do
+	{
+		diversion_check_node();
+		if (state == READER_FAILED)
+			read_round_ask();
+		state = read_round_poll(&read_index);
+		if (state == READER_DONE)
+			return;
+	} while (wait_until(deadline, CATCH_UP_POLL_MS, WAIT_READ));
+	diversion_remember();
+	report_problem(ERROR, "This node lags behind the cluster.");
 }
 
 /* ---- single consumers ---- */

@@ -13,6 +13,12 @@ extern void diversion_shmem_startup(void);
 /* Raises an error if this node can serve no cluster slot now. */
 extern void diversion_check_node(void);
 
+/* The same, and waits until this node has applied all that the cluster has acknowledged so far. */
+extern void diversion_await_cluster(void);
+
+/* On this major version of the server. */
+extern bool cluster_slots_are_supported(void);
+
 /* This walsender has failed to stream MyReplicationSlot.  Raises no error. */
 extern void diversion_remember(void);
 

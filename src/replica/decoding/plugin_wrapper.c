@@ -26,6 +26,7 @@
 
 #include "log/markers/markers.h"
 #include "replica/decoding/cluster_stream.h"
+#include "replica/decoding/diversion.h"
 #include "replica/decoding/local_stream.h"
 #include "replica/decoding/plugin_wrapper.h"
 #include "replica/decoding/slot_creation.h"
@@ -131,11 +132,34 @@ look_up_slot(const char *name)
 	return listing;
 }
 
+/*
+ * The slot may have been dropped and created again on another node, for a new initial copy.  If this
+ * node's copy is still that of the old slot, its position would repeat what the initial copy has.
+ */
+static uint64
+confirmed_index_of(const char *name)
+{
+	SlotListing listing;
+
+	diversion_await_cluster();
+	listing = look_up_slot(name);
+	if (listing.is_lost)
+		slot_report_lost(name);
+	if (!listing.is_cluster_slot && MyReplicationSlot->data.persistency == RS_PERSISTENT)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("replication slot \"%s\" does not exist", name),
+				 errdetail("The cluster has no slot of this name, and this node is about to drop its copy."),
+				 errhint("Create the slot, and take a new initial copy.")));
+	return listing.confirmed_index;
+}
+
 static void
 wrap_stream(OutputPluginCallbacks *callbacks)
 {
 	const char *name = NameStr(MyReplicationSlot->data.name);
 	SlotListing listing = {0};
+	bool		is_cluster_slot;
 
 	if (strcmp(name, ANCHOR_SLOT_NAME) == 0)
 		ereport(ERROR,
@@ -147,14 +171,24 @@ wrap_stream(OutputPluginCallbacks *callbacks)
 	/* The slots of a physical standby are its own, whatever its primary's tables list. */
 	if (!RecoveryInProgress())
 		listing = look_up_slot(name);
-	if (listing.is_lost)
-		slot_report_lost(name);
 
 	/* In old minor releases, a consumer's feedback can move a slot back to a real LSN. */
-	if (listing.is_cluster_slot || lsn_is_position(MyReplicationSlot->data.confirmed_flush))
-		cluster_stream_wrap(callbacks);
-	else
+	is_cluster_slot = listing.is_cluster_slot || lsn_is_position(MyReplicationSlot->data.confirmed_flush);
+	if (!is_cluster_slot)
+	{
 		local_stream_wrap(callbacks, listing.other_node);
+		return;
+	}
+
+	/* START_REPLICATION runs outside of transactions. */
+	if (IsTransactionState())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot read cluster slot \"%s\" with an SQL function", name),
+				 errdetail("These functions confirm LSNs of this node, not cluster positions."),
+				 errhint("Use the replication protocol, as pg_recvlogical does, or create the slot "
+						 "with quorum.local_slot on.")));
+	cluster_stream_wrap(callbacks, confirmed_index_of(name));
 }
 
 static void

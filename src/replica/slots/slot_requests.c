@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "common/pg_prng.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -13,6 +14,7 @@
 #include "storage/shmem.h"
 #include "utils/builtins.h"
 
+#include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
@@ -195,6 +197,13 @@ slots_await_copies(void)
 }
 
 /* ---- the apply worker ---- */
+
+void
+slots_start_worker(void)
+{
+	if (!quorum_cluster_slots && XLogLogicalInfoActive())
+		(void) wake_worker();
+}
 
 void
 slots_note_resync(void)

@@ -43,6 +43,12 @@ extern void slots_await_copies(void);
 
 /* ---- the apply worker ---- */
 
+/*
+ * When it starts.  Without quorum.cluster_slots the slots worker is not registered with the server, so
+ * that it takes no place from the workers of other libraries.
+ */
+extern void slots_start_worker(void);
+
 /* Just before a resync commits.  No slot can be decoded across it. */
 extern void slots_note_resync(void);
 

@@ -40,7 +40,8 @@ if (!ClusterSlots::are_supported())
 	exit;
 }
 
-$n1->sql('SELECT quorum.replicate_database()');
+wait_for_anchors($cluster);
+$n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 $n1->sql('CREATE TABLE t (id serial PRIMARY KEY); CREATE PUBLICATION p FOR ALL TABLES');
 
 sub wait_for_slot
@@ -55,13 +56,8 @@ sub wait_for_slot
 	return;
 }
 
-# The slots worker holds a slot for a moment now and then.  The reader has the error, if any.
-sub start
-{
-	my ($reader, @arguments) = @_;
-	QuorumCluster::wait_until('the slot to be free', sub { $reader->start(@arguments) || $reader->error !~ /^55006/ });
-	return $reader;
-}
+# The reader has the error, if any.
+sub start { my ($reader, @arguments) = @_; $reader->start(@arguments); return $reader; }
 
 sub ids { return map { /^table public\.t: INSERT: id\[integer\]:(\d+)/ } map { @{ $_->{changes} } } @_; }
 sub insert { return $n1->sql('INSERT INTO t (id) VALUES (DEFAULT) RETURNING id'); }
@@ -98,7 +94,7 @@ QuorumCluster::wait_until('the writers to end',
 	sub { $n1->sql(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'}) == 0 });
 $n2->sql(q{SELECT pg_create_logical_replication_slot('for_pgoutput', 'pgoutput')});
 my $last = insert();
-wait_for_slot($_, $cluster->nodes) foreach keys %slots;
+wait_for_slot($_, $cluster->nodes) foreach 'for_pgoutput', keys %slots;
 foreach my $name (sort keys %slots)
 {
 	my $slot = $slots{$name};
@@ -187,8 +183,6 @@ $reader->close;
 # ---- refusals
 like($n1->query(q{SELECT pg_logical_slot_peek_changes('on_writer', NULL, NULL)})->{stderr},
 	qr/0A000: cannot read cluster slot/, 'SQL functions do not read a cluster slot');
-like($n1->query(q{SELECT pg_logical_slot_get_changes('pg_quorum_anchor', NULL, NULL)})->{stderr},
-	qr/42939: cannot read/, 'nor the anchor');
 
 sub refusal
 {
@@ -198,6 +192,7 @@ sub refusal
 	$reader->close;
 	return $reader->error;
 }
+like(refusal(reader($n1), 'pg_quorum_anchor'), qr/^42939 cannot read/, 'the anchor cannot be read');
 like(refusal(reader($n1), 'on_writer', undef, 'only-local' => 'on'), qr/^0A000 .*by their origin/, 'origins cannot be filtered');
 like(refusal(reader($n1, options => '-c quorum.commit_timeout=100'), 'on_writer', '40000001/0'),
 	qr/^55000 .*beyond the end of this node's log/, 'a position that the log has not reached is an error');
@@ -231,9 +226,34 @@ QuorumCluster::wait_until('a local slot to be refused because of its twin', sub 
 });
 pass('a local slot is not streamed while another node has one of its name');
 
+# ---- a slot that is created again, while another node still has its copy of the old one
+create_slot($n1, 'again');
+wait_for_servers($n1, 'again', $cluster->nodes);
+insert();
+
+# The worker is stopped where it holds no lock.
+my $worker = $n2->worker_pid('slots');
+QuorumCluster::wait_until('the slots worker to rest', sub {
+	kill('CONT', $worker);
+	my $rests = "SELECT wait_event_type IS NOT NULL AND backend_xmin IS NULL AND xact_start IS NULL FROM pg_stat_activity WHERE pid = $worker";
+	return 0 unless $n2->sql($rests) eq 't';
+	kill('STOP', $worker);
+	QuorumCluster::wait_until('it to stop', sub { QuorumNode::process_state($worker) eq 'T' });
+	return $n2->query($rests, timeout => 5)->{rows} eq 't';
+});
+$n1->sql(q{SELECT pg_drop_replication_slot('again')});
+wait_for_servers($n1, 'again');
+like(refusal(reader($n2), 'again'), qr/^42704 .*about to drop its copy/, 'the copy of a dropped slot is not streamed');
+create_slot($n1, 'again');
+my $first_new = insert();
+is(peek($n2, 'again', $first_new), $first_new, 'a stream starts where the new slot does');
+kill('CONT', $worker);
+
 # ---- a resync: the node serves a consumer only after the copy
 $position = (read_from($n1, 'on_writer', $position, $last))[-1]{end};
-$n3->sql('SELECT quorum.resync()', timeout => 120);
+$cluster->wait_applied;
+wait_for_result($n3, 'SELECT count(trouble) FROM quorum.nodes', 0);
+$n3->sql('SELECT quorum.resync(); CHECKPOINT', timeout => 120);
 like($n3->query(q{SELECT count(*) FROM pg_logical_slot_peek_changes('mine', NULL, NULL)})->{stderr},
 	qr/55000: local replication slot "mine" cannot continue after a resync/, 'a resync ends a local slot');
 
@@ -263,16 +283,19 @@ $n3->stop('fast');
 is_deeply([ $reader->read_data ], [], 'a fast shutdown ends the stream');
 
 # ---- a node without a quorum
-$n2->append_conf('postgresql.conf', 'quorum.election_timeout = 1s');
+$_->append_conf('postgresql.conf', 'quorum.election_timeout = 1s') foreach $n2, $n3;
 $n2->restart;
 $cluster->wait_for_leader;
 QuorumCluster::wait_until('the node to serve', sub {
-	$reader = SlotReader->try_new($n2, application_name => 'r' . ++$readers);
-	return !$reader->error && $reader->start('on_writer', $after_copy);
+	$reader = reader($n2, application_name => 'patient');
+	return $reader->start('on_writer', $after_copy);
 });
 $n1->stop('immediate');
 1 while () = $reader->read_any;
 like($reader->error, qr/^57P03 .*no quorum/, 'a node without a quorum ends the stream');
 like(SlotReader->try_new($n2)->error, qr/^57P03 .*no quorum/, 'and refuses consumers at login');
+$n3->start;
+QuorumCluster::wait_until('a quorum', sub { ($reader = SlotReader->try_new($n2, application_name => 'patient'))->error !~ /no quorum/ });
+is($reader->error, '', 'but only until it has a quorum again');
 
 done_testing();

@@ -31,8 +31,9 @@ my $writer = $leader;
 
 $parallel->append_conf('postgresql.conf', 'quorum.min_parallel_apply_backlog = 0');
 $parallel->reload;
+wait_for_anchors($cluster);
 $leader->sql(q{SELECT quorum.set_writes('leader')});
-$leader->sql('SELECT quorum.replicate_database()');
+$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $leader->sql('CREATE ROLE nobody_special');
 
 my $streams = NodeStreams->new($cluster);
@@ -189,13 +190,19 @@ foreach my $mode (qw(leader any))
 
 # ---- other ways in which entries reach the tables ----
 
-my $offset = -s $parallel->logfile;
-decodes('a backlog that is applied in one local transaction', sub {
-	$parallel->without_apply(sub {
-		$writer->sql(join('', map { "INSERT INTO many.t SELECT i, 0 FROM generate_series(${_}00, ${_}19) i;" } 1 .. 3));
-	});
-}, map { [ map { "t: INSERT: id:$_ v:0" } $_ * 100 .. $_ * 100 + 19 ] } 1 .. 3);
-like(slurp_file($parallel->logfile, $offset), qr/parallel workers prefetched/, '... was a parallel round');
+# A node's report on its slots may come first, and make the whole batch a serial one.
+my $backlogs = 0;
+ok(QuorumCluster::wait_until('a parallel round', sub {
+	my $offset = -s $parallel->logfile;
+	my @firsts = map { 1000 * $backlogs + 100 * $_ } 1 .. 3;
+	$backlogs++;
+	decodes('a backlog that is applied in one local transaction', sub {
+		$parallel->without_apply(sub {
+			$writer->sql(join('', map { "INSERT INTO many.t SELECT i, 0 FROM generate_series($_, $_ + 19) i;" } @firsts));
+		});
+	}, map { [ map { "t: INSERT: id:$_ v:0" } $_ .. $_ + 19 ] } @firsts);
+	return slurp_file($parallel->logfile, $offset) =~ /parallel workers prefetched/;
+}), '... was a parallel round');
 
 my $script = PostgreSQL::Test::Utils::tempdir() . '/insert.sql';
 append_to_file($script, "INSERT INTO many.keyless VALUES (:client_id);\n");

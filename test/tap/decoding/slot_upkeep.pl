@@ -15,10 +15,10 @@ my $cluster = QuorumCluster->new(nodes => 3, conf => $ClusterSlots::conf . "quor
 my @nodes = $cluster->nodes;
 my $leader = $cluster->wait_for_leader;
 my ($second, $third) = $cluster->followers;
+wait_for_anchors($cluster);
 $_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach @nodes;
 $leader->sql(q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t')});
 $leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 120);
-wait_for_servers($leader, 'pg_quorum_anchor', @nodes);
 my $monitoring = Monitoring->new($cluster);
 my $start_over = qr/HINT: .*new (?:initial copy|snapshot)/;
 
@@ -62,14 +62,22 @@ wait_for_result($leader, "SELECT min(lag_entries) > 0 AND min(chosen_index) > $i
 	  . q{ FROM quorum.slots, quorum.status WHERE slot_name = 'feed'}, 't');
 is(peek($_, 'feed', 3), '3', $_->name . ' continues after the confirmed position') foreach @nodes;
 
-my %lsn = map { $_->name => $_->sql('SELECT pg_current_wal_lsn()') } @nodes;
-ok(QuorumCluster::wait_until('the WAL to be released', sub {
+# The consumer goes on reading until the condition holds.
+sub advance_until
+{
+	my ($condition) = @_;
+	QuorumCluster::wait_until('the WAL to be released', sub {
 		my $id = $leader->sql('INSERT INTO t SELECT greatest(max(id), 1000) + 1 FROM t RETURNING id');
 		consume($leader, 'feed', $id);
-		return !grep {
-			$_->sql("SELECT min(restart_lsn) > '$lsn{$_->name}' FROM pg_replication_slots") ne 't' } @nodes;
-	}, 120), 'all nodes release the WAL that the consumer has passed');
-wait_for_copies($leader, 'feed');
+		return $condition->();
+	}, 120);
+	wait_for_copies($leader, 'feed');
+	return 1;
+}
+
+my %lsn = map { $_->name => $_->sql('SELECT pg_current_wal_lsn()') } @nodes;
+ok(advance_until(sub { !grep { $_->sql("SELECT min(restart_lsn) > '$lsn{$_->name}' FROM pg_replication_slots") ne 't' } @nodes }),
+	'all nodes release the WAL that the consumer has passed');
 
 # ---- drops
 
@@ -77,7 +85,8 @@ create_slot($leader, 'short');
 wait_for_servers($leader, 'short', @nodes);
 $third->sql(q{SELECT pg_drop_replication_slot('short'); SELECT pg_create_logical_replication_slot('short', 'pgoutput')},
 	timeout => 120);
-ok(wait_for_result($_, slot_column('short', 'plugin'), 'pgoutput'), 'a slot that is created again replaces the copy on ' . $_->name)
+ok(wait_for_result($_, slot_column('short', 'plugin, active'), 'pgoutput|f'),
+	'a slot that is created again replaces the copy on ' . $_->name)
   foreach $leader, $second;
 
 my $reader = SlotReader->new($leader);
@@ -95,6 +104,7 @@ is($leader->sql(q{SET ROLE watcher; SELECT kind, node_name FROM quorum.slots WHE
 # ---- resync
 
 insert(4);
+$cluster->wait_applied;
 wait_for_result($second, 'SELECT count(trouble) FROM quorum.nodes', 0);
 $second->sql('SELECT quorum.resync()', timeout => 120);
 wait_for_result($leader, q{SELECT count(*) FROM quorum.slots WHERE problem ~ 'only from log index|resynchronized'}, 2);
@@ -113,21 +123,24 @@ ok(wait_for_result($leader, q{SELECT count(*) FROM quorum.slots WHERE slot_name 
 
 # ---- max_slot_wal_keep_size
 
+# The slots then begin early in a segment, so that three more retain between a half and three quarters of the limit.
+sub write_segment { $third->sql('SELECT txid_current(); SELECT pg_switch_wal()'); return; }
+write_segment();
+my $segment_start = $third->sql('SELECT pg_current_wal_lsn()');
+advance_until(sub { $third->sql("SELECT min(restart_lsn) >= '$segment_start' FROM pg_replication_slots") eq 't' });
+
 create_slot($leader, 'forgotten');
 wait_for_servers($leader, 'forgotten', @nodes);
 $monitoring->wait_for('') if $monitoring;
-change_setting('max_slot_wal_keep_size', '64MB', $third);
-
-sub write_segment { $third->sql('SELECT txid_current(); SELECT pg_switch_wal()'); return; }
-
+change_setting('max_slot_wal_keep_size', '72MB', $third);
 write_segment() foreach 1 .. 3;
-ok(wait_for_result($leader, sprintf(q{SELECT retained_bytes > 32 * 2^20 AND can_serve FROM quorum.slots
+ok(wait_for_result($leader, sprintf(q{SELECT retained_bytes > 36 * 2^20 AND can_serve FROM quorum.slots
 	WHERE slot_name = 'forgotten' AND node_name = '%s'}, $third->name), 't'), 'the view shows the WAL that a slot retains');
 $monitoring->wait_for('QuorumSlotRetainsWal') if $monitoring;
 
 write_segment() foreach 1 .. 3;
 wait_for_servers($leader, 'forgotten', $leader, $second);
-wait_for_result($third, q{SELECT max(pg_current_wal_lsn() - restart_lsn) <= 49 * 2^20 FROM pg_replication_slots}, 't');
+wait_for_result($third, q{SELECT max(pg_current_wal_lsn() - restart_lsn) <= 55 * 2^20 FROM pg_replication_slots}, 't');
 $third->sql('CHECKPOINT');
 is($third->sql(q{SELECT count(*) FROM pg_replication_slots WHERE wal_status = 'lost'}), 0,
 	'the anchor moves on before the server would invalidate it');
@@ -154,7 +167,8 @@ if ($monitoring)
 sub check_slot_is_lost
 {
 	my ($node, $cause, $id) = @_;
-	wait_for_result($node, slot_names(), 'feed pg_quorum_anchor');
+	wait_for_servers($node, 'pg_quorum_anchor', $node);
+	wait_for_result($node, slot_column('feed', 'active'), 'f');
 	like($node->sql(q{SELECT can_serve, problem FROM quorum.slots WHERE slot_name = 'feed'}), qr/^f\|.*drop it$/,
 		"after $cause, the view shows that the slot is lost");
 	like(peek($node, 'feed', 8), qr/^55000 .*restored from a backup or forced.*$start_over/, 'and the consumer is told');
