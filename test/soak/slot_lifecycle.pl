@@ -8,6 +8,7 @@ use ClusterSlots;
 use File::Path qw(remove_tree);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use SlotReader;
 use Test::More;
 
 ClusterSlots::skip_all_if_unsupported();
@@ -82,6 +83,31 @@ $third->start;
 ok(wait_for_result($leader, slot_names(), 'feed pg_quorum_anchor'), 'a drop just before a crash reaches the other nodes');
 check_serves_again($third, 'after a crash');
 
+# ---- a consensus worker that hangs
+
+my $reader = SlotReader->new($third);
+$reader->start('feed') or die $reader->error;
+$worker = $third->worker_pid('consensus');
+kill('STOP', $worker);
+1 while () = $reader->read_any;
+kill('CONT', $worker);
+like($reader->error, qr/^57P03 .*(?:does not respond|no quorum)/, 'a node whose consensus worker hangs ends the stream');
+$reader->close;
+check_serves_again($third, 'when the worker runs again');
+
+# ---- a node that lags
+
+$third->without_apply(sub {
+	insert();
+	$reader = SlotReader->new($third, application_name => 'impatient');
+	$reader->start('feed');
+	like($reader->error, qr/^57P03 .*lags behind/, 'a node that does not catch up starts no stream');
+	$reader->close;
+	like(SlotReader->try_new($third, application_name => 'impatient')->error, qr/^57P03 .*just failed/,
+		'and sends the consumer to its next host');
+});
+consume($leader, 'feed', $last_id);
+
 # ---- slots that no user has dropped
 
 $third->stop;
@@ -132,8 +158,10 @@ like($leader->query(q{SELECT pg_create_logical_replication_slot('early', 'test_d
 	qr/55000.*cluster_slots is off on/s, 'no cluster slot can be created meanwhile');
 $third->sql(q{SELECT pg_create_logical_replication_slot('mine', 'test_decoding')});
 ok(wait_for_servers($leader, 'mine', $third), 'a local slot starts the worker again');
+$third->restart;
+wait_for_result($third, q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'quorum slots'}, 1);
 $third->sql(q{SELECT pg_drop_replication_slot('mine')});
-wait_for_servers($leader, 'mine');
+ok(wait_for_result($leader, q{SELECT count(*) FROM quorum.slots WHERE slot_name = 'mine'}, 0), 'and so does a restart');
 restart_with($third, 'wal_level = replica');
 is($third->sql('SHOW wal_level'), 'replica', 'the node starts with a lower wal_level');
 restart_with($third, "wal_level = logical\nquorum.cluster_slots = on");

@@ -18,6 +18,7 @@
 #include "replication/slot.h"
 #include "storage/shmem.h"
 #include "utils/builtins.h"
+#include "utils/timestamp.h"
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
@@ -34,6 +35,7 @@
 
 /* An ordinary election is no reason to end a stream. */
 #define MIN_QUORUM_PATIENCE_MS 2000
+#define MIN_SILENCE_MS 10000
 
 #define CATCH_UP_TIMEOUT_MS 20000
 #define CATCH_UP_POLL_MS 50
@@ -92,6 +94,17 @@ cluster_slots_are_supported(void)
 	return IS_TESTED_VERSION(PG_MAJORVERSION_NUM);
 }
 
+/* A worker that hangs, as on a dead disk, cannot notice that it has lost the quorum. */
+static bool
+consensus_is_silent(int patience_ms)
+{
+	/* Read without the lock, which that worker may hold. */
+	TimestampTz seen_at = *(volatile TimestampTz *) &QuorumShmem->consensus_seen_at;
+
+	return seen_at != 0 &&
+		TimestampDifferenceExceeds(seen_at, GetCurrentTimestamp(), Max(patience_ms, MIN_SILENCE_MS));
+}
+
 /* A sentence, or NULL if this node can serve cluster slots. */
 static const char *
 node_problem(void)
@@ -102,6 +115,8 @@ node_problem(void)
 		return "This node is a witness, and has no tables.";
 	if (read_round_ms_without_quorum() > (uint64) patience_ms)
 		return "This node has no quorum.";
+	if (consensus_is_silent(patience_ms))
+		return "The consensus worker of this node does not respond.";
 	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 		return "Apply has stopped on this node.";
 	if (pg_atomic_read_u64(&QuorumShmem->snapshot_needed) != 0 || turn_is_suspended())
