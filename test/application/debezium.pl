@@ -24,7 +24,7 @@ my $log = "$PostgreSQL::Test::Utils::log_path/debezium_engine.log";
 my $events = "$PostgreSQL::Test::Utils::log_path/debezium_events.log";
 my $page = Manual->new('docs/CDC.md', 'debezium');
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => $ClusterSlots::conf . "quorum.election_timeout = '1s'\n");
+my $cluster = QuorumCluster->new(nodes => 3, conf => $ClusterSlots::conf . "quorum.election_timeout = '2s'\n");
 my $load = ChangeLoad->new($cluster, writes => $ENV{WRITES} // 'leader');
 
 # No two changes are alike.  They have the format of ChangeFeed's lines.
@@ -192,6 +192,16 @@ foreach my $number (0 .. $#faults)
 }
 wait_for_transfer($load->stop);
 
+# Otherwise an idle database would retain WAL, and a new node could never serve the slot.
+$load->write('CREATE TABLE nothing_to_send ()');
+my $index = $cluster->wait_for_leader->sql('SELECT chosen_index FROM quorum.status');
+ok(QuorumCluster::wait_until('the idle slot to advance', sub {
+		supervise();
+		return $cluster->wait_for_leader->sql(
+			"SELECT bool_and(can_serve AND confirmed_index >= $index) FROM quorum.slots WHERE slot_name = 'debezium'") eq 't';
+	}, $TIMEOUT, sub { $cluster->wait_for_leader->sql('TABLE quorum.slots') }),
+	'the slot advances without changes, and every node can serve it');
+
 # ---- the result
 
 sub none { my ($name, @found) = @_; return is(scalar(@found), 0, $name) || diag(join("\n", splice(@found, 0, 10))); }
@@ -204,7 +214,10 @@ my %expected = map { $_ => 1 } grep { !$in_snapshot{$_} } @history;
 cmp_ok(scalar(keys %in_snapshot), '>', 0, 'the initial snapshot was taken under load');
 is(keys(%in_snapshot) + keys(%expected), scalar(@history), 'no two changes are alike');
 none('each of the ' . keys(%expected) . ' changes after the snapshot was delivered', grep { !$streamed{$_} } keys %expected);
-none('and no other', grep { !$expected{$_} } keys %streamed);
+
+# An election can interrupt the snapshot.  The next one is then newer than the slot.
+my $attempts = () = slurp_file($log) =~ /Snapshot step 1 /g;
+none('and no other', grep { !$expected{$_} && !($attempts > 1 && $in_snapshot{$_}) } keys %streamed);
 note(scalar(grep { $_ > 1 } values %streamed) . " changes were delivered again, and Debezium has exited $exits times");
 
 # This also depends on the rows of the snapshot, on TRUNCATE, and on the order of the events.
