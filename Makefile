@@ -53,11 +53,14 @@ check-sanitize: sanitize
 check-fuzz:
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60)
 
-# A few minutes of each soak test, without the files that other phases run.
+# Without the files that other phases run, which install what those need.
+SOAK_TESTS = $(filter-out $(addprefix test/soak/,bulk_% extension% repack.pl upgrade% upstream_% definitions_% subscription_not_running.pl), \
+	$(wildcard test/soak/*.pl))
+
+# A few minutes of each.
 check-soak: installed
 	@ROUNDS=$(or $(ROUNDS),20) SOAK_SECONDS=$(or $(SOAK_SECONDS),120) BUSY_SECONDS=$(or $(BUSY_SECONDS),90) \
-		TRANSACTIONS=$(or $(TRANSACTIONS),400000) test/run/check-tap \
-		$(filter-out $(addprefix test/soak/,bulk_% extensions% upgrade% upstream_% definitions_%),$(wildcard test/soak/*.pl))
+		TRANSACTIONS=$(or $(TRANSACTIONS),400000) test/run/check-tap $(SOAK_TESTS)
 
 check-unit: dependencies
 	@test/run/check-unit
@@ -164,7 +167,7 @@ check-major-upgrade:
 	@test/run/check-major-upgrade
 
 soak: installed
-	@ROUNDS=$(or $(ROUNDS),200) test/run/check-tap test/soak/*.pl
+	@ROUNDS=$(or $(ROUNDS),200) test/run/check-tap $(SOAK_TESTS)
 
 rejoins: installed
 	@ROUNDS=$(or $(ROUNDS),100) $(if $(SEED),SEED=$(SEED)) test/run/check-tap test/tap/membership/074_machines_change_clusters.pl
