@@ -299,6 +299,7 @@ message_hook(ErrorData *error)
 	writer_word_message(error);
 	doom_word_message(error);
 	secrets_word_message(error);
+	subscriptions_filter_message(error);
 	if (others_message != NULL)
 		others_message(error);
 }

@@ -21,6 +21,7 @@ extern void subscriptions_shmem_startup(void);
 /* Steps of hooks.c. */
 extern void subscriptions_utility(UtilityCall *call);
 extern void subscriptions_note_function(Oid function);
+extern void subscriptions_filter_message(ErrorData *error);
 
 /* Apply worker, between transactions: starts the manager if that is due.  Never waits. */
 extern void subscriptions_follow(void);

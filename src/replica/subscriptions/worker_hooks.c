@@ -36,6 +36,12 @@
 
 #define DROP_SLOT_COMMAND "DROP_REPLICATION_SLOT "
 
+#if PG_VERSION_NUM >= 170000
+#define OPEN_RELATION_WARNING "resource was not closed: relation "
+#else
+#define OPEN_RELATION_WARNING "relcache reference leak: relation "
+#endif
+
 static struct
 {
 	bool		has_started;
@@ -395,6 +401,24 @@ wrap_connection(void)
 	wrapped_functions.walrcv_endstreaming = end_streaming;
 	wrapped_functions.walrcv_exec = execute;
 	WalReceiverFunctions = &wrapped_functions;
+}
+
+/* ---- messages ---- */
+
+/*
+ * When a worker routes a row to a partition with an AFTER trigger, such as the capture trigger,
+ * PostgreSQL opens the partition once more and leaves it to the commit, which closes it with a
+ * warning.  One warning for each row floods the log.  It also fills the error queue of a parallel
+ * apply worker, which then waits for ever.
+ */
+void
+subscriptions_filter_message(ErrorData *error)
+{
+	if (!worker.has_started || error->elevel != WARNING || error->message == NULL ||
+		strncmp(error->message, OPEN_RELATION_WARNING, strlen(OPEN_RELATION_WARNING)) != 0)
+		return;
+	error->output_to_server = false;
+	error->output_to_client = false;
 }
 
 /* ---- the callback ---- */

@@ -40,7 +40,9 @@ $publisher->sql("$tables CREATE PUBLICATION feed FOR TABLE feed; CREATE PUBLICAT
 $publisher->insert($_, 10) foreach qw(feed copying copied dropped);
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 lead($n1);
-$n1->sql("$tables ALTER TABLE scratch SET UNLOGGED; CREATE ROLE boss SUPERUSER LOGIN;
+$n1->sql("$tables ALTER TABLE scratch SET UNLOGGED; DROP TABLE copied;
+	CREATE TABLE copied (n bigint) PARTITION BY RANGE (n); CREATE TABLE part PARTITION OF copied DEFAULT;
+	CREATE ROLE boss SUPERUSER LOGIN;
 	CREATE ROLE reader IN ROLE pg_read_all_data, pg_write_all_data, pg_monitor, quorum_admin");
 $n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 
@@ -184,6 +186,7 @@ $publisher->sql('ALTER TABLE copied RENAME TO renamed; ALTER PUBLICATION more DR
 $n3->sql('ALTER TABLE copied RENAME TO renamed; DROP TABLE copying; CREATE TABLE copying (n bigint)');
 lead($n1);
 received('renamed', 'a renamed table stays subscribed');
+unlike(slurp_file($n1->logfile), qr/WARNING:.*not closed/, 'a row that is routed to a partition raises no warning');
 is($n1->sql('SELECT srrelid::regclass::text FROM pg_subscription_rel ORDER BY 1'), "feed\nrenamed",
 	'a table that was dropped and created again does not');
 
