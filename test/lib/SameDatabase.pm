@@ -239,12 +239,18 @@ sub sequences_of
 # A COMMIT reserves 32 values, and a few more if sessions draw concurrently.
 my $RESERVED_STEPS = 64;
 
+# In multi-primary mode the step is the number of shares.  A node that joins skips 33 steps that its
+# donor may be behind, and 33 more when it takes its share.
+my $JOIN_STEPS = 66;
+
 sub different_sequences
 {
 	my ($ours, $theirs) = @_;
 	return map { "sequence $_: $ours->{$_}[0] and $theirs->{$_}[0]" } grep {
 		my ($value, $step, $cache) = @{ $ours->{$_} };
-		$theirs->{$_} && abs($value - $theirs->{$_}[0]) > abs($step) * ($RESERVED_STEPS + $cache);
+		my $steps = $RESERVED_STEPS + $cache;
+		$steps += $JOIN_STEPS if $step > 1 && $theirs->{$_} && $theirs->{$_}[0] > $value;
+		$theirs->{$_} && abs($value - $theirs->{$_}[0]) > abs($step) * $steps;
 	} sort keys %$ours;
 }
 
