@@ -7,7 +7,7 @@
 PG_CONFIG ?= pg_config
 
 DRIVER_GOALS = help check check-long check-fuzz check-sanitize check-soak check-layers check-docs check-released-sql check-lint check-unit check-checkers check-sim check-model check-mutations check-regress check-pgtap check-tap \
-	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-patroni check-sudo check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-apply bench-move bench-services sanitize demo demo-stop dependencies installed
+	check-upgrade check-clients check-application check-migrations check-random-migrations check-migration-tools check-hibernate check-debezium check-patroni check-sudo check-extensions check-upstream check-bulk check-compile check-symbols check-monitoring check-debian13 check-pg18 check-major-upgrade deb soak rejoins random-life fuzz sim model bench bench-nodes bench-crowd bench-growth bench-hour bench-lag bench-apply bench-move bench-services sanitize demo demo-stop dependencies installed
 
 ifneq ($(filter $(DRIVER_GOALS),$(MAKECMDGOALS)),)
 
@@ -44,7 +44,7 @@ installed: dependencies
 check: installed
 	@test/run/check $(ONLY)
 
-LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations random-migrations migration-tools hibernate patroni sudo extensions upstream bulk monitoring sanitize fuzz soak
+LONG_PHASES = upgrade symbols pg18 debian13 clients application migrations random-migrations migration-tools hibernate debezium patroni sudo extensions upstream bulk monitoring sanitize fuzz soak
 check-long: installed
 	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS=-j1 test/run/check $(or $(ONLY),$(LONG_PHASES))
 
@@ -53,11 +53,14 @@ check-sanitize: sanitize
 check-fuzz:
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60)
 
-# A few minutes of each soak test, without the files that other phases run.
+# Without the files that other phases run, which install what those need.
+SOAK_TESTS = $(filter-out $(addprefix test/soak/,bulk_% extension% repack.pl upgrade% upstream_% definitions_% subscription_not_running.pl), \
+	$(wildcard test/soak/*.pl))
+
+# A few minutes of each.
 check-soak: installed
 	@ROUNDS=$(or $(ROUNDS),20) SOAK_SECONDS=$(or $(SOAK_SECONDS),120) BUSY_SECONDS=$(or $(BUSY_SECONDS),90) \
-		TRANSACTIONS=$(or $(TRANSACTIONS),400000) test/run/check-tap \
-		$(filter-out $(addprefix test/soak/,bulk_% extensions% upgrade% upstream_% definitions_%),$(wildcard test/soak/*.pl))
+		TRANSACTIONS=$(or $(TRANSACTIONS),400000) test/run/check-tap $(SOAK_TESTS)
 
 check-unit: dependencies
 	@test/run/check-unit
@@ -118,6 +121,9 @@ check-migration-tools: installed
 check-hibernate: installed
 	@test/run/check-hibernate
 
+check-debezium: installed
+	@test/run/check-debezium
+
 check-patroni: installed
 	@test/run/check-patroni
 
@@ -161,7 +167,7 @@ check-major-upgrade:
 	@test/run/check-major-upgrade
 
 soak: installed
-	@ROUNDS=$(or $(ROUNDS),200) test/run/check-tap test/soak/*.pl
+	@ROUNDS=$(or $(ROUNDS),200) test/run/check-tap $(SOAK_TESTS)
 
 rejoins: installed
 	@ROUNDS=$(or $(ROUNDS),100) $(if $(SEED),SEED=$(SEED)) test/run/check-tap test/tap/membership/074_machines_change_clusters.pl
@@ -280,6 +286,20 @@ install-quorumctl: installdirs
 uninstall: uninstall-quorumctl
 uninstall-quorumctl:
 	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
+
+# Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
+WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
+.PHONY: install-plugin-links uninstall-plugin-links
+install: install-plugin-links
+install-plugin-links: installdirs
+	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/pg_quorum_plugins'
+	for plugin in $(WRAPPED_PLUGINS); do \
+		ln -sfn ../pg_quorum$(DLSUFFIX) '$(DESTDIR)$(pkglibdir)/pg_quorum_plugins/'$$plugin$(DLSUFFIX) || exit; \
+	done
+
+uninstall: uninstall-plugin-links
+uninstall-plugin-links:
+	rm -rf '$(DESTDIR)$(pkglibdir)/pg_quorum_plugins'
 
 .PHONY: prepare-installcheck
 prepare-installcheck:

@@ -163,7 +163,7 @@ CREATE FUNCTION quorum.node_members_1_2(
 	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
 	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
 	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
-	OUT apply_backlog interval, OUT joining bool, OUT join_progress text)
+	OUT apply_backlog interval, OUT joining bool, OUT join_progress text, OUT cluster_slots bool)
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
 COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
@@ -173,13 +173,15 @@ CREATE OR REPLACE VIEW quorum.nodes AS
 		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
 		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
 		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
-		   apply_backlog, joining, join_progress
+		   apply_backlog, joining, join_progress, cluster_slots
 	FROM quorum.node_members_1_2();
 COMMENT ON COLUMN quorum.nodes.apply_backlog
 	IS 'estimated time that it needs to apply what is committed; NULL while it makes no progress';
 COMMENT ON COLUMN quorum.nodes.joining
 	IS 'it reports that it has joined, and is still copying the tables or catching up';
 COMMENT ON COLUMN quorum.nodes.join_progress IS 'what a joining node is doing, and how far it has got';
+COMMENT ON COLUMN quorum.nodes.cluster_slots
+	IS 'its setting quorum.cluster_slots, which should be the same on all nodes with tables';
 
 CREATE FUNCTION quorum.node_counters_1_2(
 	OUT transactions_committed bigint, OUT transactions_rejected bigint,
@@ -207,6 +209,23 @@ CREATE OR REPLACE VIEW quorum.stats AS
 COMMENT ON COLUMN quorum.stats.transactions_throttled
 	IS 'transactions whose COMMIT flow control has delayed (quorum.max_apply_lag)';
 COMMENT ON COLUMN quorum.stats.throttle_wait_time IS 'time by which it has delayed them';
+
+/* ---- publications ---- */
+
+-- One for PostgreSQL 15 and one for later versions, so that pg_upgrade need not change them.
+CREATE FUNCTION quorum.publication_tables(pubname text,
+		OUT relid oid, OUT attrs int2vector, OUT qual pg_node_tree)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_publication_tables' LANGUAGE C STABLE STRICT PARALLEL SAFE;
+CREATE FUNCTION quorum.publication_tables(VARIADIC pubname text[],
+		OUT pubid oid, OUT relid oid, OUT attrs int2vector, OUT qual pg_node_tree)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_publication_tables' LANGUAGE C STABLE STRICT PARALLEL SAFE;
+COMMENT ON FUNCTION quorum.publication_tables(text)
+	IS 'internal: replaces pg_get_publication_tables(), and omits the tables of pg_quorum';
+COMMENT ON FUNCTION quorum.publication_tables(text[])
+	IS 'internal: the same for PostgreSQL 16 and later';
+GRANT EXECUTE ON FUNCTION quorum.publication_tables(text), quorum.publication_tables(text[]) TO PUBLIC;
 
 /* ---- resync ---- */
 
@@ -241,6 +260,152 @@ COMMENT ON FUNCTION quorum.large_object_checksum(oid)
 REVOKE ALL ON FUNCTION quorum.large_object_checksum(oid) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.large_object_checksum(oid) TO quorum_peer;
 
+/* ---- slots ---- */
+
+/* If another node was updated first and has a slot, the tables have come through the log already. */
+DO $$
+BEGIN
+	IF pg_catalog.to_regclass('quorum.slot') IS NOT NULL THEN
+		ALTER EXTENSION pg_quorum ADD TABLE quorum.slot;
+		ALTER EXTENSION pg_quorum ADD TABLE quorum.node_slot;
+		RETURN;
+	END IF;
+	CREATE TABLE quorum.slot
+	(
+		slot_name		text COLLATE "C" PRIMARY KEY,
+		plugin			text NOT NULL,
+		slot_id			bigint NOT NULL,
+		lineage			bigint NOT NULL,
+		confirmed_index bigint NOT NULL,
+		confirmed_at	timestamptz NOT NULL
+	);
+	CREATE TABLE quorum.node_slot
+	(
+		node_id			int,
+		slot_name		text COLLATE "C",
+		lineage			bigint NOT NULL,
+		kind			"char",
+		plugin			text NOT NULL,
+		active			bool NOT NULL,
+		first_index		bigint NOT NULL,
+		retained_bytes	bigint NOT NULL,
+		problem			text,
+		reported_at		timestamptz NOT NULL,
+		PRIMARY KEY (node_id, slot_name, kind)
+	);
+END
+$$;
+COMMENT ON TABLE quorum.slot IS 'internal: the cluster slots; see the view quorum.slots';
+COMMENT ON COLUMN quorum.slot.slot_name IS 'name of the slot';
+COMMENT ON COLUMN quorum.slot.plugin IS 'its output plugin';
+COMMENT ON COLUMN quorum.slot.slot_id IS 'random number that tells it from an earlier slot of its name';
+COMMENT ON COLUMN quorum.slot.lineage IS 'identifies the cluster and generation that it was created in';
+COMMENT ON COLUMN quorum.slot.confirmed_index IS 'log index up to which its consumer has confirmed';
+COMMENT ON COLUMN quorum.slot.confirmed_at IS 'when that index was recorded';
+COMMENT ON TABLE quorum.node_slot IS 'internal: each node''s last report on its logical slots';
+COMMENT ON COLUMN quorum.node_slot.node_id IS 'number of the node';
+COMMENT ON COLUMN quorum.node_slot.slot_name IS 'name of the slot';
+COMMENT ON COLUMN quorum.node_slot.lineage IS 'identifies the cluster and generation of the node';
+COMMENT ON COLUMN quorum.node_slot.kind IS 'a: the anchor; c: copy of a cluster slot; l: local slot';
+COMMENT ON COLUMN quorum.node_slot.plugin IS 'its output plugin';
+COMMENT ON COLUMN quorum.node_slot.active IS 'a process was using the slot';
+COMMENT ON COLUMN quorum.node_slot.first_index IS 'of the anchor: the lowest position that can be served';
+COMMENT ON COLUMN quorum.node_slot.retained_bytes IS 'WAL that the node keeps for the slot';
+COMMENT ON COLUMN quorum.node_slot.problem IS 'why the slot cannot be used there; NULL if it can';
+COMMENT ON COLUMN quorum.node_slot.reported_at IS 'when the report was recorded';
+
+CREATE FUNCTION quorum.record_slots(report jsonb) RETURNS void
+	LANGUAGE plpgsql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	reporter int := report->>'node_id';
+	own_lineage bigint := report->>'lineage';
+BEGIN
+	/* The first report only has the tables replicated.  Its node sends it again. */
+	IF NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = 'quorum.slot'::regclass) THEN
+		LOCK TABLE quorum.slot IN SHARE ROW EXCLUSIVE MODE;
+		PERFORM quorum.replicate(t) FROM unnest('{quorum.slot, quorum.node_slot}'::regclass[]) AS t
+		WHERE t NOT IN (SELECT relation FROM quorum.replicated_table);
+		RETURN;
+	END IF;
+
+	DELETE FROM quorum.slot
+	WHERE slot_id IN (SELECT jsonb_array_elements_text(report->'dropped')::bigint);
+	INSERT INTO quorum.slot
+		SELECT slot_name, plugin, slot_id, own_lineage, confirmed_index, now()
+		FROM jsonb_populate_recordset(NULL::quorum.slot, report->'created')
+		ON CONFLICT DO NOTHING;
+	UPDATE quorum.slot AS s SET confirmed_index = r.confirmed_index, confirmed_at = now()
+	FROM jsonb_populate_recordset(NULL::quorum.slot, report->'advanced') AS r
+	WHERE s.slot_id = r.slot_id AND s.confirmed_index < r.confirmed_index;
+
+	DELETE FROM quorum.node_slot
+	WHERE node_id = reporter OR lineage <> own_lineage
+		OR node_id NOT IN (SELECT m.node_id FROM quorum.node_members_1_2() AS m);
+	INSERT INTO quorum.node_slot
+		SELECT reporter, slot_name, own_lineage, kind, plugin, active, first_index, retained_bytes,
+			   problem, now()
+		FROM jsonb_populate_recordset(NULL::quorum.node_slot, report->'node_slots');
+END
+$$;
+COMMENT ON FUNCTION quorum.record_slots(jsonb)
+	IS 'internal: each node calls it on the leader, which records the state of that node''s slots';
+
+CREATE FUNCTION quorum.drop_slot(slot_name text) RETURNS void
+	LANGUAGE plpgsql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	is_cluster_slot bool;
+BEGIN
+	DELETE FROM quorum.slot AS s WHERE s.slot_name = drop_slot.slot_name;
+	is_cluster_slot := FOUND;
+	DELETE FROM quorum.node_slot AS s WHERE s.slot_name = drop_slot.slot_name AND s.kind = 'l';
+	IF NOT FOUND AND NOT is_cluster_slot THEN
+		RAISE undefined_object USING
+			MESSAGE = format('replication slot "%s" is neither a cluster slot nor a listed local slot', slot_name),
+			HINT = 'See quorum.slots.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION quorum.drop_slot(text)
+	IS 'drops a cluster slot on all nodes, and unlists local slots of that name until their nodes report again';
+
+CREATE FUNCTION quorum.node_slots(OUT slot_name text, OUT kind text, OUT node_name text,
+								  OUT plugin text, OUT active bool, OUT confirmed_index bigint,
+								  OUT lag_entries bigint, OUT confirmed_at timestamptz,
+								  OUT retained_bytes bigint, OUT can_serve bool, OUT problem text,
+								  OUT reported_at timestamptz)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_slots' LANGUAGE C VOLATILE ROWS 10;
+COMMENT ON FUNCTION quorum.node_slots() IS 'internal: beneath the view quorum.slots';
+
+CREATE VIEW quorum.slots AS SELECT * FROM quorum.node_slots();
+COMMENT ON VIEW quorum.slots IS 'the logical replication slots of this database, per slot and node';
+COMMENT ON COLUMN quorum.slots.slot_name IS 'name of the slot';
+COMMENT ON COLUMN quorum.slots.kind IS 'cluster; local; or anchor, which retains WAL for all cluster slots';
+COMMENT ON COLUMN quorum.slots.node_name IS 'the node that this row describes';
+COMMENT ON COLUMN quorum.slots.plugin IS 'the output plugin';
+COMMENT ON COLUMN quorum.slots.active IS 'the slot is in use on that node';
+COMMENT ON COLUMN quorum.slots.confirmed_index IS 'of a cluster slot: log index that its consumer has confirmed';
+COMMENT ON COLUMN quorum.slots.lag_entries IS 'of a cluster slot: log entries after that index';
+COMMENT ON COLUMN quorum.slots.confirmed_at IS 'of a cluster slot: when that index last grew';
+COMMENT ON COLUMN quorum.slots.retained_bytes IS 'WAL that the node keeps for the slot';
+COMMENT ON COLUMN quorum.slots.can_serve IS 'the consumer can continue on that node';
+COMMENT ON COLUMN quorum.slots.problem IS 'why it cannot';
+COMMENT ON COLUMN quorum.slots.reported_at IS 'when the node last reported on the slot';
+
+CREATE FUNCTION quorum.wal_free_bytes() RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_wal_free_bytes' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.wal_free_bytes() IS 'free space on the file system of this node''s WAL';
+
+REVOKE ALL ON quorum.slot, quorum.node_slot FROM PUBLIC;
+GRANT SELECT ON quorum.slots TO PUBLIC;
+REVOKE ALL ON FUNCTION quorum.record_slots(jsonb), quorum.drop_slot(text), quorum.wal_free_bytes()
+	FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.record_slots(jsonb) TO quorum_peer;
+GRANT EXECUTE ON FUNCTION quorum.drop_slot(text) TO quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.wal_free_bytes() TO quorum_admin, pg_monitor;
+
 /* ---- status ---- */
 
 CREATE FUNCTION quorum.node_status_1_2(OUT node_name text, OUT role text, OUT leader_name text,
@@ -268,6 +433,111 @@ COMMENT ON COLUMN quorum.status.xid_lag
 COMMENT ON COLUMN quorum.status.throttled_by
 	IS 'while flow control delays commits on this node: the fastest replica, which sets the limit';
 COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
+
+/* ---- subscriptions ---- */
+
+/*
+ * These two are replicated with the first subscription, so they may have come through the log already.
+ * Row-level security without a policy also keeps out pg_read_all_data and pg_write_all_data.
+ */
+DO $$
+BEGIN
+	IF pg_catalog.to_regclass('quorum.subscription') IS NOT NULL THEN
+		ALTER EXTENSION pg_quorum ADD TABLE quorum.subscription;
+		ALTER EXTENSION pg_quorum ADD TABLE quorum.subscription_progress;
+		RETURN;
+	END IF;
+	CREATE TABLE quorum.subscription
+	(
+		id			 uuid PRIMARY KEY,
+		name		 name NOT NULL UNIQUE,
+		owner		 name,
+		owner_is_superuser bool,
+		enabled		 bool,
+		conninfo	 text COLLATE "C",
+		slot_name	 name,
+		publications text[] COLLATE "C",
+		options		 text COLLATE "C",
+		skip_lsn	 pg_lsn,
+		comment		 text COLLATE "C",
+		node_name	 text,
+		lineage		 text,
+		last_error	 text
+	);
+	CREATE TABLE quorum.subscription_progress
+	(
+		id			 uuid,
+		schema_name	 name,
+		table_name	 name,
+		state		 "char",
+		lsn			 pg_lsn NOT NULL,
+		sync_slot	 name,
+		PRIMARY KEY (id, schema_name, table_name)
+	);
+	ALTER TABLE quorum.subscription ENABLE ROW LEVEL SECURITY;
+	ALTER TABLE quorum.subscription_progress ENABLE ROW LEVEL SECURITY;
+END
+$$;
+COMMENT ON TABLE quorum.subscription
+	IS 'internal: subscriptions that follow the leader; see the view quorum.subscriptions';
+COMMENT ON COLUMN quorum.subscription.id IS 'identifies it on all nodes, whatever its name';
+COMMENT ON COLUMN quorum.subscription.name IS 'as in pg_subscription';
+COMMENT ON COLUMN quorum.subscription.owner IS 'name of its owner';
+COMMENT ON COLUMN quorum.subscription.owner_is_superuser IS 'if false, it never runs as a superuser';
+COMMENT ON COLUMN quorum.subscription.enabled IS 'as in pg_subscription';
+COMMENT ON COLUMN quorum.subscription.conninfo IS 'as in pg_subscription; may contain a password';
+COMMENT ON COLUMN quorum.subscription.slot_name IS 'as in pg_subscription';
+COMMENT ON COLUMN quorum.subscription.publications IS 'as in pg_subscription';
+COMMENT ON COLUMN quorum.subscription.options IS 'its other options, as in CREATE SUBSCRIPTION';
+COMMENT ON COLUMN quorum.subscription.skip_lsn IS 'as in pg_subscription';
+COMMENT ON COLUMN quorum.subscription.comment IS 'from COMMENT ON SUBSCRIPTION';
+COMMENT ON COLUMN quorum.subscription.node_name IS 'the node that took it over last';
+COMMENT ON COLUMN quorum.subscription.lineage IS 'the cluster and generation in which that happened';
+COMMENT ON COLUMN quorum.subscription.last_error IS 'why it does not run on the leader';
+COMMENT ON TABLE quorum.subscription_progress
+	IS 'internal: one row for each subscription that follows the leader, and one for each of its tables';
+COMMENT ON COLUMN quorum.subscription_progress.id IS 'the subscription';
+COMMENT ON COLUMN quorum.subscription_progress.schema_name IS 'empty for the subscription itself';
+COMMENT ON COLUMN quorum.subscription_progress.table_name IS 'empty for the subscription itself';
+COMMENT ON COLUMN quorum.subscription_progress.state IS 'as in pg_subscription_rel';
+COMMENT ON COLUMN quorum.subscription_progress.lsn IS 'the publisher''s LSN that has been reached';
+COMMENT ON COLUMN quorum.subscription_progress.sync_slot IS 'the table sync''s slot on the publisher';
+
+CREATE TABLE quorum.subscription_copy
+(
+	subid		 oid PRIMARY KEY,
+	id			 uuid NOT NULL UNIQUE,
+	term		 bigint NOT NULL
+);
+ALTER TABLE quorum.subscription_copy ENABLE ROW LEVEL SECURITY;
+COMMENT ON TABLE quorum.subscription_copy
+	IS 'internal: which entries of this node''s pg_subscription stand for rows of quorum.subscription';
+COMMENT ON COLUMN quorum.subscription_copy.subid IS 'OID in pg_subscription';
+COMMENT ON COLUMN quorum.subscription_copy.id IS 'key of quorum.subscription';
+COMMENT ON COLUMN quorum.subscription_copy.term IS 'the leader term for which it is valid; -1: multi-primary mode';
+
+CREATE VIEW quorum.subscriptions AS
+	SELECT s.name, s.owner, s.enabled, s.node_name, s.publications, s.slot_name,
+		   p.applied_lsn, p.tables, p.tables_syncing, s.last_error
+	FROM quorum.subscription AS s,
+		 LATERAL (SELECT (array_agg(lsn) FILTER (WHERE state IS NULL))[1] AS applied_lsn,
+						 count(state) AS tables, count(*) FILTER (WHERE state <> 'r') AS tables_syncing
+				  FROM quorum.subscription_progress WHERE id = s.id) AS p;
+COMMENT ON VIEW quorum.subscriptions IS 'the subscriptions that follow the leader; the same on all nodes';
+COMMENT ON COLUMN quorum.subscriptions.name IS 'name of the subscription';
+COMMENT ON COLUMN quorum.subscriptions.owner IS 'name of its owner';
+COMMENT ON COLUMN quorum.subscriptions.enabled IS 'whether it is to run';
+COMMENT ON COLUMN quorum.subscriptions.node_name IS 'the node that took it over last';
+COMMENT ON COLUMN quorum.subscriptions.publications IS 'the publications that it reads';
+COMMENT ON COLUMN quorum.subscriptions.slot_name IS 'its replication slot on the publisher';
+COMMENT ON COLUMN quorum.subscriptions.applied_lsn IS 'the publisher''s LSN of the last transaction applied';
+COMMENT ON COLUMN quorum.subscriptions.tables IS 'how many tables it writes';
+COMMENT ON COLUMN quorum.subscriptions.tables_syncing IS 'how many of them have not finished their initial sync';
+COMMENT ON COLUMN quorum.subscriptions.last_error IS 'why the leader could not take it over, or has disabled it';
+
+REVOKE ALL ON quorum.subscription, quorum.subscription_progress, quorum.subscription_copy,
+	quorum.subscriptions FROM PUBLIC;
+GRANT SELECT ON quorum.subscriptions TO quorum_admin, pg_monitor;
 
 /* ---- voters ---- */
 
@@ -402,7 +672,8 @@ CREATE VIEW quorum.unreplicated_objects AS
 		UNION ALL
 		SELECT tableoid, oid, false, 'each server has its own' FROM pg_tablespace WHERE oid >= 16384
 		UNION ALL
-		SELECT tableoid, oid, false, 'each server has its own' FROM pg_subscription)
+		SELECT tableoid, oid, false, 'each server has its own' FROM pg_subscription
+		WHERE oid NOT IN (SELECT subid FROM quorum.subscription_copy))
 	SELECT i.type AS kind, i.identity AS object, o.reason, o.rows_only, o.classid, o.objid
 	FROM objects AS o, pg_identify_object(o.classid, o.objid, 0) AS i
 	UNION ALL
@@ -411,7 +682,9 @@ CREATE VIEW quorum.unreplicated_objects AS
 	FROM pg_largeobject_metadata WHERE (TABLE capture) <> 'complete' HAVING count(*) > 0
 	UNION ALL
 	SELECT 'replication slot', slot_name, 'each server has its own', false, NULL, NULL
-	FROM pg_replication_slots WHERE NOT temporary
+	FROM pg_replication_slots
+	WHERE NOT temporary AND slot_name <> 'pg_quorum_anchor'
+		AND (confirmed_flush_lsn >= '40000000/0') IS NOT TRUE	/* the position of a cluster slot */
 	UNION ALL
 	SELECT 'prepared transaction', gid, 'each server has its own', false, NULL, NULL
 	FROM pg_prepared_xacts;
@@ -429,6 +702,18 @@ GRANT EXECUTE ON FUNCTION quorum.row_hashes(oid) TO quorum_peer;
 REVOKE ALL ON quorum.capture_status, quorum.unreplicated_objects FROM PUBLIC;
 GRANT SELECT ON quorum.capture_status TO PUBLIC;
 GRANT SELECT ON quorum.unreplicated_objects TO quorum_admin, pg_monitor;
+
+-- With quorum.cluster_slots, these take the place of pg_logical_emit_message(), and check its privileges.
+CREATE FUNCTION quorum.emit_message(transactional bool, prefix text, message text, flush bool DEFAULT false)
+	RETURNS pg_lsn AS 'MODULE_PATHNAME', 'quorum_emit_message' LANGUAGE C VOLATILE STRICT;
+CREATE FUNCTION quorum.emit_message(transactional bool, prefix text, message bytea, flush bool DEFAULT false)
+	RETURNS pg_lsn AS 'MODULE_PATHNAME', 'quorum_emit_message' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.emit_message(bool, text, text, bool)
+	IS 'internal: replaces pg_logical_emit_message(), so that all nodes decode the message';
+COMMENT ON FUNCTION quorum.emit_message(bool, text, bytea, bool)
+	IS 'internal: replaces pg_logical_emit_message(), so that all nodes decode the message';
+GRANT EXECUTE ON FUNCTION quorum.emit_message(bool, text, text, bool),
+	quorum.emit_message(bool, text, bytea, bool) TO PUBLIC;
 
 -- A session looks up the tables that it uses, instead of reading both lists in full.
 CREATE INDEX replicated_table_relation_idx ON quorum.replicated_table (relation);

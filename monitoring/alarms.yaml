@@ -115,3 +115,64 @@ groups:
         annotations:
           summary: Replication lag is high on node {{ $labels.node_name }}.
           description: "The node applies changes more slowly than they are committed. See lag_time in quorum.nodes."
+
+      - alert: QuorumSlotUnavailable
+        expr: max by (job, slot_name) (pg_quorum_slot_can_serve{kind="cluster"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: No node can serve slot {{ $labels.slot_name }}.
+          description: See problem in quorum.slots, and "When a consumer loses its stream" in docs/CDC.md.
+
+      # A node that has trouble of its own, or is joining, has been reported already.
+      - alert: QuorumSlotNodeCannotServe
+        expr: >-
+          max by (job, slot_name, kind, node_name) (pg_quorum_slot_can_serve{kind!="anchor"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 0
+          unless on (job, node_name) (pg_quorum_trouble_active == 1 or pg_quorum_join_active == 1)
+          unless on (job, slot_name, kind) max by (job, slot_name, kind) (pg_quorum_slot_can_serve{kind="cluster"}) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node_name }} cannot serve slot {{ $labels.slot_name }}.
+          description: "See problem in quorum.slots."
+
+      - alert: QuorumSlotSettingDiffers
+        expr: max by (job) (pg_quorum_cluster_slots_differs) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: quorum.cluster_slots is on for only some of the nodes.
+          description: "See cluster_slots in quorum.nodes. Set it alike on all nodes, and restart them."
+
+      - alert: QuorumSlotStalled
+        expr: min by (job, slot_name) (pg_quorum_slot_stalled_seconds{kind="cluster"}) > 900
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The consumer of slot {{ $labels.slot_name }} has confirmed nothing for 15 minutes.
+          description: "All nodes keep WAL for the slot. Restart the consumer, or drop the slot."
+
+      # At three quarters of max_slot_wal_keep_size, a node gives up its slowest cluster slot.
+      - alert: QuorumSlotRetainsWal
+        expr: pg_quorum_wal_retained_bytes > 10 * 2^30 or pg_quorum_wal_retained_bytes > (pg_quorum_wal_limit_bytes > 0) / 2
+        for: 5s
+        labels: {severity: warning}
+        annotations:
+          summary: Replication slots keep {{ $value | humanize1024 }}B of WAL on {{ $labels.instance }}.
+          description: "See retained_bytes in quorum.slots, and pg_replication_slots for the slots of standbys and other databases."
+
+      - alert: QuorumSlotFillsDisk
+        expr: pg_quorum_wal_retained_bytes > pg_quorum_wal_free_bytes
+        for: 5s
+        labels: {severity: critical}
+        annotations:
+          summary: Replication slots keep more WAL on {{ $labels.instance }} than its disk has space left.
+          description: "Drop the slot that quorum.slots or pg_replication_slots shows, or set max_slot_wal_keep_size."
+
+      - alert: QuorumSubscriptionNotRunning
+        expr: max by (job) (pg_quorum_subscriptions_not_running and on (job, instance) pg_quorum_status_is_leader == 1) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: A subscription does not run on the leader, and its publisher retains WAL.
+          description: "See last_error in quorum.subscriptions."

@@ -122,3 +122,46 @@ pg_quorum_peer:
     - round_trip_seconds_total: {usage: COUNTER, description: "time that these answers took"}
     - journal_syncs_total: {usage: COUNTER, description: "how often its journal was made durable"}
     - journal_sync_seconds_total: {usage: COUNTER, description: "time that this took"}
+
+# These three need extension 1.2.  Each node gives the slots of all nodes.
+pg_quorum_slot:
+  query: |
+    SELECT slot_name, kind, node_name, active::int AS active, can_serve::int AS can_serve, lag_entries, retained_bytes,
+           extract(epoch FROM clock_timestamp() - confirmed_at)::float8 AS stalled_seconds
+    FROM quorum.slots
+  metrics:
+    - slot_name: {usage: LABEL, description: "name of the logical replication slot"}
+    - kind: {usage: LABEL, description: "cluster, local or anchor"}
+    - node_name: {usage: LABEL, description: "name of the member"}
+    - active: {usage: GAUGE, description: "1 if the slot is in use on that member"}
+    - can_serve: {usage: GAUGE, description: "1 if the consumer can continue on that member"}
+    - lag_entries: {usage: GAUGE, description: "log entries that the consumer of a cluster slot has not confirmed"}
+    - retained_bytes: {usage: GAUGE, description: "WAL that the member keeps for the slot"}
+    - stalled_seconds: {usage: GAUGE, description: "time since the position of a cluster slot last grew"}
+
+pg_quorum_cluster_slots:
+  query: |
+    SELECT (count(DISTINCT cluster_slots) > 1)::int AS differs FROM quorum.nodes WHERE role <> 'witness'
+  metrics:
+    - differs: {usage: GAUGE, description: "1 if quorum.cluster_slots is on for only some of the members"}
+
+# From the server itself, so that it covers all slots of all databases, and needs neither a quorum nor a worker.
+pg_quorum_wal:
+  query: |
+    SELECT (SELECT coalesce(max(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn), 0)
+            FROM pg_replication_slots)::float8 AS retained_bytes,
+           quorum.wal_free_bytes() AS free_bytes,
+           pg_size_bytes(current_setting('max_slot_wal_keep_size')) AS limit_bytes
+  metrics:
+    - retained_bytes: {usage: GAUGE, description: "WAL that this server keeps for replication slots"}
+    - free_bytes: {usage: GAUGE, description: "free space on the file system of its WAL"}
+    - limit_bytes: {usage: GAUGE, description: "max_slot_wal_keep_size; -1 if there is no limit"}
+
+# Needs extension 1.2.  The view reads replicated tables, and a scrape must not wait for a quorum or a resync.
+pg_quorum_subscriptions:
+  query: |
+    SET LOCAL quorum.read_consistency = 'local';
+    SET LOCAL lock_timeout = '100ms';
+    SELECT count(last_error) AS not_running FROM quorum.subscriptions
+  metrics:
+    - not_running: {usage: GAUGE, description: "subscriptions that the leader could not take over, or has disabled"}

@@ -25,6 +25,15 @@ HOLD_RENEWAL_SECONDS = 600
 STALL_PATIENCE_SECONDS = 60
 LOG_FORMAT_NEEDED = 4  # for quorum.hold_log() and quorum.promote_nodes()
 
+SUBSCRIPTION_WORKERS = "max_logical_replication_workers"
+
+# The enabled subscriptions that do not follow the leader.
+OWN_SUBSCRIPTIONS = """
+    SELECT string_agg(subname, ', ' ORDER BY subname)
+    FROM pg_subscription JOIN pg_database AS d ON d.oid = subdbid
+    WHERE subenabled AND NOT (datname = current_database()
+                              AND subname IN (SELECT name FROM quorum.subscriptions))"""
+
 RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
 
 
@@ -296,10 +305,12 @@ class Join:
             if self.server.setting("archive_mode") != "off" and "archive_mode" not in self.overrides:
                 wanted["archive_mode"] = "off"
                 self.report.warn("archive_mode is turned off here: each node needs its own archive")
-            if self.donor.value("SELECT count(*) FROM pg_subscription WHERE subenabled"):
-                wanted["max_logical_replication_workers"] = "0"
-                self.report.warn("max_logical_replication_workers is 0 here, because the copy has "
-                                 "the donor's subscriptions")
+
+            # In an old backup, even a subscription that follows the leader by now is an ordinary one.
+            # So none may run until _allow_subscriptions() has looked at the copy itself.
+            if clusters.retry(lambda: self.donor.value("SELECT true FROM pg_subscription WHERE subenabled"
+                                                       " UNION SELECT true FROM quorum.subscriptions")):
+                wanted[SUBSCRIPTION_WORKERS] = "0"
         return {**wanted, **self.overrides}
 
     def _configure(self, members: list[Row]) -> settings.Settings:
@@ -425,6 +436,26 @@ class Join:
         if slots:
             self.report.warn(f"unused replication slots keep WAL on this server: {slots}")
 
+    def _allow_subscriptions(self) -> None:
+        """After a failover, this node needs workers for the subscriptions that follow the leader."""
+        with self.server.connect(self.login.database) as local:
+            if SUBSCRIPTION_WORKERS in self.overrides or local.setting(SUBSCRIPTION_WORKERS) != "0":
+                return
+            inherited = clusters.retry(lambda: local.value(OWN_SUBSCRIPTIONS))
+        if inherited:
+            self.report.warn(f"{SUBSCRIPTION_WORKERS} is 0 here, because the copy has subscriptions "
+                             f"of its source that do not follow the leader: {inherited}. No "
+                             "subscription can run on this node until you disable those here, "
+                             "reset the setting and restart the server.")
+            return
+        workers = self.donor.setting(SUBSCRIPTION_WORKERS)
+        if workers == "0":
+            return
+        settings.write(self.server, {SUBSCRIPTION_WORKERS: workers}, self.report)
+        self.report.step("restart the server")
+        self.server.restart()
+        self._wait_until_caught_up()
+
     def _compare_definitions(self) -> None:
         """The last step of quorum.join_cluster(), for a copy that may have run without the library."""
         voting = [member["node_name"] for member in self.cluster.current_members() if member["is_voter"]]
@@ -471,6 +502,8 @@ class Join:
             mark = self._mark()
             if not has_succeeded and mark and not mark.get("is_new") and not mark.get("is_logical"):
                 clusters.retry(self._compare_definitions)
+            if mark and not mark.get("is_logical"):
+                self._allow_subscriptions()
             self._set_wants_vote()
 
     def _describe_the_rest(self, found: Data) -> None:

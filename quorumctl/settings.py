@@ -14,9 +14,9 @@ Settings = dict[str, str]
 # The default of 8 workers is enough to run, but not for parallel apply.
 MINIMUM = {"max_worker_processes": 16, "max_wal_senders": 10}
 
-# A node needs as much of these as the others.  A standby does not even run with less.
+# A node needs as much of these as the others.  With less of most, a standby does not run.
 CAPACITY = ("max_connections", "max_worker_processes", "max_wal_senders",
-            "max_locks_per_transaction", "max_prepared_transactions")
+            "max_locks_per_transaction", "max_prepared_transactions", "max_replication_slots")
 
 WILDCARDS = ("*", "0.0.0.0", "::")
 

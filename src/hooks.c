@@ -22,11 +22,19 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/pinned_catalog.h"
+#include "replica/schema/new_table_rows.h"
 #include "transaction/capture/analyzed_tables.h"
+#include "replica/decoding/consumer_connection.h"
+#include "replica/decoding/plugin_wrapper.h"
+#include "replica/decoding/publication_tables.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/slots/message_guard.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/large_objects.h"
+#include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
+#include "transaction/commit/logical_messages.h"
 #include "transaction/reads/large_object_reads.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
@@ -49,6 +57,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
 	capture_direct_utility,		/* what came before the statement stands before it in the log */
+	subscriptions_utility,		/* what it records follows the statement in the write set */
 	extension_limits_utility,
 	extension_script_utility,	/* this one and the next explain catalog rows outside of a bracket */
 	repack_utility,
@@ -69,6 +78,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	other_databases_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
+	expiry_utility,
 	analyzed_tables_utility,
 	drawn_utility,				/* changes errors of the statement itself */
 	locks_utility,
@@ -217,20 +227,27 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	}
 	if (access == OAT_POST_ALTER)
 		local_effects_note_change(class_id, object_id);
+	if (access == OAT_TRUNCATE)
+		stream_truncates_note_access(object_id);
 	if (access != OAT_FUNCTION_EXECUTE)
 	{
 		catalog_writes_note_access(access, class_id, object_id, argument);
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		large_objects_note_access(access, class_id, object_id);
+		new_table_note_access(access, class_id, object_id, sub_id, argument);
 		return;
 	}
 	owner_rights_note_function(object_id);
 	local_effects_note_function(object_id);
 	notifications_note_function(object_id);
+	logical_messages_note_function(object_id);
+	message_guard_note_function(object_id);
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
 	repack_note_function(object_id);
+	subscriptions_note_function(object_id);
+	plugin_wrapper_note_function(object_id);
 	barrier_note_function(object_id);
 	large_objects_note_function(object_id); /* notes how far the barrier has got */
 }
@@ -251,6 +268,8 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	PlannedStmt *plan;
 
 	notifications_note_planned(query);
+	logical_messages_note_planned(query);
+	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
 	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 	if (uses_large_objects)
@@ -261,7 +280,8 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 static bool
 claims_hook(Oid function)
 {
-	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) || notifications_claims(function);
+	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) || notifications_claims(function) ||
+		logical_messages_claims(function);
 }
 
 static void
@@ -270,6 +290,7 @@ login_hook(Port *port, int status)
 	if (others_login != NULL)
 		others_login(port, status);
 	writer_note_login(port, status);
+	consumer_note_login(port, status);
 }
 
 static void
@@ -278,6 +299,7 @@ message_hook(ErrorData *error)
 	writer_word_message(error);
 	doom_word_message(error);
 	secrets_word_message(error);
+	subscriptions_filter_message(error);
 	if (others_message != NULL)
 		others_message(error);
 }

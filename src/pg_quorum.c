@@ -14,6 +14,7 @@
 #include "storage/shmem.h"
 
 #include "api/cluster/restored_server.h"
+#include "api/services/expiry.h"
 #include "api/services/keeper.h"
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
@@ -51,13 +52,18 @@
 #include "ipc/service_changes.h"
 #include "ipc/waiting_line.h"
 #include "log/entries/token_memory.h"
+#include "log/markers/marked_commits.h"
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/decoding/diversion.h"
+#include "replica/decoding/plugin_wrapper.h"
 #include "replica/schema/applied_tables.h"
 #include "replica/schema/other_databases.h"
 #include "replica/schema/type_renumber.h"
+#include "replica/slots/slot_requests.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "replica/table_copy/dead_files.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
@@ -107,7 +113,9 @@ static const struct
 	{sequence_reserves_shmem_startup, .size = sequence_reserves_shmem_size},
 	{service_changes_shmem_startup, .size = service_changes_shmem_size},
 	{keeper_shmem_startup, .size = keeper_shmem_size},
+	{expiry_shmem_startup, .size = expiry_shmem_size},
 	{messages_shmem_startup, .size = messages_shmem_size},
+	{subscriptions_shmem_startup, .size = subscriptions_shmem_size},
 	{worker_failures_shmem_startup, .size = worker_failures_shmem_size},
 	{maintenance_shmem_startup, .size = maintenance_shmem_size},
 	{acceptor_marks_shmem_startup, .size = acceptor_marks_shmem_size},
@@ -127,9 +135,12 @@ static const struct
 	{workers_shmem_startup, .size = workers_shmem_size},
 	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
 	{unfinished_copy_shmem_startup, .size = unfinished_copy_shmem_size},
+	{diversion_shmem_startup, .size = diversion_shmem_size},
 	{dead_files_shmem_startup, .size = dead_files_shmem_size},
 	{complete_shmem_startup, .size = complete_shmem_size},
 	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
+	{slot_requests_shmem_startup, .size = slot_requests_shmem_size},
+	{marked_commits_shmem_startup, .size = marked_commits_shmem_size},
 	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
 	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
 	{session_signal_shmem_startup, .request = session_signal_shmem_request},
@@ -185,6 +196,8 @@ _PG_init(void)
 		return;
 	}
 
+	if (plugin_wrapper_is_second_copy())
+		return;
 	if (!process_shared_preload_libraries_in_progress)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -212,10 +225,14 @@ _PG_init(void)
 	commit_gate_init();
 	read_wait_before_snapshot = log_order_before_snapshot;
 	token_promise_on_use = services_note_use;
+	service_changes_on_locks = expiry_note_change;
 	idle_abort_init();
 	login_triggers_init();
 	applied_tables_init();
+	subscription_statements_init();
+	subscription_workers_init();
 	writer_init();
+	plugin_wrapper_init();
 	published_state_init();
 	socket_handover_init();
 
@@ -224,4 +241,6 @@ _PG_init(void)
 	register_worker(worker_names[WORKER_APPLY], "quorum_apply_worker_main", true);
 	register_worker(worker_names[WORKER_LOCK_WATCHER], "quorum_lock_watcher_main", false);
 	register_worker(worker_names[WORKER_CHECK], "quorum_check_worker_main", true);
+	if (quorum_cluster_slots)
+		register_worker(SLOTS_WORKER_NAME, SLOTS_WORKER_FUNCTION, true);
 }

@@ -227,8 +227,8 @@ flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count
 }
 
 bool
-flow_rule_holds_streamed(const FlowReplica *const *replicas, int count, int max_lag_ms,
-						 uint64_t last_streamed_index)
+flow_rule_streams_lag(const FlowReplica *const *replicas, int count, int max_lag_ms,
+					  uint64_t last_streamed_index)
 {
 	for (int i = 0; i < count; i++)
 	{
@@ -238,4 +238,25 @@ flow_rule_holds_streamed(const FlowReplica *const *replicas, int count, int max_
 			return false;
 	}
 	return count > 0 && max_lag_ms != 0;
+}
+
+uint64_t
+flow_rule_best_index(const FlowReplica *const *replicas, int count, int max_lag_ms, int *position)
+{
+	uint64_t	best = 0;
+
+	for (int i = 0; i < count; i++)
+	{
+		const FlowReport *report = &replicas[i]->last;
+		uint64_t	index = report->applied_index;
+
+		if (report->streamed_index != 0 && report->streamed_index < index)
+			index = report->streamed_index;
+		if (index > best)
+		{
+			best = index;
+			*position = i;
+		}
+	}
+	return count > 0 && max_lag_ms != 0 ? best : UINT64_MAX;
 }

@@ -53,6 +53,7 @@ typedef struct FlowReport
 {
 	int64_t		said_ms;		/* by the replica's clock */
 	uint64_t	applied_index;
+	uint64_t	streamed_index; /* open transactions are applied up to this piece; 0: there are none */
 	int64_t		lag_ms;			/* age of the oldest entry that it lacks, less the round trip */
 	int64_t		round_trip_ms;
 	bool		is_blocked;		/* apply waits for a lock or runs DDL: no measure of its speed */
@@ -84,10 +85,17 @@ extern double flow_rule_rate(const FlowLog *log, const FlowReplica *const *repli
 							 int max_lag_ms, int *limiting);
 
 /*
- * Is the next streamed transaction to wait, because all replicas are still busy with the one at that
- * index?  A series of them shows too little progress for a rate, and would pile up without bound.
+ * Do all replicas lag because of the streamed transaction that committed at that index?  A series of
+ * them shows too little progress for a rate, and would pile up without bound.
  */
-extern bool flow_rule_holds_streamed(const FlowReplica *const *replicas, int count, int max_lag_ms,
-									 uint64_t last_streamed_index);
+extern bool flow_rule_streams_lag(const FlowReplica *const *replicas, int count, int max_lag_ms,
+								  uint64_t last_streamed_index);
+
+/*
+ * How far the best replica has applied the log, including the pieces of open transactions.
+ * UINT64_MAX: there is no replica to wait for.  *position is set to that replica's.
+ */
+extern uint64_t flow_rule_best_index(const FlowReplica *const *replicas, int count, int max_lag_ms,
+									 int *position);
 
 #endif							/* QUORUM_FLOW_RULE_H */

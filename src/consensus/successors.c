@@ -99,6 +99,7 @@ follow_other(MemberFlow *flow, const MemberConfigItem *member)
 	report = (FlowReport) {
 		.said_ms = node.report.said_us / 1000,
 		.applied_index = node.report.applied_index,
+		.streamed_index = node.report.streamed_index,
 		.lag_ms = reports_lag_of(&node),
 		.round_trip_ms = reports_round_trip_ms(member->node_id),
 		.is_blocked = node.report.blocked_by != 0
@@ -155,6 +156,8 @@ log_throttling(void)
 	shmem_member_name(node_id, node_name, sizeof(node_name));
 	ereport(LOG,
 			(errmsg("flow control is delaying commits because no replica keeps up"),
+			 rate == 0 ?
+			 errdetail("Large transactions wait for the fastest replica, node \"%s\".", node_name) :
 			 errdetail("The fastest replica, node \"%s\", allows %.0f kB of log per second.",
 					   node_name, rate / 1024),
 			 errhint("See apply_backlog in quorum.nodes, and quorum.max_apply_lag.")));
@@ -192,13 +195,13 @@ successors_control_flow(const PaxosStatus *status)
 		state.nodes[i].backlog_us =
 			replica->is_known && replica->backlog_s >= 0 ? (int64) (replica->backlog_s * 1e6) : -1;
 	}
+	state.best_index = flow_rule_best_index(replicas, count, quorum_max_apply_lag_ms, &limiting);
 	state.rate = flow_rule_rate(&flow_log, replicas, count, quorum_max_apply_lag_ms, &limiting);
 	state.limiting_node_id = replica_ids[limiting];
-	state.holds_streamed = state.rate == 0 &&
-		flow_rule_holds_streamed(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);
+	state.streams_lag =
+		flow_rule_streams_lag(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);
 	flow_control_publish(&state);
-	if (state.rate != 0)
-		log_throttling();
+	log_throttling();
 }
 
 /* ---- who leads ---- */

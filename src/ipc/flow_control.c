@@ -19,6 +19,7 @@ typedef struct FlowControl
 {
 	slock_t		mutex;
 	volatile bool is_limited;	/* also read without the lock */
+	volatile bool streams_wait; /* from when streams lag until one is quick; needs no lock */
 	FlowQueue	queue;
 	FlowState	state;
 	Deadline	active_until;
@@ -55,6 +56,8 @@ flow_control_publish(const FlowState *state)
 	shared->state = *state;
 	shared->is_limited = state->rate != 0;
 	SpinLockRelease(&shared->mutex);
+	if (state->streams_lag)
+		shared->streams_wait = true;
 }
 
 /* ---- a committing backend ---- */
@@ -87,40 +90,34 @@ longest_wait_ms(void)
 	return Min(quorum_commit_timeout_ms, FLOW_LONGEST_WAIT_MS);
 }
 
-static bool
-is_held(bool is_streamed)
+static void
+count_wait(FlowPass *pass, int64 began_us)
 {
-	return is_streamed && !is_exempt && *(volatile bool *) &shared->state.holds_streamed;
-}
+	int64		waited_us = monotonic_us() - began_us;
 
-static int64
-next_wait_us(FlowPass *pass, bool is_streamed)
-{
-	if (is_held(is_streamed))
-		return POLL_MS * INT64CONST(1000);
-	if (!pass->has_ticket && shared->is_limited && !is_exempt)
-	{
-		int64		now_us = monotonic_us();
-
-		SpinLockAcquire(&shared->mutex);
-		pass->ticket = flow_queue_enter(&shared->queue, now_us, (double) pass->change_bytes + FLOW_ENTRY_COST);
-		SpinLockRelease(&shared->mutex);
-		pass->has_ticket = true;
-	}
-	return pass->has_ticket ? remaining_wait_us(pass->ticket) : 0;
+	if (pass->waited_us == 0)
+		pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_throttled, 1);
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.throttle_wait_us, waited_us);
+	pass->waited_us += waited_us;
 }
 
 FlowPass
-flow_control_wait(uint64 change_bytes, bool is_streamed)
+flow_control_wait(uint64 change_bytes)
 {
 	FlowPass	pass = {.change_bytes = change_bytes};
 	int64		began_us;
 	int64		wait_us;
 	Deadline	deadline;
 
-	if ((wait_us = next_wait_us(&pass, is_streamed)) == 0)
+	if (!shared->is_limited || is_exempt)
 		return pass;
 	began_us = monotonic_us();
+	SpinLockAcquire(&shared->mutex);
+	pass.ticket = flow_queue_enter(&shared->queue, began_us, (double) change_bytes + FLOW_ENTRY_COST);
+	SpinLockRelease(&shared->mutex);
+	pass.has_ticket = true;
+	if ((wait_us = remaining_wait_us(pass.ticket)) == 0)
+		return pass;
 
 	/*
 	 * The transaction holds its locks meanwhile.  If one of them blocks apply, it is marked for
@@ -130,12 +127,58 @@ flow_control_wait(uint64 change_bytes, bool is_streamed)
 	deadline = deadline_in_ms(longest_wait_ms());
 	while (wait_us > 0 && !proposal_own_doom(NULL) &&
 		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))
-		wait_us = next_wait_us(&pass, is_streamed);
-
-	pass.waited_us = monotonic_us() - began_us;
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_throttled, 1);
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.throttle_wait_us, pass.waited_us);
+		wait_us = remaining_wait_us(pass.ticket);
+	count_wait(&pass, began_us);
 	return pass;
+}
+
+static uint64
+best_index(bool has_waited)
+{
+	Deadline	active_until = deadline_in_ms(ACTIVE_MS);
+	uint64		index;
+
+	SpinLockAcquire(&shared->mutex);
+	index = shared->state.best_index;
+	if (has_waited)
+		shared->active_until = active_until;
+	SpinLockRelease(&shared->mutex);
+	return index;
+}
+
+/* Gives up like flow_control_wait(), but only while no replica makes progress. */
+static void
+wait_for_index(FlowPass *pass, uint64 index)
+{
+	int64		began_us = monotonic_us();
+	uint64		reached = best_index(false);
+	Deadline	deadline = deadline_in_ms(longest_wait_ms());
+
+	if (reached >= index)
+		return;
+	while (reached < index && !proposal_own_doom(NULL) && wait_until(deadline, POLL_MS, WAIT_FLOW_CONTROL))
+	{
+		uint64		now_reached = best_index(true);
+
+		if (now_reached > reached)
+		{
+			reached = now_reached;
+			deadline = deadline_in_ms(longest_wait_ms());
+		}
+	}
+	count_wait(pass, began_us);
+}
+
+void
+flow_control_wait_for_pieces(FlowPass *pass, uint64 last_piece_index, int64 began_us)
+{
+	if (!shared->streams_wait || is_exempt)
+		return;
+	wait_for_index(pass, last_piece_index);
+
+	/* Waiting costs a report interval, too much for a series that the replicas can follow. */
+	if (monotonic_us() - began_us < quorum_max_apply_lag_ms * INT64CONST(1000) || quorum_max_apply_lag_ms == 0)
+		shared->streams_wait = false;
 }
 
 void
@@ -162,7 +205,7 @@ flow_control_is_active(double *rate, uint32 *node_id)
 	*node_id = shared->state.limiting_node_id;
 	active_until = shared->active_until;
 	SpinLockRelease(&shared->mutex);
-	return *rate != 0 && !deadline_has_passed(active_until);
+	return (*rate != 0 || shared->streams_wait) && !deadline_has_passed(active_until);
 }
 
 int64

@@ -26,7 +26,8 @@ typedef struct FlowState
 {
 	double		rate;			/* cost per second; 0: no limit */
 	uint32		limiting_node_id;
-	bool		holds_streamed; /* there is no rate, but streamed transactions wait */
+	bool		streams_lag;	/* see flow_rule_streams_lag() */
+	uint64		best_index;		/* see flow_rule_best_index() */
 	int64		current_until_us;	/* until then a read on this node would not wait for long */
 	int			node_count;
 	NodeBacklog nodes[QUORUM_MAX_MEMBERS];
@@ -57,14 +58,24 @@ typedef struct FlowPass
  * Waits until a transaction with so many bytes of changes may be proposed.  Nothing is decided yet,
  * so a cancel is an ordinary one.
  */
-extern FlowPass flow_control_wait(uint64 change_bytes, bool is_streamed);
+extern FlowPass flow_control_wait(uint64 change_bytes);
+
+/*
+ * After a streamed transaction has sent its pieces, which began at began_us.  If the replicas have
+ * lately been too slow for such transactions, waits until one of them has applied the last piece.
+ * What is not committed delays no failover.
+ */
+extern void flow_control_wait_for_pieces(FlowPass *pass, uint64 last_piece_index, int64 began_us);
 
 /* Charges for the rest of its log entry, such as the keys, once that has been encoded. */
 extern void flow_control_note_entry(const FlowPass *pass, uint64 entry_bytes, bool holds_changes);
 
 /* ---- monitoring ---- */
 
-/* Are commits being delayed?  If so, sets the bytes per second and the node that is the cause. */
+/*
+ * Are commits being delayed?  If so, sets the node that is the cause, and the bytes per second, which
+ * are 0 if only streamed transactions wait.
+ */
 extern bool flow_control_is_active(double *rate, uint32 *node_id);
 
 extern int64 flow_control_backlog_us(uint32 node_id);	/* -1: not known */

@@ -265,9 +265,12 @@ make_own_report(NodeReport *report)
 	report->newest_log_format = LOG_FORMAT_NEWEST;
 	report->server_version = PG_VERSION_NUM;
 	report->leader_priority = known->leader_priority;
+	report->has_cluster_slots = quorum_cluster_slots;
 	report->chosen_index = turn_chosen_index();
 	report->has_applied_index = turn_is_initialised();
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
+	pg_read_barrier();			/* streaming apply begins before the applied index passes its pieces */
+	report->streamed_index = pg_atomic_read_u64(&QuorumShmem->performed_ahead);
 	report->awaited_index = known_nodes_awaited_index();
 	report->has_quarantine = pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0;
 	report->blocked_by = (uint32) QuorumShmem->apply_blocked_by;
@@ -314,6 +317,26 @@ known_nodes_get(KnownNode *nodes)
 			nodes[count++] = known->nodes[i];
 	LWLockRelease(known->lock);
 	return count;
+}
+
+char *
+known_nodes_without_cluster_slots(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	KnownNode  *node = palloc(sizeof(KnownNode));
+	char	   *names = NULL;
+
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *member = &status->members[i];
+
+		if (!member->is_witness && known_nodes_find(member->node_id, node) && !node->report.has_cluster_slots)
+			names = names == NULL ? pstrdup(member->node_name) : psprintf("%s, %s", names, member->node_name);
+	}
+	pfree(node);
+	pfree(status);
+	return names;
 }
 
 /* ---- waiting for the others ---- */

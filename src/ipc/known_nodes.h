@@ -54,6 +54,9 @@ extern bool known_nodes_find(uint32 node_id, KnownNode *node);
 /* Room for QUORUM_MAX_MEMBERS; returns how many there are.  This node is the first, if it is in a cluster. */
 extern int	known_nodes_get(KnownNode *nodes);
 
+/* The names of the other members with tables that last reported quorum.cluster_slots = off, or NULL. */
+extern char *known_nodes_without_cluster_slots(void);
+
 /* As quorum.status shows it; empty: nothing is wrong. */
 extern void own_last_error(char *text, Size size);
 

@@ -138,6 +138,8 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->has_quarantine ? 1 : 0, 1);
 	put_text(cursor, report->join_progress);
 	put(cursor, report->is_in_initial_sync ? 1 : 0, 1);
+	put(cursor, report->has_cluster_slots ? 1 : 0, 1);
+	put(cursor, report->streamed_index, 8);
 }
 
 static void
@@ -175,6 +177,8 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	report->has_quarantine = get(cursor, 1) != 0;
 	get_text(cursor, report->join_progress, sizeof(report->join_progress));
 	report->is_in_initial_sync = get(cursor, 1) != 0;
+	report->has_cluster_slots = get(cursor, 1) != 0;
+	report->streamed_index = get(cursor, 8) & PG_INT64_MAX;
 }
 
 /* ---- frames ---- */

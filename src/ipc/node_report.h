@@ -70,6 +70,8 @@ typedef struct NodeReport
 	bool		has_quarantine;
 	char		join_progress[REPORT_PROGRESS_BYTES];	/* empty: it is not joining, or extension 1.1 */
 	bool		is_in_initial_sync; /* it joins, has no tables yet, and accepts no links */
+	bool		has_cluster_slots;	/* quorum.cluster_slots; extension 1.1 has no such setting */
+	uint64		streamed_index; /* open transactions are applied up to this piece; 0: none, or extension 1.1 */
 	uint32		blocked_by;		/* process that keeps the next entry from being applied; 0: none */
 	uint32		journal_sync_us;	/* how long its journal takes to be durable, of late; 0: not known */
 	uint64		journal_syncs;	/* since its server was started, … */

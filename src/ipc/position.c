@@ -36,6 +36,7 @@
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
+#include "log/markers/marked_commits.h"
 
 #define APPLIED_INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
@@ -175,6 +176,7 @@ position_find(void)
 	for (uint64 later = Max(index, 1); later <= ring.highest; later++)
 		if (position_ring_has(&ring, later))
 			turn_found_committed(later);
+	marked_commits_start(index, ring.highest);
 	return index;
 }
 
@@ -240,6 +242,23 @@ position_record(uint64 index)
 	(void) move_row(index, &previous);
 }
 
+/* Not by SQL, which a publication FOR ALL TABLES would refuse for want of a replica identity. */
+void
+position_reset(void)
+{
+	Relation	relation = open_position(RowExclusiveLock);
+	HeapTupleData tuple;
+	Buffer		buffer;
+
+	if (fetch_by_scan(relation, &tuple, &buffer))
+	{
+		if (index_of(relation, &tuple) != 0)
+			update_heap_row(relation, &tuple.t_self, make_successor(relation, &tuple, 0));
+		ReleaseBuffer(buffer);
+	}
+	table_close(relation, NoLock);
+}
+
 void
 position_note_own(uint64 index)
 {
@@ -251,6 +270,7 @@ position_note_own(uint64 index)
 		has_new_ring = OidIsValid(position_ring_relid());
 	}
 	own_index = index;
+	mark_entry_end(index);
 }
 
 /*
@@ -274,6 +294,7 @@ tell_catalog_changes(void)
 void
 position_at_commit(void)
 {
+	marked_commits_at_commit();
 	if (has_new_tid || own_index != 0)
 		tell_catalog_changes();
 	if (has_new_tid)
@@ -294,6 +315,7 @@ position_at_abort(void)
 	has_new_tid = has_new_ring = false;
 	own_index = 0;
 	position_ring_at_abort();
+	marked_commits_at_abort();
 }
 
 uint64

@@ -29,6 +29,9 @@ extern void position_record(uint64 index);
 extern void position_at_commit(void);
 extern void position_at_abort(void);
 
+/* The node leaves its cluster, and no worker is at work: sets the row to 0. */
+extern void position_reset(void);
+
 /* The apply worker's start: finds the rows with scans and publishes where they are.  Returns up to which index all is there; what is there behind it is told to turn.h. */
 extern uint64 position_find(void);
 

@@ -45,9 +45,12 @@ typedef struct Notification
 	char	   *name;
 } Notification;
 
+void		(*service_changes_on_locks) (void) = NULL;
+
 static ConditionVariable *locks_changed = NULL;
 
 static bool lease_has_changed = false;	/* by the current transaction, as the next */
+static bool keeper_has_changed = false;	/* which renews the locks of sessions */
 static bool age_counts = false;	/* of a row that has changed */
 static List *notifications = NIL;	/* of the apply worker; in TopTransactionContext, as the next */
 static HTAB *noted_hashes = NULL;
@@ -104,7 +107,7 @@ told_column(ServiceTable table, TupleTableSlot *old_row, TupleTableSlot *new_row
 	switch (table)
 	{
 		case SERVICE_LEASE:
-			*channel = "quorum.locks";
+			*channel = LOCKS_CHANNEL;
 			return old_row != NULL && new_row != NULL && number_of(old_row, LEASE_TOKEN) == number_of(new_row, LEASE_TOKEN) ? 0 : LEASE_NAME;
 		case SERVICE_MESSAGE:
 			*channel = "quorum.messages";
@@ -179,6 +182,7 @@ service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot 
 	if (table == SERVICE_TABLE_COUNT)
 		return;
 	lease_has_changed |= table == SERVICE_LEASE;
+	keeper_has_changed |= table == SERVICE_KEEPER;
 	if (!age_counts && (table == SERVICE_LEASE || table == SERVICE_KEEPER || table == SERVICE_MESSAGE))
 	{
 		lease_clock_prepare();
@@ -187,6 +191,12 @@ service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot 
 	column = told_column(table, old_row, new_row, &channel);
 	if (column != 0)
 		tell(channel, text_of(new_row != NULL ? new_row : old_row, column), by_log);
+}
+
+void
+service_changes_note_lock(const char *name)
+{
+	tell(LOCKS_CHANNEL, name, true);
 }
 
 /* ---- the apply worker's commit ---- */
@@ -261,13 +271,15 @@ service_changes_committed(uint64 index)
 		lease_clock_note(index);
 	if (lease_has_changed)
 		ConditionVariableBroadcast(locks_changed);
+	if (lease_has_changed || keeper_has_changed)
+		service_changes_on_locks();
 	service_changes_forget();
 }
 
 pg_attribute_hot void
 service_changes_forget(void)
 {
-	lease_has_changed = age_counts = false;
+	lease_has_changed = keeper_has_changed = age_counts = false;
 	notifications = NIL;
 	noted_hashes = NULL;
 }

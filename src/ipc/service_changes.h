@@ -15,6 +15,8 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
+#define LOCKS_CHANNEL "quorum.locks"
+
 extern Size service_changes_shmem_size(void);
 extern void service_changes_shmem_startup(void);
 
@@ -24,12 +26,18 @@ extern void service_changes_shmem_startup(void);
  */
 extern void service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row, bool by_log);
 
+/* For a lock whose row has not changed.  The caller goes on as with by_log. */
+extern void service_changes_note_lock(const char *name);
+
 /* Before the commit of what the log says.  Never waits for long, nor fails for want of room: then it is not sent. */
 extern void service_changes_notify(void);
 
 /* After the commit of what was noted, at that index of the log; and after an abort. */
 extern void service_changes_committed(uint64 index);
 extern void service_changes_forget(void);
+
+/* Called after a commit that took, renewed or released a lock.  _PG_init sets it. */
+extern void (*service_changes_on_locks) (void);
 
 /* ---- who waits for a lock ---- */
 

@@ -11,6 +11,7 @@
 #include "miscadmin.h"
 #include "storage/proc.h"
 
+#include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "ipc/proposal_queue_internal.h"
 #include "ipc/read_round.h"
@@ -57,6 +58,10 @@ static uint64
 grant_limit(void)
 {
 	uint64		limit = Min(proposal_queue->open_index, proposal_queue->applied_index + proposal_queue->commit_window);
+
+	/* Logical decoding follows the order of the commit records, which must be that of the log. */
+	if (quorum_cluster_slots)
+		return Min(limit, proposal_queue->applied_index + 1);
 
 	/* The gaps that exist are filled, and no new one is opened. */
 	return proposal_queue->order_holders > 0 ? Min(limit, proposal_queue->highest_granted) : limit;

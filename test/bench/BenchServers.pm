@@ -18,6 +18,7 @@ C<find_leader> keeps that of pg_quorum. All settings are the same for all: Postg
 C<shared_buffers=1GB max_wal_size=8GB>. Servers that still run when the
 program ends are stopped at once. C<delay_links($ms)>: what the servers of systems that are made from then on send each other is under way for so long. It begins with
 BENCH_DELAY_MS (0). C<drop_system> stops the servers of a system and removes their data.
+The system C<slots> is a second cluster of pg_quorum, with quorum.cluster_slots.
 After C<use_tls>, new servers connect to each other with TLS and verify the certificate.
 
 =cut
@@ -36,12 +37,12 @@ use Time::HiRes qw(time usleep);
 
 our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader wait_caught_up
   wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return
-  selection load_tables);
+  selection load_tables is_cluster);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
-our %members = (plain => ['plain'], sync => [qw(sync1 sync2 sync3)], quorum => [qw(n1 n2 n3)]);
-our %head = (plain => 'plain', sync => 'sync1', quorum => 'n1');
+our %members = (plain => ['plain'], sync => [qw(sync1 sync2 sync3)], quorum => [qw(n1 n2 n3)], slots => [qw(s1 s2 s3)]);
+our %head = (plain => 'plain', sync => 'sync1', quorum => 'n1', slots => 's1');
 
 my $ticks = sysconf(_SC_CLK_TCK);
 my $delay_ms = $ENV{BENCH_DELAY_MS} || 0;
@@ -127,6 +128,8 @@ sub make_instance
 	return $instance;
 }
 
+sub is_cluster { my ($system) = @_; return $system eq 'quorum' || $system eq 'slots'; }
+
 sub make_system
 {
 	my ($system) = @_;
@@ -149,17 +152,19 @@ sub make_system
 	}
 	else
 	{
-		foreach my $name (@{ $members{quorum} })
+		my ($first, @others) = @{ $members{$system} };
+		my $settings = $system eq 'slots' ? "wal_level = logical\nquorum.cluster_slots = on\n" : '';
+		foreach my $name ($first, @others)
 		{
-			make_instance($name, "shared_preload_libraries = 'pg_quorum'\n");
+			make_instance($name, "shared_preload_libraries = 'pg_quorum'\n$settings");
 			sql($name, 'CREATE EXTENSION pg_quorum');
 			sql($name, 'CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer');
 		}
-		sql('n1', "SELECT quorum.create_cluster('n1', '" . peer_conninfo('n1', 'quorum_link') . "')");
-		wait_until('a leader', sub { find_leader() });
-		sql($_, "SELECT quorum.join_cluster('$_', '" . peer_conninfo($_, 'quorum_link') . "', '" . peer_conninfo('n1', 'postgres') . "')")
-		  foreach qw(n2 n3);
-		wait_until('a leader', sub { find_leader() });
+		sql($first, "SELECT quorum.create_cluster('$first', '" . peer_conninfo($first, 'quorum_link') . "')");
+		wait_until('a leader', sub { find_leader_of($system) });
+		sql($_, "SELECT quorum.join_cluster('$_', '" . peer_conninfo($_, 'quorum_link') . "', '" . peer_conninfo($first, 'postgres') . "')")
+		  foreach @others;
+		wait_until('a leader', sub { find_leader_of($system) });
 	}
 	return;
 }
@@ -261,12 +266,15 @@ sub close_observer
 }
 
 # Sets where the clients of pg_quorum go.
-sub find_leader
+sub find_leader { my (@names) = @_; return find_leader_of('quorum', @names); }
+
+sub find_leader_of
 {
-	foreach my $name (@_ ? @_ : @{ $members{quorum} })
+	my ($system, @names) = @_;
+	foreach my $name (@names ? @names : @{ $members{$system} })
 	{
 		my $answer = observe($name, q{SELECT role = 'leader' AND has_quorum FROM quorum.status});
-		return $head{quorum} = $name if defined $answer && $answer eq 't';
+		return $head{$system} = $name if defined $answer && $answer eq 't';
 	}
 	return;
 }
@@ -300,12 +308,12 @@ sub wait_caught_up
 		wait_until('the standbys to replay',
 			sub { (observe('sync1', 'SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_flush_lsn()') || 0) == 2 });
 	}
-	elsif ($system eq 'quorum')
+	elsif (is_cluster($system))
 	{
 		my $chosen;
 		wait_until('a leader',
-			sub { find_leader() and $chosen = observe($head{quorum}, 'SELECT chosen_index FROM quorum.status') });
-		foreach my $name (@{ $members{quorum} })
+			sub { find_leader_of($system) and $chosen = observe($head{$system}, 'SELECT chosen_index FROM quorum.status') });
+		foreach my $name (@{ $members{$system} })
 		{
 			wait_until("$name to apply", sub { (observe($name, 'SELECT applied_index FROM quorum.status') || 0) >= $chosen });
 		}
@@ -344,7 +352,7 @@ sub load_tables
 	my $filled = sql($head{$system}, q{SELECT string_agg(relname, ', ') FROM pg_class
 		WHERE relnamespace = 'bench'::regnamespace AND relkind = 'r' AND pg_relation_size(oid) > 0});
 	return unless $filled;
-	sql($_, "VACUUM ANALYZE $filled") foreach $system eq 'quorum' ? @{ $members{quorum} } : $head{$system};
+	sql($_, "VACUUM ANALYZE $filled") foreach is_cluster($system) ? @{ $members{$system} } : $head{$system};
 	wait_caught_up($system);
 	return;
 }

@@ -29,8 +29,8 @@ my @links = split ' ', $ENV{BENCH_LINKS} // '0 1';
 my $tls = $ENV{BENCH_TLS} // 1;
 my $failovers = $ENV{BENCH_FAILOVERS} // 5;
 my $protocol = $ENV{BENCH_PROTOCOL} || 'prepared';
-my %name_of = (plain => 'plain', sync => 'synchronous', quorum => 'pg_quorum');
-my @systems = selection('BENCH_SYSTEMS', qw(plain sync quorum));
+my %name_of = (plain => 'plain', sync => 'synchronous', quorum => 'pg_quorum', slots => 'cluster slots');
+my @systems = $ENV{BENCH_SYSTEMS} ? selection('BENCH_SYSTEMS', qw(plain sync quorum slots)) : qw(plain sync quorum);
 my @workloads = selected_workloads();
 
 my $began = time();
@@ -44,10 +44,10 @@ foreach my $delay (@links)
 	my $has_quorum = grep { $_ eq 'quorum' } @measured;
 	delay_links($delay);
 	make_system($_) foreach @measured;
-	if ($has_quorum)
+	foreach my $system (grep { is_cluster($_) } @measured)
 	{
-		sql($head{quorum}, "SELECT quorum.set_writes('leader')");
-		sql($head{quorum}, 'SELECT quorum.replicate_database()');
+		sql($head{$system}, "SELECT quorum.set_writes('leader')");
+		sql($head{$system}, 'SELECT quorum.replicate_database()');
 	}
 	my @results = map { measure_workload($_, @measured) } @workloads;
 	print $delay ? "### Links with a delay of $delay ms each way\n\n" : "### Loopback\n\n";
@@ -199,16 +199,17 @@ sub print_throughput
 	my ($results, @measured) = @_;
 	my @names = @name_of{@measured};
 	my ($baseline) = grep { $results->[0]{runs}{$_} } qw(sync plain);
-	my @baselines = $baseline && $results->[0]{runs}{quorum} ? $baseline : ();
+	my @ratios = grep { $results->[0]{runs}{ $_->[0] } && $results->[0]{runs}{ $_->[1] } }
+	  ($baseline ? [ 'quorum', $baseline ] : ()), [qw(slots quorum)];
 	print "Transactions per second, and p99 latency in ms:\n\n";
-	print_header(@names, (map { "pg_quorum / $name_of{$_}" } @baselines),
+	print_header(@names, (map { join(' / ', @name_of{@$_}) } @ratios),
 		'p99: ' . join(' / ', @names), 'failed', 'stolen');
 	foreach my $result (@$results)
 	{
 		print_row(
 			@$result{qw(title clients)},
 			(map { with_spread(values_of($result, $_, 'rate')) } @measured),
-			(map { ratio($result, $_) } @baselines),
+			(map { ratio($result, @$_) } @ratios),
 			join(' / ', map { number(median(values_of($result, $_, 'p99'))) } @measured),
 			join(' / ', map { sum0(values_of($result, $_, 'failed')) } @measured),
 			sprintf('%.0f%%', max(map { values_of($result, $_, 'stolen') } @measured)));
@@ -287,10 +288,10 @@ sub with_spread
 # Ratios are taken within each round, so that a slow period of the machine affects both sides.
 sub ratio
 {
-	my ($result, $baseline) = @_;
-	my @quorum = values_of($result, 'quorum', 'rate');
+	my ($result, $system, $baseline) = @_;
+	my @rates = values_of($result, $system, 'rate');
 	my @other = values_of($result, $baseline, 'rate');
-	my @ratios = map { $quorum[$_] / $other[$_] } 0 .. $#quorum;
+	my @ratios = map { $rates[$_] / $other[$_] } 0 .. $#rates;
 	return sprintf('**%.2f** (%.2f to %.2f)', median(@ratios), min(@ratios), max(@ratios));
 }
 

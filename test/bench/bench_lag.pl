@@ -123,14 +123,14 @@ sub measure_workload
 	foreach my $round (1 .. $repeat)
 	{
 		my ($rate, $backlog, $time) = kill_under_load($workload);
-		printf STDERR "%-10s kill %2d: %.0f commits/s, backlog %.2f s, writes after %.2f s\n",
+		printf STDERR "%-10s kill %2d: %.1f commits/s, backlog %.2f s, writes after %.2f s\n",
 		  $workload->{name}, $round, $rate, $backlog, $time;
 		push @rates, $rate;
 		push @backlogs, $backlog;
 		push @times, $time;
 	}
 	my $healthy = median(@{ $tps{none} });
-	printf "| %s | %.0f | %.0f%% | %.0f%% | %.0f%% | %.2f (%.2f) | %.2f (%.2f) |\n", $workload->{title}, $healthy,
+	printf "| %s | %.1f | %.0f%% | %.0f%% | %.0f%% | %.2f (%.2f) | %.2f (%.2f) |\n", $workload->{title}, $healthy,
 	  (map { 100 * median(@$_) / $healthy } $tps{slow}, $tps{frozen}, \@rates),
 	  map { median(@$_), max(@$_) } \@backlogs, \@times;
 	wait_caught_up('quorum');

@@ -12,7 +12,7 @@ SteadyWrites - an application that keeps writing, and remembers what was acknowl
 
 =head1 DESCRIPTION
 
-The client is test/programs/steady_writes.py.  It logs in to the database C<app> as the role C<shop>, and
+The client is test/programs/steady_writes.py.  It logs in to C<database> (default C<app>) as the role C<shop>, and
 finds the writable node through libpq's host list.  It sleeps C<pause> seconds between writes.  No two
 attempts of a test have the same id.
 
@@ -41,8 +41,8 @@ sub start
 	my $self = bless { acknowledged => [], failed => [], offset => 0 }, $class;
 	my $number = push @clients, $self;
 	my @nodes = @{ $options{nodes} };
-	my $conninfo = sprintf('host=%s port=%s dbname=app user=shop target_session_attrs=read-write',
-		join(',', map { $_->host } @nodes), join(',', map { $_->port } @nodes));
+	my $conninfo = sprintf('host=%s port=%s dbname=%s user=shop target_session_attrs=read-write',
+		join(',', map { $_->host } @nodes), join(',', map { $_->port } @nodes), $options{database} // 'app');
 	$self->{file} = "$PostgreSQL::Test::Utils::log_path/writes_${$}_$number.log";
 	$self->{process} = IPC::Run::start(
 		[ '/usr/bin/python3', "$ENV{TESTDIR}/test/programs/steady_writes.py",

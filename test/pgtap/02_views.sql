@@ -18,7 +18,7 @@ SELECT is(pg_temp.shape_of('quorum.nodes'),
 	'link_state text, link_kind text, link_error text, link_since timestamp with time zone, newest_log_format integer, '
 	'role text, trouble text, last_error text, stopped_at_index bigint, blocked_by integer, lag_time interval, journal_sync_time interval, '
 	'leader_priority integer, version text, server_version text, reported_at timestamp with time zone, apply_backlog interval, '
-	'joining boolean, join_progress text', 'quorum.nodes');
+	'joining boolean, join_progress text, cluster_slots boolean', 'quorum.nodes');
 SELECT is(pg_temp.shape_of('quorum.tables'),
 	'schema_name name, table_name name, state text, row_count bigint, estimated_rows bigint, origin_node text, '
 	'activated_index bigint, table_id bigint', 'quorum.tables');

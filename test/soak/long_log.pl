@@ -89,9 +89,13 @@ foreach my $node ($cluster->nodes)
 	my $name = $node->name;
 	my ($most) = sort { $b <=> $a } map { $_->{$name}{journal} } @reports;
 	cmp_ok($most, '<=', 10 * 16 * $MB, "$name: the journal never had more than ten segments, as all nodes were there");
+
+	# The compactor holds one log snapshot, and its first one of a full memory comes a little later.
+	my ($full) = grep { $reports[$_]{$name}{state} > $reports[-1]{$name}{state} - $MB } 1 .. $#reports;
+	cmp_ok($full, '<=', $reports / 2, "$name: the log snapshot stopped growing in the first half");
 	foreach my $worker (@workers)
 	{
-		my $growth = $reports[-1]{$name}{$worker} - $reports[1]{$name}{$worker};
+		my $growth = $reports[-1]{$name}{$worker} - $reports[$full]{$name}{$worker};
 		cmp_ok($growth, '<', 4 * 1024, "$name: since certification's memory was full $worker has not grown");
 	}
 }

@@ -250,14 +250,24 @@ test_streamed_transactions(void)
 	FlowReplica one = {.last = {.applied_index = 9, .lag_ms = 600}};
 	FlowReplica other = one;
 	const FlowReplica *both[] = {&one, &other};
+	int			best = 0;
 
-	ok(flow_rule_holds_streamed(both, 2, 1000, 10), "a streamed transaction waits while all lack the last one");
-	ok(!flow_rule_holds_streamed(both, 2, 0, 10), "but not with flow control off");
-	ok(!flow_rule_holds_streamed(both, 0, 1000, 10), "nor without a replica that could take over");
+	ok(flow_rule_streams_lag(both, 2, 1000, 10), "streams lag while all replicas lack the last one");
+	ok(!flow_rule_streams_lag(both, 2, 0, 10), "but not with flow control off");
+	ok(!flow_rule_streams_lag(both, 0, 1000, 10), "nor without a replica that could take over");
 	other.last.lag_ms = 400;
-	ok(!flow_rule_holds_streamed(both, 2, 1000, 10), "nor if one lags only a little");
+	ok(!flow_rule_streams_lag(both, 2, 1000, 10), "nor if one lags only a little");
 	other.last = (FlowReport) {.applied_index = 10, .lag_ms = 600};
-	ok(!flow_rule_holds_streamed(both, 2, 1000, 10), "nor if one has applied the last one");
+	ok(!flow_rule_streams_lag(both, 2, 1000, 10), "nor if one has applied the last one");
+
+	ok(flow_rule_best_index(both, 2, 1000, &best) == 10 && best == 1, "a stream waits for the best replica");
+	other.last.streamed_index = 5;
+	ok(flow_rule_best_index(both, 2, 1000, &best) == 9, "pieces that it has only passed over do not count");
+	one.last.streamed_index = 12;
+	ok(flow_rule_best_index(both, 2, 1000, &best) == 9, "nor pieces beyond its applied index");
+	ok(flow_rule_best_index(both, 0, 1000, &best) == UINT64_MAX &&
+	   flow_rule_best_index(both, 2, 0, &best) == UINT64_MAX,
+	   "nothing is waited for without a replica, or with flow control off");
 }
 
 static void

@@ -36,10 +36,12 @@
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
+#include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"
@@ -219,7 +221,7 @@ forget_tables(void)
 	internal_query_run("DELETE FROM quorum.table_health");
 	internal_query_run("DELETE FROM quorum.check_result");
 	internal_query_run("DELETE FROM quorum.table_check");
-	internal_query_run("UPDATE quorum.position SET applied_index = 0 WHERE applied_index <> 0");
+	position_reset();
 	position_ring_forget(0);
 }
 
@@ -227,8 +229,17 @@ forget_tables(void)
 static void
 empty_service_tables(void)
 {
-	for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
+	for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
 		internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
+}
+
+/* What these tables describe, such as cluster slots, does not outlive the membership. */
+static void
+empty_other_service_tables(void)
+{
+	for (int i = COORDINATION_TABLE_COUNT; i < SERVICE_TABLE_COUNT; i++)
+		if (OidIsValid(service_table_relid((ServiceTable) i)))
+			internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
 }
 
 /* Nobody else has them.  Locks end with their cluster.  Messages stay in their order; but places in its log say nothing in the next one, which begins at 1. */
@@ -245,6 +256,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 {
 	bool		force = PG_GETARG_BOOL(0);
 	bool		others_go_on = false;
+	Departure	departure = DEPARTURE_IN_DOUBT;
 	NodeIdentity identity;
 
 	require_shared_state();
@@ -260,13 +272,17 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 
 		require_membership(&identity);
 		others_go_on = !force && !is_only_member(&identity);
+		if (!force)
+			departure = others_go_on ? DEPARTURE_OTHERS_GO_ON : DEPARTURE_OF_LAST_MEMBER;
 		is_needed = force || !leave_log(&identity);
 		set_journal_aside(&identity, is_needed);
 	}
 	if (identity.node_id != 0)
 		restart_workers();
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
+	subscriptions_stop();
 	forget_tables();
+	subscriptions_leave_cluster(departure);
 	if (OidIsValid(service_table_relid(SERVICE_LEASE)))
 	{
 		if (others_go_on)
@@ -274,6 +290,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 		else
 			end_service_tables();
 	}
+	empty_other_service_tables();
 	ereport(NOTICE,
 			(errmsg("this server no longer belongs to a cluster"),
 			 errdetail("The replicated tables keep their rows and are now ordinary tables.")));

@@ -34,6 +34,7 @@
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "log/entries/log_state_file.h"
+#include "replica/subscriptions/registry.h"
 
 #define START_OVER_HINT \
 	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
@@ -53,7 +54,8 @@ typedef struct LeaderLog
 
 /*
  * The copy would share its source's replication slot on the publisher, but not its progress.  Whenever
- * it got the slot, it would apply again what the source has applied and not yet confirmed.
+ * it got the slot, it would apply again what the source has applied and not yet confirmed.  A
+ * subscription that follows the leader does not run on a copy.
  */
 static void
 refuse_subscriptions(void)
@@ -62,9 +64,9 @@ refuse_subscriptions(void)
 
 	if (max_logical_replication_workers == 0)
 		return;
-	names = sql_execute("SELECT subname FROM pg_subscription AS s JOIN pg_database AS d ON d.oid = s.subdbid"
-						" WHERE s.subenabled AND d.datname = current_database() LIMIT 1",
-						(SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	names = registry_query("SELECT subname FROM pg_subscription AS s"
+						   " WHERE s.subenabled AND " IN_THIS_DATABASE " AND NOT %s LIMIT 1",
+						   registry_is_installed() ? IS_COPY : "false");
 	if (names.row_count > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

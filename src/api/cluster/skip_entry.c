@@ -28,6 +28,7 @@
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
+#include "log/markers/stream_operations.h"
 #include "log/rows/writeset_row.h"
 #include "transaction/remote/node_check.h"
 
@@ -98,6 +99,9 @@ add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint
 			(void) writeset_read_u64(reader);
 			return true;
 		case WRITESET_NEXT_XID:
+			return true;
+		case WRITESET_STREAM:
+			stream_operation_skip(reader);
 			return true;
 		case WRITESET_NOTIFICATION:
 		case WRITESET_ANALYZE:

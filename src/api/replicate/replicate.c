@@ -46,6 +46,7 @@
 #include "log/entries/piece.h"
 #include "log/entries/writeset.h"
 #include "log/sequences/number_shares.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/remote/held_peers.h"
@@ -399,6 +400,11 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("table \"%s\" stays replicated", RelationGetRelationName(relation)),
 				 errdetail("The cluster's locks, queues and settings depend on this table.")));
+	if (is_subscription_table(relation))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("table \"%s\" stays replicated", RelationGetRelationName(relation)),
+				 errdetail("Subscriptions that follow the leader depend on this table.")));
 	entry = replicated_table_by_relid(relation_id);
 	if (entry == NULL)
 		ereport(ERROR,
@@ -428,5 +434,6 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 	number_shares_end(relation_id);
 	catalog_bracket_close(&bracket);
 	capture_add_control(control.data, control.len, table.table_id, relation_id);
+	subscriptions_require_replicated_tables();
 	PG_RETURN_VOID();
 }

@@ -52,6 +52,7 @@
 #include "replica/schema/schema_dump.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/schema/view_rows.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/large_objects.h"
 #include "transaction/remote/catalog_difference.h"
@@ -475,6 +476,7 @@ end_replication(char *name, Oid schema)
 	schema_do_own_work(set_complete, &record);
 	schema_do_own_work(run_query, psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
+	subscriptions_require_replicated_tables();
 }
 
 Datum
@@ -503,6 +505,7 @@ quorum_unreplicate_database(PG_FUNCTION_ARGS)
 	if (adoption_is_unfinished())
 	{
 		adoption_cancel();
+		subscriptions_require_replicated_tables();
 		PG_RETURN_VOID();
 	}
 	if (!database_is_replicated())

@@ -34,6 +34,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/internal_query.h"
 #include "log/rows/object_names.h"
+#include "replica/subscriptions/subscriptions.h"
 
 static void
 refuse(int sqlstate, Relation relation, const char *detail, const char *hint)
@@ -96,7 +97,7 @@ check_ownership_by_system(Relation relation)
 	if (IsCatalogRelation(relation) || IsCatalogNamespace(RelationGetNamespace(relation)) ||
 		RelationGetNamespace(relation) == get_namespace_oid("information_schema", true))
 		refuse(ERRCODE_WRONG_OBJECT_TYPE, relation, "The table is a system table.", NULL);
-	if (OidIsValid(extension) && service_table_of(relation) == SERVICE_TABLE_COUNT)
+	if (OidIsValid(extension) && service_table_of(relation) == SERVICE_TABLE_COUNT && !is_subscription_table(relation))
 		refuse(ERRCODE_WRONG_OBJECT_TYPE, relation, "The table belongs to an extension.", NULL);
 }
 

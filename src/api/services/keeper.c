@@ -29,6 +29,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "api/services/expiry.h"
 #include "api/services/keeper.h"
 #include "base/catalog/service_tables.h"
 #include "base/node/config.h"
@@ -118,9 +119,8 @@ ms_since_renewal(void)
 
 /* ---- client backends ---- */
 
-/* False: it does not run. */
-static bool
-wake(void)
+bool
+keeper_wake(void)
 {
 	Latch	   *latch;
 
@@ -138,9 +138,9 @@ runs(void)
 	return *(Latch *volatile *) &shared->latch != NULL;
 }
 
-/* One that was asked for a moment ago may be on its way.  False: there is no place for it. */
-static bool
-start(void)
+/* One that was asked for a moment ago may be on its way. */
+bool
+keeper_start(void)
 {
 	uint64		asked_at = pg_atomic_read_u64(&shared->started_at_ms);
 	BackgroundWorker worker;
@@ -148,7 +148,6 @@ start(void)
 	if (runs() || (asked_at != 0 && now_ms() - asked_at < START_PATIENCE_MS) ||
 		!pg_atomic_compare_exchange_u64(&shared->started_at_ms, &asked_at, now_ms()))
 		return true;
-	pg_atomic_write_u64(&shared->used_at_ms, now_ms());
 	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);	/* it is not started again once it has ended by itself */
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 		return true;
@@ -156,10 +155,25 @@ start(void)
 	return false;
 }
 
+static bool
+is_recent_use(uint64 used_at_ms)
+{
+	return used_at_ms != 0 && now_ms() - used_at_ms < IDLE_LIFE_MS;
+}
+
+/* A worker that has run only for listeners has more to do from now on. */
+static void
+note_use(void)
+{
+	if (!is_recent_use(pg_atomic_exchange_u64(&shared->used_at_ms, now_ms())))
+		(void) keeper_wake();
+}
+
 static void
 require_start(void)
 {
-	if (!start())
+	note_use();
+	if (!keeper_start())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 				 errmsg("could not start the services worker for locks and queues"),
@@ -209,9 +223,9 @@ wait_until_ready(void)
 void
 services_note_use(void)
 {
-	pg_atomic_write_u64(&shared->used_at_ms, now_ms());
+	note_use();
 	if (!runs())
-		(void) start();
+		(void) keeper_start();
 }
 
 /* Once the tables are there the keeper is missed by nobody for a while, so it does not matter if there is no room for it. */
@@ -227,7 +241,7 @@ static void
 tell_end(int code, Datum argument)
 {
 	pg_atomic_fetch_add_u32(&shared->sessions_ended, 1);
-	(void) wake();
+	(void) keeper_wake();
 }
 
 /* The keeper may have found no locks just before, and stopped to keep any. */
@@ -235,7 +249,7 @@ void
 keeper_note_lock(void)
 {
 	pg_atomic_write_u32(&shared->sessions_wanted, 1);
-	(void) wake();
+	(void) keeper_wake();
 }
 
 void
@@ -314,7 +328,7 @@ replicate_tables(void)
 	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_PIECES)
 	{
 		pg_atomic_write_u32(&shared->is_preparing, 1);
-		for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
+		for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
 			(void) run(psprintf("SELECT 1 FROM quorum.replicate('quorum.%s')", service_table_names[i]), 0, NULL, NULL);
 	}
 	end_transaction();
@@ -505,6 +519,26 @@ one_turn(bool *is_ready, int *ended_looks, int64 *swept_us)
 	return kept_sessions > 0 || look_failed ? RENEWAL_MS / 2 : SWEEP_MS / 2;
 }
 
+static bool
+services_are_in_use(void)
+{
+	return kept_sessions > 0 || is_recent_use(pg_atomic_read_u64(&shared->used_at_ms));
+}
+
+/* Returns for how long there is nothing to report. */
+static long
+report_expired_locks(void)
+{
+	if (expiry_due_in_ms() > 0)
+		return expiry_due_in_ms();
+
+	/* Sessions must be ended before their locks expire elsewhere, so their renewal comes first. */
+	if (kept_sessions > 0 && ms_since_renewal() >= LOST_MS - LONGEST_STEP_MS)
+		return AGAIN_MS;
+	(void) try_to(expiry_notify, LONGEST_STEP_MS);
+	return expiry_due_in_ms();
+}
+
 void
 quorum_keeper_main(Datum argument)
 {
@@ -527,9 +561,10 @@ quorum_keeper_main(Datum argument)
 
 	/* Until nobody has used the services for a while, or the node has left its cluster. */
 	while (pg_atomic_read_u64(&QuorumShmem->identity_generation) == generation &&
-		   (kept_sessions > 0 || now_ms() - pg_atomic_read_u64(&shared->used_at_ms) < IDLE_LIFE_MS))
+		   (services_are_in_use() || expiry_has_listeners()))
 	{
-		long		pause_ms;
+		long		pause_ms = SWEEP_MS / 2;
+		long		expiry_ms;
 
 		MemoryContextSwitchTo(context);
 		MemoryContextReset(context);
@@ -540,8 +575,17 @@ quorum_keeper_main(Datum argument)
 			ConfigReloadPending = false;
 			ProcessConfigFile(PGC_SIGHUP);
 		}
-		pause_ms = worker_report_statistics(one_turn(&is_ready, &ended_looks, &swept_us));
+		if (services_are_in_use())
+			pause_ms = one_turn(&is_ready, &ended_looks, &swept_us);
+		expiry_ms = report_expired_locks();
+		pause_ms = worker_report_statistics(Min(pause_ms, expiry_ms));
 		pgstat_report_activity(STATE_IDLE, NULL);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms, quorum_wait(WAIT_KEEPER_MAIN));
 	}
+
+	/* A listener that saw this worker running will not ask again.  Exit code 1 restarts it. */
+	publish(NULL);
+	pg_atomic_write_u64(&shared->started_at_ms, 0);
+	pg_memory_barrier();
+	proc_exit(expiry_has_listeners() ? 1 : 0);
 }

@@ -8,6 +8,9 @@
  *	 - It keeps the locks of this node's sessions (ttl NULL), and frees those of sessions that have ended.  If it can't keep them for want of a quorum, it ends the sessions before
  *	   others take the locks to be free.
  *	 - It deletes what has run out.
+ *
+ * It also runs while a session listens for locks, and reports those that expire (expiry.c).  That
+ * alone is no use of the services: it creates no tables and writes nothing.
  */
 #ifndef QUORUM_KEEPER_H
 #define QUORUM_KEEPER_H
@@ -22,6 +25,12 @@ extern Size keeper_shmem_size(void);
 extern void keeper_shmem_startup(void);
 
 extern PGDLLEXPORT void quorum_keeper_main(Datum argument);
+
+/* Starts the worker unless it runs; false if max_worker_processes leaves no room for it. */
+extern bool keeper_start(void);
+
+/* False if the worker does not run. */
+extern bool keeper_wake(void);
 
 /* Returns once the tables are replicated here; 55000 or 53000 says why they are not. */
 extern void services_require_ready(void);

@@ -31,6 +31,7 @@
 
 #include "api/services/at_once.h"
 #include "api/services/keeper.h"
+#include "api/services/locks.h"
 #include "api/services/names.h"
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
@@ -115,8 +116,17 @@ left_ms(const Lease *lease)
 	if (lease->row == NULL)
 		return 0;
 	if (IS_NULL(lease, LEASE_TTL_MS))
-		return KEEPER_LIFE_MS - Min(keeper_age_ms(lease), KEEPER_LIFE_MS);
+		return KEEPER_LIFE_MS - keeper_age_ms(lease);
 	return DatumGetInt64(VALUE(lease, LEASE_TTL_MS)) - lease_clock_age_ms((uint64) DatumGetInt64(VALUE(lease, LEASE_RENEWED)));
+}
+
+int64
+lock_left_ms(HeapTuple row, TupleDesc descriptor)
+{
+	Lease		lease = {.row = row};
+
+	heap_deform_tuple(row, descriptor, lease.values, lease.nulls);
+	return left_ms(&lease);
 }
 
 static void

@@ -332,11 +332,16 @@ put_row(RowBuilder *row, const Picture *picture, const MemberState *member, bool
 static void
 put_columns_of_1_2(RowBuilder *row, const Picture *picture, uint32 node_id)
 {
-	const char *progress = join_progress(find_known(picture, node_id));
+	const KnownNode *node = find_known(picture, node_id);
+	const char *progress = join_progress(node);
 
 	put_interval(row, flow_control_backlog_us(node_id));
 	put(row, BoolGetDatum(progress != NULL));
 	put_foreign_text(row, progress != NULL ? progress : "");
+	if (node != NULL)
+		put(row, BoolGetDatum(node->report.has_cluster_slots));
+	else
+		put_null(row);
 }
 
 /* A row per member, in the columns of extension 1.<minor_version>. */

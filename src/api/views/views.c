@@ -171,7 +171,10 @@ put_flow_control(RowBuilder *row)
 	}
 	shmem_member_name(node_id, node_name, sizeof(node_name));
 	put_text(row, node_name);
-	put_uint64(row, (uint64) rate);
+	if (rate == 0)
+		put_null(row);
+	else
+		put_uint64(row, (uint64) rate);
 }
 
 Datum

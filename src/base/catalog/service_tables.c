@@ -17,7 +17,9 @@ const char *const service_table_names[SERVICE_TABLE_COUNT] = {
 	[SERVICE_MESSAGE] = "message",
 	[SERVICE_SETTING] = "setting",
 	[SERVICE_RULE] = "name_rule",
-	[SERVICE_TOKEN] = "transaction_token"
+	[SERVICE_TOKEN] = "transaction_token",
+	[SERVICE_SLOT] = "slot",
+	[SERVICE_NODE_SLOT] = "node_slot",
 };
 
 /* Asked for each row that is written: the name first, which tells nearly always. */
@@ -41,15 +43,19 @@ service_table_relid(ServiceTable table)
 }
 
 bool
+service_table_is_replicated(ServiceTable table)
+{
+	Oid			relid = service_table_relid(table);
+	const ReplicatedTable *replicated = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
+
+	return replicated != NULL && replicated->state == REPLICATED_TABLE_ACTIVE;
+}
+
+bool
 service_tables_are_ready(void)
 {
-	for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
-	{
-		Oid			relid = service_table_relid((ServiceTable) i);
-		const ReplicatedTable *table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
-
-		if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
+	for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
+		if (!service_table_is_replicated((ServiceTable) i))
 			return false;
-	}
 	return true;
 }

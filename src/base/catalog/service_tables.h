@@ -19,8 +19,15 @@ typedef enum ServiceTable
 	SERVICE_SETTING,
 	SERVICE_RULE,				/* who may use which names */
 	SERVICE_TOKEN,				/* what became of transactions with a token (log/entries/token_rows.h) */
+
+	/* These come with extension 1.2.  Each is replicated when its own feature is first used. */
+	SERVICE_SLOT,				/* cluster slots (replica/slots/slot_catalog.h) */
+	SERVICE_NODE_SLOT,
 	SERVICE_TABLE_COUNT			/* none of them */
 } ServiceTable;
+
+/* The first ones, which the services worker replicates together. */
+#define COORDINATION_TABLE_COUNT (SERVICE_TOKEN + 1)
 
 extern const char *const service_table_names[SERVICE_TABLE_COUNT];	/* in the schema quorum */
 
@@ -29,7 +36,9 @@ extern ServiceTable service_table_of(Relation relation);
 /* InvalidOid: the extension is of an earlier version here. */
 extern Oid	service_table_relid(ServiceTable table);
 
-/* All of them are replicated here. */
+extern bool service_table_is_replicated(ServiceTable table);
+
+/* All tables of the coordination services are replicated here. */
 extern bool service_tables_are_ready(void);
 
 /* ---- columns, as attribute numbers ---- */

@@ -2,13 +2,14 @@
  * config.c
  *	  Every setting of pg_quorum.  Runs in the postmaster from _PG_init; the values are read everywhere.
  *
- * All of them are local to the node: none has to be equal on the members.
+ * All of them are local to the node.  Only quorum.cluster_slots should be equal on the members.
  */
 #include "postgres.h"
 
 #include <errno.h>
 #include <limits.h>
 
+#include "access/xlog.h"
 #include "utils/guc.h"
 
 #include "base/node/commit_token.h"
@@ -43,6 +44,9 @@ int			quorum_log_min_commit_duration_ms = -1;
 int			quorum_log_level = DEBUG1;
 int			quorum_ddl = DDL_REPLICATED;
 bool		quorum_confirm_ddl = true;
+bool		quorum_cluster_slots = false;
+int			quorum_slot_sync_interval_ms = 10 * 1000;
+bool		quorum_local_slot = false;
 bool		quorum_sync_transaction_ids = true;
 char	   *quorum_token = NULL;
 char	   *quorum_token_after_index = NULL;
@@ -293,6 +297,34 @@ define_tokens(void)
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
+static void
+define_cluster_slots(void)
+{
+	DefineCustomBoolVariable("quorum.cluster_slots",
+							 "Lets consumers of logical replication slots continue on any node.",
+							 "Transactions then commit in log order, which costs throughput. Set it "
+							 "on all nodes. Requires wal_level = logical.",
+							 &quorum_cluster_slots, false,
+							 PGC_POSTMASTER, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.slot_sync_interval",
+							"Sets how often this node reports the positions of its replication slots.",
+							"WAL is retained for at least six times this long.",
+							&quorum_slot_sync_interval_ms, 10 * 1000, 50, 10 * 60 * 1000,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.local_slot",
+							 "Makes new logical replication slots belong to this node only.",
+							 "Has an effect only if quorum.cluster_slots is on.",
+							 &quorum_local_slot, false,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+
+	/* Not in a check hook, which would let the server start with the setting off. */
+	if (quorum_cluster_slots && !XLogLogicalInfoActive())
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("quorum.cluster_slots requires wal_level = logical"),
+				 errhint("Set wal_level to logical, or turn quorum.cluster_slots off.")));
+}
+
 /* Asked for by members whose cluster an instance is to join, whatever version its extension has. */
 static void
 define_presets(void)
@@ -338,6 +370,7 @@ config_define_settings(void)
 							 &quorum_confirm_ddl, true,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 	define_tokens();
+	define_cluster_slots();
 	define_presets();
 	DefineCustomEnumVariable("quorum.log_level",
 							 "Sets the message level for routine reports about elections, links and progress.",

@@ -53,6 +53,9 @@ extern int	quorum_log_level;				/* quorum.log_level: elevel of the workers' own 
 
 extern int	quorum_ddl;						/* quorum.ddl: DdlScope, user */
 extern bool quorum_confirm_ddl;				/* quorum.confirm_ddl, superuser */
+extern bool quorum_cluster_slots;			/* quorum.cluster_slots, postmaster */
+extern int	quorum_slot_sync_interval_ms;
+extern bool quorum_local_slot;				/* quorum.local_slot, user */
 extern char *quorum_token;					/* quorum.token, user; empty: none */
 extern char *quorum_token_after_index;		/* quorum.token_after_index, user; a number, or empty */
 extern int	quorum_token_retention_age_s;	/* quorum.token_retention_age, sighup; 0: by count alone */

@@ -173,6 +173,21 @@ extern void name_sequence_file(struct xl_seq_rec *record, Relation sequence);	/*
 /* heap_getattr() for a table's row.  That calls what only the newest minor releases have. */
 extern Datum column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool *is_null);
 
+/* ---- replication slots ---- */
+
+/* Of a logical slot's ReplicationSlotPersistentData. */
+#if PG_VERSION_NUM < 160000
+#define SLOT_IS_INVALIDATED(data) (!XLogRecPtrIsInvalid((data)->invalidated_at))
+#else
+#define SLOT_IS_INVALIDATED(data) ((data)->invalidated != RS_INVAL_NONE)
+#endif
+
+#if PG_VERSION_NUM < 170000
+#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false)
+#else
+#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false, false, false)
+#endif
+
 /* ---- settings ---- */
 
 struct config_bool;

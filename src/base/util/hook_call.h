@@ -68,6 +68,7 @@ extern void local_rows_utility(UtilityCall *call);
 extern void other_databases_utility(UtilityCall *call);
 extern void foreign_utility(UtilityCall *call);
 extern void notify_utility(UtilityCall *call);
+extern void expiry_utility(UtilityCall *call);
 extern void drawn_utility(UtilityCall *call);
 extern void locks_utility(UtilityCall *call);
 extern void capture_direct_utility(UtilityCall *call);

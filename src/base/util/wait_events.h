@@ -24,6 +24,7 @@ typedef enum QuorumWait
 	WAIT_TABLE_CHECK,			/* the comparison of tables on all nodes */
 	WAIT_OTHER_NODE,			/* another server's answer to a query */
 	WAIT_TABLE_COPY,			/* the node that copies this one's tables */
+	WAIT_SLOTS,					/* the slots worker, or the release of a slot */
 	WAIT_PEER_STREAM,			/* another node's next message */
 
 	/* workers that have nothing to do */
@@ -33,6 +34,7 @@ typedef enum QuorumWait
 	WAIT_COMPACTOR_MAIN,
 	WAIT_CHECK_MAIN,
 	WAIT_KEEPER_MAIN,
+	WAIT_SLOTS_MAIN,
 
 	/* disk */
 	WAIT_JOURNAL_WRITE,

@@ -21,48 +21,20 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "replication/walsender.h"
-#include "storage/fd.h"
 #include "storage/latch.h"
 #include "utils/backend_status.h"
-#include "utils/pidfile.h"
 #include "utils/timeout.h"
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/postmaster_state.h"
 #include "base/util/wait.h"
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/stream_farewell.h"
 
-/* The postmaster's lock file, as miscinit.c names it. */
-#define POSTMASTER_LOCK_FILE "postmaster.pid"
-
 #define LINGER_MS 10000
 
 static volatile sig_atomic_t lingering_is_over = false;
-
-/* The postmaster writes its state into its lock file, and tells it nowhere else. */
-static bool
-server_is_stopping(void)
-{
-	char		content[2048];
-	char	   *line = content;
-	ssize_t		length;
-	int			fd = OpenTransientFile(POSTMASTER_LOCK_FILE, O_RDONLY | PG_BINARY);
-
-	if (fd < 0)
-		return false;
-	length = read(fd, content, sizeof(content) - 1);
-	CloseTransientFile(fd);
-	content[Max(length, 0)] = '\0';
-	for (int i = 1; i < LOCK_FILE_LINE_PM_STATUS; i++)
-	{
-		line = strchr(line, '\n');
-		if (line == NULL)
-			return false;
-		line++;
-	}
-	return strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
-}
 
 static bool
 is_stream_backend(const StreamSlot *streams, int pid)

@@ -184,10 +184,10 @@ writeset_put_table_forget(StringInfo buffer, uint64 table_id)
 }
 
 void
-writeset_put_truncate(StringInfo buffer, uint64 table_id, bool restarts_identity)
+writeset_put_truncate(StringInfo buffer, uint64 table_id, uint8 flags)
 {
 	put_operation(buffer, WRITESET_TRUNCATE, table_id);
-	pq_sendbyte(buffer, restarts_identity ? 1 : 0);
+	pq_sendbyte(buffer, flags);
 }
 
 void
@@ -357,6 +357,7 @@ writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, ui
 		case WRITESET_SKIP:
 		case WRITESET_TOKEN_OWNER:
 		case WRITESET_NEXT_XID:
+		case WRITESET_STREAM:
 			break;
 		default:
 			writeset_malformed("unknown operation");
@@ -372,4 +373,13 @@ writeset_next_is(const WriteSetReader *reader, WriteSetOperation operation)
 {
 	return reader->changes_read < reader->header.change_count && reader->data.cursor < reader->data.len &&
 		(uint8) reader->data.data[reader->data.cursor] == (uint8) operation;
+}
+
+bool
+writeset_next_is_truncate(const WriteSetReader *reader, uint8 flags)
+{
+	int			place = reader->data.cursor + 1 + (int) sizeof(uint64);
+
+	return writeset_next_is(reader, WRITESET_TRUNCATE) && place < reader->data.len &&
+		(uint8) reader->data.data[place] == flags;
 }

@@ -30,6 +30,10 @@
 #define WRITESET_CHECK_GENTLY 1
 #define WRITESET_CHECK_BUT_NAMES 2	/* values that name objects do not count (object_names.h).  Always from log format 3 on */
 
+/* Flags of a truncation. */
+#define WRITESET_TRUNCATE_RESTARTS_IDENTITY 1
+#define WRITESET_TRUNCATE_IS_ANNOUNCED 2	/* a WRITESET_STREAM follows for it.  From log format 4 on */
+
 typedef enum WriteSetOperation
 {
 	WRITESET_INSERT = 'I',		/* u64 table_id, row */
@@ -39,7 +43,7 @@ typedef enum WriteSetOperation
 	WRITESET_TABLE_ROWS = 'R',	/* u64 table_id, u32 count, rows: copy of existing rows; the origin has them */
 	WRITESET_TABLE_ACTIVATE = 'A',	/* u64 table_id, u64 row count: from here on it is replicated */
 	WRITESET_TABLE_FORGET = 'F',	/* u64 table_id: unreplicate(); the table stays as an ordinary one */
-	WRITESET_TRUNCATE = 't',	/* u64 table_id, u8 1 if its sequences start again */
+	WRITESET_TRUNCATE = 't',	/* u64 table_id, u8 flags */
 	WRITESET_SEQUENCE = 'S',	/* u64 table_id, u16 live column from 0, u64 value: how far the sequence of that column is */
 	WRITESET_NAMED_SEQUENCE = 'Q',	/* u64 0, text schema, name and owner, u64 value: how far a sequence of the one writer is.  From log format 3 on */
 	WRITESET_SEQUENCE_MOVE = 'Y',	/* the same, then u8 flags (named_sequences.c): any move of a sequence.  From log format 4 on */
@@ -56,6 +60,7 @@ typedef enum WriteSetOperation
 	WRITESET_NEXT_XID = 'x',	/* u64 next transaction ID of the primary, in place of a table_id.  From log format 4 on */
 	WRITESET_LARGE_OBJECT = 'B',	/* u64 its OID, and what log/rows/large_object_changes.h says.  From log format 4 on */
 	WRITESET_ANALYZE = 'a',		/* u64 0, text schema and name: a table to analyze.  From log format 4 on */
+	WRITESET_STREAM = 'm',		/* u64 0, and what log/markers/stream_operations.h says.  From log format 4 on */
 	WRITESET_NOTIFICATION = 'M',	/* u64 0, text channel and payload: for the listeners of other nodes.  From log format 3 on */
 	WRITESET_TYPE_LABEL = 'L'	/* u64 0, u8 1 if after its neighbour, 2 if renamed, text schema, type, label, neighbour or old label.  From log format 3 on */
 } WriteSetOperation;
@@ -91,7 +96,7 @@ extern void writeset_put_table_create(StringInfo buffer, uint64 table_id, const 
 extern void writeset_put_table_rows(StringInfo buffer, uint64 table_id, uint32 count);	/* then count times writeset_put_row */
 extern void writeset_put_table_activate(StringInfo buffer, uint64 table_id, uint64 row_count);
 extern void writeset_put_table_forget(StringInfo buffer, uint64 table_id);
-extern void writeset_put_truncate(StringInfo buffer, uint64 table_id, bool restarts_identity);
+extern void writeset_put_truncate(StringInfo buffer, uint64 table_id, uint8 flags);
 
 extern void writeset_put_skip(StringInfo buffer, uint64 index);
 extern void writeset_put_table_check(StringInfo buffer, uint64 table_id, bool gently);
@@ -120,6 +125,9 @@ extern bool writeset_read_operation(WriteSetReader *reader, WriteSetOperation *o
 
 /* Is the next operation such a one?  Not read by that. */
 extern bool writeset_next_is(const WriteSetReader *reader, WriteSetOperation operation);
+
+/* Is the next operation a truncation with these flags?  It is not read. */
+extern bool writeset_next_is_truncate(const WriteSetReader *reader, uint8 flags);
 
 /* Fields of control operations; the text is palloc'd. */
 extern uint8 writeset_read_u8(WriteSetReader *reader);

@@ -31,6 +31,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
@@ -450,6 +451,10 @@ is_unchanged(int i, TupleTableSlot *slot, TupleTableSlot *old_slot)
 	/* This compares TOAST pointers, and fetches nothing. */
 	if (datumIsEqual(value, old_value, column->attbyval, column->attlen))
 		return true;
+
+	/* Logical decoding shows a value that was stored again, and omits one that kept its pointer. */
+	if (quorum_cluster_slots && column->attlen == -1 && VARATT_IS_EXTERNAL(DatumGetPointer(old_value)))
+		return false;
 
 	/* An ORM writes all columns back, under new pointers.  Only values of equal size are fetched. */
 	return column->attlen == -1 && datum_image_eq(value, old_value, false, -1);

@@ -40,6 +40,7 @@
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
 #include "log/entries/piece.h"
+#include "log/markers/marked_commits.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/confirm_request.h"
@@ -109,7 +110,7 @@ is_for_its_turn(WriteSetOperation operation)
 {
 	return operation != WRITESET_INSERT && operation != WRITESET_UPDATE && operation != WRITESET_DELETE && operation != WRITESET_SEQUENCE &&
 		operation != WRITESET_NAMED_SEQUENCE && operation != WRITESET_TABLE_CREATE && operation != WRITESET_TABLE_ROWS &&
-		operation != WRITESET_LARGE_OBJECT;
+		operation != WRITESET_LARGE_OBJECT && operation != WRITESET_STREAM;
 }
 
 /* A change that would wait for its turn if the transaction were not being confirmed. */
@@ -334,6 +335,7 @@ finish(uint64 entry_index)
 	finish_tentative_changes(entry_index);
 	apply_perform_changes(&last, entry_index, ahead.task.origin);
 	row_apply_flush();
+	mark_entry_end(entry_index);
 	position_update(entry_index);
 	row_apply_close_tables();
 	service_changes_notify();

@@ -59,6 +59,9 @@
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
+#include "log/markers/change_filter.h"
+#include "log/markers/marked_commits.h"
+#include "log/markers/stream_operations.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/number_shares.h"
@@ -74,6 +77,8 @@
 #include "replica/apply/unlogged_tables.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/schema_apply.h"
+#include "replica/slots/slot_requests.h"
+#include "replica/subscriptions/subscriptions.h"
 #include "replica/table_copy/resync.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/tables/analyze_queue.h"
@@ -200,7 +205,7 @@ is_row_operation(WriteSetOperation operation)
 	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
 		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
 		operation == WRITESET_NOTIFICATION || operation == WRITESET_NEXT_XID || operation == WRITESET_SEQUENCE_MOVE ||
-		operation == WRITESET_ANALYZE ||
+		operation == WRITESET_ANALYZE || operation == WRITESET_STREAM ||
 		operation == WRITESET_LARGE_OBJECT;
 }
 
@@ -213,6 +218,8 @@ is_check_operation(WriteSetOperation operation)
 static void
 perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
 {
+	bool		was_muted;
+
 	if (operation == WRITESET_SEQUENCE)
 	{
 		row_apply_sequence(reader, table_id);
@@ -254,6 +261,12 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 		subscription_progress_apply(reader, origin == state.node_id);
 		return;
 	}
+	if (operation == WRITESET_STREAM)
+	{
+		row_apply_flush();
+		stream_operation_apply(reader);
+		return;
+	}
 	if (is_row_operation(operation))
 	{
 		row_apply_change(reader, operation, table_id);
@@ -261,6 +274,9 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	}
 	row_apply_close_tables();	/* what follows may need stronger locks than an open table allows */
 	apply_name_was_taken = state.name_was_taken && !state.failed;
+
+	/* The writer's WAL does not have the rows that these change: copies, repairs, replayed scripts. */
+	was_muted = changes_set_muted(true);
 	if (is_check_operation(operation))
 		check_apply_operation(reader, operation, table_id, index, origin);
 	else if (operation == WRITESET_DEFINITIONS)
@@ -274,6 +290,7 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	}
 	else
 		table_apply_operation(reader, operation, table_id, index, is_origin, origin);
+	(void) changes_set_muted(was_muted);
 }
 
 /* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */
@@ -376,6 +393,7 @@ fill_batch(uint64 first_index, uint64 chosen_index)
 		{
 			if (!state.is_witness && !perform_entry(index, &item, &is_last))
 				break;
+			parallel_apply_end_entry(index);
 			batch.applied_entries++;
 			batch.bytes += item.length;
 		}
@@ -453,6 +471,7 @@ skip_entry(uint64 index)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	memset(&batch, 0, sizeof(batch));
 	batch.first_index = batch.last_index = index;
+	mark_gap(index);
 	position_update(index);
 	PopActiveSnapshot();
 	ForceSyncCommit();
@@ -658,6 +677,7 @@ go_on(void)
 	bool		progressed;
 
 	lineage_record();
+	subscriptions_follow();
 	pinned_table_follow();
 	if (!state.is_witness)
 		unlogged_tables_follow(snapshot_is_due());
@@ -876,8 +896,8 @@ wait_timeout_ms(void)
 	if (state.retry_delay_ms > 0)
 		return Max(0, -ms_since(state.retry_at)) + 1;
 	if (xid_floor_timeout_ms() >= 0)
-		return xid_floor_timeout_ms();
-	return index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1;
+		return subscriptions_timeout_ms(xid_floor_timeout_ms());
+	return subscriptions_timeout_ms(index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1);
 }
 
 /*
@@ -941,6 +961,7 @@ quorum_apply_worker_main(Datum argument)
 	snapshot_reset();
 	resync_init();
 	xid_floor_load();
+	slots_start_worker();
 
 	note_database_state();
 	wait_until_ready();

@@ -25,6 +25,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"
+#include "log/markers/marked_commits.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/lane_rules.h"
 #include "replica/apply/lane_worker.h"
@@ -63,6 +64,12 @@ typedef struct Change
 	uint32		length;
 } Change;
 
+typedef struct EntryEnd
+{
+	uint64		index;
+	uint32		change_count;	/* of the round, up to here */
+} EntryEnd;
+
 /* In TopTransactionContext. */
 typedef struct Round
 {
@@ -70,6 +77,7 @@ typedef struct Round
 	HTAB	   *tables;
 	StringInfoData bytes;		/* of all changes, in log order */
 	StringInfoData list;		/* a Change for each */
+	StringInfoData ends;		/* an EntryEnd for each marker; the cursor is at the next to write */
 	uint32		change_count;
 	uint32		max_rechecks;
 	int64		locks;			/* that each worker may take */
@@ -103,6 +111,7 @@ lanes_begin(int workers)
 								  HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	initStringInfo(&current->bytes);
 	initStringInfo(&current->list);
+	initStringInfo(&current->ends);
 	MemoryContextSwitchTo(old_context);
 }
 
@@ -152,6 +161,15 @@ lanes_add(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, 
 	return true;
 }
 
+void
+lanes_add_entry_end(uint64 index)
+{
+	EntryEnd	end = {.index = index, .change_count = current->change_count};
+
+	Assert(current->only_prefetch);
+	appendBinaryStringInfo(&current->ends, (const char *) &end, sizeof(end));
+}
+
 bool
 lanes_are_empty(void)
 {
@@ -172,6 +190,20 @@ change_at(uint32 number)
 	return (const Change *) current->list.data + number;
 }
 
+static void
+mark_ended_entries(uint32 applied_changes)
+{
+	for (StringInfo ends = &current->ends; ends->cursor < ends->len; ends->cursor += sizeof(EntryEnd))
+	{
+		const EntryEnd *end = (const EntryEnd *) (ends->data + ends->cursor);
+
+		if (end->change_count > applied_changes)
+			return;
+		row_apply_flush();
+		mark_entry_end(end->index);
+	}
+}
+
 void
 lanes_run_serially(void)
 {
@@ -184,11 +216,13 @@ lanes_run_serially(void)
 		const Change *change = change_at(reader.changes_read - 1);
 
 		CHECK_FOR_INTERRUPTS();
+		mark_ended_entries(reader.changes_read - 1);
 		if (change->index != apply_noted_index())
 			row_apply_flush();
 		apply_note_entry(change->index, change->origin);
 		row_apply_change(&reader, operation, table_id);
 	}
+	mark_ended_entries(current->change_count);
 	row_apply_close_tables();
 	current = NULL;
 }

@@ -44,6 +44,9 @@ extern void lanes_begin(int workers);
 extern bool lanes_add(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id,
 					  uint64 index, uint32 origin);
 
+/* With quorum.cluster_slots: the entry's marker is to follow the changes collected so far. */
+extern void lanes_add_entry_end(uint64 index);
+
 extern bool lanes_are_empty(void);
 
 /* If so, no further entry should join the round. */

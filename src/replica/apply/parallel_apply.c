@@ -10,6 +10,7 @@
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
+#include "log/markers/marked_commits.h"
 #include "replica/apply/lanes.h"
 #include "replica/apply/parallel_apply.h"
 #include "replica/tables/current_entry.h"
@@ -198,6 +199,15 @@ parallel_apply_take(WriteSetReader *reader, WriteSetOperation operation, uint64 
 			batch.is_irregular = true;
 			return false;
 	}
+}
+
+void
+parallel_apply_end_entry(uint64 index)
+{
+	if (quorum_cluster_slots && batch.is_collecting)
+		lanes_add_entry_end(index);
+	else
+		mark_entry_end(index);
 }
 
 bool

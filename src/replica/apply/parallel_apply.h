@@ -25,6 +25,9 @@ extern void parallel_apply_begin(uint64 first_index, uint64 chosen_index, bool m
 extern bool parallel_apply_take(WriteSetReader *reader, WriteSetOperation operation,
 								uint64 table_id, uint64 index, uint32 origin);
 
+/* After each entry with verdict APPLY: marks its end in the WAL, now or after its changes. */
+extern void parallel_apply_end_entry(uint64 index);
+
 /* Applies what the round has taken so far.  The rest of the batch is serial. */
 extern void parallel_apply_stop(void);
 

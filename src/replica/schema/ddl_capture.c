@@ -56,6 +56,7 @@
 #include "replica/schema/ddl_wait.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/extension_tables.h"
+#include "replica/schema/new_table_rows.h"
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/repack.h"
 #include "replica/schema/schema_tables.h"
@@ -82,6 +83,7 @@ typedef struct NotedStatement
 	List	   *labels;			/* of the object of a SECURITY LABEL, before it */
 	RowCounts	uncaptured;
 	List	   *filled;			/* Oid: tables whose rows go along */
+	NewTableWatch new_table;
 	bool		runs_script;	/* see extension_tables.h */
 	List	   *scripted;		/* Oid: replicated tables that the script has written */
 } NotedStatement;
@@ -399,7 +401,8 @@ end_statement(NotedStatement *noted)
 	definition_check_note(&noted->effects, noted->filled != NIL || noted->scripted != NIL);
 	capture_keep_uncaptured(noted->uncaptured);
 	foreach(cell, noted->filled)
-		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id);
+		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id,
+					  new_table_is_marked(&noted->new_table, lfirst_oid(cell)));
 	extension_tables_send(noted->scripted);
 	if (OidIsValid(view))
 		view_rows_capture(view, IsA(noted->node, RefreshMatViewStmt) && ((RefreshMatViewStmt *) noted->node)->concurrent);
@@ -465,6 +468,8 @@ run_noted(const UtilityCall *call)
 	ddl_effects_begin(&noted->effects, capture_place);
 	if (noted->runs_script)
 		capture_begin_script();
+	new_table_watch_begin(&noted->new_table,
+						  !noted->is_local && (noted->by_query != NULL || IsA(noted->node, CreateStmt)));
 	PG_TRY();
 	{
 		utility_goes_on(call);
@@ -477,6 +482,7 @@ run_noted(const UtilityCall *call)
 	}
 	PG_FINALLY();
 	{
+		new_table_watch_end(&noted->new_table);
 		ddl_effects_end(&noted->effects);
 		if (noted->runs_script)
 			noted->scripted = capture_end_script();
@@ -495,6 +501,7 @@ run_noted(const UtilityCall *call)
 		end_last_step(noted);
 	else
 		end_statement(noted);
+	new_table_finish(&noted->new_table);
 }
 
 void

@@ -45,6 +45,7 @@
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
+#include "log/markers/stream_operations.h"
 #include "log/rows/object_names.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/type_parts.h"
@@ -482,11 +483,27 @@ capture_as_insert(void *context, TupleTableSlot *slot)
 	return true;
 }
 
+static void
+capture_mute(bool is_muted)
+{
+	StringInfoData change;
+
+	initStringInfo(&change);
+	stream_put_mute(&change, is_muted);
+	capture_add_rows(change.data, change.len);
+	pfree(change.data);
+}
+
 void
-ddl_send_rows(Oid relid, uint64 table_id)
+ddl_send_rows(Oid relid, uint64 table_id, bool is_decoded)
 {
 	SentTable	table = {table_open(relid, AccessShareLock), table_id};
+	bool		mutes = !is_decoded && markers_in_write_sets();
 
+	if (mutes)
+		capture_mute(true);
 	(void) table_slots_visit(table.relation, InvalidSnapshot, capture_as_insert, &table);
+	if (mutes)
+		capture_mute(false);
 	table_close(table.relation, NoLock);
 }

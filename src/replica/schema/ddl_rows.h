@@ -34,7 +34,10 @@ extern void ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement
 /* After it: notes constants, and the tables that the statement is to find empty elsewhere.  Returns these, as Oid; their rows are to be sent. */
 extern List *ddl_rows_after(AlteredTable *table, DdlRecord *record);
 
-/* All rows, as insertions.  The table is locked against others. */
-extern void ddl_send_rows(Oid relid, uint64 table_id);
+/*
+ * All rows, as insertions.  The table is locked against others.  is_decoded: cluster slots on the other
+ * nodes are to show them.
+ */
+extern void ddl_send_rows(Oid relid, uint64 table_id, bool is_decoded);
 
 #endif							/* QUORUM_DDL_ROWS_H */

@@ -110,15 +110,16 @@ extension_tables_send(const List *relids)
 		if (table == NULL)
 			continue;
 		resetStringInfo(&operation);
-		writeset_put_truncate(&operation, table->table_id, false);
+		writeset_put_truncate(&operation, table->table_id, 0);
 		capture_add_rows(operation.data, operation.len);
 	}
 	foreach(cell, relids)
 	{
 		const ReplicatedTable *table = replicated_table_by_relid(lfirst_oid(cell));
 
+		/* Cluster slots show the script's own changes here, and the result on the other nodes. */
 		if (table != NULL)
-			ddl_send_rows(lfirst_oid(cell), table->table_id);
+			ddl_send_rows(lfirst_oid(cell), table->table_id, true);
 		else if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_MATVIEW)
 			view_rows_capture(lfirst_oid(cell), false);
 	}

@@ -46,10 +46,13 @@
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/log_state_file.h"
+#include "log/markers/marked_commits.h"
 #include "log/rows/table_rows.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/schema/copy_steps.h"
 #include "replica/schema/schema_copy.h"
+#include "replica/slots/anchor.h"
+#include "replica/slots/slot_requests.h"
 #include "replica/table_copy/dead_files.h"
 #include "replica/table_copy/snapshot.h"
 #include "replica/table_copy/snapshot_donor.h"
@@ -270,6 +273,8 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	/* The donor had applied as much as this node, but its index omits the last entries if they had no effect. */
 	if (receiver->demand != NULL)
 		incoming->index = Max(incoming->index, turn_applied_index());
+	anchor_drop();
+	mark_copy_begin(incoming->index);
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	if (receiver->in_parts)
@@ -295,6 +300,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 		if (database_capture_is_complete())
 			snapshot_copy_large_objects(receiver);
 	}
+	mark_copy_end(incoming->index);
 	position_record(incoming->index);	/* tables from a backup may be as new already */
 	position_ring_forget(incoming->index);
 }
@@ -324,6 +330,7 @@ commit_tables(const IncomingSnapshot *incoming)
 		copy_unmark();
 		copy_note_last_commit_begins();
 	}
+	slots_note_resync();
 	committing_index = incoming->index;
 	ForceSyncCommit();
 	PopActiveSnapshot();

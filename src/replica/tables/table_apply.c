@@ -47,6 +47,8 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/run_sql.h"
+#include "log/markers/marked_commits.h"
+#include "log/markers/stream_operations.h"
 #include "log/rows/type_labels.h"
 #include "log/sequences/number_shares.h"
 #include "replica/tables/apply_internal.h"
@@ -381,9 +383,9 @@ activate_table(uint64 table_id, int64 row_count, uint64 log_index)
 
 /* ---- TRUNCATE ---- */
 
-/* Tables of a foreign key are truncated by one statement, so what stands together in the log is done together. */
+/* Tables of a foreign key are truncated by one statement, so what stands together in the log with the same flags is done together. */
 static List *
-read_truncated_tables(WriteSetReader *reader, uint64 first_table_id, bool *restarts_identity)
+read_truncated_tables(WriteSetReader *reader, uint64 first_table_id, uint8 *flags)
 {
 	List	   *relids = NIL;
 	uint64		table_id = first_table_id;
@@ -393,13 +395,13 @@ read_truncated_tables(WriteSetReader *reader, uint64 first_table_id, bool *resta
 	{
 		const ReplicatedTable *table = replicated_table_by_id(table_id);
 
-		*restarts_identity = writeset_read_u8(reader) != 0;
+		*flags = writeset_read_u8(reader);
 		if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_TABLE),
 					 errmsg("log entry truncates unknown table number %llu", (unsigned long long) table_id)));
 		relids = list_append_unique_oid(relids, table->relid);
-		if (!writeset_next_is(reader, WRITESET_TRUNCATE))
+		if (!writeset_next_is_truncate(reader, *flags))
 			return relids;
 		(void) writeset_read_operation(reader, &operation, &table_id);
 	}
@@ -511,10 +513,14 @@ empty_tables(List *relids, bool restarts_identity)
 static void
 truncate_tables(WriteSetReader *reader, uint64 first_table_id)
 {
-	bool		restarts_identity;
-	List	   *relids = read_truncated_tables(reader, first_table_id, &restarts_identity);
+	uint8		flags;
+	List	   *relids = read_truncated_tables(reader, first_table_id, &flags);
+	bool		restarts_identity = (flags & WRITESET_TRUNCATE_RESTARTS_IDENTITY) != 0;
 
+	/* This is muted, so cluster slots do not see which way the tables are emptied. */
 	empty_tables(relids, restarts_identity);
+	if ((flags & WRITESET_TRUNCATE_IS_ANNOUNCED) == 0)
+		stream_log_truncate(relids, restarts_identity ? STREAM_TRUNCATE_RESTARTS_IDENTITY : 0);
 }
 
 void
@@ -576,6 +582,9 @@ table_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint6
 			break;
 		case WRITESET_SKIP:
 			(void) writeset_read_u64(reader);	/* whoever stood at that entry has looked for this one (skipped_entry.c) */
+
+			/* Consumers may have received that entry from a node that applied it, and a repair may undo it. */
+			mark_gap(log_index);
 			break;
 		case WRITESET_TYPE_LABEL:
 			type_label_apply(reader);

@@ -55,6 +55,7 @@
 #include "transaction/capture/direct_writes.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/row_keys.h"
+#include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/taken_back.h"
 #include "transaction/capture/truncated_tables.h"
 #include "transaction/capture/written_tables.h"
@@ -144,6 +145,7 @@ capture_reset(void)
 	memset(&write_set, 0, sizeof(write_set));	/* its memory goes with the transaction */
 	change_store_forget();
 	truncated_tables_forget();
+	stream_truncates_forget();
 	certified_keys_reset();
 	direct_writes_reset();
 	most_taken_back = 0;
@@ -223,7 +225,10 @@ subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionI
 	int			nest_level = GetCurrentTransactionNestLevel();
 
 	if (event == SUBXACT_EVENT_ABORT_SUB)
+	{
 		direct_writes_roll_back(id);
+		stream_truncates_roll_back(id);
+	}
 	if (!write_set.begun || write_set.mark_count == 0)
 		return;
 	if (event == SUBXACT_EVENT_COMMIT_SUB)
@@ -421,6 +426,7 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if (table_id == NOT_REPLICATED || is_left_to_script(RelationGetRelid(relation)))
 		return;
 	writer_check();
+	stream_truncates_flush();
 	begin_write_set();
 	mark_savepoint();
 	truncated_tables_check(relation);
@@ -483,6 +489,7 @@ static void
 capture_truncate(Relation relation)
 {
 	uint64		table_id = id_of_table(relation);
+	uint8		flags = truncate_restarts_identity ? WRITESET_TRUNCATE_RESTARTS_IDENTITY : 0;
 
 	if (table_id == NOT_REPLICATED)
 		return;
@@ -490,9 +497,11 @@ capture_truncate(Relation relation)
 	if (is_left_to_script(RelationGetRelid(relation)))
 		return;
 	writer_check();
+	if (stream_truncates_note_table(relation, truncate_is_statement))
+		flags |= WRITESET_TRUNCATE_IS_ANNOUNCED;
 	begin_write_set();
 	mark_savepoint();
-	writeset_put_truncate(change_store_begin_change(), table_id, truncate_restarts_identity);
+	writeset_put_truncate(change_store_begin_change(), table_id, flags);
 	write_set.sequences_go_last |= truncate_restarts_identity;
 	end_change(0);
 
@@ -551,6 +560,22 @@ RowCounts
 capture_uncaptured(void)
 {
 	return uncaptured_rows();
+}
+
+void
+capture_add_in_order(const char *bytes, Size length)
+{
+	uint32		places_before;
+
+	stream_truncates_flush();
+	begin_write_set();
+	mark_savepoint();
+
+	/* The statements that are running have changed so many rows whose triggers are still to fire. */
+	places_before = changing_statements > 0 ? (uint32) Max(row_counts_total(uncaptured_rows()), 0) : 0;
+	write_set.has_gaps |= places_before > 0;
+	appendBinaryStringInfo(change_store_begin_change(), bytes, length);
+	end_change(places_before);
 }
 
 static void
@@ -717,6 +742,7 @@ run_truncate(UtilityCall *call)
 	bool		outer_is_statement = truncate_is_statement;
 	List	   *outer_tables = truncated_tables_get();
 
+	stream_truncates_begin(castNode(TruncateStmt, call->statement->utilityStmt));
 	truncate_restarts_identity = castNode(TruncateStmt, call->statement->utilityStmt)->restart_seqs;
 	truncate_is_statement = true;
 	PG_TRY();
@@ -730,6 +756,7 @@ run_truncate(UtilityCall *call)
 		truncated_tables_set(outer_tables);
 	}
 	PG_END_TRY();
+	stream_truncates_end();
 	truncated_tables_note_unreplicated();
 	if (write_set.begun)
 		capture_keep_uncaptured(uncaptured);

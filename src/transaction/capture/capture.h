@@ -29,6 +29,9 @@ extern void capture_add_control(const char *bytes, Size length, uint64 table_id,
 /* The same, for one that follows another of that table, and has rows. */
 extern void capture_add_rows(const char *bytes, Size length);
 
+/* Adds an operation after all rows that were changed so far, even if they are not captured yet. */
+extern void capture_add_in_order(const char *bytes, Size length);
+
 /* Adds another operation at the end.  Of two transactions with that key the second in the log is rejected, and told of the table. */
 extern void capture_add_entry(const char *bytes, Size length, uint64 key, uint64 table_id, Oid relid);
 

@@ -16,10 +16,6 @@
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/local_effects.h"
 
-/* pg_logical_emit_message(): its symbols have other names in each release. */
-#define EMIT_TEXT_MESSAGE 3577
-#define EMIT_BINARY_MESSAGE 3578
-
 static bool sends_messages = false;
 static bool changes_names = false;
 static int	sequence_calls = 0;

@@ -10,6 +10,10 @@
 
 #include "postgres.h"
 
+/* pg_logical_emit_message(): its symbols have other names in each release. */
+#define EMIT_TEXT_MESSAGE 3577
+#define EMIT_BINARY_MESSAGE 3578
+
 /* Has its local commit to be flushed? */
 extern bool local_effects_need_flushed_commit(void);
 

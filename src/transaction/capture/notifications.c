@@ -268,21 +268,20 @@ notifications_note_planned(Query *query)
 
 /* A body that was parsed when the function was made has the number of what it calls. */
 static bool
-may_notify(HeapTuple function)
+body_may_call(HeapTuple function, const char *name, Oid called)
 {
 	bool		is_null;
 	Datum		source = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosrc, &is_null);
 	Datum		body;
 
-	if (!is_null && strcasestr(TextDatumGetCString(source), "notify") != NULL)
+	if (!is_null && strcasestr(TextDatumGetCString(source), name) != NULL)
 		return true;
 	body = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosqlbody, &is_null);
-	return !is_null && strstr(TextDatumGetCString(body), psprintf(":funcid %u ", F_PG_NOTIFY)) != NULL;
+	return !is_null && strstr(TextDatumGetCString(body), psprintf(":funcid %u ", called)) != NULL;
 }
 
-/* What a hook is to see is not put into the query that calls it. */
 bool
-notifications_claims(Oid function)
+sql_function_may_call(Oid function, const char *name, Oid called)
 {
 	HeapTuple	tuple;
 	bool		is_needed;
@@ -292,9 +291,16 @@ notifications_claims(Oid function)
 	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
 	if (!HeapTupleIsValid(tuple))
 		return false;
-	is_needed = ((Form_pg_proc) GETSTRUCT(tuple))->prolang == SQLlanguageId && may_notify(tuple);
+	is_needed = ((Form_pg_proc) GETSTRUCT(tuple))->prolang == SQLlanguageId && body_may_call(tuple, name, called);
 	ReleaseSysCache(tuple);
 	return is_needed;
+}
+
+/* What a hook is to see is not put into the query that calls it. */
+bool
+notifications_claims(Oid function)
+{
+	return sql_function_may_call(function, "notify", F_PG_NOTIFY);
 }
 
 void

@@ -21,6 +21,9 @@ extern void notifications_capture(void);
 /* ERROR if the transaction notifies and its notifications may find no room. */
 extern void notifications_check_room(void);
 
+/* Is it a user's function in SQL whose body has that name, or a call of that function? */
+extern bool sql_function_may_call(Oid function, const char *name, Oid called);
+
 /* At the end of each transaction. */
 extern void notifications_forget(void);
 

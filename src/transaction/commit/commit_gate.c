@@ -61,6 +61,7 @@
 #include "transaction/capture/notifications.h"
 #include "transaction/capture/sequence_commit.h"
 #include "transaction/capture/serializable.h"
+#include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/commit/confirm.h"
 #include "transaction/commit/conflict_report.h"
@@ -483,8 +484,12 @@ send_ahead(WriteSetHeader *pieces)
 
 	if (in_pieces)
 	{
+		int64		began_us = monotonic_us();
+
 		gate_check_may_write();
 		pieces_send(pieces);
+		if (!capture_changes_schema())
+			flow_control_wait_for_pieces(&gate.flow, pieces->newest_pieces[0], began_us);
 	}
 	change_store_close_file();
 	if (needs_confirmation)
@@ -533,6 +538,7 @@ pre_commit(void)
 
 	if (am_apply_worker)
 		return;
+	stream_truncates_finish();
 	capture_direct_writes();
 	large_objects_capture();
 	complete_check();
@@ -545,7 +551,7 @@ pre_commit(void)
 	 * delayed: its locks keep everybody out, and its size says nothing of its cost.
 	 */
 	gate.flow = capture_is_empty() || capture_changes_schema() ?
-		(FlowPass) {0} : flow_control_wait(change_store_length(), write_set_needs_pieces());
+		(FlowPass) {0} : flow_control_wait(change_store_length());
 	sequence_commit_prepare();
 	if (capture_is_empty() && !lock_guard_exists())
 	{

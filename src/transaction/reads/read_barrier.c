@@ -6,8 +6,9 @@
  * acknowledged before, and takes its snapshot afterwards.  What runs inside of a statement (functions, triggers) has waited with it.
  *
  * A transaction with one snapshot (REPEATABLE READ, SERIALIZABLE) waits in its first statement, whatever that reads, since the later ones keep its
- * snapshot.  The snapshot is taken again after the wait (first_snapshot.c).  One that can't be replaced (it is imported, or comes from a background worker)
- * is compared with what was acknowledged, and refused with 40001 if it is too old.
+ * snapshot.  The snapshot is taken again after the wait (first_snapshot.c).  One that can't be replaced (it comes from a background worker)
+ * is compared with what was acknowledged, and refused with 40001 if it is too old.  An imported snapshot and that of a replication
+ * slot are used as they are, because the client has asked for that moment.
  *
  * The rule: a statement's plan and snapshot are both made after this node has applied its read index.  The plan is made again if definitions may have
  * changed (replan.c).  Snapshots are always the server's own, and none with a gap in the log is used (exact_snapshot.c).
@@ -100,6 +101,10 @@ check_snapshot(Snapshot snapshot)
 	uint64		position;
 
 	if (covered_transaction == LOCAL_XID(MyProc))
+		return;
+
+	/* No hook shows whether CREATE_REPLICATION_SLOT has set the snapshot; it requires this level. */
+	if (MyBackendType == B_WAL_SENDER && XactIsoLevel == XACT_REPEATABLE_READ)
 		return;
 	if (!read_wait_for_quorum(READ_CHOSEN, &read_index))
 		report_no_linearizable_read();
@@ -209,7 +214,7 @@ utility_barrier(void)
 		renew_portal_snapshot();
 }
 
-/* SET TRANSACTION SNAPSHOT: whatever was waited for before, the snapshot may be older. */
+/* SET TRANSACTION SNAPSHOT */
 static bool
 imports_snapshot(Node *statement)
 {
@@ -397,7 +402,7 @@ barrier_utility(UtilityCall *call)
 		run_nested_utility(call);
 	if (is_import)
 	{
-		covered_transaction = InvalidLocalTransactionId;
+		covered_transaction = LOCAL_XID(MyProc);
 		first_snapshot_settle();
 	}
 }

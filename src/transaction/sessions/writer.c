@@ -273,11 +273,13 @@ transaction_begins(void)
 		begin_to_write();
 }
 
-/* The apply worker and its like write what the log says, whoever leads.  The keeper of the coordination services writes as clients do. */
+/* The apply worker and its like write what the log says, whoever leads.  The workers named here write as clients do. */
 static bool
 is_own_worker(void)
 {
 	return MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0 &&
+		strcmp(MyBgworkerEntry->bgw_type, "quorum slots") != 0 &&
+		strcmp(MyBgworkerEntry->bgw_type, "quorum subscriptions") != 0 &&
 		strcmp(MyBgworkerEntry->bgw_type, "quorum keeper") != 0;
 }
 

@@ -119,7 +119,7 @@ cmp_ok($slow->status('chosen_index - applied_index'), '>', 0, 'one slow replica 
 configure($slow, 'test.row_delay', 0);
 $cluster->assert_same_digest('t');
 
-# ---- Streamed transactions give no rate, so each waits for the one before.
+# ---- Streamed transactions give no rate, so each waits until a replica has applied its rows.
 $leader->sql('CREATE TABLE loaded (v text)');
 $cluster->wait_applied;
 my $load = 'INSERT INTO loaded SELECT md5(i::text) FROM generate_series(1, 20000) i';
@@ -133,6 +133,25 @@ $slow->without_apply(sub { $other->without_apply(sub {
 	pass('a streamed transaction waits for replicas that lack the last one, and small ones pass');
 }) });
 $cluster->assert_same_digest('loaded');
+
+# Here the apply workers pass over the rows, which the streaming workers need hours for.
+configure($_, 'test.row_delay', '1') foreach $slow, $other;
+$session = WaitingSession->new($leader);
+$pid = $session->backend_pid;
+$session->run(q{SET quorum.commit_timeout = '5min'; BEGIN; INSERT INTO t (v) SELECT md5(i::text) FROM generate_series(1, 40000) i});
+$session->send('COMMIT');
+my $waits = 0;
+QuorumCluster::wait_until('the COMMIT to wait with all rows sent', sub {
+	die 'the COMMIT has ended' if $session->is_done;
+	$waits = $leader->sql(q{SELECT throttled_by IS NOT NULL AND NOT EXISTS (SELECT FROM quorum.nodes WHERE lag_entries > 0)
+		FROM quorum.status}) eq 't' ? $waits + 1 : 0;
+	return $waits >= 30;
+});
+$leader->sql("SELECT pg_cancel_backend($pid)");
+is($session->outcome, '57014', 'a load that the replicas are still streaming waits, and quorum.status names a replica');
+$session->finish;
+configure($_, 'test.row_delay', 0) foreach $slow, $other;
+$cluster->assert_same_digest('t');
 if ($monitoring)
 {
 	$monitoring->wait_for('');

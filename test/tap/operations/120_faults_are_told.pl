@@ -126,7 +126,9 @@ if ($monitoring)
 {
 	my ($asked, @unknown) = $monitoring->unknown_metrics;
 	cmp_ok($asked, '>', 20, 'dashboard and alarms ask for metrics');
-	is_deeply(\@unknown, [], 'all of which the exporter gives');
+
+	# Only a cluster with slots has their metrics: see test/tap/decoding/slot_upkeep.pl.
+	is_deeply([ grep { !/^pg_quorum_slot_/ } @unknown ], [], 'all of which the exporter gives');
 }
 
 sub start_third

@@ -201,7 +201,7 @@ is($follower->sql('SELECT count(*) FROM quorum.status', timeout => 10), '1', 'qu
 is($follower->sql('SELECT count(*) FROM quorum.tables', timeout => 10), '1', 'and so does quorum.tables');
 is($follower->sql(q{SELECT count(*) > 0 FROM information_schema.columns WHERE table_name = 't'}, timeout => 10), 't', 'and the information schema');
 
-# ---- imported_snapshot_is_refused_if_it_is_too_old
+# ---- imported_snapshot_shows_its_own_moment
 {
 	go_on_applying();
 	$cluster->wait_applied($follower);
@@ -212,10 +212,10 @@ is($follower->sql(q{SELECT count(*) > 0 FROM information_schema.columns WHERE ta
 	$session->run("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$snapshot'");
 	is($session->run($one), $written, 'an imported snapshot that sees all is good enough');
 	$session->run("COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$snapshot'");
+	my $exported = $written;
 	write_next();
 	$cluster->wait_applied($follower);
-	$session->send($one);
-	is($session->outcome, '40001', 'one that is too old is refused');
+	is($session->run($one), $exported, 'an older one shows what its exporter sees');
 	$_->finish foreach $session, $exporter;
 }
 

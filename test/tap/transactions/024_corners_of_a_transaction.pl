@@ -44,9 +44,8 @@ $cluster->wait_applied;
 	my $snapshot = $owner->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()');
 	$first->sql('UPDATE t SET v = 77 WHERE id = 1');
 	my $import = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$snapshot'";
-	my $result = $second->query("$import; SELECT v FROM t WHERE id = 1");
-	is($result->{sqlstate}, '40001', 'an imported snapshot that is too old is no linearizable read');
-	is($second->sql("SET quorum.read_consistency = 'local'; $import; SELECT v FROM t WHERE id = 1"), '0', 'a local read may use it');
+	is($second->sql("$import; SELECT v FROM t WHERE id = 1"), '0', 'an imported snapshot shows its own moment');
+	is($second->query("$import; UPDATE t SET v = v + 1 WHERE id = 1; COMMIT")->{sqlstate}, '40001', 'and cannot cause a lost update');
 	$owner->finish;
 }
 

@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
+use OlderBuild;
 use QuorumCluster;
 use Test::More;
 
@@ -130,9 +131,8 @@ QuorumCluster::wait_until('the subscription to catch up', sub { ($first->query('
 $cluster->assert_same_digest('feed', 'after crashes a subscription has brought each row once');
 
 # ---- where one node writes, a subscription on another one waits until its own node is the writer
+OlderBuild::make_leader($cluster, $second);
 $first->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-my $leader = $cluster->wait_for_leader;
-$leader->sql(q{SELECT quorum.transfer_leadership('n2')}, timeout => 30) if $leader != $second;
 QuorumCluster::wait_until('the other node to write', sub { $second->sql('SELECT quorum.is_writer()') eq 't' });
 my $refusals = () = slurp_file($first->logfile) =~ /this node does not lead/g;
 $publisher->safe_psql('postgres', q{INSERT INTO feed VALUES (9999, 'for the writer')});

@@ -1,0 +1,96 @@
+/*
+ * markers.h
+ *	  Records in this node's WAL that tell logical decoding where the log's entries end.
+ *
+ * A marker is a transactional logical message, so it is decoded only if its transaction commits,
+ * and in order with that transaction's changes.  See the README for the whole picture.
+ *
+ * Process: whichever commits an entry writes markers; whichever decodes the WAL parses them.
+ */
+#ifndef QUORUM_MARKERS_H
+#define QUORUM_MARKERS_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+#define LOG_FORMAT_CLUSTER_SLOTS 4
+
+/* The ordinary slot that retains WAL and catalog rows for all cluster slots of a node. */
+#define ANCHOR_SLOT_NAME "pg_quorum_anchor"
+
+/* ---- positions: what consumers of cluster slots see in place of LSNs ---- */
+
+#define FIRST_POSITION (UINT64CONST(1) << 62)	/* no WAL gets this far */
+#define POSITION_STEP 16		/* leaves room for values between two entries */
+
+static inline bool
+lsn_is_position(XLogRecPtr lsn)
+{
+	return lsn >= FIRST_POSITION;
+}
+
+static inline XLogRecPtr
+position_of_index(uint64 index)
+{
+	return FIRST_POSITION + index * POSITION_STEP;
+}
+
+/* Rounds down. */
+static inline uint64
+index_of_position(XLogRecPtr position)
+{
+	return (position - FIRST_POSITION) / POSITION_STEP;
+}
+
+/* ---- markers ---- */
+
+/* The letters are stored in the WAL. */
+typedef enum MarkerKind
+{
+	/* All changes of the entry `index` precede, and none of a later entry. */
+	MARKER_ENTRY_END = 'E',
+
+	/*
+	 * The tables are being replaced by a copy as of `index`, which no slot can follow.  Also written
+	 * if quorum.cluster_slots is off.
+	 */
+	MARKER_COPY = 'C',
+
+	/*
+	 * This node's WAL lacks changes of the entry `index` or of later ones, or has them out of order.
+	 * A cluster slot can start at a later MARKER_ENTRY_END, but cannot pass this marker.
+	 */
+	MARKER_GAP = 'G',
+
+	/* A call of pg_logical_emit_message() in the current entry. */
+	MARKER_MESSAGE = 'M',
+
+	/* Around the rows of CREATE TABLE AS; only change_filter.h needs them. */
+	MARKER_FILL_BEGIN = 'F',
+	MARKER_FILL_END = 'f'
+} MarkerKind;
+
+typedef struct Marker
+{
+	MarkerKind	kind;
+	uint64		index;			/* of ENTRY_END, COPY and GAP; otherwise 0 */
+	Oid			relid;			/* of FILL_BEGIN and FILL_END */
+
+	/* Of MESSAGE.  They point into the bytes that were parsed. */
+	const char *prefix;
+	const char *content;
+	Size		content_size;
+} Marker;
+
+/* Takes the arguments of an output plugin's message_cb.  False: it is no marker of this server. */
+extern bool marker_parse(bool transactional, const char *prefix, Size size, const char *bytes,
+						 Marker *marker);
+
+/* Writes it in the current transaction, whatever quorum.cluster_slots is. */
+extern void marker_write(const Marker *marker);
+
+/* Does this node put into its write sets what other nodes need to decode them alike? */
+extern bool markers_in_write_sets(void);
+
+#endif							/* QUORUM_MARKERS_H */

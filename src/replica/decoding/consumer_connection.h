@@ -1,0 +1,26 @@
+/*
+ * consumer_connection.h
+ *	  The parts of the replication protocol that an output plugin does not see.
+ */
+#ifndef QUORUM_CONSUMER_CONNECTION_H
+#define QUORUM_CONSUMER_CONNECTION_H
+
+#include "postgres.h"
+
+#include "replication/logical.h"
+
+struct Port;
+
+/* In the authentication hook. */
+extern void consumer_note_login(const struct Port *port, int status);
+
+/*
+ * In startup_cb of a cluster slot.  From now on an error counts as a failure of this node, and sends
+ * the consumer to its next host.
+ */
+extern void consumer_begin_stream(LogicalDecodingContext *ctx);
+
+/* All entries up to the position have been sent, or the consumer had them before. */
+extern void consumer_set_position(XLogRecPtr position);
+
+#endif							/* QUORUM_CONSUMER_CONNECTION_H */
