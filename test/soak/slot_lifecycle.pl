@@ -154,6 +154,9 @@ restart_with($third, 'quorum.cluster_slots = off');
 ok(wait_for_result($third, slot_names(), ''), 'a node with the setting off drops its anchor and copies');
 ok(wait_for_servers($leader, 'feed', $leader, $second), 'the other nodes keep theirs');
 ok(QuorumCluster::wait_until('the worker to exit', sub { !$third->worker_pid('slots') }), 'and its worker exits');
+
+# The leader learns the setting from a status report.  One with this index is from after the restart.
+wait_for_result($leader, 'SELECT bool_and(applied_index >= ' . $leader->status('chosen_index') . ') FROM quorum.nodes', 't');
 like($leader->query(q{SELECT pg_create_logical_replication_slot('early', 'test_decoding')}, timeout => 120)->{stderr},
 	qr/55000.*cluster_slots is off on/s, 'no cluster slot can be created meanwhile');
 $third->sql(q{SELECT pg_create_logical_replication_slot('mine', 'test_decoding')});
@@ -172,9 +175,13 @@ check_serves_again($third, 'with the setting on again');
 my $joined = $cluster->add_instance('joined', conf => $conf . "quorum.slot_sync_interval = '200ms'\n");
 $cluster->join_node($joined, $leader);
 check_serves_again($joined, 'after a join');
+
+# Without a free place the slots worker does not start.
+restart_with($joined, 'max_worker_processes = 6');
+wait_for_result($joined, 'SELECT quorum.is_ready()', 't');
 $joined->sql('SELECT quorum.leave_cluster()', timeout => 120);
 $joined->{outside} = 1;
-ok(wait_for_result($joined, slot_names(), ''), 'a node that has left retains no WAL');
+is($joined->sql(slot_names()), '', 'a node takes no slot along when it leaves, even without its slots worker');
 is($joined->sql('SELECT count(*) FROM quorum.slot'), 0, 'and forgets the cluster\'s slots');
 ok(wait_for_servers($leader, 'feed', members()), 'which the members keep');
 $joined->stop;

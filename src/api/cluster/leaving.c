@@ -41,6 +41,7 @@
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
+#include "replica/slots/anchor.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
@@ -280,6 +281,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	if (identity.node_id != 0)
 		restart_workers();
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
+	anchor_drop_with_cluster_slots();
 	subscriptions_stop();
 	forget_tables();
 	subscriptions_leave_cluster(departure);

@@ -2,13 +2,16 @@
  * anchor.c
  *	  Reading and dropping the anchor; see the header.
  *
- * Locks: ReplicationSlotControlLock, then the spinlock of one slot.
+ * Locks: an object lock while a slot is dropped; ReplicationSlotControlLock, then the spinlock of
+ * one slot.
  */
 #include "postgres.h"
 
 #include <signal.h>
 
+#include "catalog/pg_publication.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 
 #include "base/util/compat.h"
 #include "base/util/wait.h"
@@ -81,6 +84,26 @@ anchor_drop(void)
 }
 
 void
+anchor_drop_with_cluster_slots(void)
+{
+	/* The anchor goes first: without it, a missing copy is never taken for a user's drop. */
+	anchor_drop();
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		NameData	name;
+		bool		is_cluster_slot;
+
+		SpinLockAcquire(&slot->mutex);
+		name = slot->data.name;
+		is_cluster_slot = slot->in_use && lsn_is_position(slot->data.confirmed_flush);
+		SpinLockRelease(&slot->mutex);
+		if (is_cluster_slot)
+			slot_drop_by_force(NameStr(name));
+	}
+}
+
+void
 slot_drop_by_force(const char *name)
 {
 	Deadline	deadline = deadline_in_ms(RELEASE_TIMEOUT_MS);
@@ -88,13 +111,15 @@ slot_drop_by_force(const char *name)
 	pid_t		active_pid;
 	pid_t		signaled_pid = 0;
 
+	/* Dropping acquires the slot, so two callers at once would terminate each other. */
+	LockDatabaseObject(PublicationRelationId, InvalidOid, 0, ExclusiveLock);
 	while (read_slot(name, &data, &active_pid))
 	{
 		/* If the slot is still in use at the deadline, the server raises the error. */
 		if (active_pid == 0 || deadline_has_passed(deadline))
 		{
 			ReplicationSlotDrop(name, true);
-			return;
+			break;
 		}
 		if (active_pid != signaled_pid)
 		{
@@ -106,4 +131,5 @@ slot_drop_by_force(const char *name)
 		}
 		wait_a_moment(RELEASE_POLL_MS, WAIT_SLOTS);
 	}
+	UnlockDatabaseObject(PublicationRelationId, InvalidOid, 0, ExclusiveLock);
 }

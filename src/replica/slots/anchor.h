@@ -5,7 +5,7 @@
  *
  * The slots worker creates and advances the anchor (api/slots/retention.c).
  *
- * Process: any that is connected to the replicated database.
+ * Process: any that is connected to the replicated database.  Dropping needs a transaction.
  */
 #ifndef QUORUM_ANCHOR_H
 #define QUORUM_ANCHOR_H
@@ -25,6 +25,9 @@ extern XLogRecPtr anchor_hold(void);
 
 /* For a resync, across which no slot can be decoded: the anchor would only retain the copy's WAL. */
 extern void anchor_drop(void);
+
+/* For a node that leaves: its positions and markers would be misread in its next cluster. */
+extern void anchor_drop_with_cluster_slots(void);
 
 /* Drops a slot of this database, if it exists, and terminates the process that uses it. */
 extern void slot_drop_by_force(const char *name);
