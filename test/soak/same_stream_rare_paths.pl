@@ -9,6 +9,7 @@ use OwnInstallation;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 ClusterSlots::skip_all_if_unsupported();
 
@@ -17,6 +18,7 @@ my @options = (install_path => $installation->path, conf => q{
 	wal_level = logical
 	quorum.cluster_slots = on
 	quorum.election_timeout = '10s'
+	quorum.heartbeat_interval = '1s'
 	quorum.check_interval = 0
 	max_worker_processes = 16
 	wal_writer_delay = 5ms
@@ -41,12 +43,16 @@ $streams->are($leader, '... and until quorum.unreplicate()', 'brief: INSERT: id:
 
 # ---- a session that gives up after its transaction was proposed ----
 
+# The leader proposes for two heartbeat intervals after it has last heard a majority, and then refuses.
+my $abandoning = WaitingSession->new($leader);
+$abandoning->run(q{
+	BEGIN; SELECT pg_logical_emit_message(true, 'app', 'once'); INSERT INTO t VALUES (4, 'abandoned');
+	SET quorum.commit_timeout = '1s'});
 $_->sigstop foreach $follower, $other;
-my $result = $leader->query(q{
-	SET quorum.commit_timeout = '300ms'; SET quorum.read_consistency = local;
-	BEGIN; SELECT pg_logical_emit_message(true, 'app', 'once'); INSERT INTO t VALUES (4, 'abandoned'); COMMIT});
+$abandoning->send('COMMIT');
+is($abandoning->outcome, '08007', 'a commit is abandoned');
 $_->sigcont foreach $follower, $other;
-is($result->{sqlstate}, '08007', 'a commit is abandoned');
+$abandoning->finish;
 $streams->are($leader, '... and decoded once, from the apply worker', [ 'message app content:once', q{t: INSERT: id:4 v:'abandoned'} ]);
 
 # ---- a damaged table ----

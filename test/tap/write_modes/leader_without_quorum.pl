@@ -8,7 +8,8 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => 'quorum.election_timeout = 1s');
+# The COMMIT below is proposed only if it comes within two heartbeat intervals of the follower's last answer.
+my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.heartbeat_interval = 400ms\nquorum.election_timeout = 1500ms");
 $cluster->wait_for_leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
