@@ -400,7 +400,7 @@ one_turn(void)
 	}
 	paxos_set_performed(worker.core, pg_atomic_read_u64(&QuorumShmem->performed_ahead));
 	paxos_status(worker.core, worker_now_ms(), &status);
-	bulk_flow_note_performed(status.performed_slot);
+	bulk_flow_note_performed(successors_streaming_pace(&status));
 	worker.leads = status.role == PAXOS_LEADER;
 	members_note_role(status.role);
 	members_weigh_rumour(&status);

@@ -16,6 +16,7 @@
 #include "consensus/successor_rule.h"
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
+#include "ipc/bulk_flow.h"
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
@@ -33,6 +34,10 @@ typedef struct MemberFlow
 
 static FlowLog flow_log;
 static MemberFlow member_flows[QUORUM_MAX_MEMBERS]; /* by position in worker.config */
+
+/* The successors that keep up, or all of them if none does. */
+static uint32 pace_setters[QUORUM_MAX_MEMBERS];
+static int	pace_setter_count = 0;
 
 /* ---- reports ---- */
 
@@ -163,6 +168,20 @@ log_throttling(void)
 			 errhint("See apply_backlog in quorum.nodes, and quorum.max_apply_lag.")));
 }
 
+/* A replica that lags may be streaming an older transaction, which must not delay the next one. */
+static void
+choose_pace_setters(const FlowReplica *const *replicas, const uint32 *replica_ids, int count)
+{
+	pace_setter_count = 0;
+	for (int i = 0; i < count; i++)
+		if (replicas[i]->last.lag_ms <= quorum_max_apply_lag_ms)
+			pace_setters[pace_setter_count++] = replica_ids[i];
+	if (pace_setter_count > 0)
+		return;
+	memcpy(pace_setters, replica_ids, count * sizeof(uint32));
+	pace_setter_count = count;
+}
+
 void
 successors_control_flow(const PaxosStatus *status)
 {
@@ -198,10 +217,28 @@ successors_control_flow(const PaxosStatus *status)
 	state.best_index = flow_rule_best_index(replicas, count, quorum_max_apply_lag_ms, &limiting);
 	state.rate = flow_rule_rate(&flow_log, replicas, count, quorum_max_apply_lag_ms, &limiting);
 	state.limiting_node_id = replica_ids[limiting];
-	state.streams_lag =
+	state.streams_lag = bulk_flow_is_stalling() ||
 		flow_rule_streams_lag(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);
 	flow_control_publish(&state);
+	choose_pace_setters(replicas, replica_ids, count);
 	log_throttling();
+}
+
+/* This uses the answers to heartbeats, which come more often than the nodes' reports. */
+uint64
+successors_streaming_pace(const PaxosStatus *status)
+{
+	uint64		best = 0;
+
+	/* In multi-primary mode a backlog would stop a node's own writers, so the slowest node counts. */
+	if (status->performed_slot == 0 || worker.config.writes != WRITES_LEADER ||
+		status->role != PAXOS_LEADER || quorum_max_apply_lag_ms == 0 || pace_setter_count == 0)
+		return status->performed_slot;
+	for (uint32 p = 0; p < status->peer_count; p++)
+		for (int i = 0; i < pace_setter_count; i++)
+			if (status->peers[p].node_id == pace_setters[i] && status->peers[p].link_up)
+				best = Max(best, status->peers[p].performed_slot);
+	return best;
 }
 
 /* ---- who leads ---- */

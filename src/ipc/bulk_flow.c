@@ -34,7 +34,7 @@ typedef struct BulkFlow
 	int			waiting;		/* backends that have no place and want one */
 	Size		piece_bytes;
 	int64		quickest_us;	/* of late: it grows a little with each piece that takes longer */
-	uint64		performed_index;	/* by all members; 0: nobody performs anything */
+	uint64		performed_index;	/* see bulk_flow_note_performed() */
 	int64		performed_since_us; /* … */
 	int			latch_count;
 	Latch	   *latches[FLEXIBLE_ARRAY_MEMBER];	/* of whoever found no place since the last one became free, by backend id */
@@ -163,6 +163,13 @@ bulk_flow_note_performed(uint64 index)
 	flow->performed_since_us = monotonic_us();
 	SpinLockRelease(&flow->mutex);
 	wake_all();
+}
+
+bool
+bulk_flow_is_stalling(void)
+{
+	/* Only the caller writes these fields. */
+	return flow->performed_index != 0 && monotonic_us() - flow->performed_since_us > STANDSTILL_US / 2;
 }
 
 /* ---- portions ---- */

@@ -5,7 +5,8 @@
  * All large transactions of a node share a few *places*; each piece (log/entries/piece.h) needs one from its proposal until it is chosen.  Whoever has none goes before
  * those that have one.  How long a piece takes tells how large the next ones may be.
  *
- * Other nodes perform the pieces while they come; how far the slowest of them is stands here, too, for the senders (transaction/commit/piece_pace.h).
+ * Other nodes apply the pieces as they arrive.  The progress of the one that sets the pace
+ * (consensus/successors.h) is kept here too, for the senders (transaction/commit/piece_pace.h).
  *
  * Process: client backends, consensus worker.  Locks: a spinlock inside.
  */
@@ -28,8 +29,11 @@ extern void bulk_flow_stop_waiting(void);	/* safe in an abort, and without need 
 #define BULK_FLOW_NOBODY_PERFORMS PG_UINT64_MAX
 extern uint64 bulk_flow_performed_index(bool wake_me);
 
-/* Consensus worker: the least that any member has performed; 0: nobody performs anything. */
+/* Consensus worker: how far the member that sets the pace has applied; 0: there is none. */
 extern void bulk_flow_note_performed(uint64 index);
+
+/* Consensus worker: does one piece take that member so long that senders will soon stop waiting? */
+extern bool bulk_flow_is_stalling(void);
 
 /* The piece is chosen, `took_us` after it was proposed; 0: it was given up. */
 extern void bulk_flow_give_back(int64 took_us);

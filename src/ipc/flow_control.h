@@ -26,7 +26,7 @@ typedef struct FlowState
 {
 	double		rate;			/* cost per second; 0: no limit */
 	uint32		limiting_node_id;
-	bool		streams_lag;	/* see flow_rule_streams_lag() */
+	bool		streams_lag;	/* see flow_rule_streams_lag() and bulk_flow_is_stalling() */
 	uint64		best_index;		/* see flow_rule_best_index() */
 	int64		current_until_us;	/* until then a read on this node would not wait for long */
 	int			node_count;

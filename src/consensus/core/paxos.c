@@ -473,6 +473,7 @@ paxos_status(const PaxosCore *core, uint64_t now_ms, PaxosStatus *status)
 		out->round_trip_ms = peer->round_trip_ms;
 		out->accepted_slot = peer->accepted_slot;
 		out->delivered_slot = peer->delivered_slot;
+		out->performed_slot = peer->performed_slot;
 		out->durable_position = peer->durable_position;
 		out->durable_incarnation = peer->durable_incarnation;
 		status->peer_count++;

@@ -266,6 +266,7 @@ typedef struct PaxosPeerStatus
 	uint32_t	round_trip_ms;
 	PaxosSlot	accepted_slot;	/* everything up to here is accepted and durable there, as far as reported */
 	PaxosSlot	delivered_slot;
+	PaxosSlot	performed_slot; /* known to the leader only; see paxos_set_performed() */
 
 	/*
 	 * Its journal was durable up to here when it said so last, to this node or to the leader, and in which of its starts that was; 0: not known.  A number that

@@ -119,26 +119,21 @@ cmp_ok($slow->status('chosen_index - applied_index'), '>', 0, 'one slow replica 
 configure($slow, 'test.row_delay', 0);
 $cluster->assert_same_digest('t');
 
-# ---- Streamed transactions give no rate, so each waits until a replica has applied its rows.
-$leader->sql('CREATE TABLE loaded (v text)');
-$cluster->wait_applied;
-my $load = 'INSERT INTO loaded SELECT md5(i::text) FROM generate_series(1, 20000) i';
-$slow->without_apply(sub { $other->without_apply(sub {
-	$leader->sql($load);
-	QuorumCluster::wait_until('the next load to be delayed without a rate', sub {
-		my $before_load = throttled();
-		$leader->query("SET quorum.commit_timeout = '1s'; $load");
-		return throttled() > $before_load && $leader->sql('SELECT write_limit FROM quorum.status') eq '' && !is_delayed();
-	});
-	pass('a streamed transaction waits for replicas that lack the last one, and small ones pass');
-}) });
-$cluster->assert_same_digest('loaded');
+# ---- One replica needs two minutes for a load, at a steady pace.
+my $wide_load = 'INSERT INTO t (v) SELECT repeat(md5(i::text), 32) FROM generate_series(1, 30000) i';
+my $size = q{SET quorum.read_consistency = local; SELECT pg_relation_size('t')};
+configure($slow, 'test.row_delay', '0.004');
+$leader->sql($wide_load, timeout => 300);
+cmp_ok($slow->sql($size), '<', $leader->sql($size) / 2, 'a load does not wait for one slow replica');
+configure($slow, 'test.row_delay', 0);
+$slow->restart;    # workers do not reload settings within a transaction
+$cluster->assert_same_digest('t');
 
-# Here the apply workers pass over the rows, which the streaming workers need hours for.
+# ---- Even the first load waits, if the streaming workers of both replicas need hours for it.
 configure($_, 'test.row_delay', '1') foreach $slow, $other;
 $session = WaitingSession->new($leader);
 $pid = $session->backend_pid;
-$session->run(q{SET quorum.commit_timeout = '5min'; BEGIN; INSERT INTO t (v) SELECT md5(i::text) FROM generate_series(1, 40000) i});
+$session->run(q{SET quorum.commit_timeout = '5min'; BEGIN; } . $wide_load);
 $session->send('COMMIT');
 my $waits = 0;
 QuorumCluster::wait_until('the COMMIT to wait with all rows sent', sub {
@@ -152,6 +147,27 @@ is($session->outcome, '57014', 'a load that the replicas are still streaming wai
 $session->finish;
 configure($_, 'test.row_delay', 0) foreach $slow, $other;
 $cluster->assert_same_digest('t');
+
+# ---- Streamed transactions give no rate, so each waits until a replica has applied its rows.
+$leader->sql('CREATE TABLE loaded (v text)');
+my $load = 'INSERT INTO loaded SELECT md5(i::text) FROM generate_series(1, 20000) i';
+QuorumCluster::wait_until('loads to pass again', sub {
+	my $before_load = throttled();
+	$leader->sql($load);
+	$cluster->wait_applied;
+	return throttled() == $before_load;
+});
+$slow->without_apply(sub { $other->without_apply(sub {
+	$leader->sql($load);
+	QuorumCluster::wait_until('the next load to be delayed without a rate', sub {
+		my $before_load = throttled();
+		$leader->query("SET quorum.commit_timeout = '1s'; $load");
+		return throttled() > $before_load && $leader->sql('SELECT write_limit FROM quorum.status') eq '' && !is_delayed();
+	});
+	pass('a streamed transaction waits for replicas that lack the last one, and small ones pass');
+}) });
+$cluster->assert_same_digest('loaded');
+
 if ($monitoring)
 {
 	$monitoring->wait_for('');
