@@ -37,7 +37,7 @@ use Time::HiRes qw(time usleep);
 
 our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader wait_caught_up
   wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return
-  selection load_tables is_cluster);
+  selection load_tables is_cluster ratio_within_rounds);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
@@ -522,6 +522,15 @@ sub median
 {
 	my @sorted = sort { $a <=> $b } @_;
 	return @sorted % 2 ? $sorted[ $#sorted / 2 ] : ($sorted[ @sorted / 2 - 1 ] + $sorted[ @sorted / 2 ]) / 2;
+}
+
+# The median ratio of two series, then the lowest and the highest.  Ratios are taken within each round, so
+# that a slow period of the machine affects both sides.
+sub ratio_within_rounds
+{
+	my ($values, $baseline) = @_;
+	my @ratios = sort { $a <=> $b } map { $values->[$_] / $baseline->[$_] } 0 .. $#$values;
+	return sprintf('**%.2f** (%.2f to %.2f)', median(@ratios), @ratios[ 0, -1 ]);
 }
 
 END

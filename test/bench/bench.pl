@@ -285,14 +285,10 @@ sub with_spread
 	return sprintf('%s ±%.0f%%', number($median), 50 * (max(@values) - min(@values)) / $median);
 }
 
-# Ratios are taken within each round, so that a slow period of the machine affects both sides.
 sub ratio
 {
-	my ($result, $system, $baseline) = @_;
-	my @rates = values_of($result, $system, 'rate');
-	my @other = values_of($result, $baseline, 'rate');
-	my @ratios = map { $rates[$_] / $other[$_] } 0 .. $#rates;
-	return sprintf('**%.2f** (%.2f to %.2f)', median(@ratios), min(@ratios), max(@ratios));
+	my ($result, @compared) = @_;
+	return ratio_within_rounds(map { [ values_of($result, $_, 'rate') ] } @compared);
 }
 
 # ---- failover -------------------------------------------------------------------------------------------------------

@@ -8,8 +8,8 @@
 # kills it, and measures the time until a write is acknowledged.
 #
 # Environment: BENCH_SECONDS (60) of load before a kill, BENCH_REPEAT (20) kills for each workload,
-# BENCH_COST_SECONDS (10) for each measurement of the cost, BENCH_WORKLOADS, BENCH_SCALE and
-# BENCH_SETTINGS.  With the defaults, a workload takes about half an hour.
+# BENCH_COST_REPEAT (3) rounds of BENCH_COST_SECONDS (10) for the cost, BENCH_WORKLOADS, BENCH_SCALE and
+# BENCH_SETTINGS.  A count of 0 omits that part.  With the defaults, a workload takes about half an hour.
 use strict;
 use warnings;
 use FindBin;
@@ -20,11 +20,10 @@ use List::Util qw(max min);
 use Time::HiRes qw(sleep);
 use Workloads;
 
-use constant COST_ROUNDS => 3;
-
 use_folder(shift or die "usage: bench_lag.pl <folder for data>\n");
 my $seconds = $ENV{BENCH_SECONDS} || 60;
-my $repeat = $ENV{BENCH_REPEAT} || 20;
+my $repeat = $ENV{BENCH_REPEAT} // 20;
+my $cost_repeat = $ENV{BENCH_COST_REPEAT} // 3;
 my $cost_seconds = $ENV{BENCH_COST_SECONDS} || 10;
 my @all = grep { $_->{name} !~ /^(?:read|ddl|one-client)/ }
   Workloads::all(scale => $ENV{BENCH_SCALE} || 1, seconds => 1);
@@ -41,8 +40,9 @@ sql($head{quorum}, 'SELECT quorum.replicate_database()');
 Failover::prepare();
 
 print "bench_lag: $repeat kills after $seconds s of load; $ENV{BENCH_SETTINGS}\n\n",
-  "| workload | commits/s | with one slow replica | with one frozen replica | with two slow replicas "
-  . "| backlog at the kill, s | writes resume after, s |\n|---|---|---|---|---|---|---|\n";
+  "| workload | commits/s | with one slow replica | with one frozen replica "
+  . "| commits/s with two slow replicas | backlog at the kill, s | writes resume after, s |\n"
+  . "|---|---|---|---|---|---|---|\n";
 measure_workload($_) foreach @workloads;
 print "\nBacklog and time are the median, and the highest in parentheses.\n";
 exit 0;
@@ -115,7 +115,7 @@ sub measure_workload
 	load_tables('quorum', $workload);
 
 	my (%tps, @rates, @backlogs, @times);
-	foreach my $round (1 .. min($repeat, COST_ROUNDS))
+	foreach my $round (1 .. $cost_repeat)
 	{
 		my @faults = qw(none slow frozen);
 		push @{ $tps{$_} }, throughput($workload, $_) foreach $round % 2 ? @faults : reverse @faults;
@@ -129,10 +129,11 @@ sub measure_workload
 		push @backlogs, $backlog;
 		push @times, $time;
 	}
-	my $healthy = median(@{ $tps{none} });
-	printf "| %s | %.1f | %.0f%% | %.0f%% | %.0f%% | %.2f (%.2f) | %.2f (%.2f) |\n", $workload->{title}, $healthy,
-	  (map { 100 * median(@$_) / $healthy } $tps{slow}, $tps{frozen}, \@rates),
-	  map { median(@$_), max(@$_) } \@backlogs, \@times;
+	my @cost = !$cost_repeat ? ('') x 3
+	  : (sprintf('%.1f', median(@{ $tps{none} })), map { ratio_within_rounds($tps{$_}, $tps{none}) } qw(slow frozen));
+	my @failover = !$repeat ? ('') x 3
+	  : (sprintf('%.2f', median(@rates)), map { sprintf('%.2f (%.2f)', median(@$_), max(@$_)) } \@backlogs, \@times);
+	print '| ', join(' | ', $workload->{title}, @cost, @failover), " |\n";
 	wait_caught_up('quorum');
 	sql($head{quorum}, 'DROP SCHEMA bench CASCADE');
 	return;
