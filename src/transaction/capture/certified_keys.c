@@ -18,10 +18,13 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/namespace.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -37,6 +40,7 @@
 #include "log/entries/writeset.h"
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/row_keys.h"
+#include "transaction/capture/serializable.h"
 #include "transaction/sessions/shown_keys.h"
 
 #define INITIAL_KEYS 8			/* so the lists of a small transaction fit into the first block of its memory */
@@ -44,6 +48,7 @@
 
 /* More rows that were locked, or read: the tables as a whole. */
 #define MOST_LOCKS 12288
+#define FEW_LOCKS 32			/* the limit where table keys cause no conflicts */
 #define MOST_READS 4096
 #define RELEASED_MOST_KEYS 32768	/* of each, before log format 3 bounds an entry */
 
@@ -471,12 +476,39 @@ compare_places(const void *left, const void *right)
 	return left_place < right_place ? -1 : left_place > right_place;
 }
 
+/*
+ * Each listed row costs every node a search of the certifier's memory.  A table's key is as safe, and
+ * causes no needless conflict as long as PostgreSQL's locks separate all users of the table.
+ */
+static bool
+table_keys_suffice(void)
+{
+	Oid			checked_relid = InvalidOid;
+
+	/* Locks protect no certified read, neither this transaction's nor another's. */
+	if (reads.count > 0 || !serializable_uses_ssi_alone())
+		return false;
+
+	/* The coordination services write without locks, and large objects have rules of their own. */
+	for (uint32 i = 0; i < locks.count; i++)
+	{
+		if (!OidIsValid(locks.keys[i].index) || locks.keys[i].relid == checked_relid)
+			continue;
+		checked_relid = locks.keys[i].relid;
+		if (IsCatalogRelationOid(checked_relid) ||
+			get_rel_namespace(checked_relid) == get_namespace_oid("quorum", false))
+			return false;
+	}
+	return true;
+}
+
 /* Rows that are too many to be listed become their tables. */
 static void
 gather_locks(void)
 {
 	int			count;
-	TableRows  *tables = choose_whole_tables(most_locks(), &count);
+	uint32		most = locks.count > FEW_LOCKS && table_keys_suffice() ? FEW_LOCKS : most_locks();
+	TableRows  *tables = choose_whole_tables(most, &count);
 
 	for (uint32 i = 0; i < locks.count; i++)
 	{

@@ -159,6 +159,13 @@ serializable_check_reads(void)
 
 /* ---- writers ---- */
 
+bool
+serializable_uses_ssi_alone(void)
+{
+	return writer_is_one() && log_format_in_force() >= LOG_FORMAT_SSI &&
+		pg_atomic_read_u64(&OfficeShmem->ssi_since) != 0;
+}
+
 /*
  * `base` was read before the shared state that is read here, so that state covers all requests up
  * to it.  A later request makes the log reject the transaction.

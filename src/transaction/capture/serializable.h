@@ -18,6 +18,9 @@ extern void serializable_note_snapshot(void);
 /* At every COMMIT.  Raises 40001 unless what the transaction has read is known to be safe. */
 extern void serializable_check_reads(void);
 
+/* Is this node the only writer, and would a SERIALIZABLE transaction that began now list no reads? */
+extern bool serializable_uses_ssi_alone(void);
+
 /* For a write set that lists the office key with `base`, before its keys are encoded. */
 extern void serializable_choose_keys(uint64 base);
 
