@@ -153,12 +153,12 @@ check-debian13: export MODE := $(or $(MODE),certified)
 check-debian13: export CASES := $(or $(CASES),same row|inserted twice|on an expression|parent deleted|locked elsewhere|ON CONFLICT|TRUNCATE and an insertion|LOCK TABLE and|write skew)
 check-debian13: export PROVE_TESTS := $(or $(PROVE_TESTS),$(wildcard $(addprefix test/tap/*/,002_failover.pl 012_local_locks.pl 018_conflicts_between_nodes.pl \
 	037_limits_and_logins_of_newer_servers.pl 045_readme.pl 062_a_commit_means_the_same.pl 090_the_schema_is_in_the_log.pl 092_the_database_is_in_the_log.pl \
-	094_indexes_beside_the_log.pl 095_migrations_beside_writers.pl)))
+	094_indexes_beside_the_log.pl 095_migrations_beside_writers.pl cluster_stream.pl follow_the_leader.pl)))
 check-debian13:
 	@tools/in-debian13 test/run/check regress pgtap tap major-upgrade
 
 # Failover, DDL, the features that only newer servers have, and a cluster with this machine's server as the older member.
-PG18_TESTS = $(wildcard $(patsubst %,test/tap/*/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor confirmation ddl_between))
+PG18_TESTS = $(wildcard $(patsubst %,test/tap/*/%*.pl,090 091 092 093 094 095 002 004 006 037 062 080 application_defaults good_neighbor confirmation ddl_between cluster_stream follow_the_leader))
 check-pg18: export PROVE_TESTS := $(or $(PROVE_TESTS),$(PG18_TESTS))
 check-pg18: installed
 	@OLD_PG_CONFIG=$$(tools/pg-config --bindir)/pg_config test/run/with-conda-postgresql 18 test/run/check regress pgtap tap
