@@ -100,6 +100,9 @@ $streams->close($other);
 $other->sql(q{SET allow_system_table_mods = on; UPDATE pg_enum SET enumlabel = 'other' WHERE enumlabel = 'glad'});
 $leader->sql(q{INSERT INTO person VALUES (1, 'glad')});
 wait_for_result($other, q{SELECT last_error ~ 'invalid input value' FROM quorum.status}, 't');
+
+# The error is shown while apply still retries, but only a node that has stopped may skip the entry.
+$other->wait_for_log(qr/has stopped applying the log\n.*invalid input value/);
 $other->sql('SELECT quorum.skip_entry(applied_index + 1, accept_data_loss => true) FROM quorum.status', timeout => 120);
 $leader->sql('INSERT INTO person VALUES (2, NULL)');
 $cluster->wait_applied;
