@@ -4,7 +4,7 @@
  *
  * What a node has not performed when the last entry comes holds up all that is committed or read there afterwards.  So the sender looks how long each piece takes
  * from when it is chosen until the node that sets the pace has applied it, and lets so many be on their way that this stays below a second.  A node that is
- * gone, performs nothing ahead or stands still is not waited for (ipc/bulk_flow.h).
+ * down, does no streaming apply or makes no progress is not waited for (ipc/bulk_flow.h).
  *
  * Process: client backend.
  */
