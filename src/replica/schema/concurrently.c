@@ -6,13 +6,18 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
@@ -26,6 +31,7 @@
 #include "base/util/own_locks.h"
 #include "replica/schema/cluster_locks.h"
 #include "replica/schema/concurrently.h"
+#include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_locks.h"
 #include "replica/schema/ddl_targets.h"
 #include "replica/schema/maintenance_scope.h"
@@ -39,6 +45,8 @@ static struct
 	DdlRecord  *record;
 	Oid			index_schema;	/* for DROP INDEX */
 	NameData	index_name;
+	Oid			parent;			/* for DETACH PARTITION, after its first step */
+	Oid			partition;
 }			running;
 
 /* ---- which statements ---- */
@@ -185,6 +193,7 @@ concurrently_begin(Node *statement, DdlRecord *record)
 				 errdetail("An invalid index of such a name is taken for a leftover of REINDEX, and dropped."),
 				 errhint("Use a name that does not end in _ccnew or _ccold.")));
 	running.record = record;
+	running.parent = InvalidOid;
 	if (detach_in(statement) != NULL)
 		begin_detach(target_of(statement), detach_in(statement));
 }
@@ -207,6 +216,57 @@ name_dropped_index(DdlStep step)
 			}
 	running.record->statement = psprintf("DROP INDEX %s.%s", quote_identifier(get_namespace_name(running.index_schema)),
 										 quote_identifier(NameStr(running.index_name)));
+}
+
+/* Ignores a rename by this transaction's event triggers, which replicas apply after the step. */
+static char *
+committed_name(Oid relid)
+{
+	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	Form_pg_class row;
+	char	   *schema;
+	char	   *name;
+
+	snapshot->curcid = FirstCommandId;
+	ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	scan = systable_beginscan(catalog, ClassOidIndexId, true, snapshot, 1, &key);
+	tuple = systable_getnext(scan);
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "could not find tuple for relation %u", relid);
+	row = (Form_pg_class) GETSTRUCT(tuple);
+	schema = get_namespace_name(row->relnamespace);
+	if (schema == NULL)
+		elog(ERROR, "cache lookup failed for namespace %u", row->relnamespace);
+	name = quote_qualified_identifier(schema, NameStr(row->relname));
+	systable_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(catalog, AccessShareLock);
+	return name;
+}
+
+/* Neither table is locked between the steps, so both can be renamed or moved.  PostgreSQL continues by OID. */
+static void
+name_detached_tables(Node *statement, DdlStep step)
+{
+	if (step == DDL_STEP_FIRST)
+	{
+		running.parent = RangeVarGetRelid(ddl_relation_in(statement), NoLock, false);
+		running.partition = RangeVarGetRelid(detach_in(statement)->name, NoLock, false);
+	}
+	else
+		running.record->statement = psprintf("ALTER TABLE %s DETACH PARTITION %s CONCURRENTLY",
+											 committed_name(running.parent), committed_name(running.partition));
+}
+
+void
+concurrently_note_last_target(void)
+{
+	if (OidIsValid(running.parent))
+		ddl_effects_note(RelationRelationId, running.parent);
 }
 
 /* The locks of DETACH's last transaction depend on the foreign keys, so look at what it has taken. */
@@ -238,6 +298,8 @@ concurrently_lock_step(Node *statement, DdlStep step)
 		cluster_locks_take(NIL);
 	if (IsA(statement, DropStmt) && step != DDL_STEP_WHOLE)
 		name_dropped_index(step);
+	else if (detach_in(statement) != NULL && step != DDL_STEP_WHOLE)
+		name_detached_tables(statement, step);
 }
 
 /* ---- the first commit ---- */

@@ -391,7 +391,10 @@ end_statement(NotedStatement *noted)
 	partition_keys_check(noted->effects.made);
 	if (!ddl_check_dependencies(noted->effects.touched))
 		return;					/* it goes with the session, as what it rests on */
-	noted->filled = IsA(noted->node, AlterTableStmt) ? ddl_rows_after(&noted->altered, &noted->record) : NIL;
+
+	/* A concurrent detach rewrites nothing, but other sessions may while it waits. */
+	if (IsA(noted->node, AlterTableStmt) && !noted->is_concurrent)
+		noted->filled = ddl_rows_after(&noted->altered, &noted->record);
 	if (noted->runs_script)
 		noted->scripted = extension_tables_lock_scripted(noted->scripted, &noted->effects);
 	follow_tables(noted);
@@ -475,7 +478,9 @@ run_noted(const UtilityCall *call)
 		utility_goes_on(call);
 		MemoryContextSwitchTo(statement_context);
 		CommandCounterIncrement();
-		if (noted->is_concurrent || GetCurrentCommandId(false) != command)	/* else nothing has happened, as with IF NOT EXISTS */
+		if (noted->has_last_step)
+			concurrently_note_last_target();
+		else if (noted->is_concurrent || GetCurrentCommandId(false) != command)	/* else nothing has happened, as with IF NOT EXISTS */
 			ddl_note_targets(noted->node);
 		else
 			noted->effects.replicated = 0;

@@ -53,6 +53,8 @@ static void
 log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 {
 	DdlRecord	record = {.step = DDL_STEP_LAST, .effects = ""};
+	bool		is_renamed = strcmp(get_rel_name(index), NameStr(before->name)) != 0 ||
+		get_rel_namespace(index) != before->schema;
 	StringInfoData bytes;
 
 	writer_check();
@@ -66,8 +68,8 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 	initStringInfo(&bytes);
 	ddl_record_put(&bytes, &record);
 
-	/* After CREATE INDEX an event trigger may have used the index already. */
-	capture_add_at(watch->statement == T_IndexStmt ? 0 : capture_place(), bytes.data, bytes.len);
+	/* After CREATE INDEX an event trigger may have used the index already, or given it this name. */
+	capture_add_at(watch->statement == T_IndexStmt && !is_renamed ? 0 : capture_place(), bytes.data, bytes.len);
 	if (!writer_is_each_node())
 		ddl_wait_at_commit();
 }
@@ -105,7 +107,9 @@ look_at_indexes(const Watch *watch)
 		const InvalidIndex *before = lfirst(cell);
 		Oid			index = get_relname_relid(NameStr(before->name), before->schema);
 
-		if (!OidIsValid(index) || !index_state_is_uncommitted(index))
+		if (!OidIsValid(index))
+			index = before->index;	/* an event trigger may have renamed it */
+		if (!index_state_is_uncommitted(index))
 			continue;
 
 		/* Writers certify a unique key once its index is maintained, but cache that by table. */
