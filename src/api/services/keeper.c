@@ -24,8 +24,6 @@
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
-#include "utils/timeout.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
@@ -40,6 +38,7 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_step.h"
 #include "ipc/flow_control.h"
 #include "ipc/lease_clock.h"
 #include "ipc/position.h"
@@ -305,33 +304,18 @@ run(const char *sql, int parameter_count, Oid *types, Datum *values)
 	return (int) sql_number(&result, 0, 0);
 }
 
-static void
-begin_transaction(void)
-{
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-}
-
-static void
-end_transaction(void)
-{
-	PopActiveSnapshot();
-	CommitTransactionCommand();
-}
-
 /* All in one transaction, so that whoever finds one table finds all.  Another node's keeper may be at the same: then its tables come by the log. */
 static void
 replicate_tables(void)
 {
-	begin_transaction();
+	worker_begin_transaction();
 	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_PIECES)
 	{
 		pg_atomic_write_u32(&shared->is_preparing, 1);
 		for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
 			(void) run(psprintf("SELECT 1 FROM quorum.replicate('quorum.%s')", service_table_names[i]), 0, NULL, NULL);
 	}
-	end_transaction();
+	worker_commit_transaction();
 	shared->error[0] = '\0';
 }
 
@@ -346,7 +330,7 @@ show_others(void)
 	const char *parameters[1] = {psprintf(UINT64_FORMAT, position_last_committed())};
 
 	shmem_get_status(status);
-	begin_transaction();
+	worker_begin_transaction();
 	for (int i = 0; i < status->member_count; i++)
 	{
 		const MemberState *member = &status->members[i];
@@ -360,7 +344,7 @@ show_others(void)
 		(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, parameters);
 		peer_close(peer);
 	}
-	end_transaction();
+	worker_commit_transaction();
 }
 
 static bool
@@ -389,12 +373,12 @@ keep_sessions(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("no quorum: locks of sessions cannot be renewed")));
-	begin_transaction();
+	worker_begin_transaction();
 	values[0] = Int32GetDatum((int32) QuorumShmem->identity.node_id);
 	values[1] = Int64GetDatum(renews ? (int64) turn_applied_index() + 1 : 0);
 	values[2] = BoolGetDatum(is_wanted);
 	kept_sessions = run("SELECT quorum.keep_sessions($1, $2, $3)", 3, types, values);
-	end_transaction();
+	worker_commit_transaction();
 	if (renews && kept_sessions > 0)
 		pg_atomic_write_u64(&shared->renewed_at_ms, began_ms);
 }
@@ -406,10 +390,10 @@ end_sessions(void)
 	Datum		values[1] = {Int32GetDatum((int32) QuorumShmem->identity.node_id)};
 	int			ended;
 
-	begin_transaction();
+	worker_begin_transaction();
 	ended = run("SELECT count(pg_terminate_backend(l.pid))::int FROM quorum.lease AS l JOIN pg_stat_activity AS a ON a.pid = l.pid AND a.backend_start = l.session_start "
 				"WHERE l.node_id = $1 AND l.ttl_ms IS NULL AND l.server_start = pg_postmaster_start_time()", 1, types, values);
-	end_transaction();
+	worker_commit_transaction();
 	kept_sessions = 0;
 	look_failed = false;
 	if (ended == 0)
@@ -423,44 +407,21 @@ end_sessions(void)
 static void
 sweep(void)
 {
-	begin_transaction();
+	worker_begin_transaction();
 	lease_clock_note(turn_applied_index());
 	swept = run("SELECT quorum.sweep_services(500)", 0, NULL, NULL);
-	end_transaction();
+	worker_commit_transaction();
 }
 
 /* Returns whether it succeeded.  longest_ms: then it is cancelled; 0: never. */
 static bool
 try_to(void (*action) (void), int longest_ms)
 {
-	MemoryContext context = CurrentMemoryContext;
-	volatile bool succeeded = false;
+	ErrorData  *error = worker_try(action, longest_ms);
 
-	PG_TRY();
-	{
-		if (longest_ms > 0)
-			enable_timeout_after(STATEMENT_TIMEOUT, longest_ms);
-		action();
-		succeeded = true;
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error;
-
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		AbortOutOfAnyTransaction();
-		FlushErrorState();
-		MemoryContextSwitchTo(context);
+	if (error != NULL)
 		note_error(error);
-		RESUME_INTERRUPTS();
-	}
-	PG_END_TRY();
-	disable_timeout(STATEMENT_TIMEOUT, false);
-	QueryCancelPending = false; /* it may have come at the very end */
-	MemoryContextSwitchTo(context);
-	return succeeded;
+	return error == NULL;
 }
 
 static void

@@ -21,7 +21,6 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/timeout.h"
 
 #include "api/cluster/leadership.h"
 #include "api/slots/reconcile.h"
@@ -37,6 +36,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "log/markers/marked_commits.h"
@@ -199,41 +199,11 @@ note_error(const ErrorData *error)
 static bool
 run_step(void (*step) (void), int timeout_ms)
 {
-	MemoryContext context = CurrentMemoryContext;
-	volatile bool succeeded = false;
+	ErrorData  *error = worker_try_in_transaction(step, timeout_ms);
 
-	PG_TRY();
-	{
-		if (timeout_ms > 0)
-			enable_timeout_after(STATEMENT_TIMEOUT, timeout_ms);
-		SetCurrentStatementStartTimestamp();
-		StartTransactionCommand();
-		PushActiveSnapshot(GetTransactionSnapshot());
-		step();
-		PopActiveSnapshot();
-		CommitTransactionCommand();
-		succeeded = true;
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error;
-
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		AbortOutOfAnyTransaction();
-		if (MyReplicationSlot != NULL)
-			ReplicationSlotRelease();
-		FlushErrorState();
-		MemoryContextSwitchTo(context);
+	if (error != NULL)
 		note_error(error);
-		RESUME_INTERRUPTS();
-	}
-	PG_END_TRY();
-	disable_timeout(STATEMENT_TIMEOUT, false);
-	QueryCancelPending = false; /* the timeout may have fired at the very end */
-	MemoryContextSwitchTo(context);
-	return succeeded;
+	return error == NULL;
 }
 
 /* Returns whether a report with news was sent. */

@@ -25,11 +25,11 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "base/util/worker_step.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
 #include "replica/subscriptions/local_copy.h"
@@ -300,21 +300,13 @@ try_step(void (*step) (const char *), const char *argument)
 
 	PG_TRY();
 	{
-		SetCurrentStatementStartTimestamp();
-		StartTransactionCommand();
-		PushActiveSnapshot(GetTransactionSnapshot());
+		worker_begin_transaction();
 		step(argument);
-		PopActiveSnapshot();
-		CommitTransactionCommand();
+		worker_commit_transaction();
 	}
 	PG_CATCH();
 	{
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(TopMemoryContext);
-		last_error = CopyErrorData();
-		AbortOutOfAnyTransaction();
-		FlushErrorState();
-		RESUME_INTERRUPTS();
+		last_error = worker_recover(TopMemoryContext);
 		is_fine = passes_by_itself(last_error->sqlerrcode);
 		repeat_after(is_fine ? RETRY_MS : RECHECK_MS);
 	}
