@@ -56,6 +56,7 @@
 #include "replica/schema/ddl_wait.h"
 #include "replica/schema/definition_check.h"
 #include "replica/schema/extension_tables.h"
+#include "replica/schema/like_copies.h"
 #include "replica/schema/new_table_rows.h"
 #include "replica/schema/partition_keys.h"
 #include "replica/schema/repack.h"
@@ -360,6 +361,7 @@ put_statement(NotedStatement *noted)
 	{
 		noted->record.statement = ddl_resolved_text(noted->node, noted->record.statement, noted->location, noted->effects.made);
 		ddl_models_note(noted->node, &noted->record);
+		like_copies_note(noted->node, &noted->effects, &noted->record);
 	}
 	ddl_session_note_current(noted->node, &noted->record);
 	ddl_sets_note(noted->node, &noted->record);

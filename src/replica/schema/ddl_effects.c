@@ -42,6 +42,7 @@
 #include "catalog/pg_publication_namespace.h"
 #include "catalog/pg_publication_rel.h"
 #include "catalog/pg_rewrite.h"
+#include "catalog/pg_statistic_ext.h"
 #include "catalog/pg_transform.h"
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
@@ -50,6 +51,7 @@
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -277,6 +279,8 @@ note_name(char sign, Oid class_id, Oid object_id)
 	Datum		name;
 	List	  **names;
 
+	if (class_id == StatisticExtRelationId && sign == '+' && column_of_object(class_id, object_id, Anum_pg_statistic_ext_stxname, &name))
+		current->statistics = lappend(current->statistics, DatumGetCString(name));
 	if ((class_id != RelationRelationId && class_id != ConstraintRelationId) || creating_extension ||
 		!column_of_object(class_id, object_id, get_object_attnum_name(class_id), &name))
 		return;
@@ -501,4 +505,19 @@ ddl_effects_match(const DdlEffects *effects, const char *origin_text)
 {
 	return strcmp(names_as_text(effects, false), origin_text) == 0 ||
 		strcmp(names_as_text(effects, true), origin_text) == 0;
+}
+
+bool
+ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text)
+{
+	const char *name = psprintf("+%s", get_rel_name(relid));
+	int			count = list_length(effects->names);
+	ListCell   *cell;
+
+	if (strstr(origin_text, psprintf("%s\n", name)) != NULL)
+		return false;
+	foreach(cell, effects->names)
+		if (strcmp(lfirst(cell), name) == 0)
+			effects->names = foreach_delete_current(effects->names, cell);
+	return list_length(effects->names) < count;
 }

@@ -33,6 +33,7 @@ typedef struct DdlEffects
 	List	   *dropped_remains;	/* char *, of index_remains.h */
 	List	   *names;			/* char *: "+name" and "-name" of relations and constraints in replicated schemas */
 	List	   *implied_names;	/* the same for constraints that differ between major versions; not in `names` */
+	List	   *statistics;		/* char *: names of new statistics objects; not in `names` */
 } DdlEffects;
 
 /* Around the statement.  An error in between leaves nothing behind if end is called in PG_FINALLY. */
@@ -50,6 +51,9 @@ extern char *ddl_effects_text(const DdlEffects *effects);
 
 /* Did the statement do here what ddl_effects_text() reported on its origin? */
 extern bool ddl_effects_match(const DdlEffects *effects, const char *origin_text);
+
+/* If the origin did not create this new relation, removes it from the names and returns true. */
+extern bool ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text);
 
 /*
  * Does the constraint's existence or name depend on the major version?  NOT NULL is a constraint for

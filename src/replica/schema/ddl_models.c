@@ -28,26 +28,9 @@
 #include "base/util/owner_rights.h"
 #include "replica/schema/ddl_models.h"
 #include "replica/schema/ddl_run.h"
+#include "replica/schema/like_copies.h"
 #include "replica/schema/schema_tables.h"
 #include "replica/tables/table_definition.h"
-
-/* All LIKE clauses of a statement, in the same order on each node. */
-static List *
-like_clauses(Node *statement)
-{
-	List	   *clauses = NIL;
-	ListCell   *cell;
-
-	if (IsA(statement, TableLikeClause))
-		return list_make1(statement);
-	if (IsA(statement, CreateSchemaStmt))
-		foreach(cell, ((CreateSchemaStmt *) statement)->schemaElts)
-			clauses = list_concat(clauses, like_clauses(lfirst(cell)));
-	if (IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt))
-		foreach(cell, ((CreateStmt *) statement)->tableElts)
-			clauses = list_concat(clauses, like_clauses(lfirst(cell)));
-	return clauses;
-}
 
 static char *
 model_name(int clause_number)
@@ -183,7 +166,7 @@ ddl_models_note(Node *statement, DdlRecord *record)
 							 quote_identifier(get_rel_name(model)))));
 		if ((like->options & CREATE_TABLE_LIKE_DEFAULTS) != 0)
 			check_defaults(model);
-		record->constants = lappend(lappend(record->constants, name), describe_model(model, name, like->options));
+		ddl_record_add_constant(record, name, describe_model(model, name, like->options));
 	}
 }
 

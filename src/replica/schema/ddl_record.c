@@ -31,6 +31,12 @@ ddl_record_constant(const DdlRecord *record, const char *name)
 	return NULL;
 }
 
+void
+ddl_record_add_constant(DdlRecord *record, const char *name, char *value)
+{
+	record->constants = lappend(lappend(record->constants, pstrdup(name)), value);
+}
+
 /* ---- writing ---- */
 
 static void

@@ -48,7 +48,7 @@ typedef struct DdlRecord
 	TimestampTz statement_start;
 	char	   *statement;
 	List	   *constants;		/* char *: name, value, …: what the default of a new column gave for the rows that were there;
-								 * a setting FROM CURRENT (ddl_session.h); a script for LIKE (ddl_models.h);
+								 * a setting FROM CURRENT (ddl_session.h); a script for LIKE (ddl_models.h) and its copies (like_copies.h);
 								 * the objects of a GRANT (ddl_sets.h); the OIDs of types (type_oids.h) */
 	List	   *nulls;			/* char *: columns of which it gave none */
 	List	   *emptied;		/* uint64 *: tables whose rows the statement computes in its own way: they follow */
@@ -74,6 +74,7 @@ typedef struct SchemaRecord
 
 /* The value of that name among the constants, or NULL. */
 extern char *ddl_record_constant(const DdlRecord *record, const char *name);
+extern void ddl_record_add_constant(DdlRecord *record, const char *name, char *value);
 
 /* With the operation byte. */
 extern void ddl_record_put(StringInfo buffer, const DdlRecord *record);

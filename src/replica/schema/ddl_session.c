@@ -159,7 +159,7 @@ ddl_session_note_current(Node *statement, DdlRecord *record)
 	{
 		VariableSetStmt *clause = lfirst(cell);
 
-		record->constants = lappend(lappend(record->constants, clause->name), ExtractSetVariableArgs(clause));
+		ddl_record_add_constant(record, clause->name, ExtractSetVariableArgs(clause));
 	}
 }
 

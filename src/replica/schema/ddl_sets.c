@@ -193,12 +193,6 @@ is_only_for_columns(const GrantStmt *grant)
 	return grant->privileges != NIL;
 }
 
-static void
-add_constant(DdlRecord *record, const char *name, char *value)
-{
-	record->constants = lappend(lappend(record->constants, pstrdup(name)), value);
-}
-
 void
 ddl_sets_note(Node *statement, DdlRecord *record)
 {
@@ -207,7 +201,7 @@ ddl_sets_note(Node *statement, DdlRecord *record)
 
 	if (!is_grant_on_all(statement))
 		return;
-	add_constant(record, HAS_LIST, "");
+	ddl_record_add_constant(record, HAS_LIST, "");
 	members = members_of((GrantStmt *) statement);
 	foreach(cell, members)
 	{
@@ -215,7 +209,7 @@ ddl_sets_note(Node *statement, DdlRecord *record)
 
 		/* The statement rewrote the catalog row of each object that it reached, or else its columns' rows. */
 		if (member->was_written || is_only_for_columns((GrantStmt *) statement))
-			add_constant(record, LISTED_OBJECT, member->identity);
+			ddl_record_add_constant(record, LISTED_OBJECT, member->identity);
 	}
 }
 

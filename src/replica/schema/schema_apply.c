@@ -51,6 +51,7 @@
 #include "replica/schema/ddl_run.h"
 #include "replica/schema/ddl_secrets.h"
 #include "replica/schema/ddl_session.h"
+#include "replica/schema/like_copies.h"
 #include "replica/schema/local_roles.h"
 #include "replica/schema/local_rows.h"
 #include "replica/schema/schema_apply.h"
@@ -94,8 +95,9 @@ empty_tables(const DdlRecord *record)
 	}
 }
 
-static bool
-is_new_index(const DdlEffects *effects, const char *name)
+/* That of a partitioned table takes indexes which the partitions have; at the origin also one that CREATE INDEX CONCURRENTLY left behind there when it failed. */
+static void
+forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
 {
 	ListCell   *cell;
 
@@ -103,24 +105,8 @@ is_new_index(const DdlEffects *effects, const char *name)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_INDEX && strcmp(get_rel_name(object->objectId), name) == 0)
-			return true;
-	}
-	return false;
-}
-
-/* That of a partitioned table takes indexes which the partitions have; at the origin also one that CREATE INDEX CONCURRENTLY left behind there when it failed. */
-static void
-forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
-{
-	ListCell   *cell;
-
-	foreach(cell, effects->names)
-	{
-		const char *name = lfirst(cell);
-
-		if (name[0] == '+' && strstr(record->effects, psprintf("%s\n", name)) == NULL && is_new_index(effects, name + 1))
-			effects->names = foreach_delete_current(effects->names, cell);
+		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_INDEX)
+			(void) ddl_effects_forget_extra(effects, object->objectId, record->effects);
 	}
 }
 
@@ -253,6 +239,7 @@ apply_statement(DdlRecord *record, uint32 origin_node)
 		return;
 	ddl_models_drop(models);
 	ddl_checked_end(checked, effects.touched);
+	like_copies_fit(statement->stmt, &effects, record);
 	check_effects(record, &effects);
 	schema_tables_forget(effects.dropped_tables, effects.dropped_schemas);
 	register_tables(record, origin_node);

@@ -78,7 +78,7 @@ security_labels_note(Node *statement, const List *before, DdlRecord *record)
 	provider = provider_only_in(after, before);
 	if (provider == NULL)
 		provider = provider_only_in(before, after);
-	record->constants = lappend(lappend(record->constants, PROVIDER_CONSTANT), provider != NULL ? provider : "");
+	ddl_record_add_constant(record, PROVIDER_CONSTANT, provider != NULL ? provider : "");
 }
 
 static void

@@ -158,7 +158,7 @@ type_oids_note(Node *statement, const List *touched, DdlRecord *record)
 			describe_type(&text, (Form_pg_type) GETSTRUCT(row));
 	}
 	if (text.len > 0)
-		record->constants = lappend(lappend(record->constants, pstrdup(MARK)), text.data);
+		ddl_record_add_constant(record, MARK, text.data);
 }
 
 char *
