@@ -5,7 +5,7 @@
  * On each of the others a session of ours does it (held_tables.c), over a connection that lasts as long as the transaction (transaction/remote/held_peers.h).  All nodes are asked in the order of their
  * numbers, this one too: so of two that want to change the schema one waits for the other, and neither for ever.
  *
- * Locks: ROW EXCLUSIVE on the turn of this node (replicated_schemas_take_turn()).
+ * Locks: ACCESS SHARE and ROW EXCLUSIVE on the turn of this node (replicated_schemas_take_turn()).
  */
 #include "postgres.h"
 
@@ -74,6 +74,8 @@ ask(const MemberState *member, const char *tables, char **why_not)
 	MemoryContext context = CurrentMemoryContext;
 	PeerResult *answer = NULL;
 
+	/* This blocks nobody.  It shows that the transaction waits for other nodes (lock_holders.h). */
+	replicated_schemas_take_turn(AccessShareLock);
 	PG_TRY();
 	{
 		PeerConnection *peer = held_peer(member, why_not);
@@ -131,7 +133,11 @@ lock_everywhere(const char *tables)
 		if (status->members[i].node_id == identity.node_id)
 			replicated_schemas_take_turn(RowExclusiveLock);
 		else if (!status->members[i].is_witness)
-			index = Max(index, lock_on_other(&status->members[i], tables));
+		{
+			uint64		locked_at = lock_on_other(&status->members[i], tables);
+
+			index = Max(index, locked_at);
+		}
 	pfree(status);
 	if (!read_wait_until_applied(index, INT_MAX))
 		gate_report_no_writes();

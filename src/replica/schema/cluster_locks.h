@@ -22,7 +22,7 @@ extern void cluster_locks_take(const List *tables);
 
 /*
  * Takes no lock, but waits until the transactions on other nodes have ended that hold one which conflicts with these.  In both write modes; does
- * nothing before log format 4.  Interruptible, and bounded by lock_timeout.
+ * nothing before log format 4.  Interruptible, and bounded by lock_timeout.  lock_holders.h has the exceptions.
  */
 extern void cluster_locks_await_holders(const List *tables);
 

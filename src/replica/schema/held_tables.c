@@ -41,6 +41,7 @@
 #include "ipc/pinned_table.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
+#include "replica/schema/lock_holders.h"
 #include "transaction/capture/capture.h"
 
 #define LOG_PATIENCE_MS 2000		/* a node that is further behind is not waited for */
@@ -242,13 +243,7 @@ static void
 await_holders(const HeldTable *tables, int count)
 {
 	for (int i = 0; i < count; i++)
-	{
-		Oid			relid = get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true));
-		LOCKTAG		tag;
-
-		SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-		WaitForLockers(tag, tables[i].mode, false);
-	}
+		lock_holders_await(get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true)), tables[i].mode);
 }
 
 /* Schema, name and mode of each. */

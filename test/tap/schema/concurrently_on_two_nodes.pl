@@ -1,0 +1,96 @@
+# In multi-primary mode a CONCURRENTLY statement waits for transactions on other nodes, which may be
+# waiting for it in turn.  No server sees the whole cycle, but it must end.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use SameDatabase;
+use Test::More;
+use WireClient;
+
+my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = 300ms\n");
+my ($n1, $n2, $n3) = my @nodes = $cluster->nodes;
+QuorumCluster::wait_until('log format 4', sub { !grep { ($_->status('log_format') // '') ne '4' } @nodes });
+$n1->sql('SELECT quorum.replicate_database()');
+
+sub begin_on
+{
+	my ($node, $sql) = @_;
+	my $session = WireClient->new($node);
+	$session->query("BEGIN; $sql") eq '00000 T' or die "$sql failed";
+	return $session;
+}
+
+# Statements ask n1 first, so this transaction holds them up after they have locked their table.
+sub new_tables_with_writer
+{
+	$n1->sql(<<'SQL');
+DROP TABLE IF EXISTS parent, a, b;
+CREATE TABLE parent (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+CREATE TABLE a PARTITION OF parent FOR VALUES FROM (0) TO (10);
+CREATE TABLE b PARTITION OF parent FOR VALUES FROM (10) TO (20);
+SQL
+	$cluster->wait_applied;
+	return begin_on($n1, 'INSERT INTO parent VALUES (1), (11)');
+}
+
+sub wait_for_blocked
+{
+	my ($node, $count) = @_;
+	QuorumCluster::wait_until("$count blocked", sub { $node->sql('SELECT count(*) FROM pg_locks WHERE NOT granted') >= $count });
+	return;
+}
+
+sub all_end
+{
+	my ($name, $writer, @sessions) = @_;
+	is($writer->query('COMMIT'), '00000 I', "$name: the writer outside the cycle commits");
+	my @outcomes = map { substr($_->answer, 0, 5) } @sessions;
+	$_->close foreach $writer, @sessions;
+	is(join(' ', grep { !/00000|40001|40P01/ } @outcomes), '', "$name: each succeeds or can be retried");
+	like("@outcomes", qr/00000/, "$name: not all fail");
+	$cluster->wait_applied;
+	SameDatabase::assert_same_schemas($name, @nodes);
+	return;
+}
+
+foreach my $pair (
+	[ 'two detaches', map { "ALTER TABLE parent DETACH PARTITION $_ CONCURRENTLY" } 'a', 'b' ],
+	[ 'two indexes', map { "CREATE INDEX CONCURRENTLY by_$_ ON a ($_)" } 'id', 'v' ])
+{
+	my ($name, $first, $second) = @$pair;
+	my $writer = new_tables_with_writer();
+	my @sessions = (WireClient->new($n2)->ask($first), WireClient->new($n3)->ask($second));
+	wait_for_blocked($n1, 2);
+	all_end($name, $writer, @sessions);
+}
+
+{
+	my $writer = new_tables_with_writer();
+	my @builds = (WireClient->new($n2)->ask('CREATE INDEX CONCURRENTLY ON a (v)'),
+		WireClient->new($n3)->ask('CREATE INDEX CONCURRENTLY ON b (v)'));
+	wait_for_blocked($n1, 2);
+	my @between = (begin_on($n2, 'INSERT INTO b VALUES (12)')->ask('ANALYZE a; COMMIT'),
+		begin_on($n3, 'INSERT INTO a VALUES (2)')->ask('ANALYZE b; COMMIT'));
+	wait_for_blocked($_, 1) foreach $n2, $n3;
+	all_end('a cycle through ordinary transactions', $writer, @builds, @between);
+}
+
+{
+	my $writer = new_tables_with_writer();
+	my $build = WireClient->new($n2)->ask('CREATE INDEX CONCURRENTLY ON a (v)');
+	wait_for_blocked($n1, 1);
+	my $first = begin_on($n2, 'CREATE TABLE first ()')->ask('ANALYZE a; COMMIT');
+	my $second = begin_on($n3, 'INSERT INTO a VALUES (2)')->ask('CREATE TABLE second (); COMMIT');
+	wait_for_blocked($n2, 2);
+	all_end('a cycle through two migrations', $writer, $build, $first, $second);
+}
+
+my $writer = new_tables_with_writer();
+my $build = WireClient->new($n2);
+$build->query(q{SET lock_timeout = '2s'});
+is($build->query('CREATE INDEX CONCURRENTLY ON a (v)'), '55P03 I', 'without a cycle the wait lasts until lock_timeout');
+is($writer->query('COMMIT'), '00000 I', 'and the writer is not aborted');
+
+done_testing();
