@@ -78,6 +78,7 @@ struct xl_seq_rec;
 typedef int BackendId;
 #define InvalidBackendId 0
 #define MyBackendId (MyProcNumber + 1)
+#define BackendIdGetProc(id) ProcNumberGetProc((id) - 1)
 #define VXID_BACKEND_ID(vxid) ((vxid).procNumber + 1)
 #define LOCAL_XID(proc) ((proc)->vxid.lxid)
 #endif

@@ -37,17 +37,20 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/doomed.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
+#include "replica/schema/remote_waits.h"
 #include "replica/tables/current_entry.h"
 #include "replica/tables/index_builder.h"
 #include "transaction/sessions/session_signal.h"
 
 #define SILENT_CLIENT_MS 500
+#define MIGRATION_CHECK_MS 2000
 
 /* If the apply worker has not said what it is at, that is the next entry, or one of those after it that are applied together with it. */
 static void
@@ -70,6 +73,7 @@ typedef struct Blocker
 {
 	int			pid;
 	VirtualTransactionId vxid;	/* invalid: none */
+	int			member_pid;		/* the process itself, if pid is the leader of its lock group */
 } Blocker;
 
 /* A prepared transaction has no process: pid 0, no one to signal. */
@@ -153,6 +157,7 @@ find_blockers(int pid, int *count)
 				int			blocker = locks[j].leaderPid != 0 ? locks[j].leaderPid : locks[j].pid;	/* 0: the leader has ended */
 
 				blockers[*count].pid = blocker;
+				blockers[*count].member_pid = locks[j].pid;
 				blockers[*count].vxid = transaction_of(blocker);
 				(*count)++;
 			}
@@ -160,27 +165,76 @@ find_blockers(int pid, int *count)
 	return blockers;
 }
 
+/* Counts from the first call for this transaction.  Several can be in the way at once. */
+static bool
+grace_period_is_over(VirtualTransactionId vxid)
+{
+	static struct
+	{
+		LocalTransactionId transaction;
+		int64		found_at;
+	}		   *seen = NULL;
+	BackendId	id = VXID_BACKEND_ID(vxid);
+
+	if (id < 1 || id > MaxBackends)
+		return false;
+	if (seen == NULL)
+		seen = MemoryContextAllocZero(TopMemoryContext, (MaxBackends + 1) * sizeof(*seen));
+	if (seen[id].transaction != vxid.localTransactionId)
+	{
+		seen[id].transaction = vxid.localTransactionId;
+		seen[id].found_at = monotonic_us();
+	}
+	return ms_since(seen[id].found_at) >= quorum_lock_grace_period_ms;
+}
+
+/* The first blocker that is not maintenance too; NULL if there is none. */
+static Blocker *
+find_blocker_of_maintenance(int pid)
+{
+	List	   *seen = NIL;
+
+	while (!list_member_int(seen, pid))
+	{
+		int			count;
+		Blocker    *first = find_blockers(pid, &count);
+
+		if (count == 0)
+			break;
+		if (first->pid == QuorumShmem->apply_pid || !maintenance_is_under_way(VXID_BACKEND_ID(first->vxid)))
+			return first;
+		seen = lappend_int(seen, pid);
+		pid = first->pid;
+	}
+	return NULL;
+}
+
 /*
  * Maintenance is waited for, so nobody may keep it waiting for long: a transaction that its client has forgotten would hold up the log, or whoever misses an index.  Who is in
  * its way is given the grace period from when he is first found there.
+ *
+ * That includes a session that holds locks for another node, since it waits for apply.  Certification
+ * keeps the nodes equal without those locks (replica/schema/cluster_locks.h).
  */
 static void
 free_maintenance(int pid)
 {
-	static VirtualTransactionId patient_with;
-	static int64 found_at = 0;
-	int			count;
-	Blocker    *blockers = find_blockers(pid, &count);
+	Blocker    *blocker = find_blocker_of_maintenance(pid);
+	bool		is_in_apply_group;
+	VirtualTransactionId vxid;
 
-	if (count == 0 || blockers[0].pid == QuorumShmem->apply_pid || !VirtualTransactionIdIsValid(blockers[0].vxid))
+	if (blocker == NULL)
 		return;
-	if (!VirtualTransactionIdEquals(blockers[0].vxid, patient_with))
-	{
-		patient_with = blockers[0].vxid;
-		found_at = monotonic_us();
-	}
-	if (monotonic_us() - found_at >= quorum_lock_grace_period_ms * INT64CONST(1000) && !maintenance_is_under_way(VXID_BACKEND_ID(blockers[0].vxid)))
-		abort_transaction(blockers[0].pid, blockers[0].vxid, true);
+	is_in_apply_group = blocker->pid == QuorumShmem->apply_pid;
+	vxid = is_in_apply_group ? transaction_of(blocker->member_pid) : blocker->vxid;
+	if (!VirtualTransactionIdIsValid(vxid) || (is_in_apply_group && GetBackgroundWorkerTypeByPid(blocker->member_pid) != NULL))
+		return;
+	if (!grace_period_is_over(vxid))
+		return;
+	if (is_in_apply_group)
+		(void) kill(blocker->member_pid, SIGTERM);
+	else
+		abort_transaction(blocker->pid, vxid, true);
 }
 
 /* It begins anew in a few seconds. */
@@ -223,12 +277,23 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 	abort_transaction(pid, vxid, true);
 }
 
-/* Of one that locks tables for another node.  Maintenance is waited for, as on one server. */
+/* Of one that locks tables for another node.  Maintenance is waited for, as on one server, unless that could deadlock. */
 static void
 abort_holder_of_table(int pid, VirtualTransactionId vxid)
 {
-	if (pid != QuorumShmem->apply_pid && !index_builder_give_way(pid) && !maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
+	if (pid != QuorumShmem->apply_pid && !index_builder_give_way(pid) &&
+		(!maintenance_is_under_way(VXID_BACKEND_ID(vxid)) || may_wait_for_other_node(pid)))
 		abort_transaction(pid, vxid, false);
+}
+
+/* This node's migrations keep those of other nodes waiting, so maintenance in their way must not wait for these. */
+static void
+free_blocker_of_migration(int pid, VirtualTransactionId vxid)
+{
+	const Blocker *blocker = maintenance_is_under_way(VXID_BACKEND_ID(vxid)) ? find_blocker_of_maintenance(pid) : NULL;
+
+	if (blocker != NULL && blocker->pid == QuorumShmem->apply_pid)
+		free_maintenance(pid);
 }
 
 /* Of a streaming worker that confirms DDL.  The writer is waiting, with its locks. */
@@ -312,6 +377,23 @@ look_at_blockers_of(int apply_pid, bool notes)
 		QuorumShmem->apply_blocked_by = count > 0 ? blockers[0].pid : 0;
 }
 
+/* Nobody calls for a blocked migration, so look for those until the latch is set. */
+static void
+wait_for_call(MemoryContext context)
+{
+	static Deadline next_check = 0;
+	ListCell   *cell;
+
+	do
+	{
+		if (interval_is_due(&next_check, MIGRATION_CHECK_MS))
+			foreach(cell, remote_waits_announced())
+				abort_blockers_of(lfirst_int(cell), free_blocker_of_migration);
+		MemoryContextReset(context);
+	} while ((WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms_until(next_check),
+						quorum_wait(WAIT_LOCK_WATCHER_MAIN)) & WL_LATCH_SET) == 0);
+}
+
 static void
 forget_latch(int code, Datum argument)
 {
@@ -338,7 +420,7 @@ quorum_lock_watcher_main(Datum argument)
 		int			builder_pid;
 		int			impatient_pid;
 
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, quorum_wait(WAIT_LOCK_WATCHER_MAIN));
+		wait_for_call(context);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		builder_pid = index_builder_pid();

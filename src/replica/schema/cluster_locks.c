@@ -5,7 +5,7 @@
  * On each of the others a session of ours does it (held_tables.c), over a connection that lasts as long as the transaction (transaction/remote/held_peers.h).  All nodes are asked in the order of their
  * numbers, this one too: so of two that want to change the schema one waits for the other, and neither for ever.
  *
- * Locks: ACCESS SHARE and ROW EXCLUSIVE on the turn of this node (replicated_schemas_take_turn()).
+ * Locks: ROW EXCLUSIVE on the turn of this node (replicated_schemas_take_turn()).
  */
 #include "postgres.h"
 
@@ -28,6 +28,7 @@
 #include "replica/schema/cluster_locks.h"
 #include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_locks.h"
+#include "replica/schema/remote_waits.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/may_write.h"
@@ -74,8 +75,7 @@ ask(const MemberState *member, const char *tables, char **why_not)
 	MemoryContext context = CurrentMemoryContext;
 	PeerResult *answer = NULL;
 
-	/* This blocks nobody.  It shows that the transaction waits for other nodes (lock_holders.h). */
-	replicated_schemas_take_turn(AccessShareLock);
+	remote_waits_announce();
 	PG_TRY();
 	{
 		PeerConnection *peer = held_peer(member, why_not);

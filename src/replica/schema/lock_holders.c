@@ -6,42 +6,32 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
-#include "utils/builtins.h"
+#include "storage/sinvaladt.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
 
-#include "base/node/shmem.h"
 #include "base/util/attempt.h"
-#include "base/util/internal_query.h"
+#include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "replica/schema/lock_holders.h"
+#include "replica/schema/remote_waits.h"
 
 #define CHECK_INTERVAL_MS 500
 
-/*
- * Follows the blockers of transaction $1.  The object lock is that of replicated_schemas_take_turn().
- * $2, the apply worker, also stands for the sessions of other nodes, which are in its lock group.
- */
-static const char blockers_query[] =
-	"WITH RECURSIVE locks AS (SELECT * FROM pg_locks),"
-	" chain AS (SELECT pid FROM locks WHERE virtualtransaction = $1"
-	"  UNION SELECT unnest(pg_blocking_pids(pid)) FROM chain)"
-	" SELECT pid FROM chain WHERE pid = $2 OR pid IN (SELECT pid FROM locks WHERE locktype = 'object'"
-	"  AND database = $3 AND classid = 'pg_class'::regclass AND objid = 'quorum.replicated_schema'::regclass)";
-
 static bool
-may_wait_for_other_node(VirtualTransactionId holder)
+could_deadlock(VirtualTransactionId holder)
 {
-	Oid			types[] = {TEXTOID, INT4OID, OIDOID};
-	Datum		values[] = {0, Int32GetDatum(QuorumShmem->apply_pid), ObjectIdGetDatum(MyDatabaseId)};
-	LOCKTAG		tag;
+	const PGPROC *process = BackendIdGetProc(VXID_BACKEND_ID(holder));	/* NULL if it is prepared */
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "quorum lock holder", ALLOCSET_SMALL_SIZES);
+	MemoryContext old_context = MemoryContextSwitchTo(context);
+	bool		result = process != NULL && may_wait_for_other_node(process->pid);
 
-	SET_LOCKTAG_VIRTUALTRANSACTION(tag, holder);
-	values[0] = CStringGetTextDatum(psprintf("%d/%u", (int) tag.locktag_field1, tag.locktag_field2));
-	return internal_query_value(blockers_query, lengthof(types), types, values) != NULL;
+	MemoryContextSwitchTo(old_context);
+	MemoryContextDelete(context);
+	return result;
 }
 
 /* Returns whether the transaction has ended.  At the deadline the lock timeout is an error. */
@@ -88,7 +78,7 @@ lock_holders_await(Oid relid, LOCKMODE mode)
 		Deadline	deadline = LockTimeout > 0 ? deadline_in_ms(LockTimeout) : NO_DEADLINE;
 
 		while (!wait_briefly(holders[i], deadline))
-			if (may_wait_for_other_node(holders[i]))
+			if (could_deadlock(holders[i]))
 				break;
 	}
 }

@@ -2,10 +2,8 @@
  * lock_holders.h
  *	  Waits for the transactions that use a table, on behalf of another node's CONCURRENTLY statement.
  *
- * That statement holds locks on its own node, so a transaction here may be waiting for it, and no
- * server would detect the deadlock.  Such a cycle can leave this node only through replicated DDL or
- * through apply.  So we wait for neither, nor for those whom they block.  The statement meets them
- * when it takes its locks, where quorum.lock_grace_period ends any cycle.
+ * That statement holds locks on its own node, so it skips a transaction that may be waiting for it
+ * (remote_waits.h).  It meets that one when it takes its locks, where the grace period applies.
  *
  * Process: a session of quorum.hold_tables().
  */

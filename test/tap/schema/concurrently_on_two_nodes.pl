@@ -87,6 +87,47 @@ foreach my $pair (
 	all_end('a cycle through two migrations', $writer, $build, $first, $second);
 }
 
+# A migration waits for REINDEX on another node.  That waits for a reader, who wants to migrate too.
+{
+	my $writer = new_tables_with_writer();
+	$n1->sql('CREATE TABLE c (id int PRIMARY KEY)');
+	$cluster->wait_applied;
+	my $reader = begin_on($n3, 'TABLE c');
+	my $reindex = WireClient->new($n3)->ask('REINDEX TABLE CONCURRENTLY c');
+	wait_for_blocked($n3, 1);
+	my $migration = WireClient->new($n2)->ask('CREATE INDEX ON c (id)');
+	wait_for_blocked($n3, 2);
+	$reader->ask('CREATE TABLE third (); COMMIT');
+	all_end('a cycle through REINDEX', $writer, $migration, $reindex, $reader);
+}
+
+# Apply waits for REINDEX, which waits for the snapshot of the session that holds the migration's locks
+# until it is applied.  PostgreSQL checks only once, and misses the cycle if apply is between two attempts.
+{
+	my $old_writer = begin_on($n3, 'INSERT INTO c VALUES (1)');
+	my $reindex = WireClient->new($n3);
+	$reindex->query(q{SET deadlock_timeout = '1h'});
+	$reindex->ask('REINDEX INDEX CONCURRENTLY c_pkey');
+	wait_for_blocked($n3, 1);
+	$n2->sql('SET quorum.confirm_ddl = off; ALTER TABLE c ALTER id SET STATISTICS 5');
+	$old_writer->close;
+	is($reindex->answer, '00000 I', 'a cycle through apply: REINDEX finishes');
+	$cluster->wait_applied;
+	SameDatabase::assert_same_schemas('a cycle through apply', $n2, $n3);
+}
+
+# REINDEX waits for such a session, whose statement waits for a migration that REINDEX blocks.
+{
+	my $writer = begin_on($n3, 'INSERT INTO a VALUES (3)');
+	my $build = WireClient->new($n1)->ask('CREATE INDEX CONCURRENTLY ON a (v)');
+	wait_for_blocked($n3, 1);
+	my $reindex = WireClient->new($n3)->ask('REINDEX INDEX CONCURRENTLY c_pkey');
+	wait_for_blocked($n3, 2);
+	my $migration = WireClient->new($n3)->ask('ALTER TABLE c ALTER id SET STATISTICS 6');
+	wait_for_blocked($n3, 3);
+	all_end('a cycle through a migration beside REINDEX', $writer, $build, $reindex, $migration);
+}
+
 my $writer = new_tables_with_writer();
 my $build = WireClient->new($n2);
 $build->query(q{SET lock_timeout = '2s'});
