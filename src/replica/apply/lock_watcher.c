@@ -188,9 +188,12 @@ grace_period_is_over(VirtualTransactionId vxid)
 	return ms_since(seen[id].found_at) >= quorum_lock_grace_period_ms;
 }
 
-/* The first blocker that is not maintenance too; NULL if there is none. */
+/*
+ * Follows each process's first blocker up to the apply worker's lock group, or, if only_past_maintenance,
+ * up to any that is not maintenance.  Returns NULL if the chain ends before.
+ */
 static Blocker *
-find_blocker_of_maintenance(int pid)
+follow_blockers(int pid, bool only_past_maintenance)
 {
 	List	   *seen = NIL;
 
@@ -201,7 +204,8 @@ find_blocker_of_maintenance(int pid)
 
 		if (count == 0)
 			break;
-		if (first->pid == QuorumShmem->apply_pid || !maintenance_is_under_way(VXID_BACKEND_ID(first->vxid)))
+		if (first->pid == QuorumShmem->apply_pid ||
+			(only_past_maintenance && !maintenance_is_under_way(VXID_BACKEND_ID(first->vxid))))
 			return first;
 		seen = lappend_int(seen, pid);
 		pid = first->pid;
@@ -210,16 +214,12 @@ find_blocker_of_maintenance(int pid)
 }
 
 /*
- * Maintenance is waited for, so nobody may keep it waiting for long: a transaction that its client has forgotten would hold up the log, or whoever misses an index.  Who is in
- * its way is given the grace period from when he is first found there.
- *
- * That includes a session that holds locks for another node, since it waits for apply.  Certification
- * keeps the nodes equal without those locks (replica/schema/cluster_locks.h).
+ * Of the apply worker's lock group, this ends only sessions that hold locks for another node.
+ * Certification keeps the nodes equal without those locks (replica/schema/cluster_locks.h).
  */
 static void
-free_maintenance(int pid)
+end_after_grace_period(const Blocker *blocker)
 {
-	Blocker    *blocker = find_blocker_of_maintenance(pid);
 	bool		is_in_apply_group;
 	VirtualTransactionId vxid;
 
@@ -227,14 +227,22 @@ free_maintenance(int pid)
 		return;
 	is_in_apply_group = blocker->pid == QuorumShmem->apply_pid;
 	vxid = is_in_apply_group ? transaction_of(blocker->member_pid) : blocker->vxid;
-	if (!VirtualTransactionIdIsValid(vxid) || (is_in_apply_group && GetBackgroundWorkerTypeByPid(blocker->member_pid) != NULL))
+	if (!VirtualTransactionIdIsValid(vxid) || !grace_period_is_over(vxid))
 		return;
-	if (!grace_period_is_over(vxid))
-		return;
-	if (is_in_apply_group)
-		(void) kill(blocker->member_pid, SIGTERM);
-	else
+	if (!is_in_apply_group)
 		abort_transaction(blocker->pid, vxid, true);
+	else if (GetBackgroundWorkerTypeByPid(blocker->member_pid) == NULL)
+		(void) kill(blocker->member_pid, SIGTERM);
+}
+
+/*
+ * Maintenance is waited for, so nobody may keep it waiting for long: a transaction that its client has forgotten would hold up the log, or whoever misses an index.  Who is in
+ * its way is given the grace period from when he is first found there.
+ */
+static void
+free_maintenance(int pid)
+{
+	end_after_grace_period(follow_blockers(pid, true));
 }
 
 /* It begins anew in a few seconds. */
@@ -286,14 +294,15 @@ abort_holder_of_table(int pid, VirtualTransactionId vxid)
 		abort_transaction(pid, vxid, false);
 }
 
-/* This node's migrations keep those of other nodes waiting, so maintenance in their way must not wait for these. */
+/*
+ * A running migration keeps those of other nodes waiting, so its blockers must not wait for these.
+ * One that the apply worker's group blocks directly is still waiting for its turn.
+ */
 static void
 free_blocker_of_migration(int pid, VirtualTransactionId vxid)
 {
-	const Blocker *blocker = maintenance_is_under_way(VXID_BACKEND_ID(vxid)) ? find_blocker_of_maintenance(pid) : NULL;
-
-	if (blocker != NULL && blocker->pid == QuorumShmem->apply_pid)
-		free_maintenance(pid);
+	if (pid != QuorumShmem->apply_pid)
+		end_after_grace_period(follow_blockers(pid, false));
 }
 
 /* Of a streaming worker that confirms DDL.  The writer is waiting, with its locks. */

@@ -116,16 +116,17 @@ foreach my $pair (
 	SameDatabase::assert_same_schemas('a cycle through apply', $n2, $n3);
 }
 
-# REINDEX waits for such a session, whose statement waits for a migration that REINDEX blocks.
+# An index build waits for such a session, whose statement waits for a migration that the build blocks.
+foreach my $statement ('REINDEX INDEX CONCURRENTLY c_pkey', 'CREATE INDEX CONCURRENTLY ON c (id)')
 {
-	my $writer = begin_on($n3, 'INSERT INTO a VALUES (3)');
+	my $writer = begin_on($n3, 'UPDATE a SET v = 1');
 	my $build = WireClient->new($n1)->ask('CREATE INDEX CONCURRENTLY ON a (v)');
 	wait_for_blocked($n3, 1);
-	my $reindex = WireClient->new($n3)->ask('REINDEX INDEX CONCURRENTLY c_pkey');
+	my $local_build = WireClient->new($n3)->ask($statement);
 	wait_for_blocked($n3, 2);
 	my $migration = WireClient->new($n3)->ask('ALTER TABLE c ALTER id SET STATISTICS 6');
 	wait_for_blocked($n3, 3);
-	all_end('a cycle through a migration beside REINDEX', $writer, $build, $reindex, $migration);
+	all_end("a cycle through a migration beside $statement", $writer, $build, $local_build, $migration);
 }
 
 my $writer = new_tables_with_writer();
