@@ -71,6 +71,10 @@ CREATE TABLE shop.events_$stage PARTITION OF shop.events FOR VALUES IN ($stage);
 INSERT INTO shop.events VALUES ($stage, 'migrated');
 CREATE TABLE shop.items_$stage (id serial PRIMARY KEY, order_id bigint REFERENCES shop.orders);
 INSERT INTO shop.items_$stage (order_id) VALUES (1);
+CREATE INDEX ON shop.items_$stage (order_id);
+CREATE STATISTICS shop.pair_$stage ON id, order_id FROM shop.items_$stage;
+COMMENT ON COLUMN shop.items_$stage.id IS 'copied';
+CREATE TABLE shop.copy_$stage (LIKE shop.items_$stage INCLUDING ALL);
 GRANT SELECT ON shop.orders TO reader_$stage;
 COMMIT;
 ALTER TABLE load_churn ADD COLUMN extra int;
@@ -101,6 +105,11 @@ sub work_on
 	my $state = "SELECT quorum.get('stage'), count(*), min(constant_$stage) FROM shop.orders";
 	is_deeply([ map { $_->sql($state) } $cluster->nodes ], [ ("$stage|$orders|$stage") x 3 ],
 		"$name: all nodes have the setting, the rows and the new column");
+	my $copies = "SELECT (SELECT count(*) FROM pg_index WHERE indrelid = c.oid),
+		(SELECT count(*) FROM pg_statistic_ext WHERE stxrelid = c.oid), col_description(c.oid, 1)
+		FROM pg_class AS c WHERE relname = 'copy_$stage'";
+	is_deeply([ map { $_->sql($copies) } $cluster->nodes ], [ ('2|1|copied') x 3 ],
+		"$name: LIKE has copied the indexes, the statistics and the comment on all nodes");
 	return;
 }
 

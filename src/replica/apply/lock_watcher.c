@@ -10,6 +10,8 @@
  * Sessions that lock tables here for another node's statement (replica/schema/held_tables.c) belong to the apply worker's lock group, since it is to run that statement in spite of them.  Each
  * process is looked at by itself all the same: they have more patience than it.
  *
+ * It also ends deadlocks between those sessions, maintenance and local migrations (replica/schema/remote_waits.h).
+ *
  * Must never signal a backend that has proposed: its verdict comes from the log (proposal_doom sees to that).  Locks: the lock
  * manager's partition locks, the proposal queue's spinlock.
  */
@@ -386,7 +388,7 @@ look_at_blockers_of(int apply_pid, bool notes)
 		QuorumShmem->apply_blocked_by = count > 0 ? blockers[0].pid : 0;
 }
 
-/* Nobody calls for a blocked migration, so look for those until the latch is set. */
+/* Waits for the latch.  A blocked migration does not set it, so poll for those meanwhile. */
 static void
 wait_for_call(MemoryContext context)
 {

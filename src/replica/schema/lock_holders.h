@@ -3,7 +3,7 @@
  *	  Waits for the transactions that use a table, on behalf of another node's CONCURRENTLY statement.
  *
  * That statement holds locks on its own node, so it skips a transaction that may be waiting for it
- * (remote_waits.h).  It meets that one when it takes its locks, where the grace period applies.
+ * (remote_waits.h).  When the statement then locks the table, that transaction gets the grace period.
  *
  * Process: a session of quorum.hold_tables().
  */

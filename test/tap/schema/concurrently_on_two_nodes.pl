@@ -129,6 +129,23 @@ foreach my $statement ('REINDEX INDEX CONCURRENTLY c_pkey', 'CREATE INDEX CONCUR
 	all_end("a cycle through a migration beside $statement", $writer, $build, $local_build, $migration);
 }
 
+# Without a cycle, nobody is aborted.  The timeouts outlast the grace period and two checks of the lock watcher.
+{
+	my $reader = begin_on($n3, 'TABLE c');
+	my $reindex = WireClient->new($n3)->ask('REINDEX INDEX CONCURRENTLY c_pkey');
+	wait_for_blocked($n3, 1);
+	is($n2->query(q{SET lock_timeout = '5s'; CREATE INDEX ON c (id)})->{sqlstate}, '55P03',
+		'a migration waits for REINDEX that only a reader blocks');
+	is($reader->query('COMMIT'), '00000 I', 'the reader commits');
+	is($reindex->answer, '00000 I', 'and REINDEX finishes');
+
+	my $migration = begin_on($n3, 'ALTER TABLE c ADD v int');
+	is($n2->query(q{SET lock_timeout = '5s'; CREATE TABLE fourth ()})->{sqlstate}, '55P03',
+		'a migration waits for an open one on another node');
+	is($n2->query(q{SET lock_timeout = '100ms'; TABLE c})->{sqlstate}, '55P03', 'which keeps its locks');
+	is($migration->query('COMMIT'), '00000 I', 'and it commits');
+}
+
 my $writer = new_tables_with_writer();
 my $build = WireClient->new($n2);
 $build->query(q{SET lock_timeout = '2s'});
