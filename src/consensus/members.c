@@ -506,6 +506,14 @@ members_refuse_after_ms(const PaxosStatus *status)
 	return worker_now_ms() - worker.accepted_proposals_ms >= longest_ms ? (int) longest_ms : 0;
 }
 
+/* Would this node refuse writes even with a quorum? */
+static bool
+is_read_only(void)
+{
+	return pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
+		pg_atomic_read_u32(&QuorumShmem->removed) != 0 || QuorumShmem->identity.is_witness;
+}
+
 /*
  * Backends may queue: proposals are accepted, or a leader is heard which is about to accept them, or that was so a moment ago.  An election takes
  * less than that moment, so failover refuses few; a node in a minority refuses at once when it has passed.
@@ -514,8 +522,22 @@ bool
 members_may_write(const PaxosStatus *status)
 {
 	return worker.heard_quorum_ms != 0 && worker_now_ms() - worker.heard_quorum_ms < patience_ms(status) &&
-		turn_is_initialised() && pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 &&
-		pg_atomic_read_u32(&QuorumShmem->removed) == 0 && !QuorumShmem->identity.is_witness;
+		turn_is_initialised() && !is_read_only();
+}
+
+/*
+ * True from the start of this worker until the node first accepts writes, but for no longer than a
+ * running node waits for a lost quorum.
+ */
+bool
+members_await_first_quorum(const PaxosStatus *status)
+{
+	static bool is_over = false;
+
+	if (!is_over)
+		is_over = pg_atomic_read_u32(&QuorumShmem->may_write) != 0 || is_read_only() ||
+			members_refuse_after_ms(status) != 0;
+	return !is_over;
 }
 
 /*

@@ -225,6 +225,19 @@ leader_is_linked(const PaxosStatus *status)
 	return false;
 }
 
+/* Must precede publish(), or a login could slip through once the write mode is known. */
+static void
+publish_startup(bool awaits_first_quorum)
+{
+	uint32		value = awaits_first_quorum ? 1 : 0;
+
+	if (pg_atomic_read_u32(&OfficeShmem->awaits_first_quorum) == value)
+		return;
+	pg_write_barrier();			/* may_write first */
+	pg_atomic_write_u32(&OfficeShmem->awaits_first_quorum, value);
+	ConditionVariableBroadcast(&OfficeShmem->changed);
+}
+
 static void
 publish(uint32 writes, bool is_settled, bool was_overdue)
 {
@@ -286,6 +299,7 @@ office_run(const PaxosStatus *status)
 	}
 	if (leads && held == OFFICE_NONE && members_accept_proposals(status))
 		held = open_office(status, opened);
+	publish_startup(members_await_first_quorum(status));
 	publish(worker.config.writes, status->has_quorum && (status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
 			was_overdue && leads && status->has_quorum);
 	if (has_one_writer && held == OFFICE_NONE)
@@ -300,5 +314,6 @@ office_end(void)
 {
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
 	pg_atomic_write_u32(&OfficeShmem->is_settled, 0);
+	pg_atomic_write_u32(&OfficeShmem->awaits_first_quorum, 0);
 	ConditionVariableBroadcast(&OfficeShmem->changed);
 }

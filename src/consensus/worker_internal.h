@@ -174,6 +174,7 @@ extern bool members_may_lead(const PaxosStatus *status);
 extern void members_note_acceptance(const PaxosStatus *status);
 extern int members_refuse_after_ms(const PaxosStatus *status);
 extern bool members_may_write(const PaxosStatus *status);
+extern bool members_await_first_quorum(const PaxosStatus *status);
 
 /* ---- office.c ---- */
 extern void office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id);	/* that takes effect */

@@ -48,6 +48,7 @@ typedef struct Office
 	pg_atomic_uint64 held_index;	/* this node is the writer by that opening; OFFICE_NONE: it is not */
 	pg_atomic_uint64 valid_until_ms;	/* monotonic clock: until then no other node can have a writer.  Consensus worker writes */
 	pg_atomic_uint32 is_settled;	/* 1: it is known who writes, and this node hears of it; consensus worker writes */
+	pg_atomic_uint32 awaits_first_quorum;	/* 1: the node has just started; consensus worker writes */
 	ConditionVariable changed;	/* any of these */
 
 	/* For transaction/capture/serializable.c.  The consensus worker writes the first three. */

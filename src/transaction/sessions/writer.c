@@ -9,6 +9,9 @@
  * A login waits while nobody knows who writes, so a client that has lost its connection finds the new writer with one connect().  Members of quorum_writer are
  * refused with 57P03 wherever they could not write: a pooler or a load balancer, which can't choose, goes on to the next host.
  *
+ * In either write mode, a login also waits while a node that has just started looks for its quorum.
+ * Waiting in the first write instead would hold row locks that the node needs to catch up.
+ *
  * Exempt from being told and ended: peers, administrators, walsenders, other databases.  Not from writer_enter_gate(), which holds for each process that writes
  * through the executor.
  *
@@ -87,11 +90,14 @@ is_without_log(void)
 	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == OFFICE_WRITES_UNKNOWN && identity_exists();
 }
 
-/* It is about to.  One that has told of its trouble will not. */
+/* The consensus worker is about to read the log, and has reported no error; or it is looking for a quorum. */
 static bool
 is_starting(void)
 {
-	return is_without_log() && *(volatile char *) QuorumShmem->last_error == '\0';
+	if (is_without_log())
+		return *(volatile char *) QuorumShmem->last_error == '\0';
+	pg_read_barrier();			/* the flag was set before the write mode */
+	return pg_atomic_read_u32(&OfficeShmem->awaits_first_quorum) != 0;
 }
 
 static void

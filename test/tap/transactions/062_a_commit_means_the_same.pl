@@ -150,6 +150,7 @@ SKIP:
 	skip('the size of the queue can be set from PostgreSQL 17 on', 2) if $first->sql('SHOW server_version_num') < 170000;
 	$first->append_conf('postgresql.conf', 'max_notify_queue_pages = 64');
 	$first->restart;
+	QuorumCluster::wait_until('the node to accept writes', sub { $first->sql('SELECT quorum.is_writer()') eq 't' });
 	my $listener = $first->session;
 	$listener->query_safe('LISTEN news; BEGIN; SELECT 1');
 	$first->sql(q{SELECT pg_notify('news', repeat('x', 7900) || i) FROM generate_series(1, 62) AS i});	# equal ones would be sent once
