@@ -38,6 +38,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
+#include "base/util/lock_blockers.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -71,25 +72,6 @@ describe_doom(DoomedTransaction *doomed, LocalTransactionId transaction)
 	apply_describe_wanted_lock(doomed);
 }
 
-typedef struct Blocker
-{
-	int			pid;
-	VirtualTransactionId vxid;	/* invalid: none */
-	int			member_pid;		/* the process itself, if pid is the leader of its lock group */
-} Blocker;
-
-/* A prepared transaction has no process: pid 0, no one to signal. */
-static VirtualTransactionId
-transaction_of(int pid)
-{
-	PGPROC	   *proc = pid != 0 ? BackendPidGetProc(pid) : NULL;
-	VirtualTransactionId vxid = {InvalidBackendId, InvalidLocalTransactionId};
-
-	if (proc != NULL)
-		GET_VXID_FROM_PGPROC(vxid, *proc);
-	return vxid;
-}
-
 /* is_for_entry: the log is in need of its locks, else a statement of another node that has not proposed yet. */
 static void
 abort_transaction(int pid, VirtualTransactionId vxid, bool is_for_entry)
@@ -114,57 +96,6 @@ abort_transaction(int pid, VirtualTransactionId vxid, bool is_for_entry)
 				(is_for_entry ? errmsg("aborting the transaction of process %d, which blocks an entry that a quorum agreed on", pid) :
 				 errmsg("aborting the transaction of process %d, which blocks a schema change from another node", pid)));
 	}
-}
-
-static bool
-waits_before(const BlockedProcsData *data, const BlockedProcData *blocked, int pid)
-{
-	for (int i = 0; i < blocked->num_waiters; i++)
-		if (data->waiter_pids[blocked->first_waiter + i] == pid)
-			return true;
-	return false;
-}
-
-/* It holds what the process waits for, or stands before it in the queue with a request that does not go with its own. */
-static bool
-is_in_the_way(const BlockedProcsData *data, const BlockedProcData *blocked, const LockInstanceData *own, const LockInstanceData *other)
-{
-	LOCKMASK	conflicts = GetLockTagsMethodTable(&own->locktag)->conflictTab[own->waitLockMode];
-
-	return other->leaderPid != own->leaderPid &&
-		((conflicts & other->holdMask) != 0 ||
-		 (other->waitLockMode != NoLock && (conflicts & LOCKBIT_ON(other->waitLockMode)) != 0 && waits_before(data, blocked, other->pid)));
-}
-
-/* Not pg_blocking_pids(), which takes in those who are in the way of others of its lock group. */
-static Blocker *
-find_blockers(int pid, int *count)
-{
-	BlockedProcsData *data = GetBlockerStatusData(pid);
-	Blocker    *blockers = palloc(Max(data->nlocks, 1) * sizeof(Blocker));
-
-	*count = 0;
-	for (int i = 0; i < data->nprocs; i++)
-	{
-		const BlockedProcData *blocked = &data->procs[i];
-		const LockInstanceData *locks = &data->locks[blocked->first_lock];
-		const LockInstanceData *own = NULL;
-
-		for (int j = 0; blocked->pid == pid && j < blocked->num_locks; j++)
-			if (locks[j].pid == pid)
-				own = &locks[j];
-		for (int j = 0; own != NULL && j < blocked->num_locks; j++)
-			if (is_in_the_way(data, blocked, own, &locks[j]))
-			{
-				int			blocker = locks[j].leaderPid != 0 ? locks[j].leaderPid : locks[j].pid;	/* 0: the leader has ended */
-
-				blockers[*count].pid = blocker;
-				blockers[*count].member_pid = locks[j].pid;
-				blockers[*count].vxid = transaction_of(blocker);
-				(*count)++;
-			}
-	}
-	return blockers;
 }
 
 /* Counts from the first call for this transaction.  Several can be in the way at once. */

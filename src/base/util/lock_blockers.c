@@ -1,0 +1,74 @@
+/*
+ * lock_blockers.c
+ *	  Finds the transactions that a process waits for in the lock manager.
+ *
+ * Locks: ProcArrayLock and the lock manager's partition locks, briefly.
+ */
+#include "postgres.h"
+
+#include "storage/proc.h"
+#include "storage/procarray.h"
+
+#include "base/util/compat.h"
+#include "base/util/lock_blockers.h"
+
+VirtualTransactionId
+transaction_of(int pid)
+{
+	PGPROC	   *proc = pid != 0 ? BackendPidGetProc(pid) : NULL;
+	VirtualTransactionId vxid = {InvalidBackendId, InvalidLocalTransactionId};
+
+	if (proc != NULL)
+		GET_VXID_FROM_PGPROC(vxid, *proc);
+	return vxid;
+}
+
+static bool
+waits_before(const BlockedProcsData *data, const BlockedProcData *blocked, int pid)
+{
+	for (int i = 0; i < blocked->num_waiters; i++)
+		if (data->waiter_pids[blocked->first_waiter + i] == pid)
+			return true;
+	return false;
+}
+
+/* Does the other process hold a conflicting lock, or request one earlier in the queue? */
+static bool
+is_in_the_way(const BlockedProcsData *data, const BlockedProcData *blocked, const LockInstanceData *own, const LockInstanceData *other)
+{
+	LOCKMASK	conflicts = GetLockTagsMethodTable(&own->locktag)->conflictTab[own->waitLockMode];
+
+	return other->leaderPid != own->leaderPid &&
+		((conflicts & other->holdMask) != 0 ||
+		 (other->waitLockMode != NoLock && (conflicts & LOCKBIT_ON(other->waitLockMode)) != 0 && waits_before(data, blocked, other->pid)));
+}
+
+Blocker *
+find_blockers(int pid, int *count)
+{
+	BlockedProcsData *data = GetBlockerStatusData(pid);
+	Blocker    *blockers = palloc(Max(data->nlocks, 1) * sizeof(Blocker));
+
+	*count = 0;
+	for (int i = 0; i < data->nprocs; i++)
+	{
+		const BlockedProcData *blocked = &data->procs[i];
+		const LockInstanceData *locks = &data->locks[blocked->first_lock];
+		const LockInstanceData *own = NULL;
+
+		for (int j = 0; blocked->pid == pid && j < blocked->num_locks; j++)
+			if (locks[j].pid == pid)
+				own = &locks[j];
+		for (int j = 0; own != NULL && j < blocked->num_locks; j++)
+			if (is_in_the_way(data, blocked, own, &locks[j]))
+			{
+				int			blocker = locks[j].leaderPid != 0 ? locks[j].leaderPid : locks[j].pid;	/* 0: the leader has ended */
+
+				blockers[*count].pid = blocker;
+				blockers[*count].member_pid = locks[j].pid;
+				blockers[*count].vxid = transaction_of(blocker);
+				(*count)++;
+			}
+	}
+	return blockers;
+}

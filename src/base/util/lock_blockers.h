@@ -1,0 +1,28 @@
+/*
+ * lock_blockers.h
+ *	  Finds the transactions that a process waits for in the lock manager.
+ */
+#ifndef QUORUM_LOCK_BLOCKERS_H
+#define QUORUM_LOCK_BLOCKERS_H
+
+#include "postgres.h"
+
+#include "storage/lock.h"
+
+typedef struct Blocker
+{
+	int			pid;
+	VirtualTransactionId vxid;	/* invalid: none */
+	int			member_pid;		/* the process itself, if pid is the leader of its lock group */
+} Blocker;
+
+/* Invalid if there is no such process.  A prepared transaction has none, and its pid is 0. */
+extern VirtualTransactionId transaction_of(int pid);
+
+/*
+ * Returns a palloc'd array.  Unlike pg_blocking_pids(), this leaves out those that block only other
+ * members of the process's lock group.
+ */
+extern Blocker *find_blockers(int pid, int *count);
+
+#endif							/* QUORUM_LOCK_BLOCKERS_H */
