@@ -9,7 +9,8 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
-# A node may give up after this time, which an overloaded machine can exceed.
+# A node may give up after this time, which an overloaded machine can exceed.  So an attempt that
+# is refused later than this is repeated; one that is refused earlier fails the test.
 my $patience_seconds = 1;
 
 my $cluster = QuorumCluster->new(nodes => 3);
@@ -64,5 +65,8 @@ like($refused->{stderr}, qr/no quorum/, 'and says why');
 cmp_ok($seconds, '>=', $patience_seconds, 'but only after it has waited for the other nodes');
 ok(QuorumCluster::wait_until('a prompt login', sub { $node->query('SELECT 1')->{seconds} < $patience_seconds }),
 	'later logins do not wait');
+is($node->query('TABLE t')->{sqlstate}, '25006', 'a linearizable read is refused too');
+ok($node->query(q{SET quorum.read_consistency = 'local'; TABLE t})->{ok}, 'a local read works');
+like($node->query('NOTIFY news')->{stderr}, qr/WARNING.*this node only/, 'NOTIFY warns that it stays local');
 
 done_testing();
