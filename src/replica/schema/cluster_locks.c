@@ -107,6 +107,10 @@ lock_on_other(const MemberState *member, const char *tables)
 		ereport(NOTICE,
 				(errmsg("node \"%s\" cannot be reached: its writers do not wait for this schema change", member->node_name),
 				 errdetail_internal("%s", why_not)));
+	else if (answer != NULL && answer->rows[0][0] == NULL)
+		ereport(NOTICE,
+				(errmsg("node \"%s\" is not applying the log: its writers do not wait for this schema change", member->node_name),
+				 errdetail("Its apply worker is not running.")));
 	return answer != NULL && answer->rows[0][0] != NULL ? strtoull(answer->rows[0][0], NULL, 10) : 0;
 }
 

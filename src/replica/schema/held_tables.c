@@ -45,6 +45,7 @@
 #include "transaction/capture/capture.h"
 
 #define LOG_PATIENCE_MS 2000		/* a node that is further behind is not waited for */
+#define RESTART_PATIENCE_MS 2000	/* the postmaster restarts the apply worker after a second */
 #define LOOK_INTERVAL_MS 100
 #define WATCH_INTERVAL_MS 500
 #define MOST_IDLE_LOOKS 10
@@ -116,16 +117,33 @@ look_who_is_in_the_way(void)
 	shmem_wake_watcher();
 }
 
-/* False: that worker does not run.  A process is of one group as long as it lives. */
+/*
+ * False if that worker does not run.  Clients keep writing while it restarts, so it is waited for,
+ * but only once in a session.
+ */
 static bool
 join_apply_worker(void)
 {
-	int			pid = QuorumShmem->apply_pid;
-	PGPROC	   *apply = pid != 0 ? BackendPidGetProc(pid) : NULL;
+	static Deadline deadline = 0;
 
-	if (apply_pid == 0 && apply != NULL && BecomeLockGroupMember(apply, pid))
-		apply_pid = pid;
-	return apply_pid != 0 && apply_pid == pid;
+	/* A process cannot change its lock group.  The other node reconnects after this error. */
+	if (apply_pid != 0 && apply_pid != QuorumShmem->apply_pid)
+		ereport(FATAL,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("terminating connection because the apply worker has exited")));
+	if (deadline == 0)
+		deadline = deadline_in_ms(RESTART_PATIENCE_MS);
+	while (apply_pid == 0)
+	{
+		int			pid = QuorumShmem->apply_pid;
+		PGPROC	   *apply = pid != 0 ? BackendPidGetProc(pid) : NULL;
+
+		if (apply != NULL && BecomeLockGroupMember(apply, pid))
+			apply_pid = pid;
+		else if (!wait_until(deadline, LOOK_INTERVAL_MS, WAIT_READ))
+			return false;
+	}
+	return true;
 }
 
 static void
@@ -271,7 +289,10 @@ read_tables(ArrayType *array, int *count)
 	return tables;
 }
 
-/* Returns how far the log is known here: what was written to the tables before is not behind that. */
+/*
+ * Returns how far the log is known here: what was written to the tables before is not behind that.
+ * Nothing is locked if it returns 0 (this node has no writers) or NULL (it has no apply worker).
+ */
 Datum
 quorum_hold_tables(PG_FUNCTION_ARGS)
 {
@@ -283,7 +304,7 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 		PG_RETURN_NULL();
 	watch_origin((uint32) PG_GETARG_INT32(0));
 	if (node_is_copying())
-		PG_RETURN_NULL();		/* the timer ends this session, so that none pile up */
+		PG_RETURN_INT64(0);		/* the timer ends this session, so that none pile up */
 	level = NewGUCNestLevel();
 	set_for_now("lock_timeout", psprintf("%d", PG_GETARG_INT32(3)));
 	set_for_now("deadlock_timeout", NO_LOOK_FOR_DEADLOCKS);

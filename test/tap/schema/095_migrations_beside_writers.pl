@@ -170,13 +170,28 @@ sub columns_are
 }
 
 # ---- the node stands still, or is killed, in the middle of a migration
+
+# A migration skips a node that has no apply worker or is not heard, so the previous fault must be over.
+sub wait_for_recovery
+{
+	foreach my $node ($cluster->nodes)
+	{
+		my $since = $node->sql('SELECT now()');
+		QuorumCluster::wait_until($node->name . ' to recover', sub {
+			$node->sql("SELECT count(*) FROM quorum.nodes WHERE reported_at > '$since' AND last_error IS NULL") == 3;
+		});
+	}
+	return;
+}
+
 sub migration_breaks_off
 {
 	my ($break, $name) = @_;
+	wait_for_recovery();
 	my $migration = WaitingSession->new($n1);
 	my @writers = map { WaitingSession->new($_) } $n2, $n3;
 	$migration->run("BEGIN; ALTER TABLE t ADD $name int");
-	$_->send('UPDATE t SET v = v + 1 WHERE id = ' . $_->{node}->port % 100) foreach @writers;
+	$writers[$_]->send("UPDATE t SET v = v + 1 WHERE id = $_ + 1") foreach 0 .. $#writers;
 	QuorumCluster::wait_until('writers to wait', sub { $n2->sql(q{SELECT count(*) FROM pg_locks WHERE NOT granted AND locktype = 'relation'}) > 0 });
 	my $began = time();
 	$break->();
