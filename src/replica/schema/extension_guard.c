@@ -37,6 +37,7 @@
 #include "utils/lsyscache.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/identity.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
@@ -47,13 +48,14 @@
 #include "replica/schema/extension_guard.h"
 #include "replica/schema/schema_tables.h"
 
+/* Shared memory has no identity until the consensus worker has read the journal. */
 static bool
 is_member(void)
 {
 	NodeIdentity identity;
 
 	shmem_get_identity(&identity);
-	return identity.node_id != 0;
+	return identity.node_id != 0 || identity_exists();
 }
 
 /* InvalidOid if this database does not have it. */

@@ -21,6 +21,7 @@
 #include "base/node/config.h"
 #include "base/node/identity.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/sessions/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_installation);
 PG_FUNCTION_INFO_V1(quorum_instance_id);
@@ -39,6 +40,7 @@ void
 require_membership(NodeIdentity *identity)
 {
 	require_shared_state();
+	writer_await_start();
 	shmem_get_identity(identity);
 	if (identity->node_id != 0)
 		return;

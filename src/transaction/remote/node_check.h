@@ -15,7 +15,7 @@
 /* 55000 if the library is not preloaded: there is no shared memory then, and nothing else may be called. */
 extern void require_shared_state(void);
 
-/* 55000 unless this node is a member of a cluster and its consensus worker knows; fills in *identity. */
+/* 55000 unless this node is a member of a cluster and its consensus worker knows; fills in *identity.  Waits if it is starting. */
 extern void require_membership(NodeIdentity *identity);
 
 /* Does this instance have an identity, whether its consensus worker knows or not? */

@@ -90,6 +90,14 @@ is_without_log(void)
 	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == OFFICE_WRITES_UNKNOWN && identity_exists();
 }
 
+/* A new node hears of no election until its initial sync has ended. */
+static bool
+is_in_initial_sync(void)
+{
+	/* The sync is pending before the journal is read, and the identity is published after that. */
+	return rows_to_keep_pending() && *(volatile uint32 *) &QuorumShmem->identity.node_id != 0;
+}
+
 /* The consensus worker is about to read the log, and has reported no error; or it is looking for a quorum. */
 static bool
 is_starting(void)
@@ -106,17 +114,33 @@ wait_for_change(int longest_ms)
 	(void) ConditionVariableTimedSleep(&OfficeShmem->changed, longest_ms, quorum_wait(WAIT_WRITER));
 }
 
-/* Until it is known who writes.  Not for ever: without a quorum nobody does. */
+static bool
+writer_is_unknown(void)
+{
+	return is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0);
+}
+
+/* Not for ever: there may be no quorum. */
 static void
-wait_for_election(void)
+wait_while(bool (*condition) (void))
 {
 	Deadline	deadline = deadline_in_ms(ELECTION_PATIENCE_MS);
 
-	/* A new node hears of no election until its initial sync has ended. */
-	while ((is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0)) &&
-		   !rows_to_keep_pending() && !deadline_has_passed(deadline))
+	while (condition() && !is_in_initial_sync() && !deadline_has_passed(deadline))
 		wait_for_change(WAKE_UP_MS);
 	ConditionVariableCancelSleep();
+}
+
+static void
+wait_for_election(void)
+{
+	wait_while(writer_is_unknown);
+}
+
+void
+writer_await_start(void)
+{
+	wait_while(is_starting);
 }
 
 static bool

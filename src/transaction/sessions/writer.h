@@ -13,6 +13,9 @@
 /* Call in _PG_init, last: its hooks come before all others, since they say whether the transaction is one that writes. */
 extern void writer_init(void);
 
+/* After a server start, waits up to three seconds until the node has read its journal and looked for a quorum. */
+extern void writer_await_start(void);
+
 /* Is it that one node at a time takes writes, and this transaction began where it was this one? */
 extern bool writer_is_one(void);
 
