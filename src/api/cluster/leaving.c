@@ -257,28 +257,29 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 {
 	bool		force = PG_GETARG_BOOL(0);
 	bool		others_go_on = false;
+	bool		had_journal;
 	Departure	departure = DEPARTURE_IN_DOUBT;
 	NodeIdentity identity;
 
 	require_shared_state();
 	refuse_transaction_block();
+	writer_await_start();
 	shmem_get_identity(&identity);
-	if (identity.node_id == 0 && !database_has_remains() && !copy_is_unfinished())
+	if (identity.node_id == 0 && !has_identity_file() && !database_has_remains() && !copy_is_unfinished())
 		require_membership(&identity);
 	writer_outlive_change();
 	lock_membership();
-	if (has_identity_file())
+	had_journal = has_identity_file();
+	if (had_journal && force)
+		set_journal_aside(&identity, true); /* the identity is all zeros if the journal cannot be read */
+	else if (had_journal)
 	{
-		bool		is_needed;
-
 		require_membership(&identity);
-		others_go_on = !force && !is_only_member(&identity);
-		if (!force)
-			departure = others_go_on ? DEPARTURE_OTHERS_GO_ON : DEPARTURE_OF_LAST_MEMBER;
-		is_needed = force || !leave_log(&identity);
-		set_journal_aside(&identity, is_needed);
+		others_go_on = !is_only_member(&identity);
+		departure = others_go_on ? DEPARTURE_OTHERS_GO_ON : DEPARTURE_OF_LAST_MEMBER;
+		set_journal_aside(&identity, !leave_log(&identity));
 	}
-	if (identity.node_id != 0)
+	if (had_journal || identity.node_id != 0)
 		restart_workers();
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
 	anchor_drop_with_cluster_slots();

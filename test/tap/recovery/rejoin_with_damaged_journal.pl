@@ -1,0 +1,53 @@
+# The manual's steps to rejoin must work on a node whose consensus worker cannot read its files.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 3);
+$cluster->wait_for_leader->sql(q{CREATE TABLE t (damage text PRIMARY KEY); SELECT quorum.replicate('t')}, timeout => 60);
+my ($node, $other) = $cluster->followers;
+my $name = $node->name;
+my $directory = $node->data_dir . '/pg_quorum/pgsql_tmp_journal';
+
+sub corrupt
+{
+	my ($path) = @_;
+	open(my $file, '+<', $path) or die "cannot open $path: $!";
+	print $file 'x' x 16;
+	close($file) or die "cannot write $path: $!";
+	return;
+}
+
+my %damages = (
+	'corrupted journal' => sub { corrupt($_) foreach glob("$directory/segment_*") },
+	'corrupted identity' => sub { corrupt("$directory/identity") },
+	'missing journal' => sub { unlink(glob("$directory/segment_*")) or die 'there is no journal' });
+foreach my $damage (sort keys %damages)
+{
+	$other->sql("INSERT INTO t VALUES ('before $damage')");
+	$cluster->wait_applied;
+	$node->stop('fast');
+	$damages{$damage}->();
+	$node->start;
+	QuorumCluster::wait_until('the node to report it', sub { ($node->status('last_error IS NOT NULL') // '') eq 't' });
+	note($node->status('last_error'));
+	$cluster->write_until_ok("INSERT INTO t VALUES ('after $damage') ON CONFLICT DO NOTHING");
+	like($node->query('SELECT quorum.leave_cluster()')->{sqlstate}, qr/^(55000|25006)$/, "$damage: leaving needs force");
+
+	$other->sql("SELECT quorum.remove_node('$name')", timeout => 90);
+	my $left = $node->query('SELECT quorum.leave_cluster(force => true)', timeout => 90);
+	ok($left->{ok}, "$damage: the node leaves") or die $left->{stderr};
+	my ($aside) = $left->{stderr} =~ /set aside in "([^"]+)"/;
+	ok(-e $node->data_dir . "/$aside/identity", "$damage: its files are kept");
+	is($node->sql("SELECT damage FROM t WHERE damage LIKE '% $damage'"), "before $damage", "$damage: so are its rows");
+
+	$node->sql(sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)},
+		$name, $node->peer_conninfo, $other->peer_conninfo(user => 'quorum_operator')), timeout => 90);
+	$cluster->assert_same_digest('t', "$damage: it rejoins");
+	is($node->sql('SELECT last_error FROM quorum.status'), '', "$damage: the error is gone");
+}
+
+done_testing();
