@@ -19,6 +19,7 @@
 #include "replica/apply/dry_run.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/tables/current_entry.h"
+#include "replica/tables/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
 #define LOOK_EVERY_CHECKS 100	/* within the grace period quorum.nodes tells who is waited for */
@@ -45,7 +46,7 @@ cancel_statement(void)
 	SetLatch(MyLatch);
 }
 
-/* The log is not waiting for a worker that confirms DDL, so all who block it get the grace period. */
+/* The log is not waiting for a worker that confirms DDL, so clients that block it get the grace period. */
 static void
 insist_after_grace_period(int checks)
 {
@@ -78,7 +79,7 @@ check_for_blocked_wait(void)
 	last_wait = wait;
 	if (lock == NULL || is_held_for_a_moment(lock))
 		return;
-	if (ahead_is_confirming())
+	if (ahead_is_confirming() && !index_builder_end_if_blocking())
 		insist_after_grace_period(checks);
 	if (ahead_is_before_turn()) /* otherwise it waits as any client does */
 		return;

@@ -42,6 +42,7 @@
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "replica/schema/lock_holders.h"
+#include "replica/tables/index_builder.h"
 #include "transaction/capture/capture.h"
 
 #define LOG_PATIENCE_MS 2000		/* a node that is further behind is not waited for */
@@ -109,7 +110,7 @@ look_who_is_in_the_way(void)
 {
 	if (MyProc == NULL || *(LOCK *volatile *) &MyProc->waitLock == NULL)
 		return;
-	if (lets_go)
+	if (!index_builder_end_if_blocking() && lets_go)
 		CheckDeadLockAlert();
 	if (!deadline_has_passed(patient_until))
 		return;

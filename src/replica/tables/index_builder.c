@@ -10,6 +10,8 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -23,6 +25,7 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
@@ -55,6 +58,7 @@ typedef struct BuilderShared
 {
 	pg_atomic_uint32 pid;		/* 0: the builder does not run */
 	pg_atomic_uint32 wanted;	/* 1: there may be more to build than it has seen */
+	pg_atomic_uint32 table;		/* whose index it is building or dropping; or InvalidOid */
 } BuilderShared;
 
 static BuilderShared *shared = NULL;
@@ -75,12 +79,34 @@ index_builder_shmem_startup(void)
 		return;
 	pg_atomic_init_u32(&shared->pid, 0);
 	pg_atomic_init_u32(&shared->wanted, 0);
+	pg_atomic_init_u32(&shared->table, InvalidOid);
 }
 
 int
 index_builder_pid(void)
 {
 	return (int) pg_atomic_read_u32(&shared->pid);
+}
+
+/* The wait may end at any time, but the LOCK stays in shared memory.  At worst a build restarts needlessly. */
+bool
+index_builder_end_if_blocking(void)
+{
+	const LOCK *lock = *(LOCK *volatile *) &MyProc->waitLock;
+	int			pid = index_builder_pid();
+
+	if (pid <= 0 || lock == NULL || lock->tag.locktag_type != LOCKTAG_RELATION ||
+		lock->tag.locktag_field2 != pg_atomic_read_u32(&shared->table) ||
+		MyProc->waitLockMode < ShareUpdateExclusiveLock)
+		return false;
+	(void) kill(pid, SIGTERM);
+	return true;
+}
+
+static void
+publish_table(Oid relid)
+{
+	pg_atomic_write_u32(&shared->table, relid);
 }
 
 /* ---- apply worker ---- */
@@ -232,11 +258,13 @@ drop_concurrently(const IndexRemains *remains, MemoryContext context)
 		objects = new_object_addresses();
 		ObjectAddressSet(address, RelationRelationId, remains->index);
 		add_exact_object_address(&address, objects);
+		publish_table(remains->table);
 		performMultipleDeletions(objects, DROP_RESTRICT, PERFORM_DELETION_CONCURRENTLY | PERFORM_DELETION_INTERNAL);
 	}
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
 	CommitTransactionCommand();
+	publish_table(InvalidOid);
 	return is_locked;
 }
 
@@ -262,7 +290,7 @@ drop_remains_concurrently(MemoryContext context)
 
 /* False: it is gone, or built. */
 static bool
-find_name(Oid index, MemoryContext context, RangeVar **name)
+find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
 {
 	bool		is_there;
 
@@ -274,6 +302,7 @@ find_name(Oid index, MemoryContext context, RangeVar **name)
 		char	   *schema_name = get_namespace_name(get_rel_namespace(index));
 		char	   *index_name = get_rel_name(index);
 
+		*table = IndexGetRelation(index, true);
 		MemoryContextSwitchTo(context);
 		*name = makeRangeVar(pstrdup(schema_name), pstrdup(index_name), -1);
 	}
@@ -354,11 +383,14 @@ static void
 build(Oid index, MemoryContext context)
 {
 	RangeVar   *name;
+	Oid			table;
 
-	if (!find_name(index, context, &name))
+	if (!find_name(index, context, &name, &table))
 		return;
 	MemoryContextSwitchTo(context);
+	publish_table(table);
 	rebuild_or_give_up(index, name, context);
+	publish_table(InvalidOid);
 }
 
 /* ---- the process ---- */
@@ -414,6 +446,7 @@ quorum_index_builder_main(Datum argument)
 	BackgroundWorkerUnblockSignals();
 	if (!become_builder())
 		return;
+	publish_table(InvalidOid);	/* that of a builder that was ended */
 	am_apply_worker = true;		/* what it drops is this node's own */
 	before_shmem_exit(leave, (Datum) 0);
 	worker_connect();

@@ -27,4 +27,11 @@ extern void index_builder_shmem_startup(void);
 /* Not positive if the builder does not run. */
 extern int	index_builder_pid(void);
 
+/*
+ * For the timer of a process that locks tables for another node's DDL; safe in a signal handler.
+ * Ends the builder, and returns true, if this process waits for the table that it works on.  Waiting
+ * would deadlock, because a concurrent build waits for older snapshots.  The builder starts again.
+ */
+extern bool index_builder_end_if_blocking(void);
+
 #endif							/* QUORUM_INDEX_BUILDER_H */
