@@ -539,6 +539,17 @@ find_versions(const Touched *entry, Versions *missing, LargeObjectEncoder *encod
 	return found;
 }
 
+/* Certification would reject such a write, but does not see a transaction that has nothing to send. */
+static void
+report_unlinked(Oid object)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not commit: another transaction came first"),
+			 errdetail("Large object %u was unlinked while this transaction wrote to it.", object),
+			 errhint("Retry the transaction.")));
+}
+
 static void
 send_pages(LargeObjectEncoder *encoder, Versions *missing)
 {
@@ -554,6 +565,8 @@ send_pages(LargeObjectEncoder *encoder, Versions *missing)
 		bool		exists = LargeObjectExists(entry->object);
 		bool		is_written = find_versions(entry, missing, exists && !entry->is_replaced ? encoder : NULL);
 
+		if (is_written && !exists && !entry->is_replaced && writer_is_each_node())
+			report_unlinked(entry->object);
 		if (exists && entry->is_replaced)
 			large_object_encode_contents(encoder, entry->object);
 		if (is_written || entry->is_replaced)

@@ -290,6 +290,13 @@ foreach my $conflict (@conflicts)
 	$new->sql($second);
 	like($loser->query('COMMIT'), qr/^40001/, "conflict: $name");
 }
+$follower->sql('SELECT lo_create(45)');
+$writer = in_transaction($follower, q{SELECT lo_put(45, 0, 'loser')});
+$new->sql('SELECT lo_unlink(45)');
+$follower->sql('SELECT FROM pg_largeobject_metadata');    # a read waits for apply
+like($writer->query('COMMIT'), qr/^40001/, 'conflict: a write and an unlink that was applied before COMMIT');
+is($follower->sql('SELECT count(*) FROM pg_largeobject WHERE loid = 45'), 0, 'no orphan page is left');
+
 $writer = in_transaction($follower, q{SELECT lo_put(3, 8, '4')});
 $new->sql(q{SELECT lo_put(40, 1, 'O')});
 is($writer->query('COMMIT'), '00000 I', 'different objects do not conflict');
