@@ -512,6 +512,15 @@ sub join_node
 	return;
 }
 
+# Waits until all nodes use the newest log format that this build understands.
+sub wait_for_newest_log_format
+{
+	my ($self) = @_;
+	my $is_newest = q{log_format = current_setting('quorum.newest_log_format')::int};
+	wait_until('the newest log format', sub { !grep { ($_->status($is_newest) // '') ne 't' } $self->nodes });
+	return;
+}
+
 # ---- who is who -----------------------------------------------------------------------------------------------------
 
 sub nodes { my ($self) = @_; return @{ $self->{nodes} }; }

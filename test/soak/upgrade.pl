@@ -160,7 +160,7 @@ $load->check(least_acknowledged => 400);
 # ---- all is there ---------------------------------------------------------------------------------------------------
 $_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $cluster->nodes;
 is(missing_names($first), '', 'the updated extension has all names as they were');
-QuorumCluster::wait_until('the newer log format', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 is($second->sql(q{SELECT * FROM quorum.outcome('kept')}), $was{q{SELECT * FROM quorum.outcome('kept')}}, 'a token of the release is known');
 is($third->query(q{BEGIN; SET LOCAL quorum.token = 'kept'; INSERT INTO long_ago VALUES (-100, 'again'); COMMIT})->{sqlstate}, '23505', 'and takes effect once');
 QuorumCluster::wait_until('tokens to be kept in a table', sub { $third->sql(q{SELECT count(*) FROM quorum.tables WHERE table_name = 'transaction_token' AND state = 'active'}) eq '1' });

@@ -155,9 +155,8 @@ work_on($n1, 'leader is the last node on 1.1');
 is($n2->status('log_format'), 3, 'the log format has not changed so far');
 
 upgrade($n1);
-QuorumCluster::wait_until('log format 4',
-	sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
-work_on($n1, 'log format 4, extension of the leader still at 1.1');
+$cluster->wait_for_newest_log_format;
+work_on($n1, 'the newest log format, extension of the leader still at 1.1');
 $n1->sql('ALTER EXTENSION pg_quorum UPDATE');
 work_on($n2, 'all upgraded');
 

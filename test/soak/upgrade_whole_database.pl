@@ -94,7 +94,7 @@ foreach my $node ($n1, $n2)
 	$released->remove($node);
 	$cluster->wait_for_leader;
 }
-QuorumCluster::wait_until('log format 4', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 update_extension($n2);
 lead($n2);
 

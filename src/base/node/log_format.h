@@ -9,6 +9,7 @@
  *	 2	what extension 1.0 was released with
  *	 3	extension 1.1
  *	 4	extension 1.2
+ *	 5	extension 1.3
  *
  * docs/internals/PROTOCOL.md lists what needs each format.
  */
@@ -25,7 +26,7 @@
 #define LOG_FORMAT_CONFIRMATION 4	/* replicas confirm DDL before it commits (log/entries/confirmation.h) */
 #define LOG_FORMAT_VOTERS 4		/* a sole voter gains two at once; a voter becomes a learner */
 #ifndef LOG_FORMAT_NEWEST			/* a test builds one that knows more */
-#define LOG_FORMAT_NEWEST 4
+#define LOG_FORMAT_NEWEST 5
 #endif
 
 /*

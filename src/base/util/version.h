@@ -5,6 +5,6 @@
 #ifndef QUORUM_VERSION_H
 #define QUORUM_VERSION_H
 
-#define QUORUM_VERSION "1.2"
+#define QUORUM_VERSION "1.3"
 
 #endif							/* QUORUM_VERSION_H */

@@ -9,7 +9,7 @@ use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my ($first, $second, $third) = $cluster->nodes;
-QuorumCluster::wait_until('the newest format of the log', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 $_->sql(q{CREATE TYPE mood AS ENUM ('sad', 'glad')}) foreach $cluster->nodes;
 $first->sql(q{CREATE TABLE person (id int PRIMARY KEY, m mood); SELECT quorum.replicate('person'); INSERT INTO person VALUES (1, 'sad')});
 $cluster->wait_applied;

@@ -11,7 +11,7 @@ use WireClient;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = 300ms\n");
 my ($n1, $n2, $n3) = my @nodes = $cluster->nodes;
-QuorumCluster::wait_until('log format 4', sub { !grep { ($_->status('log_format') // '') ne '4' } @nodes });
+$cluster->wait_for_newest_log_format;
 $n1->sql('SELECT quorum.replicate_database()');
 
 sub begin_on

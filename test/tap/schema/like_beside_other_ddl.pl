@@ -12,7 +12,7 @@ use WireClient;
 my $cluster = QuorumCluster->new(nodes => 3);
 my $leader = $cluster->wait_for_leader;
 my ($replica) = grep { $_ != $leader } $cluster->nodes;
-QuorumCluster::wait_until('log format 4', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 $leader->sql($_) foreach q{SELECT quorum.set_writes('leader')}, 'SELECT quorum.replicate_database()';
 
 my $migration = WireClient->new($leader);

@@ -10,7 +10,7 @@ use Test::More;
 # Functions that say as whom they run: what they write is read-only on other nodes, but the server log is not.
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my ($first, $second, $third) = $cluster->nodes;
-QuorumCluster::wait_until('the newest format of the log', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 my $spies = <<'SQL';
 CREATE ROLE mallory LOGIN;
 CREATE ROLE clerk LOGIN;

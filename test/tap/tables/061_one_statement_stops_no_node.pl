@@ -10,7 +10,7 @@ use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my ($first, $second, $third) = $cluster->nodes;
-QuorumCluster::wait_until('the newest format of the log', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 my @others = ($second, $third);
 
 # One attempt that must fail at home: with that SQLSTATE and a message that matches.

@@ -18,7 +18,7 @@ diag("SEED=$seed LIFE_SECONDS=$seconds");
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my @nodes = $cluster->nodes;
-QuorumCluster::wait_until('the newest format of the log', sub { !grep { ($_->status('log_format') // '') ne '4' } @nodes });
+$cluster->wait_for_newest_log_format;
 RandomLife::prepare($_) foreach @nodes;
 $nodes[0]->sql(q{CREATE SCHEMA secret; CREATE TABLE secret.wages (id int PRIMARY KEY, amount int); INSERT INTO secret.wages VALUES (1, 1000); SELECT quorum.replicate('secret.wages')});
 $cluster->wait_applied;

@@ -12,7 +12,7 @@ use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my ($first, $second) = $cluster->nodes;
-QuorumCluster::wait_until('the newest format of the log', sub { !grep { ($_->status('log_format') // '') ne '4' } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 
 $_->sql(<<'SQL') foreach $cluster->nodes;
 CREATE TYPE mood AS ENUM ('sad', 'glad');

@@ -9,7 +9,7 @@ use Test::More;
 use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nquorum.election_timeout = 5s\n");
-QuorumCluster::wait_until('log format 4', sub { !grep { ($_->status('log_format') || 0) < 4 } $cluster->nodes });
+$cluster->wait_for_newest_log_format;
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 $leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
