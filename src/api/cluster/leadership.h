@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "transaction/remote/leader_request.h"
+
 #include "base/node/shmem.h"
 
 /* 25006 unless this node leads: its caller asks again, whoever leads then. */
@@ -22,17 +24,6 @@ extern void require_started_member(void);
  */
 extern bool leader_try(void (*here) (uint32 node_id), const char *sql, uint32 node_id, ErrorData **why_not);
 
-/* The same for a request that is not about one node. */
-typedef struct LeaderRequest
-{
-	void		(*here) (const void *argument);
-	const void *argument;
-	const char *sql;
-	const char *parameter;		/* $1 */
-} LeaderRequest;
-
-extern bool leader_try_request(const LeaderRequest *request, ErrorData **why_not);
-
 /* On the leader: starts a switchover to that voter, or to any for 0.  Does not wait for it. */
 extern void leader_request_transfer(uint32 node_id);
 
@@ -41,12 +32,5 @@ extern void leader_request_transfer(uint32 node_id);
  * just joined, or come back, is reached a moment before the leader's worker says so.  `background`: see wait_for_change.  25006 if it leads no more.
  */
 extern void wait_while_unreached(bool (*lacks) (uint32 node_id), uint32 node_id, const char *background);
-
-/* Is that the error of somebody who may not be asked just now? */
-extern bool is_passing_error(int sqlstate);
-
-/* NULL: not a member, as far as this node knows. */
-extern const MemberState *status_member(const NodeStatus *status, uint32 node_id);
-extern const MemberState *status_member_by_name(const NodeStatus *status, const char *node_name);
 
 #endif							/* QUORUM_LEADERSHIP_H */

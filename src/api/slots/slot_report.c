@@ -9,7 +9,6 @@
 #include "utils/builtins.h"
 #include "utils/json.h"
 
-#include "api/cluster/leadership.h"
 #include "api/slots/retention.h"
 #include "api/slots/server_slots.h"
 #include "api/slots/slot_report.h"
@@ -19,6 +18,7 @@
 #include "log/markers/markers.h"
 #include "replica/decoding/diversion.h"
 #include "replica/slots/anchor.h"
+#include "transaction/remote/leader_request.h"
 
 #define RECORD_SQL "SELECT quorum.record_slots($1::jsonb)"
 

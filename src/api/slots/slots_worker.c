@@ -22,7 +22,6 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "api/cluster/leadership.h"
 #include "api/slots/reconcile.h"
 #include "api/slots/retention.h"
 #include "api/slots/server_slots.h"
@@ -42,6 +41,7 @@
 #include "log/markers/marked_commits.h"
 #include "log/markers/markers.h"
 #include "transaction/reads/read_barrier.h"
+#include "transaction/remote/leader_request.h"
 
 #define ROUND_MS 1000
 #define MAX_FOLLOW_UPS 20		/* rounds without a pause, each after a report with news */

@@ -25,6 +25,7 @@
 #define LOG_FORMAT_SSI 4		/* serializable transactions that list no reads (transaction/capture/serializable.c) */
 #define LOG_FORMAT_CONFIRMATION 4	/* replicas confirm DDL before it commits (log/entries/confirmation.h) */
 #define LOG_FORMAT_VOTERS 4		/* a sole voter gains two at once; a voter becomes a learner */
+#define LOG_FORMAT_DDL_STEPS 4
 #ifndef LOG_FORMAT_NEWEST			/* a test builds one that knows more */
 #define LOG_FORMAT_NEWEST 5
 #endif

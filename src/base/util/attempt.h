@@ -38,4 +38,7 @@ extern void attempt_take_back(const Attempt *attempt);
 /* Only in PG_CATCH: takes it back, and returns why it failed, in the memory of whoever began it. */
 extern ErrorData *attempt_failed(const Attempt *attempt);
 
+/* Might the same statement succeed later, as after a lock timeout or a full disk? */
+extern bool error_is_transient(const ErrorData *error);
+
 #endif							/* QUORUM_ATTEMPT_H */

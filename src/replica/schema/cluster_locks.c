@@ -26,7 +26,6 @@
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "replica/schema/cluster_locks.h"
-#include "replica/schema/concurrently.h"
 #include "replica/schema/ddl_locks.h"
 #include "replica/schema/remote_waits.h"
 #include "transaction/capture/capture.h"

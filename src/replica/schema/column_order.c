@@ -25,6 +25,7 @@
 #include "base/util/internal_query.h"
 #include "replica/schema/column_order.h"
 #include "replica/schema/ddl_run.h"
+#include "replica/schema/schema_script.h"
 
 #define LOG_FORMAT_COLUMN_ORDER 4	/* all members read the order that comes with a script */
 #define MARK "column order"
@@ -88,25 +89,6 @@ column_order_statements(const char *schema_name)
 }
 
 /* ---- reading and checking ---- */
-
-List *
-selected_strings(Node *statement)
-{
-	List	   *strings = NIL;
-	ListCell   *cell;
-
-	if (!IsA(statement, SelectStmt))
-		return NIL;
-	foreach(cell, ((SelectStmt *) statement)->targetList)
-	{
-		A_Const    *constant = (A_Const *) lfirst_node(ResTarget, cell)->val;
-
-		if (!IsA(constant, A_Const) || constant->isnull || !IsA(&constant->val, String))
-			return NIL;
-		strings = lappend(strings, strVal(&constant->val));
-	}
-	return strings;
-}
 
 List *
 column_orders_in(const List *statements)

@@ -23,9 +23,6 @@ extern const char column_order_query[];
 /* The same for this node.  Raises an error if a member could not reproduce the order. */
 extern char *column_order_statements(const char *schema_name);
 
-/* NIL unless the statement selects nothing but string constants. */
-extern List *selected_strings(Node *statement);
-
 /* The orders that the statements (RawStmt *) of a script give. */
 extern List *column_orders_in(const List *statements);
 

@@ -23,6 +23,7 @@
 #include "nodes/makefuncs.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_utilcmd.h"
+#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -48,9 +49,11 @@
 #include "base/util/owner_rights.h"
 #include "replica/schema/concurrent_replay.h"
 #include "replica/schema/concurrently.h"
-#include "replica/schema/ddl_run.h"
 #include "replica/tables/apply_internal.h"
+#include "replica/tables/table_definition.h"
 #include "transaction/sessions/writer.h"
+
+#define LARGE_TABLE_BLOCKS 1024 /* 8 MB: an index of it is built in some 100 ms */
 
 /* ---- dropping an index ---- */
 
@@ -185,7 +188,7 @@ build_now(Oid index)
 	PG_END_TRY();
 	if (error == NULL)
 		return;
-	if (apply_is_tentative || ddl_error_is_transient(error) || !own_indexes_give_up_new(index, error->message))
+	if (apply_is_tentative || error_is_transient(error) || !own_indexes_give_up_new(index, error->message))
 		ReThrowError(error);
 	owner_rights_forget_failed_function();
 }
@@ -458,4 +461,27 @@ concurrent_replay_script(const char *schema_name)
 		foreach(cell, internal_query_texts(pending_detaches_query, 1, &type, &value))
 			appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
 	return script.data;
+}
+
+/* The log would stand still meanwhile.  A unique index may be what finds rows, unless they have a primary key; and where this node writes, too, it is to be there. */
+bool
+ddl_index_is_for_builder(Oid relid, bool is_unique)
+{
+	uint64		blocks = 0;
+	ListCell   *cell;
+
+	if (is_unique && writer_is_each_node())
+		return false;
+	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	relation = table_open(lfirst_oid(cell), AccessShareLock);
+		bool		is_fit = !is_unique || relation->rd_rel->relkind != RELKIND_RELATION || OidIsValid(primary_key_index(relation));
+
+		if (relation->rd_rel->relkind == RELKIND_RELATION)
+			blocks += RelationGetNumberOfBlocks(relation);
+		table_close(relation, NoLock);
+		if (!is_fit)
+			return false;
+	}
+	return blocks > LARGE_TABLE_BLOCKS;
 }

@@ -28,4 +28,7 @@ extern bool concurrent_replay_step(Node *statement, DdlStep step);
  */
 extern char *concurrent_replay_script(const char *schema_name);
 
+/* Should a new index of this table be built in the background, while apply goes on? */
+extern bool ddl_index_is_for_builder(Oid relid, bool is_unique);
+
 #endif							/* QUORUM_CONCURRENT_REPLAY_H */

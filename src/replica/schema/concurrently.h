@@ -24,8 +24,6 @@
 
 #include "replica/schema/ddl_record.h"
 
-#define LOG_FORMAT_DDL_STEPS 4
-
 /* Does the statement say CONCURRENTLY, and is its relation in a replicated schema? */
 extern bool is_concurrent_statement(Node *statement);
 

@@ -363,6 +363,8 @@ put_statement(NotedStatement *noted)
 		ddl_models_note(noted->node, &noted->record);
 		like_copies_note(noted->node, &noted->effects, &noted->record);
 	}
+	if (IsA(noted->node, CreateExtensionStmt) || IsA(noted->node, AlterExtensionStmt))
+		ddl_extensions_note(&noted->record);
 	ddl_session_note_current(noted->node, &noted->record);
 	ddl_sets_note(noted->node, &noted->record);
 	type_oids_note(noted->node, noted->effects.touched, &noted->record);

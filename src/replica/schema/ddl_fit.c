@@ -22,6 +22,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "replica/schema/ddl_effects.h"
 #include "replica/schema/ddl_fit.h"
+#include "replica/schema/ddl_roles.h"
 #include "replica/schema/ddl_session.h"
 #include "replica/schema/ddl_sets.h"
 #include "replica/schema/ddl_text.h"
@@ -30,20 +31,6 @@
 #include "replica/tables/table_definition.h"
 
 /* ---- roles ---- */
-
-bool
-ddl_role_fits(const char *name, const List *ordinary_roles)
-{
-	Oid			role = get_role_oid(name, true);
-	ListCell   *cell;
-
-	if (!OidIsValid(role))
-		return false;
-	foreach(cell, ordinary_roles)
-		if (strcmp(lfirst(cell), name) == 0)
-			return !superuser_arg(role);
-	return true;
-}
 
 /* CURRENT_USER and SESSION_USER are those of the origin: here both may be a superuser. */
 static void

@@ -11,9 +11,6 @@
 
 #include "replica/schema/ddl_record.h"
 
-/* Is that role here, and no superuser if it is none at the origin?  Else what it has there belongs to quorum_nobody here. */
-extern bool ddl_role_fits(const char *name, const List *ordinary_roles);
-
 /* False: nothing is left of it, since it is for roles that are not here. */
 extern bool ddl_fit(Node *statement, const DdlRecord *record);
 

@@ -177,3 +177,17 @@ ddl_keep_own_password(Node *statement)
 	if (password != NULL && (get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID || ddl_is_login_of_peers(get_rolespec_name(alter->role))))
 		alter->options = list_delete_ptr(alter->options, password);
 }
+
+bool
+ddl_role_fits(const char *name, const List *ordinary_roles)
+{
+	Oid			role = get_role_oid(name, true);
+	ListCell   *cell;
+
+	if (!OidIsValid(role))
+		return false;
+	foreach(cell, ordinary_roles)
+		if (strcmp(lfirst(cell), name) == 0)
+			return !superuser_arg(role);
+	return true;
+}

@@ -27,4 +27,7 @@ extern bool ddl_is_login_of_peers(const char *role);
 /* From a script: the role by which the other nodes log in here keeps its password. */
 extern void ddl_keep_own_password(Node *statement);
 
+/* Is that role here, and no superuser if it is none at the origin?  Else what it has there belongs to quorum_nobody here. */
+extern bool ddl_role_fits(const char *name, const List *ordinary_roles);
+
 #endif							/* QUORUM_DDL_ROLES_H */

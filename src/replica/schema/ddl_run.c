@@ -42,6 +42,7 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"
+#include "replica/schema/concurrent_replay.h"
 #include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_needed_indexes.h"
 #include "replica/schema/ddl_roles.h"
@@ -51,8 +52,6 @@
 #include "replica/tables/apply_internal.h"
 #include "replica/tables/table_definition.h"
 #include "transaction/sessions/writer.h"
-
-#define LARGE_TABLE_BLOCKS 1024 /* 8 MB: an index of it is built in some 100 ms */
 
 typedef struct Run
 {
@@ -216,16 +215,6 @@ try_to(const Run *run, void (*action) (const Run *run))
 	return error;
 }
 
-/* What fails by itself would again; not what passes, as a lock that was not to be had. */
-bool
-ddl_error_is_transient(const ErrorData *error)
-{
-	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
-
-	return category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_OPERATOR_INTERVENTION ||
-		category == ERRCODE_SYSTEM_ERROR || error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE;
-}
-
 /* ---- indexes that can't be built here, or not now ---- */
 
 /* Without a reason it will be built later.  That of a partitioned table is one for each partition. */
@@ -274,29 +263,6 @@ make_unbuilt_index(const Run *run)
 	owner_rights_look_into_functions(define_index, &unbuilt);
 	CommandCounterIncrement();
 	leave_index(unbuilt.index, run->reason);
-}
-
-/* The log would stand still meanwhile.  A unique index may be what finds rows, unless they have a primary key; and where this node writes, too, it is to be there. */
-bool
-ddl_index_is_for_builder(Oid relid, bool is_unique)
-{
-	uint64		blocks = 0;
-	ListCell   *cell;
-
-	if (is_unique && writer_is_each_node())
-		return false;
-	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
-	{
-		Relation	relation = table_open(lfirst_oid(cell), AccessShareLock);
-		bool		is_fit = !is_unique || relation->rd_rel->relkind != RELKIND_RELATION || OidIsValid(primary_key_index(relation));
-
-		if (relation->rd_rel->relkind == RELKIND_RELATION)
-			blocks += RelationGetNumberOfBlocks(relation);
-		table_close(relation, NoLock);
-		if (!is_fit)
-			return false;
-	}
-	return blocks > LARGE_TABLE_BLOCKS;
 }
 
 static bool
@@ -350,7 +316,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 	error = is_here ? try_to(&run, run_as_role) : NULL;
 	if (!is_here || (error != NULL && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE))
 		error = try_to(&run, run_as_superuser);
-	if (error != NULL && IsA(statement->stmt, IndexStmt) && !ddl_error_is_transient(error) && !apply_is_tentative)
+	if (error != NULL && IsA(statement->stmt, IndexStmt) && !error_is_transient(error) && !apply_is_tentative)
 	{
 		run.reason = error;
 		owner_rights_forget_failed_function();
@@ -361,7 +327,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 		index_remains_drop_rebuilt(remains);
 		return true;
 	}
-	if (!can_be_done_without(statement->stmt, error) || ddl_error_is_transient(error))
+	if (!can_be_done_without(statement->stmt, error) || error_is_transient(error))
 		ReThrowError(error);
 	owner_rights_forget_failed_function();
 	ereport(WARNING,

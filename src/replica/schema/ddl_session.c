@@ -20,7 +20,6 @@
 
 #include "base/node/log_format.h"
 #include "base/util/compat.h"
-#include "replica/schema/ddl_extensions.h"
 #include "replica/schema/ddl_session.h"
 
 #define LOG_FORMAT_FROM_CURRENT 4
@@ -151,8 +150,6 @@ ddl_session_note_current(Node *statement, DdlRecord *record)
 {
 	ListCell   *cell;
 
-	if (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt))
-		ddl_extensions_note(record);
 	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT)
 		return;
 	foreach(cell, current_clauses(statement))

@@ -30,7 +30,6 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "replica/schema/database_properties.h"
-#include "replica/schema/ddl_fit.h"
 #include "replica/schema/ddl_roles.h"
 #include "replica/schema/extension_guard.h"
 #include "replica/schema/local_roles.h"

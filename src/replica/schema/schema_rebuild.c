@@ -702,7 +702,7 @@ try_to_keep(Rebuild *rebuild)
 	PG_END_TRY();
 	if (error == NULL)
 		return true;
-	if (ddl_error_is_transient(error))
+	if (error_is_transient(error))
 		ReThrowError(error);
 	ereport(LOG,
 			(errmsg("resync could not keep the replicated objects that local objects depend on"),
@@ -732,7 +732,7 @@ try_to_keep_in_steps(Rebuild *rebuild)
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(context);
-		has_failed = !ddl_error_is_transient(CopyErrorData());
+		has_failed = !error_is_transient(CopyErrorData());
 		PG_RE_THROW();
 	}
 	PG_END_TRY();

@@ -326,3 +326,22 @@ schema_script_is_same(const SchemaScript *one, const SchemaScript *other)
 			return false;
 	return true;
 }
+
+List *
+selected_strings(Node *statement)
+{
+	List	   *strings = NIL;
+	ListCell   *cell;
+
+	if (!IsA(statement, SelectStmt))
+		return NIL;
+	foreach(cell, ((SelectStmt *) statement)->targetList)
+	{
+		A_Const    *constant = (A_Const *) lfirst_node(ResTarget, cell)->val;
+
+		if (!IsA(constant, A_Const) || constant->isnull || !IsA(&constant->val, String))
+			return NIL;
+		strings = lappend(strings, strVal(&constant->val));
+	}
+	return strings;
+}

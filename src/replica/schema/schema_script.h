@@ -14,6 +14,7 @@
 
 #include "catalog/objectaddress.h"
 #include "nodes/parsenodes.h"
+#include "nodes/pg_list.h"
 
 typedef enum ScriptRole
 {
@@ -61,5 +62,8 @@ extern char *schema_script_without(const char *text, bool (*is_unwanted) (Node *
  * Use this instead of strstr(): a user can put any mark into a string or a name.
  */
 extern const char *schema_script_find_mark(const char *text, const char *mark);
+
+/* NIL unless the statement selects nothing but string constants. */
+extern List *selected_strings(Node *statement);
 
 #endif							/* QUORUM_SCHEMA_SCRIPT_H */

@@ -35,7 +35,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
-#include "replica/schema/column_order.h"
+#include "replica/schema/schema_script.h"
 #include "replica/schema/type_oids.h"
 #include "replica/schema/type_renumber.h"
 
