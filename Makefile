@@ -287,7 +287,7 @@ uninstall: uninstall-quorumctl
 uninstall-quorumctl:
 	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 
-# Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
+# Logical decoding reaches these output plugins through our library: see src/cdc/decoding/plugin_wrapper.c.
 WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
 .PHONY: install-plugin-links uninstall-plugin-links
 install: install-plugin-links

@@ -37,7 +37,7 @@ typedef enum NodeTrouble
 typedef enum CopyState
 {
 	COPY_NONE = 0,
-	COPY_ANNOUNCED,				/* an automatic resync is about to start (replica/table_copy/resync.c) */
+	COPY_ANNOUNCED,				/* an automatic resync is about to start (replica/resync/resync.c) */
 	COPY_RUNNING
 } CopyState;
 

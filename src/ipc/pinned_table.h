@@ -1,6 +1,6 @@
 /*
  * pinned_table.h
- *	  A table on which the apply worker keeps the locks that rows need, while a session of its lock group waits for a strong lock of it (replica/schema/held_tables.c).
+ *	  A table on which the apply worker keeps the locks that rows need, while a session of its lock group waits for a strong lock of it (schema/locks/held_tables.c).
  *
  * The server queues whoever wants a lock behind those who wait for one, also within a lock group.  So the apply worker would wait for the session, that for a transaction which is about to
  * commit, and that for its turn behind the entry which the apply worker performs.  What it has already it need not ask for.

@@ -2,7 +2,7 @@
  * resync_state.h
  *	  What the apply worker publishes about resynchronizing this node, and the request of quorum.resync().
  *
- * replica/table_copy/resync.c makes the decisions.  Locks: a spinlock of its own.
+ * replica/resync/resync.c makes the decisions.  Locks: a spinlock of its own.
  */
 #ifndef QUORUM_RESYNC_STATE_H
 #define QUORUM_RESYNC_STATE_H

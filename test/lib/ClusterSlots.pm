@@ -34,7 +34,7 @@ fsync = off
 quorum.check_interval = 0
 CONF
 
-# As IS_TESTED_VERSION in src/replica/decoding/diversion.c.
+# As IS_TESTED_VERSION in src/cdc/decoding/diversion.c.
 sub are_supported
 {
 	return QuorumCluster::server_version() =~ /^(?:15|17|18)$/ || `pg_config --configure` =~ /--enable-cassert/;

@@ -8,9 +8,9 @@
 #include "fmgr.h"
 #include "utils/acl.h"
 
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/large_object_apply.h"
-#include "replica/tables/table_definition.h"
+#include "tables/apply_internal.h"
+#include "tables/large_object_apply.h"
+#include "tables/table_definition.h"
 #include "transaction/capture/large_objects.h"
 #include "transaction/sessions/writer.h"
 

@@ -20,12 +20,12 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/replicated_tables.h"
 #include "log/entries/writeset.h"
 #include "log/rows/object_names.h"
 #include "log/rows/writeset_row.h"
-#include "replica/schema/ddl_record.h"
-#include "base/catalog/replicated_tables.h"
-#include "replica/schema/definition_record.h"
+#include "schema/common/ddl_record.h"
+#include "schema/definitions/definition_record.h"
 
 PG_MODULE_MAGIC;
 PG_FUNCTION_INFO_V1(fuzz_writesets);

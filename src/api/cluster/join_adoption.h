@@ -1,6 +1,6 @@
 /*
  * join_adoption.h
- *	  Keeps a joining node from replaying the log across an adoption (replica/schema/adoption.h).
+ *	  Keeps a joining node from replaying the log across an adoption (schema/dump/adoption.h).
  *
  * Process: client backend of the joining instance.
  */

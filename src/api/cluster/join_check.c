@@ -19,7 +19,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
 #include "log/rows/large_object_changes.h"
-#include "replica/schema/copy_locks.h"
+#include "schema/dump/copy_locks.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 #include "transaction/remote/same_values.h"

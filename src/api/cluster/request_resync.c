@@ -3,7 +3,7 @@
  *	  quorum.resync(): asks the apply worker to replace this node's replicated data with a donor's.
  *
  * Runs in a client backend, also while apply has stopped.  The apply worker does the work
- * (replica/table_copy/resync.c), and goes on if the caller leaves.
+ * (replica/resync/resync.c), and goes on if the caller leaves.
  *
  * Locks: none.
  */
@@ -16,7 +16,7 @@
 #include "api/cluster/membership.h"
 #include "base/util/wait.h"
 #include "ipc/resync_state.h"
-#include "replica/table_copy/resync.h"
+#include "replica/resync/resync.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 

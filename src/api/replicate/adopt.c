@@ -2,11 +2,11 @@
  * adopt.c
  *	  quorum.adopt_database(), and quorum.replicate_database() on a cluster of one.
  *
- * Runs in a client backend.  replica/schema/adoption.h describes the method.  The function does all
+ * Runs in a client backend.  schema/dump/adoption.h describes the method.  The function does all
  * in the caller's transaction, and so locks every table.  The procedure first creates the triggers
  * in transactions of its own.  If it is interrupted they stay, and the next call does the rest.
  *
- * Locks: those of replica/schema/adoption.c, after one that keeps nodes from joining.
+ * Locks: those of schema/dump/adoption.c, after one that keeps nodes from joining.
  */
 #include "postgres.h"
 
@@ -26,8 +26,8 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/short_locks.h"
-#include "replica/schema/adoption.h"
-#include "replica/schema/schema_tables.h"
+#include "schema/common/schema_tables.h"
+#include "schema/dump/adoption.h"
 #include "transaction/capture/capture.h"
 
 #define TABLES_AT_ONCE 16

@@ -28,10 +28,10 @@
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "log/rows/table_rows.h"
-#include "replica/schema/extension_limits.h"
-#include "replica/schema/local_rows.h"
-#include "replica/schema/schema_dump.h"
-#include "replica/schema/schema_tables.h"
+#include "schema/common/schema_tables.h"
+#include "schema/dump/schema_dump.h"
+#include "schema/extensions/extension_limits.h"
+#include "schema/relations/local_rows.h"
 #include "transaction/remote/node_check.h"
 
 #define SAMPLE_ROWS 1000

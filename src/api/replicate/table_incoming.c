@@ -34,8 +34,8 @@
 #include "base/util/attempt.h"
 #include "base/util/internal_identity.h"
 #include "base/util/internal_query.h"
-#include "replica/tables/defined_table.h"
-#include "replica/tables/table_definition.h"
+#include "tables/defined_table.h"
+#include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
 
 #define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */

@@ -15,10 +15,10 @@
 
 #include "api/views/view_row.h"
 #include "base/node/shmem.h"
+#include "cdc/slots/slot_catalog.h"
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
 #include "log/markers/markers.h"
-#include "replica/slots/slot_catalog.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_slots);

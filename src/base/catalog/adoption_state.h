@@ -1,6 +1,6 @@
 /*
  * adoption_state.h
- *	  What other code needs to know of an adoption, which replica/schema/adoption.h describes.
+ *	  What other code needs to know of an adoption, which schema/dump/adoption.h describes.
  *
  * Process: any with a database connection, inside a transaction.
  */

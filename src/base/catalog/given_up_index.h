@@ -5,7 +5,7 @@
  * Without it this node would propose rows that the others refuse, so the table takes no writes here until REINDEX has built it anew.  How it is known from the remains of
  * CREATE INDEX CONCURRENTLY: those never have indcheckxmin, which means nothing of an index that is not valid.
  *
- * A plain index with indcheckxmin that is neither valid nor ready is to be built beside the log (replica/tables/index_builder.h); so is a unique one that calls no function of
+ * A plain index with indcheckxmin that is neither valid nor ready is to be built beside the log (tables/index_builder.h); so is a unique one that calls no function of
  * users, for that is never given up.  Until then the table takes no writes here, either.
  *
  * Process: any with a database connection.

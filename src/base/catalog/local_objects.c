@@ -42,7 +42,7 @@ check_label(const ObjectAddress *object, const char *label)
 			 errhint("To create an object on this node only, set quorum.ddl to \"local\".")));
 }
 
-/* The server has checked ownership.  replica/schema/local_rows.c acts on the label. */
+/* The server has checked ownership.  schema/relations/local_rows.c acts on the label. */
 static void
 check_cluster_label(const ObjectAddress *object, const char *label)
 {

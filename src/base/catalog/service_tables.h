@@ -21,7 +21,7 @@ typedef enum ServiceTable
 	SERVICE_TOKEN,				/* what became of transactions with a token (log/entries/token_rows.h) */
 
 	/* These come with extension 1.2.  Each is replicated when its own feature is first used. */
-	SERVICE_SLOT,				/* cluster slots (replica/slots/slot_catalog.h) */
+	SERVICE_SLOT,				/* cluster slots (cdc/slots/slot_catalog.h) */
 	SERVICE_NODE_SLOT,
 	SERVICE_TABLE_COUNT			/* none of them */
 } ServiceTable;

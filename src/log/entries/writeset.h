@@ -53,10 +53,10 @@ typedef enum WriteSetOperation
 	WRITESET_SUBSCRIPTION = 'O',	/* u64 0, u64 LSN, text origin: how far a subscription of the origin node is on its publisher.  From log format 3 on */
 	WRITESET_SKIP = 'K',		/* u64 0, u64 index: the entry there takes no effect where it is not applied yet.  From log format 3 on */
 	WRITESET_TOKEN_OWNER = 'N', /* u64 0, u64 hash of a role: whose token the transaction has, or gives up (token_rows.h).  From log format 3 on */
-	WRITESET_DDL = 'E',			/* u64 0, and what replica/schema/ddl_record.h says: a statement that is run.  From log format 3 on */
-	WRITESET_SCHEMA = 'H',		/* u64 0, and what replica/schema/ddl_record.h says: a schema begins to be replicated, or ceases to be.  From log format 3 on */
-	WRITESET_DEFINITIONS = 'G', /* u64 0, and what replica/schema/definition_record.h says.  From log format 4 on */
-	WRITESET_VIEW_ROWS = 'v',	/* u64 0, and what replica/schema/view_rows.h says: rows of a materialized view.  From log format 4 on */
+	WRITESET_DDL = 'E',			/* u64 0, and what schema/common/ddl_record.h says: a statement that is run.  From log format 3 on */
+	WRITESET_SCHEMA = 'H',		/* u64 0, and what schema/common/ddl_record.h says: a schema begins to be replicated, or ceases to be.  From log format 3 on */
+	WRITESET_DEFINITIONS = 'G', /* u64 0, and what schema/definitions/definition_record.h says.  From log format 4 on */
+	WRITESET_VIEW_ROWS = 'v',	/* u64 0, and what schema/relations/view_rows.h says: rows of a materialized view.  From log format 4 on */
 	WRITESET_NEXT_XID = 'x',	/* u64 next transaction ID of the primary, in place of a table_id.  From log format 4 on */
 	WRITESET_LARGE_OBJECT = 'B',	/* u64 its OID, and what log/rows/large_object_changes.h says.  From log format 4 on */
 	WRITESET_ANALYZE = 'a',		/* u64 0, text schema and name: a table to analyze.  From log format 4 on */

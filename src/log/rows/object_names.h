@@ -3,7 +3,7 @@
  *	  Values that name an object of the database, as regclass does.  They are stored as its OID, which is another one on each node, and outlive the object.
  *
  * So a new value has to name what all nodes have.  Later the object may go on all nodes or on some: then the value is a number there that means nothing.  Where two copies of a table
- * are compared such values do not count (writeset_row.h), and a row is found although they differ (replica/tables/whole_row.h).
+ * are compared such values do not count (writeset_row.h), and a row is found although they differ (tables/whole_row.h).
  *
  * Process: any with a database connection.
  */

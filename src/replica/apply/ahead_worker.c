@@ -47,10 +47,10 @@
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/tentative.h"
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/current_entry.h"
-#include "replica/tables/index_builder.h"
-#include "replica/tables/own_indexes.h"
+#include "tables/apply_internal.h"
+#include "tables/current_entry.h"
+#include "tables/index_builder.h"
+#include "tables/own_indexes.h"
 
 #define PATIENCE_MS 30000			/* without a piece, or for a lock: its sender may be gone, and others wait for what is locked here */
 #define INITIAL_PIECES 64

@@ -17,7 +17,7 @@
  *		twice.
  *	 3. An entry that cannot be performed stops this node (apply_failed, last_error) until it can: it is tried again every few seconds, and at once after a reload of
  *		the configuration.  For what passes by itself (deadlock, disk full, out of memory, …) the node is not taken to have stopped.
- *		If the failure lasts, a copy of another node's tables may lead past the entry (replica/table_copy/resync.c).
+ *		If the failure lasts, a copy of another node's tables may lead past the entry (replica/resync/resync.c).
  *
  * Locks: none between transactions.
  */
@@ -50,6 +50,7 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
 #include "base/util/wait_events.h"
+#include "cdc/slots/slot_requests.h"
 #include "ipc/pinned_table.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
@@ -75,17 +76,16 @@
 #include "replica/apply/public_error.h"
 #include "replica/apply/skipped_entry.h"
 #include "replica/apply/unlogged_tables.h"
-#include "replica/schema/definition_check.h"
-#include "replica/schema/schema_apply.h"
-#include "replica/slots/slot_requests.h"
+#include "replica/resync/resync.h"
+#include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
-#include "replica/table_copy/resync.h"
-#include "replica/table_copy/snapshot.h"
-#include "replica/tables/analyze_queue.h"
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/index_builder.h"
-#include "replica/tables/large_object_apply.h"
-#include "replica/tables/own_indexes.h"
+#include "schema/definitions/definition_check.h"
+#include "schema/dump/schema_apply.h"
+#include "tables/analyze_queue.h"
+#include "tables/apply_internal.h"
+#include "tables/index_builder.h"
+#include "tables/large_object_apply.h"
+#include "tables/own_indexes.h"
 #include "transaction/capture/xid_floor.h"
 
 #define BATCH_MAX_ENTRIES 256
@@ -959,7 +959,7 @@ quorum_apply_worker_main(Datum argument)
 	writeset_trust_domains();
 	RegisterXactCallback(transaction_callback, NULL);
 	before_shmem_exit(withdraw_worker, (Datum) 0);
-	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (replica/schema/held_tables.c) */
+	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (schema/locks/held_tables.c) */
 	publish_worker(MyLatch, MyProcPid);
 	state.entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
 	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);

@@ -3,7 +3,7 @@
  *	  A background worker that helps the apply worker with a new node's initial sync.
  *
  * It stores rows under the same settings and guards as the apply worker.  The work itself is in
- * replica/table_copy/snapshot_workers.c.
+ * replica/resync/snapshot_workers.c.
  */
 #include "postgres.h"
 
@@ -14,8 +14,8 @@
 #include "base/util/owner_rights.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/lock_checks.h"
-#include "replica/table_copy/snapshot.h"
-#include "replica/tables/apply_internal.h"
+#include "replica/resync/snapshot.h"
+#include "tables/apply_internal.h"
 
 PGDLLEXPORT void quorum_copy_worker_main(Datum argument);
 

@@ -28,8 +28,8 @@
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/tentative.h"
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/own_indexes.h"
+#include "tables/apply_internal.h"
+#include "tables/own_indexes.h"
 #include "transaction/sessions/writer.h"
 
 #define MAX_ATTEMPTS 3

@@ -28,9 +28,9 @@
 #include "log/rows/writeset_row.h"
 #include "replica/apply/lane_worker.h"
 #include "replica/apply/lock_checks.h"
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/own_indexes.h"
-#include "replica/tables/whole_row.h"
+#include "tables/apply_internal.h"
+#include "tables/own_indexes.h"
+#include "tables/whole_row.h"
 
 typedef void (*ChangeAction) (WriteSetReader *reader, WriteSetOperation operation, uint64 table_id);
 

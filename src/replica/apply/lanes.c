@@ -30,8 +30,8 @@
 #include "replica/apply/lane_rules.h"
 #include "replica/apply/lane_worker.h"
 #include "replica/apply/lanes.h"
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/current_entry.h"
+#include "tables/apply_internal.h"
+#include "tables/current_entry.h"
 
 #define MAX_ROUND_BYTES (8 * 1024 * 1024)
 #define CHANGE_HEAD_BYTES 9		/* the operation and the table ID */

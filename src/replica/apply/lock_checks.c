@@ -18,8 +18,8 @@
 #include "replica/apply/ahead.h"
 #include "replica/apply/dry_run.h"
 #include "replica/apply/lock_checks.h"
-#include "replica/tables/current_entry.h"
-#include "replica/tables/index_builder.h"
+#include "tables/current_entry.h"
+#include "tables/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
 #define LOOK_EVERY_CHECKS 100	/* within the grace period quorum.nodes tells who is waited for */

@@ -7,10 +7,10 @@
  * (armed for each entry) sets this process's latch.  Whoever is found in the way gets SQLSTATE 40001, which is true: what blocks the
  * apply worker was based on a state older than the entry that it applies, so it could not commit.
  *
- * Sessions that lock tables here for another node's statement (replica/schema/held_tables.c) belong to the apply worker's lock group, since it is to run that statement in spite of them.  Each
+ * Sessions that lock tables here for another node's statement (schema/locks/held_tables.c) belong to the apply worker's lock group, since it is to run that statement in spite of them.  Each
  * process is looked at by itself all the same: they have more patience than it.
  *
- * It also ends deadlocks between those sessions, maintenance and local migrations (replica/schema/remote_waits.h).
+ * It also ends deadlocks between those sessions, maintenance and local migrations (schema/locks/remote_waits.h).
  *
  * Must never signal a backend that has proposed: its verdict comes from the log (proposal_doom sees to that).  Locks: the lock
  * manager's partition locks, the proposal queue's spinlock.
@@ -47,9 +47,9 @@
 #include "log/entries/chosen_log.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
-#include "replica/schema/remote_waits.h"
-#include "replica/tables/current_entry.h"
-#include "replica/tables/index_builder.h"
+#include "schema/locks/remote_waits.h"
+#include "tables/current_entry.h"
+#include "tables/index_builder.h"
 #include "transaction/sessions/session_signal.h"
 
 #define SILENT_CLIENT_MS 500
@@ -148,7 +148,7 @@ follow_blockers(int pid, bool only_past_maintenance)
 
 /*
  * Of the apply worker's lock group, this ends only sessions that hold locks for another node.
- * Certification keeps the nodes equal without those locks (replica/schema/cluster_locks.h).
+ * Certification keeps the nodes equal without those locks (schema/locks/cluster_locks.h).
  */
 static void
 end_after_grace_period(const Blocker *blocker)

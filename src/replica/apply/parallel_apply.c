@@ -13,8 +13,8 @@
 #include "log/markers/marked_commits.h"
 #include "replica/apply/lanes.h"
 #include "replica/apply/parallel_apply.h"
-#include "replica/tables/current_entry.h"
-#include "replica/tables/own_indexes.h"
+#include "tables/current_entry.h"
+#include "tables/own_indexes.h"
 
 /*
  * The workers rely on internals of the server.  Add a major version only after

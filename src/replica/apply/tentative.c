@@ -17,7 +17,7 @@
 #include "log/sequences/sequence_place.h"
 #include "replica/apply/public_error.h"
 #include "replica/apply/tentative.h"
-#include "replica/tables/apply_internal.h"
+#include "tables/apply_internal.h"
 
 void
 tentative_begin(void)

@@ -35,7 +35,7 @@
 #include "ipc/turn.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/unlogged_tables.h"
-#include "replica/tables/apply_internal.h"
+#include "tables/apply_internal.h"
 #include "transaction/capture/written_tables.h"
 
 #define MARKER_PATH QUORUM_DIRECTORY "/other_primary"

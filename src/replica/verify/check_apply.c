@@ -24,9 +24,9 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "log/rows/object_names.h"
-#include "replica/tables/apply_internal.h"
-#include "replica/tables/own_indexes.h"
 #include "replica/verify/repair_file.h"
+#include "tables/apply_internal.h"
+#include "tables/own_indexes.h"
 
 static uint32
 own_node_id(void)

@@ -5,7 +5,7 @@
  * Both nodes sum up their rows in buckets by primary key (table_rows.h).  Only the buckets whose
  * sums differ are compared row by row, in passes, so that the hashes of a pass fit into memory.
  *
- * quorum.repair() (table_compare.c) and a resync (table_copy/snapshot_correct.c) both use this.
+ * quorum.repair() (table_compare.c) and a resync (resync/snapshot_correct.c) both use this.
  * Each asks its donor in its own released protocol, and decides what to do with a difference.
  */
 #ifndef QUORUM_TABLE_DIFF_H

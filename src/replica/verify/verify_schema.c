@@ -23,9 +23,9 @@
 #include "base/util/pinned_catalog.h"
 #include "base/util/wait.h"
 #include "ipc/turn.h"
-#include "replica/schema/definition_compare.h"
-#include "replica/schema/type_oids.h"
 #include "replica/verify/verify_schema.h"
+#include "schema/definitions/definition_compare.h"
+#include "schema/types/type_oids.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 

@@ -98,7 +98,7 @@ extern bool gate_is_open(void);
 /* transaction/reads/read_wait.c: until this node has applied the log up to there.  False: not within that time, or it does not apply the log now.  Interruptible. */
 extern bool read_wait_until_applied(uint64 index, int longest_ms);
 
-/* replica/schema/maintenance_scope.c: CREATE INDEX and its like are not aborted but waited for; call in _PG_init. */
+/* schema/indexes/maintenance_scope.c: CREATE INDEX and its like are not aborted but waited for; call in _PG_init. */
 extern void maintenance_scope_init(void);
 
 /* transaction/commit/commit_gate.c: registers the transaction callback; call in _PG_init, so that it runs last of all PRE_COMMIT callbacks. */

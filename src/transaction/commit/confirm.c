@@ -107,7 +107,7 @@ has_ddl(void)
 /*
  * A replica confirms against the catalogs that it has at the request.  With this lock no other DDL
  * gets between the request and the final entry, so a replica that applies the entry later finds the
- * same catalogs.  In multi-primary mode, replica/schema/cluster_locks.c keeps other nodes out.
+ * same catalogs.  In multi-primary mode, schema/locks/cluster_locks.c keeps other nodes out.
  */
 void
 confirm_serialize_commits(void)

@@ -12,7 +12,7 @@ my ($node) = QuorumCluster->new(nodes => 1, form => 0)->nodes;
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build('apply_large_object', '-shared', '-fPIC', '-Wl,-Bsymbolic', "-I$sources",
 	'-I' . $node->config_data('--includedir-server'),
-	map { "$sources/$_.c" } qw(replica/tables/large_object_apply log/rows/large_object_changes log/entries/writeset
+	map { "$sources/$_.c" } qw(tables/large_object_apply log/rows/large_object_changes log/entries/writeset
 		log/entries/certifier base/util/compat));
 my $client = WireClient->new($node);
 $client->value("CREATE FUNCTION apply_large_object(bytea) RETURNS void LANGUAGE c STRICT AS '$module';

@@ -1,0 +1,409 @@
+/*
+ * cluster_stream.c
+ *	  Decoding for a cluster slot, whose positions are log indexes and mean the same on every node.
+ *
+ * The WAL is decoded from the anchor, whatever the consumer's position is.  Each log entry ends with
+ * a marker, and a local transaction may hold many entries.  The plugin is shown one transaction for
+ * each entry that has changes, which commits at the entry's position.
+ *
+ * The rule on which safety rests: nothing is sent until the marker of exactly the consumer's position
+ * has been met.  From there on this node's WAL has every entry, or a marker that says otherwise.
+ *
+ * Process: walsenders.  See docs/internals/DECODING.md.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_publication.h"
+#include "commands/defrem.h"
+#include "common/hashfn.h"
+#include "replication/origin.h"
+#include "replication/slot.h"
+#include "replication/snapbuild.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/varlena.h"
+
+#include "base/catalog/database_state.h"
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/util/compat.h"
+#include "base/util/wait.h"
+#include "cdc/decoding/cluster_stream.h"
+#include "cdc/decoding/consumer_connection.h"
+#include "cdc/decoding/decoding_context.h"
+#include "cdc/decoding/publication_tables.h"
+#include "cdc/slots/anchor.h"
+#include "ipc/read_round.h"
+#include "ipc/turn.h"
+#include "log/markers/change_filter.h"
+#include "log/markers/markers.h"
+
+#define LOG_POLL_MS 10
+
+static OutputPluginCallbacks plugin;
+
+static struct
+{
+	uint64		index;			/* the consumer has all entries up to here, or they are on the way */
+	XLogRecPtr	start_position;
+	bool		is_met;			/* the WAL has shown the end of that entry, and no gap since */
+	bool		is_open;		/* the plugin has begun a transaction for the next entry */
+	ReorderBufferTXN txn;		/* that transaction */
+	bool		has_written;	/* the plugin has begun a message for it */
+	LogicalOutputPluginWriterPrepareWrite server_prepare_write;
+	XLogRecPtr	node_offset;	/* is added to the LSN of each change */
+	XLogRecPtr	change_lsn;		/* at which the entry's last change was sent */
+	ChangeFilter filter;
+	List	   *warned_tables;	/* Oid */
+	List	   *local_publications; /* names; see check_publications() */
+}			stream;
+
+pg_noreturn static void cannot_continue(const char *reason);
+
+static void
+cannot_continue(const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node cannot continue cluster slot \"%s\" after log index " UINT64_FORMAT,
+					NameStr(MyReplicationSlot->data.name), stream.index),
+			 errdetail_internal("%s", reason),
+			 errhint("List all nodes in the consumer's connection string.  If quorum.slots shows no "
+					 "node that can serve the slot, drop it, create it again and take a new initial "
+					 "copy.")));
+}
+
+/* ---- the start ---- */
+
+/* Only the node that ran a transaction knows its origin, so the nodes would filter differently. */
+static void
+refuse_origin_filter(LogicalDecodingContext *ctx)
+{
+	if (plugin.filter_by_origin_cb == NULL)
+		return;
+
+	/* Each plugin has its own option for this, so ask the plugin itself. */
+	for (RepOriginId origin = InvalidRepOriginId + 1; origin < DoNotReplicateId; origin++)
+		if (plugin.filter_by_origin_cb(ctx, origin))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cluster slot \"%s\" cannot filter changes by their origin",
+							NameStr(ctx->slot->data.name)),
+					 errdetail("Replication origins are not replicated to the other nodes."),
+					 errhint("Use origin = any, or create the slot with quorum.local_slot on.")));
+}
+
+/* A position from another cluster must not wait until this one has reached the same index. */
+static void
+await_log(void)
+{
+	Deadline	deadline = deadline_in_ms(quorum_commit_timeout_ms > 0 ? quorum_commit_timeout_ms :
+										  PG_INT32_MAX);
+
+	while (turn_chosen_index() < stream.index)
+	{
+		read_round_ask_for_news();
+		if (!wait_until(deadline, LOG_POLL_MS, WAIT_READ))
+			cannot_continue("The position is beyond the end of this node's log.  The node lags, or "
+							"the position is from another cluster.");
+	}
+}
+
+/* The server's snapshot builder would skip every transaction, since all are below the position. */
+static void
+decode_from_anchor(LogicalDecodingContext *ctx)
+{
+	XLogRecPtr	start = anchor_hold();
+
+	if (XLogRecPtrIsInvalid(start))
+		cannot_continue("The slot \"" ANCHOR_SLOT_NAME "\", which retains the WAL for cluster slots, "
+						"is missing or was invalidated.");
+	FreeSnapshotBuilder(ctx->snapshot_builder);
+	ctx->snapshot_builder = AllocateSnapshotBuilder(ctx->reorder, InvalidTransactionId, start, false,
+#if PG_VERSION_NUM >= 170000
+													false,
+#endif
+													InvalidXLogRecPtr);
+}
+
+/*
+ * Debezium stores the LSN of its last change, and on resuming skips the stream up to an equal one.  So
+ * the LSNs of two nodes must not meet, even if their WAL is equally long.  It also requires the stored
+ * LSN to be above the restart_lsn of whichever node it has reached.  All stay below the positions.
+ */
+static XLogRecPtr
+own_node_offset(void)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return FIRST_POSITION / 2 + hash_bytes_uint32_extended(identity.node_id, 0) % (FIRST_POSITION / 4);
+}
+
+/* Those that the consumer asks pgoutput for, unless publications are replicated. */
+static List *
+find_local_publications(const LogicalDecodingContext *ctx)
+{
+	List	   *names = NIL;
+	ListCell   *cell;
+
+	if (database_state() == DATABASE_COMPLETE || database_state() == DATABASE_INCOMPLETE)
+		return NIL;
+	foreach(cell, ctx->output_plugin_options)
+	{
+		DefElem    *option = lfirst_node(DefElem, cell);
+
+		/* The plugin will report a malformed list. */
+		if (strcmp(option->defname, "publication_names") == 0)
+			(void) SplitIdentifierString(pstrdup(defGetString(option)), ',', &names);
+	}
+	return names;
+}
+
+/* BEGIN is sent at the LSN that it announces.  pgoutput does not write it until a later callback. */
+static void
+prepare_write(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, bool last_write)
+{
+	if (!stream.has_written && !ctx->end_xact)
+		lsn = stream.txn.final_lsn;
+	stream.has_written = true;
+	stream.server_prepare_write(ctx, lsn, xid, last_write);
+}
+
+static void
+cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool is_init)
+{
+	XLogRecPtr	start = decoding_start_position(ctx);
+
+	stream.filter.context = ctx->context;
+	stream.node_offset = own_node_offset();
+	stream.server_prepare_write = ctx->prepare_write;
+	ctx->prepare_write = prepare_write;
+
+	/* Before the plugin's startup, which may split the option in place. */
+	stream.local_publications = find_local_publications(ctx);
+	if (plugin.startup_cb != NULL)
+		plugin.startup_cb(ctx, options, is_init);
+	refuse_origin_filter(ctx);
+
+	/* An entry's position is known only at its end, and not all nodes log the rows of a rewrite. */
+	ctx->streaming = false;
+	ctx->twophase = false;
+	options->receive_rewrites = false;
+
+	consumer_begin_stream(ctx);
+	if (!lsn_is_position(start))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("replication slot \"%s\" has no cluster position on this node",
+						NameStr(ctx->slot->data.name)),
+				 errdetail("A cluster slot has this name.  This node has not finished its copy of "
+						   "that slot, or has a local slot of the same name."),
+				 errhint("Retry.  If quorum.slots shows a local slot, drop that one.")));
+	stream.index = Max(stream.index, index_of_position(start));
+	stream.start_position = position_of_index(stream.index);
+	consumer_set_position(stream.start_position);
+	await_log();
+	decode_from_anchor(ctx);
+}
+
+/* ---- changes ---- */
+
+/*
+ * PostgreSQL 18 skips the changes of a publication that did not exist yet.  If each node has its own
+ * publications, one that lacks it would skip what the others send.
+ */
+static void
+check_publications(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, stream.local_publications)
+		if (!OidIsValid(get_publication_oid(lfirst(cell), true)))
+			cannot_continue(psprintf("Publication \"%s\" did not exist on this node when the next "
+									 "entry was committed.", (const char *) lfirst(cell)));
+}
+
+/* Before each call of the plugin for a change.  Returns the transaction to show it. */
+static ReorderBufferTXN *
+open_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn)
+{
+	/* Apply puts many inserted rows into one WAL record, but a consumer may stop after any of them. */
+	stream.change_lsn = Max(stream.node_offset + ctx->write_location,
+							stream.is_open ? stream.change_lsn + 1 : 0);
+	ctx->write_location = stream.change_lsn;
+	if (stream.is_open)
+		return &stream.txn;
+	check_publications();
+
+	/*
+	 * The JDBC driver confirms a keepalive by itself if the last message lies below what the consumer
+	 * has flushed.  Every change does, so it would confirm transactions that are not stored yet.
+	 */
+	consumer_set_position(stream.start_position);
+
+	/*
+	 * BEGIN announces where the transaction commits, but the entry's index comes with its last record.
+	 * Any value between the two positions sorts correctly, and this one is equal on all nodes.
+	 */
+	stream.txn = *txn;
+	stream.txn.final_lsn = position_of_index(stream.index) + POSITION_STEP / 2;
+	stream.txn.end_lsn = stream.txn.final_lsn;
+	stream.txn.origin_id = InvalidRepOriginId;
+	stream.txn.origin_lsn = InvalidXLogRecPtr;
+	stream.txn.output_plugin_private = NULL;
+	stream.is_open = true;
+	stream.has_written = false;
+	plugin.begin_cb(ctx, &stream.txn);
+	return &stream.txn;
+}
+
+static void
+warn_if_unreplicated(LogicalDecodingContext *ctx, Relation relation, const ReorderBufferChange *change)
+{
+	MemoryContext caller;
+
+	if (origin_is_muted(change->origin_id) || relation->rd_rel->relkind != RELKIND_RELATION ||
+		schema_is_never_published(RelationGetNamespace(relation)) ||
+		list_member_oid(stream.warned_tables, RelationGetRelid(relation)))
+		return;
+	caller = MemoryContextSwitchTo(ctx->context);
+	stream.warned_tables = lappend_oid(stream.warned_tables, RelationGetRelid(relation));
+	MemoryContextSwitchTo(caller);
+	ereport(WARNING,
+			(errmsg("cluster slot \"%s\" leaves out the changes of table \"%s.%s\"",
+					NameStr(ctx->slot->data.name), get_namespace_name(RelationGetNamespace(relation)),
+					RelationGetRelationName(relation)),
+			 errdetail("The rows of the table are not replicated."),
+			 errhint("To capture them, use a slot that was created with quorum.local_slot on.")));
+}
+
+static bool
+is_sent(LogicalDecodingContext *ctx, Relation relation, const ReorderBufferChange *change)
+{
+	if (stream.is_met)
+	{
+		if (change_filter_passes(&stream.filter, relation, change))
+			return true;
+		warn_if_unreplicated(ctx, relation, change);
+	}
+	decoding_skip_change(ctx);
+	return false;
+}
+
+static void
+cluster_change(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation,
+			   ReorderBufferChange *change)
+{
+	if (is_sent(ctx, relation, change))
+		plugin.change_cb(ctx, open_entry(ctx, txn), relation, change);
+}
+
+static void
+cluster_truncate(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int count, Relation relations[],
+				 ReorderBufferChange *change)
+{
+	Relation   *sent = palloc(count * sizeof(Relation));
+	int			sent_count = 0;
+
+	for (int i = 0; i < count; i++)
+		if (is_sent(ctx, relations[i], change))
+			sent[sent_count++] = relations[i];
+	if (sent_count > 0 && plugin.truncate_cb != NULL)
+		plugin.truncate_cb(ctx, open_entry(ctx, txn), sent_count, sent, change);
+	pfree(sent);
+}
+
+/* ---- markers ---- */
+
+static void
+end_entry(LogicalDecodingContext *ctx, uint64 index)
+{
+	if (!stream.is_met)
+	{
+		if (index > stream.index)
+			cannot_continue("Its WAL does not have the entries that follow.  The node has joined or "
+							"resynchronized since, or the slot has fallen so far behind that the WAL "
+							"was released.");
+		stream.is_met = index == stream.index;
+		return;
+	}
+	if (index <= stream.index)
+		cannot_continue("Its WAL has the entries out of order.");
+	if (stream.is_open)
+	{
+		stream.txn.end_lsn = position_of_index(index);
+		ctx->write_location = stream.txn.end_lsn;
+		ctx->end_xact = true;
+		plugin.commit_cb(ctx, &stream.txn, stream.txn.final_lsn);
+		stream.is_open = false;
+	}
+
+	/* Only now may a keepalive invite the consumer to confirm the entry. */
+	stream.index = index;
+	consumer_set_position(position_of_index(index));
+}
+
+/* The WAL is no longer complete.  The consumer can go on only if its marker comes again. */
+static void
+lose_position(const Marker *marker)
+{
+	if (marker->index > stream.index || stream.is_open)
+		cannot_continue(marker->kind == MARKER_COPY ?
+						"The node has since copied its tables from another node in a resync." :
+						"Its WAL lacks later changes, because a table was quarantined, an entry was "
+						"skipped with quorum.skip_entry(), or quorum.cluster_slots was off.");
+	stream.is_met = false;
+}
+
+static void
+cluster_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn,
+				bool transactional, const char *prefix, Size size, const char *bytes)
+{
+	Marker		marker;
+
+	/* Other messages are in this node's WAL only.  Users' messages come as markers too. */
+	if (!marker_parse(transactional, prefix, size, bytes, &marker))
+		return;
+	change_filter_note_marker(&stream.filter, &marker);
+	if (marker.kind == MARKER_ENTRY_END)
+		end_entry(ctx, marker.index);
+	else if (marker.kind == MARKER_COPY || marker.kind == MARKER_GAP)
+		lose_position(&marker);
+	else if (marker.kind == MARKER_MESSAGE && stream.is_met && plugin.message_cb != NULL)
+	{
+		ReorderBufferTXN *entry = open_entry(ctx, txn);
+
+		plugin.message_cb(ctx, entry, stream.change_lsn, true, marker.prefix, marker.content_size,
+						  marker.content);
+	}
+}
+
+/* ---- local transactions, which the consumer does not see ---- */
+
+static void
+cluster_begin(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
+{
+}
+
+static void
+cluster_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr commit_lsn)
+{
+	if (stream.is_open)
+		cannot_continue("A replicated table was changed on this node outside of the log.");
+}
+
+void
+cluster_stream_wrap(OutputPluginCallbacks *callbacks, uint64 confirmed_index)
+{
+	memset(&stream, 0, sizeof(stream));
+	stream.index = confirmed_index;
+	plugin = *callbacks;
+	callbacks->startup_cb = cluster_startup;
+	callbacks->begin_cb = cluster_begin;
+	callbacks->change_cb = cluster_change;
+	callbacks->truncate_cb = cluster_truncate;
+	callbacks->message_cb = cluster_message;
+	callbacks->commit_cb = cluster_commit;
+	callbacks->filter_by_origin_cb = NULL;
+}

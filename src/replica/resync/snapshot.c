@@ -1,0 +1,492 @@
+/*
+ * snapshot.c
+ *	  One attempt to copy the replicated tables from another node: when it is due, from whom, and how it ends.
+ *
+ * Process: apply worker.  The others do not hold the log that this node needs next; it has applied all that it has.  Then a donor's tables, as they
+ * were at one log index, take the place of this node's, with the log state of that index: certification, configuration, what is known of the
+ * origins.  From there the log leads on.
+ *
+ * States in the order in which they occur, with what leaves each: SnapshotPhase in base/node/snapshot_progress.h.
+ *
+ * Invariants
+ *	 1. Tables, their list and the position row change in one local transaction, whose commit is flushed.  Killed at any moment, this node is where it
+ *		was, or at the snapshot's index.  A copy in steps commits the tables earlier, but under a mark that this transaction removes, after all of
+ *		them were copied from, or compared with, the one snapshot of this attempt.
+ *	 2. The log state is durable before that commit, and the consensus worker does not look at it in between (log_state_lock).  It takes it iff the
+ *		position row has the index that it was made for, so one without the other never counts.
+ *	 3. Meanwhile no local transaction has its turn: applied_index moves by this commit alone.
+ *	 4. What is copied leads to where the log is held: the log state's index is at least the one before snapshot_needed.  While large transactions are on
+ *		their way it is older than the tables, so that the log behind it has all of their pieces.  The tables don't go back, nor behind what rows_to_keep.h says.
+ *	 5. A witness takes the log state alone, and moves its position row.
+ *	 6. A copy that resync.c demands takes the tables alone.  It commits only when this node's own log has
+ *		reached its index, as if the entries up to there had been applied.
+ *
+ * Locks: those of snapshot_install.c; QuorumShmem->log_state_lock over the commit.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "storage/lwlock.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/unfinished_copy.h"
+#include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
+#include "base/util/wait.h"
+#include "cdc/slots/anchor.h"
+#include "cdc/slots/slot_requests.h"
+#include "ipc/position.h"
+#include "ipc/position_ring.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/rows_to_keep.h"
+#include "ipc/turn.h"
+#include "log/entries/chosen_log.h"
+#include "log/entries/log_state_file.h"
+#include "log/markers/marked_commits.h"
+#include "log/rows/table_rows.h"
+#include "log/sequences/named_sequences.h"
+#include "replica/resync/dead_files.h"
+#include "replica/resync/snapshot.h"
+#include "replica/resync/snapshot_donor.h"
+#include "replica/resync/snapshot_internal.h"
+#include "schema/dump/copy_steps.h"
+#include "schema/dump/schema_copy.h"
+#include "tables/analyze_queue.h"
+#include "tables/index_builder.h"
+#include "transaction/capture/xid_floor.h"
+
+#define PROGRESS_INTERVAL_MS 100
+#define OWN_LOG_TIMEOUT_MS 30000
+#define OWN_LOG_POLL_MS 20
+
+static uint64 committing_index = 0; /* the transaction that is under way ends at this index; 0: it is none of ours */
+static MemoryContext attempt_context = NULL;
+static uint32 attempts = 0;
+static bool asked_in_parts = false; /* in the attempt that is under way */
+static bool asks_whole = false; /* the last attempt has shown that tables cannot be compared */
+
+/* ---- progress ---- */
+
+void
+snapshot_enter_phase(SnapshotPhase phase)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	SnapshotShmem->phase = phase;
+	SnapshotShmem->changed_at = GetCurrentTimestamp();
+	LWLockRelease(QuorumShmem->lock);
+}
+
+void
+snapshot_note_table(const char *schema_name, const char *table_name)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	strlcpy(SnapshotShmem->schema_name, schema_name, NAMEDATALEN);
+	strlcpy(SnapshotShmem->table_name, table_name, NAMEDATALEN);
+	LWLockRelease(QuorumShmem->lock);
+}
+
+/* Adds what is new, because copy workers report too.  The caller holds the lock. */
+static void
+show_rows(SnapshotReceiver *receiver, uint64 rows_of_table)
+{
+	uint64		rows = receiver->rows_copied + rows_of_table;
+
+	SnapshotShmem->rows_copied += rows - receiver->rows_shown;
+	SnapshotShmem->bytes_received += receiver->bytes - receiver->bytes_shown;
+	receiver->rows_shown = rows;
+	receiver->bytes_shown = receiver->bytes;
+}
+
+void
+snapshot_note_rows(SnapshotReceiver *receiver, uint64 rows_of_table)
+{
+	static Deadline next_note = 0;
+
+	if (!interval_is_due(&next_note, PROGRESS_INTERVAL_MS))
+		return;
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	show_rows(receiver, rows_of_table);
+	LWLockRelease(QuorumShmem->lock);
+}
+
+void
+snapshot_note_table_done(SnapshotReceiver *receiver, uint64 kept_rows, uint64 deleted_rows)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	show_rows(receiver, 0);
+	SnapshotShmem->tables_done++;
+	SnapshotShmem->rows_kept += kept_rows;
+	SnapshotShmem->rows_deleted += deleted_rows;
+	LWLockRelease(QuorumShmem->lock);
+}
+
+static void
+begin_progress(const Donor *donor)
+{
+	SnapshotProgress *progress = SnapshotShmem;
+
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	memset(progress, 0, sizeof(SnapshotProgress));
+	progress->phase = SNAPSHOT_CONNECTING;
+	strlcpy(progress->donor, donor->node_name, NAMEDATALEN);
+	progress->attempts = attempts;
+	progress->started_at = progress->changed_at = GetCurrentTimestamp();
+	LWLockRelease(QuorumShmem->lock);
+}
+
+static void
+note_incoming(const IncomingSnapshot *incoming)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	SnapshotShmem->index = incoming->index;
+	SnapshotShmem->tables_total = incoming->table_count;
+	SnapshotShmem->bytes_estimated = incoming->bytes_estimated;
+	LWLockRelease(QuorumShmem->lock);
+}
+
+/* ---- when ---- */
+
+/*
+ * A consensus worker that starts anew finds out once more what it lacks.  Tables from a backup may be further than the log that is here: that it leads
+ * on from there is of no use, since certification needs what is before.
+ */
+bool
+snapshot_is_due(void)
+{
+	uint64		needed = pg_atomic_read_u64(&QuorumShmem->snapshot_needed);
+	uint64		applied_index;
+	uint64		chosen_index;
+
+	if (pg_atomic_read_u32(&QuorumShmem->consensus_restart_wanted) != 0)
+		return false;
+	if (rows_to_keep_pending())
+		return true;			/* whatever the log holds: to it, tables with rows are in the way */
+	if (needed == 0)
+		return false;
+	applied_index = turn_applied_index();
+	chosen_index = pg_atomic_read_u64(&QuorumShmem->chosen_index);
+	if (needed > applied_index + 1 && applied_index + 1 < chosen_log_first_held())
+		return true;
+	return needed > chosen_index + 1 && applied_index >= chosen_index;
+}
+
+/* ---- from whom ---- */
+
+static void
+connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
+{
+	NodeIdentity identity;
+	char	   *call;
+
+	shmem_get_identity(&identity);
+	receiver->peer = snapshot_connect(donor->conninfo, donor->node_name);
+	if (receiver->demand != NULL)	/* the donor may lag, and the tables must not go back */
+		(void) peer_query(receiver->peer,
+						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
+	receiver->in_parts = !asks_whole || identity.is_witness;	/* a witness asks for no rows */
+	asked_in_parts = receiver->in_parts;
+	if (!identity.is_witness)
+		receiver->locks = copy_locks_ask(receiver->peer);
+	receiver->has_schemas = !identity.is_witness && schema_copy_hold(receiver->peer);
+	(void) peer_query(receiver->peer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
+	if (receiver->has_schemas)
+	{
+		/* In this order: from the scripts on, the donor reads its catalogs as of the snapshot. */
+		receiver->schemas = schema_copy_ask(receiver->peer);
+		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
+	}
+	call = psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
+					receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE, identity.cluster_id);
+	peer_copy_begin(receiver->peer, call);
+}
+
+/* ---- one attempt ---- */
+
+/* Invariant 4. */
+static void
+check_index(const IncomingSnapshot *incoming, uint64 log_state_index, const SnapshotDemand *demand)
+{
+	uint64		wanted = Max(turn_applied_index(), rows_to_keep_pending() ? rows_to_keep_index() : 0);
+	uint64		first_held = pg_atomic_read_u64(&QuorumShmem->snapshot_needed);
+
+	if (demand != NULL)
+		wanted = demand->index; /* the donor has waited for what is applied here */
+	if (incoming->index < wanted || log_state_index + 1 < first_held)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the tables of that node are too old to be copied"),
+				 errdetail("The donor's tables are at log index " UINT64_FORMAT ", and the log is needed "
+						   "from " UINT64_FORMAT " on; this node needs them as of " UINT64_FORMAT " at "
+						   "least, and the others hold the log from " UINT64_FORMAT " on.",
+						   incoming->index, log_state_index + 1, wanted, Max(first_held, 1))));
+}
+
+static void
+check_log_state(const IncomingSnapshot *incoming, StringInfo log_state, const SnapshotDemand *demand)
+{
+	NodeIdentity identity;
+	LogStateHead head;
+
+	shmem_get_identity(&identity);
+	log_state_check_bytes(log_state->data, log_state->len, identity.cluster_id, &head);
+	if (head.tables_index != incoming->index)
+		snapshot_malformed("The log snapshot is for a different index.");
+	check_index(incoming, head.index, demand);
+}
+
+/* If there are no tables, it has been read already.  The sequences in it may not exist here yet. */
+static void
+receive_end(SnapshotReceiver *receiver, List *tables, WriteSetReader *sequences)
+{
+	const StringInfoData *frame = &receiver->reader.data;
+
+	if (tables != NIL)
+		snapshot_expect_frame(receiver, SNAPSHOT_FRAME_END);
+	if (writeset_read_u64(&receiver->reader) != receiver->frames - 1)
+		snapshot_malformed("Frames are missing.");
+	writeset_read_rows_begin(sequences, frame->data + frame->cursor, frame->len - frame->cursor);
+	snapshot_check_answer_end(receiver);
+}
+
+/* In the transaction: what the tables are to be. */
+static void
+receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, StringInfo log_state)
+{
+	NodeIdentity identity;
+	SnapshotFrameKind next;
+	WriteSetReader sequences;
+	List	   *tables;
+
+	shmem_get_identity(&identity);
+	snapshot_receive_begin(receiver, incoming);
+	note_incoming(incoming);
+	snapshot_enter_phase(SNAPSHOT_LOG_STATE);
+	snapshot_receive_log_state(receiver, log_state, &next);
+	check_log_state(incoming, log_state, receiver->demand);
+
+	/* The donor had applied as much as this node, but its index omits the last entries if they had no effect. */
+	if (receiver->demand != NULL)
+		incoming->index = Max(incoming->index, turn_applied_index());
+	anchor_drop();
+	mark_copy_begin(incoming->index);
+	snapshot_enter_phase(SNAPSHOT_TABLES);
+	tables = snapshot_receive_tables(receiver, incoming, next);
+	if (receiver->in_parts)
+		receive_end(receiver, tables, &sequences);
+	if (!identity.is_witness)
+	{
+		if (snapshot_may_take_steps(receiver, tables))
+			copy_steps_begin(receiver->schemas);
+		else
+			copy_locks_check(&receiver->locks);
+		snapshot_prepare_tables(receiver, tables, identity.node_id);
+		snapshot_enter_phase(SNAPSHOT_ROWS);
+		if (copy_is_in_steps())
+			snapshot_install_each(receiver, tables, incoming->index);
+		else
+			snapshot_install_rows(receiver, tables, incoming->index);
+		if (!receiver->in_parts)
+			receive_end(receiver, tables, &sequences);
+		xid_floor_apply_from_copy(&sequences);
+		named_sequences_apply_all(&sequences, copy_step_commit_if_full);
+		if (receiver->schemas != NIL)
+			snapshot_copy_views(receiver);
+		if (database_capture_is_complete())
+			snapshot_copy_large_objects(receiver);
+	}
+	mark_copy_end(incoming->index);
+	position_record(incoming->index);	/* tables from a backup may be as new already */
+	position_ring_forget(incoming->index);
+}
+
+/* At the commit: whoever reads from now on sees the snapshot's index. */
+static void
+at_transaction_end(XactEvent event, void *argument)
+{
+	if (committing_index == 0)
+		return;
+	if (event == XACT_EVENT_COMMIT)
+	{
+		position_at_commit();
+		turn_replace_applied(committing_index);
+		committing_index = 0;
+	}
+	else if (event == XACT_EVENT_ABORT)
+		committing_index = 0;
+}
+
+/* Invariant 1. */
+static void
+commit_tables(const IncomingSnapshot *incoming)
+{
+	if (copy_is_in_steps())
+	{
+		copy_unmark();
+		copy_note_last_commit_begins();
+	}
+	slots_note_resync();
+	committing_index = incoming->index;
+	ForceSyncCommit();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	if (copy_is_in_steps())
+		copy_note_last_commit_ended();
+	copy_steps_end();
+}
+
+/* Invariant 6.  Tables that are ahead of the journal would look like a journal that has lost entries. */
+static void
+commit_with_own_log(const IncomingSnapshot *incoming, const SnapshotDemand *demand)
+{
+	Deadline	deadline = deadline_in_ms(OWN_LOG_TIMEOUT_MS);
+
+	snapshot_enter_phase(SNAPSHOT_COMMITTING);
+	while (pg_atomic_read_u64(&QuorumShmem->chosen_index) < incoming->index)
+		if (!wait_until(deadline, OWN_LOG_POLL_MS, WAIT_OTHER_NODE))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this node has not received the log up to the donor's tables"),
+					 errdetail("The donor's tables are at log index " UINT64_FORMAT ".", incoming->index),
+					 errhint("Check the links to this node in quorum.nodes.")));
+	if (demand->before_commit != NULL)
+		demand->before_commit();
+	commit_tables(incoming);
+}
+
+/* Invariant 2. */
+static void
+commit_with_log_state(const IncomingSnapshot *incoming, StringInfo log_state)
+{
+	snapshot_enter_phase(SNAPSHOT_COMMITTING);
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	log_state_write_incoming(log_state->data, log_state->len);
+	commit_tables(incoming);
+	LWLockRelease(QuorumShmem->log_state_lock);
+	rows_to_keep_done();
+	shmem_restart_consensus();
+}
+
+/* While a copy waits for a lock its donor waits too, whose snapshot keeps dead rows there: then rather begin anew. */
+void
+snapshot_bound_lock_waits(bool are_bounded)
+{
+	char		milliseconds[12];
+
+	snprintf(milliseconds, sizeof(milliseconds), "%d", are_bounded ? quorum_copy_lock_timeout_ms : 0);
+	SetConfigOption("lock_timeout", milliseconds, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+static void
+copy_from(const Donor *donor, const SnapshotDemand *demand)
+{
+	IncomingSnapshot incoming;
+	SnapshotReceiver receiver = {.donor = donor, .demand = demand};
+	StringInfoData log_state;
+
+	/* Connections to the donor end with this memory, which outlives the transactions of a copy in steps. */
+	attempt_context = AllocSetContextCreate(TopMemoryContext, "quorum copy attempt", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(attempt_context);
+	copy_transaction_begin();
+	initStringInfo(&log_state);
+	connect_to_donor(&receiver, donor);
+	receive_everything(&receiver, &incoming, &log_state);
+	peer_close(receiver.peer);
+	analyze_queue_add_parents();
+	if (demand != NULL)
+		commit_with_own_log(&incoming, demand);
+	else
+		commit_with_log_state(&incoming, &log_state);
+	ereport(LOG,
+			(shmem_is_witness() ?
+			 errmsg("this witness resumes the log from node \"%s\" at log index " UINT64_FORMAT, donor->node_name, incoming.index) :
+			 errmsg("copied %u replicated tables from node \"%s\" as of log index " UINT64_FORMAT, incoming.table_count, donor->node_name,
+					incoming.index)));
+}
+
+/* Outside of a transaction. */
+static void
+end_attempt(void)
+{
+	copy_steps_end();
+	snapshot_bound_lock_waits(false);
+	if (attempt_context != NULL)
+		MemoryContextDelete(attempt_context);
+	attempt_context = NULL;
+}
+
+bool
+snapshot_copy(const SnapshotDemand *demand)
+{
+	static bool is_registered = false;
+	MemoryContext caller_context = CurrentMemoryContext;
+	Donor	   *donor;
+	char		activity[NAMEDATALEN + 64];
+
+	if (!is_registered)
+		RegisterXactCallback(at_transaction_end, NULL);
+	is_registered = true;
+	donor = palloc(sizeof(Donor));
+	if (!snapshot_donor_choose(donor, demand) || !turn_suspend())
+		return false;
+	begin_progress(donor);
+	snprintf(activity, sizeof(activity), "copying the replicated tables from node %s", donor->node_name);
+	pgstat_report_activity(STATE_RUNNING, activity);
+	ereport(LOG,
+			(errmsg("copying the replicated tables from node \"%s\"", donor->node_name),
+			 demand != NULL ? errdetail("This node is being resynchronized; see resync_status in quorum.status.") :
+			 rows_to_keep_pending() ? errdetail("This node is new, and its existing rows are kept where they match.")
+			 : errdetail("The log is held from index " UINT64_FORMAT " on, the tables here are at " UINT64_FORMAT ".",
+						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
+	snapshot_bound_lock_waits(true);
+	dead_files_begin_copy();
+	copy_from(donor, demand);
+	MemoryContextSwitchTo(caller_context);
+	dead_files_end_copy();
+	end_attempt();
+	attempts = 0;
+	snapshot_donor_note_outcome(0);
+	asks_whole = false;
+	turn_resume();
+	index_builder_note_commit();
+	snapshot_enter_phase(SNAPSHOT_DONE);
+	return true;
+}
+
+/*
+ * What is stored here is damaged: an index that is built of it, that of a TOAST table too, may find the same twice.
+ */
+static bool
+says_not_to_compare(int sqlerrcode)
+{
+	return sqlerrcode == ERRCODE_UNIQUE_VIOLATION || check_says_damaged(sqlerrcode);
+}
+
+void
+snapshot_after_error(int sqlerrcode, bool was_demanded)
+{
+	end_attempt();
+	attempts++;
+	snapshot_donor_note_outcome(sqlerrcode);
+	asks_whole = asked_in_parts && says_not_to_compare(sqlerrcode);
+	committing_index = 0;
+	turn_resume();
+	snapshot_note_table("", "");
+
+	/* A demand may never be repeated, because the entry is retried first. */
+	snapshot_enter_phase(was_demanded ? SNAPSHOT_NONE : SNAPSHOT_WAITING);
+}
+
+void
+snapshot_reset(void)
+{
+	turn_resume();
+	dead_files_remove();
+	if (SnapshotShmem->phase != SNAPSHOT_NONE && SnapshotShmem->phase != SNAPSHOT_DONE)
+		snapshot_enter_phase(SNAPSHOT_WAITING);
+}

@@ -1,0 +1,159 @@
+/*
+ * snapshot_donor.c
+ *	  Chooses the node to copy the tables from, and connects to it; see the header.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "base/util/wait.h"
+#include "ipc/known_nodes.h"
+#include "ipc/rows_to_keep.h"
+#include "replica/resync/snapshot_donor.h"
+
+#define RANK_COUNT 16
+#define REPORTS_TIMEOUT_MS 5000
+#define REPORTS_POLL_MS 20
+#define CHANGES_PER_DONOR 3		/* attempts that may fail for a changed table before another is asked */
+
+/* Since the last copy that succeeded. */
+static uint32 donors_failed = 0;
+static uint32 changes_met = 0;
+
+/*
+ * The donor's transaction is idle while this node compares rows and builds indexes, which must not
+ * end it.  But its snapshot holds back vacuum, so the donor must notice soon when this node is gone.
+ */
+static const char *const donor_settings[] = {
+	"SET quorum.read_consistency = 'local'",
+	"SET idle_in_transaction_session_timeout = '24h'",
+	"SET tcp_keepalives_idle = 30",
+	"SET tcp_keepalives_interval = 10",
+	"SET tcp_keepalives_count = 3"
+};
+
+PeerConnection *
+snapshot_connect(const char *conninfo, const char *node_name)
+{
+	PeerConnection *peer = peer_connect(conninfo, NULL, psprintf("donor node \"%s\"", node_name), NULL);
+
+	for (int i = 0; i < lengthof(donor_settings); i++)
+		(void) peer_query(peer, donor_settings[i], 0, NULL);
+	return peer;
+}
+
+static bool
+is_unwell(const NodeReport *report)
+{
+	return report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING ||
+		report->copy_state != COPY_NONE || report->has_quarantine;
+}
+
+static bool
+find_report(uint32 node_id, KnownNode *node)
+{
+	return known_nodes_find(node_id, node) && known_node_is_fresh(node);
+}
+
+/* Lower is better.  A new node knows the leader only from the reports. */
+static int
+rank_of_donor(const MemberState *member, const NodeStatus *status)
+{
+	KnownNode	node;
+	bool		is_heard = find_report(member->node_id, &node);
+	int			rank = 0;
+
+	if (is_heard ? is_unwell(&node.report) : member->link.state == LINK_DOWN)
+		rank += 8;
+	if (!member->is_voter && (!is_heard || report_says_joining(&node.report)))
+		rank += 4;				/* it may be new itself */
+	if (member->node_id == status->leader_id || (is_heard && node.report.role == NODE_LEADER))
+		rank += 2;				/* it has enough to do */
+	if (!member->is_voter || (!is_heard && !member->reachable))
+		rank += 1;
+	return rank;
+}
+
+/* Will a little patience tell us more about this member, or make it a better donor? */
+static bool
+is_worth_waiting_for(const MemberState *member)
+{
+	KnownNode	node;
+
+	if (!find_report(member->node_id, &node))
+		return member->link.state != LINK_DOWN && member->link.state != LINK_REFUSED;
+	return !is_unwell(&node.report) && !report_says_joining(&node.report) &&
+		node.report.applied_index < rows_to_keep_index();
+}
+
+/* A new node has only just opened its links, and a follower may lack the leader's last entries. */
+static void
+await_reports(NodeStatus *status, uint32 own_node_id)
+{
+	Deadline	deadline = deadline_in_ms(REPORTS_TIMEOUT_MS);
+	bool		waits;
+
+	do
+	{
+		waits = false;
+		shmem_get_status(status);
+		for (int i = 0; status->member_count > 2 && i < status->member_count; i++)
+			waits |= status->members[i].node_id != own_node_id && !status->members[i].is_witness &&
+				is_worth_waiting_for(&status->members[i]);
+	} while (waits && wait_until(deadline, REPORTS_POLL_MS, WAIT_OTHER_NODE));
+}
+
+static bool
+may_be_donor(const MemberState *member, const SnapshotDemand *demand)
+{
+	if (demand == NULL)
+		return !member->is_witness;
+	for (int i = 0; i < demand->donor_count; i++)
+		if (demand->donor_ids[i] == member->node_id)
+			return true;
+	return false;
+}
+
+bool
+snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+	const MemberState *candidates[QUORUM_MAX_MEMBERS];
+	int			ranks[QUORUM_MAX_MEMBERS] = {0};
+	int			count = 0;
+
+	shmem_get_identity(&identity);
+	if (rows_to_keep_pending() && donors_failed == 0)
+		await_reports(status, identity.node_id);
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		ranks[i] = rank_of_donor(&status->members[i], status);
+	for (int rank = 0; rank < RANK_COUNT; rank++)
+		for (int i = 0; i < status->member_count; i++)
+		{
+			const MemberState *member = &status->members[i];
+
+			if (member->node_id != identity.node_id && may_be_donor(member, demand) && ranks[i] == rank)
+				candidates[count++] = member;
+		}
+	if (count > 0)
+	{
+		const MemberState *chosen = candidates[donors_failed % count];
+
+		donor->node_id = chosen->node_id;
+		strlcpy(donor->node_name, chosen->node_name, NAMEDATALEN);
+		strlcpy(donor->conninfo, chosen->conninfo, QUORUM_MAX_CONNINFO);
+	}
+	pfree(status);
+	return count > 0;
+}
+
+void
+snapshot_donor_note_outcome(int sqlerrcode)
+{
+	if (sqlerrcode == 0)
+		donors_failed = changes_met = 0;
+	else if (sqlerrcode != ERRCODE_T_R_SERIALIZATION_FAILURE || ++changes_met % CHANGES_PER_DONOR == 0)
+		donors_failed++;
+}

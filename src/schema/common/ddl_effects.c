@@ -1,0 +1,523 @@
+/*
+ * ddl_effects.c
+ *	  What a statement makes, alters and drops; see the header.
+ *
+ * The caches don't have what the command has just written, so rows are read with SnapshotSelf.
+ *
+ * Must never raise for an object that it does not understand: that belongs to no schema then.
+ *
+ * Locks: AccessShareLock on the catalogs.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/catalog.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaccess.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_attrdef.h"
+#include "catalog/pg_auth_members.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_cast.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_default_acl.h"
+#include "catalog/pg_event_trigger.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_foreign_data_wrapper.h"
+#include "catalog/pg_foreign_server.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_parameter_acl.h"
+#include "catalog/pg_policy.h"
+#include "catalog/pg_publication.h"
+#include "catalog/pg_publication_namespace.h"
+#include "catalog/pg_publication_rel.h"
+#include "catalog/pg_rewrite.h"
+#include "catalog/pg_statistic_ext.h"
+#include "catalog/pg_transform.h"
+#include "catalog/pg_trigger.h"
+#include "catalog/pg_type.h"
+#include "catalog/pg_user_mapping.h"
+#include "commands/extension.h"
+#include "lib/stringinfo.h"
+#include "miscadmin.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/index_remains.h"
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "schema/common/ddl_effects.h"
+
+#define LOG_FORMAT_EFFECTS_WITHOUT_IMPLIED 4
+
+#define TEMPORARY_PREFIX "pg_temp_"
+#define TEMPORARY_TOAST_PREFIX "pg_toast_temp_"
+
+/* Objects without a schema of their own, and which column says what they belong to. */
+typedef struct PartOfObject
+{
+	Oid			class_id;
+	Oid			index_id;
+	AttrNumber	oid_column;
+	AttrNumber	owner_column;
+	bool		is_schema;		/* that is a schema, else a relation */
+} PartOfObject;
+
+static const PartOfObject parts[] = {
+	{TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, Anum_pg_trigger_tgrelid, false},
+	{AttrDefaultRelationId, AttrDefaultOidIndexId, Anum_pg_attrdef_oid, Anum_pg_attrdef_adrelid, false},
+	{PolicyRelationId, PolicyOidIndexId, Anum_pg_policy_oid, Anum_pg_policy_polrelid, false},
+	{RewriteRelationId, RewriteOidIndexId, Anum_pg_rewrite_oid, Anum_pg_rewrite_ev_class, false},
+	{DefaultAclRelationId, DefaultAclOidIndexId, Anum_pg_default_acl_oid, Anum_pg_default_acl_defaclnamespace, true}
+};
+
+static DdlEffects *current = NULL;
+
+/* ---- catalogs ---- */
+
+bool
+ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id, AttrNumber column, Datum *value)
+{
+	Relation	catalog = table_open(class_id, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		is_null = true;
+
+	ScanKeyInit(&key, oid_column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
+	scan = systable_beginscan(catalog, index_id, true, SnapshotSelf, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+	{
+		*value = column_of_row(tuple, column, RelationGetDescr(catalog), &is_null);
+		if (!is_null && TupleDescAttr(RelationGetDescr(catalog), column - 1)->atttypid == NAMEOID)
+			*value = CStringGetDatum(pstrdup(NameStr(*DatumGetName(*value))));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return !is_null;
+}
+
+static bool
+column_of_object(Oid class_id, Oid object_id, AttrNumber column, Datum *value)
+{
+	return ddl_object_column(class_id, get_object_oid_index(class_id), get_object_attnum_oid(class_id), object_id, column, value);
+}
+
+Oid
+ddl_schema_of(Oid class_id, Oid object_id)
+{
+	Datum		value;
+
+	if (class_id == NamespaceRelationId)
+		return object_id;
+	for (int i = 0; i < lengthof(parts); i++)
+	{
+		if (parts[i].class_id != class_id)
+			continue;
+		if (!ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id, parts[i].owner_column, &value))
+			value = ObjectIdGetDatum(object_id);	/* a new default is told under its table's number */
+		return parts[i].is_schema ? DatumGetObjectId(value) : ddl_schema_of(RelationRelationId, DatumGetObjectId(value));
+	}
+	if (!is_objectclass_supported(class_id) || get_object_attnum_namespace(class_id) == InvalidAttrNumber ||
+		!column_of_object(class_id, object_id, get_object_attnum_namespace(class_id), &value))
+		return InvalidOid;
+	return DatumGetObjectId(value);
+}
+
+static Oid
+table_of_trigger(Oid trigger)
+{
+	Datum		table;
+
+	/* One that watches a foreign key belongs to the table that has the key. */
+	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger, Anum_pg_trigger_tgconstrrelid, &table) &&
+		OidIsValid(DatumGetObjectId(table)) && object_is_local(RelationRelationId, DatumGetObjectId(table)))
+		return DatumGetObjectId(table);
+	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger, Anum_pg_trigger_tgrelid, &table))
+		return DatumGetObjectId(table);
+	return InvalidOid;
+}
+
+/* Also of the array of a table's type. */
+static Oid
+relation_of_type(Oid type)
+{
+	Datum		relation;
+	Datum		element;
+
+	if (!column_of_object(TypeRelationId, type, Anum_pg_type_typrelid, &relation))
+		return InvalidOid;
+	if (!OidIsValid(DatumGetObjectId(relation)) && column_of_object(TypeRelationId, type, Anum_pg_type_typelem, &element) && OidIsValid(DatumGetObjectId(element)))
+		(void) column_of_object(TypeRelationId, DatumGetObjectId(element), Anum_pg_type_typrelid, &relation);
+	return DatumGetObjectId(relation);
+}
+
+Oid
+ddl_relation_of(Oid class_id, Oid object_id)
+{
+	Datum		value;
+
+	if (class_id == RelationRelationId)
+		return object_id;
+	if (class_id == TriggerRelationId)
+		return table_of_trigger(object_id);
+	if (class_id == ConstraintRelationId)
+		return column_of_object(class_id, object_id, Anum_pg_constraint_conrelid, &value) ? DatumGetObjectId(value) : InvalidOid;
+	if (class_id == TypeRelationId)
+		return relation_of_type(object_id);
+	for (int i = 0; i < lengthof(parts); i++)
+		if (parts[i].class_id == class_id && !parts[i].is_schema)
+			return ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id, parts[i].owner_column, &value) ?
+				DatumGetObjectId(value) : object_id;	/* a new default is told under its table's number */
+	return InvalidOid;
+}
+
+/* Made for this node alone, or part of what was. */
+static bool
+is_own(Oid class_id, Oid object_id)
+{
+	Oid			relation = ddl_relation_of(class_id, object_id);
+	Datum		table;
+
+	if (!OidIsValid(relation))
+		return false;
+	if (object_is_local(RelationRelationId, relation))
+		return true;
+	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, relation, Anum_pg_index_indrelid, &table) &&
+		object_is_local(RelationRelationId, DatumGetObjectId(table));
+}
+
+bool
+ddl_schema_is_temporary(Oid schema)
+{
+	Datum		name;
+
+	if (isTempOrTempToastNamespace(schema))
+		return true;
+	return column_of_object(NamespaceRelationId, schema, Anum_pg_namespace_nspname, &name) &&
+		(strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0 ||
+		 strncmp(DatumGetCString(name), TEMPORARY_TOAST_PREFIX, strlen(TEMPORARY_TOAST_PREFIX)) == 0);
+}
+
+/* ---- noting ---- */
+
+static bool
+is_index(Oid relid)
+{
+	Datum		kind;
+
+	return column_of_object(RelationRelationId, relid, Anum_pg_class_relkind, &kind) &&
+		(DatumGetChar(kind) == RELKIND_INDEX || DatumGetChar(kind) == RELKIND_PARTITIONED_INDEX);
+}
+
+/* What a failed attempt to build an index has left on the node that runs the statement first; the others may have an index of that name, and then make more than this one. */
+static bool
+is_of_this_node(Oid index, const char *name)
+{
+	Datum		is_valid;
+
+	return is_name_of_remains(name) ||
+		(!am_apply_worker && ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index, Anum_pg_index_indisvalid, &is_valid) && !DatumGetBool(is_valid));
+}
+
+static bool
+is_remade(const char *index_name)
+{
+	ListCell   *cell;
+
+	foreach(cell, current->dropped_remains)
+		if (strcmp(lfirst(cell), index_name) == 0)
+			return true;
+	return false;
+}
+
+/* 'n' is CONSTRAINT_NOTNULL, which older servers do not define. */
+bool
+constraint_is_implied(char type, Oid parent)
+{
+	return type == 'n' || (type == CONSTRAINT_FOREIGN && OidIsValid(parent));
+}
+
+static bool
+is_implied_constraint(Oid class_id, Oid object_id)
+{
+	Datum		type;
+	Datum		parent;
+
+	return class_id == ConstraintRelationId &&
+		column_of_object(class_id, object_id, Anum_pg_constraint_contype, &type) &&
+		column_of_object(class_id, object_id, Anum_pg_constraint_conparentid, &parent) &&
+		constraint_is_implied(DatumGetChar(type), DatumGetObjectId(parent));
+}
+
+/*
+ * Names that the server makes up must come out the same everywhere; but not those of files that a table is written into, which are called pg_temp_ and a number.  An
+ * index that goes with its table may be one node's own; and so is what an interrupted build has left, also if it is made anew with its table.
+ */
+static void
+note_name(char sign, Oid class_id, Oid object_id)
+{
+	bool		is_of_index = class_id == RelationRelationId && is_index(object_id);
+	Datum		name;
+	List	  **names;
+
+	if (class_id == StatisticExtRelationId && sign == '+' && column_of_object(class_id, object_id, Anum_pg_statistic_ext_stxname, &name))
+		current->statistics = lappend(current->statistics, DatumGetCString(name));
+	if ((class_id != RelationRelationId && class_id != ConstraintRelationId) || creating_extension ||
+		!column_of_object(class_id, object_id, get_object_attnum_name(class_id), &name))
+		return;
+	if (is_of_index && sign == '-' && is_of_this_node(object_id, DatumGetCString(name)))
+		current->dropped_remains = lappend(current->dropped_remains, DatumGetCString(name));
+	if (is_of_index && (sign == '-' || is_remade(DatumGetCString(name))))
+		return;
+	if (strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0)
+		return;
+	names = is_implied_constraint(class_id, object_id) ? &current->implied_names : &current->names;
+	*names = lappend(*names, psprintf("%c%s", sign, DatumGetCString(name)));
+}
+
+static List *
+add_address(List *addresses, Oid class_id, Oid object_id)
+{
+	ObjectAddress *address;
+	ListCell   *cell;
+
+	foreach(cell, addresses)
+		if (((ObjectAddress *) lfirst(cell))->classId == class_id && ((ObjectAddress *) lfirst(cell))->objectId == object_id)
+			return addresses;
+	address = palloc(sizeof(ObjectAddress));
+	ObjectAddressSet(*address, class_id, object_id);
+	return lappend(addresses, address);
+}
+
+static bool
+has_owner(Oid class_id)
+{
+	return is_objectclass_supported(class_id) && get_object_attnum_owner(class_id) != InvalidAttrNumber;
+}
+
+static void
+note_drop(Oid class_id, Oid object_id)
+{
+	Datum		name;
+
+	current->dropped++;
+	if (class_id == RelationRelationId)
+		current->dropped_tables = lappend_oid(current->dropped_tables, object_id);
+	if (class_id == NamespaceRelationId && column_of_object(class_id, object_id, Anum_pg_namespace_nspname, &name))
+		current->dropped_schemas = lappend(current->dropped_schemas, DatumGetCString(name));
+}
+
+/* What has no schema, and is yet the same on all nodes if the database is. */
+static bool
+is_of_database(Oid class_id, Oid object_id)
+{
+	static const Oid classes[] = {AuthIdRelationId, AuthMemRelationId, ParameterAclRelationId, ExtensionRelationId, DefaultAclRelationId, CastRelationId, TransformRelationId,
+		LanguageRelationId, AccessMethodRelationId, ForeignDataWrapperRelationId, ForeignServerRelationId, UserMappingRelationId, EventTriggerRelationId,
+		PublicationRelationId, PublicationRelRelationId, PublicationNamespaceRelationId};
+
+	if (class_id == DatabaseRelationId || class_id == DbRoleSettingRelationId)
+		return object_id == MyDatabaseId || (class_id == DbRoleSettingRelationId && !OidIsValid(object_id));
+	for (int i = 0; i < lengthof(classes); i++)
+		if (classes[i] == class_id)
+			return true;
+	return false;
+}
+
+static void
+count_replicated(void)
+{
+	if (current->replicated++ == 0 && current->place != NULL)
+		current->first_place = current->place();
+}
+
+static void
+note_of_database(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (!is_of_database(class_id, object_id))
+	{
+		/* Another database or its settings, a tablespace, or a subscription. */
+		current->local += IsSharedRelation(class_id);
+		return;
+	}
+	if (!database_is_replicated())
+		return;
+	count_replicated();
+	if (access != OAT_DROP)
+		current->touched_in_database = add_address(current->touched_in_database, class_id, object_id);
+	if (access == OAT_POST_CREATE && class_id != ExtensionRelationId && has_owner(class_id))
+		current->made = add_address(current->made, class_id, object_id);
+}
+
+/* Each node creates the capture triggers of the service tables itself. */
+static bool
+is_local_in_schema(Oid class_id, Oid schema)
+{
+	return schema_is_replicated(schema) || object_is_local(NamespaceRelationId, schema) ||
+		(class_id == TriggerRelationId && schema == get_namespace_oid("quorum", true));
+}
+
+static void
+note(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
+{
+	Oid			schema = ddl_schema_of(class_id, object_id);
+
+	if (!OidIsValid(schema))
+		note_of_database(access, class_id, object_id);
+	if (!OidIsValid(schema) || IsToastNamespace(schema))
+		return;
+	if (ddl_schema_is_temporary(schema))
+	{
+		current->temporary += class_id != NamespaceRelationId;
+		return;
+	}
+	if (!schema_is_replicated(schema) || is_own(class_id, object_id))
+	{
+		current->local += database_is_replicated() && is_local_in_schema(class_id, schema);
+		return;
+	}
+	count_replicated();
+	if (access == OAT_DROP && sub_id == 0)
+		note_drop(class_id, object_id);
+	else
+		current->touched = add_address(current->touched, class_id, object_id);
+	if (access == OAT_POST_CREATE && sub_id == 0 && has_owner(class_id))
+		current->made = add_address(current->made, class_id, object_id);
+	if (sub_id == 0 && access != OAT_POST_ALTER)
+		note_name(access == OAT_DROP ? '-' : '+', class_id, object_id);
+}
+
+static void
+note_in_context(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(current->context);
+
+	note(access, class_id, object_id, sub_id);
+	MemoryContextSwitchTo(old_context);
+}
+
+void
+ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
+{
+	if (current != NULL && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP) && class_id != InheritsRelationId)
+		note_in_context(access, class_id, object_id, sub_id);
+}
+
+void
+ddl_effects_note(Oid class_id, Oid object_id)
+{
+	if (current != NULL)
+		note_in_context(OAT_POST_ALTER, class_id, object_id, 0);
+}
+
+static void
+renumber_address(const List *addresses, Oid class_id, Oid old_id, Oid new_id)
+{
+	ListCell   *cell;
+
+	foreach(cell, addresses)
+	{
+		ObjectAddress *address = lfirst(cell);
+
+		if (address->classId == class_id && address->objectId == old_id)
+			address->objectId = new_id;
+	}
+}
+
+void
+ddl_effects_renumber(Oid class_id, Oid old_id, Oid new_id)
+{
+	if (current == NULL)
+		return;
+	renumber_address(current->touched, class_id, old_id, new_id);
+	renumber_address(current->made, class_id, old_id, new_id);
+}
+
+/* ---- around a statement ---- */
+
+void
+ddl_effects_begin(DdlEffects *effects, uint32 (*place) (void))
+{
+	memset(effects, 0, sizeof(DdlEffects));
+	effects->outer = current;
+	effects->context = CurrentMemoryContext;
+	effects->place = place;
+	effects->first_place = DDL_NOT_PLACED;
+	current = effects;
+}
+
+void
+ddl_effects_end(const DdlEffects *effects)
+{
+	current = effects->outer;
+}
+
+static int
+compare_names(const ListCell *left, const ListCell *right)
+{
+	return strcmp(lfirst(left), lfirst(right));
+}
+
+static char *
+names_as_text(const DdlEffects *effects, bool with_implied)
+{
+	List	   *names = list_concat_copy(effects->names, with_implied ? effects->implied_names : NIL);
+	StringInfoData text;
+	ListCell   *cell;
+
+	list_sort(names, compare_names);
+	initStringInfo(&text);
+	foreach(cell, names)
+		appendStringInfo(&text, "%s\n", (char *) lfirst(cell));
+	return text.data;
+}
+
+/*
+ * Members may run different major versions, so implied constraints are left out, unless a node with
+ * pg_quorum 1.1 may apply the statement: that release expects all names that its own server reports.
+ */
+char *
+ddl_effects_text(const DdlEffects *effects)
+{
+	return names_as_text(effects, log_format_in_force() < LOG_FORMAT_EFFECTS_WITHOUT_IMPLIED);
+}
+
+bool
+ddl_effects_match(const DdlEffects *effects, const char *origin_text)
+{
+	return strcmp(names_as_text(effects, false), origin_text) == 0 ||
+		strcmp(names_as_text(effects, true), origin_text) == 0;
+}
+
+bool
+ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text)
+{
+	const char *name = psprintf("+%s", get_rel_name(relid));
+	int			count = list_length(effects->names);
+	ListCell   *cell;
+
+	if (strstr(origin_text, psprintf("%s\n", name)) != NULL)
+		return false;
+	foreach(cell, effects->names)
+		if (strcmp(lfirst(cell), name) == 0)
+			effects->names = foreach_delete_current(effects->names, cell);
+	return list_length(effects->names) < count;
+}

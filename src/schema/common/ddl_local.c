@@ -1,0 +1,165 @@
+/*
+ * ddl_local.c
+ *	  Statements whose effect stays on this node; see the header.
+ *
+ * Only relations and schemas can be told apart from those of all nodes, by a label (base/catalog/local_objects.h).  So functions and types of one node need a schema of its own.
+ *
+ * Locks: the statement's; ACCESS EXCLUSIVE on a relation that gets another name.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_trigger.h"
+#include "catalog/pg_type.h"
+#include "commands/defrem.h"
+#include "commands/tablecmds.h"
+#include "nodes/parsenodes.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
+#include "base/util/internal_query.h"
+#include "schema/common/ddl_local.h"
+#include "schema/common/ddl_targets.h"
+#include "schema/common/schema_tables.h"
+
+/* ---- before ---- */
+
+bool
+ddl_is_local(Node *statement)
+{
+	const RangeVar *relation = ddl_relation_in(statement);
+	Oid			relid = relation != NULL ? RangeVarGetRelid(relation, NoLock, true) : InvalidOid;
+
+	return quorum_ddl == DDL_LOCAL || (OidIsValid(relid) && object_is_local(RelationRelationId, relid));
+}
+
+/* ---- after ---- */
+
+static bool
+is_made(const DdlEffects *effects, Oid class_id, Oid object_id)
+{
+	ListCell   *cell;
+
+	foreach(cell, effects->made)
+		if (((ObjectAddress *) lfirst(cell))->classId == class_id && ((ObjectAddress *) lfirst(cell))->objectId == object_id)
+			return true;
+	return false;
+}
+
+/* What the others propose would not fit a unique index that they don't know. */
+static bool
+is_foreign_to_others(const DdlEffects *effects, Oid index)
+{
+	Datum		is_unique;
+
+	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index, Anum_pg_index_indisunique, &is_unique) && DatumGetBool(is_unique) &&
+		!is_made(effects, RelationRelationId, IndexGetRelation(index, false)) && relation_has_replicated_schema(IndexGetRelation(index, false));
+}
+
+static bool
+may_stay(const DdlEffects *effects, const ObjectAddress *object)
+{
+	Oid			relation = ddl_relation_of(object->classId, object->objectId);
+	Datum		is_internal;
+
+	if (is_made(effects, NamespaceRelationId, ddl_schema_of(object->classId, object->objectId)) || OidIsValid(getExtensionOfObject(object->classId, object->objectId)))
+		return true;
+	if (object->classId == TriggerRelationId &&
+		ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, object->objectId, Anum_pg_trigger_tgisinternal, &is_internal) && DatumGetBool(is_internal))
+		return true;			/* of a foreign key */
+	return OidIsValid(relation) && is_made(effects, RelationRelationId, relation) && !is_foreign_to_others(effects, relation);
+}
+
+void
+ddl_keep_local(const DdlEffects *effects, bool is_harmless)
+{
+	bool		has_schema = false;
+	ListCell   *cell;
+
+	foreach(cell, effects->touched)
+		if (!is_harmless && !may_stay(effects, lfirst(cell)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be local to this node", getObjectDescription(lfirst(cell), false)),
+					 errdetail("The schema is replicated. Only tables, views, sequences and plain indexes "
+							   "can be local there, and replicated objects cannot be changed locally."),
+					 errhint("Run the statement with quorum.ddl set to \"replicated\".")));
+	if (!is_harmless && effects->dropped > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot drop a replicated object while quorum.ddl is \"local\""),
+				 errhint("Set quorum.ddl to \"replicated\" to drop the object on all nodes.")));
+	foreach(cell, effects->made)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		if (object->classId != RelationRelationId && object->classId != NamespaceRelationId)
+			continue;
+		object_make_local(object->classId, object->objectId);
+		has_schema |= object->classId == NamespaceRelationId;
+	}
+	if (has_schema)
+		replicated_schemas_invalidate();
+}
+
+/* ---- names that are needed ---- */
+
+static void
+rename_relation(void *argument)
+{
+	Oid			relid = *(Oid *) argument;
+	char		kind;
+	char	   *new_name;
+
+	LockRelationOid(relid, AccessExclusiveLock);
+	kind = get_rel_relkind(relid);
+	if (kind == '\0')
+		return;
+	new_name = ChooseRelationName(get_rel_name(relid), NULL, "local", get_rel_namespace(relid), false);
+	ereport(WARNING,
+			(errmsg("local object \"%s\" was renamed to \"%s\"", get_rel_name(relid), new_name),
+			 errdetail("A replicated object has the same name.")));
+	RenameRelationInternal(relid, new_name, false, kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX);
+	CommandCounterIncrement();
+}
+
+static const char named_locals_query[] =
+	"SELECT c.oid FROM pg_catalog.pg_seclabel AS l JOIN pg_catalog.pg_class AS c ON c.oid = l.objoid"
+	" WHERE l.classoid = 'pg_catalog.pg_class'::pg_catalog.regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relname = $1";
+
+void
+ddl_set_local_aside(const char *name)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(name);
+	char	   *found;
+
+	while ((found = internal_query_value(named_locals_query, 1, &type, &value)) != NULL)
+	{
+		Oid			relid = (Oid) strtoul(found, NULL, 10);
+
+		schema_do_own_work(rename_relation, &relid);
+	}
+}
+
+void
+ddl_set_locals_aside(const char *effects)
+{
+	char	   *names = pstrdup(effects);
+	char	   *rest = NULL;
+
+	for (char *name = strtok_r(names, "\n", &rest); name != NULL; name = strtok_r(NULL, "\n", &rest))
+		if (name[0] == '+')
+			ddl_set_local_aside(name + 1);
+}

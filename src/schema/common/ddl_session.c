@@ -1,0 +1,250 @@
+/*
+ * ddl_session.c
+ *	  Settings and time of the session that ran a statement; see the header.
+ *
+ * Both sides know the list below, so only what differs from it travels.  To change a value in it is to change the log's format.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/guc_tables.h"
+#include "utils/varlena.h"
+
+#include "base/node/log_format.h"
+#include "base/util/compat.h"
+#include "schema/common/ddl_session.h"
+
+#define LOG_FORMAT_FROM_CURRENT 4
+
+typedef struct KnownSetting
+{
+	const char *name;
+	const char *value;
+} KnownSetting;
+
+static const KnownSetting known_settings[] = {
+	{"search_path", "\"$user\", public"},
+	{"default_table_access_method", "heap"},
+	{"default_toast_compression", "pglz"},
+	{"TimeZone", "UTC"},
+	{"DateStyle", "ISO, MDY"},
+	{"IntervalStyle", "postgres"},
+	{"standard_conforming_strings", "on"},
+	{"backslash_quote", "safe_encoding"},
+	{"transform_null_equals", "off"},
+	{"array_nulls", "on"},
+	{"bytea_output", "hex"},
+	{"extra_float_digits", "1"},
+	{"default_text_search_config", "pg_catalog.simple"},
+	{"xmlbinary", "base64"},
+	{"xmloption", "content"},
+	{"timezone_abbreviations", "Default"},
+	{"lc_monetary", "C"},
+	{"lc_numeric", "C"},
+	{"lc_time", "C"},
+	{"row_security", "on"},
+	{"createrole_self_grant", ""}	/* from PostgreSQL 16 on */
+};
+
+static void
+note_setting(DdlRecord *record, const char *name, const char *value)
+{
+	record->settings = lappend(record->settings, pstrdup(name));
+	record->settings = lappend(record->settings, pstrdup(value));
+}
+
+/* What applications keep in the session, and ask for by current_setting('app.tenant'). */
+static void
+note_custom_settings(DdlRecord *record)
+{
+	int			count;
+	struct config_generic **settings = all_settings(&count);
+
+	for (int i = 0; i < count; i++)
+		if (strchr(settings[i]->name, '.') != NULL && settings[i]->source >= PGC_S_CLIENT && strncmp(settings[i]->name, "quorum.", strlen("quorum.")) != 0)
+		{
+			const char *value = GetConfigOption(settings[i]->name, true, false);
+
+			if (value != NULL)
+				note_setting(record, settings[i]->name, value);
+		}
+}
+
+/* Leaves out the schemas that this node lacks.  Another node may have local ones of those names. */
+static const char *
+existing_search_path(const char *setting, const char *role)
+{
+	List	   *names;
+	ListCell   *cell;
+	StringInfoData path;
+
+	/* Before that format, SET search_path FROM CURRENT relies on the setting as it is. */
+	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT || !SplitIdentifierString(pstrdup(setting), ',', &names))
+		return setting;
+	initStringInfo(&path);
+	foreach(cell, names)
+	{
+		const char *name = strcmp(lfirst(cell), "$user") == 0 ? role : lfirst(cell);
+
+		if (OidIsValid(get_namespace_oid(name, true)))
+			appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "", quote_identifier(name));
+	}
+	return path.data;
+}
+
+void
+ddl_session_note(DdlRecord *record)
+{
+	record->role = GetUserNameFromId(GetUserId(), false);
+	record->session_role = GetUserNameFromId(GetSessionUserId(), false);
+	record->role_is_superuser = superuser();
+	for (int i = 0; i < lengthof(known_settings); i++)
+	{
+		const char *value = GetConfigOption(known_settings[i].name, true, false);
+
+		if (strcmp(known_settings[i].name, "search_path") == 0)
+			value = existing_search_path(value, record->role);
+		if (value != NULL && strcmp(value, known_settings[i].value) != 0)
+			note_setting(record, known_settings[i].name, value);
+	}
+	note_custom_settings(record);
+	record->transaction_start = GetCurrentTransactionStartTimestamp();
+	record->statement_start = GetCurrentStatementStartTimestamp();
+}
+
+/* The clauses SET ... FROM CURRENT of a statement. */
+static List *
+current_clauses(Node *node)
+{
+	List	   *parts = NIL;
+	List	   *clauses = NIL;
+	ListCell   *cell;
+
+	if (node == NULL)
+		return NIL;
+	if (IsA(node, VariableSetStmt))
+		return ((VariableSetStmt *) node)->kind == VAR_SET_CURRENT ? list_make1(node) : NIL;
+	if (IsA(node, AlterRoleSetStmt))
+		return current_clauses((Node *) ((AlterRoleSetStmt *) node)->setstmt);
+	if (IsA(node, AlterDatabaseSetStmt))
+		return current_clauses((Node *) ((AlterDatabaseSetStmt *) node)->setstmt);
+	if (IsA(node, CreateFunctionStmt))
+		parts = ((CreateFunctionStmt *) node)->options;
+	else if (IsA(node, AlterFunctionStmt))
+		parts = ((AlterFunctionStmt *) node)->actions;
+	foreach(cell, parts)
+		clauses = list_concat(clauses, current_clauses(lfirst_node(DefElem, cell)->arg));
+	return clauses;
+}
+
+void
+ddl_session_note_current(Node *statement, DdlRecord *record)
+{
+	ListCell   *cell;
+
+	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT)
+		return;
+	foreach(cell, current_clauses(statement))
+	{
+		VariableSetStmt *clause = lfirst(cell);
+
+		ddl_record_add_constant(record, clause->name, ExtractSetVariableArgs(clause));
+	}
+}
+
+void
+ddl_session_fit_current(Node *statement, const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	foreach(cell, current_clauses(statement))
+	{
+		VariableSetStmt *clause = lfirst(cell);
+		A_Const    *value = makeNode(A_Const);
+
+		/* A string would be quoted as one element of a list such as search_path.  A number is copied. */
+		value->val.fval.type = T_Float;
+		value->val.fval.fval = ddl_record_constant(record, clause->name);
+		value->location = -1;
+		if (value->val.fval.fval == NULL)
+			continue;			/* the entry is of an earlier log format */
+		clause->kind = VAR_SET_VALUE;
+		clause->args = list_make1(value);
+	}
+}
+
+/* What this server does not have (a locale, say), or not everybody may set here, is left as it is. */
+static void
+assume(const char *name, const char *value, GucContext context)
+{
+	(void) set_config_option(name, value, context, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
+}
+
+void
+ddl_session_name_user(const DdlRecord *record)
+{
+	List	   *names;
+	ListCell   *cell;
+	StringInfoData path;
+
+	if (!SplitIdentifierString(pstrdup(GetConfigOption("search_path", false, false)), ',', &names))
+		return;
+	initStringInfo(&path);
+	foreach(cell, names)
+		appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "", quote_identifier(strcmp(lfirst(cell), "$user") == 0 ? record->role : lfirst(cell)));
+	assume("search_path", path.data, PGC_USERSET);
+}
+
+/* What an extension calls so here may be for superusers only, and at the origin nobody knew of that extension: so the role itself sets it. */
+static void
+assume_custom(const char *name, const char *value, GucContext context, Oid role)
+{
+	Oid			saved_user;
+	int			saved_context;
+
+	GetUserIdAndSecContext(&saved_user, &saved_context);
+	SetUserIdAndSecContext(role, saved_context | SECURITY_LOCAL_USERID_CHANGE);
+	assume(name, value, context);
+	SetUserIdAndSecContext(saved_user, saved_context);
+}
+
+static void
+assume_setting(const DdlRecord *record, const char *name, const char *value, Oid role)
+{
+	GucContext	context = record->role_is_superuser ? PGC_SUSET : PGC_USERSET;
+
+	if (strchr(name, '.') == NULL)
+		assume(name, value, context);
+	else if (OidIsValid(role))
+		assume_custom(name, value, context, role);
+}
+
+/* So that 'today' is the same day.  The server offers that to parallel workers alone. */
+static void
+assume_times(const DdlRecord *record)
+{
+	int			own_number = ParallelWorkerNumber;
+
+	ParallelWorkerNumber = 0;
+	SetParallelStartTimestamps(record->transaction_start, record->statement_start);
+	ParallelWorkerNumber = own_number;
+}
+
+void
+ddl_session_assume(const DdlRecord *record, Oid role)
+{
+	for (int i = 0; i < lengthof(known_settings); i++)
+		assume_setting(record, known_settings[i].name, known_settings[i].value, role);
+	for (int i = 0; i < list_length(record->settings); i += 2)
+		assume_setting(record, list_nth(record->settings, i), list_nth(record->settings, i + 1), role);
+	assume("check_function_bodies", "off", PGC_USERSET); /* the origin has looked at them, perhaps with its temporary tables */
+	assume_times(record);
+}

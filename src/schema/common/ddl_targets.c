@@ -1,0 +1,498 @@
+/*
+ * ddl_targets.c
+ *	  What a statement is about, and what that rests on; see the header.
+ *
+ * Locks: AccessShareLock on the catalogs.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/transam.h"
+#include "catalog/catalog.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_auth_members.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_parameter_acl.h"
+#include "commands/dbcommands.h"
+#include "commands/extension.h"
+#include "commands/trigger.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "nodes/parsenodes.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
+#include "base/util/compat.h"
+#include "schema/common/ddl_effects.h"
+#include "schema/common/ddl_targets.h"
+#include "schema/common/ddl_text.h"
+#include "transaction/capture/large_objects.h"
+
+/* Version 1.1 keeps these statements local, so its nodes may differ in what they name. */
+#define LOG_FORMAT_FAMILIES_AND_DEPENDS 4
+
+/* ---- names ---- */
+
+const RangeVar *
+ddl_relation_in(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_AlterTableStmt:
+			return ((AlterTableStmt *) statement)->relation;
+		case T_IndexStmt:
+			return ((IndexStmt *) statement)->relation;
+		case T_CreateTrigStmt:
+			return ((CreateTrigStmt *) statement)->relation;
+		case T_RuleStmt:
+			return ((RuleStmt *) statement)->relation;
+		case T_CreatePolicyStmt:
+			return ((CreatePolicyStmt *) statement)->table;
+		case T_AlterPolicyStmt:
+			return ((AlterPolicyStmt *) statement)->table;
+		case T_RenameStmt:
+			return ((RenameStmt *) statement)->relation;
+		case T_AlterObjectSchemaStmt:
+			return ((AlterObjectSchemaStmt *) statement)->relation;
+		case T_AlterSeqStmt:
+			return ((AlterSeqStmt *) statement)->sequence;
+		case T_RefreshMatViewStmt:
+			return ((RefreshMatViewStmt *) statement)->relation;
+		default:
+			return NULL;
+	}
+}
+
+static void
+note_relation(const RangeVar *name)
+{
+	Oid			relid = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid))
+		ddl_effects_note(RelationRelationId, relid);
+}
+
+static bool
+find_object(ObjectType type, Node *name, ObjectAddress *address)
+{
+	Relation	relation = NULL;
+
+	*address = get_object_address(type, name, &relation, AccessShareLock, true);
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	return OidIsValid(address->objectId);
+}
+
+static void
+note_object(ObjectType type, Node *name)
+{
+	ObjectAddress address;
+
+	if (type != OBJECT_LARGEOBJECT && find_object(type, name, &address))
+		ddl_effects_note(address.classId, address.objectId);
+}
+
+/* A change to an object that comes with the server, or with pg_quorum, belongs to the database. */
+static void
+note_own_or_builtin(const ObjectAddress *address)
+{
+	Oid			schema = ddl_schema_of(address->classId, address->objectId);
+
+	if ((OidIsValid(schema) && schema < FirstNormalObjectId && !schema_is_replicated(schema)) ||
+		(database_capture_is_complete() && schema == get_namespace_oid("quorum", false)))
+		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
+	else
+		ddl_effects_note(address->classId, address->objectId);
+}
+
+/* The server reports only the members of the family, which belong to no schema. */
+static void
+note_operator_family(const AlterOpFamilyStmt *statement)
+{
+	List	   *name = lcons(makeString(statement->amname), list_copy(statement->opfamilyname));
+	ObjectAddress address;
+
+	if (find_object(OBJECT_OPFAMILY, (Node *) name, &address))
+		note_own_or_builtin(&address);
+}
+
+/* ALTER ... DEPENDS ON EXTENSION writes only pg_depend, which the server does not report. */
+static void
+note_dependent(const AlterObjectDependsStmt *statement)
+{
+	Relation	relation = NULL;
+	ObjectAddress address = get_object_address_rv(statement->objectType, statement->relation,
+												  copyObject((List *) statement->object), &relation,
+												  AccessShareLock, false);
+
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	ddl_effects_note(address.classId, address.objectId);
+}
+
+/* ---- GRANT ---- */
+
+/* What has no schema is told by its class alone: whether the database is replicated counts, not which it is. */
+static bool
+find_granted_without_schema(const GrantStmt *grant, Node *name, ObjectAddress *address)
+{
+	if (grant->objtype == OBJECT_DATABASE)
+		ObjectAddressSet(*address, DatabaseRelationId, get_database_oid(strVal(name), true));
+	else if (grant->objtype == OBJECT_FOREIGN_SERVER || grant->objtype == OBJECT_FDW || grant->objtype == OBJECT_LANGUAGE || grant->objtype == OBJECT_PARAMETER_ACL)
+		ObjectAddressSet(*address, ParameterAclRelationId, FirstNormalObjectId);
+	return OidIsValid(address->objectId);
+}
+
+static bool
+find_granted(const GrantStmt *grant, Node *name, ObjectAddress *address)
+{
+	ObjectAddressSet(*address, InvalidOid, InvalidOid);
+	if (grant->targtype == ACL_TARGET_ALL_IN_SCHEMA || grant->objtype == OBJECT_SCHEMA)
+		ObjectAddressSet(*address, NamespaceRelationId, get_namespace_oid(strVal(name), true));
+	else if (grant->objtype == OBJECT_TABLE || grant->objtype == OBJECT_SEQUENCE)
+		ObjectAddressSet(*address, RelationRelationId, RangeVarGetRelid((RangeVar *) name, NoLock, true));
+	else if (grant->objtype == OBJECT_TYPE || grant->objtype == OBJECT_DOMAIN)
+		return find_object(OBJECT_TYPE, (Node *) makeTypeNameFromNameList((List *) name), address);
+	else if (grant->objtype == OBJECT_FUNCTION || grant->objtype == OBJECT_PROCEDURE || grant->objtype == OBJECT_ROUTINE)
+		return find_object(grant->objtype, name, address);
+	else
+		return find_granted_without_schema(grant, name, address);
+	return OidIsValid(address->objectId);
+}
+
+static void
+note_granted(const GrantStmt *grant, Node *name)
+{
+	ObjectAddress address;
+
+	if (find_granted(grant, name, &address))
+		note_own_or_builtin(&address);
+}
+
+void
+ddl_note_targets(Node *statement)
+{
+	ListCell   *cell;
+
+	/* Large objects belong to the database, as roles do. */
+	if (large_objects_named_in(statement) != NIL && database_capture_is_complete())
+		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
+	switch (nodeTag(statement))
+	{
+		case T_AlterTableStmt:
+			note_relation(((AlterTableStmt *) statement)->relation);
+			break;
+		case T_GrantRoleStmt:
+		case T_DropOwnedStmt:
+		case T_ReassignOwnedStmt:
+			ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
+			break;
+		case T_RefreshMatViewStmt:	/* CONCURRENTLY seems to touch a temporary table alone */
+			note_relation(((RefreshMatViewStmt *) statement)->relation);
+			break;
+		case T_AlterOpFamilyStmt:
+			if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS)
+				note_operator_family((AlterOpFamilyStmt *) statement);
+			break;
+		case T_AlterObjectDependsStmt:
+			if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS)
+				note_dependent((AlterObjectDependsStmt *) statement);
+			break;
+		case T_CommentStmt:
+			note_object(((CommentStmt *) statement)->objtype, ((CommentStmt *) statement)->object);
+			break;
+		case T_SecLabelStmt:
+			note_object(((SecLabelStmt *) statement)->objtype, ((SecLabelStmt *) statement)->object);
+			break;
+		case T_GrantStmt:
+			if (((GrantStmt *) statement)->targtype != ACL_TARGET_DEFAULTS)
+				foreach(cell, ((GrantStmt *) statement)->objects)
+					note_granted((GrantStmt *) statement, lfirst(cell));
+			break;
+		default:
+			break;
+	}
+}
+
+/* ---- from schema to schema ---- */
+
+static Oid
+schema_of_extension(const char *name)
+{
+	Oid			extension = get_extension_oid(name, true);
+	Datum		schema;
+
+	if (!OidIsValid(extension) ||
+		!ddl_object_column(ExtensionRelationId, ExtensionOidIndexId, Anum_pg_extension_oid, extension, Anum_pg_extension_extnamespace, &schema))
+		return InvalidOid;
+	return schema_is_replicated(DatumGetObjectId(schema)) ? DatumGetObjectId(schema) : InvalidOid;
+}
+
+Oid
+ddl_check_move(Node *node)
+{
+	const AlterObjectSchemaStmt *statement = (AlterObjectSchemaStmt *) node;
+	bool		is_type;
+	Oid			old_schema = InvalidOid;
+	ObjectAddress address;
+
+	if (!IsA(node, AlterObjectSchemaStmt))
+		return InvalidOid;
+	if (statement->objectType == OBJECT_EXTENSION)
+		return schema_of_extension(strVal(statement->object));
+	is_type = statement->objectType == OBJECT_TYPE || statement->objectType == OBJECT_DOMAIN;	/* here it is named as a table is */
+	if (statement->relation != NULL)
+		old_schema = get_rel_namespace(RangeVarGetRelid(statement->relation, NoLock, true));
+	else if (find_object(statement->objectType, is_type ? (Node *) makeTypeNameFromNameList((List *) statement->object) : statement->object, &address))
+		old_schema = ddl_schema_of(address.classId, address.objectId);
+	if (OidIsValid(old_schema) && schema_is_replicated(old_schema) != schema_is_replicated(get_namespace_oid(statement->newschema, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot move an object between a replicated schema and a local schema"),
+				 errdetail("The other nodes have only what is in replicated schemas."),
+				 errhint("Call quorum.replicate_schema() for both schemas first.")));
+	return InvalidOid;
+}
+
+/* ---- both sides at once ---- */
+
+static bool
+find_named(Node *statement, Node *name, ObjectAddress *address)
+{
+	if (IsA(statement, GrantStmt))
+		return find_granted((GrantStmt *) statement, name, address);
+	return find_object(((DropStmt *) statement)->removeType, name, address);
+}
+
+static List *
+names_in(Node *statement)
+{
+	if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->targtype != ACL_TARGET_DEFAULTS)
+		return ((GrantStmt *) statement)->objects;
+	if (IsA(statement, DropStmt) && !ddl_is_relation(((DropStmt *) statement)->removeType))
+		return ((DropStmt *) statement)->objects;
+	return NIL;
+}
+
+void
+ddl_check_names(Node *statement)
+{
+	List	   *names = names_in(statement);
+	bool		has_replicated = false;
+	bool		has_others = false;
+	ListCell   *cell;
+
+	if (list_length(names) < 2)
+		return;
+	foreach(cell, names)
+	{
+		ObjectAddress address;
+		Oid			schema = find_named(statement, lfirst(cell), &address) ? ddl_schema_of(address.classId, address.objectId) : InvalidOid;
+
+		has_replicated |= OidIsValid(schema) && schema_is_replicated(schema);
+		has_others |= OidIsValid(schema) && !schema_is_replicated(schema);
+	}
+	if (has_replicated && has_others)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("one statement cannot name both replicated and local objects"),
+				 errdetail("The statement also runs on the other nodes, which have only the replicated objects."),
+				 errhint("Use separate statements for replicated and local objects.")));
+}
+
+/* Rows of a parent are those of its children, too. */
+static void
+check_parent(const RangeVar *child_name, const RangeVar *parent_name)
+{
+	Oid			child = RangeVarGetRelid(child_name, NoLock, true);
+	Oid			parent = RangeVarGetRelid(parent_name, NoLock, true);
+
+	if (!OidIsValid(child) || !OidIsValid(parent) || isTempOrTempToastNamespace(get_rel_namespace(child)) ||
+		relation_has_replicated_schema(child) == relation_has_replicated_schema(parent))
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("\"%s\" and its parent \"%s\" must both be in replicated schemas, or neither", get_rel_name(child), get_rel_name(parent)),
+			 errdetail("Otherwise the other nodes would not have all rows of the parent."),
+			 errhint("Call quorum.replicate_schema() for both schemas.")));
+}
+
+void
+ddl_check_parents(Node *statement)
+{
+	ListCell   *cell;
+
+	if (IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt))
+		foreach(cell, ((CreateStmt *) statement)->inhRelations)
+			check_parent(((CreateStmt *) statement)->relation, lfirst_node(RangeVar, cell));
+	if (!IsA(statement, AlterTableStmt))
+		return;
+	foreach(cell, ((AlterTableStmt *) statement)->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		if (command->subtype == AT_AttachPartition)
+			check_parent(castNode(PartitionCmd, command->def)->name, ((AlterTableStmt *) statement)->relation);
+		else if (command->subtype == AT_AddInherit)
+			check_parent(((AlterTableStmt *) statement)->relation, castNode(RangeVar, command->def));
+	}
+}
+
+void
+ddl_check_travels(Node *statement)
+{
+	if (IsA(statement, AlterEventTrigStmt) && (((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ALWAYS || ((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ON_REPLICA))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("event triggers in a replicated database can fire only on the origin node"),
+				 errdetail("The changes that the trigger makes there are replicated to all nodes."),
+				 errhint("Use ALTER EVENT TRIGGER ... ENABLE.")));
+	if ((IsA(statement, DropOwnedStmt) || IsA(statement, ReassignOwnedStmt)) && !database_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot run DROP OWNED or REASSIGN OWNED on objects in replicated schemas"),
+				 errdetail("The role may own different objects on the other nodes."),
+				 errhint("First drop or reassign the role's objects in replicated schemas by name.")));
+}
+
+const char *
+ddl_extension_in(Node *statement)
+{
+	if (IsA(statement, CreateExtensionStmt))
+		return ((CreateExtensionStmt *) statement)->extname;
+	if (IsA(statement, AlterExtensionStmt))
+		return ((AlterExtensionStmt *) statement)->extname;
+	if (IsA(statement, AlterExtensionContentsStmt))
+		return ((AlterExtensionContentsStmt *) statement)->extname;
+	if (IsA(statement, DropStmt) && ((DropStmt *) statement)->removeType == OBJECT_EXTENSION)
+		return strVal(linitial(((DropStmt *) statement)->objects));
+	return NULL;
+}
+
+/* ---- roles ---- */
+
+static List *
+add_ordinary_role(List *roles, const RoleSpec *role)
+{
+	Oid			role_id = role != NULL ? get_rolespec_oid(role, true) : InvalidOid;
+
+	return OidIsValid(role_id) && !superuser_arg(role_id) ? lappend(roles, GetUserNameFromId(role_id, false)) : roles;
+}
+
+static List *
+add_ordinary_roles(List *roles, const List *added)
+{
+	ListCell   *cell;
+
+	foreach(cell, added)
+		roles = add_ordinary_role(roles, lfirst_node(RoleSpec, cell));
+	return roles;
+}
+
+List *
+ddl_ordinary_roles(Node *statement)
+{
+	List	   *roles = NIL;
+	ListCell   *cell;
+
+	if (IsA(statement, AlterOwnerStmt))
+		return add_ordinary_role(NIL, ((AlterOwnerStmt *) statement)->newowner);
+	if (IsA(statement, CreateSchemaStmt))
+		return add_ordinary_role(NIL, ((CreateSchemaStmt *) statement)->authrole);
+	if (IsA(statement, ReassignOwnedStmt))
+		return add_ordinary_role(NIL, ((ReassignOwnedStmt *) statement)->newrole);
+	if (IsA(statement, AlterDefaultPrivilegesStmt))
+	{
+		roles = superuser() ? NIL : list_make1(GetUserNameFromId(GetUserId(), false));
+		foreach(cell, ((AlterDefaultPrivilegesStmt *) statement)->options)
+			if (strcmp(lfirst_node(DefElem, cell)->defname, "roles") == 0)
+				roles = add_ordinary_roles(roles, (List *) lfirst_node(DefElem, cell)->arg);
+	}
+	if (IsA(statement, AlterTableStmt))
+		foreach(cell, ((AlterTableStmt *) statement)->cmds)
+			roles = add_ordinary_role(roles, lfirst_node(AlterTableCmd, cell)->newowner);
+	return roles;
+}
+
+/* ---- what it rests on ---- */
+
+pg_noreturn static void
+refuse_dependency(const ObjectAddress *object, const ObjectAddress *needed)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("%s is in a replicated schema and cannot depend on %s", getObjectDescription(object, false), getObjectDescription(needed, false)),
+			 errdetail("The other nodes have only what is in replicated schemas, and extensions."),
+			 errhint("Call quorum.replicate_schema() for schema \"%s\" first.",
+					 get_namespace_name(ddl_schema_of(needed->classId, needed->objectId)))));
+}
+
+pg_noreturn static void
+refuse_local_dependency(const ObjectAddress *object, const ObjectAddress *needed)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("%s cannot depend on %s", getObjectDescription(object, false), getObjectDescription(needed, false)),
+			 errdetail("A replicated object cannot depend on an object that exists only on this node."),
+			 errhint("Set quorum.ddl to \"local\" to keep both objects on this node only.")));
+}
+
+static bool
+check_dependencies_of(const ObjectAddress *object)
+{
+	Relation	catalog = table_open(DependRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		is_permanent = true;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
+	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		ObjectAddress needed = {form->refclassid, form->refobjid, 0};
+		Oid			schema = needed.objectId >= FirstNormalObjectId ? ddl_schema_of(needed.classId, needed.objectId) : InvalidOid;
+
+		if (needed.classId == RelationRelationId && object_is_local(needed.classId, needed.objectId))
+			refuse_local_dependency(object, &needed);
+		if (!OidIsValid(schema) || schema_is_replicated(schema) || IsToastNamespace(schema))
+			continue;
+		if (isTempOrTempToastNamespace(schema))
+			is_permanent = false;
+		else if (!OidIsValid(getExtensionOfObject(needed.classId, needed.objectId)))
+			refuse_dependency(object, &needed);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return is_permanent;
+}
+
+bool
+ddl_check_dependencies(const List *objects)
+{
+	ListCell   *cell;
+	bool		are_permanent = true;
+
+	foreach(cell, objects)
+		are_permanent &= check_dependencies_of(lfirst(cell));
+	return are_permanent;
+}

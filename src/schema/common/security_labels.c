@@ -1,0 +1,128 @@
+/*
+ * security_labels.c
+ *	  Names the provider of a replicated SECURITY LABEL; see the header.
+ *
+ * Locks: the statement's lock on its object, a little earlier.
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "catalog/objectaddress.h"
+#include "commands/seclabel.h"
+#include "utils/memutils.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/node/log_format.h"
+#include "base/util/internal_query.h"
+#include "schema/common/security_labels.h"
+
+#define PROVIDER_CONSTANT "provider"	/* empty if no label has changed */
+
+static bool
+needs_provider(Node *statement)
+{
+	return IsA(statement, SecLabelStmt) && ((SecLabelStmt *) statement)->provider == NULL &&
+		log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS;
+}
+
+/* The providers and labels of the statement's object, in turn. */
+static List *
+labels_of(const SecLabelStmt *statement)
+{
+	Relation	relation = NULL;
+	ObjectAddress object = get_object_address(statement->objtype, statement->object, &relation,
+											  ShareUpdateExclusiveLock, true);
+
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	return internal_query_texts(psprintf("SELECT provider, label FROM ("
+										 "SELECT classoid, objoid, objsubid, provider, label FROM pg_seclabel"
+										 " UNION ALL SELECT classoid, objoid, 0, provider, label FROM pg_shseclabel"
+										 ") AS l WHERE (classoid, objoid, objsubid) = ('%u', '%u', %d)",
+										 object.classId, object.objectId, object.objectSubId), 0, NULL, NULL);
+}
+
+/* A provider whose label is in the first list only, or NULL. */
+static char *
+provider_only_in(const List *labels, const List *others)
+{
+	for (int i = 0; i < list_length(labels); i += 2)
+	{
+		bool		is_found = false;
+
+		for (int j = 0; j < list_length(others); j += 2)
+			is_found |= strcmp(list_nth(labels, i), list_nth(others, j)) == 0 &&
+				strcmp(list_nth(labels, i + 1), list_nth(others, j + 1)) == 0;
+		if (!is_found)
+			return list_nth(labels, i);
+	}
+	return NULL;
+}
+
+List *
+security_labels_before(Node *statement)
+{
+	return needs_provider(statement) ? labels_of((SecLabelStmt *) statement) : NIL;
+}
+
+/* The server does not export its list of providers, so the label that has changed tells the name. */
+void
+security_labels_note(Node *statement, const List *before, DdlRecord *record)
+{
+	List	   *after;
+	char	   *provider;
+
+	if (!needs_provider(statement))
+		return;
+	after = labels_of((SecLabelStmt *) statement);
+	provider = provider_only_in(after, before);
+	if (provider == NULL)
+		provider = provider_only_in(before, after);
+	ddl_record_add_constant(record, PROVIDER_CONSTANT, provider != NULL ? provider : "");
+}
+
+static void
+accept_label(const ObjectAddress *object, const char *label)
+{
+}
+
+/* The server uses the first provider of a name, so one that is loaded still checks the label. */
+void
+security_labels_allow(const SecLabelStmt *statement)
+{
+	static List *registered = NIL;
+	char	   *provider = statement->provider;
+	MemoryContext old_context;
+
+	if (security_label_is_ours((const Node *) statement) || list_member(registered, makeString(provider)))
+		return;
+	register_label_provider(provider, accept_label);
+	old_context = MemoryContextSwitchTo(TopMemoryContext);
+	registered = lappend(registered, makeString(pstrdup(provider)));
+	MemoryContextSwitchTo(old_context);
+}
+
+bool
+security_labels_fit(SecLabelStmt *statement, const DdlRecord *record)
+{
+	if (statement->provider == NULL)
+		statement->provider = ddl_record_constant(record, PROVIDER_CONSTANT);
+	if (statement->provider == NULL)
+		return true;			/* the entry is of an earlier log format */
+	if (statement->provider[0] == '\0')
+		return false;
+
+	/* Before that format, a second provider would break the statements that name none. */
+	if (record->statement == NULL || log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS)
+		security_labels_allow(statement);
+	return true;
+}
+
+bool
+security_label_is_ours(const Node *statement)
+{
+	const char *provider = IsA(statement, SecLabelStmt) ? ((const SecLabelStmt *) statement)->provider : NULL;
+
+	return provider != NULL &&
+		(strcmp(provider, LOCAL_OBJECT_PROVIDER) == 0 || strcmp(provider, CLUSTER_LABEL_PROVIDER) == 0);
+}

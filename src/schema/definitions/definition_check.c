@@ -1,0 +1,176 @@
+/*
+ * definition_check.c
+ *	  Sends definitions through the log, and checks them where they arrive; see the header.
+ *
+ * The origin describes its objects once, at COMMIT: event triggers run there only, so the states
+ * between statements differ.  A replica describes the objects that the origin names, because its
+ * own statements touch others too (ddl_checked.c).
+ *
+ * Processes: client backends on the origin; the apply worker and streaming workers elsewhere.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/objectaddress.h"
+#include "utils/memutils.h"
+
+#include "base/node/log_format.h"
+#include "schema/definitions/definition_check.h"
+#include "tables/apply_internal.h"
+#include "transaction/capture/capture.h"
+#include "transaction/commit/confirm.h"
+
+#define LOG_FORMAT_DEFINITIONS 4
+
+/*
+ * ObjectAddress *, in TopTransactionContext.  A savepoint need not remove any: what was rolled back
+ * is not among the changes that the catalogs show.
+ */
+static List *noted = NIL;
+static bool has_sent_rows = false;	/* valid if something is noted */
+
+/* ---- the origin ---- */
+
+static void
+put_record(bool follows_script, List *names, List *lines)
+{
+	DefinitionRecord record = {follows_script, names, {PG_MAJORVERSION_NUM, lines}};
+	StringInfoData bytes;
+
+	if (lines == NIL)
+		return;
+	initStringInfo(&bytes);
+	definition_record_put(&bytes, &record);
+	capture_add_rows(bytes.data, bytes.len);
+	pfree(bytes.data);
+}
+
+/* Registered after the callback of commit_gate.c, and so called before it. */
+static void
+at_transaction_event(XactEvent event, void *argument)
+{
+	List	   *objects = noted;
+	List	   *names;
+	List	   *lines;
+	ListCell   *cell;
+
+	noted = NIL;
+	if (event != XACT_EVENT_PRE_COMMIT || objects == NIL || !capture_changes_schema() ||
+		log_format_in_force() < LOG_FORMAT_DEFINITIONS)
+		return;
+
+	/* No other DDL may commit from here on, or replicas could see other names than these. */
+	confirm_serialize_commits();
+	lines = definitions_changed(objects, &names);
+
+	/* A replica that adds a column to the emptied table may compute any value: no row uses it. */
+	foreach(cell, lines)
+		if (has_sent_rows && ((DefinitionLine *) lfirst(cell))->kind == DEFINITION_FILL)
+			lines = foreach_delete_current(lines, cell);
+	put_record(false, names, lines);
+}
+
+void
+definition_check_note(const DdlEffects *effects, bool sends_rows)
+{
+	static bool is_registered = false;
+	List	   *objects = list_concat_copy(effects->touched, effects->touched_in_database);
+	MemoryContext old_context;
+	ListCell   *cell;
+
+	if (!is_registered)
+		RegisterXactCallback(at_transaction_event, NULL);
+	is_registered = true;
+	has_sent_rows = sends_rows || (noted != NIL && has_sent_rows);
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	foreach(cell, objects)
+	{
+		ObjectAddress *copy = palloc(sizeof(ObjectAddress));
+
+		*copy = *(ObjectAddress *) lfirst(cell);
+		noted = lappend(noted, copy);
+	}
+	MemoryContextSwitchTo(old_context);
+}
+
+void
+definition_check_put_schema(const char *schema_name)
+{
+	List	   *names;
+	List	   *lines;
+
+	if (log_format_in_force() < LOG_FORMAT_DEFINITIONS)
+		return;
+	lines = definitions_of_schema(schema_name, &names);
+	put_record(true, names, lines);
+}
+
+/* ---- the other nodes ---- */
+
+/*
+ * An undecided transaction can be refused for any difference.  A committed one stops this node,
+ * except in what apply does not depend on, and new objects take over from old ones: release 1.1
+ * could leave other defaults and privileges here, and each new partition copies them.
+ *
+ * A script is the last remedy.  If pg_dump does not reproduce a detail, a retry would not either.
+ */
+static bool
+is_fatal(DefinitionKind kind, bool follows_script)
+{
+	return apply_is_tentative || kind == DEFINITION_LAYOUT ||
+		(kind != DEFINITION_ACCESS && kind != DEFINITION_DEFAULT && !follows_script);
+}
+
+static void
+check(const NodeDefinitions *there, List *own_lines, bool follows_script, const char *source)
+{
+	NodeDefinitions here = {PG_MAJORVERSION_NUM, own_lines};
+	const char *where = psprintf("on the %s", source);
+	List	   *tolerated = NIL;
+	ListCell   *cell;
+
+	foreach(cell, definitions_compare(there, &here))
+	{
+		DefinitionDifference *difference = lfirst(cell);
+
+		/* A script leaves a node's own roles alone (local_roles.h). */
+		if (follows_script && difference->line.is_optional)
+			continue;
+		if (is_fatal(difference->line.kind, follows_script))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("definition of %s differs from that on the %s", difference->line.object, source),
+					 errdetail_internal("%s", definition_difference_text(difference, where, "on the replica")),
+					 difference->line.kind == DEFINITION_ACCESS ?
+					 errhint("If a role is missing, run CREATE ROLE: a local role exists on one node "
+							 "only. Otherwise see quorum.verify_schema().") :
+					 errhint("Use quorum.verify_schema() to see whether the nodes differed before. If not, "
+							 "write the statement so that it has the same result on every node.")));
+		tolerated = lappend(tolerated, difference);
+	}
+	if (tolerated != NIL)
+		ereport(WARNING,
+				(errmsg_plural("%d definition differs from that on the %s",
+							   "%d definitions differ from those on the %s",
+							   list_length(tolerated), list_length(tolerated), source),
+				 errdetail_internal("%s", definition_difference_text(linitial(tolerated), where, "here")),
+				 errhint("quorum.verify_schema() lists all differences.")));
+}
+
+void
+definition_check_apply(WriteSetReader *reader)
+{
+	DefinitionRecord record;
+
+	definition_record_read(reader, &record);
+	definitions_sort(record.origin.lines);
+	check(&record.origin, definitions_named(record.names, record.origin.lines), record.follows_script,
+		  "origin");
+}
+
+void
+definition_check_copy(const NodeDefinitions *donor)
+{
+	if (donor != NULL && donor->lines != NIL)
+		check(donor, definitions_of_schema("", NULL), true, "donor");
+}

@@ -1,0 +1,121 @@
+/*
+ * definition_compare.c
+ *	  Compares the definitions of two nodes; see the header.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "schema/definitions/definition_compare.h"
+
+static List *
+add_difference(List *differences, const DefinitionLine *line, char *value, char *other_value)
+{
+	DefinitionDifference *difference = palloc(sizeof(DefinitionDifference));
+
+	difference->line = *line;
+	difference->line.value = value;
+	difference->other_value = other_value;
+	return lappend(differences, difference);
+}
+
+static bool
+is_described_in_full(const NodeDefinitions *node, const DefinitionLine *line)
+{
+	return definitions_find(node->lines, line->object, DEFINITION_EXISTS) != NULL;
+}
+
+static bool
+is_comparable(const DefinitionLine *line, const NodeDefinitions *one, const NodeDefinitions *other)
+{
+	return line->kind != DEFINITION_QUERY || one->major_version == other->major_version;
+}
+
+List *
+definitions_compare(const NodeDefinitions *one, const NodeDefinitions *other)
+{
+	List	   *differences = NIL;
+	ListCell   *cell;
+
+	foreach(cell, one->lines)
+	{
+		const DefinitionLine *line = lfirst(cell);
+		const DefinitionLine *found = definitions_find(other->lines, line->object, line->property);
+		char	   *other_value = found != NULL ? found->value : "";
+
+		if (strcmp(line->value, other_value) == 0 || !is_comparable(line, one, other))
+			continue;
+
+		/* A node that has got the rows themselves needs no value to fill in. */
+		if (line->kind == DEFINITION_FILL && (found == NULL || line->value[0] == '\0'))
+			continue;
+
+		/* A missing object is one difference, not one for each of its properties. */
+		if (!is_described_in_full(other, line) &&
+			(line->is_optional ||
+			 (is_described_in_full(one, line) && strcmp(line->property, DEFINITION_EXISTS) != 0)))
+			continue;
+		differences = add_difference(differences, line, line->value, other_value);
+	}
+
+	/* In a full description, the absence of a line says that the property is not set. */
+	foreach(cell, other->lines)
+	{
+		const DefinitionLine *line = lfirst(cell);
+
+		if (line->kind != DEFINITION_FILL && is_comparable(line, one, other) &&
+			is_described_in_full(one, line) &&
+			definitions_find(one->lines, line->object, line->property) == NULL)
+			differences = add_difference(differences, line, "", line->value);
+	}
+	definitions_sort(differences);
+	return differences;
+}
+
+static const char *
+shown(const char *value)
+{
+	return value[0] != '\0' ? psprintf("\"%s\"", value) : "not set";
+}
+
+char *
+definition_difference_text(const DefinitionDifference *difference, const char *where,
+						   const char *other_where)
+{
+	const DefinitionLine *line = &difference->line;
+	bool		exists = line->value[0] != '\0';
+
+	if (strcmp(line->property, DEFINITION_EXISTS) == 0)
+		return psprintf("The %s exists %s, but not %s.", line->object,
+						exists ? where : other_where, exists ? other_where : where);
+	return psprintf("Property \"%s\" of %s is %s %s, and %s %s.", line->property, line->object,
+					shown(line->value), where, shown(difference->other_value), other_where);
+}
+
+NodeDefinitions *
+definitions_ask(PeerConnection *peer, const char *schema_name, const char *relation_name,
+				uint64 after_index)
+{
+	const char *parameters[3] = {schema_name, relation_name, psprintf(UINT64_FORMAT, after_index)};
+	NodeDefinitions *node = palloc0(sizeof(NodeDefinitions));
+	PeerResult *answer;
+
+	answer = peer_query(peer, "SELECT current_setting('server_version_num')::int / 10000"
+						" WHERE to_regproc('quorum.definition_lines') IS NOT NULL", 0, NULL);
+	if (answer->row_count == 0)
+		return NULL;
+	node->major_version = atoi(answer->rows[0][0]);
+	answer = peer_query(peer, "SELECT object, property, value, kind, is_optional"
+						" FROM quorum.definition_lines($1, $2, $3) AS line WHERE line IS NOT NULL",
+						lengthof(parameters), parameters);
+	for (int i = 0; i < answer->row_count; i++)
+	{
+		char	  **row = answer->rows[i];
+		DefinitionLine *line = palloc(sizeof(DefinitionLine));
+
+		*line = (DefinitionLine) {row[0], row[1], row[2], (DefinitionKind) row[3][0], row[4][0] == 't'};
+		node->lines = lappend(node->lines, line);
+	}
+	definitions_sort(node->lines);
+	return node;
+}

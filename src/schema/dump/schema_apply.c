@@ -1,0 +1,582 @@
+/*
+ * schema_apply.c
+ *	  Changes of the schema that stand in the log, performed here; see the header.
+ *
+ * A statement is run again, and its effects are compared by name: where an object of this node alone makes the server choose another name for a sequence, say, the next
+ * statement would change the wrong one.
+ *
+ * The node where a statement comes from performs it too, if its session died after proposing it, or a crash took its local commit: then nothing of it is here.  Only a
+ * schema that begins to be replicated is there already.
+ *
+ * Locks: the statements'; ROW EXCLUSIVE of quorum.replicated_schema.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "storage/bufmgr.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgrprotos.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/shmem.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/internal_query.h"
+#include "base/util/owner_rights.h"
+#include "log/sequences/number_shares.h"
+#include "schema/common/ddl_effects.h"
+#include "schema/common/ddl_local.h"
+#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_secrets.h"
+#include "schema/common/ddl_session.h"
+#include "schema/common/schema_tables.h"
+#include "schema/dump/adoption.h"
+#include "schema/dump/column_order.h"
+#include "schema/dump/copy_steps.h"
+#include "schema/dump/schema_apply.h"
+#include "schema/dump/schema_dump.h"
+#include "schema/dump/script_versions.h"
+#include "schema/indexes/concurrent_replay.h"
+#include "schema/relations/ddl_models.h"
+#include "schema/relations/like_copies.h"
+#include "schema/relations/local_rows.h"
+#include "schema/relations/view_rows.h"
+#include "schema/replay/ddl_checked.h"
+#include "schema/replay/ddl_fit.h"
+#include "schema/replay/ddl_run.h"
+#include "schema/roles/ddl_roles.h"
+#include "schema/roles/local_roles.h"
+#include "schema/types/type_oids.h"
+#include "tables/apply_internal.h"
+#include "tables/table_definition.h"
+
+static Oid
+find_table(const DdlTable *table)
+{
+	Oid			schema = get_namespace_oid(table->schema_name, true);
+	Oid			relid = OidIsValid(schema) ? get_relname_relid(table->table_name, schema) : InvalidOid;
+
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("log entry did not create table \"%s.%s\" on this node", table->schema_name, table->table_name)));
+	return relid;
+}
+
+/* ---- a statement ---- */
+
+static void
+empty_tables(const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	foreach(cell, record->emptied)
+	{
+		const ReplicatedTable *table = replicated_table_by_id(*(uint64 *) lfirst(cell));
+
+		if (table == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_TABLE),
+					 errmsg("log entry fills unknown table number " UINT64_FORMAT, *(uint64 *) lfirst(cell))));
+		table_apply_renew(table->relid);
+	}
+}
+
+/* That of a partitioned table takes indexes which the partitions have; at the origin also one that CREATE INDEX CONCURRENTLY left behind there when it failed. */
+static void
+forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
+{
+	ListCell   *cell;
+
+	foreach(cell, effects->made)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_INDEX)
+			(void) ddl_effects_forget_extra(effects, object->objectId, record->effects);
+	}
+}
+
+static void
+check_effects(const DdlRecord *record, DdlEffects *effects)
+{
+	forget_more_indexes(record, effects);
+	if (!ddl_effects_match(effects, record->effects))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("replicated statement creates or drops different objects on this node"),
+				 errdetail("There: %s. Here: %s.", record->effects, ddl_effects_text(effects)),
+				 errhint("Rename or drop the local object whose name conflicts. Apply then resumes automatically.")));
+}
+
+static bool
+has_rows(Oid relid)
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	bool		result = RelationGetNumberOfBlocks(relation) > 0;
+
+	table_close(relation, AccessShareLock);
+	return result;
+}
+
+void
+schema_apply_empty_table(Oid relid)
+{
+	if (has_rows(relid))
+		table_apply_renew(relid);
+}
+
+/* One that was unlogged until now may have rows of this node. */
+static void
+register_tables(const DdlRecord *record, uint32 origin_node)
+{
+	ListCell   *cell;
+
+	foreach(cell, record->tables)
+	{
+		const DdlTable *table = lfirst(cell);
+		Oid			relid = find_table(table);
+
+		schema_apply_empty_table(relid);
+		schema_table_register(relid, table->table_id, origin_node);
+	}
+}
+
+/* What a backslash means is a setting.  Afterwards the record's text holds no secret. */
+static RawStmt *
+parse_one(DdlRecord *record)
+{
+	int			level = NewGUCNestLevel();
+	List	   *statements;
+
+	ddl_session_assume(record, InvalidOid);
+	statements = pg_parse_query(record->statement);
+	AtEOXact_GUC(true, level);
+	if (list_length(statements) != 1)
+		writeset_malformed("not one statement");
+	record->statement = ddl_text_without_secrets(record->statement, statements);
+	if (IsA(linitial_node(RawStmt, statements)->stmt, ExplainStmt))
+		linitial_node(RawStmt, statements)->stmt = ((ExplainStmt *) linitial_node(RawStmt, statements)->stmt)->query;
+	return linitial_node(RawStmt, statements);
+}
+
+/* Before LOG_FORMAT_VIEW_ROWS.  Its query runs apart: it may fail here, and the log does not wait for that. */
+static void
+fill_view(const DdlRecord *record, const CreateTableAsStmt *statement)
+{
+	DdlRecord	refresh = *record;
+	DdlEffects	effects;
+	RangeVar   *view = statement->into->rel;
+
+	refresh.statement = psprintf("REFRESH MATERIALIZED VIEW %s", view->schemaname != NULL ? quote_qualified_identifier(view->schemaname, view->relname) :
+								 quote_identifier(view->relname));
+	(void) ddl_run_record(&refresh, parse_one(&refresh), &effects);
+}
+
+static bool
+begin_checked(const DdlRecord *record, Node *statement, List **checked)
+{
+	int			level = NewGUCNestLevel();
+	bool		is_left;
+
+	ddl_session_assume(record, InvalidOid);
+	ddl_session_name_user(record);
+	is_left = ddl_checked_begin(statement, checked);
+	AtEOXact_GUC(true, level);
+	return is_left;
+}
+
+/* What it says of numbers is said to each node alike, and each has its own. */
+static bool
+changes_sequence(Node *statement)
+{
+	ListCell   *cell;
+
+	if (IsA(statement, AlterTableStmt))
+		foreach(cell, ((AlterTableStmt *) statement)->cmds)
+			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_SetIdentity)
+				return true;
+	return IsA(statement, AlterSeqStmt);
+}
+
+static void
+apply_statement(DdlRecord *record, uint32 origin_node)
+{
+	RawStmt    *statement = parse_one(record);
+	DdlEffects	effects;
+	List	   *checked;
+	List	   *models;
+	bool		fills_view = false;
+
+	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
+		return;
+	type_oids_expect_record(record);
+	empty_tables(record);
+	ddl_set_locals_aside(record->effects);
+	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record) ||
+		concurrent_replay_step(statement->stmt, record->step))
+		return;
+	if (IsA(statement->stmt, CreateTableAsStmt))
+	{
+		fills_view = !record->view_rows_follow && !((CreateTableAsStmt *) statement->stmt)->into->skipData;
+		((CreateTableAsStmt *) statement->stmt)->into->skipData = true;
+	}
+	models = ddl_models_create(statement->stmt, record);
+	if (!begin_checked(record, statement->stmt, &checked) || !ddl_run_record(record, statement, &effects))
+		return;
+	ddl_models_drop(models);
+	ddl_checked_end(checked, effects.touched);
+	like_copies_fit(statement->stmt, &effects, record);
+	check_effects(record, &effects);
+	schema_tables_forget(effects.dropped_tables, effects.dropped_schemas);
+	register_tables(record, origin_node);
+	schema_tables_forget_unfit(effects.touched);
+	schema_tables_follow(statement->stmt);
+	(void) schema_tables_share_numbers(effects.touched);
+	if (changes_sequence(statement->stmt))
+		number_shares_settle();
+	if (fills_view)
+		fill_view(record, (CreateTableAsStmt *) statement->stmt);
+}
+
+/* ---- a schema ---- */
+
+/* pg_dump sets what its statements need. */
+static void
+assume_setting(VariableSetStmt *statement)
+{
+	if (statement->kind == VAR_SET_VALUE)
+		(void) set_config_option(statement->name, ExtractSetVariableArgs(statement), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
+}
+
+/*
+ * Rights that somebody else than the owner has granted stand between SET and RESET SESSION AUTHORIZATION.  The setting itself is not for a worker, which has no value to
+ * return to.
+ */
+static bool
+is_grantor(const VariableSetStmt *statement, Oid *grantor)
+{
+	if (strcmp(statement->name, "session_authorization") != 0)
+		return false;
+	*grantor = statement->kind == VAR_SET_VALUE ? get_role_oid(ExtractSetVariableArgs((VariableSetStmt *) statement), true) : InvalidOid;
+	return true;
+}
+
+static void
+run_as(Oid role, RawStmt *statement, const char *script)
+{
+	Oid			saved_user;
+	int			saved_context;
+
+	GetUserIdAndSecContext(&saved_user, &saved_context);
+	SetUserIdAndSecContext(role, saved_context | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+	ddl_run_parsed(statement, script);
+	SetUserIdAndSecContext(saved_user, saved_context);
+}
+
+/* What it makes, if that has a name among relations; NULL: nothing. */
+static const char *
+new_relation_in(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+			return ((CreateStmt *) statement)->relation->relname;
+		case T_CreateTableAsStmt:
+			return ((CreateTableAsStmt *) statement)->into->rel->relname;
+		case T_ViewStmt:
+			return ((ViewStmt *) statement)->view->relname;
+		case T_CreateSeqStmt:
+			return ((CreateSeqStmt *) statement)->sequence->relname;
+		case T_IndexStmt:
+			return ((IndexStmt *) statement)->idxname;
+		default:
+			return NULL;
+	}
+}
+
+/* A script drops schema public if the cluster has none.  This node may have one of its own. */
+static bool
+drops_local_schema(Node *statement)
+{
+	DropStmt   *drop = (DropStmt *) statement;
+
+	return IsA(statement, DropStmt) && drop->removeType == OBJECT_SCHEMA &&
+		object_is_local(NamespaceRelationId, get_namespace_oid(strVal(linitial(drop->objects)), true));
+}
+
+/* False: there is nothing to do. */
+static bool
+fit_to_script(Node *statement, const DdlRecord *facts)
+{
+	const char *name = new_relation_in(statement);
+
+	if (IsA(statement, SelectStmt))
+		return false;			/* it sets the search path, as the caller has */
+	if (IsA(statement, CreateRoleStmt) && OidIsValid(get_role_oid(((CreateRoleStmt *) statement)->role, true)))
+		return false;			/* what follows makes it the same */
+	if (drops_local_schema(statement))
+		return false;
+	if (IsA(statement, CreateSchemaStmt))
+		((CreateSchemaStmt *) statement)->if_not_exists = true;
+	if (name != NULL)
+		ddl_set_local_aside(name);
+	ddl_keep_own_password(statement);
+	return ddl_fit(statement, facts);
+}
+
+typedef struct ScriptStatement
+{
+	RawStmt    *statement;
+	const char *script;
+} ScriptStatement;
+
+static void
+run_watched(void *argument)
+{
+	const ScriptStatement *run = argument;
+
+	ddl_run_parsed(run->statement, run->script);
+}
+
+/* Bounds of a partition are computed here, perhaps with the check of a domain: it is code of the table's owner. */
+static void
+run_statement(RawStmt *statement, const char *script, Oid grantor)
+{
+	ScriptStatement run = {statement, script};
+	Oid			relid = IsA(statement->stmt, AlterTableStmt) ? RangeVarGetRelid(((AlterTableStmt *) statement->stmt)->relation, NoLock, true) : InvalidOid;
+	Oid			owner = OidIsValid(relid) ? owner_of_relation(relid) : InvalidOid;
+
+	if (OidIsValid(grantor) && IsA(statement->stmt, GrantStmt))
+		run_as(grantor, statement, script);
+	else if (OidIsValid(owner) && !superuser_arg(owner))
+		owner_rights_watch(owner, run_watched, &run);
+	else
+		ddl_run_parsed(statement, script);
+}
+
+/* A script that is being run.  A copy in steps (copy_steps.h) commits between its parts. */
+typedef struct ScriptRun
+{
+	const SchemaRecord *record;
+	char	   *text;			/* without secrets; NULL before the first part */
+	List	   *statements;
+	int			next;			/* position among them */
+	int			head_length;	/* of the text before pg_dump's part */
+	List	   *selects;		/* the statements that describe column orders and type OIDs */
+	List	   *orders;
+	List	   *settings;		/* VariableSetStmt *: the last one so far of each name */
+	Oid			grantor;
+} ScriptRun;
+
+static void
+prepare_script(ScriptRun *run)
+{
+	const char *script = run->record->script;
+	List	   *statements = pg_parse_query(script);
+	ListCell   *cell;
+
+	foreach(cell, statements)
+		if (IsA(lfirst_node(RawStmt, cell)->stmt, SelectStmt))
+			run->selects = lappend(run->selects, lfirst(cell));
+	run->orders = column_orders_in(run->selects);
+	if (run->record->is_complete)
+		type_oids_separate_counter();
+	if (copy_is_in_steps())
+		run->head_length = (int) (schema_dump_definitions(script) - script);
+	run->text = ddl_text_without_secrets(script, statements);
+	run->statements = local_roles_fit_script(statements, run->record);
+}
+
+static void
+assume_and_remember(ScriptRun *run, VariableSetStmt *setting)
+{
+	ListCell   *cell;
+
+	assume_setting(setting);
+	foreach(cell, run->settings)
+		if (strcmp(lfirst_node(VariableSetStmt, cell)->name, setting->name) == 0)
+			run->settings = foreach_delete_current(run->settings, cell);
+	run->settings = lappend(run->settings, setting);
+}
+
+/* To the end of the script, or until it is time to commit. */
+static void
+run_part_of_script(void *argument)
+{
+	ScriptRun  *run = argument;
+	char	   *own_role = GetUserNameFromId(GetUserId(), false);
+	DdlRecord	facts = {.step = DDL_STEP_FIRST, .role = own_role, .session_role = own_role, .ordinary_roles = run->record->ordinary_roles};
+	ListCell   *cell;
+
+	fix_text_settings();
+	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	if (run->text == NULL)
+		prepare_script(run);
+	type_oids_expect_script(run->selects);
+	foreach(cell, run->settings)
+		assume_setting(lfirst(cell));
+	for (; run->next < list_length(run->statements); run->next++)
+	{
+		RawStmt    *statement = list_nth_node(RawStmt, run->statements, run->next);
+
+		/* The roles commit together: the next attempt would misjudge one that is half defined. */
+		if (statement->stmt_location > run->head_length && copy_step_is_full())
+			return;
+		if (!IsA(statement->stmt, VariableSetStmt))
+		{
+			if (fit_to_script(statement->stmt, &facts) && !column_order_create_child(statement, run->text, run->orders))
+				run_statement(statement, run->text, run->grantor);
+		}
+		else if (!is_grantor((VariableSetStmt *) statement->stmt, &run->grantor))
+			assume_and_remember(run, (VariableSetStmt *) statement->stmt);
+	}
+	column_order_check(run->orders);
+}
+
+static bool
+is_own_node(uint32 node_id)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return identity.node_id == node_id;
+}
+
+void
+schema_apply_script(SchemaRecord *record)
+{
+	ScriptRun	run = {.record = record};
+
+	schema_do_own_work(run_part_of_script, &run);
+	while (run.next < list_length(run.statements))
+	{
+		copy_step_commit();
+		schema_do_own_work(run_part_of_script, &run);
+	}
+}
+
+void
+schema_apply_note(const char *name, bool begins)
+{
+	internal_query_run(psprintf(begins ? "INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)" :
+								"DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
+	replicated_schemas_invalidate();
+}
+
+void
+schema_apply_forget_others(const List *records)
+{
+	StringInfoData names;
+	ListCell   *cell;
+
+	initStringInfo(&names);
+	foreach(cell, records)
+		appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_literal_cstr(((SchemaRecord *) lfirst(cell))->schema_name));
+	internal_query_run(psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name <> ALL (ARRAY[%s]::name[])", names.data));
+	replicated_schemas_invalidate();
+}
+
+/*
+ * Copies that quorum.unreplicate() left here while this node was away: elsewhere they had to be dropped before.  Like other things of this node alone, what rests on them goes
+ * with them.
+ */
+static void
+drop_copies(void *schema_name)
+{
+	Oid			type = NAMEOID;
+	Datum		value = DirectFunctionCall1(namein, CStringGetDatum(schema_name));
+	List	   *copies = internal_query_texts("SELECT format('%I.%I', n.nspname, c.relname) FROM pg_trigger AS t JOIN pg_class AS c ON c.oid = t.tgrelid"
+											  " JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE t.tgname = '" COPY_TRIGGER_NAME "' AND $1 IN (n.nspname, '')", 1, &type, &value);
+	ListCell   *cell;
+
+	foreach(cell, copies)
+	{
+		internal_query_run(psprintf("DROP TABLE %s CASCADE", (char *) lfirst(cell)));
+		ereport(LOG, (errmsg("the copy of table %s that quorum.unreplicate() left here was dropped: its schema is replicated now", (char *) lfirst(cell))));
+	}
+}
+
+/* Its rows follow as those of a table that quorum.replicate() was called for. */
+static void
+begin_schema(SchemaRecord *record, uint32 origin_node)
+{
+	bool		is_own = is_own_node(origin_node);
+	ListCell   *cell;
+
+	if (!is_own)
+	{
+		schema_do_own_work(drop_copies, record->schema_name);
+		record->script = script_for_this_version(record->script);
+		schema_apply_script(record);
+	}
+	if (!record->was_replicated)
+		schema_apply_note(record->schema_name, true);
+	database_capture_set_complete(record->is_complete);
+	local_rows_install(record->schema_name, record->local_rows);
+	foreach(cell, record->tables)
+	{
+		const DdlTable *table = lfirst(cell);
+		Oid			relid = find_table(table);
+
+		if (is_own)
+			table_apply_renew(relid);
+		else
+			schema_apply_empty_table(relid);	/* an extension's script may have filled it */
+		replicated_table_note_copying(relid, table->table_id, origin_node, false);
+	}
+}
+
+void
+schema_apply_lock(void)
+{
+	if (!replicated_schemas_lock(RowExclusiveLock))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the cluster has replicated schemas, which the installed extension version does not support"),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on this node. Apply then resumes automatically.")));
+}
+
+void
+schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint32 origin_node)
+{
+	DdlRecord	statement;
+	SchemaRecord schema;
+
+	schema_apply_lock();
+	if (operation == WRITESET_VIEW_ROWS)
+	{
+		view_rows_apply(reader);
+		return;
+	}
+	if (operation == WRITESET_DDL)
+	{
+		ddl_record_read(reader, &statement);
+		apply_statement(&statement, origin_node);
+		return;
+	}
+	schema_record_read(reader, &schema);
+	if (schema.adopted_at != InvalidXLogRecPtr)
+		adoption_apply(&schema, origin_node);
+	else if (schema.begins)
+		begin_schema(&schema, origin_node);
+	else
+	{
+		schema_apply_note(schema.schema_name, false);
+		database_capture_set_complete(false);
+	}
+}

@@ -1,0 +1,194 @@
+/*
+ * schema_copy.c
+ *	  Replicated schemas for a node that copies the tables; see the header.
+ *
+ * The donor's half is in replica/resync/snapshot_send_schemas.c.
+ *
+ * Locks: what DROP and CREATE take.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/util/internal_query.h"
+#include "ipc/rows_to_keep.h"
+#include "schema/common/ddl_record.h"
+#include "schema/common/schema_script.h"
+#include "schema/common/schema_tables.h"
+#include "schema/dump/column_order.h"
+#include "schema/dump/schema_apply.h"
+#include "schema/dump/schema_copy.h"
+#include "schema/dump/schema_dump.h"
+#include "schema/dump/schema_rebuild.h"
+#include "schema/dump/script_versions.h"
+#include "schema/relations/local_rows.h"
+#include "schema/roles/local_roles.h"
+#include "transaction/remote/catalog_difference.h"
+
+/* ---- asking the donor ---- */
+
+bool
+schema_copy_hold(PeerConnection *peer)
+{
+	if (peer_query(peer, "SELECT pg_catalog.to_regproc('quorum.hold_schemas')", 0, NULL)->rows[0][0] == NULL)
+		return false;
+	(void) peer_query(peer, "SELECT quorum.hold_schemas()", 0, NULL);
+	return true;
+}
+
+/* From its catalog, so that a donor of any release can answer. */
+static bool
+donor_is_complete(PeerConnection *peer)
+{
+	return peer_query(peer, "SELECT 1 FROM pg_catalog.pg_seclabel WHERE provider = '" CLUSTER_LABEL_PROVIDER "'"
+					  " AND label = '" COMPLETE_LABEL "'", 0, NULL)->row_count > 0;
+}
+
+List *
+schema_copy_ask(PeerConnection *peer)
+{
+	PeerResult *found;
+	PeerResult *roles;
+	List	   *ordinary_roles = NIL;
+	List	   *schemas = NIL;
+
+	found = peer_query(peer, "SELECT schema_name, script FROM quorum.schema_scripts()", 0, NULL);
+	roles = peer_query(peer, "SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper", 0, NULL);
+	for (int i = 0; i < roles->row_count; i++)
+		ordinary_roles = lappend(ordinary_roles, roles->rows[i][0]);
+	for (int i = 0; i < found->row_count; i++)
+	{
+		SchemaRecord *schema = palloc0(sizeof(SchemaRecord));
+		const char *name = found->rows[i][0];
+
+		schema->begins = true;
+		schema->is_complete = name[0] == '\0' && donor_is_complete(peer);
+		schema->schema_name = found->rows[i][0];
+
+		/* From its catalog, under the snapshot of the script: so a donor of any release gives the order. */
+		schema->script = psprintf("%s\n%s", script_for_this_version(found->rows[i][1]),
+								  peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
+		schema->ordinary_roles = ordinary_roles;
+		schema->local_rows = local_rows_ask(peer, name);
+		schemas = lappend(schemas, schema);
+	}
+	return schemas;
+}
+
+/* ---- installing ---- */
+
+static bool
+is_known(const char *name)
+{
+	Oid			schema = get_namespace_oid(name, true);
+
+	return name[0] == '\0' ? database_is_replicated() : OidIsValid(schema) && schema_is_replicated(schema);
+}
+
+/* Names a few objects of the schema; NULL if it is empty. */
+static char *
+some_contents(const char *name)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(name);
+
+	return internal_query_value(schema_contents_query, 1, &type, &value);
+}
+
+/* A new node may have come with rows that are to be kept. */
+static bool
+may_be_the_same(const char *name)
+{
+	return is_known(name) || (rows_to_keep_pending() && some_contents(name) != NULL);
+}
+
+/*
+ * Equal dumps can hide that: a child's column was dropped and added again meanwhile, or release 1.1
+ * copied the child to one of the two nodes.  In the second case this node's values may be the right ones.
+ */
+static bool
+has_other_column_order(const SchemaScript *theirs)
+{
+	List	   *relids = column_order_differences(column_orders_in(theirs->statements));
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		ereport(WARNING,
+				(errmsg("resync replaces table \"%s\", whose columns are in another order on the donor",
+						get_rel_name(lfirst_oid(cell))),
+				 errhint("Unless the table was altered meanwhile, check that its values are in the right columns.")));
+	return relids != NIL;
+}
+
+/* Where all schemas are the same, there may still be other roles, rights and settings. */
+static void
+install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_objects)
+{
+	const char *definitions = schema_dump_definitions(record->script);
+	SchemaScript *theirs = schema_script_parse(definitions);
+	SchemaScript *ours = schema_script_parse(schema_dump_definitions(schema_dump(record->schema_name)));
+	SchemaRecord others = *record;
+
+	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs))
+	{
+		schema_rebuild(record, locks, true, may_drop_local_objects);
+		return;
+	}
+	others.script = pnstrdup(record->script, definitions - record->script);
+	others.keeps_definitions = true;
+	schema_apply_script(&others);
+}
+
+void
+schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects)
+{
+	ListCell   *cell;
+
+	if (schemas == NIL && !replicated_schemas_exist())
+		return;
+	schema_apply_lock();
+	foreach(cell, schemas)
+	{
+		SchemaRecord *record = lfirst(cell);
+
+		if (may_be_the_same(record->schema_name))
+			install(record, locks, may_drop_local_objects);
+		else
+		{
+			/* The schema is not replicated here yet, so its contents are local without a label. */
+			if (!may_drop_local_objects && some_contents(record->schema_name) != NULL)
+				schema_rebuild_refuse_drop(some_contents(record->schema_name));
+			schema_rebuild(record, locks, false, may_drop_local_objects);
+		}
+		if (record->is_complete)
+			schema_do_own_work(local_roles_drop_obsolete,
+							   pnstrdup(record->script, schema_dump_definitions(record->script) - record->script));
+		if (!is_known(record->schema_name))
+			schema_apply_note(record->schema_name, true);
+		local_rows_install(record->schema_name, record->local_rows);
+	}
+	schema_apply_forget_others(schemas);
+	database_capture_set_complete(schemas != NIL && ((SchemaRecord *) linitial(schemas))->is_complete);
+}
+
+Oid
+schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id, uint32 origin_node)
+{
+	Oid			schema = get_namespace_oid(schema_name, true);
+	Oid			relid = OidIsValid(schema) && schema_is_replicated(schema) ? get_relname_relid(table_name, schema) : InvalidOid;
+
+	if (OidIsValid(relid) && replicated_table_by_relid(relid) == NULL)
+	{
+		schema_apply_empty_table(relid);
+		replicated_table_note_copying(relid, table_id, origin_node, false);
+	}
+	return relid;
+}

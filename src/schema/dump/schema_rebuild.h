@@ -1,0 +1,27 @@
+/*
+ * schema_rebuild.h
+ *	  Replaces the definitions of a replicated schema, or of the database, with a donor's.
+ *
+ * Process: apply worker, in the transaction of a resync.
+ */
+#ifndef QUORUM_SCHEMA_REBUILD_H
+#define QUORUM_SCHEMA_REBUILD_H
+
+#include "postgres.h"
+
+#include "base/util/compat.h"
+#include "schema/common/ddl_record.h"
+#include "schema/dump/copy_locks.h"
+
+/*
+ * Local objects survive unless a definition that they depend on has changed; each one that is dropped
+ * is logged, or is an error unless may_drop_local_objects.  If the schema is not a copy of the donor's,
+ * nothing in it is kept for their sake.
+ */
+extern void schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
+						   bool may_drop_local_objects);
+
+/* Raises that error. */
+pg_noreturn extern void schema_rebuild_refuse_drop(const char *objects);
+
+#endif							/* QUORUM_SCHEMA_REBUILD_H */

@@ -1,0 +1,210 @@
+/*
+ * ddl_extensions.c
+ *	  Lets the script of an extension run on other nodes as it did on the origin; see the header.
+ *
+ * Scripts such as that of postgis_topology read the session's default search path, append their
+ * schema, and make the result the path of the database and of the session.  An apply worker's default
+ * is pg_catalog alone, and its settings must outlast the statement unchanged.
+ *
+ * postgis_extensions_upgrade() sets pg_extension.extversion to "ANY", so that the ALTER EXTENSION
+ * after it runs a particular script.  The statement takes that version along.
+ *
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/sequence.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "nodes/parsenodes.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
+#include "base/node/workers.h"
+#include "base/util/hook_call.h"
+#include "base/util/internal_query.h"
+#include "log/sequences/sequence_place.h"
+#include "schema/common/ddl_text.h"
+#include "schema/common/schema_tables.h"
+#include "schema/extensions/ddl_extensions.h"
+#include "tables/apply_internal.h"
+#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/written_tables.h"
+
+/* Among the statement's settings, so it is in force for just as long as they are. */
+#define ORIGIN_PATH "quorum_origin.default_search_path"
+#define ORIGIN_VERSION "quorum_origin.extension_version"
+
+#define BUILT_IN_PATH "\"$user\", public"
+
+/* While an ALTER EXTENSION runs that begins at a version which the other nodes do not have. */
+static const char *forced_version = NULL;
+
+void
+ddl_extensions_note(DdlRecord *record)
+{
+	record->settings = lappend(record->settings, pstrdup(ORIGIN_PATH));
+	record->settings = lappend(record->settings, pstrdup(GetConfigOptionResetString("search_path")));
+	if (forced_version != NULL)
+		record->settings = lappend(lappend(record->settings, pstrdup(ORIGIN_VERSION)),
+								   pstrdup(forced_version));
+}
+
+List *
+ddl_extensions_required(Node *statement, const DdlEffects *effects)
+{
+	List	   *statements = NIL;
+	ListCell   *cell;
+
+	if (!IsA(statement, CreateExtensionStmt))
+		return NIL;
+	foreach(cell, effects->touched_in_database)
+	{
+		const ObjectAddress *object = lfirst(cell);
+		char	   *name = object->classId == ExtensionRelationId ? get_extension_name(object->objectId) : NULL;
+
+		if (name != NULL && strcmp(name, ((CreateExtensionStmt *) statement)->extname) != 0)
+			statements = lappend(statements, ddl_text_of_extension(name, statement));
+	}
+	return statements;
+}
+
+/* ---- on the origin ---- */
+
+static char *
+installed_version(const char *extension)
+{
+	Oid			type = TEXTOID;
+	Datum		name = CStringGetTextDatum(extension);
+
+	return internal_query_value("SELECT extversion FROM pg_extension WHERE extname = $1", 1, &type, &name);
+}
+
+/* If no script runs after the UPDATE of pg_extension, that row stays unexplained and COMMIT fails. */
+static void
+update_from_forced_version(UtilityCall *call)
+{
+	const char *extension = pstrdup(((AlterExtensionStmt *) call->statement->utilityStmt)->extname);
+	const char *version = installed_version(extension);
+
+	forced_version = version;
+	PG_TRY();
+	{
+		utility_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		forced_version = NULL;
+	}
+	PG_END_TRY();
+	CommandCounterIncrement();
+	if (strcmp(installed_version(extension), version) != 0)
+		catalog_rows_explain(ExtensionRelationId, 1);
+}
+
+/* A copy of the database is made with pg_dump, which relies on CREATE EXTENSION for all members. */
+static void
+change_members(UtilityCall *call)
+{
+	const AlterExtensionContentsStmt *statement = (AlterExtensionContentsStmt *) call->statement->utilityStmt;
+
+	utility_goes_on(call);
+	ereport(NOTICE,
+			(errmsg("the members of extension \"%s\" may now differ from those that its script creates",
+					statement->extname),
+			 errdetail("A node that joins or resynchronizes creates the extension from its script, "
+					   "as a restore of a dump does."),
+			 errhint("Make the same change in the extension's script on all nodes.")));
+}
+
+/* ---- on the other nodes ---- */
+
+static void
+force_version(const char *extension)
+{
+	internal_query_run(psprintf("UPDATE pg_extension SET extversion = %s WHERE extname = %s",
+								quote_literal_cstr(GetConfigOption(ORIGIN_VERSION, false, false)),
+								quote_literal_cstr(extension)));
+	CommandCounterIncrement();
+}
+
+/* The statement's own path was set with a higher priority, so only the default changes. */
+static void
+set_default_path(const char *path)
+{
+	SetConfigOption("search_path", path, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+static void
+run_script(UtilityCall *call)
+{
+	const char *origin_path = GetConfigOption(ORIGIN_PATH, true, false);
+	char	   *own_path = pstrdup(GetConfigOptionResetString("search_path"));
+	const char *origin_version = GetConfigOption(ORIGIN_VERSION, true, false);
+	Node	   *statement = call->statement->utilityStmt;
+	bool		has_drawn = apply_is_tentative && sequence_nextval_was_called();
+	int			level = NewGUCNestLevel();
+
+	if (IsA(statement, AlterExtensionStmt) && origin_version != NULL && origin_version[0] != '\0')
+		force_version(((AlterExtensionStmt *) statement)->extname);
+
+	/* A dump has no such setting, nor has a statement of release 1.1. */
+	set_default_path(origin_path != NULL && origin_path[0] != '\0' ? origin_path : BUILT_IN_PATH);
+	PG_TRY();
+	{
+		utility_goes_on(call);
+		AtEOXact_GUC(false, level); /* also undoes SET without LOCAL */
+	}
+	PG_FINALLY();
+	{
+		set_default_path(own_path);
+	}
+	PG_END_TRY();
+
+	/* Confirmation refuses nextval() in earlier statements, but a script may use its own sequences. */
+	if (!has_drawn)
+		ResetSequenceCaches();
+}
+
+/* ---- the hook ---- */
+
+static bool
+is_replicated_on_origin(void)
+{
+	return !am_apply_worker && !creating_extension && quorum_ddl != DDL_LOCAL && in_quorum_database() &&
+		database_capture_is_complete();
+}
+
+/* A script's statements are not noted one by one, but they too can rename a replicated table. */
+static void
+run_part_of_script(UtilityCall *call)
+{
+	Node	   *statement = copyObject(call->statement->utilityStmt);
+
+	utility_goes_on(call);
+	CommandCounterIncrement();
+	schema_tables_follow(statement);
+}
+
+void
+extension_script_utility(UtilityCall *call)
+{
+	Node	   *statement = call->statement->utilityStmt;
+
+	if (am_apply_worker && (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt)))
+		run_script(call);
+	else if (IsA(statement, AlterExtensionStmt) && is_replicated_on_origin() &&
+			 list_member_oid(catalogs_unexplained(), ExtensionRelationId))
+		update_from_forced_version(call);
+	else if (IsA(statement, AlterExtensionContentsStmt) && is_replicated_on_origin())
+		change_members(call);
+	else if (creating_extension && in_quorum_database() && replicated_schemas_exist())
+		run_part_of_script(call);
+	else
+		utility_goes_on(call);
+}

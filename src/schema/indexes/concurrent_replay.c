@@ -1,0 +1,487 @@
+/*
+ * concurrent_replay.c
+ *	  Applies the steps of a CONCURRENTLY statement; see the header.
+ *
+ * Locks: SHARE UPDATE EXCLUSIVE on the table; SHARE to define an index or to build it at once, and in
+ * multi-primary mode on the tables that a detach concerns; ACCESS EXCLUSIVE on a detached partition.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "commands/defrem.h"
+#include "commands/tablecmds.h"
+#include "nodes/makefuncs.h"
+#include "optimizer/optimizer.h"
+#include "parser/parse_utilcmd.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/partcache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
+#include "base/node/workers.h"
+#include "base/util/attempt.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "base/util/internal_query.h"
+#include "base/util/owner_rights.h"
+#include "schema/indexes/concurrent_replay.h"
+#include "schema/indexes/concurrently.h"
+#include "tables/apply_internal.h"
+#include "tables/table_definition.h"
+#include "transaction/sessions/writer.h"
+
+#define LARGE_TABLE_BLOCKS 1024 /* 8 MB: an index of it is built in some 100 ms */
+
+/* ---- dropping an index ---- */
+
+static char *
+name_for_remains(Oid index, const char *suffix)
+{
+	return ChooseRelationName(get_rel_name(index), NULL, suffix, get_rel_namespace(index), false);
+}
+
+/* The origin accepts duplicates from now on. */
+static void
+stop_enforcing(Oid index)
+{
+	Relation	catalog = table_open(IndexRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for index %u", index);
+	((Form_pg_index) GETSTRUCT(tuple))->indisunique = false;
+	((Form_pg_index) GETSTRUCT(tuple))->indnullsnotdistinct = false;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
+static void
+drop_index(Oid index)
+{
+	ObjectAddress address;
+
+	ObjectAddressSet(address, RelationRelationId, index);
+	performDeletion(&address, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
+	CommandCounterIncrement();
+}
+
+static List *retired = NIL;		/* OIDs, in TopTransactionContext */
+
+/* Not earlier, because a transaction that waits for its verdict would keep the table's readers out. */
+static void
+drop_retired(XactEvent event, void *unused)
+{
+	List	   *indexes = retired;
+	ListCell   *cell;
+
+	retired = NIL;
+	if (event != XACT_EVENT_PRE_COMMIT)
+		return;
+	foreach(cell, indexes)
+	{
+		const char *name = get_rel_name(lfirst_oid(cell));
+
+		if (name == NULL || !is_name_of_remains(name))
+			continue;			/* it was dropped, or the step was rolled back */
+		PushActiveSnapshot(GetTransactionSnapshot());
+		if (ConditionalLockRelationOid(IndexGetRelation(lfirst_oid(cell), false), AccessExclusiveLock))
+			drop_index(lfirst_oid(cell));
+		else
+			index_builder_want();
+		PopActiveSnapshot();
+	}
+}
+
+/*
+ * Apply cannot wait for the table's users, so the index only gives up its name.  It is dropped at the commit
+ * if there are none, and otherwise by the index builder.
+ */
+static void
+retire_index(Oid index)
+{
+	static bool is_registered = false;
+	MemoryContext old_context;
+
+	if (get_index_ref_constraints(index) != NIL)
+	{
+		drop_index(index);		/* with the local foreign keys that need it */
+		return;
+	}
+	index_leave_invalid(index, true);
+	stop_enforcing(index);
+	if (!is_name_of_remains(get_rel_name(index)))
+		RenameRelationInternal(index, name_for_remains(index, "ccold"), true, true);
+	CommandCounterIncrement();
+	if (!is_registered)
+		RegisterXactCallback(drop_retired, NULL);
+	is_registered = true;
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	retired = lappend_oid(retired, index);
+	MemoryContextSwitchTo(old_context);
+}
+
+/* ---- making an index valid ---- */
+
+/* REINDEX would lock the index itself, which every query on the table opens, valid or not. */
+static void
+replace_by_copy(void *argument)
+{
+	Oid			index = *(Oid *) argument;
+	Relation	table = table_open(IndexGetRelation(index, false), ShareLock);
+	OwnerRights saved;
+	Oid			copy;
+
+	owner_rights_assume(&saved, table->rd_rel->relowner);
+	copy = index_concurrently_create_copy(table, index, get_rel_tablespace(index), name_for_remains(index, "ccnew"));
+	owner_rights_restore(&saved);
+	CommandCounterIncrement();
+	rebuild_index(copy);
+	CommandCounterIncrement();
+	index_concurrently_swap(copy, index, name_for_remains(index, "ccold"));
+	CacheInvalidateRelcache(table);
+	CommandCounterIncrement();
+	retire_index(index);
+	table_close(table, NoLock);
+}
+
+/* As for any new index: if a user's function fails on this node alone, apply goes on without the index. */
+static void
+build_now(Oid index)
+{
+	Attempt		attempt;
+	ErrorData  *volatile error = NULL;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		owner_rights_look_into_functions(replace_by_copy, &index);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		error = attempt_failed(&attempt);
+	}
+	PG_END_TRY();
+	if (error == NULL)
+		return;
+	if (apply_is_tentative || error_is_transient(error) || !own_indexes_give_up_new(index, error->message))
+		ReThrowError(error);
+	owner_rights_forget_failed_function();
+}
+
+static void
+make_valid(Oid index, Oid table, bool is_unique)
+{
+	bool		should_wait;
+
+	if (get_index_isvalid(index) || own_indexes_is_unbuilt(index))
+		return;
+	should_wait = ddl_index_is_for_builder(table, is_unique) ||
+		(!is_unique && !ConditionalLockRelationOid(table, ShareLock));
+	if (!should_wait || !own_indexes_leave_to_builder(index))
+		build_now(index);
+}
+
+/* ---- steps ---- */
+
+/* Locks the table first, because the index builder may be about to give that name to another index. */
+static Oid
+find_index(const char *schema_name, const char *name, Oid *table)
+{
+	Oid			schema = schema_name != NULL ? get_namespace_oid(schema_name, true) : InvalidOid;
+	Oid			index = get_relname_relid(name, schema);
+
+	*table = OidIsValid(index) ? IndexGetRelation(index, true) : InvalidOid;
+	if (!OidIsValid(*table))
+		return InvalidOid;
+	LockRelationOid(*table, ShareUpdateExclusiveLock);
+	index = get_relname_relid(name, schema);
+	return relation_has_replicated_schema(index) ? index : InvalidOid;
+}
+
+static void
+apply_drop_step(const DropStmt *statement, DdlStep step)
+{
+	RangeVar   *name = makeRangeVarFromNameList(linitial_node(List, statement->objects));
+	Oid			table;
+	Oid			index = find_index(name->schemaname, name->relname, &table);
+
+	/* It is missing if it was left by a failure under pg_quorum 1.1. */
+	if (OidIsValid(index) && step == DDL_STEP_FIRST)
+		index_leave_invalid(index, true);
+	else if (OidIsValid(index))
+		retire_index(index);
+}
+
+/* Returns false if the index is missing, for the same reason.  Then the statement creates it. */
+static bool
+apply_valid_step(const IndexStmt *statement)
+{
+	Oid			table;
+	Oid			index;
+
+	if (statement->idxname == NULL)
+		writeset_malformed("an index without a name is made valid");
+	index = find_index(statement->relation->schemaname, statement->idxname, &table);
+	if (OidIsValid(index))
+		make_valid(index, table, statement->unique);
+	return OidIsValid(index);
+}
+
+bool
+concurrent_replay_step(Node *statement, DdlStep step)
+{
+	bool		is_done = false;
+
+	if (step == DDL_STEP_WHOLE)
+		return false;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (IsA(statement, DropStmt))
+	{
+		apply_drop_step((DropStmt *) statement, step);
+		is_done = true;
+	}
+	else if (IsA(statement, IndexStmt) && step == DDL_STEP_LAST)
+		is_done = apply_valid_step((IndexStmt *) statement);
+	else if (IsA(statement, AlterTableStmt) && step == DDL_STEP_LAST)
+		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype = AT_DetachPartitionFinalize;
+	PopActiveSnapshot();
+	return is_done;
+}
+
+/* ---- statements that the utility hook takes over ---- */
+
+static void
+define_invalid_index(IndexStmt *statement, const char *text)
+{
+	Oid			table = RangeVarGetRelid(statement->relation, ShareLock, false);
+	Oid			index;
+
+	statement->concurrent = false;
+	index = define_unbuilt_index(table, transformIndexStmt(table, statement, text));
+	CommandCounterIncrement();
+	if (OidIsValid(index))
+		index_leave_invalid(index, false);
+}
+
+/* Runs one command of ALTER TABLE under the lock that DETACH CONCURRENTLY takes, instead of its own. */
+static void
+alter_concurrently(const UtilityCall *call, Oid relid, AlterTableType subtype, Node *definition)
+{
+	AlterTableUtilityContext context = {.pstmt = call->statement, .queryString = call->query, .relid = relid};
+	AlterTableStmt *statement = makeNode(AlterTableStmt);
+	AlterTableCmd *command = makeNode(AlterTableCmd);
+
+	command->subtype = subtype;
+	command->def = definition;
+	statement->relation = makeRangeVar(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid), -1);
+	statement->cmds = list_make1(command);
+	statement->objtype = OBJECT_TABLE;
+	AlterTable(statement, ShareUpdateExclusiveLock, &context);
+	CommandCounterIncrement();
+}
+
+/* The CHECK constraint that PostgreSQL puts in place of the partition bound, or NULL if it adds none. */
+static Constraint *
+constraint_for_bound(Oid parent_id, Oid partition_id)
+{
+	Relation	parent = table_open(parent_id, NoLock);
+	Relation	partition = table_open(partition_id, NoLock);
+	List	   *bound = (List *) eval_const_expressions(NULL, (Node *) RelationGetPartitionQual(partition));
+	Constraint *constraint = NULL;
+
+	if (RelationGetPartitionKey(parent)->strategy != PARTITION_STRATEGY_HASH &&
+		!PartConstraintImpliedByRelConstraint(partition, bound))
+	{
+		constraint = makeNode(Constraint);
+		constraint->contype = CONSTR_CHECK;
+		constraint->cooked_expr = nodeToString(make_ands_explicit(bound));
+		constraint->initially_valid = constraint->skip_validation = true;
+		constraint->location = -1;
+#if PG_VERSION_NUM >= 180000
+		constraint->is_enforced = true;
+#endif
+	}
+	table_close(partition, NoLock);
+	table_close(parent, NoLock);
+	return constraint;
+}
+
+static void
+set_detach_pending(Oid parent, Oid partition, bool is_pending)
+{
+	Relation	catalog = table_open(InheritsRelationId, RowExclusiveLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(partition));
+	scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	if (!HeapTupleIsValid(tuple) || ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent != parent)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("relation \"%s\" is not a partition of relation \"%s\"",
+						get_rel_name(partition), get_rel_name(parent))));
+	tuple = heap_copytuple(tuple);
+	((Form_pg_inherits) GETSTRUCT(tuple))->inhdetachpending = is_pending;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	systable_endscan(scan);
+	table_close(catalog, RowExclusiveLock);
+	CacheInvalidateRelcacheByRelid(parent);
+	CommandCounterIncrement();
+}
+
+static void
+begin_detach(const UtilityCall *call, Oid parent, Oid partition)
+{
+	Constraint *constraint = constraint_for_bound(parent, partition);
+	ListCell   *cell;
+
+	/* These are among the entry's certified keys, which protect only what apply locks. */
+	if (writer_is_each_node())
+		foreach(cell, tables_concerned_by_detach(parent, partition))
+			LockRelationOid(lfirst_oid(cell), ShareLock);
+	if (constraint != NULL)
+		alter_concurrently(call, partition, AT_AddConstraint, (Node *) constraint);
+	set_detach_pending(parent, partition, true);
+}
+
+/* FINALIZE itself would wait for every older snapshot on this node, whichever tables it reads. */
+static void
+finish_detach(const UtilityCall *call, Oid parent, Oid partition, PartitionCmd *command)
+{
+	set_detach_pending(parent, partition, false);
+	command->concurrent = false;
+	alter_concurrently(call, parent, AT_DetachPartition, (Node *) command);
+}
+
+/* Returns false if the statement is no step of a concurrent detach. */
+static bool
+run_detach_step(const UtilityCall *call, const AlterTableStmt *statement)
+{
+	const AlterTableCmd *command = statement->cmds != NIL ? linitial(statement->cmds) : NULL;
+	PartitionCmd *detach;
+	Oid			parent;
+	Oid			partition;
+
+	if (command == NULL || (command->subtype != AT_DetachPartitionFinalize &&
+							!(command->subtype == AT_DetachPartition && ((PartitionCmd *) command->def)->concurrent)))
+		return false;
+	detach = copyObject(castNode(PartitionCmd, command->def));
+	parent = RangeVarGetRelid(statement->relation, ShareUpdateExclusiveLock, false);
+	partition = RangeVarGetRelid(detach->name, ShareUpdateExclusiveLock, false);
+	if (command->subtype == AT_DetachPartitionFinalize)
+		finish_detach(call, parent, partition, detach);
+	else
+		begin_detach(call, parent, partition);
+	return true;
+}
+
+void
+concurrent_replay_utility(UtilityCall *call)
+{
+	Node	   *node = call->statement->utilityStmt;
+
+	if (am_apply_worker && IsA(node, IndexStmt) && ((IndexStmt *) node)->concurrent)
+		define_invalid_index(copyObject((IndexStmt *) node), call->query);
+	else if (!am_apply_worker || !IsA(node, AlterTableStmt) || !run_detach_step(call, (AlterTableStmt *) node))
+		utility_goes_on(call);
+}
+
+/* ---- scripts ---- */
+
+#define IN_DUMP(relid) \
+	" JOIN pg_class AS c ON c.oid = " relid " JOIN pg_namespace AS n ON n.oid = c.relnamespace" \
+	" WHERE n.nspname !~ '^pg_' AND (n.nspname = $1 OR ($1 = '' AND n.nspname <> 'quorum'))"
+
+/* The OID, the definition, and a statement that attaches it to a partitioned index, if it is. */
+static const char invalid_indexes_query[] =
+	"SELECT c.oid, pg_get_indexdef(c.oid), coalesce((SELECT format('ALTER INDEX %s ATTACH PARTITION %s;',"
+	"  inhparent::regclass, inhrelid::regclass) FROM pg_inherits WHERE inhrelid = c.oid), '')"
+	" FROM pg_index AS i" IN_DUMP("i.indexrelid")
+	" AND NOT i.indisvalid AND c.relkind = 'i' AND c.relname !~ '_cc(new|old)[0-9]*$'"
+	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.classoid = 'pg_class'::regclass"
+	"  AND l.objoid IN (c.oid, i.indrelid) AND l.provider = '" LOCAL_OBJECT_PROVIDER "')"
+	" ORDER BY c.relname, n.nspname";
+
+static const char pending_detaches_query[] =
+	"SELECT format('ALTER TABLE %s DETACH PARTITION %s CONCURRENTLY;', inhparent::regclass, inhrelid::regclass)"
+	" FROM pg_inherits" IN_DUMP("inhrelid")
+	" AND inhdetachpending AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.classoid = 'pg_class'::regclass"
+	"  AND l.objoid IN (c.oid, inhparent) AND l.provider = '" LOCAL_OBJECT_PROVIDER "') ORDER BY 1";
+
+char *
+concurrent_replay_script(const char *schema_name)
+{
+	bool		has_steps = log_format_in_force() >= LOG_FORMAT_DDL_STEPS;
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(schema_name);
+	List	   *rows = internal_query_texts(invalid_indexes_query, 1, &type, &value);
+	StringInfoData script;
+	ListCell   *cell;
+
+	initStringInfo(&script);
+	for (int i = 0; i < list_length(rows); i += 3)
+	{
+		const char *definition = list_nth(rows, i + 1);
+		const char *name = strstr(definition, "INDEX ") + strlen("INDEX ");
+		bool		is_left_invalid = index_looks_left_invalid(atooid(list_nth(rows, i)));
+
+		/* The others are valid in the cluster, and only this node has not built them. */
+		if (has_steps || !is_left_invalid)
+			appendStringInfo(&script, "%.*s%s%s;%s\n", (int) (name - definition), definition,
+							 is_left_invalid ? "CONCURRENTLY " : "", name, (char *) list_nth(rows, i + 2));
+	}
+	if (has_steps)
+		foreach(cell, internal_query_texts(pending_detaches_query, 1, &type, &value))
+			appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
+	return script.data;
+}
+
+/* The log would stand still meanwhile.  A unique index may be what finds rows, unless they have a primary key; and where this node writes, too, it is to be there. */
+bool
+ddl_index_is_for_builder(Oid relid, bool is_unique)
+{
+	uint64		blocks = 0;
+	ListCell   *cell;
+
+	if (is_unique && writer_is_each_node())
+		return false;
+	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	relation = table_open(lfirst_oid(cell), AccessShareLock);
+		bool		is_fit = !is_unique || relation->rd_rel->relkind != RELKIND_RELATION || OidIsValid(primary_key_index(relation));
+
+		if (relation->rd_rel->relkind == RELKIND_RELATION)
+			blocks += RelationGetNumberOfBlocks(relation);
+		table_close(relation, NoLock);
+		if (!is_fit)
+			return false;
+	}
+	return blocks > LARGE_TABLE_BLOCKS;
+}

@@ -1,0 +1,194 @@
+/*
+ * index_validity.c
+ *	  An invalid index of a replicated schema becomes valid on all nodes or on none.
+ *
+ * Several statements can make an index valid: the end of CREATE INDEX CONCURRENTLY, REINDEX, and whatever
+ * gives the table new files.  A unique index that is valid on one node only would reject rows that the
+ * others accept.  So after each transaction of such a statement we look at what it has done.  The origin
+ * logs each index that it has made valid, and the other nodes build it.  Where nothing is logged, the
+ * index is marked invalid again.
+ *
+ * REINDEX of a valid index stays local, and the index builder removes what it leaves after a failure.
+ *
+ * Process: client backends, and the workers that replay their statements.
+ *
+ * Locks: the statement's, and those of concurrently_exclude_writers().
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "nodes/parsenodes.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/ruleutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/workers.h"
+#include "base/util/hook_call.h"
+#include "schema/common/ddl_session.h"
+#include "schema/common/ddl_wait.h"
+#include "schema/indexes/concurrently.h"
+#include "schema/indexes/maintenance_scope.h"
+#include "tables/apply_internal.h"
+#include "tables/index_builder.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/written_tables.h"
+#include "transaction/sessions/writer.h"
+
+typedef struct Watch
+{
+	NodeTag		statement;
+	CommandId	first_command;	/* of the statement, in the current transaction */
+} Watch;
+
+static Watch *current = NULL;
+static bool may_leave_remains = false;
+
+static void
+log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
+{
+	DdlRecord	record = {.step = DDL_STEP_LAST, .effects = ""};
+	bool		is_renamed = strcmp(get_rel_name(index), NameStr(before->name)) != 0 ||
+		get_rel_namespace(index) != before->schema;
+	StringInfoData bytes;
+
+	writer_check();
+	(void) replicated_schemas_lock(RowExclusiveLock);
+	maintenance_scope_end();	/* it is about to wait for apply */
+
+	/* No row may enter the log before this entry unless the index here has accepted it. */
+	concurrently_exclude_writers(before->is_unique ? list_make1_oid(before->table) : NIL);
+	ddl_session_note(&record);
+	record.statement = pg_get_indexdef_string(index);
+	initStringInfo(&bytes);
+	ddl_record_put(&bytes, &record);
+
+	/* After CREATE INDEX an event trigger may have used the index already, or given it this name. */
+	capture_add_at(watch->statement == T_IndexStmt && !is_renamed ? 0 : capture_place(), bytes.data, bytes.len);
+	if (!writer_is_each_node())
+		ddl_wait_at_commit();
+}
+
+static void
+handle_valid(const Watch *watch, const InvalidIndex *before, Oid index)
+{
+	bool		is_for_all = quorum_ddl != DDL_LOCAL && (writer_is_one() || writer_is_each_node());
+
+	if (am_apply_worker)
+	{
+		/* The origin may have skipped it.  If not, its next operation says so. */
+		if (before->is_unique)
+			index_leave_invalid(index, false);
+	}
+	else if (watch->statement == T_VacuumStmt || watch->statement == T_ClusterStmt)
+		index_leave_invalid(index, true);
+	else if (before->is_unique || watch->statement != T_ReindexStmt || is_for_all)
+		log_valid(watch, before, index);
+
+	/* Otherwise it is the repair of a plain index on a follower, which no other node depends on. */
+}
+
+static void
+look_at_indexes(const Watch *watch)
+{
+	ListCell   *cell;
+
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return;
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, invalid_indexes_before(watch->first_command))
+	{
+		const InvalidIndex *before = lfirst(cell);
+		Oid			index = get_relname_relid(NameStr(before->name), before->schema);
+
+		if (!OidIsValid(index))
+			index = before->index;	/* an event trigger may have renamed it */
+		if (!index_state_is_uncommitted(index))
+			continue;
+
+		/* Writers certify a unique key once its index is maintained, but cache that by table. */
+		CacheInvalidateRelcacheByRelid(before->table);
+		if (get_index_isvalid(index) && !is_name_of_remains(NameStr(before->name)) &&
+			relation_has_replicated_schema(index))
+			handle_valid(watch, before, index);
+	}
+	PopActiveSnapshot();
+}
+
+/* Registered after the callback of commit_gate.c, and therefore called before it. */
+static void
+at_transaction_end(XactEvent event, void *unused)
+{
+	if (event == XACT_EVENT_PRE_COMMIT && current != NULL)
+	{
+		look_at_indexes(current);
+		current->first_command = FirstCommandId;
+		may_leave_remains = current->statement == T_ReindexStmt;
+	}
+	else if (event == XACT_EVENT_ABORT && may_leave_remains)
+	{
+		may_leave_remains = false;
+		index_builder_want();
+		index_builder_note_commit();
+	}
+}
+
+static bool
+can_make_valid(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_IndexStmt:
+			return ((IndexStmt *) statement)->concurrent;
+		case T_AlterTableStmt:
+		case T_ClusterStmt:
+		case T_RefreshMatViewStmt:
+		case T_ReindexStmt:
+		case T_TruncateStmt:
+			return true;
+		case T_VacuumStmt:
+			return is_vacuum_full((VacuumStmt *) statement);
+		default:
+			return false;
+	}
+}
+
+void
+validity_utility(UtilityCall *call)
+{
+	static bool is_registered = false;
+	Watch		watch = {nodeTag(call->statement->utilityStmt)};
+	Watch	   *outer = current;
+
+	if (!can_make_valid(call->statement->utilityStmt) || call->context == PROCESS_UTILITY_SUBCOMMAND ||
+		!IsTransactionState() || !in_quorum_database() || !replicated_schemas_exist() ||
+		log_format_in_force() < LOG_FORMAT_DDL_STEPS)
+	{
+		utility_goes_on(call);
+		return;
+	}
+	if (!is_registered)
+		RegisterXactCallback(at_transaction_end, NULL);
+	is_registered = true;
+	CommandCounterIncrement();
+	watch.first_command = GetCurrentCommandId(false);
+	current = &watch;
+	PG_TRY();
+	{
+		utility_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		current = outer;
+	}
+	PG_END_TRY();
+	look_at_indexes(&watch);
+	if (watch.statement == T_ReindexStmt)
+		may_leave_remains = false;
+}

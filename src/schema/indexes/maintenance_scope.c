@@ -1,0 +1,111 @@
+/*
+ * maintenance_scope.c
+ *	  Marks a backend while it is at VACUUM FULL, CLUSTER, REINDEX or CREATE INDEX.  Process: client backend.
+ *
+ * These hold strong locks for long, and would have to begin anew if the apply worker had them aborted; so they delay this node, visibly, and no other.
+ *
+ * Invariants
+ *	 1. The mark is set before the statement takes its first lock, and stays until its last is gone: that is after the statement, at the end of its
+ *		transaction.
+ *	 2. In a transaction block, a function or a list of statements it ends with the statement: what follows could take as long as it likes.
+ *	 3. VACUUM FULL, and what is done CONCURRENTLY, commit within the statement and stay marked, until they have something for the log.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/defrem.h"
+#include "nodes/parsenodes.h"
+#include "tcop/utility.h"
+
+#include "base/node/maintenance.h"
+#include "base/util/hook_call.h"
+#include "schema/indexes/maintenance_scope.h"
+#include "transaction/capture/capture.h"
+
+static int	statement_depth = 0;
+static bool is_marked = false;
+
+bool
+is_vacuum_full(const VacuumStmt *statement)
+{
+	ListCell   *cell;
+
+	if (!statement->is_vacuumcmd)
+		return false;
+	foreach(cell, statement->options)
+	{
+		DefElem    *option = lfirst_node(DefElem, cell);
+
+		if (strcmp(option->defname, "full") == 0)
+			return defGetBoolean(option);
+	}
+	return false;
+}
+
+static bool
+is_maintenance(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_IndexStmt:
+		case T_ReindexStmt:
+		case T_ClusterStmt:
+			return true;
+		case T_VacuumStmt:
+			return is_vacuum_full((VacuumStmt *) statement);
+		default:
+			return false;
+	}
+}
+
+static void
+mark(bool on)
+{
+	if (is_marked == on)
+		return;
+	is_marked = on;
+	maintenance_set(on);
+}
+
+void
+maintenance_scope_end(void)
+{
+	mark(false);
+}
+
+void
+maintenance_utility(UtilityCall *call)
+{
+	if (!is_maintenance(call->statement->utilityStmt))
+	{
+		utility_goes_on(call);
+		return;
+	}
+	mark(true);
+	statement_depth++;
+	PG_TRY();
+	{
+		utility_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		statement_depth--;
+	}
+	PG_END_TRY();
+	if (statement_depth == 0 && (call->context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()))
+		mark(false);
+}
+
+/* After the locks' release would be better still, but no callback is: whoever waits for them is about to get them. */
+pg_attribute_hot static void
+at_transaction_end(XactEvent event, void *argument)
+{
+	if (event == XACT_EVENT_ABORT || (event == XACT_EVENT_COMMIT && statement_depth == 0))
+		mark(false);
+}
+
+void
+maintenance_scope_init(void)
+{
+	RegisterXactCallback(at_transaction_end, NULL);
+}

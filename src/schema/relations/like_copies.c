@@ -1,0 +1,189 @@
+/*
+ * like_copies.c
+ *	  Corrects what LIKE has copied on a replica; see the header.
+ *
+ * The record's effects name the indexes.  The rest is among its constants, which older nodes
+ * ignore for these statements.
+ *
+ * Locks: only on objects that the statement has created.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_statistic_ext.h"
+#include "commands/comment.h"
+#include "nodes/parsenodes.h"
+#include "utils/lsyscache.h"
+
+#include "schema/common/schema_tables.h"
+#include "schema/definitions/definition_text.h"
+#include "schema/relations/like_copies.h"
+
+/* Names of constants.  The first tells an empty list from a record of an older node. */
+#define HAS_STATISTICS_LIST "listed statistics"
+#define STATISTICS_FORMAT	"statistics %s"
+#define COMMENT_FORMAT		"comment on %s %s"
+
+List *
+like_clauses(Node *statement)
+{
+	List	   *clauses = NIL;
+	ListCell   *cell;
+
+	if (IsA(statement, TableLikeClause))
+		return list_make1(statement);
+	if (IsA(statement, CreateSchemaStmt))
+		foreach(cell, ((CreateSchemaStmt *) statement)->schemaElts)
+			clauses = list_concat(clauses, like_clauses(lfirst(cell)));
+	if (IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt))
+		foreach(cell, ((CreateStmt *) statement)->tableElts)
+			clauses = list_concat(clauses, like_clauses(lfirst(cell)));
+	return clauses;
+}
+
+static bool
+includes(Node *statement, TableLikeOption option)
+{
+	ListCell   *cell;
+
+	foreach(cell, like_clauses(statement))
+		if ((lfirst_node(TableLikeClause, cell)->options & option) != 0)
+			return true;
+	return false;
+}
+
+static bool
+is_index(const ObjectAddress *object)
+{
+	return object->classId == RelationRelationId && OidIsValid(IndexGetRelation(object->objectId, true));
+}
+
+/* ---- comments ---- */
+
+typedef struct CommentTarget
+{
+	ObjectAddress object;
+	char	   *constant;
+} CommentTarget;
+
+static List *
+add_target(List *targets, ObjectAddress object)
+{
+	const char *identity = getObjectIdentity(&object, true);
+	CommentTarget *target;
+
+	if (identity == NULL)		/* already dropped */
+		return targets;
+	target = palloc(sizeof(CommentTarget));
+	target->object = object;
+	target->constant = psprintf(COMMENT_FORMAT, getObjectTypeDescription(&object, true),
+								definition_plain_names(identity));
+	return lappend(targets, target);
+}
+
+/* The new objects of the kinds whose comments LIKE copies. */
+static List *
+comment_targets(Node *statement, const DdlEffects *effects)
+{
+	List	   *targets = NIL;
+	ListCell   *cell;
+
+	if (!includes(statement, CREATE_TABLE_LIKE_COMMENTS))
+		return NIL;
+	foreach(cell, effects->touched)
+	{
+		ObjectAddress object = *(ObjectAddress *) lfirst(cell);
+
+		if (is_index(&object) || object.classId == ConstraintRelationId || object.classId == StatisticExtRelationId)
+			targets = add_target(targets, object);
+		else if (object.classId == RelationRelationId)
+			for (AttrNumber column = 1; get_attname(object.objectId, column, true) != NULL; column++)
+				targets = add_target(targets, (ObjectAddress) {RelationRelationId, object.objectId, column});
+	}
+	return targets;
+}
+
+/* ---- the origin ---- */
+
+void
+like_copies_note(Node *statement, const DdlEffects *effects, DdlRecord *record)
+{
+	ListCell   *cell;
+
+	if (includes(statement, CREATE_TABLE_LIKE_STATISTICS))
+	{
+		ddl_record_add_constant(record, HAS_STATISTICS_LIST, "");
+		foreach(cell, effects->statistics)
+			ddl_record_add_constant(record, psprintf(STATISTICS_FORMAT, (char *) lfirst(cell)), "");
+	}
+	foreach(cell, comment_targets(statement, effects))
+	{
+		const CommentTarget *target = lfirst(cell);
+		char	   *comment = GetComment(target->object.objectId, target->object.classId, target->object.objectSubId);
+
+		ddl_record_add_constant(record, target->constant, comment != NULL ? comment : "");
+	}
+}
+
+/* ---- a replica ---- */
+
+static bool
+is_extra_statistics(const ObjectAddress *object, const DdlRecord *record)
+{
+	Datum		name;
+
+	return object->classId == StatisticExtRelationId && ddl_record_constant(record, HAS_STATISTICS_LIST) != NULL &&
+		ddl_object_column(StatisticExtRelationId, StatisticExtOidIndexId, Anum_pg_statistic_ext_oid,
+						  object->objectId, Anum_pg_statistic_ext_stxname, &name) &&
+		ddl_record_constant(record, psprintf(STATISTICS_FORMAT, DatumGetCString(name))) == NULL;
+}
+
+static void
+drop_objects(void *objects)
+{
+	performMultipleDeletions(objects, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	CommandCounterIncrement();
+}
+
+static void
+drop_extra_copies(DdlEffects *effects, const DdlRecord *record)
+{
+	ObjectAddresses *extra = new_object_addresses();
+	ListCell   *cell;
+
+	foreach(cell, effects->made)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		/* No constraint can be added concurrently, and a partition's index follows its parent's. */
+		if (is_extra_statistics(object, record) ||
+			(is_index(object) && !OidIsValid(get_index_constraint(object->objectId)) &&
+			 ddl_effects_forget_extra(effects, object->objectId, record->effects) &&
+			 !get_rel_relispartition(object->objectId)))
+			add_exact_object_address(object, extra);
+	}
+	schema_do_own_work(drop_objects, extra);
+}
+
+void
+like_copies_fit(Node *statement, DdlEffects *effects, const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	if (like_clauses(statement) == NIL)
+		return;
+	drop_extra_copies(effects, record);
+	foreach(cell, comment_targets(statement, effects))
+	{
+		const CommentTarget *target = lfirst(cell);
+		const char *comment = ddl_record_constant(record, target->constant);
+
+		if (comment != NULL)	/* an empty one removes the comment */
+			CreateComments(target->object.objectId, target->object.classId, target->object.objectSubId, comment);
+	}
+	CommandCounterIncrement();
+}

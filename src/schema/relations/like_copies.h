@@ -1,0 +1,29 @@
+/*
+ * like_copies.h
+ *	  Makes CREATE TABLE (LIKE source) copy the same indexes, statistics and comments on all nodes.
+ *
+ * LIKE holds only ACCESS SHARE on its source, so other transactions can add these before the
+ * statement commits, which is when a replica runs it.  A replica may also have local indexes.  A
+ * stronger lock would make LIKE wait for VACUUM and for index builds, so the replica corrects its
+ * result instead.  A copy that is missing or different there is refused, like any other difference.
+ */
+#ifndef QUORUM_LIKE_COPIES_H
+#define QUORUM_LIKE_COPIES_H
+
+#include "postgres.h"
+
+#include "nodes/nodes.h"
+
+#include "schema/common/ddl_effects.h"
+#include "schema/common/ddl_record.h"
+
+/* All LIKE clauses of a statement, in the same order on each node. */
+extern List *like_clauses(Node *statement);
+
+/* On the origin, after the statement: lists the new statistics and comments in the record. */
+extern void like_copies_note(Node *statement, const DdlEffects *effects, DdlRecord *record);
+
+/* On a replica, after the statement: drops the extra copies, and sets the origin's comments. */
+extern void like_copies_fit(Node *statement, DdlEffects *effects, const DdlRecord *record);
+
+#endif							/* QUORUM_LIKE_COPIES_H */

@@ -1,0 +1,205 @@
+/*
+ * ddl_checked.c
+ *	  Constraints that the origin of a statement has checked; see the header.
+ *
+ * ALTER COLUMN … TYPE makes the checks of a table anew, and looks at the rows unless they are marked as not valid.  So they are, while it runs.  VALIDATE CONSTRAINT does
+ * nothing else than to look at the rows and to set that mark.
+ *
+ * Locks: ROW EXCLUSIVE on pg_constraint.  Nobody else changes definitions here.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
+#include "nodes/makefuncs.h"
+#include "nodes/parsenodes.h"
+#include "parser/parse_type.h"
+#include "storage/lockdefs.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "schema/replay/ddl_checked.h"
+
+typedef struct CheckedConstraint
+{
+	Oid			relid;			/* InvalidOid: the one that a domain gets */
+	char	   *name;			/* it may get another number */
+} CheckedConstraint;
+
+static void
+mark(Oid constraint, bool is_valid)
+{
+	Relation	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	Form_pg_constraint form;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for constraint %u", constraint);
+	form = (Form_pg_constraint) GETSTRUCT(tuple);
+	form->convalidated = is_valid;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	if (OidIsValid(form->conrelid))
+		CacheInvalidateRelcacheByRelid(form->conrelid);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
+/* ---- before ---- */
+
+static CheckedConstraint *
+make_checked(Oid relid, const char *name)
+{
+	CheckedConstraint *checked = palloc(sizeof(CheckedConstraint));
+
+	checked->relid = relid;
+	checked->name = pstrdup(name);
+	return checked;
+}
+
+/* Those checks of a table that are valid now. */
+static List *
+list_valid_checks(Oid relid)
+{
+	Relation	catalog = table_open(ConstraintRelationId, AccessShareLock);
+	List	   *found = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_constraint_conrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	scan = systable_beginscan(catalog, ConstraintRelidTypidNameIndexId, true, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_constraint form = (Form_pg_constraint) GETSTRUCT(tuple);
+
+		if (form->contype == CONSTRAINT_CHECK && form->convalidated)
+			found = lappend(found, make_checked(relid, NameStr(form->conname)));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return found;
+}
+
+static List *
+suspend_checks(const List *relids)
+{
+	List	   *suspended = NIL;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		suspended = list_concat(suspended, list_valid_checks(lfirst_oid(cell)));
+	foreach(cell, suspended)
+	{
+		const CheckedConstraint *check = lfirst(cell);
+
+		mark(get_relation_constraint_oid(check->relid, check->name, false), false);
+	}
+	return suspended;
+}
+
+static bool
+is_check(Oid relid, const char *name)
+{
+	Oid			constraint = get_relation_constraint_oid(relid, name, true);
+	HeapTuple	tuple = OidIsValid(constraint) ? SearchSysCache1(CONSTROID, ObjectIdGetDatum(constraint)) : NULL;
+	bool		result;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	result = ((Form_pg_constraint) GETSTRUCT(tuple))->contype == CONSTRAINT_CHECK;
+	ReleaseSysCache(tuple);
+	return result;
+}
+
+static List *
+begin_alter_table(AlterTableStmt *statement)
+{
+	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
+	List	   *relids = OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
+	List	   *checked = NIL;
+	bool		changes_type = false;
+	ListCell   *cell;
+	ListCell   *child;
+
+	foreach(cell, statement->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		changes_type |= command->subtype == AT_AlterColumnType;
+		if (command->subtype != AT_ValidateConstraint || !is_check(relid, command->name))
+			continue;
+		foreach(child, relids)
+			if (is_check(lfirst_oid(child), command->name))
+				checked = lappend(checked, make_checked(lfirst_oid(child), command->name));
+		statement->cmds = foreach_delete_current(statement->cmds, cell);
+	}
+	return changes_type ? list_concat(checked, suspend_checks(relids)) : checked;
+}
+
+/* False: it only looks at the values. */
+static bool
+begin_alter_domain(AlterDomainStmt *statement, List **checked)
+{
+	Oid			domain;
+	Oid			constraint;
+
+	if (statement->subtype == 'C' && !castNode(Constraint, statement->def)->skip_validation)
+	{
+		castNode(Constraint, statement->def)->skip_validation = true;
+		*checked = list_make1(make_checked(InvalidOid, ""));
+	}
+	if (statement->subtype != 'V')
+		return true;
+	domain = typenameTypeId(NULL, makeTypeNameFromNameList(statement->typeName));
+	constraint = get_domain_constraint_oid(domain, statement->name, false);
+	mark(constraint, true);
+	return false;
+}
+
+bool
+ddl_checked_begin(Node *statement, List **checked)
+{
+	*checked = NIL;
+	if (IsA(statement, AlterTableStmt))
+		*checked = begin_alter_table((AlterTableStmt *) statement);
+	return !IsA(statement, AlterDomainStmt) || begin_alter_domain((AlterDomainStmt *) statement, checked);
+}
+
+/* ---- after ---- */
+
+/* The server may have made up its name. */
+static void
+end_alter_domain(const List *touched)
+{
+	ListCell   *cell;
+
+	foreach(cell, touched)
+		if (((ObjectAddress *) lfirst(cell))->classId == ConstraintRelationId)
+			mark(((ObjectAddress *) lfirst(cell))->objectId, true);
+}
+
+void
+ddl_checked_end(const List *checked, const List *touched)
+{
+	ListCell   *cell;
+
+	foreach(cell, checked)
+	{
+		const CheckedConstraint *check = lfirst(cell);
+		Oid			constraint = OidIsValid(check->relid) ? get_relation_constraint_oid(check->relid, check->name, true) : InvalidOid;
+
+		if (!OidIsValid(check->relid))
+			end_alter_domain(touched);
+		else if (OidIsValid(constraint))
+			mark(constraint, true);
+	}
+}

@@ -1,0 +1,168 @@
+/*
+ * ddl_needed_indexes.c
+ *	  Has indexes built that a statement needs; see the header.
+ *
+ * The server takes no invalid index for a foreign key, a constraint, the identity of rows or CLUSTER, and what it is attached to stays invalid for good.  Everything else
+ * goes on without it.
+ *
+ * Process: apply worker.  Locks: SHARE UPDATE EXCLUSIVE on tables with such indexes, and those of REINDEX.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
+#include "nodes/parsenodes.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "schema/common/ddl_session.h"
+#include "schema/replay/ddl_needed_indexes.h"
+#include "tables/apply_internal.h"
+
+static bool
+is_unique(Oid index)
+{
+	HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+	bool		result = HeapTupleIsValid(tuple) && ((Form_pg_index) GETSTRUCT(tuple))->indisunique;
+
+	if (HeapTupleIsValid(tuple))
+		ReleaseSysCache(tuple);
+	return result;
+}
+
+/* ---- which: lists of Oid ---- */
+
+static List *
+referred_to(const RangeVar *table)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+	List	   *indexes = OidIsValid(relid) ? own_indexes_unbuilt(relid) : NIL;
+	ListCell   *cell;
+
+	foreach(cell, indexes)
+		if (!is_unique(lfirst_oid(cell)))
+			indexes = foreach_delete_current(indexes, cell);
+	return indexes;
+}
+
+/* Those of a table and its partitions that belong to none of a partitioned one yet. */
+static List *
+unattached(Oid relid)
+{
+	List	   *indexes = own_indexes_unbuilt(relid);
+	ListCell   *cell;
+
+	foreach(cell, indexes)
+		if (get_rel_relispartition(lfirst_oid(cell)))
+			indexes = foreach_delete_current(indexes, cell);
+	return indexes;
+}
+
+static List *
+attached(const RangeVar *name)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+
+	switch (OidIsValid(relid) ? get_rel_relkind(relid) : '\0')
+	{
+		case RELKIND_INDEX:
+			return list_make1_oid(relid);
+		case RELKIND_RELATION:
+		case RELKIND_PARTITIONED_TABLE:
+			return unattached(relid);
+		default:
+			return NIL;
+	}
+}
+
+static List *
+named(const RangeVar *table, const char *index)
+{
+	Oid			relid = index != NULL ? RangeVarGetRelid(table, NoLock, true) : InvalidOid;
+
+	return OidIsValid(relid) ? list_make1_oid(get_relname_relid(index, get_rel_namespace(relid))) : NIL;
+}
+
+static List *
+needed_by_constraint(const RangeVar *table, const Constraint *constraint)
+{
+	return constraint->contype == CONSTR_FOREIGN ? referred_to(constraint->pktable) : named(table, constraint->indexname);
+}
+
+/* Of a table that is made or gets them: a column with its constraints, or a constraint. */
+static List *
+needed_by_element(const RangeVar *table, Node *element)
+{
+	List	   *indexes = NIL;
+	ListCell   *cell;
+
+	if (IsA(element, Constraint))
+		return needed_by_constraint(table, (Constraint *) element);
+	if (IsA(element, ColumnDef))
+		foreach(cell, ((ColumnDef *) element)->constraints)
+			indexes = list_concat(indexes, needed_by_constraint(table, lfirst_node(Constraint, cell)));
+	return indexes;
+}
+
+static List *
+needed_by_command(const RangeVar *table, const AlterTableCmd *command)
+{
+	switch (command->subtype)
+	{
+		case AT_AddColumn:
+		case AT_AddConstraint:
+			return needed_by_element(table, command->def);
+		case AT_ClusterOn:
+			return named(table, command->name);
+		case AT_ReplicaIdentity:
+			return named(table, castNode(ReplicaIdentityStmt, command->def)->name);
+		case AT_AttachPartition:
+			return attached(castNode(PartitionCmd, command->def)->name);
+		default:
+			return NIL;
+	}
+}
+
+/* That of a partitioned table takes those which its partitions have. */
+static List *
+needed_by_index(const IndexStmt *statement)
+{
+	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
+
+	return OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? unattached(relid) : NIL;
+}
+
+static List *
+needed_by(Node *statement)
+{
+	List	   *indexes = NIL;
+	ListCell   *cell;
+
+	if (IsA(statement, IndexStmt))
+		return needed_by_index((IndexStmt *) statement);
+	if (IsA(statement, CreateStmt))
+		foreach(cell, ((CreateStmt *) statement)->tableElts)
+			indexes = list_concat(indexes, needed_by_element(((CreateStmt *) statement)->relation, lfirst(cell)));
+	if (IsA(statement, AlterTableStmt))
+		foreach(cell, ((AlterTableStmt *) statement)->cmds)
+			indexes = list_concat(indexes, needed_by_command(((AlterTableStmt *) statement)->relation, lfirst_node(AlterTableCmd, cell)));
+	return indexes;
+}
+
+void
+ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
+{
+	int			level = NewGUCNestLevel();
+	List	   *indexes;
+	ListCell   *cell;
+
+	ddl_session_assume(record, InvalidOid);
+	ddl_session_name_user(record);
+	indexes = needed_by(statement);
+	AtEOXact_GUC(true, level);
+	foreach(cell, indexes)
+		if (own_indexes_is_unbuilt(lfirst_oid(cell)))
+			own_indexes_finish(lfirst_oid(cell));
+}

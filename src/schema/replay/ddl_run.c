@@ -1,0 +1,338 @@
+/*
+ * ddl_run.c
+ *	  Runs a statement of another node with the rights of its role; see the header.
+ *
+ * Process: apply worker, a superuser.  The statement runs as the role that ran it, in a security-restricted operation: code of users in it can neither change the role
+ * nor leave anything behind that runs later.
+ *
+ * The role may have fewer rights here than at the origin, which has checked them, or not be here at all.  The log can't wait for that: then the statement runs as a
+ * superuser, functions of users in it as the role (base/util/owner_rights.h), and what it has made is given to the role.
+ *
+ * An index that calls functions of users may fail here alone.  Then it is made without being built, as one that is given up (tables/own_indexes.h): statements that name
+ * it later find it.
+ *
+ * Locks: the statement's.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "commands/tablecmds.h"
+#include "commands/typecmds.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "parser/parse_utilcmd.h"
+#include "storage/bufmgr.h"
+#include "tcop/dest.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+#include "utils/acl.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/index_remains.h"
+#include "base/util/attempt.h"
+#include "base/util/compat.h"
+#include "base/util/owner_rights.h"
+#include "schema/common/ddl_secrets.h"
+#include "schema/common/ddl_session.h"
+#include "schema/indexes/concurrent_replay.h"
+#include "schema/replay/ddl_fit.h"
+#include "schema/replay/ddl_needed_indexes.h"
+#include "schema/replay/ddl_run.h"
+#include "schema/roles/ddl_roles.h"
+#include "tables/apply_internal.h"
+#include "tables/table_definition.h"
+#include "transaction/sessions/writer.h"
+
+typedef struct Run
+{
+	const DdlRecord *record;
+	RawStmt    *statement;
+	DdlEffects *effects;
+	Oid			role;
+	const ErrorData *reason;	/* why it is tried in another way */
+} Run;
+
+/* What functions in its query wrote at the origin is in the log already. */
+static void
+refresh_view(RefreshMatViewStmt *statement, const char *text)
+{
+	bool		saved = XactReadOnly;
+
+	XactReadOnly = true;
+	refresh_materialized_view(statement, text);
+	XactReadOnly = saved;
+}
+
+typedef struct ParsedStatement
+{
+	RawStmt    *statement;
+	const char *text;
+} ParsedStatement;
+
+static void
+run_parsed(void *argument)
+{
+	RawStmt    *statement = ((ParsedStatement *) argument)->statement;
+	const char *text = ((ParsedStatement *) argument)->text;
+	List	   *plans;
+	ListCell   *cell;
+
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	plans = pg_plan_queries(pg_analyze_and_rewrite_fixedparams(statement, text, NULL, 0, NULL), text, CURSOR_OPT_PARALLEL_OK, NULL);
+	foreach(cell, plans)
+	{
+		PlannedStmt *plan = lfirst_node(PlannedStmt, cell);
+
+		if (plan->utilityStmt == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg("malformed write set: a statement that changes no schema")));
+		if (IsA(plan->utilityStmt, RefreshMatViewStmt))
+			refresh_view((RefreshMatViewStmt *) plan->utilityStmt, text);
+		else
+			ProcessUtility(plan, text, false, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+		CommandCounterIncrement();
+	}
+	PopActiveSnapshot();
+}
+
+/* The server itself becomes the owner while it builds an index, and calls nothing for the key of partitions. */
+static bool
+calls_nothing_as_superuser(Node *statement)
+{
+	return !superuser() || IsA(statement, IndexStmt) ||
+		(IsA(statement, CreateStmt) && ((CreateStmt *) statement)->partspec != NULL && ((CreateStmt *) statement)->partbound == NULL);
+}
+
+static void
+run_with_rights(void *argument)
+{
+	if (calls_nothing_as_superuser(((ParsedStatement *) argument)->statement->stmt))
+		owner_rights_look_into_functions(run_parsed, argument);
+	else
+		run_parsed(argument);
+}
+
+void
+ddl_run_parsed(RawStmt *statement, const char *text)
+{
+	ParsedStatement parsed = {statement, text};
+
+	ddl_guard_secrets(statement->stmt, run_with_rights, &parsed);
+}
+
+/* ---- as its role ---- */
+
+static void
+run_as_role(const Run *run)
+{
+	Oid			saved_user;
+	int			saved_context;
+
+	GetUserIdAndSecContext(&saved_user, &saved_context);
+	SetUserIdAndSecContext(run->role, saved_context | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+	ddl_run_parsed(copyObject(run->statement), run->record->statement);
+	SetUserIdAndSecContext(saved_user, saved_context);
+}
+
+/* ---- as a superuser, for it ---- */
+
+static void
+run_for_role(void *argument)
+{
+	const Run  *run = argument;
+
+	ddl_run_parsed(copyObject(run->statement), run->record->statement);
+}
+
+static void
+give_to_role(const Run *run)
+{
+	ListCell   *cell;
+
+	foreach(cell, run->effects->made)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		/* A table rewrite creates a transient table with a row type, and drops both. */
+		if (getObjectDescription(object, true) == NULL)
+			continue;
+		if (object->classId == RelationRelationId)
+			ATExecChangeOwner(object->objectId, run->role, true, AccessExclusiveLock);
+		else if (object->classId == TypeRelationId)
+			AlterTypeOwner_oid(object->objectId, run->role, true);
+		else
+			change_owner_of_object(object->classId, object->objectId, run->role);
+		CommandCounterIncrement();
+	}
+}
+
+static void
+run_as_superuser(const Run *run)
+{
+	ddl_session_name_user(run->record);
+	owner_rights_watch(run->role, run_for_role, (void *) run);
+	give_to_role(run);
+}
+
+/* ---- one attempt ---- */
+
+/* The error if there was one. */
+static ErrorData *
+try_to(const Run *run, void (*action) (const Run *run))
+{
+	Attempt		attempt;
+	ErrorData  *volatile error = NULL;
+
+	attempt_begin(&attempt);
+	ddl_effects_begin(run->effects, NULL);
+	PG_TRY();
+	{
+		int			level = NewGUCNestLevel();
+
+		ddl_session_assume(run->record, run->role);
+		action(run);
+		AtEOXact_GUC(true, level);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		error = attempt_failed(&attempt);
+	}
+	PG_END_TRY();
+	ddl_effects_end(run->effects);
+	return error;
+}
+
+/* ---- indexes that can't be built here, or not now ---- */
+
+/* Without a reason it will be built later.  That of a partitioned table is one for each partition. */
+static void
+leave_index(Oid index, const ErrorData *reason)
+{
+	ListCell   *cell;
+
+	foreach(cell, find_all_inheritors(index, NoLock, NULL))
+	{
+		if (get_rel_relkind(lfirst_oid(cell)) != RELKIND_INDEX)
+			continue;
+		if (reason == NULL && !own_indexes_leave_to_builder(lfirst_oid(cell)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("unique index that calls user-defined functions is built synchronously during apply")));
+		if (reason != NULL && !own_indexes_give_up_new(lfirst_oid(cell), reason->message))
+			ReThrowError((ErrorData *) reason);
+	}
+}
+
+typedef struct UnbuiltIndex
+{
+	Oid			relid;
+	IndexStmt  *statement;
+	Oid			index;
+} UnbuiltIndex;
+
+static void
+define_index(void *argument)
+{
+	UnbuiltIndex *unbuilt = argument;
+
+	unbuilt->index = define_unbuilt_index(unbuilt->relid, unbuilt->statement);
+}
+
+static void
+make_unbuilt_index(const Run *run)
+{
+	IndexStmt  *statement = copyObject(castNode(IndexStmt, run->statement->stmt));
+	UnbuiltIndex unbuilt;
+
+	ddl_session_name_user(run->record);
+	unbuilt.relid = RangeVarGetRelid(statement->relation, ShareLock, false);
+	unbuilt.statement = transformIndexStmt(unbuilt.relid, statement, run->record->statement);
+	owner_rights_look_into_functions(define_index, &unbuilt);
+	CommandCounterIncrement();
+	leave_index(unbuilt.index, run->reason);
+}
+
+static bool
+is_for_builder(const Run *run)
+{
+	IndexStmt  *statement = (IndexStmt *) run->statement->stmt;
+	int			level;
+	Oid			relid;
+
+	if (!IsA(statement, IndexStmt) || statement->excludeOpNames != NIL || statement->concurrent)
+		return false;
+	level = NewGUCNestLevel();
+	ddl_session_assume(run->record, InvalidOid);
+	ddl_session_name_user(run->record);
+	relid = RangeVarGetRelid(statement->relation, NoLock, true);
+	AtEOXact_GUC(true, level);
+	return OidIsValid(relid) && ddl_index_is_for_builder(relid, statement->unique);
+}
+
+static bool
+is_of_index(Node *statement)
+{
+	return (IsA(statement, AlterTableStmt) && ((AlterTableStmt *) statement)->objtype == OBJECT_INDEX) ||
+		(IsA(statement, RenameStmt) && ((RenameStmt *) statement)->renameType == OBJECT_INDEX) ||
+		(IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_INDEX);
+}
+
+/*
+ * Some failures are not worth stopping apply for: a view can be refreshed again, a role can be fixed
+ * by hand, and a missing index is one that a failed CREATE INDEX CONCURRENTLY left on the origin.
+ * During confirmation the first two are errors, because the transaction can still be refused.
+ */
+static bool
+can_be_done_without(Node *statement, const ErrorData *error)
+{
+	return (!apply_is_tentative && (IsA(statement, RefreshMatViewStmt) || ddl_is_of_roles(statement))) ||
+		(is_of_index(statement) && (error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE));
+}
+
+bool
+ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
+{
+	bool		is_here = ddl_role_fits(record->role, record->role_is_superuser ? NIL : list_make1(record->role));
+	Run			run = {record, statement, effects, is_here ? get_role_oid(record->role, false) : role_of_nobody(), NULL};
+	List	   *remains = IsA(statement->stmt, AlterTableStmt) ? index_remains() : NIL;
+	ErrorData  *error;
+
+	ddl_finish_needed_indexes(record, statement->stmt);
+	if (is_for_builder(&run) && try_to(&run, make_unbuilt_index) == NULL)
+		return true;
+	error = is_here ? try_to(&run, run_as_role) : NULL;
+	if (!is_here || (error != NULL && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE))
+		error = try_to(&run, run_as_superuser);
+	if (error != NULL && IsA(statement->stmt, IndexStmt) && !error_is_transient(error) && !apply_is_tentative)
+	{
+		run.reason = error;
+		owner_rights_forget_failed_function();
+		error = try_to(&run, make_unbuilt_index);
+	}
+	if (error == NULL)
+	{
+		index_remains_drop_rebuilt(remains);
+		return true;
+	}
+	if (!can_be_done_without(statement->stmt, error) || error_is_transient(error))
+		ReThrowError(error);
+	owner_rights_forget_failed_function();
+	ereport(WARNING,
+			(errmsg("a replicated statement failed on this node and was skipped"),
+			 errdetail_internal("%s: %s", error->message, record->statement),
+			 errhint("Fix the cause, and run the statement again on its origin node.")));
+	return false;
+}

@@ -1,0 +1,605 @@
+/*
+ * local_roles.c
+ *	  Keeps replicated statements from taking over a role that this node has for itself.
+ *
+ * A CREATE ROLE or a rename in the log succeeded at its origin, so the cluster had no role of that
+ * name, and one that exists here is local.  A script (replicate_database(), a join, a resync)
+ * creates all roles of the cluster, and most of those that exist here are the same ones;
+ * judge_role() tells them apart.
+ *
+ * Process: apply worker, except for local_roles_describe() and local_roles_leave_out().
+ *
+ * Locks: those of ALTER ROLE ... RENAME; database_state_lock_commits().
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_type.h"
+#include "commands/defrem.h"
+#include "commands/seclabel.h"
+#include "commands/user.h"
+#include "miscadmin.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+
+#include "base/catalog/database_state.h"
+#include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/internal_query.h"
+#include "schema/common/extension_guard.h"
+#include "schema/common/schema_script.h"
+#include "schema/common/security_labels.h"
+#include "schema/roles/database_properties.h"
+#include "schema/roles/ddl_roles.h"
+#include "schema/roles/local_roles.h"
+#include "tables/large_object_apply.h"
+
+/* ---- freeing a name ---- */
+
+/* Under another name pg_dump or the other nodes could not log in, or the library not find it. */
+static bool
+must_keep_name(const char *name)
+{
+	return get_role_oid(name, true) == BOOTSTRAP_SUPERUSERID || is_extension_role(name) ||
+		ddl_is_login_of_peers(name);
+}
+
+/* Does a role have the name, or will one of the statements (RawStmt) create it? */
+static bool
+is_taken(const char *name, const List *statements)
+{
+	ListCell   *cell;
+
+	foreach(cell, statements)
+	{
+		Node	   *statement = lfirst_node(RawStmt, cell)->stmt;
+
+		if (IsA(statement, CreateRoleStmt) && strcmp(((CreateRoleStmt *) statement)->role, name) == 0)
+			return true;
+	}
+	return OidIsValid(get_role_oid(name, true));
+}
+
+static void
+rename_local_role(const char *name, const List *statements)
+{
+	char	   *new_name = makeObjectName(name, NULL, "local");
+
+	for (int i = 1; is_taken(new_name, statements); i++)
+		new_name = makeObjectName(name, NULL, psprintf("local%d", i));
+	(void) RenameRole(name, new_name);
+	CommandCounterIncrement();
+	if (database_capture_is_complete())
+		object_make_local(AuthIdRelationId, get_role_oid(new_name, false));
+	ereport(WARNING,
+			(errmsg("local role \"%s\" was renamed to \"%s\"", name, new_name),
+			 errdetail("The cluster has a different role of that name."),
+			 errhint("Use the new name in clients and in pg_hba.conf. "
+					 "An MD5 password must be set again.")));
+}
+
+static void
+warn_unchanged(const char *name)
+{
+	ereport(WARNING,
+			(errmsg("replicated statement was not applied to local role \"%s\"", name),
+			 errdetail("The role of that name on the other node is a different one."),
+			 errhint("Give the two roles different names.")));
+}
+
+/* Returns false if the name stays taken. */
+static bool
+free_name(const char *name)
+{
+	if (!OidIsValid(get_role_oid(name, true)))
+		return true;
+	if (must_keep_name(name))
+	{
+		warn_unchanged(name);
+		return false;
+	}
+	rename_local_role(name, NIL);
+	return true;
+}
+
+/* ---- statements in the log ---- */
+
+/*
+ * A statement that lacks privileges here is run again by a superuser, because its origin has
+ * checked them.  But an ordinary user cannot have changed a superuser or the replication login
+ * there without being a member of it, so the role of that name here is a different one.
+ */
+static bool
+may_change(const char *name, const DdlRecord *record)
+{
+	Oid			role = name != NULL ? get_role_oid(name, true) : InvalidOid;
+	Oid			user = get_role_oid(record->role, true);
+
+	if (record->role_is_superuser || !OidIsValid(role))
+		return true;
+	if (!superuser_arg(role) && !(has_rolreplication(role) && ddl_is_login_of_peers(name)))
+		return true;
+	if (OidIsValid(user) && !superuser_arg(user) && is_member_of_role(user, role))
+		return true;
+	warn_unchanged(name);
+	return false;
+}
+
+/* Of a RoleSpec, or of the AccessPriv by which GRANT names a role.  NULL for PUBLIC. */
+static const char *
+name_in(Node *role)
+{
+	return IsA(role, AccessPriv) ? ((AccessPriv *) role)->priv_name : ((RoleSpec *) role)->rolename;
+}
+
+/* Returns false if no role is left. */
+static bool
+keep_changeable(List **roles, const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	foreach(cell, *roles)
+		if (!may_change(name_in(lfirst(cell)), record))
+			*roles = foreach_delete_current(*roles, cell);
+	return *roles != NIL;
+}
+
+static bool
+fit_create(CreateRoleStmt *statement, const DdlRecord *record)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->options)
+	{
+		DefElem    *option = lfirst_node(DefElem, cell);
+		List	   *groups = (List *) option->arg;
+
+		if (strcmp(option->defname, "addroleto") != 0)
+			continue;
+		(void) keep_changeable(&groups, record);
+		option->arg = (Node *) groups;
+	}
+	return free_name(statement->role);
+}
+
+static bool
+fit_rename(const RenameStmt *statement, const DdlRecord *record)
+{
+	if (statement->renameType != OBJECT_ROLE)
+		return true;
+	if (!may_change(statement->subname, record))
+		return false;
+
+	/* Even if the old name is missing here, later statements will mean the renamed role. */
+	return free_name(statement->newname);
+}
+
+bool
+local_roles_fit_statement(Node *statement, const DdlRecord *record)
+{
+	switch (nodeTag(statement))
+	{
+		case T_CreateRoleStmt:
+			return fit_create((CreateRoleStmt *) statement, record);
+		case T_RenameStmt:
+			return fit_rename((RenameStmt *) statement, record);
+		case T_AlterRoleStmt:
+			return may_change(((AlterRoleStmt *) statement)->role->rolename, record);
+		case T_AlterRoleSetStmt:
+			return ((AlterRoleSetStmt *) statement)->role == NULL ||
+				may_change(((AlterRoleSetStmt *) statement)->role->rolename, record);
+		case T_DropRoleStmt:
+			return keep_changeable(&((DropRoleStmt *) statement)->roles, record);
+		case T_GrantRoleStmt:
+			return keep_changeable(&((GrantRoleStmt *) statement)->granted_roles, record);
+		case T_DropOwnedStmt:
+			return keep_changeable(&((DropOwnedStmt *) statement)->roles, record);
+		case T_ReassignOwnedStmt:
+			return keep_changeable(&((ReassignOwnedStmt *) statement)->roles, record);
+		default:
+			return true;
+	}
+}
+
+/* ---- scripts ---- */
+
+/* Conditions on pg_shdepend AS s, which records what each role owns and has privileges on. */
+#define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
+#define IS_IN_THIS_DATABASE \
+	"(s.dbid = " THIS_DATABASE \
+	" OR (s.classid, s.objid) = ('pg_database'::regclass, " THIS_DATABASE "))"
+#define IS_ELSEWHERE \
+	"(NOT " IS_IN_THIS_DATABASE \
+	" AND (s.dbid <> 0 OR s.classid IN ('pg_database'::regclass, 'pg_tablespace'::regclass)))"
+
+/* In hex, because a name may contain a line break. */
+#define COMMENT_ON_ROLE "'-- used elsewhere: ' || encode(textsend(r.rolname::text), 'hex') || E'\\n'"
+#define ROLES_USED_ELSEWHERE \
+	" FROM pg_roles AS r WHERE EXISTS (SELECT FROM pg_shdepend AS s WHERE s.refobjid = r.oid" \
+	" AND s.refclassid = 'pg_authid'::regclass AND " IS_ELSEWHERE ")"
+
+/* Directly or through a group; not through the roles of the extension, which every node has. */
+static const char used_here_query[] =
+	"SELECT 1 FROM pg_shdepend AS s WHERE s.refclassid = 'pg_authid'::regclass"
+	" AND " IS_IN_THIS_DATABASE " AND (s.refobjid = $1 OR s.refobjid IN"
+	" (SELECT roleid FROM pg_auth_members WHERE member = $1"
+	"  AND pg_get_userbyid(roleid) !~ '^quorum_')) LIMIT 1";
+
+static const char groups_query[] =
+	"SELECT pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = $1";
+
+typedef enum RoleVerdict
+{
+	ROLE_OF_CLUSTER,			/* the script makes it the same as on the other node */
+	ROLE_IN_THE_WAY,			/* it is renamed */
+	ROLE_LEFT_ALONE				/* it keeps its name, attributes and password */
+} RoleVerdict;
+
+static List *
+ask_about_role(const char *query, Oid role)
+{
+	Oid			type = OIDOID;
+	Datum		value = ObjectIdGetDatum(role);
+
+	return internal_query_texts(query, 1, &type, &value);
+}
+
+char *
+local_roles_describe(void)
+{
+	char	   *lines = internal_query_value("SELECT string_agg(" COMMENT_ON_ROLE ", '')"
+											 ROLES_USED_ELSEWHERE, 0, NULL, NULL);
+
+	return lines != NULL ? lines : pstrdup("");
+}
+
+static bool
+lists_role(const List *roles, const char *name)
+{
+	ListCell   *cell;
+
+	foreach(cell, roles)
+		if (name_in(lfirst(cell)) != NULL && strcmp(name_in(lfirst(cell)), name) == 0)
+			return true;
+	return false;
+}
+
+static bool
+alters_role(Node *statement, const char *name)
+{
+	return IsA(statement, AlterRoleStmt) &&
+		lists_role(list_make1(((AlterRoleStmt *) statement)->role), name);
+}
+
+static bool
+grants_role(Node *statement, const char *name)
+{
+	return IsA(statement, GrantRoleStmt) &&
+		lists_role(((GrantRoleStmt *) statement)->granted_roles, name);
+}
+
+/* The role whose attributes, settings, comment, label or privileges a statement of pg_dumpall sets. */
+static const char *
+role_described_by(Node *statement)
+{
+	const char *name = NULL;
+
+	if (IsA(statement, CreateRoleStmt))
+		name = ((CreateRoleStmt *) statement)->role;
+	else if (IsA(statement, AlterRoleStmt))
+		name = ((AlterRoleStmt *) statement)->role->rolename;
+	else if (IsA(statement, AlterRoleSetStmt) && ((AlterRoleSetStmt *) statement)->role != NULL)
+		name = ((AlterRoleSetStmt *) statement)->role->rolename;
+	else if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_ROLE)
+		name = strVal(((CommentStmt *) statement)->object);
+	else if (IsA(statement, SecLabelStmt) && ((SecLabelStmt *) statement)->objtype == OBJECT_ROLE)
+		name = strVal(((SecLabelStmt *) statement)->object);
+	else if (IsA(statement, GrantRoleStmt))
+		name = name_in(linitial(((GrantRoleStmt *) statement)->grantee_roles));
+	else if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_PARAMETER_ACL)
+		name = name_in(linitial(((GrantStmt *) statement)->grantees));
+	return name != NULL ? name : "";
+}
+
+static bool
+concerns_one_of(Node *statement, const void *names)
+{
+	ListCell   *cell;
+
+	foreach(cell, (const List *) names)
+		if (strcmp(role_described_by(statement), lfirst(cell)) == 0 || grants_role(statement, lfirst(cell)))
+			return true;
+	return false;
+}
+
+/* Privileges on the database itself do not count: the script leaves out those of local roles. */
+static const char unused_local_roles_query[] =
+	"SELECT pg_get_userbyid(objoid) FROM pg_shseclabel"
+	" WHERE classoid = 'pg_authid'::regclass AND provider = '" LOCAL_OBJECT_PROVIDER "'"
+	" AND NOT EXISTS (SELECT FROM pg_shdepend AS s WHERE (s.refclassid, s.refobjid) = (classoid, objoid)"
+	"  AND (s.dbid = " THIS_DATABASE " OR (s.deptype = 'o' AND " IS_IN_THIS_DATABASE ")))";
+
+char *
+local_roles_leave_out(const char *script)
+{
+	List	   *names = internal_query_texts(unused_local_roles_query, 0, NULL, NULL);
+
+	return names != NIL ? schema_script_without(script, concerns_one_of, names) : pstrdup(script);
+}
+
+static bool
+is_local_in_script(const char *name, const List *statements)
+{
+	ListCell   *cell;
+
+	foreach(cell, statements)
+		if (security_label_is_ours(lfirst_node(RawStmt, cell)->stmt) &&
+			strcmp(role_described_by(lfirst_node(RawStmt, cell)->stmt), name) == 0)
+			return true;
+	return false;
+}
+
+static bool
+has_password_of_script(const char *name, const List *statements)
+{
+	ListCell   *cell;
+
+	foreach(cell, statements)
+		if (alters_role(lfirst_node(RawStmt, cell)->stmt, name))
+			return ddl_sets_stored_password((AlterRoleStmt *) lfirst_node(RawStmt, cell)->stmt);
+	return false;
+}
+
+static bool
+script_grants(const List *statements, const char *group, const char *member)
+{
+	ListCell   *cell;
+
+	foreach(cell, statements)
+	{
+		Node	   *statement = lfirst_node(RawStmt, cell)->stmt;
+
+		if (grants_role(statement, group) &&
+			lists_role(((GrantRoleStmt *) statement)->grantee_roles, member))
+			return true;
+	}
+	return false;
+}
+
+static bool
+owns_replicated_table(Oid role)
+{
+	ListCell   *cell;
+
+	foreach(cell, ask_about_role("SELECT oid FROM pg_class WHERE relowner = $1 AND relkind IN ('r', 'p')", role))
+		if (relation_has_replicated_schema(atooid(lfirst(cell))))
+			return true;
+	return false;
+}
+
+/*
+ * Unless a label tells where a role came from, this asks what the cluster's role would gain by
+ * becoming the one that is here.  If it gains nothing, the name decides, which is what an
+ * administrator expects who has created the role on every node.
+ */
+static RoleVerdict
+judge_role(const char *name, const List *statements, const SchemaRecord *record)
+{
+	Oid			role = get_role_oid(name, false);
+	bool		is_superuser_only_here = !ddl_role_fits(name, record->ordinary_roles);
+	bool		has_labels = record->is_complete && database_capture_is_complete();
+	List	   *comment;
+	ListCell   *cell;
+
+	if (is_local_in_script(name, statements))
+		return ROLE_LEFT_ALONE;
+	if (must_keep_name(name))
+		return is_superuser_only_here ? ROLE_LEFT_ALONE : ROLE_OF_CLUSTER;
+
+	/* Whoever can log in as the one can log in as the other already. */
+	if (has_password_of_script(name, statements))
+		return ROLE_OF_CLUSTER;
+
+	/* A role of the cluster that was demoted while this node was away is a superuser only here, too. */
+	if (owns_replicated_table(role))
+		return ROLE_OF_CLUSTER;
+	if (has_labels ? object_is_local(AuthIdRelationId, role) : is_superuser_only_here)
+		return ROLE_IN_THE_WAY;
+	if (ask_about_role(used_here_query, role) != NIL)
+		return ROLE_OF_CLUSTER;
+
+	/* If the other node also uses it outside this database, each node has one for itself. */
+	comment = ask_about_role("SELECT " COMMENT_ON_ROLE ROLES_USED_ELSEWHERE " AND r.oid = $1", role);
+	if (comment != NIL && schema_script_find_mark(record->script, linitial(comment)) != NULL)
+		return ROLE_LEFT_ALONE;
+	if (has_labels)
+		return ROLE_OF_CLUSTER;
+	if (comment != NIL)
+		return ROLE_IN_THE_WAY;
+
+	foreach(cell, ask_about_role(groups_query, role))
+		if (!script_grants(statements, lfirst(cell), name))
+			return ROLE_IN_THE_WAY;
+	return ROLE_OF_CLUSTER;
+}
+
+static List *
+leave_alone(List *statements, const char *name, const SchemaRecord *record)
+{
+	bool		may_be_granted = ddl_role_fits(name, record->ordinary_roles);
+	ListCell   *cell;
+
+	foreach(cell, statements)
+	{
+		Node	   *statement = lfirst_node(RawStmt, cell)->stmt;
+
+		if (alters_role(statement, name) || (!may_be_granted && grants_role(statement, name)))
+			statements = foreach_delete_current(statements, cell);
+	}
+	ereport(LOG, (errmsg("local role \"%s\" keeps its attributes and its password", name)));
+	return statements;
+}
+
+/* The roles of this node (Oid), without the predefined ones, that the script does not create. */
+static List *
+list_other_roles(const List *statements)
+{
+	List	   *others = NIL;
+	ListCell   *cell;
+
+	foreach(cell, internal_query_texts("SELECT oid FROM pg_authid WHERE rolname !~ '^pg_'", 0, NULL, NULL))
+		others = lappend_oid(others, atooid(lfirst(cell)));
+	foreach(cell, statements)
+	{
+		CreateRoleStmt *create = (CreateRoleStmt *) lfirst_node(RawStmt, cell)->stmt;
+
+		if (IsA(create, CreateRoleStmt))
+			others = list_delete_oid(others, get_role_oid(create->role, true));
+	}
+	return others;
+}
+
+/* Release 1.1 did not replicate a DROP ROLE from another database, so this may be a dropped role. */
+static void
+label_other_role(Oid role)
+{
+	if (object_is_local(AuthIdRelationId, role))
+		return;
+	object_make_local(AuthIdRelationId, role);
+	if (database_is_replicated() && !database_capture_is_complete())
+		ereport(WARNING,
+				(errmsg("role \"%s\" is not a role of the cluster, and is now a local role",
+						GetUserNameFromId(role, false)),
+				 errdetail("It keeps its attributes, password and privileges on this node."),
+				 errhint("If the role was dropped on another node, set quorum.ddl to \"local\" "
+						 "and drop it here too.")));
+}
+
+/*
+ * Until capture is complete on this node, a role that the cluster lacks may be a local one without
+ * a label.  It gets its label now, and so is never dropped by mistake.
+ */
+static List *
+list_own_roles(const List *statements)
+{
+	List	   *own = NIL;
+	ListCell   *cell;
+
+	foreach(cell, list_other_roles(statements))
+	{
+		Oid			role = lfirst_oid(cell);
+
+		if (!database_capture_is_complete() || must_keep_name(GetUserNameFromId(role, false)))
+			label_other_role(role);
+		if (object_is_local(AuthIdRelationId, role))
+			own = lappend_oid(own, role);
+	}
+	return own;
+}
+
+/* Completing a database of release 1.1 adds the missing roles, and changes none that exists. */
+static List *
+keep_missing_roles(List *statements)
+{
+	List	   *remaining = NIL;
+	ListCell   *cell;
+
+	foreach(cell, list_other_roles(statements))
+		label_other_role(lfirst_oid(cell));
+	foreach(cell, statements)
+		if (!OidIsValid(get_role_oid(role_described_by(lfirst_node(RawStmt, cell)->stmt), true)))
+			remaining = lappend(remaining, lfirst(cell));
+	return remaining;
+}
+
+static void
+adopt_role(const char *name)
+{
+	ObjectAddress role = {AuthIdRelationId, get_role_oid(name, false), 0};
+
+	SetSecurityLabel(&role, LOCAL_OBJECT_PROVIDER, NULL);
+	CommandCounterIncrement();
+}
+
+List *
+local_roles_fit_script(List *statements, const SchemaRecord *record)
+{
+	List	   *remaining = list_copy(statements);
+	List	   *in_the_way = NIL;
+	List	   *own = NIL;
+	ListCell   *cell;
+
+	if (record->is_complete && !database_capture_is_complete())
+		database_state_lock_commits(ShareLock);
+	if (record->was_replicated)
+		return keep_missing_roles(statements);
+	foreach(cell, statements)
+	{
+		CreateRoleStmt *create = (CreateRoleStmt *) lfirst_node(RawStmt, cell)->stmt;
+		RoleVerdict verdict;
+
+		if (!IsA(create, CreateRoleStmt) || !OidIsValid(get_role_oid(create->role, true)))
+			continue;
+		verdict = judge_role(create->role, statements, record);
+		if (verdict == ROLE_OF_CLUSTER)
+			adopt_role(create->role);
+		else if (verdict == ROLE_IN_THE_WAY)
+			in_the_way = lappend(in_the_way, create->role);
+		else
+		{
+			remaining = leave_alone(remaining, create->role, record);
+			own = lappend_oid(own, get_role_oid(create->role, false));
+		}
+	}
+
+	/* Only now, because the verdict on a role depends on the names of its groups. */
+	foreach(cell, in_the_way)
+		rename_local_role(lfirst(cell), statements);
+	if (record->is_complete)
+	{
+		own = list_concat(own, list_own_roles(statements));
+		database_properties_reset(own);
+		if (!record->keeps_definitions)
+			database_properties_reset_definitions(own);
+	}
+	return remaining;
+}
+
+/* A role that other databases or local objects need cannot be dropped, but it must not log in. */
+void
+local_roles_drop_obsolete(void *script)
+{
+	ListCell   *cell;
+
+	fix_text_settings();
+	foreach(cell, list_other_roles(pg_parse_query(script)))
+	{
+		Oid			role = lfirst_oid(cell);
+		const char *name = quote_identifier(GetUserNameFromId(role, false));
+
+		if (object_is_local(AuthIdRelationId, role))
+			continue;
+
+		/* The resync replaces all large objects anyway, but only after the schema. */
+		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE classid = 'pg_largeobject'::regclass"
+						   " AND dbid = " THIS_DATABASE " AND refobjid = $1 LIMIT 1", role) != NIL)
+			large_object_unlink_all();
+		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
+						   " AND refobjid = $1 LIMIT 1", role) == NIL)
+		{
+			internal_query_run(psprintf("DROP ROLE %s", name));
+			ereport(LOG, (errmsg("resync dropped role %s, which the cluster no longer has", name)));
+			continue;
+		}
+		internal_query_run(psprintf("ALTER ROLE %s NOLOGIN", name));
+		object_make_local(AuthIdRelationId, role);
+		ereport(WARNING,
+				(errmsg("resync could not drop role %s, which the cluster no longer has", name),
+				 errdetail("Objects on this node depend on the role. It is now a local role "
+						   "that cannot log in."),
+				 errhint("Drop or reassign its objects, and drop the role.")));
+	}
+}

@@ -1,0 +1,93 @@
+/*
+ * index_building.c
+ *	  Makes CREATE INDEX of a large replicated table one that is CONCURRENTLY, which lets the log go on.  Process: client backend.
+ *
+ * The plain form keeps all writes off the table for as long as it takes, those of the log too.  As the log is applied in its order, everything else of this node would
+ * wait: writes, and reads that are to be current.  In a transaction block the server cannot do it otherwise; there the node waits, and says for whom.
+ *
+ * Must leave nothing in the way if it fails: an invalid index of that name is replaced by the next attempt.
+ *
+ * Locks: those of the statement.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
+#include "nodes/parsenodes.h"
+#include "storage/bufmgr.h"
+#include "tcop/utility.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/workers.h"
+#include "base/util/hook_call.h"
+#include "transaction/capture/written_tables.h"
+
+#define LARGE_TABLE_BLOCKS 1024 /* 8 MB: built in some 100 ms */
+
+
+static bool
+is_large(Oid relid)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+	Relation	relation;
+	BlockNumber blocks;
+
+	if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE || relation_has_replicated_schema(relid))
+		return false;			/* in a replicated schema it is for all nodes (schema/capture/ddl_capture.c) */
+	relation = try_table_open(relid, AccessShareLock);
+	if (relation == NULL)
+		return false;
+	blocks = RelationGetNumberOfBlocks(relation);
+	table_close(relation, NoLock);
+	return blocks > LARGE_TABLE_BLOCKS;
+}
+
+static bool
+can_be_concurrent(const IndexStmt *statement, ProcessUtilityContext context)
+{
+	return !statement->concurrent && !statement->unique && statement->excludeOpNames == NIL && context == PROCESS_UTILITY_TOPLEVEL &&
+		!am_apply_worker && in_quorum_database() && !IsInTransactionBlock(true) &&
+		is_large(RangeVarGetRelid(statement->relation, NoLock, true));
+}
+
+/* What an attempt left that failed.  If this one is refused, that is taken back. */
+static void
+drop_remains(const IndexStmt *statement)
+{
+	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
+	Oid			index = statement->idxname != NULL ? get_relname_relid(statement->idxname, get_rel_namespace(relid)) : InvalidOid;
+	HeapTuple	tuple = OidIsValid(index) ? SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index)) : NULL;
+	bool		is_remains;
+	ObjectAddress address;
+
+	if (!HeapTupleIsValid(tuple))
+		return;
+	is_remains = ((Form_pg_index) GETSTRUCT(tuple))->indrelid == relid && !((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
+	ReleaseSysCache(tuple);
+	if (!is_remains)
+		return;
+	ObjectAddressSet(address, RelationRelationId, index);
+	performDeletion(&address, DROP_RESTRICT, 0);
+	CommandCounterIncrement();
+}
+
+void
+building_utility(UtilityCall *call)
+{
+	if (IsA(call->statement->utilityStmt, IndexStmt) && can_be_concurrent((IndexStmt *) call->statement->utilityStmt, call->context))
+	{
+		call->statement = copyObject(call->statement);
+		castNode(IndexStmt, call->statement->utilityStmt)->concurrent = true;
+		drop_remains((IndexStmt *) call->statement->utilityStmt);
+	}
+	utility_goes_on(call);
+}

@@ -1,0 +1,194 @@
+/*
+ * type_changes.c
+ *	  ALTER TYPE of a type that replicated tables use: new labels of an enum go to all nodes, other names are refused.  Process: client backend.
+ *
+ * So what one node stores in a column of such a type can be read by the others.  composite_types.c does the same for attributes.
+ *
+ * Must never make a migration fail that is run on each node: where a label has come by the log already, ADD VALUE says so and goes on.
+ *
+ * Locks: those of the statement, a moment earlier; ACCESS EXCLUSIVE on a type that gets another name.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "nodes/parsenodes.h"
+#include "parser/parse_type.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "log/rows/type_labels.h"
+#include "schema/common/ddl_text.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/written_tables.h"
+
+#define LABEL_FORMAT 3			/* of the log, that knows labels */
+
+
+/* So that quorum.replicate() is not under way for a table that needs the type (api/replicate/table_needs.h). */
+static void
+lock_type(Oid type, LOCKMODE lock_mode)
+{
+	if (OidIsValid(type) && owns_type(GetUserId(), type))
+		LockDatabaseObject(TypeRelationId, type, 0, lock_mode);
+}
+
+/* ---- enums ---- */
+
+static Oid
+type_of_names(List *names)
+{
+	return LookupTypeNameOid(NULL, makeTypeNameFromNameList(names), true);
+}
+
+/* Two nodes that change labels of one type at the same moment: the second is rejected, or their order could differ. */
+static void
+propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+	StringInfoData bytes;
+	char	   *name = format_type_be_qualified(type);
+
+	initStringInfo(&bytes);
+	type_label_put(&bytes, type, statement);
+	capture_add_entry(bytes.data, bytes.len, hash_bytes_extended((unsigned char *) name, strlen(name), 0), table->table_id, relid);
+	pfree(bytes.data);
+}
+
+/* ---- the hook ---- */
+
+/* A replicated schema has its types with it. */
+static void
+refuse_if_used(Oid table, const char *what)
+{
+	if (OidIsValid(table) && !relation_has_replicated_schema(table))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot alter %s, which replicated table \"%s\" uses", what, get_rel_name(table)),
+				 errdetail("The types that a replicated table uses must be the same on all nodes."),
+				 errhint("Call quorum.unreplicate(), change the type on all nodes, drop the table on the "
+						 "other nodes, and call quorum.replicate() again.")));
+}
+
+static void
+refuse_other_name(Oid type, const char *what)
+{
+	ListCell   *cell;
+
+	if (!OidIsValid(type))
+		return;
+	lock_type(type, AccessExclusiveLock);
+	foreach(cell, tables_that_use_type(type))
+		refuse_if_used(lfirst_oid(cell), psprintf("%s of type \"%s\"", what, format_type_be(type)));
+}
+
+/* A relation's row type has the names of the relation and its columns.  Children inherit the latter. */
+static void
+refuse_other_row_names(const RangeVar *relation, bool of_column)
+{
+	Oid			relid = RangeVarGetRelid(relation, NoLock, true);
+	ListCell   *cell;
+
+	if (!OidIsValid(relid))
+		return;
+	foreach(cell, of_column ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		refuse_other_name(get_rel_type_id(lfirst_oid(cell)), of_column ? "an attribute" : "the name");
+}
+
+static void
+refuse_other_name_of_schema(const char *name)
+{
+	Oid			schema = get_namespace_oid(name, true);
+
+	if (OidIsValid(schema))
+		refuse_if_used(table_that_uses_types_of(schema), psprintf("the name of schema \"%s\", with a type", name));
+}
+
+/* Other nodes know a type by its name: a label that is added later would not come to them, and the first row with it would stop them. */
+static void
+refuse_other_names(Node *node)
+{
+	if (IsA(node, RenameStmt))
+	{
+		RenameStmt *statement = (RenameStmt *) node;
+
+		if (statement->renameType == OBJECT_TYPE || statement->renameType == OBJECT_DOMAIN)
+			refuse_other_name(type_of_names(castNode(List, statement->object)), "the name");
+		if (statement->renameType == OBJECT_SCHEMA)
+			refuse_other_name_of_schema(statement->subname);
+		if (statement->renameType == OBJECT_COLUMN || statement->renameType == OBJECT_ATTRIBUTE)
+			refuse_other_row_names(statement->relation, true);
+		if (ddl_is_relation(statement->renameType))
+			refuse_other_row_names(statement->relation, false);
+	}
+	else if (IsA(node, AlterObjectSchemaStmt))
+	{
+		AlterObjectSchemaStmt *statement = (AlterObjectSchemaStmt *) node;
+
+		if (statement->objectType == OBJECT_TYPE || statement->objectType == OBJECT_DOMAIN)
+			refuse_other_name(type_of_names(castNode(List, statement->object)), "the name");
+		if (statement->relation != NULL)
+			refuse_other_row_names(statement->relation, false);
+	}
+}
+
+/* Open transactions here have written the old label, and must not commit after the change. */
+static void
+lock_users_of_renamed_label(const AlterEnumStmt *statement)
+{
+	Oid			type = statement->oldVal != NULL ? type_of_names(statement->typeName) : InvalidOid;
+	ListCell   *cell;
+
+	if (OidIsValid(type) && owns_type(GetUserId(), type))
+		foreach(cell, tables_that_use_type(type))
+			LockRelationOid(lfirst_oid(cell), ShareLock);
+}
+
+void
+type_utility(UtilityCall *call)
+{
+	Node	   *node = call->statement->utilityStmt;
+	bool		is_concerned = !am_apply_worker && (IsA(node, AlterEnumStmt) || IsA(node, RenameStmt) ||
+												IsA(node, AlterObjectSchemaStmt)) && IsTransactionState() && in_quorum_database();
+	AlterEnumStmt *label;
+	Oid			type;
+	Oid			relid;
+	bool		is_new;
+
+	if ((am_apply_worker || is_concerned) && IsA(node, AlterEnumStmt))
+		lock_users_of_renamed_label((AlterEnumStmt *) node);
+	if (is_concerned)
+		refuse_other_names(node);
+	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_in_force() < LABEL_FORMAT)
+	{
+		utility_goes_on(call);
+		return;
+	}
+	call->statement = copyObject(call->statement);
+	label = castNode(AlterEnumStmt, call->statement->utilityStmt);
+	type = type_of_names(label->typeName);
+	lock_type(type, ExclusiveLock);
+	relid = OidIsValid(type) ? table_that_uses_type(type) : InvalidOid;
+	if (OidIsValid(relid) && relation_has_replicated_schema(relid))
+		relid = InvalidOid;		/* the statement itself travels */
+	is_new = OidIsValid(relid) && !SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(type), CStringGetDatum(label->newVal));
+	if (OidIsValid(relid) && label->oldVal == NULL)
+		label->skipIfNewValExists = true;
+	utility_goes_on(call);
+	if (is_new)
+		propose_label(type, relid, label);
+}

@@ -1,0 +1,476 @@
+/*
+ * index_builder.c
+ *	  Builds indexes of large tables beside the log; see the header.
+ *
+ * What is to be built is marked in pg_index (base/catalog/given_up_index.h), so it is found again after a crash.  An attempt that failed leaves an index that is called _ccnew, or
+ * _ccold, which the next one drops.  One that cannot be built at all is given up, as if the apply worker had tried; but for a unique one: that is tried again, and told, until it can be.
+ *
+ * Locks: those of REINDEX CONCURRENTLY, which let rows through.  Where the log needs more than that, this process is ended and begins anew.  Old transactions, for which it waits,
+ * may go on as long as nobody misses the index (lock_watcher.c).
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "commands/defrem.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_node.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/index_remains.h"
+#include "base/node/config.h"
+#include "base/node/maintenance.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/owner_rights.h"
+#include "base/util/run_sql.h"
+#include "base/util/wait.h"
+#include "tables/analyze_queue.h"
+#include "tables/apply_internal.h"
+#include "tables/index_builder.h"
+
+#define RETRY_SECONDS 5
+#define WANTED_WITHOUT_WORKER 2 /* as wanted: the builder could not be started */
+
+static bool is_wanted = false;	/* by the transaction that is under way */
+static List *refused = NIL;		/* unique ones that this process could not build */
+
+#define INDEX_BUILDER_RETURNS PG_UINT32_MAX /* as pid: the server is about to restart the builder */
+
+typedef struct BuilderShared
+{
+	pg_atomic_uint32 pid;		/* 0: the builder does not run */
+	pg_atomic_uint32 wanted;	/* 1: there may be more to build than it has seen */
+	pg_atomic_uint32 table;		/* whose index it is building or dropping; or InvalidOid */
+} BuilderShared;
+
+static BuilderShared *shared = NULL;
+
+Size
+index_builder_shmem_size(void)
+{
+	return MAXALIGN(sizeof(BuilderShared));
+}
+
+void
+index_builder_shmem_startup(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum index builder", index_builder_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&shared->pid, 0);
+	pg_atomic_init_u32(&shared->wanted, 0);
+	pg_atomic_init_u32(&shared->table, InvalidOid);
+}
+
+int
+index_builder_pid(void)
+{
+	return (int) pg_atomic_read_u32(&shared->pid);
+}
+
+/* The wait may end at any time, but the LOCK stays in shared memory.  At worst a build restarts needlessly. */
+bool
+index_builder_end_if_blocking(void)
+{
+	const LOCK *lock = *(LOCK *volatile *) &MyProc->waitLock;
+	int			pid = index_builder_pid();
+
+	if (pid <= 0 || lock == NULL || lock->tag.locktag_type != LOCKTAG_RELATION ||
+		lock->tag.locktag_field2 != pg_atomic_read_u32(&shared->table) ||
+		MyProc->waitLockMode < ShareUpdateExclusiveLock)
+		return false;
+	(void) kill(pid, SIGTERM);
+	return true;
+}
+
+static void
+publish_table(Oid relid)
+{
+	pg_atomic_write_u32(&shared->table, relid);
+}
+
+/* ---- apply worker ---- */
+
+void
+index_builder_want(void)
+{
+	is_wanted = true;
+}
+
+/* One builds them all.  A streaming worker that calls this may itself have the last worker slot. */
+static void
+start_worker(void)
+{
+	BackgroundWorker worker;
+
+	pg_atomic_write_u32(&shared->wanted, 1);
+	pg_memory_barrier();		/* it looks at that after it has said that it ends */
+	if (pg_atomic_read_u32(&shared->pid) != 0)
+		return;
+	worker_describe(&worker, "quorum index builder", "quorum_index_builder_main", RETRY_SECONDS);
+	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+		return;
+	pg_atomic_write_u32(&shared->wanted, WANTED_WITHOUT_WORKER);
+	shmem_wake_apply();
+}
+
+bool
+index_builder_lacks_worker(void)
+{
+	return pg_atomic_read_u32(&shared->wanted) == WANTED_WITHOUT_WORKER;
+}
+
+void
+index_builder_try_again(void)
+{
+	static Deadline next_attempt = 0;
+	static int	failures = 0;
+
+	if (!index_builder_lacks_worker() || !interval_is_due(&next_attempt, INDEX_BUILDER_RESTART_MS))
+		return;
+	start_worker();
+	failures = index_builder_lacks_worker() ? failures + 1 : 0;
+	if (failures == 2)
+		ereport(WARNING,
+				(errmsg("no background worker is free to build an index"),
+				 errdetail("The index is built as soon as a worker is free."),
+				 errhint("To build it now, run REINDEX. To prevent this, raise max_worker_processes and restart the server.")));
+}
+
+void
+index_builder_note_commit(void)
+{
+	if (analyze_queue_note_commit() || is_wanted)
+		start_worker();
+	is_wanted = false;
+}
+
+/* ---- which ---- */
+
+static const char candidates_query[] =
+	"SELECT i.indexrelid FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid"
+	" WHERE NOT i.indisvalid AND NOT i.indisready AND i.indislive AND i.indcheckxmin AND c.relname !~ '_cc(new|old)[0-9]*$' ORDER BY i.indisunique DESC, 1";
+
+static List *
+find_candidates(void)
+{
+	SqlResult	result = sql_execute(candidates_query, (SqlOptions) {.flags = SQL_READ_ONLY});
+	List	   *indexes = NIL;
+
+	for (uint64 i = 0; i < result.row_count; i++)
+		indexes = lappend_oid(indexes, (Oid) sql_number(&result, i, 0));
+	return indexes;
+}
+
+/* In a transaction of its own. */
+static Oid
+find_next(void)
+{
+	Oid			index = InvalidOid;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, find_candidates())
+		if (!OidIsValid(index) && !list_member_oid(refused, lfirst_oid(cell)) && own_indexes_is_unbuilt(lfirst_oid(cell)))
+			index = lfirst_oid(cell);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	return index;
+}
+
+/* ---- what attempts have left that came to no end ---- */
+
+/* False: somebody has the table open, or is still at it.  To wait for the lock would keep readers waiting. */
+static bool
+drop_remains_of(Oid index)
+{
+	Oid			relid = IndexGetRelation(index, true);
+
+	if (!OidIsValid(relid))
+		return true;
+	if (!ConditionalLockRelationOid(relid, AccessExclusiveLock))
+		return false;
+	if (OidIsValid(IndexGetRelation(index, true)))
+		index_remains_drop(index);
+	return true;
+}
+
+/* A unique one may still be filled, and would refuse rows once the index that it was for is dropped. */
+static bool
+drop_remains(void)
+{
+	bool		all_dropped = true;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, index_remains())
+		all_dropped &= drop_remains_of(((IndexRemains *) lfirst(cell))->index);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	return all_dropped;
+}
+
+void
+index_builder_look(void)
+{
+	if (OidIsValid(find_next()) || !drop_remains() || !analyze_queue_is_empty())
+		start_worker();
+}
+
+/* As DROP INDEX CONCURRENTLY, which commits several times.  False: somebody is working on the table. */
+static bool
+drop_concurrently(const IndexRemains *remains, MemoryContext context)
+{
+	bool		is_locked;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	is_locked = ConditionalLockRelationOid(remains->table, ShareUpdateExclusiveLock);
+	if (is_locked && get_rel_name(remains->index) != NULL && is_name_of_remains(get_rel_name(remains->index)))
+	{
+		ObjectAddresses *objects;
+		ObjectAddress address;
+
+		/* Not performDeletion(), which locks the index exclusively whatever its flags. */
+		MemoryContextSwitchTo(context);
+		objects = new_object_addresses();
+		ObjectAddressSet(address, RelationRelationId, remains->index);
+		add_exact_object_address(&address, objects);
+		publish_table(remains->table);
+		performMultipleDeletions(objects, DROP_RESTRICT, PERFORM_DELETION_CONCURRENTLY | PERFORM_DELETION_INTERNAL);
+	}
+	if (ActiveSnapshotSet())
+		PopActiveSnapshot();
+	CommitTransactionCommand();
+	publish_table(InvalidOid);
+	return is_locked;
+}
+
+/* For tables that are never without a user.  This waits for their old transactions. */
+static bool
+drop_remains_concurrently(MemoryContext context)
+{
+	bool		all_dropped = true;
+	List	   *remains;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	MemoryContextSwitchTo(context);
+	remains = index_remains();
+	CommitTransactionCommand();
+	foreach(cell, remains)
+		all_dropped &= drop_concurrently(lfirst(cell), context);
+	MemoryContextReset(context);
+	return all_dropped;
+}
+
+/* ---- building ---- */
+
+/* False: it is gone, or built. */
+static bool
+find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
+{
+	bool		is_there;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	is_there = own_indexes_is_unbuilt(index);
+	if (is_there)
+	{
+		char	   *schema_name = get_namespace_name(get_rel_namespace(index));
+		char	   *index_name = get_rel_name(index);
+
+		*table = IndexGetRelation(index, true);
+		MemoryContextSwitchTo(context);
+		*name = makeRangeVar(pstrdup(schema_name), pstrdup(index_name), -1);
+	}
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	return is_there;
+}
+
+/* It commits several times meanwhile. */
+static void
+rebuild(RangeVar *name)
+{
+	ReindexStmt *statement = makeNode(ReindexStmt);
+
+	statement->kind = REINDEX_OBJECT_INDEX;
+	statement->relation = name;
+	statement->params = list_make1(makeDefElem("concurrently", NULL, -1));
+	pgstat_report_activity(STATE_RUNNING, psprintf("building index %s", quote_qualified_identifier(name->schemaname, name->relname)));
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; it ends with the first of its transactions */
+	ExecReindex(make_parsestate(NULL), statement, true);
+	CommitTransactionCommand();
+	pgstat_report_activity(STATE_IDLE, NULL);
+}
+
+static void
+give_up(Oid index, const ErrorData *error)
+{
+	bool		is_given_up;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	is_given_up = get_rel_name(index) == NULL || own_indexes_give_up_new(index, error->message);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	if (!is_given_up)
+	{
+		MemoryContextSwitchTo(TopMemoryContext);
+		refused = lappend_oid(refused, index);
+	}
+}
+
+/* What passes by itself ends this process, and the server starts it again in a moment. */
+static bool
+is_passing(int sqlerrcode)
+{
+	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
+
+	return category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
+		category == ERRCODE_TRANSACTION_ROLLBACK || sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || sqlerrcode == ERRCODE_UNDEFINED_OBJECT || sqlerrcode == ERRCODE_UNDEFINED_TABLE;
+}
+
+static void
+rebuild_or_give_up(Oid index, RangeVar *name, MemoryContext context)
+{
+	PG_TRY();
+	{
+		rebuild(name);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		if (is_passing(error->sqlerrcode))
+			PG_RE_THROW();
+		EmitErrorReport();
+		AbortOutOfAnyTransaction();
+		FlushErrorState();
+		MemoryContextSwitchTo(context);
+		give_up(index, error);
+	}
+	PG_END_TRY();
+}
+
+static void
+build(Oid index, MemoryContext context)
+{
+	RangeVar   *name;
+	Oid			table;
+
+	if (!find_name(index, context, &name, &table))
+		return;
+	MemoryContextSwitchTo(context);
+	publish_table(table);
+	rebuild_or_give_up(index, name, context);
+	publish_table(InvalidOid);
+}
+
+/* ---- the process ---- */
+
+/* False: there is one already, which sees what is wanted. */
+static bool
+become_builder(void)
+{
+	uint32		nobody = 0;
+	uint32		returning = INDEX_BUILDER_RETURNS;
+
+	return pg_atomic_compare_exchange_u32(&shared->pid, &nobody, (uint32) MyProcPid) ||
+		pg_atomic_compare_exchange_u32(&shared->pid, &returning, (uint32) MyProcPid);
+}
+
+/* After an error the server starts it again. */
+static void
+leave(int code, Datum argument)
+{
+	uint32		own_pid = (uint32) MyProcPid;
+
+	(void) pg_atomic_compare_exchange_u32(&shared->pid, &own_pid, code == 0 ? 0 : INDEX_BUILDER_RETURNS);
+}
+
+/* Its place among the processes is soon another one's, who would be waited for. */
+static void
+end_maintenance(int code, Datum argument)
+{
+	maintenance_set(false);
+}
+
+static void
+build_all(MemoryContext context)
+{
+	Oid			index;
+
+	while (OidIsValid(index = find_next()))
+	{
+		MemoryContextSwitchTo(context);
+		build(index, context);
+		MemoryContextReset(context);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+void
+quorum_index_builder_main(Datum argument)
+{
+	MemoryContext context;
+	bool		all_dropped;
+
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	if (!become_builder())
+		return;
+	publish_table(InvalidOid);	/* that of a builder that was ended */
+	am_apply_worker = true;		/* what it drops is this node's own */
+	before_shmem_exit(leave, (Datum) 0);
+	worker_connect();
+	owner_rights_watch_process();
+
+	/*
+	 * ANALYZE and REINDEX run the owner's functions, whose writes would not be captured.  Both work
+	 * in read-only transactions.  It has to be the default, because REINDEX starts its own.
+	 */
+	SetConfigOption("default_transaction_read_only", "on", PGC_SUSET, PGC_S_OVERRIDE);
+	context = AllocSetContextCreate(TopMemoryContext, "quorum index builder", ALLOCSET_DEFAULT_SIZES);
+	before_shmem_exit(end_maintenance, (Datum) 0);
+	maintenance_set(true);		/* it would have to begin anew if it were aborted */
+	do
+	{
+		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
+		(void) drop_remains();
+		do
+			build_all(context);
+		while (analyze_queue_work());
+		all_dropped = drop_remains_concurrently(context);
+		leave(0, (Datum) 0);
+	} while (pg_atomic_read_u32(&shared->wanted) != 0 && become_builder());
+	maintenance_set(false);
+	if ((refused != NIL || !all_dropped) && become_builder())
+		proc_exit(1);
+}

@@ -1,0 +1,460 @@
+/*
+ * own_indexes.c
+ *	  Maintains the indexes of a table that rows are applied to, and gives up those of this node alone that cannot take one.  See the header.
+ *
+ * Process: apply worker.  Must never give up a unique index without keeping this node from proposing rows: the others rely on it that these are unique.
+ *
+ * An error in an index ends the local transaction.  Which index it was is known, because they are worked on one by one.  The next attempt marks it invalid in the
+ * same transaction that applies the row: so no query uses an index that lacks a row which the query sees.
+ *
+ * Locks: ROW EXCLUSIVE on each index; ACCESS EXCLUSIVE on one that is given up, since a transaction that has used it may use it again.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_inherits.h"
+#include "executor/executor.h"
+#include "storage/lmgr.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/given_up_index.h"
+#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
+#include "base/util/attempt.h"
+#include "base/util/owner_rights.h"
+#include "tables/apply_internal.h"
+#include "tables/own_indexes.h"
+
+/* The next attempt may run ALTER TABLE anew, which makes another index of that name. */
+typedef struct FailedIndex
+{
+	Oid			index;
+	Oid			table;
+	NameData	name;
+	bool		is_given_up;	/* by the transaction that is under way */
+	char		reason[512];
+} FailedIndex;
+
+static FailedIndex current;		/* that may be given up, and is being worked on; index InvalidOid: none */
+static List *to_give_up = NIL;	/* of FailedIndex, in TopMemoryContext */
+static DeferredCheck defer_check = NULL;
+
+static bool
+may_be_given_up(Relation index)
+{
+	if (index->rd_index->indisprimary)
+		return false;
+	return !(index->rd_index->indisunique || index->rd_index->indisexclusion) || index_calls_functions_of_users(index);
+}
+
+/* As the remains of CREATE INDEX CONCURRENTLY: neither written nor read, until REINDEX has made it anew.  Returns whether it says which rows may be there: it is unique, or excludes rows. */
+static bool
+mark_invalid(Oid index_id, Relation table, bool is_to_be_built)
+{
+	Relation	catalog = table_open(IndexRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index_id));
+	Form_pg_index index;
+	bool		restricts_rows;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for index %u", index_id);
+	index = (Form_pg_index) GETSTRUCT(tuple);
+	restricts_rows = index->indisunique || index->indisexclusion;
+	if (restricts_rows)
+		unique_index_give_up(index);
+	else
+		index->indcheckxmin = is_to_be_built;
+	index->indisvalid = index->indisready = false;
+	index->indislive = true;
+	index->indisclustered = index->indisreplident = false;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	CacheInvalidateRelcache(table);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+	return restricts_rows;
+}
+
+static void
+give_up(const FailedIndex *failed, Relation table)
+{
+	bool		restricts_rows = mark_invalid(failed->index, table, false);
+
+	ereport(WARNING,
+			(errmsg("index \"%s\" of table \"%s\" is marked invalid: could not insert a replicated row",
+					get_rel_name(failed->index), RelationGetRelationName(table)),
+			 errdetail_internal("%s", failed->reason),
+			 restricts_rows ?
+			 errhint("To allow writes to the table again, make the index's functions match those on the "
+					 "other nodes, then run REINDEX.") :
+			 errhint("Fix the cause, then run REINDEX.")));
+}
+
+static void
+give_up_valid(const FailedIndex *failed, Relation table)
+{
+	LockRelationOid(failed->index, AccessExclusiveLock);
+	if (get_index_isvalid(failed->index))
+		give_up(failed, table);
+}
+
+/*
+ * A unique one that takes no agreed row is of an index that the others have dropped meanwhile.  Whoever builds it has been ended by the lock; what is left is dropped later.
+ * It may be valid: so VACUUM FULL, say, leaves what it finds.
+ */
+static void
+stop_filling(Oid index, Relation table)
+{
+	LockRelationOid(index, AccessExclusiveLock);
+	index_set_state_flags(index, INDEX_DROP_CLEAR_VALID);
+	CommandCounterIncrement();
+	index_set_state_flags(index, INDEX_DROP_SET_DEAD);
+	index_builder_want();
+	CacheInvalidateRelcache(table);
+	CommandCounterIncrement();
+}
+
+/* An invalid unique index may still be maintained.  The table's lock ends a statement that is building it. */
+static void
+stop_maintaining(Oid index, Relation table)
+{
+	LockRelationOid(RelationGetRelid(table), ShareUpdateExclusiveLock);
+	LockRelationOid(index, AccessExclusiveLock);
+	if (index_is_left_invalid(index))
+		index_leave_invalid(index, false);
+}
+
+/* Another index may fail after that, and take it back with the transaction: then all of them are given up by the next one. */
+static void
+give_up_failed(Relation table)
+{
+	List	   *indexes = RelationGetIndexList(table);
+	ListCell   *cell;
+
+	foreach(cell, to_give_up)
+	{
+		FailedIndex *failed = lfirst(cell);
+
+		if (failed->table != RelationGetRelid(table))
+			continue;
+		failed->index = get_relname_relid(NameStr(failed->name), RelationGetNamespace(table));
+		if (!list_member_oid(indexes, failed->index))
+			continue;
+		if (get_index_isvalid(failed->index) && !is_name_of_remains(NameStr(failed->name)))
+			give_up_valid(failed, table);
+		else if (index_is_left_invalid(failed->index))
+			stop_maintaining(failed->index, table);
+		else
+			stop_filling(failed->index, table);
+		failed->is_given_up = true;
+	}
+	list_free(indexes);
+}
+
+void
+own_indexes_note_commit(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, to_give_up)
+	{
+		FailedIndex *failed = lfirst(cell);
+
+		if (!failed->is_given_up)
+			continue;
+		to_give_up = foreach_delete_current(to_give_up, cell);
+		pfree(failed);
+	}
+}
+
+static void
+work_on(Relation index, bool is_own)
+{
+	current.index = is_own ? RelationGetRelid(index) : InvalidOid;
+	current.table = index->rd_index->indrelid;
+	current.name = index->rd_rel->relname;
+}
+
+/* To look at an index may be to compute its expressions. */
+static void
+add_index(ResultRelInfo *table, Relation index, bool is_own)
+{
+	work_on(index, is_own);
+	table->ri_IndexRelationDescs[table->ri_NumIndices] = index;
+	table->ri_IndexRelationInfo[table->ri_NumIndices] = BuildIndexInfo(index);
+	table->ri_NumIndices++;
+	current.index = InvalidOid;
+}
+
+bool *
+own_indexes_open(ResultRelInfo *table)
+{
+	List	   *indexes;
+	ListCell   *cell;
+	bool	   *are_own;
+
+	if (to_give_up != NIL)
+		give_up_failed(table->ri_RelationDesc);
+	indexes = RelationGetIndexList(table->ri_RelationDesc);
+	table->ri_NumIndices = 0;
+	table->ri_IndexRelationDescs = palloc(list_length(indexes) * sizeof(Relation));
+	table->ri_IndexRelationInfo = palloc(list_length(indexes) * sizeof(IndexInfo *));
+	are_own = palloc(list_length(indexes) * sizeof(bool));
+	foreach(cell, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(cell), RowExclusiveLock);
+
+		if (index->rd_index->indisready)
+		{
+			/* Not valid: it is being built. */
+			are_own[table->ri_NumIndices] = !index->rd_index->indisvalid || is_name_of_remains(RelationGetRelationName(index)) || may_be_given_up(index);
+			add_index(table, index, are_own[table->ri_NumIndices]);
+		}
+		else
+			index_close(index, RowExclusiveLock);
+	}
+	list_free(indexes);
+	return are_own;
+}
+
+void
+own_indexes_defer_unique_checks(DeferredCheck callback)
+{
+	defer_check = callback;
+}
+
+/* The server's function works on all indexes of the table: it is shown one at a time. */
+void
+own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned)
+{
+	int			count = table->ri_NumIndices;
+	RelationPtr indexes = table->ri_IndexRelationDescs;
+	IndexInfo **infos = table->ri_IndexRelationInfo;
+
+	table->ri_NumIndices = 1;
+	for (int i = 0; i < count; i++)
+	{
+		Form_pg_index index = indexes[i]->rd_index;
+		bool		defers = defer_check != NULL && index->indisunique && !index->indisprimary &&
+			!index->indisexclusion;
+		bool		may_be_duplicate = false;
+
+		table->ri_IndexRelationDescs = &indexes[i];
+		table->ri_IndexRelationInfo = &infos[i];
+		work_on(indexes[i], are_own[i]);
+		insert_index_entries(table, row, estate, is_update, concerned, defers ? &may_be_duplicate : NULL);
+		if (may_be_duplicate)
+			defer_check(indexes[i], &row->tts_tid);
+	}
+	current.index = InvalidOid;
+	table->ri_NumIndices = count;
+	table->ri_IndexRelationDescs = indexes;
+	table->ri_IndexRelationInfo = infos;
+}
+
+bool
+own_indexes_blame(const ErrorData *error, bool is_passing)
+{
+	FailedIndex blamed = current;
+	FailedIndex *failed;
+	MemoryContext old_context;
+	ListCell   *cell;
+
+	foreach(cell, to_give_up)
+		((FailedIndex *) lfirst(cell))->is_given_up = false;
+	current.index = InvalidOid;
+	if (!OidIsValid(blamed.index) || (is_passing && !OidIsValid(owner_rights_failed_function())))
+		return false;
+	old_context = MemoryContextSwitchTo(TopMemoryContext);
+	failed = palloc(sizeof(FailedIndex));
+	*failed = blamed;
+	strlcpy(failed->reason, error->message, sizeof(failed->reason));
+	to_give_up = lappend(to_give_up, failed);
+	MemoryContextSwitchTo(old_context);
+	return true;
+}
+
+void
+own_indexes_forget_error(void)
+{
+	current.index = InvalidOid;
+}
+
+void
+own_indexes_forget_blame(void)
+{
+	own_indexes_forget_error();
+	list_free_deep(to_give_up);
+	to_give_up = NIL;
+}
+
+/* ---- after rows were copied, or an index was made ---- */
+
+static bool
+is_own_index(Oid index_id)
+{
+	Relation	index = index_open(index_id, AccessShareLock);
+	bool		result = may_be_given_up(index);
+
+	index_close(index, NoLock);
+	return result;
+}
+
+/* What passes by itself is for the whole copy to wait for. */
+static bool
+is_passing_error(int sqlerrcode)
+{
+	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
+
+	return category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
+		category == ERRCODE_TRANSACTION_ROLLBACK;
+}
+
+static void
+rebuild_or_give_up(Oid index, Relation table)
+{
+	Attempt		attempt;
+	FailedIndex *volatile failed = NULL;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		rebuild_index(index);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+
+		if (is_passing_error(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
+			PG_RE_THROW();
+		error = attempt_failed(&attempt);
+		failed = palloc0(sizeof(FailedIndex));
+		failed->index = index;
+		strlcpy(failed->reason, error->message, sizeof(failed->reason));
+	}
+	PG_END_TRY();
+	if (failed != NULL)
+		give_up_valid(failed, table);
+}
+
+static void
+rebuild(Oid index, Relation table)
+{
+	if (index_is_left_invalid(index))
+		index_leave_invalid(index, false);	/* the rows need not fit it */
+	else if (is_own_index(index))
+		rebuild_or_give_up(index, table);
+	else
+		rebuild_index(index);
+	CommandCounterIncrement();
+}
+
+void
+own_indexes_rebuild(Oid relid, bool with_toast)
+{
+	Relation	table = table_open(relid, AccessExclusiveLock);
+	List	   *indexes;
+	ListCell   *cell;
+
+	foreach(cell, index_remains_of(relid))
+		index_remains_drop(((IndexRemains *) lfirst(cell))->index);
+	indexes = RelationGetIndexList(table);
+	foreach(cell, indexes)
+		rebuild(lfirst_oid(cell), table);
+	list_free(indexes);
+	if (with_toast && OidIsValid(table->rd_rel->reltoastrelid))
+		rebuild_indexes(table->rd_rel->reltoastrelid, 0);
+	table_close(table, NoLock);
+}
+
+bool
+own_indexes_give_up_new(Oid index_id, const char *reason)
+{
+	Relation	table = table_open(IndexGetRelation(index_id, false), AccessShareLock);
+	FailedIndex failed = {.index = index_id};
+	bool		may_go = is_own_index(index_id);
+
+	strlcpy(failed.reason, reason, sizeof(failed.reason));
+	if (may_go)
+		give_up(&failed, table);
+	table_close(table, NoLock);
+	return may_go;
+}
+
+/* ---- those that are built beside the log ---- */
+
+bool
+own_indexes_leave_to_builder(Oid index_id)
+{
+	Relation	table = table_open(IndexGetRelation(index_id, false), AccessShareLock);
+	Relation	index = index_open(index_id, AccessShareLock);
+	bool		may_wait = !index->rd_index->indisunique || !index_calls_functions_of_users(index);
+
+	index_close(index, NoLock);
+	if (may_wait)
+	{
+		(void) mark_invalid(index_id, table, true);
+		index_builder_want();
+	}
+	table_close(table, NoLock);
+	return may_wait;
+}
+
+bool
+own_indexes_is_unbuilt(Oid index_id)
+{
+	Relation	index = try_relation_open(index_id, AccessShareLock);
+	bool		is_unbuilt;
+
+	if (index == NULL)
+		return false;
+
+	/* A builder that was ended after its swap leaves the old index with the same marks.  It is to be dropped. */
+	is_unbuilt = index_is_unbuilt(index) && !is_name_of_remains(RelationGetRelationName(index));
+	relation_close(index, AccessShareLock);
+	return is_unbuilt;
+}
+
+List *
+own_indexes_unbuilt(Oid relid)
+{
+	List	   *unbuilt = NIL;
+	ListCell   *table_cell;
+	ListCell   *cell;
+
+	foreach(table_cell, find_all_inheritors(relid, AccessShareLock, NULL))
+	{
+		Relation	table = relation_open(lfirst_oid(table_cell), AccessShareLock);
+
+		foreach(cell, RelationGetIndexList(table))
+			if (own_indexes_is_unbuilt(lfirst_oid(cell)))
+				unbuilt = lappend_oid(unbuilt, lfirst_oid(cell));
+		relation_close(table, NoLock);
+	}
+	return unbuilt;
+}
+
+void
+own_indexes_finish(Oid index_id)
+{
+	Oid			relid = IndexGetRelation(index_id, true);
+	Relation	table = OidIsValid(relid) ? try_table_open(relid, ShareUpdateExclusiveLock) : NULL; /* so the builder is not at it */
+
+	if (table == NULL)
+		return;
+	if (own_indexes_is_unbuilt(index_id))
+		rebuild(index_id, table);
+	table_close(table, NoLock);
+}

@@ -1,0 +1,595 @@
+/*
+ * table_apply.c
+ *	  Control operations of the log: a table begins to be copied, its rows, it becomes replicated, it is truncated, it is no longer replicated; a type that tables use gets a label.
+ *
+ * Process: apply worker, inside its transaction; each control operation has a local transaction of its own.
+ *
+ * On the node that calls replicate() the table exists with its rows, and that session makes the triggers itself when it commits; the apply
+ * worker only notes that a copy is under way, and must need no lock on the table, which the session holds.  If the session dies after
+ * proposing the activation, it is carried out here as on any node.  From log format 3 on all of it is one transaction: if its session dies, the table is
+ * emptied here and gets its rows from the log, since others may have written to it by then.
+ *
+ * Must never drop a table that this module did not make: one left by an interrupted attempt is known by its state "copying"
+ * and by an origin that is another node.
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xlog.h"
+#include "catalog/catalog.h"
+#include "catalog/dependency.h"
+#include "catalog/heap.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "commands/sequence.h"
+#include "commands/tablecmds.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "pgstat.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/index_remains.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/table_health.h"
+#include "base/node/shmem.h"
+#include "base/util/attempt.h"
+#include "base/util/compat.h"
+#include "base/util/run_sql.h"
+#include "log/markers/marked_commits.h"
+#include "log/markers/stream_operations.h"
+#include "log/rows/type_labels.h"
+#include "log/sequences/number_shares.h"
+#include "tables/apply_internal.h"
+#include "tables/defined_table.h"
+#include "tables/table_definition.h"
+
+#define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
+
+typedef struct NewTable
+{
+	uint64		table_id;
+	char	   *schema_name;
+	char	   *table_name;
+	char	   *definition;
+} NewTable;
+
+static Oid
+find_table(const NewTable *new_table)
+{
+	Oid			schema = get_namespace_oid(new_table->schema_name, true);
+
+	return OidIsValid(schema) ? get_relname_relid(new_table->table_name, schema) : InvalidOid;
+}
+
+bool		apply_name_was_taken = false;
+
+/* Whatever has the name is kept until the end of the transaction: a session of this node may be about to drop or rename it. */
+static Oid
+hold_table(const NewTable *new_table)
+{
+	Oid			schema = apply_name_was_taken ? get_namespace_oid(new_table->schema_name, true) : InvalidOid;
+
+	/*
+	 * A free name cannot be locked, but whoever creates a relation holds a lock on its schema.  That
+	 * is too coarse for the first attempt.  After a lost race it rules out another one.
+	 */
+	if (OidIsValid(schema))
+		LockDatabaseObject(NamespaceRelationId, schema, 0, AccessExclusiveLock);
+	return RangeVarGetRelid(makeRangeVar(new_table->schema_name, new_table->table_name, -1), AccessExclusiveLock, true);
+}
+
+static int64
+count_rows(Relation relation)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	TupleTableSlot *slot = table_slot_create(relation, NULL);
+	int64		count = 0;
+
+	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	{
+		CHECK_FOR_INTERRUPTS();
+		count++;
+	}
+	ExecDropSingleTupleTableSlot(slot);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	return count;
+}
+
+/* ---- TABLE_CREATE ---- */
+
+/* NULL: it is as the definition would make it, and empty, unless the definition is its own. */
+static char *
+unfit_reason(Oid relid, const NewTable *new_table, bool is_own)
+{
+	Relation	relation = relation_open(relid, AccessExclusiveLock);
+	bool		is_ordinary = relation->rd_rel->relkind == RELKIND_RELATION &&
+		relation->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT;
+	bool		is_empty = is_ordinary && (is_own || count_rows(relation) == 0);
+
+	relation_close(relation, NoLock);
+	return is_empty ? defined_table_difference(relid, new_table->definition) : pstrdup("The local relation has rows or is not an ordinary table.");
+}
+
+/* An index, or the sequence of a column: it can't leave the schema of its table. */
+static bool
+is_part_of_table(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+	Oid			table;
+	int32		column;
+
+	return kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX ||
+		(kind == RELKIND_SEQUENCE &&
+		 (sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)));
+}
+
+/* Whoever could look into the one schema, and nobody else, may look into the other. */
+static void
+let_in_as_before(const char *schema, const char *earlier_schema)
+{
+	const char *grants = psprintf("SELECT string_agg(format('GRANT USAGE ON SCHEMA %s TO %%s', "
+								  "CASE grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END), ';') "
+								  "FROM pg_namespace, aclexplode(coalesce(nspacl, acldefault('n', nspowner))) WHERE nspname = %s AND privilege_type = 'USAGE'",
+								  schema, quote_literal_cstr(earlier_schema));
+	SqlResult	result = sql_execute(grants, (SqlOptions) {0});
+	const char *statements = sql_text(&result, 0, 0);
+
+	if (statements != NULL)
+		run_sql(statements);
+}
+
+/*
+ * Somebody has made a table of that name here, while another node was about to replicate one.  It keeps its name, its rows and its owner, in a schema of its own: so
+ * nobody can stop this node by making a table, nor lose one.
+ */
+static void
+set_aside(Oid relid, const NewTable *new_table, const char *reason)
+{
+	const char *aside = psprintf("set_aside_%u", relid);
+	const char *name = quote_qualified_identifier(new_table->schema_name, new_table->table_name);
+	bool		is_renamed = is_part_of_table(relid);
+
+	if (is_renamed)
+		run_sql(psprintf("ALTER TABLE %s RENAME TO %s", name, aside));
+	else
+	{
+		run_sql(psprintf("CREATE SCHEMA IF NOT EXISTS %s", aside));	/* it may have been brought back from there */
+		let_in_as_before(aside, new_table->schema_name);
+		run_sql(psprintf("ALTER %s %s SET SCHEMA %s", get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE ? "TYPE" : "TABLE", name, aside));
+	}
+	ereport(WARNING,
+			(is_renamed ? errmsg("local relation \"%s.%s\" was renamed to %s because another node "
+								 "replicates a table of that name", new_table->schema_name,
+								 new_table->table_name, aside) :
+			 errmsg("local table \"%s.%s\" was moved to schema %s because another node replicates a table of that name", new_table->schema_name,
+					new_table->table_name, aside),
+			 errdetail_internal("%s", reason)));
+}
+
+/* One that is not of this module, and is as it should be. */
+static void
+adopt_existing_table(Oid relid, const NewTable *new_table, bool is_own)
+{
+	if (is_own)
+		table_apply_renew(relid);
+	table_definition_hand_over(relid, new_table->definition);
+}
+
+static uint32
+own_node_id(void)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return identity.node_id;
+}
+
+/* Did another node begin to copy this table to here?  Then it is of this module's making, and holds nothing that is not there. */
+static bool
+is_unfinished_copy(const ReplicatedTable *table)
+{
+	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != own_node_id();
+}
+
+/* False: something of this node rests on it, a view, say. */
+static bool
+try_to_drop(Oid relid)
+{
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		run_sql(psprintf("DROP TABLE %s", quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid))));
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
+			ReThrowError(error);
+		return false;
+	}
+	PG_END_TRY();
+	return true;
+}
+
+/* As if its copy had never begun: the table is gone, or empty if it was here before. */
+static void
+undo_copy(Oid relid, bool was_here)
+{
+	if (was_here || !try_to_drop(relid))
+		table_apply_renew(relid);
+}
+
+/* The table goes on at the origin, and nowhere else; in a cluster that was left it goes on here. */
+static void
+forget_table(const ReplicatedTable *table, bool leaves_copy)
+{
+	Oid			relid = table->relid;
+	bool		was_here = table->was_here;
+	bool		is_unfinished = is_unfinished_copy(table);
+	bool		is_active = table->state == REPLICATED_TABLE_ACTIVE;
+
+	replicated_table_forget_locally(table->table_id);
+	if (get_rel_name(relid) == NULL)
+		return;
+	number_shares_end(relid);
+
+	/* A copy is dropped when replication begins again, which an extension's table cannot be. */
+	if (is_unfinished)
+		undo_copy(relid, was_here);
+	else if (is_active && leaves_copy &&
+			 !(relation_has_replicated_schema(relid) && OidIsValid(getExtensionOfObject(RelationRelationId, relid))))
+		replicated_table_leave_copy(relid);
+}
+
+/* What an attempt left that did not come to its end. */
+static void
+clear_earlier_attempt(Oid relid, const NewTable *new_table)
+{
+	const ReplicatedTable *table = replicated_table_by_relid(relid);
+
+	if (table == NULL)
+		return;
+	if (table->state == REPLICATED_TABLE_ACTIVE)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_TABLE),
+				 errmsg("table \"%s.%s\" is already replicated as table number %llu",
+						new_table->schema_name, new_table->table_name, (unsigned long long) table->table_id)));
+	forget_table(table, false);
+}
+
+/* is_origin: its session holds the table, and has the rows; is_own: it does not any more. */
+static void
+create_table(const NewTable *new_table, bool is_origin, bool is_own, uint32 origin_node)
+{
+	Oid			relid = is_origin ? find_table(new_table) : hold_table(new_table);
+	bool		was_here;
+	char	   *reason;
+
+	if (OidIsValid(relid))
+		clear_earlier_attempt(relid, new_table);
+	relid = is_origin ? find_table(new_table) : hold_table(new_table);
+	if (is_origin)
+	{
+		if (OidIsValid(relid))	/* else it was dropped after a session began to replicate it and died */
+			replicated_table_note_copying(relid, new_table->table_id, origin_node, true);
+		return;
+	}
+	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own) : NULL;
+	if (reason != NULL)
+		set_aside(relid, new_table, reason);
+	was_here = OidIsValid(relid) && reason == NULL;
+	if (was_here)
+		adopt_existing_table(relid, new_table, is_own);
+	else
+		table_definition_run(new_table->definition, new_table->schema_name, new_table->table_name);
+	relid = find_table(new_table);
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("the definition of table \"%s.%s\" in the log does not create it",
+						new_table->schema_name, new_table->table_name)));
+	replicated_table_note_copying(relid, new_table->table_id, origin_node, was_here);
+}
+
+Oid
+table_apply_create(uint64 table_id, char *schema_name, char *table_name, char *definition, uint32 origin_node)
+{
+	NewTable	new_table = {table_id, schema_name, table_name, definition};
+
+	apply_note_table(schema_name, table_name);
+	create_table(&new_table, false, false, origin_node);
+	return find_table(&new_table);
+}
+
+static void
+read_and_create_table(WriteSetReader *reader, uint64 table_id, bool is_origin, uint32 origin_node)
+{
+	NewTable	new_table;
+
+	new_table.table_id = table_id;
+	new_table.schema_name = writeset_read_text(reader);
+	new_table.table_name = writeset_read_text(reader);
+	new_table.definition = writeset_read_text(reader);
+	if (strlen(new_table.schema_name) >= NAMEDATALEN || strlen(new_table.table_name) >= NAMEDATALEN)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("malformed write set: name is too long")));
+	apply_note_table(new_table.schema_name, new_table.table_name);
+	create_table(&new_table, is_origin, !is_origin && origin_node == own_node_id(), origin_node);
+}
+
+/* ---- TABLE_ROWS, TABLE_ACTIVATE, TABLE_FORGET ---- */
+
+/*
+ * The origin has them.  And a copy may have been forgotten before its last rows came, if its session was cancelled while they were under
+ * way and the leader changed: all nodes find that at the same place in the log.
+ */
+static void
+skip_copied_rows(WriteSetReader *reader)
+{
+	reader->data.cursor = reader->data.len; /* the only change of its entry */
+	reader->changes_read = reader->header.change_count;
+}
+
+static void
+activate_table(uint64 table_id, int64 row_count, uint64 log_index)
+{
+	const ReplicatedTable *table = replicated_table_by_id(table_id);
+	Relation	relation;
+	int64		found_rows;
+	Oid			relid;
+
+	if (table == NULL || table->state != REPLICATED_TABLE_COPYING)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("the log completes the copy of table number %llu, which was not begun here",
+						(unsigned long long) table_id)));
+	relid = table->relid;
+	apply_note_relation(relid);
+	relation = try_table_open(relid, ShareRowExclusiveLock);
+	if (relation == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("table with OID %u was dropped on this node while it was being replicated", relid)));
+	found_rows = count_rows(relation);
+	if (found_rows != row_count)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the copy of table \"%s\" has %lld rows instead of %lld",
+						RelationGetRelationName(relation), (long long) found_rows, (long long) row_count)));
+	table_close(relation, NoLock);
+	replicated_table_activate_locally(relid, table_id, row_count);
+	(void) number_shares_begin(relid);
+	replicated_table_set_activated_index(table_id, log_index);
+}
+
+/* ---- TRUNCATE ---- */
+
+/* Tables of a foreign key are truncated by one statement, so what stands together in the log with the same flags is done together. */
+static List *
+read_truncated_tables(WriteSetReader *reader, uint64 first_table_id, uint8 *flags)
+{
+	List	   *relids = NIL;
+	uint64		table_id = first_table_id;
+	WriteSetOperation operation;
+
+	for (;;)
+	{
+		const ReplicatedTable *table = replicated_table_by_id(table_id);
+
+		*flags = writeset_read_u8(reader);
+		if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_TABLE),
+					 errmsg("log entry truncates unknown table number %llu", (unsigned long long) table_id)));
+		relids = list_append_unique_oid(relids, table->relid);
+		if (!writeset_next_is_truncate(reader, *flags))
+			return relids;
+		(void) writeset_read_operation(reader, &operation, &table_id);
+	}
+}
+
+/* A table of this node alone may refer to them: it is left as it is, as by DELETE, and the rows go one by one. */
+void
+table_apply_delete_rows(Relation relation)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	TupleTableSlot *slot = table_slot_create(relation, NULL);
+
+	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	{
+		CHECK_FOR_INTERRUPTS();
+		simple_table_tuple_delete(relation, &slot->tts_tid, snapshot);
+	}
+	ExecDropSingleTupleTableSlot(slot);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+}
+
+static void
+restart_sequences(Relation relation)
+{
+	ListCell   *cell;
+
+	foreach(cell, getOwnedSequences(RelationGetRelid(relation)))
+	{
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+		ResetSequence(lfirst_oid(cell));
+	}
+}
+
+static bool
+are_small(List *relations)
+{
+	BlockNumber blocks = 0;
+	ListCell   *cell;
+
+	foreach(cell, relations)
+		blocks += RelationGetNumberOfBlocks((Relation) lfirst(cell));
+	return blocks <= SMALL_TABLE_BLOCKS;
+}
+
+static void
+delete_from_tables(List *relations, bool restarts_identity)
+{
+	ListCell   *cell;
+
+	foreach(cell, relations)
+	{
+		table_apply_delete_rows(lfirst(cell));
+		if (restarts_identity)
+			restart_sequences(lfirst(cell));
+	}
+}
+
+static void
+truncate_files(List *relations, List *relids, bool restarts_identity)
+{
+	List	   *decoded = NIL;	/* that logical decoding is to show */
+	List	   *remains = index_remains();
+	ListCell   *cell;
+
+	foreach(cell, relations)
+	{
+		Relation	relation = lfirst(cell);
+
+		LockRelationOid(RelationGetRelid(relation), AccessExclusiveLock);
+		if (RelationIsLogicallyLogged(relation))
+			decoded = lappend_oid(decoded, RelationGetRelid(relation));
+	}
+	truncate_relations(relations, relids, decoded, restarts_identity);
+	index_remains_drop_rebuilt(remains);
+}
+
+/*
+ * Small tables are emptied row by row.  To truncate one takes it for oneself, and where reference data is renewed again and again those who read it here would
+ * hardly have a turn.
+ */
+static void
+empty_tables(List *relids, bool restarts_identity)
+{
+	List	   *relations = NIL;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		Relation	relation;
+
+		apply_note_relation(lfirst_oid(cell));
+		relation = try_table_open(lfirst_oid(cell), RowExclusiveLock);
+		if (relation == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_TABLE),
+					 errmsg("replicated table with OID %u was dropped on this node", lfirst_oid(cell))));
+		relations = lappend(relations, relation);
+	}
+	if (are_small(relations) || list_difference_oid(heap_truncate_find_FKs(relids), relids) != NIL)
+		delete_from_tables(relations, restarts_identity);
+	else
+		truncate_files(relations, relids, restarts_identity);
+	foreach(cell, relations)
+		table_close(lfirst(cell), NoLock);
+}
+
+static void
+truncate_tables(WriteSetReader *reader, uint64 first_table_id)
+{
+	uint8		flags;
+	List	   *relids = read_truncated_tables(reader, first_table_id, &flags);
+	bool		restarts_identity = (flags & WRITESET_TRUNCATE_RESTARTS_IDENTITY) != 0;
+
+	/* This is muted, so cluster slots do not see which way the tables are emptied. */
+	empty_tables(relids, restarts_identity);
+	if ((flags & WRITESET_TRUNCATE_IS_ANNOUNCED) == 0)
+		stream_log_truncate(relids, restarts_identity ? STREAM_TRUNCATE_RESTARTS_IDENTITY : 0);
+}
+
+void
+table_apply_renew(Oid relid)
+{
+	Relation	relation = table_open(relid, AccessExclusiveLock);
+	Oid			toast_relid = relation->rd_rel->reltoastrelid;
+	List	   *remains = index_remains_of(relid);
+
+	RelationSetNewRelfilenumber(relation, relation->rd_rel->relpersistence);
+	if (OidIsValid(toast_relid))
+	{
+		Relation	toast = table_open(toast_relid, AccessExclusiveLock);
+
+		RelationSetNewRelfilenumber(toast, toast->rd_rel->relpersistence);
+		table_close(toast, NoLock);
+	}
+	rebuild_indexes(relid, REINDEX_REL_PROCESS_TOAST);
+	pgstat_count_truncate(relation);
+	table_close(relation, NoLock);
+	CommandCounterIncrement();
+	index_remains_drop_rebuilt(remains);
+}
+
+void
+table_apply_forget(uint64 table_id, bool leaves_copy)
+{
+	if (replicated_table_by_id(table_id) != NULL)
+		forget_table(replicated_table_by_id(table_id), leaves_copy);
+}
+
+void
+table_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 log_index,
+					  bool is_origin, uint32 origin_node)
+{
+	/* Rows that a power cut takes come back from the journal unnoticed; a table that is not there for a while would be noticed. */
+	if (operation != WRITESET_TABLE_ROWS)
+		ForceSyncCommit();
+	switch (operation)
+	{
+		case WRITESET_TABLE_CREATE:
+			read_and_create_table(reader, table_id, is_origin, origin_node);
+			break;
+		case WRITESET_TABLE_ROWS:
+			if (is_origin || replicated_table_by_id(table_id) == NULL)
+				skip_copied_rows(reader);
+			else
+				row_apply_copied_rows(reader, table_id);
+			break;
+		case WRITESET_TABLE_ACTIVATE:
+			activate_table(table_id, (int64) writeset_read_u64(reader), log_index);
+			break;
+		case WRITESET_TABLE_FORGET:
+			table_apply_forget(table_id, !is_origin);
+			table_health_publish();
+			break;
+		case WRITESET_TRUNCATE:
+			truncate_tables(reader, table_id);
+			break;
+		case WRITESET_SKIP:
+			(void) writeset_read_u64(reader);	/* whoever stood at that entry has looked for this one (skipped_entry.c) */
+
+			/* Consumers may have received that entry from a node that applied it, and a repair may undo it. */
+			mark_gap(log_index);
+			break;
+		case WRITESET_TYPE_LABEL:
+			type_label_apply(reader);
+			break;
+		default:
+			elog(ERROR, "operation %d is none of a table", (int) operation);
+	}
+}
