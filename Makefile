@@ -243,7 +243,6 @@ PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
 # src/README says what each folder may use.  The server provides the CRC, so the core's own is only for tests.
 SOURCES = $(filter-out %/crc32c.c,$(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c)))
-HEADER_FILES = $(wildcard src/*.h src/*/*.h src/*/*/*.h)
 
 OBJS = $(SOURCES:.c=.o)
 
@@ -266,7 +265,7 @@ REGRESS = $(sort $(basename $(notdir $(wildcard sql/*.sql))))
 REGRESS_OPTS = --encoding=UTF8 --no-locale
 REGRESS_PREP = prepare-installcheck
 
-EXTRA_CLEAN = build results regression.diffs regression.out
+EXTRA_CLEAN = $(OBJS:.o=.d) build results regression.diffs regression.out
 
 # Bitcode for the JIT would be of no use here: nothing of this is called per row from an expression.
 override with_llvm = no
@@ -287,7 +286,7 @@ uninstall: uninstall-quorumctl
 uninstall-quorumctl:
 	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 
-# Logical decoding reaches these output plugins through our library: see src/cdc/decoding/plugin_wrapper.c.
+# Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
 WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
 .PHONY: install-plugin-links uninstall-plugin-links
 install: install-plugin-links
@@ -312,7 +311,10 @@ preprocessor-flags:
 warning-flags:
 	@echo '$(PG_CFLAGS)'
 
-# Headers are contracts between the folders: when one changes, all is compiled again.
-$(OBJS): $(HEADER_FILES) Makefile
+# The compiler lists the headers that each object depends on.  An object without a list is compiled again.
+$(OBJS): %.o: %.d
+$(OBJS): CFLAGS += -MMD -MP
+$(OBJS:.o=.d): ;
+-include $(wildcard $(OBJS:.o=.d))
 
 endif
