@@ -216,6 +216,7 @@ begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char 
 	ddl_check_names(noted->node);
 	noted->labels = security_labels_before(noted->node);
 	ddl_session_note(&noted->record);
+	noted->record.constant_groups = ddl_constant_groups(noted->node);
 	noted->record.ordinary_roles = ddl_ordinary_roles(noted->node);
 	if (IsA(noted->node, DropStmt))
 		noted->record.statement = ddl_text_of_drop((DropStmt *) noted->node);

@@ -1,8 +1,9 @@
 /*
  * ddl_record.c
- *	  The bytes of a statement that changes the schema; see the header.
+ *	  Writes and reads the records of DDL statements and schemas; see the header.
  *
- * Process: client backends write, apply workers read.  Must never trust a count: each element is read before the next is asked for, and the reader ends where the bytes do.
+ * Process: client backends write, apply workers read.  The reader must never allocate by a count
+ * that it has read: it reads one element at a time, and fails where the bytes end.
  *
  * Locks: none.
  */
@@ -22,19 +23,68 @@
 #define HAS_LOCAL_ROWS 8
 #define IS_ADOPTION 16
 
-char *
-ddl_record_constant(const DdlRecord *record, const char *name)
+int
+ddl_constant_groups(Node *statement)
 {
-	for (int i = 0; i < list_length(record->constants); i += 2)
-		if (strcmp(list_nth(record->constants, i), name) == 0)
-			return list_nth(record->constants, i + 1);
-	return NULL;
+	switch (nodeTag(statement))
+	{
+		case T_AlterTableStmt:
+			return CONSTANTS_DEFAULTS;
+		case T_AlterRoleSetStmt:
+		case T_AlterDatabaseSetStmt:
+		case T_AlterFunctionStmt:
+			return CONSTANTS_SETTINGS;
+		case T_CreateFunctionStmt:
+			return CONSTANTS_SETTINGS | CONSTANTS_TYPE_OIDS;
+		case T_DefineStmt:
+		case T_CreateEnumStmt:
+		case T_CreateRangeStmt:
+		case T_CreateDomainStmt:
+		case T_CompositeTypeStmt:
+		case T_AlterEnumStmt:
+		case T_CreateExtensionStmt:
+		case T_AlterExtensionStmt:
+			return CONSTANTS_TYPE_OIDS;
+		case T_SecLabelStmt:
+			return CONSTANTS_PROVIDER;
+		case T_GrantStmt:
+			return CONSTANTS_GRANTED;
+		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+		case T_CreateSchemaStmt:
+			return CONSTANTS_LIKE;
+		default:
+			return 0;
+	}
+}
+
+List *
+ddl_record_constants(const DdlRecord *record, DdlConstants group, const char *key)
+{
+	List	   *values = NIL;
+
+	if ((record->constant_groups & group) != 0)
+		for (int i = 0; i < list_length(record->constants); i += 2)
+			if (strcmp(list_nth(record->constants, i), key) == 0)
+				values = lappend(values, list_nth(record->constants, i + 1));
+	return values;
+}
+
+char *
+ddl_record_constant(const DdlRecord *record, DdlConstants group, const char *key)
+{
+	List	   *values = ddl_record_constants(record, group, key);
+
+	return values != NIL ? linitial(values) : NULL;
 }
 
 void
-ddl_record_add_constant(DdlRecord *record, const char *name, char *value)
+ddl_record_add_constant(DdlRecord *record, DdlConstants group, const char *key, char *value)
 {
-	record->constants = lappend(lappend(record->constants, pstrdup(name)), value);
+	/* More than an assertion, because the replicas would silently ignore the constant. */
+	if ((record->constant_groups & group) == 0)
+		elog(ERROR, "constant \"%s\" does not belong to this kind of statement", key);
+	record->constants = lappend(lappend(record->constants, pstrdup(key)), value);
 }
 
 /* ---- writing ---- */
@@ -76,7 +126,7 @@ static void
 put_operation(StringInfo buffer, WriteSetOperation operation, uint8 flags)
 {
 	pq_sendbyte(buffer, (uint8) operation);
-	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendint64(buffer, 0);	/* no table ID */
 	pq_sendbyte(buffer, flags);
 }
 

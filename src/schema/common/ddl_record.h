@@ -1,13 +1,33 @@
 /*
  * ddl_record.h
- *	  A statement that changes the schema, as it travels in a write set; and what begins with a schema that is replicated from then on.
+ *	  The write set operations for a DDL statement, and for a schema that becomes replicated.
  *
- * WRITESET_DDL: u8 flags (1: its role is a superuser; 2: the rows of its materialized view follow; 16 times its DdlStep), text role, text role of the session, list ordinary roles (that get something, and are no superusers), list settings (name, value, …), u64 start of the transaction and of the statement, text
- * statement, list constants (column, value, …), list nulls (column, …), tables that are emptied before it runs (u32 count, u64 ids), new tables, text effects.
+ * WRITESET_DDL:
+ *	u8		flags.  1: role_is_superuser; 2: view_rows_follow; 16 times the DdlStep
+ *	text	role
+ *	text	session_role
+ *	list	ordinary_roles
+ *	list	settings (name, value, ...)
+ *	u64		transaction_start
+ *	u64		statement_start
+ *	text	statement
+ *	list	constants (key, value, ...)
+ *	list	nulls
+ *	u32		number of emptied tables, and the u64 ID of each
+ *	tables	the new tables
+ *	text	effects
  *
- * WRITESET_SCHEMA: u8 flags (1: it begins; from log format 4 on, 2: is_complete, 4: was_replicated, 8: the list local_rows follows the tables, 16: u64 adopted_at and u32 adopted_timeline end the record), text schema, text script that makes what is there, list ordinary roles (owners that are no superusers), its tables.
+ * WRITESET_SCHEMA:
+ *	u8		flags.  1: begins; from log format 4 on, 2: is_complete; 4: was_replicated; 8 and 16
+ *	text	schema_name
+ *	text	script
+ *	list	ordinary_roles
+ *	tables	the schema's tables
+ *	list	local_rows, with flag 8 only
+ *	u64		adopted_at, and u32 adopted_timeline, with flag 16 only
  *
- * A list is u32 count and the texts; tables are u32 count and for each u64 id, text schema and text name.  The bytes come from a peer or a disk: the reader checks them.
+ * A list is a u32 count and that many texts.  Tables are a u32 count and, for each, a u64 ID, a text
+ * schema and a text name.  The bytes come from a peer or a disk, so the reader validates them.
  */
 #ifndef QUORUM_DDL_RECORD_H
 #define QUORUM_DDL_RECORD_H
@@ -28,7 +48,7 @@ typedef struct DdlTable
 	char	   *table_name;
 } DdlTable;
 
-/* Which part of a CONCURRENTLY statement it is (concurrently.h).  The numbers are part of the log format. */
+/* The steps of a CONCURRENTLY statement (concurrently.h).  The numbers are stored in the log. */
 typedef enum DdlStep
 {
 	DDL_STEP_WHOLE = 0,
@@ -36,25 +56,39 @@ typedef enum DdlStep
 	DDL_STEP_LAST = 2
 } DdlStep;
 
+/*
+ * The groups of a record's constants.  The log stores all of them in one map, and users choose some
+ * of the keys.  So a key has a meaning only if the statement is of a kind that uses its group.  The
+ * groups that one kind uses must have no key in common.
+ */
+typedef enum DdlConstants
+{
+	CONSTANTS_DEFAULTS = 1 << 0,	/* by a new column's name, the value for existing rows */
+	CONSTANTS_SETTINGS = 1 << 1,	/* by a setting's name, the value of SET ... FROM CURRENT */
+	CONSTANTS_TYPE_OIDS = 1 << 2,	/* type_oids.c; the key is not a valid name of a setting */
+	CONSTANTS_PROVIDER = 1 << 3,	/* security_labels.c */
+	CONSTANTS_GRANTED = 1 << 4, /* ddl_sets.c */
+	CONSTANTS_LIKE = 1 << 5		/* ddl_models.c and like_copies.c */
+} DdlConstants;
+
 typedef struct DdlRecord
 {
 	DdlStep		step;
-	char	   *role;			/* that ran it */
-	char	   *session_role;	/* that logged in: SESSION_USER */
+	char	   *role;			/* CURRENT_USER on the origin */
+	char	   *session_role;	/* SESSION_USER on the origin */
 	bool		role_is_superuser;
-	List	   *ordinary_roles;	/* char *: that it gives something to, and that are no superusers */
-	List	   *settings;		/* char *: name, value, … of those that differ from ddl_session.c's list */
+	List	   *ordinary_roles; /* char *: new owners that are not superusers on the origin */
+	List	   *settings;		/* char *: name, value, ...; see ddl_session.c */
 	TimestampTz transaction_start;
 	TimestampTz statement_start;
 	char	   *statement;
-	List	   *constants;		/* char *: name, value, …: what the default of a new column gave for the rows that were there;
-								 * a setting FROM CURRENT (ddl_session.h); a script for LIKE (ddl_models.h) and its copies (like_copies.h);
-								 * the objects of a GRANT (ddl_sets.h); the OIDs of types (type_oids.h) */
-	List	   *nulls;			/* char *: columns of which it gave none */
-	List	   *emptied;		/* uint64 *: tables whose rows the statement computes in its own way: they follow */
-	bool		view_rows_follow;	/* it fills a materialized view, whose query is not to be run (view_rows.h) */
-	List	   *tables;			/* DdlTable *: that it made */
-	char	   *effects;		/* ddl_effects.h */
+	List	   *constants;		/* use the functions below */
+	int			constant_groups;	/* not in the log: the DdlConstants of the statement's kind */
+	List	   *nulls;			/* char *: new columns that are NULL in the existing rows */
+	List	   *emptied;		/* uint64 *: tables to empty first, because their rows follow */
+	bool		view_rows_follow;	/* replicas must not run the view's query (view_rows.h) */
+	List	   *tables;			/* DdlTable *: the tables that become replicated */
+	char	   *effects;		/* see ddl_effects_text() */
 } DdlRecord;
 
 typedef struct SchemaRecord
@@ -72,15 +106,20 @@ typedef struct SchemaRecord
 	TimeLineID	adopted_timeline;
 } SchemaRecord;
 
-/* The value of that name among the constants, or NULL. */
-extern char *ddl_record_constant(const DdlRecord *record, const char *name);
-extern void ddl_record_add_constant(DdlRecord *record, const char *name, char *value);
+/* The groups of constants that a statement uses. */
+extern int	ddl_constant_groups(Node *statement);
 
-/* With the operation byte. */
+/* All values of a key (char *), or the first.  There are none if the statement lacks the group. */
+extern List *ddl_record_constants(const DdlRecord *record, DdlConstants group, const char *key);
+extern char *ddl_record_constant(const DdlRecord *record, DdlConstants group, const char *key);
+extern void ddl_record_add_constant(DdlRecord *record, DdlConstants group, const char *key,
+									char *value);
+
+/* These write the whole operation. */
 extern void ddl_record_put(StringInfo buffer, const DdlRecord *record);
 extern void schema_record_put(StringInfo buffer, const SchemaRecord *record);
 
-/* Behind operation and table id. */
+/* These read what follows the operation byte and the table ID. */
 extern void ddl_record_read(WriteSetReader *reader, DdlRecord *record);
 extern void schema_record_read(WriteSetReader *reader, SchemaRecord *record);
 

@@ -156,7 +156,7 @@ ddl_session_note_current(Node *statement, DdlRecord *record)
 	{
 		VariableSetStmt *clause = lfirst(cell);
 
-		ddl_record_add_constant(record, clause->name, ExtractSetVariableArgs(clause));
+		ddl_record_add_constant(record, CONSTANTS_SETTINGS, clause->name, ExtractSetVariableArgs(clause));
 	}
 }
 
@@ -172,7 +172,7 @@ ddl_session_fit_current(Node *statement, const DdlRecord *record)
 
 		/* A string would be quoted as one element of a list such as search_path.  A number is copied. */
 		value->val.fval.type = T_Float;
-		value->val.fval.fval = ddl_record_constant(record, clause->name);
+		value->val.fval.fval = ddl_record_constant(record, CONSTANTS_SETTINGS, clause->name);
 		value->location = -1;
 		if (value->val.fval.fval == NULL)
 			continue;			/* the entry is of an earlier log format */

@@ -78,7 +78,7 @@ security_labels_note(Node *statement, const List *before, DdlRecord *record)
 	provider = provider_only_in(after, before);
 	if (provider == NULL)
 		provider = provider_only_in(before, after);
-	ddl_record_add_constant(record, PROVIDER_CONSTANT, provider != NULL ? provider : "");
+	ddl_record_add_constant(record, CONSTANTS_PROVIDER, PROVIDER_CONSTANT, provider != NULL ? provider : "");
 }
 
 static void
@@ -106,7 +106,7 @@ bool
 security_labels_fit(SecLabelStmt *statement, const DdlRecord *record)
 {
 	if (statement->provider == NULL)
-		statement->provider = ddl_record_constant(record, PROVIDER_CONSTANT);
+		statement->provider = ddl_record_constant(record, CONSTANTS_PROVIDER, PROVIDER_CONSTANT);
 	if (statement->provider == NULL)
 		return true;			/* the entry is of an earlier log format */
 	if (statement->provider[0] == '\0')

@@ -223,6 +223,7 @@ apply_statement(DdlRecord *record, uint32 origin_node)
 
 	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
 		return;
+	record->constant_groups = ddl_constant_groups(statement->stmt);
 	type_oids_expect_record(record);
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);

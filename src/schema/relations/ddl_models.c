@@ -166,7 +166,7 @@ ddl_models_note(Node *statement, DdlRecord *record)
 							 quote_identifier(get_rel_name(model)))));
 		if ((like->options & CREATE_TABLE_LIKE_DEFAULTS) != 0)
 			check_defaults(model);
-		ddl_record_add_constant(record, name, describe_model(model, name, like->options));
+		ddl_record_add_constant(record, CONSTANTS_LIKE, name, describe_model(model, name, like->options));
 	}
 }
 
@@ -206,7 +206,8 @@ ddl_models_create(Node *statement, const DdlRecord *record)
 	foreach(cell, like_clauses(statement))
 	{
 		char	   *name = model_name(foreach_current_index(cell));
-		ModelScript script = {ddl_record_constant(record, name), get_role_oid(record->role, true)};
+		ModelScript script = {ddl_record_constant(record, CONSTANTS_LIKE, name),
+		get_role_oid(record->role, true)};
 
 		if (script.text == NULL)
 			continue;

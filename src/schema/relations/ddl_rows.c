@@ -386,7 +386,7 @@ note_column(AlteredTable *table, DdlRecord *record, const ColumnDef *column)
 	level = NewGUCNestLevel();
 	fix_text_settings();
 	if (find_constant(table->relid, column->colname, &value))
-		ddl_record_add_constant(record, column->colname, value);
+		ddl_record_add_constant(record, CONSTANTS_DEFAULTS, column->colname, value);
 	else
 		record->nulls = lappend(record->nulls, column->colname);
 	AtEOXact_GUC(true, level);

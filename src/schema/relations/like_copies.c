@@ -116,16 +116,17 @@ like_copies_note(Node *statement, const DdlEffects *effects, DdlRecord *record)
 
 	if (includes(statement, CREATE_TABLE_LIKE_STATISTICS))
 	{
-		ddl_record_add_constant(record, HAS_STATISTICS_LIST, "");
+		ddl_record_add_constant(record, CONSTANTS_LIKE, HAS_STATISTICS_LIST, "");
 		foreach(cell, effects->statistics)
-			ddl_record_add_constant(record, psprintf(STATISTICS_FORMAT, (char *) lfirst(cell)), "");
+			ddl_record_add_constant(record, CONSTANTS_LIKE,
+									psprintf(STATISTICS_FORMAT, (char *) lfirst(cell)), "");
 	}
 	foreach(cell, comment_targets(statement, effects))
 	{
 		const CommentTarget *target = lfirst(cell);
 		char	   *comment = GetComment(target->object.objectId, target->object.classId, target->object.objectSubId);
 
-		ddl_record_add_constant(record, target->constant, comment != NULL ? comment : "");
+		ddl_record_add_constant(record, CONSTANTS_LIKE, target->constant, comment != NULL ? comment : "");
 	}
 }
 
@@ -136,10 +137,12 @@ is_extra_statistics(const ObjectAddress *object, const DdlRecord *record)
 {
 	Datum		name;
 
-	return object->classId == StatisticExtRelationId && ddl_record_constant(record, HAS_STATISTICS_LIST) != NULL &&
+	return object->classId == StatisticExtRelationId &&
+		ddl_record_constant(record, CONSTANTS_LIKE, HAS_STATISTICS_LIST) != NULL &&
 		ddl_object_column(StatisticExtRelationId, StatisticExtOidIndexId, Anum_pg_statistic_ext_oid,
 						  object->objectId, Anum_pg_statistic_ext_stxname, &name) &&
-		ddl_record_constant(record, psprintf(STATISTICS_FORMAT, DatumGetCString(name))) == NULL;
+		ddl_record_constant(record, CONSTANTS_LIKE,
+							psprintf(STATISTICS_FORMAT, DatumGetCString(name))) == NULL;
 }
 
 static void
@@ -180,7 +183,7 @@ like_copies_fit(Node *statement, DdlEffects *effects, const DdlRecord *record)
 	foreach(cell, comment_targets(statement, effects))
 	{
 		const CommentTarget *target = lfirst(cell);
-		const char *comment = ddl_record_constant(record, target->constant);
+		const char *comment = ddl_record_constant(record, CONSTANTS_LIKE, target->constant);
 
 		if (comment != NULL)	/* an empty one removes the comment */
 			CreateComments(target->object.objectId, target->object.classId, target->object.objectSubId, comment);

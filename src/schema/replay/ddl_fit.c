@@ -310,7 +310,7 @@ find_constant(const DdlRecord *record, const char *column, char **value)
 {
 	ListCell   *cell;
 
-	*value = ddl_record_constant(record, column);
+	*value = ddl_record_constant(record, CONSTANTS_DEFAULTS, column);
 	if (*value != NULL)
 		return true;
 	foreach(cell, record->nulls)

@@ -201,7 +201,7 @@ ddl_sets_note(Node *statement, DdlRecord *record)
 
 	if (!is_grant_on_all(statement))
 		return;
-	ddl_record_add_constant(record, HAS_LIST, "");
+	ddl_record_add_constant(record, CONSTANTS_GRANTED, HAS_LIST, "");
 	members = members_of((GrantStmt *) statement);
 	foreach(cell, members)
 	{
@@ -209,7 +209,7 @@ ddl_sets_note(Node *statement, DdlRecord *record)
 
 		/* The statement rewrote the catalog row of each object that it reached, or else its columns' rows. */
 		if (member->was_written || is_only_for_columns((GrantStmt *) statement))
-			ddl_record_add_constant(record, LISTED_OBJECT, member->identity);
+			ddl_record_add_constant(record, CONSTANTS_GRANTED, LISTED_OBJECT, member->identity);
 	}
 }
 
@@ -217,18 +217,18 @@ void
 ddl_sets_fit(Node *statement, const DdlRecord *record)
 {
 	GrantStmt  *grant = (GrantStmt *) statement;
+	List	   *objects = ddl_record_constants(record, CONSTANTS_GRANTED, LISTED_OBJECT);
 	const char **listed;
 	int			count = 0;
 	List	   *members;
 	List	   *names = NIL;
 	ListCell   *cell;
 
-	if (!is_grant_on_all(statement) || ddl_record_constant(record, HAS_LIST) == NULL)
+	if (!is_grant_on_all(statement) || ddl_record_constant(record, CONSTANTS_GRANTED, HAS_LIST) == NULL)
 		return;
-	listed = palloc(list_length(record->constants) * sizeof(char *));
-	for (int i = 0; i + 1 < list_length(record->constants); i += 2)
-		if (strcmp(list_nth(record->constants, i), LISTED_OBJECT) == 0)
-			listed[count++] = list_nth(record->constants, i + 1);
+	listed = palloc(list_length(objects) * sizeof(char *));
+	foreach(cell, objects)
+		listed[count++] = lfirst(cell);
 	qsort(listed, count, sizeof(char *), pg_qsort_strcmp);
 
 	members = members_of(grant);

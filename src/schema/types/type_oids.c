@@ -119,33 +119,13 @@ describe_type(StringInfo text, const FormData_pg_type *type)
 	appendStringInfoString(text, ";\n");
 }
 
-static bool
-may_create_type(Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_DefineStmt:
-		case T_CreateEnumStmt:
-		case T_CreateRangeStmt:
-		case T_CreateDomainStmt:
-		case T_CompositeTypeStmt:
-		case T_CreateFunctionStmt:
-		case T_AlterEnumStmt:
-		case T_CreateExtensionStmt:
-		case T_AlterExtensionStmt:
-			return true;
-		default:
-			return false;
-	}
-}
-
 void
 type_oids_note(Node *statement, const List *touched, DdlRecord *record)
 {
 	StringInfoData text;
 	ListCell   *cell;
 
-	if (!may_create_type(statement) || !database_capture_is_complete())
+	if ((record->constant_groups & CONSTANTS_TYPE_OIDS) == 0 || !database_capture_is_complete())
 		return;
 	initStringInfo(&text);
 	foreach(cell, touched)
@@ -158,7 +138,7 @@ type_oids_note(Node *statement, const List *touched, DdlRecord *record)
 			describe_type(&text, (Form_pg_type) GETSTRUCT(row));
 	}
 	if (text.len > 0)
-		ddl_record_add_constant(record, MARK, text.data);
+		ddl_record_add_constant(record, CONSTANTS_TYPE_OIDS, MARK, text.data);
 }
 
 char *
@@ -226,7 +206,7 @@ type_oids_expect_script(const List *statements)
 void
 type_oids_expect_record(const DdlRecord *record)
 {
-	const char *text = ddl_record_constant(record, MARK);
+	const char *text = ddl_record_constant(record, CONSTANTS_TYPE_OIDS, MARK);
 
 	type_oids_expect_script(text != NULL ? raw_parser(text, RAW_PARSE_DEFAULT) : NIL);
 }

@@ -63,6 +63,14 @@ on_both('SELECT d FROM child', $port, 'a child gets the default when only its pa
 $origin->sql(q{SET array_nulls = off; ALTER TABLE t0 ADD list text[] DEFAULT ARRAY[NULL]});
 on_both('SELECT list[1] IS NULL FROM t0', 't', 'a default is not read with the settings of the session');
 
+# ---- a column's name is a key of the record's constants, like the keys of other statements
+$origin->sql('CREATE TABLE keyed (id int PRIMARY KEY); INSERT INTO keyed VALUES (1)');
+foreach my $key ('type OIDs', 'object', 'objects listed', 'provider', 'quorum_model_0', 'listed statistics')
+{
+	$origin->sql(qq{ALTER TABLE keyed ADD "$key" text DEFAULT 'port ' || $own});
+	on_both(qq{SELECT "$key" FROM keyed}, "port $port", qq{a column can be named "$key"});
+}
+
 # ---- DROP IF EXISTS names objects that only the replica has
 $replica->sql(q{SET quorum.ddl = 'local'; CREATE TABLE mine (id int); CREATE SCHEMA reports;
 	CREATE FUNCTION reports.f() RETURNS int RETURN 1; CREATE SCHEMA archive});
