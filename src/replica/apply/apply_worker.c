@@ -216,7 +216,8 @@ is_check_operation(WriteSetOperation operation)
 }
 
 static void
-perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
+perform_operation(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index,
+				  uint32 origin, bool is_origin)
 {
 	bool		was_muted;
 
@@ -291,6 +292,17 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 	else
 		table_apply_operation(reader, operation, table_id, index, is_origin, origin);
 	(void) changes_set_muted(was_muted);
+}
+
+/*
+ * Each operation sees the effects of those before it.  Advancing the command counter does nothing
+ * after an operation that has written nothing, or has advanced the counter itself as row changes do.
+ */
+static void
+perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
+{
+	perform_operation(reader, operation, table_id, index, origin, is_origin);
+	CommandCounterIncrement();
 }
 
 /* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */

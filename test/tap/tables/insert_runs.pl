@@ -19,6 +19,7 @@ my %follows = (
 	'an UPDATE' => [ 'UPDATE %s SET id = -id WHERE id = 600', 600 ],
 	'a DELETE' => [ 'DELETE FROM %s WHERE id > 590', 590 ],
 	'a TRUNCATE' => [ 'TRUNCATE %s', 0 ],
+	'a TRUNCATE twice, with different options' => [ 'TRUNCATE %1$s RESTART IDENTITY; TRUNCATE %1$s', 0 ],
 	'a new index' => [ 'CREATE INDEX ON %s (md5(body))', 600 ],
 	'nothing' => [ 'SELECT FROM %s LIMIT 0', 600 ]);
 
