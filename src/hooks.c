@@ -8,7 +8,7 @@
  * What each SELECT runs through is marked pg_attribute_hot, here and wherever it stands.  So the linker puts it side by side, into few pages of memory.  Where many sessions take
  * turns on a processor, to find a page again costs more than what is done there.
  *
- * Not here: shared memory (pg_quorum.c), callbacks of transactions (each module's init function has its own; commit_gate.c must be the last), the setting in_hot_standby (transaction/sessions/writer.c), and what a peer's
+ * Not here: shared memory (pg_quorum.c), the setting in_hot_standby (transaction/sessions/writer.c), and what a peer's
  * stream leaves out of the log (consensus/transport/peer_stream.c).
  */
 #include "postgres.h"
@@ -19,6 +19,7 @@
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
 
+#include "base/catalog/database_state.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/pinned_catalog.h"
@@ -26,16 +27,33 @@
 #include "cdc/decoding/plugin_wrapper.h"
 #include "cdc/decoding/publication_tables.h"
 #include "cdc/slots/message_guard.h"
+#include "replica/apply/unlogged_tables.h"
+#include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/definitions/definition_check.h"
+#include "schema/extensions/applied_tables.h"
+#include "schema/indexes/concurrent_replay.h"
+#include "schema/indexes/concurrently.h"
+#include "schema/indexes/maintenance_scope.h"
 #include "schema/relations/new_table_rows.h"
+#include "schema/roles/other_databases.h"
 #include "schema/types/type_oids.h"
 #include "schema/types/type_renumber.h"
 #include "transaction/capture/analyzed_tables.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/large_objects.h"
+#include "transaction/capture/notifications.h"
 #include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
 #include "transaction/commit/logical_messages.h"
+#include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/large_object_reads.h"
+#include "transaction/remote/held_peers.h"
+#include "transaction/sessions/idle_abort.h"
+#include "transaction/sessions/login_triggers.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
 static ExecutorStart_hook_type others_start = NULL;
@@ -304,6 +322,74 @@ message_hook(ErrorData *error)
 		others_message(error);
 }
 
+/* ---- transaction events ---- */
+
+/*
+ * PostgreSQL calls the newest callback first.  With one callback for each module, the order would
+ * depend on what the session has run before, so this library registers only one.
+ *
+ * The order matters most at PRE_COMMIT: commit_gate_xact() proposes the write set and waits for the
+ * quorum.  Whatever adds to the write set, or may refuse it, must come before that step.
+ */
+static void (*const xact_steps[]) (XactEvent event) = {
+	consumer_xact,				/* acts only in the transaction of the login */
+
+	/* These finish a statement's work on indexes, or log what it did. */
+	concurrently_xact,
+	validity_xact,				/* must see what the step above has done to an index */
+	concurrent_replay_xact,
+	analyzed_tables_xact,
+	definition_check_xact,		/* describes the result, so it follows all that change catalogs */
+
+	large_objects_xact,			/* only forgets its state */
+	pinned_catalog_xact,		/* the later steps must read the current catalogs */
+	snapshot_xact,				/* publishes the index of a resync */
+	subscription_workers_xact,	/* these two add the progress of subscriptions to the write set */
+	subscription_statements_xact,
+	applied_tables_xact,		/* in the apply worker only */
+	login_triggers_xact,		/* acts only in the transaction of the login */
+	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
+
+	commit_gate_xact,
+
+	held_peers_xact,			/* needs the log index of the commit */
+
+	/* These refuse only transactions that the step above does not propose, or publish a commit. */
+	unlogged_tables_xact,
+	other_databases_xact,
+	database_state_xact,
+	maintenance_scope_xact,
+	capture_xact,
+	catalog_rows_xact			/* resets the counts of written rows, which the others read */
+};
+
+/* Each of these only keeps its own state in step with the savepoints. */
+static void (*const subxact_steps[]) (SubXactEvent event, SubTransactionId id,
+									  SubTransactionId parent_id) = {
+	large_objects_subxact,
+	idle_abort_subxact,
+	active_snapshot_subxact,
+	foreign_tables_subxact,
+	notifications_subxact,
+	certified_keys_subxact,
+	capture_subxact,
+	catalog_rows_subxact
+};
+
+pg_attribute_hot static void
+xact_callback(XactEvent event, void *argument)
+{
+	for (int i = 0; i < lengthof(xact_steps); i++)
+		xact_steps[i] (event);
+}
+
+static void
+subxact_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+{
+	for (int i = 0; i < lengthof(subxact_steps); i++)
+		subxact_steps[i] (event, id, parent_id);
+}
+
 /* ---- set-up ---- */
 
 #define TAKE(hook, others, ours) ((others) = (hook), (hook) = (ours))
@@ -311,6 +397,8 @@ message_hook(ErrorData *error)
 void
 hooks_install(void)
 {
+	RegisterXactCallback(xact_callback, NULL);
+	RegisterSubXactCallback(subxact_callback, NULL);
 	TAKE(ProcessUtility_hook, others_utility, utility_hook);
 	TAKE(ExecutorStart_hook, others_start, start_hook);
 	TAKE(ExecutorRun_hook, others_run, run_hook);

@@ -212,25 +212,11 @@ _PG_init(void)
 
 	hooks_install();
 	capture_init();
-	certified_keys_init();
-	notifications_init();
-	foreign_tables_init();
-	maintenance_scope_init();
-	database_state_init();
-	other_databases_init();
-	unlogged_tables_init();
-	active_snapshot_init();
-	held_peers_init();
 	type_renumber_init();
-	commit_gate_init();
 	read_wait_before_snapshot = log_order_before_snapshot;
 	token_promise_on_use = services_note_use;
 	service_changes_on_locks = expiry_note_change;
 	idle_abort_init();
-	login_triggers_init();
-	applied_tables_init();
-	subscription_statements_init();
-	subscription_workers_init();
 	writer_init();
 	plugin_wrapper_init();
 	published_state_init();

@@ -65,8 +65,8 @@ database_state_publish_at_commit(void)
 }
 
 /* The locks of the transaction are released after XACT_EVENT_COMMIT. */
-static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+database_state_xact(XactEvent event)
 {
 	if (!may_have_changed)
 		return;
@@ -94,10 +94,4 @@ database_state_shmem_startup(void)
 	shared = ShmemInitStruct("pg_quorum database state", database_state_shmem_size(), &found);
 	if (!found)
 		pg_atomic_init_u32(shared, DATABASE_UNKNOWN);
-}
-
-void
-database_state_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }

@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "storage/lockdefs.h"
 
 typedef enum DatabaseState
@@ -42,6 +43,8 @@ extern void database_state_publish_at_commit(void);
 
 extern Size database_state_shmem_size(void);
 extern void database_state_shmem_startup(void);
-extern void database_state_init(void);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void database_state_xact(XactEvent event);
 
 #endif							/* QUORUM_DATABASE_STATE_H */

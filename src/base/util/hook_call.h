@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/objectaccess.h"
 #include "executor/execdesc.h"
 #include "fmgr.h"
@@ -146,5 +147,10 @@ extern void writer_note_login(struct Port *port, int status);
 extern void writer_word_message(ErrorData *error);
 extern void doom_word_message(ErrorData *error);
 extern void secrets_word_message(ErrorData *error);
+
+/* ---- transaction events, for modules without a header of their own ---- */
+
+extern void validity_xact(XactEvent event);
+extern void commit_gate_xact(XactEvent event);
 
 #endif							/* QUORUM_HOOK_CALL_H */

@@ -33,8 +33,8 @@ static LocalTransactionId importing_transaction = InvalidLocalTransactionId;
 
 /* ---- pinning ---- */
 
-static void
-at_transaction_end(XactEvent event, void *argument)
+pg_attribute_hot void
+pinned_catalog_xact(XactEvent event)
 {
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE || event == XACT_EVENT_ABORT)
 		catalog_unpin();
@@ -56,17 +56,12 @@ let_index_builds_pass(void)
 void
 catalog_pin(void)
 {
-	static bool is_registered = false;
-
 	if (catalog_is_pinned())
 		return;
 	if (!IsolationUsesXactSnapshot() || !XactReadOnly)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("a copy must be read in a transaction with REPEATABLE READ, READ ONLY")));
-	if (!is_registered)
-		RegisterXactCallback(at_transaction_end, NULL);
-	is_registered = true;
 
 	/* A parallel worker would read the current catalogs. */
 	(void) set_config_option("max_parallel_workers_per_gather", "0", PGC_USERSET, PGC_S_SESSION,

@@ -20,6 +20,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "executor/execdesc.h"
 #include "utils/snapshot.h"
 
@@ -65,5 +66,8 @@ extern void pinned_catalog_release_locks(void);
 /* Hooks. */
 extern void pinned_catalog_utility(UtilityCall *call);
 extern void pinned_catalog_after_run(const QueryDesc *query);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void pinned_catalog_xact(XactEvent event);
 
 #endif							/* QUORUM_PINNED_CATALOG_H */

@@ -45,6 +45,7 @@
 #define KEEPALIVE 'k'
 #define KEEPALIVE_BYTES (1 + 8 + 8 + 1)
 
+static bool is_consumer = false;
 static const PQcommMethods *server_methods;
 
 static struct
@@ -240,12 +241,12 @@ consumer_set_position(XLogRecPtr position)
 /* ---- login ---- */
 
 /* The session's first transaction ends after the settings of its role and database were applied. */
-static void
-prepare_session(XactEvent event, void *argument)
+pg_attribute_hot void
+consumer_xact(XactEvent event)
 {
 	static PQcommMethods methods;
 
-	if (server_methods != NULL || event != XACT_EVENT_PRE_COMMIT)
+	if (!is_consumer || server_methods != NULL || event != XACT_EVENT_PRE_COMMIT)
 		return;
 	server_methods = PqCommMethods;
 	methods = *server_methods;
@@ -262,5 +263,5 @@ consumer_note_login(const Port *port, int status)
 	if (status != STATUS_OK || !am_db_walsender || strcmp(port->database_name, quorum_database) != 0)
 		return;
 	diversion_check_login();
-	RegisterXactCallback(prepare_session, NULL);
+	is_consumer = true;
 }

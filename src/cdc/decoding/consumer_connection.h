@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "replication/logical.h"
 
 struct Port;
@@ -22,5 +23,8 @@ extern void consumer_begin_stream(LogicalDecodingContext *ctx);
 
 /* All entries up to the position have been sent, or the consumer had them before. */
 extern void consumer_set_position(XLogRecPtr position);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void consumer_xact(XactEvent event);
 
 #endif							/* QUORUM_CONSUMER_CONNECTION_H */

@@ -202,8 +202,8 @@ unlogged_tables_follow(bool is_about_to_copy)
 /* ---- client backends ---- */
 
 /* A prepared transaction cannot be aborted, so its lock would keep this node from applying. */
-pg_attribute_hot static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+unlogged_tables_xact(XactEvent event)
 {
 	ListCell   *cell;
 
@@ -218,10 +218,4 @@ transaction_callback(XactEvent event, void *argument)
 					 errdetail("A failover empties the table, and the locks of a prepared "
 							   "transaction could block that."),
 					 errhint("Use COMMIT, or call quorum.keep_rows_local() for the table.")));
-}
-
-void
-unlogged_tables_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }

@@ -13,6 +13,8 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "log/entries/writeset.h"
 
 /* For each entry, in the transaction that applies it. */
@@ -21,7 +23,7 @@ extern void unlogged_tables_note_entry(const WriteSetReader *entry, uint64 index
 /* Between transactions, before anything else is applied or copied. */
 extern void unlogged_tables_follow(bool is_about_to_copy);
 
-/* Call in _PG_init. */
-extern void unlogged_tables_init(void);
+/* Called by hooks.c at the events of each transaction. */
+extern void unlogged_tables_xact(XactEvent event);
 
 #endif							/* QUORUM_UNLOGGED_TABLES_H */

@@ -306,8 +306,8 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 }
 
 /* At the commit: whoever reads from now on sees the snapshot's index. */
-static void
-at_transaction_end(XactEvent event, void *argument)
+pg_attribute_hot void
+snapshot_xact(XactEvent event)
 {
 	if (committing_index == 0)
 		return;
@@ -423,14 +423,10 @@ end_attempt(void)
 bool
 snapshot_copy(const SnapshotDemand *demand)
 {
-	static bool is_registered = false;
 	MemoryContext caller_context = CurrentMemoryContext;
 	Donor	   *donor;
 	char		activity[NAMEDATALEN + 64];
 
-	if (!is_registered)
-		RegisterXactCallback(at_transaction_end, NULL);
-	is_registered = true;
 	donor = palloc(sizeof(Donor));
 	if (!snapshot_donor_choose(donor, demand) || !turn_suspend())
 		return false;

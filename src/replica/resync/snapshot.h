@@ -11,6 +11,8 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "base/node/shmem.h"
 
 /* A copy that resync.c asks for, although this node has the log. */
@@ -42,5 +44,8 @@ extern void snapshot_reset(void);
 
 /* All that a copy worker does.  The argument is the handle of the apply worker's queue of tables. */
 extern void snapshot_work_for(uint32 handle);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void snapshot_xact(XactEvent event);
 
 #endif							/* QUORUM_SNAPSHOT_H */

@@ -538,8 +538,8 @@ record_moved_origins(void)
 
 /* ---- the end of the transaction ---- */
 
-static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+subscription_statements_xact(XactEvent event)
 {
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
 	{
@@ -552,10 +552,4 @@ transaction_callback(XactEvent event, void *argument)
 	if (has_subscription_statement)
 		subscriptions_request_manager(event == XACT_EVENT_COMMIT ? 0 : AFTER_ABORT_MS);
 	has_subscription_statement = may_move_origins = false;
-}
-
-void
-subscription_statements_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }

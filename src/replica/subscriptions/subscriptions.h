@@ -7,13 +7,10 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "utils/relcache.h"
 
 #include "base/util/hook_call.h"
-
-/* Call in _PG_init after commit_gate_init(), so that these callbacks run before the gate's. */
-extern void subscription_statements_init(void);
-extern void subscription_workers_init(void);
 
 extern Size subscriptions_shmem_size(void);
 extern void subscriptions_shmem_startup(void);
@@ -48,5 +45,10 @@ typedef enum Departure
  */
 extern void subscriptions_stop(void);
 extern void subscriptions_leave_cluster(Departure departure);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void subscription_workers_xact(XactEvent event);
+
+extern void subscription_statements_xact(XactEvent event);
 
 #endif							/* QUORUM_SUBSCRIPTIONS_H */

@@ -436,8 +436,8 @@ start_worker(void)
 	wrap_connection();
 }
 
-static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+subscription_workers_xact(XactEvent event)
 {
 	if (MySubscription == NULL || proc_exit_inprogress)
 		return;
@@ -447,10 +447,4 @@ transaction_callback(XactEvent event, void *argument)
 		record_transaction();
 	else if (in_quorum_database())
 		start_worker();
-}
-
-void
-subscription_workers_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }

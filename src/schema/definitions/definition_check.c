@@ -45,9 +45,8 @@ put_record(bool follows_script, List *names, List *lines)
 	pfree(bytes.data);
 }
 
-/* Registered after the callback of commit_gate.c, and so called before it. */
-static void
-at_transaction_event(XactEvent event, void *argument)
+pg_attribute_hot void
+definition_check_xact(XactEvent event)
 {
 	List	   *objects = noted;
 	List	   *names;
@@ -73,14 +72,10 @@ at_transaction_event(XactEvent event, void *argument)
 void
 definition_check_note(const DdlEffects *effects, bool sends_rows)
 {
-	static bool is_registered = false;
 	List	   *objects = list_concat_copy(effects->touched, effects->touched_in_database);
 	MemoryContext old_context;
 	ListCell   *cell;
 
-	if (!is_registered)
-		RegisterXactCallback(at_transaction_event, NULL);
-	is_registered = true;
 	has_sent_rows = sends_rows || (noted != NIL && has_sent_rows);
 	old_context = MemoryContextSwitchTo(TopTransactionContext);
 	foreach(cell, objects)

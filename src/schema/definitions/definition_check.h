@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "schema/common/ddl_effects.h"
 #include "schema/definitions/definition_record.h"
 
@@ -22,5 +24,8 @@ extern void definition_check_put_schema(const char *schema_name);
 /* These two raise an error for a difference that the node cannot go on with, and log others. */
 extern void definition_check_apply(WriteSetReader *reader);
 extern void definition_check_copy(const NodeDefinitions *donor);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void definition_check_xact(XactEvent event);
 
 #endif							/* QUORUM_DEFINITION_CHECK_H */

@@ -38,8 +38,8 @@ note_table(Oid relid)
 	RelationClose(relation);
 }
 
-pg_attribute_hot static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+applied_tables_xact(XactEvent event)
 {
 	ListCell   *cell;
 
@@ -49,10 +49,4 @@ transaction_callback(XactEvent event, void *argument)
 	foreach(cell, own_locks_list(RowExclusiveLock))
 		if (replicated_table_by_relid(lfirst_oid(cell)) != NULL)
 			note_table(lfirst_oid(cell));
-}
-
-void
-applied_tables_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }

@@ -7,7 +7,9 @@
 
 #include "postgres.h"
 
-/* Call in _PG_init. */
-extern void applied_tables_init(void);
+#include "access/xact.h"
+
+/* Called by hooks.c at the events of each transaction. */
+extern void applied_tables_xact(XactEvent event);
 
 #endif							/* QUORUM_APPLIED_TABLES_H */

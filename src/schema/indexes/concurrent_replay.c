@@ -92,8 +92,8 @@ drop_index(Oid index)
 static List *retired = NIL;		/* OIDs, in TopTransactionContext */
 
 /* Not earlier, because a transaction that waits for its verdict would keep the table's readers out. */
-static void
-drop_retired(XactEvent event, void *unused)
+pg_attribute_hot void
+concurrent_replay_xact(XactEvent event)
 {
 	List	   *indexes = retired;
 	ListCell   *cell;
@@ -123,7 +123,6 @@ drop_retired(XactEvent event, void *unused)
 static void
 retire_index(Oid index)
 {
-	static bool is_registered = false;
 	MemoryContext old_context;
 
 	if (get_index_ref_constraints(index) != NIL)
@@ -136,9 +135,6 @@ retire_index(Oid index)
 	if (!is_name_of_remains(get_rel_name(index)))
 		RenameRelationInternal(index, name_for_remains(index, "ccold"), true, true);
 	CommandCounterIncrement();
-	if (!is_registered)
-		RegisterXactCallback(drop_retired, NULL);
-	is_registered = true;
 	old_context = MemoryContextSwitchTo(TopTransactionContext);
 	retired = lappend_oid(retired, index);
 	MemoryContextSwitchTo(old_context);

@@ -12,6 +12,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/nodes.h"
 
 #include "schema/common/ddl_record.h"
@@ -30,5 +31,8 @@ extern char *concurrent_replay_script(const char *schema_name);
 
 /* Should a new index of this table be built in the background, while apply goes on? */
 extern bool ddl_index_is_for_builder(Oid relid, bool is_unique);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void concurrent_replay_xact(XactEvent event);
 
 #endif							/* QUORUM_CONCURRENT_REPLAY_H */

@@ -307,9 +307,8 @@ concurrently_lock_step(Node *statement, DdlStep step)
 static void (*commit_action) (void *argument) = NULL;
 static void *commit_argument;
 
-/* Registered after the callback of commit_gate.c, and therefore called before it. */
-static void
-before_commit(XactEvent event, void *unused)
+pg_attribute_hot void
+concurrently_xact(XactEvent event)
 {
 	void		(*action) (void *argument) = commit_action;
 
@@ -325,13 +324,6 @@ before_commit(XactEvent event, void *unused)
 void
 concurrently_at_commit(void (*action) (void *argument), void *argument)
 {
-	static bool is_registered = false;
-
-	if (!is_registered && action != NULL)
-	{
-		RegisterXactCallback(before_commit, NULL);
-		is_registered = true;
-	}
 	commit_action = action;
 	commit_argument = argument;
 }

@@ -20,6 +20,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/plannodes.h"
 
 #include "schema/common/ddl_record.h"
@@ -47,5 +48,8 @@ extern void concurrently_exclude_writers(const List *relids);
 
 /* The tables (OIDs) whose writers must know of a pending detach. */
 extern List *tables_concerned_by_detach(Oid parent, Oid partition);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void concurrently_xact(XactEvent event);
 
 #endif							/* QUORUM_CONCURRENTLY_H */

@@ -121,9 +121,8 @@ look_at_indexes(const Watch *watch)
 	PopActiveSnapshot();
 }
 
-/* Registered after the callback of commit_gate.c, and therefore called before it. */
-static void
-at_transaction_end(XactEvent event, void *unused)
+pg_attribute_hot void
+validity_xact(XactEvent event)
 {
 	if (event == XACT_EVENT_PRE_COMMIT && current != NULL)
 	{
@@ -162,7 +161,6 @@ can_make_valid(Node *statement)
 void
 validity_utility(UtilityCall *call)
 {
-	static bool is_registered = false;
 	Watch		watch = {nodeTag(call->statement->utilityStmt)};
 	Watch	   *outer = current;
 
@@ -173,9 +171,6 @@ validity_utility(UtilityCall *call)
 		utility_goes_on(call);
 		return;
 	}
-	if (!is_registered)
-		RegisterXactCallback(at_transaction_end, NULL);
-	is_registered = true;
 	CommandCounterIncrement();
 	watch.first_command = GetCurrentCommandId(false);
 	current = &watch;

@@ -97,15 +97,9 @@ maintenance_utility(UtilityCall *call)
 }
 
 /* After the locks' release would be better still, but no callback is: whoever waits for them is about to get them. */
-pg_attribute_hot static void
-at_transaction_end(XactEvent event, void *argument)
+pg_attribute_hot void
+maintenance_scope_xact(XactEvent event)
 {
 	if (event == XACT_EVENT_ABORT || (event == XACT_EVENT_COMMIT && statement_depth == 0))
 		mark(false);
-}
-
-void
-maintenance_scope_init(void)
-{
-	RegisterXactCallback(at_transaction_end, NULL);
 }

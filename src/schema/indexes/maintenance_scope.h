@@ -7,11 +7,15 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/parsenodes.h"
 
 extern bool is_vacuum_full(const VacuumStmt *statement);
 
 /* The rest of the current statement can be aborted like any other. */
 extern void maintenance_scope_end(void);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void maintenance_scope_xact(XactEvent event);
 
 #endif							/* QUORUM_MAINTENANCE_SCOPE_H */

@@ -273,8 +273,8 @@ other_databases_utility(UtilityCall *call)
 		check_changes(is_permitted);
 }
 
-static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+other_databases_xact(XactEvent event)
 {
 	if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
 	{
@@ -286,10 +286,4 @@ transaction_callback(XactEvent event, void *argument)
 		check_changes(quorum_ddl == DDL_LOCAL);
 	if (relies_on_state)
 		check_state_again(event == XACT_EVENT_PRE_COMMIT);
-}
-
-void
-other_databases_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }

@@ -7,7 +7,9 @@
 
 #include "postgres.h"
 
-/* Call in _PG_init. */
-extern void other_databases_init(void);
+#include "access/xact.h"
+
+/* Called by hooks.c at the events of each transaction. */
+extern void other_databases_xact(XactEvent event);
 
 #endif							/* QUORUM_OTHER_DATABASES_H */

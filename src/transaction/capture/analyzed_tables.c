@@ -108,9 +108,8 @@ note_locked_tables(void)
 	MemoryContextSwitchTo(old_context);
 }
 
-/* Registered after the callback of commit_gate.c, and therefore called before it. */
-static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+analyzed_tables_xact(XactEvent event)
 {
 	if (!is_analyzing && !has_analyzed && tables == NIL)
 		return;
@@ -136,8 +135,6 @@ transaction_callback(XactEvent event, void *argument)
 void
 analyzed_tables_utility(UtilityCall *call)
 {
-	static bool is_registered = false;
-
 	/* An extension's script runs on each node. */
 	if (!analyzes(call->statement->utilityStmt) || is_analyzing || am_apply_worker ||
 		creating_extension || quorum_ddl == DDL_LOCAL || !in_quorum_database() ||
@@ -146,9 +143,6 @@ analyzed_tables_utility(UtilityCall *call)
 		utility_goes_on(call);
 		return;
 	}
-	if (!is_registered)
-		RegisterXactCallback(transaction_callback, NULL);
-	is_registered = true;
 	is_analyzing = true;
 	PG_TRY();
 	{

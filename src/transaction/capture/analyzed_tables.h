@@ -7,8 +7,13 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "base/util/hook_call.h"
 
 extern void analyzed_tables_utility(UtilityCall *call);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void analyzed_tables_xact(XactEvent event);
 
 #endif							/* QUORUM_ANALYZED_TABLES_H */

@@ -219,8 +219,8 @@ release_savepoint(int nest_level)
 		top->nest_level = nest_level - 1;
 }
 
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+void
+capture_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
@@ -920,8 +920,8 @@ capture_order(void)
 /* ---- set-up ---- */
 
 /* A transaction without a write set must not have changed replicated tables either. */
-pg_attribute_hot static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+capture_xact(XactEvent event)
 {
 	if ((event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE) || am_apply_worker ||
 		!capture_is_empty() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) || !in_quorum_database())
@@ -933,7 +933,4 @@ void
 capture_init(void)
 {
 	written_tables_init();
-	catalog_rows_init();
-	RegisterXactCallback(transaction_callback, NULL);
-	RegisterSubXactCallback(subtransaction_callback, NULL);
 }

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
 
@@ -98,12 +99,6 @@ extern bool gate_is_open(void);
 /* transaction/reads/read_wait.c: until this node has applied the log up to there.  False: not within that time, or it does not apply the log now.  Interruptible. */
 extern bool read_wait_until_applied(uint64 index, int longest_ms);
 
-/* schema/indexes/maintenance_scope.c: CREATE INDEX and its like are not aborted but waited for; call in _PG_init. */
-extern void maintenance_scope_init(void);
-
-/* transaction/commit/commit_gate.c: registers the transaction callback; call in _PG_init, so that it runs last of all PRE_COMMIT callbacks. */
-extern void commit_gate_init(void);
-
 /* Proposes a payload that every apply worker performs, and waits until this node has applied it; returns its index.  Interruptible. */
 extern uint64 gate_propose_detached(char *payload, Size length);
 
@@ -144,5 +139,9 @@ extern void (*token_promise_on_use) (void);
  * change came first, after which this one is impossible (name in use, too many members, gone already, the last voter); the status tells.
  */
 extern uint64 gate_propose_member_change(const MemberChange *change);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void capture_xact(XactEvent event);
+extern void capture_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_CAPTURE_H */

@@ -191,8 +191,8 @@ catalogs_unexplained(void)
 
 /* ---- callbacks ---- */
 
-pg_attribute_hot static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+catalog_rows_xact(XactEvent event)
 {
 	if (!account_is_used ||
 		(event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE))
@@ -207,9 +207,8 @@ transaction_callback(XactEvent event, void *argument)
 }
 
 /* A subtransaction has a higher ID than those around it, and there is one entry a level at most. */
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent,
-						void *argument)
+void
+catalog_rows_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	SavedAccount *entry = saved;
 
@@ -219,20 +218,13 @@ subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionI
 		account = entry->account;
 	else if (event != SUBXACT_EVENT_COMMIT_SUB)
 		return;
-	else if (parent != TopSubTransactionId &&
-			 (entry->outer == NULL || entry->outer->subtransaction < parent))
+	else if (parent_id != TopSubTransactionId &&
+			 (entry->outer == NULL || entry->outer->subtransaction < parent_id))
 	{
 		/* The parent had changed nothing before, so this is its state to go back to as well. */
-		entry->subtransaction = parent;
+		entry->subtransaction = parent_id;
 		return;
 	}
 	saved = entry->outer;
 	pfree(entry);
-}
-
-void
-catalog_rows_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
-	RegisterSubXactCallback(subtransaction_callback, NULL);
 }

@@ -13,6 +13,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/pg_list.h"
 
 /* PostgreSQL 18 has 64 catalogs, and 35 TOAST tables for them. */
@@ -54,7 +55,8 @@ extern void catalog_rows_permit(Oid catalog);
 /* The OIDs of the catalogs with unexplained rows, outside of the brackets that are still open. */
 extern List *catalogs_unexplained(void);
 
-/* Call in _PG_init. */
-extern void catalog_rows_init(void);
+/* Called by hooks.c at the events of each transaction. */
+extern void catalog_rows_xact(XactEvent event);
+extern void catalog_rows_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_CATALOG_ROWS_H */

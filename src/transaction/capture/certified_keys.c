@@ -357,8 +357,8 @@ certified_keys_note_schema_change(void)
 
 /* ---- savepoints ---- */
 
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+void
+certified_keys_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
@@ -368,12 +368,6 @@ subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionI
 	if (event == SUBXACT_EVENT_COMMIT_SUB)
 		for (uint32 i = locks.count; i > 0 && locks.keys[i - 1].nest_level >= nest_level; i--)
 			locks.keys[i - 1].nest_level = nest_level - 1;
-}
-
-void
-certified_keys_init(void)
-{
-	RegisterSubXactCallback(subtransaction_callback, NULL);
 }
 
 pg_attribute_hot void

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "lib/stringinfo.h"
 #include "storage/itemptr.h"
 
@@ -33,9 +34,6 @@ typedef struct CertifiedKey
 	Oid			index;			/* InvalidOid: the table as a whole */
 	ItemPointerData tid;		/* of a row that has the key, invalid: none */
 } CertifiedKey;
-
-/* Registers the subtransaction callback; call in _PG_init. */
-extern void certified_keys_init(void);
 
 /* A lock that is held from now on.  `row` NULL: none. */
 extern void certified_keys_add_lock(uint64 hash, CertifierMode mode, uint64 table_id, Oid relid, Oid index, ItemPointer row);
@@ -84,5 +82,8 @@ extern bool certified_keys_have_whole_table(void);
 extern const CertifiedKey *certified_keys_get(uint32 number);
 
 extern void certified_keys_reset(void);	/* end of transaction; the memory goes with it */
+
+/* Called by hooks.c at the events of each transaction. */
+extern void certified_keys_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_CERTIFIED_KEYS_H */

@@ -105,8 +105,8 @@ foreign_utility(UtilityCall *call)
 
 /* ---- transactions ---- */
 
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+void
+foreign_tables_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	if (written_at_level < GetCurrentTransactionNestLevel())
 		return;
@@ -126,10 +126,4 @@ pg_attribute_hot void
 foreign_tables_forget(void)
 {
 	written_at_level = NOT_WRITTEN;
-}
-
-void
-foreign_tables_init(void)
-{
-	RegisterSubXactCallback(subtransaction_callback, NULL);
 }

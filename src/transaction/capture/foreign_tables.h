@@ -9,13 +9,15 @@
 
 #include "postgres.h"
 
-/* In _PG_init, after capture_init(). */
-extern void foreign_tables_init(void);
+#include "access/xact.h"
 
 /* Has the current transaction written one? */
 extern bool foreign_tables_are_written(void);
 
 /* At the end of each transaction. */
 extern void foreign_tables_forget(void);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void foreign_tables_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_FOREIGN_TABLES_H */

@@ -116,8 +116,8 @@ static amrescan_function plain_rescan;
 
 /* ---- the end of a transaction ---- */
 
-static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+large_objects_xact(XactEvent event)
 {
 	if (state.is_used &&
 		(event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE))
@@ -125,9 +125,8 @@ transaction_callback(XactEvent event, void *argument)
 }
 
 /* A subtransaction with a higher ID began later, and hence within the one that is rolled back. */
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id,
-						void *argument)
+void
+large_objects_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	if (event != SUBXACT_EVENT_ABORT_SUB)
 		return;
@@ -143,18 +142,10 @@ subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionI
 static bool
 begin_use(void)
 {
-	static bool is_registered = false;
-
 	if (state.is_used)
 		return true;
 	if (am_apply_worker || IsParallelWorker() || !in_quorum_database())
 		return false;
-	if (!is_registered)
-	{
-		RegisterXactCallback(transaction_callback, NULL);
-		RegisterSubXactCallback(subtransaction_callback, NULL);
-		is_registered = true;
-	}
 	state.is_used = true;
 	state.base = turn_applied_index();
 	return true;

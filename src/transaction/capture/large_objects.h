@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/pg_list.h"
 
 #include "base/util/hook_call.h"
@@ -36,5 +37,9 @@ extern bool large_objects_function_looks_up(Oid function);
 
 /* Apply worker: until its transaction ends, no session commits unreplicated large objects. */
 extern void large_objects_block_local_commits(void);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void large_objects_xact(XactEvent event);
+extern void large_objects_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_LARGE_OBJECTS_H */

@@ -132,8 +132,8 @@ note(const char *channel, const char *payload)
 	notification_count++;
 }
 
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+void
+notifications_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
@@ -301,10 +301,4 @@ bool
 notifications_claims(Oid function)
 {
 	return sql_function_may_call(function, "notify", F_PG_NOTIFY);
-}
-
-void
-notifications_init(void)
-{
-	RegisterSubXactCallback(subtransaction_callback, NULL);
 }

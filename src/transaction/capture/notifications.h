@@ -12,8 +12,7 @@
 
 #include "postgres.h"
 
-/* In _PG_init. */
-extern void notifications_init(void);
+#include "access/xact.h"
 
 /* Before the commit: puts them into the write set, if they are for others. */
 extern void notifications_capture(void);
@@ -26,5 +25,8 @@ extern bool sql_function_may_call(Oid function, const char *name, Oid called);
 
 /* At the end of each transaction. */
 extern void notifications_forget(void);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void notifications_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_NOTIFICATIONS_H */

@@ -35,6 +35,7 @@
 #include "base/node/workers.h"
 #include "base/util/client_connection.h"
 #include "base/util/compat.h"
+#include "base/util/hook_call.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
 #include "base/util/wal_flush.h"
@@ -662,8 +663,8 @@ pre_prepare(void)
 				 errhint("Read replicated tables in a separate transaction.")));
 }
 
-pg_attribute_hot static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+commit_gate_xact(XactEvent event)
 {
 	switch (event)
 	{
@@ -689,12 +690,6 @@ transaction_callback(XactEvent event, void *argument)
 		default:
 			break;
 	}
-}
-
-void
-commit_gate_init(void)
-{
-	RegisterXactCallback(transaction_callback, NULL);
 }
 
 /* ---- entries that do not ride on the local transaction ---- */

@@ -23,8 +23,8 @@
 static Snapshot *inherited = NULL;
 static int	inherited_capacity = 0;
 
-static void
-note_subtransaction(SubXactEvent event, SubTransactionId own, SubTransactionId parent, void *argument)
+void
+active_snapshot_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	int			level = GetCurrentTransactionNestLevel();
 
@@ -38,12 +38,6 @@ note_subtransaction(SubXactEvent event, SubTransactionId own, SubTransactionId p
 		inherited_capacity = 2 * level;
 	}
 	inherited[level] = ActiveSnapshotSet() ? GetActiveSnapshot() : NULL;
-}
-
-void
-active_snapshot_init(void)
-{
-	RegisterSubXactCallback(note_subtransaction, NULL);
 }
 
 /* The old snapshot must be registered, or the pop would reset this backend's xmin. */

@@ -10,10 +10,8 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "executor/execdesc.h"
-
-/* In _PG_init. */
-extern void active_snapshot_init(void);
 
 /* Is the active snapshot the one that PortalRunUtility() took? */
 extern bool portal_snapshot_is_active(void);
@@ -26,5 +24,8 @@ extern void renew_call_snapshot(void);	/* of a function that is called on the fa
 /* The queries of a STABLE function share one snapshot, so only the first of them may replace it. */
 extern void snapshot_mark_used(Snapshot snapshot);
 extern bool snapshot_is_unused(Snapshot snapshot);
+
+/* Called by hooks.c at the events of each transaction. */
+extern void active_snapshot_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_ACTIVE_SNAPSHOT_H */

@@ -135,8 +135,8 @@ wait_until_applied(void)
 			spare(&peers[i]);
 }
 
-pg_attribute_hot static void
-let_go(XactEvent event, void *argument)
+pg_attribute_hot void
+held_peers_xact(XactEvent event)
 {
 	if (!holds_any || (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE))
 		return;
@@ -146,13 +146,6 @@ let_go(XactEvent event, void *argument)
 		if (peers[i].node_id != 0 && !peers[i].is_spared)
 			close_peer(&peers[i]);
 	holds_any = false;
-}
-
-/* Before the gate's: callbacks are called in the reverse order, and that one knows where in the log the transaction stands. */
-void
-held_peers_init(void)
-{
-	RegisterXactCallback(let_go, NULL);
 }
 
 /* ---- asking for one ---- */

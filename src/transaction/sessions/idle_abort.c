@@ -136,8 +136,8 @@ message_arrived(Datum argument, int cache, uint32 hash)
 }
 
 /* The cancel of a statement rolls back only the savepoint, or the exception block, that it was in. */
-static void
-subtransaction_callback(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id, void *argument)
+void
+idle_abort_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	if (event == SUBXACT_EVENT_ABORT_SUB && !is_aborting && proposal_own_doom(NULL))
 		session_signal_self();
@@ -160,8 +160,8 @@ end_of_transaction(bool is_aborted)
 	substitute = InvalidLocalTransactionId;
 }
 
-pg_attribute_hot static void
-transaction_callback(XactEvent event, void *argument)
+pg_attribute_hot void
+idle_abort_xact(XactEvent event)
 {
 	switch (event)
 	{
@@ -265,7 +265,5 @@ idle_abort_run(QueryCall *call)
 void
 idle_abort_init(void)
 {
-	RegisterXactCallback(transaction_callback, NULL);
-	RegisterSubXactCallback(subtransaction_callback, NULL);
 	CacheRegisterSyscacheCallback(SESSION_SIGNAL_CACHE, message_arrived, (Datum) 0);	/* inherited by all processes */
 }

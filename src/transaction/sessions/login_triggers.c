@@ -37,8 +37,8 @@ has_no_quorum(void)
 	return pg_atomic_read_u32(&QuorumShmem->may_write) == 0 && identity_exists();
 }
 
-pg_attribute_hot static void
-look_at_login(XactEvent event, void *argument)
+pg_attribute_hot void
+login_triggers_xact(XactEvent event)
 {
 	static bool is_done = false;
 	const char *database;
@@ -63,10 +63,4 @@ look_at_login(XactEvent event, void *argument)
 				(errmsg("event triggers for this login are skipped, because this node has no quorum"),
 				 errdetail("A trigger that reads or writes replicated tables would fail and prevent the login.")));
 	}
-}
-
-void
-login_triggers_init(void)
-{
-	RegisterXactCallback(look_at_login, NULL);
 }

@@ -5,6 +5,9 @@
 #ifndef QUORUM_LOGIN_TRIGGERS_H
 #define QUORUM_LOGIN_TRIGGERS_H
 
-extern void login_triggers_init(void);
+#include "access/xact.h"
+
+/* Called by hooks.c at the events of each transaction. */
+extern void login_triggers_xact(XactEvent event);
 
 #endif							/* QUORUM_LOGIN_TRIGGERS_H */
