@@ -91,60 +91,78 @@ void		_PG_init(void);
 static shmem_request_hook_type previous_shmem_request_hook = NULL;
 static shmem_startup_hook_type previous_shmem_startup_hook = NULL;
 
-/* The modules with shared memory of their own.  One that also needs an LWLock makes its request itself. */
-static const struct
-{
-	void		(*startup) (void);
-	Size		(*size) (void);
-	void		(*request) (void);
-}			shmem_users[] = {
-	{proposal_queue_shmem_startup, .size = proposal_queue_shmem_size},
-	{waiting_line_shmem_startup, .size = waiting_line_shmem_size},
-	{ahead_shmem_startup, .size = ahead_shmem_size},
-	{open_requests_shmem_startup, .size = open_requests_shmem_size},
-	{bulk_flow_shmem_startup, .size = bulk_flow_shmem_size},
-	{read_round_shmem_startup, .size = read_round_shmem_size},
-	{read_lease_shmem_startup, .size = read_lease_shmem_size},
-	{token_memory_shmem_startup, .size = token_memory_shmem_size},
-	{published_state_shmem_startup, .size = published_state_shmem_size},
-	{current_entry_shmem_startup, .size = current_entry_shmem_size},
-	{conflicts_shmem_startup, .size = conflicts_shmem_size},
-	{office_shmem_startup, .size = office_shmem_size},
-	{sequence_reserves_shmem_startup, .size = sequence_reserves_shmem_size},
-	{service_changes_shmem_startup, .size = service_changes_shmem_size},
-	{keeper_shmem_startup, .size = keeper_shmem_size},
-	{expiry_shmem_startup, .size = expiry_shmem_size},
-	{messages_shmem_startup, .size = messages_shmem_size},
-	{subscriptions_shmem_startup, .size = subscriptions_shmem_size},
-	{worker_failures_shmem_startup, .size = worker_failures_shmem_size},
-	{maintenance_shmem_startup, .size = maintenance_shmem_size},
-	{acceptor_marks_shmem_startup, .size = acceptor_marks_shmem_size},
-	{check_job_shmem_startup, .size = check_job_shmem_size},
-	{pinned_table_shmem_startup, .size = pinned_table_shmem_size},
-	{rows_to_keep_shmem_startup, .size = rows_to_keep_shmem_size},
-	{log_holds_shmem_startup, .size = log_holds_shmem_size},
-	{stats_view_shmem_startup, .size = stats_view_shmem_size},
-	{inbound_shmem_startup, .size = inbound_shmem_size},
-	{compactor_shmem_startup, .size = compactor_shmem_size},
-	{index_builder_shmem_startup, .size = index_builder_shmem_size},
-	{number_shares_shmem_startup, .size = number_shares_shmem_size},
-	{resync_state_shmem_startup, .size = resync_state_shmem_size},
-	{failover_watch_shmem_startup, .size = failover_watch_shmem_size},
-	{flow_control_shmem_startup, .size = flow_control_shmem_size},
-	{database_state_shmem_startup, .size = database_state_shmem_size},
-	{workers_shmem_startup, .size = workers_shmem_size},
-	{snapshot_progress_shmem_startup, .size = snapshot_progress_shmem_size},
-	{unfinished_copy_shmem_startup, .size = unfinished_copy_shmem_size},
-	{diversion_shmem_startup, .size = diversion_shmem_size},
-	{dead_files_shmem_startup, .size = dead_files_shmem_size},
-	{complete_shmem_startup, .size = complete_shmem_size},
-	{xid_floor_shmem_startup, .size = xid_floor_shmem_size},
-	{slot_requests_shmem_startup, .size = slot_requests_shmem_size},
-	{marked_commits_shmem_startup, .size = marked_commits_shmem_size},
-	{lease_clock_shmem_startup, .request = lease_clock_shmem_request},
-	{known_nodes_shmem_startup, .request = known_nodes_shmem_request},
-	{session_signal_shmem_startup, .request = session_signal_shmem_request},
+static const SharedArea *const shared_areas[] = {
+	&proposal_queue_area,
+	&waiting_line_area,
+	&ahead_area,
+	&open_requests_area,
+	&bulk_flow_area,
+	&read_round_area,
+	&read_lease_area,
+	&token_memory_area,
+	&published_state_area,
+	&current_entry_area,
+	&conflicts_area,
+	&office_area,
+	&sequence_reserves_area,
+	&service_changes_area,
+	&keeper_area,
+	&expiry_area,
+	&messages_area,
+	&subscriptions_area,
+	&worker_failures_area,
+	&maintenance_area,
+	&acceptor_marks_area,
+	&check_job_area,
+	&pinned_table_area,
+	&rows_to_keep_area,
+	&log_holds_area,
+	&stats_view_area,
+	&inbound_area,
+	&compactor_area,
+	&index_builder_area,
+	&number_shares_area,
+	&resync_state_area,
+	&failover_watch_area,
+	&flow_control_area,
+	&database_state_area,
+	&workers_area,
+	&snapshot_progress_area,
+	&unfinished_copy_area,
+	&diversion_area,
+	&dead_files_area,
+	&complete_area,
+	&xid_floor_area,
+	&slot_requests_area,
+	&marked_commits_area,
+	&lease_clock_area,
+	&known_nodes_area,
+	&session_signal_area,
 };
+
+static Size
+area_size(const SharedArea *area)
+{
+	return area->get_size != NULL ? area->get_size() : area->size;
+}
+
+static void
+create_area(const SharedArea *area)
+{
+	Size		size = area_size(area);
+
+	if (size > 0)
+	{
+		bool		found;
+		void	   *place = ShmemInitStruct(area->name, size, &found);
+
+		Assert(!found);			/* only the postmaster gets here, with a new segment */
+		memset(place, 0, size);
+		memcpy(area->pointer, &place, sizeof(place));
+	}
+	if (area->initialize != NULL)
+		area->initialize();
+}
 
 static void
 request_hook(void)
@@ -152,12 +170,11 @@ request_hook(void)
 	if (previous_shmem_request_hook)
 		previous_shmem_request_hook();
 	shmem_request();
-	for (int i = 0; i < lengthof(shmem_users); i++)
+	for (int i = 0; i < lengthof(shared_areas); i++)
 	{
-		if (shmem_users[i].size != NULL)
-			RequestAddinShmemSpace(shmem_users[i].size());
-		else
-			shmem_users[i].request();
+		RequestAddinShmemSpace(CACHELINEALIGN(area_size(shared_areas[i])));
+		if (shared_areas[i]->has_lock)
+			RequestNamedLWLockTranche(shared_areas[i]->name, 1);
 	}
 }
 
@@ -170,8 +187,8 @@ startup_hook(void)
 	shmem_startup();
 	socket_handover_drop();		/* of processes that a crash has ended */
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-	for (int i = 0; i < lengthof(shmem_users); i++)
-		shmem_users[i].startup();
+	for (int i = 0; i < lengthof(shared_areas); i++)
+		create_area(shared_areas[i]);
 	LWLockRelease(AddinShmemInitLock);
 }
 

@@ -27,7 +27,6 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -72,23 +71,19 @@ static bool has_state = false;
 static uint64 state_generation = 0; /* identity_generation when this process began with it */
 static MemoryContext state_context = NULL;
 
-Size
-compactor_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(CompactorRequest));
-}
-
-void
-compactor_shmem_startup(void)
-{
-	bool		found;
-
-	request = ShmemInitStruct("pg_quorum compactor", compactor_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u64(&request->target, 0);
 	pg_atomic_init_u32(&request->wanted, LOG_STATE_NOT_WANTED);
 }
+
+const SharedArea compactor_area = {
+	.name = "pg_quorum compactor",
+	.pointer = &request,
+	.size = sizeof(CompactorRequest),
+	.initialize = initialize_shared
+};
 
 bool
 compactor_is_idle(void)

@@ -7,8 +7,9 @@
 
 #include "postgres.h"
 
-extern Size compactor_shmem_size(void);
-extern void compactor_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea compactor_area;
 
 /* No request is waiting or in progress. */
 extern bool compactor_is_idle(void);

@@ -21,7 +21,6 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "consensus/published_state.h"
@@ -39,24 +38,19 @@ typedef struct PublishedState
 
 static PublishedState *published = NULL;
 
-Size
-published_state_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(PublishedState));
-}
-
-void
-published_state_shmem_startup(void)
-{
-	bool		found;
-
-	published = ShmemInitStruct("pg_quorum published state", sizeof(PublishedState), &found);
-	if (found)
-		return;
-	memset(published, 0, sizeof(PublishedState));
 	SpinLockInit(&published->mutex);
 	pg_atomic_init_u64(&published->awaited_slot, 0);
 }
+
+const SharedArea published_state_area = {
+	.name = "pg_quorum published state",
+	.pointer = &published,
+	.size = sizeof(PublishedState),
+	.initialize = initialize_shared
+};
 
 static void
 publish(const PaxosReadState *state)

@@ -7,12 +7,12 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
 #include "consensus/core/paxos.h"
 
 /* ---- postmaster ---- */
 extern void published_state_init(void);	/* probes are answered from now on */
-extern Size published_state_shmem_size(void);
-extern void published_state_shmem_startup(void);
+extern const SharedArea published_state_area;
 
 /* ---- consensus worker ---- */
 

@@ -43,24 +43,25 @@ typedef struct BulkFlow
 static BulkFlow *flow = NULL;
 static bool is_waiting = false; /* this backend is counted */
 
-Size
-bulk_flow_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return MAXALIGN(add_size(offsetof(BulkFlow, latches), mul_size(MaxBackends + 1, sizeof(Latch *))));	/* backend ids start at 1 */
 }
 
-void
-bulk_flow_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-
-	flow = ShmemInitStruct("pg_quorum bulk flow", bulk_flow_shmem_size(), &found);
-	if (found)
-		return;
-	memset(flow, 0, bulk_flow_shmem_size());
 	SpinLockInit(&flow->mutex);
 	flow->piece_bytes = FIRST_BYTES;
 }
+
+const SharedArea bulk_flow_area = {
+	.name = "pg_quorum bulk flow",
+	.pointer = &flow,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 /* ---- who is to be woken; the caller holds the mutex ---- */
 

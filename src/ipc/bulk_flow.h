@@ -15,8 +15,9 @@
 
 #include "postgres.h"
 
-extern Size bulk_flow_shmem_size(void);
-extern void bulk_flow_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea bulk_flow_area;
 
 /*
  * A place for one more piece beside the `held` ones of this backend: returns how many bytes it may have; 0: none is free, and the latch will be set when one

@@ -5,7 +5,6 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 
 #include "base/util/wait.h"
@@ -26,23 +25,18 @@ typedef struct FailoverWatch
 
 static FailoverWatch *shared = NULL;
 
-Size
-failover_watch_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(FailoverWatch));
-}
-
-void
-failover_watch_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum failover watch", failover_watch_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(FailoverWatch));
 	SpinLockInit(&shared->mutex);
 }
+
+const SharedArea failover_watch_area = {
+	.name = "pg_quorum failover watch",
+	.pointer = &shared,
+	.size = sizeof(FailoverWatch),
+	.initialize = initialize_shared
+};
 
 static bool
 is_leader(void)

@@ -13,8 +13,9 @@
 
 #include "postgres.h"
 
-extern Size failover_watch_shmem_size(void);
-extern void failover_watch_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea failover_watch_area;
 
 /* The consensus worker calls this several times a second. */
 extern void failover_watch_look(void);

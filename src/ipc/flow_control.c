@@ -4,7 +4,6 @@
  */
 #include "postgres.h"
 
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "base/node/config.h"
@@ -28,23 +27,18 @@ typedef struct FlowControl
 static FlowControl *shared = NULL;
 static bool is_exempt = false;
 
-Size
-flow_control_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(FlowControl));
-}
-
-void
-flow_control_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum flow control", flow_control_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(FlowControl));
 	SpinLockInit(&shared->mutex);
 }
+
+const SharedArea flow_control_area = {
+	.name = "pg_quorum flow control",
+	.pointer = &shared,
+	.size = sizeof(FlowControl),
+	.initialize = initialize_shared
+};
 
 void
 flow_control_publish(const FlowState *state)

@@ -14,6 +14,7 @@
 #include "postgres.h"
 
 #include "base/node/shmem.h"
+#include "base/util/shared_area.h"
 #include "ipc/flow_queue.h"
 
 typedef struct NodeBacklog
@@ -33,8 +34,7 @@ typedef struct FlowState
 	NodeBacklog nodes[QUORUM_MAX_MEMBERS];
 } FlowState;
 
-extern Size flow_control_shmem_size(void);
-extern void flow_control_shmem_startup(void);
+extern const SharedArea flow_control_area;
 
 /* ---- consensus worker ---- */
 

@@ -8,7 +8,6 @@
 
 #include "miscadmin.h"
 #include "storage/condition_variable.h"
-#include "storage/shmem.h"
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
@@ -43,26 +42,21 @@ typedef struct KnownNodes
 
 static KnownNodes *known = NULL;
 
-void
-known_nodes_shmem_request(void)
+static void
+initialize_shared(void)
 {
-	RequestNamedLWLockTranche(TRANCHE, 1);
-	RequestAddinShmemSpace(MAXALIGN(sizeof(KnownNodes)));
-}
-
-void
-known_nodes_shmem_startup(void)
-{
-	bool		found;
-
-	known = ShmemInitStruct(TRANCHE, sizeof(KnownNodes), &found);
-	if (found)
-		return;
-	memset(known, 0, sizeof(KnownNodes));
 	known->lock = &(GetNamedLWLockTranche(TRANCHE))[0].lock;
 	pg_atomic_init_u64(&known->awaited_index, 0);
 	ConditionVariableInit(&known->report_came);
 }
+
+const SharedArea known_nodes_area = {
+	.name = TRANCHE,
+	.pointer = &known,
+	.size = sizeof(KnownNodes),
+	.has_lock = true,
+	.initialize = initialize_shared
+};
 
 void
 known_nodes_forget(void)

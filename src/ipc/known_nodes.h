@@ -13,6 +13,7 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
 #include "ipc/node_report.h"
 
 #define REPORT_INTERVAL_MS 200		/* of a small cluster; see reports.c */
@@ -33,8 +34,7 @@ typedef struct KnownNode
 	uint64		journal_syncs_us_at_reset;
 } KnownNode;
 
-extern void known_nodes_shmem_request(void);
-extern void known_nodes_shmem_startup(void);
+extern const SharedArea known_nodes_area;
 extern void known_nodes_set_priority(int leader_priority);	/* quorum.leader_priority of this node */
 extern void known_nodes_set_joining(bool is_joining);	/* this node; consensus/reports.c decides */
 extern bool known_nodes_self_is_joining(void);

@@ -13,7 +13,6 @@
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
@@ -48,25 +47,20 @@ typedef struct LeaseClock
 
 static LeaseClock *shared = NULL;
 
-void
-lease_clock_shmem_request(void)
+static void
+initialize_shared(void)
 {
-	RequestNamedLWLockTranche(TRANCHE, 1);
-	RequestAddinShmemSpace(MAXALIGN(sizeof(LeaseClock)));
-}
-
-void
-lease_clock_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct(TRANCHE, sizeof(LeaseClock), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(LeaseClock));
 	shared->lock = &(GetNamedLWLockTranche(TRANCHE))[0].lock;
 	pg_atomic_init_u32(&shared->is_running, 0);
 }
+
+const SharedArea lease_clock_area = {
+	.name = TRANCHE,
+	.pointer = &shared,
+	.size = sizeof(LeaseClock),
+	.has_lock = true,
+	.initialize = initialize_shared
+};
 
 /* ---- the clock; under the lock ---- */
 

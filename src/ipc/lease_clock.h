@@ -16,9 +16,9 @@
 #include "postgres.h"
 
 #include "base/util/compat.h"
+#include "base/util/shared_area.h"
 
-extern void lease_clock_shmem_request(void);
-extern void lease_clock_shmem_startup(void);
+extern const SharedArea lease_clock_area;
 
 /* Consensus worker, in each turn of its loop: does this node hear a quorum? */
 extern void lease_clock_run(bool has_quorum);

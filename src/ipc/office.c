@@ -16,24 +16,25 @@
 
 Office	   *OfficeShmem = NULL;
 
-Size
-office_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return add_size(offsetof(Office, sessions), mul_size(MaxBackends + 1, sizeof(OfficeSession)));
 }
 
-void
-office_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-
-	OfficeShmem = ShmemInitStruct("pg_quorum office", office_shmem_size(), &found);
-	if (found)
-		return;
-	memset(OfficeShmem, 0, office_shmem_size());
 	pg_atomic_write_u32(&OfficeShmem->writes, OFFICE_WRITES_UNKNOWN);
 	ConditionVariableInit(&OfficeShmem->changed);
 }
+
+const SharedArea office_area = {
+	.name = "pg_quorum office",
+	.pointer = &OfficeShmem,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 void
 office_unmark_sessions(void)

@@ -26,6 +26,7 @@
 #include "storage/condition_variable.h"
 
 #include "base/util/compat.h"
+#include "base/util/shared_area.h"
 #include "log/entries/certifier.h"
 
 #define OFFICE_KEY CERTIFIER_OFFICE_KEY	/* among certified keys: of no table */
@@ -62,8 +63,7 @@ typedef struct Office
 
 extern Office *OfficeShmem;
 
-extern Size office_shmem_size(void);
-extern void office_shmem_startup(void);
+extern const SharedArea office_area;
 
 /* By the consensus worker: the session that makes this node leave, or go on alone, lives on. */
 extern void office_unmark_sessions(void);

@@ -9,7 +9,6 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 #include "storage/latch.h"
-#include "storage/shmem.h"
 
 #include "base/node/shmem.h"
 #include "ipc/open_requests.h"
@@ -35,25 +34,20 @@ typedef struct OpenRequests
 static OpenRequests *shared = NULL;
 static bool has_noted_answer = false;
 
-Size
-open_requests_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(OpenRequests));
-}
-
-void
-open_requests_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum open requests", open_requests_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(OpenRequests));
 	pg_atomic_init_u64(&shared->last_commit_index, 0);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		pg_atomic_init_u64(&shared->requests[i].group, 0);
 }
+
+const SharedArea open_requests_area = {
+	.name = "pg_quorum open requests",
+	.pointer = &shared,
+	.size = sizeof(OpenRequests),
+	.initialize = initialize_shared
+};
 
 /* Two nodes may share a slot.  That rarely matters, since they take turns to change the schema. */
 static OpenRequest *

@@ -17,10 +17,10 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
 #include "log/entries/chosen_log.h"
 
-extern Size open_requests_shmem_size(void);
-extern void open_requests_shmem_startup(void);
+extern const SharedArea open_requests_area;
 
 /*
  * The consensus worker calls this for each entry, before it publishes the entry's index.  Returns

@@ -10,7 +10,6 @@
 
 #include "miscadmin.h"
 #include "storage/lock.h"
-#include "storage/shmem.h"
 
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
@@ -29,24 +28,20 @@ typedef struct Pin
 static Pin *pin = NULL;
 static uint64 asked = 0;		/* by this backend; 0: nothing */
 
-Size
-pinned_table_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(Pin));
-}
-
-void
-pinned_table_shmem_startup(void)
-{
-	bool		found;
-
-	pin = ShmemInitStruct("pg_quorum pinned table", pinned_table_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u64(&pin->wanted, 0);
 	pg_atomic_init_u64(&pin->held, 0);
 	pg_atomic_init_u32(&pin->tickets, 0);
 }
+
+const SharedArea pinned_table_area = {
+	.name = "pg_quorum pinned table",
+	.pointer = &pin,
+	.size = sizeof(Pin),
+	.initialize = initialize_shared
+};
 
 /* ---- sessions ---- */
 

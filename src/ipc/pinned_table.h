@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
+
 /* Client backend, before and after it waits for its lock; one at a time.  An error in between is to let it go, too.  Goes on without if the apply worker has no time for it. */
 extern void pinned_table_ask(Oid relid);
 extern void pinned_table_let_go(void);
@@ -17,7 +19,6 @@ extern void pinned_table_let_go(void);
 /* Apply worker, between entries. */
 extern void pinned_table_follow(void);
 
-extern Size pinned_table_shmem_size(void);
-extern void pinned_table_shmem_startup(void);
+extern const SharedArea pinned_table_area;
 
 #endif							/* QUORUM_PINNED_TABLE_H */

@@ -46,8 +46,8 @@ doomed_size(void)
 	return MAXALIGN(mul_size(MaxBackends + 1, sizeof(DoomedTransaction)));
 }
 
-Size
-proposal_queue_shmem_size(void)
+static Size
+shared_size(void)
 {
 	Size		size = queue_size();
 
@@ -80,19 +80,14 @@ create_payload_area(void)
 	dsa_detach(area);
 }
 
-void
-proposal_queue_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-	char	   *place = ShmemInitStruct("pg_quorum proposals", proposal_queue_shmem_size(), &found);
+	char	   *place = (char *) proposal_queue;
 
-	proposal_queue = (ProposalQueue *) place;
 	waiting_index = (uint64 *) (place + queue_size());
 	doomed_transactions = (DoomedTransaction *) (place + queue_size() + MAXALIGN(quorum_queue_slots * sizeof(uint64)));
 	payload_area_place = (char *) doomed_transactions + doomed_size();
-	if (found)
-		return;
-	memset(place, 0, proposal_queue_shmem_size());
 	SpinLockInit(&proposal_queue->mutex);
 	proposal_queue->slot_count = quorum_queue_slots;
 	proposal_queue->next_sequence = 1;
@@ -100,6 +95,13 @@ proposal_queue_shmem_startup(void)
 	initialise_slots();
 	create_payload_area();
 }
+
+const SharedArea proposal_queue_area = {
+	.name = "pg_quorum proposals",
+	.pointer = &proposal_queue,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 static void
 attach_payload_area(void)

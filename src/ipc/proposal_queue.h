@@ -40,6 +40,7 @@
 #include "storage/latch.h"
 
 #include "base/util/compat.h"
+#include "base/util/shared_area.h"
 #include "log/entries/certifier.h"
 
 typedef enum ProposalState
@@ -74,8 +75,7 @@ typedef struct ProposalOutcome
 	bool		must_yield;		/* CHOSEN: it holds what an earlier entry needs, so it can never have its turn */
 } ProposalOutcome;
 
-extern Size proposal_queue_shmem_size(void);
-extern void proposal_queue_shmem_startup(void);
+extern const SharedArea proposal_queue_area;
 
 /* How many proposals this node has, in any state, until their backends have committed.  A hint. */
 extern int	proposal_held_count(void);

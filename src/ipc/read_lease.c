@@ -7,7 +7,6 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
-#include "storage/shmem.h"
 
 #include "base/util/monotonic_clock.h"
 #include "ipc/read_lease.h"
@@ -20,23 +19,19 @@ typedef struct ReadLease
 
 static ReadLease *lease = NULL;
 
-Size
-read_lease_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return CACHELINEALIGN(sizeof(ReadLease));
-}
-
-void
-read_lease_shmem_startup(void)
-{
-	bool		found;
-
-	lease = ShmemInitStruct("pg_quorum read lease", read_lease_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u64(&lease->until_ms, 0);
 	pg_atomic_init_u64(&lease->index, 0);
 }
+
+const SharedArea read_lease_area = {
+	.name = "pg_quorum read lease",
+	.pointer = &lease,
+	.size = sizeof(ReadLease),
+	.initialize = initialize_shared
+};
 
 void
 read_lease_publish(uint64 until_ms, uint64 index)

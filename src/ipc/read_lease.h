@@ -17,8 +17,9 @@
 
 #include "postgres.h"
 
-extern Size read_lease_shmem_size(void);
-extern void read_lease_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea read_lease_area;
 
 /* Consensus worker.  until_ms is of monotonic_us() / 1000, 0: there is none, and the index stays. */
 extern void read_lease_publish(uint64 until_ms, uint64 index);

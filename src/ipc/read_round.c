@@ -69,8 +69,8 @@ typedef struct Wakeups
 	Latch	   *latches[WAKEUPS_AT_ONCE];
 } Wakeups;
 
-Size
-read_round_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return MAXALIGN(add_size(offsetof(ReadRounds, readers), mul_size(MaxBackends + 1, sizeof(Reader))));
 }
@@ -81,15 +81,9 @@ monotonic_ms(void)
 	return (uint64) monotonic_us() / 1000;
 }
 
-void
-read_round_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-
-	rounds = ShmemInitStruct("pg_quorum reads", read_round_shmem_size(), &found);
-	if (found)
-		return;
-	memset(rounds, 0, read_round_shmem_size());
 	SpinLockInit(&rounds->mutex);
 	rounds->next_round = 1;
 	pg_atomic_init_u64(&rounds->lowest_awaited, PG_UINT64_MAX);
@@ -97,6 +91,13 @@ read_round_shmem_startup(void)
 	pg_atomic_init_u32(&rounds->gathers_entries, 0);
 	pg_atomic_init_u64(&rounds->catalog_changes, 0);
 }
+
+const SharedArea read_round_area = {
+	.name = "pg_quorum reads",
+	.pointer = &rounds,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 static void
 wake(const Wakeups *wakeups)

@@ -24,6 +24,8 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
+
 typedef enum ReaderState
 {
 	READER_IDLE = 0,
@@ -33,8 +35,7 @@ typedef enum ReaderState
 	READER_FAILED
 } ReaderState;
 
-extern Size read_round_shmem_size(void);
-extern void read_round_shmem_startup(void);
+extern const SharedArea read_round_area;
 
 /* ---- client backends; each has one question at a time ---- */
 

@@ -4,7 +4,6 @@
  */
 #include "postgres.h"
 
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "ipc/resync_state.h"
@@ -21,23 +20,18 @@ typedef struct ResyncState
 
 static ResyncState *shared = NULL;
 
-Size
-resync_state_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(ResyncState));
-}
-
-void
-resync_state_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum resync", resync_state_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(ResyncState));
 	SpinLockInit(&shared->mutex);
 }
+
+const SharedArea resync_state_area = {
+	.name = "pg_quorum resync",
+	.pointer = &shared,
+	.size = sizeof(ResyncState),
+	.initialize = initialize_shared
+};
 
 void
 resync_state_publish(const char *text, bool is_announced)

@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
+
 #define RESYNC_TEXT_BYTES 1024
 
 typedef struct ResyncRequest
@@ -23,8 +25,7 @@ typedef struct ResyncResult
 	char		message[RESYNC_TEXT_BYTES];
 } ResyncResult;
 
-extern Size resync_state_shmem_size(void);
-extern void resync_state_shmem_startup(void);
+extern const SharedArea resync_state_area;
 
 /* For quorum.status.  is_announced tells the other nodes that a resync is about to start here. */
 extern void resync_state_publish(const char *text, bool is_announced);

@@ -15,7 +15,6 @@
 
 #include "libpq/pqformat.h"
 #include "storage/fd.h"
-#include "storage/shmem.h"
 
 #include "base/util/file_bytes.h"
 #include "ipc/proposal_queue.h"
@@ -33,21 +32,18 @@
 /* 0: none.  The consensus worker sets it, and the apply worker clears it. */
 static pg_atomic_uint64 *shared_index = NULL;
 
-Size
-rows_to_keep_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(pg_atomic_uint64));
+	pg_atomic_init_u64(shared_index, 0);
 }
 
-void
-rows_to_keep_shmem_startup(void)
-{
-	bool		found;
-
-	shared_index = ShmemInitStruct("pg_quorum rows to keep", rows_to_keep_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u64(shared_index, 0);
-}
+const SharedArea rows_to_keep_area = {
+	.name = "pg_quorum rows to keep",
+	.pointer = &shared_index,
+	.size = sizeof(pg_atomic_uint64),
+	.initialize = initialize_shared
+};
 
 static void
 remove_file(void)

@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "base/node/identity.h"
+#include "base/util/shared_area.h"
 
 typedef struct RowsToKeep
 {
@@ -42,7 +43,6 @@ extern uint64 rows_to_keep_index(void);
 /* The apply worker, when the copy is durable. */
 extern void rows_to_keep_done(void);
 
-extern Size rows_to_keep_shmem_size(void);
-extern void rows_to_keep_shmem_startup(void);
+extern const SharedArea rows_to_keep_area;
 
 #endif							/* QUORUM_ROWS_TO_KEEP_H */

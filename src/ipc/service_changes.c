@@ -20,7 +20,6 @@
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/hsearch.h"
@@ -55,21 +54,18 @@ static bool age_counts = false;	/* of a row that has changed */
 static List *notifications = NIL;	/* of the apply worker; in TopTransactionContext, as the next */
 static HTAB *noted_hashes = NULL;
 
-Size
-service_changes_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(ConditionVariable));
+	ConditionVariableInit(locks_changed);
 }
 
-void
-service_changes_shmem_startup(void)
-{
-	bool		found;
-
-	locks_changed = ShmemInitStruct("pg_quorum locks", sizeof(ConditionVariable), &found);
-	if (!found)
-		ConditionVariableInit(locks_changed);
-}
+const SharedArea service_changes_area = {
+	.name = "pg_quorum locks",
+	.pointer = &locks_changed,
+	.size = sizeof(ConditionVariable),
+	.initialize = initialize_shared
+};
 
 /* ---- what is told ---- */
 

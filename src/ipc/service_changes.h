@@ -15,10 +15,11 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
+#include "base/util/shared_area.h"
+
 #define LOCKS_CHANNEL "quorum.locks"
 
-extern Size service_changes_shmem_size(void);
-extern void service_changes_shmem_startup(void);
+extern const SharedArea service_changes_area;
 
 /*
  * In the transaction that changes the row; NULL: there is none.  by_log: who performs what the log says, and calls service_changes_notify() before its commit.  Costs a

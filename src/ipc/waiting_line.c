@@ -48,24 +48,25 @@ typedef struct WaitingLine
 static WaitingLine *line = NULL;
 static bool has_come = false;	/* this backend stands in the line, or has a slot that it has not used yet */
 
-Size
-waiting_line_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return MAXALIGN(add_size(offsetof(WaitingLine, waiters), mul_size(MaxBackends + 1, sizeof(Waiter))));
 }
 
-void
-waiting_line_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-
-	line = ShmemInitStruct("pg_quorum waiting line", waiting_line_shmem_size(), &found);
-	if (found)
-		return;
-	memset(line, 0, waiting_line_shmem_size());
 	for (int i = 0; i <= MaxBackends; i++)
 		line->waiters[i].slot = NO_SLOT;
 }
+
+const SharedArea waiting_line_area = {
+	.name = "pg_quorum waiting line",
+	.pointer = &line,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 /* ---- the line; the caller holds the mutex ---- */
 

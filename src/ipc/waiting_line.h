@@ -7,8 +7,9 @@
 
 #include "postgres.h"
 
-extern Size waiting_line_shmem_size(void);
-extern void waiting_line_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea waiting_line_area;
 
 /* ---- client backends ---- */
 

@@ -16,7 +16,6 @@
 #include "access/genam.h"
 #include "catalog/pg_type.h"
 #include "port/atomics.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
@@ -74,23 +73,18 @@ bool		apply_is_tentative = false;
 static CurrentEntry current;
 static WantedLock *wanted = NULL;
 
-Size
-current_entry_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(WantedLock));
-}
-
-void
-current_entry_shmem_startup(void)
-{
-	bool		found;
-
-	wanted = ShmemInitStruct("pg_quorum wanted lock", current_entry_shmem_size(), &found);
-	if (found)
-		return;
-	memset(wanted, 0, sizeof(WantedLock));
 	pg_atomic_init_u32(&wanted->version, 0);
 }
+
+const SharedArea current_entry_area = {
+	.name = "pg_quorum wanted lock",
+	.pointer = &wanted,
+	.size = sizeof(WantedLock),
+	.initialize = initialize_shared
+};
 
 /* ---- apply worker: what it is at ---- */
 

@@ -11,10 +11,10 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
+#include "base/util/shared_area.h"
 #include "ipc/doomed.h"
 
-extern Size current_entry_shmem_size(void);
-extern void current_entry_shmem_startup(void);
+extern const SharedArea current_entry_area;
 
 /* ---- apply worker ---- */
 

@@ -26,7 +26,6 @@
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -63,24 +62,20 @@ typedef struct BuilderShared
 
 static BuilderShared *shared = NULL;
 
-Size
-index_builder_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(BuilderShared));
-}
-
-void
-index_builder_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum index builder", index_builder_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u32(&shared->pid, 0);
 	pg_atomic_init_u32(&shared->wanted, 0);
 	pg_atomic_init_u32(&shared->table, InvalidOid);
 }
+
+const SharedArea index_builder_area = {
+	.name = "pg_quorum index builder",
+	.pointer = &shared,
+	.size = sizeof(BuilderShared),
+	.initialize = initialize_shared
+};
 
 int
 index_builder_pid(void)

@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
+
 /* Apply worker, and those that perform ahead of it, outside of any transaction: once it has started, and after a commit that may have left something to build. */
 extern void index_builder_look(void);
 extern void index_builder_note_commit(void);
@@ -21,8 +23,7 @@ extern void index_builder_try_again(void);
 
 extern PGDLLEXPORT void quorum_index_builder_main(Datum argument);
 
-extern Size index_builder_shmem_size(void);
-extern void index_builder_shmem_startup(void);
+extern const SharedArea index_builder_area;
 
 /* Not positive if the builder does not run. */
 extern int	index_builder_pid(void);

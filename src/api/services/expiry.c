@@ -25,7 +25,6 @@
 #include "nodes/parsenodes.h"
 #include "port/atomics.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
@@ -70,24 +69,20 @@ static int64 reported_since_us = 0; /* the listening_since_us that "reported" be
 static int64 next_expiry_us = 0;
 static int64 pause_until_us = 0;
 
-Size
-expiry_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(ExpiryShared));
-}
-
-void
-expiry_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum expiry", expiry_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u32(&shared->listeners, 0);
 	pg_atomic_init_u64(&shared->listening_since_us, 0);
 	pg_atomic_init_u32(&shared->has_changed, 0);
 }
+
+const SharedArea expiry_area = {
+	.name = "pg_quorum expiry",
+	.pointer = &shared,
+	.size = sizeof(ExpiryShared),
+	.initialize = initialize_shared
+};
 
 /* ---- listeners ---- */
 

@@ -7,8 +7,9 @@
 
 #include "postgres.h"
 
-extern Size expiry_shmem_size(void);
-extern void expiry_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea expiry_area;
 
 extern bool expiry_has_listeners(void);
 

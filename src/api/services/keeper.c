@@ -17,7 +17,6 @@
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
@@ -80,21 +79,9 @@ typedef struct Keeper
 static Keeper *shared = NULL;
 static bool session_is_watched = false;
 
-Size
-keeper_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(Keeper));
-}
-
-void
-keeper_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum keeper", keeper_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(Keeper));
 	SpinLockInit(&shared->mutex);
 	pg_atomic_init_u64(&shared->started_at_ms, 0);
 	pg_atomic_init_u64(&shared->used_at_ms, 0);
@@ -103,6 +90,13 @@ keeper_shmem_startup(void)
 	pg_atomic_init_u64(&shared->renewed_at_ms, 0);
 	pg_atomic_init_u32(&shared->sessions_ended, 0);
 }
+
+const SharedArea keeper_area = {
+	.name = "pg_quorum keeper",
+	.pointer = &shared,
+	.size = sizeof(Keeper),
+	.initialize = initialize_shared
+};
 
 static uint64
 now_ms(void)

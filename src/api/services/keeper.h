@@ -18,11 +18,11 @@
 #include "postgres.h"
 
 #include "base/util/compat.h"
+#include "base/util/shared_area.h"
 
 #define KEEPER_LIFE_MS 5000		/* so long locks of sessions outlive the last word of their node */
 
-extern Size keeper_shmem_size(void);
-extern void keeper_shmem_startup(void);
+extern const SharedArea keeper_area;
 
 extern PGDLLEXPORT void quorum_keeper_main(Datum argument);
 

@@ -22,7 +22,6 @@
 #include "port/atomics.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/jsonb.h"
@@ -72,21 +71,18 @@ typedef struct Picking
 
 static pg_atomic_uint64 *contended_at_ms = NULL;	/* a consumer of this node has lost against another node's */
 
-Size
-messages_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(pg_atomic_uint64));
+	pg_atomic_init_u64(contended_at_ms, 0);
 }
 
-void
-messages_shmem_startup(void)
-{
-	bool		found;
-
-	contended_at_ms = ShmemInitStruct("pg_quorum messages", messages_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u64(contended_at_ms, 0);
-}
+const SharedArea messages_area = {
+	.name = "pg_quorum messages",
+	.pointer = &contended_at_ms,
+	.size = sizeof(pg_atomic_uint64),
+	.initialize = initialize_shared
+};
 
 /* ---- shares ---- */
 

@@ -7,7 +7,8 @@
 
 #include "postgres.h"
 
-extern Size messages_shmem_size(void);
-extern void messages_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea messages_area;
 
 #endif							/* QUORUM_MESSAGES_H */

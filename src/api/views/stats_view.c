@@ -8,7 +8,6 @@
 
 #include "fmgr.h"
 #include "funcapi.h"
-#include "storage/shmem.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 
@@ -36,21 +35,18 @@ typedef struct StatsAtReset
 
 static StatsAtReset *at_reset = NULL;
 
-Size
-stats_view_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(StatsAtReset));
+	*at_reset = (StatsAtReset) {.time = GetCurrentTimestamp()};
 }
 
-void
-stats_view_shmem_startup(void)
-{
-	bool		found;
-
-	at_reset = ShmemInitStruct("pg_quorum statistics reset", stats_view_shmem_size(), &found);
-	if (!found)
-		*at_reset = (StatsAtReset) {.time = GetCurrentTimestamp()};
-}
+const SharedArea stats_view_area = {
+	.name = "pg_quorum statistics reset",
+	.pointer = &at_reset,
+	.size = sizeof(StatsAtReset),
+	.initialize = initialize_shared
+};
 
 static uint64
 counted(pg_atomic_uint64 *counter)

@@ -7,7 +7,8 @@
 
 #include "postgres.h"
 
-extern Size stats_view_shmem_size(void);
-extern void stats_view_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea stats_view_area;
 
 #endif							/* QUORUM_STATS_VIEW_H */

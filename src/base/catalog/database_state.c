@@ -10,7 +10,6 @@
 #include "catalog/pg_authid.h"
 #include "port/atomics.h"
 #include "storage/lmgr.h"
-#include "storage/shmem.h"
 
 #include "base/catalog/database_state.h"
 #include "base/catalog/replicated_schemas.h"
@@ -80,18 +79,15 @@ database_state_xact(XactEvent event)
 	may_have_changed = false;
 }
 
-Size
-database_state_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(pg_atomic_uint32));
+	pg_atomic_init_u32(shared, DATABASE_UNKNOWN);
 }
 
-void
-database_state_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum database state", database_state_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u32(shared, DATABASE_UNKNOWN);
-}
+const SharedArea database_state_area = {
+	.name = "pg_quorum database state",
+	.pointer = &shared,
+	.size = sizeof(pg_atomic_uint32),
+	.initialize = initialize_shared
+};

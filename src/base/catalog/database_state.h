@@ -12,6 +12,8 @@
 #include "access/xact.h"
 #include "storage/lockdefs.h"
 
+#include "base/util/shared_area.h"
+
 typedef enum DatabaseState
 {
 	DATABASE_UNKNOWN,			/* the server has started, and the apply worker has not looked yet */
@@ -41,8 +43,7 @@ extern void database_state_initialize(void);
 /* The current transaction may have changed the state. */
 extern void database_state_publish_at_commit(void);
 
-extern Size database_state_shmem_size(void);
-extern void database_state_shmem_startup(void);
+extern const SharedArea database_state_area;
 
 /* Called by hooks.c at the events of each transaction. */
 extern void database_state_xact(XactEvent event);

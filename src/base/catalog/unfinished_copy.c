@@ -13,7 +13,6 @@
 #include "catalog/pg_class.h"
 #include "commands/seclabel.h"
 #include "port/atomics.h"
-#include "storage/shmem.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -142,20 +141,16 @@ refuse_unfinished_copy(void)
 						 "quorum.join_cluster(..., keep_rows => true).")));
 }
 
-Size
-unfinished_copy_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(LastStep));
-}
-
-void
-unfinished_copy_shmem_startup(void)
-{
-	bool		found;
-
-	last_step = ShmemInitStruct("pg_quorum unfinished copy", unfinished_copy_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u32(&last_step->xid, InvalidTransactionId);
 	pg_atomic_init_u64(&last_step->ended_at, 0);
 }
+
+const SharedArea unfinished_copy_area = {
+	.name = "pg_quorum unfinished copy",
+	.pointer = &last_step,
+	.size = sizeof(LastStep),
+	.initialize = initialize_shared
+};

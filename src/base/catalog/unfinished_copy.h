@@ -12,6 +12,8 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
+
 /* Cheap. */
 extern bool copy_is_unfinished(void);
 
@@ -28,7 +30,6 @@ extern bool copy_is_unfinished_for_snapshot(void);
 /* Raises an error if it is unfinished. */
 extern void refuse_unfinished_copy(void);
 
-extern Size unfinished_copy_shmem_size(void);
-extern void unfinished_copy_shmem_startup(void);
+extern const SharedArea unfinished_copy_area;
 
 #endif							/* QUORUM_UNFINISHED_COPY_H */

@@ -14,7 +14,6 @@
 #include "postgres.h"
 
 #include "libpq/pqformat.h"
-#include "storage/shmem.h"
 
 #include "base/node/acceptor_mark.h"
 #include "base/node/shmem.h"
@@ -34,21 +33,11 @@ typedef struct AcceptorMarks
 
 static AcceptorMarks *shared = NULL;
 
-Size
-acceptor_marks_shmem_size(void)
-{
-	return MAXALIGN(sizeof(AcceptorMarks));
-}
-
-void
-acceptor_marks_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum acceptor marks", acceptor_marks_shmem_size(), &found);
-	if (!found)
-		memset(shared, 0, acceptor_marks_shmem_size());
-}
+const SharedArea acceptor_marks_area = {
+	.name = "pg_quorum acceptor marks",
+	.pointer = &shared,
+	.size = sizeof(AcceptorMarks)
+};
 
 AcceptorVerdict
 acceptor_mark_check(const AcceptorMark *mark, const AcceptorClaim *claim)

@@ -17,6 +17,8 @@
 
 #include "lib/stringinfo.h"
 
+#include "base/util/shared_area.h"
+
 typedef struct AcceptorMark
 {
 	uint32		node_id;		/* 0: free */
@@ -70,7 +72,6 @@ extern uint64 acceptor_marks_generation(void);
 extern void acceptor_marks_encode(StringInfo bytes);
 extern bool acceptor_marks_decode(const uint8 *bytes, Size length);
 
-extern Size acceptor_marks_shmem_size(void);
-extern void acceptor_marks_shmem_startup(void);
+extern const SharedArea acceptor_marks_area;
 
 #endif							/* QUORUM_ACCEPTOR_MARK_H */

@@ -10,7 +10,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/shmem.h"
 #include "utils/timestamp.h"
 
 #include "base/node/check_job.h"
@@ -49,21 +48,11 @@ static CheckShared *shared = NULL;
 #define job (&shared->job)
 #define session (&shared->session)
 
-Size
-check_job_shmem_size(void)
-{
-	return MAXALIGN(sizeof(CheckShared));
-}
-
-void
-check_job_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum check job", check_job_shmem_size(), &found);
-	if (!found)
-		memset(shared, 0, check_job_shmem_size());
-}
+const SharedArea check_job_area = {
+	.name = "pg_quorum check job",
+	.pointer = &shared,
+	.size = sizeof(CheckShared)
+};
 
 static void
 enter(void)

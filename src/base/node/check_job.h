@@ -23,6 +23,8 @@
 
 #include "storage/latch.h"
 
+#include "base/util/shared_area.h"
+
 #define CHECK_SNAPSHOT_NAME_LENGTH 64
 
 typedef enum CheckJobState
@@ -73,8 +75,7 @@ typedef enum CompareState
 	COMPARE_FAILED
 } CompareState;
 
-extern Size check_job_shmem_size(void);
-extern void check_job_shmem_startup(void);
+extern const SharedArea check_job_area;
 
 /* The node belongs to no cluster: skipped checks of an earlier log must not be reported. */
 extern void check_job_forget(void);

@@ -9,7 +9,6 @@
 #include "postgres.h"
 
 #include "libpq/pqformat.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "base/node/log_holds.h"
@@ -100,23 +99,18 @@ log_holds_decode(LogHolds *holds, const uint8 *bytes, Size length)
 
 /* ---- shared memory ---- */
 
-Size
-log_holds_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(SharedHolds));
-}
-
-void
-log_holds_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum log holds", log_holds_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(SharedHolds));
 	SpinLockInit(&shared->mutex);
 }
+
+const SharedArea log_holds_area = {
+	.name = "pg_quorum log holds",
+	.pointer = &shared,
+	.size = sizeof(SharedHolds),
+	.initialize = initialize_shared
+};
 
 void
 log_holds_publish(const PublishedHolds *published)

@@ -18,6 +18,8 @@
 #include "datatype/timestamp.h"
 #include "lib/stringinfo.h"
 
+#include "base/util/shared_area.h"
+
 #define LOG_FORMAT_HOLDS 4
 #define MAX_LOG_HOLDS 16
 
@@ -61,7 +63,6 @@ typedef struct PublishedHolds
 extern void log_holds_publish(const PublishedHolds *published);
 extern void log_holds_get(PublishedHolds *published);
 
-extern Size log_holds_shmem_size(void);
-extern void log_holds_shmem_startup(void);
+extern const SharedArea log_holds_area;
 
 #endif							/* QUORUM_LOG_HOLDS_H */

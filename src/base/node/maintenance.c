@@ -14,22 +14,17 @@
 
 static volatile bool *flags = NULL;	/* [MaxBackends + 1]: backend ids start at 1 */
 
-Size
-maintenance_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return MAXALIGN(mul_size(MaxBackends + 1, sizeof(bool)));
 }
 
-void
-maintenance_shmem_startup(void)
-{
-	bool		found;
-	char	   *place = ShmemInitStruct("pg_quorum maintenance", maintenance_shmem_size(), &found);
-
-	flags = (volatile bool *) place;
-	if (!found)
-		memset(place, 0, maintenance_shmem_size());
-}
+const SharedArea maintenance_area = {
+	.name = "pg_quorum maintenance",
+	.pointer = &flags,
+	.get_size = shared_size
+};
 
 void
 maintenance_set(bool is_maintenance)

@@ -8,10 +8,9 @@
 #include "postgres.h"
 
 #include "base/util/compat.h"
+#include "base/util/shared_area.h"
 
-
-extern Size maintenance_shmem_size(void);
-extern void maintenance_shmem_startup(void);
+extern const SharedArea maintenance_area;
 
 /* Of this backend; takes no lock.  What it is set before is seen by whoever finds a lock that was taken after it. */
 extern void maintenance_set(bool is_maintenance);

@@ -6,28 +6,16 @@
  */
 #include "postgres.h"
 
-#include "storage/shmem.h"
-
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
 
 SnapshotProgress *SnapshotShmem = NULL;
 
-Size
-snapshot_progress_shmem_size(void)
-{
-	return MAXALIGN(sizeof(SnapshotProgress));
-}
-
-void
-snapshot_progress_shmem_startup(void)
-{
-	bool		found;
-
-	SnapshotShmem = ShmemInitStruct("pg_quorum resync progress", snapshot_progress_shmem_size(), &found);
-	if (!found)
-		memset(SnapshotShmem, 0, snapshot_progress_shmem_size());
-}
+const SharedArea snapshot_progress_area = {
+	.name = "pg_quorum resync progress",
+	.pointer = &SnapshotShmem,
+	.size = sizeof(SnapshotProgress)
+};
 
 void
 snapshot_progress_get(SnapshotProgress *progress)

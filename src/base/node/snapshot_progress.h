@@ -11,6 +11,8 @@
 
 #include "utils/timestamp.h"
 
+#include "base/util/shared_area.h"
+
 /* In the order in which they occur; an attempt that fails goes to WAITING, and from there begins again. */
 typedef enum SnapshotPhase
 {
@@ -74,8 +76,7 @@ snapshot_phase_name(SnapshotPhase phase)
 	return "unknown";
 }
 
-extern Size snapshot_progress_shmem_size(void);
-extern void snapshot_progress_shmem_startup(void);
+extern const SharedArea snapshot_progress_area;
 
 /* The apply worker writes it.  A reader of more than one field takes a copy. */
 extern SnapshotProgress *SnapshotShmem;

@@ -14,7 +14,6 @@
 
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "base/node/identity.h"
@@ -50,23 +49,18 @@ static bool is_watching = false;
 static bool is_running = false;
 static bool records_interventions = false;
 
-Size
-worker_failures_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return sizeof(WorkerFailures);
-}
-
-void
-worker_failures_shmem_startup(void)
-{
-	bool		found;
-
-	failures = ShmemInitStruct("pg_quorum worker failures", sizeof(WorkerFailures), &found);
-	if (found)
-		return;
-	memset(failures, 0, sizeof(WorkerFailures));
 	SpinLockInit(&failures->mutex);
 }
+
+const SharedArea worker_failures_area = {
+	.name = "pg_quorum worker failures",
+	.pointer = &failures,
+	.size = sizeof(WorkerFailures),
+	.initialize = initialize_shared
+};
 
 /* The slot with this worker's name, or else a free one.  The caller holds the mutex. */
 static WorkerFailure *

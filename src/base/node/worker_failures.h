@@ -7,8 +7,9 @@
 
 #include "postgres.h"
 
-extern Size worker_failures_shmem_size(void);
-extern void worker_failures_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea worker_failures_area;
 
 /*
  * From now on, an error that ends this worker is recorded.  Only the first call counts.

@@ -11,7 +11,6 @@
 #include "pgstat.h"
 #include "port/pg_bitutils.h"
 #include "storage/pmsignal.h"
-#include "storage/shmem.h"
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
@@ -55,23 +54,19 @@ note_start(int patience_ms)
 	shared->all_due = deadline_in_ms(patience_ms);
 }
 
-Size
-workers_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(WorkersShared));
-}
-
-void
-workers_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum workers", workers_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u32(&shared->started, 0);
 	note_start(FIRST_PATIENCE_MS);
 }
+
+const SharedArea workers_area = {
+	.name = "pg_quorum workers",
+	.pointer = &shared,
+	.size = sizeof(WorkersShared),
+	.initialize = initialize_shared
+};
 
 TimestampTz
 workers_since(void)

@@ -11,6 +11,8 @@
 #include "datatype/timestamp.h"
 #include "postmaster/bgworker.h"
 
+#include "base/util/shared_area.h"
+
 typedef enum QuorumWorker
 {
 	WORKER_CONSENSUS,
@@ -54,8 +56,7 @@ extern bool am_apply_worker;
 /* True in a worker that applies a large transaction while its chunks arrive. */
 extern bool am_ahead_worker;
 
-extern Size workers_shmem_size(void);
-extern void workers_shmem_startup(void);
+extern const SharedArea workers_area;
 
 /* When the first worker started; until then, when shared memory was created. */
 extern TimestampTz workers_since(void);

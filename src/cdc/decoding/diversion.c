@@ -16,7 +16,6 @@
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
@@ -68,23 +67,18 @@ typedef struct Diversions
 
 static Diversions *diversions = NULL;
 
-Size
-diversion_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return sizeof(Diversions);
-}
-
-void
-diversion_shmem_startup(void)
-{
-	bool		found;
-
-	diversions = ShmemInitStruct("pg_quorum diversions", sizeof(Diversions), &found);
-	if (found)
-		return;
-	memset(diversions, 0, sizeof(Diversions));
 	SpinLockInit(&diversions->mutex);
 }
+
+const SharedArea diversion_area = {
+	.name = "pg_quorum diversions",
+	.pointer = &diversions,
+	.size = sizeof(Diversions),
+	.initialize = initialize_shared
+};
 
 /* ---- this node ---- */
 

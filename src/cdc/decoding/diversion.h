@@ -7,8 +7,9 @@
 
 #include "postgres.h"
 
-extern Size diversion_shmem_size(void);
-extern void diversion_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea diversion_area;
 
 /* Raises an error if this node can serve no cluster slot now. */
 extern void diversion_check_node(void);

@@ -11,7 +11,6 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 
 #include "base/node/config.h"
@@ -47,25 +46,26 @@ typedef struct SlotRequests
 
 static SlotRequests *shared = NULL;
 
-Size
-slot_requests_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return MAXALIGN(offsetof(SlotRequests, entries) + max_replication_slots * sizeof(CreationEntry));
 }
 
-void
-slot_requests_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum slot requests", slot_requests_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, slot_requests_shmem_size());
 	SpinLockInit(&shared->mutex);
 	pg_atomic_init_u64(&shared->last_request, 0);
 	pg_atomic_init_u64(&shared->answered_request, 0);
 }
+
+const SharedArea slot_requests_area = {
+	.name = "pg_quorum slot requests",
+	.pointer = &shared,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 static CreationEntry *
 entry_of(const ReplicationSlot *slot)

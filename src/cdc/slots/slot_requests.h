@@ -12,11 +12,12 @@
 
 #include "replication/slot.h"
 
+#include "base/util/shared_area.h"
+
 #define SLOTS_WORKER_NAME "quorum slots"
 #define SLOTS_WORKER_FUNCTION "quorum_slots_worker_main"
 
-extern Size slot_requests_shmem_size(void);
-extern void slot_requests_shmem_startup(void);
+extern const SharedArea slot_requests_area;
 
 /* ---- the creator ---- */
 

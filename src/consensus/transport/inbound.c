@@ -28,7 +28,6 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/shm_mq.h"
-#include "storage/shmem.h"
 #include "utils/memutils.h"
 
 #include "base/node/shmem.h"
@@ -66,21 +65,11 @@ static bool sockets_changed = false;	/* since inbound_add_sockets */
 
 StreamSlot *StreamSlots = NULL;
 
-Size
-inbound_shmem_size(void)
-{
-	return MAXALIGN(QUORUM_MAX_MEMBERS * sizeof(StreamSlot));
-}
-
-void
-inbound_shmem_startup(void)
-{
-	bool		found;
-
-	StreamSlots = ShmemInitStruct("pg_quorum inbound streams", inbound_shmem_size(), &found);
-	if (!found)
-		memset(StreamSlots, 0, inbound_shmem_size());
-}
+const SharedArea inbound_area = {
+	.name = "pg_quorum inbound streams",
+	.pointer = &StreamSlots,
+	.size = QUORUM_MAX_MEMBERS * sizeof(StreamSlot)
+};
 
 static void
 wake_backend(int pid)

@@ -10,6 +10,8 @@
 
 #include "storage/latch.h"
 
+#include "base/util/shared_area.h"
+
 /* The stream backend of a peer publishes its DSM segment here, and the worker attaches to it. */
 typedef struct StreamSlot
 {
@@ -23,8 +25,7 @@ typedef struct StreamSlot
 /* QUORUM_MAX_MEMBERS slots in shared memory, under QuorumShmem->lock. */
 extern StreamSlot *StreamSlots;
 
-extern Size inbound_shmem_size(void);
-extern void inbound_shmem_startup(void);
+extern const SharedArea inbound_area;
 
 /* Sends away every stream backend that served an earlier worker of this instance: its half-read queue cannot be taken over. */
 extern void inbound_init(void);

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "port/atomics.h"
-#include "storage/shmem.h"
 
 #include "base/node/identity.h"
 #include "log/entries/token_memory.h"
@@ -28,25 +27,20 @@ typedef struct TokenMemory
 
 static TokenMemory *memory = NULL;
 
-Size
-token_memory_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(TokenMemory));
-}
-
-void
-token_memory_shmem_startup(void)
-{
-	bool		found;
-
-	memory = ShmemInitStruct("pg_quorum tokens", token_memory_shmem_size(), &found);
-	if (found)
-		return;
-	memset(memory, 0, sizeof(TokenMemory));
 	pg_atomic_init_u64(&memory->put_count, 0);
 	pg_atomic_init_u64(&memory->floor, 0);
 	pg_atomic_init_u32(&memory->has_fences, 0);
 }
+
+const SharedArea token_memory_area = {
+	.name = "pg_quorum tokens",
+	.pointer = &memory,
+	.size = sizeof(TokenMemory),
+	.initialize = initialize_shared
+};
 
 uint64
 token_memory_floor(void)

@@ -12,10 +12,10 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
 #include "log/entries/certifier.h"
 
-extern Size token_memory_shmem_size(void);
-extern void token_memory_shmem_startup(void);
+extern const SharedArea token_memory_area;
 
 /* Tokens of entries up to here may be forgotten; 0: none is.  Read after the verdict on a fence it is at least what it was at that. */
 extern uint64 token_memory_floor(void);

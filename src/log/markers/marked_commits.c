@@ -14,7 +14,6 @@
 
 #include "access/xlog.h"
 #include "replication/slot.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "base/node/config.h"
@@ -48,25 +47,26 @@ static bool has_break = false;
 static uint64 gap_index = 0;
 static uint64 last_index = 0;	/* marked after any break; 0: none */
 
-Size
-marked_commits_shmem_size(void)
+static Size
+shared_size(void)
 {
 	return quorum_cluster_slots ? sizeof(MarkedCommits) : 0;
 }
 
-void
-marked_commits_shmem_startup(void)
+static void
+initialize_shared(void)
 {
-	bool		found;
-
 	if (!quorum_cluster_slots)
 		return;
-	shared = ShmemInitStruct("pg_quorum marked commits", sizeof(MarkedCommits), &found);
-	if (found)
-		return;
-	memset(shared, 0, offsetof(MarkedCommits, ring));
 	SpinLockInit(&shared->mutex);
 }
+
+const SharedArea marked_commits_area = {
+	.name = "pg_quorum marked commits",
+	.pointer = &shared,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
 
 /* ---- writing ---- */
 

@@ -15,14 +15,15 @@
 
 #include "access/xlogdefs.h"
 
+#include "base/util/shared_area.h"
+
 typedef struct MarkedCommit
 {
 	uint64		index;			/* of the last entry in the local transaction */
 	XLogRecPtr	end_lsn;		/* of its commit record, which may not be flushed yet */
 } MarkedCommit;
 
-extern Size marked_commits_shmem_size(void);
-extern void marked_commits_shmem_startup(void);
+extern const SharedArea marked_commits_area;
 
 /* ---- for slots ---- */
 

@@ -21,7 +21,6 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
-#include "storage/shmem.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -67,24 +66,20 @@ static pg_atomic_uint64 *joined_at = NULL;
 /* Apply worker: the last packed Share that all sequences have followed. */
 static uint32 followed = 0;
 
-Size
-number_shares_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(pg_atomic_uint64) + sizeof(pg_atomic_uint32));
-}
-
-void
-number_shares_shmem_startup(void)
-{
-	bool		found;
-
-	joined_at = ShmemInitStruct("pg_quorum number share", number_shares_shmem_size(), &found);
 	shared_share = (pg_atomic_uint32 *) (joined_at + 1);
-	if (found)
-		return;
 	pg_atomic_init_u32(shared_share, 0);
 	pg_atomic_init_u64(joined_at, 0);
 }
+
+const SharedArea number_shares_area = {
+	.name = "pg_quorum number share",
+	.pointer = &joined_at,
+	.size = sizeof(pg_atomic_uint64) + sizeof(pg_atomic_uint32),
+	.initialize = initialize_shared
+};
 
 void
 number_shares_forget(void)

@@ -19,6 +19,8 @@
 
 #include "catalog/pg_sequence.h"
 
+#include "base/util/shared_area.h"
+
 #define NUMBER_SHARE_STEPS_BEHIND 32	/* so far a sequence may stay behind the others' */
 
 /* Consensus worker: which place this node has, from 1 on, and the highest of all members. */
@@ -74,8 +76,7 @@ extern int64 number_share_keep(Oid sequence, int64 value);
 /* No row that this node has seen has a number behind it. */
 extern int64 number_share_beyond_all(Oid sequence, int64 value);
 
-extern Size number_shares_shmem_size(void);
-extern void number_shares_shmem_startup(void);
+extern const SharedArea number_shares_area;
 
 /* The node belongs to no cluster, so it has no share. */
 extern void number_shares_forget(void);

@@ -6,7 +6,6 @@
 
 #include "miscadmin.h"
 #include "port/atomics.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "log/sequences/sequence_reserves.h"
@@ -32,26 +31,21 @@ typedef struct SharedSequences
 
 static SharedSequences *shared = NULL;
 
-Size
-sequence_reserves_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return sizeof(SharedSequences);
-}
-
-void
-sequence_reserves_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum sequence reserves", sizeof(SharedSequences), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(SharedSequences));
 	pg_atomic_init_u64(&shared->generation, 0);
 	SpinLockInit(&shared->marks_mutex);
 	for (int i = 0; i < RESERVE_SLOTS; i++)
 		SpinLockInit(&shared->slots[i].mutex);
 }
+
+const SharedArea sequence_reserves_area = {
+	.name = "pg_quorum sequence reserves",
+	.pointer = &shared,
+	.size = sizeof(SharedSequences),
+	.initialize = initialize_shared
+};
 
 /* ---- reserves ---- */
 

@@ -14,6 +14,8 @@
 
 #include "nodes/pg_list.h"
 
+#include "base/util/shared_area.h"
+
 /* A reserve counts only while all of these are what they were when it was made. */
 typedef struct ReserveKey
 {
@@ -31,8 +33,7 @@ typedef struct Reserve
 	int64		up_to;			/* the last value that it covers */
 } Reserve;
 
-extern Size sequence_reserves_shmem_size(void);
-extern void sequence_reserves_shmem_startup(void);
+extern const SharedArea sequence_reserves_area;
 
 /* Returns the reserve last published for the sequence; the caller compares its key. */
 extern Reserve sequence_reserve_get(Oid sequence);

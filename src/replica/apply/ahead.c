@@ -16,7 +16,6 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
@@ -67,23 +66,18 @@ static AheadShared *shared = NULL;
 static AheadPlace *own = NULL;	/* of a process that performs ahead */
 static volatile uint64 request_index = 0;	/* of its transaction; 0: it is not being confirmed */
 
-Size
-ahead_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(AheadShared));
-}
-
-void
-ahead_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum ahead", ahead_shmem_size(), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(AheadShared));
 	SpinLockInit(&shared->mutex);
 }
+
+const SharedArea ahead_area = {
+	.name = "pg_quorum ahead",
+	.pointer = &shared,
+	.size = sizeof(AheadShared),
+	.initialize = initialize_shared
+};
 
 static bool
 is_any_working(void)

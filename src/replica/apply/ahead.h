@@ -17,11 +17,11 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
 
-extern Size ahead_shmem_size(void);
-extern void ahead_shmem_startup(void);
+extern const SharedArea ahead_area;
 
 /* ---- apply worker ---- */
 

@@ -27,7 +27,6 @@
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -139,23 +138,18 @@ look_for_interrupted_copy(void)
 	FreeFile(file);
 }
 
-Size
-dead_files_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(bool));
-}
-
-void
-dead_files_shmem_startup(void)
-{
-	bool		found;
-
-	list_was_used = ShmemInitStruct("pg_quorum dead files", dead_files_shmem_size(), &found);
-	if (found)
-		return;
-	*list_was_used = false;
 	look_for_interrupted_copy();
 }
+
+const SharedArea dead_files_area = {
+	.name = "pg_quorum dead files",
+	.pointer = &list_was_used,
+	.size = sizeof(bool),
+	.initialize = initialize_shared
+};
 
 /* ---- the apply worker ---- */
 

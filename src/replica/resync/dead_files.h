@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
+
 /* The apply worker, before a copy creates a file, and after the copy has committed. */
 extern void dead_files_begin_copy(void);
 extern void dead_files_end_copy(void);
@@ -17,7 +19,6 @@ extern void dead_files_end_copy(void);
 /* The apply worker at its start, outside of a transaction. */
 extern void dead_files_remove(void);
 
-extern Size dead_files_shmem_size(void);
-extern void dead_files_shmem_startup(void);
+extern const SharedArea dead_files_area;
 
 #endif							/* QUORUM_DEAD_FILES_H */

@@ -19,7 +19,6 @@
 #include "postmaster/bgworker.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -51,23 +50,19 @@ typedef struct ManagerShared
 
 static ManagerShared *shared = NULL;
 
-Size
-subscriptions_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(ManagerShared));
-}
-
-void
-subscriptions_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum subscriptions", subscriptions_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u64(&shared->due, NO_DEADLINE);
 	pg_atomic_init_u32(&shared->adoptions, 0);
 }
+
+const SharedArea subscriptions_area = {
+	.name = "pg_quorum subscriptions",
+	.pointer = &shared,
+	.size = sizeof(ManagerShared),
+	.initialize = initialize_shared
+};
 
 void
 subscriptions_count_adoption(void)

@@ -11,9 +11,9 @@
 #include "utils/relcache.h"
 
 #include "base/util/hook_call.h"
+#include "base/util/shared_area.h"
 
-extern Size subscriptions_shmem_size(void);
-extern void subscriptions_shmem_startup(void);
+extern const SharedArea subscriptions_area;
 
 /* Steps of hooks.c. */
 extern void subscriptions_utility(UtilityCall *call);

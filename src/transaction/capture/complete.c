@@ -26,7 +26,6 @@
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -41,21 +40,18 @@
 
 static pg_atomic_uint64 *warning_count = NULL;
 
-Size
-complete_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(pg_atomic_uint64));
+	pg_atomic_init_u64(warning_count, 0);
 }
 
-void
-complete_shmem_startup(void)
-{
-	bool		found;
-
-	warning_count = ShmemInitStruct("pg_quorum changes left behind", complete_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u64(warning_count, 0);
-}
+const SharedArea complete_area = {
+	.name = "pg_quorum changes left behind",
+	.pointer = &warning_count,
+	.size = sizeof(pg_atomic_uint64),
+	.initialize = initialize_shared
+};
 
 uint64
 complete_warning_count(void)

@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "base/util/shared_area.h"
 #include "transaction/capture/catalog_rows.h"
 
 /* Before COMMIT and PREPARE, after everything that captures or explains rows at that time. */
@@ -25,7 +26,6 @@ extern void report_left_behind(const char *what, const char *detail, const char 
 extern uint64 complete_warning_count(void);
 extern void complete_count_warning(void);
 
-extern Size complete_shmem_size(void);
-extern void complete_shmem_startup(void);
+extern const SharedArea complete_area;
 
 #endif							/* QUORUM_COMPLETE_H */

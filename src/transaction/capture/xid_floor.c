@@ -19,7 +19,6 @@
 #include "libpq/pqformat.h"
 #include "port/atomics.h"
 #include "storage/fd.h"
-#include "storage/shmem.h"
 #include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 
@@ -64,23 +63,19 @@ typedef struct XidFloor
 static XidFloor *shared = NULL;
 static int64 next_step_us = 0;
 
-Size
-xid_floor_shmem_size(void)
+static void
+initialize_shared(void)
 {
-	return MAXALIGN(sizeof(XidFloor));
-}
-
-void
-xid_floor_shmem_startup(void)
-{
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum transaction ID floor", xid_floor_shmem_size(), &found);
-	if (found)
-		return;
 	pg_atomic_init_u64(&shared->floor, 0);
 	pg_atomic_init_u64(&shared->in_file, 0);
 }
+
+const SharedArea xid_floor_area = {
+	.name = "pg_quorum transaction ID floor",
+	.pointer = &shared,
+	.size = sizeof(XidFloor),
+	.initialize = initialize_shared
+};
 
 uint64
 xid_floor_lag(void)

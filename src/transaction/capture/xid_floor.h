@@ -19,10 +19,10 @@
 
 #include "lib/stringinfo.h"
 
+#include "base/util/shared_area.h"
 #include "log/entries/writeset.h"
 
-extern Size xid_floor_shmem_size(void);
-extern void xid_floor_shmem_startup(void);
+extern const SharedArea xid_floor_area;
 
 /* Append WRITESET_NEXT_XID if needed: to a write set, which counts the result, or to a copy. */
 extern uint32 xid_floor_put(StringInfo payload);

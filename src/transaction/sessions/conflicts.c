@@ -7,7 +7,6 @@
 #include "postgres.h"
 
 #include "storage/proc.h"
-#include "storage/shmem.h"
 
 #include "base/node/shmem.h"
 #include "transaction/sessions/conflicts.h"
@@ -20,21 +19,11 @@ typedef struct ConflictRing
 
 static ConflictRing *ring = NULL;
 
-Size
-conflicts_shmem_size(void)
-{
-	return MAXALIGN(sizeof(ConflictRing));
-}
-
-void
-conflicts_shmem_startup(void)
-{
-	bool		found;
-
-	ring = ShmemInitStruct("pg_quorum conflicts", conflicts_shmem_size(), &found);
-	if (!found)
-		memset(ring, 0, sizeof(ConflictRing));
-}
+const SharedArea conflicts_area = {
+	.name = "pg_quorum conflicts",
+	.pointer = &ring,
+	.size = sizeof(ConflictRing)
+};
 
 /* Whose entry the log has rejected may stand in somebody's way besides, until it has given its locks back: the first conflict counts. */
 void

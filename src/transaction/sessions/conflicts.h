@@ -9,6 +9,8 @@
 
 #include "utils/timestamp.h"
 
+#include "base/util/shared_area.h"
+
 #define CONFLICTS_KEPT 64
 #define CONFLICT_KEY_LENGTH 256
 
@@ -24,8 +26,7 @@ typedef struct Conflict
 	uint64		winner_index;
 } Conflict;
 
-extern Size conflicts_shmem_size(void);
-extern void conflicts_shmem_startup(void);
+extern const SharedArea conflicts_area;
 
 /* Of this backend's transaction, which is about to end, or just ending. */
 extern void conflicts_add(const Conflict *conflict);

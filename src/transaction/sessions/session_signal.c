@@ -38,17 +38,17 @@
 
 static LWLock *signal_lock = NULL;
 
-void
-session_signal_shmem_request(void)
-{
-	RequestNamedLWLockTranche(TRANCHE, 1);
-}
-
-void
-session_signal_shmem_startup(void)
+static void
+initialize_shared(void)
 {
 	signal_lock = &(GetNamedLWLockTranche(TRANCHE))[0].lock;
 }
+
+const SharedArea session_signal_area = {
+	.name = TRANCHE,
+	.has_lock = true,
+	.initialize = initialize_shared
+};
 
 /* ---- lock watcher ---- */
 

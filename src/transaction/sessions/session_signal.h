@@ -9,8 +9,9 @@
 
 #include "storage/lock.h"
 
-extern void session_signal_shmem_request(void);
-extern void session_signal_shmem_startup(void);
+#include "base/util/shared_area.h"
+
+extern const SharedArea session_signal_area;
 
 /* ---- lock watcher ---- */
 
