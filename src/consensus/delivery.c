@@ -26,7 +26,6 @@
 #define ITEMS_PER_WRITE 256
 #define CATCH_UP_ENTRIES PAXOS_MAX_ENTRIES_PER_MESSAGE
 #define TRIMMED_FRAME_BYTES 1024
-#define NONCE_FORMAT 3			/* of the log: the release before takes an item for damaged that has one */
 
 /* Where the last ACCEPTED record of each recent slot stands in the journal. */
 typedef struct PlaceOfSlot
@@ -174,7 +173,7 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	}
 	if (item->verdict != LOG_VERDICT_APPLY || !writeset_peek_header((const char *) value->bytes, value->length, &header))
 		return;
-	if (log_format >= NONCE_FORMAT && (header.flags & WRITESET_NONCE) != 0)
+	if (log_format >= LOG_FORMAT_NONCES && (header.flags & WRITESET_NONCE) != 0)
 		item->nonce = header.token;
 	if (header.piece_count > 0 && worker.last_ddl_index != chosen->slot)
 		worker.last_streamed_index = chosen->slot;

@@ -22,6 +22,7 @@
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
+#include "base/node/log_format.h"
 #include "consensus/holding.h"
 #include "consensus/worker_internal.h"
 #include "ipc/known_nodes.h"

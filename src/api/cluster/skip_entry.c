@@ -34,7 +34,6 @@
 
 PG_FUNCTION_INFO_V1(quorum_skip_entry);
 
-#define SKIP_FORMAT 3			/* of the log, that knows such entries */
 #define SKIP_TIMEOUT_MS 60000
 #define STATUS_INTERVAL_MS 100
 #define ASK_INTERVAL_MS 5000
@@ -199,7 +198,7 @@ check_entry(uint64 index, LogItem *item)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("apply has not stopped at log index " UINT64_FORMAT " on this node", index),
 				 errdetail("Apply has stopped at log index " UINT64_FORMAT ".", turn_applied_index() + 1)));
-	if (log_format_in_force() < SKIP_FORMAT)
+	if (log_format_in_force() < LOG_FORMAT_SKIPPING)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the cluster's log format does not support skipping entries"),

@@ -21,8 +21,6 @@
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
-#define SCHEMA_FORMAT 3			/* of the log, that knows statements */
-
 List *
 schema_query_texts(const char *sql, Oid schema)
 {
@@ -45,7 +43,7 @@ schema_check_writer(void)
 	require_membership(&identity);
 	gate_check_may_write();
 	writer_check();
-	if (log_format_in_force() < SCHEMA_FORMAT)
+	if (log_format_in_force() < LOG_FORMAT_DDL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("schemas are replicated only when all members run this release")));

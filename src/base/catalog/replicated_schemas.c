@@ -35,7 +35,6 @@
 #include "base/util/internal_query.h"
 #include "base/util/relcache_callbacks.h"
 
-#define LOG_FORMAT_COMPLETE_CAPTURE 4
 #define NAME_ATTRIBUTE 1
 #define TURN_OBJECT 1			/* of quorum.replicated_schema: a lock of its own */
 

@@ -1,38 +1,70 @@
 /*
  * log_format.h
- *	  The format of the cluster's log: what may stand in it, and by which rules an entry is judged.
+ *	  The format of the cluster's log, and the format that each feature needs.
  *
- * Whoever wants to put something into the log that the release before does not know asks log_format_in_force() first.  The verdict on an entry goes by
- * the format that is in force at the entry's own index, which consensus/verdict.c is given.  A log begins in LOG_FORMAT_RELEASED; a configuration entry
- * raises the format from the next index on, once all members understand the newer one (consensus/members.c).  It never goes back.
+ * Check log_format_in_force() before writing anything that an older release would not understand.
+ * An entry is certified by the rules of the format in force at its own index (consensus/verdict.c).
  *
- *	 2	what extension 1.0 was released with
- *	 3	extension 1.1
- *	 4	extension 1.2
- *	 5	extension 1.3
- *
- * docs/internals/PROTOCOL.md lists what needs each format.
+ * A log begins in LOG_FORMAT_RELEASED.  Once all members understand a newer format, a configuration
+ * entry raises it from the next index on (consensus/members.c).  It is never lowered.
+ * docs/internals/PROTOCOL.md describes the bytes.
  */
 #ifndef QUORUM_LOG_FORMAT_H
 #define QUORUM_LOG_FORMAT_H
 
+/* Extension 1.0 */
 #define LOG_FORMAT_RELEASED 2
-#define LOG_FORMAT_ONE_WRITER 3	/* openings of an office (ipc/office.h), and who takes writes in the configuration */
-#define LOG_FORMAT_NUMBER_SHARES 3	/* a place for each member in the configuration */
+
+/* Extension 1.1 */
+#define LOG_FORMAT_CHECK_BUT_NAMES 3	/* checksums leave out the names of objects */
+#define LOG_FORMAT_DDL 3				/* statements and schemas in write sets */
+#define LOG_FORMAT_ENUM_LABELS 3		/* new enum labels for single tables */
+#define LOG_FORMAT_NONCES 3				/* items of the chosen log have a nonce */
 #define LOG_FORMAT_NOTIFICATIONS 3
-#define LOG_FORMAT_CHECK_BUT_NAMES 3
-#define LOG_FORMAT_WITNESS 3	/* members that vote and hold no tables */
-#define LOG_FORMAT_SSI 4		/* serializable transactions that list no reads (transaction/capture/serializable.c) */
-#define LOG_FORMAT_CONFIRMATION 4	/* replicas confirm DDL before it commits (log/entries/confirmation.h) */
-#define LOG_FORMAT_VOTERS 4		/* a sole voter gains two at once; a voter becomes a learner */
-#define LOG_FORMAT_DDL_STEPS 4
-#ifndef LOG_FORMAT_NEWEST			/* a test builds one that knows more */
+#define LOG_FORMAT_NUMBER_SHARES 3		/* interleaved sequences */
+#define LOG_FORMAT_ONE_WRITER 3			/* write modes, and the first entry of a leader term */
+#define LOG_FORMAT_PIECES 3				/* streamed transactions */
+#define LOG_FORMAT_SKIPPING 3			/* quorum.skip_entry() */
+#define LOG_FORMAT_SUBSCRIPTION_PROGRESS 3
+#define LOG_FORMAT_WITNESS 3			/* members that vote and hold no tables */
+
+/* Extension 1.2 */
+#define LOG_FORMAT_ADOPTION 4			/* a schema is adopted while writes continue */
+#define LOG_FORMAT_CATALOG_VALUES 4
+#define LOG_FORMAT_CLUSTER_SLOTS 4
+#define LOG_FORMAT_CLUSTER_SUBSCRIPTIONS 4
+#define LOG_FORMAT_COLUMN_ORDER 4		/* members read the order that comes with a script */
+#define LOG_FORMAT_COMPLETE_CAPTURE 4	/* nothing in a replicated database stays behind */
+#define LOG_FORMAT_CONFIRMATION 4		/* replicas confirm DDL before it commits */
+#define LOG_FORMAT_DDL_STEPS 4			/* CONCURRENTLY statements, step by step */
+#define LOG_FORMAT_DEFINITIONS 4		/* confirmation compares definitions */
+#define LOG_FORMAT_EFFECTS_WITHOUT_IMPLIED 4
+#define LOG_FORMAT_EXTENSION_GUARD 4	/* no member lets DDL drop its extension */
+#define LOG_FORMAT_FAMILIES_AND_DEPENDS 4	/* operator families and DEPENDS ON; 1.1 keeps them local */
+#define LOG_FORMAT_FROM_CURRENT 4		/* SET ... FROM CURRENT has the origin's value */
+#define LOG_FORMAT_HOLDS 4				/* quorum.hold_log() */
+#define LOG_FORMAT_LARGE_OBJECTS 4
+#define LOG_FORMAT_LAST_DEFAULT 4		/* SET DEFAULT overrides that of ADD COLUMN */
+#define LOG_FORMAT_LOCAL_ROWS 4
+#define LOG_FORMAT_MODELS 4
+#define LOG_FORMAT_QUERY_TABLESPACE 4	/* a node that lacks the tablespace can refuse */
+#define LOG_FORMAT_SECURITY_LABELS 4	/* labels of other providers */
+#define LOG_FORMAT_SEQUENCE_MOVES 4		/* WRITESET_SEQUENCE_MOVE, and sequences in a resync */
+#define LOG_FORMAT_SSI 4				/* serializable transactions that list no reads */
+#define LOG_FORMAT_UNCHANGED_COLUMNS 4	/* updates leave them out */
+#define LOG_FORMAT_VIEW_ROWS 4			/* a materialized view has the origin's rows */
+#define LOG_FORMAT_VOTERS 4				/* a sole voter gains two; a voter becomes a learner */
+
+/* Extension 1.3 */
+
+#ifndef LOG_FORMAT_NEWEST				/* a test builds a library that knows one more */
 #define LOG_FORMAT_NEWEST 5
 #endif
 
 /*
- * As this node has heard: what is proposed here from now on stands behind the entry that raised the format to that.  0: this node is in no cluster, or
- * its consensus worker has not looked yet.  Any process with access to shared memory; takes no lock.
+ * The newest format that this node has seen take effect.  An entry proposed from now on lands after
+ * the one that raised it.  0 if the node is in no cluster, or its consensus worker has not started
+ * yet.  Takes no lock.
  */
 extern int	log_format_in_force(void);
 

@@ -20,7 +20,6 @@
 
 #include "base/util/shared_area.h"
 
-#define LOG_FORMAT_HOLDS 4
 #define MAX_LOG_HOLDS 16
 
 /* A hold that has passed a limit keeps nothing, but stays listed so that the cause can be seen. */

@@ -15,7 +15,6 @@
 
 #include "postgres.h"
 
-#define LOG_FORMAT_PIECES 3			/* the log format (base/node/log_format.h) from which on there are pieces, and users that are spared each other */
 #define LOG_ENTRY_MAX_BYTES (256 * 1024)	/* from log format 3 on */
 #define PIECES_SIDE_BY_SIDE 4		/* a group has at most so many under way */
 #define PIECE_MARK 'P'				/* where a write set has its version */

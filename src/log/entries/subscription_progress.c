@@ -19,15 +19,13 @@
 #include "base/util/run_sql.h"
 #include "log/entries/subscription_progress.h"
 
-#define SUBSCRIPTION_FORMAT 3	/* of the log, that knows this operation */
-
 uint32
 subscription_progress_put(StringInfo buffer)
 {
 	char	   *name;
 
 	if (replorigin_session_origin == InvalidRepOriginId || replorigin_session_origin == DoNotReplicateId ||
-		log_format_in_force() < SUBSCRIPTION_FORMAT || !replorigin_by_oid(replorigin_session_origin, true, &name))
+		log_format_in_force() < LOG_FORMAT_SUBSCRIPTION_PROGRESS || !replorigin_by_oid(replorigin_session_origin, true, &name))
 		return 0;
 	pq_sendbyte(buffer, WRITESET_SUBSCRIPTION);
 	pq_sendint64(buffer, 0);	/* it is of no table */

@@ -14,8 +14,6 @@
 
 #include "access/xlogdefs.h"
 
-#define LOG_FORMAT_CLUSTER_SLOTS 4
-
 /* The ordinary slot that retains WAL and catalog rows for all cluster slots of a node. */
 #define ANCHOR_SLOT_NAME "pg_quorum_anchor"
 

@@ -14,8 +14,6 @@
 #include "base/node/log_format.h"
 #include "log/rows/catalog_values.h"
 
-#define LOG_FORMAT_CATALOG_VALUES 4
-
 #define CONSTANT_TYPE ":consttype "
 
 static bool

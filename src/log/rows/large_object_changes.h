@@ -25,8 +25,6 @@
 #include "lib/stringinfo.h"
 #include "utils/snapshot.h"
 
-#define LOG_FORMAT_LARGE_OBJECTS 4
-
 #define LARGE_OBJECT_DEFAULT_ACL PG_UINT32_MAX
 #define LARGE_OBJECT_DELETED_PAGE PG_UINT32_MAX
 

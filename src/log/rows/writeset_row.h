@@ -25,8 +25,6 @@
 #include "base/catalog/table_checksum.h"
 #include "log/entries/writeset.h"
 
-#define LOG_FORMAT_UNCHANGED_COLUMNS 4
-
 typedef enum WriteSetColumnFormat
 {
 	WRITESET_COLUMN_NULL = 'n',

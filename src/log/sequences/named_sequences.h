@@ -14,8 +14,6 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/sequences.h"
 
-#define LOG_FORMAT_SEQUENCE_MOVES 4 /* WRITESET_SEQUENCE_MOVE, and sequences in a table copy */
-
 /*
  * Appends one operation.  An older log format can only move a sequence forward to a value that was
  * drawn.  Returns false, and appends nothing, if the format cannot express any of the move.

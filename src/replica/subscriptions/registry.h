@@ -14,8 +14,6 @@
 
 #include "base/util/run_sql.h"
 
-#define LOG_FORMAT_CLUSTER_SUBSCRIPTIONS 4
-
 /* Values of current_term() that are no leader term. */
 #define TERM_NONE INT64CONST(0)
 #define TERM_MULTI_PRIMARY INT64CONST(-1)

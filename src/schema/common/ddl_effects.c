@@ -65,8 +65,6 @@
 #include "base/util/hook_call.h"
 #include "schema/common/ddl_effects.h"
 
-#define LOG_FORMAT_EFFECTS_WITHOUT_IMPLIED 4
-
 #define TEMPORARY_PREFIX "pg_temp_"
 #define TEMPORARY_TOAST_PREFIX "pg_toast_temp_"
 

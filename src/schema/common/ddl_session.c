@@ -22,8 +22,6 @@
 #include "base/util/compat.h"
 #include "schema/common/ddl_session.h"
 
-#define LOG_FORMAT_FROM_CURRENT 4
-
 typedef struct KnownSetting
 {
 	const char *name;

@@ -45,9 +45,6 @@
 #include "schema/common/ddl_text.h"
 #include "transaction/capture/large_objects.h"
 
-/* Version 1.1 keeps these statements local, so its nodes may differ in what they name. */
-#define LOG_FORMAT_FAMILIES_AND_DEPENDS 4
-
 /* ---- names ---- */
 
 const RangeVar *

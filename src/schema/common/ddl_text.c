@@ -32,8 +32,6 @@
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_text.h"
 
-#define LOG_FORMAT_QUERY_TABLESPACE 4	/* a node that lacks the tablespace can refuse the statement */
-
 char *
 ddl_text(const PlannedStmt *statement, const char *query, int *location)
 {

@@ -7,9 +7,6 @@
 
 #include "postgres.h"
 
-/* From this log format on, every member protects its extension from replicated statements. */
-#define LOG_FORMAT_EXTENSION_GUARD 4
-
 /* Is this one of the roles that CREATE EXTENSION creates, and the library finds by name? */
 extern bool is_extension_role(const char *name);
 

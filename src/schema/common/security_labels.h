@@ -15,9 +15,6 @@
 
 #include "schema/common/ddl_record.h"
 
-/* Scripts have the labels of other providers, and a statement has the name of its provider. */
-#define LOG_FORMAT_SECURITY_LABELS 4
-
 /* Origin, before and after any statement.  The second takes the result of the first. */
 extern List *security_labels_before(Node *statement);
 extern void security_labels_note(Node *statement, const List *before, DdlRecord *record);

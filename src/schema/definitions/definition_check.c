@@ -20,8 +20,6 @@
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
 
-#define LOG_FORMAT_DEFINITIONS 4
-
 /*
  * ObjectAddress *, in TopTransactionContext.  A savepoint need not remove any: what was rolled back
  * is not among the changes that the catalogs show.

@@ -21,8 +21,6 @@
 
 #include "schema/common/ddl_record.h"
 
-#define LOG_FORMAT_ADOPTION 4
-
 /* Waits for transactions with DDL, and keeps new ones waiting. */
 extern void adoption_block_ddl(void);
 

@@ -27,7 +27,6 @@
 #include "schema/dump/column_order.h"
 #include "schema/replay/ddl_run.h"
 
-#define LOG_FORMAT_COLUMN_ORDER 4	/* all members read the order that comes with a script */
 #define MARK "column order"
 
 typedef struct ColumnOrder

@@ -32,6 +32,7 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"

@@ -15,8 +15,6 @@
 
 #include "schema/common/ddl_record.h"
 
-#define LOG_FORMAT_MODELS 4
-
 /* On the origin, after the statement: adds the scripts to the record, or refuses the statement. */
 extern void ddl_models_note(Node *statement, DdlRecord *record);
 

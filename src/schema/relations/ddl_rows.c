@@ -53,8 +53,6 @@
 #include "schema/relations/ddl_rows.h"
 #include "transaction/capture/capture.h"
 
-#define LOG_FORMAT_LAST_DEFAULT 4	/* all members let SET DEFAULT override that of ADD COLUMN */
-
 typedef struct TableFile
 {
 	Oid			relid;

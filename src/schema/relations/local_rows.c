@@ -41,8 +41,6 @@
 #include "transaction/capture/capture.h"
 #include "transaction/sessions/writer.h"
 
-#define LOG_FORMAT_LOCAL_ROWS 4
-
 #define LABELED_TABLES \
 	"SELECT objoid FROM pg_catalog.pg_seclabel" \
 	" WHERE provider = '" CLUSTER_LABEL_PROVIDER "' AND label = '" LOCAL_ROWS_LABEL "'"

@@ -15,8 +15,6 @@
 
 #include "log/entries/writeset.h"
 
-#define LOG_FORMAT_VIEW_ROWS 4	/* before, each node runs the view's query */
-
 /* The view whose rows are to follow a statement that has touched these objects, or InvalidOid. */
 extern Oid	view_rows_filled_by(Node *statement, const List *touched);
 

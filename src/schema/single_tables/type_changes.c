@@ -36,9 +36,6 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
 
-#define LABEL_FORMAT 3			/* of the log, that knows labels */
-
-
 /* So that quorum.replicate() is not under way for a table that needs the type (api/replicate/table_needs.h). */
 static void
 lock_type(Oid type, LOCKMODE lock_mode)
@@ -173,7 +170,7 @@ type_utility(UtilityCall *call)
 		lock_users_of_renamed_label((AlterEnumStmt *) node);
 	if (is_concerned)
 		refuse_other_names(node);
-	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_in_force() < LABEL_FORMAT)
+	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_in_force() < LOG_FORMAT_ENUM_LABELS)
 	{
 		utility_goes_on(call);
 		return;
