@@ -46,9 +46,9 @@
 #include "log/sequences/number_shares.h"
 #include "log/sequences/sequences.h"
 #include "replica/resync/snapshot_internal.h"
+#include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/copy_steps.h"
-#include "schema/dump/schema_apply.h"
 #include "schema/dump/schema_copy.h"
 #include "schema/dump/schema_rebuild.h"
 #include "tables/analyze_queue.h"
@@ -528,7 +528,7 @@ snapshot_install_alone(SnapshotReceiver *receiver, IncomingTable *table, uint64 
 
 		/* This also frees the space of rows whose transaction was interrupted. */
 		if (!table->is_compared)
-			schema_apply_empty_table(table->relid);
+			schema_table_empty(table->relid);
 	}
 	rows = install_table(receiver, table, true);
 	note_copied(index, table);

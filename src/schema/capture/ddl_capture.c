@@ -19,13 +19,10 @@
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
 #include "nodes/parsenodes.h"
-#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
-#include "utils/relcache.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_schemas.h"
@@ -250,16 +247,6 @@ own_node_id(void)
 	return identity.node_id;
 }
 
-static bool
-has_rows(Oid relid)
-{
-	Relation	relation = RelationIdGetRelation(relid);
-	bool		result = RelationGetNumberOfBlocks(relation) > 0;
-
-	RelationClose(relation);
-	return result;
-}
-
 static void
 register_table(NotedStatement *noted, Oid relid)
 {
@@ -270,7 +257,7 @@ register_table(NotedStatement *noted, Oid relid)
 	table->table_name = get_rel_name(relid);
 	schema_table_register(relid, table->table_id, own_node_id());
 	noted->record.tables = lappend(noted->record.tables, table);
-	if (has_rows(relid))
+	if (schema_table_has_pages(relid))
 		noted->filled = lappend_oid(noted->filled, relid);
 }
 

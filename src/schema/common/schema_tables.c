@@ -15,6 +15,7 @@
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "storage/bufmgr.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -31,6 +32,7 @@
 #include "log/sequences/number_shares.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/common/schema_tables.h"
+#include "tables/apply_internal.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/direct_writes.h"
@@ -123,6 +125,36 @@ register_table(void *argument)
 
 	replicated_table_note_copying(table->relid, table->table_id, table->origin_node, false);
 	replicated_table_activate_locally(table->relid, table->table_id, 0);
+}
+
+Oid
+schema_table_find(const DdlTable *table)
+{
+	Oid			schema = get_namespace_oid(table->schema_name, true);
+	Oid			relid = OidIsValid(schema) ? get_relname_relid(table->table_name, schema) : InvalidOid;
+
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("log entry did not create table \"%s.%s\" on this node", table->schema_name, table->table_name)));
+	return relid;
+}
+
+bool
+schema_table_has_pages(Oid relid)
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	bool		result = RelationGetNumberOfBlocks(relation) > 0;
+
+	table_close(relation, AccessShareLock);
+	return result;
+}
+
+void
+schema_table_empty(Oid relid)
+{
+	if (schema_table_has_pages(relid))
+		table_apply_renew(relid);
 }
 
 void

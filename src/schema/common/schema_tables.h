@@ -12,6 +12,8 @@
 #include "nodes/nodes.h"
 #include "nodes/pg_list.h"
 
+#include "schema/common/ddl_record.h"
+
 /*
  * Are rows of that relation to travel?  Not those of unlogged tables, which a crash empties on one node alone, nor those of this node alone.
  * Those of an extension's table do only if the database's capture is complete.
@@ -20,6 +22,14 @@ extern bool schema_table_has_rows(Oid relid);
 
 /* Those of the relations (Oid) for which that is true once the whole database is replicated. */
 extern List *schema_tables_to_adopt(const List *relids);
+
+/* The table that a log entry names.  It is an error if this node lacks it. */
+extern Oid	schema_table_find(const DdlTable *table);
+
+extern bool schema_table_has_pages(Oid relid);
+
+/* In an apply worker: removes all rows, before those of the origin arrive. */
+extern void schema_table_empty(Oid relid);
 
 extern void schema_table_register(Oid relid, uint64 table_id, uint32 origin_node);
 

@@ -1,18 +1,17 @@
 /*
  * schema_apply.c
- *	  Changes of the schema that stand in the log, performed here; see the header.
+ *	  Applies the schema operations of a write set, and runs the scripts that pg_dump wrote.
  *
- * A statement is run again, and its effects are compared by name: where an object of this node alone makes the server choose another name for a sequence, say, the next
- * statement would change the wrong one.
+ * A script is the definition of a schema or database that becomes replicated, or that this node
+ * receives in an initial sync or a resync.  Single statements go to statements/ddl_replay.c.
  *
- * The node where a statement comes from performs it too, if its session died after proposing it, or a crash took its local commit: then nothing of it is here.  Only a
- * schema that begins to be replicated is there already.
+ * The origin applies its own entry too if the backend ended after proposing it, or if a crash undid
+ * the local commit.  A schema that becomes replicated already exists there, so its script is not run.
  *
- * Locks: the statements'; ROW EXCLUSIVE of quorum.replicated_schema.
+ * Locks: those of the statements; ROW EXCLUSIVE on quorum.replicated_schema.
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
@@ -20,14 +19,13 @@
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
-#include "storage/bufmgr.h"
+#include "schema/statements/ddl_replay.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -37,12 +35,9 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/owner_rights.h"
-#include "log/sequences/number_shares.h"
-#include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_local.h"
 #include "schema/common/ddl_record.h"
 #include "schema/common/ddl_secrets.h"
-#include "schema/common/ddl_session.h"
 #include "schema/common/schema_tables.h"
 #include "schema/dump/adoption.h"
 #include "schema/dump/column_order.h"
@@ -50,12 +45,8 @@
 #include "schema/dump/schema_apply.h"
 #include "schema/dump/schema_dump.h"
 #include "schema/dump/script_versions.h"
-#include "schema/indexes/concurrent_replay.h"
-#include "schema/relations/ddl_models.h"
-#include "schema/relations/like_copies.h"
 #include "schema/relations/local_rows.h"
 #include "schema/relations/view_rows.h"
-#include "schema/replay/ddl_checked.h"
 #include "schema/replay/ddl_fit.h"
 #include "schema/replay/ddl_run.h"
 #include "schema/roles/ddl_roles.h"
@@ -64,199 +55,9 @@
 #include "tables/apply_internal.h"
 #include "tables/table_definition.h"
 
-static Oid
-find_table(const DdlTable *table)
-{
-	Oid			schema = get_namespace_oid(table->schema_name, true);
-	Oid			relid = OidIsValid(schema) ? get_relname_relid(table->table_name, schema) : InvalidOid;
+/* ---- scripts ---- */
 
-	if (!OidIsValid(relid))
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_TABLE),
-				 errmsg("log entry did not create table \"%s.%s\" on this node", table->schema_name, table->table_name)));
-	return relid;
-}
-
-/* ---- a statement ---- */
-
-static void
-empty_tables(const DdlRecord *record)
-{
-	ListCell   *cell;
-
-	foreach(cell, record->emptied)
-	{
-		const ReplicatedTable *table = replicated_table_by_id(*(uint64 *) lfirst(cell));
-
-		if (table == NULL)
-			ereport(ERROR,
-					(errcode(ERRCODE_UNDEFINED_TABLE),
-					 errmsg("log entry fills unknown table number " UINT64_FORMAT, *(uint64 *) lfirst(cell))));
-		table_apply_renew(table->relid);
-	}
-}
-
-/* That of a partitioned table takes indexes which the partitions have; at the origin also one that CREATE INDEX CONCURRENTLY left behind there when it failed. */
-static void
-forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
-{
-	ListCell   *cell;
-
-	foreach(cell, effects->made)
-	{
-		const ObjectAddress *object = lfirst(cell);
-
-		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_INDEX)
-			(void) ddl_effects_forget_extra(effects, object->objectId, record->effects);
-	}
-}
-
-static void
-check_effects(const DdlRecord *record, DdlEffects *effects)
-{
-	forget_more_indexes(record, effects);
-	if (!ddl_effects_match(effects, record->effects))
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("replicated statement creates or drops different objects on this node"),
-				 errdetail("There: %s. Here: %s.", record->effects, ddl_effects_text(effects)),
-				 errhint("Rename or drop the local object whose name conflicts. Apply then resumes automatically.")));
-}
-
-static bool
-has_rows(Oid relid)
-{
-	Relation	relation = table_open(relid, AccessShareLock);
-	bool		result = RelationGetNumberOfBlocks(relation) > 0;
-
-	table_close(relation, AccessShareLock);
-	return result;
-}
-
-void
-schema_apply_empty_table(Oid relid)
-{
-	if (has_rows(relid))
-		table_apply_renew(relid);
-}
-
-/* One that was unlogged until now may have rows of this node. */
-static void
-register_tables(const DdlRecord *record, uint32 origin_node)
-{
-	ListCell   *cell;
-
-	foreach(cell, record->tables)
-	{
-		const DdlTable *table = lfirst(cell);
-		Oid			relid = find_table(table);
-
-		schema_apply_empty_table(relid);
-		schema_table_register(relid, table->table_id, origin_node);
-	}
-}
-
-/* What a backslash means is a setting.  Afterwards the record's text holds no secret. */
-static RawStmt *
-parse_one(DdlRecord *record)
-{
-	int			level = NewGUCNestLevel();
-	List	   *statements;
-
-	ddl_session_assume(record, InvalidOid);
-	statements = pg_parse_query(record->statement);
-	AtEOXact_GUC(true, level);
-	if (list_length(statements) != 1)
-		writeset_malformed("not one statement");
-	record->statement = ddl_text_without_secrets(record->statement, statements);
-	if (IsA(linitial_node(RawStmt, statements)->stmt, ExplainStmt))
-		linitial_node(RawStmt, statements)->stmt = ((ExplainStmt *) linitial_node(RawStmt, statements)->stmt)->query;
-	return linitial_node(RawStmt, statements);
-}
-
-/* Before LOG_FORMAT_VIEW_ROWS.  Its query runs apart: it may fail here, and the log does not wait for that. */
-static void
-fill_view(const DdlRecord *record, const CreateTableAsStmt *statement)
-{
-	DdlRecord	refresh = *record;
-	DdlEffects	effects;
-	RangeVar   *view = statement->into->rel;
-
-	refresh.statement = psprintf("REFRESH MATERIALIZED VIEW %s", view->schemaname != NULL ? quote_qualified_identifier(view->schemaname, view->relname) :
-								 quote_identifier(view->relname));
-	(void) ddl_run_record(&refresh, parse_one(&refresh), &effects);
-}
-
-static bool
-begin_checked(const DdlRecord *record, Node *statement, List **checked)
-{
-	int			level = NewGUCNestLevel();
-	bool		is_left;
-
-	ddl_session_assume(record, InvalidOid);
-	ddl_session_name_user(record);
-	is_left = ddl_checked_begin(statement, checked);
-	AtEOXact_GUC(true, level);
-	return is_left;
-}
-
-/* What it says of numbers is said to each node alike, and each has its own. */
-static bool
-changes_sequence(Node *statement)
-{
-	ListCell   *cell;
-
-	if (IsA(statement, AlterTableStmt))
-		foreach(cell, ((AlterTableStmt *) statement)->cmds)
-			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_SetIdentity)
-				return true;
-	return IsA(statement, AlterSeqStmt);
-}
-
-static void
-apply_statement(DdlRecord *record, uint32 origin_node)
-{
-	RawStmt    *statement = parse_one(record);
-	DdlEffects	effects;
-	List	   *checked;
-	List	   *models;
-	bool		fills_view = false;
-
-	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
-		return;
-	record->constant_groups = ddl_constant_groups(statement->stmt);
-	type_oids_expect_record(record);
-	empty_tables(record);
-	ddl_set_locals_aside(record->effects);
-	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record) ||
-		concurrent_replay_step(statement->stmt, record->step))
-		return;
-	if (IsA(statement->stmt, CreateTableAsStmt))
-	{
-		fills_view = !record->view_rows_follow && !((CreateTableAsStmt *) statement->stmt)->into->skipData;
-		((CreateTableAsStmt *) statement->stmt)->into->skipData = true;
-	}
-	models = ddl_models_create(statement->stmt, record);
-	if (!begin_checked(record, statement->stmt, &checked) || !ddl_run_record(record, statement, &effects))
-		return;
-	ddl_models_drop(models);
-	ddl_checked_end(checked, effects.touched);
-	like_copies_fit(statement->stmt, &effects, record);
-	check_effects(record, &effects);
-	schema_tables_forget(effects.dropped_tables, effects.dropped_schemas);
-	register_tables(record, origin_node);
-	schema_tables_forget_unfit(effects.touched);
-	schema_tables_follow(statement->stmt);
-	(void) schema_tables_share_numbers(effects.touched);
-	if (changes_sequence(statement->stmt))
-		number_shares_settle();
-	if (fills_view)
-		fill_view(record, (CreateTableAsStmt *) statement->stmt);
-}
-
-/* ---- a schema ---- */
-
-/* pg_dump sets what its statements need. */
+/* Applies a SET statement of the script, until the caller's nest level ends. */
 static void
 assume_setting(VariableSetStmt *statement)
 {
@@ -265,8 +66,9 @@ assume_setting(VariableSetStmt *statement)
 }
 
 /*
- * Rights that somebody else than the owner has granted stand between SET and RESET SESSION AUTHORIZATION.  The setting itself is not for a worker, which has no value to
- * return to.
+ * pg_dump puts SET and RESET SESSION AUTHORIZATION around privileges that a role other than the
+ * owner granted.  A worker cannot change that setting, because it has no value to return to.  So
+ * this only notes the role, and returns true for such a statement.
  */
 static bool
 is_grantor(const VariableSetStmt *statement, Oid *grantor)
@@ -289,7 +91,7 @@ run_as(Oid role, RawStmt *statement, const char *script)
 	SetUserIdAndSecContext(saved_user, saved_context);
 }
 
-/* What it makes, if that has a name among relations; NULL: nothing. */
+/* The name of the relation that the statement creates, or NULL. */
 static const char *
 new_relation_in(Node *statement)
 {
@@ -321,16 +123,16 @@ drops_local_schema(Node *statement)
 		object_is_local(NamespaceRelationId, get_namespace_oid(strVal(linitial(drop->objects)), true));
 }
 
-/* False: there is nothing to do. */
+/* Adapts a statement of a script to this node.  Returns false if it is to be skipped. */
 static bool
-fit_to_script(Node *statement, const DdlRecord *facts)
+adapt_script_statement(Node *statement, const DdlRecord *facts)
 {
 	const char *name = new_relation_in(statement);
 
 	if (IsA(statement, SelectStmt))
-		return false;			/* it sets the search path, as the caller has */
+		return false;			/* prepare_script() has read those that matter */
 	if (IsA(statement, CreateRoleStmt) && OidIsValid(get_role_oid(((CreateRoleStmt *) statement)->role, true)))
-		return false;			/* what follows makes it the same */
+		return false;			/* the next ALTER ROLE sets its attributes */
 	if (drops_local_schema(statement))
 		return false;
 	if (IsA(statement, CreateSchemaStmt))
@@ -355,7 +157,10 @@ run_watched(void *argument)
 	ddl_run_parsed(run->statement, run->script);
 }
 
-/* Bounds of a partition are computed here, perhaps with the check of a domain: it is code of the table's owner. */
+/*
+ * ATTACH PARTITION computes bounds, which may run a domain's check.  That code must have the
+ * privileges of the table's owner, not ours.
+ */
 static void
 run_statement(RawStmt *statement, const char *script, Oid grantor)
 {
@@ -416,13 +221,14 @@ assume_and_remember(ScriptRun *run, VariableSetStmt *setting)
 	run->settings = lappend(run->settings, setting);
 }
 
-/* To the end of the script, or until it is time to commit. */
+/* Runs to the end of the script, or until it is time to commit. */
 static void
 run_part_of_script(void *argument)
 {
 	ScriptRun  *run = argument;
 	char	   *own_role = GetUserNameFromId(GetUserId(), false);
-	DdlRecord	facts = {.step = DDL_STEP_FIRST, .role = own_role, .session_role = own_role, .ordinary_roles = run->record->ordinary_roles};
+	DdlRecord	facts = {.step = DDL_STEP_FIRST, .role = own_role, .session_role = own_role,
+	.ordinary_roles = run->record->ordinary_roles};
 	ListCell   *cell;
 
 	fix_text_settings();
@@ -441,7 +247,7 @@ run_part_of_script(void *argument)
 			return;
 		if (!IsA(statement->stmt, VariableSetStmt))
 		{
-			if (fit_to_script(statement->stmt, &facts) && !column_order_create_child(statement, run->text, run->orders))
+			if (adapt_script_statement(statement->stmt, &facts) && !column_order_create_child(statement, run->text, run->orders))
 				run_statement(statement, run->text, run->grantor);
 		}
 		else if (!is_grantor((VariableSetStmt *) statement->stmt, &run->grantor))
@@ -494,8 +300,8 @@ schema_apply_forget_others(const List *records)
 }
 
 /*
- * Copies that quorum.unreplicate() left here while this node was away: elsewhere they had to be dropped before.  Like other things of this node alone, what rests on them goes
- * with them.
+ * Drops the copies that quorum.unreplicate() left here while this node was down; on the other nodes
+ * the user had to drop them first.  Local objects that depend on them are dropped too.
  */
 static void
 drop_copies(void *schema_name)
@@ -513,7 +319,7 @@ drop_copies(void *schema_name)
 	}
 }
 
-/* Its rows follow as those of a table that quorum.replicate() was called for. */
+/* The tables' rows follow in later entries, as after quorum.replicate(). */
 static void
 begin_schema(SchemaRecord *record, uint32 origin_node)
 {
@@ -533,12 +339,12 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 	foreach(cell, record->tables)
 	{
 		const DdlTable *table = lfirst(cell);
-		Oid			relid = find_table(table);
+		Oid			relid = schema_table_find(table);
 
 		if (is_own)
 			table_apply_renew(relid);
 		else
-			schema_apply_empty_table(relid);	/* an extension's script may have filled it */
+			schema_table_empty(relid);	/* an extension's script may have filled it */
 		replicated_table_note_copying(relid, table->table_id, origin_node, false);
 	}
 }
@@ -568,7 +374,7 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 	if (operation == WRITESET_DDL)
 	{
 		ddl_record_read(reader, &statement);
-		apply_statement(&statement, origin_node);
+		ddl_replay_record(&statement, origin_node);
 		return;
 	}
 	schema_record_read(reader, &schema);

@@ -1,6 +1,8 @@
 /*
  * schema_apply.h
- *	  Changes of the schema that stand in the log, performed here.  Process: apply worker, inside its transaction, with no table open.
+ *	  Applies the schema operations of a write set, and the scripts of a copy.
+ *
+ * Process: an apply worker, inside its transaction, with no table open.
  */
 #ifndef QUORUM_SCHEMA_APPLY_H
 #define QUORUM_SCHEMA_APPLY_H
@@ -10,16 +12,19 @@
 #include "log/entries/writeset.h"
 #include "schema/common/ddl_record.h"
 
-/* WRITESET_DDL and WRITESET_SCHEMA, whose body is read from the reader. */
+/* Reads and applies the body of a WRITESET_DDL, WRITESET_SCHEMA or WRITESET_VIEW_ROWS. */
 extern void schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint32 origin_node);
 
-/* Keeps others from reading definitions meanwhile; ERROR if the database's extension is older than schemas. */
+/* Blocks dumps until the transaction ends.  Fails if the installed extension is too old. */
 extern void schema_apply_lock(void);
 
-/* For a copy of all tables (schema_copy.c): runs the script; notes that a schema is replicated, or is not any more; forgets all but these (SchemaRecord *). */
+/* Runs the record's script.  In a copy in steps (copy_steps.h), this commits in between. */
 extern void schema_apply_script(SchemaRecord *record);
+
+/* Adds a schema to quorum.replicated_schema, or removes it. */
 extern void schema_apply_note(const char *name, bool begins);
+
+/* Removes all schemas but these (SchemaRecord *) from quorum.replicated_schema. */
 extern void schema_apply_forget_others(const List *records);
-extern void schema_apply_empty_table(Oid relid);
 
 #endif							/* QUORUM_SCHEMA_APPLY_H */

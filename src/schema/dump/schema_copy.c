@@ -187,7 +187,7 @@ schema_copy_take_table(const char *schema_name, const char *table_name, uint64 t
 
 	if (OidIsValid(relid) && replicated_table_by_relid(relid) == NULL)
 	{
-		schema_apply_empty_table(relid);
+		schema_table_empty(relid);
 		replicated_table_note_copying(relid, table_id, origin_node, false);
 	}
 	return relid;

@@ -622,7 +622,7 @@ empty_checked_tables(const Rebuild *rebuild)
 		{
 			/* Rows that are local cannot be copied again. */
 			if (replicated_table_by_relid(lfirst_oid(table)) != NULL)
-				schema_apply_empty_table(lfirst_oid(table));
+				schema_table_empty(lfirst_oid(table));
 			copy_step_commit_if_full();
 		}
 	}
@@ -671,7 +671,7 @@ replace_definitions(Rebuild *rebuild)
 	}
 	drop_contents(rebuild);
 	foreach(cell, kept_tables)
-		schema_apply_empty_table(lfirst_oid(cell));
+		schema_table_empty(lfirst_oid(cell));
 	if (rebuild->ours != NULL && copy_is_in_steps())
 		empty_checked_tables(rebuild);
 	record.script = script_without_kept(rebuild);
