@@ -19,6 +19,7 @@
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
 
+#include "api/cluster/member_notice.h"
 #include "base/catalog/database_state.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
@@ -93,6 +94,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	sequence_bounds_utility,
 	local_objects_utility,
 	local_rows_utility,			/* after definition_utility, which acts on the labels that it sets */
+	member_notice_utility,
 	other_databases_utility,
 	foreign_utility,			/* looks when all has been captured */
 	notify_utility,
@@ -317,6 +319,7 @@ message_hook(ErrorData *error)
 	writer_word_message(error);
 	doom_word_message(error);
 	secrets_word_message(error);
+	member_notice_message(error);
 	subscriptions_filter_message(error);
 	if (others_message != NULL)
 		others_message(error);
