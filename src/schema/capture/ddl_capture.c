@@ -31,6 +31,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "schema/capture/catalog_writes.h"
 #include "schema/capture/ddl_resolved.h"
@@ -57,9 +58,9 @@
 #include "schema/relations/new_table_rows.h"
 #include "schema/relations/partition_keys.h"
 #include "schema/relations/view_rows.h"
-#include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
 #include "schema/roles/ddl_sets.h"
+#include "schema/statements/statement_kinds.h"
 #include "schema/types/type_oids.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
@@ -88,132 +89,90 @@ typedef struct NotedStatement
 
 /* ---- which statements ---- */
 
-/* Databases, what lies on the machine's own disks, and subscriptions, of which one node alone is to have each.  An upgrade of pg_quorum itself goes from node to node. */
-static bool
-is_of_this_server(Node *statement)
+pg_noreturn static void
+refuse_unknown(Node *node)
 {
-	ObjectType	renamed = IsA(statement, RenameStmt) ? ((RenameStmt *) statement)->renameType : OBJECT_TABLE;
-	const char *extension = ddl_extension_in(statement);
-
-	switch (nodeTag(statement))
-	{
-		case T_CreatedbStmt:
-		case T_DropdbStmt:
-		case T_AlterDatabaseRefreshCollStmt:
-		case T_CreateTableSpaceStmt:
-		case T_DropTableSpaceStmt:
-		case T_AlterTableSpaceOptionsStmt:
-		case T_CreateSubscriptionStmt:
-		case T_AlterSubscriptionStmt:
-		case T_DropSubscriptionStmt:
-			return true;
-		case T_AlterDatabaseStmt:
-			return !database_properties_replicate((AlterDatabaseStmt *) statement);
-		default:
-			return renamed == OBJECT_DATABASE || renamed == OBJECT_TABLESPACE || renamed == OBJECT_SUBSCRIPTION ||
-				(extension != NULL && strcmp(extension, "pg_quorum") == 0);
-	}
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot run %s in a replicated database", CreateCommandName(node)),
+			 errdetail("This version of pg_quorum does not know whether the statement must be replicated."),
+			 errhint("Install a version of pg_quorum that supports this version of PostgreSQL.")));
 }
 
-/* Those that contain others, and those that are each node's own. */
 static bool
-is_definition(Node *statement)
+needs_capture(Node *node, ProcessUtilityContext context)
 {
-	switch (nodeTag(statement))
-	{
-		case T_ExplainStmt:
-		case T_ExecuteStmt:
-			return ddl_made_by_query(statement) != NULL;
-		case T_DoStmt:
-		case T_CallStmt:
-		case T_ImportForeignSchemaStmt:
-		case T_PrepareStmt:
-		case T_AlterSystemStmt:
-		case T_ClusterStmt:
-		case T_ReindexStmt:
-		case T_VacuumStmt:
-			return false;
-		default:
-			return GetCommandLogLevel(statement) == LOGSTMT_DDL && !is_of_this_server(statement);
-	}
-}
+	const StatementKind *kind = statement_kind(node);
 
-/* Applications make many of them, and they are never for other nodes. */
-static bool
-makes_temporary_table(Node *statement)
-{
-	if (IsA(statement, CreateTableAsStmt))
-		return ((CreateTableAsStmt *) statement)->into->rel->relpersistence == RELPERSISTENCE_TEMP;
-	return IsA(statement, CreateStmt) && ((CreateStmt *) statement)->relation->relpersistence == RELPERSISTENCE_TEMP;
-}
-
-/*
- * Other nodes run the parts of a statement by themselves.  But they must not ask a foreign server
- * again, so the parts of IMPORT FOREIGN SCHEMA, the only ones that create foreign tables, are replicated.
- */
-static bool
-is_part_of_another(Node *statement, ProcessUtilityContext context)
-{
-	return context == PROCESS_UTILITY_SUBCOMMAND && !IsA(statement, CreateForeignTableStmt);
-}
-
-/* The lock is for quorum.replicate_schema(), which must not miss what is just being made. */
-static bool
-is_concerned(Node *statement, ProcessUtilityContext context)
-{
-	if (am_apply_worker || schema_at_own_work() || is_part_of_another(statement, context) || creating_extension || !IsTransactionState() ||
-		IsAbortedTransactionBlockState() || RecoveryInProgress() || !in_quorum_database() || !is_definition(statement) ||
-		makes_temporary_table(statement))
+	if (kind->class == STATEMENT_LOCAL || kind->class == STATEMENT_CONTAINER)
 		return false;
+
+	/* Each node runs these by itself, as a part of something else. */
+	if (am_apply_worker || schema_at_own_work() || creating_extension ||
+		(context == PROCESS_UTILITY_SUBCOMMAND && !kind->even_as_subcommand))
+		return false;
+	if (!IsTransactionState() || IsAbortedTransactionBlockState() || RecoveryInProgress() ||
+		!in_quorum_database())
+		return false;
+	if (kind->class == STATEMENT_REFUSED && database_is_replicated())
+		refuse_unknown(node);
+	if (kind->class == STATEMENT_REFUSED || (kind->only_if != NULL && !kind->only_if(node)))
+		return false;
+
+	/* The lock makes quorum.replicate_schema() wait, so that its dump does not miss this statement. */
 	return replicated_schemas_lock(RowExclusiveLock) && replicated_schemas_exist();
 }
 
-/* ---- before ---- */
+/* ---- before the statement runs ---- */
 
-/* What others write has the old label in its text, and that is not to come behind the new one. */
 static void
-lock_users_of_label(Node *node, const List *tables)
+lock_tables(const StatementKind *kind, Node *node)
 {
+	const RangeVar *relation = statement_relation(node);
+	List	   *tables = NIL;
 	ListCell   *cell;
 
-	if (IsA(node, AlterEnumStmt))
-		foreach(cell, tables)
-			LockRelationOid(((TableLock *) lfirst(cell))->relid, ((TableLock *) lfirst(cell))->mode);
-}
-
-/* A concurrent statement takes its locks step by step. */
-static void
-lock_tables(const NotedStatement *noted)
-{
-	List	   *tables;
-
-	if (noted->is_concurrent || (!writer_is_each_node() && !IsA(noted->node, AlterEnumStmt)) || !ddl_is_for_all(noted->node))
+	Assert(kind->locks == NULL || kind->lock_mode == NoLock);
+	if (!writer_is_each_node() && !kind->locks_origin)
 		return;
-	tables = ddl_table_locks(noted->node);
+	if (relation != NULL ? !ddl_relation_is_replicated(relation) :
+		kind->names_replicated != NULL && !kind->names_replicated(node))
+		return;
+	if (kind->locks != NULL)
+		tables = kind->locks(node);
+	else if (kind->lock_mode != NoLock)
+		tables = ddl_locks_of_relation(relation, kind->lock_mode);
+
+	/* Even without tables, this keeps the DDL of other nodes out until the commit. */
 	if (writer_is_each_node())
 		cluster_locks_take(tables);
-	lock_users_of_label(noted->node, tables);
+	if (kind->locks_origin)
+		foreach(cell, tables)
+			LockRelationOid(((TableLock *) lfirst(cell))->relid, ((TableLock *) lfirst(cell))->mode);
 }
 
 static void
 begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char *query)
 {
+	const StatementKind *kind = statement_kind(statement->utilityStmt);
+
 	memset(noted, 0, sizeof(NotedStatement));
 	noted->node = copyObject(statement->utilityStmt);
 	noted->by_query = ddl_table_by_query(noted->node);
 	noted->is_of_repack = repack_owns_statement(noted->node);
-	noted->is_local = noted->is_of_repack || ddl_is_local(noted->node);
-	noted->is_concurrent = is_concurrent_statement(noted->node);
+	noted->is_local = noted->is_of_repack || ddl_is_local(statement_relation(noted->node));
+	noted->is_concurrent = kind->is_concurrent != NULL && kind->is_concurrent(noted->node);
 	if (noted->is_local)
 		return;
-	lock_tables(noted);
+	if (!noted->is_concurrent)
+		lock_tables(kind, noted->node);
 	confirm_note_statement();
 	ddl_sets_lock(noted->node);
 	noted->left_schema = ddl_check_move(noted->node);
 	ddl_check_names(noted->node);
 	noted->labels = security_labels_before(noted->node);
 	ddl_session_note(&noted->record);
-	noted->record.constant_groups = ddl_constant_groups(noted->node);
+	noted->record.constant_groups = kind->constants;
 	noted->record.ordinary_roles = ddl_ordinary_roles(noted->node);
 	if (IsA(noted->node, DropStmt))
 		noted->record.statement = ddl_text_of_drop((DropStmt *) noted->node);
@@ -504,7 +463,7 @@ run_noted(const UtilityCall *call)
 void
 definition_utility(UtilityCall *call)
 {
-	if (!is_concerned(call->statement->utilityStmt, call->context))
+	if (!needs_capture(call->statement->utilityStmt, call->context))
 	{
 		utility_goes_on(call);
 		return;

@@ -2,9 +2,10 @@
  * ddl_local.c
  *	  Statements whose effect stays on this node; see the header.
  *
- * Only relations and schemas can be told apart from those of all nodes, by a label (base/catalog/local_objects.h).  So functions and types of one node need a schema of its own.
+ * Only relations and schemas can be labeled as local (base/catalog/local_objects.h).  So a local
+ * function or type needs a local schema.
  *
- * Locks: the statement's; ACCESS EXCLUSIVE on a relation that gets another name.
+ * Locks: the statement's; ACCESS EXCLUSIVE on a relation that is renamed.
  */
 #include "postgres.h"
 
@@ -30,15 +31,13 @@
 #include "base/node/config.h"
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_local.h"
-#include "schema/common/ddl_targets.h"
 #include "schema/common/schema_tables.h"
 
 /* ---- before ---- */
 
 bool
-ddl_is_local(Node *statement)
+ddl_is_local(const RangeVar *relation)
 {
-	const RangeVar *relation = ddl_relation_in(statement);
 	Oid			relid = relation != NULL ? RangeVarGetRelid(relation, NoLock, true) : InvalidOid;
 
 	return quorum_ddl == DDL_LOCAL || (OidIsValid(relid) && object_is_local(RelationRelationId, relid));
@@ -57,9 +56,9 @@ is_made(const DdlEffects *effects, Oid class_id, Oid object_id)
 	return false;
 }
 
-/* What the others propose would not fit a unique index that they don't know. */
+/* Is this a unique index of a replicated table?  Rows from other nodes could violate it. */
 static bool
-is_foreign_to_others(const DdlEffects *effects, Oid index)
+constrains_replicated_rows(const DdlEffects *effects, Oid index)
 {
 	Datum		is_unique;
 
@@ -77,8 +76,8 @@ may_stay(const DdlEffects *effects, const ObjectAddress *object)
 		return true;
 	if (object->classId == TriggerRelationId &&
 		ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, object->objectId, Anum_pg_trigger_tgisinternal, &is_internal) && DatumGetBool(is_internal))
-		return true;			/* of a foreign key */
-	return OidIsValid(relation) && is_made(effects, RelationRelationId, relation) && !is_foreign_to_others(effects, relation);
+		return true;			/* a foreign key's trigger on the referenced table */
+	return OidIsValid(relation) && is_made(effects, RelationRelationId, relation) && !constrains_replicated_rows(effects, relation);
 }
 
 void
@@ -113,7 +112,7 @@ ddl_keep_local(const DdlEffects *effects, bool is_harmless)
 		replicated_schemas_invalidate();
 }
 
-/* ---- names that are needed ---- */
+/* ---- freeing a name ---- */
 
 static void
 rename_relation(void *argument)

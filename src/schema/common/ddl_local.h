@@ -1,25 +1,30 @@
 /*
  * ddl_local.h
- *	  Statements whose effect stays on this node: after SET quorum.ddl = 'local', and those about what was made so.
+ *	  Statements whose effect stays on this node.
  *
- * Such a relation lies where everything else is replicated, and its name may be needed by an agreed one some day.  Then it gets another name.
+ * These are the statements that run with quorum.ddl = 'local', and those that change a relation which
+ * was created that way.  Such a relation may be in a replicated schema.  If a replicated relation
+ * later needs its name, the local one is renamed.
  */
 #ifndef QUORUM_DDL_LOCAL_H
 #define QUORUM_DDL_LOCAL_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "nodes/primnodes.h"
 
 #include "schema/common/ddl_effects.h"
 
-/* Client backend, before the statement runs. */
-extern bool ddl_is_local(Node *statement);
+/* On the origin, before a statement that changes this relation (or NULL) runs. */
+extern bool ddl_is_local(const RangeVar *relation);
 
-/* After it: what it has made stays here; 0A000 if it has changed what all nodes have, unless that is known to be harmless. */
+/*
+ * After it: labels the new objects as local.  Fails with 0A000 if the statement has changed a
+ * replicated object, unless the caller knows that to be harmless.
+ */
 extern void ddl_keep_local(const DdlEffects *effects, bool is_harmless);
 
-/* Apply worker, before a statement or script: makes room for a relation, or for those that a statement made at its origin (ddl_effects_text()). */
+/* In an apply worker: frees one name, or the names of the new relations in ddl_effects_text(). */
 extern void ddl_set_local_aside(const char *name);
 extern void ddl_set_locals_aside(const char *effects);
 

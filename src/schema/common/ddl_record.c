@@ -23,41 +23,6 @@
 #define HAS_LOCAL_ROWS 8
 #define IS_ADOPTION 16
 
-int
-ddl_constant_groups(Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_AlterTableStmt:
-			return CONSTANTS_DEFAULTS;
-		case T_AlterRoleSetStmt:
-		case T_AlterDatabaseSetStmt:
-		case T_AlterFunctionStmt:
-			return CONSTANTS_SETTINGS;
-		case T_CreateFunctionStmt:
-			return CONSTANTS_SETTINGS | CONSTANTS_TYPE_OIDS;
-		case T_DefineStmt:
-		case T_CreateEnumStmt:
-		case T_CreateRangeStmt:
-		case T_CreateDomainStmt:
-		case T_CompositeTypeStmt:
-		case T_AlterEnumStmt:
-		case T_CreateExtensionStmt:
-		case T_AlterExtensionStmt:
-			return CONSTANTS_TYPE_OIDS;
-		case T_SecLabelStmt:
-			return CONSTANTS_PROVIDER;
-		case T_GrantStmt:
-			return CONSTANTS_GRANTED;
-		case T_CreateStmt:
-		case T_CreateForeignTableStmt:
-		case T_CreateSchemaStmt:
-			return CONSTANTS_LIKE;
-		default:
-			return 0;
-	}
-}
-
 List *
 ddl_record_constants(const DdlRecord *record, DdlConstants group, const char *key)
 {

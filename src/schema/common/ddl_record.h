@@ -106,9 +106,6 @@ typedef struct SchemaRecord
 	TimeLineID	adopted_timeline;
 } SchemaRecord;
 
-/* The groups of constants that a statement uses. */
-extern int	ddl_constant_groups(Node *statement);
-
 /* All values of a key (char *), or the first.  There are none if the statement lacks the group. */
 extern List *ddl_record_constants(const DdlRecord *record, DdlConstants group, const char *key);
 extern char *ddl_record_constant(const DdlRecord *record, DdlConstants group, const char *key);

@@ -47,36 +47,6 @@
 
 /* ---- names ---- */
 
-const RangeVar *
-ddl_relation_in(Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_AlterTableStmt:
-			return ((AlterTableStmt *) statement)->relation;
-		case T_IndexStmt:
-			return ((IndexStmt *) statement)->relation;
-		case T_CreateTrigStmt:
-			return ((CreateTrigStmt *) statement)->relation;
-		case T_RuleStmt:
-			return ((RuleStmt *) statement)->relation;
-		case T_CreatePolicyStmt:
-			return ((CreatePolicyStmt *) statement)->table;
-		case T_AlterPolicyStmt:
-			return ((AlterPolicyStmt *) statement)->table;
-		case T_RenameStmt:
-			return ((RenameStmt *) statement)->relation;
-		case T_AlterObjectSchemaStmt:
-			return ((AlterObjectSchemaStmt *) statement)->relation;
-		case T_AlterSeqStmt:
-			return ((AlterSeqStmt *) statement)->sequence;
-		case T_RefreshMatViewStmt:
-			return ((RefreshMatViewStmt *) statement)->relation;
-		default:
-			return NULL;
-	}
-}
-
 static void
 note_relation(const RangeVar *name)
 {

@@ -11,9 +11,6 @@
 #include "nodes/pg_list.h"
 #include "nodes/primnodes.h"
 
-/* The relation that it changes, or adds something to; NULL: it names none, or several. */
-extern const RangeVar *ddl_relation_in(Node *statement);
-
 /*
  * Before it runs: 0A000 if it would move something into a replicated schema, or out of one.  An extension may be moved: returns the replicated schema that it leaves, since
  * the server tells only where it goes; InvalidOid: none.

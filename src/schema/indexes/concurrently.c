@@ -30,7 +30,6 @@
 #include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
 #include "schema/common/ddl_effects.h"
-#include "schema/common/ddl_targets.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "schema/locks/cluster_locks.h"
@@ -77,10 +76,14 @@ concurrent_flag(Node *statement)
 static Oid
 target_of(Node *statement)
 {
-	const RangeVar *name = ddl_relation_in(statement);
+	const RangeVar *name;
 
 	if (IsA(statement, DropStmt))
 		name = makeRangeVarFromNameList(linitial_node(List, ((DropStmt *) statement)->objects));
+	else if (IsA(statement, IndexStmt))
+		name = ((IndexStmt *) statement)->relation;
+	else
+		name = castNode(AlterTableStmt, statement)->relation;
 	return RangeVarGetRelid(name, NoLock, true);
 }
 
@@ -254,7 +257,7 @@ name_detached_tables(Node *statement, DdlStep step)
 {
 	if (step == DDL_STEP_FIRST)
 	{
-		running.parent = RangeVarGetRelid(ddl_relation_in(statement), NoLock, false);
+		running.parent = RangeVarGetRelid(castNode(AlterTableStmt, statement)->relation, NoLock, false);
 		running.partition = RangeVarGetRelid(detach_in(statement)->name, NoLock, false);
 	}
 	else

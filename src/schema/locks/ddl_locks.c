@@ -1,9 +1,10 @@
 /*
  * ddl_locks.c
- *	  What a statement is about to lock; see the header.
+ *	  Predicts the locks of a statement; see the header.
  *
- * The modes are those that the server takes.  Where it depends on more than the names it is the strongest one.  Whoever may not change a table has nobody wait for it: his statement is
- * about to fail.
+ * The modes are those that PostgreSQL takes.  If the mode depends on more than the names, the
+ * strongest is assumed.  A user who may not change a table gets no lock on it: the statement is about
+ * to fail, and must not block the writers of the whole cluster first.
  *
  * Locks: none.
  */
@@ -29,7 +30,6 @@
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "log/rows/type_labels.h"
-#include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
 #include "schema/locks/ddl_locks.h"
 
@@ -39,10 +39,10 @@ relation_of(const RangeVar *name)
 	return name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 }
 
-/* ---- is it for all nodes? ---- */
+/* ---- is the statement replicated? ---- */
 
-static bool
-has_relation_for_all(const RangeVar *name)
+bool
+ddl_relation_is_replicated(const RangeVar *name)
 {
 	Oid			relid = relation_of(name);
 
@@ -50,51 +50,47 @@ has_relation_for_all(const RangeVar *name)
 }
 
 static bool
-is_made_for_all(const RangeVar *name, bool if_not_exists)
+will_be_replicated(const RangeVar *name, bool if_not_exists)
 {
 	Oid			schema = RangeVarGetCreationNamespace(name);
 
 	return schema_is_replicated(schema) && !(if_not_exists && OidIsValid(get_relname_relid(name->relname, schema)));
 }
 
-static bool
-drops_for_all(const DropStmt *statement)
+bool
+ddl_drops_replicated(Node *node)
 {
+	const DropStmt *statement = castNode(DropStmt, node);
 	ListCell   *cell;
 
 	if (!ddl_is_relation(statement->removeType))
 		return true;
 	foreach(cell, statement->objects)
-		if (has_relation_for_all(makeRangeVarFromNameList(lfirst_node(List, cell))))
+		if (ddl_relation_is_replicated(makeRangeVarFromNameList(lfirst_node(List, cell))))
 			return true;
 	return false;
 }
 
 bool
-ddl_is_for_all(Node *statement)
+ddl_creates_replicated(Node *statement)
 {
-	const RangeVar *relation = ddl_relation_in(statement);
-
-	if (relation != NULL)
-		return has_relation_for_all(relation);
 	switch (nodeTag(statement))
 	{
 		case T_CreateStmt:
 		case T_CreateForeignTableStmt:
-			return is_made_for_all(((CreateStmt *) statement)->relation, ((CreateStmt *) statement)->if_not_exists);
+			return will_be_replicated(((CreateStmt *) statement)->relation, ((CreateStmt *) statement)->if_not_exists);
 		case T_CreateTableAsStmt:
-			return is_made_for_all(((CreateTableAsStmt *) statement)->into->rel, ((CreateTableAsStmt *) statement)->if_not_exists);
+			return will_be_replicated(((CreateTableAsStmt *) statement)->into->rel, ((CreateTableAsStmt *) statement)->if_not_exists);
 		case T_CreateSeqStmt:
-			return is_made_for_all(((CreateSeqStmt *) statement)->sequence, ((CreateSeqStmt *) statement)->if_not_exists);
+			return will_be_replicated(((CreateSeqStmt *) statement)->sequence, ((CreateSeqStmt *) statement)->if_not_exists);
 		case T_ViewStmt:
-			return is_made_for_all(((ViewStmt *) statement)->view, false);
-		case T_DropStmt:
-			return drops_for_all((DropStmt *) statement);
+			return will_be_replicated(((ViewStmt *) statement)->view, false);
 		case T_CreateSchemaStmt:
 			return !((CreateSchemaStmt *) statement)->if_not_exists || ((CreateSchemaStmt *) statement)->schemaname == NULL ||
 				!OidIsValid(get_namespace_oid(((CreateSchemaStmt *) statement)->schemaname, true));
 		case T_CreateExtensionStmt:
-			return !((CreateExtensionStmt *) statement)->if_not_exists || !OidIsValid(get_extension_oid(((CreateExtensionStmt *) statement)->extname, true));
+			return !((CreateExtensionStmt *) statement)->if_not_exists ||
+				!OidIsValid(get_extension_oid(((CreateExtensionStmt *) statement)->extname, true));
 		default:
 			return true;
 	}
@@ -102,6 +98,7 @@ ddl_is_for_all(Node *statement)
 
 /* ---- tables ---- */
 
+/* Adds a lock, or strengthens one in the list.  An index stands for its table. */
 static List *
 add_table(List *locks, Oid relid, LOCKMODE mode)
 {
@@ -111,6 +108,8 @@ add_table(List *locks, Oid relid, LOCKMODE mode)
 
 	if (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX)
 		return add_table(locks, IndexGetRelation(relid, true), mode);
+
+	/* Weaker modes do not conflict with writers. */
 	if (mode < ShareLock || (kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE) || !relation_has_replicated_schema(relid))
 		return locks;
 	foreach(cell, locks)
@@ -128,14 +127,14 @@ add_table(List *locks, Oid relid, LOCKMODE mode)
 	return lappend(locks, lock);
 }
 
-/* With its partitions and children. */
+/* Adds a table with its partitions and children. */
 static List *
 add_family(List *locks, Oid relid, LOCKMODE mode)
 {
 	ListCell   *cell;
 
 	if (!OidIsValid(relid))
-		return locks;			/* there is no default partition, say */
+		return locks;			/* for example, there is no default partition */
 	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
 		locks = add_table(locks, lfirst_oid(cell), mode);
 	return locks;
@@ -155,7 +154,7 @@ add_named(List *locks, const RangeVar *name, LOCKMODE mode)
 	return may_change(relid) ? add_family(locks, relid, mode) : locks;
 }
 
-/* One that belongs to somebody else, who has allowed that. */
+/* Adds a table that the user need not own, if the user has that privilege on it. */
 static List *
 add_allowed(List *locks, const RangeVar *name, AclMode right)
 {
@@ -167,7 +166,7 @@ add_allowed(List *locks, const RangeVar *name, AclMode right)
 	return add_family(locks, relid, ShareRowExclusiveLock);
 }
 
-/* What does away with a foreign key takes triggers off both tables. */
+/* Dropping a foreign key removes triggers from both of its tables. */
 static List *
 add_neighbours(List *locks, Oid relid)
 {
@@ -197,7 +196,7 @@ add_referenced_by_column(List *locks, const ColumnDef *column)
 	return locks;
 }
 
-/* Another partition than the default one may take rows from that. */
+/* Adding or removing a partition changes which rows the default partition accepts. */
 static List *
 add_default_partition(List *locks, Oid parent)
 {
@@ -215,7 +214,7 @@ add_users_of_type(List *locks, Oid type, LOCKMODE mode)
 	return locks;
 }
 
-/* Those that store rows of a table or of its children, or values of a composite type. */
+/* Adds the tables that store values of the row type of this relation or of its children. */
 static List *
 add_users_of_rows(List *locks, Oid relid)
 {
@@ -253,9 +252,10 @@ add_of_command(List *locks, const AlterTableCmd *command, Oid relid)
 	}
 }
 
-static List *
-locks_of_alter(const AlterTableStmt *statement)
+List *
+ddl_locks_of_alter_table(Node *node)
 {
+	const AlterTableStmt *statement = castNode(AlterTableStmt, node);
 	Oid			relid = relation_of(statement->relation);
 	List	   *locks;
 	ListCell   *cell;
@@ -268,9 +268,10 @@ locks_of_alter(const AlterTableStmt *statement)
 	return locks;
 }
 
-static List *
-locks_of_create(const CreateStmt *statement)
+List *
+ddl_locks_of_create_table(Node *node)
 {
+	const CreateStmt *statement = castNode(CreateStmt, node);
 	List	   *locks = NIL;
 	ListCell   *cell;
 
@@ -299,7 +300,7 @@ add_dropped(List *locks, const DropStmt *statement, Node *object)
 		case OBJECT_INDEX:
 			relid = relation_of(makeRangeVarFromNameList((List *) object));
 			return may_change(relid) ? add_neighbours(add_family(locks, relid, AccessExclusiveLock), relid) : locks;
-		case OBJECT_TRIGGER:	/* the last name is its own */
+		case OBJECT_TRIGGER:	/* the table's name, followed by the object's */
 		case OBJECT_RULE:
 		case OBJECT_POLICY:
 			return add_named(locks, makeRangeVarFromNameList(list_truncate(list_copy((List *) object), list_length((List *) object) - 1)), AccessExclusiveLock);
@@ -314,9 +315,10 @@ add_dropped(List *locks, const DropStmt *statement, Node *object)
 	}
 }
 
-static List *
-locks_of_drop(const DropStmt *statement)
+List *
+ddl_locks_of_drop(Node *node)
 {
+	const DropStmt *statement = castNode(DropStmt, node);
 	List	   *locks = NIL;
 	ListCell   *cell;
 
@@ -339,9 +341,11 @@ ddl_table_locks_of_schema(Oid schema, LOCKMODE mode)
 }
 
 /* The labels of other providers need no lock that concerns writers. */
-static List *
-locks_of_label(const SecLabelStmt *statement)
+List *
+ddl_locks_of_label(Node *node)
 {
+	const SecLabelStmt *statement = castNode(SecLabelStmt, node);
+
 	if (statement->objtype != OBJECT_TABLE || statement->provider == NULL ||
 		strcmp(statement->provider, CLUSTER_LABEL_PROVIDER) != 0)
 		return NIL;
@@ -349,35 +353,35 @@ locks_of_label(const SecLabelStmt *statement)
 }
 
 List *
-ddl_table_locks(Node *statement)
+ddl_locks_of_relation(const RangeVar *name, LOCKMODE mode)
 {
-	switch (nodeTag(statement))
-	{
-		case T_AlterTableStmt:
-			return locks_of_alter((AlterTableStmt *) statement);
-		case T_CreateStmt:
-			return locks_of_create((CreateStmt *) statement);
-		case T_DropStmt:
-			return locks_of_drop((DropStmt *) statement);
-		case T_SecLabelStmt:
-			return locks_of_label((SecLabelStmt *) statement);
-		case T_IndexStmt:
-			return add_named(NIL, ddl_relation_in(statement), ShareLock);
-		case T_CreateTrigStmt:
-			return add_allowed(add_allowed(NIL, ddl_relation_in(statement), ACL_TRIGGER), ((CreateTrigStmt *) statement)->constrrel, ACL_TRIGGER);
-		case T_RuleStmt:
-		case T_CreatePolicyStmt:
-		case T_AlterPolicyStmt:
-		case T_RenameStmt:
-		case T_AlterObjectSchemaStmt:
-			return add_named(NIL, ddl_relation_in(statement), AccessExclusiveLock);
-		case T_AlterEnumStmt:	/* what others write has the old label */
-			if (((AlterEnumStmt *) statement)->oldVal == NULL)
-				return NIL;
-			return add_users_of_type(NIL, LookupTypeNameOid(NULL, makeTypeNameFromNameList(((AlterEnumStmt *) statement)->typeName), true), ShareLock);
-		case T_AlterDomainStmt:
-			return add_users_of_type(NIL, LookupTypeNameOid(NULL, makeTypeNameFromNameList(((AlterDomainStmt *) statement)->typeName), true), ShareLock);
-		default:
-			return NIL;
-	}
+	return add_named(NIL, name, mode);
+}
+
+/* A constraint trigger can name a second table. */
+List *
+ddl_locks_of_trigger(Node *node)
+{
+	const CreateTrigStmt *statement = castNode(CreateTrigStmt, node);
+
+	return add_allowed(add_allowed(NIL, statement->relation, ACL_TRIGGER), statement->constrrel, ACL_TRIGGER);
+}
+
+static List *
+locks_of_type(List *name)
+{
+	return add_users_of_type(NIL, LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true), ShareLock);
+}
+
+/* Rows are logged with a label's text, so none with the old text may follow RENAME VALUE in the log. */
+List *
+ddl_locks_of_enum(Node *node)
+{
+	return castNode(AlterEnumStmt, node)->oldVal != NULL ? locks_of_type(((AlterEnumStmt *) node)->typeName) : NIL;
+}
+
+List *
+ddl_locks_of_domain(Node *node)
+{
+	return locks_of_type(castNode(AlterDomainStmt, node)->typeName);
 }

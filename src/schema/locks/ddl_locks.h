@@ -1,17 +1,19 @@
 /*
  * ddl_locks.h
- *	  Before a statement runs: whether it is for all nodes, and which tables it will lock so that nobody can write to them.
+ *	  Predicts whether a statement is replicated, and which tables it will lock against writers.
  *
- * Process: the client backend that runs the statement, where each node takes writes.  Both are guesses from its names, good enough to have others wait in time.  What they miss is
- * judged by the effects of the statement (ddl_effects.h), and by certification.
+ * Both are guesses from the statement's names, so that the writers on other nodes can be made to wait
+ * before it runs.  The statement's effects (ddl_effects.h) and certification catch what they miss.
+ *
+ * Process: the client backend that runs the statement.
  */
 #ifndef QUORUM_DDL_LOCKS_H
 #define QUORUM_DDL_LOCKS_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
 #include "nodes/pg_list.h"
+#include "nodes/primnodes.h"
 #include "storage/lockdefs.h"
 
 typedef struct TableLock
@@ -20,13 +22,25 @@ typedef struct TableLock
 	LOCKMODE	mode;			/* SHARE or stronger */
 } TableLock;
 
-/* Not what is temporary, of this node alone, or there already. */
-extern bool ddl_is_for_all(Node *statement);
+/* False if the object is temporary or local, or if IF NOT EXISTS will find it. */
+extern bool ddl_relation_is_replicated(const RangeVar *name);
+extern bool ddl_creates_replicated(Node *statement);
+extern bool ddl_drops_replicated(Node *statement);
 
-/* TableLock *: tables of replicated schemas, with partitions and children, and those at the other end of foreign keys. */
-extern List *ddl_table_locks(Node *statement);
+/*
+ * These return lists of TableLock * for tables of replicated schemas.  They include partitions and
+ * children, and the tables at the other end of foreign keys.
+ */
+extern List *ddl_locks_of_relation(const RangeVar *name, LOCKMODE mode);
+extern List *ddl_locks_of_create_table(Node *node);
+extern List *ddl_locks_of_alter_table(Node *node);
+extern List *ddl_locks_of_drop(Node *node);
+extern List *ddl_locks_of_trigger(Node *node);
+extern List *ddl_locks_of_label(Node *node);
+extern List *ddl_locks_of_enum(Node *node);
+extern List *ddl_locks_of_domain(Node *node);
 
-/* All of a schema; InvalidOid: of the database. */
+/* For all tables of a schema, or with InvalidOid of the database. */
 extern List *ddl_table_locks_of_schema(Oid schema, LOCKMODE mode);
 
 #endif							/* QUORUM_DDL_LOCKS_H */

@@ -36,6 +36,7 @@
 #include "schema/replay/ddl_run.h"
 #include "schema/roles/local_roles.h"
 #include "schema/statements/ddl_replay.h"
+#include "schema/statements/statement_kinds.h"
 #include "schema/types/type_oids.h"
 #include "tables/apply_internal.h"
 
@@ -167,7 +168,7 @@ ddl_replay_record(DdlRecord *record, uint32 origin_node)
 
 	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
 		return;
-	record->constant_groups = ddl_constant_groups(statement->stmt);
+	record->constant_groups = statement_kind(statement->stmt)->constants;
 	type_oids_expect_record(record);
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);

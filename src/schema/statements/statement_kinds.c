@@ -1,0 +1,199 @@
+/*
+ * statement_kinds.c
+ *	  The table of statement kinds.  The header explains its columns.
+ *
+ * test/tap/schema/statement_kinds.pl reads the rows, and reports the server's statements that lack one.
+ *
+ * Process: client backends and apply workers.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+
+#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_targets.h"
+#include "schema/common/ddl_text.h"
+#include "schema/indexes/concurrently.h"
+#include "schema/locks/ddl_locks.h"
+#include "schema/roles/database_properties.h"
+#include "schema/statements/statement_kinds.h"
+
+/* ---- conditions ---- */
+
+/* Applications create many temporary tables, so these skip the capture of DDL altogether. */
+static bool
+is_not_temporary(Node *statement)
+{
+	const RangeVar *name = IsA(statement, CreateStmt) ? ((CreateStmt *) statement)->relation :
+		castNode(CreateTableAsStmt, statement)->into->rel;
+
+	return name->relpersistence != RELPERSISTENCE_TEMP;
+}
+
+/* EXPLAIN ANALYZE executes a CREATE TABLE AS without passing it to the utility hook. */
+static bool
+creates_by_query(Node *statement)
+{
+	return ddl_made_by_query(statement) != NULL;
+}
+
+static bool
+renames_shared_definition(Node *statement)
+{
+	ObjectType	type = castNode(RenameStmt, statement)->renameType;
+
+	return type != OBJECT_DATABASE && type != OBJECT_TABLESPACE && type != OBJECT_SUBSCRIPTION;
+}
+
+/* pg_quorum itself is installed and upgraded node by node. */
+static bool
+is_not_pg_quorum(Node *statement)
+{
+	const char *extension = ddl_extension_in(statement);
+
+	return extension == NULL || strcmp(extension, "pg_quorum") != 0;
+}
+
+static bool
+alters_replicated_property(Node *statement)
+{
+	return database_properties_replicate(castNode(AlterDatabaseStmt, statement));
+}
+
+/* ---- the table ---- */
+
+static const StatementKind refused = {STATEMENT_REFUSED};
+static const StatementKind local = {STATEMENT_LOCAL};
+static const StatementKind container = {STATEMENT_CONTAINER};
+
+#define LOCAL(type)				[T_##type] = &local
+#define CONTAINER(type)			[T_##type] = &container
+#define REPLICATED(type, ...)	[T_##type] = &(const StatementKind) {STATEMENT_REPLICATED, __VA_ARGS__}
+
+static const StatementKind *const kinds[] = {
+	/* Tables, views, sequences and indexes */
+	REPLICATED(CreateStmt, .only_if = is_not_temporary, .constants = CONSTANTS_LIKE,
+			   .names_replicated = ddl_creates_replicated, .locks = ddl_locks_of_create_table),
+
+	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
+	REPLICATED(CreateForeignTableStmt, .even_as_subcommand = true, .constants = CONSTANTS_LIKE,
+			   .names_replicated = ddl_creates_replicated),
+	REPLICATED(CreateTableAsStmt, .only_if = is_not_temporary, .names_replicated = ddl_creates_replicated),
+
+	/* A replica strips the EXPLAIN, and follows the previous row. */
+	REPLICATED(ExplainStmt, .only_if = creates_by_query),
+	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation), .constants = CONSTANTS_DEFAULTS,
+			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement),
+	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation),
+			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement),
+	REPLICATED(ViewStmt, .names_replicated = ddl_creates_replicated),
+	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation)),
+	REPLICATED(CreateSeqStmt, .names_replicated = ddl_creates_replicated),
+	REPLICATED(AlterSeqStmt, .relation = offsetof(AlterSeqStmt, sequence)),
+	REPLICATED(AlterTableMoveAllStmt), REPLICATED(CreateStatsStmt), REPLICATED(AlterStatsStmt),
+
+	/* Triggers, rules and policies */
+	REPLICATED(CreateTrigStmt, .relation = offsetof(CreateTrigStmt, relation), .locks = ddl_locks_of_trigger),
+	REPLICATED(RuleStmt, .relation = offsetof(RuleStmt, relation), .lock_mode = AccessExclusiveLock),
+	REPLICATED(CreatePolicyStmt, .relation = offsetof(CreatePolicyStmt, table), .lock_mode = AccessExclusiveLock),
+	REPLICATED(AlterPolicyStmt, .relation = offsetof(AlterPolicyStmt, table), .lock_mode = AccessExclusiveLock),
+	REPLICATED(CreateEventTrigStmt),
+	REPLICATED(AlterEventTrigStmt),
+
+	/* Types and functions.  CREATE FUNCTION can create a shell type for its result. */
+	REPLICATED(DefineStmt, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(CompositeTypeStmt, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(CreateRangeStmt, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(CreateDomainStmt, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(CreateEnumStmt, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(AlterEnumStmt, .constants = CONSTANTS_TYPE_OIDS,
+			   .locks = ddl_locks_of_enum, .locks_origin = true),
+	REPLICATED(AlterDomainStmt, .locks = ddl_locks_of_domain),
+	REPLICATED(CreateFunctionStmt, .constants = CONSTANTS_SETTINGS | CONSTANTS_TYPE_OIDS),
+	REPLICATED(AlterFunctionStmt, .constants = CONSTANTS_SETTINGS),
+	REPLICATED(AlterOpFamilyStmt),
+	REPLICATED(AlterTypeStmt), REPLICATED(AlterOperatorStmt), REPLICATED(AlterCollationStmt),
+	REPLICATED(CreateCastStmt), REPLICATED(CreateConversionStmt), REPLICATED(CreateTransformStmt),
+	REPLICATED(CreateOpClassStmt), REPLICATED(CreateOpFamilyStmt), REPLICATED(CreateAmStmt),
+	REPLICATED(CreatePLangStmt), REPLICATED(AlterTSDictionaryStmt),
+	REPLICATED(AlterTSConfigurationStmt),
+
+	/* Objects of any type */
+	REPLICATED(DropStmt, .only_if = is_not_pg_quorum, .names_replicated = ddl_drops_replicated,
+			   .locks = ddl_locks_of_drop, .is_concurrent = is_concurrent_statement),
+	REPLICATED(RenameStmt, .only_if = renames_shared_definition,
+			   .relation = offsetof(RenameStmt, relation), .lock_mode = AccessExclusiveLock),
+	REPLICATED(AlterObjectSchemaStmt,
+			   .relation = offsetof(AlterObjectSchemaStmt, relation), .lock_mode = AccessExclusiveLock),
+	REPLICATED(AlterObjectDependsStmt),
+	REPLICATED(AlterOwnerStmt),
+	REPLICATED(CommentStmt),
+	REPLICATED(SecLabelStmt, .constants = CONSTANTS_PROVIDER, .locks = ddl_locks_of_label),
+
+	/* Schemas, extensions and the database */
+	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE, .names_replicated = ddl_creates_replicated),
+	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
+			   .names_replicated = ddl_creates_replicated),
+	REPLICATED(AlterExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(AlterExtensionContentsStmt, .only_if = is_not_pg_quorum),
+	REPLICATED(AlterDatabaseStmt, .only_if = alters_replicated_property),
+	REPLICATED(AlterDatabaseSetStmt, .constants = CONSTANTS_SETTINGS),
+
+	/* Roles and privileges */
+	REPLICATED(CreateRoleStmt),
+	REPLICATED(AlterRoleStmt),
+	REPLICATED(AlterRoleSetStmt, .constants = CONSTANTS_SETTINGS),
+	REPLICATED(DropRoleStmt),
+	REPLICATED(GrantRoleStmt),
+	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED),
+	REPLICATED(AlterDefaultPrivilegesStmt),
+	REPLICATED(DropOwnedStmt),
+	REPLICATED(ReassignOwnedStmt),
+
+	/* Foreign data and publications */
+	REPLICATED(CreateUserMappingStmt),
+	REPLICATED(AlterUserMappingStmt),
+	REPLICATED(DropUserMappingStmt),
+	REPLICATED(CreateFdwStmt), REPLICATED(AlterFdwStmt), REPLICATED(CreateForeignServerStmt),
+	REPLICATED(AlterForeignServerStmt), REPLICATED(CreatePublicationStmt),
+	REPLICATED(AlterPublicationStmt),
+
+	CONTAINER(DoStmt), CONTAINER(CallStmt), CONTAINER(PrepareStmt), CONTAINER(ExecuteStmt),
+	CONTAINER(ImportForeignSchemaStmt),
+
+	/* The server's own databases, directories and settings */
+	LOCAL(CreatedbStmt), LOCAL(DropdbStmt), LOCAL(AlterDatabaseRefreshCollStmt),
+	LOCAL(CreateTableSpaceStmt), LOCAL(DropTableSpaceStmt), LOCAL(AlterTableSpaceOptionsStmt),
+	LOCAL(AlterSystemStmt),
+
+	/* A subscription must run on one node only (replica/subscriptions/). */
+	LOCAL(CreateSubscriptionStmt), LOCAL(AlterSubscriptionStmt), LOCAL(DropSubscriptionStmt),
+
+	/* Rows and notifications, which are captured as such (transaction/capture/) */
+	LOCAL(CopyStmt), LOCAL(TruncateStmt), LOCAL(NotifyStmt),
+
+	/* Maintenance */
+	LOCAL(VacuumStmt), LOCAL(ClusterStmt), LOCAL(ReindexStmt), LOCAL(CheckPointStmt),
+
+	/* The state of a session or a transaction */
+	LOCAL(TransactionStmt), LOCAL(LockStmt), LOCAL(ConstraintsSetStmt), LOCAL(VariableSetStmt),
+	LOCAL(VariableShowStmt), LOCAL(DiscardStmt), LOCAL(LoadStmt), LOCAL(DeclareCursorStmt),
+	LOCAL(FetchStmt), LOCAL(ClosePortalStmt), LOCAL(DeallocateStmt), LOCAL(ListenStmt),
+	LOCAL(UnlistenStmt),
+};
+
+const StatementKind *
+statement_kind(const Node *statement)
+{
+	size_t		tag = nodeTag(statement);
+
+	return tag < lengthof(kinds) && kinds[tag] != NULL ? kinds[tag] : &refused;
+}
+
+const RangeVar *
+statement_relation(const Node *statement)
+{
+	size_t		offset = statement_kind(statement)->relation;	/* at 0 is the NodeTag */
+
+	return offset != 0 ? *(RangeVar *const *) ((const char *) statement + offset) : NULL;
+}

@@ -1,0 +1,53 @@
+/*
+ * statement_kinds.h
+ *	  One row for each kind of utility statement: what DDL replication does with it.
+ *
+ * capture/ddl_capture.c follows the row on the origin, and ddl_replay.c on a replica.  What all kinds
+ * have in common is in those two files.  Steps that surround every utility statement, replicated or
+ * not, are listed in hooks.c.
+ */
+#ifndef QUORUM_STATEMENT_KINDS_H
+#define QUORUM_STATEMENT_KINDS_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+#include "storage/lockdefs.h"
+
+typedef enum StatementClass
+{
+	STATEMENT_REFUSED,			/* has no row, and fails in a replicated database */
+	STATEMENT_LOCAL,			/* its text never enters the log, though its rows may */
+	STATEMENT_CONTAINER,		/* the statements that it runs are judged one by one */
+	STATEMENT_REPLICATED		/* enters the log if it has touched a replicated object */
+} StatementClass;
+
+/* Every field but the class is optional, and applies to STATEMENT_REPLICATED only. */
+typedef struct StatementKind
+{
+	StatementClass class;
+	bool		(*only_if) (Node *statement);	/* false: this statement is local after all */
+	bool		even_as_subcommand; /* replicas do not run the statement that contains it */
+	int			constants;		/* the DdlConstants of its record */
+
+	/*
+	 * The target.  If that is one existing relation, `relation` is the offset of its RangeVar *.
+	 * Otherwise names_replicated() can tell that the other nodes need no locks.
+	 */
+	size_t		relation;
+	bool		(*names_replicated) (Node *statement);
+
+	/* The locks that it takes on all nodes before it runs, in multi-primary mode. */
+	LOCKMODE	lock_mode;		/* on `relation` and its children */
+	List	   *(*locks) (Node *statement); /* or any list of TableLock * */
+	bool		locks_origin;	/* PostgreSQL does not take them, so we do, in either mode */
+	bool		(*is_concurrent) (Node *statement); /* true: concurrently.h takes the locks */
+} StatementKind;
+
+/* Never NULL: a statement without a row gets an empty one. */
+extern const StatementKind *statement_kind(const Node *statement);
+
+/* The existing relation that the statement changes, or NULL. */
+extern const RangeVar *statement_relation(const Node *statement);
+
+#endif							/* QUORUM_STATEMENT_KINDS_H */
