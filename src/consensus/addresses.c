@@ -1,17 +1,20 @@
 /*
  * addresses.c
- *	  Members that have moved while there was no quorum: links go to where they are now, and the next leader tells the log.
+ *	  Handles members whose address changed while there was no quorum.  Links use the new address at
+ *	  once, and the next leader records it in the log.
  *
- * Process: consensus worker.  Must never have a say in who is a member or votes: a configuration here differs from the one in force by conninfos only, and is
- * proposed like every other.
+ * Process: consensus worker.  Must never affect who is a member or a voter: the configuration built
+ * here differs from the current one only in its conninfos, and is proposed like any other.
  *
- * After a move of all machines no node reaches another, so nothing can be agreed on.  quorum.alter_node() then notes the address on the node where it is called
- * (address_request in shared memory).  Once a majority reaches each other, it elects a leader as ever.  Each node still refuses whoever is of another cluster, or
- * has forgotten something, so a wrong address joins nothing that does not belong together.
+ * After all machines have moved, no node can reach another, so nothing can be agreed.
+ * quorum.alter_node() then records the address on the node where it is called (address_request in
+ * shared memory).  Once a majority is connected again, it elects a leader as usual.  Each node
+ * still refuses a peer that belongs to another cluster or has lost durable state, so a wrong
+ * address cannot connect nodes that do not belong together.
  *
- * An address counts as long as the configuration in force has the one that it replaces.
+ * A recorded address is used as long as the current configuration has the address that it replaces.
  *
- * Locks: QuorumShmem->lock, shortly.
+ * Locks: QuorumShmem->lock, briefly.
  */
 #include "postgres.h"
 
@@ -39,7 +42,10 @@ addresses_conninfo(const MemberConfigItem *member)
 	return address != NULL ? address->conninfo : member->conninfo;
 }
 
-/* What the log has by now, or has otherwise, is forgotten: the old address may come back to use. */
+/*
+ * Discards the recorded address of each member that has left, or whose address has changed in the
+ * log.  Otherwise it would take effect again if the old address were reused.
+ */
 void
 addresses_settle(void)
 {
@@ -90,6 +96,7 @@ note_address(const MemberConfigItem *member, const char *conninfo)
 void
 addresses_take_request(void)
 {
+	/* Check without the lock first, since there is hardly ever a request. */
 	uint32		node_id = *(volatile uint32 *) &QuorumShmem->address_request.node_id;
 	const MemberConfigItem *member = node_id != 0 ? member_config_find(&worker.config, node_id) : NULL;
 	char		conninfo[QUORUM_MAX_CONNINFO];

@@ -1,14 +1,19 @@
 /*
  * first_state.c
- *	  The log state with which the log of a cluster begins that was made from a backup.  Process: consensus worker, at the node's first start.
+ *	  Creates the initial log snapshot of a cluster that was restored from a backup.
  *
- * The tables are there, and so are their numbers; what led to them is in the log of another cluster, which is not here.  So this one begins
- * as if it had been trimmed: with a state that knows the members, and of transactions nothing.  Nobody's transaction is under way that could need more.
+ * Process: consensus worker, at the node's first start.
+ *
+ * The tables and their numbers exist, but the entries that produced them are in another cluster's
+ * log.  So the new log begins as if it had been compacted, with a snapshot that has the members and
+ * no history of transactions.  No transaction is in progress that could need one.
  *
  * Invariants
- *	 1. It is durable before the journal has its first record.  A start that was interrupted before makes it once more.  So does one that finds none, as long
- *		as the journal is there from its beginning: it leads on from here.
- *	 2. It counts as that of the node which the backup is of (FIRST_NODE_ID): an own one would have to be in the journal (recovery.c).
+ *	 1. The snapshot is durable before the journal has its first record.  Any start that finds no
+ *		snapshot creates it again, provided that the journal still has its first segment and so
+ *		continues from the snapshot.
+ *	 2. The snapshot is attributed to the node that was backed up (FIRST_NODE_ID), because this
+ *		node's own snapshot would have to be recorded in its journal (recovery.c).
  */
 #include "postgres.h"
 
@@ -22,12 +27,14 @@
 
 #define FIRST_STATE_TEMPORARY_PATH LOG_STATE_PATH ".first"
 
-/* Whoever joins a cluster finds others there. */
+/* A node that joined an existing cluster has other members in its first configuration. */
 static bool
 is_from_backup(const IdentityFile *identity)
 {
 	MemberConfig *config = palloc(sizeof(MemberConfig));
-	bool		is_alone = member_config_decode(config, identity->config_bytes, identity->config_length) && config->member_count == 1;
+	bool		is_alone =
+		member_config_decode(config, identity->config_bytes, identity->config_length) &&
+		config->member_count == 1;
 
 	pfree(config);
 	return is_alone && identity->config_slot != 0;

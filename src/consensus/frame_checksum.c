@@ -1,8 +1,9 @@
 /*
  * frame_checksum.c
- *	  The core's checksum (core/crc32c.h) in the server, which has the processor's instructions for it.  Programs without a server link core/crc32c.c instead.
+ *	  Implements the core's checksum (core/crc32c.h) with the server's hardware-accelerated CRC.
+ *	  Standalone programs link core/crc32c.c instead.
  *
- * Process: the consensus worker, and whoever reads the core's formats.
+ * Process: the consensus worker, and any other that reads the core's formats.
  */
 #include "postgres.h"
 

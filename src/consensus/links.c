@@ -1,8 +1,9 @@
 /*
  * links.c
- *	  What the core and the transport tell each other.
+ *	  Passes messages and events between the Paxos core and the transport.
  *
- * Process: consensus worker.  Must never look into a message, nor decide what follows from a link that breaks or is slow: the core does.
+ * Process: consensus worker.  Must never interpret a Paxos message, or decide what to do about a
+ * broken or slow link: the core does that.
  *
  * Locks: none.
  */
@@ -15,10 +16,10 @@
 #include "consensus/worker_internal.h"
 #include "ipc/node_report.h"
 
-/* Longer ones are of a time when log entries had no bound. */
+/* Larger frames occur only for entries from before their size was limited. */
 #define FRAME_KEPT_BYTES (4 * 1024 * 1024)
 
-/* ---- out ---- */
+/* ---- outgoing ---- */
 
 uint8 *
 worker_frame_buffer(size_t size)
@@ -44,7 +45,7 @@ links_send(const PaxosOutMessage *out)
 	(void) transport_send(out->to, frame, size, !paxos_message_has_values(out->message));
 }
 
-/* Room for a huge frame is not kept. */
+/* Frees the buffer if a huge frame has enlarged it. */
 static void
 shrink_frame_buffer(void)
 {
@@ -55,7 +56,7 @@ shrink_frame_buffer(void)
 	worker.frame_capacity = 0;
 }
 
-/* What waits for a slow link is not lost, and is not to be sent again. */
+/* Reports slow links to the core, so that it does not resend messages that are still queued. */
 void
 links_tell_traffic(void)
 {
@@ -72,27 +73,30 @@ links_tell_traffic(void)
 	shrink_frame_buffer();
 }
 
-/* Of the time since this was asked last: all but what was slept in the transport's wait, where others are heard. */
+/*
+ * Returns how long the worker was busy since the last call.  That is all time except what it slept
+ * in the transport's wait, where it is ready to receive.
+ */
 uint64
 links_busy_ms(int64 now_us)
 {
-	static int64 told_us = 0;	/* busy time up to here was told */
+	static int64 reported_us = 0;	/* busy time is reported up to here */
 	static int64 slept_us = 0;
 	int64		busy_ms;
 
-	if (told_us == 0)
+	if (reported_us == 0)
 	{
-		told_us = now_us;
+		reported_us = now_us;
 		slept_us = transport_slept_us();
 	}
-	told_us += transport_slept_us() - slept_us;
+	reported_us += transport_slept_us() - slept_us;
 	slept_us = transport_slept_us();
-	busy_ms = Max(0, now_us - told_us) / 1000;
-	told_us += busy_ms * 1000;
+	busy_ms = Max(0, now_us - reported_us) / 1000;
+	reported_us += busy_ms * 1000;
 	return (uint64) busy_ms;
 }
 
-/* ---- in ---- */
+/* ---- incoming ---- */
 
 static void
 on_frame(void *context, uint32 node_id, const uint8 *frame, size_t length)
@@ -105,7 +109,10 @@ on_frame(void *context, uint32 node_id, const uint8 *frame, size_t length)
 		return;
 	if (report_frame_is_one(frame, length))
 	{
-		/* Else it was taken where it came in, on a link that has just been replaced. */
+		/*
+		 * A valid report is normally handled by the reader of the link.  It gets here only from a
+		 * link that has just been replaced, and is ignored.
+		 */
 		if (!report_frame_read(frame, length, NULL, NULL))
 			transport_reject(node_id, "the report is malformed");
 		return;
@@ -122,7 +129,10 @@ on_frame(void *context, uint32 node_id, const uint8 *frame, size_t length)
 	worker_step(&event);
 }
 
-/* Not by whoever has shown no password. */
+/*
+ * Handles a frame on an outgoing link.  The peer has not authenticated itself there, so only
+ * replies are accepted.
+ */
 static void
 on_answer(void *context, uint32 node_id, const uint8 *frame, size_t length)
 {
@@ -167,7 +177,7 @@ on_link(void *context, uint32 node_id, bool up)
 		tell_link(node_id, up);
 }
 
-/* The core takes a link for up until it is told otherwise. */
+/* Reports the links that are down, since the core assumes at first that all are up. */
 void
 links_tell_those_down(void)
 {
@@ -189,13 +199,14 @@ on_refused(void *context, uint32 node_id, int sqlstate, const char *why)
 		members_note_outdated(node_id, why);
 }
 
-/* ---- life ---- */
+/* ---- startup ---- */
 
 void
 links_open(const IdentityFile *identity)
 {
 	static const TransportCallbacks callbacks = {
-		.frame = on_frame, .answer = on_answer, .link = on_link, .refused = on_refused, .removed = on_removed, .left_behind = on_left_behind
+		.frame = on_frame, .answer = on_answer, .link = on_link, .refused = on_refused,
+		.removed = on_removed, .left_behind = on_left_behind
 	};
 	TransportIdentity self = {
 		.cluster_id = identity->cluster_id,

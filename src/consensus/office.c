@@ -1,16 +1,21 @@
 /*
  * office.c
- *	  Opens the office of the cluster's writer, and ends it (ipc/office.h).  Process: consensus worker.
+ *	  Begins and ends this node's leader term as the primary (ipc/office.h).
  *
- * The office is the entry, not the ballot: who leads again before anybody else has opened one goes on as if nothing had been.  Who has led no more for two election
- * timeouts, without hearing of another one, lets its sessions go all the same: they could do nothing.
+ * Process: consensus worker.
+ *
+ * A term ("office") is identified by its first entry ("opening"), not by a ballot.  A node that is
+ * elected again before any other has opened a term just continues its own.  A node that has not led
+ * with a quorum for two election timeouts terminates its sessions even if it knows of no new
+ * primary, since they could do no work.
  *
  * Invariants
- *	 1. held_index is set only to an opening of this process that is the last one delivered, and applied here, in a ballot that this node leads and whose
- *		adopted entries are below it.
- *	 2. An opening that was given up (held_index went back to 0) is never held again.
+ *	 1. held_index is set only to an opening that this process proposed, that is the last one
+ *		delivered and is applied here, while this node leads a ballot whose adopted entries all
+ *		precede it.
+ *	 2. A term that has ended (held_index went back to 0) is never resumed.
  *
- * Locks: those of the lock manager's partitions, shared, when an office begins.
+ * Locks: the lock manager's partition locks, in shared mode, when a term begins.
  */
 #include "postgres.h"
 
@@ -28,19 +33,21 @@
 #include "log/entries/writeset.h"
 
 #define LOST_AFTER_ELECTIONS 2
-#define LOST_AFTER_MS 4000			/* at least: a machine that is busy for a moment keeps its sessions */
-#define LOOK_INTERVAL_MS 1000	/* for sessions that began while the last ones were ended */
+#define LOST_AFTER_MS 4000			/* the minimum, so that a brief overload ends no sessions */
+#define SCAN_INTERVAL_MS 1000	/* to catch sessions that began during the last scan */
 
-static uint64 asked_sequence = 0;	/* of the opening that is under way; 0: none */
+static uint64 asked_sequence = 0;	/* of the opening being proposed, or 0 */
 static PaxosBallot asked_ballot = {0};
-static uint64 own_opening = 0;		/* the last one of this process that was delivered */
+static uint64 own_opening = 0;		/* this process's last delivered opening */
 static uint64 last_held = 0;
-static uint32 opened_by = 0;		/* node of the last one that was delivered; 0: not known */
-static uint64 led_until_ms = 0;		/* when this node last led; while it holds the office */
-static bool has_sessions = false;	/* of an office that was held, or given up; they are not marked yet */
-static bool has_marked = true;	/* some session may have an outdated_pid, at first of the worker before */
+static uint32 opened_by = 0;		/* origin of the last opening; 0 if unknown */
+static uint64 led_until_ms = 0;		/* when this node last led with a quorum */
+static bool has_sessions = false;	/* this node's term may have unmarked sessions */
 
-/* ---- what the log says ---- */
+/* Some session may have an outdated_pid, possibly set by the previous worker. */
+static bool has_marked = true;
+
+/* ---- delivered entries ---- */
 
 void
 office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id)
@@ -48,7 +55,8 @@ office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id)
 	if (certifier_last_index(certifier, OFFICE_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE) != index)
 		return;
 	opened_by = id.origin;
-	if (!worker.restoring && id.origin == worker.journal_identity.node_id && id.incarnation == worker.incarnation && id.sequence == asked_sequence)
+	if (!worker.restoring && id.origin == worker.journal_identity.node_id &&
+		id.incarnation == worker.incarnation && id.sequence == asked_sequence)
 	{
 		own_opening = index;
 		asked_sequence = 0;
@@ -92,7 +100,7 @@ office_note_serial_order(const Certifier *certifier, uint64 index)
 
 /* ---- sessions ---- */
 
-/* Those that are to write no more. */
+/* Marks all sessions that may write for termination. */
 static void
 mark_writers(void)
 {
@@ -107,7 +115,10 @@ mark_writers(void)
 	has_marked = true;
 }
 
-/* One that waits for the log's verdict hears it first. */
+/*
+ * Terminates the marked sessions.  One that is in the pre-commit wait is spared until it has its
+ * outcome.
+ */
 static void
 end_marked_writers(void)
 {
@@ -120,7 +131,7 @@ end_marked_writers(void)
 		if (pid == 0)
 			continue;
 		if (pid != pg_atomic_read_u32(&session->pid))
-			pg_atomic_write_u32(&session->outdated_pid, 0);	/* it has ended */
+			pg_atomic_write_u32(&session->outdated_pid, 0);	/* the session has ended */
 		else
 		{
 			has_marked = true;
@@ -139,7 +150,10 @@ is_reader(int pid)
 	return false;
 }
 
-/* An advisory lock that was taken while another node had the writer keeps nobody out there: its session must not go on believing in it. */
+/*
+ * Terminates read-only sessions that hold advisory locks.  A lock taken while another node was the
+ * primary excluded no session there, so its holder must not go on relying on it.
+ */
 static void
 end_readers_with_locks(void)
 {
@@ -154,10 +168,10 @@ end_readers_with_locks(void)
 	}
 }
 
-/* ---- offices ---- */
+/* ---- terms ---- */
 
 static bool
-is_same(PaxosBallot a, PaxosBallot b)
+is_same_ballot(PaxosBallot a, PaxosBallot b)
 {
 	return a.round == b.round && a.node_id == b.node_id;
 }
@@ -189,7 +203,7 @@ take_office(void)
 	ereport(LOG, (errmsg("this node is now the primary, as of log index %llu", (unsigned long long) own_opening)));
 }
 
-/* Returns the office if this node has it now. */
+/* Takes the next step toward a new term.  Returns its index once this node holds it. */
 static uint64
 open_office(const PaxosStatus *status, uint64 opened)
 {
@@ -198,9 +212,9 @@ open_office(const PaxosStatus *status, uint64 opened)
 		if (own_opening > status->adopted_slot && turn_applied_index() >= own_opening)
 			take_office();
 		else if (own_opening <= status->adopted_slot)
-			own_opening = 0;	/* of an earlier ballot: something was adopted behind it */
+			own_opening = 0;	/* from an earlier ballot: adopted entries follow it */
 	}
-	else if (asked_sequence == 0 || !is_same(asked_ballot, status->ballot))
+	else if (asked_sequence == 0 || !is_same_ballot(asked_ballot, status->ballot))
 		propose_opening(status);
 	return pg_atomic_read_u64(&OfficeShmem->held_index);
 }
@@ -210,7 +224,7 @@ lose_office(bool has_one_writer)
 {
 	has_sessions = false;
 	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
-	pg_memory_barrier();		/* before the look for sessions that are in the gate */
+	pg_memory_barrier();		/* before reading the sessions' in_gate flags */
 	ereport(LOG,
 			(has_one_writer ? errmsg("this node is no longer the primary: terminating its sessions")
 			 : errmsg("the cluster is now in multi-primary mode")));
@@ -233,7 +247,7 @@ publish_startup(bool awaits_first_quorum)
 
 	if (pg_atomic_read_u32(&OfficeShmem->awaits_first_quorum) == value)
 		return;
-	pg_write_barrier();			/* may_write first */
+	pg_write_barrier();			/* QuorumShmem->may_write must be visible first */
 	pg_atomic_write_u32(&OfficeShmem->awaits_first_quorum, value);
 	ConditionVariableBroadcast(&OfficeShmem->changed);
 }
@@ -256,21 +270,24 @@ longest_absence_ms(void)
 	return Max(LOST_AFTER_MS, LOST_AFTER_ELECTIONS * (uint64) quorum_election_timeout_ms);
 }
 
-/* Where this node is not the writer, and another one is, or the cluster's has been lost. */
+/*
+ * Marks the sessions that may still write when this node has lost its term, and repeatedly while
+ * another node is the primary.
+ */
 static void
 mark_remaining_writers(bool has_lost_office, uint64 opened)
 {
 	static uint64 marked_for = 0;
-	static uint64 next_look_ms = 0;
+	static uint64 next_scan_ms = 0;
 	bool		is_others = opened != 0 && opened_by != worker.journal_identity.node_id;
 	uint64		now_ms = office_now_ms();
 
-	if (!has_lost_office && !(is_others && (opened != marked_for || now_ms >= next_look_ms)))
+	if (!has_lost_office && !(is_others && (opened != marked_for || now_ms >= next_scan_ms)))
 		return;
 	mark_writers();
 	has_sessions = false;
 	marked_for = opened;
-	next_look_ms = now_ms + LOOK_INTERVAL_MS;
+	next_scan_ms = now_ms + SCAN_INTERVAL_MS;
 }
 
 void
@@ -289,7 +306,11 @@ office_run(const PaxosStatus *status)
 		led_until_ms = now_ms;
 		pg_atomic_write_u64(&OfficeShmem->valid_until_ms, now_ms + (uint64) quorum_election_timeout_ms / 2);
 	}
-	/* An abandoned commit ends the office but keeps the sessions, for the next one.  Without a quorum that never comes. */
+
+	/*
+	 * An abandoned commit ends the term but keeps the sessions for the next one.  Without a quorum
+	 * no next term comes, so the timeout applies to them too.
+	 */
 	is_lost = (held != OFFICE_NONE && opened != held) ||
 		(has_sessions && (!has_one_writer || now_ms - led_until_ms > longest_absence_ms()));
 	if (is_lost)
@@ -300,15 +321,22 @@ office_run(const PaxosStatus *status)
 	if (leads && held == OFFICE_NONE && members_accept_proposals(status))
 		held = open_office(status, opened);
 	publish_startup(members_await_first_quorum(status));
-	publish(worker.config.writes, status->has_quorum && (status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
+	publish(worker.config.writes,
+			status->has_quorum &&
+			(status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
 			was_overdue && leads && status->has_quorum);
+
+	/* This follows publish(), because a session's last message depends on the write mode. */
 	if (has_one_writer && held == OFFICE_NONE)
-		mark_remaining_writers(is_lost, opened);	/* after publish(): a session words its last message by the mode of writes */
+		mark_remaining_writers(is_lost, opened);
 	if (has_marked)
 		end_marked_writers();
 }
 
-/* With the worker: its core is gone, and what its backends have proposed may be lost.  The marks of sessions stay for the next one. */
+/*
+ * Ends the term when the worker exits: the core is gone, and proposals of this node's backends may
+ * be lost.  Sessions stay marked for the next worker.
+ */
 void
 office_end(void)
 {

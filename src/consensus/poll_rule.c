@@ -4,20 +4,22 @@
  */
 #include "consensus/poll_rule.h"
 
-#define POLL_US 2000			/* after a proposal: for its verdict, and for the next one */
-#define FEW 16					/* transactions that are committing */
+#define POLL_US 2000			/* after a proposal, for its outcome and the next one */
+#define FEW 16					/* the worker polls for at most this many committers */
 
 #define LEAST_SCORE 16
 #define HIGHEST_SCORE 32
 #define LATE_PENALTY 2
 #define CROWD_PENALTY 8
 
-#define WINDOW_US 100000		/* the period of a container's processor quota */
-#define MOST_LOST_US 25000		/* in a window, by the worker and the session together: about what polling gains */
+#define WINDOW_US 100000		/* the period of a container's CPU quota */
+
+/* CPU time that the worker and the session may lose in a window: about what polling gains. */
+#define MOST_LOST_US 25000
 #define SHORTEST_REST_US 100000
 #define REST_GROWTH 4
 #define LONGEST_REST_US 6400000
-#define CALM_US 1000000			/* a loss that comes so long after a rest has another cause */
+#define CALM_US 1000000			/* a loss this long after a rest restarts the backoff */
 
 static int
 next_score(int score, bool are_too_many, bool is_late)
@@ -44,6 +46,7 @@ begin_rest(PollRule *rule, int64_t now_us)
 static void
 weigh_loss(PollRule *rule, int64_t now_us, uint64_t lost_us)
 {
+	/* lost_us is a running total, and rule->lost_us its value at the start of the window. */
 	bool		is_too_much = lost_us - rule->lost_us > MOST_LOST_US;
 
 	if (is_too_much && now_us >= rule->rest_ends_us)
@@ -70,5 +73,6 @@ poll_rule_run(PollRule *rule, int64_t now_us, int committing, uint64_t lost_us)
 	rule->worker_score = next_score(rule->worker_score, committing > FEW, is_late);
 	rule->session_score = next_score(rule->session_score, committing > 1, is_late);
 	weigh_loss(rule, now_us, lost_us);
-	return (PollTimes) {.worker_us = end_of_poll(rule, now_us, rule->worker_score), .session_us = end_of_poll(rule, now_us, rule->session_score)};
+	return (PollTimes) {.worker_us = end_of_poll(rule, now_us, rule->worker_score),
+						.session_us = end_of_poll(rule, now_us, rule->session_score)};
 }

@@ -1,12 +1,15 @@
 /*
  * poll_rule.h
- *	  When is it worth polling for a commit (ipc/polling.h)?
+ *	  Decides when polling for a commit is worthwhile (ipc/polling.h).
  *
- * It is while a few clients commit close behind each other.  Then they all wait for the consensus worker, and the processors would be idle.  A session polls, too, only if it is
- * alone: several would take the processors from each other.  A crowd leaves none idle.  Where batches are far apart, a poll would end in vain.
+ * Polling pays while a few clients commit in quick succession: they all wait for the consensus
+ * worker, and the CPUs would be idle.  A session polls too, but only if it is the only one
+ * committing, since several would compete for CPUs.  With many clients no CPU is idle, and when
+ * batches are far apart a poll would expire unused.
  *
- * Who polls lets others run first.  Beside a program that always computes that costs a whole time slice, and a container's quota is used up sooner.  Both show as time
- * without a processor.  Then polling rests, and longer each time.
+ * A polling process yields the CPU.  Next to a CPU-bound program, that costs a whole time slice.
+ * Polling also uses up a container's quota sooner.  Both show as time without a CPU, and polling
+ * then rests, with exponential backoff.
  *
  * Pure: no Postgres, no clock, no globals.  Process: consensus worker, tests.
  */
@@ -16,26 +19,30 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* All zero at the beginning. */
+/* Initialize to zeros. */
 typedef struct PollRule
 {
-	int64_t		proposed_us;	/* the last time */
-	int			worker_score;	/* grows with each batch that a poll would have met, within bounds */
+	int64_t		proposed_us;	/* time of the last batch */
+	int			worker_score;	/* rises, up to a limit, with each batch that came in time for a poll */
 	int			session_score;	/* the same, for batches of one */
-	int64_t		window_began_us;	/* the current window of time; lost_us is of its beginning */
+	int64_t		window_began_us;	/* start of the current window */
 	uint64_t	lost_us;
-	int64_t		rest_us;		/* the length of the last rest, … */
-	int64_t		rest_ends_us;	/* … and its end */
+	int64_t		rest_us;		/* length of the last rest */
+	int64_t		rest_ends_us;	/* end of the last rest */
 } PollRule;
 
-/* Until when each is to poll; 0: not at all. */
+/* The time until which each process should poll; 0 for no polling. */
 typedef struct PollTimes
 {
 	int64_t		worker_us;
 	int64_t		session_us;
 } PollTimes;
 
-/* For each batch that is proposed.  committing: transactions of this node, with those of the batch.  lost_us: for how long polling processes have had no processor, in sum. */
+/*
+ * Call for each proposed batch.  committing is the number of this node's committing transactions,
+ * including those of the batch.  lost_us is the total time that polling processes have spent
+ * without a CPU.
+ */
 extern PollTimes poll_rule_run(PollRule *rule, int64_t now_us, int committing, uint64_t lost_us);
 
 #endif							/* QUORUM_POLL_RULE_H */

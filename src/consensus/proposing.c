@@ -1,12 +1,17 @@
 /*
  * proposing.c
- *	  Takes what the backends of this node have queued, in batches, and proposes it.  Process: the consensus worker.
+ *	  Proposes the entries that this node's backends have queued, in batches.
  *
- * What a batch costs in frames, syncs and wakeups hardly depends on its size.  So while one is in flight the next is gathered until that has landed, for a millisecond at
- * most, and nobody wakes this worker for each transaction.  Between machines that are far from each other a round takes longer, and to gather would cost more time than it
- * spares.  There batches overlap, and the more is in flight, the larger they are.
+ * Process: consensus worker.
  *
- * Where a crowd commits and rounds are short, those whose batch has just landed are soon back with their next transactions.  The next batch waits for some of them.
+ * The cost of a batch in frames, syncs and wakeups hardly depends on its size.  So while one batch
+ * is in flight, the next is collected until the first is decided, for at most a millisecond, and
+ * backends do not wake the worker for each transaction.  Between distant machines a round takes
+ * longer, and collecting would cost more time than it saves.  There batches overlap, and their size
+ * grows with the number of proposals in flight.
+ *
+ * When many sessions commit and rounds are short, the sessions of the last batch soon return with
+ * new transactions.  The next batch waits for some of them.
  *
  * Locks: the proposal queue's spinlock, inside its functions.
  */
@@ -21,11 +26,13 @@
 #include "ipc/proposal_queue.h"
 
 #define PROPOSALS_PER_TURN 512
-#define PROPOSED_BYTES_PER_TURN (1024 * 1024)	/* exceeded by at most one proposal: this node says nothing while it writes them down */
-#define GATHER_US 1000			/* the next batch is gathered at most this long */
-#define CROWD 12				/* transactions that are committing, … */
-#define SHORT_ROUND_US 2000		/* … and the time since their last batch */
-#define OVERLAPPING_BATCHES 4	/* so many, about, are in flight where the quorum is not near */
+
+/* Exceeded by at most one proposal; limits how long the worker is silent while it journals them. */
+#define PROPOSED_BYTES_PER_TURN (1024 * 1024)
+#define GATHER_US 1000			/* longest time to collect the next batch */
+#define CROWD 12				/* this many committing transactions wait for each other */
+#define SHORT_ROUND_US 2000		/* but only this long after the last batch */
+#define OVERLAPPING_BATCHES 4	/* about this many are in flight to a distant quorum */
 
 static int64 batch_taken_us = 0;
 
@@ -49,15 +56,18 @@ must_gather(const PaxosStatus *status)
 {
 	uint32		wanted = size_of_next_batch(status);
 
+	/* Publish the threshold before counting, so that no backend's wakeup is missed. */
 	pg_atomic_write_u32(&QuorumShmem->proposals_wanted, wanted);
 	pg_memory_barrier();
 	worker.gathers = wanted > 1 && (uint32) proposal_queued_count() < wanted;
 	if (!worker.gathers)
-		pg_atomic_write_u32(&QuorumShmem->proposals_wanted, 1);	/* the first that comes behind this batch begins the next one */
+
+		/* The first proposal after this batch wakes the worker. */
+		pg_atomic_write_u32(&QuorumShmem->proposals_wanted, 1);
 	return worker.gathers;
 }
 
-/* False: the core has no room now. */
+/* Passes a proposal to the core.  Returns false, and requeues it, if the core has no room. */
 static bool
 offer(const QueuedProposal *proposal)
 {
@@ -88,19 +98,23 @@ offer(const QueuedProposal *proposal)
 }
 
 /*
- * What the apply worker performs here keeps back the transactions behind it, and waits for those before: each change from one to the other takes as long as a process takes to wake
- * up.  So the entries of the services go together and last, once there are as many as are under way.  True: they wait for more, and are queued again.
+ * Proposes the entries of the coordination services, which the apply worker applies even on this
+ * node.  Such an entry waits for the local commits before it and delays those after it, and each
+ * switch between the two costs a process wakeup.  So these entries go together at the end of a
+ * batch, once they are at least as many as those already in flight.  Returns true if they were
+ * requeued to wait for more.
  */
 static bool
 offer_at_once(const QueuedProposal *proposals, int count, bool has_room)
 {
-	bool		waits = count > 0 && proposal_count_at_once() > 2 * count;	/* these are among them */
+	/* The total includes these. */
+	bool		waits = count > 0 && proposal_count_at_once() > 2 * count;
 	int			offered = 0;
 
 	while (offered < count && has_room && !waits)
 		has_room = offer(&proposals[offered++]);
 	while (count > offered)
-		proposal_put_back(proposals[--count].slot);	/* in front of the queue, so the oldest one last */
+		proposal_put_back(proposals[--count].slot);	/* to the head of the queue, so oldest last */
 	return waits;
 }
 
@@ -117,8 +131,8 @@ note_batch(void)
 }
 
 /*
- * A transaction is proposed only while that is likely to end well, since from then on its outcome may be unknown; until then it can be refused
- * with certainty.
+ * Proposes a transaction only while it is likely to be chosen.  Until then it can be refused with a
+ * definite error; afterwards its outcome may be unknown.
  */
 void
 proposing_run(const PaxosStatus *status, bool may_write)
@@ -149,7 +163,8 @@ proposing_run(const PaxosStatus *status, bool may_write)
 	}
 	if (must_gather(status))
 		return;
-	for (int i = 0; i < PROPOSALS_PER_TURN && has_room && bytes < PROPOSED_BYTES_PER_TURN && proposal_take_queued(&proposal); i++)
+	for (int i = 0; i < PROPOSALS_PER_TURN && has_room && bytes < PROPOSED_BYTES_PER_TURN &&
+		 proposal_take_queued(&proposal); i++)
 	{
 		bytes += proposal.length;
 		if (proposal.kind == PROPOSAL_AT_ONCE)
@@ -157,7 +172,9 @@ proposing_run(const PaxosStatus *status, bool may_write)
 		else
 			has_room = offer(&proposal);
 	}
-	worker.gathers = offer_at_once(at_once, at_once_count, has_room) || bytes >= PROPOSED_BYTES_PER_TURN;	/* there may be more, for the next turn */
+
+	/* At the byte limit, more proposals may be waiting for the next iteration. */
+	worker.gathers = offer_at_once(at_once, at_once_count, has_room) || bytes >= PROPOSED_BYTES_PER_TURN;
 	if (bytes > 0)
 		note_batch();
 }

@@ -1,11 +1,16 @@
 /*
  * reports.c
- *	  Tells the other nodes how this one is, and hears how they are: what quorum.nodes shows (ipc/known_nodes.h).
+ *	  Exchanges status reports with the other nodes, for quorum.nodes (ipc/known_nodes.h).
  *
- * A report goes to each member several times a second, and whoever reads the link there answers with its node's own.  So each link is tried out in both directions, also between
- * followers, who have nothing else to say to each other; one that takes reports and answers none is shown as down.
+ * Each member is sent a report several times a second, and the process that reads the link there
+ * replies with its own node's report.  This tests every link in both directions, even between
+ * followers, which exchange nothing else.  A link that takes reports but returns no replies is
+ * shown as down.
  *
- * Process: consensus worker; reports_answer() also in stream backends.  Must never be what a decision of the consensus rests on.  Locks: those of known_nodes.h.
+ * Process: consensus worker; reports_answer() also runs in stream backends.  The safety of
+ * consensus must never depend on a report.
+ *
+ * Locks: those of known_nodes.h.
  */
 #include "postgres.h"
 
@@ -19,21 +24,27 @@
 #include "ipc/turn.h"
 #include "log/entries/index_times.h"
 
-#define REPORTS_VERSION 5			/* of the handshake: who speaks that understands reports */
-#define FEW_MEMBERS 5				/* more of them tell each other less often, as each tells all */
-#define NEAR_US 500				/* a node is near that answers sooner than this */
-#define SLOWLY 32				/* an answer that took longer adds such a part of the difference: one late answer says little */
+#define REPORTS_VERSION 5			/* first handshake version that understands reports */
+#define FEW_MEMBERS 5				/* larger clusters report less often, as traffic is quadratic */
+#define NEAR_US 500				/* a node is near if its round trip is shorter than this */
+
+/*
+ * A slower reply raises the estimate by 1/32 of the difference, since one late reply means little.
+ */
+#define SMOOTHING_DIVISOR 32
 #define QUESTION_INTERVAL_MS 2
-#define JOINED_LAG_MS 500		/* a joining node has caught up when it is less behind */
-#define LONGEST_SILENCE 5			/* so many reports without an answer, and the link is of no use */
+#define JOINED_LAG_MS 500		/* a joining node has caught up when its lag is less */
+#define LONGEST_SILENCE 5			/* unanswered reports after which a link counts as down */
 
 typedef struct Listener
 {
 	uint32		node_id;
-	int			unanswered;		/* reports to it since its last answer */
-	int64		told_at;		/* monotonic_us() of the first of these */
-	int64		distance_us;	/* there and back: the least that was measured lately, since busy nodes answer late; 0: not known */
-	TimestampTz silent_since;	/* 0: it answers */
+	int			unanswered;		/* reports sent since its last reply */
+	int64		sent_at;		/* monotonic_us() of the first of these */
+
+	/* Round-trip time, or 0 if unknown; follows the recent minimum, since busy nodes reply late. */
+	int64		distance_us;
+	TimestampTz silent_since;	/* 0 while it replies */
 } Listener;
 
 static uint64 next_round_ms = 0;
@@ -67,7 +78,7 @@ note_round_trip(Listener *listener, int64 took_us)
 	if (listener->distance_us == 0 || took_us < listener->distance_us)
 		listener->distance_us = took_us;
 	else
-		listener->distance_us += Min(took_us - listener->distance_us, NEAR_US) / SLOWLY;
+		listener->distance_us += Min(took_us - listener->distance_us, NEAR_US) / SMOOTHING_DIVISOR;
 }
 
 static void
@@ -75,14 +86,15 @@ note_answer(uint32 node_id)
 {
 	Listener   *listener = find_listener(node_id);
 
+	/* With several reports outstanding, it is not known which one this reply is for. */
 	if (listener->unanswered == 1)
-		note_round_trip(listener, monotonic_us() - listener->told_at);
+		note_round_trip(listener, monotonic_us() - listener->sent_at);
 	listener->unanswered = 0;
 	listener->silent_since = 0;
 }
 
 static void
-tell(uint32 node_id)
+send_report(uint32 node_id)
 {
 	uint8	   *frame = worker_frame_buffer(TRANSPORT_ANSWER_BYTES);
 	Listener   *listener = find_listener(node_id);
@@ -90,14 +102,15 @@ tell(uint32 node_id)
 
 	if (transport_peer_version(node_id) < REPORTS_VERSION)
 	{
-		*listener = (Listener) {.node_id = node_id};	/* the link is down, which shows by itself, or an older build has nothing to say */
+		/* The link is down, which is shown anyway, or the peer is too old for reports. */
+		*listener = (Listener) {.node_id = node_id};
 		return;
 	}
 	length = known_nodes_write(node_id, frame, TRANSPORT_ANSWER_BYTES);
 	if (length == 0 || !transport_send(node_id, frame, length, true))
 		return;
 	if (listener->unanswered++ == 0)
-		listener->told_at = monotonic_us();
+		listener->sent_at = monotonic_us();
 }
 
 /* A session waits for the others to apply an entry: ask them often, with one question at a time. */
@@ -116,7 +129,7 @@ ask_for_progress(uint64 now_ms)
 
 		if (known_nodes_find(node_id, &node) && node.report.applied_index < awaited_index &&
 			!worker.config.members[i].is_witness && find_listener(node_id)->unanswered == 0)
-			tell(node_id);
+			send_report(node_id);
 	}
 }
 
@@ -137,7 +150,7 @@ reports_exchange(void)
 	next_round_ms = now_ms + REPORT_INTERVAL_MS * Max(1, worker.config.member_count / FEW_MEMBERS);
 	for (int i = 0; i < worker.config.member_count; i++)
 		if (worker.config.members[i].node_id != worker.journal_identity.node_id)
-			tell(worker.config.members[i].node_id);
+			send_report(worker.config.members[i].node_id);
 	failover_watch_look();
 }
 
@@ -154,7 +167,7 @@ reports_answer(uint32 from, const uint8 *frame, size_t length, uint8 *buffer, si
 	return known_nodes_read(from, true, frame, length) ? known_nodes_write(from, buffer, capacity) : 0;
 }
 
-/* ---- what follows from them ---- */
+/* ---- distance and lag ---- */
 
 static int64
 distance_us(uint32 node_id)
@@ -195,7 +208,7 @@ reports_note_chosen(const PaxosStatus *status)
 	index_times_note(&chosen_times, Max(status->chosen_slot, status->leader_chosen_slot), (int64) worker_now_ms());
 }
 
-/* What was known to be chosen at that time. */
+/* Returns the highest index that was known to be chosen at that time. */
 static uint64
 chosen_at(int64 time_ms)
 {
@@ -228,7 +241,7 @@ reports_lag_of(const KnownNode *node)
 	return lag_ms_at(node->report.applied_index, node->said_at / 1000 - reports_round_trip_ms(node->report.node_id));
 }
 
-/* How far a member is behind; of one that still reports, at the time of its report. */
+/* Computes a member's lag as of time_ms. */
 static void
 measure_lag(MemberState *member, int64 time_ms)
 {
@@ -270,6 +283,8 @@ reports_fill_member(MemberState *member)
 	if (!known_nodes_find(member->node_id, &node) || !node.report.has_applied_index)
 		return;
 	member->applied_index = node.report.applied_index;
+
+	/* Measure as of the report if it is recent.  A silent node's lag keeps growing. */
 	measure_lag(member, known_node_is_fresh(&node) ? node.said_at / 1000 : now_ms);
 }
 
@@ -298,7 +313,10 @@ reports_note_admission(uint64 config_index)
 		known_nodes_set_joining(true);
 }
 
-/* What was written during its copy comes after its admission, so it must also catch up. */
+/*
+ * Clears the joining flag once the node has caught up.  Its admission is not enough, since the
+ * writes made during its initial sync come after that entry.
+ */
 void
 reports_follow_join(const PaxosStatus *status)
 {
@@ -307,7 +325,10 @@ reports_follow_join(const PaxosStatus *status)
 	if (!known_nodes_self_is_joining() || !status->has_quorum || lacks_admission() || awaits_promotion())
 		return;
 
-	/* Under steady writes it never has everything.  Lag is known only once it has watched the log. */
+	/*
+	 * Under steady writes the node never has every entry, so a small lag suffices.  The lag is
+	 * known only after the node has watched the log for a while.
+	 */
 	is_close_behind = chosen_at((int64) worker_now_ms() - JOINED_LAG_MS) >= admission_index &&
 		reports_own_lag_ms() < JOINED_LAG_MS;
 	if (is_close_behind || turn_applied_index() >= Max(status->chosen_slot, status->leader_chosen_slot))

@@ -1,9 +1,9 @@
 /*
  * skipping.c
- *	  Proposes that an entry which no node can apply is to take no effect (quorum.skip_entry).
+ *	  Proposes to skip an entry that no node can apply (quorum.skip_entry).
  *
- * Process: consensus worker.  While entries cannot be applied the queue of the backends is closed, and rightly so.  This one has to pass all the same, so it comes by a
- * place of its own.
+ * Process: consensus worker.  While apply has stopped, the proposal queue is closed.  This request
+ * must get through anyway, so it has its own field in shared memory.
  *
  * Locks: none.
  */
@@ -13,7 +13,9 @@
 #include "ipc/proposal_queue.h"
 #include "log/entries/writeset.h"
 
-/* As long as nobody leads it waits; if it is lost on the way, whoever asked asks again. */
+/*
+ * The request waits while there is no quorum.  If the proposal is lost, the requester repeats it.
+ */
 void
 skip_on_request(const PaxosStatus *status)
 {

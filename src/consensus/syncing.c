@@ -1,14 +1,19 @@
 /*
  * syncing.c
- *	  Makes what the core wrote down durable, and tells it.  Process: the consensus worker.
+ *	  Makes the core's journal records durable, and reports that to the core.
  *
- * A thread does it (journal/journal_writer.c), one batch at a time, and what is appended meanwhile
- * is the next batch.  So the worker keeps answering other nodes however long a sync takes.
+ * Process: consensus worker.
  *
- * One follower, the first by its number, spares the commit that waits for it that detour, and waits for the disk itself, as long as that is a
- * matter of a moment.  When one day the disk takes longer, hardly anybody is held up: the leader and the other followers, who do not wait, are a majority that hears
- * each other without this node.  That must hold where all disks stop at once, as they do on machines that share one.  From then on it does as they do, until the
- * disk has been fast for a while.  That is why the leader never waits itself, and nobody does as some node is not there.
+ * A thread does the syncs (journal/journal_writer.c), one batch at a time, and the records appended
+ * meanwhile form the next batch.  So the worker keeps answering other nodes however long a sync
+ * takes.
+ *
+ * One follower, the one with the lowest node ID, saves commits the handoff to the thread: it syncs
+ * in the worker itself as long as syncs are fast.  If its disk stalls, the leader and the other
+ * followers are still a responsive majority.  That must hold even if all disks stall at once, as on
+ * shared storage.  So the leader never syncs in the worker, and no node does while a voter is
+ * unreachable.  After a slow sync, this follower also uses the thread until its disk has been fast
+ * for a while.
  *
  * Invariant: PERSISTED is given only after fdatasync returned for every record up to that number.
  *
@@ -19,12 +24,15 @@
 #include "base/util/monotonic_clock.h"
 #include "consensus/worker_internal.h"
 
-#define SLOW_US 20000			/* a sync that takes longer … */
-#define WARY_US 10000000		/* … keeps the worker from waiting for one for this time */
+#define SLOW_US 20000			/* a sync that takes longer is slow */
+#define WARY_US 10000000		/* after a slow sync, use only the thread for this long */
 
 static int64 last_slow_us = 0;
 
-/* A disk that becomes slow is to be seen with its first sync, and not only while that lasts: a long one counts at once, and fades. */
+/*
+ * Records the duration of a sync.  The recent value rises at once and decays gradually, so that a
+ * slow disk shows with its first slow sync and stays visible after it.
+ */
 static void
 note_duration(void)
 {
@@ -52,7 +60,7 @@ tell_core(uint64 record)
 	worker_step(&event);
 }
 
-/* ---- while the worker goes on ---- */
+/* ---- in the thread ---- */
 
 void
 syncing_begin(void)
@@ -80,7 +88,7 @@ syncing_end(void)
 	tell_core(worker.syncing_record);
 }
 
-/* ---- at once ---- */
+/* ---- in the worker ---- */
 
 static bool
 others_can_do_without(const PaxosStatus *status)
@@ -91,7 +99,11 @@ others_can_do_without(const PaxosStatus *status)
 	{
 		const PaxosPeerStatus *peer = &status->peers[i];
 
-		if (peer->is_voter && (!peer->link_up || (peer->node_id != status->leader_id && peer->node_id < worker.journal_identity.node_id)))
+		/* Every voter must be reachable, and no other follower may have a lower ID. */
+		if (peer->is_voter &&
+			(!peer->link_up ||
+			 (peer->node_id != status->leader_id &&
+			  peer->node_id < worker.journal_identity.node_id)))
 			return false;
 	}
 	return true;
@@ -100,7 +112,8 @@ others_can_do_without(const PaxosStatus *status)
 void
 syncing_at_once(const PaxosStatus *status)
 {
-	if (!worker.must_sync || worker.is_syncing || !others_can_do_without(status) || monotonic_us() - last_slow_us < WARY_US)
+	if (!worker.must_sync || worker.is_syncing || !others_can_do_without(status) ||
+		monotonic_us() - last_slow_us < WARY_US)
 		return;
 	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) monotonic_us());
 	if (!journal_sync_little(worker.journal))

@@ -2,16 +2,23 @@
  * thrift_trial.c
  *	  See thrift_trial.h.
  *
- * Two windows of time behind each other are a pair: one for each way.  The way in which commits have waited less wins it; if it is close, to ask a quorum first does.
- * So neither one slow disk write nor a change of the load decides anything.  The way that has won more pairs is used in between.
+ * Two consecutive time windows form a pair, one for each method.  The method with the shorter
+ * commit wait wins the pair, and the thrifty quorum wins a close result.  So neither one slow disk
+ * write nor a change in load decides the choice.  Between trials, the method that has won more
+ * pairs is used.
  */
 #include "consensus/thrift_trial.h"
 
-#define WINDOW_US 100000		/* the period of a container's processor quota, so that each window has one of its stops */
-#define FEW_COMMITS 16			/* with no more in WINDOW_US there is nothing to spare, nor to measure */
-#define THRIFT_ALLOWANCE 1.1	/* where processors are short, the work that is spared hardly shows in the wait for the quorum, but in all else */
+/* The period of a container's CPU quota, so that each window includes one throttling pause. */
+#define WINDOW_US 100000
+#define FEW_COMMITS 16			/* with no more per window, there is nothing to save or measure */
+
+/*
+ * When CPUs are scarce, the saved work speeds up everything else more than the wait for the quorum.
+ */
+#define THRIFT_ALLOWANCE 1.1
 #define LARGEST_BALANCE 4
-#define REST_WINDOWS 50			/* while the way in use goes on winning */
+#define REST_WINDOWS 50			/* between pairs, while the current method keeps winning */
 
 static void
 end_pair(ThriftTrial *trial, double wait_us)
@@ -27,7 +34,9 @@ end_pair(ThriftTrial *trial, double wait_us)
 		trial->balance--;
 	trial->is_thrifty = trial->balance > 0;
 	trial->other_wait_us = 0;
-	trial->rest = thrift_wins == was_thrifty && (trial->balance == LARGEST_BALANCE || trial->balance == -LARGEST_BALANCE) ? REST_WINDOWS : 0;
+	trial->rest = thrift_wins == was_thrifty &&
+		(trial->balance == LARGEST_BALANCE || trial->balance == -LARGEST_BALANCE) ?
+		REST_WINDOWS : 0;
 }
 
 static void
@@ -55,7 +64,10 @@ end_window(ThriftTrial *trial, int64_t duration_us, uint64_t commits, uint64_t w
 	}
 }
 
-/* After a pause the way that has won is taken up as soon as there is enough to do, not with the next window. */
+/*
+ * After a pause, resume the winning method as soon as there is enough load, without waiting for the
+ * window to end.
+ */
 static bool
 ends_pause(const ThriftTrial *trial, uint64_t commits)
 {

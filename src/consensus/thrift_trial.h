@@ -1,9 +1,10 @@
 /*
  * thrift_trial.h
- *	  Is it faster to ask a quorum first, or all members at once?  The leader tries both out.
+ *	  Measures on the leader whether a thrifty quorum is faster than asking all members at once.
  *
- * To ask a quorum first spares all nodes work, but a commit then waits for certain members, not for whoever is the fastest (core/thrift.c).  Which of the two counts for more
- * follows from the machines, from what they share, and from how much there is to do.
+ * A thrifty quorum saves work on all nodes, but a commit then waits for particular members instead
+ * of the fastest ones (core/thrift.c).  Which effect dominates depends on the machines, the
+ * resources that they share, and the load.
  *
  * Pure: no Postgres, no clock, no globals.  Process: consensus worker, tests.
  */
@@ -13,20 +14,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* All zero at the beginning. */
+/* Initialize to zeros. */
 typedef struct ThriftTrial
 {
-	int64_t		began_us;		/* the current window of time; commits and waited_us are of its beginning */
+	int64_t		began_us;		/* start of the current window, and the totals at that time */
 	uint64_t	commits;
 	uint64_t	waited_us;
-	bool		is_thrifty;		/* a quorum is asked first in it */
-	bool		is_paused;		/* the one before had few commits */
-	double		other_wait_us;	/* how long commits waited in the one before, if the two are a pair; 0: they are not */
-	int			balance;		/* pairs that thrift has won, less those that it has lost, within bounds */
-	int			rest;			/* so many windows until the next pair */
+	bool		is_thrifty;		/* the current window uses a thrifty quorum */
+	bool		is_paused;		/* the previous window had few commits */
+	double		other_wait_us;	/* mean wait in the first window of this pair, or 0 */
+	int			balance;		/* thrift's wins minus its losses, within bounds */
+	int			rest;			/* windows until the next pair */
 } ThriftTrial;
 
-/* How many commits there have been, and how long all of them have waited in sum.  True: a quorum is to be asked first, until this is called again. */
+/*
+ * Takes running totals of commits and of their wait time.  Returns true if a thrifty quorum should
+ * be used until the next call.
+ */
 extern bool thrift_trial_run(ThriftTrial *trial, int64_t now_us, uint64_t commits, uint64_t waited_us);
 
 #endif							/* QUORUM_THRIFT_TRIAL_H */

@@ -1,55 +1,84 @@
 /*
  * lease.c
- *	  Reads on the leader without a round: what a node promises with its answer to a heartbeat, and how long the leader may rely on it.
+ *	  The leader lease, which lets the leader serve reads without a round of messages.
  *
- * Process: consensus worker, tests.  Must never make a write depend on a clock: what is chosen rests on ballots alone.  A clock that lies can make a read stale, nothing
- * else.
+ * Process: consensus worker, tests.  Must never make a write depend on a clock: what is chosen
+ * depends on ballots alone.  A faulty clock can make a read stale, and nothing else.
  *
- * The idea (Gray and Cheriton 1989; Ongaro 2014, section 6.4.1): a heartbeat says for how long its answer is to bind.  Who answers promises no other ballot for so long, by
- * its own clock, and says so.  The leader serves reads for a little less than that, by its own clock, from the moment at which it sent the heartbeat.
+ * The idea (Gray and Cheriton 1989; Ongaro 2014, section 6.4.1): a heartbeat asks its receiver to
+ * promise no other ballot for a stated time, by the receiver's clock.  The receiver is then
+ * "bound", and confirms that in its reply.  The leader serves reads for slightly less than that
+ * time, by its own clock, counted from when it sent the heartbeat.
  *
- * Rules.  L is lease_ms of the leader, LONGEST is longest_lease_ms, d is clock_drift_percent.
- *	 1. Whoever follows a HEARTBEAT promises no other ballot, its own included, until L after its arrival, voter or not.
- *	 2. That holds whatever becomes of link, leader or role.  Only a newer HEARTBEAT or HAND_OVER of the same ballot changes it.  sent_ms says which is newer; of the same
- *		millisecond a release is.
- *	 3. Who was started promises nobody anything for LONGEST: it may have been bound just before.  Exceptions: the first start of a journal, and a sole voter's
- *		promise to itself, unless it has accepted a configuration of three voters.
- *	 4. Who comes to follow a higher ballot promises nothing to anybody until the older promise has run out, not to the new leader either.  It may accept its values.
- *	 5. A PREPARE that comes too early is kept, and answered when it may be; so is a HAND_OVER.  Else they would come again after a resend interval, which may be long.
- *	 6. Who is bound says no to pre-votes, and campaigns when its time is over (election.c).  That is for speed alone.
- *	 7. A REPORT says for how long its sender is bound since the heartbeat that it answers.  A heartbeat in a frame of an older version binds nobody, and releases nobody.
- *	 8. The lease lasts as long as a majority, the leader included, is bound.  It is counted anew after each step, with the configuration in force.  There is none before the
- *		leader is ready, and none once it is no voter.  A sole voter's never ends.
- *	 9. Before HAND_OVER goes out the lease is over, and all are released.  If the leader goes on after all, only answers to later heartbeats count.
- *	10. The leader itself may promise another ballot at any time: it steps down in that very step, which ends the lease.
- *	11. The host publishes whatever ends a lease before any message of that step leaves (published_state.c).
- *	12. A reader looks at the lease, then at the index beside it, then at the clock (ipc/read_lease.h).
- *	13. That index covers what other nodes may know to be chosen (told_slot), and what an earlier leader may have told them (ready_slot).  What this node alone knows need not be
- *		waited for: only its own clients can have heard of it, and for them the host looks itself (turn_told_index in ipc/turn.h).
+ * Rules.  L is the leader's lease_ms, LONGEST is longest_lease_ms, and d is clock_drift_percent.
+ *	 1. A node that follows a HEARTBEAT, voter or not, promises no other ballot, not even its own,
+ *		until L after the heartbeat arrived.
+ *	 2. That holds whatever happens to the link, the leader or the node's role.  Only a newer
+ *		HEARTBEAT or HAND_OVER of the same ballot changes it.  sent_ms decides which is newer;
+ *		within one millisecond, a release counts as the newer.
+ *	 3. After a start, a node promises nothing for LONGEST, since it may have been bound just
+ *		before.  The exceptions are the first start of a journal, and a sole voter's promise to
+ *		itself, unless it has accepted a configuration of three voters.
+ *	 4. A node that starts to follow a higher ballot promises nothing, even to the new leader, until
+ *		its binding to the older ballot has expired.  It may accept the new leader's values.
+ *	 5. A PREPARE or HAND_OVER that arrives too early is kept, and answered as soon as that is
+ *		allowed.  Otherwise it would have to wait for the resend interval, which may be long.
+ *	 6. A bound node rejects pre-votes, and campaigns only once its binding has expired
+ *		(election.c).  This rule is only for speed.
+ *	 7. A REPORT states how long its sender is bound, counted from the heartbeat that it answers.  A
+ *		heartbeat in a frame of an older version neither binds nor releases a node.
+ *	 8. The lease lasts as long as a majority, including the leader, is bound.  It is computed again
+ *		after each step, from the current configuration.  There is no lease before the leader is
+ *		ready, or once it is no longer a voter.  A sole voter's lease never ends.
+ *	 9. Before it sends HAND_OVER, the leader ends its lease and releases all nodes.  If it then
+ *		continues to lead, only replies to later heartbeats count.
+ *	10. The leader itself may promise another ballot at any time: it steps down in the same step,
+ *		which ends the lease.
+ *	11. The host publishes the end of a lease before it sends any message of that step
+ *		(published_state.c).
+ *	12. A reader reads the lease, then the index that goes with it, then the clock
+ *		(ipc/read_lease.h).
+ *	13. That index covers the slots that other nodes may know to be chosen (told_slot), and those
+ *		that an earlier leader may have announced (ready_slot).  A read need not wait for slots that
+ *		only this node knows to be chosen: only its own clients can have seen them, and the host
+ *		covers those itself (turn_told_index in ipc/turn.h).
  *
- * Proof that nothing new is chosen behind the leader's back meanwhile.  Ballot b leads under configuration c, and of c's voters a majority Q is bound to b.  Something
- * new can be chosen in a higher ballot only in a slot behind what b has chosen.  So it is chosen under c, or under the one configuration that b may have proposed after c.
- * A majority of either shares a voter with Q, since at most one voter differs (config.c).  That voter had to promise the higher ballot, which rules 1 to 4 forbid.
- *	 - If that voter is b's leader itself, rule 10 has ended its lease before anybody could hear of the promise.
- *	 - If b's leader is no voter of the next configuration, as many others are in Q as a majority there needs.
- *	 - Rule 4 is for a leader that was elected under an older configuration than c: it needs the promise of a voter in Q to get further.
- *	 - A sole voter may promise itself a ballot at once: whoever led beside it had delivered the configuration that made it one, and was no voter any more.  If it is sole
- *	   voter only as far as it knows, all that it can choose so is chosen already.
- *	 - A sole voter may gain two voters in one step, and these two are a majority without it.  But its own vote alone chooses
- *	   that configuration, and it delivers it in the step in which the vote becomes durable, before it can tell anybody.  So
- *	   while it is a ready leader under c, no node has the next configuration, and none can propose under it.  The same holds
- *	   for reads confirmed by a round or a probe.
- *	 - After a restart it may have forgotten that this configuration is chosen, and that it was bound to a leader elected by
- *	   the other two.  Its own promise would later count toward a majority of the three, so rule 3 makes no exception for it.
- *	   It can tell, because it finds its own acceptance of the configuration in its journal.
- *	 - quorum.force_new_cluster() makes a sole voter without the others' leave.  Its worker starts anew for that, after longer than LONGEST.
- * The clocks: a peer that is bound for n ms of its own clock is so for n / (1 + d) at least, and the leader's clock may show (1 - d) times that.  It is more than n (1 - 2 d).
+ * Proof that nothing new is chosen without the leader's knowledge during the lease.  Ballot b leads
+ * under configuration c, and a majority Q of c's voters is bound to b.  A higher ballot can choose
+ * a new value only in a slot after those that b has chosen.  So the value is chosen under c, or
+ * under the one configuration that b may have proposed after c.  A majority of either shares a
+ * voter with Q, since they differ by at most one voter (config.c).  That voter would have had to
+ * promise the higher ballot, which rules 1 to 4 forbid.
+ *	 - If that voter is b's leader, rule 10 ended its lease before any node could learn of the
+ *	   promise.
+ *	 - If b's leader is not a voter in the next configuration, the other members of Q still
+ *	   intersect every majority of it.
+ *	 - Rule 4 covers a leader that was elected under a configuration older than c: it cannot get
+ *	   further without the promise of a voter in Q.
+ *	 - A sole voter may promise its own ballot at once: any other leader had delivered the
+ *	   configuration that made this node the sole voter, and so was no longer a voter.  If the node
+ *	   only believes that it is the sole voter, all that it can choose alone is chosen already.
+ *	 - A sole voter may gain two voters in one step, and these two are a majority without it.  But
+ *	   its own vote alone chooses that configuration, and it delivers it in the step in which the
+ *	   vote becomes durable, before it can send any message.  So while it is a ready leader under c,
+ *	   no node has the next configuration, and none can propose under it.  The same holds for reads
+ *	   confirmed by a round or a probe.
+ *	 - After a restart it may no longer know that this configuration is chosen, or that it was bound
+ *	   to a leader elected by the other two.  Its own promise would later count toward a majority of
+ *	   the three, so rule 3 makes no exception for it.  It recognizes the case by finding its own
+ *	   acceptance of the configuration in its journal.
+ *	 - quorum.force_new_cluster() creates a sole voter without the consent of the others.  Its
+ *	   worker restarts for that, after a delay longer than LONGEST.
+ *
+ * Clock drift: a peer that is bound for n ms of its own clock is bound for at least n / (1 + d) ms
+ * of real time.  In that time the leader's clock advances by at least n (1 - d) / (1 + d), which is
+ * more than n (1 - 2 d).
  */
 #include "paxos_internal.h"
 
-/* ---- who answers ---- */
+/* ---- followers ---- */
 
-/* Clocks are read in whole milliseconds, rounded down: one more makes up for that. */
+/* Clock readings are rounded down to whole milliseconds, so add one. */
 static uint64_t
 end_of(const PaxosCore *core, uint64_t duration_ms)
 {
@@ -63,11 +92,12 @@ lease_begin_life(PaxosCore *core)
 		core->bound_to_none_ms = end_of(core, core->settings.longest_lease_ms);
 }
 
-/* From when on a ballot may be promised. */
+/* Returns the earliest time at which this node may promise the ballot. */
 static uint64_t
 promise_ms(const PaxosCore *core, PaxosBallot ballot)
 {
-	return ballot_equal(core->bound_ballot, ballot) ? core->bound_to_none_ms : max_u64(core->bound_to_none_ms, core->bound_until_ms);
+	return ballot_equal(core->bound_ballot, ballot) ? core->bound_to_none_ms :
+		max_u64(core->bound_to_none_ms, core->bound_until_ms);
 }
 
 bool
@@ -124,7 +154,10 @@ lease_deadline(const PaxosCore *core)
 	return core->is_handed_over ? min_u64(promise_at_ms, lease_free_ms(core)) : promise_at_ms;
 }
 
-/* A HEARTBEAT that is followed, or a HAND_OVER, which asks for nothing and so releases. */
+/*
+ * Handles a HEARTBEAT that this node follows, or a HAND_OVER, which releases the node because it
+ * asks for no lease.
+ */
 void
 lease_on_heartbeat(PaxosCore *core, const PaxosMessage *message)
 {
@@ -135,18 +168,22 @@ lease_on_heartbeat(PaxosCore *core, const PaxosMessage *message)
 		core->bound_to_none_ms = max_u64(core->bound_to_none_ms, core->bound_until_ms);
 		core->bound_ballot = message->ballot;
 	}
-	else if (message->sent_ms < core->bound_sent_ms || (message->sent_ms == core->bound_sent_ms && core->bound_for_ms == 0))
+	else if (message->sent_ms < core->bound_sent_ms ||
+			 (message->sent_ms == core->bound_sent_ms && core->bound_for_ms == 0))
 		return;
 	if (message->lease_ms > 0 && !ballot_equal(core->postponed_ballot, message->ballot))
-		core->postponed_from = 0;	/* the leader lives: whoever wants to be another asks again */
+		core->postponed_from = 0;	/* the leader is alive; the candidate can retry */
 	if (message->lease_ms > 0)
-		core->is_handed_over = false;	/* the leader has thought better of it */
+		core->is_handed_over = false;	/* the leader has canceled the switchover */
 	core->bound_sent_ms = message->sent_ms;
 	core->bound_for_ms = min_u64(message->lease_ms, core->settings.longest_lease_ms);
 	core->bound_until_ms = core->bound_for_ms == 0 ? 0 : end_of(core, core->bound_for_ms);
 }
 
-/* What the answer to the heartbeat of sent_ms is to say.  A later one that binds is as good, since the leader counts from the sending. */
+/*
+ * Returns the duration to report in the reply to the heartbeat sent at sent_ms.  A binding by a
+ * later heartbeat serves as well, since the leader counts from the time of sending.
+ */
 uint64_t
 lease_bound_for_ms(const PaxosCore *core, uint64_t sent_ms)
 {
@@ -155,7 +192,7 @@ lease_bound_for_ms(const PaxosCore *core, uint64_t sent_ms)
 	return is_bound && sent_ms != 0 && sent_ms <= core->bound_sent_ms ? core->bound_for_ms : 0;
 }
 
-/* ---- who leads ---- */
+/* ---- leader ---- */
 
 static void
 forget_answers(PaxosCore *core)
@@ -182,10 +219,13 @@ lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message)
 {
 	uint64_t	lease_ms = min_u64(message->lease_ms, core->settings.lease_ms);
 
-	if (lease_ms == 0 || message->sent_ms == 0 || message->sent_ms < core->lease_from_ms || message->sent_ms > core->now_ms)
+	if (lease_ms == 0 || message->sent_ms == 0 || message->sent_ms < core->lease_from_ms ||
+		message->sent_ms > core->now_ms)
 		return;
-	peer->lease_until_ms = max_u64(peer->lease_until_ms,
-								   message->sent_ms + lease_ms * (100 - 2 * (uint64_t) core->settings.clock_drift_percent) / 100);
+	peer->lease_until_ms =
+		max_u64(peer->lease_until_ms,
+				message->sent_ms +
+				lease_ms * (100 - 2 * (uint64_t) core->settings.clock_drift_percent) / 100);
 }
 
 bool
@@ -205,7 +245,10 @@ lease_take_up_again(PaxosCore *core)
 		core->lease_from_ms = core->now_ms + 1;
 }
 
-/* Until when a majority, this node included, is bound to its ballot, by its clock; 0: there is none. */
+/*
+ * Returns the time, by this node's clock, until which a majority that includes this node is bound
+ * to its ballot; 0 if there is no such majority.
+ */
 static uint64_t
 quorum_until_ms(const PaxosCore *core)
 {

@@ -1,13 +1,15 @@
 /*
  * patience.c
- *	  What of the time that passes is nobody's silence: this node was busy, and heard nobody; or what it has sent waits in its own host.
+ *	  Extends timeouts by time for which a peer is not to blame: this node was too busy to receive,
+ *	  or its messages were still queued on its own host.
  *
- * Process: consensus worker, tests.  Must never decide anything by itself: it only puts off what others conclude from time.  So the protocol's safety does not
- * rest on it, and nothing that is claimed to be fresh does.
+ * Process: consensus worker, tests.  Must never decide anything: it only postpones timeouts.
+ * Neither the safety of the protocol nor the freshness of reads depends on it.
  *
  * Invariants
- *	 1. What is excused is bounded by an election timeout, counted from the last sign of life: a host that is busy all the time still finds out that it is alone.
- *	 2. Nothing is sent again to a peer for which the first copy still waits.
+ *	 1. The excused time is at most one election timeout, counted from the last sign of life.  So a
+ *		host that is always busy still detects that it is isolated.
+ *	 2. A message is not resent to a peer while the first copy is still queued.
  */
 #include "paxos_internal.h"
 
@@ -43,7 +45,7 @@ patience_excuse(PaxosCore *core, uint64_t elapsed_ms)
 	}
 }
 
-/* The time for an answer begins when the last of it has left. */
+/* Data for the peer is still queued.  The timeout for its reply starts once all of it is sent. */
 void
 patience_on_traffic(PaxosCore *core, uint32_t peer_id)
 {

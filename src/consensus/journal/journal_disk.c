@@ -1,14 +1,16 @@
 /*
  * journal_disk.c
- *	  Makes batches of the journal's records durable, and looks after its segments; see journal_disk.h.
+ *	  Makes batches of journal records durable, and manages the segments; see journal_disk.h.
  *
- * One pwrite per segment concerned, and one fdatasync.  Segments are preallocated and zeroed (journal_segment.c), so that neither changes a file's length:
- * fdatasync has nothing to write but the data.
+ * A batch takes one pwrite and one fdatasync for each segment that it touches.  Segments are
+ * preallocated and zeroed (journal_segment.c), so a write does not change a file's length, and
+ * fdatasync has only the data to flush.
  *
  * Invariants
- *	 1. Only the segment that `fd` is open on may hold writes that were not synced: it is synced before another one is opened.
- *	 2. last_segment exists durably; a segment is written to only when it is at or below it (journal.c, invariant 4).
- *	 3. Segments go only when what says so is durable.
+ *	 1. Only the segment that `fd` is open on may have unsynced writes: it is synced before another
+ *		one is opened.
+ *	 2. last_segment exists durably, and no later segment is written to (journal.c, invariant 4).
+ *	 3. Segments are removed only after the record that makes them obsolete is durable.
  *
  * Locks: none.
  */
@@ -22,7 +24,8 @@
 #include "consensus/journal/journal_disk.h"
 
 /*
- * The next segment is made while this one fills: PREPARE_RATIO bytes for each byte that was written, in pieces of PREPARE_STEP_BYTES.
+ * The next segment is prepared while the current one fills: PREPARE_RATIO bytes for each byte
+ * written, in steps of at least PREPARE_STEP_BYTES.
  */
 #define PREPARE_RATIO 4
 #define PREPARE_STEP_BYTES (256 * 1024)
@@ -42,7 +45,7 @@ sync_open_segment(JournalDisk *disk, JournalFailure *failure)
 	return true;
 }
 
-/* Invariant 1. */
+/* Syncs the open segment before it opens another (invariant 1). */
 static bool
 switch_to_segment(JournalDisk *disk, uint64 segment_number, JournalFailure *failure)
 {
@@ -65,7 +68,8 @@ lengthen_open_segment(JournalDisk *disk, uint32 segment_bytes, JournalFailure *f
 {
 	if (disk->fd_bytes >= segment_bytes)
 		return true;
-	if (!segment_zero(disk->fd, disk->fd_path, disk->fd_bytes, segment_bytes, failure) || !segment_fsync(disk->fd, disk->fd_path, failure))
+	if (!segment_zero(disk->fd, disk->fd_path, disk->fd_bytes, segment_bytes, failure) ||
+		!segment_fsync(disk->fd, disk->fd_path, failure))
 		return false;
 	disk->total_bytes += segment_bytes - disk->fd_bytes;
 	disk->fd_bytes = segment_bytes;
@@ -79,13 +83,14 @@ note_new_segment(JournalDisk *disk)
 	disk->total_bytes += JOURNAL_SEGMENT_BYTES;
 }
 
-/* Invariant 2: called before the SEGMENT_END that points to it is written. */
+/* Creates segments before the SEGMENT_END record that points to them is written (invariant 2). */
 static bool
 make_segments_up_to(JournalDisk *disk, uint64 segment_number, JournalFailure *failure)
 {
 	while (disk->last_segment < segment_number)
 	{
-		if (segment_prepare(&disk->preparation, disk->directory, disk->format, disk->last_segment + 1, JOURNAL_SEGMENT_BYTES,
+		if (segment_prepare(&disk->preparation, disk->directory, disk->format,
+							disk->last_segment + 1, JOURNAL_SEGMENT_BYTES,
 							failure) != SEGMENT_READY)
 			return false;
 		note_new_segment(disk);
@@ -97,10 +102,12 @@ make_segments_up_to(JournalDisk *disk, uint64 segment_number, JournalFailure *fa
 static bool
 write_span(JournalDisk *disk, const JournalBatch *batch, const JournalSpan *span, JournalFailure *failure)
 {
-	if (!switch_to_segment(disk, span->segment_number, failure) || !lengthen_open_segment(disk, span->segment_bytes, failure))
+	if (!switch_to_segment(disk, span->segment_number, failure) ||
+		!lengthen_open_segment(disk, span->segment_bytes, failure))
 		return false;
 	disk->fd_is_dirty = true;
-	return segment_write(disk->fd, disk->fd_path, batch->bytes + span->batch_offset, span->length, span->offset, failure);
+	return segment_write(disk->fd, disk->fd_path, batch->bytes + span->batch_offset, span->length,
+						 span->offset, failure);
 }
 
 bool
@@ -120,17 +127,19 @@ disk_has_little_to_do(const JournalDisk *disk, const JournalBatch *batch)
 {
 	const JournalSpan *span = batch->spans;
 
-	return batch->span_count == 1 && disk->fd >= 0 && disk->fd_segment == span->segment_number && disk->fd_bytes >= span->segment_bytes &&
+	return batch->span_count == 1 && disk->fd >= 0 && disk->fd_segment == span->segment_number &&
+		disk->fd_bytes >= span->segment_bytes &&
 		batch->gone_end == 0 && disk->prepare_credit_bytes + (uint64) batch->used * PREPARE_RATIO < PREPARE_STEP_BYTES;
 }
 
-/* ---- afterwards ---- */
+/* ---- maintenance after a batch ---- */
 
 JournalChore
 disk_chore_of(const JournalBatch *batch)
 {
 	JournalChore chore = {
-		.append_segment = batch->end.segment_number, .append_offset = batch->end.offset, .gone_first = batch->gone_first, .gone_end = batch->gone_end
+		.append_segment = batch->end.segment_number, .append_offset = batch->end.offset,
+		.gone_first = batch->gone_first, .gone_end = batch->gone_end
 	};
 
 	return chore;
@@ -150,9 +159,9 @@ disk_read_ahead(const JournalDisk *disk, const JournalChore *chore)
 #endif
 }
 
-/* They count no more. */
+/* Subtracts the sizes of the obsolete segments from total_bytes. */
 static bool
-forget_bytes_of_segments(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure)
+subtract_obsolete_segments(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure)
 {
 	for (uint64 number = chore->gone_first; number < chore->gone_end; number++)
 	{
@@ -173,7 +182,7 @@ forget_bytes_of_segments(JournalDisk *disk, const JournalChore *chore, JournalFa
 bool
 disk_drop_segments(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure)
 {
-	return forget_bytes_of_segments(disk, chore, failure) &&
+	return subtract_obsolete_segments(disk, chore, failure) &&
 		segment_recycle(&disk->preparation, disk->directory, chore->gone_first, chore->gone_end, failure);
 }
 
@@ -183,13 +192,15 @@ disk_prepare_next(JournalDisk *disk, const JournalChore *chore, JournalFailure *
 	uint32		budget_bytes;
 	SegmentStep step;
 
+	/* Prepare no more than one segment ahead. */
 	if (disk->last_segment > chore->append_segment)
 		disk->prepare_credit_bytes = 0;
 	if (disk->prepare_credit_bytes < PREPARE_STEP_BYTES)
 		return true;
 	budget_bytes = (uint32) Min(disk->prepare_credit_bytes, JOURNAL_SEGMENT_BYTES);
 	disk->prepare_credit_bytes = 0;
-	step = segment_prepare(&disk->preparation, disk->directory, disk->format, disk->last_segment + 1, budget_bytes, failure);
+	step = segment_prepare(&disk->preparation, disk->directory, disk->format,
+						   disk->last_segment + 1, budget_bytes, failure);
 	if (step == SEGMENT_READY)
 		note_new_segment(disk);
 	return step != SEGMENT_FAILED;

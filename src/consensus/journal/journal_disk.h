@@ -1,10 +1,12 @@
 /*
  * journal_disk.h
- *	  The journal's files as they are written to: batches of records become durable, segments come and go.  Private to this folder.
+ *	  Writes the journal's files: makes batches of records durable, and creates and removes
+ *	  segments.  Private to this directory.
  *
- * Whoever calls it has the disk to himself: the consensus worker until the writer runs, the writer's thread from then on, which lends it to the worker while it has
- * nothing to do (journal_writer.h).  So it raises no
- * error, allocates nothing and writes no log, but says what failed.
+ * The caller must have exclusive use of the JournalDisk.  It belongs to the consensus worker until
+ * the writer thread starts, and then to the thread; the worker may borrow it while the thread is
+ * idle (journal_writer.h).  Because they run in a thread, these functions never raise an error,
+ * allocate memory or log.  They describe a failure in a JournalFailure instead.
  */
 #ifndef QUORUM_JOURNAL_DISK_H
 #define QUORUM_JOURNAL_DISK_H
@@ -32,10 +34,10 @@ typedef struct JournalBatch
 	JournalSpan *spans;
 	int			span_count;
 	int			span_capacity;
-	JournalPosition sealed;		/* what its records say is durable */
-	JournalPosition end;		/* set when it is full: the journal ends there */
+	JournalPosition sealed;		/* the position that its records state as durable */
+	JournalPosition end;		/* end of the journal after it; set when complete */
 
-	/* Segments [gone_first, gone_end) are needed no more once this is durable; none if both are 0. */
+	/* Segments [gone_first, gone_end) are obsolete once the batch is durable; 0 and 0 if none. */
 	uint64		gone_first;
 	uint64		gone_end;
 } JournalBatch;
@@ -44,10 +46,10 @@ typedef struct JournalDisk
 {
 	const char *directory;
 	const JournalFormat *format;
-	uint64		last_segment;	/* that exists */
+	uint64		last_segment;	/* the highest segment that exists */
 	uint64		total_bytes;	/* of all segment files */
 
-	int			fd;				/* of the segment that is written to; -1: none */
+	int			fd;				/* of the segment being written, or -1 */
 	uint64		fd_segment;
 	char		fd_path[MAXPGPATH];
 	uint64		fd_bytes;		/* length of the file */
@@ -57,29 +59,40 @@ typedef struct JournalDisk
 	uint64		prepare_credit_bytes;
 } JournalDisk;
 
-/* What is left to do when a batch is durable and everybody may know. */
+/* Maintenance that can wait until a batch has been reported as durable. */
 typedef struct JournalChore
 {
-	uint64		append_segment; /* the journal ends there */
+	uint64		append_segment; /* the current end of the journal */
 	uint32		append_offset;
 	uint64		gone_first;
 	uint64		gone_end;
 } JournalChore;
 
-/* True: the batch is durable.  An error before the sync leaves it as it was: it can be written again, to the same places. */
+/*
+ * Returns true once the batch is durable.  After a failure before the sync, the batch is unchanged
+ * and can be written again to the same offsets.
+ */
 extern bool disk_write_batch(JournalDisk *disk, const JournalBatch *batch, JournalFailure *failure);
 
-/* That takes one write and one sync, and no chore is due afterwards. */
+/* Does the batch need only one write and one sync, with no chore afterwards? */
 extern bool disk_has_little_to_do(const JournalDisk *disk, const JournalBatch *batch);
 
 extern JournalChore disk_chore_of(const JournalBatch *batch);
-extern bool disk_is_chore_due(const JournalDisk *disk, const JournalChore *chore);	/* or the next two have nothing to do */
+
+/* If this returns false, disk_drop_segments() and disk_prepare_next() have nothing to do. */
+extern bool disk_is_chore_due(const JournalDisk *disk, const JournalChore *chore);
 extern bool disk_drop_segments(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure);
 
-/* Brings the pages into the cache that are written to until the next chore: a write to a part of any other would wait for the disk. */
+/*
+ * Prefetches the pages that will be written before the next chore.  A partial write to an uncached
+ * page would have to wait for a read.
+ */
 extern void disk_read_ahead(const JournalDisk *disk, const JournalChore *chore);
 
-/* Makes a piece of the next segment.  False: that failed, which matters only when the segment is needed. */
+/*
+ * Prepares part of the next segment.  A failure, unless of a sync, matters only once the segment is
+ * needed.
+ */
 extern bool disk_prepare_next(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure);
 
 #endif							/* QUORUM_JOURNAL_DISK_H */

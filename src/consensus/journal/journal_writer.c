@@ -2,15 +2,16 @@
  * journal_writer.c
  *	  The thread that makes the journal durable; see journal_writer.h.
  *
- * PostgreSQL knows of no threads.  So this one blocks all signals, and runs nothing of the server but journal_disk.c, which makes system calls only.  What fails is
- * told to the worker, which raises it.  A process that ends takes its thread with it, and is gone for the postmaster only when the thread's last write is over: so
- * two writers never meet.
+ * PostgreSQL is not thread-safe.  So this thread blocks all signals and runs only journal_disk.c,
+ * which makes nothing but system calls.  Failures are passed to the worker, which raises them.  The
+ * thread ends with its process, and the postmaster sees the exit only after the thread's last write
+ * has finished, so two writers never run at once.
  *
  * Invariants
- *	 1. is_durable is set only after disk_write_batch() has said so for all of the batch.
+ *	 1. is_durable is set only after disk_write_batch() has succeeded for the whole batch.
  *	 2. After a failure the writer does nothing more.
  *
- * Locks: the writer's mutex, for the fields below it.  Never held during a write.
+ * Locks: the writer's mutex protects the fields that follow it.  It is never held during a write.
  */
 #include "postgres.h"
 
@@ -30,33 +31,35 @@
 
 struct JournalWriter
 {
-	JournalDisk *disk;			/* the thread's, unless it is idle */
-	int			pipe[2];		/* a byte for each piece of news */
-	pg_atomic_uint32 told;		/* bytes that were, or are about to be, written there … */
-	uint32		heard;			/* … and read */
-	sem_t		work;			/* one for each batch that was given */
+	JournalDisk *disk;			/* belongs to the thread, unless that is idle */
+	int			pipe[2];		/* carries one byte for each notification */
+	pg_atomic_uint32 notified_count;	/* bytes written to the pipe, or about to be */
+	uint32		read_count;		/* bytes read from the pipe */
+	sem_t		work;			/* posted once for each batch */
 	pthread_t	thread;
 
 	pthread_mutex_t mutex;
-	const JournalBatch *batch;	/* that is to be made durable; NULL: none */
-	bool		is_durable;		/* it is, and was not taken back */
-	uint64		given_batches;	/* the next one may come during the chore of the last */
-	uint64		finished_batches;	/* with their chores */
+	const JournalBatch *batch;	/* the batch to make durable, or NULL */
+	bool		is_durable;		/* the batch is durable and not yet taken back */
+	uint64		given_batches;	/* a batch may arrive during the previous chore */
+	uint64		finished_batches;	/* batches whose chores are done too */
 	uint64		total_bytes;
 	JournalFailure failure;
-	JournalFailure preparation_failure; /* to be logged: a disk that is full, say, becomes an error only when the segment is needed */
-	bool		preparation_has_failed; /* the last time; while that lasts, one line in the log is enough */
+
+	/* Only logged: a full disk, for example, becomes an error when the segment is needed. */
+	JournalFailure preparation_failure;
+	bool		preparation_has_failed; /* the last attempt failed; do not log repeats */
 };
 
 /* ---- the thread ---- */
 
-/* The pipe never fills: there are at most three pieces of news between two looks of the worker. */
+/* The pipe never fills: there are at most three notifications between two reads by the worker. */
 static void
-tell_worker(JournalWriter *writer)
+notify_worker(JournalWriter *writer)
 {
 	ssize_t		written;
 
-	pg_atomic_fetch_add_u32(&writer->told, 1);
+	pg_atomic_fetch_add_u32(&writer->notified_count, 1);
 	do
 		written = write(writer->pipe[1], "", 1);
 	while (written < 0 && errno == EINTR);
@@ -82,7 +85,7 @@ count_finished(JournalWriter *writer)
 	writer->total_bytes = writer->disk->total_bytes;
 }
 
-/* From here on the batch is the worker's again. */
+/* Hands the batch back to the worker.  The thread must not touch it afterwards. */
 static void
 note_durable(JournalWriter *writer, bool has_chore)
 {
@@ -91,7 +94,7 @@ note_durable(JournalWriter *writer, bool has_chore)
 	if (!has_chore)
 		count_finished(writer);
 	pthread_mutex_unlock(&writer->mutex);
-	tell_worker(writer);
+	notify_worker(writer);
 }
 
 static void
@@ -100,7 +103,7 @@ note_failure(JournalWriter *writer, const JournalFailure *failure)
 	pthread_mutex_lock(&writer->mutex);
 	writer->failure = *failure;
 	pthread_mutex_unlock(&writer->mutex);
-	tell_worker(writer);
+	notify_worker(writer);
 }
 
 static void
@@ -117,12 +120,12 @@ note_finished(JournalWriter *writer, const JournalFailure *preparation_failure)
 	writer->preparation_has_failed = has_failed;
 	pthread_mutex_unlock(&writer->mutex);
 	if (is_news)
-		tell_worker(writer);
+		notify_worker(writer);
 }
 
-/* False: *failure has ended it. */
+/* Writes a batch and does its chore.  Returns false, with *failure set, if the thread must stop. */
 static bool
-work_off(JournalWriter *writer, const JournalBatch *batch, JournalFailure *failure)
+process_batch(JournalWriter *writer, const JournalBatch *batch, JournalFailure *failure)
 {
 	JournalChore chore = disk_chore_of(batch);
 	JournalFailure preparation_failure = {NULL};
@@ -137,6 +140,8 @@ work_off(JournalWriter *writer, const JournalBatch *batch, JournalFailure *failu
 	disk_read_ahead(writer->disk, &chore);
 	if (!disk_drop_segments(writer->disk, &chore, failure))
 		return false;
+
+	/* Preparation can be retried, but a failed sync cannot: the kernel may have lost the data. */
 	if (!disk_prepare_next(writer->disk, &chore, &preparation_failure) && preparation_failure.is_sync)
 	{
 		*failure = preparation_failure;
@@ -152,7 +157,7 @@ run(void *argument)
 	JournalWriter *writer = argument;
 	JournalFailure failure;
 
-	while (work_off(writer, await_batch(writer), &failure))
+	while (process_batch(writer, await_batch(writer), &failure))
 		;
 	note_failure(writer, &failure);
 	return NULL;
@@ -202,7 +207,7 @@ journal_writer_start(JournalDisk *disk)
 	check(pipe(writer->pipe) == 0 && fcntl(writer->pipe[0], F_SETFL, O_NONBLOCK) == 0 ? 0 : errno, "create a pipe");
 	check(pthread_mutex_init(&writer->mutex, NULL), "create a mutex");
 	check(sem_init(&writer->work, 0, 0) == 0 ? 0 : errno, "create a semaphore");
-	pg_atomic_init_u32(&writer->told, 0);
+	pg_atomic_init_u32(&writer->notified_count, 0);
 	start_thread(writer);
 	return writer;
 }
@@ -246,17 +251,17 @@ bool
 journal_writer_take_back(JournalWriter *writer)
 {
 	char		news[16];
-	ssize_t		heard;
+	ssize_t		length;
 	bool		is_durable;
 	JournalFailure failure;
 	JournalFailure preparation_failure;
 
-	if (pg_atomic_read_u32(&writer->told) == writer->heard)
-		return false;			/* as mostly; spares the system call */
-	heard = read(writer->pipe[0], news, sizeof(news));
-	if (heard <= 0)
+	if (pg_atomic_read_u32(&writer->notified_count) == writer->read_count)
+		return false;			/* the usual case; saves a system call */
+	length = read(writer->pipe[0], news, sizeof(news));
+	if (length <= 0)
 		return false;
-	writer->heard += (uint32) heard;
+	writer->read_count += (uint32) length;
 	pthread_mutex_lock(&writer->mutex);
 	is_durable = writer->is_durable;
 	if (is_durable)

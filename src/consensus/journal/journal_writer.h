@@ -1,10 +1,11 @@
 /*
  * journal_writer.h
- *	  A thread of the consensus worker that makes the journal durable, so that the worker goes on to hear and answer others meanwhile, however long the disk
- *	  takes.  Private to this folder.
+ *	  A thread of the consensus worker that makes the journal durable, so that the worker can keep
+ *	  exchanging messages however slow the disk is.  Private to this directory.
  *
- * One batch at a time is given to it.  The worker learns that it is durable by a descriptor that becomes readable, and takes it back then.  Between two batches
- * the writer looks after the segments; the next batch waits for that.
+ * The writer takes one batch at a time.  When the batch is durable, a descriptor becomes readable
+ * and the worker takes the batch back.  The writer maintains the segments between batches, and the
+ * next batch waits for that.
  */
 #ifndef QUORUM_JOURNAL_WRITER_H
 #define QUORUM_JOURNAL_WRITER_H
@@ -15,22 +16,27 @@
 
 typedef struct JournalWriter JournalWriter;
 
-/* The disk is the writer's from here on. */
+/* Starts the thread, which owns the JournalDisk from then on. */
 extern JournalWriter *journal_writer_start(JournalDisk *disk);
 
-/* Readable when the writer has something to tell. */
+/* Becomes readable when the writer has a result or a failure to report. */
 extern pgsocket journal_writer_socket(const JournalWriter *writer);
 
-/* Nothing else may be given before it was taken back; it must not change until then. */
+/* Submits a batch.  Until it is taken back, it must not change and no other may be submitted. */
 extern void journal_writer_give(JournalWriter *writer, const JournalBatch *batch);
 
-/* True: the batch is durable, and is the caller's again.  Raises what the writer could not do. */
+/*
+ * Returns true if the batch is durable and the caller owns it again.  Raises the writer's errors.
+ */
 extern bool journal_writer_take_back(JournalWriter *writer);
 
-/* Nothing was given that is not done, chores included: until the next batch is given the disk may be used without the writer. */
+/*
+ * Are all batches and their chores done?  If so, the caller may use the JournalDisk itself until it
+ * submits the next batch.
+ */
 extern bool journal_writer_is_idle(JournalWriter *writer);
 
-/* Of all segment files, as of late; and for how many batches all is done that was to be done after them. */
+/* The recent size of all segment files, and the number of batches finished with their chores. */
 extern uint64 journal_writer_total_bytes(JournalWriter *writer);
 extern uint64 journal_writer_finished_batches(JournalWriter *writer);
 

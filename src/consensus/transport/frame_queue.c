@@ -1,8 +1,8 @@
 /*
  * frame_queue.c
- *	  Frames that wait for a link, in their order.
+ *	  A FIFO queue of frames waiting to be sent on a link.
  *
- * Runs in the consensus worker.  Must never hold more than its bound and one frame.
+ * Process: consensus worker.  Must never hold more than its limit plus one frame.
  *
  * Locks: none.
  */
@@ -59,6 +59,7 @@ frame_queue_add(FrameQueue *queue, const uint8 *frame, size_t length)
 	if (queue->tail - queue->head >= TRANSPORT_QUEUE_LIMIT_BYTES)
 		return false;
 	make_room(queue, sizeof(length_word) + length);
+	Assert(queue->tail + sizeof(length_word) + length <= queue->capacity);
 	memcpy(queue->bytes + queue->tail, &length_word, sizeof(length_word));
 	memcpy(queue->bytes + queue->tail + sizeof(length_word), frame, length);
 	queue->tail += sizeof(length_word) + length;

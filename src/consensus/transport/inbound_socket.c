@@ -2,12 +2,12 @@
  * inbound_socket.c
  *	  See inbound_socket.h.
  *
- * Runs in the consensus worker.  Must never wait, nor trust a length before it is checked.
+ * Process: consensus worker.  Must never wait, or trust a length before it is checked.
  *
  * Invariants
- *	 1. buffer[begin .. end) is what was read and not taken yet.  It begins with a message.
- *	 2. The buffer has room for the message that it begins with, or for READ_BYTES if that is more.
- *	 3. An answer leaves whole, or no other one does before its rest.
+ *	 1. buffer[begin .. end) holds the bytes read but not yet consumed, and starts at a message.
+ *	 2. Before each read, the buffer has room for its first message, and for at least READ_BYTES.
+ *	 3. No reply is sent while part of the previous one is unsent.
  *
  * Locks: none.
  */
@@ -24,8 +24,8 @@
 #include "consensus/transport/stream_segment.h"
 
 #define READ_BYTES ((size_t) 256 * 1024)
-#define KEPT_BYTES ((size_t) 1024 * 1024)	/* a buffer that grew beyond this for one huge frame is given back */
-#define OTHER_MESSAGE_BYTES ((size_t) 10000)	/* at most, of those without a frame */
+#define KEPT_BYTES ((size_t) 1024 * 1024)	/* a larger buffer is freed after its frame */
+#define OTHER_MESSAGE_BYTES ((size_t) 10000)	/* limit for messages other than CopyData */
 
 void
 inbound_socket_open(InboundSocket *stream, pgsocket socket, MemoryContext context)
@@ -48,9 +48,9 @@ inbound_socket_close(InboundSocket *stream)
 	stream->socket = PGINVALID_SOCKET;
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
-/* Returns how much the socket has taken.  Whoever reads from it notices if it is broken. */
+/* Returns the number of bytes sent.  A broken socket is detected by the next read. */
 static size_t
 send_now(const InboundSocket *stream, const uint8 *bytes, size_t length)
 {
@@ -68,7 +68,10 @@ send_rest(InboundSocket *stream)
 	memmove(stream->unsent, stream->unsent + sent, stream->unsent_length);
 }
 
-/* False: the frame is for the worker.  As long as the rest of an answer waits no more are given, and the sender asks again. */
+/*
+ * Lets transport_answer_hook reply to a frame.  Returns false if the frame is for the worker.
+ * While part of an earlier reply is unsent, the new one is dropped and the sender asks again.
+ */
 static bool
 answer(InboundSocket *stream, uint32 node_id, const uint8 *frame, size_t length)
 {
@@ -79,7 +82,8 @@ answer(InboundSocket *stream, uint32 node_id, const uint8 *frame, size_t length)
 
 	if (transport_answer_hook == NULL)
 		return false;
-	message_length = transport_answer_hook(node_id, frame, length, message + MESSAGE_HEAD_BYTES, TRANSPORT_ANSWER_BYTES);
+	message_length = transport_answer_hook(node_id, frame, length, message + MESSAGE_HEAD_BYTES,
+										   TRANSPORT_ANSWER_BYTES);
 	if (message_length == 0)
 		return false;
 	if (stream->unsent_length > 0)
@@ -96,7 +100,7 @@ answer(InboundSocket *stream, uint32 node_id, const uint8 *frame, size_t length)
 
 /* ---- messages ---- */
 
-/* Of the message that the buffer begins with: its length with its type; 0: that is not known yet. */
+/* Returns the length of the first message, including its type byte; 0 if not known yet. */
 static size_t
 message_length(const InboundSocket *stream)
 {
@@ -108,18 +112,20 @@ message_length(const InboundSocket *stream)
 	return (size_t) pg_ntoh32(word) + 1;
 }
 
-/* By its first bytes: the reason why the stream is over; 0: it goes on. */
+/* Validates a message's header.  Returns the reason to end the stream, or 0 if it is valid. */
 static uint32
 find_fault(unsigned char type, size_t length)
 {
 	if (type == 'd')
-		return length > MESSAGE_HEAD_BYTES && length <= MESSAGE_HEAD_BYTES + TRANSPORT_MAX_FRAME_BYTES ? 0 : STREAM_ENDED_BY_LENGTH;
+		return length > MESSAGE_HEAD_BYTES &&
+			length <= MESSAGE_HEAD_BYTES + TRANSPORT_MAX_FRAME_BYTES ? 0 : STREAM_ENDED_BY_LENGTH;
 	if (type != 'c' && type != 'f' && type != 'H' && type != 'S' && type != 'X')
 		return STREAM_ENDED_BY_MESSAGE + type;
-	return length >= MESSAGE_HEAD_BYTES && length <= MESSAGE_HEAD_BYTES + OTHER_MESSAGE_BYTES ? 0 : STREAM_ENDED_BY_LENGTH;
+	return length >= MESSAGE_HEAD_BYTES &&
+		length <= MESSAGE_HEAD_BYTES + OTHER_MESSAGE_BYTES ? 0 : STREAM_ENDED_BY_LENGTH;
 }
 
-/* Moves what was read to the beginning, and makes room for the rest of the message. */
+/* Moves the unconsumed bytes to the start of the buffer, and makes room for the whole message. */
 static void
 make_room(InboundSocket *stream, size_t length)
 {
@@ -145,18 +151,23 @@ static void
 read_some(InboundSocket *stream)
 {
 	size_t		room = stream->capacity - stream->end;
-	ssize_t		got = recv(stream->socket, stream->buffer + stream->end, room, MSG_DONTWAIT);
+	ssize_t		got;
 
+	Assert(room > 0);			/* invariant 2; otherwise a result of 0 would not mean EOF */
+	got = recv(stream->socket, stream->buffer + stream->end, room, MSG_DONTWAIT);
 	if (got < 0 && errno == EINTR)
 		return;
 	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EWOULDBLOCK))
 		stream->ended_by = STREAM_ENDED_BY_PEER;
-	/* Less than there was room for is all that there is. */
+	/* A short read means that the socket is drained. */
 	stream->is_readable = got == (ssize_t) room;
 	stream->end += Max(got, 0);
 }
 
-/* True: the buffer begins with a whole message, of that length.  False: there is none now, or never any more. */
+/*
+ * Returns true, and sets *length, if the buffer starts with a complete message.  Returns false if
+ * there is none yet or the stream has ended.
+ */
 static bool
 find_message(InboundSocket *stream, size_t *length)
 {
@@ -178,11 +189,15 @@ find_message(InboundSocket *stream, size_t *length)
 	}
 }
 
-/* What was read behind the last message of a stream nobody else can read any more: then the connection is over with it. */
+/*
+ * Returns the reason for the end of a stream after its last message.  If bytes beyond that message
+ * were read, or a reply is half sent, the backend cannot resume the connection, so it ends too.
+ */
 static uint32
 find_end(const InboundSocket *stream, unsigned char type)
 {
-	return stream->begin == stream->end && stream->unsent_length == 0 ? STREAM_ENDED_BY_MESSAGE + type : STREAM_ENDED_BY_PEER;
+	return stream->begin == stream->end && stream->unsent_length == 0 ?
+		STREAM_ENDED_BY_MESSAGE + type : STREAM_ENDED_BY_PEER;
 }
 
 InboundResult

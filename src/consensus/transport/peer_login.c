@@ -1,14 +1,16 @@
 /*
  * peer_login.c
- *	  The login at another member's server, and the CALL that asks it for a stream.
+ *	  Logs in to another member's server, and sends the CALL that starts a stream.
  *
- * Runs in the consensus worker.  It must never wait, and never show a conninfo.
+ * Process: consensus worker.  Must never wait, or reveal a conninfo.
  *
- * A login takes its connection slot before it is authenticated.  So applications that ask for more connections than there are, and logins that never get to
- * their password, can keep everybody else out, whatever is reserved for whom.  Walsenders have slots of their own.  The statements of a session work there as
- * anywhere, but for the extended protocol; and pg_hba.conf treats one that names a database as an ordinary connection.
+ * A login takes its connection slot before it is authenticated.  So applications that open too many
+ * connections, and logins that stall before authentication, can lock everyone else out, regardless
+ * of reserved slots.  Walsenders have separate slots, so a link can connect as one.  A walsender
+ * runs ordinary statements, though not with the extended protocol, and pg_hba.conf treats one that
+ * names a database as an ordinary connection.
  *
- * libpq tells the SQLSTATE of a refused login only within its message, and only if that is to be verbose.
+ * libpq reports the SQLSTATE of a refused login only inside its message, and only in verbose mode.
  *
  * Locks: none.
  */
@@ -22,8 +24,9 @@
 #define SQLSTATE_LENGTH 5
 
 /*
- * The order matters to libpq: what the conninfo says overrides what stands before it, and is overridden by what follows.
- * TCP's own detection of a dead peer is set to a few seconds, so that the socket of a host which vanished does not linger.
+ * The order of the keywords matters: the conninfo overrides those before it, and is overridden by
+ * those after it.  TCP is set to detect a dead peer within seconds, so that the socket of a
+ * vanished host does not linger.
  */
 PGconn *
 login_start(const TransportPeer *member, const Resolver *resolver, const TransportIdentity *self, LinkKind kind)
@@ -33,16 +36,20 @@ login_start(const TransportPeer *member, const Resolver *resolver, const Transpo
 	char		application_name[NAMEDATALEN * 2 + 32];
 	const char *keywords[] = {
 		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout",
-		"connect_timeout", "gssencmode", "dbname", "host", "hostaddr", "application_name", "replication", "options", NULL
+		"connect_timeout", "gssencmode", "dbname", "host", "hostaddr", "application_name",
+		"replication", "options", NULL
 	};
 	const char *values[] = {
 		"1", "3", "1", "3", "3000",
-		"2", "disable", member->conninfo, hosts, addresses, application_name, kind == LINK_WALSENDER ? "database" : "false",
-		fixed_settings_of_connection(), NULL
+		"2", "disable", member->conninfo, hosts, addresses, application_name,
+		kind == LINK_WALSENDER ? "database" : "false", fixed_settings_of_connection(), NULL
 	};
 	PGconn	   *connection;
 
-	/* The names stay beside the addresses, for certificates and passfiles.  libpq passes over what is empty. */
+	/*
+	 * Pass host names along with the addresses, for certificates and password files.  libpq ignores
+	 * empty values.
+	 */
 	resolver_write_hosts(resolver, hosts, sizeof(hosts), addresses, sizeof(addresses));
 	snprintf(application_name, sizeof(application_name), "pg_quorum %s -> %s", self->node_name, member->node_name);
 	connection = PQconnectStartParams(keywords, values, true);
@@ -51,7 +58,10 @@ login_start(const TransportPeer *member, const Resolver *resolver, const Transpo
 	return connection;
 }
 
-/* "FATAL:  53300: sorry": the severity may be in any language.  Of several addresses the last one counts. */
+/*
+ * Parses "FATAL:  53300: sorry", where the severity may be in any language.  If several addresses
+ * were tried, the last one counts.
+ */
 int
 login_refusal(const PGconn *connection)
 {
@@ -66,7 +76,10 @@ login_refusal(const PGconn *connection)
 	return sqlstate;
 }
 
-/* "LOCATION:  InitPostgres, postinit.c:883", in any language: of no use to an administrator. */
+/*
+ * Recognizes a line like "LOCATION:  InitPostgres, postinit.c:883", in any language.  It is of no
+ * use to an administrator.
+ */
 static bool
 is_location(const char *line, size_t length)
 {
@@ -95,7 +108,7 @@ login_error(const PGconn *connection, char *text, size_t size)
 	}
 }
 
-/* Of the simple protocol, since a walsender knows no other. */
+/* Uses the simple query protocol, the only one that a walsender supports. */
 static bool
 send_call(PGconn *connection, const char *const *arguments, int count)
 {
@@ -120,7 +133,8 @@ send_call(PGconn *connection, const char *const *arguments, int count)
 }
 
 int
-login_call_stream(PGconn *connection, LinkKind kind, const TransportPeer *member, const TransportIdentity *self, int version)
+login_call_stream(PGconn *connection, LinkKind kind, const TransportPeer *member,
+				  const TransportIdentity *self, int version)
 {
 	char		version_text[16];
 	char		cluster_id[24];
@@ -128,7 +142,8 @@ login_call_stream(PGconn *connection, LinkKind kind, const TransportPeer *member
 	char		to_node_id[16];
 	char		incarnation[24];
 	char		journal[64];
-	const char *arguments[] = {version_text, cluster_id, from_node_id, self->node_name, to_node_id, incarnation, journal, self->generation};
+	const char *arguments[] = {version_text, cluster_id, from_node_id, self->node_name, to_node_id,
+							   incarnation, journal, self->generation};
 
 	snprintf(version_text, sizeof(version_text), "%d", version);
 	snprintf(cluster_id, sizeof(cluster_id), "%016llx", (unsigned long long) self->cluster_id);

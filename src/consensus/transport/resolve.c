@@ -1,15 +1,20 @@
 /*
  * resolve.c
- *	  The addresses of a peer whose connection string has a name, without waiting for a name server.
+ *	  Resolves the host name in a peer's connection string without blocking.
  *
- * Runs in the consensus worker, which must never wait: libpq does, for as long as a name server is silent.  So names are resolved by a thread of the C library
- * (getaddrinfo_a), which blocks all signals and runs nothing of Postgres.  Each attempt asks anew, since a peer may have moved.  It waits a moment for the answer, and
- * takes the addresses that were known before if none comes.  The address at which each name was reached last is kept in a file beside the identity, for a
- * restart at a time when no name server answers.  Losing that file costs nothing else.
+ * Process: consensus worker, which must never wait.  libpq would block for as long as a name server
+ * does not respond.  So names are resolved in a thread of the C library (getaddrinfo_a), which
+ * blocks all signals and runs no PostgreSQL code.
  *
- * A request that is under way can't be taken back: its memory is malloc'd, and given back when the library is done with it.
+ * Each connection attempt resolves the name again, since the peer may have moved.  It waits briefly
+ * for the result, and then falls back on the addresses already known.  The last working address of
+ * each name is kept in a file next to the identity file, in case the node restarts while no name
+ * server responds.  Losing that file does no other harm.
  *
- * A list of hosts is left to libpq, and so is everything where the C library has no getaddrinfo_a.
+ * A request in progress cannot be canceled.  So it is malloc'd, and freed only when the library has
+ * finished with it.
+ *
+ * Lists of hosts are left to libpq, as are all names if the C library lacks getaddrinfo_a.
  *
  * Locks: none.
  */
@@ -32,14 +37,14 @@
 
 #define KNOWN_NAMES (2 * QUORUM_MAX_MEMBERS)
 
-/* Where a name was reached last. */
+/* The last working address of a host name. */
 typedef struct KnownName
 {
 	char		host[RESOLVED_HOST_BYTES];
 	char		address[RESOLVED_ADDRESS_BYTES];
 } KnownName;
 
-static KnownName known_names[KNOWN_NAMES];	/* the oldest go first */
+static KnownName known_names[KNOWN_NAMES];	/* the oldest is evicted first */
 static int	known_count = -1;	/* -1: the file was not read yet */
 
 static bool
@@ -50,7 +55,7 @@ is_address(const char *text)
 	return inet_pton(AF_INET, text, bytes) == 1 || inet_pton(AF_INET6, text, bytes) == 1;
 }
 
-/* ---- the file: a line per name, with its address ---- */
+/* ---- the file: one line for each name and its address ---- */
 
 static void
 add_known(const char *host, const char *address)
@@ -118,7 +123,7 @@ add_address(Resolver *resolver, const char *address)
 		strlcpy(resolver->addresses[resolver->address_count++], address, RESOLVED_ADDRESS_BYTES);
 }
 
-/* The one at which the peer was reached last goes first. */
+/* Moves the last working address to the front. */
 static void
 prefer_known(Resolver *resolver)
 {
@@ -172,7 +177,7 @@ resolver_write_hosts(const Resolver *resolver, char *hosts, size_t hosts_size, c
 	}
 }
 
-/* ---- asking ---- */
+/* ---- lookups ---- */
 
 #ifdef __GLIBC__
 
@@ -181,10 +186,10 @@ typedef struct Resolution
 	struct gaicb request;
 	struct addrinfo hints;
 	char		host[RESOLVED_HOST_BYTES];
-	struct Resolution *next;	/* of the abandoned ones */
+	struct Resolution *next;	/* in the list of abandoned lookups */
 } Resolution;
 
-static Resolution *abandoned = NULL;	/* nobody waits for their answers any more */
+static Resolution *abandoned = NULL;	/* lookups whose results are no longer needed */
 
 static void
 free_resolution(Resolution *resolution)
@@ -213,9 +218,9 @@ free_abandoned(void)
 	}
 }
 
-/* Without memory for it the next attempt asks. */
+/* Starts a lookup.  If that fails for lack of memory, the next connection attempt retries. */
 static void
-ask(Resolver *resolver)
+start_lookup(Resolver *resolver)
 {
 	Resolution *resolution = calloc(1, sizeof(Resolution));
 	struct gaicb *request;
@@ -246,7 +251,7 @@ take_addresses(Resolver *resolver, const struct addrinfo *found)
 	prefer_known(resolver);
 }
 
-/* EAI_INPROGRESS: there is no answer yet. */
+/* Collects the result of the lookup.  Returns EAI_INPROGRESS if there is none yet. */
 static int
 take_answer(Resolver *resolver)
 {
@@ -282,7 +287,7 @@ can_resolve(void)
 #else
 
 static void
-ask(Resolver *resolver)
+start_lookup(Resolver *resolver)
 {
 }
 
@@ -322,6 +327,8 @@ resolver_set_conninfo(Resolver *resolver, const char *conninfo)
 		else if (strcmp(option->keyword, "hostaddr") == 0)
 			address = option->val;
 	}
+
+	/* Resolve only a single host name: not a list, a socket path or a numeric address. */
 	if (can_resolve() && host != NULL && host[0] != '\0' && (address == NULL || address[0] == '\0') &&
 		strlen(host) < sizeof(resolver->host) && strpbrk(host, ",/@ \t\n") == NULL && !is_address(host))
 		strlcpy(resolver->host, host, sizeof(resolver->host));
@@ -340,10 +347,10 @@ resolver_run(Resolver *resolver, int64 now_us, char *why, size_t why_size)
 		return RESOLVER_READY;
 	if (resolver->patient_until_us == 0)
 	{
-		/* Of a name server that has been silent since an earlier attempt nothing is expected now. */
+		/* Do not wait for a lookup that has been pending since an earlier attempt. */
 		resolver->patient_until_us = resolver->under_way == NULL ? now_us + PATIENCE_US : now_us;
 		if (resolver->under_way == NULL)
-			ask(resolver);
+			start_lookup(resolver);
 	}
 	error = take_answer(resolver);
 	if (error == EAI_INPROGRESS && (resolver->address_count == 0 || now_us < resolver->patient_until_us))

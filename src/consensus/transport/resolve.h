@@ -1,6 +1,8 @@
 /*
  * resolve.h
- *	  The addresses of a peer whose connection string has a name, without waiting for a name server.  Process: consensus worker.
+ *	  Resolves the host name in a peer's connection string without blocking.
+ *
+ * Process: consensus worker.
  */
 #ifndef QUORUM_RESOLVE_H
 #define QUORUM_RESOLVE_H
@@ -13,34 +15,47 @@
 
 typedef struct Resolver
 {
-	char		host[RESOLVED_HOST_BYTES];	/* empty: the connection string needs no resolution, or libpq has to see to it */
+	/* Empty if there is no name to resolve, or resolution is left to libpq. */
+	char		host[RESOLVED_HOST_BYTES];
 	char		addresses[RESOLVED_ADDRESSES][RESOLVED_ADDRESS_BYTES];
 	uint32		address_count;
-	uint32		failures;		/* in a row: each attempt begins with another address */
-	struct Resolution *under_way;	/* NULL: no name server is being asked */
-	int64		patient_until_us;	/* an attempt waits for a fresh answer, but not for longer if there is an older one; 0: none does */
+	uint32		failures;		/* consecutive; rotates the first address to try */
+	struct Resolution *under_way;	/* the pending lookup, or NULL */
+
+	/*
+	 * When the current attempt stops waiting for the lookup and uses known addresses; 0 between
+	 * attempts.
+	 */
+	int64		patient_until_us;
 } Resolver;
 
 typedef enum ResolverState
 {
 	RESOLVER_READY,				/* connect now */
-	RESOLVER_WAITS,				/* look again in a moment */
-	RESOLVER_FAILED				/* nothing is known of that name */
+	RESOLVER_WAITS,				/* call again shortly */
+	RESOLVER_FAILED				/* the name has no known address */
 } ResolverState;
 
 extern void resolver_set_conninfo(Resolver *resolver, const char *conninfo);
 extern void resolver_forget(Resolver *resolver);
 
-/* Before an attempt, until it is not RESOLVER_WAITS.  `why` is set if it has failed. */
+/*
+ * Call before each connection attempt, until the result is not RESOLVER_WAITS.  Sets `why` on
+ * failure.
+ */
 extern ResolverState resolver_run(Resolver *resolver, int64 now_us, char *why, size_t why_size);
 
-/* The lists "host" and "hostaddr" for libpq; both empty: it needs none. */
-extern void resolver_write_hosts(const Resolver *resolver, char *hosts, size_t hosts_size, char *addresses, size_t addresses_size);
+/* Writes the lists "host" and "hostaddr" for libpq.  Both are empty if libpq needs none. */
+extern void resolver_write_hosts(const Resolver *resolver, char *hosts, size_t hosts_size,
+								 char *addresses, size_t addresses_size);
 
-/* The peer was reached at that address: it is tried first from now on, and known after a restart. */
+/*
+ * Records that the peer was reached at this address, which is then tried first, even after a
+ * restart.
+ */
 extern void resolver_note_good(Resolver *resolver, const char *address);
 
-/* No address was good, or there was no time for all of them. */
+/* Records that the attempt failed on all addresses, or timed out before it had tried them all. */
 extern void resolver_note_bad(Resolver *resolver);
 
 #endif							/* QUORUM_RESOLVE_H */

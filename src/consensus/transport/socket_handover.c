@@ -1,8 +1,11 @@
 /*
  * socket_handover.c
- *	  See socket_handover.h.  Must never wait.  Locks: none.
+ *	  See socket_handover.h.
  *
- * A socket that is on its way is open: whoever is connected to it takes the stream for alive.  So none may stay there.
+ * A socket in transit stays open, so its peer believes that the stream is alive.  No socket may
+ * therefore be left in the queue.
+ *
+ * Must never wait.  Locks: none.
  */
 #include "postgres.h"
 
@@ -41,7 +44,8 @@ socket_handover_descriptor(void)
 static struct msghdr
 make_message(struct iovec *text, DescriptorSpace *space)
 {
-	struct msghdr message = {.msg_iov = text, .msg_iovlen = 1, .msg_control = space->bytes, .msg_controllen = sizeof(space->bytes)};
+	struct msghdr message = {.msg_iov = text, .msg_iovlen = 1, .msg_control = space->bytes,
+							 .msg_controllen = sizeof(space->bytes)};
 
 	memset(space, 0, sizeof(*space));
 	return message;

@@ -1,42 +1,47 @@
 /*
  * socket_handover.h
- *	  How a stream backend gives the socket of its connection to the consensus worker.
+ *	  Passes the socket of a stream backend's connection to the consensus worker.
  *
- * Both are children of the postmaster, which makes a pair of local sockets before it forks them: what one writes there, with a descriptor beside it, the other
- * reads.  Process: postmaster, stream backends, consensus worker.
+ * Both are children of the postmaster, which creates a Unix socket pair before it forks them.  The
+ * backend sends the descriptor over that pair with SCM_RIGHTS.
+ *
+ * Process: postmaster, stream backends, consensus worker.
  */
 #ifndef QUORUM_SOCKET_HANDOVER_H
 #define QUORUM_SOCKET_HANDOVER_H
 
 #include "postgres.h"
 
-/* Which stream a socket is of: its slot in StreamSlots, and that slot's generation. */
+/* A socket and its stream, identified by a slot in StreamSlots and that slot's generation. */
 typedef struct HandedSocket
 {
 	int			slot;
 	uint64		generation;
-	pgsocket	socket;			/* taken: PGINVALID_SOCKET if the worker may open no more files */
+	pgsocket	socket;			/* arrives as PGINVALID_SOCKET if the worker is out of descriptors */
 } HandedSocket;
 
 /* ---- postmaster ---- */
 
-/* Before there are children.  Without the pair, which may fail, all streams go through their backends. */
+/* Call before forking children.  If the pair cannot be created, backends relay all streams. */
 extern void socket_handover_init(void);
 
 /* ---- stream backends ---- */
 
-/* False: it can't be handed over now. */
+/* Returns false if the socket cannot be passed now. */
 extern bool socket_handover_give(const HandedSocket *given);
 
 /* ---- consensus worker ---- */
 
-/* Readable if there is one to be taken; PGINVALID_SOCKET: there never will be. */
+/* Readable when a socket is waiting.  PGINVALID_SOCKET if there is no socket pair. */
 extern pgsocket socket_handover_descriptor(void);
 
-/* False: there is none.  The socket is the caller's, who closes it. */
+/* Returns false if no socket is waiting.  Otherwise the caller must close the socket. */
 extern bool socket_handover_take(HandedSocket *taken);
 
-/* Closes those that were meant for an earlier worker; the postmaster does so too, when all processes have ended. */
+/*
+ * Closes the sockets meant for an earlier worker.  The postmaster also calls this after all
+ * processes have exited.
+ */
 extern void socket_handover_drop(void);
 
 #endif							/* QUORUM_SOCKET_HANDOVER_H */
