@@ -37,6 +37,7 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/capture.h"
+#include "transaction/sessions/writer.h"
 
 /* What runs: a plan, or COPY. */
 typedef struct Insertion
@@ -195,7 +196,8 @@ look_at_error(void *argument)
 	MemoryContext own;
 	bool		is_drawn;
 
-	if (geterrcode() != ERRCODE_UNIQUE_VIOLATION)
+	/* A single primary has applied all rows of other nodes, so its duplicates are the client's own. */
+	if (geterrcode() != ERRCODE_UNIQUE_VIOLATION || writer_is_one())
 		return;
 	own = AllocSetContextCreate(TopTransactionContext, "pg_quorum drawn numbers", ALLOCSET_SMALL_SIZES);
 	context = MemoryContextSwitchTo(own);
