@@ -284,12 +284,21 @@ put_row(ReturnSetInfo *result, const MemberState *member, uint64 index, const No
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
+/* A node that skipped the check says nothing about its copy. */
 static bool
 sums_differ(const NodeCheck *checks, int count)
 {
-	for (int i = 1; i < count; i++)
-		if (checks[i].outcome != CHECK_SKIPPED && (checks[i].outcome != checks[0].outcome || !table_sum_equal(&checks[i].sum, &checks[0].sum)))
+	const NodeCheck *first = NULL;
+
+	for (int i = 0; i < count; i++)
+	{
+		if (checks[i].outcome == CHECK_SKIPPED)
+			continue;
+		if (first == NULL)
+			first = &checks[i];
+		else if (checks[i].outcome != first->outcome || !table_sum_equal(&checks[i].sum, &first->sum))
 			return true;
+	}
 	return false;
 }
 
