@@ -244,6 +244,12 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	{
 		extension_guard_note_drop(class_id, object_id);
 		guard_note_drop(class_id, object_id);
+		name_changes_note(class_id, object_id, sub_id);
+	}
+	if (access == OAT_POST_ALTER && object_was_renamed(class_id, object_id, sub_id))
+	{
+		guard_note_rename(class_id, object_id);
+		name_changes_note(class_id, object_id, sub_id);
 	}
 	if (access == OAT_POST_ALTER)
 		local_effects_note_change(class_id, object_id);

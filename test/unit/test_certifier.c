@@ -583,18 +583,24 @@ a_key_that_is_listed_twice_counts_once(void)
 	ok(certify_key(2, 0, 7, CERTIFIER_SHARE).conflict_index == 1, "and is found");
 }
 
-/* Of a user, with a table that he changes as a whole and the office as he knows it. */
+/* An entry of user 1 that changes a table as a whole, and lists one more key. */
 static CertifierReason
-certify_under_office(uint64_t index, uint64_t base)
+certify_with_table(uint64_t index, uint64_t base, uint64_t key, CertifierMode mode)
 {
 	uint8_t		bytes[2 * CERTIFIER_KEY_BYTES];
 	CertifierEntry entry = {.index = index, .user = 1, .base = base, .key_count = 2, .keys = bytes};
 	CertifierVerdict verdict;
 
 	certifier_put_key(bytes, 50, CERTIFIER_TABLE_EXCLUSIVE, 0);
-	certifier_put_key(bytes + CERTIFIER_KEY_BYTES, CERTIFIER_OFFICE_KEY, CERTIFIER_TABLE_READ, 0);
+	certifier_put_key(bytes + CERTIFIER_KEY_BYTES, key, mode, 0);
 	certify(&directed.certifier, &entry, &verdict);
 	return verdict.reason;
+}
+
+static CertifierReason
+certify_under_office(uint64_t index, uint64_t base)
+{
+	return certify_with_table(index, base, CERTIFIER_OFFICE_KEY, CERTIFIER_TABLE_READ);
 }
 
 static uint64_t
@@ -623,6 +629,29 @@ the_office_is_no_data(void)
 	(void) certify_key(index + 1, index, CERTIFIER_OFFICE_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE);
 	ok(certify_under_office(index + 2, index) == CERTIFIER_CONFLICT, "behind the next opening they are rejected");
 	ok(certify_under_office(forget_all_keys(index + 3), index) == CERTIFIER_TOO_OLD, "and so if that is forgotten");
+}
+
+static CertifierReason
+certify_stored_name(uint64_t index, uint64_t base)
+{
+	return certify_with_table(index, base, CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_READ);
+}
+
+static void
+names_conflict_only_with_earlier_renames(void)
+{
+	uint64_t	index;
+
+	start_anew(4, 4);
+	table_uses_begin(directed.certifier.tables, 1);
+	ok(certify_stored_name(1, 0) == CERTIFIER_APPLY && certify_stored_name(2, 0) == CERTIFIER_APPLY,
+	   "transactions that store names are spared others of their user");
+	index = forget_all_keys(3);
+	ok(certify_stored_name(index, 0) == CERTIFIER_APPLY, "and are not too old");
+	ok(certify_with_table(index + 1, index - 1, CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE) == CERTIFIER_APPLY,
+	   "a rename does not lose against them");
+	ok(certify_stored_name(index + 2, index) == CERTIFIER_CONFLICT, "they lose against a rename by their own user");
+	ok(certify_stored_name(forget_all_keys(index + 3), index) == CERTIFIER_TOO_OLD, "also if that is forgotten");
 }
 
 static void
@@ -657,6 +686,7 @@ main(void)
 	a_key_that_is_written_again_and_again_needs_one_place();
 	a_key_that_is_listed_twice_counts_once();
 	the_office_is_no_data();
+	names_conflict_only_with_earlier_renames();
 	tokens_take_effect_once();
 	memory_end(&directed);
 	return tap_done();

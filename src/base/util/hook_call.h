@@ -125,6 +125,11 @@ extern void extension_guard_note_drop(Oid class_id, Oid object_id);
 extern void guard_note_drop(Oid class_id, Oid object_id);
 extern void local_effects_note_change(Oid class_id, Oid object_id);
 
+/* After a client has given an object another name or schema.  The last is also for drops. */
+extern bool object_was_renamed(Oid class_id, Oid object_id, int sub_id);
+extern void guard_note_rename(Oid class_id, Oid object_id);
+extern void name_changes_note(Oid class_id, Oid object_id, int sub_id);
+
 /* Any of these, if it changes something.  A column has a number of its own. */
 extern void catalog_writes_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument);
 extern void composite_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);

@@ -346,6 +346,12 @@ is_cluster_key(uint64_t hash)
 	return hash == CERTIFIER_OFFICE_KEY || hash == CERTIFIER_LOG_ORDER_KEY;
 }
 
+static bool
+is_read_of_names(const Key *key)
+{
+	return key->hash == CERTIFIER_NAMES_KEY && key->mode == CERTIFIER_TABLE_READ;
+}
+
 /* By the locks of its node, which don't protect what was only read. */
 static bool
 is_kept_apart(const Certifier *certifier, const CertifierEntry *entry)
@@ -356,7 +362,7 @@ is_kept_apart(const Certifier *certifier, const CertifierEntry *entry)
 	{
 		Key			key = read_key(entry, i);
 
-		if (!is_recorded((CertifierMode) key.mode) && !is_cluster_key(key.hash))
+		if (!is_recorded((CertifierMode) key.mode) && !is_cluster_key(key.hash) && !is_read_of_names(&key))
 			return false;
 	}
 	return true;
@@ -382,6 +388,9 @@ may_be_old(const Certifier *certifier, const CertifierEntry *entry)
 	{
 		Key			key = read_key(entry, i);
 
+		/* No lock protects a name, so a rename by the entry's own user counts too. */
+		if (is_read_of_names(&key) && table_uses_by_anybody(certifier->tables, key.hash) > key.base)
+			return false;
 		if (is_cluster_key(key.hash))
 		{
 			if (!is_unused_since(certifier, entry, key.hash, key.base))

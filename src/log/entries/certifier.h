@@ -48,6 +48,13 @@
 #define CERTIFIER_LOG_ORDER_KEY UINT64_C(0x6F72646572303031)
 #define CERTIFIER_RESUME_SSI_KEY UINT64_C(0x726573756D653031)
 
+/*
+ * Written by an entry that renames or drops an object, and read by one whose rows name an object
+ * (transaction/capture/name_changes.c).  That is no read of data, and needs log format 5.
+ */
+#define CERTIFIER_NAMES_KEY UINT64_C(0x6E616D6573303031)
+#define LOG_FORMAT_NAMES_KEY 5
+
 typedef enum CertifierMode
 {
 	CERTIFIER_KEY_SHARE = 0,

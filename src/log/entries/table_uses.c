@@ -77,6 +77,14 @@ table_uses_by_others(const TableUses *uses, uint64_t table, uint64_t user)
 	return use->user == user ? use->other_index : use->last_index;
 }
 
+uint64_t
+table_uses_by_anybody(const TableUses *uses, uint64_t table)
+{
+	const TableUse *use = find_use(uses, table);
+
+	return use == NULL ? uses->floor : use->last_index;
+}
+
 uint32_t
 table_uses_count(const TableUses *uses)
 {

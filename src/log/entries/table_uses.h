@@ -52,4 +52,7 @@ extern bool table_uses_restore(TableUses *uses, const TableUse *use);
 /* Up to there, and not behind it, somebody else than the user (not 0) may have used the table. */
 extern uint64_t table_uses_by_others(const TableUses *uses, uint64_t table, uint64_t user);
 
+/* The last index at which the table may have been used at all. */
+extern uint64_t table_uses_by_anybody(const TableUses *uses, uint64_t table);
+
 #endif							/* QUORUM_TABLE_USES_H */

@@ -11,9 +11,14 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
+#include "lib/stringinfo.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/array.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
@@ -62,17 +67,77 @@ look_up(char *name, Oid type)
 	return object;
 }
 
+static bool
+is_number(const char *name)
+{
+	return name[0] != '\0' && strspn(name, "0123456789") == strlen(name);
+}
+
 /* A number stands for an object that the other node does not have any more; here it may be that of quite another one. */
+static Oid
+read_number(const char *name)
+{
+	Oid			number = (Oid) strtoul(name, NULL, 10);
+
+	return number < FirstNormalObjectId || number >= FIRST_UNKNOWN_OBJECT ? number : number_of_unknown(name);
+}
+
+/* Reads a role as aclitemout() writes it, and moves *text to the "=" or the end that follows. */
+static Oid
+read_acl_role(const char **text)
+{
+	StringInfoData name;
+	const char *c = *text;
+	bool		is_quoted = false;
+	Oid			role;
+
+	initStringInfo(&name);
+	for (; *c != '\0' && (is_quoted || *c != '='); c++)
+	{
+		if (*c != '"')
+			appendStringInfoChar(&name, *c);
+		else if (is_quoted && c[1] == '"')
+			appendStringInfoChar(&name, *c++);
+		else
+			is_quoted = !is_quoted;
+	}
+	*text = c;
+	if (name.len == 0)
+		return ACL_ID_PUBLIC;
+	role = name.len < NAMEDATALEN ? get_role_oid(name.data, true) : InvalidOid;
+	if (OidIsValid(role))
+		return role;
+	return is_number(name.data) ? read_number(name.data) : number_of_unknown(name.data);
+}
+
+/*
+ * aclitemin() refuses an unknown role, even the number that aclitemout() shows for a dropped one.
+ * So it gets only the privileges of "grantee=privileges/grantor", with a grantor that exists.
+ */
+static Datum
+read_aclitem(const char *text)
+{
+	Oid			grantee = read_acl_role(&text);
+	int			length = (int) strcspn(text, "/");
+	const char *grantor = text + length + (text[length] == '/');
+	char	   *privileges = psprintf("%.*s/%s", length, text,
+									  quote_identifier(GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false)));
+	AclItem    *item = DatumGetAclItemP(DirectFunctionCall1(aclitemin, CStringGetDatum(privileges)));
+
+	item->ai_grantee = grantee;
+	item->ai_grantor = read_acl_role(&grantor);
+	return PointerGetDatum(item);
+}
+
 static Datum
 read_name(PG_FUNCTION_ARGS)
 {
 	char	   *name = PG_GETARG_CSTRING(0);
-	Oid			number;
+	Oid			type = PG_GETARG_OID(1);
 
-	if (name[0] == '\0' || strspn(name, "0123456789") != strlen(name))
-		return look_up(name, PG_GETARG_OID(1));
-	number = (Oid) strtoul(name, NULL, 10);
-	PG_RETURN_OID(number < FirstNormalObjectId || number >= FIRST_UNKNOWN_OBJECT ? number : number_of_unknown(name));
+	if (type == ACLITEMOID)
+		return read_aclitem(name);
+	return is_number(name) ? ObjectIdGetDatum(read_number(name)) : look_up(name, type);
 }
 
 bool
@@ -80,6 +145,7 @@ name_reader_is_name(Oid type)
 {
 	switch (type)
 	{
+		case ACLITEMOID:
 		case REGPROCOID:
 		case REGPROCEDUREOID:
 		case REGOPEROID:

@@ -11,7 +11,7 @@
 
 #include "fmgr.h"
 
-/* A type whose values name one object: regclass and its like. */
+/* A type whose values name objects: regclass and its relatives, and aclitem. */
 extern bool name_reader_is_name(Oid type);
 
 /*

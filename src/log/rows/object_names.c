@@ -13,9 +13,11 @@
 #include "access/transam.h"
 #include "catalog/index.h"
 #include "catalog/objectaddress.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_index.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_ts_config.h"
@@ -43,7 +45,7 @@
 static bool
 names_objects(Oid type, void *context)
 {
-	return type == ACLITEMOID || name_reader_is_name(type);
+	return name_reader_is_name(type);
 }
 
 bool
@@ -94,29 +96,40 @@ role_is_everywhere(Oid role)
 	return role < FirstNormalObjectId || (database_is_replicated() && SearchSysCacheExists1(AUTHOID, ObjectIdGetDatum(role)));
 }
 
-/* What a type names that is in a schema, and no relation. */
+static const struct
+{
+	Oid			type;
+	Oid			class_id;
+}			named_catalogs[] = {
+	{REGCLASSOID, RelationRelationId},
+	{REGCOLLATIONOID, CollationRelationId},
+	{REGCONFIGOID, TSConfigRelationId},
+	{REGDICTIONARYOID, TSDictionaryRelationId},
+	{REGNAMESPACEOID, NamespaceRelationId},
+	{REGOPERATOROID, OperatorRelationId},
+	{REGOPEROID, OperatorRelationId},
+	{REGPROCEDUREOID, ProcedureRelationId},
+	{REGPROCOID, ProcedureRelationId},
+	{REGROLEOID, AuthIdRelationId},
+	{REGTYPEOID, TypeRelationId}
+};
+
 static Oid
 catalog_of_names(Oid type)
 {
-	switch (type)
-	{
-		case REGPROCOID:
-		case REGPROCEDUREOID:
-			return ProcedureRelationId;
-		case REGOPEROID:
-		case REGOPERATOROID:
-			return OperatorRelationId;
-		case REGTYPEOID:
-			return TypeRelationId;
-		case REGCOLLATIONOID:
-			return CollationRelationId;
-		case REGCONFIGOID:
-			return TSConfigRelationId;
-		case REGDICTIONARYOID:
-			return TSDictionaryRelationId;
-		default:
-			return InvalidOid;
-	}
+	for (int i = 0; i < lengthof(named_catalogs); i++)
+		if (named_catalogs[i].type == type)
+			return named_catalogs[i].class_id;
+	return InvalidOid;
+}
+
+Oid
+type_that_names(Oid class_id)
+{
+	for (int i = 0; i < lengthof(named_catalogs); i++)
+		if (named_catalogs[i].class_id == class_id)
+			return named_catalogs[i].type;
+	return InvalidOid;
 }
 
 static bool
@@ -168,7 +181,8 @@ typedef struct CheckedColumn
 {
 	Relation	relation;
 	Form_pg_attribute attribute;
-	bool	   *is_only_here;	/* NULL: that is an error */
+	bool		(*test) (Oid type, Datum value);	/* NULL: raise an error for a local object */
+	bool	   *is_found;		/* set if the test holds for some name */
 } CheckedColumn;
 
 static void
@@ -177,9 +191,9 @@ check_name(const CheckedColumn *column, Oid type, Datum value)
 	Oid			output;
 	bool		is_varlena;
 
-	if (column->is_only_here != NULL)
+	if (column->test != NULL)
 	{
-		*column->is_only_here |= !is_everywhere(type, value);
+		*column->is_found |= column->test(type, value);
 		return;
 	}
 	if (may_be_stored(type, value))
@@ -317,14 +331,40 @@ object_names_check(Relation relation, TupleTableSlot *row, TupleTableSlot *old_r
 	}
 }
 
+static bool
+holds_for_some_name(bool (*test) (Oid type, Datum value), Oid type, Datum value)
+{
+	bool		is_found = false;
+	CheckedColumn column = {.test = test, .is_found = &is_found};
+
+	check_value(&column, type, value);
+	return is_found;
+}
+
+static bool
+is_only_here(Oid type, Datum value)
+{
+	return !is_everywhere(type, value);
+}
+
 bool
 value_names_only_here(Oid type, Datum value)
 {
-	bool		is_only_here = false;
-	CheckedColumn column = {.is_only_here = &is_only_here};
+	return holds_for_some_name(is_only_here, type, value);
+}
 
-	check_value(&column, type, value);
-	return is_only_here;
+/* Of the objects that initdb creates, only the superuser and schema public can be renamed. */
+static bool
+is_changeable(Oid type, Datum value)
+{
+	return type == ACLITEMOID || type == REGROLEOID || type == REGNAMESPACEOID ||
+		DatumGetObjectId(value) >= FirstNormalObjectId;
+}
+
+bool
+value_has_changeable_name(Oid type, Datum value)
+{
+	return holds_for_some_name(is_changeable, type, value);
 }
 
 /* ---- types without input ---- */

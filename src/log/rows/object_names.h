@@ -26,6 +26,12 @@ extern void object_names_check(Relation relation, TupleTableSlot *row, TupleTabl
 /* The same question about a value that is stored already. */
 extern bool value_names_only_here(Oid type, Datum value);
 
+/* Does the value name anything that a replicated statement can rename or drop? */
+extern bool value_has_changeable_name(Oid type, Datum value);
+
+/* The type whose values name the objects of a catalog, or InvalidOid. */
+extern Oid	type_that_names(Oid class_id);
+
 /* Can a value of the type be read at all?  Some are only made by the server itself. */
 extern bool type_has_input(Oid type);
 

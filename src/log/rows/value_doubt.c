@@ -48,7 +48,7 @@ own_doubt(Oid type, bool as_text)
 	}
 
 	/* object_names.c checks these, and knows which names the other nodes can resolve. */
-	if (type == ACLITEMOID || name_reader_is_name(type))
+	if (name_reader_is_name(type))
 		return DOUBT_NONE;
 
 	/* An array is as safe as its elements.  int2vector and oidvector only look like arrays. */
@@ -81,6 +81,12 @@ assess(Oid type, void *argument)
 	return doubt == DOUBT_ALL;
 }
 
+static bool
+is_aclitem(Oid type, void *unused)
+{
+	return type == ACLITEMOID;
+}
+
 ValueDoubt
 value_doubt(Oid type, bool as_text)
 {
@@ -89,6 +95,10 @@ value_doubt(Oid type, bool as_text)
 	/* Within another type, quoting hides the levels. */
 	if (type == JSONOID || type == JSONBOID)
 		return DOUBT_LEVELS;
+
+	/* Within another type aclitemin() reads it, which refuses the number of a dropped role. */
+	if (!name_reader_knows(type) && type_contains(type, is_aclitem, NULL))
+		return DOUBT_ALL;
 	(void) type_contains(type, assess, &assessment);
 	return assessment.doubt;
 }

@@ -25,6 +25,7 @@
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -86,6 +87,7 @@ note_invalidation(void *entry, Oid relid)
 
 static RelationCache codecs = {"pg_quorum row codecs", sizeof(RelationCodec), note_invalidation};
 static bool domains_are_trusted = false;
+static void (*name_callback) (void) = NULL;
 
 /* ---- how a type travels ---- */
 
@@ -501,11 +503,35 @@ writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlot *slot)
 }
 
 void
+writeset_set_name_callback(void (*callback) (void))
+{
+	name_callback = callback;
+}
+
+/* A value that is as in old_slot is not encoded.  That slot may be NULL. */
+static void
+announce_name(const ColumnCodec *column, TupleTableSlot *slot, TupleTableSlot *old_slot)
+{
+	int			i = column->attribute - 1;
+
+	if (!column->names_objects || name_callback == NULL)
+		return;
+	slot_getallattrs(slot);
+	if (old_slot != NULL)
+		slot_getallattrs(old_slot);
+	if (!slot->tts_isnull[i] && (old_slot == NULL || !is_unchanged(i, slot, old_slot)) &&
+		value_has_changeable_name(column->type, slot->tts_values[i]))
+		name_callback();
+}
+
+void
 writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot, TupleTableSlot *old_slot)
 {
 	RelationCodec *codec = get_codec(relation);
 	bool		names_objects = codec->names_objects;
 
+	for (int i = 0; names_objects && i < codec->column_count; i++)
+		announce_name(&codec->columns[i], slot, old_slot);
 	put_codec(codec);
 	if (names_objects)
 		object_names_check(relation, slot, old_slot);
@@ -515,8 +541,8 @@ writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot,
 	put_codec(codec);
 }
 
-void
-writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot)
+static void
+put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot, bool is_for_log)
 {
 	RelationCodec *codec = get_codec(relation);
 	bool		needs_settings = false;
@@ -528,9 +554,33 @@ writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot)
 	level = fix_settings(needs_settings);
 	pq_sendint16(buffer, codec->key_count);
 	for (int i = 0; i < codec->key_count; i++)
-		put_column(buffer, codec->key_columns[i], slot);
+	{
+		ColumnCodec *column = codec->key_columns[i];
+		int			start = buffer->len;
+		bool		has_names = is_for_log && column->names_objects;
+
+		if (has_names)
+			announce_name(column, slot, NULL);
+		put_column(buffer, column, slot);
+
+		/* The key was readable when it was stored, but an object may have been dropped since. */
+		if (has_names)
+			check_column(buffer, start, relation, column);
+	}
 	restore_settings(level);
 	put_codec(codec);
+}
+
+void
+writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot)
+{
+	put_key(buffer, relation, slot, false);
+}
+
+void
+writeset_put_old_key(StringInfo buffer, Relation relation, TupleTableSlot *slot)
+{
+	put_key(buffer, relation, slot, true);
 }
 
 /* ---- comparison ---- */
@@ -713,6 +763,10 @@ read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, Tupl
 	length = writeset_read_u32(reader);
 	if (domains_are_trusted && column->domains != NIL)
 		domain_checks_ignore(column->domains);
+
+	/* Looking up a name takes no lock, and a streaming worker's transaction may predate a rename. */
+	if (column->names_objects)
+		AcceptInvalidationMessages();
 	slot->tts_values[i] = read_value(relation, column, writeset_take(reader, length), length);
 	slot->tts_isnull[i] = false;
 }

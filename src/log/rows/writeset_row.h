@@ -44,6 +44,12 @@ extern void writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlo
 extern void writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot, TupleTableSlot *old_slot);
 extern void writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot);
 
+/* The key by which the other nodes are to find an updated or deleted row. */
+extern void writeset_put_old_key(StringInfo buffer, Relation relation, TupleTableSlot *slot);
+
+/* The callback runs before a new row or an old key is encoded with a name that can change. */
+extern void writeset_set_name_callback(void (*callback) (void));
+
 /*
  * What a row and its key count as where copies of a table are compared, this node's and another's: the hash of all their bytes but those of columns that name objects.  What is
  * allocated is left to the caller's memory context.

@@ -263,7 +263,10 @@ follow_rename(const RenameStmt *statement)
 											   quote_literal_cstr(statement->newname), quote_literal_cstr(statement->subname)));
 		replicated_schemas_invalidate();
 	}
-	if (statement->renameType == OBJECT_SCHEMA || statement->renameType == OBJECT_TABLE)
+
+	/* ALTER INDEX renames a table too. */
+	if (statement->renameType == OBJECT_SCHEMA || statement->renameType == OBJECT_TABLE ||
+		statement->renameType == OBJECT_INDEX)
 		schema_do_own_work(run_query, FOLLOW_NAMES);
 }
 

@@ -202,7 +202,9 @@ check_rename(const RenameStmt *statement)
 	if (statement->renameType == OBJECT_SCHEMA)
 		check_schema(statement->subname);
 
-	if (statement->renameType == OBJECT_TABLE || statement->renameType == OBJECT_COLUMN ||
+	/* ALTER INDEX renames a table too, and ALTER TYPE a table's column. */
+	if (statement->renameType == OBJECT_TABLE || statement->renameType == OBJECT_INDEX ||
+		statement->renameType == OBJECT_COLUMN || statement->renameType == OBJECT_ATTRIBUTE ||
 		statement->renameType == OBJECT_TABCONSTRAINT || statement->renameType == OBJECT_TRIGGER)
 	{
 		Oid			relid = relation_to_change(statement->relation, AccessExclusiveLock);
@@ -340,6 +342,18 @@ table_of_unique_index(Oid relid)
 		table = index->indrelid;
 	ReleaseSysCache(tuple);
 	return table;
+}
+
+/* Also by a statement that does not name the table, such as ALTER EXTENSION ... SET SCHEMA. */
+void
+guard_note_rename(Oid class_id, Oid object_id)
+{
+	if (class_id != RelationRelationId)
+		return;
+	if (is_active(object_id))
+		refuse(object_id, "rename or move");
+	if (is_active(table_of_unique_index(object_id)))
+		refuse(table_of_unique_index(object_id), "rename a unique index of");
 }
 
 /* Whatever drops it: DROP TABLE, DROP SCHEMA … CASCADE, DROP OWNED; or one of our triggers. */

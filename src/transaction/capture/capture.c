@@ -86,6 +86,7 @@ typedef struct WriteSet
 {
 	bool		begun;			/* all below is valid, and lives in TopTransactionContext */
 	bool		has_gaps;		/* in the order of the outermost statement that runs now: each of its changes has a place of its own */
+	bool		renames_after_gap;	/* a row that fills a gap would be applied before that rename */
 	SavepointMark *marks;
 	int			mark_count;
 	int			mark_capacity;
@@ -284,6 +285,10 @@ capture_add_rows(const char *bytes, Size length)
 	begin_write_set();
 	mark_savepoint();
 	write_set.changes_schema |= bytes[0] == WRITESET_DDL || bytes[0] == WRITESET_SCHEMA;
+
+	/* Once objects are no longer replicated, each node may rename them without an entry. */
+	if (bytes[0] == WRITESET_TABLE_FORGET || bytes[0] == WRITESET_SCHEMA)
+		capture_note_name_change();
 	appendBinaryStringInfo(change_store_begin_change(), bytes, length);
 	end_change(0);
 }
@@ -332,6 +337,29 @@ void
 capture_note_schema_change(void)
 {
 	certified_keys_note_schema_change();
+}
+
+void
+capture_note_name_change(void)
+{
+	certified_keys_note_name_change();
+	write_set.renames_after_gap |= write_set.has_gaps;
+}
+
+/*
+ * A row is encoded at the end of its statement, but goes into the write set where it was written
+ * (change_order.h).  A trigger or function of the statement may have renamed an object in between.
+ */
+static void
+note_name(void)
+{
+	if (write_set.renames_after_gap)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot store the name of an object in a statement that also renames or drops an object"),
+				 errdetail("The other nodes would apply the row before the change, and might not find the name."),
+				 errhint("Rename or drop the object in a separate statement.")));
+	certified_keys_note_name();
 }
 
 void
@@ -445,7 +473,7 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	{
 		pq_sendbyte(data, WRITESET_UPDATE);
 		pq_sendint64(data, table_id);
-		writeset_put_key(data, relation, old_row);
+		writeset_put_old_key(data, relation, old_row);
 		writeset_put_new_row(data, relation, new_row, old_row);
 		row_keys_add_update(relation, table_id, old_row, new_row);
 		write_set.captured.updated++;
@@ -454,7 +482,7 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	{
 		pq_sendbyte(data, WRITESET_DELETE);
 		pq_sendint64(data, table_id);
-		writeset_put_key(data, relation, old_row);
+		writeset_put_old_key(data, relation, old_row);
 		row_keys_add_delete(relation, table_id, old_row);
 		write_set.captured.deleted++;
 	}
@@ -662,6 +690,7 @@ end_statement(uint32 first_run)
 		if (change_store_run(i)->places_before == STATEMENT_OPEN)
 			change_store_run(i)->places_before = places_before;
 	write_set.has_gaps = changing_statements > 0 && (write_set.has_gaps || places_before > 0);
+	write_set.renames_after_gap &= write_set.has_gaps;
 }
 
 static void
@@ -933,4 +962,5 @@ void
 capture_init(void)
 {
 	written_tables_init();
+	writeset_set_name_callback(note_name);
 }

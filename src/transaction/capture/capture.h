@@ -67,6 +67,9 @@ extern void capture_direct_writes(void);
 extern void capture_note_schema_change(void);
 extern void capture_note_dropped_table(uint64 table_id, Oid relid);
 
+/* The transaction renames, moves or drops an object that a row can name (name_changes.c). */
+extern void capture_note_name_change(void);
+
 /* CREATE INDEX CONCURRENTLY lets this node's sessions write meanwhile.  What others write is to know of the index. */
 extern void capture_note_new_index(uint64 table_id, Oid relid);
 

@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -67,6 +68,11 @@ static uint32 merge_at_count = 0;	/* grows if there are so many savepoints that 
 static IdSet noted_tables;
 static bool all_noted = false;
 static bool changes_schema = false;
+
+/* The outermost subtransactions that have encoded and changed a name; 0: none has. */
+static int	name_level = 0;
+static int	name_change_level = 0;
+static uint64 name_base = 0;
 
 static uint32
 most_locks(void)
@@ -355,13 +361,46 @@ certified_keys_note_schema_change(void)
 	changes_schema = all_noted = true;
 }
 
+/*
+ * A commit sends its invalidations before its entry counts as applied (ipc/position.c).  So from
+ * here on, this backend's caches have every rename up to the base.  turn_seen_index() would not do:
+ * it includes commits that are still in progress, and no lock waits for those here.
+ */
+void
+certified_keys_note_name(void)
+{
+	if (name_level != 0)
+		return;
+	name_level = GetCurrentTransactionNestLevel();
+	name_base = turn_applied_index();
+	AcceptInvalidationMessages();
+}
+
+void
+certified_keys_note_name_change(void)
+{
+	if (name_change_level == 0)
+		name_change_level = GetCurrentTransactionNestLevel();
+}
+
 /* ---- savepoints ---- */
+
+static void
+end_level(int *level, SubXactEvent event, int nest_level)
+{
+	if (*level >= nest_level && event == SUBXACT_EVENT_ABORT_SUB)
+		*level = 0;
+	if (*level >= nest_level && event == SUBXACT_EVENT_COMMIT_SUB)
+		*level = nest_level - 1;
+}
 
 void
 certified_keys_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
+	end_level(&name_level, event, nest_level);
+	end_level(&name_change_level, event, nest_level);
 	if (event == SUBXACT_EVENT_ABORT_SUB)
 		while (locks.count > 0 && locks.keys[locks.count - 1].nest_level >= nest_level)
 			locks.count--;
@@ -380,6 +419,7 @@ certified_keys_reset(void)
 	memset(&encoded, 0, sizeof(encoded));
 	memset(&noted_tables, 0, sizeof(noted_tables));
 	all_noted = changes_schema = false;
+	name_level = name_change_level = 0;
 }
 
 /* ---- tables ---- */
@@ -589,6 +629,16 @@ gather_reads(void)
 	}
 }
 
+/* Releases before 1.3 would take the read for one of data.  They judge the write as this one does. */
+static void
+gather_names(void)
+{
+	if (name_level != 0 && log_format_in_force() >= LOG_FORMAT_NAMES_KEY)
+		add_key(&encoded, CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_READ, 0, InvalidOid, InvalidOid)->base = name_base;
+	if (name_change_level != 0)
+		(void) add_key(&encoded, CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0, InvalidOid, InvalidOid);
+}
+
 /* The last, so that a conflict of rows is told first. */
 static void
 gather_epochs(void)
@@ -624,6 +674,7 @@ certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
 	gather_locks();
 	gather_versions();
 	gather_reads();
+	gather_names();
 	gather_epochs();
 	if (encoded.count > 0)
 		drop_duplicates();

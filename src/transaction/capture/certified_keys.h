@@ -65,6 +65,10 @@ extern void certified_keys_add_epoch(uint64 hash, CertifierMode mode, uint64 bas
 #define SCHEMA_KEY UINT64CONST(0x736368656D613031)	/* of no table, too */
 extern void certified_keys_note_schema_change(void);
 
+/* See name_changes.c.  The first is called before a name is encoded. */
+extern void certified_keys_note_name(void);
+extern void certified_keys_note_name_change(void);
+
 /* The transaction may hold a lock of this replicated table, or of any of them. */
 extern void certified_keys_note_table(Oid relid);
 extern void certified_keys_note_all_tables(void);

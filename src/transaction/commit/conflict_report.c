@@ -174,6 +174,13 @@ report_conflict(uint64 log_index, const CertifierVerdict *verdict)
 				 errmsg("could not serialize access due to concurrent transactions on another node"),
 				 errdetail("During COMMIT a serializable transaction began on a follower, or the write mode changed."),
 				 errhint("Retry the transaction.")));
+	if (key != NULL && key->hash == CERTIFIER_NAMES_KEY)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not commit: an object was renamed or dropped after the transaction had stored a name"),
+				 errdetail("Values of types such as regclass and aclitem are replicated as names. The change "
+						   "is at log index %llu.", (unsigned long long) verdict->conflict_index),
+				 errhint("Retry the transaction.")));
 	if (key != NULL && key->mode == CERTIFIER_KEY_SHARE)
 		lock_guard_report(key->hash);
 	if (key != NULL && key->hash == SCHEMA_KEY)

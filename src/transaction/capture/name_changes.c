@@ -1,0 +1,105 @@
+/*
+ * name_changes.c
+ *	  Notices that a transaction renames, moves or drops an object that a replicated row can name.
+ *
+ * A value of regclass, its relatives or aclitem is encoded as a name when its row is written, and
+ * nothing locks the object.  If a rename got into the log before the row, the other nodes would
+ * look up a name that means something else by then, or nothing.  So a write set that contains such a
+ * name lists CERTIFIER_NAMES_KEY as read, and a change of a name writes that key.  The change always
+ * wins: it neither waits for the transactions that store names nor fails because of them.
+ *
+ * The catalog rows decide, not the kind of statement, so CASCADE, ALTER EXTENSION ... SET SCHEMA and
+ * ADD CONSTRAINT ... USING INDEX need no cases of their own.
+ *
+ * Process: client backend.  Locks: ACCESS SHARE on the catalogs.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/table.h"
+#include "catalog/objectaddress.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "log/rows/object_names.h"
+#include "transaction/capture/capture.h"
+
+#define TRANSIENT_PREFIX "pg_temp_"
+
+typedef struct ObjectName
+{
+	NameData	name;
+	Oid			schema;			/* InvalidOid for a role or a schema */
+} ObjectName;
+
+/* The snapshot is SnapshotSelf to see what the current command has written, else NULL. */
+static bool
+read_name(Oid class_id, Oid object_id, Snapshot snapshot, ObjectName *result)
+{
+	Relation	catalog = table_open(class_id, AccessShareLock);
+	TupleDesc	descriptor = RelationGetDescr(catalog);
+	AttrNumber	schema_column = get_object_attnum_namespace(class_id);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+	bool		is_null;
+
+	ScanKeyInit(&key, get_object_attnum_oid(class_id), BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(object_id));
+	scan = systable_beginscan(catalog, get_object_oid_index(class_id), true, snapshot, 1, &key);
+	row = systable_getnext(scan);
+	if (row != NULL)
+	{
+		result->name = *DatumGetName(column_of_row(row, get_object_attnum_name(class_id), descriptor, &is_null));
+		result->schema = schema_column == InvalidAttrNumber ? InvalidOid :
+			DatumGetObjectId(column_of_row(row, schema_column, descriptor, &is_null));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return row != NULL;
+}
+
+static bool
+is_concerned(Oid class_id, int sub_id)
+{
+	return sub_id == 0 && OidIsValid(type_that_names(class_id)) && !am_apply_worker &&
+		in_quorum_database();
+}
+
+/* The hook runs before the command counter advances, so the catalog snapshot has the old row. */
+bool
+object_was_renamed(Oid class_id, Oid object_id, int sub_id)
+{
+	ObjectName	before;
+	ObjectName	after;
+
+	return is_concerned(class_id, sub_id) && read_name(class_id, object_id, NULL, &before) &&
+		read_name(class_id, object_id, SnapshotSelf, &after) &&
+		(before.schema != after.schema || strcmp(NameStr(before.name), NameStr(after.name)) != 0);
+}
+
+/* A rewrite or a REFRESH drops the table that it has filled, with its row type and array type. */
+static bool
+is_transient(Oid class_id, Oid object_id)
+{
+	ObjectName	object;
+	const char *name = NameStr(object.name);
+
+	return read_name(class_id, object_id, NULL, &object) && OidIsValid(object.schema) &&
+		strncmp(name + (name[0] == '_'), TRANSIENT_PREFIX, strlen(TRANSIENT_PREFIX)) == 0;
+}
+
+void
+name_changes_note(Oid class_id, Oid object_id, int sub_id)
+{
+	if (is_concerned(class_id, sub_id) &&
+		!value_names_only_here(type_that_names(class_id), ObjectIdGetDatum(object_id)) &&
+		!is_transient(class_id, object_id))
+		capture_note_name_change();
+}
