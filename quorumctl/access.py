@@ -73,6 +73,12 @@ def stored_password(passfile: Path, role: str, database: str, node: Address) -> 
     return None
 
 
+def stored_addresses(passfile: Path, role: str) -> list[Address]:
+    """The nodes for which the file has a line of their own."""
+    return [Address(fields[0], int(fields[1])) for fields in map(_fields, _lines(passfile))
+            if len(fields) >= 5 and fields[0] != "*" and fields[1].isdecimal() and fields[3] == role]
+
+
 def store_password(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
     """Each line names its host: a password for "*" is sent to any server that asks for it."""
     missing = [node for node in dict.fromkeys(nodes) if not node.is_network and any(

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import access, check, config, init, join, operations, status, top
+from . import access, check, config, identifier, init, join, operations, status, top
 from .errors import Exit, Failure
 from .report import Report
 
@@ -33,8 +33,8 @@ def _parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
 
     def command(function: Command, summary: str, is_local: bool = False) -> argparse.ArgumentParser:
-        sub = commands.add_parser(function.__name__, help=summary, description=summary,
-                                  epilog=EXIT_CODES, allow_abbrev=False)
+        sub = commands.add_parser(function.__name__.replace("_", "-"), help=summary,
+                                  description=summary, epilog=EXIT_CODES, allow_abbrev=False)
         sub.set_defaults(function=function, bindir=None, log=None)
         server = sub.add_mutually_exclusive_group(required=is_local)
         server.add_argument("--cluster", metavar="VERSION/NAME", help="a local cluster of Debian")
@@ -94,6 +94,8 @@ def _parser() -> argparse.ArgumentParser:
 
     sub = command(init.allow, "let more machines connect to this node as peers", True)
     sub.add_argument("hosts", nargs="+", metavar="HOST[:PORT]")
+
+    command(identifier.new_identifier, "give a physical copy its own system identifier", True)
 
     command(status.status, "show the members and their health")
 

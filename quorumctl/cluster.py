@@ -45,6 +45,12 @@ def status_of(connection: Connection) -> Row:
     return connection.rows("SELECT * FROM quorum.status")[0]
 
 
+def check_quorum(local: Connection) -> None:
+    status = status_of(local)
+    if not status["has_quorum"] or not local.value("SELECT quorum.is_ready()"):
+        raise Failure("this node has no quorum", status["last_error"] or "")
+
+
 def capture_state(node: Connection) -> str:
     return str(node.value("SELECT state FROM quorum.capture_status"))
 

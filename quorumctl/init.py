@@ -6,12 +6,13 @@ import shlex
 from pathlib import Path
 from typing import Optional
 
-from . import access, account, address, check, cluster, db, files, settings
+from . import access, account, address, check, cluster, db, files, other_clusters, other_databases
 from . import server as servers
+from . import settings
 from .access import Login
 from .address import Address
 from .db import Connection, Conninfo
-from .errors import Exit, Failure, Refused, RestartNeeded, Unreachable, UsageError
+from .errors import Exit, Refused, RestartNeeded, Unreachable, UsageError
 from .report import Report
 from .server import Server
 
@@ -143,6 +144,10 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     conninfo = _link_conninfo(local, node, arguments)
     if server.node_name is not None:
         conninfo = cluster.conninfo_of(cluster.Cluster(local, {}).member(arguments.name))
+    else:
+        others = [peer for peer in dict.fromkeys(nodes) if peer != node]
+        other_clusters.refuse_members(server, conninfo, others, given, report)
+    other_databases.warn_before_joins(server, local, report)
     password = _password(server, local, node, given, conninfo["user"], path, report)
     login = Login(conninfo["user"], local.database, password, needs_tls(conninfo))
     wanted = _wanted_settings(server, local, node, report)
@@ -171,7 +176,7 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         report.step(f"create a cluster with node {arguments.name}")
         local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
                   db.format_conninfo(conninfo), arguments.writes or "leader")
-    cluster.retry(lambda: _check_quorum(local))
+    cluster.retry(lambda: cluster.check_quorum(local))
     if (arguments.writes not in (None, cluster.status_of(local)["writes"])
             and report.step(f"set writes to {arguments.writes}")):
         local.run("SELECT quorum.set_writes(%s)", arguments.writes)
@@ -185,12 +190,6 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     if path is None and login.password is not None:
         report.say(f'The password of {login.role} is in "{server.passfile}".')
     return Exit.OK
-
-
-def _check_quorum(local: Connection) -> None:
-    status = cluster.status_of(local)
-    if not status["has_quorum"] or not local.value("SELECT quorum.is_ready()"):
-        raise Failure("this node has no quorum", status["last_error"] or "")
 
 
 def allow(arguments: argparse.Namespace, report: Report) -> Exit:

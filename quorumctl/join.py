@@ -1,7 +1,8 @@
 """join: makes the server on this machine a member.
 
   1. Its data: a base backup, an empty server (--logical), or the standby or backup that is there.
-  2. Its configuration, and a start or restart.  A standby is promoted.
+  2. Its configuration, and a start or restart.  A standby is promoted.  A physical copy gets its own
+     system identifier, and its other databases become read-only.
   3. quorum.join_cluster(), as a learner.
   4. The vote; see voters.py.
 """
@@ -10,9 +11,11 @@ import argparse
 import contextlib
 import time
 from enum import Enum, auto
+from pathlib import Path
 from typing import Optional
 
-from . import access, check, db, files, init, new_data, settings, staging, standby, voters
+from . import access, check, db, files, identifier, init, new_data, old_data, other_clusters
+from . import other_databases, preflight, settings, staging, standby, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -122,12 +125,16 @@ class Join:
         if self.server.node_name is not None:
             is_listed = any(member["node_name"] == self.name and self._is_at_own_address(member)
                             for member in members)
-            return Data.MEMBER if self.server.node_name == self.name and is_listed else Data.OTHER
+            return Data.MEMBER if is_listed and self._is_own_node() else Data.OTHER
         if is_marked:
             return Data.USABLE
         if self.arguments.logical:
             return Data.USABLE if self._is_empty_server() else Data.OTHER
         return Data.USABLE if self._is_physical_copy(members) else Data.OTHER
+
+    def _is_own_node(self) -> bool:
+        return (self.server.node_name == self.name
+                and other_clusters.cluster_id(self.donor) in (None, self.server.cluster_id))
 
     def _is_at_own_address(self, member: Row) -> bool:
         theirs = clusters.address_of(member)
@@ -137,6 +144,9 @@ class Join:
         # The system identifier is not enough: machines from one image share that of its empty
         # server.
         data = self.server.data
+        own = self.server.system_identifier()
+        if own is None:
+            return False
         if not any((data / name).exists() for name in RECOVERY_FILES):
             table = self.donor.value("SELECT pg_relation_filepath('quorum.lineage')")
             if self.arguments.replace_data or not (data / table).parent.exists():
@@ -144,11 +154,10 @@ class Join:
         for member in members:
             try:
                 with self.cluster.connect(member) as node:
-                    identifier = node.value("SELECT system_identifier FROM pg_control_system()")
+                    if identifier.are_related(identifier.of(node), own):
+                        return True
             except Unreachable:
                 continue
-            if identifier % 2**64 == self.server.system_identifier():
-                return True
         return False
 
     def _is_empty_server(self) -> bool:
@@ -167,6 +176,8 @@ class Join:
     def _check_may_replace(self, found: Data, members: list[Row]) -> None:
         arguments, data = self.arguments, self.server.data
         current = None if staging.is_begun(data) else self.server.node_name
+        if current is not None and other_clusters.cluster_id(self.donor) != self.server.cluster_id:
+            other_clusters.refuse_live_voter(self.server)
         if current not in (None, self.name) and any(m["node_name"] == current for m in members):
             raise Refused(f'"{data}" belongs to node "{current}"',
                           f"If it is a copy of that node's files, delete its directory pg_quorum. "
@@ -245,13 +256,67 @@ class Join:
                                                                  self.name))
                 self._held_at = time.monotonic()
 
+    def _check_new_server(self, members: list[Row], tablespaces: list[Path]) -> None:
+        """What would otherwise fail only after the old data has made way."""
+        server = self.server
+        preflight.check_rate(self.arguments.max_rate)
+        preflight.check_settings(server, self.overrides)
+        preflight.check_libraries(server, self.donor, self.overrides)
+        preflight.check_locales(self.donor)
+        preflight.check_writable([server.auto_conf, server.config_file, *tablespaces,
+                                  *([server.passfile] if self.login.password else [])])
+        for node in [self.node, *map(clusters.address_of, members),
+                     *access.expected_peers(self.donor, self.login.role)]:
+            node.networks()  # for pg_hba.conf
+
+    def _plan_room(self, members: list[Row], tablespaces: dict[str, Path]) -> tuple[bool, bool]:
+        """Returns whether to keep the present data, and the data that an earlier run has set aside."""
+        data = self.server.data
+        needed = new_data.sizes(self.server, self.donor, tablespaces, self.arguments.logical)
+        ample = preflight.with_growth(needed, data, self.donor)
+        unfinished = [data / staging.NEW, *staging.unfinished_tablespaces(data)]
+        present = [*unfinished, *staging.tablespace_directories(data), *staging.old_entries(data)]
+        aside = staging.set_aside(data)
+        if missing := preflight.missing_bytes(needed, present + aside):
+            raise Refused(f"the disk lacks {missing // 2**20 + 1} MB for the new data, even without "
+                          "the old", "Make room. If the file system compresses, empty the directory.")
+        if aside and not self._is_voter(members):
+            # The present data is then only that of a join which has failed.
+            return False, not preflight.missing_bytes(ample, present)
+        has_room = not preflight.missing_bytes(ample, unfinished + aside)
+        return has_room and not staging.is_begun(data), False
+
+    def _name_losses(self, members: list[Row]) -> None:
+        """A node that is not a member any more may have transactions that the cluster lacks."""
+        if not staging.is_begun(self.server.data):
+            is_member = self._is_own_node() and any(m["node_name"] == self.name for m in members)
+            old_data.name_losses(self.server, self.login.database if is_member else None, self.report)
+
+    def _announce_deletion(self, keeps_present: bool, keeps_aside: bool) -> None:
+        data, report = self.server.data, self.report
+        if keeps_present:
+            report.step(f'delete the data in "{data}" once the new data has joined')
+        else:
+            if not keeps_aside and not staging.is_begun(data):
+                report.warn("the disk has no room to keep the old data until the new data has joined")
+            report.step(f'delete the data in "{data}"')
+        if not keeps_aside:
+            self._delete_set_aside()
+        if (data / "pg_wal").is_symlink():
+            report.warn(f'"{(data / "pg_wal").resolve()}" is no longer used for pg_wal')
+
+    def _delete_set_aside(self) -> None:
+        data = self.server.data
+        if staging.set_aside(data) and self.report.step(f'discard the old data in "{data / staging.OLD}"'):
+            staging.delete_set_aside(data)
+
     def _create_data(self, found: Data, members: list[Row]) -> None:
         server, report, is_logical = self.server, self.report, self.arguments.logical
 
         # All that can be checked is checked before anything is deleted.
         self._check_may_replace(found, members)
         server.find_programs(None if is_logical else self.donor.major_version)
-        tablespaces = []
+        tablespaces = {}
         if not is_logical:
             if servers.major_version(server.program("postgres")) != self.donor.major_version:
                 raise Refused(f"{self.donor.label} runs PostgreSQL {self.donor.major_version}, and "
@@ -259,6 +324,11 @@ class Join:
             new_data.check_replication_login(self.donor)
             tablespaces = new_data.tablespace_directories(server, self.donor, self.mapping)
         self._check_may_remove(members)
+        keeps_present = keeps_aside = False
+        if found == Data.OTHER:
+            self._check_new_server(members, list(tablespaces.values()))
+            keeps_present, keeps_aside = self._plan_room(members, tablespaces)
+            self._name_losses(members)
 
         slot = self._retire_standby(members)
         if (any(member["node_name"] == self.name for member in members)
@@ -273,22 +343,31 @@ class Join:
         if slot:
             standby.drop_slot(self.cluster, slot, report)
         if found == Data.OTHER:
-            report.step(f'delete the data in "{server.data}"')
-            if (server.data / "pg_wal").is_symlink():
-                report.warn(f'"{(server.data / "pg_wal").resolve()}" is no longer used for pg_wal')
+            self._announce_deletion(keeps_present, keeps_aside)
         if not report.step("create an empty server" if is_logical else
                            f"clone {self.cluster.entry_name} with pg_basebackup"):
             return
-        copy = staging.begin(server.data, tablespaces)
+        try:
+            self._fill(staging.begin(server.data, tablespaces.values(), keeps_present), tablespaces)
+        except (Failure, OSError, KeyboardInterrupt):
+            if keeps_present:
+                staging.abandon(server.data)
+                report.warn(f'the old data in "{server.data}" is unchanged, and its server is stopped')
+            raise
+        staging.complete(server.data)
+
+    def _fill(self, copy: Path, tablespaces: dict[str, Path]) -> None:
+        server, is_logical = self.server, self.arguments.logical
         if is_logical:
             new_data.initdb(server, self.donor, copy)
         else:
-            options = [f"--tablespace-mapping={pair}" for pair in self.arguments.tablespace_mapping]
+            options = [new_data.mapping_option(*pair) for pair in tablespaces.items()]
             options += [f"--max-rate={self.arguments.max_rate}"] if self.arguments.max_rate else []
-            new_data.base_backup(server, self.donor, copy, options, report, self._hold_log)
+            new_data.base_backup(server, self.donor, copy, options, self.report, self._hold_log)
+            identifier.replace(copy)
         new_data.adapt_configuration(server, copy, self.name)
-        staging.write_mark(copy, {"name": self.name, "is_logical": is_logical, "is_new": True})
-        staging.complete(server.data)
+        staging.write_mark(copy, {"name": self.name, "is_logical": is_logical, "is_new": True,
+                                  "has_identifier": True})
 
     # ---- 2. the server ----
 
@@ -341,6 +420,10 @@ class Join:
             self._hold_log()
 
         wanted = self._configure(members)
+        if not self.arguments.logical:
+            other_databases.close_server(server)
+        if identifier.is_unfinished(server.data):
+            identifier.renew(server, report)
         if not server.is_running():
             report.step("start the server")
             server.start()
@@ -359,6 +442,26 @@ class Join:
             access.reload(local)
         if slot := self._mark().get("slot"):
             standby.drop_slot(self.cluster, slot, report)
+        if not self.arguments.logical:
+            other_databases.make_read_only(server, self.login.database, report)
+            self._give_identifier()
+        other_databases.open_server(server)
+
+    def _give_identifier(self) -> None:
+        """A standby or a restored backup has needed its source's identifier until now."""
+        if self._mark().get("has_identifier"):
+            return
+        try:
+            with self.server.connect("postgres") as local:
+                identifier.check_unused(self.server, local)
+        except Refused as refusal:
+            self.report.warn(f"this server keeps the system identifier of its source, because {refusal}."
+                             f' {refusal.hint} Run "quorumctl new-identifier" before you back it up.')
+            return
+        identifier.renew(self.server, self.report)
+        self._change_mark(has_identifier=True)
+        self.report.step("start the server")
+        self.server.start()
 
     def _create_database(self) -> None:
         database = self.login.database
@@ -514,6 +617,9 @@ class Join:
                     self._release_standby(local)
             self.report.step("promote this server")
         self.report.step("configure the server, and start or restart it")
+        if not self.arguments.logical:
+            self.report.step("give it a system identifier of its own, and make its copies of "
+                             "databases that are not replicated read-only")
         self.report.step(f"join the cluster as {self.name}")
 
     def run(self) -> Exit:
@@ -527,6 +633,8 @@ class Join:
             self._describe_the_rest(found)
             return Exit.OK
         if staging.is_ready(server.data):
+            if server.is_running() and report.step("stop the server"):
+                server.stop()  # the old one, which was started after an interruption
             staging.install(server.data)
 
         try:
@@ -536,7 +644,10 @@ class Join:
                 self._change_mark(is_new=False)
             if self._mark() and not self._mark().get("is_new"):
                 failure.hint = f"{failure.hint} If this copy is unusable, --rebuild DELETES it.".lstrip()
+            if staging.set_aside(server.data):
+                report.warn(f'the old data is kept in "{server.data / staging.OLD}"')
             raise
+        self._delete_set_aside()
 
         condition = None
         if not self.arguments.learner:

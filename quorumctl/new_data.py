@@ -1,12 +1,13 @@
 """A new data directory for a joining node: a base backup of the donor, or an empty server."""
 
+import os
 import re
 from pathlib import Path
 from typing import Callable, Mapping
 
 from . import account, db, files, settings, staging
 from .db import Connection, Row
-from .errors import Failure, Refused
+from .errors import Failure, Refused, UsageError
 from .report import Report
 from .server import Server
 
@@ -23,19 +24,41 @@ def check_replication_login(donor: Connection) -> None:
 
 
 def tablespace_directories(server: Server, donor: Connection,
-                           mapping: Mapping[str, str]) -> list[Path]:
-    """The directories that pg_basebackup will create.  Their parents must be unused."""
-    version = donor.value("SELECT catalog_version_no FROM pg_control_system()")
-    ours = staging.tablespace_directories(server.data) + staging.unfinished_tablespaces(server.data)
-    directories = []
-    for location, in donor.run("SELECT pg_tablespace_location(oid) FROM pg_tablespace"):
-        if location.startswith("/"):
-            parent = Path(mapping.get(location, location)).resolve()
-            if parent.exists() and any(entry not in ours for entry in parent.iterdir()):
-                raise Refused(f'tablespace directory "{parent}" is not empty',
-                              "Empty it, or use --tablespace-mapping.")
-            directories.append(parent / f"PG_{donor.major_version}_{version}")
+                           mapping: Mapping[str, str]) -> dict[str, Path]:
+    """For each location on the donor, the directory that pg_basebackup will create."""
+    ours = [*staging.tablespace_directories(server.data), *staging.set_aside(server.data),
+            *staging.unfinished_tablespaces(server.data)]
+    locations = [location for location, in donor.run("SELECT pg_tablespace_location(oid)"
+                                                     " FROM pg_tablespace") if location.startswith("/")]
+    mapping = {os.path.normpath(old): new for old, new in mapping.items()}
+    directories = {}
+    for location in locations:
+        if not os.path.isabs(mapping.get(location, location)):
+            raise UsageError("--tablespace-mapping takes absolute paths")
+        parent = Path(mapping.get(location, location)).resolve()
+        if parent.exists() and any(entry not in ours for entry in parent.iterdir()):
+            raise Refused(f'tablespace directory "{parent}" is not empty',
+                          "Empty it, or use --tablespace-mapping.")
+        directories[location] = parent / staging.NEW
     return directories
+
+
+def sizes(server: Server, donor: Connection, tablespaces: Mapping[str, Path],
+          is_logical: bool) -> dict[Path, int]:
+    """The bytes that the new data will have in each directory, as far as the peer role may know."""
+    if is_logical:
+        return {server.data: donor.value("SELECT pg_database_size(current_database())")}
+    needed = {server.data: 0}
+    for location, size in donor.run("SELECT pg_tablespace_location(oid), pg_tablespace_size(oid)"
+                                    " FROM pg_tablespace WHERE pg_has_role('pg_read_all_stats', 'USAGE')"):
+        path = tablespaces.get(location, server.data)
+        needed[path] = needed.get(path, 0) + (size or 0)
+    return needed
+
+
+def mapping_option(location: str, directory: Path) -> str:
+    return "--tablespace-mapping=" + "=".join(
+        path.replace("=", "\\=") for path in (location, str(directory)))
 
 
 def base_backup(server: Server, donor: Connection, target: Path, options: list[str],

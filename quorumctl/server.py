@@ -68,14 +68,22 @@ class Server:
         """Where the server's own libpq looks for passwords."""
         return Path(self._variables().get("PGPASSFILE", self.home / ".pgpass"))
 
-    @property
-    def node_name(self) -> Optional[str]:
+    def identity(self, field: str) -> Optional[str]:
         """From the identity file, which only a member or a removed member has."""
         identity = files.read(self.data / "pg_quorum" / "pgsql_tmp_journal" / "identity")
-        match = re.search(r"^node_name = (.*)$", identity, re.MULTILINE)
+        match = re.search(f"^{field} = (.*)$", identity, re.MULTILINE)
         if not match:
             return None
         return re.sub(r"\\x(..)", lambda escape: chr(int(escape[1], 16)), match[1])
+
+    @property
+    def node_name(self) -> Optional[str]:
+        return self.identity("node_name")
+
+    @property
+    def cluster_id(self) -> Optional[int]:
+        digits = self.identity("cluster_id") or ""
+        return int(digits, 16) if re.fullmatch("[0-9A-F]+", digits) else None
 
     def find_programs(self, major: Optional[int] = None) -> None:
         """Chooses the programs of that major version; by default, of the data directory's."""

@@ -4,10 +4,15 @@ The directory itself stays, because it may be a mount point.  The new data is cr
 
   quorumctl.new/      is being written; it is deleted when the command runs again
   quorumctl.ready/    is complete; its entries are being moved up
+  quorumctl.keep      a file that says that the old data is to be kept, and is still in its place
+  quorumctl.old/      the old data, from then until the node has joined
   quorumctl.joining   a file that marks the data as that of a node whose join is not finished
 
+The directory of a tablespace has a quorumctl.new and a quorumctl.old of its own.
+
 The mark has the node's "name", "is_logical" for the kind of join, the "slot" that a standby leaves
-on its primary, and "is_new" while the data is quorumctl's own work and not known to be unusable.
+on its primary, "has_identifier" once the system identifier is its own, and "is_new" while the data
+is quorumctl's own work and not known to be unusable.
 """
 
 import json
@@ -18,6 +23,7 @@ from typing import Any, Iterable, Optional
 from . import files
 
 NEW, READY, MARK = "quorumctl.new", "quorumctl.ready", "quorumctl.joining"
+KEEP, OLD = "quorumctl.keep", "quorumctl.old"
 
 
 def is_kept(entry: Path) -> bool:
@@ -29,13 +35,21 @@ def is_kept(entry: Path) -> bool:
 def old_entries(data: Path) -> list[Path]:
     if not data.exists():
         return []
-    return [entry for entry in data.iterdir() if not is_kept(entry) and entry.name != NEW]
+    return [entry for entry in data.iterdir()
+            if not is_kept(entry) and entry.name not in (NEW, READY, KEEP, OLD)]
 
 
 def tablespace_directories(data: Path) -> list[Path]:
     """A tablespace has a subdirectory for each major version that uses it."""
     version = files.read(data / "PG_VERSION").strip()
     return [path.resolve() for path in data.glob(f"pg_tblspc/*/PG_{version}_*")] if version else []
+
+
+def set_aside(data: Path) -> list[Path]:
+    """The directories with the data from before the join, the one that links to the others last."""
+    if not (data / OLD).exists():
+        return []
+    return [*(path.resolve() for path in data.glob(f"{OLD}/pg_tblspc/*/{OLD}")), data / OLD]
 
 
 def _delete(path: Path) -> None:
@@ -46,40 +60,90 @@ def _delete(path: Path) -> None:
 
 
 def is_begun(data: Path) -> bool:
-    return (data / NEW).exists()
+    """Whether the deletion of the old data has begun."""
+    return (data / NEW).exists() and not (data / KEEP).exists()
 
 
 def is_ready(data: Path) -> bool:
     return (data / READY).exists()
 
 
+def _tablespaces(staged: Path) -> list[Path]:
+    return [Path(name) for name in json.loads(files.read(staged / "tablespaces") or "[]")]
+
+
 def unfinished_tablespaces(data: Path) -> list[Path]:
-    return [Path(name) for name in json.loads(files.read(data / NEW / "tablespaces") or "[]")]
+    return _tablespaces(data / NEW)
 
 
-def begin(data: Path, tablespaces: Iterable[Path]) -> Path:
-    """Deletes the old data, and returns the place for the new.
+def begin(data: Path, tablespaces: Iterable[Path], keeps_old: bool) -> Path:
+    """Returns the place for the new data.  Deletes the old data first, unless that is kept.
 
     The tablespace directories are those that the new data will create outside of this directory.
     """
-    # From here on, what is left of the old data is never mistaken for a server.
+    if keeps_old:
+        files.write(data / KEEP, "")
+    else:
+        (data / KEEP).unlink(missing_ok=True)
+
+    # Without KEEP, what is left of the old data is from here on never mistaken for a server.
     (data / NEW).mkdir(mode=0o700, exist_ok=True)
     files.sync_directory(data)
-    for path in [*unfinished_tablespaces(data), data / NEW / "data",
-                 *tablespace_directories(data), *old_entries(data)]:
+    old = [] if keeps_old else [*tablespace_directories(data), *old_entries(data)]
+    for path in [*unfinished_tablespaces(data), data / NEW / "data", *old]:
         _delete(path)
     files.write(data / NEW / "tablespaces", json.dumps([str(path) for path in tablespaces]))
     return data / NEW / "data"
 
 
+def abandon(data: Path) -> None:
+    """Leaves the old data as it was before begin() kept it."""
+    for path in [*unfinished_tablespaces(data), data / NEW, data / KEEP]:
+        _delete(path)
+        files.sync_directory(data)
+
+
 def complete(data: Path) -> None:
+    copy = data / NEW / "data"
+    for name in (NEW, READY, KEEP, OLD):  # a base backup brings those of the donor
+        _delete(copy / name)
+    for link in copy.glob("pg_tblspc/*"):
+        if link.is_symlink() and (target := link.readlink()).name == NEW:
+            link.unlink()
+            link.symlink_to(target.parent)
+    files.sync_directory(copy / "pg_tblspc")
+    files.sync_directory(copy)
     (data / NEW).rename(data / READY)
     files.sync_directory(data)
 
 
+def _move_old_aside(data: Path) -> None:
+    (data / OLD).mkdir(mode=0o700, exist_ok=True)
+    files.write(data / OLD / files.AUTO_CONF, files.read(data / files.AUTO_CONF))
+    for directory in tablespace_directories(data):
+        # It keeps its name below OLD, so that it is clear how to move it back.
+        (directory.parent / OLD).mkdir(mode=0o700, exist_ok=True)
+        directory.rename(directory.parent / OLD / directory.name)
+        files.sync_directory(directory.parent)
+    for entry in old_entries(data):
+        entry.rename(data / OLD / entry.name)
+    files.sync_directory(data / OLD)
+    files.sync_directory(data)
+    (data / KEEP).unlink()
+    files.sync_directory(data)
+
+
 def install(data: Path) -> None:
+    if (data / KEEP).exists():
+        _move_old_aside(data)
     if data.stat().st_mode & 0o777 != 0o750:  # a server accepts only these two modes
         data.chmod(0o700)
+    for staged in _tablespaces(data / READY):
+        if staged.name == NEW and staged.exists():  # release 1.2 wrote them in their place
+            for entry in list(staged.iterdir()):
+                entry.rename(staged.parent / entry.name)
+            staged.rmdir()
+            files.sync_directory(staged.parent)
     source = data / READY / "data"
     for entry in list(source.iterdir()) if source.exists() else []:
         if entry.name == files.AUTO_CONF or not (data / entry.name).exists():
@@ -87,6 +151,11 @@ def install(data: Path) -> None:
     files.sync_directory(data)
     shutil.rmtree(data / READY)
     files.sync_directory(data)
+
+
+def delete_set_aside(data: Path) -> None:
+    for path in set_aside(data):
+        _delete(path)
 
 
 def read_mark(data: Path) -> Optional[dict[str, Any]]:

@@ -132,13 +132,15 @@ foreach my $victim (split(' ', $ENV{VICTIMS} // 'tool node donor'))
 
 	my $unprotected = 0;
 	survives($victim, $n3, [ $n3->join_through($n1) ], 'the join of a synchronous standby',
-		[ 'make n2', 'clear', 'promote', 'drop slot', 'join', 'make n3' ],
+		[ 'make n2', 'clear', 'promote', 'drop slot', 'give the', 'join', 'make n3' ],
 		sub { $unprotected++ if $n1->sql('SHOW synchronous_standby_names') eq '' && $n1->voters eq 'n1' });
 	is($unprotected, 0, 'commits always had a second copy');
 	is($n1->sql('SELECT count(*) FROM pg_replication_slots'), 0, 'its slot is gone');
 
 	survives($victim, $n2, [ $n2->join_through($n1), '--rebuild' ], 'a rebuild', [qw(remove delete clone start join make)]);
 	survives($victim, $n4, [ $n4->join_through($n1), '--logical' ], 'a logical copy', [ 'create an empty', 'start', 'join', 'make' ]);
+	my %identifiers = map { $_->sql('SELECT system_identifier FROM pg_control_system()') => 1 } @machines;
+	is(scalar keys %identifiers, 4, 'each node has its own system identifier');
 	is($n4->voters, 'n1 n2 n3 n4', 'all vote');
 
 	$writer->kill_kill;

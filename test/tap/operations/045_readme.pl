@@ -43,6 +43,8 @@ sub assert_three_voters
 	unlike(slurp_file($_->logfile), qr/copying the replicated tables/, $_->name . ' has joined from the log alone') foreach $cluster->followers;
 	is($_->sql(q{SELECT voters, writes, balance, owner, has_table_privilege('shop', 'account', 'INSERT') FROM account, quorum.status}),
 		'3|leader|90||t', $_->name . ' is one of three voters, with the rows and a later migration') foreach $cluster->nodes;
+	my %identifiers = map { $_->sql('SELECT system_identifier FROM pg_control_system()') => 1 } $cluster->nodes;
+	is(scalar keys %identifiers, 3, 'each has its own system identifier');
 	return;
 }
 
@@ -74,7 +76,7 @@ $first->sql($getting_started->block(qr/create_cluster/), timeout => 120);
 foreach my $number (2, 3)
 {
 	my $node = $others[ $number - 2 ];
-	Shell::run($node, $getting_started->block(qr/^pg_basebackup/) =~ s{/srv/pgdata}{$node->data_dir}er);
+	Shell::run($node, $getting_started->block(qr/^pg_basebackup/) =~ s{/srv/pgdata}{$node->data_dir}ger);
 	$node->append_conf('postgresql.conf', "unix_socket_directories = '" . $node->host . "'");
 	Shell::as_account_of($node, sub { $node->start });
 	$node->sql($getting_started->block(qr/join_cluster/) =~ s/'n2', 'host=10\.0\.0\.2/'n$number', 'host=10.0.0.$number/r, timeout => 120);

@@ -1,0 +1,77 @@
+"""What would be lost with the data that "join" replaces."""
+
+import re
+import struct
+from pathlib import Path
+from typing import Optional
+
+from . import other_databases, staging
+from .db import Connection
+from .errors import Failure
+from .report import Report
+from .server import Server
+
+PG_DATABASE, FIRST_NORMAL_OID, NAME_BYTES = 1262, 16384, 64
+
+UNREPLICATED = ("SELECT kind || ' ' || object || ' (' || reason || ')'"
+                " FROM quorum.unreplicated_objects WHERE kind <> 'database' ORDER BY kind, object")
+OF_THE_SERVER = """
+    SELECT 'role ' || rolname FROM pg_roles WHERE oid >= 16384
+    UNION ALL SELECT 'tablespace ' || spcname FROM pg_tablespace WHERE oid >= 16384
+    UNION ALL SELECT 'subscription ' || subname FROM pg_subscription
+    UNION ALL SELECT 'replication slot ' || slot_name FROM pg_replication_slots
+    UNION ALL SELECT 'prepared transaction ' || gid FROM pg_prepared_xacts"""
+
+
+def _databases(server: Server, local: Connection, replicated: Optional[str]) -> list[str]:
+    return [local.value("SELECT format('database %%s (%%s)', %s::text,"
+                        " pg_size_pretty(pg_database_size(%s::name)))", name, name)
+            for name in other_databases.names(server, local, replicated or "")]
+
+
+def _ask_server(server: Server, replicated: Optional[str]) -> list[str]:
+    with server.connect(replicated or "postgres") as local:
+        return _databases(server, local, replicated) + [
+            line for line, in local.run(UNREPLICATED if replicated else OF_THE_SERVER)]
+
+
+def _read_pg_database(data: Path) -> bytes:
+    """The catalog's file has another number after a VACUUM FULL."""
+    try:
+        mapping = (data / "global" / "pg_filenode.map").read_bytes()
+        pairs = struct.iter_unpack("II", mapping[:len(mapping) // 8 * 8])
+        number = next((number for oid, number in pairs if oid == PG_DATABASE), PG_DATABASE)
+        return (data / "global" / str(number)).read_bytes()
+    except OSError:
+        return b""
+
+
+def _read_files(data: Path, replicated: Optional[str]) -> list[str]:
+    """Starting the server would change its data, and might revive a cluster that was given up."""
+    catalog, lines = _read_pg_database(data), []
+    oids = {int(entry.name) for parent in [data / "base", *staging.tablespace_directories(data)]
+            for entry in parent.glob("[0-9]*") if entry.name.isdigit()}
+    for oid in sorted(oids):
+        # A row begins with the OID and the padded name.  A renamed database has several rows.
+        rows = re.findall(re.escape(struct.pack("I", oid)) + b"(?=(.{%d}))" % NAME_BYTES, catalog, re.S)
+        found = sorted({row.rstrip(b"\0").decode(errors="replace") for row in rows
+                        if re.fullmatch(b"[^\0]+\0+", row)})
+        name = " or ".join(found) or f"with OID {oid}"
+        if name == replicated:
+            lines.append(f"any local objects in database {name}")
+        elif oid >= FIRST_NORMAL_OID or name not in ("template0", "template1"):
+            lines.append(f"database {name}")
+    return lines + [f"replication slot {slot.name}" for slot in sorted(data.glob("pg_replslot/*"))]
+
+
+def name_losses(server: Server, replicated: Optional[str], report: Report) -> None:
+    """"replicated" is the database that the cluster has too, if this server is a member of it."""
+    try:
+        lines, advice = _ask_server(server, replicated), []
+    except Failure:
+        lines = _read_files(server.data, replicated)
+        advice = ["The server does not answer; while it runs, --dry-run shows more."]
+    report.result["only_on_this_server"] = lines
+    if lines:
+        report.warn("\n".join([f'the data in "{server.data}" includes what the cluster does not '
+                               "replicate:", *(f"    {line}" for line in lines), *advice]))

@@ -1,0 +1,102 @@
+"""Keeps init from creating a cluster beside a running one, and join from taking one apart."""
+
+import contextlib
+import secrets
+from typing import Iterator, Optional
+
+from . import access, check, db
+from . import cluster as clusters
+from .address import Address
+from .db import Connection, Conninfo
+from .errors import Failure, Refused, Unreachable
+from .report import Report
+from .server import Server
+
+# A member adds this to the error for a wrong password; see src/api/cluster/member_notice.c.
+PROBE_NAME = "quorumctl probe"
+MEMBER_NOTICE = "This server is a member of a pg_quorum cluster."
+
+
+def _connect(server: Server, conninfo: Conninfo, peer: Address) -> Connection:
+    return Connection({"passfile": str(server.passfile), **conninfo, "host": peer.host,
+                       "hostaddr": "", "port": str(peer.port), "connect_timeout": "3",
+                       "application_name": PROBE_NAME}, str(peer))
+
+
+# ---- init ----
+
+def _is_member(server: Server, conninfo: Conninfo, peer: Address,
+               password: Optional[str]) -> Optional[bool]:
+    """None if the peer does not say.  A reinstalled machine has often lost the password."""
+    password = (password or access.stored_password(server.passfile, conninfo["user"],
+                                                   conninfo["dbname"], peer)
+                or secrets.token_urlsafe(24))
+    try:
+        with _connect(server, {**conninfo, "password": password}, peer) as node:
+            if not check.has_extension(node) or not check.library_is_loaded(node):
+                return False
+            status = clusters.status_of(node)
+            return status["node_name"] is not None and status["role"] != "removed"
+    except Failure as failure:
+        return True if MEMBER_NOTICE in str(failure) else None
+
+
+def refuse_members(server: Server, conninfo: Conninfo, peers: list[Address],
+                   password: Optional[str], report: Report) -> None:
+    unknown = []
+    for peer in peers:
+        is_member = None if peer.is_network else _is_member(server, conninfo, peer, password)
+        if is_member:
+            raise Refused(f"peer {peer} is already a member of a cluster",
+                          'To add this machine to that cluster, use "quorumctl join" with '
+                          f"--via 'host={peer.host} port={peer.port} ...'.")
+        if is_member is None:
+            unknown.append(str(peer))
+    if unknown:
+        report.say("Assuming that these peers, which admit no login yet, are in no cluster: "
+                   f"{', '.join(unknown)}")
+
+
+# ---- join ----
+
+def cluster_id(node: Connection) -> Optional[int]:
+    """Names and addresses prove nothing, because a set-up script gives the same ones again.
+
+    None before extension 1.2, and for a role without quorum_admin.
+    """
+    if not node.value("SELECT has_function_privilege(to_regproc('quorum.log_lineage'), 'EXECUTE')"):
+        return None
+    value = node.value("SELECT cluster_id FROM quorum.log_lineage(0)")
+    return None if value is None else int(value) % 2**64
+
+
+def _own_members(server: Server) -> Iterator[Connection]:
+    """This node, and the other members of its cluster that answer."""
+    conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
+    peers = access.stored_addresses(server.passfile, conninfo.get("user", server.superuser))
+    with contextlib.suppress(Failure):
+        with server.connect(conninfo.get("dbname") or server.setting("quorum.database")) as local:
+            peers += map(clusters.address_of, local.rows("SELECT conninfo FROM quorum.nodes"))
+            yield local
+    for peer in dict.fromkeys(peers):
+        with contextlib.suppress(Failure), _connect(server, conninfo, peer) as node:
+            if cluster_id(node) in (None, server.cluster_id):
+                yield node
+
+
+def refuse_live_voter(server: Server) -> None:
+    """For a data directory of another cluster than the one to join."""
+    for node in _own_members(server):
+        try:
+            # During an election, no node has a quorum although a majority is running.
+            is_needed = node.value(
+                "SELECT true FROM quorum.status AS s, quorum.nodes AS n"
+                " WHERE (s.has_quorum OR s.voters_reachable >= s.quorum_size)"
+                " AND s.role <> 'removed' AND n.is_voter AND n.node_name = %s", server.node_name)
+        except Unreachable:
+            continue
+        if is_needed:
+            raise Refused(f'"{server.data}" belongs to voter "{server.node_name}" of another cluster, '
+                          "which has a quorum",
+                          'Check --via. "quorumctl status" on a member shows each cluster. If --via '
+                          "leads to a reinstalled machine, that machine must join this node's cluster.")

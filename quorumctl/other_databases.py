@@ -1,0 +1,83 @@
+"""The databases of a server that pg_quorum does not replicate.
+
+A physical copy has them too, as they were when it was made.  If they took writes, a client with the
+cluster's host list would use one or the other, depending on which nodes are up.  So a copy gets
+them read-only, which target_session_attrs=read-write respects.
+"""
+
+from . import cluster as clusters
+from . import files
+from .db import Connection
+from .errors import Failure
+from .report import Report
+from .server import Server
+
+READ_ONLY = "default_transaction_read_only"
+
+# Beside READ_ONLY in postgresql.auto.conf, it tells that quorumctl has written that line.
+IS_TEMPORARY = "quorumctl.read_only_is_temporary"
+
+HOW_TO_WRITE = ("To make one writable on a node, run in it: BEGIN READ WRITE; "
+                f"ALTER DATABASE name RESET {READ_ONLY}; COMMIT")
+
+OWN_TABLES = ("SELECT count(*) FROM pg_class"
+              " WHERE oid >= 16384 AND relkind IN ('r', 'm', 'S') AND relpersistence <> 't'")
+
+
+def is_unused(server: Server, name: str, allows_connections: bool) -> bool:
+    """For the databases of initdb, to which programs connect in order to manage the server."""
+    if name not in ("postgres", "template0", "template1"):
+        return False
+    if not allows_connections:
+        return True
+    with server.connect(name) as local:
+        return not local.value(OWN_TABLES)
+
+
+def names(server: Server, local: Connection, replicated: str) -> list[str]:
+    # A connection limit of -2 marks what an interrupted DROP DATABASE has left.
+    return [name for name, allows_connections in local.run(
+        "SELECT datname, datallowconn FROM pg_database WHERE datname <> %s AND datconnlimit <> -2"
+        " ORDER BY datname", replicated) if not is_unused(server, name, allows_connections)]
+
+
+def warn_before_joins(server: Server, local: Connection, report: Report) -> None:
+    if found := names(server, local, local.database):
+        report.warn(f"these databases are not replicated, and do not fail over: {', '.join(found)}. "
+                    f"Nodes that join get read-only copies, which are never updated. {HOW_TO_WRITE}")
+
+
+def close_server(server: Server) -> None:
+    """Before a copy starts or is promoted, since only then can its databases be altered."""
+    if server.setting(READ_ONLY) == "off":
+        files.change_settings(server.auto_conf, {READ_ONLY: "on", IS_TEMPORARY: "on"})
+
+
+def make_read_only(server: Server, replicated: str, report: Report) -> None:
+    with server.connect("postgres") as local:
+        found = names(server, local, replicated)
+        if not found:
+            return
+        report.step(f"make the copies of {', '.join(found)} read-only")
+        local.run(f"SET {READ_ONLY} = off; SET quorum.ddl = 'local'")
+        for name in found:
+            local.run(f"ALTER DATABASE {local.identifier(name)} SET {READ_ONLY} = on")
+
+        # Older sessions do not have that setting, and would become writable with the server.
+        local.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = ANY (%s)"
+                  " AND backend_type = 'client backend' AND pid <> pg_backend_pid()", found)
+    report.warn("these databases are not replicated, so their copies here are read-only and are "
+                f"never updated: {', '.join(found)}. {HOW_TO_WRITE}")
+
+
+def open_server(server: Server) -> None:
+    """Undoes close_server(), also that of an earlier run."""
+    def check() -> None:
+        with server.connect("postgres") as local:
+            if local.value("SELECT current_setting(%s, true)", IS_TEMPORARY):
+                local.run("SELECT pg_reload_conf()")
+                raise Failure("this server has not reloaded its configuration")
+
+    if IS_TEMPORARY in map(files.name_in_line, files.read(server.auto_conf).splitlines()):
+        files.change_settings(server.auto_conf, {READ_ONLY: None, IS_TEMPORARY: None})
+    clusters.retry(check)
