@@ -20,6 +20,7 @@
 #include "api/views/stats_view.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/state_damage.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/acceptor_mark.h"
 #include "base/node/check_job.h"
@@ -126,6 +127,7 @@ static const SharedArea *const shared_areas[] = {
 	&failover_watch_area,
 	&flow_control_area,
 	&database_state_area,
+	&state_damage_area,
 	&workers_area,
 	&snapshot_progress_area,
 	&unfinished_copy_area,

@@ -26,6 +26,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/state_damage.h"
 #include "base/util/compat.h"
 #include "base/util/relcache_callbacks.h"
 #include "base/util/table_pages.h"
@@ -93,6 +94,7 @@ fetch_known(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
 pg_noreturn static void
 report_damage(uint32 place)
 {
+	state_damage_request_check();
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("row %u of quorum.position_ring cannot be read", place),

@@ -214,8 +214,8 @@ forget_tables(void)
 	{
 		internal_query_run("DELETE FROM quorum.replicated_schema");
 		replicated_schemas_invalidate();
-		database_capture_set_complete(false);
 	}
+	database_capture_set_complete(false);	/* also if the list has been lost */
 	replicated_tables_visit(forget_table);
 	adoption_cancel();
 	adoption_set_index(0);

@@ -42,6 +42,7 @@ static List *schemas = NIL;		/* Oid, in TopMemoryContext */
 static bool has_database = false;	/* then these are all but those */
 static List *own_schemas = NIL; /* Oid, in TopMemoryContext: of this node alone */
 static bool has_complete_capture = false;
+static bool has_lost_database = false;
 static bool is_assumed = false;
 static bool are_listed = false;
 static Oid	listed_relid = InvalidOid;	/* InvalidOid: there is no such table, so far */
@@ -124,7 +125,7 @@ ensure_listed(void)
 	list_free(schemas);
 	list_free(own_schemas);
 	schemas = own_schemas = NIL;
-	has_database = has_complete_capture = false;
+	has_database = has_complete_capture = has_lost_database = false;
 	are_listed = true;			/* an invalidation meanwhile makes it false again */
 	listed_relid = find_relation();
 	if (!OidIsValid(listed_relid))
@@ -135,7 +136,11 @@ ensure_listed(void)
 		has_database |= is_assumed;
 		if (has_database)
 			read_own_schemas();
-		has_complete_capture = is_assumed || (has_database && relation_has_cluster_label(listed_relid, COMPLETE_LABEL));
+		if (is_assumed || relation_has_cluster_label(listed_relid, COMPLETE_LABEL))
+		{
+			has_complete_capture = has_database;
+			has_lost_database = !has_database;
+		}
 	}
 	PG_CATCH();
 	{
@@ -171,6 +176,13 @@ database_capture_is_complete(void)
 {
 	ensure_listed();
 	return has_complete_capture;
+}
+
+bool
+database_list_looks_lost(void)
+{
+	ensure_listed();
+	return has_lost_database;
 }
 
 bool

@@ -26,6 +26,12 @@ extern bool database_is_replicated(void);
  */
 extern bool database_capture_is_complete(void);
 
+/*
+ * The label of complete capture is there, but the database's row is not.  That is damage, unless a
+ * commit came between the two lookups; state_damage_find() can tell.
+ */
+extern bool database_list_looks_lost(void);
+
 /* Would quorum.replicate_database() make it true, if it were called on this node now? */
 extern bool database_capture_can_be_complete(void);
 

@@ -13,6 +13,14 @@
 #include "base/util/pinned_catalog.h"
 #include "base/util/run_sql.h"
 
+static bool is_running = false;
+
+bool
+sql_is_running(void)
+{
+	return is_running;
+}
+
 /* Returns SPI's result code. */
 static int
 execute(const char *sql, const SqlOptions *options)
@@ -35,6 +43,25 @@ execute(const char *sql, const SqlOptions *options)
 		SPI_execute_snapshot(plan, values, NULL, latest, InvalidSnapshot, read_only, true,
 							 options->row_limit);
 	UnregisterSnapshot(latest);
+	return code;
+}
+
+static int
+execute_as_own(const char *sql, const SqlOptions *options)
+{
+	bool		outer = is_running;
+	volatile int code = 0;
+
+	is_running = true;
+	PG_TRY();
+	{
+		code = execute(sql, options);
+	}
+	PG_FINALLY();
+	{
+		is_running = outer;
+	}
+	PG_END_TRY();
 	return code;
 }
 
@@ -65,7 +92,7 @@ sql_execute(const char *sql, SqlOptions options)
 		internal_identity_assume(&saved);
 	if (SPI_connect() != SPI_OK_CONNECT)
 		elog(ERROR, "SPI_connect failed");
-	code = execute(sql, &options);
+	code = execute_as_own(sql, &options);
 	if (code < 0)
 		elog(ERROR, "internal query failed with %s: %s", SPI_result_code_string(code), sql);
 	result.processed = SPI_processed;

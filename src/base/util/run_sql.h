@@ -38,6 +38,9 @@ typedef struct SqlResult
 /* Runs one statement or several, and raises an error if one fails. */
 extern SqlResult sql_execute(const char *sql, SqlOptions options);
 
+/* Is sql_execute() running a statement? */
+extern bool sql_is_running(void);
+
 /* Rows and columns count from 0.  A null, or a row that does not exist, gives NULL or 0. */
 extern char *sql_text(const SqlResult *result, uint64 row, int column);
 extern uint64 sql_number(const SqlResult *result, uint64 row, int column);
