@@ -1,10 +1,11 @@
 /*
  * bulk_flow.c
- *	  Places and portions for the pieces of large transactions; see bulk_flow.h.
+ *	  Flow control for the chunks of streamed transactions; see bulk_flow.h.
  *
- * A portion grows as long as pieces take hardly longer than the quickest of late, and shrinks if they take much longer: then they queue, on a link or before a
- * disk, and so does everybody else's commit.  What is compared is what they take *longer*: on a busy machine, or over a long way, smaller portions would be no
- * quicker.
+ * The chunk size grows while chunks take little longer than the fastest recent one, and shrinks
+ * when they take much longer.  A long delay means that they are queuing on a link or at a disk, and
+ * so are all other commits.  Only the extra time counts, because on a busy machine or a distant
+ * link smaller chunks would be no faster.
  */
 #include "postgres.h"
 
@@ -25,28 +26,31 @@
 #define LARGEST_BYTES (LOG_ENTRY_MAX_BYTES - PIECE_HEAD_BYTES)
 #define QUICK_US ((int64) quorum_election_timeout_ms * 1000 / 8)
 #define SLOW_US ((int64) quorum_election_timeout_ms * 1000 / 4)
-#define STANDSTILL_US INT64CONST(3000000)	/* somebody's lock may be in the way there, for long */
+
+/* Then stop waiting: a lock may block that replica for long. */
+#define STANDSTILL_US INT64CONST(3000000)
 
 typedef struct BulkFlow
 {
 	slock_t		mutex;
 	int			taken;
-	int			waiting;		/* backends that have no place and want one */
+	int			waiting;		/* backends that hold no place and want one */
 	Size		piece_bytes;
-	int64		quickest_us;	/* of late: it grows a little with each piece that takes longer */
+	int64		quickest_us;	/* recent minimum; rises a little with each slower chunk */
 	uint64		performed_index;	/* see bulk_flow_note_performed() */
-	int64		performed_since_us; /* … */
+	int64		performed_since_us; /* when performed_index last changed */
 	int			latch_count;
-	Latch	   *latches[FLEXIBLE_ARRAY_MEMBER];	/* of whoever found no place since the last one became free, by backend id */
+	Latch	   *latches[FLEXIBLE_ARRAY_MEMBER];	/* of the backends to wake, by backend ID */
 } BulkFlow;
 
 static BulkFlow *flow = NULL;
-static bool is_waiting = false; /* this backend is counted */
+static bool is_waiting = false; /* this backend is counted in flow->waiting */
 
 static Size
 shared_size(void)
 {
-	return MAXALIGN(add_size(offsetof(BulkFlow, latches), mul_size(MaxBackends + 1, sizeof(Latch *))));	/* backend ids start at 1 */
+	/* Backend IDs start at 1. */
+	return MAXALIGN(add_size(offsetof(BulkFlow, latches), mul_size(MaxBackends + 1, sizeof(Latch *))));
 }
 
 static void
@@ -63,7 +67,7 @@ const SharedArea bulk_flow_area = {
 	.initialize = initialize_shared
 };
 
-/* ---- who is to be woken; the caller holds the mutex ---- */
+/* ---- backends to wake; the caller holds the mutex ---- */
 
 static void
 put_latch(int id, Latch *latch)
@@ -83,7 +87,10 @@ take_latch(int id)
 
 /* ---- places ---- */
 
-/* Each of them looks once, and says anew that it wants to be woken.  Nearly always there is none. */
+/*
+ * Wakes all registered backends, of which there are usually none.  Each checks once, and registers
+ * again if it still has to wait.
+ */
 static void
 wake_all(void)
 {
@@ -99,7 +106,7 @@ wake_all(void)
 	}
 }
 
-/* That no place is free and that the latch is to be set are one step, so that no place becomes free in between. */
+/* The check and the registration of the latch are atomic, so no wakeup is lost. */
 Size
 bulk_flow_take(int held)
 {
@@ -134,10 +141,10 @@ bulk_flow_stop_waiting(void)
 	is_waiting = false;
 	SpinLockRelease(&flow->mutex);
 	if (was_waiting)
-		wake_all();				/* those that have a place may take another one */
+		wake_all();				/* backends that hold a place may now take another */
 }
 
-/* ---- those who perform them ---- */
+/* ---- progress of the replicas ---- */
 
 uint64
 bulk_flow_performed_index(bool wake_me)
@@ -158,7 +165,7 @@ void
 bulk_flow_note_performed(uint64 index)
 {
 	if (*(volatile uint64 *) &flow->performed_index == index)
-		return;					/* nobody else writes it */
+		return;					/* no other process writes it */
 	SpinLockAcquire(&flow->mutex);
 	flow->performed_index = index;
 	flow->performed_since_us = monotonic_us();
@@ -173,11 +180,11 @@ bulk_flow_is_stalling(void)
 	return flow->performed_index != 0 && monotonic_us() - flow->performed_since_us > STANDSTILL_US / 2;
 }
 
-/* ---- portions ---- */
+/* ---- chunk size ---- */
 
 /* The caller holds the mutex. */
 static void
-adapt(int64 took_us)
+adapt_piece_size(int64 took_us)
 {
 	if (flow->quickest_us == 0 || took_us < flow->quickest_us)
 		flow->quickest_us = took_us;
@@ -193,9 +200,10 @@ void
 bulk_flow_give_back(int64 took_us)
 {
 	SpinLockAcquire(&flow->mutex);
+	Assert(flow->taken > 0);
 	flow->taken--;
 	if (took_us > 0)
-		adapt(took_us);
+		adapt_piece_size(took_us);
 	SpinLockRelease(&flow->mutex);
 	wake_all();
 }

@@ -1,14 +1,16 @@
 /*
  * bulk_flow.h
- *	  How much of large transactions this node has under way at a time, and in which portions, so that others' commits find room between them.
+ *	  Limits the number and size of the chunks that this node has in flight, so that streamed
+ *	  transactions leave room for other commits.
  *
- * All large transactions of a node share a few *places*; each piece (log/entries/piece.h) needs one from its proposal until it is chosen.  Whoever has none goes before
- * those that have one.  How long a piece takes tells how large the next ones may be.
+ * All streamed transactions of a node share a few "places".  A chunk (log/entries/piece.h) occupies
+ * one from its proposal until it is chosen.  A backend without a place has priority over those that
+ * hold one.  The time that a chunk takes determines the size of the next ones.
  *
- * Other nodes apply the pieces as they arrive.  The progress of the one that sets the pace
+ * Other nodes apply the chunks as they arrive.  The progress of the replica that sets the pace
  * (consensus/successors.h) is kept here too, for the senders (transaction/commit/piece_pace.h).
  *
- * Process: client backends, consensus worker.  Locks: a spinlock inside.
+ * Process: client backends, consensus worker.  Locks: a private spinlock.
  */
 #ifndef QUORUM_BULK_FLOW_H
 #define QUORUM_BULK_FLOW_H
@@ -20,23 +22,32 @@
 extern const SharedArea bulk_flow_area;
 
 /*
- * A place for one more piece beside the `held` ones of this backend: returns how many bytes it may have; 0: none is free, and the latch will be set when one
- * is.  Whoever has been told so calls bulk_flow_stop_waiting() in the end.
+ * Takes a place for one more chunk; `held` is the number that this backend already has.  Returns
+ * the chunk's maximum size.  Returns 0 if no place is available: the latch is then set when one
+ * becomes free, and the caller must eventually call bulk_flow_stop_waiting().
  */
 extern Size bulk_flow_take(int held);
-extern void bulk_flow_stop_waiting(void);	/* safe in an abort, and without need */
+extern void bulk_flow_stop_waiting(void);	/* safe during abort, and when not waiting */
 
-/* All that are to be waited for have performed the pieces up to that log index.  wake_me: the latch will be set when that changes. */
+/*
+ * Returns the log index up to which the replica that sets the pace has applied chunks, or
+ * BULK_FLOW_NOBODY_PERFORMS if there is none or it has stalled.  With wake_me, the latch is set
+ * when the index changes.
+ */
 #define BULK_FLOW_NOBODY_PERFORMS PG_UINT64_MAX
 extern uint64 bulk_flow_performed_index(bool wake_me);
 
 /* Consensus worker: how far the member that sets the pace has applied; 0: there is none. */
 extern void bulk_flow_note_performed(uint64 index);
 
-/* Consensus worker: does one piece take that member so long that senders will soon stop waiting? */
+/*
+ * Consensus worker: has that member been on one chunk so long that senders will soon stop waiting?
+ */
 extern bool bulk_flow_is_stalling(void);
 
-/* The piece is chosen, `took_us` after it was proposed; 0: it was given up. */
+/*
+ * Releases a place.  took_us is the time from proposal to choice, or 0 if the chunk was abandoned.
+ */
 extern void bulk_flow_give_back(int64 took_us);
 
 #endif							/* QUORUM_BULK_FLOW_H */

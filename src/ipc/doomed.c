@@ -1,8 +1,10 @@
 /*
  * doomed.c
- *	  Local transactions that stand in the way of an agreed entry.  See doomed.h.
+ *	  Local transactions that are marked for abort because they block apply; see doomed.h.
  *
- * Runs in the lock watcher and in client backends.  Locks: the proposal queue's spinlock; no latch is set inside.
+ * Process: lock watcher, client backends.
+ *
+ * Locks: the proposal queue's spinlock.  No latch is set while it is held.
  */
 #include "postgres.h"
 
@@ -15,13 +17,16 @@
 #include "ipc/proposal_queue_internal.h"
 
 #define SIGNAL_AGAIN_US 10000
-#define CAUGHT_AFTER_US 1000000 /* one that was told by an error, and is still in the way, has caught it */
+#define CAUGHT_AFTER_US 1000000 /* if it still blocks apply by then, it caught the error */
 
 DoomedTransaction *doomed_transactions = NULL;
 
 /* ---- lock watcher ---- */
 
-/* The slot that a backend waits for, or NO_SLOT.  Who sends pieces has proposed nothing yet that decides.  The caller holds the mutex. */
+/*
+ * Returns the slot that a backend waits on, or NO_SLOT.  Chunks do not count, since they decide
+ * nothing.  The caller holds the mutex.
+ */
 static int
 slot_of_backend(int pid)
 {
@@ -32,7 +37,10 @@ slot_of_backend(int pid)
 	return NO_SLOT;
 }
 
-/* Nothing of it has left this node.  The caller holds the mutex. */
+/*
+ * Marks a transaction that has proposed nothing.  Returns true if it is time to signal it.  The
+ * caller holds the mutex.
+ */
 static bool
 doom_unproposed(DoomedTransaction *known, DoomedTransaction *doomed)
 {
@@ -57,11 +65,11 @@ doom_proposal(int slot, DoomedTransaction *known, const DoomedTransaction *doome
 	ProposalSlot *item = &proposal_queue->slots[slot];
 
 	if (item->transaction != doomed->transaction)
-		return NULL;			/* that one is over, and the backend's next one stands in nobody's way */
+		return NULL;			/* it has ended, and the backend's next one blocks nothing */
 	if (item->state == PROPOSAL_QUEUED)
 	{
 		proposal_reject_queued(slot);
-		*known = *doomed;		/* what it is told */
+		*known = *doomed;		/* the details for its error message */
 		known->signal_at = doomed->doomed_at + CAUGHT_AFTER_US;
 		return item->latch;
 	}
@@ -107,7 +115,7 @@ proposal_has_left(int pid)
 
 /* ---- client backends ---- */
 
-/* A look without the mutex is enough to find that nobody has doomed it, which is nearly always so. */
+/* Checks without the mutex, since the transaction is hardly ever marked. */
 static bool
 is_doomed(LocalTransactionId transaction)
 {
@@ -136,8 +144,9 @@ proposal_own_doom(DoomedTransaction *doomed)
 }
 
 /*
- * Its number stands in the lock of the transaction for a moment longer.  The barrier: whoever dooms it from here on finds that it has left the array of
- * processes, and does not signal.
+ * The transaction's local ID remains in its virtual transaction lock a little longer than in the
+ * proc array.  The barrier ensures that a process that marks it from now on sees that it has left
+ * the proc array, and sends no signal.
  */
 pg_attribute_hot bool
 proposal_take_doom_of_ended(DoomedTransaction *doomed)

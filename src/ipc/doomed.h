@@ -1,9 +1,13 @@
 /*
  * doomed.h
- *	  Local transactions that stand in the way of an agreed entry: which they are, and why.  Processes: lock watcher, client backends.
+ *	  Local transactions that are marked for abort ("doomed") because they block the apply of a
+ *	  chosen entry, and the reason for each.
  *
- * A transaction is doomed under the mutex of the proposal queue.  So it has either proposed, and then only the log decides about it; or it cannot propose any
- * more, and is aborted (sessions/).
+ * A transaction is marked under the proposal queue's mutex.  So either it has already proposed its
+ * entry, and only the log decides its outcome, or it can no longer propose and is aborted
+ * (transaction/sessions/).
+ *
+ * Process: lock watcher, client backends.
  */
 #ifndef QUORUM_DOOMED_H
 #define QUORUM_DOOMED_H
@@ -19,24 +23,30 @@
 typedef struct DoomedTransaction
 {
 	LocalTransactionId transaction;
-	uint64		log_index;		/* of the entry that is being applied; 0: not known */
-	char		node_name[NAMEDATALEN]; /* of its node */
-	Oid			relid;			/* of the table whose lock is needed; invalid: not known */
+	uint64		log_index;		/* of the entry being applied; 0 if unknown */
+	char		node_name[NAMEDATALEN]; /* origin of that entry */
+	Oid			relid;			/* the table whose lock is needed; invalid if unknown */
 	char		schema_name[NAMEDATALEN];
 	char		table_name[NAMEDATALEN];
-	char		key[DOOMED_KEY_LENGTH]; /* "(id)=(7)", of the row whose lock is needed; empty: none, or not known */
+
+	/* "(id)=(7)" of the row whose lock is needed; empty if none or unknown. */
+	char		key[DOOMED_KEY_LENGTH];
 	int64		doomed_at;		/* monotonic_us() */
-	int64		signal_at;		/* not before */
+	int64		signal_at;		/* earliest time for the next signal */
 } DoomedTransaction;
 
 /* ---- lock watcher ---- */
 
 /*
- * A backend's current local transaction stands in the way of an agreed entry.  True: the caller is to signal it, and `doomed` now says what is kept of it, so
- * doomed_at is that of the first time.  Call it again as long as it is in the way: a backend may swallow a signal, or its code catch the error.
+ * Marks a backend's current transaction for abort.  Call it repeatedly while the transaction blocks
+ * apply, since a backend may miss a signal or catch the error.
  *
- * False: nothing is to be done just now.  One that has proposed is never signalled.  If it is QUEUED it is rejected at once, and told by its latch.  If the log
- * says "apply" all the same, it holds a lock that is not among its keys, and has to give way (must_yield).
+ * Returns true if the caller should signal the backend.  *doomed is then set to the stored record,
+ * whose doomed_at is from the first call.
+ *
+ * A transaction that has submitted its entry is not signaled.  If the entry is still QUEUED, it is
+ * rejected at once and the backend's latch is set.  If it is CHOSEN, the transaction holds a lock
+ * that is not among its certified keys, and must yield (must_yield).
  */
 extern bool proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed);
 
@@ -45,10 +55,10 @@ extern bool proposal_has_left(int pid);
 
 /* ---- client backends ---- */
 
-/* Is this backend's current transaction doomed?  Then why, unless `doomed` is NULL. */
+/* Is the current transaction marked for abort?  If so, fills *doomed, unless that is NULL. */
 extern bool proposal_own_doom(DoomedTransaction *doomed);
 
-/* The same for the transaction that is just ending, once it has left the array of processes; it is forgotten by that. */
+/* The same for a transaction that is ending and has left the proc array.  Clears the mark. */
 extern bool proposal_take_doom_of_ended(DoomedTransaction *doomed);
 
 #endif							/* QUORUM_DOOMED_H */

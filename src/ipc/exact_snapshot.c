@@ -34,7 +34,10 @@
 
 /* ---- gaps ---- */
 
-/* Time counts only while nothing is applied: the missing entry may be a large one that a worker redoes. */
+/*
+ * Waits until the index is applied.  The timeout counts only time without progress, since the
+ * missing entry may be a large one that the apply worker is applying again.
+ */
 static bool
 await_index(uint64 index, int patience_ms)
 {
@@ -52,7 +55,8 @@ await_index(uint64 index, int patience_ms)
 		if (progress != seen_progress)
 			stalled_since = monotonic_us();
 		seen_progress = progress;
-		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 || (patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
+		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
+			(patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
 			return turn_applied_index() >= index;
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 	}
@@ -80,6 +84,7 @@ last_after_gap(Snapshot snapshot, uint64 applied_index)
 	{
 		bool		has_ended = TransactionIdIsValid(commits[i].xid) && !XidInMVCCSnapshot(commits[i].xid, snapshot);
 
+		/* A commit that is visible after one that may not be is a gap. */
 		if (has_ended && misses_one)
 			last = applied_index + 1 + i;
 		misses_one |= !has_ended || commits[i].in_doubt;
@@ -136,25 +141,29 @@ exact_snapshot_report_gap(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("could not take a consistent snapshot of the replicated tables"),
-			 errdetail("A later transaction committed on this node before an earlier log entry, which was not applied in time."),
+			 errdetail("A later transaction committed on this node before an earlier log entry, "
+					   "which was not applied in time."),
 			 errhint("Retry the transaction, or connect to another node if quorum.status shows a last_error.")));
 }
 
 /* ---- READ COMMITTED ---- */
 
-static Snapshot latest = NULL;	/* where the server keeps the one that it has taken last; READ COMMITTED */
+/* The server's static storage for its latest snapshot; NULL unless in READ COMMITTED. */
+static Snapshot latest = NULL;
 
-/* Transactions only leave the list of those that run, as long as the end of the snapshot is the same. */
+/* Comparing counts is enough: for a given xmax, the set of running transactions only shrinks. */
 static bool
 is_copy_of_latest(Snapshot snapshot)
 {
-	return snapshot->xmax == latest->xmax && snapshot->xmin == latest->xmin && snapshot->xcnt == latest->xcnt && snapshot->subxcnt == latest->subxcnt &&
+	return snapshot->xmax == latest->xmax && snapshot->xmin == latest->xmin &&
+		snapshot->xcnt == latest->xcnt && snapshot->subxcnt == latest->subxcnt &&
 		snapshot->suboverflowed == latest->suboverflowed && snapshot->curcid == GetCurrentCommandId(false);
 }
 
 /*
- * The server counts the transactions that have ended, and asks the same question under a lock.  The order does without: an entry's transaction is counted before it is known as
- * applied, and known as let go before it is counted.
+ * Compares the server's count of completed transactions, as GetSnapshotData() does under a lock.
+ * The order of the reads makes the lock unnecessary: an entry's transaction is published as granted
+ * before it is counted, and is counted before it is published as applied.
  */
 pg_attribute_hot bool
 exact_snapshot_is_newest(Snapshot snapshot)
@@ -162,7 +171,10 @@ exact_snapshot_is_newest(Snapshot snapshot)
 #ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
 	uint64		applied_index = turn_applied_index();
 
-	if (latest == NULL || latest->snapXactCompletionCount != *(volatile uint64 *) &TransamVariables->xactCompletionCount || !is_copy_of_latest(snapshot))
+	if (latest == NULL ||
+		latest->snapXactCompletionCount !=
+		*(volatile uint64 *) &TransamVariables->xactCompletionCount ||
+		!is_copy_of_latest(snapshot))
 		return false;
 	pg_read_barrier();
 	return turn_highest_granted() <= applied_index;

@@ -22,13 +22,13 @@
  */
 extern Snapshot exact_snapshot_try(Snapshot (*take) (void), int patience_ms);
 
-/* The error for that NULL. */
+/* Raises the error for a NULL result of exact_snapshot_try(). */
 pg_noreturn extern void exact_snapshot_report_gap(void);
 
 /* READ COMMITTED: GetTransactionSnapshot() without a gap, or that error. */
 extern Snapshot exact_snapshot_take(void);
 
-/* Would exact_snapshot_take() return a snapshot equal to this one?  False: perhaps not. */
+/* Would exact_snapshot_take() return an equal snapshot?  May return false although it would. */
 extern bool exact_snapshot_is_newest(Snapshot snapshot);
 
 #endif							/* QUORUM_EXACT_SNAPSHOT_H */

@@ -1,10 +1,13 @@
 /*
  * given_up.c
- *	  Write sets that were given up after they had been proposed; see given_up.h.
+ *	  Tracks write sets that were abandoned after they were proposed; see given_up.h.
  *
- * Runs in client backends and the consensus worker.  Of those that may still take effect only the newest is remembered: when all up to its sequence are
- * delivered, and all that was delivered by then is applied here, there is none any more.  A worker that starts anew begins with nothing proposed.  What its
- * predecessor's entries still do is certified as another node's.
+ * Of those that may still take effect, only the newest is remembered.  None is left once all
+ * proposals up to its sequence number are delivered, and everything delivered by then is applied
+ * here.  A restarted consensus worker begins with no proposals: its predecessor's entries are
+ * certified like another node's.
+ *
+ * Process: client backends, consensus worker.
  */
 #include "postgres.h"
 
@@ -49,7 +52,10 @@ given_up_is_under_way(bool only_whole_tables)
 	return is_under_way;
 }
 
-/* Asked in each turn of the loop.  What is read without the mutex may be old: then it is settled in the next one. */
+/*
+ * Called in each iteration of the worker's loop, so a stale unlocked read only delays the work
+ * until the next call.
+ */
 void
 given_up_settle(uint64 oldest_sequence)
 {
@@ -65,6 +71,8 @@ given_up_settle(uint64 oldest_sequence)
 
 		if (given_up->sequence == 0 || (oldest_sequence != 0 && oldest_sequence <= given_up->sequence))
 			continue;
+
+		/* Its entry is delivered, so it is at or before chosen_index.  Wait for that instead. */
 		given_up->sequence = 0;
 		given_up->index = Max(given_up->index, chosen_index);
 	}

@@ -1,27 +1,33 @@
 /*
  * given_up.h
- *	  Write sets whose backend gave them up after they had been proposed: which of them may still take effect here.
+ *	  Tracks write sets that their backends abandoned after proposing them, for as long as they may
+ *	  still take effect on this node.
  *
- * PostgreSQL's locks keep the transactions of a node apart from each other, and an entry may say so to be spared (WRITESET_APART).  But a write set that was
- * given up has lost its locks while its entry is on its way.  Two rules make up for that, and are proved by test/unit/test_certified_transactions.c:
- *	 - who has a whole table among his keys, which may stand for rows that are not listed, is spared only if none is on its way;
- *	 - anybody else, only if none that has a whole table is.
- * On its way means: neither applied here nor known to take no effect.
+ * PostgreSQL's locks isolate the transactions of one node from each other, so an entry may ask not
+ * to be certified against those (WRITESET_APART).  But an abandoned write set has lost its locks
+ * while its entry is pending, that is, neither applied here nor known to have no effect.  Two rules
+ * make up for that; test/unit/test_certified_transactions.c checks them:
+ *	 - A write set with a whole table among its keys, which may stand for unlisted rows, gets the
+ *	   exemption only if no abandoned write set is pending.
+ *	 - Any other gets it only if no abandoned write set with a whole table is pending.
  *
- * All of it under the proposal queue's spinlock.
+ * Locks: the proposal queue's spinlock.
  */
 #ifndef QUORUM_GIVEN_UP_H
 #define QUORUM_GIVEN_UP_H
 
 #include "postgres.h"
 
-/* Client backend, of a write set that it has submitted: it has a whole table among its keys. */
+/* Client backend: records that its submitted write set has a whole table among its keys. */
 extern void given_up_note_whole_table(int slot);
 
-/* Is something on its way that was given up?  Of all, or of those that have a whole table. */
+/* Is an abandoned write set pending?  Optionally counts only those with a whole table. */
 extern bool given_up_is_under_way(bool only_whole_tables);
 
-/* Consensus worker: all that this start has proposed before that sequence was delivered; 0: all of it. */
+/*
+ * Consensus worker: reports that all its proposals before oldest_sequence are delivered, or all of
+ * them if that is 0.
+ */
 extern void given_up_settle(uint64 oldest_sequence);
 
 #endif							/* QUORUM_GIVEN_UP_H */

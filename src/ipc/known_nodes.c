@@ -2,7 +2,7 @@
  * known_nodes.c
  *	  See known_nodes.h.
  *
- * The report of this node is made when it is asked for, out of shared memory, by whoever needs it.
+ * This node's own report is built from shared memory on demand, by the process that needs it.
  */
 #include "postgres.h"
 
@@ -27,14 +27,19 @@
 #define LOST_AFTER_MS 2000
 #define COPY_FAILURES_TO_REPORT 3
 #define TRANCHE "pg_quorum known nodes"
-#define SLOW_SYNC_US (100 * 1000)	/* some disks take 10 ms; nobody is content with ten times that */
+#define SLOW_SYNC_US (100 * 1000)	/* ten times what a slow but healthy disk takes */
 #define SYNC_REMEMBERED_US (10 * INT64CONST(1000000))
 
 typedef struct KnownNodes
 {
 	LWLock	   *lock;
-	volatile int leader_priority;	/* this node's, as its consensus worker has read it: a stream's backend keeps that of its login */
-	volatile bool is_joining;	/* this node; it outlasts a restart of the consensus worker */
+
+	/*
+	 * This node's, as read by the consensus worker; a stream backend's own setting dates from its
+	 * login.
+	 */
+	volatile int leader_priority;
+	volatile bool is_joining;	/* this node; survives a restart of the consensus worker */
 	pg_atomic_uint64 awaited_index; /* written under the lock */
 	ConditionVariable report_came;
 	KnownNode	nodes[QUORUM_MAX_MEMBERS];
@@ -128,7 +133,9 @@ own_last_error(char *text, Size size)
 	if (text[0] == '\0')
 		worker_failures_describe(turn_applied_index(), text, size);
 	if (text[0] == '\0' && maintenance_pid != 0)
-		snprintf(text, size, "applying the log waits for a lock that process %d holds, which rebuilds a table or an index", maintenance_pid);
+		snprintf(text, size,
+				 "applying the log waits for a lock that process %d holds, "
+				 "which rebuilds a table or an index", maintenance_pid);
 	if (text[0] == '\0' && (missing = workers_missing_text()) != NULL)
 	{
 		strlcpy(text, missing, size);
@@ -140,14 +147,18 @@ own_last_error(char *text, Size size)
 		strlcpy(text, quarantine, size);
 }
 
-/* How long the journal takes to be durable, of late; a sync that is under way counts with the time that it has taken so far.  0: there was none lately. */
+/*
+ * Returns the recent duration of journal syncs, or 0 if there were none.  A sync in progress counts
+ * with its time so far.
+ */
 static int64
 journal_sync_us(void)
 {
 	int64		now = monotonic_us();
 	int64		began = (int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_began);
 	int64		ended = (int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_ended);
-	int64		lately = now - ended < SYNC_REMEMBERED_US ? (int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) : 0;
+	int64		lately = now - ended < SYNC_REMEMBERED_US ?
+		(int64) pg_atomic_read_u64(&QuorumShmem->journal_sync_lately_us) : 0;
 
 	return began != 0 ? Max(lately, now - began) : lately;
 }
@@ -230,7 +241,7 @@ describe_join(char *text, Size size)
 				 copy->bytes_received / (1024 * 1024), copy->bytes_estimated / (1024 * 1024));
 }
 
-/* False: this instance is in no cluster, or does not know yet who it is. */
+/* Returns false if this instance is in no cluster, or does not know its identity yet. */
 static bool
 make_own_report(NodeReport *report)
 {
@@ -263,7 +274,7 @@ make_own_report(NodeReport *report)
 	report->chosen_index = turn_chosen_index();
 	report->has_applied_index = turn_is_initialised();
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
-	pg_read_barrier();			/* streaming apply begins before the applied index passes its pieces */
+	pg_read_barrier();			/* streaming apply begins before the applied index passes its chunks */
 	report->streamed_index = pg_atomic_read_u64(&QuorumShmem->performed_ahead);
 	report->awaited_index = known_nodes_awaited_index();
 	report->has_quarantine = pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0;
@@ -359,7 +370,10 @@ is_worth_waiting_for(const KnownNode *node, const NodeStatus *status, uint64 ind
 	return false;
 }
 
-/* One look at the reports.  Returns whether to go on waiting, and tells the consensus worker. */
+/*
+ * Checks the reports once.  Returns whether to keep waiting, and publishes the awaited index for
+ * the consensus worker.
+ */
 static bool
 must_await(uint64 index, int64 began_at, bool is_last_look)
 {
@@ -378,7 +392,7 @@ must_await(uint64 index, int64 began_at, bool is_last_look)
 			waits = true;
 	}
 
-	/* A session that waits for a lower index sets that again at its next look. */
+	/* A session that waits for a lower index sets it again at its next check. */
 	if (known_nodes_awaited_index() <= index)
 		pg_atomic_write_u64(&known->awaited_index, waits ? index : 0);
 	LWLockRelease(known->lock);
@@ -431,7 +445,7 @@ known_nodes_reset_stats(void)
 
 /* ---- exchange ---- */
 
-/* Whoever can reach that node sends it his report himself. */
+/* Should a node's report be relayed to `to`? Not if that node can send it there itself. */
 static bool
 may_lack(uint32 to, const KnownNode *node)
 {
@@ -447,7 +461,7 @@ size_t
 known_nodes_write(uint32 to, uint8 *buffer, size_t capacity)
 {
 	NodeReport *own = palloc(sizeof(NodeReport));
-	static int	first = 0;		/* another one each time, where there is not room for all */
+	static int	first = 0;		/* rotates, in case not all reports fit */
 	ReportWriter writer;
 	bool		exists = make_own_report(own);
 
@@ -470,9 +484,12 @@ known_nodes_write(uint32 to, uint8 *buffer, size_t capacity)
 	return report_frame_end(&writer);
 }
 
-/* Where that node's report stands, or is to stand: a free place, or that of whoever was not heard for longest. */
+/*
+ * Returns the slot with a node's report.  If there is none, clears a free slot or the one with the
+ * oldest report.
+ */
 static KnownNode *
-place_of(uint32 node_id)
+find_or_make_slot(uint32 node_id)
 {
 	KnownNode  *place = &known->nodes[0];
 
@@ -495,7 +512,7 @@ typedef struct Sender
 	uint32		node_id;
 	bool		is_login;
 	uint32		own_node_id;
-	uint64		awaited_index;	/* of its own report */
+	uint64		awaited_index;	/* from the sender's own report */
 } Sender;
 
 static bool
@@ -510,19 +527,19 @@ static void
 take_report(void *context, const NodeReport *report, uint32 age_ms)
 {
 	Sender	   *sender = context;
-	bool		is_own_word = sender->is_login && sender->node_id == report->node_id;
+	bool		is_firsthand = sender->is_login && sender->node_id == report->node_id;
 	KnownNode  *node;
 
 	if (report->node_id == sender->own_node_id)
 		return;
-	node = place_of(report->node_id);
-	/* Whatever somebody has made up for a node is over once it speaks for itself. */
-	if (is_own_word || is_newer(report, &node->report))
+	node = find_or_make_slot(report->node_id);
+	/* A node's own authenticated report always wins, even over a forged one that looks newer. */
+	if (is_firsthand || is_newer(report, &node->report))
 	{
 		node->report = *report;
 		node->said_at = monotonic_us() - (int64) age_ms * 1000;
 	}
-	if (is_own_word)
+	if (is_firsthand)
 	{
 		node->own_priority = report->leader_priority;
 		sender->awaited_index = report->awaited_index;

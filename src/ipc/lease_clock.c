@@ -1,8 +1,9 @@
 /*
  * lease_clock.c
- *	  For how long this node has known what stands at an index of the log; see the header.
+ *	  Measures how long this node has known each log entry; see lease_clock.h.
  *
- * Processes: the consensus worker (runs and stops the clock), the apply worker and client backends (note and ask), the compactor (saves).
+ * Process: the consensus worker starts and stops the clock, the apply worker and client backends
+ * record and query times, and the compactor saves them.
  */
 #include "postgres.h"
 
@@ -35,10 +36,10 @@
 typedef struct LeaseClock
 {
 	LWLock	   *lock;
-	pg_atomic_uint32 is_running;	/* consensus worker writes; the rest is under the lock */
-	int64		offset_ms;		/* while it runs: clock = monotonic clock + offset */
-	int64		stopped_ms;		/* while it stands still: the clock */
-	uint64		cluster_id;		/* whose log `times` is of; 0: nobody's */
+	pg_atomic_uint32 is_running;	/* set by the consensus worker; the rest needs the lock */
+	int64		offset_ms;		/* while running: clock = monotonic clock + offset */
+	int64		stopped_ms;		/* while stopped: the clock's value */
+	uint64		cluster_id;		/* the cluster that `times` belongs to, or 0 */
 	uint32		node_id;
 	int64		saved_ms;
 	uint64		saved_index;
@@ -67,7 +68,8 @@ const SharedArea lease_clock_area = {
 static int64
 clock_ms(void)
 {
-	return pg_atomic_read_u32(&shared->is_running) != 0 ? monotonic_us() / 1000 + shared->offset_ms : shared->stopped_ms;
+	return pg_atomic_read_u32(&shared->is_running) != 0 ?
+		monotonic_us() / 1000 + shared->offset_ms : shared->stopped_ms;
 }
 
 static void
@@ -125,7 +127,7 @@ encode(uint8 *bytes)
 	return (int) (end - bytes);
 }
 
-/* What the file says, if it is of this cluster and node; false: it is of no use. */
+/* Returns false if the file is damaged, or belongs to another cluster or node. */
 static bool
 decode(const uint8 *bytes, Size length, const NodeIdentity *identity, int64 *now_ms, IndexTimes *times)
 {
@@ -137,10 +139,12 @@ decode(const uint8 *bytes, Size length, const NodeIdentity *identity, int64 *now
 	*now_ms = (int64) get_uint64(bytes + 20);
 	times->count = get_uint32(bytes + 28);
 	if (*now_ms < 0 || *now_ms > PG_INT64_MAX / 2 || times->count > INDEX_TIMES_SAMPLES ||
-		length != HEAD_BYTES + times->count * SAMPLE_BYTES + 4 || crc_of(bytes, length - 4) != get_uint32(bytes + length - 4))
+		length != HEAD_BYTES + times->count * SAMPLE_BYTES + 4 ||
+		crc_of(bytes, length - 4) != get_uint32(bytes + length - 4))
 		return false;
 	for (uint32 i = 0; i < times->count; i++, sample += SAMPLE_BYTES)
-		times->samples[i] = (IndexTime) {get_uint64(sample), (int64) get_uint64(sample + 8), (int64) get_uint64(sample + 16)};
+		times->samples[i] = (IndexTime) {get_uint64(sample), (int64) get_uint64(sample + 8),
+										 (int64) get_uint64(sample + 16)};
 	return index_times_are_valid(times, *now_ms);
 }
 
@@ -165,9 +169,12 @@ load(const NodeIdentity *identity, int64 *now_ms, IndexTimes *times)
 	return times->count > 0;
 }
 
-/* What is known is of the log that this node has now: after a restart of the server, or when it has come into another cluster, it is not. */
+/*
+ * Loads the file unless shared memory already describes this node's current log.  It does not after
+ * a server restart, or after the node has joined another cluster.
+ */
 static void
-begin(void)
+ensure_loaded(void)
 {
 	NodeIdentity identity;
 	IndexTimes *times;
@@ -176,6 +183,8 @@ begin(void)
 	shmem_get_identity(&identity);
 	if (shared->cluster_id == identity.cluster_id && shared->node_id == identity.node_id)
 		return;
+
+	/* Read the file without the lock, then check again: another process may have loaded it. */
 	times = palloc(sizeof(IndexTimes));
 	(void) load(&identity, &now_ms, times);
 	LWLockAcquire(shared->lock, LW_EXCLUSIVE);
@@ -192,7 +201,7 @@ begin(void)
 	pfree(times);
 }
 
-/* The older the newest lease, the less often. */
+/* Saves after each new sample, and otherwise less often as the newest sample ages. */
 static bool
 is_worth_saving(void)
 {
@@ -212,8 +221,8 @@ lease_clock_save(void)
 
 	if (!identity_exists())
 		return;
-	begin();					/* soon after the start of the server, as time counts from there */
-	if (shared->times.count == 0)	/* a look without the lock: nobody uses leases */
+	ensure_loaded();					/* load soon after startup, since time counts from then */
+	if (shared->times.count == 0)	/* unlocked check: leases are not in use */
 		return;
 	initStringInfo(&content);
 	enlargeStringInfo(&content, MAX_BYTES);
@@ -236,18 +245,18 @@ lease_clock_save(void)
 	pfree(content.data);
 }
 
-/* ---- noting and asking ---- */
+/* ---- recording and querying ---- */
 
 void
 lease_clock_prepare(void)
 {
-	begin();
+	ensure_loaded();
 }
 
 void
 lease_clock_note(uint64 index)
 {
-	begin();
+	ensure_loaded();
 	LWLockAcquire(shared->lock, LW_EXCLUSIVE);
 	index_times_note(&shared->times, index, clock_ms());
 	LWLockRelease(shared->lock);
@@ -259,7 +268,7 @@ lease_clock_age_ms(uint64 index)
 	int64		age_ms = 0;
 	bool		is_known;
 
-	begin();
+	ensure_loaded();
 	LWLockAcquire(shared->lock, LW_SHARED);
 	is_known = index_times_age(&shared->times, index, clock_ms(), &age_ms);
 	LWLockRelease(shared->lock);

@@ -12,7 +12,7 @@
 #define HEADER_BYTES 8
 #define CRC_BYTES 4
 
-/* A part of a frame that is written or read from its beginning; `fits` tells in the end whether all of it could be. */
+/* Reads or writes part of a frame sequentially.  `fits` stays false after any overrun. */
 typedef struct Cursor
 {
 	uint8	   *at;
@@ -48,7 +48,7 @@ get(Cursor *cursor, int bytes)
 	return number;
 }
 
-/* What is higher than `highest` counts as that. */
+/* Reads one byte, and clamps it to `highest`. */
 static int
 get_limited(Cursor *cursor, int highest)
 {
@@ -57,12 +57,13 @@ get_limited(Cursor *cursor, int highest)
 	return number < highest ? number : highest;
 }
 
-/* No text here has more than 255 bytes. */
+/* The length takes one byte, which is enough for every text in a report. */
 static void
 put_text(Cursor *cursor, const char *text)
 {
 	size_t		length = strlen(text);
 
+	Assert(length <= PG_UINT8_MAX);
 	put(cursor, length, 1);
 	if (!has_room(cursor, length))
 		return;
@@ -200,6 +201,7 @@ report_frame_add(ReportWriter *writer, const NodeReport *report, uint32 age_ms)
 	Cursor		length = {.at = start, .end = writer->buffer + writer->capacity, .fits = true};
 	Cursor		body = length;
 
+	/* Reserve two bytes for the length, which is filled in below. */
 	put(&body, 0, 2);
 	put_report(&body, report, age_ms);
 	if (!body.fits || writer->count == PG_UINT8_MAX)
@@ -229,7 +231,7 @@ report_frame_is_one(const uint8 *frame, size_t length)
 	return length >= HEADER_BYTES + CRC_BYTES && frame[0] == MAGIC >> 8 && frame[1] == (MAGIC & 0xFF);
 }
 
-/* Counts the reports, and gives them on if there is somebody. */
+/* Validates `count` reports, and passes each to `take` unless that is NULL. */
 static bool
 read_reports(Cursor frame, int count, ReportTaker take, void *context)
 {
@@ -256,10 +258,13 @@ read_reports(Cursor frame, int count, ReportTaker take, void *context)
 bool
 report_frame_read(const uint8 *frame, size_t length, ReportTaker take, void *context)
 {
-	Cursor		reports = {.at = (uint8 *) frame + HEADER_BYTES, .end = (uint8 *) frame + length - CRC_BYTES, .fits = true};
+	Cursor		reports = {.at = (uint8 *) frame + HEADER_BYTES,
+						   .end = (uint8 *) frame + length - CRC_BYTES, .fits = true};
 
 	if (!report_frame_is_one(frame, length) || frame[2] != FRAME_VERSION || get_uint32(frame + 4) != length ||
 		get_uint32(frame + length - CRC_BYTES) != crc_of(frame, length - CRC_BYTES))
 		return false;
+
+	/* Validate the whole frame first, so that a malformed one has no effect. */
 	return read_reports(reports, frame[3], NULL, NULL) && read_reports(reports, frame[3], take, context);
 }

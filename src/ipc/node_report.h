@@ -1,12 +1,14 @@
 /*
  * node_report.h
- *	  What a node says of itself to the others, for quorum.nodes; and the frames in which reports travel.
+ *	  The status report that a node sends to the others, for quorum.nodes, and its wire format.
  *
- * Nothing that the consensus rests on goes by them.  Whoever answers at a member's address may have made them up: they are shown, and bounded.
+ * The safety of consensus never depends on reports.  Any process that answers at a member's address
+ * could forge them, so they are only displayed, and their values are bounded.
  *
- * Frame, all numbers big endian: u16 magic 0x514E ("QN"), u8 version 1, u8 count of reports, u32 length of the frame; reports; u32 CRC32C of all before.  A report is u16 length of
- * what follows, then the fields in the order of node_report.c.  A newer build adds fields at its end, which an older one passes over.  Only who speaks version 5 of the handshake or a newer one is
- * sent such frames.
+ * A frame, big-endian: u16 magic 0x514E ("QN"), u8 version 1, u8 number of reports, u32 length of
+ * the frame; the reports; u32 CRC32C of all preceding bytes.  A report is a u16 length of the rest,
+ * then the fields in the order of node_report.c.  Newer builds add fields at the end, which older
+ * ones skip.  These frames are sent only to peers with handshake version 5 or later.
  */
 #ifndef QUORUM_NODE_REPORT_H
 #define QUORUM_NODE_REPORT_H
@@ -16,24 +18,24 @@
 #include "base/node/link_report.h"
 #include "base/node/shmem.h"
 
-/* With the byte at their end; what is longer is cut. */
+/* Sizes include the terminating zero.  Longer texts are truncated. */
 #define REPORT_VERSION_BYTES 32
 #define REPORT_ERROR_BYTES 256
 #define REPORT_LINK_ERROR_BYTES 160
 #define REPORT_PROGRESS_BYTES 80
 
-/* What a node finds wrong with itself; the worst of it.  The numbers travel. */
+/* The worst problem that a node finds in itself.  The values are part of the wire format. */
 typedef enum NodeTrouble
 {
 	TROUBLE_NONE = 0,
-	TROUBLE_STOPPED,			/* it takes no part in the consensus */
-	TROUBLE_NOT_APPLYING,		/* it stands still at an entry of the log */
-	TROUBLE_IMPAIRED,			/* it goes on, but something has to be seen to */
-	TROUBLE_BLOCKED,			/* an entry waits for a lock that somebody holds there */
-	TROUBLE_SLOW_DISK			/* its journal takes long to be durable */
+	TROUBLE_STOPPED,			/* it takes no part in consensus */
+	TROUBLE_NOT_APPLYING,		/* apply has stopped at an entry */
+	TROUBLE_IMPAIRED,			/* it works, but needs attention */
+	TROUBLE_BLOCKED,			/* apply is waiting for a lock */
+	TROUBLE_SLOW_DISK			/* journal syncs are slow */
 } NodeTrouble;
 
-/* Whether a node is copying the tables of another.  The numbers are sent. */
+/* Whether a node is copying another's tables.  The values are part of the wire format. */
 typedef enum CopyState
 {
 	COPY_NONE = 0,
@@ -41,13 +43,13 @@ typedef enum CopyState
 	COPY_RUNNING
 } CopyState;
 
-/* From the node that reports to another one. */
+/* A link from the reporting node to another. */
 typedef struct ReportedLink
 {
 	uint32		node_id;
 	LinkState	state;
 	bool		is_ordinary;
-	bool		node_has_stopped;	/* the server there answers, and says in `error` why the node takes no part */
+	bool		node_has_stopped;	/* the server responds; `error` says why its node is stopped */
 	uint32		age_ms;			/* of the state */
 	char		error[REPORT_LINK_ERROR_BYTES];
 } ReportedLink;
@@ -56,7 +58,7 @@ typedef struct NodeReport
 {
 	uint32		node_id;		/* 0: none */
 	uint64		incarnation;	/* of its consensus worker */
-	int64		said_us;		/* its own monotonic clock; of two reports of one incarnation the later counts */
+	int64		said_us;		/* by its own monotonic clock; orders the reports of one incarnation */
 	NodeRole	role;
 	NodeTrouble trouble;
 	int			newest_log_format;
@@ -69,13 +71,15 @@ typedef struct NodeReport
 	CopyState	copy_state;		/* extension 1.1 reports neither this nor the next */
 	bool		has_quarantine;
 	char		join_progress[REPORT_PROGRESS_BYTES];	/* empty: it is not joining, or extension 1.1 */
-	bool		is_in_initial_sync; /* it joins, has no tables yet, and accepts no links */
+	bool		is_in_initial_sync; /* joining: has no tables yet, and accepts no links */
 	bool		has_cluster_slots;	/* quorum.cluster_slots; extension 1.1 has no such setting */
-	uint64		streamed_index; /* open transactions are applied up to this piece; 0: none, or extension 1.1 */
-	uint32		blocked_by;		/* process that keeps the next entry from being applied; 0: none */
-	uint32		journal_sync_us;	/* how long its journal takes to be durable, of late; 0: not known */
-	uint64		journal_syncs;	/* since its server was started, … */
-	uint64		journal_syncs_us;	/* … and how long all of them took */
+
+	/* Open transactions are applied up to this chunk; 0: none, or extension 1.1. */
+	uint64		streamed_index;
+	uint32		blocked_by;		/* PID of the process that blocks apply, or 0 */
+	uint32		journal_sync_us;	/* recent duration of a journal sync; 0 if unknown */
+	uint64		journal_syncs;	/* number of syncs since the server started */
+	uint64		journal_syncs_us;	/* their total duration */
 	char		version[REPORT_VERSION_BYTES];
 	char		last_error[REPORT_ERROR_BYTES];
 	int			link_count;
@@ -99,17 +103,22 @@ typedef struct ReportWriter
 } ReportWriter;
 
 extern void report_frame_begin(ReportWriter *writer, uint8 *buffer, size_t capacity);
-extern bool report_frame_add(ReportWriter *writer, const NodeReport *report, uint32 age_ms);	/* false: it does not fit, and is left out */
+
+/* Returns false, and omits the report, if it does not fit. */
+extern bool report_frame_add(ReportWriter *writer, const NodeReport *report, uint32 age_ms);
 extern size_t report_frame_end(ReportWriter *writer);
 
 /* ---- reading ---- */
 
-/* By its first bytes: is it for report_frame_read()? */
+/* Checks the magic number: is this a frame for report_frame_read()? */
 extern bool report_frame_is_one(const uint8 *frame, size_t length);
 
 typedef void (*ReportTaker) (void *context, const NodeReport *report, uint32 age_ms);
 
-/* Calls `take`, unless that is NULL, for each report.  False: the frame is malformed, and nothing of it was given on. */
+/*
+ * Calls `take`, unless it is NULL, for each report.  Returns false, without any call, if the frame
+ * is malformed.
+ */
 extern bool report_frame_read(const uint8 *frame, size_t length, ReportTaker take, void *context);
 
 #endif							/* QUORUM_NODE_REPORT_H */

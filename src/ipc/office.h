@@ -1,21 +1,33 @@
 /*
  * office.h
- *	  Who may write where the cluster has one writer (quorum.set_writes('leader')), by the log and without a clock.
+ *	  Decides which node may write in single-primary mode (quorum.set_writes('leader')).  The
+ *	  decision rests on the log, not on a clock.
  *
- * A leader that has applied all it adopted opens its *office* by an entry that changes nothing and lists OFFICE_KEY as written.  It holds the office as long as that
- * is the last opening.  Each write set lists the key as read, with what its node had applied when it went into the gate, and its transaction must have begun
- * under the office that stands then.  So certification rejects what an earlier leader's sessions still send, and of two transactions that both took effect
- * either one saw the other, or both ran in one server, where its locks kept them apart:
- *	 - What takes effect under an office stands between its opening and the next one.
- *	 - A transaction of the next office began after its node had applied that opening, so it has seen all of the earlier ones.
+ * A leader that has applied all entries that it adopted begins a term ("office") with an entry
+ * ("opening") that changes nothing and lists OFFICE_KEY as written.  The term lasts until the next
+ * opening.  Every write set lists that key as read, based on the index that its node had applied at
+ * the start of the pre-commit wait, and its transaction must have begun in the term current at that
+ * time.  So certification rejects whatever an earlier leader's sessions still send.  Of two
+ * committed transactions, either one saw the other, or both ran on one server, whose locks isolated
+ * them:
+ *	 - The transactions of a term lie in the log between its opening and the next.
+ *	 - A transaction of the next term began after its node had applied that opening, so it has seen
+ *	   all transactions of earlier terms.
  *
- * A transaction that is given up after it was proposed has lost its locks while its entry is under way.  So the office ends with it (office_void), before the locks
- * are gone, and the leader opens another one: what began meanwhile can't commit, what begins later has seen the entry, or the log rejects that.
+ * A transaction that is abandoned after it was proposed loses its locks while its entry is still in
+ * flight.  So it ends the term (office_void) before it releases them, and the leader begins
+ * another.  Transactions that began in between cannot commit.  Later ones have seen the abandoned
+ * entry, or else certification rejects that entry.
  *
- * Where any node may write the key is listed too: then the first opening after quorum.set_writes('leader') rejects what the others have under way.
+ * Write sets list the key in multi-primary mode too, so that the first opening after
+ * quorum.set_writes('leader') rejects those that other nodes have in flight.
  *
- * Processes: the consensus worker opens and ends offices (consensus/office.c), client backends ask (transaction/sessions/writer.c).  Locks: none, but that of the condition
- * variable.  Each number has one writer, but held_index: who gives up a transaction takes it back to 0.
+ * Process: the consensus worker begins and ends terms (consensus/office.c), and client backends
+ * check them (transaction/sessions/writer.c).
+ *
+ * Locks: only that of the condition variable.  The consensus worker writes the fields of Office,
+ * except that a backend that abandons a transaction resets held_index and may increment
+ * abandoned_ssi_count.
  */
 #ifndef QUORUM_OFFICE_H
 #define QUORUM_OFFICE_H
@@ -29,28 +41,35 @@
 #include "base/util/shared_area.h"
 #include "log/entries/certifier.h"
 
-#define OFFICE_KEY CERTIFIER_OFFICE_KEY	/* among certified keys: of no table */
+#define OFFICE_KEY CERTIFIER_OFFICE_KEY	/* a certified key that belongs to no table */
 #define OFFICE_NONE UINT64CONST(0)
-#define OFFICE_WRITES_UNKNOWN PG_UINT32_MAX	/* the consensus worker has not read the log since the server's start, or there is none */
 
-/* Of a client's session in the cluster's database.  The places are by backend number. */
+/* No consensus worker has read the log since the server started. */
+#define OFFICE_WRITES_UNKNOWN PG_UINT32_MAX
+
+/*
+ * A client session in the cluster's database, indexed by backend number.  The backend sets the
+ * first three fields and the consensus worker the last; office_end_session() clears the first two.
+ */
 typedef struct OfficeSession
 {
-	pg_atomic_uint32 pid;		/* 0: free.  Its backend writes */
-	pg_atomic_uint32 may_write;	/* 1: it was told so, and is to be ended when that is over.  Its backend writes, the consensus worker clears it when it has ended it */
-	pg_atomic_uint32 in_gate;	/* 1: it waits for the log's verdict, and is left alone until it has heard it.  Its backend writes */
-	pg_atomic_uint32 outdated_pid;	/* the session with this pid ends once it is out of the gate, whoever is the writer by then.  Consensus worker writes */
+	pg_atomic_uint32 pid;		/* 0 if the slot is free */
+	pg_atomic_uint32 may_write;	/* 1: it was allowed to write, and is terminated when that ends */
+	pg_atomic_uint32 in_gate;	/* 1: in the pre-commit wait; not terminated until it has its outcome */
+
+	/* Terminate this PID after its pre-commit wait, whichever node is then the primary. */
+	pg_atomic_uint32 outdated_pid;
 } OfficeSession;
 
 typedef struct Office
 {
-	pg_atomic_uint32 writes;	/* WritesMode by the configuration in force, or OFFICE_WRITES_UNKNOWN; consensus worker writes */
-	pg_atomic_uint64 opened_index;	/* the last opening that was delivered here; consensus worker writes */
-	pg_atomic_uint64 held_index;	/* this node is the writer by that opening; OFFICE_NONE: it is not */
-	pg_atomic_uint64 valid_until_ms;	/* monotonic clock: until then no other node can have a writer.  Consensus worker writes */
-	pg_atomic_uint32 is_settled;	/* 1: it is known who writes, and this node hears of it; consensus worker writes */
-	pg_atomic_uint32 awaits_first_quorum;	/* 1: the node has just started; consensus worker writes */
-	ConditionVariable changed;	/* any of these */
+	pg_atomic_uint32 writes;	/* the current WritesMode, or OFFICE_WRITES_UNKNOWN */
+	pg_atomic_uint64 opened_index;	/* the last opening delivered here */
+	pg_atomic_uint64 held_index;	/* the opening of this node's term, or OFFICE_NONE */
+	pg_atomic_uint64 valid_until_ms;	/* monotonic time until which no other node can be primary */
+	pg_atomic_uint32 is_settled;	/* 1: there is a quorum, and the leader is ready or reachable */
+	pg_atomic_uint32 awaits_first_quorum;	/* 1: the node has just started */
+	ConditionVariable changed;	/* broadcast when the fields above change */
 
 	/* For transaction/capture/serializable.c.  The consensus worker writes the first three. */
 	pg_atomic_uint64 ordered_since; /* log order is in force from this request on, or 0 */
@@ -65,22 +84,28 @@ extern Office *OfficeShmem;
 
 extern const SharedArea office_area;
 
-/* By the consensus worker: the session that makes this node leave, or go on alone, lives on. */
+/*
+ * Consensus worker: cancels pending terminations, so that the session that makes this node leave or
+ * continue alone survives.
+ */
 extern void office_unmark_sessions(void);
 
-/* By the consensus worker of an instance that belongs to no cluster, perhaps not any more. */
+/* Consensus worker: resets the state when the instance belongs to no cluster. */
 extern void office_forget(void);
 
-/* The cluster has one writer, and this node is not it. */
+/* Is the cluster in single-primary mode, and this node not the primary? */
 extern bool office_is_elsewhere(void);
 
 /* The clock of valid_until_ms. */
 extern uint64 office_now_ms(void);
 
-/* Ends it with 57P01.  By the consensus worker, or the session itself. */
+/* Terminates a session with 57P01.  Called by the consensus worker or the session itself. */
 extern void office_end_session(OfficeSession *session, int pid);
 
-/* By whoever gives up a transaction of that office that may have left this instance, while he still has its locks. */
+/*
+ * Ends the given term.  Call when abandoning a transaction of that term whose entry may have left
+ * this node, before its locks are released.
+ */
 extern void office_void(uint64 office);
 
 #endif							/* QUORUM_OFFICE_H */

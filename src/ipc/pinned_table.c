@@ -1,10 +1,12 @@
 /*
  * pinned_table.c
- *	  What a session asks the apply worker for, and what that has; see the header.
+ *	  A session's request to pin a table, and the apply worker's response; see pinned_table.h.
  *
- * Two numbers in shared memory, each a ticket and a table, so that no answer is taken for that to another question.
+ * Each is one number in shared memory, with a ticket in the high half and the table's OID in the
+ * low half.  The ticket keeps a response from being mistaken for that to another request.
  *
- * Locks, of the apply worker beyond its transactions: ACCESS SHARE, ROW SHARE and ROW EXCLUSIVE on the table.
+ * Locks: the apply worker holds session-level ACCESS SHARE, ROW SHARE and ROW EXCLUSIVE locks on
+ * the table.
  */
 #include "postgres.h"
 
@@ -16,17 +18,17 @@
 #include "ipc/pinned_table.h"
 
 #define PATIENCE_MS 2000
-#define LOOK_INTERVAL_MS 1
+#define POLL_INTERVAL_MS 1
 
 typedef struct Pin
 {
-	pg_atomic_uint64 wanted;	/* what a session asks for; 0: nothing */
-	pg_atomic_uint64 held;		/* what the apply worker has locked */
+	pg_atomic_uint64 wanted;	/* a session's request, or 0 */
+	pg_atomic_uint64 held;		/* the request whose table the apply worker has locked */
 	pg_atomic_uint32 tickets;
 } Pin;
 
 static Pin *pin = NULL;
-static uint64 asked = 0;		/* by this backend; 0: nothing */
+static uint64 asked = 0;		/* this backend's request, or 0 */
 
 static void
 initialize_shared(void)
@@ -48,21 +50,21 @@ const SharedArea pinned_table_area = {
 void
 pinned_table_ask(Oid relid)
 {
-	uint64		question = (uint64) (pg_atomic_fetch_add_u32(&pin->tickets, 1) + 1) << 32 | relid;
+	uint64		request = (uint64) (pg_atomic_fetch_add_u32(&pin->tickets, 1) + 1) << 32 | relid;
 	uint64		free_place = 0;
 	Deadline	deadline;
 
-	while (!pg_atomic_compare_exchange_u64(&pin->wanted, &free_place, question))
+	while (!pg_atomic_compare_exchange_u64(&pin->wanted, &free_place, request))
 	{
 		free_place = 0;
-		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TURN);
+		wait_a_moment(POLL_INTERVAL_MS, WAIT_TURN);
 	}
-	asked = question;
+	asked = request;
 	deadline = deadline_in_ms(PATIENCE_MS);
-	while (pg_atomic_read_u64(&pin->held) != question && !deadline_has_passed(deadline))
+	while (pg_atomic_read_u64(&pin->held) != request && !deadline_has_passed(deadline))
 	{
 		shmem_wake_apply();
-		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TURN);
+		wait_a_moment(POLL_INTERVAL_MS, WAIT_TURN);
 	}
 }
 
@@ -90,7 +92,7 @@ unlock(Oid relid, int count)
 		(void) LockRelease(&tag, modes[i], true);
 }
 
-/* Without waiting: it is asked again in a moment. */
+/* Does not wait, since the session wakes the apply worker again shortly. */
 static bool
 try_to_lock(Oid relid)
 {

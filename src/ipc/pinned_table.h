@@ -1,9 +1,12 @@
 /*
  * pinned_table.h
- *	  A table on which the apply worker keeps the locks that rows need, while a session of its lock group waits for a strong lock of it (schema/locks/held_tables.c).
+ *	  Makes the apply worker keep the locks that row changes need on a table, while a session of its
+ *	  lock group waits for a strong lock on it (schema/locks/held_tables.c).
  *
- * The server queues whoever wants a lock behind those who wait for one, also within a lock group.  So the apply worker would wait for the session, that for a transaction which is about to
- * commit, and that for its turn behind the entry which the apply worker performs.  What it has already it need not ask for.
+ * PostgreSQL queues a lock request after earlier waiters, even within a lock group.  That could
+ * deadlock: the apply worker would wait for the session, the session for a committing transaction,
+ * and that transaction for the entry that the apply worker is applying.  A lock that the worker
+ * already holds is granted without queuing.
  */
 #ifndef QUORUM_PINNED_TABLE_H
 #define QUORUM_PINNED_TABLE_H
@@ -12,7 +15,11 @@
 
 #include "base/util/shared_area.h"
 
-/* Client backend, before and after it waits for its lock; one at a time.  An error in between is to let it go, too.  Goes on without if the apply worker has no time for it. */
+/*
+ * Client backend: call these before and after waiting for the lock, and the second also after an
+ * error.  One table is pinned at a time.  The first returns without the pin if the apply worker
+ * does not respond in time.
+ */
 extern void pinned_table_ask(Oid relid);
 extern void pinned_table_let_go(void);
 

@@ -15,10 +15,13 @@
 #include "base/util/monotonic_clock.h"
 #include "ipc/polling.h"
 
-#define LONGEST_POLL_US 2000	/* of one call, however often the worker prolongs the time: the caller has timeouts to look after */
-#define SHORT_TURN_US 1000		/* what runs for less in place of a polling process is most likely the commit's own work */
+/* Limit for one call, even if the worker extends the period: the caller has timeouts to check. */
+#define LONGEST_POLL_US 2000
 
-/* The worker may prolong or end the time of *until_us meanwhile. */
+/* A shorter preemption is most likely the commit's own work, and does not count as lost time. */
+#define SHORT_TURN_US 1000
+
+/* The worker may extend or end the polling period in *until_us meanwhile. */
 static bool
 poll_for(int64 longest_us, pg_atomic_uint64 *until_us, bool (*has_come) (void *argument), void *argument)
 {

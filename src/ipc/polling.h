@@ -1,28 +1,36 @@
 /*
  * polling.h
- *	  A session waits for its commit, and the consensus worker for its next event, without going to sleep.
+ *	  Lets a session wait for its commit, and the consensus worker for its next event, without
+ *	  sleeping.
  *
- * A processor that has nothing to run halts.  To wake it up takes long beside a commit on fast disks, and longest in a virtual machine.  So for a moment these two keep
- * looking, and let anybody else run who wants to.  The worker says until when (consensus/poll_rule.h).  Each ends its wait in the ordinary way, so nothing but speed
- * depends on this.
+ * An idle CPU halts.  Waking it takes long compared with a commit on fast disks, especially in a
+ * virtual machine.  So these two processes poll briefly, yielding the CPU to any other runnable
+ * process.  The worker decides for how long (consensus/poll_rule.h).  Each then finishes its wait
+ * in the ordinary way, so only speed depends on polling.
  */
 #ifndef QUORUM_POLLING_H
 #define QUORUM_POLLING_H
 
 #include "postgres.h"
 
-/* A session, until its latch is set.  It returns at once if sessions are not to poll, else within milliseconds. */
+/*
+ * Session: polls until its latch is set, for a few milliseconds at most.  Returns at once if
+ * sessions should not poll now.
+ */
 extern void polling_wait_for_latch(uint32 wait_event);
 
 /* ---- consensus worker ---- */
 
-/* True: has_come() said so.  False: it is to sleep for what is left of its timeout (-1: none). */
+/*
+ * Polls until has_come() returns true.  If the result is false, the caller should sleep for the
+ * rest of its timeout (-1 for none).
+ */
 extern bool polling_wait(bool (*has_come) (void *argument), void *argument, long timeout_ms);
 
-/* In monotonic_us(); 0: not at all. */
+/* Sets the ends of the polling periods, in monotonic_us(); 0 for no polling. */
 extern void polling_go_on_until(int64 worker_us, int64 session_us);
 
-/* For how long polling processes have been kept from running, in sum. */
+/* Returns the total time that polling processes have spent without a CPU. */
 extern uint64 polling_lost_us(void);
 
 #endif							/* QUORUM_POLLING_H */

@@ -1,6 +1,6 @@
 /*
  * read_lease.c
- *	  See read_lease.h for the order in which both sides write and read, and why.
+ *	  See read_lease.h for the order of the writes and reads, and the reasons for it.
  *
  * Process: consensus worker, client backends.  Locks: none.
  */

@@ -1,11 +1,12 @@
 /*
  * service_changes.c
- *	  Tells who waits that rows of the coordination services have changed; see the header.
+ *	  Notifies waiting sessions of changes to the coordination services; see service_changes.h.
  *
- * The server sends notifications under a lock of its own, which a commit may hold for as long as it waits for a synchronous standby.  The apply worker must not wait for that, so it
- * takes the lock beforehand.  It waits for a commit that is merely slow.
+ * PostgreSQL sends notifications under a global lock, which a commit may hold while it waits for a
+ * synchronous standby.  The apply worker must not wait that long, so it tries to take the lock
+ * before its commit.  It does wait for a holder that is merely slow.
  *
- * Locks: that one, by the apply worker, from just before its commit to its end.
+ * Locks: the apply worker holds that lock from just before its commit until the commit ends.
  */
 #include "postgres.h"
 
@@ -48,10 +49,10 @@ void		(*service_changes_on_locks) (void) = NULL;
 
 static ConditionVariable *locks_changed = NULL;
 
-static bool lease_has_changed = false;	/* by the current transaction, as the next */
-static bool keeper_has_changed = false;	/* which renews the locks of sessions */
-static bool age_counts = false;	/* of a row that has changed */
-static List *notifications = NIL;	/* of the apply worker; in TopTransactionContext, as the next */
+static bool lease_has_changed = false;	/* these three describe the current transaction */
+static bool keeper_has_changed = false;	/* a keeper row, which renews sessions' locks */
+static bool age_counts = false;	/* the lease clock must record this commit */
+static List *notifications = NIL;	/* apply worker; both in TopTransactionContext */
 static HTAB *noted_hashes = NULL;
 
 static void
@@ -67,7 +68,7 @@ const SharedArea service_changes_area = {
 	.initialize = initialize_shared
 };
 
-/* ---- what is told ---- */
+/* ---- collecting notifications ---- */
 
 static bool
 is_null(TupleTableSlot *row, int column)
@@ -96,18 +97,20 @@ text_of(TupleTableSlot *row, int column)
 	return null ? pstrdup("") : TextDatumGetCString(value);
 }
 
-/* The column whose value is sent; 0: nothing is. */
+/* Sets *channel, and returns the column whose value is the payload; 0 for no notification. */
 static int
-told_column(ServiceTable table, TupleTableSlot *old_row, TupleTableSlot *new_row, const char **channel)
+payload_column(ServiceTable table, TupleTableSlot *old_row, TupleTableSlot *new_row, const char **channel)
 {
 	switch (table)
 	{
 		case SERVICE_LEASE:
 			*channel = LOCKS_CHANNEL;
-			return old_row != NULL && new_row != NULL && number_of(old_row, LEASE_TOKEN) == number_of(new_row, LEASE_TOKEN) ? 0 : LEASE_NAME;
+			return old_row != NULL && new_row != NULL &&
+				number_of(old_row, LEASE_TOKEN) == number_of(new_row, LEASE_TOKEN) ? 0 : LEASE_NAME;
 		case SERVICE_MESSAGE:
 			*channel = "quorum.messages";
-			return new_row != NULL && !is_null(new_row, MESSAGE_STATE) && strcmp(text_of(new_row, MESSAGE_STATE), "ready") == 0 ? MESSAGE_QUEUE : 0;
+			return new_row != NULL && !is_null(new_row, MESSAGE_STATE) &&
+				strcmp(text_of(new_row, MESSAGE_STATE), "ready") == 0 ? MESSAGE_QUEUE : 0;
 		case SERVICE_SETTING:
 			*channel = "quorum.settings";
 			return SETTING_KEY;
@@ -122,7 +125,10 @@ queue_has_room(void)
 	return DatumGetFloat8(DirectFunctionCall1(pg_notification_queue_usage, (Datum) 0)) < QUEUE_LIMIT;
 }
 
-/* A transaction may change a million settings. */
+/*
+ * Records a notification, and returns whether it is a duplicate.  Uses a hash table, since a
+ * transaction may change a million settings.
+ */
 static bool
 is_noted(const char *channel, const char *name)
 {
@@ -147,7 +153,7 @@ notify(List *rules, const char *channel, const char *name)
 }
 
 static void
-tell(const char *channel, const char *name, bool by_log)
+add_notification(const char *channel, const char *name, bool by_log)
 {
 	MemoryContext old_context;
 	Notification *notification;
@@ -184,15 +190,15 @@ service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot 
 		lease_clock_prepare();
 		age_counts = true;
 	}
-	column = told_column(table, old_row, new_row, &channel);
+	column = payload_column(table, old_row, new_row, &channel);
 	if (column != 0)
-		tell(channel, text_of(new_row != NULL ? new_row : old_row, column), by_log);
+		add_notification(channel, text_of(new_row != NULL ? new_row : old_row, column), by_log);
 }
 
 void
 service_changes_note_lock(const char *name)
 {
-	tell(LOCKS_CHANNEL, name, true);
+	add_notification(LOCKS_CHANNEL, name, true);
 }
 
 /* ---- the apply worker's commit ---- */
@@ -223,7 +229,7 @@ take_notification_lock(void)
 }
 
 static void
-report_untold(void)
+report_dropped_notifications(void)
 {
 	static int64 reported_at = 0;
 
@@ -232,7 +238,8 @@ report_untold(void)
 	reported_at = monotonic_us();
 	ereport(LOG,
 			(errmsg("listening sessions were not notified of changes to locks, messages or settings"),
-			 errdetail("The queue of notifications is full, or a commit that notifies waits for a synchronous standby.")));
+			 errdetail("The queue of notifications is full, or a commit that notifies "
+					   "waits for a synchronous standby.")));
 }
 
 void
@@ -254,7 +261,7 @@ service_changes_notify(void)
 		}
 	}
 	else
-		report_untold();
+		report_dropped_notifications();
 	notifications = NIL;
 }
 
@@ -280,7 +287,7 @@ service_changes_forget(void)
 	noted_hashes = NULL;
 }
 
-/* ---- who waits ---- */
+/* ---- waiting for a lock ---- */
 
 void
 service_changes_prepare_to_wait(void)
@@ -291,7 +298,8 @@ service_changes_prepare_to_wait(void)
 void
 service_changes_wait(long timeout_ms)
 {
-	SetLatch(MyLatch);			/* who prepared may have waited for something else since, and taken the wakeup for that */
+	/* Another wait since the caller prepared may have consumed the wakeup. */
+	SetLatch(MyLatch);
 	(void) ConditionVariableTimedSleep(locks_changed, timeout_ms, quorum_wait(WAIT_LOCK_SERVICE));
 }
 

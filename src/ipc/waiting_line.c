@@ -1,12 +1,14 @@
 /*
  * waiting_line.c
- *	  Backends that wait for a free slot of the proposal queue, or for memory for their payload, in the order in which they came.
+ *	  A FIFO queue of backends that wait for a slot of the proposal queue, or for payload memory.
  *
- * Process: client backends; whoever gives something back wakes the first of the line.  A slot is handed to that one: nobody who came later can take it, and only
- * who has got one is woken.
+ * Process: client backends, and any process that frees a slot or memory.  That process hands a slot
+ * directly to the first waiter, so a later arrival cannot take it, and only backends that have a
+ * slot are woken.
  *
- * Who waits here holds the locks of his transaction, and nothing of it has left this node.  So he waits interruptibly: the lock watcher aborts him if he is in the
- * way of an agreed entry.  Those that have a slot never wait for a lock, so the line moves on.
+ * A waiter holds its transaction's locks, but its entry has not left this node.  So the wait is
+ * interruptible, and the lock watcher aborts the waiter if it blocks apply.  Backends that have a
+ * slot never wait for a lock, so the queue keeps moving.
  *
  * Locks: the proposal queue's spinlock; latches are set after it is released.
  */
@@ -25,7 +27,7 @@
 #include "ipc/proposal_queue_internal.h"
 #include "ipc/waiting_line.h"
 
-#define NOBODY 0				/* backend ids start at 1 */
+#define NOBODY 0				/* backend IDs start at 1 */
 #define LONGEST_WAIT_MS 1000
 
 typedef struct Waiter
@@ -33,7 +35,7 @@ typedef struct Waiter
 	bool		is_waiting;
 	int			next;
 	int			previous;
-	int			slot;			/* handed to it and not used yet; NO_SLOT: none */
+	int			slot;			/* reserved for it but not used yet, or NO_SLOT */
 	Size		length;
 	Latch	   *latch;
 } Waiter;
@@ -42,11 +44,11 @@ typedef struct WaitingLine
 {
 	int			head;
 	int			tail;
-	Waiter		waiters[FLEXIBLE_ARRAY_MEMBER]; /* by backend id */
+	Waiter		waiters[FLEXIBLE_ARRAY_MEMBER]; /* by backend ID */
 } WaitingLine;
 
 static WaitingLine *line = NULL;
-static bool has_come = false;	/* this backend stands in the line, or has a slot that it has not used yet */
+static bool is_enlisted = false;	/* this backend is waiting, or has an unused slot */
 
 static Size
 shared_size(void)
@@ -92,6 +94,7 @@ remove_from_line(int id)
 {
 	Waiter	   *waiter = &line->waiters[id];
 
+	Assert(waiter->is_waiting);
 	waiter->is_waiting = false;
 	if (waiter->previous != NOBODY)
 		line->waiters[waiter->previous].next = waiter->next;
@@ -103,7 +106,7 @@ remove_from_line(int id)
 		line->tail = waiter->previous;
 }
 
-/* Returns the latch of the one that has got a slot, or NULL. */
+/* Reserves a slot for the first waiter, if possible.  Returns its latch, or NULL. */
 static Latch *
 admit_first(void)
 {
@@ -118,9 +121,12 @@ admit_first(void)
 	return line->waiters[id].latch;
 }
 
-/* ---- whoever gives something back ---- */
+/* ---- after freeing a slot or memory ---- */
 
-/* Nearly always nobody waits.  Who came into the line before the caller gave something back is seen without the mutex, since the caller has held it since. */
+/*
+ * The queue is nearly always empty, so check without the mutex.  The caller held the mutex when it
+ * freed something, so it sees every backend that was waiting by then.
+ */
 void
 waiting_line_admit(void)
 {
@@ -139,13 +145,13 @@ waiting_line_admit(void)
 
 /* ---- client backends ---- */
 
-/* Gets a slot at once unless others wait, or comes last. */
+/* Reserves a slot at once if no backend is waiting, or else joins the end of the queue. */
 static int
 take_slot_or_wait(Size length)
 {
 	Waiter	   *own = &line->waiters[MyBackendId];
 
-	has_come = true;
+	is_enlisted = true;
 	SpinLockAcquire(&proposal_queue->mutex);
 	if (line->head == NOBODY)
 		own->slot = proposal_reserve_slot(length);
@@ -180,12 +186,13 @@ check_timeout(int64 started)
 			 errhint("Retry with backoff.")));
 }
 
-/* NO_SLOT: this node hears no quorum any more, so that there is nothing to wait for. */
+/* Returns NO_SLOT if this node loses its quorum, since waiting is then pointless. */
 static int
 wait_for_slot(void)
 {
 	int64		started = monotonic_us();
-	long		timeout_ms = quorum_commit_timeout_ms > 0 ? Min(quorum_commit_timeout_ms, LONGEST_WAIT_MS) : LONGEST_WAIT_MS;
+	long		timeout_ms = quorum_commit_timeout_ms > 0 ?
+		Min(quorum_commit_timeout_ms, LONGEST_WAIT_MS) : LONGEST_WAIT_MS;
 	int			slot;
 
 	for (;;)
@@ -198,7 +205,8 @@ wait_for_slot(void)
 			return slot;
 		CHECK_FOR_INTERRUPTS();
 		check_timeout(started);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, quorum_wait(WAIT_PROPOSAL_SLOT));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
+						 quorum_wait(WAIT_PROPOSAL_SLOT));
 	}
 }
 
@@ -218,7 +226,7 @@ void
 waiting_line_slot_is_used(void)
 {
 	line->waiters[MyBackendId].slot = NO_SLOT;
-	has_come = false;
+	is_enlisted = false;
 }
 
 void
@@ -226,9 +234,9 @@ waiting_line_leave(void)
 {
 	Waiter	   *own;
 
-	if (!has_come)
+	if (!is_enlisted)
 		return;
-	has_come = false;
+	is_enlisted = false;
 	own = &line->waiters[MyBackendId];
 	SpinLockAcquire(&proposal_queue->mutex);
 	if (own->is_waiting)

@@ -1,6 +1,6 @@
 /*
  * waiting_line.h
- *	  Backends that wait for a free slot of the proposal queue, or for memory for their payload, in the order in which they came.
+ *	  A FIFO queue of backends that wait for a slot of the proposal queue, or for payload memory.
  */
 #ifndef QUORUM_WAITING_LINE_H
 #define QUORUM_WAITING_LINE_H
@@ -14,18 +14,18 @@ extern const SharedArea waiting_line_area;
 /* ---- client backends ---- */
 
 /*
- * Returns a slot that nobody else uses, and into which a payload of that length may go.  Waits for its turn, interruptibly, no longer than
- * quorum.commit_timeout: then 53400.  -1: meanwhile this node has lost its quorum.
+ * Reserves a slot with room for a payload of that length.  Waits interruptibly, and raises 53400
+ * after quorum.commit_timeout.  Returns -1 if this node loses its quorum meanwhile.
  */
 extern int	waiting_line_take_slot(Size length);
 
-/* After an error, whoever caught it: gives back what has not been used of that. */
+/* Leaves the queue and frees an unused slot.  Call after any error, even one that is caught. */
 extern void waiting_line_leave(void);
 
-/* The slot that was taken is in use from now on; under the queue's mutex. */
+/* Records that the reserved slot is now in use.  The caller holds the proposal queue's mutex. */
 extern void waiting_line_slot_is_used(void);
 
-/* ---- whoever has given back a slot, or the memory of a payload, after the mutex is released ---- */
+/* ---- after freeing a slot or payload memory, and releasing the mutex ---- */
 
 extern void waiting_line_admit(void);
 
