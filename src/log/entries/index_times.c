@@ -1,12 +1,15 @@
 /*
  * index_times.c
- *	  For how long an entry of the log has been here; see the header.
+ *	  Tracks the ages of log entries; see index_times.h.
  */
 #include <string.h>
 
 #include "log/entries/index_times.h"
 
-/* Leaves out samples between two that are close enough.  The oldest stays, or what it covers would become younger each time; and the newest. */
+/*
+ * Drops each sample whose neighbors are close together for their age.  Keeps the newest, and also
+ * the oldest, or the entries that it covers would look younger after each pass.
+ */
 static void
 thin_out(IndexTimes *times, int64_t now_ms, int64_t part)
 {
@@ -16,7 +19,8 @@ thin_out(IndexTimes *times, int64_t now_ms, int64_t part)
 	{
 		const IndexTime *next = i + 1 < times->count ? &times->samples[i + 1] : 0;
 
-		if (next == 0 || kept == 0 || next->clock_ms - times->samples[kept - 1].clock_ms > (now_ms - next->clock_ms) / part)
+		if (next == 0 || kept == 0 ||
+			next->clock_ms - times->samples[kept - 1].clock_ms > (now_ms - next->clock_ms) / part)
 			times->samples[kept++] = times->samples[i];
 	}
 	times->count = kept;
@@ -39,7 +43,9 @@ index_times_note(IndexTimes *times, uint64_t index, int64_t now_ms)
 		thin_out(times, now_ms, INDEX_TIMES_PART);
 	if (times->count == INDEX_TIMES_SAMPLES)
 		thin_out(times, now_ms, 1);
-	if (times->count == INDEX_TIMES_SAMPLES)	/* what the oldest covers looks as young as what the next one does */
+
+	/* Evict the oldest; its entries take the next one's age. */
+	if (times->count == INDEX_TIMES_SAMPLES)
 		memmove(&times->samples[0], &times->samples[1], --times->count * sizeof(IndexTime));
 	times->samples[times->count++] = (IndexTime) {index, now_ms, now_ms};
 }
@@ -50,6 +56,7 @@ index_times_age(const IndexTimes *times, uint64_t index, int64_t now_ms, int64_t
 	uint32_t	low = 0;
 	uint32_t	high = times->count;
 
+	/* Find the first sample at or after the index. */
 	while (low < high)
 	{
 		uint32_t	middle = (low + high) / 2;

@@ -1,11 +1,12 @@
 /*
  * notification.c
- *	  The operation that carries a notification.  See the header.
+ *	  The write set operation that carries a notification; see notification.h.
  *
- * Must never keep an entry from being applied: a session here that listens, and does not end its transaction, lets the server's queue fill up.  Then the listeners of this node miss
- * notifications, and the server log says so.
+ * Must never keep an entry from being applied.  A listening session that leaves its transaction
+ * open can fill the server's NOTIFY queue.  This node's listeners then miss notifications, and the
+ * server log says so.
  *
- * Locks: the queue's, shortly.
+ * Locks: that of the NOTIFY queue, briefly.
  */
 #include "postgres.h"
 
@@ -37,7 +38,7 @@ void
 notification_put(StringInfo buffer, const char *channel, const char *payload)
 {
 	pq_sendbyte(buffer, WRITESET_NOTIFICATION);
-	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendint64(buffer, 0);	/* no table */
 	put_text(buffer, channel);
 	put_text(buffer, payload);
 }

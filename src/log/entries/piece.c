@@ -1,6 +1,8 @@
 /*
  * piece.c
- *	  The head of a piece; see piece.h.  Process: client backends write, consensus worker and compactor peek, apply workers read.
+ *	  Encodes and decodes the header of a chunk; see piece.h.
+ *
+ * Process: client backends write it; the consensus worker, compactor and apply workers read it.
  */
 #include "postgres.h"
 

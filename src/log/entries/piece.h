@@ -1,14 +1,19 @@
 /*
  * piece.h
- *	  A piece of a large transaction: an entry that takes no effect by itself.
+ *	  A chunk ("piece") of a streamed transaction: a log entry that has no effect by itself.
  *
- * What does not fit into one entry travels in pieces, and a last entry decides about all of them (writeset.h: WRITESET_PIECES).  Bytes of a piece:
- *	 u8 'P', u8 PieceKind, u64 group, u32 number from 0, u64 log index of the piece whose number is lower by PIECES_SIDE_BY_SIDE (0: there is none), and a
- *	 part of the group's stream.
- * The stream is all changes of the transaction in their order, each with its length (u32) before it, cut anywhere.
+ * A transaction that does not fit into one entry is sent in chunks, and a final entry decides the
+ * outcome of the whole group (WRITESET_PIECES in writeset.h).  A chunk consists of:
+ *	 u8 'P', u8 PieceKind, u64 group, u32 chunk number (from 0),
+ *	 u64 log index of the chunk whose number is lower by PIECES_SIDE_BY_SIDE (0 if none),
+ *	 and a part of the group's stream.
  *
- * The last entry names its newest pieces, and each piece the one before it that its sender knew of, so that all are found whatever their number.
- * Which groups are on their way: piece_groups.h.
+ * The stream holds the transaction's changes in order, each preceded by its u32 length.  It may be
+ * split at any byte.
+ *
+ * The final entry lists the newest chunks, and each chunk points to an earlier one whose index its
+ * sender already knew.  So all chunks can be found, however many there are.  piece_groups.h tracks
+ * the open groups.
  */
 #ifndef QUORUM_PIECE_H
 #define QUORUM_PIECE_H
@@ -16,14 +21,14 @@
 #include "postgres.h"
 
 #define LOG_ENTRY_MAX_BYTES (256 * 1024)	/* from log format 3 on */
-#define PIECES_SIDE_BY_SIDE 4		/* a group has at most so many under way */
-#define PIECE_MARK 'P'				/* where a write set has its version */
+#define PIECES_SIDE_BY_SIDE 4		/* most chunks that a group has in flight */
+#define PIECE_MARK 'P'				/* in the place of a write set's version */
 #define PIECE_HEAD_BYTES 22
 
 typedef enum PieceKind
 {
 	PIECE_DATA = 0,
-	PIECE_GIVEN_UP,				/* no more come, and no last entry */
+	PIECE_GIVEN_UP,				/* no more chunks and no final entry follow */
 	PIECE_REQUEST,				/* confirmation.h; these two from log format 4 on */
 	PIECE_ANSWER
 } PieceKind;
@@ -36,10 +41,10 @@ typedef struct PieceHead
 	uint64		earlier_index;
 } PieceHead;
 
-/* Is the entry a piece?  Then *head is filled. */
+/* Returns true, and fills *head, if the entry is a chunk. */
 extern bool piece_peek(const char *payload, Size length, PieceHead *head);
 
-/* PIECE_HEAD_BYTES. */
+/* Writes PIECE_HEAD_BYTES bytes. */
 extern void piece_encode_head(char *bytes, const PieceHead *head);
 
 #endif							/* QUORUM_PIECE_H */

@@ -1,9 +1,11 @@
 /*
  * piece_groups.c
- *	  Groups of pieces in the log whose last entry has not come yet; see piece_groups.h.  Process: consensus worker, compactor (any program: this file is
- *	  pure C).
+ *	  Tracks the groups of chunks whose final entry has not arrived; see piece_groups.h.
  *
- * Must never look at anything but its arguments.  The order of groups[] follows from the log, too: it is a part of the log state.
+ * Process: consensus worker, compactor, tests.
+ *
+ * Must never depend on anything but its arguments.  Even the order of groups[] follows from the
+ * log, since it is part of the log snapshot.
  */
 #include "log/entries/piece_groups.h"
 
@@ -39,6 +41,8 @@ void
 piece_groups_pass(PieceGroups *groups, uint32_t origin, uint64_t incarnation, uint32_t length)
 {
 	groups->place += PIECE_GROUPS_ENTRY_BYTES + (uint64_t) length;
+
+	/* Scan backward, since remove_group() moves the last group into the gap. */
 	for (uint32_t i = groups->count; i > 0; i--)
 		if (is_over(groups, &groups->groups[i - 1], origin, incarnation))
 			remove_group(groups, &groups->groups[i - 1]);

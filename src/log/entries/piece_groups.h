@@ -1,16 +1,22 @@
 /*
  * piece_groups.h
- *	  Which large transactions are on their way through the log: groups of pieces whose last entry has not come yet.
+ *	  Tracks the streamed transactions in progress: groups of chunks whose final entry has not
+ *	  arrived.
  *
- * A transaction that does not fit into one entry is proposed in *pieces*, which take no effect by themselves, and one last entry, which is certified and
- * decides (writeset.h).  Whoever reads the log in order and notes each entry here finds the same as every other node: whether the last entry has all of its
- * pieces, and from where on the log has to be kept for those that are still to come.
+ * A transaction that does not fit into one entry is proposed as chunks, which have no effect by
+ * themselves, and a final entry, which is certified and decides the outcome (writeset.h).  Every
+ * node passes each entry to this module in log order.  So all nodes agree on whether a final entry
+ * has all its chunks, and on how much log must be kept for the open groups.
  *
- * A group is over when its last entry comes, or when that can't come any more:
- *	 - its sender says so;
- *	 - an entry of a newer start of its node comes: what an older start proposed takes no effect behind that;
- *	 - so much of the log has come since its newest piece or request that nobody need keep it for longer (PIECE_GROUPS_DISTANCE).
- * A last entry whose group is over is rejected.  All of it follows from the log alone, so its bounds are a part of the protocol.
+ * A group ends with its final entry, or when that can no longer take effect:
+ *	 - its sender cancels it;
+ *	 - an entry from a newer incarnation of its node arrives, after which the older incarnation's
+ *	   proposals have no effect;
+ *	 - more than PIECE_GROUPS_DISTANCE bytes of log follow its newest chunk or request, which limits
+ *	   how much log must be kept.
+ *
+ * A final entry whose group has ended is rejected.  All this follows from the log alone, so the
+ * limits are part of the protocol.
  *
  * Pure: only C standard headers, no allocation.
  */
@@ -20,16 +26,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#ifndef PIECE_GROUPS_CAPACITY	/* tests use less */
-#define PIECE_GROUPS_CAPACITY 1024	/* at one time, of all nodes */
-#define PIECE_GROUPS_DISTANCE ((uint64_t) 1 << 30)	/* bytes of the log that may follow a piece before the next one of its group */
+#ifndef PIECE_GROUPS_CAPACITY	/* tests use smaller limits */
+#define PIECE_GROUPS_CAPACITY 1024	/* open groups in the whole cluster */
+
+/* Bytes of log allowed between two chunks of a group. */
+#define PIECE_GROUPS_DISTANCE ((uint64_t) 1 << 30)
 #endif
-#define PIECE_GROUPS_ENTRY_BYTES 256	/* what each entry counts beside its value */
+#define PIECE_GROUPS_ENTRY_BYTES 256	/* counted for each entry in addition to its value */
 
 typedef struct PieceGroupId
 {
-	uint32_t	origin;			/* node … */
-	uint64_t	incarnation;	/* … and its start that proposed them */
+	uint32_t	origin;			/* the node that proposed the chunks */
+	uint64_t	incarnation;	/* that node's incarnation */
 	uint64_t	number;			/* random */
 } PieceGroupId;
 
@@ -44,30 +52,33 @@ typedef struct PieceGroup
 
 typedef struct PieceGroups
 {
-	uint64_t	place;			/* in the log, in bytes since pieces came into use */
+	uint64_t	place;			/* log position, in bytes since chunks came into use */
 	uint32_t	count;
 	PieceGroup	groups[PIECE_GROUPS_CAPACITY];
 } PieceGroups;
 
-/* Each entry that is no duplicate, in log order, before what else is to be noted of it.  origin 0: it has no proposer. */
+/*
+ * Call for each entry that is not a duplicate, in log order, before the functions below.  origin is
+ * 0 if the entry has no proposer.
+ */
 extern void piece_groups_pass(PieceGroups *groups, uint32_t origin, uint64_t incarnation, uint32_t length);
 
-/* The entry is a piece.  False: there are too many groups, and it belongs to none. */
+/* Records a chunk.  Returns false, and ignores it, if it would open one group too many. */
 extern bool piece_groups_add(PieceGroups *groups, PieceGroupId id, uint64_t index);
 
-/* The entry asks replicas to confirm the group, which may take long: the distance counts from here. */
+/* Records a request to confirm the group.  That may take long, so the distance counts from here. */
 extern void piece_groups_keep(PieceGroups *groups, PieceGroupId id);
 
-/* The entry says that no more pieces come. */
+/* Records that the sender has canceled the group. */
 extern void piece_groups_give_up(PieceGroups *groups, PieceGroupId id);
 
 /*
- * The entry is the last one of a group.  Returns the index of the group's newest piece; 0: the group was over before, or has not so many pieces, and the
- * entry is to be rejected.
+ * Ends a group at its final entry, and returns the index of its newest chunk.  Returns 0 if the
+ * group had already ended or has a different number of chunks; the entry must then be rejected.
  */
 extern uint64_t piece_groups_end(PieceGroups *groups, PieceGroupId id, uint32_t piece_count);
 
-/* Of the oldest group that is not over; 0: there is none. */
+/* Returns the first index of the oldest open group, or 0 if there is none. */
 extern uint64_t piece_groups_first_index(const PieceGroups *groups);
 
 #endif							/* QUORUM_PIECE_GROUPS_H */

@@ -1,8 +1,9 @@
 /*
  * subscription_progress.c
- *	  Carries a subscription's progress with its rows.  See the header.
+ *	  Stores a subscription's progress together with its rows; see subscription_progress.h.
  *
- * Must never move a subscription back.  Its worker may be running again, with the progress of before: it is ended, and starts anew behind what is here.
+ * Must never move a subscription backward.  Its worker may already be running again from the older
+ * position.  It is then terminated, and restarts after the rows that this node has.
  *
  * Locks: as pg_replication_origin_advance().
  */
@@ -25,10 +26,11 @@ subscription_progress_put(StringInfo buffer)
 	char	   *name;
 
 	if (replorigin_session_origin == InvalidRepOriginId || replorigin_session_origin == DoNotReplicateId ||
-		log_format_in_force() < LOG_FORMAT_SUBSCRIPTION_PROGRESS || !replorigin_by_oid(replorigin_session_origin, true, &name))
+		log_format_in_force() < LOG_FORMAT_SUBSCRIPTION_PROGRESS ||
+		!replorigin_by_oid(replorigin_session_origin, true, &name))
 		return 0;
 	pq_sendbyte(buffer, WRITESET_SUBSCRIPTION);
-	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendint64(buffer, 0);	/* no table */
 	pq_sendint64(buffer, replorigin_session_origin_lsn);
 	pq_sendint32(buffer, strlen(name));
 	appendBinaryStringInfo(buffer, name, strlen(name));
@@ -57,5 +59,7 @@ subscription_progress_apply(WriteSetReader *reader, bool is_own)
 		return;
 	end_worker(name);
 	LockRelationOid(ReplicationOriginRelationId, RowExclusiveLock);
-	replorigin_advance(origin, reached, InvalidXLogRecPtr, false, true);	/* fails as long as the worker is there: then the entry is tried again */
+
+	/* Fails while the worker still runs; the entry is then retried. */
+	replorigin_advance(origin, reached, InvalidXLogRecPtr, false, true);
 }

@@ -1,9 +1,13 @@
 /*
  * subscription_progress.h
- *	  How far a subscription of this node is on its publisher, in the entry of the transaction that came from there.
+ *	  Records a subscription's position on its publisher in the log entry of each transaction that
+ *	  it receives.
  *
- * The server notes that in its WAL, with the local commit.  If a crash takes that back, the rows come again by the log; without its progress the subscription would
- * bring them once more.  Process: a subscription's worker writes, the apply worker reads; inside a transaction.
+ * PostgreSQL records that position in the WAL, with the local commit.  If a crash loses the commit,
+ * the rows are applied again from the log.  Without the position, the subscription would then
+ * deliver them a second time.
+ *
+ * Process: a subscription's worker writes it and the apply worker reads it, inside a transaction.
  */
 #ifndef QUORUM_SUBSCRIPTION_PROGRESS_H
 #define QUORUM_SUBSCRIPTION_PROGRESS_H
@@ -14,10 +18,13 @@
 
 #include "log/entries/writeset.h"
 
-/* Appends an operation WRITESET_SUBSCRIPTION if the transaction is one of a subscription; returns how many. */
+/*
+ * Appends a WRITESET_SUBSCRIPTION operation if the transaction belongs to a subscription.  Returns
+ * the number of operations appended.
+ */
 extern uint32 subscription_progress_put(StringInfo buffer);
 
-/* is_own: the subscription is one of this node. */
+/* Applies the body of that operation.  is_own says whether the subscription is this node's. */
 extern void subscription_progress_apply(WriteSetReader *reader, bool is_own);
 
 #endif							/* QUORUM_SUBSCRIPTION_PROGRESS_H */

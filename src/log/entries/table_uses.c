@@ -1,14 +1,16 @@
 /*
  * table_uses.c
- *	  Who was last at each table, and who before him; see table_uses.h.  Process: consensus worker, compactor (any program: this file is pure C).
+ *	  Tracks the last two users of each table; see table_uses.h.
  *
- * Invariant: the places of a set are filled from its first on, and never become free.
+ * Process: consensus worker, compactor, tests.
+ *
+ * Invariant: the slots of a set are filled in order, and are never freed.
  */
 #include "log/entries/table_uses.h"
 
 #include <stddef.h>
 
-/* The hash of a table is mixed well, but its lowest bits choose a place in other tables. */
+/* Uses the high bits of the table's hash, because other hash tables use the low bits. */
 static uint32_t
 first_place(uint64_t table)
 {
@@ -26,7 +28,7 @@ find_use(const TableUses *uses, uint64_t table)
 	return NULL;
 }
 
-/* A free place, or that of the table that was used longest ago. */
+/* Returns a free slot, or evicts the least recently used table of the set. */
 static TableUse *
 make_place(TableUses *uses, uint64_t table)
 {

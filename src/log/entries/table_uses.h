@@ -1,14 +1,17 @@
 /*
  * table_uses.h
- *	  Who was last at each table, and who before him: what certification asks to spare the transactions of one node each other.
+ *	  Tracks the last two users of each table, so that certification need not check a node's
+ *	  transactions against each other.
  *
- * PostgreSQL's own locks keep the transactions of one start of a node apart.  An entry that says so (CertifierEntry.user) can only lose against others:
- * nodes, starts, and entries that do not say so.  So of each table two indexes are remembered: of the last entry that used it, and of the last that was not by
- * the same user.
+ * PostgreSQL's locks isolate the transactions of one incarnation of a node, here called a user.  An
+ * entry that declares its user (CertifierEntry.user) can conflict only with other nodes, other
+ * incarnations, and entries that declare none.  So two indexes are kept for each table: that of the
+ * last entry that used it, and that of the last entry from a different user.
  *
- * The memory is TABLE_USES_SET places for each of TABLE_USES_SETS sets; in a full set the table that was used longest ago is forgotten, and raises the
- * *floor*: of a table that is not there nobody knows more than that it was not used behind the floor.  All of it follows from the log alone, so these numbers
- * are a part of the protocol.
+ * The cache has TABLE_USES_SETS sets of TABLE_USES_SET slots.  A full set evicts its least recently
+ * used table, which raises the "floor".  All that is known about a table without a slot is that it
+ * was not used after the floor.  All this follows from the log alone, so these sizes are part of
+ * the protocol.
  *
  * Pure: only C standard headers, no allocation.
  */
@@ -19,37 +22,40 @@
 #include <stdint.h>
 
 #ifndef TABLE_USES_SETS
-#define TABLE_USES_SETS 2048			/* a power of two; tests use less */
+#define TABLE_USES_SETS 2048			/* a power of two; tests use fewer */
 #endif
 #define TABLE_USES_SET 8
 #define TABLE_USES_CAPACITY (TABLE_USES_SETS * TABLE_USES_SET)
 
 typedef struct TableUse
 {
-	uint64_t	table;			/* its hash among the keys of entries */
-	uint64_t	user;			/* of the last entry that used it; 0: one that nobody's locks speak for */
-	uint64_t	last_index;		/* of that entry; 0: a free place */
-	uint64_t	other_index;	/* of the last one that was not by that user */
+	uint64_t	table;			/* the table's hash, as in certified keys */
+	uint64_t	user;			/* of the last entry that used it; 0 if that declared none */
+	uint64_t	last_index;		/* of that entry; 0 if the slot is free */
+	uint64_t	other_index;	/* of the last entry from a different user */
 } TableUse;
 
 typedef struct TableUses
 {
-	bool		is_kept;		/* from some entry on, by a log format */
+	bool		is_kept;		/* tracking has begun, which depends on the log format */
 	uint64_t	floor;
 	TableUse	uses[TABLE_USES_CAPACITY];
 } TableUses;
 
-/* From this entry on; does nothing the second time.  What was used before is not known. */
+/* Starts tracking at this entry; earlier uses are unknown.  Later calls do nothing. */
 extern void table_uses_begin(TableUses *uses, uint64_t index);
 
-/* An entry that takes effect uses the table.  Entries come in log order. */
+/* Records that an accepted entry uses the table.  Call in log order. */
 extern void table_uses_note(TableUses *uses, uint64_t table, uint64_t user, uint64_t index);
 
-/* For those who keep it elsewhere: all that have a last_index, put back in their order, make the same memory.  False: it can't hold such a use there. */
+/*
+ * For saving and loading: restoring all uses that have a last_index, in array order, reproduces the
+ * same state.  table_uses_restore() returns false if the use is invalid or does not fit.
+ */
 extern uint32_t table_uses_count(const TableUses *uses);
 extern bool table_uses_restore(TableUses *uses, const TableUse *use);
 
-/* Up to there, and not behind it, somebody else than the user (not 0) may have used the table. */
+/* Returns the highest index at which a user other than this one (not 0) may have used the table. */
 extern uint64_t table_uses_by_others(const TableUses *uses, uint64_t table, uint64_t user);
 
 /* The last index at which the table may have been used at all. */

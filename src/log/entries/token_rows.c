@@ -1,10 +1,12 @@
 /*
  * token_rows.c
- *	  The rows of tokens.  See the header.
+ *	  Stores idempotency keys ("tokens") in a table; see token_rows.h.
  *
- * The role is that which has logged in, by its name: what SET ROLE says may differ between an attempt and its retry, and numbers of roles between nodes.
+ * A key's owner is the session user, identified by name.  The role chosen by SET ROLE may differ
+ * between an attempt and its retry, and role OIDs differ between nodes.
  *
- * Must never add a row on one node and not on another: whether the table is replicated is looked up when all before the entry is applied.
+ * Must never add a row on one node and not on another.  So whether the table is replicated is
+ * checked only when all earlier entries are applied.
  *
  * Locks: ROW EXCLUSIVE on the table, to the end of the transaction that adds a row.
  */
@@ -31,7 +33,7 @@
 
 #define ROLE_SEED UINT64CONST(0x201E70CE00000006)
 
-static bool has_owner = false;	/* the entry that was encoded last */
+static bool has_owner = false;	/* whether the last encoded entry has one */
 
 /* ---- the table ---- */
 
@@ -43,7 +45,10 @@ is_active(Oid relid)
 	return table != NULL && table->state == REPLICATED_TABLE_ACTIVE;
 }
 
-/* Who has made it a replicated one passes his turn on before others are told to forget what they know of that. */
+/*
+ * Rereads the cache before it returns InvalidOid.  The transaction that made the table replicated
+ * releases later commits before it sends its cache invalidations.
+ */
 Oid
 token_rows_relid(void)
 {
@@ -67,7 +72,10 @@ read_row(Relation relation, HeapTuple tuple, TokenRow *row)
 	row->is_committed = DatumGetBool(values[TOKEN_IS_COMMITTED - 1]);
 }
 
-/* Not under a snapshot of the transaction, which may be older; nor is it a read in the eyes of SERIALIZABLE. */
+/*
+ * Uses SnapshotSelf: the transaction's snapshot may be too old, and SERIALIZABLE must not count
+ * this as a read.
+ */
 static bool
 find(Relation relation, uint64 token, TokenRow *row)
 {
@@ -101,7 +109,7 @@ token_rows_find(uint64 token, TokenRow *row)
 	return is_found;
 }
 
-/* What certification has forgotten is lost if the table does not have it either. */
+/* A key that certification has forgotten is lost only if the table does not have it either. */
 uint64
 token_rows_floor(void)
 {
@@ -111,7 +119,10 @@ token_rows_floor(void)
 	return floor != 0 && token_rows_find(TOKEN_ROW_OF_FLOOR, &row) ? Min(floor, row.log_index) : floor;
 }
 
-/* A token that was committed and is asked for once certification has forgotten it has its row already. */
+/*
+ * Keeps an existing row.  There is one if the outcome of a committed key is requested after
+ * certification has forgotten the key.
+ */
 static void
 add(uint64 token, const TokenRow *row)
 {
@@ -139,7 +150,7 @@ add(uint64 token, const TokenRow *row)
 	table_close(relation, NoLock);
 }
 
-/* ---- what an entry says ---- */
+/* ---- log entries ---- */
 
 static uint64
 role_hash(void)
@@ -156,7 +167,7 @@ token_rows_put_owner(StringInfo buffer)
 	if (!has_owner)
 		return 0;
 	pq_sendbyte(buffer, WRITESET_TOKEN_OWNER);
-	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendint64(buffer, 0);	/* no table */
 	pq_sendint64(buffer, role_hash());
 	return 1;
 }
@@ -181,7 +192,7 @@ token_rows_apply(WriteSetReader *reader, uint64 log_index)
 	add(reader->header.token, &row);
 }
 
-/* ---- whose token it is ---- */
+/* ---- ownership ---- */
 
 bool
 token_row_is_other(const TokenRow *row)

@@ -1,14 +1,19 @@
 /*
  * token_rows.h
- *	  What became of the tokens that clients chose (quorum.token), as rows of a replicated table: for days, however many there are.
+ *	  Keeps the outcomes of idempotency keys (quorum.token) in a replicated table, for days and in
+ *	  any number.
  *
- * Certification finds a token that is among the newest (certifier.h), and so decides between attempts that are under way at the same time.  The table knows what
- * was decided before.  Together they miss none: an attempt looks into the table, and the log rejects it if certification has forgotten a token since it looked.
+ * Certification remembers the newest keys (certifier.h), and so decides between concurrent
+ * attempts.  The table has the earlier outcomes.  Together they miss none: an attempt checks the
+ * table, and its entry is rejected if certification has forgotten a key since that check.
  *
- * No row travels.  An entry says whose its token is, and whoever performs it, its own session too, adds the row: so the row has the entry's index, and is the same on all nodes.
+ * The rows themselves are not in the log.  An entry states its key's owner, and each process that
+ * applies it, including the original session, inserts the row.  So the row has the entry's index,
+ * and is the same on all nodes.
  *
- * The table is there from log format 3 on, once somebody has used a token, or another service (api/services/keeper.h).  Until then tokens are found by certification alone,
- * which keeps the newest CERTIFIER_TOKEN_CAPACITY.
+ * The table is used from log format 3 on, once a client has used a key or another service
+ * (api/services/keeper.h).  Until then only certification finds keys, and it keeps the newest
+ * CERTIFIER_TOKEN_CAPACITY.
  *
  * Process: any with a database connection, inside a transaction.
  */
@@ -25,37 +30,49 @@ typedef struct TokenRow
 {
 	uint64		log_index;
 	uint64		owner;			/* hash of a role's name */
-	bool		is_committed;	/* false: quorum.outcome() gave it up */
+	bool		is_committed;	/* false if quorum.outcome() canceled the key */
 } TokenRow;
 
-/* The table, if tokens are kept there; else InvalidOid. */
+/* Returns the table if keys are kept in it, or else InvalidOid. */
 extern Oid	token_rows_relid(void);
 
-/* By the hash of the token.  Sees all that is applied here when it is called.  False: there is none. */
+/*
+ * Looks up a key by its hash, among all entries applied so far.  Returns false if there is no row.
+ */
 extern bool token_rows_find(uint64 token, TokenRow *row);
 
-/* Tokens of entries up to here may be forgotten; 0: none is. */
+/* Returns the index up to which the keys of entries may have been forgotten, or 0. */
 extern uint64 token_rows_floor(void);
 
 /*
- * The log index of the last token that was deleted, or behind which the table was there, stands in the row of this token, which no client has.  The keeper writes it.
+ * The row of this reserved key holds the log index of the last deleted key, or the index after
+ * which the table was in use.  The services worker writes it.
  */
 #define TOKEN_ROW_OF_FLOOR 0
 
-/* ---- what an entry says ---- */
+/* ---- log entries ---- */
 
-/* Appends an operation WRITESET_TOKEN_OWNER, before all others, for this session's role; returns how many. */
+/*
+ * Appends a WRITESET_TOKEN_OWNER operation for the session user; it must be the first operation.
+ * Returns the number of operations appended.
+ */
 extern uint32 token_rows_put_owner(StringInfo buffer);
 
-/* With the turn for that index: the row of the session's own transaction, if its entry has an owner. */
+/*
+ * Inserts the row for the session's own transaction, if its entry has an owner.  Call once the
+ * entry may commit.
+ */
 extern void token_rows_add_own(uint64 token, uint64 log_index);
 
-/* The body of the operation, of an entry that this node performs. */
+/* Applies the body of a WRITESET_TOKEN_OWNER operation. */
 extern void token_rows_apply(WriteSetReader *reader, uint64 log_index);
 
-/* ---- whose token it is ---- */
+/* ---- ownership ---- */
 
-/* Is it another role's than this session's?  False if that is not known.  Of an entry that need not be applied here. */
+/*
+ * Does the key belong to a role other than the session user?  Returns false if that is unknown.
+ * The entry need not be applied here yet.
+ */
 extern bool token_row_is_other(const TokenRow *row);
 extern bool token_entry_is_other(uint64 log_index);
 

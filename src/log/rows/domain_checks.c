@@ -1,8 +1,9 @@
 /*
  * domain_checks.c
- *	  Leaves out checks of domains by way of the server's type cache.  See the header.
+ *	  Disables the constraints of domains through the server's type cache; see domain_checks.h.
  *
- * Must never leave them out for longer than asked: whoever changes a domain sends an invalidation, upon which the server reads its checks again.
+ * Must never disable them for longer than requested.  A change to a domain sends an invalidation,
+ * upon which the server reloads its constraints.
  *
  * Locks: none.
  */
@@ -23,10 +24,10 @@ struct HiddenChecks
 	HiddenChecks *next;
 	TypeCacheEntry *domain;
 	DomainConstraintCache *checks;
-	uint64		invalidations;	/* that had come by then */
+	uint64		invalidations;	/* SharedInvalidMessageCounter when they were hidden */
 };
 
-/* To a list.  False, so that it is asked about the whole of the type. */
+/* Adds a domain to the list.  Returns false, so that type_contains() visits the whole type. */
 static bool
 note_domain(Oid type, void *domains)
 {
@@ -109,7 +110,9 @@ domain_checks_show(HiddenChecks *hidden)
 	for (; hidden != NULL; hidden = hidden->next)
 	{
 		hidden->domain->domainData = hidden->checks;
+
+		/* The constraints may have changed meanwhile, so make the server reload them. */
 		if (hidden->invalidations != SharedInvalidMessageCounter)
-			CallSyscacheCallbacks(CONSTROID, 0);	/* they may have changed meanwhile: the server is to read them again */
+			CallSyscacheCallbacks(CONSTROID, 0);
 	}
 }

@@ -1,6 +1,7 @@
 /*
  * domain_checks.h
- *	  Checks of domains within a value, which the server runs when it reads the value: left out where the value was checked before.
+ *	  Skips the domain constraints that PostgreSQL checks when it reads a value, for values that
+ *	  were checked before.
  *
  * Process: any with a database connection.
  */
@@ -11,13 +12,13 @@
 
 #include "nodes/pg_list.h"
 
-/* Also the type itself, if it is one. */
+/* Lists the domains within a type, including the type itself. */
 extern List *domains_within(Oid type);
 
-/* As if they had none, until the server reads them again: for a process that never needs them. */
+/* Disables the constraints until the server reloads them.  For a process that never needs them. */
 extern void domain_checks_ignore(List *domains);
 
-/* For a moment; an error in between must not keep them from being shown again. */
+/* Disable the constraints briefly.  The caller must restore them even after an error. */
 typedef struct HiddenChecks HiddenChecks;
 
 extern HiddenChecks *domain_checks_hide(List *domains);

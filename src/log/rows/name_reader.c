@@ -1,12 +1,14 @@
 /*
  * name_reader.c
- *	  Reads names of objects that this node may not have.  See the header.
+ *	  Reads the names of objects that this node may not have; see name_reader.h.
  *
- * The object may have been dropped here since the value was written elsewhere, or never have been here: in a copy of a table come values that were written long ago.
+ * The object may have been dropped here since the value was written, or may never have existed
+ * here: a resync brings values that were written long ago.
  *
- * Must give the same number for the same name: rows are found by it, and a unique index may be on it.
+ * A name must always map to the same OID, since rows are looked up by it and a unique index may
+ * cover it.
  *
- * Locks: those of the type's own input function, none that lasts.
+ * Locks: only those that the type's input function takes briefly.
  */
 #include "postgres.h"
 
@@ -25,7 +27,7 @@
 #include "base/util/attempt.h"
 #include "log/rows/name_reader.h"
 
-/* Numbers from here on are the last that a server gives to objects, after four billion others. */
+/* A server assigns the OIDs from here on last, after four billion others. */
 #define FIRST_UNKNOWN_OBJECT ((Oid) 0xF0000000)
 
 static Oid
@@ -35,9 +37,10 @@ number_of_unknown(const char *name)
 }
 
 static bool
-says_unknown(int sqlerrcode)
+is_unknown_object_error(int sqlerrcode)
 {
-	return ERRCODE_TO_CATEGORY(sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION || sqlerrcode == ERRCODE_INVALID_SCHEMA_NAME;
+	return ERRCODE_TO_CATEGORY(sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
+		sqlerrcode == ERRCODE_INVALID_SCHEMA_NAME;
 }
 
 static Datum
@@ -59,7 +62,7 @@ look_up(char *name, Oid type)
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
-		if (!says_unknown(error->sqlerrcode))
+		if (!is_unknown_object_error(error->sqlerrcode))
 			ReThrowError(error);
 		object = ObjectIdGetDatum(number_of_unknown(name));
 	}
@@ -73,7 +76,10 @@ is_number(const char *name)
 	return name[0] != '\0' && strspn(name, "0123456789") == strlen(name);
 }
 
-/* A number stands for an object that the other node does not have any more; here it may be that of quite another one. */
+/*
+ * The other node sends a number for an object that it no longer has.  Here that OID may belong to
+ * an unrelated object, so it is treated as an unknown name.
+ */
 static Oid
 read_number(const char *name)
 {
@@ -170,13 +176,15 @@ name_reader_knows(Oid type)
 	return name_reader_is_name(type) || name_reader_is_name(get_element_type(type));
 }
 
-/* What array_in() would note at its first call. */
+/* Fills in the cache that array_in() would build on its first call, with our element reader. */
 static void
 install_for_elements(FmgrInfo *array_in, Oid type, MemoryContext context)
 {
 	ArrayMetaState *elements = MemoryContextAllocZero(context, sizeof(ArrayMetaState));
 
-	get_type_io_data(type, IOFunc_input, &elements->typlen, &elements->typbyval, &elements->typalign, &elements->typdelim, &elements->typioparam, &elements->typiofunc);
+	get_type_io_data(type, IOFunc_input, &elements->typlen, &elements->typbyval,
+					 &elements->typalign, &elements->typdelim, &elements->typioparam,
+					 &elements->typiofunc);
 	fmgr_info_cxt(elements->typiofunc, &elements->proc, context);
 	elements->proc.fn_addr = read_name;
 	elements->element_type = type;

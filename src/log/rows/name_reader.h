@@ -1,6 +1,6 @@
 /*
  * name_reader.h
- *	  Reads names of objects (object_names.h) that come from another node, also of those that this node does not have.
+ *	  Reads object names (object_names.h) from another node, even of objects that this node lacks.
  *
  * Process: any with a database connection, inside a transaction.
  */
@@ -15,8 +15,10 @@
 extern bool name_reader_is_name(Oid type);
 
 /*
- * Where the server's input function of the type would refuse a name that is not known here, this one makes a number of it that means nothing, as is left of any object that was
- * dropped.  For other types nothing changes.  Within composite types and ranges a name has to be known.
+ * name_reader_install() changes an input function so that an unknown name yields a meaningless OID,
+ * like that of a dropped object, instead of an error.  It handles the name types and their arrays,
+ * which name_reader_knows() recognizes, and leaves other types alone.  Within composite types and
+ * ranges, a name must exist.
  */
 extern bool name_reader_knows(Oid type);
 extern void name_reader_install(FmgrInfo *input, Oid type, MemoryContext context);

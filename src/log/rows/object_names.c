@@ -1,9 +1,9 @@
 /*
  * object_names.c
- *	  Which values name an object that all nodes have.  See the header.
+ *	  Checks that values name only objects that all nodes have; see object_names.h.
  *
- * What comes with the server is everywhere, and so are replicated tables with their unique indexes, and all that is in replicated schemas.  Of anything else it is not known
- * here.
+ * All nodes have the built-in objects, the replicated tables with their unique indexes, and
+ * everything in replicated schemas.  This node cannot tell whether they have any other object.
  *
  * Locks: none.
  */
@@ -85,7 +85,7 @@ relation_is_everywhere(Oid relid)
 		return false;
 	if (relation_has_replicated_schema(relid))
 		return true;
-	if (kind == RELKIND_INDEX)	/* plain ones are each node's own */
+	if (kind == RELKIND_INDEX)	/* non-unique indexes are local */
 		return index_is_unique(relid) && replicated_table_by_relid(IndexGetRelation(relid, false)) != NULL;
 	return replicated_table_by_relid(relid) != NULL;
 }
@@ -93,7 +93,8 @@ relation_is_everywhere(Oid relid)
 static bool
 role_is_everywhere(Oid role)
 {
-	return role < FirstNormalObjectId || (database_is_replicated() && SearchSysCacheExists1(AUTHOID, ObjectIdGetDatum(role)));
+	return role < FirstNormalObjectId ||
+		(database_is_replicated() && SearchSysCacheExists1(AUTHOID, ObjectIdGetDatum(role)));
 }
 
 static const struct
@@ -141,7 +142,8 @@ is_in_replicated_schema(ObjectAddress object)
 		!SearchSysCacheExists1(get_object_catcache_oid(object.classId), ObjectIdGetDatum(object.objectId)))
 		return false;
 	table = object.classId == TypeRelationId ? get_typ_typrelid(object.objectId) : InvalidOid;
-	return OidIsValid(table) ? relation_has_replicated_schema(table) : schema_is_replicated(get_object_namespace(&object));
+	return OidIsValid(table) ? relation_has_replicated_schema(table) :
+		schema_is_replicated(get_object_namespace(&object));
 }
 
 static bool
@@ -150,7 +152,8 @@ is_everywhere(Oid type, Datum value)
 	Oid			object;
 
 	if (type == ACLITEMOID)
-		return role_is_everywhere(DatumGetAclItemP(value)->ai_grantee) && role_is_everywhere(DatumGetAclItemP(value)->ai_grantor);
+		return role_is_everywhere(DatumGetAclItemP(value)->ai_grantee) &&
+			role_is_everywhere(DatumGetAclItemP(value)->ai_grantor);
 	object = DatumGetObjectId(value);
 	if (object < FirstNormalObjectId)
 		return true;
@@ -167,7 +170,10 @@ is_everywhere(Oid type, Datum value)
 	}
 }
 
-/* Where the whole database is replicated all nodes have what there is, and what has gone has gone everywhere. */
+/*
+ * If the whole database is replicated, an object exists, or has been dropped, on all nodes alike.
+ * Only a local relation is an exception.
+ */
 static bool
 may_be_stored(Oid type, Datum value)
 {
@@ -201,9 +207,11 @@ check_name(const CheckedColumn *column, Oid type, Datum value)
 	getTypeOutputInfo(type, &output, &is_varlena);
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot store \"%s\" in column \"%s\" of replicated table \"%s\"", OidOutputFunctionCall(output, value),
+			 errmsg("cannot store \"%s\" in column \"%s\" of replicated table \"%s\"",
+					OidOutputFunctionCall(output, value),
 					NameStr(column->attribute->attname), RelationGetRelationName(column->relation)),
-			 errdetail("A value of type %s names an object, and the other nodes need not have this one.", format_type_be(type)),
+			 errdetail("A value of type %s names an object, and the other nodes "
+					   "need not have this one.", format_type_be(type)),
 			 errhint("Use type text, or replicate that table.")));
 }
 
@@ -299,7 +307,10 @@ check_value(const CheckedColumn *column, Oid type, Datum value)
 		check_name(column, type, value);
 }
 
-/* What was in the row before need not be everywhere any more: it is not for this statement to put that right. */
+/*
+ * An unchanged value passes even if its object is no longer on all nodes, since this statement is
+ * not at fault.
+ */
 static bool
 is_unchanged(Form_pg_attribute attribute, Datum value, TupleTableSlot *old_row)
 {
@@ -369,7 +380,7 @@ value_has_changeable_name(Oid type, Datum value)
 
 /* ---- types without input ---- */
 
-/* Of types that come with the server it is known. */
+/* The built-in types that have no working input function. */
 static bool
 is_made_by_server(Oid type)
 {
@@ -388,7 +399,11 @@ is_made_by_server(Oid type)
 	}
 }
 
-/* Any text will do: types of extensions that cannot be read refuse all of them, with this code.  Only a superuser makes such types. */
+/*
+ * Tries the input function on an empty string.  An extension's type that cannot be read rejects any
+ * text with ERRCODE_FEATURE_NOT_SUPPORTED.  Only superusers can create base types, so the call is
+ * safe.
+ */
 static bool
 refuses_to_read(Oid type, void *unused)
 {

@@ -1,9 +1,12 @@
 /*
  * object_names.h
- *	  Values that name an object of the database, as regclass does.  They are stored as its OID, which is another one on each node, and outlive the object.
+ *	  Values that name a database object, such as regclass.  They are stored as OIDs, which differ
+ *	  between nodes, and they outlive the object.
  *
- * So a new value has to name what all nodes have.  Later the object may go on all nodes or on some: then the value is a number there that means nothing.  Where two copies of a table
- * are compared such values do not count (writeset_row.h), and a row is found although they differ (tables/whole_row.h).
+ * So a new value must name an object that all nodes have.  If the object is later dropped on some
+ * or all nodes, the value there becomes a meaningless number.  Such values are therefore ignored
+ * when copies of a table are compared (writeset_row.h), and when a row is looked up
+ * (tables/whole_row.h).
  *
  * Process: any with a database connection.
  */
@@ -15,15 +18,18 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
-/* A type whose values are object identifiers, or contain some. */
+/* Are the type's values object names, or do they contain any? */
 extern bool type_names_objects(Oid type);
 
-extern bool row_names_objects(TupleDesc descriptor);	/* in some column */
+extern bool row_names_objects(TupleDesc descriptor);	/* in any column */
 
-/* ERROR if a value in the row names something that other nodes need not have.  What is as in old_row passes; that is NULL if the row is a new one. */
+/*
+ * Raises an error if a value in the row names an object that other nodes may lack.  Values
+ * unchanged from old_row pass; old_row is NULL for a new row.
+ */
 extern void object_names_check(Relation relation, TupleTableSlot *row, TupleTableSlot *old_row);
 
-/* The same question about a value that is stored already. */
+/* Does a stored value name an object that other nodes may lack? */
 extern bool value_names_only_here(Oid type, Datum value);
 
 /* Does the value name anything that a replicated statement can rename or drop? */
@@ -32,7 +38,7 @@ extern bool value_has_changeable_name(Oid type, Datum value);
 /* The type whose values name the objects of a catalog, or InvalidOid. */
 extern Oid	type_that_names(Oid class_id);
 
-/* Can a value of the type be read at all?  Some are only made by the server itself. */
+/* Can values of this type be read at all?  Some types are only produced by the server itself. */
 extern bool type_has_input(Oid type);
 
 #endif							/* QUORUM_OBJECT_NAMES_H */

@@ -1,8 +1,8 @@
 /*
  * rows_here.c
- *	  Hashes and places of rows, sorted by hash.  See the header.
+ *	  The hashes and TIDs of local rows, sorted by hash; see rows_here.h.
  *
- * Must never take two rows for the same unless their hashes are.  Locks: the caller's on the table.
+ * Must never match two rows whose hashes differ.  Locks: the caller's lock on the table.
  */
 #include "postgres.h"
 
@@ -24,7 +24,7 @@ StaticAssertDecl(sizeof(RowHere) <= ROWS_HERE_BYTES, "a row takes more memory th
 
 struct RowsHere
 {
-	Relation	relation;		/* NULL: there are no rows */
+	Relation	relation;		/* NULL if there are no rows */
 	MemoryContext context;
 	RowHere    *rows;
 	uint64		count;
@@ -70,14 +70,15 @@ by_hash(const void *one, const void *other)
 }
 
 static int
-by_place(const void *one, const void *other)
+by_tid(const void *one, const void *other)
 {
 	return ItemPointerCompare(unconstify(ItemPointerData *, &((const RowHere *) one)->tid),
 							  unconstify(ItemPointerData *, &((const RowHere *) other)->tid));
 }
 
 RowsHere *
-rows_here_read(Relation relation, Snapshot snapshot, uint32 bucket_count, bool (*is_wanted) (void *context, uint32 bucket), void *context)
+rows_here_read(Relation relation, Snapshot snapshot, uint32 bucket_count,
+			   bool (*is_wanted) (void *context, uint32 bucket), void *context)
 {
 	RowsHere   *here = palloc0(sizeof(RowsHere));
 
@@ -111,6 +112,8 @@ rows_here_match(RowsHere *here, const char *row, uint32 length)
 		else
 			high = middle;
 	}
+
+	/* Equal rows are adjacent, and each can be matched only once. */
 	for (; low < here->count && compare_hashes(&here->rows[low].hash, &hash) == 0; low++)
 		if (!here->rows[low].is_matched)
 		{
@@ -128,7 +131,7 @@ rows_here_visit_rest(RowsHere *here, void (*visitor) (void *context, ItemPointer
 	for (uint64 i = 0; i < here->count; i++)
 		if (!here->rows[i].is_matched)
 			here->rows[rest++] = here->rows[i];
-	qsort(here->rows, rest, sizeof(RowHere), by_place);
+	qsort(here->rows, rest, sizeof(RowHere), by_tid);
 	for (uint64 i = 0; i < rest; i++)
 	{
 		CHECK_FOR_INTERRUPTS();

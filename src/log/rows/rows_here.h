@@ -1,9 +1,11 @@
 /*
  * rows_here.h
- *	  The rows that a table has here, in some of its buckets (table_rows.h), to be matched with those of another node's copy: what differs is left over on either side.
+ *	  Matches the local rows in some buckets of a table (table_rows.h) against another node's copy.
+ *	  The rows left over on either side are the differences.
  *
- * Two rows are the same only if all of their bytes are, as they travel, but for what names objects (writeset_row.h).  A damaged table may have a row twice: each of them stands for
- * one of the other node's.
+ * Two rows match only if their encoded bytes are equal, apart from columns that name objects
+ * (writeset_row.h).  A damaged table may have a row twice; each copy then matches one row of the
+ * other node.
  *
  * Process: any with a database connection.
  */
@@ -18,16 +20,17 @@
 
 typedef struct RowsHere RowsHere;
 
-/* What one row takes in memory until the end. */
+/* Memory that each row takes until rows_here_free(). */
 #define ROWS_HERE_BYTES 24
 
-/* Allocated in the current context.  Relation NULL: there are none. */
-extern RowsHere *rows_here_read(Relation relation, Snapshot snapshot, uint32 bucket_count, bool (*is_wanted) (void *context, uint32 bucket), void *context);
+/* Allocates the result in the current context.  It is empty if relation is NULL. */
+extern RowsHere *rows_here_read(Relation relation, Snapshot snapshot, uint32 bucket_count,
+								bool (*is_wanted) (void *context, uint32 bucket), void *context);
 
-/* Is this row of the other node here, too? */
+/* Matches a row of the other node with an unmatched local row.  Returns false if there is none. */
 extern bool rows_here_match(RowsHere *rows, const char *row, uint32 length);
 
-/* Those that were not matched, in the order of their places; returns their number. */
+/* Visits the unmatched rows in TID order, and returns their number. */
 extern uint64 rows_here_visit_rest(RowsHere *rows, void (*visitor) (void *context, ItemPointer tid), void *context);
 
 extern void rows_here_free(RowsHere *rows);

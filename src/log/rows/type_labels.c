@@ -1,8 +1,9 @@
 /*
  * type_labels.c
- *	  Carries changes of an enum's labels from node to node.  See the header.
+ *	  Replicates changes to the labels of an enum; see type_labels.h.
  *
- * Must never fail because a node has the label: a migration that was run on each node has made it there by itself.
+ * Must never fail because a node already has the label, as it does when a migration is run on each
+ * node.
  *
  * Locks: those of ALTER TYPE.
  */
@@ -29,7 +30,7 @@
 #define IS_AFTER 1
 #define IS_RENAMED 2
 
-/* ---- who uses it ---- */
+/* ---- tables that use a type ---- */
 
 /* Adds the types that directly contain a type, and the relations that have a column of it. */
 static List *
@@ -61,7 +62,7 @@ add_dependent_types(List *types, List **relids, Oid type)
 	return types;
 }
 
-/* By pg_depend, so that no table is locked, and the time does not grow with the number of tables. */
+/* Follows pg_depend, so it locks no table, and its cost does not grow with the number of tables. */
 List *
 tables_that_use_type(Oid type)
 {
@@ -69,6 +70,7 @@ tables_that_use_type(Oid type)
 	List	   *relids = NIL;
 	ListCell   *cell;
 
+	/* The list grows during the loop, until it has every type that contains the first. */
 	for (int i = 0; i < list_length(types); i++)
 		types = add_dependent_types(types, &relids, list_nth_oid(types, i));
 	foreach(cell, relids)
@@ -112,7 +114,8 @@ static void
 look_into_table(Oid relid)
 {
 	const ReplicatedTable *table = replicated_table_by_relid(relid);
-	Relation	relation = table != NULL && table->state == REPLICATED_TABLE_ACTIVE ? try_table_open(relid, AccessShareLock) : NULL;
+	Relation	relation = table != NULL && table->state == REPLICATED_TABLE_ACTIVE ?
+		try_table_open(relid, AccessShareLock) : NULL;
 
 	if (relation == NULL)
 		return;
@@ -132,7 +135,7 @@ table_that_uses_types_of(Oid schema)
 	return found_tables != NIL ? llast_oid(found_tables) : InvalidOid;
 }
 
-/* ---- from node to node ---- */
+/* ---- encoding and applying ---- */
 
 static void
 put_text(StringInfo buffer, const char *text)
@@ -162,7 +165,7 @@ type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement)
 	char	   *name = name_of_type(type, &schema);
 
 	pq_sendbyte(buffer, WRITESET_TYPE_LABEL);
-	pq_sendint64(buffer, 0);	/* it is of no table */
+	pq_sendint64(buffer, 0);	/* no table */
 	pq_sendbyte(buffer, (statement->newValIsAfter ? IS_AFTER : 0) | (statement->oldVal != NULL ? IS_RENAMED : 0));
 	put_text(buffer, get_namespace_name(schema));
 	put_text(buffer, name);
@@ -183,7 +186,7 @@ type_label_apply(WriteSetReader *reader)
 	Oid			schema = get_namespace_oid(writeset_read_text(reader), true);
 	char	   *name = writeset_read_text(reader);
 	char	   *label = writeset_read_text(reader);
-	char	   *other = writeset_read_text(reader);	/* the old label, or a neighbour */
+	char	   *other = writeset_read_text(reader);	/* the old label, or the neighbor */
 	Oid			type = GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum(name), ObjectIdGetDatum(schema));
 
 	if (!OidIsValid(type) || get_typtype(type) != TYPTYPE_ENUM || has_label(type, label))

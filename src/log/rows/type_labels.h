@@ -1,8 +1,11 @@
 /*
  * type_labels.h
- *	  Labels of enums that replicated tables use: ALTER TYPE ... ADD VALUE and RENAME VALUE stand in the log, and take effect on all nodes at one place of it.
+ *	  Replicates the labels of enums that replicated tables use.  ALTER TYPE ... ADD VALUE and
+ *	  RENAME VALUE go into the log, and take effect on all nodes at the same index.
  *
- * Process: client backend (writer), apply worker (reader), inside a transaction.  From log format 3 on; before that each node's labels are its own affair.
+ * This needs log format 3; with older formats, labels are local to each node.
+ *
+ * Process: client backends write and the apply worker reads, inside a transaction.
  */
 #ifndef QUORUM_TYPE_LABELS_H
 #define QUORUM_TYPE_LABELS_H
@@ -14,15 +17,18 @@
 
 #include "log/entries/writeset.h"
 
-/* A replicated table or materialized view with a column of that type, or of one that contains it; InvalidOid: there is none. */
+/*
+ * Find a replicated table or materialized view with a column that is or contains the type.  They
+ * return InvalidOid if there is none.
+ */
 extern Oid	table_that_uses_type(Oid type);
 extern Oid	table_that_uses_types_of(Oid schema);
-extern List *tables_that_use_type(Oid type);	/* Oid */
+extern List *tables_that_use_type(Oid type);	/* the OIDs of all of them */
 
-/* Appends an operation WRITESET_TYPE_LABEL for a statement that has been run here. */
+/* Appends a WRITESET_TYPE_LABEL operation for a statement that has run on this node. */
 extern void type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement);
 
-/* Nothing happens if the type has the label already, or does not exist here. */
+/* Does nothing if the type already has the label, or does not exist here. */
 extern void type_label_apply(WriteSetReader *reader);
 
 #endif							/* QUORUM_TYPE_LABELS_H */

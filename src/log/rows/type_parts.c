@@ -1,8 +1,8 @@
 /*
  * type_parts.c
- *	  Goes through what a type is made of.  See the header.
+ *	  Walks the components of a type; see type_parts.h.
  *
- * Must never run code of users: it reads catalogs only.  Locks: none.
+ * Must never run user code: it only reads catalogs.  Locks: none.
  */
 #include "postgres.h"
 
@@ -20,7 +20,8 @@ columns_contain(Oid row_type, TypeTest test, void *context)
 	bool		found = false;
 
 	for (int i = 0; i < descriptor->natts && !found; i++)
-		found = !TupleDescAttr(descriptor, i)->attisdropped && type_contains(TupleDescAttr(descriptor, i)->atttypid, test, context);
+		found = !TupleDescAttr(descriptor, i)->attisdropped &&
+			type_contains(TupleDescAttr(descriptor, i)->atttypid, test, context);
 	ReleaseTupleDesc(descriptor);
 	return found;
 }

@@ -1,6 +1,8 @@
 /*
  * type_parts.h
- *	  What a type is made of: the types within domains, arrays, composite types and ranges.  Process: any with a database connection.
+ *	  Walks the types within domains, arrays, composite types and ranges.
+ *
+ * Process: any with a database connection.
  */
 #ifndef QUORUM_TYPE_PARTS_H
 #define QUORUM_TYPE_PARTS_H
@@ -11,7 +13,7 @@
 
 typedef bool (*TypeTest) (Oid type, void *context);
 
-/* Is the type itself one for which the test says so, or one within it?  The test is not asked about the rest once it has. */
+/* Does the test hold for the type, or for any type within it?  Stops at the first match. */
 extern bool type_contains(Oid type, TypeTest test, void *context);
 
 /* Adds to a list of OIDs the relations that define the composite types within a type, or the type itself. */

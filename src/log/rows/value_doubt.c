@@ -1,8 +1,8 @@
 /*
  * value_doubt.c
- *	  Tells from its type and bytes whether a value is beyond doubt.  See the header.
+ *	  Decides from its type and bytes whether every node can read a value; see value_doubt.h.
  *
- * Must never cost more than a look at the bytes.  Locks: none.
+ * Must never cost more than a scan of the bytes.  Locks: none.
  */
 #include "postgres.h"
 
@@ -13,7 +13,7 @@
 #include "log/rows/type_parts.h"
 #include "log/rows/value_doubt.h"
 
-#define SAFE_LEVELS 500			/* that any server reads */
+#define SAFE_LEVELS 500			/* JSON nesting that any server can parse */
 
 /*
  * The doubt about a type's own part of a value, without the types within it.  A type that is not listed
@@ -92,7 +92,7 @@ value_doubt(Oid type, bool as_text)
 {
 	Assessment	assessment = {as_text, DOUBT_NONE};
 
-	/* Within another type, quoting hides the levels. */
+	/* The nesting is counted only for plain JSON.  Within another type, quoting hides it. */
 	if (type == JSONOID || type == JSONBOID)
 		return DOUBT_LEVELS;
 
@@ -138,5 +138,6 @@ value_may_be_refused(ValueDoubt doubt, const char *bytes, uint32 length)
 {
 	if (doubt == DOUBT_NONE || doubt == DOUBT_ALL)
 		return doubt == DOUBT_ALL;
-	return !is_ascii(bytes, length) || (doubt == DOUBT_LEVELS && length > SAFE_LEVELS && has_many_levels(bytes, length));
+	return !is_ascii(bytes, length) ||
+		(doubt == DOUBT_LEVELS && length > SAFE_LEVELS && has_many_levels(bytes, length));
 }

@@ -18,15 +18,15 @@
 typedef enum ValueDoubt
 {
 	DOUBT_NONE,
-	DOUBT_ENCODING,				/* it holds texts */
-	DOUBT_LEVELS,				/* and nests them */
+	DOUBT_ENCODING,				/* contains text, which may be invalid in the encoding */
+	DOUBT_LEVELS,				/* JSON, which may also be nested too deeply */
 	DOUBT_ALL
 } ValueDoubt;
 
-/* Of a type below any domains, as it travels. */
+/* Classifies a type, with any domains already resolved, in the form in which it is sent. */
 extern ValueDoubt value_doubt(Oid type, bool as_text);
 
-/* False: any node reads it.  True is said of many that all of them read, too. */
+/* Returns false only if every node can read the value.  A result of true may be a false alarm. */
 extern bool value_may_be_refused(ValueDoubt doubt, const char *bytes, uint32 length);
 
 #endif							/* QUORUM_VALUE_DOUBT_H */

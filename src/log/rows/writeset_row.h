@@ -1,11 +1,15 @@
 /*
  * writeset_row.h
- *	  A row, and a row's key, as bytes of a write set.
+ *	  Encodes and decodes rows and their keys in a write set.
  *
- * A row is: u16 column count (the table's live columns in attnum order), then per column u8 format and, unless NULL, u32 length and bytes.
- * Built-in types travel in their binary send/receive form; types whose binary form holds OIDs of user objects (enums, composites, arrays of them,
- * reg* types) and types without send/receive travel as text under fixed DateStyle, IntervalStyle, extra_float_digits and search_path.
- * A key is a row with only the primary key's columns, in index order; in a table without one, the whole row.
+ * A row is a u16 column count (the table's live columns, in attnum order), then for each column a
+ * u8 format and, unless the column is NULL or omitted, a u32 length and the bytes.  Built-in types
+ * use their binary send/receive form.  Types whose binary form holds OIDs of user objects (enums,
+ * composites, arrays of them, reg* types), and types without send/receive, are sent as text with
+ * fixed DateStyle, IntervalStyle, extra_float_digits and search_path.
+ *
+ * A key is a row with only the primary key's columns, in index order.  In a table without a primary
+ * key, it is the whole row.
  *
  * The new row of an UPDATE may leave out columns that kept their value.  The replica takes them from
  * the row that it replaces, which is the origin's old row: certification rejects a transaction if
@@ -33,13 +37,14 @@ typedef enum WriteSetColumnFormat
 	WRITESET_COLUMN_TEXT = 't'
 } WriteSetColumnFormat;
 
-/* Does the type's binary form mean something on this node only? */
+/* Is the type's binary form meaningful only on this node? */
 extern bool writeset_type_travels_as_text(Oid type);
 
 extern void writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlot *slot);
 /*
- * One that the log is to have: ERROR if other nodes may be unable to read it (object_names.h).  old_slot: the row that it replaces, or NULL.
- * Columns that are as in old_slot are left out, if the log format allows it.
+ * Encodes a row for the log.  Raises an error if other nodes may be unable to read it
+ * (object_names.h).  old_slot is the row that it replaces, or NULL.  Unchanged columns are omitted
+ * if the log format allows that.
  */
 extern void writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot, TupleTableSlot *old_slot);
 extern void writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot);
@@ -51,22 +56,26 @@ extern void writeset_put_old_key(StringInfo buffer, Relation relation, TupleTabl
 extern void writeset_set_name_callback(void (*callback) (void));
 
 /*
- * What a row and its key count as where copies of a table are compared, this node's and another's: the hash of all their bytes but those of columns that name objects.  What is
- * allocated is left to the caller's memory context.
+ * Hash a row, and assign a key to a bucket, for comparing two nodes' copies of a table.  Both skip
+ * columns that name objects, and leave their allocations in the caller's memory context.
  */
 extern RowHash writeset_hash_row(Relation relation, const char *bytes, uint32 length);
 extern uint32 writeset_bucket(Relation relation, const char *key, uint32 length, uint32 bucket_count);
 
 /*
- * In this process the rows that are read were agreed on: domains within arrays, rows and ranges check nothing.  Another node has checked them, perhaps against
- * other constraints.
+ * Declares that this process reads only rows that the cluster has accepted, so domains within
+ * arrays, rows and ranges are not checked.  The origin has checked them, possibly against different
+ * constraints.
  */
 extern void writeset_trust_domains(void);
 
-/* Into a virtual slot of the relation's row type: raises ERRCODE_DATATYPE_MISMATCH if the shape differs. */
+/*
+ * Decode into a virtual slot of the relation's row type.  They raise ERRCODE_DATATYPE_MISMATCH if
+ * the columns differ.
+ */
 extern void writeset_read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot);
 extern void writeset_read_key(WriteSetReader *reader, Relation relation, TupleTableSlot *slot);
-extern void writeset_skip_row(WriteSetReader *reader);	/* its bytes are those between the cursor before and after */
+extern void writeset_skip_row(WriteSetReader *reader);	/* advances the cursor over exactly one row */
 
 /*
  * The same for the new row of an UPDATE.  Returns the columns that it leaves out, numbered from 0.

@@ -122,7 +122,7 @@ named_sequences_put_all(StringInfo buffer, bool is_multi_primary)
 
 	/*
 	 * The receiver never sees the entries with this node's reserves, and the positions that it gets
-	 * fall short of them.  So whoever draws after this point has to write a new reserve.
+	 * fall short of them.  So the next call of nextval() has to write a new reserve.
 	 */
 	sequence_reserves_drop_all();
 	if (log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES)

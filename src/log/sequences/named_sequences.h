@@ -15,8 +15,9 @@
 #include "log/sequences/sequences.h"
 
 /*
- * Appends one operation.  An older log format can only move a sequence forward to a value that was
- * drawn.  Returns false, and appends nothing, if the format cannot express any of the move.
+ * Appends one operation.  An older log format can only move a sequence forward, to a value that
+ * nextval() has returned.  Returns false, and appends nothing, if the format cannot express any of
+ * the move.
  */
 extern bool named_sequence_put_move(StringInfo buffer, Oid sequence, const SequenceMove *move);
 
@@ -26,11 +27,11 @@ extern bool named_sequence_put(StringInfo buffer, Oid sequence);
 /* Applies the body of such an operation, unless the sequence is missing or is another role's. */
 extern void named_sequence_apply(WriteSetReader *reader, WriteSetOperation operation);
 
-/* For a table copy: the positions of all sequences, to the end of the buffer. */
+/* For a resync: the positions of all sequences, which extend to the end of the buffer. */
 extern void named_sequences_put_all(StringInfo buffer, bool is_multi_primary);
 extern void named_sequences_apply_all(WriteSetReader *reader, void (*after_each) (void));
 
-/* For one change of a stream of pieces, which is not read by this: is it an exact move? */
+/* Is this change of a streamed transaction an exact move?  Does not advance the reader. */
 extern bool named_sequence_may_move_back(const WriteSetReader *change);
 
 #endif							/* QUORUM_NAMED_SEQUENCES_H */

@@ -1,12 +1,14 @@
 /*
  * sequence_place.c
- *	  Changes the one row of a sequence under the lock of its page.  See the header.
+ *	  Updates a sequence's single row under its page lock; see sequence_place.h.
  *
- * The server has no function that does so: between a look at the sequence and setval() a large INSERT draws many numbers, and would be given them once more.
+ * PostgreSQL has no function for this.  Between reading a sequence and calling setval(), a large
+ * INSERT could take many values, which would then be handed out again.
  *
- * Must never wait for anybody while the page is locked, except for the WAL.
+ * Must never wait while the page is locked, except for the WAL.
  *
- * Locks: ROW EXCLUSIVE on the sequence, to the end of the transaction, as nextval() takes; its page.
+ * Locks: ROW EXCLUSIVE on the sequence until the transaction ends, as nextval() takes, and the page
+ * lock.
  */
 #include "postgres.h"
 
@@ -27,7 +29,7 @@
 #include "base/util/pinned_catalog.h"
 #include "log/sequences/sequence_place.h"
 
-/* As the server logs a setval(). */
+/* Writes the same WAL record as setval(). */
 static void
 log_row(Relation relation, Buffer buffer, HeapTupleHeader row, Size length)
 {
@@ -40,7 +42,7 @@ log_row(Relation relation, Buffer buffer, HeapTupleHeader row, Size length)
 	XLogRegisterData((char *) &record, sizeof(record));
 	XLogRegisterData((char *) row, length);
 	end = XLogInsert(RM_SEQ_ID, XLOG_SEQ_LOG);
-	PageSetLSN(BufferGetPage(buffer), end); /* the macro looks at it twice */
+	PageSetLSN(BufferGetPage(buffer), end); /* the macro evaluates its argument twice */
 }
 
 static void
@@ -50,7 +52,7 @@ write_place(Relation relation, Buffer buffer, ItemId item, const SequencePlace *
 	Form_pg_sequence_data data = (Form_pg_sequence_data) ((char *) row + row->t_hoff);
 
 	if (RelationNeedsWAL(relation))
-		(void) GetTopTransactionId();	/* so that the commit has the WAL flushed */
+		(void) GetTopTransactionId();	/* so that the commit flushes the WAL */
 	START_CRIT_SECTION();
 	data->last_value = place->value;
 	data->is_called = place->is_called;
@@ -104,7 +106,7 @@ sequence_state_read(Oid sequence, SequenceState *state)
 	{
 		bool		exists;
 
-		/* A copy wants the present value, and ALTER SEQUENCE has moved that to another file. */
+		/* A resync needs the current value, which ALTER SEQUENCE has moved to another file. */
 		relation_close(relation, mode);
 		catalog_unpin();
 		exists = sequence_state_read(sequence, state);

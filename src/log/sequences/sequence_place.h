@@ -1,8 +1,10 @@
 /*
  * sequence_place.h
- *	  Changes where a sequence is, by what it is, as one step: nobody draws a number in between.  Unlike setval() it leaves currval() and lastval() of the session as they are.
+ *	  Reads and changes a sequence's position atomically, so that no nextval() can intervene.
+ *	  Unlike setval(), this does not affect the session's currval() and lastval().
  *
- * Process: any with a database connection, inside a transaction.  Like setval() it is not taken back with that.
+ * Process: any with a database connection, inside a transaction.  As with setval(), a rollback does
+ * not undo the change.
  */
 #ifndef QUORUM_SEQUENCE_PLACE_H
 #define QUORUM_SEQUENCE_PLACE_H
@@ -13,8 +15,8 @@
 
 typedef struct SequencePlace
 {
-	int64		value;			/* the last number that was drawn, or else the one to be drawn first */
-	bool		is_called;		/* one was drawn */
+	int64		value;			/* the last value returned, or else the first to be returned */
+	bool		is_called;		/* whether `value` has been returned */
 } SequencePlace;
 
 typedef struct SequenceState
@@ -28,13 +30,13 @@ typedef struct SequenceState
 /* Needs no privilege, and holds ACCESS SHARE only while it reads.  False: it has been dropped. */
 extern bool sequence_state_read(Oid sequence, SequenceState *state);
 
-/* Called with the sequence's page locked, so it only computes.  False: the place stays as it is. */
+/* Runs with the sequence's page locked, so it may only compute.  Returns false for no change. */
 typedef bool (*SequenceChange) (SequencePlace *place, void *context);
 
-/* Returns where the sequence is then.  The caller sees to it that this is within its bounds. */
+/* Returns the new position.  The callback must keep it within the sequence's bounds. */
 extern SequencePlace sequence_place_change(Oid sequence, SequenceChange change, void *context);
 
-/* Has this process drawn a value since ResetSequenceCaches()? */
+/* Has this process called nextval() since ResetSequenceCaches()? */
 extern bool sequence_nextval_was_called(void);
 
 #endif							/* QUORUM_SEQUENCE_PLACE_H */
