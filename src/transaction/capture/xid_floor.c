@@ -220,8 +220,8 @@ xid_floor_apply(uint64 wanted)
 		return;
 	if (gap > LARGEST_GAP)
 		warn_of_gap(wanted, next);
-	else if (gap > STEP || (!xid_skip_to(wanted + MARGIN) && gap > 0))
-		raise_floor(wanted, gap);
+	else if (gap > STEP || !xid_skip_to(wanted + MARGIN))
+		raise_floor(wanted, wanted + MARGIN - next);
 }
 
 void

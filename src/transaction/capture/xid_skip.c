@@ -10,7 +10,7 @@
  * In the commit log the IDs stay "in progress", like those of transactions that were lost in a crash.
  * No tuple contains them.
  *
- * Process: apply workers.  Locks: XidGenLock, for one batch at a time.
+ * Process: apply workers.  Locks: XidGenLock, for one batch at a time; those of the slots, to read them.
  */
 #include "postgres.h"
 
@@ -20,6 +20,7 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "storage/lwlock.h"
 #include "storage/pmsignal.h"
 #include "storage/proc.h"
@@ -28,6 +29,7 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
+#include "ipc/office.h"
 #include "transaction/capture/xid_skip.h"
 
 /*
@@ -69,6 +71,34 @@ must_wait_for_vacuum(void)
 	if (interval_is_due(&next_signal, AUTOVACUUM_SIGNAL_INTERVAL_MS))
 		SendPostmasterSignal(PMSIGNAL_START_AUTOVAC_LAUNCHER);
 	return next - forced >= room;
+}
+
+/*
+ * The initial snapshot of a logical slot lists every ID in its range that did not commit, and has room
+ * for only one per process.  That range begins after the creation of the slot has begun.  A primary does
+ * not wait, because its clients need the IDs.
+ */
+static bool
+must_wait_for_slot(void)
+{
+	bool		is_building = false;
+
+	if (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE)
+		return false;
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots && !is_building; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		if (!slot->in_use || !SlotIsLogical(slot))
+			continue;
+		SpinLockAcquire(&slot->mutex);
+		is_building = TransactionIdIsValid(slot->effective_xmin) &&
+			XLogRecPtrIsInvalid(slot->data.confirmed_flush);
+		SpinLockRelease(&slot->mutex);
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	return is_building;
 }
 
 /* The caller holds XidGenLock, and is in a subtransaction that has an ID and will be rolled back. */
@@ -113,7 +143,7 @@ xid_skip_to(uint64 target)
 		Attempt		carrier;
 
 		CHECK_FOR_INTERRUPTS();
-		if (must_wait_for_vacuum())
+		if (must_wait_for_vacuum() || must_wait_for_slot())
 			return false;
 
 		/* Its rollback also moves the xmax of new snapshots up to this batch. */

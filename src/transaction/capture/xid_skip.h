@@ -12,8 +12,8 @@ extern uint64 xid_next(void);
 
 /*
  * Call inside a transaction.  Advances the counter to the target or slightly beyond.  Returns false if
- * it stopped short because autovacuum has to freeze first.  The skip is durable once any later WAL
- * record is.
+ * it stopped short, because autovacuum has to freeze first or a logical slot is building its snapshot.
+ * The skip is durable once any later WAL record is.
  */
 extern bool xid_skip_to(uint64 target);
 

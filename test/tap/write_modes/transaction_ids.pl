@@ -6,6 +6,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use SlotReader;
 use Test::More;
 use TransactionIds;
 
@@ -72,6 +73,32 @@ is($n2->sql(q{SELECT count(*) FROM pg_logical_slot_get_binary_changes('changes',
 	1, 'logical decoding reads past them');
 is($n2->sql(qq{SELECT pg_xact_status('$last'), (SELECT bool_and(pg_xact_commit_timestamp(xmin) IS NOT NULL) FROM outbox)}),
 	'aborted|t', 'a skipped ID counts as aborted, and commit timestamps work after it');
+
+# A new slot waits for two generations of open transactions, and its snapshot begins with the third.
+my $reader = SlotReader->new($n2);
+my @open = map { $n2->session } 1 .. 3;
+my $begin = 'BEGIN READ WRITE; SELECT pg_current_xact_id()::xid';
+my $awaited = $open[0]->query_safe($begin);
+$reader->ask('CREATE_REPLICATION_SLOT exported TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT');
+foreach my $generation (1, 2)
+{
+	QuorumCluster::wait_until('the slot to wait',
+		sub { $n2->sql("SELECT count(*) FROM pg_locks WHERE transactionid = '$awaited' AND NOT granted") });
+	$awaited = $open[$generation]->query_safe($begin);
+	use_xids($n1, 1000);
+
+	# The snapshot ends with the last commit, which has to come after a skip.
+	foreach (1, 2)
+	{
+		$last = publish($n1);
+		$cluster->wait_applied;
+	}
+	$open[ $generation - 1 ]->quit;
+}
+is($reader->answer, '00000 I', 'a replica skips no IDs into the snapshot of a new slot');
+$open[2]->quit;
+$reader->close;
+wait_past($n2, $last + 10000);
 
 # The crash comes after the entry is durable in the WAL, so the node does not apply it again.
 $n3->sql('SELECT pg_switch_wal()');
