@@ -14,3 +14,37 @@
  * There is one section per subject, in alphabetical order, with its objects, comments and privileges.
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.3'" to load this file. \quit
+
+/* ---- positions of cluster slots ---- */
+
+CREATE FUNCTION quorum.current_position() RETURNS pg_lsn
+	AS 'MODULE_PATHNAME', 'quorum_current_position' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.current_position()
+	IS 'the counterpart of pg_current_wal_lsn() for cluster slots: a position at or after all acknowledged commits';
+
+CREATE FUNCTION quorum.index_at_position(pg_lsn) RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_index_at_position' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.index_at_position(pg_lsn)
+	IS 'internal: log index of the last transaction that begins at or before the position';
+
+CREATE FUNCTION quorum.advance_slot(slot_name text, upto_lsn pg_lsn) RETURNS void
+	LANGUAGE plpgsql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	upto_index bigint;
+BEGIN
+	IF NOT EXISTS (SELECT FROM quorum.slot AS s WHERE s.slot_name = advance_slot.slot_name) THEN
+		RAISE undefined_object USING
+			MESSAGE = format('cluster slot "%s" does not exist', slot_name),
+			HINT = 'See quorum.slots.  For a local slot, use pg_replication_slot_advance().';
+	END IF;
+	upto_index := quorum.index_at_position(upto_lsn);
+	UPDATE quorum.slot AS s SET confirmed_index = upto_index, confirmed_at = now()
+	WHERE s.slot_name = advance_slot.slot_name AND s.confirmed_index < upto_index;
+END
+$$;
+COMMENT ON FUNCTION quorum.advance_slot(text, pg_lsn)
+	IS 'makes a cluster slot skip all transactions that begin at or before the position';
+
+REVOKE ALL ON FUNCTION quorum.index_at_position(pg_lsn), quorum.advance_slot(text, pg_lsn) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.advance_slot(text, pg_lsn) TO quorum_admin;

@@ -56,6 +56,7 @@ make_forced_config(MemberConfig *config, const MemberConfigItem *self, const Clu
 	config->next_node_id = old->next_node_id;
 	config->log_format = old->log_format;
 	config->writes = old->writes;
+	config->last_narrow_index = old->last_narrow_index;
 	config->member_count = 1;
 	config->members[0] = *self;
 	config->members[0].is_voter = config->members[0].as_voter = true;

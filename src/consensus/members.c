@@ -90,6 +90,11 @@ members_take_config(uint64 slot, const char *bytes, Size length)
 			ereport(LOG,
 					(errmsg("the log of the cluster has format %d from index %llu on", config.log_format, (unsigned long long) slot + 1)));
 	}
+
+	/* The proposer could not know the entry's index.  Later configurations inherit it from this one. */
+	if (config.log_format >= LOG_FORMAT_WIDE_POSITIONS && config.last_narrow_index == 0)
+		config.last_narrow_index = slot;
+	pg_atomic_write_u64(&QuorumShmem->last_narrow_index, config.last_narrow_index);
 	worker.config = config;
 	worker.config_slot = slot;
 	worker.peers_changed = true;
@@ -642,6 +647,7 @@ void
 members_publish_status(const PaxosStatus *status)
 {
 	NodeStatus *shared = &QuorumShmem->status;
+	const MemberConfigItem *self = member_config_find(&worker.config, worker.journal_identity.node_id);
 	uint64		now_ms = worker_now_ms();
 	TimestampTz now = GetCurrentTimestamp();
 	TransportCounters counters;
@@ -673,6 +679,7 @@ members_publish_status(const PaxosStatus *status)
 	shared->next_node_id = worker.config.next_node_id;
 	shared->log_format = worker.config.log_format;
 	shared->writes = worker.config.writes;
+	shared->own_place = self != NULL ? self->place : 0;
 	shared->member_count = worker.config.member_count;
 	for (int i = 0; i < worker.config.member_count; i++)
 		publish_member(&shared->members[i], &worker.config.members[i], status, now_ms, now);

@@ -80,13 +80,7 @@ sub check_subscriber
 sub start_receiver
 {
 	my ($cluster, $restarts) = @_;
-	my $leader = $cluster->wait_for_leader;
-	return unless -e $leader->sql(q{SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'}) . '/wal2json.so';
-	if ($leader->sql(q{SELECT current_setting('output_plugin_libraries', true) IS NOT NULL}) eq 't')
-	{
-		change_setting('output_plugin_libraries', 'pgoutput, wal2json', $cluster->nodes);
-		wait_for_result($_, 'SHOW output_plugin_libraries', 'pgoutput, wal2json') foreach $cluster->nodes;
-	}
+	return unless ClusterSlots::allow_wal2json($cluster);
 	my @command = ('pg_recvlogical', '-d', conninfo(reverse $cluster->nodes), '-S', 'search');
 	system_or_bail(@command, '-P', 'wal2json', '--create-slot');
 	my $path = PostgreSQL::Test::Utils::tempdir() . '/changes';

@@ -46,6 +46,19 @@ sub skip_all_if_unsupported
 	return;
 }
 
+# Returns whether the server has the plugin.
+sub allow_wal2json
+{
+	my ($cluster) = @_;
+	my $leader = $cluster->wait_for_leader;
+	return 0 unless -e $leader->sql(q{SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'}) . '/wal2json.so';
+	return 1 if $leader->sql(q{SELECT current_setting('output_plugin_libraries', true) IS NULL}) eq 't';
+	my $plugins = 'pgoutput, test_decoding, wal2json';
+	change_setting('output_plugin_libraries', $plugins, $cluster->nodes);
+	wait_for_result($_, 'SHOW output_plugin_libraries', $plugins) foreach $cluster->nodes;
+	return 1;
+}
+
 sub create_slot
 {
 	my ($node, $slot, $plugin) = @_;
@@ -102,7 +115,7 @@ sub consume
 {
 	my ($node, $slot, $last_id) = @_;
 	my $ids = read_ids($node, $slot, $last_id, 1);
-	wait_for_result($node, qq{SELECT DISTINCT confirmed_flush_lsn <= '40000000/0'::pg_lsn + 16 * confirmed_index
+	wait_for_result($node, qq{SELECT DISTINCT confirmed_flush_lsn <= '40100000/0'::pg_lsn + 65536 * confirmed_index
 		FROM quorum.slots JOIN pg_replication_slots USING (slot_name) WHERE slot_name = '$slot'}, 't')
 	  if $ids =~ /^[\d ]+$/;
 	return $ids;

@@ -35,6 +35,9 @@ our @ISA = ('WireClient');
 sub lsn_text { my ($number) = @_; return sprintf('%X/%X', $number >> 32, $number & 0xffffffff); }
 sub lsn_number { my ($text) = @_; my ($high, $low) = split(m{/}, $text); return hex($high) << 32 | hex($low); }
 
+# The end of a log entry, in a cluster that has had log format 5 from its start.
+sub position_of_index { my ($index) = @_; return (1 << 62) + (1 << 52) + ($index << 16); }
+
 sub fields { my ($body) = @_; return { map { substr($_, 0, 1) => substr($_, 1) } grep { length } split(/\0/, $body) }; }
 
 # The options are those of the startup packet: user, database, application_name, options.
@@ -126,13 +129,13 @@ sub confirm
 	return $self->send('d', pack('a Q> Q> Q> Q> C', 'r', (lsn_number($position // '0/0')) x 3, 0, 0));
 }
 
-# One message of the stream: ('w', position, data) or ('k', position).
+# One message of the stream: ('w', position, data) or ('k', position).  Data also sets {wal_end}, a number.
 sub read_any
 {
 	my ($self) = @_;
 	my ($type, $body) = $self->next_message;
 	return unless ($type // '') eq 'd';
-	my ($kind, $number) = unpack('a Q>', $body);
+	(my ($kind, $number), $self->{wal_end}) = unpack('a Q> Q>', $body);
 	return ($kind, lsn_text($number), substr($body, 25)) if $kind eq 'w';
 	$self->confirm if substr($body, 17) ne "\0";
 	return ($kind, $self->{keepalive} = lsn_text($number));

@@ -12,7 +12,7 @@ CREATE FUNCTION pg_temp.readable_by(role name) RETURNS SETOF text LANGUAGE sql A
 $$;
 CREATE ROLE tap_nobody;
 
-SELECT set_eq($$SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'node_capture', 'keep_rows_local', 'replicate_rows'],
+SELECT set_eq($$SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'node_capture', 'keep_rows_local', 'replicate_rows'],
 	'PUBLIC executes what lies beneath the status views, waits, and asks for outcomes');
 SELECT set_eq($$SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'slots', 'capture_status'],
 	'PUBLIC reads the status views');
@@ -23,16 +23,16 @@ SELECT is_empty(
 	'nobody writes to the tables');
 SELECT schema_privs_are('quorum', 'tap_nobody', ARRAY['USAGE'], 'PUBLIC may not create anything in the schema');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_peer')$$,
-	ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'node_capture', 'keep_rows_local', 'replicate_rows', 'peer_stream', 'check_replicate', 'table_shape', 'instance_id',
+	ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'node_capture', 'keep_rows_local', 'replicate_rows', 'peer_stream', 'check_replicate', 'table_shape', 'instance_id',
 		  'request_removal', 'request_transfer', 'request_writes', 'request_address', 'request_voters', 'request_log_hold', 'record_slots', 'log_state', 'token_samples', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows', 'definition_lines', 'row_hashes', 'hold_schemas', 'schema_scripts', 'hold_tables'],
 	'quorum_peer streams and checks, and passes on to the leader what an admin asked another node for');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'slots', 'capture_status'],
 	'quorum_peer reads what PUBLIC reads');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
-	ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
+	ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
 		  'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership', 'set_writes', 'request_removal', 'request_transfer', 'request_writes', 'alter_node', 'create_cluster_from_backup', 'request_address',
 		  'promote_nodes', 'demote_node', 'request_voters',
-		  'drop_slot', 'wal_free_bytes', 'hold_log', 'release_log', 'log_lineage', 'log_state',
+		  'drop_slot', 'advance_slot', 'wal_free_bytes', 'hold_log', 'release_log', 'log_lineage', 'log_state',
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
 		  'adopt_database', 'adoption_check', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_admin')$$,
@@ -48,7 +48,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_client') EXCEPT SELECT pg_t
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_client') EXCEPT SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['locks', 'messages', 'settings'],
 	'and reads their views');
 SELECT set_eq($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef$$,
-	ARRAY['check_replicate', 'record_slots', 'drop_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
+	ARRAY['check_replicate', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
 SELECT is_empty($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef
 	AND (proconfig IS NULL OR NOT 'search_path=pg_catalog, pg_temp' = ANY (proconfig))$$, 'and find nothing that a caller has put into their way');
 SELECT is_empty($$SELECT rolname FROM pg_roles WHERE rolname IN ('quorum_admin', 'quorum_peer', 'quorum_client')

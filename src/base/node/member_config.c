@@ -10,6 +10,7 @@
  *	 which bit 0 says that it is to vote and the others are 0.  In version 2, which stands for a forced generation, follow the generation (generation.h),
  *	 u8 count of nodes that were left behind; per such node: u32 node id, u16 length and node name, u16 length and conninfo.  Version 3 is written if the log
  *	 format is above LOG_FORMAT_RELEASED: u8 log format, u8 who takes writes (WritesMode), per member u8 place, then all that version 2 has.
+ *	 From log format 5 on, u64 last_narrow_index follows the places.
  *
  * The head of it, up to and without the next node id, is what the consensus core reads (paxos_config_decode).
  *
@@ -72,6 +73,8 @@ send_wishes(const MemberConfig *config, StringInfo buffer)
 		pq_sendint8(buffer, (uint8) config->writes);
 		for (int i = 0; i < config->member_count; i++)
 			pq_sendint8(buffer, (uint8) config->members[i].place);
+		if (config->log_format >= LOG_FORMAT_WIDE_POSITIONS)
+			pq_sendint64(buffer, config->last_narrow_index);
 	}
 	for (int i = 0; i < config->member_count; i++)
 		pq_sendint8(buffer, config->members[i].as_voter ? FLAG_AS_VOTER : 0);
@@ -138,6 +141,18 @@ read_number(ConfigReader *reader, int width, uint32 *number)
 		*number = (*number << 8) | reader->bytes[i];
 	reader->bytes += width;
 	reader->length -= (Size) width;
+	return true;
+}
+
+static bool
+read_index(ConfigReader *reader, uint64 *index)
+{
+	uint32		high;
+	uint32		low;
+
+	if (!read_number(reader, 4, &high) || !read_number(reader, 4, &low))
+		return false;
+	*index = (uint64) high << 32 | low;
 	return true;
 }
 
@@ -209,6 +224,8 @@ read_wishes(ConfigReader *reader, MemberConfig *config)
 				return false;
 			config->members[i].place = (int) number;
 		}
+		if (config->log_format >= LOG_FORMAT_WIDE_POSITIONS && !read_index(reader, &config->last_narrow_index))
+			return false;
 	}
 	for (int i = 0; i < config->member_count; i++)
 	{

@@ -45,6 +45,12 @@ typedef struct MemberConfig
 	uint32		next_node_id;
 	int			log_format;		/* in force behind this entry */
 	WritesMode	writes;			/* WRITES_ANY below log format 3 */
+
+	/*
+	 * The index of the entry that raised the log format to 5, after which positions of cluster slots are
+	 * wide (log/markers/positions.h).  0 before, and in the bytes of that entry itself.
+	 */
+	uint64		last_narrow_index;
 	int			member_count;
 	MemberConfigItem members[QUORUM_MAX_MEMBERS];
 	ClusterGeneration generation;

@@ -46,6 +46,7 @@ shmem_startup(void)
 		pg_atomic_init_u64(&QuorumShmem->chosen_index, 0);
 		pg_atomic_init_u64(&QuorumShmem->first_held_index, 0);
 		pg_atomic_init_u64(&QuorumShmem->log_state_index, 0);
+		pg_atomic_init_u64(&QuorumShmem->last_narrow_index, 0);
 		pg_atomic_init_u64(&QuorumShmem->apply_steps, 0);
 		pg_atomic_init_u64(&QuorumShmem->performed_ahead, 0);
 		pg_atomic_init_u64(&QuorumShmem->copied_index, 0);

@@ -80,6 +80,7 @@ typedef struct NodeStatus
 	uint32		next_node_id;	/* of that configuration: lower ids that are no member's were removed */
 	int			log_format;		/* that it puts in force (log_format.h); one word, so that it may be read without the lock */
 	int			writes;			/* WritesMode (member_config.h) */
+	int			own_place;		/* this node's, see MemberConfigItem; 0: none */
 	int			member_count;
 	MemberState members[QUORUM_MAX_MEMBERS];	/* this node included, as long as it is a member */
 } NodeStatus;
@@ -158,6 +159,7 @@ typedef struct QuorumShared
 	pg_atomic_uint64 chosen_index;	/* readable in the chosen log up to here; consensus worker writes */
 	pg_atomic_uint64 first_held_index;	/* entries below it have been dropped from the log; 0: not known yet.  Consensus worker writes */
 	pg_atomic_uint64 log_state_index;	/* of the file log_state; 0: none.  Compactor writes, and the consensus worker at its start */
+	pg_atomic_uint64 last_narrow_index; /* see MemberConfig.  Set before any later entry is delivered */
 	pg_atomic_uint64 apply_steps;	/* grows while the pieces of a large transaction are performed here */
 	pg_atomic_uint64 performed_ahead;	/* all pieces of large transactions up to here are performed; 0: none is being performed.  replica/apply/ahead.c writes */
 	pg_atomic_uint64 copied_index;	/* the tables were copied at this index; the log may lead there only now.  0: not in this node's present log.  Consensus worker writes */

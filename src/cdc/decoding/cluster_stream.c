@@ -15,7 +15,6 @@
 
 #include "catalog/pg_publication.h"
 #include "commands/defrem.h"
-#include "common/hashfn.h"
 #include "replication/origin.h"
 #include "replication/slot.h"
 #include "replication/snapbuild.h"
@@ -25,12 +24,12 @@
 
 #include "base/catalog/database_state.h"
 #include "base/node/config.h"
-#include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "cdc/decoding/cluster_stream.h"
 #include "cdc/decoding/consumer_connection.h"
 #include "cdc/decoding/decoding_context.h"
+#include "cdc/decoding/message_positions.h"
 #include "cdc/decoding/publication_tables.h"
 #include "cdc/slots/anchor.h"
 #include "ipc/read_round.h"
@@ -45,14 +44,11 @@ static OutputPluginCallbacks plugin;
 static struct
 {
 	uint64		index;			/* the consumer has all entries up to here, or they are on the way */
-	XLogRecPtr	start_position;
-	bool		is_met;			/* the WAL has shown the end of that entry, and no gap since */
+	uint64		recorded_index; /* the start if the WAL lacks `index`, see set_start(); 0: none */
+	bool		has_next_entry; /* the consumer also has the entry with the next marker */
+	bool		is_met;			/* the WAL has shown the end of `index`, and no gap since */
 	bool		is_open;		/* the plugin has begun a transaction for the next entry */
 	ReorderBufferTXN txn;		/* that transaction */
-	bool		has_written;	/* the plugin has begun a message for it */
-	LogicalOutputPluginWriterPrepareWrite server_prepare_write;
-	XLogRecPtr	node_offset;	/* is added to the LSN of each change */
-	XLogRecPtr	change_lsn;		/* at which the entry's last change was sent */
 	ChangeFilter filter;
 	List	   *warned_tables;	/* Oid */
 	List	   *local_publications; /* names; see check_publications() */
@@ -126,20 +122,6 @@ decode_from_anchor(LogicalDecodingContext *ctx)
 													InvalidXLogRecPtr);
 }
 
-/*
- * Debezium stores the LSN of its last change, and on resuming skips the stream up to an equal one.  So
- * the LSNs of two nodes must not meet, even if their WAL is equally long.  It also requires the stored
- * LSN to be above the restart_lsn of whichever node it has reached.  All stay below the positions.
- */
-static XLogRecPtr
-own_node_offset(void)
-{
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return FIRST_POSITION / 2 + hash_bytes_uint32_extended(identity.node_id, 0) % (FIRST_POSITION / 4);
-}
-
 /* Those that the consumer asks pgoutput for, unless publications are replicated. */
 static List *
 find_local_publications(const LogicalDecodingContext *ctx)
@@ -160,14 +142,24 @@ find_local_publications(const LogicalDecodingContext *ctx)
 	return names;
 }
 
-/* BEGIN is sent at the LSN that it announces.  pgoutput does not write it until a later callback. */
+/* At first, stream.index is what the cluster has recorded for the slot. */
 static void
-prepare_write(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, bool last_write)
+set_start(XLogRecPtr start, const char *plugin_name)
 {
-	if (!stream.has_written && !ctx->end_xact)
-		lsn = stream.txn.final_lsn;
-	stream.has_written = true;
-	stream.server_prepare_write(ctx, lsn, xid, last_write);
+	uint64		index = index_confirmed_by(start, plugin_name);
+
+	/*
+	 * Release 1.2 took some positions for one entry more than the consumer has, and recorded that.  The
+	 * consumer gets that entry if this node still has its WAL.
+	 */
+	if (index < stream.index && stream.index == index_of_position(start))
+		stream.recorded_index = stream.index;
+	else
+		index = Max(index, stream.index);
+	stream.index = index;
+	stream.has_next_entry = position_is_wide(start) && index == index_of_position(start) &&
+		position_offset(start) >= RECEIVED_OFFSET;
+	consumer_set_position(position_of_index(index));
 }
 
 static void
@@ -176,9 +168,7 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 	XLogRecPtr	start = decoding_start_position(ctx);
 
 	stream.filter.context = ctx->context;
-	stream.node_offset = own_node_offset();
-	stream.server_prepare_write = ctx->prepare_write;
-	ctx->prepare_write = prepare_write;
+	message_positions_start(ctx);
 
 	/* Before the plugin's startup, which may split the option in place. */
 	stream.local_publications = find_local_publications(ctx);
@@ -200,9 +190,7 @@ cluster_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool 
 				 errdetail("A cluster slot has this name.  This node has not finished its copy of "
 						   "that slot, or has a local slot of the same name."),
 				 errhint("Retry.  If quorum.slots shows a local slot, drop that one.")));
-	stream.index = Max(stream.index, index_of_position(start));
-	stream.start_position = position_of_index(stream.index);
-	consumer_set_position(stream.start_position);
+	set_start(start, NameStr(ctx->slot->data.plugin));
 	await_log();
 	decode_from_anchor(ctx);
 }
@@ -228,34 +216,38 @@ check_publications(void)
 static ReorderBufferTXN *
 open_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn)
 {
-	/* Apply puts many inserted rows into one WAL record, but a consumer may stop after any of them. */
-	stream.change_lsn = Max(stream.node_offset + ctx->write_location,
-							stream.is_open ? stream.change_lsn + 1 : 0);
-	ctx->write_location = stream.change_lsn;
-	if (stream.is_open)
-		return &stream.txn;
-	check_publications();
+	bool		is_first = !stream.is_open;
 
-	/*
-	 * The JDBC driver confirms a keepalive by itself if the last message lies below what the consumer
-	 * has flushed.  Every change does, so it would confirm transactions that are not stored yet.
-	 */
-	consumer_set_position(stream.start_position);
-
-	/*
-	 * BEGIN announces where the transaction commits, but the entry's index comes with its last record.
-	 * Any value between the two positions sorts correctly, and this one is equal on all nodes.
-	 */
-	stream.txn = *txn;
-	stream.txn.final_lsn = position_of_index(stream.index) + POSITION_STEP / 2;
-	stream.txn.end_lsn = stream.txn.final_lsn;
-	stream.txn.origin_id = InvalidRepOriginId;
-	stream.txn.origin_lsn = InvalidXLogRecPtr;
-	stream.txn.output_plugin_private = NULL;
-	stream.is_open = true;
-	stream.has_written = false;
-	plugin.begin_cb(ctx, &stream.txn);
+	if (is_first)
+	{
+		check_publications();
+		stream.txn = *txn;
+		stream.txn.origin_id = InvalidRepOriginId;
+		stream.txn.origin_lsn = InvalidXLogRecPtr;
+		stream.txn.output_plugin_private = NULL;
+		stream.is_open = true;
+		message_positions_begin_entry(&stream.txn);
+	}
+	message_positions_next_change(ctx);
+	if (is_first)
+		plugin.begin_cb(ctx, &stream.txn);
 	return &stream.txn;
+}
+
+/* wal2json prints a change's own LSN, which has to be a position too. */
+static ReorderBufferChange
+shown_change(const LogicalDecodingContext *ctx, const ReorderBufferChange *change)
+{
+	ReorderBufferChange shown = *change;
+
+	shown.lsn = ctx->write_location;
+	return shown;
+}
+
+static bool
+is_sending(void)
+{
+	return stream.is_met && !stream.has_next_entry;
 }
 
 static void
@@ -281,7 +273,7 @@ warn_if_unreplicated(LogicalDecodingContext *ctx, Relation relation, const Reord
 static bool
 is_sent(LogicalDecodingContext *ctx, Relation relation, const ReorderBufferChange *change)
 {
-	if (stream.is_met)
+	if (is_sending())
 	{
 		if (change_filter_passes(&stream.filter, relation, change))
 			return true;
@@ -296,7 +288,12 @@ cluster_change(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation rela
 			   ReorderBufferChange *change)
 {
 	if (is_sent(ctx, relation, change))
-		plugin.change_cb(ctx, open_entry(ctx, txn), relation, change);
+	{
+		ReorderBufferTXN *entry = open_entry(ctx, txn);
+		ReorderBufferChange shown = shown_change(ctx, change);
+
+		plugin.change_cb(ctx, entry, relation, &shown);
+	}
 }
 
 static void
@@ -310,26 +307,38 @@ cluster_truncate(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int count, 
 		if (is_sent(ctx, relations[i], change))
 			sent[sent_count++] = relations[i];
 	if (sent_count > 0 && plugin.truncate_cb != NULL)
-		plugin.truncate_cb(ctx, open_entry(ctx, txn), sent_count, sent, change);
+	{
+		ReorderBufferTXN *entry = open_entry(ctx, txn);
+		ReorderBufferChange shown = shown_change(ctx, change);
+
+		plugin.truncate_cb(ctx, entry, sent_count, sent, &shown);
+	}
 	pfree(sent);
 }
 
 /* ---- markers ---- */
 
 static void
-end_entry(LogicalDecodingContext *ctx, uint64 index)
+end_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn, uint64 index)
 {
 	if (!stream.is_met)
 	{
+		if (index == stream.recorded_index)
+			stream.index = Max(stream.index, index);
 		if (index > stream.index)
 			cannot_continue("Its WAL does not have the entries that follow.  The node has joined or "
 							"resynchronized since, or the slot has fallen so far behind that the WAL "
 							"was released.");
 		stream.is_met = index == stream.index;
+		message_positions_end_entry(ctx, index);
 		return;
 	}
 	if (index <= stream.index)
 		cannot_continue("Its WAL has the entries out of order.");
+
+	/* An empty transaction gives such a consumer a message that it can confirm. */
+	if (!stream.is_open && consumer_is_held())
+		(void) open_entry(ctx, txn);
 	if (stream.is_open)
 	{
 		stream.txn.end_lsn = position_of_index(index);
@@ -338,9 +347,11 @@ end_entry(LogicalDecodingContext *ctx, uint64 index)
 		plugin.commit_cb(ctx, &stream.txn, stream.txn.final_lsn);
 		stream.is_open = false;
 	}
+	message_positions_end_entry(ctx, index);
 
 	/* Only now may a keepalive invite the consumer to confirm the entry. */
 	stream.index = index;
+	stream.has_next_entry = false;
 	consumer_set_position(position_of_index(index));
 }
 
@@ -367,15 +378,15 @@ cluster_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr l
 		return;
 	change_filter_note_marker(&stream.filter, &marker);
 	if (marker.kind == MARKER_ENTRY_END)
-		end_entry(ctx, marker.index);
+		end_entry(ctx, txn, marker.index);
 	else if (marker.kind == MARKER_COPY || marker.kind == MARKER_GAP)
 		lose_position(&marker);
-	else if (marker.kind == MARKER_MESSAGE && stream.is_met && plugin.message_cb != NULL)
+	else if (marker.kind == MARKER_MESSAGE && is_sending() && plugin.message_cb != NULL)
 	{
 		ReorderBufferTXN *entry = open_entry(ctx, txn);
 
-		plugin.message_cb(ctx, entry, stream.change_lsn, true, marker.prefix, marker.content_size,
-						  marker.content);
+		plugin.message_cb(ctx, entry, ctx->write_location, true, marker.prefix,
+						  marker.content_size, marker.content);
 	}
 }
 

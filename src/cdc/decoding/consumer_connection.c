@@ -52,7 +52,10 @@ static struct
 {
 	LogicalDecodingContext *ctx;	/* NULL: no cluster slot is being served */
 	bool		is_copying;		/* between COPY_BOTH_RESPONSE and COPY_DONE */
+	XLogRecPtr	start_position;
 	XLogRecPtr	position;
+	XLogRecPtr	highest_position;	/* that the consumer may have confirmed so far */
+	bool		is_held;		/* see consumer_note_message() */
 	XLogRecPtr	reported_position;	/* in the last keepalive */
 }			stream;
 
@@ -93,17 +96,23 @@ wake_up(void)
 
 /* ---- PqCommMethods ---- */
 
+static XLogRecPtr
+keepalive_position(void)
+{
+	return stream.is_held ? stream.start_position : stream.position;
+}
+
 static void
 put_keepalive(bool wants_reply)
 {
 	char		message[KEEPALIVE_BYTES] = {KEEPALIVE};
-	uint64		position = pg_hton64(stream.position);
+	uint64		position = pg_hton64(keepalive_position());
 	uint64		now = pg_hton64((uint64) GetCurrentTimestamp());
 
 	memcpy(message + 1, &position, sizeof(position));
 	memcpy(message + 1 + sizeof(position), &now, sizeof(now));
 	message[KEEPALIVE_BYTES - 1] = wants_reply ? 1 : 0;
-	stream.reported_position = stream.position;
+	stream.reported_position = keepalive_position();
 	server_methods->putmessage_noblock(COPY_DATA, message, sizeof(message));
 }
 
@@ -144,7 +153,7 @@ flush_if_writable(void)
 		 * The server sends no keepalives to a consumer that has confirmed more than its WAL.  But only
 		 * they let a consumer advance past entries that have nothing for it.
 		 */
-		if (stream.reported_position < stream.position &&
+		if (stream.reported_position < keepalive_position() &&
 			(is_due || stream.ctx->reader->EndRecPtr >= GetFlushRecPtr(NULL)))
 			put_keepalive(false);
 	}
@@ -235,7 +244,28 @@ consumer_begin_stream(LogicalDecodingContext *ctx)
 void
 consumer_set_position(XLogRecPtr position)
 {
+	if (XLogRecPtrIsInvalid(stream.start_position))
+		stream.start_position = position;
 	stream.position = position;
+	stream.highest_position = Max(stream.highest_position, position);
+}
+
+/*
+ * psycopg2 and the JDBC driver confirm a keepalive by themselves if the application has confirmed the
+ * start of the last message, or more.  That proves that it has stored the message only if no earlier
+ * position was as high.  Otherwise keepalives must say nothing new, until there is such a message.
+ */
+void
+consumer_note_message(XLogRecPtr start, XLogRecPtr wal_end)
+{
+	stream.is_held = start <= stream.highest_position;
+	stream.highest_position = Max(stream.highest_position, wal_end);
+}
+
+bool
+consumer_is_held(void)
+{
+	return stream.is_held;
 }
 
 /* ---- login ---- */

@@ -24,6 +24,12 @@ extern void consumer_begin_stream(LogicalDecodingContext *ctx);
 /* All entries up to the position have been sent, or the consumer had them before. */
 extern void consumer_set_position(XLogRecPtr position);
 
+/* Before each data message is sent, with the two positions in its header. */
+extern void consumer_note_message(XLogRecPtr start, XLogRecPtr wal_end);
+
+/* Do keepalives withhold the position, because of the last message? */
+extern bool consumer_is_held(void);
+
 /* Called by hooks.c at the events of each transaction. */
 extern void consumer_xact(XactEvent event);
 

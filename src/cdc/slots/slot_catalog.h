@@ -3,7 +3,7 @@
  *	  Reads the two replicated tables that describe the logical slots of the cluster.
  *
  * quorum.slot has a row for each cluster slot.  quorum.node_slot has each node's last report on its
- * own slots.  Only quorum.record_slots() and quorum.drop_slot() write them.
+ * own slots.  Only quorum.record_slots(), quorum.advance_slot() and quorum.drop_slot() write them.
  *
  * Process: any that is connected to the replicated database, inside a transaction.  The rows are
  * read as catalogs are, so the transaction takes no snapshot and does not wait for the quorum.

@@ -70,7 +70,6 @@ static void
 maintain_copy(const SlotCatalog *catalog, ServerSlot *copy, SlotReport *report)
 {
 	const ClusterSlot *row = find_row(catalog, copy->name, copy->id);
-	XLogRecPtr	position = copy->data.confirmed_flush;
 
 	if (row == NULL)
 	{
@@ -81,7 +80,8 @@ maintain_copy(const SlotCatalog *catalog, ServerSlot *copy, SlotReport *report)
 	}
 	else if (SLOT_IS_INVALIDATED(&copy->data) && retention_has_anchor())
 		copy_drop(copy->name);	/* a new copy has the anchor's WAL */
-	else if (!row->is_lost && position >= position_of_index(row->confirmed_index + 1))
+	else if (!row->is_lost && lsn_is_position(copy->data.confirmed_flush) &&
+			 slot_confirmed_index(&copy->data) > row->confirmed_index)
 		report->advanced = lappend(report->advanced, copy);
 	else
 		copy_move(copy, position_of_index(row->confirmed_index));
@@ -161,7 +161,7 @@ reconcile_lowest_index(const SlotCatalog *catalog)
 		if (slot->data.persistency == RS_PERSISTENT)
 			continue;
 		if (lsn_is_position(slot->data.confirmed_flush))
-			lowest = Min(lowest, index_of_position(slot->data.confirmed_flush));
+			lowest = Min(lowest, slot_confirmed_index(&slot->data));
 		else if (slot->data.persistency == RS_EPHEMERAL)
 			return 0;			/* its position is not known yet */
 	}

@@ -11,6 +11,7 @@
 
 #include "cdc/slots/slot_catalog.h"
 #include "cdc/slots/slot_requests.h"
+#include "log/markers/positions.h"
 
 /* A slot as it was when it was listed. */
 typedef struct ServerSlot
@@ -24,6 +25,13 @@ typedef struct ServerSlot
 	/* Of a copy: the id of the cluster slot, or 0 if the worker did not record or create it. */
 	int64		id;
 } ServerSlot;
+
+/* Of a slot whose confirmed_flush is a position. */
+static inline uint64
+slot_confirmed_index(const ReplicationSlotPersistentData *slot)
+{
+	return index_confirmed_by(slot->confirmed_flush, NameStr(slot->plugin));
+}
 
 /* Includes temporary slots, and slots that are being created. */
 extern List *server_slots_list(void);

@@ -131,7 +131,7 @@ append_positions(StringInfo json, const char *key, List *slots)
 
 		begin_object(json, cell == list_head(slots), slot->name, NameStr(slot->data.plugin));
 		appendStringInfo(json, ",\"slot_id\":" INT64_FORMAT ",\"confirmed_index\":" UINT64_FORMAT "}",
-						 slot->id, index_of_position(slot->data.confirmed_flush));
+						 slot->id, slot_confirmed_index(&slot->data));
 	}
 	appendStringInfoChar(json, ']');
 }

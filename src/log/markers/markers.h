@@ -12,36 +12,10 @@
 
 #include "postgres.h"
 
-#include "access/xlogdefs.h"
+#include "log/markers/positions.h"
 
 /* The ordinary slot that retains WAL and catalog rows for all cluster slots of a node. */
 #define ANCHOR_SLOT_NAME "pg_quorum_anchor"
-
-/* ---- positions: what consumers of cluster slots see in place of LSNs ---- */
-
-#define FIRST_POSITION (UINT64CONST(1) << 62)	/* no WAL gets this far */
-#define POSITION_STEP 16		/* leaves room for values between two entries */
-
-static inline bool
-lsn_is_position(XLogRecPtr lsn)
-{
-	return lsn >= FIRST_POSITION;
-}
-
-static inline XLogRecPtr
-position_of_index(uint64 index)
-{
-	return FIRST_POSITION + index * POSITION_STEP;
-}
-
-/* Rounds down. */
-static inline uint64
-index_of_position(XLogRecPtr position)
-{
-	return (position - FIRST_POSITION) / POSITION_STEP;
-}
-
-/* ---- markers ---- */
 
 /* The letters are stored in the WAL. */
 typedef enum MarkerKind

@@ -111,7 +111,7 @@ $last = $n1->sql('INSERT INTO t (id) VALUES (DEFAULT) RETURNING id; SELECT quoru
 ($last, my $index) = split(' ', $last);
 my @expected = read_from($n1, 'on_writer', $position, $last, 'stream-changes' => 'on');
 is(join(' ', map { scalar @{ $_->{changes} } } @expected), '1 1 1 2000 1', 'each transaction comes whole, and none is empty');
-is($expected[-1]{end}, SlotReader::lsn_text((1 << 62) + 16 * $index), 'a position is made from the log index');
+is($expected[-1]{end}, SlotReader::lsn_text(SlotReader::position_of_index($index)), 'a position is made from the log index');
 is_deeply([ read_from($_, 'on_writer', $position, $last) ], \@expected, 'another node sends the same') foreach $n2, $n3;
 is_deeply([ read_from($n3, 'on_writer', $expected[1]{end}, $last) ], [ @expected[ 2 .. 4 ] ],
 	'a stream can start within a local transaction');
@@ -121,10 +121,11 @@ my @messages = map { [ $raw->read_data ] } 1 .. 4;
 $raw->close;
 is(join('', map { substr($_->[1], 0, 1) } @messages), 'BRIC', 'pgoutput sends the next transaction');
 my ($begin, undef, $change, $commit) = map { SlotReader::lsn_number($_->[0]) } @messages;
-ok($begin > SlotReader::lsn_number($expected[0]{end}) && $begin % 16 == 8 && $begin < $commit, 'BEGIN lies between two positions');
-is($change >> 61, 1, 'a change lies above all LSNs and below all positions');
-is_deeply([ $commit, unpack('x2 Q> Q>', $messages[3][1]) ], [ SlotReader::lsn_number($expected[1]{end}), $begin, $commit ],
-	'COMMIT has the position');
+my ($commit_lsn, $end_lsn) = unpack('x2 Q> Q>', $messages[3][1]);
+my @rising = (SlotReader::lsn_number($expected[0]{end}), $begin, $change, $commit_lsn, $commit);
+is(scalar(grep { $rising[$_] <= $rising[ $_ - 1 ] } 1 .. 4), 0, 'BEGIN, the change and the commit LSN lie between two positions');
+is(unpack('x Q>', $messages[0][1]), $commit_lsn, 'BEGIN announces the commit LSN');
+is_deeply([ $commit, $end_lsn ], [ (SlotReader::lsn_number($expected[1]{end})) x 2 ], 'COMMIT has the position');
 
 # Debezium resumes after the first change that has the LSN which it has stored.
 sub change_lsns
@@ -137,11 +138,10 @@ sub change_lsns
 }
 my @lsns = map { [ change_lsns($_) ] } $n1, $n2, $n3;
 is(scalar(grep { $lsns[1][$_] <= $lsns[1][ $_ - 1 ] } 1 .. 1999), 0, 'rows that were applied together have ascending LSNs');
-is(scalar(grep { abs($lsns[$_][0] - $lsns[ $_ - 1 ][0]) < 1 << 50 } 0 .. 2), 0, 'the LSNs of different nodes are far apart');
+is(scalar(keys %{ { map { $_ => 1 } map { @$_ } @lsns } }), 6000, 'different nodes have no LSN of a change in common');
 is_deeply([ change_lsns($n2) ], $lsns[1], 'a node sends a change at the same LSN each time');
 
-# The JDBC driver confirms a keepalive by itself if the last message lies below what it has flushed, as
-# every change does.  The large transaction fills the socket, so the request arrives in its middle.
+# The large transaction fills the socket, so the request for a keepalive arrives in its middle.
 $raw = start(reader($n2), 'on_writer', $expected[1]{end});
 QuorumCluster::wait_until('the socket to be full',
 	sub { $n2->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'WalSenderWriteData'}) });
@@ -155,7 +155,7 @@ while (my ($kind, $at, $data) = $raw->read_any)
 	last if $kind eq 'w' && $data =~ /^COMMIT/;
 }
 $raw->close;
-is(join(' ', keys %within), $expected[1]{end}, 'a keepalive within a transaction has the start position');
+is(join(' ', keys %within), $expected[2]{end}, 'a keepalive within a transaction has the position before it');
 $position = $expected[-1]{end};
 
 # ---- keepalives, and tables that are not replicated
@@ -165,7 +165,7 @@ my @keepalives;
 while (my ($kind, $at) = $reader->read_any)
 {
 	push @keepalives, $kind eq 'k' ? SlotReader::lsn_number($at) : 0;
-	last if $keepalives[-1] >= (1 << 62) + 16 * $index;
+	last if $keepalives[-1] >= SlotReader::position_of_index($index);
 }
 is(scalar(grep { $_ < SlotReader::lsn_number($position) } @keepalives) . $reader->error, '0',
 	'keepalives carry positions, up to an entry that has no changes');
