@@ -28,8 +28,7 @@
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
-#include "log/markers/stream_operations.h"
-#include "log/rows/writeset_row.h"
+#include "replica/apply/operations.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_skip_entry);
@@ -75,46 +74,24 @@ lost_of_table(Loss *loss, uint64 table_id)
 static bool
 add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint64 table_id)
 {
-	switch (operation)
+	const OperationKind *kind = operation_kind(operation);
+
+	if (kind->skip == NULL)
 	{
-		case WRITESET_INSERT:
-			writeset_skip_row(reader);
-			lost_of_table(loss, table_id)->inserted++;
-			break;
-		case WRITESET_UPDATE:
-			writeset_skip_row(reader);
-			writeset_skip_updated_row(reader);
-			lost_of_table(loss, table_id)->updated++;
-			break;
-		case WRITESET_DELETE:
-			writeset_skip_row(reader);
-			lost_of_table(loss, table_id)->deleted++;
-			break;
-		case WRITESET_SEQUENCE:
-			(void) writeset_read_u16(reader);
-			(void) writeset_read_u64(reader);
-			return true;
-		case WRITESET_TOKEN_OWNER:
-			(void) writeset_read_u64(reader);
-			return true;
-		case WRITESET_NEXT_XID:
-			return true;
-		case WRITESET_STREAM:
-			stream_operation_skip(reader);
-			return true;
-		case WRITESET_NOTIFICATION:
-		case WRITESET_ANALYZE:
-			(void) writeset_read_text(reader);
-			(void) writeset_read_text(reader);
-			return true;
-		case WRITESET_LARGE_OBJECT: /* its OID is no table's number */
-			lost_of_table(loss, 0)->is_other = true;
-			return false;
-		default:
-			lost_of_table(loss, table_id)->is_other = true;
-			return false;
+		/* A large object's OID is no table ID. */
+		lost_of_table(loss, operation == WRITESET_LARGE_OBJECT ? 0 : table_id)->is_other = true;
+		return false;
 	}
-	loss->rows++;
+	kind->skip(reader);
+	if (kind->flags & OPERATION_ROW)
+	{
+		LostRows   *lost = lost_of_table(loss, table_id);
+
+		lost->inserted += operation == WRITESET_INSERT;
+		lost->updated += operation == WRITESET_UPDATE;
+		lost->deleted += operation == WRITESET_DELETE;
+		loss->rows++;
+	}
 	return true;
 }
 

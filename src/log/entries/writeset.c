@@ -320,49 +320,13 @@ writeset_read_begin(WriteSetReader *reader, const char *payload, Size length)
 bool
 writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, uint64 *table_id)
 {
-	uint8		byte;
-
 	if (reader->changes_read == reader->header.change_count)
 	{
 		if (reader->data.cursor != reader->data.len)
 			writeset_malformed("bytes follow its last change");
 		return false;
 	}
-	byte = writeset_read_u8(reader);
-	switch ((WriteSetOperation) byte)
-	{
-		case WRITESET_INSERT:
-		case WRITESET_UPDATE:
-		case WRITESET_DELETE:
-		case WRITESET_TABLE_CREATE:
-		case WRITESET_TABLE_ROWS:
-		case WRITESET_TABLE_ACTIVATE:
-		case WRITESET_TABLE_FORGET:
-		case WRITESET_TRUNCATE:
-		case WRITESET_SEQUENCE:
-		case WRITESET_NAMED_SEQUENCE:
-		case WRITESET_SEQUENCE_MOVE:
-		case WRITESET_TABLE_CHECK:
-		case WRITESET_CHECK_RESULT:
-		case WRITESET_TABLE_COMPARE:
-		case WRITESET_SUBSCRIPTION:
-		case WRITESET_DDL:
-		case WRITESET_SCHEMA:
-		case WRITESET_VIEW_ROWS:
-		case WRITESET_DEFINITIONS:
-		case WRITESET_LARGE_OBJECT:
-		case WRITESET_NOTIFICATION:
-		case WRITESET_ANALYZE:
-		case WRITESET_TYPE_LABEL:
-		case WRITESET_SKIP:
-		case WRITESET_TOKEN_OWNER:
-		case WRITESET_NEXT_XID:
-		case WRITESET_STREAM:
-			break;
-		default:
-			writeset_malformed("unknown operation");
-	}
-	*operation = (WriteSetOperation) byte;
+	*operation = (WriteSetOperation) writeset_read_u8(reader);
 	*table_id = writeset_read_u64(reader);
 	reader->changes_read++;
 	return true;

@@ -120,7 +120,7 @@ typedef struct WriteSetReader
 extern void writeset_read_begin(WriteSetReader *reader, const char *payload, Size length);	/* copies the payload */
 /* For rows or keys that stand alone, without a header. */
 extern void writeset_read_rows_begin(WriteSetReader *reader, const char *bytes, Size length);
-/* False at the end (then all bytes were used, else it raises). */
+/* False at the end (then all bytes were used, else it raises).  operation_kind() checks the byte. */
 extern bool writeset_read_operation(WriteSetReader *reader, WriteSetOperation *operation, uint64 *table_id);
 
 /* Is the next operation such a one?  Not read by that. */

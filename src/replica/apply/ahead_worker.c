@@ -45,6 +45,7 @@
 #include "replica/apply/ahead.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/lock_checks.h"
+#include "replica/apply/operations.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/tentative.h"
 #include "tables/apply_internal.h"
@@ -105,14 +106,6 @@ give_up(const char *why)
 
 /* ---- performing ---- */
 
-static bool
-is_for_its_turn(WriteSetOperation operation)
-{
-	return operation != WRITESET_INSERT && operation != WRITESET_UPDATE && operation != WRITESET_DELETE && operation != WRITESET_SEQUENCE &&
-		operation != WRITESET_NAMED_SEQUENCE && operation != WRITESET_TABLE_CREATE && operation != WRITESET_TABLE_ROWS &&
-		operation != WRITESET_LARGE_OBJECT && operation != WRITESET_STREAM;
-}
-
 /* A change that would wait for its turn if the transaction were not being confirmed. */
 static void
 perform_tentatively(WriteSetReader *change)
@@ -145,7 +138,7 @@ perform_changes(uint64 entry_index)
 
 	while (!ahead.must_wait && change_stream_take(&ahead.stream, &changes))
 	{
-		if (entry_index != 0 || !is_for_its_turn((WriteSetOperation) changes.data.data[0]))
+		if (entry_index != 0 || operation_has((uint8) changes.data.data[0], OPERATION_STREAMED))
 			apply_perform_changes(&changes, entry_index, ahead.task.origin);
 		else if (ahead.is_confirming)
 			perform_tentatively(&changes);

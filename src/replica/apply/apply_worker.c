@@ -57,20 +57,16 @@
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
-#include "log/entries/notification.h"
-#include "log/entries/subscription_progress.h"
-#include "log/entries/token_rows.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/marked_commits.h"
-#include "log/markers/stream_operations.h"
 #include "log/rows/writeset_row.h"
-#include "log/sequences/named_sequences.h"
 #include "log/sequences/number_shares.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
+#include "replica/apply/operations.h"
 #include "replica/apply/parallel_apply.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/public_error.h"
@@ -79,12 +75,8 @@
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
-#include "schema/definitions/definition_check.h"
-#include "schema/dump/schema_apply.h"
-#include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
-#include "tables/large_object_apply.h"
 #include "tables/own_indexes.h"
 #include "transaction/capture/xid_floor.h"
 
@@ -199,110 +191,13 @@ transaction_callback(XactEvent event, void *argument)
 	batch.first_index = 0;
 }
 
-static bool
-is_row_operation(WriteSetOperation operation)
-{
-	return operation == WRITESET_INSERT || operation == WRITESET_UPDATE || operation == WRITESET_DELETE ||
-		operation == WRITESET_SEQUENCE || operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SUBSCRIPTION || operation == WRITESET_TOKEN_OWNER ||
-		operation == WRITESET_NOTIFICATION || operation == WRITESET_NEXT_XID || operation == WRITESET_SEQUENCE_MOVE ||
-		operation == WRITESET_ANALYZE || operation == WRITESET_STREAM ||
-		operation == WRITESET_LARGE_OBJECT;
-}
-
-static bool
-is_check_operation(WriteSetOperation operation)
-{
-	return operation == WRITESET_TABLE_CHECK || operation == WRITESET_CHECK_RESULT || operation == WRITESET_TABLE_COMPARE;
-}
-
-static void
-perform_operation(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index,
-				  uint32 origin, bool is_origin)
-{
-	bool		was_muted;
-
-	if (operation == WRITESET_SEQUENCE)
-	{
-		row_apply_sequence(reader, table_id);
-		return;
-	}
-	if (operation == WRITESET_NAMED_SEQUENCE || operation == WRITESET_SEQUENCE_MOVE)
-	{
-		named_sequence_apply(reader, operation);
-		return;
-	}
-	if (operation == WRITESET_NEXT_XID)
-	{
-		xid_floor_apply(table_id);
-		return;
-	}
-	if (operation == WRITESET_LARGE_OBJECT)
-	{
-		apply_note_table("pg_catalog", "pg_largeobject");
-		(void) large_object_apply(reader, table_id);
-		return;
-	}
-	if (operation == WRITESET_TOKEN_OWNER)
-	{
-		token_rows_apply(reader, index);
-		return;
-	}
-	if (operation == WRITESET_ANALYZE)
-	{
-		analyze_queue_apply(reader);
-		return;
-	}
-	if (operation == WRITESET_NOTIFICATION)
-	{
-		notification_apply(reader);
-		return;
-	}
-	if (operation == WRITESET_SUBSCRIPTION)
-	{
-		subscription_progress_apply(reader, origin == state.node_id);
-		return;
-	}
-	if (operation == WRITESET_STREAM)
-	{
-		row_apply_flush();
-		stream_operation_apply(reader);
-		return;
-	}
-	if (is_row_operation(operation))
-	{
-		row_apply_change(reader, operation, table_id);
-		return;
-	}
-	row_apply_close_tables();	/* what follows may need stronger locks than an open table allows */
-	apply_name_was_taken = state.name_was_taken && !state.failed;
-
-	/* The writer's WAL does not have the rows that these change: copies, repairs, replayed scripts. */
-	was_muted = changes_set_muted(true);
-	if (is_check_operation(operation))
-		check_apply_operation(reader, operation, table_id, index, origin);
-	else if (operation == WRITESET_DEFINITIONS)
-		definition_check_apply(reader);
-	else if (operation == WRITESET_DDL || operation == WRITESET_SCHEMA || operation == WRITESET_VIEW_ROWS)
-	{
-		ForceSyncCommit();		/* as in table_apply_operation() */
-		schema_apply_operation(reader, operation, origin);
-		if (operation == WRITESET_SCHEMA)
-			analyze_queue_add_parents();
-	}
-	else
-		table_apply_operation(reader, operation, table_id, index, is_origin, origin);
-	(void) changes_set_muted(was_muted);
-}
-
-/*
- * Each operation sees the effects of those before it.  Advancing the command counter does nothing
- * after an operation that has written nothing, or has advanced the counter itself as row changes do.
- */
 static void
 perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
 {
-	perform_operation(reader, operation, table_id, index, origin, is_origin);
-	CommandCounterIncrement();
+	const Operation op = {reader, operation, table_id, index, origin, origin == state.node_id, is_origin};
+
+	apply_name_was_taken = state.name_was_taken && !state.failed;
+	operation_apply(&op);
 }
 
 /* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */
@@ -336,8 +231,7 @@ perform_pieces(const WriteSetHeader *header, uint64 index, uint32 origin)
 
 /*
  * Performs one entry with verdict APPLY.  False: it begins with a control operation, or is large, and is to have a transaction of its own, because
- * this one has performed others already.  *is_last: no other one is to follow it in this transaction.  So it is behind notifications: the server would send what two entries say alike
- * only once.
+ * this one has performed others already.  *is_last: no other one is to follow it in this transaction.
  */
 static bool
 perform_entry(uint64 index, const LogItem *item, bool *is_last)
@@ -365,11 +259,11 @@ perform_entry(uint64 index, const LogItem *item, bool *is_last)
 	while (performed && writeset_read_operation(&reader, &operation, &table_id))
 	{
 		CHECK_FOR_INTERRUPTS();
-		if (!is_row_operation(operation) && reader.changes_read == 1 && batch.applied_entries > 0)
+		if (operation_has(operation, OPERATION_CONTROL) && reader.changes_read == 1 && batch.applied_entries > 0)
 			performed = false;
 		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
 			perform(&reader, operation, table_id, index, item->origin, item->origin == state.node_id);
-		*is_last |= !is_row_operation(operation) || operation == WRITESET_NOTIFICATION;
+		*is_last |= operation_has(operation, OPERATION_ENDS_BATCH);
 	}
 	row_apply_flush();
 	MemoryContextSwitchTo(old_context);

@@ -12,6 +12,7 @@
 #include "base/util/wait.h"
 #include "log/markers/marked_commits.h"
 #include "replica/apply/lanes.h"
+#include "replica/apply/operations.h"
 #include "replica/apply/parallel_apply.h"
 #include "tables/current_entry.h"
 #include "tables/own_indexes.h"
@@ -171,34 +172,23 @@ parallel_apply_take(WriteSetReader *reader, WriteSetOperation operation, uint64 
 					uint64 index, uint32 origin)
 {
 	batch.last_index = index;
-	switch (operation)
+	if (operation_has(operation, OPERATION_ROW))
 	{
-		case WRITESET_INSERT:
-		case WRITESET_UPDATE:
-		case WRITESET_DELETE:
-			batch.changes++;
-			return batch.is_collecting && lanes_add(reader, operation, table_id, index, origin);
-
-			/* These neither read nor write tables of users, so they may pass the collected rows. */
-		case WRITESET_SEQUENCE:
-		case WRITESET_NAMED_SEQUENCE:
-		case WRITESET_SEQUENCE_MOVE:
-		case WRITESET_NEXT_XID:
-		case WRITESET_TOKEN_OWNER:
-		case WRITESET_NOTIFICATION:
-		case WRITESET_ANALYZE:
-		case WRITESET_LARGE_OBJECT:
-			batch.changes += operation == WRITESET_LARGE_OBJECT;
-			return false;
-		default:
-			if (batch.is_collecting)
-			{
-				parallel_apply_stop();
-				apply_note_entry(index, origin);
-			}
-			batch.is_irregular = true;
-			return false;
+		batch.changes++;
+		return batch.is_collecting && lanes_add(reader, operation, table_id, index, origin);
 	}
+	if (operation_has(operation, OPERATION_PASSES_ROWS))
+	{
+		batch.changes += operation == WRITESET_LARGE_OBJECT;
+		return false;
+	}
+	if (batch.is_collecting)
+	{
+		parallel_apply_stop();
+		apply_note_entry(index, origin);
+	}
+	batch.is_irregular = true;
+	return false;
 }
 
 void

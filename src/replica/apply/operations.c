@@ -1,0 +1,225 @@
+/*
+ * operations.c
+ *	  One row for each operation of a write set.  log/entries/writeset.h describes their bytes.
+ *
+ * The apply functions run in the workers that apply entries, inside a transaction.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "log/entries/notification.h"
+#include "log/entries/subscription_progress.h"
+#include "log/entries/token_rows.h"
+#include "log/markers/change_filter.h"
+#include "log/markers/stream_operations.h"
+#include "log/rows/writeset_row.h"
+#include "log/sequences/named_sequences.h"
+#include "replica/apply/operations.h"
+#include "schema/definitions/definition_check.h"
+#include "schema/dump/schema_apply.h"
+#include "tables/analyze_queue.h"
+#include "tables/apply_internal.h"
+#include "tables/large_object_apply.h"
+#include "transaction/capture/xid_floor.h"
+
+/* ---- applying ---- */
+
+static void
+apply_row(const Operation *op)
+{
+	row_apply_change(op->reader, op->kind, op->table_id);
+}
+
+static void
+apply_table(const Operation *op)
+{
+	table_apply_operation(op->reader, op->kind, op->table_id, op->index, op->has_table, op->origin);
+}
+
+static void
+apply_check(const Operation *op)
+{
+	check_apply_operation(op->reader, op->kind, op->table_id, op->index, op->origin);
+}
+
+static void
+apply_schema(const Operation *op)
+{
+	/* After a power cut, lost rows are applied again unnoticed.  A missing table would be noticed. */
+	ForceSyncCommit();
+	schema_apply_operation(op->reader, op->kind, op->origin);
+	if (op->kind == WRITESET_SCHEMA)
+		analyze_queue_add_parents();
+}
+
+static void
+apply_definitions(const Operation *op)
+{
+	definition_check_apply(op->reader);
+}
+
+static void
+apply_column_sequence(const Operation *op)
+{
+	row_apply_sequence(op->reader, op->table_id);
+}
+
+static void
+apply_named_sequence(const Operation *op)
+{
+	named_sequence_apply(op->reader, op->kind);
+}
+
+static void
+apply_large_object(const Operation *op)
+{
+	apply_note_table("pg_catalog", "pg_largeobject");
+	(void) large_object_apply(op->reader, op->table_id);
+}
+
+static void
+apply_next_xid(const Operation *op)
+{
+	xid_floor_apply(op->table_id);
+}
+
+static void
+apply_token_owner(const Operation *op)
+{
+	token_rows_apply(op->reader, op->index);
+}
+
+static void
+apply_analyze(const Operation *op)
+{
+	analyze_queue_apply(op->reader);
+}
+
+static void
+apply_notification(const Operation *op)
+{
+	notification_apply(op->reader);
+}
+
+static void
+apply_subscription(const Operation *op)
+{
+	subscription_progress_apply(op->reader, op->is_from_here);
+}
+
+static void
+apply_stream(const Operation *op)
+{
+	row_apply_flush();			/* earlier rows must precede it in the WAL */
+	stream_operation_apply(op->reader);
+}
+
+/* ---- reading past a body ---- */
+
+static void
+skip_nothing(WriteSetReader *reader)
+{
+}
+
+static void
+skip_update(WriteSetReader *reader)
+{
+	writeset_skip_row(reader);
+	writeset_skip_updated_row(reader);
+}
+
+static void
+skip_number(WriteSetReader *reader)
+{
+	(void) writeset_read_u64(reader);
+}
+
+static void
+skip_column_sequence(WriteSetReader *reader)
+{
+	(void) writeset_read_u16(reader);
+	skip_number(reader);
+}
+
+static void
+skip_two_texts(WriteSetReader *reader)
+{
+	(void) writeset_read_text(reader);
+	(void) writeset_read_text(reader);
+}
+
+/* ---- the table ---- */
+
+#define CONTROL (OPERATION_CONTROL | OPERATION_ENDS_BATCH)
+#define ROW (OPERATION_ROW | OPERATION_STREAMED)
+#define PASSES_ROWS OPERATION_PASSES_ROWS
+#define STREAMED OPERATION_STREAMED
+
+static const OperationKind kinds[128] = {
+	/* log format 2 */
+	[WRITESET_INSERT] = {apply_row, writeset_skip_row, ROW},
+	[WRITESET_UPDATE] = {apply_row, skip_update, ROW},
+	[WRITESET_DELETE] = {apply_row, writeset_skip_row, ROW},
+	[WRITESET_SEQUENCE] = {apply_column_sequence, skip_column_sequence, PASSES_ROWS | STREAMED},
+	[WRITESET_TRUNCATE] = {apply_table, NULL, CONTROL},
+	[WRITESET_TABLE_CREATE] = {apply_table, NULL, CONTROL | STREAMED},
+	[WRITESET_TABLE_ROWS] = {apply_table, NULL, CONTROL | STREAMED},
+	[WRITESET_TABLE_ACTIVATE] = {apply_table, NULL, CONTROL},
+	[WRITESET_TABLE_FORGET] = {apply_table, NULL, CONTROL},
+	[WRITESET_TABLE_CHECK] = {apply_check, NULL, CONTROL},
+	[WRITESET_CHECK_RESULT] = {apply_check, NULL, CONTROL},
+	[WRITESET_TABLE_COMPARE] = {apply_check, NULL, CONTROL},
+
+	/* log format 3 */
+	[WRITESET_DDL] = {apply_schema, NULL, CONTROL},
+	[WRITESET_SCHEMA] = {apply_schema, NULL, CONTROL},
+	[WRITESET_SKIP] = {apply_table, NULL, CONTROL},
+	[WRITESET_TYPE_LABEL] = {apply_table, NULL, CONTROL},
+	[WRITESET_NAMED_SEQUENCE] = {apply_named_sequence, NULL, PASSES_ROWS | STREAMED},
+	[WRITESET_SUBSCRIPTION] = {apply_subscription, NULL, 0},
+	[WRITESET_TOKEN_OWNER] = {apply_token_owner, skip_number, PASSES_ROWS},
+	/* PostgreSQL would deliver equal notifications of two entries in one transaction only once. */
+	[WRITESET_NOTIFICATION] = {apply_notification, skip_two_texts, PASSES_ROWS | OPERATION_ENDS_BATCH},
+
+	/* log format 4 */
+	[WRITESET_DEFINITIONS] = {apply_definitions, NULL, CONTROL},
+	[WRITESET_VIEW_ROWS] = {apply_schema, NULL, CONTROL},
+	[WRITESET_SEQUENCE_MOVE] = {apply_named_sequence, NULL, PASSES_ROWS},
+	[WRITESET_NEXT_XID] = {apply_next_xid, skip_nothing, PASSES_ROWS},
+	[WRITESET_LARGE_OBJECT] = {apply_large_object, NULL, PASSES_ROWS | STREAMED},
+	[WRITESET_ANALYZE] = {apply_analyze, skip_two_texts, PASSES_ROWS},
+	[WRITESET_STREAM] = {apply_stream, stream_operation_skip, STREAMED},
+};
+
+const OperationKind *
+operation_kind(WriteSetOperation kind)
+{
+	if ((unsigned int) kind >= lengthof(kinds) || kinds[kind].apply == NULL)
+		writeset_malformed("unknown operation");
+	return &kinds[kind];
+}
+
+void
+operation_apply(const Operation *operation)
+{
+	const OperationKind *kind = operation_kind(operation->kind);
+
+	if (kind->flags & OPERATION_CONTROL)
+	{
+		bool		was_muted;
+
+		row_apply_close_tables();	/* PostgreSQL refuses to alter a table that is open */
+		was_muted = changes_set_muted(true);
+		kind->apply(operation);
+		(void) changes_set_muted(was_muted);
+	}
+	else
+		kind->apply(operation);
+
+	/*
+	 * Each operation sees the effects of those before it.  This does nothing after an operation that
+	 * has written nothing, or has advanced the counter itself as row changes do.
+	 */
+	CommandCounterIncrement();
+}
