@@ -1,5 +1,5 @@
 # How much faster a replica applies a backlog with parallel workers than in one process.
-# Run by `make bench-apply`.
+# Run by `make bench BENCH=apply`.
 #
 #	bench_apply.pl <folder for data>
 #

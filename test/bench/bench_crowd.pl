@@ -1,4 +1,4 @@
-# What is left of the throughput when ten times as many clients come as it takes for the peak: who finds the queue of proposals full waits for his turn.  Run by `make bench-crowd`.
+# What is left of the throughput when ten times as many clients come as it takes for the peak: who finds the queue of proposals full waits for his turn.  Run by `make bench BENCH=crowd`.
 #
 #	bench_crowd.pl <folder for data>
 #

@@ -1,5 +1,5 @@
 # Does a commit cost the same in a table of ten million rows as in one of ten thousand, and how fast does a node that was away catch up?  Run by
-# `make bench-growth`.
+# `make bench BENCH=growth`.
 #
 #	bench_growth.pl <folder for data>
 #

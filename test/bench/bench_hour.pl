@@ -1,4 +1,4 @@
-# Does a commit cost the same after an hour as in the first minutes, and does memory stay?  Run by `make bench-hour`.
+# Does a commit cost the same after an hour as in the first minutes, and does memory stay?  Run by `make bench BENCH=hour`.
 #
 #	bench_hour.pl <folder for data>
 #

@@ -1,5 +1,5 @@
 # Failover under a load that the replicas cannot follow, and what one slow or frozen replica costs.
-# Run by `make bench-lag`.
+# Run by `make bench BENCH=lag`.
 #
 #	bench_lag.pl <folder for data>
 #

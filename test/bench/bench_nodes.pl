@@ -1,5 +1,5 @@
 # What it costs to write and read on any node of three: a follower beside the leader, linearizable reads beside local ones, and all three
-# nodes writing at once, to spread rows and to one hot row.  Run by `make bench-nodes`.
+# nodes writing at once, to spread rows and to one hot row.  Run by `make bench BENCH=nodes`.
 #
 #	bench_nodes.pl <folder for data>
 #

@@ -1,4 +1,4 @@
-# Settings, locks and queues beside those of etcd: three nodes of each on one machine, in turns, each through its own client.  Run by `make bench-services`.
+# Settings, locks and queues beside those of etcd: three nodes of each on one machine, in turns, each through its own client.  Run by `make bench BENCH=services`.
 #
 #	bench_services.pl <folder for data>
 #
