@@ -28,6 +28,13 @@ QuorumCluster - a pg_quorum cluster of real instances for one test
   $cluster->cleanup;                                 # done at the end of the test in any case
   done_testing();
 
+The set-up that the README recommends, and the usual assertions:
+
+  my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
+  $cluster->all_show('SELECT count(*) FROM t', 1, 'all nodes have the row');
+  $follower->refuses('a follower refuses DDL', 'CREATE TABLE u ()', '25006', qr/read-only/);
+  $cluster->switch_over($follower);
+
 With C<< namespaces => 1 >> each node lives in a network namespace of its own, and links can be cut:
 
   QuorumCluster->skip_all_without_namespaces;        # first; a clear reason, or a failure where CI demands them
@@ -388,6 +395,24 @@ sub sql
 	return $result->{rows};
 }
 
+# $node->sqlstate($sql): that of its first error, or '' if it succeeds.
+sub sqlstate
+{
+	my ($self, $sql) = @_;
+	return $self->query($sql, timeout => 60)->{sqlstate};
+}
+
+# $node->refuses($name, $sql, $sqlstate, qr/message/): two tests; returns the result of query().
+sub refuses
+{
+	my ($self, $name, $sql, $sqlstate, $message) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $result = $self->query($sql, timeout => 90);
+	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
+	like($result->{stderr}, $message, "$name: the error says why");
+	return $result;
+}
+
 # $node->status('role', 'leader_name', ...): columns of quorum.status, or an empty list if the node does not answer.
 sub status
 {
@@ -435,6 +460,8 @@ my @clusters;
 #  power_loss => 0		what the nodes write is watched, so that power_cut can lose what they have not synced
 #  install_path => ...	the server that they run, where it is not the one that is tested
 #  form => 1			create the cluster on the first and let the others join; 0: only start instances with the extension
+#  writes => 'any'		the write mode; 'leader' for single-primary mode
+#  database => 0		replicate the whole database
 #  conf => ''			more lines for postgresql.conf
 #  extension => ''		more words for CREATE EXTENSION, say, VERSION '1.0'
 sub new
@@ -449,6 +476,8 @@ sub new
 	$self->_make_hub if $self->{namespaces};
 	$self->add_instance($_, map { $_ => $options{$_} } 'conf', 'extension', 'install_path') foreach @$names;
 	$self->form if !defined $options{form} || $options{form};
+	$self->set_writes($options{writes}) if $options{writes};
+	$self->replicate_database if $options{database};
 	return $self;
 }
 
@@ -510,6 +539,32 @@ sub join_node
 		timeout => 120);
 	delete $node->{outside};
 	return;
+}
+
+sub set_writes
+{
+	my ($self, $mode) = @_;
+	$self->wait_for_leader->sql("SELECT quorum.set_writes('$mode')", timeout => 60);
+	return;
+}
+
+sub replicate_database
+{
+	my ($self) = @_;
+	$self->wait_for_newest_log_format;
+	$self->wait_for_leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+	return;
+}
+
+# A switchover to that node; returns when it accepts writes.
+sub switch_over
+{
+	my ($self, $node) = @_;
+	my $call = "SELECT quorum.transfer_leadership('" . $node->name . "')";
+	wait_until($node->name . ' to lead',
+		sub { $node->status('role') eq 'leader' || $node->query($call, timeout => 60)->{ok} }, 120);
+	wait_until($node->name . ' to accept writes', sub { $node->sql('SELECT quorum.is_writer()') eq 't' });
+	return $node;
 }
 
 # Waits until all nodes use the newest log format that this build understands.
@@ -596,6 +651,23 @@ sub wait_applied
 			120);
 	}
 	return $chosen;
+}
+
+# The answer of each awake node to a query, after all have applied what is chosen.
+sub on_each
+{
+	my ($self, $query) = @_;
+	$self->wait_applied;
+	return map { $_->sql($query, timeout => 60) } $self->awake_nodes;
+}
+
+# One test: all awake nodes give that answer.
+sub all_show
+{
+	my ($self, $query, $expected, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my @answers = $self->on_each($query);
+	return is_deeply(\@answers, [ ($expected) x (@answers || 1) ], $name);
 }
 
 # One test: every row of the table is the same on all awake nodes.
