@@ -122,6 +122,14 @@ refused('ALTER TABLE orders ADD points score',
 	qr/"value in existing rows" of table column public.orders.points is "\{1\}"/, 'a different value in old rows');
 refused('CREATE SEQUENCE counter',
 	qr/"privileges of clerk" of sequence public.counter is not set on the origin/, 'a privilege on the replica only');
+
+# Each query is a new session, so no other DDL has run in it before.
+$_->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE SCHEMA own}) foreach $n1, $n2;
+$n2->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	CREATE FUNCTION own.abs(oid) RETURNS int IMMUTABLE RETURN 0});
+$n1->sql('CREATE FUNCTION public.abs(oid) RETURNS int IMMUTABLE RETURN 1');
+refused('SET search_path = own, public; CREATE INDEX CONCURRENTLY first_ddl ON orders (abs(id::oid))',
+	qr/definition of index public.first_ddl differs/, "CREATE INDEX CONCURRENTLY as a session's first DDL");
 is(differences($n1), $old_differences, 'the refused statements have left nothing');
 
 is($n1->query(q{BEGIN; ALTER TYPE mood RENAME VALUE 'low' TO 'lower'; ALTER TYPE mood ADD VALUE 'low'; COMMIT})->{stderr},
