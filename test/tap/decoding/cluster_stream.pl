@@ -194,7 +194,7 @@ sub refusal
 }
 like(refusal(reader($n1), 'pg_quorum_anchor'), qr/^42939 cannot read/, 'the anchor cannot be read');
 like(refusal(reader($n1), 'on_writer', undef, 'only-local' => 'on'), qr/^0A000 .*by their origin/, 'origins cannot be filtered');
-like(refusal(reader($n1, options => '-c quorum.commit_timeout=100'), 'on_writer', '40000001/0'),
+like(refusal(reader($n1, options => '-c quorum.commit_timeout=100'), 'on_writer', '40200000/0'),
 	qr/^55000 .*beyond the end of this node's log/, 'a position that the log has not reached is an error');
 $reader = reader($n1);
 $reader->query(q{SET dynamic_library_path = '$libdir'});
