@@ -16,6 +16,7 @@
 
 /* CPU time that the worker and the session may lose in a window: about what polling gains. */
 #define MOST_LOST_US 25000
+
 #define SHORTEST_REST_US 100000
 #define REST_GROWTH 4
 #define LONGEST_REST_US 6400000

@@ -29,6 +29,7 @@
 
 /* Exceeded by at most one proposal; limits how long the worker is silent while it journals them. */
 #define PROPOSED_BYTES_PER_TURN (1024 * 1024)
+
 #define GATHER_US 1000			/* longest time to collect the next batch */
 #define CROWD 12				/* this many committing transactions wait for each other */
 #define SHORT_ROUND_US 2000		/* but only this long after the last batch */

@@ -44,6 +44,7 @@ typedef struct Listener
 
 	/* Round-trip time, or 0 if unknown; follows the recent minimum, since busy nodes reply late. */
 	int64		distance_us;
+
 	TimestampTz silent_since;	/* 0 while it replies */
 } Listener;
 

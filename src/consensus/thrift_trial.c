@@ -11,12 +11,14 @@
 
 /* The period of a container's CPU quota, so that each window includes one throttling pause. */
 #define WINDOW_US 100000
+
 #define FEW_COMMITS 16			/* with no more per window, there is nothing to save or measure */
 
 /*
  * When CPUs are scarce, the saved work speeds up everything else more than the wait for the quorum.
  */
 #define THRIFT_ALLOWANCE 1.1
+
 #define LARGEST_BALANCE 4
 #define REST_WINDOWS 50			/* between pairs, while the current method keeps winning */
 

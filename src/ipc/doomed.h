@@ -31,6 +31,7 @@ typedef struct DoomedTransaction
 
 	/* "(id)=(7)" of the row whose lock is needed; empty if none or unknown. */
 	char		key[DOOMED_KEY_LENGTH];
+
 	int64		doomed_at;		/* monotonic_us() */
 	int64		signal_at;		/* earliest time for the next signal */
 } DoomedTransaction;

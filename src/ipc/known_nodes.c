@@ -39,6 +39,7 @@ typedef struct KnownNodes
 	 * login.
 	 */
 	volatile int leader_priority;
+
 	volatile bool is_joining;	/* this node; survives a restart of the consensus worker */
 	pg_atomic_uint64 awaited_index; /* written under the lock */
 	ConditionVariable report_came;

@@ -76,6 +76,7 @@ typedef struct NodeReport
 
 	/* Open transactions are applied up to this chunk; 0: none, or extension 1.1. */
 	uint64		streamed_index;
+
 	uint32		blocked_by;		/* PID of the process that blocks apply, or 0 */
 	uint32		journal_sync_us;	/* recent duration of a journal sync; 0 if unknown */
 	uint64		journal_syncs;	/* number of syncs since the server started */
@@ -106,6 +107,7 @@ extern void report_frame_begin(ReportWriter *writer, uint8 *buffer, size_t capac
 
 /* Returns false, and omits the report, if it does not fit. */
 extern bool report_frame_add(ReportWriter *writer, const NodeReport *report, uint32 age_ms);
+
 extern size_t report_frame_end(ReportWriter *writer);
 
 /* ---- reading ---- */

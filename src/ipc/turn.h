@@ -107,6 +107,7 @@ typedef struct LocalCommit
 {
 	/* Invalid if no backend commits it; frozen if it was committed before startup. */
 	TransactionId xid;
+
 	bool		in_doubt;		/* it has raised an error, and may have aborted */
 } LocalCommit;
 

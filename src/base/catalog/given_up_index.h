@@ -1,12 +1,18 @@
 /*
  * given_up_index.h
- *	  A unique index of a replicated table, or one of an exclusion constraint, that could not take an agreed row here, because a function that it calls is another one than on the other nodes.
+ *	  Indexes of replicated tables that are valid in the cluster, but invalid on this node.
  *
- * Without it this node would propose rows that the others refuse, so the table takes no writes here until REINDEX has built it anew.  How it is known from the remains of
- * CREATE INDEX CONCURRENTLY: those never have indcheckxmin, which means nothing of an index that is not valid.
+ * A unique or exclusion index is marked invalid ("given up") if it rejects a committed row here,
+ * because a function that it calls differs from that on the other nodes.  Without the index, this
+ * node would propose rows that the others reject, so the table accepts no writes here until REINDEX
+ * has rebuilt it.  Such an index has indcheckxmin set, which otherwise means nothing for an invalid
+ * index.  That distinguishes it from the leftovers of CREATE INDEX CONCURRENTLY, which never have
+ * the flag.
  *
- * A plain index with indcheckxmin that is neither valid nor ready is to be built beside the log (tables/index_builder.h); so is a unique one that calls no function of
- * users, for that is never given up.  Until then the table takes no writes here, either.
+ * The same flags on a non-unique index mean that it is waiting to be built in the background
+ * (tables/index_builder.h).  So do those on a unique index that calls no user-defined function,
+ * since such an index is never given up.  Until it is built, the table accepts no writes here
+ * either.
  *
  * Process: any with a database connection.
  */
@@ -38,10 +44,13 @@ unique_index_is_given_up(const FormData_pg_index *index)
 	return (index->indisunique || index->indisexclusion) && index_awaits_rebuild(index);
 }
 
-/* Is it to be built beside the log? */
+/* Is the index waiting to be built in the background? */
 extern bool index_is_unbuilt(Relation index);
 
-/* Has the table a valid one that is the same?  So it is, for a moment or after a crash, with what REINDEX CONCURRENTLY has replaced. */
+/*
+ * Does the table have a valid index with the same definition?  That is the case for an index that
+ * REINDEX CONCURRENTLY has replaced, briefly or after a crash.
+ */
 extern bool index_is_replaced(Relation table, Relation index);
 
 #endif							/* QUORUM_GIVEN_UP_INDEX_H */

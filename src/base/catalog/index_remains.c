@@ -2,7 +2,9 @@
  * index_remains.c
  *	  See index_remains.h.
  *
- * They are known by the names that the server gives them.  Locks: ACCESS SHARE on pg_index; relies on those that the caller holds on the tables.
+ * Leftover indexes are recognized by the names that PostgreSQL gives them.
+ *
+ * Locks: ACCESS SHARE on pg_index.  Relies on the caller's locks on the tables.
  */
 #include "postgres.h"
 
@@ -21,26 +23,31 @@
 #include "base/catalog/index_remains.h"
 #include "base/catalog/replicated_schemas.h"
 
-#define SUFFIX_LENGTH 6			/* of both */
+#define SUFFIX_LENGTH 6			/* of "_ccnew" and "_ccold" */
 
 bool
 is_name_of_remains(const char *name)
 {
 	size_t		length = strlen(name);
 
+	/* PostgreSQL may have appended a number to make the name unique. */
 	while (length > 0 && name[length - 1] >= '0' && name[length - 1] <= '9')
 		length--;
-	return length > SUFFIX_LENGTH && (strncmp(name + length - SUFFIX_LENGTH, "_ccnew", SUFFIX_LENGTH) == 0 || strncmp(name + length - SUFFIX_LENGTH, "_ccold", SUFFIX_LENGTH) == 0);
+	return length > SUFFIX_LENGTH &&
+		(strncmp(name + length - SUFFIX_LENGTH, "_ccnew", SUFFIX_LENGTH) == 0 ||
+		 strncmp(name + length - SUFFIX_LENGTH, "_ccold", SUFFIX_LENGTH) == 0);
 }
 
-/* NULL: it is none. */
+/* Returns NULL if the index is not a leftover. */
 static IndexRemains *
-look_at(const FormData_pg_index *index)
+describe_remains(const FormData_pg_index *index)
 {
 	char	   *name = index->indisvalid ? NULL : get_rel_name(index->indexrelid);
 	IndexRemains *remains;
 
-	if (name == NULL || !is_name_of_remains(name) || get_rel_relkind(index->indexrelid) != RELKIND_INDEX || !relation_has_replicated_schema(index->indrelid))
+	if (name == NULL || !is_name_of_remains(name) ||
+		get_rel_relkind(index->indexrelid) != RELKIND_INDEX ||
+		!relation_has_replicated_schema(index->indrelid))
 		return NULL;
 	remains = palloc0(sizeof(IndexRemains));
 	remains->index = index->indexrelid;
@@ -59,7 +66,7 @@ list_remains(ScanKey table)
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
-		IndexRemains *found = look_at((Form_pg_index) GETSTRUCT(tuple));
+		IndexRemains *found = describe_remains((Form_pg_index) GETSTRUCT(tuple));
 
 		if (found != NULL)
 			remains = lappend(remains, found);

@@ -1,11 +1,14 @@
 /*
  * index_remains.h
- *	  Invalid indexes that REINDEX CONCURRENTLY has left, since it was ended: the one that it was making, or has replaced.  Only those of replicated schemas.
+ *	  Invalid indexes in replicated schemas that an interrupted REINDEX CONCURRENTLY has left
+ *	  behind: either the new index or the one that it replaced.
  *
- * Whatever gives a table new files builds all its indexes, those included, and calls them valid.  A unique one would then refuse agreed rows once the index that it was made for
- * is dropped.  So who does that here looks before, and drops afterwards what has become valid.
+ * Any command that rewrites a table rebuilds all its indexes, including these, and marks them
+ * valid.  A unique one would then reject committed rows after the index that it duplicates is
+ * dropped.  So code that rewrites a table lists the leftovers first, and afterwards drops those
+ * that have become valid.
  *
- * Process: those that perform entries, and the index builder; in a transaction.
+ * Process: those that apply entries, and the index builder; inside a transaction.
  */
 #ifndef QUORUM_INDEX_REMAINS_H
 #define QUORUM_INDEX_REMAINS_H
@@ -14,7 +17,7 @@
 
 #include "nodes/pg_list.h"
 
-/* ALTER TABLE may make it anew, under the same name. */
+/* The name is kept because ALTER TABLE may recreate the index with a new OID. */
 typedef struct IndexRemains
 {
 	Oid			index;
@@ -26,10 +29,13 @@ extern List *index_remains(void);	/* of IndexRemains */
 extern List *index_remains_of(Oid table);
 extern bool is_name_of_remains(const char *name);
 
-/* Of those, the ones that are valid by now.  The transaction has their tables for itself, as it has built them. */
+/*
+ * Drops the listed indexes that have become valid.  The transaction that rebuilt them holds
+ * exclusive locks on their tables.
+ */
 extern void index_remains_drop_rebuilt(List *remains);
 
-/* Its table must be the transaction's own. */
+/* The transaction must hold an exclusive lock on the index's table. */
 extern void index_remains_drop(Oid index);
 
 #endif							/* QUORUM_INDEX_REMAINS_H */

@@ -29,12 +29,16 @@
 
 #define LABEL "local"
 
-/* For scripts of pg_dump alone: what the other nodes have must not be taken for this node's own. */
+/*
+ * Only scripts from pg_dump set this label explicitly.  A replicated table must never be labeled as
+ * local.
+ */
 static void
 check_label(const ObjectAddress *object, const char *label)
 {
 	if (superuser() && label != NULL && strcmp(label, LABEL) == 0 &&
-		(IsBinaryUpgrade || object->classId != RelationRelationId || replicated_table_by_relid(object->objectId) == NULL))
+		(IsBinaryUpgrade || object->classId != RelationRelationId ||
+		 replicated_table_by_relid(object->objectId) == NULL))
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -46,7 +50,8 @@ check_label(const ObjectAddress *object, const char *label)
 static void
 check_cluster_label(const ObjectAddress *object, const char *label)
 {
-	Oid			relid = object->classId == RelationRelationId && object->objectSubId == 0 ? object->objectId : InvalidOid;
+	Oid			relid = object->classId == RelationRelationId && object->objectSubId == 0 ?
+		object->objectId : InvalidOid;
 	char		kind = get_rel_relkind(relid);
 
 	if (IsBinaryUpgrade)
@@ -57,7 +62,8 @@ check_cluster_label(const ObjectAddress *object, const char *label)
 				 errmsg("pg_quorum sets its security labels itself"),
 				 errhint("To keep the rows of a table on each node, call quorum.keep_rows_local().")));
 	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE) || relid < FirstNormalObjectId ||
-		get_rel_persistence(relid) == RELPERSISTENCE_TEMP || get_rel_namespace(relid) == get_namespace_oid("quorum", true))
+		get_rel_persistence(relid) == RELPERSISTENCE_TEMP ||
+		get_rel_namespace(relid) == get_namespace_oid("quorum", true))
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("%s cannot keep its rows local", getObjectDescription(object, false)),

@@ -1,8 +1,11 @@
 /*
  * local_objects.h
- *	  Which tables, views, sequences, indexes and schemas stay on this node, though they are where everything is replicated: made with quorum.ddl = 'local'.
+ *	  Tracks the tables, views, sequences, indexes and schemas that were created with quorum.ddl =
+ *	  'local', and so stay on this node even in a replicated schema or database.
  *
- * Process: any with a database connection, inside a transaction.  A security label says so: it goes with the object, and no other node ever gets it.
+ * A security label marks them.  It is dropped with the object, and is never replicated.
+ *
+ * Process: any with a database connection, inside a transaction.
  */
 #ifndef QUORUM_LOCAL_OBJECTS_H
 #define QUORUM_LOCAL_OBJECTS_H
@@ -33,7 +36,7 @@ extern bool table_keeps_rows_local(Oid relid);
 
 extern bool relation_has_cluster_label(Oid relid, const char *label);
 
-/* Oid, palloc'd. */
+/* These return palloc'd lists of OIDs. */
 extern List *local_schemas(void);
 extern List *tables_with_local_rows(void);
 

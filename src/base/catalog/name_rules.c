@@ -1,6 +1,8 @@
 /*
  * name_rules.c
- *	  Who may use which names of the coordination services; see the header.  Locks: ACCESS SHARE on the table of rules.
+ *	  Access rules for the names of the coordination services; see name_rules.h.
+ *
+ * Locks: ACCESS SHARE on the table of rules.
  */
 #include "postgres.h"
 
@@ -56,7 +58,7 @@ name_rules_read(void)
 	return rules;
 }
 
-/* -1: none. */
+/* Returns the length of the longest prefix that matches the name, or -1 if none does. */
 static int
 length_of_longest(List *rules, const char *name)
 {

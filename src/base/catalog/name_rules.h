@@ -1,8 +1,9 @@
 /*
  * name_rules.h
- *	  Who may use which names of the coordination services: quorum.reserve_names().
+ *	  Access rules for the names of the coordination services: quorum.reserve_names().
  *
- * Of all prefixes with a rule that a name begins with, the longest decides: the name is for members of its roles.  Without a rule it is for everybody who may call the functions.
+ * The longest reserved prefix of a name decides: only members of that prefix's roles may use the
+ * name.  A name without a reserved prefix is open to every role that may call the functions.
  *
  * Process: any with a database connection, inside a transaction.
  */
@@ -13,10 +14,10 @@
 
 #include "nodes/pg_list.h"
 
-/* As they are committed now; palloc'd. */
+/* Returns the latest committed rules, in a palloc'd list. */
 extern List *name_rules_read(void);
 
-/* Is there a rule for it? */
+/* Does any rule cover the name? */
 extern bool name_is_reserved(List *rules, const char *name);
 
 extern bool name_may_be_used(List *rules, const char *name, Oid role);

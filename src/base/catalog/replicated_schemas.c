@@ -1,8 +1,9 @@
 /*
  * replicated_schemas.c
- *	  Which schemas are replicated as a whole; see the header.
+ *	  Caches which schemas are replicated as a whole; see replicated_schemas.h.
  *
- * The list is short and changes rarely: it is read anew when the table, or the name of any schema, may have changed.
+ * The list is short and rarely changes, so it is simply reloaded whenever the table or the name of
+ * any schema may have changed.
  *
  * Locks: AccessShareLock on quorum.replicated_schema while it is read.
  */
@@ -36,16 +37,16 @@
 #include "base/util/relcache_callbacks.h"
 
 #define NAME_ATTRIBUTE 1
-#define TURN_OBJECT 1			/* of quorum.replicated_schema: a lock of its own */
+#define TURN_OBJECT 1			/* sub-ID of a separate lock on quorum.replicated_schema */
 
-static List *schemas = NIL;		/* Oid, in TopMemoryContext */
-static bool has_database = false;	/* then these are all but those */
-static List *own_schemas = NIL; /* Oid, in TopMemoryContext: of this node alone */
+static List *schemas = NIL;		/* OIDs, in TopMemoryContext */
+static bool has_database = false;	/* all schemas but the local ones are replicated */
+static List *local_schema_oids = NIL; /* OIDs of local schemas, in TopMemoryContext */
 static bool has_complete_capture = false;
 static bool has_lost_database = false;
 static bool is_assumed = false;
 static bool are_listed = false;
-static Oid	listed_relid = InvalidOid;	/* InvalidOid: there is no such table, so far */
+static Oid	listed_relid = InvalidOid;	/* InvalidOid if the table does not exist yet */
 
 static Oid
 find_relation(void)
@@ -88,7 +89,9 @@ static void
 read_list(void)
 {
 	Relation	relation = table_open(listed_relid, AccessShareLock);
-	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(listed_relid));	/* fresh, and not the transaction's own */
+
+	/* A fresh snapshot, not the transaction's. */
+	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(listed_relid));
 	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
 	HeapTuple	tuple;
 
@@ -100,12 +103,12 @@ read_list(void)
 }
 
 static void
-read_own_schemas(void)
+read_local_schemas(void)
 {
 	List	   *found = local_schemas();
 	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
 
-	own_schemas = list_copy(found);
+	local_schema_oids = list_copy(found);
 	MemoryContextSwitchTo(old_context);
 }
 
@@ -123,10 +126,10 @@ ensure_listed(void)
 		is_registered = true;
 	}
 	list_free(schemas);
-	list_free(own_schemas);
-	schemas = own_schemas = NIL;
+	list_free(local_schema_oids);
+	schemas = local_schema_oids = NIL;
 	has_database = has_complete_capture = has_lost_database = false;
-	are_listed = true;			/* an invalidation meanwhile makes it false again */
+	are_listed = true;			/* an invalidation during the load resets it */
 	listed_relid = find_relation();
 	if (!OidIsValid(listed_relid))
 		return;
@@ -135,7 +138,7 @@ ensure_listed(void)
 		read_list();
 		has_database |= is_assumed;
 		if (has_database)
-			read_own_schemas();
+			read_local_schemas();
 		if (is_assumed || relation_has_cluster_label(listed_relid, COMPLETE_LABEL))
 		{
 			has_complete_capture = has_database;
@@ -205,24 +208,28 @@ database_capture_set_complete(bool is_complete)
 	replicated_schemas_invalidate();
 }
 
-/* Neither the server's, nor the extension's, nor a session's. */
+/* Excludes system schemas, the extension's schema and temporary schemas. */
 static bool
-is_of_users(Oid schema)
+is_user_schema(Oid schema)
 {
-	return schema == PG_PUBLIC_NAMESPACE || (schema >= FirstNormalObjectId && schema != get_namespace_oid("quorum", true) && !isAnyTempNamespace(schema));
+	return schema == PG_PUBLIC_NAMESPACE ||
+		(schema >= FirstNormalObjectId && schema != get_namespace_oid("quorum", true) &&
+		 !isAnyTempNamespace(schema));
 }
 
 bool
 schema_is_replicated(Oid schema)
 {
 	ensure_listed();
-	return list_member_oid(schemas, schema) || (has_database && is_of_users(schema) && !list_member_oid(own_schemas, schema));
+	return list_member_oid(schemas, schema) ||
+		(has_database && is_user_schema(schema) && !list_member_oid(local_schema_oids, schema));
 }
 
 bool
 relation_has_replicated_schema(Oid relid)
 {
-	return replicated_schemas_exist() && schema_is_replicated(get_rel_namespace(relid)) && !object_is_local(RelationRelationId, relid);
+	return replicated_schemas_exist() && schema_is_replicated(get_rel_namespace(relid)) &&
+		!object_is_local(RelationRelationId, relid);
 }
 
 bool

@@ -1,9 +1,12 @@
 /*
  * replicated_schemas.h
- *	  Which schemas are replicated as a whole (schema/): a cache of quorum.replicated_schema in each process.
+ *	  A per-process cache of quorum.replicated_schema, which lists the schemas that are replicated
+ *	  as a whole (schema/).
  *
- * Process: any with a database connection, inside a transaction.  In a database whose extension is older than 1.1, and in one where nobody has called
- * quorum.replicate_schema() or quorum.replicate_database(), there is none.
+ * The list is empty if the extension is older than 1.1, or if neither quorum.replicate_schema() nor
+ * quorum.replicate_database() has been called.
+ *
+ * Process: any with a database connection, inside a transaction.
  */
 #ifndef QUORUM_REPLICATED_SCHEMAS_H
 #define QUORUM_REPLICATED_SCHEMAS_H
@@ -15,7 +18,10 @@
 extern bool replicated_schemas_exist(void);
 extern bool schema_is_replicated(Oid schema);
 
-/* All schemas that there are and will be, and what belongs to none: quorum.replicate_database().  It stands in the table under an empty name. */
+/*
+ * Has quorum.replicate_database() been called?  That covers all present and future schemas, and
+ * objects outside any schema.  It is stored as a row with an empty name.
+ */
 extern bool database_is_replicated(void);
 
 /*
@@ -32,7 +38,7 @@ extern bool database_capture_is_complete(void);
  */
 extern bool database_list_looks_lost(void);
 
-/* Would quorum.replicate_database() make it true, if it were called on this node now? */
+/* Would quorum.replicate_database() enable complete capture, if called on this node now? */
 extern bool database_capture_can_be_complete(void);
 
 /*
@@ -41,21 +47,25 @@ extern bool database_capture_can_be_complete(void);
  */
 extern void replicated_schemas_assume_database(bool assumes);
 
-/* Changes only this node, and writes pg_seclabel.  The caller tells the other nodes. */
+/* Writes the label to this node's pg_seclabel only.  The caller replicates the change. */
 extern void database_capture_set_complete(bool is_complete);
 
-/* Is it in such a schema, and not made for this node alone?  Then its definition travels, and the rules for tables that were replicated one by one are not for it. */
+/*
+ * Is the relation in a replicated schema, and not local?  If so, its definition is replicated, and
+ * the rules for individually replicated tables do not apply.
+ */
 extern bool relation_has_replicated_schema(Oid relid);
 
 /*
- * Who changes the schema holds ROW EXCLUSIVE of quorum.replicated_schema to the end of his transaction; SHARE ROW EXCLUSIVE keeps all of them out.  False: there is
- * no such table.
+ * Locks quorum.replicated_schema; returns false if that does not exist.  A transaction with DDL
+ * holds ROW EXCLUSIVE until it ends, so SHARE ROW EXCLUSIVE blocks all DDL.
  */
 extern bool replicated_schemas_lock(LOCKMODE mode);
 
 /*
- * Where each node writes, one at a time changes the schema.  Its own sessions hold that lock ROW EXCLUSIVE, to the end of the transaction whatever becomes of savepoints; the sessions
- * that others have here for their changes hold it SHARE.
+ * Takes the lock that lets only one node at a time run DDL in multi-primary mode.  This node's
+ * sessions take it in ROW EXCLUSIVE mode, and sessions that other nodes open here for their DDL in
+ * SHARE mode.  It is held until the transaction ends, even after a rollback to a savepoint.
  */
 extern void replicated_schemas_take_turn(LOCKMODE mode);
 

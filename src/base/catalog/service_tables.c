@@ -22,7 +22,7 @@ const char *const service_table_names[SERVICE_TABLE_COUNT] = {
 	[SERVICE_NODE_SLOT] = "node_slot",
 };
 
-/* Asked for each row that is written: the name first, which tells nearly always. */
+/* Called for every written row, so it first compares the name, which nearly always decides. */
 ServiceTable
 service_table_of(Relation relation)
 {
@@ -30,7 +30,8 @@ service_table_of(Relation relation)
 
 	for (int i = 0; i < SERVICE_TABLE_COUNT; i++)
 		if (strcmp(name, service_table_names[i]) == 0)
-			return RelationGetNamespace(relation) == get_namespace_oid("quorum", true) ? (ServiceTable) i : SERVICE_TABLE_COUNT;
+			return RelationGetNamespace(relation) == get_namespace_oid("quorum", true) ?
+				(ServiceTable) i : SERVICE_TABLE_COUNT;
 	return SERVICE_TABLE_COUNT;
 }
 

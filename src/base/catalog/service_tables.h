@@ -1,6 +1,7 @@
 /*
  * service_tables.h
- *	  The tables of the coordination services (docs/COORDINATION.md).  They belong to the extension, and are replicated like any others once somebody uses the services.
+ *	  The tables of the coordination services (docs/COORDINATION.md).  They belong to the extension,
+ *	  and are replicated like any others from the first use of the services.
  *
  * Process: any with a database connection, inside a transaction.
  */
@@ -14,16 +15,16 @@
 typedef enum ServiceTable
 {
 	SERVICE_LEASE,				/* locks */
-	SERVICE_KEEPER,				/* which nodes keep locks of their sessions */
+	SERVICE_KEEPER,				/* nodes that renew their sessions' locks */
 	SERVICE_MESSAGE,
 	SERVICE_SETTING,
-	SERVICE_RULE,				/* who may use which names */
-	SERVICE_TOKEN,				/* what became of transactions with a token (log/entries/token_rows.h) */
+	SERVICE_RULE,				/* access rules for names */
+	SERVICE_TOKEN,				/* outcomes of idempotency keys (log/entries/token_rows.h) */
 
 	/* These come with extension 1.2.  Each is replicated when its own feature is first used. */
 	SERVICE_SLOT,				/* cluster slots (cdc/slots/slot_catalog.h) */
 	SERVICE_NODE_SLOT,
-	SERVICE_TABLE_COUNT			/* none of them */
+	SERVICE_TABLE_COUNT			/* also means "not a service table" */
 } ServiceTable;
 
 /* The first ones, which the services worker replicates together. */
@@ -33,7 +34,7 @@ extern const char *const service_table_names[SERVICE_TABLE_COUNT];	/* in the sch
 
 extern ServiceTable service_table_of(Relation relation);
 
-/* InvalidOid: the extension is of an earlier version here. */
+/* Returns InvalidOid if this node's version of the extension lacks the table. */
 extern Oid	service_table_relid(ServiceTable table);
 
 extern bool service_table_is_replicated(ServiceTable table);
@@ -47,8 +48,8 @@ typedef enum LeaseColumn
 {
 	LEASE_NAME = 1,
 	LEASE_TOKEN,
-	LEASE_RENEWED,				/* place in the log, by which its age is known */
-	LEASE_TTL_MS,				/* NULL: as long as the session below lives */
+	LEASE_RENEWED,				/* the log index from which its age is measured */
+	LEASE_TTL_MS,				/* NULL: held for the life of the session below */
 	LEASE_DATA,
 	LEASE_NODE_ID,
 	LEASE_SERVER_START,

@@ -1,6 +1,7 @@
 /*
  * link_report.h
- *	  What this node tells of its link to another member: in quorum.nodes, and by a line in the server log whenever the state changes.
+ *	  The state of this node's link to another member, as shown in quorum.nodes.  Each change of
+ *	  state is also logged.
  */
 #ifndef QUORUM_LINK_REPORT_H
 #define QUORUM_LINK_REPORT_H
@@ -13,20 +14,25 @@
 
 typedef enum LinkState
 {
-	LINK_NONE = 0,				/* to this node itself, or the worker does not run */
-	LINK_CONNECTING,			/* the first attempt is under way */
+	LINK_NONE = 0,				/* this node itself, or the worker is not running */
+	LINK_CONNECTING,			/* the first attempt is in progress */
 	LINK_UP,
-	LINK_DOWN,					/* tried again and again */
-	LINK_REFUSED				/* the other server does not let this node in, and somebody has to see to that; tried now and then */
+	LINK_DOWN,					/* retried continually */
+
+	/* The other server refuses this node, which needs an administrator; retried occasionally. */
+	LINK_REFUSED
 } LinkState;
 
 typedef struct LinkReport
 {
 	LinkState	state;
-	bool		is_ordinary;	/* UP: it has taken an ordinary connection slot, not a walsender's */
-	bool		node_has_stopped;	/* DOWN: the server answers, but its node takes no part, and `error` is what it says of that */
-	TimestampTz since;			/* the state is this */
-	char		error[LINK_ERROR_BYTES];	/* of the last attempt, or what ended the link; empty: none */
+	bool		is_ordinary;	/* UP: uses an ordinary connection slot, not a walsender's */
+
+	/* DOWN: the server responds, but its node is stopped; `error` has its reason. */
+	bool		node_has_stopped;
+
+	TimestampTz since;			/* when this state began */
+	char		error[LINK_ERROR_BYTES];	/* why the last attempt or the link failed, or empty */
 } LinkReport;
 
 #endif							/* QUORUM_LINK_REPORT_H */

@@ -1,6 +1,7 @@
 /*
  * log_format.c
- *	  The log format in force, for all processes.  The consensus worker publishes it with the members (members.c).
+ *	  The current log format, for all processes.  The consensus worker publishes it together with
+ *	  the members (members.c).
  */
 #include "postgres.h"
 

@@ -1,8 +1,10 @@
 /*
  * moved_address.c
- *	  The file of members' addresses that no log could agree on (moved_address.h).
+ *	  Reads and writes the file of member addresses that are not in the log yet; see
+ *	  moved_address.h.
  *
- * Bytes, big endian: u32 magic, u8 version, u8 count; per address u32 node id, u16 length and old conninfo, u16 length and conninfo; u32 CRC32C of all before it.
+ * Format, big-endian: u32 magic, u8 version, u8 count; for each address u32 node ID, u16 length and
+ * old conninfo, u16 length and new conninfo; then a u32 CRC32C of all preceding bytes.
  *
  * Process: consensus worker.  Locks: none.
  */
@@ -26,7 +28,8 @@
 #define CRC_BYTES 4
 #define MOST_BYTES (HEAD_BYTES + QUORUM_MAX_MOVED * (8 + 2 * QUORUM_MAX_ADDRESS) + CRC_BYTES)
 
-StaticAssertDecl(QUORUM_MAX_MOVED == QUORUM_MAX_MEMBERS && QUORUM_MAX_ADDRESS == QUORUM_MAX_CONNINFO, "one address for each member");
+StaticAssertDecl(QUORUM_MAX_MOVED == QUORUM_MAX_MEMBERS &&
+				 QUORUM_MAX_ADDRESS == QUORUM_MAX_CONNINFO, "one address for each member");
 
 static void
 put_text(StringInfo bytes, const char *text)
@@ -61,7 +64,7 @@ moved_addresses_write(const MovedAddress *addresses, int count)
 	pfree(bytes.data);
 }
 
-/* False: there are not so many bytes, or it is too long. */
+/* Returns false if the text is truncated, too long, or contains a zero byte. */
 static bool
 take_text(const uint8 **at, const uint8 *end, char *text)
 {
@@ -85,7 +88,8 @@ decode(const uint8 *bytes, Size length, MovedAddress *addresses, int *count)
 	const uint8 *at = bytes + HEAD_BYTES;
 	const uint8 *end = bytes + length - CRC_BYTES;
 
-	if (length < HEAD_BYTES + CRC_BYTES || get_uint32(end) != crc_of(bytes, length - CRC_BYTES) || get_uint32(bytes) != MOVED_MAGIC ||
+	if (length < HEAD_BYTES + CRC_BYTES || get_uint32(end) != crc_of(bytes, length - CRC_BYTES) ||
+		get_uint32(bytes) != MOVED_MAGIC ||
 		bytes[4] != MOVED_VERSION || bytes[5] > QUORUM_MAX_MOVED)
 		return false;
 	*count = bytes[5];

@@ -1,8 +1,10 @@
 /*
  * moved_address.h
- *	  Where members are that have moved while there was no quorum to agree on it.  File `moved_addresses` beside the identity.
+ *	  The addresses of members that moved while there was no quorum to agree on the change.  They
+ *	  are kept in the file `moved_addresses`, next to the identity file.
  *
- * Only links go by it; who is a member, and who votes, is the log's business as ever.  The next leader puts the addresses into the configuration.
+ * Only links use them; the log alone still determines members and voters.  The next leader puts the
+ * addresses into the configuration.
  */
 #ifndef QUORUM_MOVED_ADDRESS_H
 #define QUORUM_MOVED_ADDRESS_H
@@ -12,7 +14,7 @@
 #define QUORUM_MAX_MOVED 16			/* equals QUORUM_MAX_MEMBERS */
 #define QUORUM_MAX_ADDRESS 1024		/* equals QUORUM_MAX_CONNINFO */
 
-/* Counts as long as the configuration in force has the old one. */
+/* Applies as long as the current configuration has old_conninfo. */
 typedef struct MovedAddress
 {
 	uint32		node_id;		/* 0: none */
@@ -20,10 +22,13 @@ typedef struct MovedAddress
 	char		conninfo[QUORUM_MAX_ADDRESS];
 } MovedAddress;
 
-/* Durable when it returns; none: removes the file.  The consensus worker alone writes it. */
+/* Writes the file durably, or removes it if count is 0.  Only the consensus worker calls this. */
 extern void moved_addresses_write(const MovedAddress *addresses, int count);
 
-/* To an array of QUORUM_MAX_MOVED; returns how many.  A damaged file is told in the server log, and taken for none. */
+/*
+ * Fills an array of QUORUM_MAX_MOVED, and returns the count.  A damaged file is logged and treated
+ * as empty.
+ */
 extern int	moved_addresses_read(MovedAddress *addresses);
 
 #endif							/* QUORUM_MOVED_ADDRESS_H */

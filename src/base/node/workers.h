@@ -1,7 +1,9 @@
 /*
  * workers.h
- *	  What all background workers have in common, and which of them have come to life.  PostgreSQL drops those for which max_worker_processes leaves no room, and says so in the server
- *	  log alone; the node looks well without them until it needs one.
+ *	  Code common to all background workers, and tracking of which have started.
+ *
+ * PostgreSQL does not start workers for which max_worker_processes leaves no room, and reports that
+ * only in the server log.  The node would look healthy until it needed one of them.
  */
 #ifndef QUORUM_WORKERS_H
 #define QUORUM_WORKERS_H
@@ -25,32 +27,44 @@ typedef enum QuorumWorker
 
 extern const char *const worker_names[WORKER_COUNT];
 
-/* To be registered: it connects to the database, and starts again so many seconds after a failure. */
+/*
+ * Describes a worker that connects to the database, and restarts restart_seconds after a failure.
+ */
 extern void worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds);
 
-/* Connects to the database.  No default of the server, the database or the role changes what the worker's statements do. */
+/*
+ * Connects to the database, and overrides the defaults of the server, database and role that could
+ * affect the worker's statements.
+ */
 extern void worker_connect(void);
 
 /*
- * For one that writes tables, between its transactions: tells the server's statistics, by which autovacuum goes.  Takes the time for which the caller is about to
- * sleep (-1: no limit), and returns a shorter one if something is left to tell.
+ * Flushes the statistics that autovacuum relies on.  A worker that writes tables calls this between
+ * transactions.  Takes the time that the caller intends to sleep (-1 for no limit), and returns a
+ * shorter one if statistics are still pending.
  */
 extern long worker_report_statistics(long sleep_ms);
 
-/* By each worker that is started with the server, first of all. */
+/* Each worker that starts with the server calls this first. */
 extern void worker_note_started(QuorumWorker number);
 
-/* Has the postmaster start those that have ended.  The consensus worker and the compactor both call it about this often, as either may be the one. */
+/*
+ * Prompts the postmaster to restart workers that have exited.  The consensus worker and the
+ * compactor both call it about this often, since either may be the one that exited.
+ */
 #define WORKERS_REMINDER_MS 1000
 extern void workers_remind_postmaster(void);
 
-/* All of them have been started since the shared memory was made. */
+/* Have all workers started since shared memory was created? */
 extern bool workers_are_complete(void);
 
-/* What is missing, and what to set; NULL: nothing is, or it is too early to tell.  palloc'd. */
+/*
+ * Returns a palloc'd message that names the missing workers and the remedy; NULL if none is
+ * missing, or it is too early to tell.
+ */
 extern char *workers_missing_text(void);
 
-/* True in the apply worker and those that work for it: capture and guards leave them alone. */
+/* True in the apply worker and its helpers, which are exempt from capture and guards. */
 extern bool am_apply_worker;
 
 /* True in a worker that applies a large transaction while its chunks arrive. */

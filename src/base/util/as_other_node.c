@@ -1,20 +1,21 @@
 /*
  * as_other_node.c
- *	  Owner, settings and words for as_other_node.h.  Locks: none.
+ *	  Sets the role, settings and error context for as_other_node.h.  Locks: none.
  */
 #include "postgres.h"
 
 #include "base/util/as_other_node.h"
 #include "base/util/fixed_settings.h"
 
-/* Called for each message, of whatever level. */
+/* Called for messages of every level, so it skips notices, warnings and cancellations. */
 static void
 explain_error(void *argument)
 {
 	const AsOtherNode *saved = argument;
 	int			category = ERRCODE_TO_CATEGORY(geterrcode());
 
-	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING || category == ERRCODE_OPERATOR_INTERVENTION)
+	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING ||
+		category == ERRCODE_OPERATOR_INTERVENTION)
 		return;
 	errcontext("computing index \"%s\" as the other nodes do, where only pg_catalog is searched", saved->index_name);
 	errhint("Make the index's functions independent of the search path, with schema-qualified names or "

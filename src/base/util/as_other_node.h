@@ -1,8 +1,11 @@
 /*
  * as_other_node.h
- *	  Computes an index for a moment as the other nodes do when they apply a row: as the table's owner, with fixed settings.
+ *	  Temporarily evaluates an index as the other nodes do when they apply a row: as the table's
+ *	  owner, with fixed settings.
  *
- * What fails there would stop them; so it fails here, before anything is proposed.  Process: client backend.
+ * An error there would stop their apply, so it is raised here, before anything is proposed.
+ *
+ * Process: client backend.
  */
 #ifndef QUORUM_AS_OTHER_NODE_H
 #define QUORUM_AS_OTHER_NODE_H
@@ -18,7 +21,7 @@ typedef struct AsOtherNode
 	ErrorContextCallback on_error;
 } AsOtherNode;
 
-/* An error in between says which index it is, and what helps. */
+/* An error between these calls gets the index's name as context, and a hint. */
 extern void as_other_node_begin(AsOtherNode *saved, Oid table_owner, const char *index_name);
 extern void as_other_node_end(AsOtherNode *saved);
 

@@ -18,7 +18,7 @@ attempt_begin(Attempt *attempt)
 }
 
 static void
-go_on_as_before(const Attempt *attempt)
+restore_context(const Attempt *attempt)
 {
 	MemoryContextSwitchTo(attempt->context);
 	CurrentResourceOwner = attempt->owner;
@@ -28,14 +28,14 @@ void
 attempt_keep(const Attempt *attempt)
 {
 	ReleaseCurrentSubTransaction();
-	go_on_as_before(attempt);
+	restore_context(attempt);
 }
 
 void
 attempt_take_back(const Attempt *attempt)
 {
 	RollbackAndReleaseCurrentSubTransaction();
-	go_on_as_before(attempt);
+	restore_context(attempt);
 }
 
 ErrorData *
@@ -55,6 +55,7 @@ error_is_transient(const ErrorData *error)
 {
 	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
 
-	return category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_OPERATOR_INTERVENTION ||
+	return category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_INSUFFICIENT_RESOURCES ||
+		category == ERRCODE_OPERATOR_INTERVENTION ||
 		category == ERRCODE_SYSTEM_ERROR || error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE;
 }

@@ -1,6 +1,8 @@
 /*
  * attempt.h
- *	  To try something whose failure is no reason to give up the transaction.  Any process with a database connection.
+ *	  Runs code whose failure must not abort the transaction.
+ *
+ * Process: any with a database connection.
  *
  *		attempt_begin(&attempt);
  *		PG_TRY();
@@ -14,7 +16,7 @@
  *		}
  *		PG_END_TRY();
  *
- * What is kept between both is to be volatile.
+ * Local variables that are set inside PG_TRY and read after an error must be volatile.
  */
 #ifndef QUORUM_ATTEMPT_H
 #define QUORUM_ATTEMPT_H
@@ -31,11 +33,14 @@ typedef struct Attempt
 
 extern void attempt_begin(Attempt *attempt);
 
-/* One of the two ends it: what it did stays, or was only to see whether it can be done. */
+/* End a successful attempt with one of these, to keep its effects or to undo them. */
 extern void attempt_keep(const Attempt *attempt);
 extern void attempt_take_back(const Attempt *attempt);
 
-/* Only in PG_CATCH: takes it back, and returns why it failed, in the memory of whoever began it. */
+/*
+ * Only in PG_CATCH: rolls back the attempt, and returns the error, copied into the memory context
+ * that was current at attempt_begin().
+ */
 extern ErrorData *attempt_failed(const Attempt *attempt);
 
 /* Might the same statement succeed later, as after a lock timeout or a full disk? */

@@ -1,6 +1,7 @@
 /*
  * client_connection.h
- *	  Is the client still there?  The server notices otherwise only when it sends something.
+ *	  Checks whether the client is still connected.  Otherwise the server notices a lost client only
+ *	  when it sends something.
  */
 #ifndef QUORUM_CLIENT_CONNECTION_H
 #define QUORUM_CLIENT_CONNECTION_H
@@ -10,15 +11,16 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 
-extern bool pq_check_connection(void);	/* libpq/libpq.h needs GSSAPI headers that the server package does not bring */
+/* Declared here because libpq/libpq.h needs GSSAPI headers that the server package lacks. */
+extern bool pq_check_connection(void);
 
-/* Always, of a process without a client. */
+/* Always true in a process without a client. */
 static inline bool
 client_is_connected(void)
 {
 	bool		is_connected = MyProcPort == NULL || pq_check_connection();
 
-	SetLatch(MyLatch);			/* that may have swallowed a wakeup */
+	SetLatch(MyLatch);			/* the check may have consumed a wakeup */
 	return is_connected;
 }
 

@@ -121,7 +121,7 @@ init_range_table(EState *estate, Relation relation)
 #if PG_VERSION_NUM < 160000
 	ExecInitRangeTable(estate, list_make1(entry));
 #else
-	addRTEPermissionInfo(&permissions, entry);	/* an update looks there for the columns that it changes */
+	addRTEPermissionInfo(&permissions, entry);	/* an update looks up its changed columns there */
 #if PG_VERSION_NUM < 180000
 	ExecInitRangeTable(estate, list_make1(entry), permissions);
 #else
@@ -131,8 +131,8 @@ init_range_table(EState *estate, Relation relation)
 }
 
 void
-insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned,
-					 bool *may_be_duplicate)
+insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update,
+					 ConcernedIndexes concerned, bool *may_be_duplicate)
 {
 #if PG_VERSION_NUM < 160000
 	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL));
@@ -172,7 +172,8 @@ try_update_row_of_table(Relation relation, ItemPointer old_row, TupleTableSlot *
 	TM_FailureData failure;
 	LockTupleMode mode;
 
-	if (table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot, InvalidSnapshot, true, &failure, &mode, &indexes) != TM_Ok)
+	if (table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot,
+						   InvalidSnapshot, true, &failure, &mode, &indexes) != TM_Ok)
 		return false;
 	*concerned = concerned_indexes(indexes);
 	return true;
@@ -310,7 +311,8 @@ define_unbuilt_index(Oid relid, IndexStmt *statement)
 #if PG_VERSION_NUM < 160000
 	return DefineIndex(relid, statement, InvalidOid, InvalidOid, InvalidOid, false, false, true, true, false).objectId;
 #else
-	return DefineIndex(relid, statement, InvalidOid, InvalidOid, InvalidOid, -1, false, false, true, true, false).objectId;
+	return DefineIndex(relid, statement, InvalidOid, InvalidOid, InvalidOid, -1, false, false, true,
+					   true, false).objectId;
 #endif
 }
 
@@ -401,16 +403,21 @@ named_wait_event(const char *name)
 void
 show_worker(void)
 {
-	InitProcessPhase2();		/* its wait events are looked for there */
+	InitProcessPhase2();		/* wait events are looked up in the proc array */
 #if PG_VERSION_NUM < 170000
-	SharedInvalBackendInit(true);	/* gives it the number that its place goes by; it looks at no catalog, so it need not hear of their changes */
+
+	/*
+	 * Assigns the backend ID that indexes its status entry; send-only, since the worker reads no
+	 * catalogs.
+	 */
+	SharedInvalBackendInit(true);
 #endif
 	InitializeSessionUserIdStandalone();
 	pgstat_beinit();
 #if PG_VERSION_NUM < 180000
 	pgstat_bestart();
 #else
-	pgstat_bestart_initial();	/* what comes between the two is for those who have a client */
+	pgstat_bestart_initial();	/* the step between these two is only for clients */
 	pgstat_bestart_final();
 #endif
 	pgstat_report_activity(STATE_IDLE, NULL);

@@ -1,9 +1,9 @@
 /*
  * compat.h
- *	  What PostgreSQL 15 to 18 call or do differently, under one name of our own.
+ *	  Wrappers for what differs among PostgreSQL 15 to 18.
  *
- * Here, and in compat.c, alone stands PG_VERSION_NUM; every other file is the same for all versions.  What is only a name of the server is written as
- * the newest version has it.
+ * Only this file and compat.c test PG_VERSION_NUM; all other files are the same for every version.
+ * Where only a name differs, the code uses the newest version's name.
  */
 #ifndef QUORUM_COMPAT_H
 #define QUORUM_COMPAT_H
@@ -66,9 +66,9 @@ struct xl_seq_rec;
 #define COUNTED_TABLE(status) ((status)->id)
 #endif
 
-/* ---- who a backend is, and its transaction ---- */
+/* ---- backends and their transactions ---- */
 
-/* A backend's number: 1 to MaxBackends, and 0 is nobody.  The numbers of 17 and later begin at 0. */
+/* A backend's number is 1 to MaxBackends, or 0 for none.  From 17 on, the server counts from 0. */
 #if PG_VERSION_NUM < 170000
 #include "storage/backendid.h"
 #define VXID_BACKEND_ID(vxid) ((vxid).backendId)
@@ -89,17 +89,20 @@ typedef int BackendId;
 #define pq_buffer_has_data() (pq_buffer_remaining_data() > 0)
 #endif
 
-/* The transaction may take as long as it needs from here on (transaction_timeout came with 17). */
+/* Disables transaction_timeout (from 17 on) for the rest of the transaction. */
 extern void stop_transaction_timeout(void);
 
-/* Event triggers for logins came with 17.  These two are for a session that has not got to them yet. */
+/* Login event triggers exist from 17 on.  Call these before the session has fired them. */
 extern bool login_triggers_will_fire(void);
 extern void skip_login_triggers(void);
 
 /* Whether this transaction holds the lock in exactly this mode. */
 extern bool lock_is_held(const struct LOCKTAG *tag, int mode);
 
-/* In this process's list of that partition of the shared lock table: the entry behind `previous`, or the first.  NULL: the end. */
+/*
+ * Iterates over this process's locks in one partition of the shared lock table.  Returns the entry
+ * after `previous`, the first if that is NULL, or NULL at the end.
+ */
 extern struct PROCLOCK *next_own_lock(int partition, const struct PROCLOCK *previous);
 
 /* The length of a process's fpRelId. */
@@ -134,27 +137,35 @@ extern void run_to_end(struct QueryDesc *query);
 /* Makes `relation` the only entry of the executor's range table, as one that is written to. */
 extern void init_range_table(struct EState *estate, Relation relation);
 
-/* Whose entries an update makes necessary. */
+/* Which indexes need new entries after an update. */
 typedef enum ConcernedIndexes
 {
-	INDEXES_NONE,				/* the new row is found by the old entries */
+	INDEXES_NONE,				/* a HOT update: the old entries find the new row */
 	INDEXES_ALL,
-	INDEXES_SUMMARIZING			/* only those that sum up ranges of blocks */
+	INDEXES_SUMMARIZING			/* only summarizing indexes, such as BRIN */
 } ConcernedIndexes;
 
-/* The row must be there, and nobody else may change it meanwhile. */
-extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, struct SnapshotData *snapshot);
+/* The row must exist, and no other transaction may change it concurrently. */
+extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_row,
+											struct TupleTableSlot *row,
+											struct SnapshotData *snapshot);
 
-/* Waits for whoever holds the row.  False: he has changed it. */
-extern bool try_update_row_of_table(Relation relation, ItemPointer old_row, struct TupleTableSlot *row, ConcernedIndexes *concerned);
+/* Waits for any transaction that has locked the row.  Returns false if the row was changed. */
+extern bool try_update_row_of_table(Relation relation, ItemPointer old_row,
+									struct TupleTableSlot *row, ConcernedIndexes *concerned);
 
-/* Of all indexes that the table has open.  With may_be_duplicate, a unique index sets that instead of raising an error. */
-extern void insert_index_entries(struct ResultRelInfo *table, struct TupleTableSlot *row, struct EState *estate, bool is_update,
+/*
+ * Inserts into the table's open indexes.  If may_be_duplicate is given, a unique index sets it
+ * instead of raising an error.
+ */
+extern void insert_index_entries(struct ResultRelInfo *table, struct TupleTableSlot *row,
+								 struct EState *estate, bool is_update,
 								 ConcernedIndexes concerned, bool *may_be_duplicate);
 
 /* ---- tables ---- */
 
-extern struct IndexScanDescData *begin_index_scan(Relation relation, Relation index, struct SnapshotData *snapshot, int key_count);
+extern struct IndexScanDescData *begin_index_scan(Relation relation, Relation index,
+												  struct SnapshotData *snapshot, int key_count);
 extern Oid	primary_key_index(Relation relation);	/* or InvalidOid */
 extern Oid	identity_sequence(Relation relation, AttrNumber column);	/* or InvalidOid */
 extern bool owns_table(Oid role, Oid relid);
@@ -164,14 +175,23 @@ extern bool owns_schema(Oid role, Oid schema);
 extern void enable_trigger_always(Relation relation, const char *trigger_name);
 extern void truncate_relations(List *relations, List *relids, List *logged_relids, bool restarts_identity);
 extern void refresh_materialized_view(struct RefreshMatViewStmt *statement, const char *query);
-extern void change_owner_of_object(Oid class_id, Oid object_id, Oid owner);	/* one that is neither relation nor type */
+
+/* For objects other than relations and types. */
+extern void change_owner_of_object(Oid class_id, Oid object_id, Oid owner);
+
 extern void rebuild_indexes(Oid relid, int flags);	/* REINDEX_REL_... */
 extern void rebuild_index(Oid index);
-extern Oid	define_unbuilt_index(Oid relid, struct IndexStmt *statement); /* CREATE INDEX but for the look at the rows */
-extern void update_heap_row(Relation relation, ItemPointer old_row, HeapTuple row);	/* one without indexes */
-extern void name_sequence_file(struct xl_seq_rec *record, Relation sequence);	/* in a record of the WAL */
 
-/* heap_getattr() for a table's row.  That calls what only the newest minor releases have. */
+/* CREATE INDEX without building the index. */
+extern Oid	define_unbuilt_index(Oid relid, struct IndexStmt *statement);
+
+/* For a table without indexes. */
+extern void update_heap_row(Relation relation, ItemPointer old_row, HeapTuple row);
+
+/* Sets the relation file in a sequence's WAL record. */
+extern void name_sequence_file(struct xl_seq_rec *record, Relation sequence);
+
+/* Replaces heap_getattr(), which calls a function that only the newest minor releases have. */
 extern Datum column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool *is_null);
 
 /* ---- replication slots ---- */
@@ -194,20 +214,23 @@ extern Datum column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool
 struct config_bool;
 struct config_generic;
 
-extern struct config_bool *find_bool_setting(const char *name);	/* one of the server's own, which is there */
+/* A built-in setting, which must exist. */
+extern struct config_bool *find_bool_setting(const char *name);
+
 extern struct config_generic **all_settings(int *count);
 
 /* ---- waiting ---- */
 
 extern struct WaitEventSet *create_wait_event_set(int events);	/* lasts until it is freed */
-extern uint32 named_wait_event(const char *name);	/* 15 and 16 have none, and say "Extension" */
+extern uint32 named_wait_event(const char *name);	/* 15 and 16 show all as "Extension" */
 
 /*
- * The postmaster of 15 decides how long to sleep before it looks at the signals that came while it was busy.  So it may start a worker that ended just then a minute late.
+ * The postmaster of 15 computes its sleep time before it handles the signals that arrived while it
+ * was busy.  So a worker that exits just then may be restarted a minute late.
  */
 #define POSTMASTER_OVERSLEEPS (PG_VERSION_NUM < 160000)
 
-/* A worker without a connection to a database is in pg_stat_activity from now on, as others are by themselves. */
+/* Makes a worker without a database connection appear in pg_stat_activity, as others do. */
 extern void show_worker(void);
 
 #endif							/* QUORUM_COMPAT_H */

@@ -1,6 +1,9 @@
 /*
  * fixed_settings.c
- *	  The settings that texts between nodes depend on, and those that our own sessions neutralize.  See the header.  Locks: none.
+ *	  The settings that affect text exchanged between nodes, and those that the extension's own
+ *	  sessions override; see fixed_settings.h.
+ *
+ * Locks: none.
  */
 #include "postgres.h"
 
@@ -49,7 +52,7 @@ static const FixedSetting session_settings[] = {
 	{"idle_session_timeout", "0"},
 	{"idle_in_transaction_session_timeout", "0"},
 	{"exit_on_error", "off"},	/* errors are caught, and the work is retried */
-	{"client_min_messages", "warning"}, /* a link's socket may be in the consensus worker's hands */
+	{"client_min_messages", "warning"}, /* the consensus worker may own a link's socket */
 	{"jit", "off"}				/* most statements run once */
 };
 
@@ -71,7 +74,8 @@ void
 fix_text_settings(void)
 {
 	for (int i = 0; i < lengthof(settings); i++)
-		(void) set_config_option(settings[i].name, settings[i].value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+		(void) set_config_option(settings[i].name, settings[i].value, PGC_USERSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
 }
 
 /* PGC_S_OVERRIDE ranks above the configuration file, but below SET. */
@@ -92,7 +96,7 @@ fix_worker_settings(void)
 	override_settings(worker_settings, lengthof(worker_settings));
 }
 
-/* Any client may give itself such a name.  It gains nothing that SET would not give it. */
+/* Any client can use such an application_name, but gains nothing that SET would not give it. */
 void
 fix_settings_at_login(void)
 {

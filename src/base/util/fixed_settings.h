@@ -1,18 +1,20 @@
 /*
  * fixed_settings.h
- *	  Settings under which values and definitions are written as text, and read, on all nodes alike: whatever the session, the role, the database or
- *	  postgresql.conf say.  Any process with a database connection.
+ *	  Fixed settings under which all nodes write and read values and definitions as text, regardless
+ *	  of the session, role, database or postgresql.conf.
  *
- *	  Also the settings that are neutralized in the extension's own sessions: workers, links, other
- *	  connections to peers, and pg_dump.
+ * Also the settings that are overridden in the extension's own sessions: workers, links, other
+ * connections to peers, and pg_dump.
+ *
+ * Process: any with a database connection.
  */
 #ifndef QUORUM_FIXED_SETTINGS_H
 #define QUORUM_FIXED_SETTINGS_H
 
-/* Within a nest level of the caller (NewGUCNestLevel), whose end brings the session's own ones back. */
+/* Call within a nest level (NewGUCNestLevel), whose end restores the session's settings. */
 extern void fix_text_settings(void);
 
-/* How the application_name of each connection that the extension opens begins. */
+/* The start of the application_name of every connection that the extension opens. */
 #define INTERNAL_APPLICATION_PREFIX "pg_quorum "
 #define DUMP_APPLICATION_NAME INTERNAL_APPLICATION_PREFIX "dump"
 
@@ -23,7 +25,7 @@ extern const char *fixed_settings_of_dump(void);
 /* At the end of each login: completes the above, if the client is the extension itself. */
 extern void fix_settings_at_login(void);
 
-/* For the life of a background worker, whatever a reload brings. */
+/* Fixes the settings for the life of a background worker, even across reloads. */
 extern void fix_worker_settings(void);
 
 #endif							/* QUORUM_FIXED_SETTINGS_H */

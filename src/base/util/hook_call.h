@@ -1,9 +1,11 @@
 /*
  * hook_call.h
- *	  How modules take part in what the server does.  hooks.c has PostgreSQL's hooks, and for each of them the modules' steps in one order.
+ *	  The interface between PostgreSQL's hooks and the modules.  hooks.c installs the hooks, and
+ *	  lists the modules' steps for each in order.
  *
- * A step does what it has to, and lets the rest happen by utility_goes_on() or its like, once and with the call that it was given; or it raises.  What is only noted, and has no rest,
- * is a plain function.
+ * A step does its work and either raises an error or continues the chain, by calling
+ * utility_goes_on() or query_goes_on() exactly once with the call that it received.  Steps that
+ * only observe an event have no chain to continue, and are plain functions.
  */
 #ifndef QUORUM_HOOK_CALL_H
 #define QUORUM_HOOK_CALL_H
@@ -24,7 +26,7 @@ struct Port;
 /* In _PG_init. */
 extern void hooks_install(void);
 
-/* ---- statements without a plan ---- */
+/* ---- utility statements ---- */
 
 typedef struct UtilityCall
 {
@@ -75,13 +77,13 @@ extern void locks_utility(UtilityCall *call);
 extern void capture_direct_utility(UtilityCall *call);
 extern void capture_utility(UtilityCall *call);
 
-/* ---- queries: their start, their runs and their end ---- */
+/* ---- queries: ExecutorStart, ExecutorRun and ExecutorFinish ---- */
 
 typedef struct QueryCall
 {
 	QueryDesc  *query;
-	int			flags;			/* of the start */
-	ScanDirection direction;	/* of a run, as the next */
+	int			flags;			/* for ExecutorStart */
+	ScanDirection direction;	/* this and the next two are for ExecutorRun */
 	uint64		count;
 	bool		execute_once;
 	int			step;
@@ -110,9 +112,12 @@ extern void catalog_writes_finish(QueryCall *call);
 extern void foreign_finish(QueryCall *call);
 extern void capture_finish(QueryCall *call);
 
-/* ---- what is only looked at ---- */
+/* ---- steps that only observe ---- */
 
-/* Before a function is called that an expression has, each time that the expression is made ready; the server's own have low numbers. */
+/*
+ * Called for each function in an expression, whenever the expression is initialized.  Built-in
+ * functions have low OIDs.
+ */
 extern void owner_rights_note_function(Oid function);
 extern void local_effects_note_function(Oid function);
 extern void notifications_note_function(Oid function);
@@ -130,25 +135,25 @@ extern bool object_was_renamed(Oid class_id, Oid object_id, int sub_id);
 extern void guard_note_rename(Oid class_id, Oid object_id);
 extern void name_changes_note(Oid class_id, Oid object_id, int sub_id);
 
-/* Any of these, if it changes something.  A column has a number of its own. */
+/* Any object access that changes something.  For a column, sub_id is its number. */
 extern void catalog_writes_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument);
 extern void composite_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern void ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 
-/* A query was parsed; it may be planned later, or never.  And it is about to be planned. */
+/* After a query is parsed (it may be planned later, or never), and just before it is planned. */
 extern void locks_note_parsed(Query *query);
 extern void notifications_note_planned(Query *query);
 
-/* Is the function to be called through fmgr_hook, and not to be put into the query that calls it? */
+/* Must the function be called through fmgr_hook, and therefore not be inlined? */
 extern bool owner_rights_claims(Oid function);
 extern bool notifications_claims(Oid function);
 extern void owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum *state);
-extern fmgr_hook_type others_function_hook;	/* which that calls */
+extern fmgr_hook_type others_function_hook;	/* the previous hook, which that function calls */
 
-/* A client has said who he is. */
+/* After a client's authentication. */
 extern void writer_note_login(struct Port *port, int status);
 
-/* A message is on its way to log and client, and can be worded otherwise. */
+/* These may reword a message before it goes to the server log and the client. */
 extern void writer_word_message(ErrorData *error);
 extern void doom_word_message(ErrorData *error);
 extern void secrets_word_message(ErrorData *error);

@@ -1,8 +1,9 @@
 /*
  * monotonic_clock.h
- *	  How long something lasts, whatever happens to the wall clock.  The same clock in all processes of a machine.
+ *	  A clock for durations, independent of the wall clock and shared by all processes of a machine.
  *
- * It goes on while the machine is suspended: a leader's lease (consensus/core/lease.c) ends then as it does for the other nodes.
+ * It keeps running while the machine is suspended, so that a leader lease (consensus/core/lease.c)
+ * expires as the other nodes expect.
  */
 #ifndef QUORUM_MONOTONIC_CLOCK_H
 #define QUORUM_MONOTONIC_CLOCK_H

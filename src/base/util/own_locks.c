@@ -2,12 +2,14 @@
  * own_locks.c
  *	  See own_locks.h.
  *
- * The server does not show a process's table of its own locks.  But each of them is in a fast-path slot, or in one of the process's lists of the shared table.  Those are
- * the candidates, and the own table says which are held.
+ * PostgreSQL does not expose a process's local lock table.  But each lock is either in a fast-path
+ * slot or in one of the process's lists in the shared lock table.  Those give the candidates, and a
+ * lookup in the local table shows which are held.
  *
- * Another process may move a lock from its slot to a list meanwhile.  It leaves the relation's number in the slot, which this process alone writes: so none is missed.
+ * Another process may move a lock from its slot to a list meanwhile.  No lock is missed, because
+ * the relation's OID stays in the slot, and only this process overwrites it.
  *
- * Locks: a partition of the lock manager, shared, while its list is read.
+ * Locks: a lock manager partition, in shared mode, while its list is read.
  */
 #include "postgres.h"
 
@@ -49,11 +51,11 @@ own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid))
 		if (OidIsValid(MyProc->fpRelId[slot]))
 			visit_if_held(MyProc->fpRelId[slot], mode, visit);
 	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
-		if (next_own_lock(partition, NULL) != NULL)	/* what comes into an empty list now was in a slot */
+		if (next_own_lock(partition, NULL) != NULL)	/* a lock added now came from a slot */
 			visit_partition(partition, mode, visit);
 }
 
-static List *listed;			/* while the locks are visited */
+static List *listed;			/* the result of own_locks_list() */
 
 static void
 add_to_list(Oid relid)

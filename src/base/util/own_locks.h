@@ -1,6 +1,7 @@
 /*
  * own_locks.h
- *	  The relations that this process has locked, in a time that grows with their number and not with that of all relations.
+ *	  Lists the relations that this process has locked, in time proportional to their number rather
+ *	  than to that of all relations.
  */
 #ifndef QUORUM_OWN_LOCKS_H
 #define QUORUM_OWN_LOCKS_H
@@ -11,8 +12,9 @@
 #include "storage/lockdefs.h"
 
 /*
- * Calls `visit` for each relation of this database that the process has locked in exactly that mode, for some more than once.  Also while a transaction aborts.
- * NoLock stands for any mode.  `visit` may run under a lock of the lock manager: it must be short, and must not look at catalogs.
+ * Calls `visit`, possibly more than once, for each relation of this database that the process has
+ * locked in exactly that mode, or in any mode for NoLock.  Works during abort too.  `visit` may run
+ * under a lock manager LWLock, so it must be short and must not read catalogs.
  */
 extern void own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid));
 

@@ -1,12 +1,15 @@
 /*
  * owner_rights.c
- *	  Runs code of users as the owner of their table.  See the header.
+ *	  Runs user code as the owner of its table; see owner_rights.h.
  *
- * Process: any with a database connection.  Must never let code that an ordinary role wrote or chose run as a superuser.
+ * Process: any with a database connection.  Must never let code that an ordinary role wrote or
+ * chose run as a superuser.
  *
- * How a function is caught: the server asks owner_rights_claims() when it looks a function up, and calls owner_rights_around_function() before and after each call of one that was
- * claimed.  Functions of the server itself are not looked up that way.  They are watched by the hook that the executor calls for each function of an expression,
- * and only immutable ones, which do nothing but compute, may be evaluated while a definition is made.
+ * To intercept a function, the server asks owner_rights_claims() when it looks the function up, and
+ * then calls owner_rights_around_function() before and after each call.  Built-in functions are not
+ * looked up that way.  They are checked in the hook that the executor calls for each function of an
+ * expression, and only immutable ones, which have no side effects, may be evaluated while an object
+ * is defined.
  *
  * Locks: none.
  */
@@ -39,7 +42,7 @@
 fmgr_hook_type others_function_hook = NULL;
 
 static bool process_is_watched = false;
-static Oid	watched_owner = InvalidOid; /* of the definition that is being made */
+static Oid	watched_owner = InvalidOid; /* owner of the object being defined */
 static bool looks_into_functions = false;
 
 static volatile int functions_under_way = 0;
@@ -52,14 +55,15 @@ is_watching(void)
 	return process_is_watched || OidIsValid(watched_owner);
 }
 
-/* ---- the owner for a while ---- */
+/* ---- switching to the owner ---- */
 
 static void
 become(OwnerRights *saved, Oid role)
 {
 	GetUserIdAndSecContext(&saved->user_id, &saved->security_context);
 	saved->read_only = XactReadOnly;
-	SetUserIdAndSecContext(role, saved->security_context | SECURITY_RESTRICTED_OPERATION | SECURITY_LOCAL_USERID_CHANGE);
+	SetUserIdAndSecContext(role, saved->security_context | SECURITY_RESTRICTED_OPERATION |
+						   SECURITY_LOCAL_USERID_CHANGE);
 	XactReadOnly = true;
 }
 
@@ -113,7 +117,10 @@ look_up_function(Oid function, FunctionFacts *facts)
 	return true;
 }
 
-/* Only a superuser can make a function in C: while rows are applied, calls of those need not be slowed down. */
+/*
+ * Only a superuser can create a C function, so calls of those need not be slowed down while rows
+ * are applied.
+ */
 static bool
 is_to_be_caught(Oid function)
 {
@@ -132,26 +139,32 @@ owner_rights_claims(Oid function)
 	return is_watching() && is_to_be_caught(function);
 }
 
-/* A call for which something was changed. */
+/* A call for which the role or watched_owner may have been changed. */
 typedef struct ChangedCall
 {
-	struct ChangedCall *outer;	/* of the same function, which may call itself */
+	struct ChangedCall *outer;	/* the enclosing call of a recursive function */
 	int			depth;
+
 	Oid			watched_owner;
 	bool		has_other_role;
 	OwnerRights saved;
 } ChangedCall;
 
-/* Kept with what the server knows of the function, from its first call on that matters here. */
+/* Kept in the function's fmgr cache, from the first call that is intercepted. */
 typedef struct FunctionState
 {
-	Datum		previous_state; /* of the hook before this one */
-	int			depth;			/* calls that are under way */
+	Datum		previous_state; /* of the previous fmgr hook */
+	int			depth;			/* calls in progress */
 	int			read_only_depth;	/* of the call that made the transaction read-only, or 0 */
 	ChangedCall *changed;
 } FunctionState;
 
-/* What a superuser has decided himself, an event trigger or a function that runs as its owner, does what it likes; all else runs as somebody else. */
+/*
+ * Chooses the role for a call made as a superuser.  A SECURITY DEFINER function switches roles
+ * itself.  It and an event trigger were set up deliberately, so they run as their own owner and
+ * watched_owner is suspended.  Any other function runs as watched_owner if that is an ordinary
+ * role, or else as its own owner.
+ */
 static void
 change_call(ChangedCall *call, const FunctionFacts *function)
 {
@@ -192,7 +205,8 @@ begin_call(FunctionState *state, FmgrInfo *function)
 		XactReadOnly = true;
 		state->read_only_depth = state->depth;
 	}
-	if (!is_watching() || !superuser() || function->fn_oid < FirstNormalObjectId || !look_up_function(function->fn_oid, &facts))
+	if (!is_watching() || !superuser() || function->fn_oid < FirstNormalObjectId ||
+		!look_up_function(function->fn_oid, &facts))
 		return;
 	call = MemoryContextAlloc(function->fn_mcxt, sizeof(ChangedCall));
 	call->outer = state->changed;
@@ -207,7 +221,7 @@ end_call(FunctionState *state)
 	ChangedCall *call = state->changed;
 
 	if (state->depth == 0)
-		return;					/* it began before there was a state */
+		return;					/* the call began before the state existed */
 	if (call != NULL && call->depth == state->depth)
 	{
 		if (call->has_other_role)
@@ -224,7 +238,7 @@ end_call(FunctionState *state)
 	state->depth--;
 }
 
-/* The innermost one is the first to see an error. */
+/* Records the innermost function that failed, which is the first to see FHET_ABORT. */
 static void
 note_call(FmgrHookEventType event, Oid function)
 {
@@ -253,7 +267,7 @@ owner_rights_forget_failed_function(void)
 	functions_under_way = 0;
 }
 
-/* The same as a cancel does, in a signal handler. */
+/* Runs in a signal handler, and sets the same flags as a query cancel. */
 void
 owner_rights_stop_long_function(int interval_ms)
 {
@@ -291,19 +305,20 @@ owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum 
 		end_call(state);
 }
 
-/* ---- what is computed while a definition is made ---- */
+/* ---- expressions evaluated while an object is defined ---- */
 
 pg_attribute_hot void
 owner_rights_note_function(Oid function)
 {
-	/* An extension's script had the same rights on the origin, if a superuser ran it there. */
+	/* An extension's script had the same privileges on the origin, if a superuser ran it there. */
 	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() &&
 		!(creating_extension && superuser_arg(watched_owner)) &&
 		func_volatile(function) != PROVOLATILE_IMMUTABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("function %s() would be run as a superuser to create the table", get_func_name(function)),
-				 errdetail("A default value in its definition is of a type with a domain, whose check calls that function."),
+				 errdetail("A default value in its definition is of a type with a domain, "
+						   "whose check calls that function."),
 				 errhint("Write the default value as a function call, or drop the check.")));
 }
 
@@ -342,7 +357,7 @@ owner_rights_look_into_functions(void (*action) (void *argument), void *argument
 }
 
 static bool
-is_of_user(Oid function, void *context)
+is_user_function(Oid function, void *context)
 {
 	return function >= FirstNormalObjectId;
 }
@@ -352,7 +367,8 @@ calls_functions_of_users(Node *node, void *context)
 {
 	if (node == NULL)
 		return false;
-	return check_functions_in_node(node, is_of_user, context) || expression_tree_walker(node, calls_functions_of_users, context);
+	return check_functions_in_node(node, is_user_function, context) ||
+		expression_tree_walker(node, calls_functions_of_users, context);
 }
 
 bool

@@ -1,14 +1,16 @@
 /*
  * owner_rights.h
- *	  Code of users, run by the extension's own processes with no more rights than whoever it was made for.
+ *	  Runs user code in the extension's processes with no more privileges than its owner has.
  *
- * A table's indexes, domains, generated columns and triggers are code that its owner has chosen.  The apply worker runs it for rows that other nodes wrote, and it
- * is a superuser.  Two ways keep these apart:
- *	 - What works on rows becomes the owner for as long as it takes: owner_rights_assume().
- *	 - What needs rights that the owner may lack, a definition that is made here, stays a superuser, and each function that it comes to call is run as the owner:
- *	   owner_rights_watch().
+ * A table's indexes, domains, generated columns and triggers are code that its owner has chosen.
+ * The apply worker, which is a superuser, runs that code for rows that other nodes wrote.  It drops
+ * its privileges in one of two ways:
+ *	 - Code that works on rows switches to the owner for the duration: owner_rights_assume().
+ *	 - Code that needs privileges that the owner may lack, such as DDL, remains a superuser, but
+ *	   each function that it calls runs as the owner: owner_rights_watch().
  *
- * Either way such code cannot change the role or anything else in the database: it runs in a security-restricted operation, read-only.
+ * Either way, the user code runs read-only in a security-restricted operation, so it can change
+ * neither the role nor the database.
  */
 #ifndef QUORUM_OWNER_RIGHTS_H
 #define QUORUM_OWNER_RIGHTS_H
@@ -27,38 +29,43 @@ typedef struct OwnerRights
 	bool		read_only;
 } OwnerRights;
 
-/* For a while; an error in between is undone by the end of the (sub)transaction. */
+/* Switch to the owner and back.  After an error, the (sub)transaction's abort switches back. */
 extern void owner_rights_assume(OwnerRights *saved, Oid owner);
 extern void owner_rights_restore(const OwnerRights *saved);
 
-/* In this process no function of somebody who is not a superuser is run as one, from now on: it is run as its owner. */
+/*
+ * From now on, this process runs an ordinary role's functions as their owner, never as a superuser.
+ */
 extern void owner_rights_watch_process(void);
 
 /*
- * Runs the action as it is, but the functions that it calls as the owner.  What a superuser alone may do, and what has side effects, is refused where the
- * server itself evaluates it: that is a check of a domain, for a default value that is written in the definition.
+ * Runs the action as the current user, but the functions that it calls as the owner.  Built-in
+ * functions that are not immutable are refused, since they would run as a superuser.  That can
+ * happen in a domain's check of a default value in the definition.
  */
 extern void owner_rights_watch(Oid owner, void (*action) (void *argument), void *argument);
 
 /*
- * Runs the action, which makes a definition, while the server may look into functions in SQL that are not marked IMMUTABLE, as it did at the origin: what such a one
- * computes can be immutable yet, and so be in an index or the key of partitions.  Only where no superuser comes to call any.
+ * Runs an action that defines an object, and lets the server inline SQL functions that are not
+ * marked IMMUTABLE, as it did on the origin.  The inlined expression may be immutable, and so be
+ * allowed in an index or partition key.  Use this only where no function is called as a superuser.
  */
 extern void owner_rights_look_into_functions(void (*action) (void *argument), void *argument);
 
 /*
- * Does an index call functions that do not come with the server?  What they give may depend on the search path and other settings of the session.  Computes
- * nothing, so anybody may ask.
+ * Does the index call functions that are not built in?  Their results may depend on search_path and
+ * other session settings.  Evaluates nothing, so it is safe for any role.
  */
 extern bool index_calls_functions_of_users(Relation index);
 
-/* In such a process: the function out of which the last error came, or InvalidOid. */
+/* After owner_rights_watch_process(): the function that raised the last error, or InvalidOid. */
 extern Oid	owner_rights_failed_function(void);
 extern void owner_rights_forget_failed_function(void);
 
 /*
- * In such a process, from the signal handler of a timer that comes at this interval: cancels a function that has been running for OWNER_RIGHTS_LONGEST_FUNCTION_MS.  The
- * log does not wait for code of users.
+ * After owner_rights_watch_process(): cancels a function that has run for
+ * OWNER_RIGHTS_LONGEST_FUNCTION_MS, so that user code cannot stall apply.  Call from the signal
+ * handler of a timer that fires every interval_ms.
  */
 extern void owner_rights_stop_long_function(int interval_ms);
 

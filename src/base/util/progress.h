@@ -1,24 +1,24 @@
 /*
  * progress.h
- *	  How far a long statement of this session has come, for quorum.progress.
+ *	  Reports the progress of a long statement, for quorum.progress.
  *
- * It stands where PostgreSQL keeps the same for VACUUM and others (backend_progress.h), under commands of our own that its views pass over.  So it goes away by itself when the statement ends,
- * however that is.
+ * This uses PostgreSQL's own progress reporting (backend_progress.h), with command codes that its
+ * views ignore.  So the report disappears by itself, even if the statement fails.
  */
 #ifndef QUORUM_PROGRESS_H
 #define QUORUM_PROGRESS_H
 
 #include "postgres.h"
 
-/* Far from PostgreSQL's ProgressCommandType. */
+/* Far above the values of ProgressCommandType.  Each comment gives the unit of progress. */
 typedef enum LongCommand
 {
 	LONG_JOIN = 10001,			/* entries of the log */
 	LONG_REPLICATE,				/* rows of a table */
-	LONG_REPAIR					/* parts of a table that were compared, by hash */
+	LONG_REPAIR					/* hash buckets compared */
 } LongCommand;
 
-/* Places of pg_stat_progress parameters. */
+/* Indexes of the progress parameters. */
 enum
 {
 	PROGRESS_DONE,

@@ -1,6 +1,6 @@
 /*
  * table_pages.h
- *	  For those who go to a row by a place that they remember: the table may have become shorter since.
+ *	  Checks a remembered block number before it is read, since the table may have been truncated.
  */
 #ifndef QUORUM_TABLE_PAGES_H
 #define QUORUM_TABLE_PAGES_H
@@ -11,7 +11,10 @@
 #include "storage/smgr.h"
 #include "utils/rel.h"
 
-/* Mostly without a system call.  The length that this process saw last is never too high: who shortens a table holds its lock until all are told. */
+/*
+ * Usually needs no system call.  The cached length is never too high, because a process that
+ * truncates a table holds its lock until it has sent the invalidation.
+ */
 static inline bool
 table_has_page(Relation relation, BlockNumber page)
 {

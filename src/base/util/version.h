@@ -1,6 +1,7 @@
 /*
  * version.h
- *	  The version of this build, as it tells other nodes.  That of pg_quorum.control, which a test compares.
+ *	  The version that this build reports to other nodes.  A test checks that it matches
+ *	  pg_quorum.control.
  */
 #ifndef QUORUM_VERSION_H
 #define QUORUM_VERSION_H

@@ -1,8 +1,9 @@
 /*
  * wait_events.h
- *	  What processes of pg_quorum wait for, as pg_stat_activity names it.
+ *	  The wait events of pg_quorum, as shown in pg_stat_activity.
  *
- * PostgreSQL 15 and 16 show "Extension" for all of them; from 17 on each has its name, which wait_events.c gives and docs/MONITORING.md explains.
+ * PostgreSQL 15 and 16 show "Extension" for all of them.  From 17 on each has its own name, defined
+ * in wait_events.c and explained in docs/MONITORING.md.
  */
 #ifndef QUORUM_WAIT_EVENTS_H
 #define QUORUM_WAIT_EVENTS_H
@@ -12,14 +13,14 @@
 typedef enum QuorumWait
 {
 	/* client backends */
-	WAIT_QUORUM,				/* the others' agreement to a transaction */
-	WAIT_TURN,					/* entries before it in the log */
-	WAIT_PROPOSAL_SLOT,			/* too many others wait for the quorum */
+	WAIT_QUORUM,				/* the quorum's decision on a transaction */
+	WAIT_TURN,					/* commit order: earlier entries in the log */
+	WAIT_PROPOSAL_SLOT,			/* a free slot in the proposal queue */
 	WAIT_FLOW_CONTROL,			/* no replica keeps up */
 	WAIT_CONFIRMATION,			/* replicas that apply the transaction's DDL */
-	WAIT_READ,					/* all that was acknowledged before a statement */
+	WAIT_READ,					/* apply of the commits acknowledged before a statement */
 	WAIT_LOCK_SERVICE,			/* a lock, a message or a setting of the cluster */
-	WAIT_WRITER,				/* an election, where one node takes the writes */
+	WAIT_WRITER,				/* an election in single-primary mode */
 	WAIT_MEMBERSHIP,			/* a change of members */
 	WAIT_TABLE_CHECK,			/* the comparison of tables on all nodes */
 	WAIT_OTHER_NODE,			/* another server's answer to a query */
@@ -27,7 +28,7 @@ typedef enum QuorumWait
 	WAIT_SLOTS,					/* the slots worker, or the release of a slot */
 	WAIT_PEER_STREAM,			/* another node's next message */
 
-	/* workers that have nothing to do */
+	/* idle workers */
 	WAIT_CONSENSUS_MAIN,
 	WAIT_APPLY_MAIN,
 	WAIT_LOCK_WATCHER_MAIN,
@@ -43,7 +44,10 @@ typedef enum QuorumWait
 	WAIT_COUNT
 } QuorumWait;
 
-/* For WaitLatch() and its like.  Not in a signal handler or a critical section: the first call of a process for an event looks it up. */
+/*
+ * Returns the event code for WaitLatch() and similar.  The first call for an event looks it up, so
+ * do not call this in a signal handler or critical section.
+ */
 extern uint32 quorum_wait(QuorumWait wait);
 
 #endif							/* QUORUM_WAIT_EVENTS_H */

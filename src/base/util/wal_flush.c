@@ -12,8 +12,9 @@
 #include "base/util/wal_flush.h"
 
 /*
- * Where the WAL that was inserted so far ends.  When the last record ends with its page, the server's position is behind the header of the next page, of
- * which nothing exists yet, and to flush up to there is an error.
+ * Returns the end of the WAL inserted so far.  If the last record ends exactly at a page boundary,
+ * the insert position is after the header of the next page.  That page does not exist yet, and
+ * flushing up to it would be an error.
  */
 static XLogRecPtr
 end_of_wal(void)

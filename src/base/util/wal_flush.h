@@ -1,6 +1,6 @@
 /*
  * wal_flush.h
- *	  Makes the server's WAL durable, with the records of asynchronous commits and of other processes.
+ *	  Flushes all WAL, including that of asynchronous commits and of other processes.
  */
 #ifndef QUORUM_WAL_FLUSH_H
 #define QUORUM_WAL_FLUSH_H
@@ -9,7 +9,7 @@
 
 #include "access/xlogdefs.h"
 
-/* All that was inserted before the call.  Returns where that ends. */
+/* Flushes all WAL inserted before the call, and returns its end. */
 extern XLogRecPtr wal_flush_all(void);
 
 #endif							/* QUORUM_WAL_FLUSH_H */

@@ -81,6 +81,7 @@ extern JournalChore disk_chore_of(const JournalBatch *batch);
 
 /* If this returns false, disk_drop_segments() and disk_prepare_next() have nothing to do. */
 extern bool disk_is_chore_due(const JournalDisk *disk, const JournalChore *chore);
+
 extern bool disk_drop_segments(JournalDisk *disk, const JournalChore *chore, JournalFailure *failure);
 
 /*

@@ -48,6 +48,7 @@ struct JournalWriter
 
 	/* Only logged: a full disk, for example, becomes an error when the segment is needed. */
 	JournalFailure preparation_failure;
+
 	bool		preparation_has_failed; /* the last attempt failed; do not log repeats */
 };
 

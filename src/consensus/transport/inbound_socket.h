@@ -27,6 +27,7 @@ typedef struct InboundSocket
 
 	/* The remainder of a partly sent reply. */
 	uint8		unsent[MESSAGE_HEAD_BYTES + TRANSPORT_ANSWER_BYTES];
+
 	size_t		unsent_length;
 } InboundSocket;
 

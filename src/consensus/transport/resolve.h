@@ -17,6 +17,7 @@ typedef struct Resolver
 {
 	/* Empty if there is no name to resolve, or resolution is left to libpq. */
 	char		host[RESOLVED_HOST_BYTES];
+
 	char		addresses[RESOLVED_ADDRESSES][RESOLVED_ADDRESS_BYTES];
 	uint32		address_count;
 	uint32		failures;		/* consecutive; rotates the first address to try */
