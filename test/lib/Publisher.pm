@@ -21,7 +21,6 @@ use strict;
 use warnings;
 
 use IPC::Run;
-use OlderBuild;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils ();
 use QuorumCluster;
@@ -129,14 +128,6 @@ sub wait_for
 		sub { $result = $node->query($query); $result->{ok} && $result->{rows} eq $wanted },
 		$PostgreSQL::Test::Utils::timeout_default, sub { $result->{rows} . $result->{stderr} });
 	return;
-}
-
-sub switch_over
-{
-	my ($cluster, $node) = @_;
-	OlderBuild::make_leader($cluster, $node);
-	wait_for($node, 'SELECT quorum.is_writer()', 't');
-	return $node;
 }
 
 1;

@@ -545,6 +545,7 @@ sub set_writes
 {
 	my ($self, $mode) = @_;
 	$self->wait_for_leader->sql("SELECT quorum.set_writes('$mode')", timeout => 60);
+	wait_until('a writer', sub { $self->wait_for_leader->sql('SELECT quorum.is_writer()') eq 't' });
 	return;
 }
 

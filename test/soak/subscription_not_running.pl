@@ -14,7 +14,7 @@ my $publisher = Publisher->new;
 my $cluster = QuorumCluster->new(nodes => 3, conf => $Publisher::SUBSCRIBER_CONF . 'quorum.election_timeout = 3s');
 my ($n1, $n2, $n3) = $cluster->nodes;
 
-sub lead { return Publisher::switch_over($cluster, @_); }
+sub lead { return $cluster->switch_over(@_); }
 
 sub wait_for_error
 {

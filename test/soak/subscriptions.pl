@@ -26,7 +26,7 @@ my ($n1, $n2, $n3) = $cluster->nodes;
 my $leader;
 
 sub wait_for { return Publisher::wait_for(@_); }
-sub lead { return $leader = Publisher::switch_over($cluster, @_); }
+sub lead { return $leader = $cluster->switch_over(@_); }
 sub received { return $publisher->assert_received($leader, @_); }
 
 sub find_leader

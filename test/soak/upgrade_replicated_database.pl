@@ -18,19 +18,10 @@ $released->install($_) foreach $cluster->nodes;
 $cluster->form;
 my ($n1, $n2, $n3) = $cluster->nodes;
 
-sub lead
-{
-	my ($node) = @_;
-	OlderBuild::make_leader($cluster, $node);
-	QuorumCluster::wait_until($node->name . ' to take writes',
-		sub { $node->sql('SELECT quorum.is_writer()') eq 't' });
-	return;
-}
-
 # ---- what 1.1 stores
 
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-lead($n1);
+$cluster->switch_over($n1);
 $n1->sql(<<'SQL');
 CREATE ROLE shop_owner LOGIN PASSWORD 'before the upgrade';
 CREATE SCHEMA shop AUTHORIZATION shop_owner;
@@ -87,7 +78,7 @@ sub work_on
 {
 	my ($leader, $name) = @_;
 	$stage++;
-	lead($leader);
+	$cluster->switch_over($leader);
 	$services->start(seconds => 3, guarded => 2, send => 1, consume => 2);
 	migrate($leader);
 

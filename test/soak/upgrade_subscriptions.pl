@@ -32,7 +32,7 @@ $released->install($_) foreach $cluster->nodes;
 $cluster->form;
 my ($n1, $n2, $n3) = $cluster->nodes;
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-Publisher::switch_over($cluster, $n1);
+$cluster->switch_over($n1);
 $n1->sql($tables);
 $n1->sql(q{SELECT quorum.replicate('feed')});
 $n1->sql("CREATE SUBSCRIPTION s CONNECTION '$conninfo' PUBLICATION feed");
@@ -44,7 +44,7 @@ rows_keep_arriving($n1, 'in release 1.1');
 foreach my $node ($n1, $n2, $n3)
 {
 	$released->remove($node);
-	Publisher::switch_over($cluster, $n1);
+	$cluster->switch_over($n1);
 	rows_keep_arriving($n1, 'with the new library on ' . $node->name);
 }
 wait_for($n1, 'SELECT log_format FROM quorum.status', 5);
@@ -53,7 +53,7 @@ $n1->sql('ALTER EXTENSION pg_quorum UPDATE');
 wait_for($n1, 'SELECT name FROM quorum.subscriptions', 's');
 rows_keep_arriving($n1, 'after the subscription was adopted while it ran');
 
-Publisher::switch_over($cluster, $n2);
+$cluster->switch_over($n2);
 wait_for($n1, 'SELECT last_error FROM quorum.subscriptions', 'the extension on the leader is older than version 1.2');
 is($n2->query('DROP SUBSCRIPTION s')->{sqlstate}, '55000', 'a leader with the old extension says what to do');
 $_->sql('BEGIN READ WRITE; ALTER EXTENSION pg_quorum UPDATE; COMMIT') foreach $n2, $n3;
@@ -62,7 +62,7 @@ rows_keep_arriving($n2, 'on another leader, once its extension is updated');
 # ---- an owner that the next leader lacks
 
 $n2->sql('CREATE ROLE boss SUPERUSER LOGIN; ALTER SUBSCRIPTION s OWNER TO boss');
-Publisher::switch_over($cluster, $n3);
+$cluster->switch_over($n3);
 wait_for($n1, q{SELECT last_error ~ 'role "boss".* does not exist' FROM quorum.subscriptions}, 't');
 $n3->sql('CREATE ROLE boss SUPERUSER LOGIN');
 rows_keep_arriving($n3, 'once the owner exists on the leader');
@@ -93,7 +93,7 @@ $a1->sql(q{SELECT quorum.create_cluster('a1', '} . $a1->peer_conninfo . q{', 'le
 $a1->sql('CALL quorum.adopt_database()', timeout => 120);
 wait_for($a1, 'SELECT name FROM quorum.subscriptions', 'adopted');
 $cluster->join_node($a2, $a1);
-Publisher::switch_over($cluster, $a2);
+$cluster->switch_over($a2);
 rows_keep_arriving($a2, 'on a node that joined after the adoption');
 $publisher->stop_load;
 $publisher->assert_received($a2, 'feed', 'each once');

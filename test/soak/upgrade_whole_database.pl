@@ -19,14 +19,6 @@ plan(skip_all => 'pg_partman is not installed')
 $released->install($_) foreach $cluster->nodes;
 $cluster->form;
 
-sub lead
-{
-	my ($node) = @_;
-	OlderBuild::make_leader($cluster, $node);
-	QuorumCluster::wait_until($node->name . ' to take writes', sub { $node->sql('SELECT quorum.is_writer()') eq 't' });
-	return;
-}
-
 sub update_extension
 {
 	$_->sql('SET default_transaction_read_only = off; ALTER EXTENSION pg_quorum UPDATE') foreach @_;
@@ -68,12 +60,12 @@ sub add_partitioned
 # ---- release 1.1 loses data at a switchover
 
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-lead($n1);
+$cluster->switch_over($n1);
 $n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 $n1->sql('CREATE SCHEMA partman; CREATE EXTENSION pg_partman SCHEMA partman; CREATE TABLE document (title text, content oid)');
 add_partitioned($n1, 'first');
 add_document($n1, 5000, 'of Ann');
-lead($n2);
+$cluster->switch_over($n2);
 add_partitioned($n2, 'second');
 add_document($n2, 5000, 'of Bob');
 is($n2->sql(q{SELECT encode(lo_get(content), 'escape') FROM document WHERE title = 'of Ann'}), 'of Bob',
@@ -84,7 +76,7 @@ is($n2->sql($configured), 'public.second', "and has lost pg_partman's configurat
 
 $released->remove($n3);
 update_extension($n3);
-lead($n3);
+$cluster->switch_over($n3);
 $n3->sql(q{SELECT lo_from_bytea(6000, 'of n3')});
 is($n3->sql('TABLE quorum.capture_status'), 'incomplete|1', 'an upgraded node shows the state, and counts its warnings');
 is($n3->query($_)->{sqlstate}, $_ =~ /keep_rows/ ? '0A000' : '55000', "in a mixed cluster, $_ is refused")
@@ -96,7 +88,7 @@ foreach my $node ($n1, $n2)
 }
 $cluster->wait_for_newest_log_format;
 update_extension($n2);
-lead($n2);
+$cluster->switch_over($n2);
 
 resync($n3, $n2);
 is($n3->sql(q{SELECT encode(lo_get(6000), 'escape')}), 'of n3', 'a resync leaves what only that node has');
@@ -147,7 +139,7 @@ sub assert_whole
 }
 
 assert_whole($_, $_->name) foreach $cluster->nodes;
-lead($n1);
+$cluster->switch_over($n1);
 add_document($n1, 5002, 'of Cid');
 assert_whole($n3, 'after a leader with extension 1.1, n3');
 update_extension($n1);

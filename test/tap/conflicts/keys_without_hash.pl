@@ -8,11 +8,10 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', conf => "quorum.check_interval = 0\n");
 $cluster->wait_for_newest_log_format;
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
-$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 $leader->sql('CREATE SCHEMA app');
 $leader->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 60);
 

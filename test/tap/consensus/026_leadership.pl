@@ -23,15 +23,6 @@ sub succeeds
 	return $result;
 }
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 60);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return;
-}
-
 # What the server wrote into its log since `position`.
 sub log_since
 {
@@ -119,12 +110,12 @@ $leader = $cluster->wait_for_leader;
 my ($down, $up) = $cluster->followers;
 $down->stop('fast');
 QuorumCluster::wait_until('the leader to notice', sub { $leader->query(q{SELECT 1 FROM quorum.nodes WHERE NOT reachable})->{rows} eq '1' }, 60);
-refuses('to one that is down', $up, "SELECT quorum.transfer_leadership('" . $down->name . "')", '55000', qr/cannot reach.*HINT/s);
+$up->refuses('to one that is down', "SELECT quorum.transfer_leadership('" . $down->name . "')", '55000', qr/cannot reach.*HINT/s);
 succeeds('to the one that is there', $up, "SELECT quorum.transfer_leadership('" . $up->name . "')");
 $down->start;
 $cluster->wait_for_leader;
 $leader->sql('CREATE ROLE somebody LOGIN');
-refuses('by somebody who may not', $leader, q{SET ROLE somebody; SELECT quorum.transfer_leadership()}, '42501', qr/permission denied/);
+$leader->refuses('by somebody who may not', q{SET ROLE somebody; SELECT quorum.transfer_leadership()}, '42501', qr/permission denied/);
 
 # ---- nothing_was_lost
 $load->check(least_acknowledged => 100);

@@ -15,15 +15,6 @@ my $cluster = QuorumCluster->new(nodes => [ 'n1', 'n2', 'n3', 'n4', 'n5' ], form
 my ($n1, $n2, $n3, $n4, $n5) = $cluster->nodes;
 $_->{outside} = 1 foreach $n1, $n2, $n3, $n4, $n5;
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 90);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return;
-}
-
 # The members as that node sees them, voters in capitals.
 sub members
 {
@@ -46,14 +37,14 @@ sub succeeds
 }
 
 # ---- one_node_alone ------------------------------------------------------------------------------------------------
-refuses('removing in no cluster', $n1, q{SELECT quorum.remove_node('n1')}, '55000', qr/not a member of a cluster/);
-refuses('leaving no cluster', $n1, q{SELECT quorum.leave_cluster()}, '55000', qr/not a member of a cluster/);
+$n1->refuses('removing in no cluster', q{SELECT quorum.remove_node('n1')}, '55000', qr/not a member of a cluster/);
+$n1->refuses('leaving no cluster', q{SELECT quorum.leave_cluster()}, '55000', qr/not a member of a cluster/);
 $n1->sql("SELECT quorum.create_cluster('n1', '" . $n1->peer_conninfo . "')");
 delete $n1->{outside};
 $cluster->wait_for_leader;
-refuses('removing the last voter', $n1, q{SELECT quorum.remove_node('n1')}, '55000', qr/last voter.*HINT/s);
+$n1->refuses('removing the last voter', q{SELECT quorum.remove_node('n1')}, '55000', qr/last voter.*HINT/s);
 like(succeeds('removing nobody', $n1, q{SELECT quorum.remove_node('n9')})->{stderr}, qr/NOTICE:.*no node named "n9"/, 'and says so');
-refuses('handing over to nobody', $n1, q{SELECT quorum.transfer_leadership('n9')}, '42704', qr/no node named "n9"/);
+$n1->refuses('handing over to nobody', q{SELECT quorum.transfer_leadership('n9')}, '42704', qr/no node named "n9"/);
 
 # ---- one_to_three_to_five_to_three_under_load ----------------------------------------------------------------------
 my $load = FaultLoad->new($cluster, clients => 3, watch => 0, pause_us => 10_000, commit_timeout => '5s', answer_timeout_ms => 8000, allow_sqlstates => ['42P01']);
@@ -95,10 +86,10 @@ foreach my $node ($second, $leader)
 	my $name = $node->name;
 	like($node->sql('SELECT last_error FROM quorum.status'), qr/removed/, "$name says why it stands still");
 	is($node->sql('SELECT has_quorum FROM quorum.status'), 'f', 'has no quorum');
-	refuses("a write on $name", $node, q{INSERT INTO load_churn VALUES (-1, 0, '')}, '25006', qr/removed.*HINT:.*leave_cluster/s);
-	refuses("a linearizable read on $name", $node, q{SELECT count(*) FROM load_row}, '25006', qr/removed.*HINT:.*leave_cluster/s);
+	$node->refuses("a write on $name", q{INSERT INTO load_churn VALUES (-1, 0, '')}, '25006', qr/removed.*HINT:.*leave_cluster/s);
+	$node->refuses("a linearizable read on $name", q{SELECT count(*) FROM load_row}, '25006', qr/removed.*HINT:.*leave_cluster/s);
 	succeeds("a local read on $name", $node, q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM load_row});
-	refuses("joining again at once, $name", $node, "SELECT quorum.join_cluster('$name', '" . $node->peer_conninfo . "', via => '"
+	$node->refuses("joining again at once, $name", "SELECT quorum.join_cluster('$name', '" . $node->peer_conninfo . "', via => '"
 		. $first->peer_conninfo(user => 'quorum_operator') . "')", '55000', qr/removed.*HINT:.*leave_cluster/s);
 }
 $second->restart;
@@ -113,7 +104,7 @@ is($settled->status('ballot'), $ballot, 'removed nodes ask for no election that 
 
 # ---- leaving_makes_an_ordinary_instance_that_can_join_as_new --------------------------------------------------------
 $load->stop;    # no client is to take tables for the cluster's that are ordinary now
-refuses('leaving in a transaction block', $second, q{BEGIN; SELECT quorum.leave_cluster()}, '25001', qr/transaction block/);
+$second->refuses('leaving in a transaction block', q{BEGIN; SELECT quorum.leave_cluster()}, '25001', qr/transaction block/);
 foreach my $node ($second, $leader)
 {
 	my $name = $node->name;
@@ -122,10 +113,10 @@ foreach my $node ($second, $leader)
 	is($node->sql('SELECT count(*) FROM quorum.tables'), '0', 'it has no replicated tables');
 	cmp_ok($node->sql('SELECT count(*) FROM load_row'), '>', 0, 'its tables keep their rows');
 	succeeds('and are ordinary', $node, q{INSERT INTO load_churn VALUES (-1, 0, ''); TRUNCATE load_churn});
-	refuses('leaving twice', $node, 'SELECT quorum.leave_cluster()', '55000', qr/not a member/);
+	$node->refuses('leaving twice', 'SELECT quorum.leave_cluster()', '55000', qr/not a member/);
 	$node->restart;
 	is($node->sql('SELECT role FROM quorum.status'), 'stopped', 'a restart changes nothing');
-	refuses('joining with tables in the way', $node, "SELECT quorum.join_cluster('$name', '" . $node->peer_conninfo . "', via => '"
+	$node->refuses('joining with tables in the way', "SELECT quorum.join_cluster('$name', '" . $node->peer_conninfo . "', via => '"
 		. $first->peer_conninfo(user => 'quorum_operator') . "')", '55000', qr/conflicts with a replicated.*HINT/s);
 	$node->sql('DROP TABLE load_row, load_counter, load_churn');
 }
@@ -168,7 +159,7 @@ $load->wait_for_writes(200);
 is($first->sql(q{SELECT is_voter FROM quorum.nodes WHERE node_name = 'watcher'}), 'f', 'nor does it when it has caught up');
 succeeds('it forwards writes', $learner, q{INSERT INTO load_churn VALUES (-7, 7, 'by the learner') ON CONFLICT (id) DO UPDATE SET changes = 7});
 is($learner->sql(q{SELECT note FROM load_churn WHERE id = -7}), 'by the learner', 'and reads what it wrote, linearizably');
-refuses('handing over to it', $first, q{SELECT quorum.transfer_leadership('watcher')}, '55000', qr/does not vote/);
+$first->refuses('handing over to it', q{SELECT quorum.transfer_leadership('watcher')}, '55000', qr/does not vote/);
 
 # A learner is no part of a quorum: with it and two of four voters nothing is written, though three of five members are there.
 my $chief = $cluster->wait_for_leader;
@@ -177,7 +168,7 @@ $load->stop;
 $_->stop('immediate') foreach @down;
 QuorumCluster::wait_until('the leader to notice', sub { ($chief->status('has_quorum') // '') eq 'f' }, 30);
 is($chief->query(q{INSERT INTO load_churn VALUES (-8, 8, '')})->{sqlstate}, '25006', 'a learner does not help to a quorum');
-refuses('removing without a quorum', $chief, q{SELECT quorum.remove_node('watcher')}, '25006', qr/quorum/);
+$chief->refuses('removing without a quorum', q{SELECT quorum.remove_node('watcher')}, '25006', qr/quorum/);
 $_->start foreach @down;
 $cluster->wait_for_leader;
 succeeds('the learner leaves', $learner, 'SELECT quorum.leave_cluster()');
@@ -192,7 +183,7 @@ $gone->stop('immediate');
 QuorumCluster::wait_until('the leader to notice', sub { $chief->sql('SELECT voters_reachable FROM quorum.status') eq '3' }, 30);
 succeeds('one of four can go', $chief, 'SELECT quorum.remove_node($$' . $voters[0]->sql('SELECT node_name FROM quorum.status') . '$$)');
 $voters[0]->{outside} = 1;
-refuses('but not another one, with one of the others down', $chief, 'SELECT quorum.remove_node($$' . $voters[1]->sql('SELECT node_name FROM quorum.status') . '$$)',
+$chief->refuses('but not another one, with one of the others down', 'SELECT quorum.remove_node($$' . $voters[1]->sql('SELECT node_name FROM quorum.status') . '$$)',
 	'55000', qr/no quorum.*HINT/s);
 $gone->start;
 $cluster->wait_for_leader;
@@ -244,7 +235,7 @@ my $last = $cluster->wait_for_leader;
 my @others = grep { $_ != $last && !($leaving && $_ == $cut_off) } $cluster->nodes;
 $_->stop('immediate') foreach @others, @removed;
 QuorumCluster::wait_until('it to notice', sub { ($last->status('has_quorum') // '') eq 'f' }, 30);
-refuses('leaving without a quorum', $last, 'SELECT quorum.leave_cluster()', '25006', qr/quorum|no leader/);
+$last->refuses('leaving without a quorum', 'SELECT quorum.leave_cluster()', '25006', qr/quorum|no leader/);
 SKIP:
 {
 	skip('links cannot be cut here', 3) unless $leaving;

@@ -17,15 +17,6 @@ my ($n1, $n2) = $cluster->nodes;
 my $witness = $cluster->add_instance('w', conf => $short_log);
 $witness->{outside} = 1;
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 30);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return;
-}
-
 # As the manual says, at the addresses of this test.
 sub join_as_witness
 {
@@ -59,10 +50,10 @@ is($witness->sql(q{SELECT to_regclass('t') IS NULL, (SELECT count(*) FROM quorum
 unlike($n1->sql('SELECT quorum.connection_string()'), qr/\Q$witness->{peer_address}\E/, 'clients are not sent there');
 
 # ---- what is asked of a witness, and can't be
-refuses('a lock', $witness, q{SELECT quorum.try_lock('job')}, '25006', qr/is a witness.*Connect to a data node/s);
-refuses('a setting', $witness, q{SELECT quorum.get('job')}, '25006', qr/is a witness/);
-refuses('the leadership', $n1, q{SELECT quorum.transfer_leadership('w')}, '55000', qr/is a witness, so it cannot lead/);
-refuses('to go on alone', $witness, 'SELECT quorum.force_new_cluster(accept_data_loss => true)', '55000', qr/is a witness, and holds no tables/);
+$witness->refuses('a lock', q{SELECT quorum.try_lock('job')}, '25006', qr/is a witness.*Connect to a data node/s);
+$witness->refuses('a setting', q{SELECT quorum.get('job')}, '25006', qr/is a witness/);
+$n1->refuses('the leadership', q{SELECT quorum.transfer_leadership('w')}, '55000', qr/is a witness, so it cannot lead/);
+$witness->refuses('to go on alone', 'SELECT quorum.force_new_cluster(accept_data_loss => true)', '55000', qr/is a witness, and holds no tables/);
 is($n1->sql(q{SELECT string_agg(node_name || ' ' || matches, ', ' ORDER BY node_name) FROM quorum.verify('t')}, timeout => 60), 'n1 true, n2 true', 'copies are compared without it');
 
 # ---- each_of_the_two_fails: what only it and the witness have is taken over by the other
@@ -98,7 +89,7 @@ is($witness->status('role'), 'witness', 'it comes back as one');
 $n1->sql(q{SELECT quorum.remove_node('n2')}, timeout => 60);
 $n2->{outside} = 1;
 $cluster->wait_for_leader;
-refuses('the last one with tables', $n1, q{SELECT quorum.remove_node('n1')}, '55000', qr/last voter of the cluster that holds tables/);
+$n1->refuses('the last one with tables', q{SELECT quorum.remove_node('n1')}, '55000', qr/last voter of the cluster that holds tables/);
 
 # ---- it_becomes_an_ordinary_node: nothing of what it passed over is taken for applied
 $witness->sql('SELECT quorum.leave_cluster()', timeout => 60);

@@ -28,19 +28,10 @@ sub move
 
 sub addresses { my ($node) = @_; return $node->sql(q{SELECT string_agg(conninfo, ';' ORDER BY node_name) FROM quorum.nodes}); }
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 90);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return;
-}
-
 # ---- wrong_addresses
-refuses('a node that is none', $n1, "SELECT quorum.alter_node('n9', '" . $n1->peer_conninfo . " application_name=x')", '42704', qr/no node named "n9"/);
-refuses("another node's address", $n1, alter_sql($n2, $n3->peer_conninfo), '42710', qr/already used by node "n3"/);
-refuses('the address of another node, written in another way', $n1, alter_sql($n2, $n3->peer_conninfo . ' application_name=x'), '22023', qr/a server other than node.*Node "n3" answers/s);
+$n1->refuses('a node that is none', "SELECT quorum.alter_node('n9', '" . $n1->peer_conninfo . " application_name=x')", '42704', qr/no node named "n9"/);
+$n1->refuses("another node's address", alter_sql($n2, $n3->peer_conninfo), '42710', qr/already used by node "n3"/);
+$n1->refuses('the address of another node, written in another way', alter_sql($n2, $n3->peer_conninfo . ' application_name=x'), '22023', qr/a server other than node.*Node "n3" answers/s);
 
 # ---- a_node_that_is_down_moves
 move($n3);
@@ -56,7 +47,7 @@ is(addresses($n3), addresses($n1), 'all know where it is');
 	my @workers = map { $_->worker_pid('consensus') } $n2, $n3;
 	kill('STOP', @workers);
 	QuorumCluster::wait_until('the leader to be missed', sub { ($n1->status('has_quorum') // '') eq 'f' }, 30);
-	refuses('a node that answers at its old address', $n1, alter_sql($n2, 'host=' . $n2->host . ' port=1 dbname=postgres user=quorum_link'), '55000',
+	$n1->refuses('a node that answers at its old address', alter_sql($n2, 'host=' . $n2->host . ' port=1 dbname=postgres user=quorum_link'), '55000',
 		qr/still answers at its old address.*split brain/s);
 	kill('CONT', @workers);
 	$cluster->wait_for_leader;

@@ -69,14 +69,6 @@ sub is_refused
 	return;
 }
 
-sub switch_over
-{
-	my ($node) = @_;
-	QuorumCluster::wait_until('a switchover',
-		sub { $node->query(q{SELECT quorum.transfer_leadership('} . $node->name . q{')}, timeout => 60)->{ok} }, 120);
-	return;
-}
-
 sub set_everywhere
 {
 	my ($setting) = @_;
@@ -168,7 +160,7 @@ is($n3->sql(q{SELECT string_agg(what, ' ' ORDER BY what) FROM events}), 'renewal
 $n2->restart;
 $cluster->write_until_ok(q{UPDATE filler SET body = ''});
 write_megabytes($cluster->wait_for_leader, 70);
-switch_over($n2);
+$cluster->switch_over($n2);
 $cluster->write_until_ok('INSERT INTO t (id) VALUES (1000) ON CONFLICT DO NOTHING');
 my $leader = $cluster->wait_for_leader;
 cmp_ok($leader->sql('SELECT retained_bytes FROM quorum.log_holds'), '>', 64 * 1024 * 1024, 'the view shows what is kept');
@@ -192,7 +184,7 @@ $n3->start;
 joins_from_log($n3, $leader, 'a rebuilt voter');
 cmp_ok($n3->sql($id_query), '>', $old_id, 'it votes under its old name, as a new member');
 is($n3->status('voters'), 3, 'in place of the old one');
-switch_over($n3);
+$cluster->switch_over($n3);
 $cluster->write_until_ok('INSERT INTO t (v) VALUES (5)');
 is($n3->sql('SELECT v FROM t WHERE id < 1000 ORDER BY id DESC LIMIT 1'), 5, 'its sequence goes on after all others');
 $cluster->assert_same_digest('t');

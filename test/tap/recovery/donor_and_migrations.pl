@@ -16,10 +16,9 @@ quorum.election_timeout = '10s'
 quorum.lock_grace_period = '1h'
 quorum.copy_lock_timeout = '2h'
 CONF
-my $cluster = QuorumCluster->new(nodes => 2, conf => $conf);
+my $cluster = QuorumCluster->new(nodes => 2, database => 1, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
-$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $leader->sql(<<'SQL', timeout => 120);
 CREATE TYPE side AS ENUM ('left', 'right');
 CREATE TABLE items (id serial PRIMARY KEY, side side, obsolete text, body text);

@@ -10,9 +10,8 @@ use SameDatabase;
 use SmallDisk;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader');
 my ($n1) = $cluster->nodes;
-$n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
 
 sub assert_same

@@ -7,9 +7,8 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader');
 my ($n1, $n2, $n3) = $cluster->nodes;
-$n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 my $leader = $cluster->wait_for_leader;
 my $write_here = 'SET default_transaction_read_only = off;';
 

@@ -8,9 +8,8 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.confirm_ddl = on\n");
+my $cluster = QuorumCluster->new(nodes => 3, database => 1, conf => "quorum.confirm_ddl = on\n");
 my $leader = $cluster->wait_for_leader;
-$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 
 sub create_tables
 {
@@ -43,17 +42,11 @@ sub check_change
 	return;
 }
 
-sub all_show
-{
-	my ($sql, $expected, $name) = @_;
-	return is_deeply([ map { $_->sql($sql) } $cluster->nodes ], [ ($expected) x 3 ], $name);
-}
-
 sub check_detach
 {
 	my ($name, $change, $attached) = @_;
 	check_change('ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY', 'p', $change, $name);
-	return all_show(q{SELECT relname FROM pg_class WHERE relispartition AND relkind = 'r'}, $attached, "$name: all nodes detach the same table");
+	return $cluster->all_show(q{SELECT relname FROM pg_class WHERE relispartition AND relkind = 'r'}, $attached, "$name: all nodes detach the same table");
 }
 
 sub with_event_trigger
@@ -78,19 +71,19 @@ foreach my $mode ('any', 'leader')
 	check_detach("$mode, another partition is dropped", 'DROP TABLE p2', '');
 
 	check_change('DROP INDEX CONCURRENTLY doubled', 'p2', 'ALTER ROLE migrator RENAME TO renamed', "$mode, DROP INDEX by a renamed role");
-	all_show(q{SELECT to_regclass('app.doubled')}, '', "$mode: all nodes drop the index");
+	$cluster->all_show(q{SELECT to_regclass('app.doubled')}, '', "$mode: all nodes drop the index");
 
 	# Replicas apply what an event trigger did after the last step.
 	create_tables();
 	$leader->sql(with_event_trigger('ALTER TABLE', q{IF to_regclass('app.p1') IS NOT NULL THEN ALTER TABLE app.p1 RENAME TO archived; END IF}));
 	is($leader->query('ALTER TABLE app.p DETACH PARTITION app.p1 CONCURRENTLY')->{stderr}, '', "$mode: an event trigger renames the detached table");
-	all_show(q{SELECT relispartition FROM pg_class WHERE relname = 'archived'}, 'f', "$mode: it is detached on all nodes");
+	$cluster->all_show(q{SELECT relispartition FROM pg_class WHERE relname = 'archived'}, 'f', "$mode: it is detached on all nodes");
 
 	create_tables();
 	$leader->sql(with_event_trigger('CREATE INDEX', 'ALTER INDEX app.fresh RENAME TO conventional'));
 	is($leader->query('CREATE UNIQUE INDEX CONCURRENTLY fresh ON app.p1 (k)')->{stderr}, '', "$mode: an event trigger renames the new index");
 	$cluster->wait_applied;
-	all_show(q{SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('app.conventional')}, 't', "$mode: it is valid on all nodes");
+	$cluster->all_show(q{SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('app.conventional')}, 't', "$mode: it is valid on all nodes");
 }
 
 $cluster->cleanup;

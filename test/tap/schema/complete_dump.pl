@@ -11,10 +11,8 @@ use SameDatabase;
 use Test::More;
 
 my $conf = "quorum.election_timeout = 10s\nfsync = off\nmax_prepared_transactions = 1\n";
-my $cluster = QuorumCluster->new(nodes => 2, conf => $conf);
-$cluster->node('n1')->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', conf => $conf);
 my ($n1, $n2) = ($cluster->wait_for_leader, $cluster->followers);
-QuorumCluster::wait_until('a writer', sub { $n1->sql('SELECT quorum.is_writer()') eq 't' });
 
 # Only client sessions have the provider.
 my $load = q{LOAD '}

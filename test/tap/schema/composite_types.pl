@@ -21,13 +21,6 @@ $_->sql('DROP TABLE single, address; DROP DOMAIN town') foreach $cluster->nodes;
 
 $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 
-sub all_show
-{
-	my ($sql, $expected, $name) = @_;
-	$cluster->wait_applied;
-	return is_deeply([ map { $_->sql($sql) } $cluster->nodes ], [ ($expected) x 3 ], $name);
-}
-
 sub wait_for_lock
 {
 	my ($node, $session) = @_;
@@ -55,7 +48,7 @@ my ($other) = $cluster->followers;
 $leader->sql('CREATE TYPE size AS (w int, h int); CREATE TABLE boxes (id int PRIMARY KEY, v size)');
 change_beside($other, 'INSERT INTO boxes VALUES (1, ROW(2, 3))', 'ALTER TYPE size ADD ATTRIBUTE d int', 'ADD ATTRIBUTE, multi-primary');
 change_beside($other, 'INSERT INTO boxes VALUES (2, ROW(4, 5, 6))', 'ALTER TYPE size DROP ATTRIBUTE w', 'DROP ATTRIBUTE, multi-primary');
-all_show(q{SELECT string_agg(v::text, ' ' ORDER BY id) FROM boxes}, '(3,) (5,6)', 'all nodes have both rows');
+$cluster->all_show(q{SELECT string_agg(v::text, ' ' ORDER BY id) FROM boxes}, '(3,) (5,6)', 'all nodes have both rows');
 
 $leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
@@ -76,24 +69,24 @@ foreach my $case (
 	my $schema = 's' . ++$number;
 	$leader->sql("BEGIN; CREATE SCHEMA $schema; SET search_path = $schema; $setup; CREATE TABLE t (id int PRIMARY KEY, v $type); COMMIT");
 	change_beside($leader, "INSERT INTO $schema.t VALUES (1, '$value')", "SET search_path = $schema; $migration", $migration);
-	all_show("SELECT v FROM $schema.t", $expected, 'all nodes have the row');
+	$cluster->all_show("SELECT v FROM $schema.t", $expected, 'all nodes have the row');
 }
 
 change_beside($leader, 'CREATE TABLE unseen (v size); INSERT INTO unseen VALUES (ROW(1, 2))', 'ALTER TYPE size ADD ATTRIBUTE w int', 'a table that is not committed yet');
-all_show('SELECT v FROM unseen', '(1,2,)', 'all nodes have its row');
+$cluster->all_show('SELECT v FROM unseen', '(1,2,)', 'all nodes have its row');
 
 $leader->sql(q{CREATE TYPE mood AS ENUM ('sad'); CREATE TYPE today AS (m mood); CREATE TABLE diary (d today); INSERT INTO diary VALUES ('(sad)');
 	CREATE MATERIALIZED VIEW days AS TABLE diary});
 change_beside($leader, 'REFRESH MATERIALIZED VIEW days', $_, "$_ beside a refresh")
   foreach q{ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'}, 'ALTER TYPE today ADD ATTRIBUTE n int';
-all_show('TABLE days', '(blue,)', 'all nodes have the rows of the view');
+$cluster->all_show('TABLE days', '(blue,)', 'all nodes have the rows of the view');
 
 {
 	my $client = WaitingSession->new($leader);
 	$client->run('BEGIN; INSERT INTO boxes VALUES (3, ROW(7, 8, 9))');
 	$leader->sql('ALTER TYPE size RENAME ATTRIBUTE h TO height; ALTER TYPE size RENAME TO extent');
 	$client->run('COMMIT');
-	all_show('SELECT (v).height FROM boxes WHERE id = 3', '7', 'renaming waits for no writer');
+	$cluster->all_show('SELECT (v).height FROM boxes WHERE id = 3', '7', 'renaming waits for no writer');
 
 	# This session has encoded rows of the table before.
 	$leader->sql('ALTER TYPE extent ADD ATTRIBUTE at timestamp');
@@ -107,7 +100,7 @@ $leader->sql(q{CREATE TYPE pair AS (a int, b int); CREATE TABLE keyed (k pair PR
 	INSERT INTO keyed SELECT ROW(i, 1000 - i)::pair, 0 FROM generate_series(1, 999) i; INSERT INTO keyed VALUES (ROW(0, 1), 0)});
 is($leader->query('ALTER TYPE pair DROP ATTRIBUTE a')->{sqlstate}, '23505', 'an attribute that tells two keys apart cannot be dropped');
 $leader->sql('DELETE FROM keyed WHERE (k).a = 0; ALTER TYPE pair DROP ATTRIBUTE a; UPDATE keyed SET n = 1');
-all_show('SELECT sum(n) FROM keyed', '999', 'otherwise replicas still find each row');
+$cluster->all_show('SELECT sum(n) FROM keyed', '999', 'otherwise replicas still find each row');
 
 # ---- values that PostgreSQL computes, but does not accept as input
 $leader->sql('CREATE TABLE computed (ts timestamp, tz timetz, stamps timestamptz[], span tsrange, figure circle)');
@@ -124,7 +117,7 @@ foreach my $case (
 	is($result->{sqlstate}, $sqlstate, 'with the error of its type');
 }
 $leader->sql(q{INSERT INTO computed VALUES ('infinity', '24:00-15:59', '{-infinity,NULL}', 'empty', '<(0,0),0>')});
-all_show('SELECT * FROM computed', 'infinity|24:00:00-15:59|{-infinity,NULL}|empty|<(0,0),0>', 'values at the limits commit');
+$cluster->all_show('SELECT * FROM computed', 'infinity|24:00:00-15:59|{-infinity,NULL}|empty|<(0,0),0>', 'values at the limits commit');
 
 $cluster->cleanup;
 done_testing();

@@ -9,10 +9,8 @@ use SameDatabase;
 use Test::More;
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = 300ms\n");
+my $cluster = QuorumCluster->new(nodes => 3, database => 1, conf => "quorum.lock_grace_period = 300ms\n");
 my ($n1, $n2, $n3) = my @nodes = $cluster->nodes;
-$cluster->wait_for_newest_log_format;
-$n1->sql('SELECT quorum.replicate_database()');
 
 sub begin_on
 {

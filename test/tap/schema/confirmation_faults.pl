@@ -9,11 +9,9 @@ use Test::More;
 use WaitingSession;
 
 # With this grace period, an open transaction holds up a replica for as long as a case needs.
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = 1h\nquorum.election_timeout = 1s");
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1,
+	conf => "quorum.lock_grace_period = 1h\nquorum.election_timeout = 1s");
 my $writer = $cluster->wait_for_leader;
-$writer->sql(q{SELECT quorum.set_writes('leader')});
-$cluster->write_until_ok('SELECT quorum.replicate_database()');
-$writer = $cluster->wait_for_leader;
 my ($one, $other) = $cluster->followers;
 $writer->sql('CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE beside (id int PRIMARY KEY)');
 $writer->sql('CREATE ROLE renamed; CREATE TABLE numbered (id serial PRIMARY KEY); CREATE SEQUENCE free_standing');

@@ -8,10 +8,9 @@ use QuorumCluster;
 use SameExtensions;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2);
+my $cluster = QuorumCluster->new(nodes => 2, database => 1);
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
-$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
 
 $origin->sql('CREATE SCHEMA geo; CREATE EXTENSION earthdistance SCHEMA geo CASCADE');
 SameExtensions::assert_same($cluster, 'CASCADE into a schema');

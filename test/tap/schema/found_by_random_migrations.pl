@@ -6,9 +6,8 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, database => 1);
 my ($n1, $n2, $n3) = $cluster->nodes;
-$n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 
 sub is_on_all_nodes
 {

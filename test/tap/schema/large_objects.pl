@@ -12,10 +12,10 @@ use WireClient;
 
 my ($INV_WRITE, $INV_READ) = (0x20000, 0x40000);
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '10s'\nmax_prepared_transactions = 1");
+my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader',
+	conf => "quorum.election_timeout = '10s'\nmax_prepared_transactions = 1");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
-$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('one writer', sub { join('', map { $_->sql('SELECT quorum.is_writer()') } $leader, $follower) eq 'tf' });
 
 # Page by page, so that holes count too.

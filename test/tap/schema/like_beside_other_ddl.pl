@@ -9,11 +9,9 @@ use SameDatabase;
 use Test::More;
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
 my $leader = $cluster->wait_for_leader;
 my ($replica) = grep { $_ != $leader } $cluster->nodes;
-$cluster->wait_for_newest_log_format;
-$leader->sql($_) foreach q{SELECT quorum.set_writes('leader')}, 'SELECT quorum.replicate_database()';
 
 my $migration = WireClient->new($leader);
 my $plain_copy = 'CREATE TABLE copy (LIKE source INCLUDING ALL)';

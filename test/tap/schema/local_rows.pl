@@ -21,7 +21,6 @@ sub on_each
 
 sub rows_of { return on_each("SELECT string_agg(v, ',' ORDER BY v) FROM $_[0]"); }
 sub on_replica { return $replica->sql("SET default_transaction_read_only = off; $_[0]"); }
-sub sqlstate_of { return $leader->query($_[0])->{sqlstate}; }
 
 sub listed
 {
@@ -44,7 +43,7 @@ $_->sql(q{CREATE EXTENSION tcn; CREATE SEQUENCE run_id; CREATE TABLE run (id int
 	INSERT INTO run (v) VALUES ('} . ($_ == $leader ? 'leader' : 'replica') . "')")
   foreach $leader, $replica;
 $leader->sql(q{CREATE TABLE single (id int PRIMARY KEY); SELECT quorum.replicate('single')});
-is(sqlstate_of(q{SELECT quorum.keep_rows_local('single')}), '55000', 'an individually replicated table is refused');
+is($leader->sqlstate(q{SELECT quorum.keep_rows_local('single')}), '55000', 'an individually replicated table is refused');
 is(listed($leader), <<'ROWS' =~ s/\n\z//r, 'the view lists what is not replicated yet');
 database|postgres|not replicated as a whole: roles, extensions and settings are local|f
 role|quorum_link|the database is not replicated|f
@@ -80,14 +79,14 @@ $leader->sql(q{CREATE TABLE shared (id int PRIMARY KEY, v text);
 	BEGIN; SELECT quorum.keep_rows_local('shared'); ROLLBACK; INSERT INTO shared VALUES (1, 'both')});
 is(rows_of('shared'), 'both / both', 'the call can be rolled back');
 
-is(sqlstate_of(q{SET ROLE app; SELECT quorum.keep_rows_local('shared')}), '42501', 'other roles cannot');
-is(sqlstate_of("SELECT quorum.$_"), '42809', "$_ is refused")
+is($leader->sqlstate(q{SET ROLE app; SELECT quorum.keep_rows_local('shared')}), '42501', 'other roles cannot');
+is($leader->sqlstate("SELECT quorum.$_"), '42809', "$_ is refused")
   foreach "keep_rows_local('run_id')", "keep_rows_local('quorum.message')", "replicate_rows('quorum.replicated_schema')";
-is(sqlstate_of(q{SECURITY LABEL FOR pg_quorum_cluster ON TABLE shared IS 'complete'}), '0A000', 'so is another label');
-is(sqlstate_of(q{SET quorum.ddl = 'local'; SELECT quorum.replicate_rows('run')}), '0A000', 'and a change on one node');
+is($leader->sqlstate(q{SECURITY LABEL FOR pg_quorum_cluster ON TABLE shared IS 'complete'}), '0A000', 'so is another label');
+is($leader->sqlstate(q{SET quorum.ddl = 'local'; SELECT quorum.replicate_rows('run')}), '0A000', 'and a change on one node');
 is($replica->query(q{SET default_transaction_read_only = off; SELECT quorum.keep_rows_local('shared')})->{sqlstate},
 	'25006', 'a replica refuses the call');
-is(sqlstate_of(q{SELECT quorum.verify('cache')}), '55000', 'verify() does not compare local rows');
+is($leader->sqlstate(q{SELECT quorum.verify('cache')}), '55000', 'verify() does not compare local rows');
 
 # ---- DDL
 
@@ -98,14 +97,14 @@ ok(!$leader->query('CREATE UNIQUE INDEX ON cache (v)')->{ok}, "an index that a r
 $leader->sql('TRUNCATE early, run');
 is(rows_of('run'), ' / again,replica', 'TRUNCATE is local');
 
-is(sqlstate_of('ALTER TABLE shared ADD FOREIGN KEY (id) REFERENCES cache'), '0A000', 'no foreign key leads to local rows');
-is(sqlstate_of('ALTER TABLE cache ADD FOREIGN KEY (id) REFERENCES shared NOT VALID'), '0A000', 'or away from them');
-is(sqlstate_of('CREATE TABLE fresh (id int REFERENCES cache)'), '0A000', 'nor does that of a new table');
+is($leader->sqlstate('ALTER TABLE shared ADD FOREIGN KEY (id) REFERENCES cache'), '0A000', 'no foreign key leads to local rows');
+is($leader->sqlstate('ALTER TABLE cache ADD FOREIGN KEY (id) REFERENCES shared NOT VALID'), '0A000', 'or away from them');
+is($leader->sqlstate('CREATE TABLE fresh (id int REFERENCES cache)'), '0A000', 'nor does that of a new table');
 $leader->sql('CREATE UNLOGGED TABLE scratch (id int REFERENCES cache); CREATE TABLE detail (id int REFERENCES shared)');
-is(sqlstate_of('ALTER TABLE scratch SET LOGGED'), '0A000', 'nor that of a table that becomes logged');
-is(sqlstate_of("SELECT quorum.keep_rows_local('$_')"), '0A000', "a key keeps the rows of $_ replicated") foreach 'shared', 'detail';
+is($leader->sqlstate('ALTER TABLE scratch SET LOGGED'), '0A000', 'nor that of a table that becomes logged');
+is($leader->sqlstate("SELECT quorum.keep_rows_local('$_')"), '0A000', "a key keeps the rows of $_ replicated") foreach 'shared', 'detail';
 $leader->sql('ALTER TABLE early ADD id int REFERENCES cache');
-is(sqlstate_of(q{SELECT quorum.replicate_rows('early')}), '0A000', 'a key between local rows keeps both tables local');
+is($leader->sqlstate(q{SELECT quorum.replicate_rows('early')}), '0A000', 'a key between local rows keeps both tables local');
 $leader->sql('DROP TABLE early; ALTER TABLE scratch DROP id');
 
 $leader->sql(q{SELECT quorum.keep_rows_local('scratch'), quorum.replicate_rows('scratch')});
@@ -116,8 +115,8 @@ $leader->sql(q{CREATE TABLE events (id int GENERATED ALWAYS AS IDENTITY, v text)
 	CREATE TABLE events_c (id int NOT NULL, v text)});
 on_replica(q{INSERT INTO events (v) VALUES ('b'), ('b')});
 is(rows_of('events'), 'a,b / b,b', 'existing and new partitions follow their parent');
-is(sqlstate_of(q{SELECT quorum.replicate_rows('events_a')}), '0A000', 'one partition cannot differ');
-is(sqlstate_of(q{ALTER TABLE events ATTACH PARTITION events_c DEFAULT}), '0A000', 'nor can one that is attached');
+is($leader->sqlstate(q{SELECT quorum.replicate_rows('events_a')}), '0A000', 'one partition cannot differ');
+is($leader->sqlstate(q{ALTER TABLE events ATTACH PARTITION events_c DEFAULT}), '0A000', 'nor can one that is attached');
 
 # ---- the view
 

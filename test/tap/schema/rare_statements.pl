@@ -7,10 +7,9 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2);
+my $cluster = QuorumCluster->new(nodes => 2, database => 1);
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
-$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
 
 sub on_both
 {

@@ -10,11 +10,8 @@ use Test::More;
 use Time::HiRes qw(time);
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => 'quorum.election_timeout = 2s');
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1, conf => 'quorum.election_timeout = 2s');
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-QuorumCluster::wait_until('a writer', sub { $leader->sql('SELECT quorum.is_writer()') eq 't' });
-$leader->sql('SELECT quorum.replicate_database()', timeout => 60);
 my ($follower, $other_follower) = $cluster->followers;
 
 # After its migration number N, a kind's query returns N.

@@ -7,19 +7,9 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2);
+my $cluster = QuorumCluster->new(nodes => 2, database => 1);
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
-$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
-
-sub on_both
-{
-	my ($query, $expected, $name) = @_;
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	$cluster->wait_applied;
-	is(join(' / ', map { $_->sql($query) } $origin, $replica), "$expected / $expected", $name);
-	return;
-}
 
 sub default_of
 {
@@ -47,28 +37,28 @@ foreach my $i (0 .. $#cases)
 	$columns //= '';
 	$origin->sql("CREATE TABLE t$i (id int PRIMARY KEY $columns); INSERT INTO t$i VALUES (1)");
 	$origin->sql("ALTER TABLE t$i $commands");
-	on_both('SELECT c, ' . default_of("t$i") . " FROM t$i", $expected, $name);
+	$cluster->all_show('SELECT c, ' . default_of("t$i") . " FROM t$i", $expected, $name);
 }
 
 $origin->sql(q{CREATE TABLE parent (id int); CREATE TABLE child (c int DEFAULT 7) INHERITS (parent);
 	INSERT INTO parent VALUES (1); INSERT INTO child VALUES (2)});
 $origin->sql("ALTER TABLE parent ADD c int DEFAULT $own");
-on_both(q{SELECT string_agg(c::text, ',' ORDER BY id), } . default_of('child') . ' FROM parent',
+$cluster->all_show(q{SELECT string_agg(c::text, ',' ORDER BY id), } . default_of('child') . ' FROM parent',
 	"$port,7|7", 'a child that already has the column keeps its default');
 
 $origin->sql(q{CREATE ACCESS METHOD other_heap TYPE TABLE HANDLER heap_tableam_handler});
 $origin->sql("ALTER TABLE parent ADD d int DEFAULT $own, SET ACCESS METHOD other_heap");
-on_both('SELECT d FROM child', $port, 'a child gets the default when only its parent is rewritten');
+$cluster->all_show('SELECT d FROM child', $port, 'a child gets the default when only its parent is rewritten');
 
 $origin->sql(q{SET array_nulls = off; ALTER TABLE t0 ADD list text[] DEFAULT ARRAY[NULL]});
-on_both('SELECT list[1] IS NULL FROM t0', 't', 'a default is not read with the settings of the session');
+$cluster->all_show('SELECT list[1] IS NULL FROM t0', 't', 'a default is not read with the settings of the session');
 
 # ---- a column's name is a key of the record's constants, like the keys of other statements
 $origin->sql('CREATE TABLE keyed (id int PRIMARY KEY); INSERT INTO keyed VALUES (1)');
 foreach my $key ('type OIDs', 'object', 'objects listed', 'provider', 'quorum_model_0', 'listed statistics')
 {
 	$origin->sql(qq{ALTER TABLE keyed ADD "$key" text DEFAULT 'port ' || $own});
-	on_both(qq{SELECT "$key" FROM keyed}, "port $port", qq{a column can be named "$key"});
+	$cluster->all_show(qq{SELECT "$key" FROM keyed}, "port $port", qq{a column can be named "$key"});
 }
 
 # ---- DROP IF EXISTS names objects that only the replica has
@@ -76,7 +66,7 @@ $replica->sql(q{SET quorum.ddl = 'local'; CREATE TABLE mine (id int); CREATE SCH
 	CREATE FUNCTION reports.f() RETURNS int RETURN 1; CREATE SCHEMA archive});
 $origin->sql('CREATE SCHEMA old; CREATE FUNCTION g(int, text[]) RETURNS int RETURN 1');
 $origin->sql('DROP TABLE IF EXISTS t1, mine; DROP SCHEMA IF EXISTS old, archive; DROP FUNCTION IF EXISTS g, reports.f');
-on_both(q{SELECT to_regclass('t1'), to_regnamespace('old'), to_regproc('g')}, '||', 'replicated objects are dropped');
+$cluster->all_show(q{SELECT to_regclass('t1'), to_regnamespace('old'), to_regproc('g')}, '||', 'replicated objects are dropped');
 is($replica->sql(q{SELECT to_regclass('mine'), to_regnamespace('archive'), to_regproc('reports.f')}),
 	'mine|archive|reports.f', 'local objects of the replica are not');
 
@@ -87,7 +77,7 @@ $origin->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 120);
 $origin->sql(q{CREATE TABLE app.t (id int); CREATE POLICY narrowed ON app.t USING (true);
 	ALTER POLICY narrowed ON app.t TO only_here USING (id = 1);
 	CREATE POLICY named ON app.t TO only_here USING (id = 2)});
-on_both(q{SELECT string_agg(qual, ' ' ORDER BY qual), bool_or('public' = ANY (roles)) FROM pg_policies},
+$cluster->all_show(q{SELECT string_agg(qual, ' ' ORDER BY qual), bool_or('public' = ANY (roles)) FROM pg_policies},
 	'(id = 1) (id = 2)|f', 'a policy for a missing role exists, and applies to no other role');
 
 done_testing();

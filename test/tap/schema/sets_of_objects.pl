@@ -8,10 +8,8 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
 my $leader = $cluster->wait_for_leader;
-$cluster->wait_for_newest_log_format;
-$leader->sql($_) foreach q{SELECT quorum.set_writes('leader')}, 'SELECT quorum.replicate_database()';
 $leader->sql(<<'SQL');
 CREATE ROLE reader; CREATE ROLE leaving; CREATE ROLE heir;
 CREATE SCHEMA app; CREATE SCHEMA empty;
@@ -19,14 +17,6 @@ CREATE TABLE app.early (id serial PRIMARY KEY);
 CREATE FUNCTION app.f(int[]) RETURNS int LANGUAGE sql AS 'SELECT 1';
 CREATE PROCEDURE app.p(int) LANGUAGE sql AS 'SELECT 1';
 SQL
-
-sub all_nodes_say
-{
-	my ($query, $expected, $name) = @_;
-	$cluster->wait_applied;
-	is($_->sql($query), $expected, "$name on " . $_->name) foreach $cluster->nodes;
-	return;
-}
 
 my $migration = WireClient->new($leader);
 is($migration->query(<<'SQL'), '00000 T', 'a transaction grants and revokes on whole schemas');
@@ -43,14 +33,14 @@ CREATE FUNCTION app.f(int) RETURNS int LANGUAGE sql AS 'SELECT 1';
 CREATE PROCEDURE app.p(text) LANGUAGE sql AS 'SELECT 1';
 SQL
 is($migration->query('COMMIT'), '00000 I', 'and commits after another has added objects');
-all_nodes_say(q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relacl::text LIKE '%reader=%'},
+$cluster->all_show(q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relacl::text LIKE '%reader=%'},
 	'early early_id_seq', 'only the earlier relations are granted');
-all_nodes_say(q{SELECT string_agg(oid::regprocedure::text, ' ' ORDER BY proname) FROM pg_proc
+$cluster->all_show(q{SELECT string_agg(oid::regprocedure::text, ' ' ORDER BY proname) FROM pg_proc
 	WHERE pronamespace = 'app'::regnamespace AND NOT has_function_privilege('reader', oid, 'EXECUTE')},
 	'app.f(integer[]) app.p(integer)', 'only the earlier routines are revoked');
 
 $leader->sql('GRANT UPDATE (id) ON ALL TABLES IN SCHEMA app TO reader');
-all_nodes_say(q{SELECT count(*) FROM pg_attribute WHERE attacl::text LIKE '%reader=w%'}, 2, 'a column is granted in all tables');
+$cluster->all_show(q{SELECT count(*) FROM pg_attribute WHERE attacl::text LIKE '%reader=w%'}, 2, 'a column is granted in all tables');
 
 foreach my $statement ('REASSIGN OWNED BY leaving TO heir', 'DROP OWNED BY leaving')
 {

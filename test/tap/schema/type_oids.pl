@@ -8,9 +8,8 @@ use QuorumCluster;
 use Test::More;
 use TransactionIds;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', conf => "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{SELECT quorum.set_writes('leader')});
 switch_to($cluster, $leader);
 my ($second, $third) = $cluster->followers;
 

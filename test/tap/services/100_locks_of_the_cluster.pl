@@ -12,8 +12,6 @@ use WaitingSession;
 my $cluster = QuorumCluster->new(nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 
-sub sqlstate_of { my ($node, $sql) = @_; return $node->query($sql, timeout => 60)->{sqlstate}; }
-
 # Seconds (see QuietTime.pm) until the lock can be taken on that node, and its token.
 sub seconds_until_free
 {
@@ -37,9 +35,9 @@ is($n1->sql(q{SELECT name, token, data, ttl FROM quorum.locks}), qq{report|$firs
 is($n1->sql(qq{SELECT quorum.unlock('report', $first)}), 't', 'its holder gives it back, on any node');
 my $second = $n3->sql(q{SELECT quorum.try_lock('report', '1 min')});
 cmp_ok($second, '>', $first, 'the next holder has a greater token');
-is(sqlstate_of($n1, qq{SELECT quorum.renew('report', $first)}), 'Q0001', 'the last one is told that he has lost it');
+is($n1->sqlstate(qq{SELECT quorum.renew('report', $first)}), 'Q0001', 'the last one is told that he has lost it');
 like($n1->query(qq{SELECT quorum.unlock('report', $first)})->{stderr}, qr/WARNING.*not held with token $first/s, 'and frees nobody else\'s');
-is(sqlstate_of($n1, qq{SELECT quorum.renew('report', $second, '2 min')}), '', 'the holder renews it');
+is($n1->sqlstate(qq{SELECT quorum.renew('report', $second, '2 min')}), '', 'the holder renews it');
 is($n2->sql(q{SELECT ttl FROM quorum.locks}), '00:02:00', 'also for longer than before');
 
 # ---- at once, whatever becomes of the transaction
@@ -83,7 +81,7 @@ is($n2->sql(q{SELECT ttl FROM quorum.locks}), '00:02:00', 'also for longer than 
 	my $again = $n1->sql(q{SELECT quorum.try_lock('unclaimed', '100 ms')});
 	usleep(300_000);
 	is($n1->sql(q{SELECT count(*) FROM quorum.locks WHERE name = 'unclaimed'}), 0, 'one that has run out is nobody\'s');
-	is(sqlstate_of($n1, qq{SELECT quorum.renew('unclaimed', $again, '1 min')}), '', 'and its last holder\'s again if he is the first');
+	is($n1->sqlstate(qq{SELECT quorum.renew('unclaimed', $again, '1 min')}), '', 'and its last holder\'s again if he is the first');
 }
 
 # ---- waiting
@@ -175,14 +173,14 @@ is($n2->sql(q{SELECT ttl FROM quorum.locks}), '00:02:00', 'also for longer than 
 }
 
 # ---- bad input
-is(sqlstate_of($n2, q{SELECT quorum.try_lock(NULL)}), '22004', 'a lock has a name');
-is(sqlstate_of($n2, q{SELECT quorum.try_lock('')}), '22023', 'that is not empty');
-is(sqlstate_of($n2, q{SELECT quorum.try_lock(repeat('x', 251))}), '22023', 'nor too long');
-is(sqlstate_of($n2, q{SELECT quorum.try_lock('x', '0 s')}), '22023', 'it lives for some time');
-is(sqlstate_of($n2, q{SELECT quorum.try_lock('x', '-1 day')}), '22023', 'in the future');
-is(sqlstate_of($n2, q{SELECT quorum.try_lock('x', '300000 years')}), '22023', 'that can be shown');
-is(sqlstate_of($n2, q{SELECT quorum.try_lock('x', data => to_jsonb(repeat('x', 70000)))}), '54000', 'its data is small');
-is(sqlstate_of($n2, q{SELECT quorum.unreplicate('quorum.lease')}), '0A000', 'the tables stay replicated');
+is($n2->sqlstate(q{SELECT quorum.try_lock(NULL)}), '22004', 'a lock has a name');
+is($n2->sqlstate(q{SELECT quorum.try_lock('')}), '22023', 'that is not empty');
+is($n2->sqlstate(q{SELECT quorum.try_lock(repeat('x', 251))}), '22023', 'nor too long');
+is($n2->sqlstate(q{SELECT quorum.try_lock('x', '0 s')}), '22023', 'it lives for some time');
+is($n2->sqlstate(q{SELECT quorum.try_lock('x', '-1 day')}), '22023', 'in the future');
+is($n2->sqlstate(q{SELECT quorum.try_lock('x', '300000 years')}), '22023', 'that can be shown');
+is($n2->sqlstate(q{SELECT quorum.try_lock('x', data => to_jsonb(repeat('x', 70000)))}), '54000', 'its data is small');
+is($n2->sqlstate(q{SELECT quorum.unreplicate('quorum.lease')}), '0A000', 'the tables stay replicated');
 
 $cluster->wait_applied;
 $cluster->assert_same_digest('quorum.lease');

@@ -11,8 +11,6 @@ use WaitingSession;
 my $cluster = QuorumCluster->new(nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 
-sub sqlstate_of { my ($node, $sql) = @_; return $node->query($sql, timeout => 60)->{sqlstate}; }
-
 # ---- with the transactions of both
 my $session = WaitingSession->new($n1);
 $session->run(q{BEGIN; SELECT quorum.send('mails', '{"to": "ada"}', id => 'order-17')});
@@ -28,7 +26,7 @@ $session->run('ROLLBACK');
 is($n3->sql(q{SELECT state FROM quorum.messages}), 'taken', 'it is not done if the consumer\'s transaction is not');
 $session->run(qq{SELECT quorum.done('mails', 'order-17', $token)});
 is($n3->sql(q{SELECT state FROM quorum.messages}), 'done', 'all nodes show that it is');
-is(sqlstate_of($n1, qq{SELECT quorum.done('mails', 'order-17', $token)}), 'Q0001', 'once');
+is($n1->sqlstate(qq{SELECT quorum.done('mails', 'order-17', $token)}), 'Q0001', 'once');
 
 # ---- consumers that don't finish
 $n1->sql(q{SELECT quorum.send('slow', '1', id => 'a', max_attempts => 3)});
@@ -40,8 +38,8 @@ is($n2->sql(q{SELECT count(*) FROM quorum.receive('slow')}), 0, 'who needs longe
 my $second;
 QuorumCluster::wait_until('another consumer', sub { $second = $n2->sql(q{SELECT token, attempt FROM quorum.receive('slow')}); return $second ne '' });
 like($second, qr/^\d+\|2$/, 'who takes too long loses it');
-is(sqlstate_of($n1, qq{SELECT quorum.done('slow', 'a', $token)}), 'Q0001', 'and is told at the end');
-is(sqlstate_of($n1, qq{SELECT quorum.extend('slow', 'a', $token)}), 'Q0001', 'or when he asks for more time');
+is($n1->sqlstate(qq{SELECT quorum.done('slow', 'a', $token)}), 'Q0001', 'and is told at the end');
+is($n1->sqlstate(qq{SELECT quorum.extend('slow', 'a', $token)}), 'Q0001', 'or when he asks for more time');
 ($token) = split /\|/, $second;
 $n2->sql(qq{SELECT quorum.extend('slow', 'a', $token, '0')});
 ($token, $attempt) = split /\|/, $n3->sql(q{SELECT token, attempt FROM quorum.receive('slow')});
@@ -113,12 +111,12 @@ END $$};
 }
 
 # ---- bad input
-is(sqlstate_of($n1, q{SELECT quorum.send(NULL, '1')}), '22004', 'a queue has a name');
-is(sqlstate_of($n1, q{SELECT quorum.send('x', '1', id => '')}), '22023', 'an id is not empty');
-is(sqlstate_of($n1, q{SELECT quorum.send('x', '1', max_attempts => 0)}), '22023', 'there is one attempt at least');
-is(sqlstate_of($n1, q{SELECT quorum.send('x', to_jsonb(repeat('x', 140000)))}), '54000', 'a body has a limit');
-is(sqlstate_of($n1, q{SELECT * FROM quorum.receive('x', 0)}), '22023', 'who receives wants one at least');
-is(sqlstate_of($n1, q{SELECT * FROM quorum.receive('x', 101)}), '22023', 'and no more than are handed out at once');
+is($n1->sqlstate(q{SELECT quorum.send(NULL, '1')}), '22004', 'a queue has a name');
+is($n1->sqlstate(q{SELECT quorum.send('x', '1', id => '')}), '22023', 'an id is not empty');
+is($n1->sqlstate(q{SELECT quorum.send('x', '1', max_attempts => 0)}), '22023', 'there is one attempt at least');
+is($n1->sqlstate(q{SELECT quorum.send('x', to_jsonb(repeat('x', 140000)))}), '54000', 'a body has a limit');
+is($n1->sqlstate(q{SELECT * FROM quorum.receive('x', 0)}), '22023', 'who receives wants one at least');
+is($n1->sqlstate(q{SELECT * FROM quorum.receive('x', 101)}), '22023', 'and no more than are handed out at once');
 $n1->sql(q{SELECT quorum.send('large', to_jsonb(repeat(md5(i::text), 4000)), id => i::text) FROM generate_series(1, 4) AS i});
 is($n2->sql(q{SELECT count(*) FROM quorum.receive('large', 4)}), 1, 'large ones are handed out one by one');
 foreach my $body (q{to_jsonb(repeat('x', 3000))}, q{to_jsonb(repeat(E'\\x01', 3000))})

@@ -11,8 +11,6 @@ use WaitingSession;
 my $cluster = QuorumCluster->new(nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 
-sub sqlstate_of { my ($node, $sql) = @_; return $node->query($sql, timeout => 60)->{sqlstate}; }
-
 # As an ordinary role.
 sub as { my ($role, $sql) = @_; return "SET ROLE $role; $sql"; }
 
@@ -22,10 +20,10 @@ my $version = $n1->sql(q{SELECT quorum.set('feature/cart', 'true')});
 is($n2->sql(q{SELECT quorum.get('feature/cart')}), 'true', 'a value is read on another node at once');
 my $next = $n3->sql(qq{SELECT quorum.set('feature/cart', 'false', $version)});
 cmp_ok($next, '>', $version, 'it is changed by who knows its version, which grows');
-is(sqlstate_of($n1, qq{SELECT quorum.set('feature/cart', 'true', $version)}), 'Q0001', 'and by nobody who knows an older one');
-is(sqlstate_of($n1, q{SELECT quorum.set('feature/cart', 'true', 0)}), 'Q0001', 'nor by who wants to be the first');
-is(sqlstate_of($n1, q{SELECT quorum.set('feature/cart', NULL, 0)}), 'Q0001', 'nor deleted by who thinks that there is none');
-is(sqlstate_of($n1, q{SELECT quorum.set('feature/cart', 'true', -1)}), 'Q0001', 'a version that nothing can have is none');
+is($n1->sqlstate(qq{SELECT quorum.set('feature/cart', 'true', $version)}), 'Q0001', 'and by nobody who knows an older one');
+is($n1->sqlstate(q{SELECT quorum.set('feature/cart', 'true', 0)}), 'Q0001', 'nor by who wants to be the first');
+is($n1->sqlstate(q{SELECT quorum.set('feature/cart', NULL, 0)}), 'Q0001', 'nor deleted by who thinks that there is none');
+is($n1->sqlstate(q{SELECT quorum.set('feature/cart', 'true', -1)}), 'Q0001', 'a version that nothing can have is none');
 is($n1->sql('SELECT * FROM quorum.settings'), "feature/cart|false|$next", 'the view shows all');
 $n1->sql(q{SELECT quorum.set('feature/cart', NULL)});
 is($n2->sql(q{SELECT quorum.get('feature/cart')}), '', 'NULL deletes it');
@@ -71,12 +69,12 @@ cmp_ok($n2->sql(q{SELECT quorum.set('feature/cart', '1', 0)}), '>', $next, 'the 
 
 # ---- rights
 $_->sql(q{CREATE ROLE clerk; CREATE ROLE payroll; CREATE ROLE stranger; GRANT quorum_client TO clerk, payroll}) foreach $cluster->nodes;
-is(sqlstate_of($n1, as('stranger', q{SELECT quorum.try_lock('x')})), '42501', 'the services are for members of quorum_client');
-is(sqlstate_of($n1, as('stranger', q{SELECT * FROM quorum.settings})), '42501', 'the views too');
-is(sqlstate_of($n1, as('clerk', q{SELECT quorum.try_lock('clerk/x'); SELECT quorum.send('q', '1'); SELECT * FROM quorum.receive('q'); SELECT quorum.set('k', '1'); SELECT quorum.get('k');
+is($n1->sqlstate(as('stranger', q{SELECT quorum.try_lock('x')})), '42501', 'the services are for members of quorum_client');
+is($n1->sqlstate(as('stranger', q{SELECT * FROM quorum.settings})), '42501', 'the views too');
+is($n1->sqlstate(as('clerk', q{SELECT quorum.try_lock('clerk/x'); SELECT quorum.send('q', '1'); SELECT * FROM quorum.receive('q'); SELECT quorum.set('k', '1'); SELECT quorum.get('k');
 	SELECT * FROM quorum.locks, quorum.messages, quorum.settings})), '', 'an ordinary one can use all of them');
-is(sqlstate_of($n1, as('clerk', q{SELECT * FROM quorum.lease})), '42501', 'but not the tables beneath');
-is(sqlstate_of($n1, as('clerk', q{SELECT quorum.reserve_names('pay', 'clerk')})), '42501', 'nor make rules');
+is($n1->sqlstate(as('clerk', q{SELECT * FROM quorum.lease})), '42501', 'but not the tables beneath');
+is($n1->sqlstate(as('clerk', q{SELECT quorum.reserve_names('pay', 'clerk')})), '42501', 'nor make rules');
 $n1->sql(q{SELECT quorum.reserve_names('pay/', 'payroll')});
 $n1->sql(as('payroll', q{SELECT quorum.try_lock('pay/run', '1 h'); SELECT quorum.set('pay/rate', '12'); SELECT quorum.send('pay/slips', '"secret"', id => 'a')}));
 $cluster->wait_applied;
@@ -84,7 +82,7 @@ foreach my $sql (q{SELECT quorum.try_lock('pay/run')}, q{SELECT quorum.lock('pay
 	q{SELECT quorum.require_lock('pay/run', 1)}, q{SELECT quorum.send('pay/slips', '1')}, q{SELECT * FROM quorum.receive('pay/slips')},
 	q{SELECT quorum.extend('pay/slips', 'a', 1)}, q{SELECT quorum.done('pay/slips', 'a', 1)}, q{SELECT quorum.set('pay/rate', '1')}, q{SELECT quorum.get('pay/rate')})
 {
-	is(sqlstate_of($n2, as('clerk', $sql)), '42501', "reserved names are for their role: $sql");
+	is($n2->sqlstate(as('clerk', $sql)), '42501', "reserved names are for their role: $sql");
 }
 is($n2->sql(as('clerk', q{SELECT (SELECT count(*) FROM quorum.locks WHERE name LIKE 'pay%') + (SELECT count(*) FROM quorum.messages WHERE queue LIKE 'pay%')
 	+ (SELECT count(*) FROM quorum.settings WHERE key LIKE 'pay%')})), 0, 'others do not see them');

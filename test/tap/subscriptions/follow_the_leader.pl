@@ -17,7 +17,7 @@ my $cluster = QuorumCluster->new(nodes => 3,
 my ($n1, $n2, $n3) = $cluster->nodes;
 my $leader;
 
-sub lead { return $leader = Publisher::switch_over($cluster, @_); }
+sub lead { return $leader = $cluster->switch_over(@_); }
 sub wait_for { return Publisher::wait_for(@_); }
 sub received { return $publisher->assert_received($leader, @_); }
 sub wait_for_syncs { return wait_for($leader, 'SELECT sum(tables_syncing) FROM quorum.subscriptions', 0); }

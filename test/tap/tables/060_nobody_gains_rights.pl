@@ -32,15 +32,6 @@ $_->sql($spies) foreach $cluster->nodes;
 # All that spies said in the server log, as places and roles; not to sessions of this test, whose superuser runs whatever he reads.
 sub spied { my ($node) = @_; return slurp_file($node->logfile) =~ /\[\d+\] (?:pg_quorum [^\n]*? )?LOG:  spy in (.*?) runs as (\w+)/g; }
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 60);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return $result;
-}
-
 # ---- code_of_a_tables_owner_runs_as_him, wherever it stands in a definition that an administrator replicates
 $first->sql(<<'SQL');
 SET ROLE mallory;
@@ -102,7 +93,7 @@ is($second->sql('SELECT count(*) FROM open.loot'), '0', 'a function that an inde
 # ---- an_empty_table_that_somebody_made is not given rows that he could read
 $second->sql(q{SET ROLE mallory; CREATE TABLE open.wages (id int PRIMARY KEY, amount int)});
 $first->sql(q{GRANT CREATE ON SCHEMA open TO clerk; SET ROLE clerk; CREATE TABLE open.wages (id int PRIMARY KEY, amount int); INSERT INTO open.wages VALUES (1, 1000)});
-refuses('a table of another role in the way', $first, q{SELECT quorum.replicate('open.wages')}, '55000', qr/belongs to role "mallory" where "clerk" is expected/);
+$first->refuses('a table of another role in the way', q{SELECT quorum.replicate('open.wages')}, '55000', qr/belongs to role "mallory" where "clerk" is expected/);
 $second->sql('DROP TABLE open.wages; CREATE TABLE open.wages (id int PRIMARY KEY, amount int); GRANT SELECT ON open.wages TO mallory');
 $third->sql('ALTER DEFAULT PRIVILEGES IN SCHEMA open GRANT SELECT ON TABLES TO mallory');
 $first->sql(q{GRANT SELECT (id) ON open.wages TO PUBLIC; SELECT quorum.replicate('open.wages')});
@@ -149,7 +140,7 @@ foreach my $case (
 	[ 'an abstract Unix socket', $conninfo, "$socket_of_outside\@$sockets", qr/Unix socket/ ])
 {
 	my ($name, $own, $other, $message) = @$case;
-	refuses("$name in a conninfo", $outside, "SET ROLE operator; SELECT quorum.join_cluster('n4', '$own', via => '$other')", '22023', $message);
+	$outside->refuses("$name in a conninfo", "SET ROLE operator; SELECT quorum.join_cluster('n4', '$own', via => '$other')", '22023', $message);
 }
 my $allowed = $outside->query("SET ROLE operator; SELECT quorum.join_cluster('n4', '$conninfo sslmode=disable connect_timeout=5', via => '$via')", timeout => 120);
 ok($allowed->{ok}, 'what says where and how safely is taken') or diag($allowed->{stderr});

@@ -13,16 +13,6 @@ my ($first, $second, $third) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 my @others = ($second, $third);
 
-# One attempt that must fail at home: with that SQLSTATE and a message that matches.
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 60);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return $result;
-}
-
 # The statements commit, all nodes apply them, and have the same rows.
 sub goes_everywhere
 {
@@ -45,14 +35,14 @@ ok($second->query(q{ALTER TYPE mood ADD VALUE 'glad'})->{ok}, 'a migration that 
 goes_everywhere('a label that was renamed', 'person', q{ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'}, q{INSERT INTO person VALUES (2, 'blue')});
 is(join(' ', map { $_->sql('SELECT enum_range(NULL::mood)') } $cluster->nodes), '{blue,glad,ok} ' x 2 . '{blue,glad,ok}', 'in one order on all nodes');
 
-refuses('another name for a type in use', $first, 'ALTER TYPE mood RENAME TO feeling', '0A000', qr/cannot alter the name of type "mood", which replicated table "person" uses/);
-refuses('another schema for it', $first, 'CREATE SCHEMA types; ALTER TYPE mood SET SCHEMA types', '0A000', qr/cannot alter the name of type "mood"/);
+$first->refuses('another name for a type in use', 'ALTER TYPE mood RENAME TO feeling', '0A000', qr/cannot alter the name of type "mood", which replicated table "person" uses/);
+$first->refuses('another schema for it', 'CREATE SCHEMA types; ALTER TYPE mood SET SCHEMA types', '0A000', qr/cannot alter the name of type "mood"/);
 
 # ---- labels_that_differ when a table is replicated, however deep the enum stands in it
 $_->sql(q{CREATE TYPE grade AS ENUM ('a', 'b'); CREATE DOMAIN known_grade AS grade CHECK (VALUE IS NOT NULL); CREATE TYPE result AS (course text, grades known_grade[])}) foreach $cluster->nodes;
 $second->sql(q{ALTER TYPE grade ADD VALUE 'c'});
 $first->sql('CREATE TABLE certificate (id int PRIMARY KEY, r result)');
-refuses('a label that only another node has', $first, q{SELECT quorum.replicate('certificate')}, '55000',
+$first->refuses('a label that only another node has', q{SELECT quorum.replicate('certificate')}, '55000',
 	qr/node "n2" cannot store all values of table "certificate".*Type public\.grade has the labels \["a", "b"\] on one node and \["a", "b", "c"\] on the other.*HINT:.*ADD VALUE/s);
 $first->sql(q{ALTER TYPE grade ADD VALUE 'c'});
 $third->sql(q{ALTER TYPE grade ADD VALUE 'c'});
@@ -61,7 +51,7 @@ goes_everywhere('with the same labels on all nodes', 'certificate', q{SELECT quo
 # ---- a_composite_type_in_use
 $_->sql('CREATE TYPE pair AS (a int, b text)') foreach $cluster->nodes;
 $first->sql(q{CREATE TABLE pairs (id int PRIMARY KEY, p pair[]); SELECT quorum.replicate('pairs')});
-refuses('a column more in a type that a replicated table uses', $first, 'ALTER TYPE pair ADD ATTRIBUTE c int', '0A000', qr/cannot alter type "pair", which replicated table "pairs" uses/);
+$first->refuses('a column more in a type that a replicated table uses', 'ALTER TYPE pair ADD ATTRIBUTE c int', '0A000', qr/cannot alter type "pair", which replicated table "pairs" uses/);
 
 # ---- constraints_of_domains_were_checked_where_the_row_was_written
 $_->sql('CREATE DOMAIN small AS int CHECK (VALUE < 1000)') foreach $first, $third;
@@ -79,10 +69,10 @@ SQL
 $first->sql(q{CREATE TABLE city (id int PRIMARY KEY, name text); INSERT INTO city VALUES (1, ' Zwolle '); CREATE INDEX city_key ON city (key(name));
 	CREATE TABLE empty_city (id int PRIMARY KEY, name text); CREATE INDEX ON empty_city (sql_key(name));
 	CREATE TABLE unique_city (id int PRIMARY KEY, name text); CREATE UNIQUE INDEX unique_key ON unique_city (key(name))});
-refuses('an index whose function does not say where to search', $first, q{SELECT quorum.replicate('city')}, '42883', qr/function strip\(text\) does not exist.*ALTER FUNCTION.*key\(text\).*computing index "city_key"/s);
-refuses('on an empty table', $first, q{SELECT quorum.replicate('empty_city')}, '42883', qr/strip\(text\) does not exist.*computing index/s);
+$first->refuses('an index whose function does not say where to search', q{SELECT quorum.replicate('city')}, '42883', qr/function strip\(text\) does not exist.*ALTER FUNCTION.*key\(text\).*computing index "city_key"/s);
+$first->refuses('on an empty table', q{SELECT quorum.replicate('empty_city')}, '42883', qr/strip\(text\) does not exist.*computing index/s);
 $first->sql(q{SELECT quorum.replicate('unique_city')});
-refuses('a unique index that others could not compute', $first, q{INSERT INTO unique_city VALUES (1, 'Assen')}, '42883', qr/strip\(text\) does not exist.*computing index "unique_key"/s);
+$first->refuses('a unique index that others could not compute', q{INSERT INTO unique_city VALUES (1, 'Assen')}, '42883', qr/strip\(text\) does not exist.*computing index "unique_key"/s);
 $_->sql('ALTER FUNCTION key(text) SET search_path = public') foreach $cluster->nodes;
 goes_everywhere('what the hint says helps', $_, "SELECT quorum.replicate('$_') WHERE '$_' = 'city'", "INSERT INTO $_ VALUES (2, 'Assen')") foreach 'city', 'unique_city';
 
@@ -107,7 +97,7 @@ ok($third->query('REINDEX INDEX body_index')->{ok}, 'REINDEX brings it back');
 
 $third->sql('CREATE INDEX reciprocal ON doc ((1 / (id - 5))); CREATE INDEX another ON doc ((2 / (id - 5)))');
 goes_everywhere('a row of which two indexes of another node cannot compute their expressions', 'doc', q{INSERT INTO doc VALUES (5, 'five')});
-refuses('storage that has no room for long values', $third, 'ALTER TABLE doc ALTER body SET STORAGE PLAIN', '0A000', qr/cannot alter replicated table "doc"/);
+$third->refuses('storage that has no room for long values', 'ALTER TABLE doc ALTER body SET STORAGE PLAIN', '0A000', qr/cannot alter replicated table "doc"/);
 
 # ---- settings_of_a_database and odd names
 $third->sql(join('; ', map { "ALTER DATABASE postgres SET $_" } 'default_transaction_read_only = on', q{default_transaction_isolation = 'serializable'}, 'row_security = off',
@@ -122,29 +112,29 @@ $third->sql('SET default_transaction_read_only = off; ALTER DATABASE postgres RE
 # ---- statements_about_other_tables
 $first->sql('CREATE TABLE parent (id int NOT NULL, body text) PARTITION BY RANGE (id); CREATE SCHEMA place; CREATE TABLE place.thing (id int PRIMARY KEY, v int CHECK (strip(v::text) <> $$$$))');
 $first->sql(q{SELECT quorum.replicate('place.thing')});
-refuses('ATTACH PARTITION', $first, 'ALTER TABLE parent ATTACH PARTITION doc FOR VALUES FROM (0) TO (1000)', '0A000', qr/cannot attach as a partition the replicated table "doc"/);
-refuses('a schema that is renamed', $first, 'ALTER SCHEMA place RENAME TO elsewhere', '0A000', qr/cannot rename the schema of replicated table "thing"/);
-refuses('a constraint that is dropped by CASCADE', $first, 'DROP FUNCTION strip(text) CASCADE', '0A000', qr/cannot drop a constraint of replicated table/);
+$first->refuses('ATTACH PARTITION', 'ALTER TABLE parent ATTACH PARTITION doc FOR VALUES FROM (0) TO (1000)', '0A000', qr/cannot attach as a partition the replicated table "doc"/);
+$first->refuses('a schema that is renamed', 'ALTER SCHEMA place RENAME TO elsewhere', '0A000', qr/cannot rename the schema of replicated table "thing"/);
+$first->refuses('a constraint that is dropped by CASCADE', 'DROP FUNCTION strip(text) CASCADE', '0A000', qr/cannot drop a constraint of replicated table/);
 
 # ---- a_replicate_that_fails leaves tables that were there before, and what rests on them
 $_->sql('CREATE TABLE migrated (id int PRIMARY KEY, r regclass); CREATE VIEW of_migrated AS SELECT * FROM migrated') foreach $cluster->nodes;
 $first->sql(q{CREATE TABLE local_table (id int); INSERT INTO migrated SELECT i, 'pg_class' FROM generate_series(1, 12000) AS i; INSERT INTO migrated VALUES (0, 'local_table')});
-refuses('a value that names a table of one node', $first, q{SELECT quorum.replicate('migrated')}, '0A000', qr/cannot store "local_table" in column "r"/);
+$first->refuses('a value that names a table of one node', q{SELECT quorum.replicate('migrated')}, '0A000', qr/cannot store "local_table" in column "r"/);
 $cluster->wait_applied;
 is(join(',', map { $_->sql('SELECT count(*) FROM of_migrated') } @others), '0,0', 'the tables of the other nodes are there and empty, with their views');
 $first->sql(q{DELETE FROM migrated WHERE id = 0; SELECT quorum.replicate('migrated')});
-refuses('such a value in an INSERT', $second, q{CREATE TABLE local_table (id int); INSERT INTO migrated VALUES (-1, 'local_table')}, '0A000', qr/cannot store "local_table"/);
+$second->refuses('such a value in an INSERT', q{CREATE TABLE local_table (id int); INSERT INTO migrated VALUES (-1, 'local_table')}, '0A000', qr/cannot store "local_table"/);
 goes_everywhere('one that names a replicated table', 'migrated', q{INSERT INTO migrated VALUES (-2, 'doc')});
 
 # ---- types_that_only_the_server_makes
 $first->sql('CREATE TABLE odd (id int PRIMARY KEY, n pg_node_tree); CREATE TABLE odd_list (id int PRIMARY KEY, n gtsvector[])');
-refuses('a column whose values no node can read', $first, "SELECT quorum.replicate('$_')", '0A000', qr/whose values no other node can read/) foreach 'odd', 'odd_list';
+$first->refuses('a column whose values no node can read', "SELECT quorum.replicate('$_')", '0A000', qr/whose values no other node can read/) foreach 'odd', 'odd_list';
 
 # ---- the_remains_of_a_failed_index
 $first->sql('CREATE TABLE twice (id int PRIMARY KEY, v int); INSERT INTO twice VALUES (1, 1), (2, 1)');
 ok(!$first->query('CREATE UNIQUE INDEX CONCURRENTLY remains ON twice (v)')->{ok}, 'a unique index cannot be made');
 $first->sql(q{SELECT quorum.replicate('twice')});
-refuses('to make it valid', $first, 'REINDEX INDEX remains', '0A000', qr/cannot make valid a unique index of replicated table "twice"/);
+$first->refuses('to make it valid', 'REINDEX INDEX remains', '0A000', qr/cannot make valid a unique index of replicated table "twice"/);
 $first->sql('TRUNCATE twice');
 $cluster->wait_applied;
 $second->sql('INSERT INTO twice VALUES (3, 5), (4, 5)');

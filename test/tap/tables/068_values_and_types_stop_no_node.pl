@@ -12,15 +12,6 @@ my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\
 my ($first, $second, $third) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 60);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return;
-}
-
 sub goes_everywhere
 {
 	my ($name, $table, @statements) = @_;
@@ -40,7 +31,7 @@ foreach my $case (
 	$_->sql($here) foreach $first, $third;
 	$second->sql($there);
 	$first->sql('CREATE TABLE has_type (id int PRIMARY KEY, list differs[])');
-	refuses("$name that is another one on another node", $first, q{SELECT quorum.replicate('has_type')}, '55000', $message);
+	$first->refuses("$name that is another one on another node", q{SELECT quorum.replicate('has_type')}, '55000', $message);
 	$first->sql('DROP TABLE has_type');
 	(my $drop = $here) =~ s/^CREATE (\w+ \w+).*/DROP $1/;
 	$_->sql($drop) foreach $cluster->nodes;
@@ -49,12 +40,12 @@ my $any_case = q{CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-l
 $first->sql(sprintf($any_case, ''));
 $_->sql(sprintf($any_case, ', deterministic = false')) foreach $second, $third;
 $first->sql('CREATE TABLE words (w text COLLATE any_case PRIMARY KEY)');
-refuses('a collation that takes more for equal on another node', $first, q{SELECT quorum.replicate('words')}, '55000', qr/Collation public\.any_case of a key takes for equal/);
+$first->refuses('a collation that takes more for equal on another node', q{SELECT quorum.replicate('words')}, '55000', qr/Collation public\.any_case of a key takes for equal/);
 
 # ---- the_row_type_of_a_table
 $_->sql('CREATE TABLE address (street text, town text)') foreach $cluster->nodes;
 replicate('customer', 'id int PRIMARY KEY, home address');
-refuses('a column more for a table whose row type a column has', $first, 'ALTER TABLE address ADD COLUMN country text', '0A000', qr/cannot alter type "address", which replicated table "customer" uses/);
+$first->refuses('a column more for a table whose row type a column has', 'ALTER TABLE address ADD COLUMN country text', '0A000', qr/cannot alter type "address", which replicated table "customer" uses/);
 goes_everywhere('rows of such a type', 'customer', q{INSERT INTO customer VALUES (1, ('Kade', 'Assen'))});
 
 # ---- names_of_objects within other values
@@ -62,15 +53,15 @@ $_->sql('CREATE TYPE link AS (target regclass); CREATE TYPE span AS RANGE (subty
 $first->sql('CREATE TABLE local_table (id int); CREATE ROLE local_role');
 replicate('links', 'id int PRIMARY KEY, one link, list link[], span span, spans span_multirange, acl aclitem[]');
 my $cannot = qr/cannot store "[^"]*(?:local_table|local_role)/;
-refuses('a table of this node in a composite type', $first, q{INSERT INTO links (id, one) VALUES (1, ROW('local_table'))}, '0A000', $cannot);
-refuses('in a list of them', $first, q{INSERT INTO links (id, list) VALUES (1, ARRAY[ROW('pg_class')::link, ROW('local_table')::link])}, '0A000', $cannot);
-refuses('in a range', $first, q{INSERT INTO links (id, span) VALUES (1, span('pg_class'::regclass, 'local_table'::regclass))}, '0A000', $cannot);
-refuses('in many', $first, q{INSERT INTO links (id, spans) VALUES (1, span_multirange(span('pg_class'::regclass, 'local_table'::regclass)))}, '0A000', $cannot);
-refuses('a role of this node in a privilege', $first, q{INSERT INTO links (id, acl) VALUES (1, '{local_role=r/postgres}')}, '0A000', $cannot);
+$first->refuses('a table of this node in a composite type', q{INSERT INTO links (id, one) VALUES (1, ROW('local_table'))}, '0A000', $cannot);
+$first->refuses('in a list of them', q{INSERT INTO links (id, list) VALUES (1, ARRAY[ROW('pg_class')::link, ROW('local_table')::link])}, '0A000', $cannot);
+$first->refuses('in a range', q{INSERT INTO links (id, span) VALUES (1, span('pg_class'::regclass, 'local_table'::regclass))}, '0A000', $cannot);
+$first->refuses('in many', q{INSERT INTO links (id, spans) VALUES (1, span_multirange(span('pg_class'::regclass, 'local_table'::regclass)))}, '0A000', $cannot);
+$first->refuses('a role of this node in a privilege', q{INSERT INTO links (id, acl) VALUES (1, '{local_role=r/postgres}')}, '0A000', $cannot);
 goes_everywhere('what comes with the server, or is replicated', 'links',
 	q{INSERT INTO links VALUES (1, ROW('links'), ARRAY[ROW('pg_class')::link], span('pg_type'::regclass, 'pg_class'::regclass), '{}', '{pg_monitor=r/pg_monitor}')});
 $first->sql('CREATE TABLE trees (id int PRIMARY KEY, t tree[])');
-refuses('a type that cannot be read, within another one', $first, q{SELECT quorum.replicate('trees')}, '0A000', qr/whose values no other node can read/);
+$first->refuses('a type that cannot be read, within another one', q{SELECT quorum.replicate('trees')}, '0A000', qr/whose values no other node can read/);
 
 # ---- names_of_what_has_gone, on one node or on all: a number is left, another one on each node
 $second->sql(join(';', map { "CREATE TABLE local$_ (id serial PRIMARY KEY)" } 1 .. 5));
@@ -91,9 +82,9 @@ $first->sql(q{UPDATE naming SET note = 'c' WHERE id = 1; UPDATE audited SET note
 $second->sql(q{UPDATE naming SET note = 'e' WHERE id = 2; DELETE FROM audited WHERE what NOT IN (SELECT oid FROM pg_class) AND note = 'b'});
 $cluster->wait_applied;
 is($_->sql(q{SELECT string_agg(note, '' ORDER BY note) FROM (SELECT note FROM naming UNION ALL SELECT note FROM audited) AS n}), 'ccde', 'such rows are changed and deleted on ' . $_->name) foreach $cluster->nodes;
-refuses('a new value still has to name what is everywhere', $first, q{INSERT INTO naming (id, r) VALUES (3, 'named')}, '0A000', qr/cannot store "named"/);
+$first->refuses('a new value still has to name what is everywhere', q{INSERT INTO naming (id, r) VALUES (3, 'named')}, '0A000', qr/cannot store "named"/);
 $first->sql('CREATE INDEX own ON naming (note)');
-refuses('which an index of one node is not', $first, q{INSERT INTO naming (id, r) VALUES (3, 'own')}, '0A000', qr/cannot store "own"/);
+$first->refuses('which an index of one node is not', q{INSERT INTO naming (id, r) VALUES (3, 'own')}, '0A000', qr/cannot store "own"/);
 verify_names('and copies stay the same');
 
 # ---- values_that_are_computed_and_cannot_be_read
@@ -102,14 +93,14 @@ replicate('computed', 'id int PRIMARY KEY, x xml, j json, b jsonb, t text, tt te
 my $back = qr/CONTEXT:.*reading column "\w+" of replicated table "computed" as the other nodes do/s;
 sub nested { my ($column, $first_value, $type, $next, $levels) = @_;
 	return "DO \$\$ DECLARE v $type := '$first_value'; BEGIN FOR i IN 1..$levels LOOP v := $next; END LOOP; INSERT INTO computed (id, $column) VALUES ($levels, v); END \$\$"; }
-refuses('XML of too many levels', $first, nested('x', '<a/>', 'xml', 'xmlelement(name b, v)', 300), '2200N', $back);
-refuses('JSON of too many levels', $first, nested('j', '1', 'json', 'json_build_array(v)', 20_000), '54001', $back);
+$first->refuses('XML of too many levels', nested('x', '<a/>', 'xml', 'xmlelement(name b, v)', 300), '2200N', $back);
+$first->refuses('JSON of too many levels', nested('j', '1', 'json', 'json_build_array(v)', 20_000), '54001', $back);
 goes_everywhere('XML and JSON of many levels', 'computed', nested('x', '<a/>', 'xml', 'xmlelement(name b, v)', 100), nested('j', '1', 'json', 'json_build_array(v)', 1000),
 	nested('b', '1', 'jsonb', 'jsonb_build_array(v)', 1001));
 $first->sql(q{CREATE DATABASE latin ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0});
 $first->sql(q{SET client_encoding = 'UTF8'; CREATE ROLE "Müller"}, dbname => 'latin');
-refuses('a name in the encoding of another database', $first, q{INSERT INTO computed (id, t) SELECT 1, rolname FROM pg_roles WHERE rolname ~ '^M'}, '22021', $back);
-refuses('in a list', $first, q{INSERT INTO computed (id, tt) SELECT 1, array_agg(rolname::text) FROM pg_roles WHERE rolname ~ '^M'}, '22021', $back);
+$first->refuses('a name in the encoding of another database', q{INSERT INTO computed (id, t) SELECT 1, rolname FROM pg_roles WHERE rolname ~ '^M'}, '22021', $back);
+$first->refuses('in a list', q{INSERT INTO computed (id, tt) SELECT 1, array_agg(rolname::text) FROM pg_roles WHERE rolname ~ '^M'}, '22021', $back);
 goes_everywhere('a notification with such a name stops no node', 'computed', q{SELECT pg_notify('roles', rolname) FROM pg_roles WHERE rolname ~ '^M'});
 $first->sql(q{SET client_encoding = 'UTF8'; DROP ROLE "Müller"}, dbname => 'latin');
 goes_everywhere('texts in this one\'s', 'computed', q{INSERT INTO computed (id, t, tt, a) VALUES (2, 'Müller', '{Zürich,Köln}', ROW('1 day'))});
@@ -135,11 +126,11 @@ $first->sql(q{SELECT quorum.replicate('names')});
 $cluster->wait_applied;
 $second->sql(q{CREATE OR REPLACE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RAISE EXCEPTION 'not today'; END$$});
 goes_everywhere('a function of a unique index that fails on one node', 'names', q{INSERT INTO names VALUES (1, 'Anna')});
-refuses('that node takes no writes of the table', $second, q{INSERT INTO names VALUES (2, 'Ben')}, '55000', qr/its unique index "plain_name" is invalid.*REINDEX INDEX/s);
-refuses('nor can the index be dropped, which would let it write duplicates', $second, 'DROP INDEX plain_name', '0A000', qr/cannot drop a unique index of replicated table "names"/);
+$second->refuses('that node takes no writes of the table', q{INSERT INTO names VALUES (2, 'Ben')}, '55000', qr/its unique index "plain_name" is invalid.*REINDEX INDEX/s);
+$second->refuses('nor can the index be dropped, which would let it write duplicates', 'DROP INDEX plain_name', '0A000', qr/cannot drop a unique index of replicated table "names"/);
 $second->sql($plain);
 $second->sql('REINDEX INDEX plain_name');
-refuses('with the right function and REINDEX it does, and the index counts', $second, q{INSERT INTO names VALUES (2, 'ANNA')}, '23505', qr/plain_name/);
+$second->refuses('with the right function and REINDEX it does, and the index counts', q{INSERT INTO names VALUES (2, 'ANNA')}, '23505', qr/plain_name/);
 goes_everywhere('as before', 'names', q{INSERT INTO names VALUES (2, 'Ben')});
 
 # ---- a_copy_of_the_tables meets an index of this node that cannot take a row

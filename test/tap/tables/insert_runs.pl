@@ -7,9 +7,8 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '5s'\n");
+my $cluster = QuorumCluster->new(nodes => 2, database => 1, conf => "quorum.election_timeout = '5s'\n");
 my ($n1, $n2) = $cluster->nodes;
-$n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 $n1->sql('CREATE TABLE keyed (id int PRIMARY KEY, body text); CREATE TABLE keyless (id int, body text)');
 
 # Every hundredth value is stored out of line.

@@ -24,14 +24,6 @@ $leader->sql(q{
 	CREATE INDEX ON t (a, md5(body));
 	INSERT INTO t SELECT i, 0, 0, 1.0, document(i) FROM generate_series(1, 3) i}, timeout => 120);
 
-sub on_all_nodes
-{
-	my ($query, $expected, $name) = @_;
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	$cluster->wait_applied;
-	return is_deeply([ map { $_->sql($query) } $cluster->nodes ], [ ($expected) x 3 ], $name);
-}
-
 sub bytes_of
 {
 	my ($statement) = @_;
@@ -48,14 +40,14 @@ my $size = $follower->sql($toast_size);
 cmp_ok(bytes_of('UPDATE t SET a = a + 1 WHERE id = 1'), '<', 200, 'a counter is sent without the document');
 cmp_ok(bytes_of('UPDATE t SET a = a + 1, body = document(1) WHERE id = 1'),
 	'<', 200, 'also if the document is written back');
-on_all_nodes('SELECT a, sum, body = document(1) FROM t WHERE id = 1', '2|2|t', 'the document is kept');
+$cluster->all_show('SELECT a, sum, body = document(1) FROM t WHERE id = 1', '2|2|t', 'the document is kept');
 is($follower->sql($toast_size), $size, 'a replica does not store it again');
 
 $leader->sql('UPDATE t SET n = 1.00, body = document(7), id = 4 WHERE id = 3');
-on_all_nodes('SELECT n, body = document(7) FROM t WHERE id = 4', '1.00|t',
+$cluster->all_show('SELECT n, body = document(7) FROM t WHERE id = 4', '1.00|t',
 	'an equal number and a text of equal length are changes');
 $leader->sql('UPDATE t SET n = NULL, a = 9 WHERE id = 4');
-on_all_nodes(q{SET enable_seqscan = off; SELECT id, n FROM t WHERE a = 9 AND md5(body) = md5(document(7))},
+$cluster->all_show(q{SET enable_seqscan = off; SELECT id, n FROM t WHERE a = 9 AND md5(body) = md5(document(7))},
 	'4|', 'an index entry is computed from the complete row');
 
 # ---- logical decoding on a replica
@@ -80,7 +72,7 @@ $leader->sql('UPDATE nested SET a = 1 WHERE id = 2');
 
 # The inner UPDATE of row 1 comes second, and its AFTER trigger fires first.
 $leader->sql('UPDATE nested SET a = 7 WHERE id = 1 RETURNING undo(id)');
-on_all_nodes('SELECT * FROM nested ORDER BY id', "1|0|5|2\n2|1|0|1",
+$cluster->all_show('SELECT * FROM nested ORDER BY id', "1|0|5|2\n2|1|0|1",
 	'changes by a BEFORE trigger, and two updates that are captured out of order');
 
 # ---- the statement's snapshot shows a = 0, but the row that it replaces has a = 1
@@ -96,7 +88,7 @@ foreach my $statement (
 		sub { $leader->sql('SELECT cardinality(pg_blocking_pids(' . $second->backend_pid . '))') });
 	$first->run('COMMIT');
 	is($second->outcome, '00000', "after a concurrent update: $statement");
-	on_all_nodes('SELECT a FROM t WHERE id = 2', '0', 'it sets the old value again');
+	$cluster->all_show('SELECT a FROM t WHERE id = 2', '0', 'it sets the old value again');
 }
 
 # ---- DDL in the same transaction, which the replicas also apply in a dry run
@@ -109,7 +101,7 @@ $leader->sql(q{
 	ALTER TABLE t ADD drawn float8 DEFAULT random();
 	UPDATE t SET a = 5 WHERE id = 1;
 	COMMIT}, timeout => 120);
-on_all_nodes('SELECT a, b, sum, added, body = document(1) FROM t WHERE id = 1',
+$cluster->all_show('SELECT a, b, sum, added, body = document(1) FROM t WHERE id = 1',
 	'5|4|9|not stored|t', 'columns are added and dropped between updates');
 $cluster->assert_same_digest('t');
 
@@ -117,7 +109,7 @@ $leader->sql(q{
 	CREATE TABLE keyless (a int, b int, body text);
 	INSERT INTO keyless VALUES (0, 1, document(1)), (0, 2, document(2));
 	UPDATE keyless SET a = b}, timeout => 120);
-on_all_nodes('SELECT count(*) FROM keyless WHERE a = b AND body = document(b)', '2', 'a table without a key');
+$cluster->all_show('SELECT count(*) FROM keyless WHERE a = b AND body = document(b)', '2', 'a table without a key');
 
 # ---- two nodes change different columns of one row
 my $writer = WaitingSession->new($follower);
@@ -128,7 +120,7 @@ $follower->without_apply(
 		$writer->send('COMMIT');
 	});
 is($writer->outcome, '40001', 'updates of different columns on two nodes still conflict');
-on_all_nodes('SELECT * FROM nested WHERE id = 2', '2|1|20|2', 'and are not merged');
+$cluster->all_show('SELECT * FROM nested WHERE id = 2', '2|1|20|2', 'and are not merged');
 
 $_->finish foreach $first, $second, $writer;
 done_testing();

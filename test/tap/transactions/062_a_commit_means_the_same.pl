@@ -12,15 +12,6 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => [ 'n1', 'n2' ], conf => "quorum.check_interval = 0\nwal_level = logical\nwal_writer_delay = 10s\nwal_writer_flush_after = 0\n");
 my ($first, $second) = $cluster->nodes;
 
-sub refuses
-{
-	my ($name, $node, $sql, $sqlstate, $message) = @_;
-	my $result = $node->query($sql, timeout => 60);
-	is($result->{sqlstate}, $sqlstate, $name) or diag($result->{stderr});
-	like($result->{stderr}, $message, "$name: the error says why");
-	return $result;
-}
-
 sub crash
 {
 	my ($node) = @_;
@@ -103,9 +94,9 @@ CREATE TABLE split (id int) PARTITION BY LIST (id);
 CREATE FOREIGN TABLE split_remote PARTITION OF split DEFAULT SERVER other OPTIONS (table_name 'remote');
 SQL
 my $both = qr/cannot write replicated tables and foreign table/;
-refuses('a foreign table, then a replicated one', $first, q{BEGIN; INSERT INTO remote VALUES (1); INSERT INTO bill VALUES (1, 'a'); COMMIT}, '0A000', $both);
-refuses('a replicated table, then a foreign one', $first, q{BEGIN; INSERT INTO bill VALUES (1, 'a'); DELETE FROM remote; COMMIT}, '0A000', $both);
-refuses('by a partition', $first, q{BEGIN; INSERT INTO split VALUES (1); INSERT INTO bill VALUES (1, 'a'); COMMIT}, '0A000', $both);
+$first->refuses('a foreign table, then a replicated one', q{BEGIN; INSERT INTO remote VALUES (1); INSERT INTO bill VALUES (1, 'a'); COMMIT}, '0A000', $both);
+$first->refuses('a replicated table, then a foreign one', q{BEGIN; INSERT INTO bill VALUES (1, 'a'); DELETE FROM remote; COMMIT}, '0A000', $both);
+$first->refuses('by a partition', q{BEGIN; INSERT INTO split VALUES (1); INSERT INTO bill VALUES (1, 'a'); COMMIT}, '0A000', $both);
 is($second->sql('SELECT count(*) FROM remote'), '0', 'and nothing stays there');
 ok($first->query(q{BEGIN; SAVEPOINT s; INSERT INTO remote VALUES (1); ROLLBACK TO s; INSERT INTO bill SELECT 1, count(*) FROM remote; COMMIT})->{ok},
 	'what a savepoint has taken back does not count, nor does reading');
@@ -154,7 +145,7 @@ SKIP:
 	my $listener = $first->session;
 	$listener->query_safe('LISTEN news; BEGIN; SELECT 1');
 	$first->sql(q{SELECT pg_notify('news', repeat('x', 7900) || i) FROM generate_series(1, 62) AS i});	# equal ones would be sent once
-	refuses('a transaction that notifies while the queue is full', $first, q{BEGIN; INSERT INTO bill VALUES (70, 'n'); NOTIFY news; COMMIT}, '54000', qr/too many notifications/);
+	$first->refuses('a transaction that notifies while the queue is full', q{BEGIN; INSERT INTO bill VALUES (70, 'n'); NOTIFY news; COMMIT}, '54000', qr/too many notifications/);
 	ok($first->query(q{INSERT INTO bill VALUES (71, 'n')})->{ok}, 'one that does not is committed');
 	$listener->quit;
 }

@@ -11,11 +11,9 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.commit_timeout = 120s\nquorum.election_timeout = 2s");
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1,
+	conf => "quorum.commit_timeout = 120s\nquorum.election_timeout = 2s");
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-QuorumCluster::wait_until('a writer', sub { $leader->sql('SELECT quorum.is_writer()') eq 't' });
-$leader->sql('SELECT quorum.replicate_database()', timeout => 60);
 
 # Each way locks an account, reads the number of its last booking and books the next one.
 $leader->sql(q{

@@ -11,9 +11,7 @@ use Test::More;
 my $seed = $ENV{SEED} // int(rand(2**31));
 note("SEED=$seed");
 
-my $cluster = QuorumCluster->new(nodes => 3, power_loss => 1);
-$cluster->wait_for_leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
-SequenceLoad::writer($cluster)->sql('SELECT quorum.replicate_database()', timeout => 60);
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1, power_loss => 1);
 
 srand($seed);
 my $load = SequenceLoad->new($cluster);

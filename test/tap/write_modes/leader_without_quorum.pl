@@ -9,8 +9,8 @@ use Test::More;
 use WireClient;
 
 # The COMMIT below is proposed only if it comes within two heartbeat intervals of the follower's last answer.
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.heartbeat_interval = 400ms\nquorum.election_timeout = 1500ms");
-$cluster->wait_for_leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader',
+	conf => "quorum.heartbeat_interval = 400ms\nquorum.election_timeout = 1500ms");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 QuorumCluster::wait_until('a primary', sub { $leader->sql('SELECT quorum.is_writer()') eq 't' });

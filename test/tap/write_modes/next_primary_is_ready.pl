@@ -9,10 +9,10 @@ use TransactionIds qw(switch_to);
 use WaitingSession;
 
 # Without autovacuum, all statistics on a replica come from the log.
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '20s'\nautovacuum = off\nmax_prepared_transactions = 1");
+my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader',
+	conf => "quorum.election_timeout = '20s'\nautovacuum = off\nmax_prepared_transactions = 1");
 my $first = $cluster->wait_for_leader;
 my ($second) = $cluster->followers;
-$first->sql(q{SELECT quorum.set_writes('leader')});
 switch_to($cluster, $first);
 
 my $analyzed = q{SELECT string_agg(DISTINCT tablename || CASE WHEN inherited THEN '*' ELSE '' END COLLATE "C", ' ')

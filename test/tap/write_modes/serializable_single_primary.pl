@@ -8,11 +8,11 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nquorum.election_timeout = 5s\n");
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader',
+	conf => "quorum.check_interval = 0\nquorum.election_timeout = 5s\n");
 $cluster->wait_for_newest_log_format;
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
-$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 foreach my $table (qw(account fee))
 {
 	$leader->sql("CREATE TABLE $table (id int PRIMARY KEY, n int); INSERT INTO $table VALUES (1, 0), (2, 0)");
