@@ -8,6 +8,7 @@ use lib "$FindBin::Bin/../lib";
 use List::Util qw(min);
 use PhysicalCopies;
 use PostgreSQL::Test::Utils;
+use OlderBuild;
 use Publisher;
 use QuorumCluster;
 use Test::More;

@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
+use OlderBuild;
 use Publisher;
 use QuorumCluster;
 use Test::More;
