@@ -2,14 +2,15 @@
  * position_ring.c
  *	  See position_ring.h.
  *
- * Must never raise a serialization failure in the gate, nor wait there.
+ * Must never wait or raise a serialization failure when called from the pre-commit wait.
  *
  * Invariants
- *	 1. A row is written to by one transaction at a time: that of the next index for its place is let go only after the one before is committed.
- *	 2. Its index only grows, but in position_ring_forget().
- *	 3. Where shared memory says that a row is, it was when it was last committed.  VACUUM FULL may have moved it since, so its number is verified, and it is searched
- *		for if it is not there.
- *	 4. Rows are read with SnapshotSelf and SnapshotAny only, which take no predicate locks.
+ *	 1. One transaction at a time writes a row: the next entry that maps to it may commit only after
+ *		the previous one has.
+ *	 2. A row's index only grows, except in position_ring_forget().
+ *	 3. The TID in shared memory is that of the row's last commit.  VACUUM FULL may have moved the
+ *		row since, so its number is verified, and the table is scanned if that fails.
+ *	 4. Rows are read only with SnapshotSelf and SnapshotAny, which take no predicate locks.
  *
  * Locks: RowExclusiveLock on quorum.position_ring to the end of the transaction.
  */
@@ -35,9 +36,14 @@
 #define PLACE_ATTRIBUTE 1
 #define INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
-#define PRUNED_FROM_BYTES (BLCKSZ / 3)	/* in use on a page: some 50 old versions, and room for twice as many that a snapshot may still see */
 
-static int	new_place = -1;		/* of the current transaction; -1: none */
+/*
+ * Prune a page with this much in use: about 50 old versions, which leaves room for twice as many
+ * that a snapshot may still see.
+ */
+#define PRUNED_FROM_BYTES (BLCKSZ / 3)
+
+static int	new_place = -1;		/* the row that this transaction updated, or -1 */
 static ItemPointerData new_tid;
 
 /* ---- the table ---- */
@@ -98,7 +104,8 @@ report_damage(uint32 place)
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("row %u of quorum.position_ring cannot be read", place),
-			 errhint("Remove this node from the cluster and join it again as a new node. Never write to quorum.position.")));
+			 errhint("Remove this node from the cluster and join it again as a new node. "
+					 "Never write to quorum.position.")));
 }
 
 static void
@@ -124,11 +131,12 @@ fetch_row(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
 void
 position_page_prune(Relation relation, Buffer buffer)
 {
-	if (PageGetFreeSpace(BufferGetPage(buffer)) < BLCKSZ - PRUNED_FROM_BYTES)	/* a hint, so without a lock */
+	/* Only a hint, so no lock is needed. */
+	if (PageGetFreeSpace(BufferGetPage(buffer)) < BLCKSZ - PRUNED_FROM_BYTES)
 		heap_page_prune_opt(relation, buffer);
 }
 
-/* Returns where the new version is. */
+/* Returns the TID of the new row version. */
 static ItemPointerData
 set_index(Relation relation, HeapTuple tuple, uint64 index)
 {
@@ -161,7 +169,7 @@ position_ring_update(uint64 index)
 	uint64		previous;
 
 	if (!OidIsValid(position_ring_relid()))
-		AcceptInvalidationMessages();	/* the extension was updated a moment ago */
+		AcceptInvalidationMessages();	/* the extension was just updated */
 	relation = table_open(position_ring_relid(), RowExclusiveLock);
 	fetch_row(relation, place, &tuple, &buffer);
 	previous = value_of(relation, &tuple, INDEX_ATTRIBUTE);
@@ -202,9 +210,11 @@ position_ring_forget(uint64 after_index)
 		return;
 	relation = table_open(position_ring_relid(), RowExclusiveLock);
 	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+
+	/* The new TIDs need not be recorded: the next fetch_row() finds each row by a scan. */
 	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
 		if (value_of(relation, found, INDEX_ATTRIBUTE) > after_index)
-			(void) set_index(relation, found, 0);	/* found there by the next one that looks for it */
+			(void) set_index(relation, found, 0);
 	table_endscan(scan);
 	table_close(relation, NoLock);
 }
@@ -268,6 +278,7 @@ position_ring_under_snapshot(Snapshot snapshot, PositionRing *ring)
 		Buffer		buffer = ((HeapScanDesc) scan)->rs_cbuf;
 		bool		is_visible;
 
+		/* Test visibility by hand: a scan with the snapshot would take predicate locks. */
 		LockBuffer(buffer, BUFFER_LOCK_SHARE);
 		is_visible = HeapTupleSatisfiesVisibility(found, snapshot, buffer);
 		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
