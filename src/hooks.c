@@ -33,6 +33,7 @@
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/extensions/applied_tables.h"
+#include "schema/extensions/extension_members.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/maintenance_scope.h"
@@ -297,6 +298,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	logical_messages_note_planned(query);
 	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
+	query = extension_members_before_planning(query, text);
 	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 	if (uses_large_objects)
 		plan_mark_large_objects(plan);
