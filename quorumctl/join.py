@@ -535,7 +535,8 @@ class Join:
                     self.report.progress(f"catching up, at log index {status['applied_index']}")
                 time.sleep(standby.POLL_SECONDS)
             slots = local.value("SELECT string_agg(slot_name, ', ') FROM pg_replication_slots"
-                                " WHERE NOT active")
+                                " WHERE NOT active AND slot_name IN (SELECT object"
+                                " FROM quorum.unreplicated_objects WHERE kind = 'replication slot')")
         if slots:
             self.report.warn(f"unused replication slots keep WAL on this server: {slots}")
 
