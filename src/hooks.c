@@ -48,6 +48,7 @@
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/large_objects.h"
 #include "transaction/capture/notifications.h"
+#include "transaction/capture/state_guard.h"
 #include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
 #include "transaction/commit/logical_messages.h"
@@ -74,6 +75,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	pinned_catalog_utility,		/* skips LOCK TABLE, which no other step must act on then */
 	writer_utility,				/* says whether the transaction is one that writes, before anybody asks */
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
+	state_guard_utility,
 	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
 	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
 	capture_direct_utility,		/* what came before the statement stands before it in the log */
@@ -149,6 +151,7 @@ static void (*const run_steps[]) (QueryCall *call) = {
 
 /* For queries that may write: what else would there be to finish? */
 static void (*const finish_steps[]) (QueryCall *call) = {
+	state_guard_finish,
 	barrier_finish,				/* triggers fire now: their queries are part of this one */
 	catalog_writes_finish,
 	foreign_finish,
@@ -255,7 +258,10 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	if (access == OAT_POST_ALTER)
 		local_effects_note_change(class_id, object_id);
 	if (access == OAT_TRUNCATE)
+	{
+		state_guard_check_write(object_id);
 		stream_truncates_note_access(object_id);
+	}
 	if (access != OAT_FUNCTION_EXECUTE)
 	{
 		catalog_writes_note_access(access, class_id, object_id, argument);
@@ -312,6 +318,17 @@ claims_hook(Oid function)
 		logical_messages_claims(function);
 }
 
+/* If the start of a call fails, the server reports no end. */
+static void
+function_hook(FmgrHookEventType event, FmgrInfo *function, Datum *state)
+{
+	if (event != FHET_START)
+		state_guard_leave_function();
+	owner_rights_around_function(event, function, state);
+	if (event == FHET_START)
+		state_guard_enter_function(function->fn_oid);
+}
+
 static void
 login_hook(Port *port, int status)
 {
@@ -360,6 +377,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	applied_tables_xact,		/* in the apply worker only */
 	login_triggers_xact,		/* acts only in the transaction of the login */
 	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
+	state_guard_xact,
 
 	commit_gate_xact,
 
@@ -418,7 +436,7 @@ hooks_install(void)
 	TAKE(post_parse_analyze_hook, others_parsed, parsed_hook);
 	TAKE(planner_hook, others_planner, plan_hook);
 	TAKE(needs_fmgr_hook, others_claims, claims_hook);
-	TAKE(fmgr_hook, others_function_hook, owner_rights_around_function);
+	TAKE(fmgr_hook, others_function_hook, function_hook);
 	TAKE(ClientAuthentication_hook, others_login, login_hook);
 	TAKE(emit_log_hook, others_message, message_hook);
 }

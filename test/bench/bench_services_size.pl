@@ -39,9 +39,9 @@ sub fill
 	{
 		my $last = min($first + 19_999, $to);
 		my $last_lock = min($last, 100_000);
-		sql($head{quorum}, "INSERT INTO quorum.lease (name, token, renewed, ttl_ms) SELECT 'group' || i / 10 || '/' || i % 10, quorum.place(), quorum.place(), 86400000
+		sql($head{quorum}, "SET allow_system_table_mods = on; INSERT INTO quorum.lease (name, token, renewed, ttl_ms) SELECT 'group' || i / 10 || '/' || i % 10, quorum.place(), quorum.place(), 86400000
 			FROM generate_series($first, $last_lock) AS i") if $first <= $last_lock;
-		sql($head{quorum}, "INSERT INTO quorum.message (queue, id, state, priority, sent, renewed, attempt, max_attempts, body)
+		sql($head{quorum}, "SET allow_system_table_mods = on; INSERT INTO quorum.message (queue, id, state, priority, sent, renewed, attempt, max_attempts, body)
 			SELECT 'jobs', 'm' || i, 'ready', 0, quorum.place(), NULL, 0, 10, '1'::jsonb FROM generate_series($first, $last) AS i
 			UNION ALL SELECT 'jobs', 'd' || i, 'done', 0, quorum.place(), quorum.place(), 1, 10, NULL FROM generate_series($first, $last) AS i");
 	}

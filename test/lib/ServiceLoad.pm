@@ -136,7 +136,7 @@ sub check_controls
 	cmp_ok($self->commits_out_of_order, '>', 0, 'control: without require_lock() commits come under a lock that another has');
 	cmp_ok($self->done_twice, '>', 0, 'control: what does not depend on done() is done twice');
 	$self->_drain;
-	$self->{cluster}->wait_for_leader->sql('DELETE FROM journal; DELETE FROM worked; DELETE FROM sent; DELETE FROM quorum.message');
+	$self->{cluster}->wait_for_leader->sql('DELETE FROM journal; DELETE FROM worked; DELETE FROM sent; SET allow_system_table_mods = on; DELETE FROM quorum.message');
 	$self->{acknowledged} = {};
 	return;
 }

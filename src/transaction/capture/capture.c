@@ -55,6 +55,7 @@
 #include "transaction/capture/direct_writes.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/row_keys.h"
+#include "transaction/capture/state_guard.h"
 #include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/taken_back.h"
 #include "transaction/capture/truncated_tables.h"
@@ -441,6 +442,8 @@ id_of_table(Relation relation)
 		adoption_note_uncaptured_write();
 		table = replicated_table_by_relid(RelationGetRelid(relation));
 	}
+	if (table == NULL)
+		state_guard_check_unlisted(relation);
 	return table == NULL || table->state != REPLICATED_TABLE_ACTIVE ? NOT_REPLICATED : table->table_id;
 }
 

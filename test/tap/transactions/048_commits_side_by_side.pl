@@ -180,17 +180,17 @@ $first->run('UPDATE t SET v = 1 WHERE id = 1');
 $second->send('UPDATE t SET v = v + 10 WHERE id = 1');
 QuorumCluster::wait_until('the second one to wait for the row',
 	sub { $node->sql('SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $second->backend_pid) eq 'Lock' });
-$node->sql("DELETE FROM quorum.position_ring WHERE place = $place");
 my $apply = $node->worker_pid('apply');
 kill('STOP', $apply);
+$node->sql("SET allow_system_table_mods = on; DELETE FROM quorum.position_ring WHERE place = $place");
 $first->send('COMMIT');
 is($first->outcome, '08007', 'a transaction fails after the log has it');
 is($second->outcome, '00000', 'another one gets its row');
 $second->send('COMMIT');
 is($second->outcome, '40001', 'and is told that it has not seen what the log has') or diag($second->error);
+$node->sql("SET allow_system_table_mods = on; INSERT INTO quorum.position_ring VALUES ($place, 0)");
 kill('CONT', $apply);
 is(rows(), '1=1 2=0 3=0', 'no update is lost');
-$node->sql("INSERT INTO quorum.position_ring VALUES ($place, 0)");
 $_->finish foreach $first, $second;
 
 # ---- the server is killed ----------------------------------------------------------------------------------------------------------------------
