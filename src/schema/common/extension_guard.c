@@ -10,7 +10,8 @@
  * statement's transaction, and work for every version of the extension.
  *
  * Any other way of dropping it is an error while the node is a member of a cluster, as is dropping
- * or renaming the schema and the roles that the library finds by name.
+ * or renaming the schema and the roles that the library finds by name.  Only the DROP EXTENSION of a
+ * dump is skipped instead, so that the rest of the dump can be restored.
  *
  * Processes: client backends and apply workers.  Schema and owner may differ from node to node, so
  * each node decides by its own catalog.
@@ -34,6 +35,7 @@
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/replicated_schemas.h"
@@ -256,6 +258,39 @@ check_rename(const RenameStmt *statement)
 		refuse_for_member("rename schema", statement->subname);
 }
 
+/* ---- restores ---- */
+
+/* Each script of pg_dump and pg_restore begins with these settings. */
+static bool
+session_restores_dump(void)
+{
+	return !check_function_bodies && strcmp(namespace_search_path, "") == 0 && !am_apply_worker;
+}
+
+/*
+ * A dump of a member has the extension too: it creates it if it is missing, comments on it, and with
+ * --clean drops it first.  The extension must stay, and only its owner could run two of these.
+ */
+static bool
+is_skipped_in_restore(Node *statement)
+{
+	Node	   *name = NULL;
+
+	if (IsA(statement, DropStmt))
+	{
+		const DropStmt *drop = (DropStmt *) statement;
+
+		if (drop->removeType == OBJECT_EXTENSION && drop->behavior == DROP_RESTRICT &&
+			list_length(drop->objects) == 1)
+			name = linitial(drop->objects);
+	}
+	else if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_EXTENSION &&
+			 !superuser())
+		name = ((CommentStmt *) statement)->object;
+	return name != NULL && strcmp(strVal(name), "pg_quorum") == 0 && session_restores_dump() &&
+		OidIsValid(our_extension()) && is_member();
+}
+
 /* ---- hooks ---- */
 
 static void
@@ -284,7 +319,15 @@ extension_guard_utility(UtilityCall *call)
 {
 	/* The server refuses all of these statements in a read-only transaction. */
 	if (IsTransactionState() && !XactReadOnly)
+	{
+		if (is_skipped_in_restore(call->statement->utilityStmt))
+		{
+			ereport(NOTICE,
+					(errmsg("extension \"pg_quorum\" is in use by this cluster, skipping")));
+			return;
+		}
 		protect_from(call->statement->utilityStmt);
+	}
 	utility_goes_on(call);
 }
 
