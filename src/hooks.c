@@ -37,6 +37,7 @@
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/maintenance_scope.h"
+#include "schema/relations/all_triggers.h"
 #include "schema/relations/new_table_rows.h"
 #include "schema/roles/other_databases.h"
 #include "schema/types/type_oids.h"
@@ -91,6 +92,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
 	guard_utility,				/* refuses what would make the nodes differ, before anything is done */
+	all_triggers_utility,		/* changes the statement, which is logged as it was written */
 	type_utility,				/* behind the guard: what it refuses is not proposed */
 	composite_utility,
 	concurrent_replay_utility,	/* takes the place of the server for some replayed statements */

@@ -12,7 +12,6 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "storage/bufmgr.h"
@@ -270,26 +269,6 @@ follow_rename(const RenameStmt *statement)
 		schema_do_own_work(run_query, FOLLOW_NAMES);
 }
 
-/* ALL includes the triggers that capture the rows. */
-static void
-keep_triggers(const AlterTableStmt *statement)
-{
-	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
-	bool		concerns_all = false;
-	Relation	relation;
-	ListCell   *cell;
-
-	foreach(cell, statement->cmds)
-		concerns_all |= lfirst_node(AlterTableCmd, cell)->subtype == AT_DisableTrigAll || lfirst_node(AlterTableCmd, cell)->subtype == AT_EnableTrigAll;
-	if (!concerns_all || !OidIsValid(relid) || replicated_table_by_relid(relid) == NULL)
-		return;
-	relation = table_open(relid, ShareRowExclusiveLock);
-	enable_trigger_always(relation, CAPTURE_TRIGGER_NAME);
-	enable_trigger_always(relation, TRUNCATE_TRIGGER_NAME);
-	table_close(relation, NoLock);
-	CommandCounterIncrement();
-}
-
 void
 schema_tables_follow(Node *statement)
 {
@@ -297,6 +276,4 @@ schema_tables_follow(Node *statement)
 		follow_rename((RenameStmt *) statement);
 	else if (IsA(statement, AlterObjectSchemaStmt))
 		schema_do_own_work(run_query, FOLLOW_NAMES);
-	else if (IsA(statement, AlterTableStmt))
-		keep_triggers((AlterTableStmt *) statement);
 }

@@ -42,7 +42,7 @@ extern void schema_tables_forget_unfit(const List *objects);
 /* Of the same objects: new sequences of replicated tables give this node's share of their numbers (log/sequences/number_shares.h).  Returns the tables (Oid) that have such ones. */
 extern List *schema_tables_share_numbers(const List *objects);
 
-/* After any statement, as the server parsed it: names that it has changed, triggers that it has switched on or off. */
+/* After any statement, as the server parsed it: follows the names that it has changed. */
 extern void schema_tables_follow(Node *statement);
 
 /* True while this module itself runs statements: they are not noted, and no event trigger of a user sees them. */

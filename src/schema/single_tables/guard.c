@@ -95,6 +95,10 @@ is_harmless(AlterTableType subtype)
 		case AT_DisableRowSecurity:
 		case AT_ForceRowSecurity:
 		case AT_NoForceRowSecurity:
+		case AT_EnableTrigAll:	/* see schema/relations/all_triggers.c */
+		case AT_DisableTrigAll:
+		case AT_EnableTrigUser:
+		case AT_DisableTrigUser:
 			return true;
 		default:
 			return false;
