@@ -31,6 +31,7 @@
 #include "replica/apply/unlogged_tables.h"
 #include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/capture/catalog_updates.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/extensions/applied_tables.h"
 #include "schema/extensions/extension_members.h"
@@ -380,6 +381,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	login_triggers_xact,		/* acts only in the transaction of the login */
 	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
 	state_guard_xact,
+	catalog_updates_xact,		/* may ask for confirmation by a replica */
 
 	commit_gate_xact,
 

@@ -34,6 +34,7 @@
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
+#include "schema/capture/catalog_updates.h"
 #include "schema/capture/catalog_writes.h"
 #include "schema/common/schema_tables.h"
 #include "transaction/capture/complete.h"
@@ -201,6 +202,23 @@ forces_extension_version(ResultRelInfo *result, EState *state)
 		!catalog_bracket_is_open();
 }
 
+/*
+ * An UPDATE is judged at COMMIT, since the transaction may undo it.  Returns false if the query has
+ * written other rows too.  Those would not show inside a bracket, and pg_database has rows and
+ * columns that belong to this node.
+ */
+static bool
+leave_to_commit(ResultRelInfo *result, EState *state)
+{
+	Oid			catalog = RelationGetRelid(result->ri_RelationDesc);
+
+	if (bms_is_empty(ExecGetUpdatedCols(result, state)) || catalog_bracket_is_open() ||
+		catalog == DatabaseRelationId)
+		return false;
+	catalog_rows_explain(catalog, catalog_updates_note(result->ri_RelationDesc, state));
+	return !list_member_oid(catalogs_unexplained(), catalog);
+}
+
 static void
 check_target(ResultRelInfo *result, EState *state)
 {
@@ -208,12 +226,8 @@ check_target(ResultRelInfo *result, EState *state)
 
 	if (!IsCatalogRelation(catalog) || forces_extension_version(result, state))
 		return;
-	if (changes_definitions(result, state) && !is_permitted())
-		report_left_behind(psprintf("a direct change of system catalog \"%s\"",
-									RelationGetRelationName(catalog)),
-						   NULL,
-						   "Use a DDL statement, or set quorum.ddl to \"local\" and make the change "
-						   "on each node.");
+	if (changes_definitions(result, state) && !is_permitted() && !leave_to_commit(result, state))
+		catalog_updates_report(RelationGetRelid(catalog), NULL);
 	catalog_rows_explain_all(RelationGetRelid(catalog));
 }
 

@@ -301,8 +301,12 @@ build_keys(TableKeys *table, Relation relation)
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 
-		/* One that is being built concurrently may be valid by the time this transaction commits. */
-		if ((index->rd_index->indisunique || index->rd_index->indisexclusion) && index->rd_index->indisready)
+		/*
+		 * One that is being built concurrently may be valid by the time this transaction commits.  A
+		 * valid one that is not ready was switched off for this transaction, and on this node only.
+		 */
+		if ((index->rd_index->indisunique || index->rd_index->indisexclusion) &&
+			(index->rd_index->indisready || index->rd_index->indisvalid))
 			build_key(&table->keys[table->count++], relation, index, table->context);
 		index_close(index, NoLock);
 	}

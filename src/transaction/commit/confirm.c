@@ -75,6 +75,14 @@ typedef struct Confirmation
 static LocalTransactionId noted_transaction = InvalidLocalTransactionId;
 static uint64 first_statement_index = 0;
 
+static LocalTransactionId required_transaction = InvalidLocalTransactionId;
+
+void
+confirm_require(void)
+{
+	required_transaction = LOCAL_XID(MyProc);
+}
+
 void
 confirm_note_statement(void)
 {
@@ -101,7 +109,8 @@ ran_beside_other_ddl(uint64 refusal_index)
 static bool
 has_ddl(void)
 {
-	return capture_changes_schema() && log_format_in_force() >= LOG_FORMAT_CONFIRMATION;
+	return (capture_changes_schema() || required_transaction == LOCAL_XID(MyProc)) &&
+		log_format_in_force() >= LOG_FORMAT_CONFIRMATION;
 }
 
 /*

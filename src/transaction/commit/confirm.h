@@ -13,6 +13,9 @@
 /* Before each DDL statement, so that a refusal can be traced to DDL that committed meanwhile. */
 extern void confirm_note_statement(void);
 
+/* At COMMIT: treat the transaction like one with DDL, because a replica may fail to apply it. */
+extern void confirm_require(void);
+
 /*
  * If the transaction has replicated DDL and the log format knows confirmation, waits until no other
  * such transaction is committing on this node, and keeps them out until this one has ended.  Does
