@@ -37,6 +37,7 @@
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/markers/marked_commits.h"
+#include "log/sequences/number_shares.h"
 
 #define APPLIED_INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
@@ -297,6 +298,7 @@ position_at_commit(void)
 	marked_commits_at_commit();
 	if (has_new_tid || own_index != 0)
 		tell_catalog_changes();
+	number_shares_at_commit();
 	if (has_new_tid)
 		position_set_tid(&new_tid, new_index);
 	has_new_tid = false;

@@ -12,6 +12,7 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -21,6 +22,7 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -40,7 +42,8 @@
 
 #define STEPS_BEHIND NUMBER_SHARE_STEPS_BEHIND
 #define ROOM_MIN 1024			/* of a sequence that is shared out, in numbers */
-#define RETRY_MS 1000
+#define RETRY_FIRST_MS 10		/* a commit asks for a pass just before it releases its locks */
+#define RETRY_LONGEST_MS 1000
 #define TABLES_AT_ONCE 64		/* that follow in one transaction: it locks each of them */
 
 typedef struct Share
@@ -63,21 +66,30 @@ static pg_atomic_uint32 *shared_share = NULL;
 /* A TimestampTz: when this node's join ended.  DT_NOEND until then; 0 if that was before this start. */
 static pg_atomic_uint64 *joined_at = NULL;
 
+/* 1: a commit has changed sequences since the apply worker last looked at them. */
+static pg_atomic_uint32 *needs_reconciling = NULL;
+
 /* Apply worker: the last packed Share that all sequences have followed. */
 static uint32 followed = 0;
+
+/* The last transaction of this process that defined a sequence, and its first packed Share. */
+static LocalTransactionId defined_in = InvalidLocalTransactionId;
+static uint32 defined_with = 0;
 
 static void
 initialize_shared(void)
 {
 	shared_share = (pg_atomic_uint32 *) (joined_at + 1);
+	needs_reconciling = shared_share + 1;
 	pg_atomic_init_u32(shared_share, 0);
+	pg_atomic_init_u32(needs_reconciling, 0);
 	pg_atomic_init_u64(joined_at, 0);
 }
 
 const SharedArea number_shares_area = {
 	.name = "pg_quorum number share",
 	.pointer = &joined_at,
-	.size = sizeof(pg_atomic_uint64) + sizeof(pg_atomic_uint32),
+	.size = sizeof(pg_atomic_uint64) + 2 * sizeof(pg_atomic_uint32),
 	.initialize = initialize_shared
 };
 
@@ -342,6 +354,58 @@ is_to_change(Oid sequence, Share share, SharedNumbers *numbers)
 	return find_definition(sequence, numbers) && (numbers->share.count != share.count || numbers->share.number != share.number);
 }
 
+/* ---- transactions that define sequences ---- */
+
+bool
+number_shares_are_defined_here(void)
+{
+	return defined_in == LOCAL_XID(MyProc);
+}
+
+static void
+note_definition(uint32 share)
+{
+	if (!number_shares_are_defined_here())
+		defined_with = share;
+	defined_in = LOCAL_XID(MyProc);
+}
+
+static bool
+definitions_are_outdated(void)
+{
+	uint32		share = pg_atomic_read_u32(shared_share);
+
+	return share != defined_with && unpack(share).count > 1;
+}
+
+void
+number_shares_check_definitions(void)
+{
+	if (number_shares_are_defined_here() && definitions_are_outdated())
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not commit: the interleaving of sequences changed during the transaction"),
+				 errdetail("The write mode or the membership changed after the transaction had defined "
+						   "a sequence, so another node could generate the same values."),
+				 errhint("Retry the transaction.")));
+}
+
+void
+number_shares_at_commit(void)
+{
+	if (defined_in == InvalidLocalTransactionId)
+		return;
+
+	/* MyProc has no transaction ID any more.  After an abort, this causes one pass too many. */
+	defined_in = InvalidLocalTransactionId;
+	(void) pg_atomic_exchange_u32(needs_reconciling, 1);
+
+	/* The share changed while the entry was under way.  Commit no value until that is put right. */
+	if (definitions_are_outdated())
+		number_shares_begin_join();
+	shmem_wake_apply();
+}
+
 /* ---- tables ---- */
 
 /* ALTER SEQUENCE … AS raises a MAXVALUE that is the highest of the earlier type.  A share's is just below that. */
@@ -379,7 +443,8 @@ widen_copied_share(Oid sequence)
 bool
 number_shares_begin(Oid relid)
 {
-	Share		share = unpack(pg_atomic_read_u32(shared_share));
+	uint32		packed = pg_atomic_read_u32(shared_share);
+	Share		share = unpack(packed);
 	bool		has_changed = false;
 	SharedNumbers numbers;
 	ListCell   *cell;
@@ -389,6 +454,7 @@ number_shares_begin(Oid relid)
 	foreach(cell, sequences_of_table(relid))
 	{
 		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
+		note_definition(packed);
 		widen_copied_share(lfirst_oid(cell));
 		if (!is_to_change(lfirst_oid(cell), share, &numbers))
 			continue;
@@ -478,7 +544,10 @@ number_shares_settle(void)
 		if (!OidIsValid(sequence_fed_table(sequence)))
 			continue;
 		if (sequence_is_altered_here(sequence))
+		{
+			note_definition(pg_atomic_read_u32(shared_share));
 			put_definition_right(sequence);
+		}
 		if (find_definition(sequence, &numbers) && numbers.share.count > 1)
 			(void) move(sequence, 0);
 	}
@@ -487,6 +556,8 @@ number_shares_settle(void)
 static Share wanted;			/* while the tables are visited, as the next ones */
 static bool all_follow;
 static int	changed_tables;
+static int64 tried_at = 0;		/* monotonic_us() of a pass that is to be repeated, or 0 */
+static long retry_ms = 0;
 
 /* One of a damaged disk, say, stays as it is. */
 static void
@@ -551,25 +622,73 @@ follow(Oid relid)
 		UnlockRelationOid(relid, RowExclusiveLock);
 }
 
+/* This runs after much DDL, so it locks and opens only the tables that need a change. */
+static void
+follow_where_different(void)
+{
+	Relation	catalog = table_open(SequenceRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	List	   *sequences = NIL;
+	HeapTuple	tuple;
+	ListCell   *cell;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_sequence form = (Form_pg_sequence) GETSTRUCT(tuple);
+		SharedNumbers numbers;
+
+		if (read_definition(form, &numbers) &&
+			(numbers.share.count != wanted.count || numbers.share.number != wanted.number))
+			sequences = lappend_oid(sequences, form->seqrelid);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	foreach(cell, sequences)
+	{
+		Oid			table = sequence_fed_table(lfirst_oid(cell));
+
+		if (OidIsValid(table))
+			follow(table);
+	}
+}
+
+long
+number_shares_timeout_ms(long timeout_ms)
+{
+	if (tried_at == 0)
+		return timeout_ms;
+	return timeout_ms >= 0 ? Min(timeout_ms, retry_ms) : retry_ms;
+}
+
 void
 number_shares_follow(void)
 {
-	static int64 tried_at = 0;
-	uint32		share = pg_atomic_read_u32(shared_share);
+	uint32		share;
 
-	if (share == followed || share == 0 || (tried_at != 0 && ms_since(tried_at) < RETRY_MS))
+	/* The last pass could not see what was uncommitted then. */
+	if (pg_atomic_read_u32(needs_reconciling) != 0 && pg_atomic_exchange_u32(needs_reconciling, 0) != 0)
+	{
+		followed = 0;
+		tried_at = retry_ms = 0;
+	}
+	share = pg_atomic_read_u32(shared_share);
+	if (share == followed || share == 0 || (tried_at != 0 && ms_since(tried_at) < retry_ms))
 		return;
+	followed = 0;				/* the share may change back while only some have followed */
 	tried_at = monotonic_us();
+	retry_ms = Min(Max(2 * retry_ms, RETRY_FIRST_MS), RETRY_LONGEST_MS);
 	wanted = unpack(share);
 	all_follow = true;
 	changed_tables = 0;
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	replicated_tables_visit(follow);
+	follow_where_different();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	followed = all_follow ? share : followed;
 	tried_at = all_follow || changed_tables == TABLES_AT_ONCE ? 0 : monotonic_us();
+	if (tried_at == 0)
+		retry_ms = 0;
 	if (!all_follow && tried_at == 0)
 		SetLatch(MyLatch);		/* the next ones follow at once */
 }
@@ -593,7 +712,10 @@ number_shares_end_join(void)
 {
 	uint32		share = pg_atomic_read_u32(shared_share);
 
-	if (number_shares_are_joining() &&
+	if (!number_shares_are_joining())
+		return;
+	pg_read_barrier();			/* number_shares_at_commit() sets its flag first */
+	if (pg_atomic_read_u32(needs_reconciling) == 0 &&
 		(share != 0 ? share == followed : log_format_in_force() < LOG_FORMAT_NUMBER_SHARES))
 		pg_atomic_write_u64(joined_at, GetCurrentTimestamp());
 }
@@ -616,7 +738,7 @@ number_shares_check_joined(Oid sequence)
 	shmem_wake_apply();			/* it skips a table that is locked, and then sleeps */
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("could not commit: sequence \"%s\" was used before this node had finished joining",
+			 errmsg("could not commit: sequence \"%s\" was used before this node had its own share of the values",
 					get_rel_name(sequence)),
 			 errdetail("Another node may have generated the same values."),
 			 errhint("Retry the transaction.")));

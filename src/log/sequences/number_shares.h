@@ -26,8 +26,22 @@
 /* Consensus worker: which place this node has, from 1 on, and the highest of all members. */
 extern void number_share_publish(int highest_place, int place);
 
-/* Apply worker, in each turn of its loop, outside of a transaction: has the sequences follow when the share has changed. */
+/*
+ * Apply worker, in each turn of its loop, outside of a transaction.  Reconciles the sequences with
+ * this node's share at the worker's start, when the share has changed, and after every commit that
+ * defined one.  A locked table is tried again, so the second function shortens the worker's sleep.
+ */
 extern void number_shares_follow(void);
+extern long number_shares_timeout_ms(long timeout_ms);
+
+/* Has the current transaction called number_shares_begin() for a sequence, or altered one? */
+extern bool number_shares_are_defined_here(void);
+
+/* Client backend, before it proposes: raises 40001 if such a transaction used an outdated share. */
+extern void number_shares_check_definitions(void);
+
+/* After a replicated commit has become visible and has sent its invalidations. */
+extern void number_shares_at_commit(void);
 
 /*
  * A joining node's share was drawn from by others until its admission, and a physical copy even begins

@@ -840,7 +840,7 @@ apply_loop(void)
 		if (is_time_to_apply() && try_to_go_on())
 			continue;
 		lock_checks_stop();
-		timeout_ms = worker_report_statistics(wait_timeout_ms());
+		timeout_ms = worker_report_statistics(number_shares_timeout_ms(wait_timeout_ms()));
 		pgstat_report_activity(STATE_IDLE, NULL);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0),
 						 timeout_ms, quorum_wait(WAIT_APPLY_MAIN));

@@ -51,6 +51,7 @@
 #include "ipc/waiting_line.h"
 #include "log/entries/token_rows.h"
 #include "log/entries/writeset.h"
+#include "log/sequences/number_shares.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/change_store.h"
@@ -446,7 +447,12 @@ check_before_proposing(void)
 	{
 		certified_keys_add_epoch(OFFICE_KEY, CERTIFIER_TABLE_READ, base);
 		serializable_choose_keys(base);
+
+		/* A switch to multi-primary mode writes this key, so none can overtake the entry unseen. */
+		if (number_shares_are_defined_here() && writer_is_one() && log_format_in_force() >= LOG_FORMAT_SSI)
+			certified_keys_add_epoch(CERTIFIER_LOG_ORDER_KEY, CERTIFIER_TABLE_READ, base);
 	}
+	number_shares_check_definitions();
 }
 
 /* Also if the session does without: a subscription's worker does, and relies on it that rows and progress are lost together. */
