@@ -1,29 +1,29 @@
 /*
  * ddl_capture.c
- *	  Statements that change a replicated schema go into the write set; see the header.
+ *	  Adds the statements that change a replicated schema to the write set.
  *
- * Process: client backend.  Only what a statement did tells whether the other nodes need it (ddl_effects.h), so it runs first.  What can't travel is an error then,
- * which takes the statement back.
+ * Only a statement's effects (ddl_effects.h) tell whether the other nodes need it, so it runs first.
+ * If it cannot be replicated, the error then rolls it back.  This file has what all statements have
+ * in common, and calls the actions in the row of each (statements/statement_kinds.h).
  *
- * What runs inside of other statements (DO, CALL, functions, event triggers) comes here by itself.  CREATE SCHEMA with elements and CREATE EXTENSION are one statement.
+ * A statement inside DO, CALL, a function or an event trigger is captured by itself.  CREATE SCHEMA
+ * with its elements is one statement, and so is CREATE EXTENSION with its script.
  *
- * The server's own locks keep a change of the schema and the rows of others apart: on the one writer, or, where each node writes, on all of them (cluster_locks.h).
+ * PostgreSQL's own locks order DDL against the rows of other transactions.  In multi-primary mode
+ * they are taken on all nodes (cluster_locks.h).
  *
- * Locks: ROW EXCLUSIVE of quorum.replicated_schema, to the end of the transaction.
+ * Process: client backend.  Locks: ROW EXCLUSIVE on quorum.replicated_schema, until the transaction ends.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
-#include "nodes/parsenodes.h"
 #include "storage/lmgr.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
-#include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -34,58 +34,39 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "schema/capture/catalog_writes.h"
-#include "schema/capture/ddl_resolved.h"
-#include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_local.h"
-#include "schema/common/ddl_record.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
 #include "schema/common/ddl_wait.h"
 #include "schema/common/schema_tables.h"
-#include "schema/common/security_labels.h"
 #include "schema/definitions/definition_check.h"
-#include "schema/extensions/ddl_extensions.h"
-#include "schema/extensions/ddl_packages.h"
 #include "schema/extensions/extension_tables.h"
 #include "schema/extensions/repack.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
-#include "schema/relations/ddl_models.h"
 #include "schema/relations/ddl_rows.h"
-#include "schema/relations/like_copies.h"
 #include "schema/relations/new_table_rows.h"
 #include "schema/relations/partition_keys.h"
 #include "schema/relations/view_rows.h"
-#include "schema/roles/ddl_roles.h"
-#include "schema/roles/ddl_sets.h"
 #include "schema/statements/statement_kinds.h"
-#include "schema/types/type_oids.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
 #include "transaction/sessions/writer.h"
 
-typedef struct NotedStatement
+typedef struct CapturedDdl
 {
-	Node	   *node;			/* a copy: the server writes into its own */
-	CreateTableAsStmt *by_query;
-	int			location;		/* of its text, in what the client has sent */
-	bool		is_local;		/* its effect stays on this node */
+	DdlStatement statement;
+	const StatementKind *kind;
+	bool		is_local;		/* its effect stays on this node (ddl_local.h) */
 	bool		is_of_repack;	/* see repack.h */
-	bool		is_concurrent;	/* see concurrently.h */
-	bool		has_last_step;	/* that is still to be logged from here */
-	AlteredTable altered;
-	DdlRecord	record;
-	DdlEffects	effects;
-	Oid			left_schema;	/* replicated, by an extension */
-	List	   *labels;			/* of the object of a SECURITY LABEL, before it */
-	RowCounts	uncaptured;
-	List	   *filled;			/* Oid: tables whose rows go along */
+	bool		has_last_step;	/* a concurrent statement's last step is still to be logged */
+	RowCounts	uncaptured;		/* capture_uncaptured() before the statement */
 	NewTableWatch new_table;
 	bool		runs_script;	/* see extension_tables.h */
-	List	   *scripted;		/* Oid: replicated tables that the script has written */
-} NotedStatement;
+	List	   *scripted;		/* OIDs of the replicated tables that the script has written */
+} CapturedDdl;
 
 /* ---- which statements ---- */
 
@@ -126,9 +107,8 @@ needs_capture(Node *node, ProcessUtilityContext context)
 /* ---- before the statement runs ---- */
 
 static void
-lock_tables(const StatementKind *kind, Node *node)
+lock_tables(const StatementKind *kind, Node *node, const RangeVar *relation)
 {
-	const RangeVar *relation = statement_relation(node);
 	List	   *tables = NIL;
 	ListCell   *cell;
 
@@ -152,47 +132,42 @@ lock_tables(const StatementKind *kind, Node *node)
 }
 
 static void
-begin_statement(NotedStatement *noted, const PlannedStmt *statement, const char *query)
+begin_statement(CapturedDdl *ddl, const UtilityCall *call)
 {
-	const StatementKind *kind = statement_kind(statement->utilityStmt);
+	DdlStatement *statement = &ddl->statement;
+	Node	   *node = copyObject(call->statement->utilityStmt);
+	const StatementKind *kind = ddl->kind = statement_kind(node);
 
-	memset(noted, 0, sizeof(NotedStatement));
-	noted->node = copyObject(statement->utilityStmt);
-	noted->by_query = ddl_table_by_query(noted->node);
-	noted->is_of_repack = repack_owns_statement(noted->node);
-	noted->is_local = noted->is_of_repack || ddl_is_local(statement_relation(noted->node));
-	noted->is_concurrent = kind->is_concurrent != NULL && kind->is_concurrent(noted->node);
-	if (noted->is_local)
+	Assert(kind->class == STATEMENT_REPLICATED);
+	statement->node = node;
+	statement->query = call->query;
+	statement->relation = statement_relation(node);
+	ddl->is_of_repack = repack_owns_statement(node);
+	ddl->is_local = ddl->is_of_repack || ddl_is_local(statement->relation);
+	statement->is_concurrent = kind->is_concurrent != NULL && kind->is_concurrent(node);
+	if (ddl->is_local)
 		return;
-	if (!noted->is_concurrent)
-		lock_tables(kind, noted->node);
+	if (!statement->is_concurrent)
+		lock_tables(kind, node, statement->relation);
 	confirm_note_statement();
-	ddl_sets_lock(noted->node);
-	noted->left_schema = ddl_check_move(noted->node);
-	ddl_check_names(noted->node);
-	noted->labels = security_labels_before(noted->node);
-	ddl_session_note(&noted->record);
-	noted->record.constant_groups = kind->constants;
-	noted->record.ordinary_roles = ddl_ordinary_roles(noted->node);
-	if (IsA(noted->node, DropStmt))
-		noted->record.statement = ddl_text_of_drop((DropStmt *) noted->node);
-	if (noted->record.statement == NULL)
-		noted->record.statement = ddl_text(statement, query, &noted->location);
-	if (IsA(noted->node, AlterTableStmt))
-		ddl_rows_before(&noted->altered, (AlterTableStmt *) noted->node, query);
-	noted->uncaptured = capture_uncaptured();
-	noted->runs_script = extension_tables_follow_script(noted->node);
+	(void) ddl_run_actions(kind->check, statement);
+	ddl_session_note(&statement->record);
+	statement->record.constant_groups = kind->constants;
+	statement->record.statement = ddl_text(call->statement, call->query, &statement->location);
+	(void) ddl_run_actions(kind->before, statement);
+	ddl->uncaptured = capture_uncaptured();
+	ddl->runs_script = kind->runs_script && database_capture_is_complete();
 }
 
-/* ---- after ---- */
+/* ---- after the statement has run ---- */
 
-/* Its names may not have told that it is for all nodes. */
+/* The statement is replicated.  If its names did not show that, it has no cluster lock yet. */
 static void
-check_is_writer(const NotedStatement *noted)
+check_is_writer(const DdlStatement *statement)
 {
 	writer_check();
-	if (noted->is_concurrent)
-		concurrently_lock_step(noted->node, noted->record.step);
+	if (statement->is_concurrent)
+		concurrently_lock_step(statement->node, statement->record.step);
 	else if (!cluster_locks_are_held())
 		cluster_locks_take(NIL);
 }
@@ -207,7 +182,7 @@ own_node_id(void)
 }
 
 static void
-register_table(NotedStatement *noted, Oid relid)
+register_table(DdlStatement *statement, Oid relid)
 {
 	DdlTable   *table = palloc(sizeof(DdlTable));
 
@@ -215,14 +190,14 @@ register_table(NotedStatement *noted, Oid relid)
 	table->schema_name = get_namespace_name(get_rel_namespace(relid));
 	table->table_name = get_rel_name(relid);
 	schema_table_register(relid, table->table_id, own_node_id());
-	noted->record.tables = lappend(noted->record.tables, table);
+	statement->record.tables = lappend(statement->record.tables, table);
 	if (schema_table_has_pages(relid))
-		noted->filled = lappend_oid(noted->filled, relid);
+		statement->filled = lappend_oid(statement->filled, relid);
 }
 
-/* Where there is one writer they travel by name. */
+/* In single-primary mode this is not needed, because sequences are replicated by name. */
 static void
-tell_sequences(const List *relids)
+capture_sequences_of(const List *relids)
 {
 	ListCell   *cell;
 
@@ -231,34 +206,24 @@ tell_sequences(const List *relids)
 			capture_note_filled_table(replicated_table_by_relid(lfirst_oid(cell))->table_id);
 }
 
-/* New ones get their numbers here; one that has become unlogged has none any more. */
+/* Registers new tables, and forgets those that were dropped or have become unlogged. */
 static void
-follow_tables(NotedStatement *noted)
+follow_tables(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	schema_tables_forget(noted->effects.dropped_tables, noted->effects.dropped_schemas);
-	foreach(cell, noted->effects.touched)
+	schema_tables_forget(statement->effects.dropped_tables, statement->effects.dropped_schemas);
+	foreach(cell, statement->effects.touched)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId == RelationRelationId && schema_table_has_rows(object->objectId) && replicated_table_by_relid(object->objectId) == NULL)
-			register_table(noted, object->objectId);
+		if (object->classId == RelationRelationId && schema_table_has_rows(object->objectId) &&
+			replicated_table_by_relid(object->objectId) == NULL)
+			register_table(statement, object->objectId);
 	}
-	schema_tables_forget_unfit(noted->effects.touched);
-	schema_tables_follow(noted->node);
-	tell_sequences(list_union_oid(schema_tables_share_numbers(noted->effects.touched), noted->filled));
-}
-
-static Oid
-new_table_of(const NotedStatement *noted)
-{
-	ListCell   *cell;
-
-	foreach(cell, noted->effects.touched)
-		if (((ObjectAddress *) lfirst(cell))->classId == RelationRelationId && get_rel_relkind(((ObjectAddress *) lfirst(cell))->objectId) == RELKIND_RELATION)
-			return ((ObjectAddress *) lfirst(cell))->objectId;
-	elog(ERROR, "the statement has made no table");
+	schema_tables_forget_unfit(statement->effects.touched);
+	schema_tables_follow(statement->node);
+	capture_sequences_of(list_union_oid(schema_tables_share_numbers(statement->effects.touched), statement->filled));
 }
 
 static void
@@ -272,94 +237,67 @@ put_record(const DdlRecord *record, uint32 place)
 	pfree(bytes.data);
 }
 
-/* Of several records at one place, the one that is added last is applied first. */
 static void
-put_required_extensions(const NotedStatement *noted, uint32 place)
+put_statement(const StatementKind *kind, DdlStatement *statement)
 {
-	List	   *statements = ddl_extensions_required(noted->node, &noted->effects);
-	DdlRecord	record = noted->record;
+	/* Rows that the statement's own code wrote after its first effect must follow it in the log. */
+	uint32		first_place = statement->effects.first_place;
+	uint32		place = first_place != DDL_NOT_PLACED ? first_place : capture_place();
+	DdlRecord	prerequisite;
 
-	record.tables = NIL;
-	record.effects = "";
-	for (int i = list_length(statements) - 1; i >= 0; i--)
-	{
-		record.statement = list_nth(statements, i);
-		put_record(&record, place);
-	}
-}
+	(void) ddl_run_actions(kind->describe, statement);
+	statement->record.effects = ddl_effects_text(&statement->effects);
+	put_record(&statement->record, place);
 
-static void
-put_statement(NotedStatement *noted)
-{
-	uint32		place = noted->effects.first_place != DDL_NOT_PLACED ? noted->effects.first_place : capture_place();
-
-	if (noted->by_query != NULL)
-		noted->record.statement = ddl_text_of_table(new_table_of(noted), noted->by_query->into);
-	else if (ddl_copies_own_table(noted->node))
-		noted->record.statement = ddl_text_of_table(new_table_of(noted), NULL);
-	else if (IsA(noted->node, CreateExtensionStmt) || IsA(noted->node, AlterExtensionStmt))
+	/* Of several records at one place, the one that is added last is applied first. */
+	prerequisite = statement->record;
+	prerequisite.tables = NIL;
+	prerequisite.effects = "";
+	for (int i = list_length(statement->prerequisites) - 1; i >= 0; i--)
 	{
-		ddl_check_packages(ddl_extension_in(noted->node));
-		noted->record.statement = ddl_text_of_extension(ddl_extension_in(noted->node), noted->node);
+		prerequisite.statement = list_nth(statement->prerequisites, i);
+		put_record(&prerequisite, place);
 	}
-	else if (ddl_is_of_roles(noted->node))
-		noted->record.statement = ddl_text_of_role(noted->node, noted->record.statement, noted->location);
-	else
-	{
-		noted->record.statement = ddl_resolved_text(noted->node, noted->record.statement, noted->location, noted->effects.made);
-		ddl_models_note(noted->node, &noted->record);
-		like_copies_note(noted->node, &noted->effects, &noted->record);
-	}
-	if (IsA(noted->node, CreateExtensionStmt) || IsA(noted->node, AlterExtensionStmt))
-		ddl_extensions_note(&noted->record);
-	ddl_session_note_current(noted->node, &noted->record);
-	ddl_sets_note(noted->node, &noted->record);
-	type_oids_note(noted->node, noted->effects.touched, &noted->record);
-	security_labels_note(noted->node, noted->labels, &noted->record);
-	noted->record.effects = ddl_effects_text(&noted->effects);
-	put_record(&noted->record, place);
-	put_required_extensions(noted, place);
-	if (!writer_is_each_node())	/* there the connections of cluster_locks.c wait */
+	if (!writer_is_each_node()) /* else the connections of cluster_locks.c wait */
 		ddl_wait_at_commit();
 }
 
 static void
-end_statement(NotedStatement *noted)
+end_statement(CapturedDdl *ddl)
 {
-	Oid			view;
+	DdlStatement *statement = &ddl->statement;
 	ListCell   *cell;
 
-	if (noted->is_local)
+	if (ddl->is_local)
 	{
-		ddl_keep_local(&noted->effects, noted->is_of_repack);
+		ddl_keep_local(&statement->effects, ddl->is_of_repack);
 		return;
 	}
-	ddl_check_parents(noted->node);
-	if (noted->effects.replicated == 0)
+	(void) ddl_run_actions(ddl->kind->after, statement);
+	if (statement->effects.replicated == 0)
 		return;
-	check_is_writer(noted);
-	ddl_check_travels(noted->node);
-	partition_keys_check(noted->effects.made);
-	if (!ddl_check_dependencies(noted->effects.touched))
-		return;					/* it goes with the session, as what it rests on */
+	check_is_writer(statement);
+	(void) ddl_run_actions(ddl->kind->admit, statement);
+	partition_keys_check(statement->effects.made);
+	if (!ddl_check_dependencies(statement->effects.touched))
+		return;					/* the object depends on a temporary one, and is dropped with it */
 
-	/* A concurrent detach rewrites nothing, but other sessions may while it waits. */
-	if (IsA(noted->node, AlterTableStmt) && !noted->is_concurrent)
-		noted->filled = ddl_rows_after(&noted->altered, &noted->record);
-	if (noted->runs_script)
-		noted->scripted = extension_tables_lock_scripted(noted->scripted, &noted->effects);
-	follow_tables(noted);
-	view = view_rows_filled_by(noted->node, noted->effects.touched);
-	noted->record.view_rows_follow = OidIsValid(view);
-	put_statement(noted);
-	definition_check_note(&noted->effects, noted->filled != NIL || noted->scripted != NIL);
-	capture_keep_uncaptured(noted->uncaptured);
-	foreach(cell, noted->filled)
+	/* Choose the rows to send before follow_tables() adds those of new tables. */
+	(void) ddl_run_actions(ddl->kind->rows, statement);
+	if (ddl->runs_script)
+		ddl->scripted = extension_tables_lock_scripted(ddl->scripted, &statement->effects);
+	follow_tables(statement);
+	put_statement(ddl->kind, statement);
+	definition_check_note(&statement->effects, statement->filled != NIL || ddl->scripted != NIL);
+
+	/* The statement wrote rows past the triggers.  Replicas compute those, or receive them now. */
+	capture_keep_uncaptured(ddl->uncaptured);
+	foreach(cell, statement->filled)
 		ddl_send_rows(lfirst_oid(cell), replicated_table_by_relid(lfirst_oid(cell))->table_id,
-					  new_table_is_marked(&noted->new_table, lfirst_oid(cell)));
-	extension_tables_send(noted->scripted);
-	if (OidIsValid(view))
-		view_rows_capture(view, IsA(noted->node, RefreshMatViewStmt) && ((RefreshMatViewStmt *) noted->node)->concurrent);
+					  new_table_is_marked(&ddl->new_table, lfirst_oid(cell)));
+	extension_tables_send(ddl->scripted);
+	if (OidIsValid(statement->filled_view))
+		view_rows_capture(statement->filled_view, statement->view_stays_readable);
 }
 
 /* ---- CONCURRENTLY ---- */
@@ -368,96 +306,110 @@ end_statement(NotedStatement *noted)
 static void
 end_first_step(void *argument)
 {
-	NotedStatement *noted = argument;
-	MemoryContext old_context = MemoryContextSwitchTo(noted->effects.context);
+	CapturedDdl *ddl = argument;
+	DdlStatement *statement = &ddl->statement;
+	MemoryContext old_context = MemoryContextSwitchTo(statement->effects.context);
 
-	ddl_note_targets(noted->node);
-	ddl_effects_end(&noted->effects);
-	noted->record.step = DDL_STEP_FIRST;
-	end_statement(noted);
-	noted->has_last_step = !noted->is_local && noted->effects.replicated > 0 && !IsA(noted->node, IndexStmt);
-	ddl_effects_begin(&noted->effects, NULL);
+	Assert(statement->is_concurrent && statement->record.step == DDL_STEP_WHOLE);
+	(void) ddl_run_actions(ddl->kind->targets, statement);
+	ddl_effects_end(&statement->effects);
+	statement->record.step = DDL_STEP_FIRST;
+	end_statement(ddl);
+
+	/* The last step of CREATE INDEX is logged by index_validity.c. */
+	ddl->has_last_step = !ddl->is_local && statement->effects.replicated > 0 && !IsA(statement->node, IndexStmt);
+	ddl_effects_begin(&statement->effects, NULL);
 	MemoryContextSwitchTo(old_context);
 }
 
 static void
-end_last_step(NotedStatement *noted)
+end_last_step(CapturedDdl *ddl)
 {
-	if (!noted->has_last_step)
+	if (!ddl->has_last_step)
 		return;
-	noted->record.step = DDL_STEP_LAST;
-	noted->effects.replicated++;	/* the server reported a dropped index in the first step */
-	noted->effects.first_place = 0; /* before whatever event triggers have done */
-	end_statement(noted);
+	ddl->statement.record.step = DDL_STEP_LAST;
+	ddl->statement.effects.replicated++;	/* the server reported a dropped index in the first step */
+	ddl->statement.effects.first_place = 0; /* before whatever event triggers have done */
+	end_statement(ddl);
 }
 
-/* It ends in another transaction than it began in, which is still open; but its strings live as long as the statement. */
+/* The statement will end in another transaction.  Its memory context lasts until then. */
 static void
-begin_concurrent(NotedStatement *noted)
+begin_concurrent(CapturedDdl *ddl)
 {
-	if (!noted->is_local)
-		concurrently_begin(noted->node, &noted->record);
-	noted->uncaptured = (RowCounts) {0, 0, 0};
-	if (noted->is_local || log_format_in_force() >= LOG_FORMAT_DDL_STEPS)
-		concurrently_at_commit(end_first_step, noted);
+	if (!ddl->is_local)
+		concurrently_begin(ddl->statement.node, &ddl->statement.record);
+	ddl->uncaptured = (RowCounts) {0, 0, 0};
+	if (ddl->is_local || log_format_in_force() >= LOG_FORMAT_DDL_STEPS)
+		concurrently_at_commit(end_first_step, ddl);
 }
 
 /* ---- the hook ---- */
 
+/* Lets the server run the statement, and collects its effects. */
 static void
-run_noted(const UtilityCall *call)
+run_statement(CapturedDdl *ddl, const UtilityCall *call)
 {
 	MemoryContext statement_context = CurrentMemoryContext;
-	NotedStatement *noted = palloc(sizeof(NotedStatement));
-	CommandId	command;
-	CatalogBracket bracket;
+	DdlStatement *statement = &ddl->statement;
+	CommandId	command = GetCurrentCommandId(false);
 
-	begin_statement(noted, call->statement, call->query);
-	if (noted->is_concurrent)
-		begin_concurrent(noted);
-	else
-		CommandCounterIncrement();
-	command = GetCurrentCommandId(false);
-	catalog_bracket_open(&bracket);
-	ddl_effects_begin(&noted->effects, capture_place);
-	if (noted->runs_script)
+	ddl_effects_begin(&statement->effects, capture_place);
+	if (ddl->runs_script)
 		capture_begin_script();
-	new_table_watch_begin(&noted->new_table,
-						  !noted->is_local && (noted->by_query != NULL || IsA(noted->node, CreateStmt)));
+	new_table_watch_begin(&ddl->new_table, statement->creates_table);
 	PG_TRY();
 	{
 		utility_goes_on(call);
 		MemoryContextSwitchTo(statement_context);
+
+		/* The command ID advances only after a write, which IF NOT EXISTS may have avoided. */
 		CommandCounterIncrement();
-		if (noted->has_last_step)
+		if (ddl->has_last_step)
 			concurrently_note_last_target();
-		else if (noted->is_concurrent || GetCurrentCommandId(false) != command)	/* else nothing has happened, as with IF NOT EXISTS */
-			ddl_note_targets(noted->node);
+		else if (statement->is_concurrent || GetCurrentCommandId(false) != command)
+			(void) ddl_run_actions(ddl->kind->targets, statement);
 		else
-			noted->effects.replicated = 0;
+			statement->effects.replicated = 0;
 	}
 	PG_FINALLY();
 	{
-		new_table_watch_end(&noted->new_table);
-		ddl_effects_end(&noted->effects);
-		if (noted->runs_script)
-			noted->scripted = capture_end_script();
-		if (noted->is_concurrent)
+		new_table_watch_end(&ddl->new_table);
+		ddl_effects_end(&statement->effects);
+		if (ddl->runs_script)
+			ddl->scripted = capture_end_script();
+		if (statement->is_concurrent)
 			concurrently_at_commit(NULL, NULL);
 	}
 	PG_END_TRY();
-	if (OidIsValid(noted->left_schema))
-		noted->effects.replicated++;
+}
+
+static void
+capture_statement(const UtilityCall *call)
+{
+	CapturedDdl *ddl = palloc0(sizeof(CapturedDdl));
+	DdlStatement *statement = &ddl->statement;
+	CatalogBracket bracket;
+
+	begin_statement(ddl, call);
+	if (statement->is_concurrent)
+		begin_concurrent(ddl);
+	else
+		CommandCounterIncrement();
+	catalog_bracket_open(&bracket);
+	run_statement(ddl, call);
+	if (OidIsValid(statement->left_schema))
+		statement->effects.replicated++;
 
 	/* A concurrent statement has reported its objects in an earlier transaction. */
-	if (!noted->is_local && !noted->is_concurrent && noted->effects.replicated == 0)
-		catalog_writes_check_unreplicated(noted->node, &noted->effects, &bracket);
+	if (!ddl->is_local && !statement->is_concurrent && statement->effects.replicated == 0)
+		catalog_writes_check_unreplicated(statement->node, &statement->effects, &bracket);
 	catalog_bracket_close(&bracket);
-	if (noted->record.step == DDL_STEP_FIRST)
-		end_last_step(noted);
+	if (statement->record.step == DDL_STEP_FIRST)
+		end_last_step(ddl);
 	else
-		end_statement(noted);
-	new_table_finish(&noted->new_table);
+		end_statement(ddl);
+	new_table_finish(&ddl->new_table);
 }
 
 void
@@ -470,5 +422,5 @@ definition_utility(UtilityCall *call)
 	}
 	if (quorum_ddl != DDL_LOCAL)
 		call->statement = concurrently_if_possible(call->statement);
-	run_noted(call);
+	capture_statement(call);
 }

@@ -1,8 +1,8 @@
 /*
  * ddl_session.c
- *	  Settings and time of the session that ran a statement; see the header.
+ *	  The role, settings and time of the session that ran a statement; see the header.
  *
- * Both sides know the list below, so only what differs from it travels.  To change a value in it is to change the log's format.
+ * A record has only the settings that differ from the list below, so the list is part of the log format.
  *
  * Locks: none.
  */
@@ -59,7 +59,7 @@ note_setting(DdlRecord *record, const char *name, const char *value)
 	record->settings = lappend(record->settings, pstrdup(value));
 }
 
-/* What applications keep in the session, and ask for by current_setting('app.tenant'). */
+/* Applications keep values in the session, and read them with current_setting('app.tenant'). */
 static void
 note_custom_settings(DdlRecord *record)
 {
@@ -144,17 +144,18 @@ current_clauses(Node *node)
 }
 
 void
-ddl_session_note_current(Node *statement, DdlRecord *record)
+ddl_session_note_current(DdlStatement *statement)
 {
 	ListCell   *cell;
 
 	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT)
 		return;
-	foreach(cell, current_clauses(statement))
+	foreach(cell, current_clauses(statement->node))
 	{
 		VariableSetStmt *clause = lfirst(cell);
 
-		ddl_record_add_constant(record, CONSTANTS_SETTINGS, clause->name, ExtractSetVariableArgs(clause));
+		ddl_record_add_constant(&statement->record, CONSTANTS_SETTINGS, clause->name,
+								ExtractSetVariableArgs(clause));
 	}
 }
 
@@ -179,7 +180,7 @@ ddl_session_fit_current(Node *statement, const DdlRecord *record)
 	}
 }
 
-/* What this server does not have (a locale, say), or not everybody may set here, is left as it is. */
+/* A value that this server rejects, such as a missing locale, leaves the setting unchanged. */
 static void
 assume(const char *name, const char *value, GucContext context)
 {
@@ -201,7 +202,10 @@ ddl_session_name_user(const DdlRecord *record)
 	assume("search_path", path.data, PGC_USERSET);
 }
 
-/* What an extension calls so here may be for superusers only, and at the origin nobody knew of that extension: so the role itself sets it. */
+/*
+ * An extension that the origin has not loaded may reserve this name for superusers.  So the setting
+ * is made with the privileges of the statement's role.
+ */
 static void
 assume_custom(const char *name, const char *value, GucContext context, Oid role)
 {
@@ -225,7 +229,7 @@ assume_setting(const DdlRecord *record, const char *name, const char *value, Oid
 		assume_custom(name, value, context, role);
 }
 
-/* So that 'today' is the same day.  The server offers that to parallel workers alone. */
+/* Makes 'today' and now() mean the same.  The server allows this in parallel workers only. */
 static void
 assume_times(const DdlRecord *record)
 {
@@ -243,6 +247,8 @@ ddl_session_assume(const DdlRecord *record, Oid role)
 		assume_setting(record, known_settings[i].name, known_settings[i].value, role);
 	for (int i = 0; i < list_length(record->settings); i += 2)
 		assume_setting(record, list_nth(record->settings, i), list_nth(record->settings, i + 1), role);
-	assume("check_function_bodies", "off", PGC_USERSET); /* the origin has looked at them, perhaps with its temporary tables */
+
+	/* The origin has checked them, perhaps against its temporary tables. */
+	assume("check_function_bodies", "off", PGC_USERSET);
 	assume_times(record);
 }

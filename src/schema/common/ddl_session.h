@@ -1,28 +1,31 @@
 /*
  * ddl_session.h
- *	  What a statement means beyond its text: the settings of the session that ran it, and its time.
+ *	  What a statement's meaning depends on beyond its text: the session's role, settings and time.
  */
 #ifndef QUORUM_DDL_SESSION_H
 #define QUORUM_DDL_SESSION_H
 
 #include "postgres.h"
 
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_statement.h"
 
-/* Process: the client backend, before the statement runs, since code in it may change all of this.  Fills in role, settings and times. */
+/* On the origin, before the statement runs, because code in it may change all of these. */
 extern void ddl_session_note(DdlRecord *record);
 
-/* Process: the client backend, after the statement.  Notes the settings that it has read: by SET ... FROM CURRENT, or in a script. */
-extern void ddl_session_note_current(Node *statement, DdlRecord *record);
+/* On the origin, after the statement: records the values that SET ... FROM CURRENT has read. */
+extern void ddl_session_note_current(DdlStatement *statement);
 
-/* Process: apply worker.  Puts those values into the parsed statement. */
+/* On a replica: puts those values into the parsed statement. */
 extern void ddl_session_fit_current(Node *statement, const DdlRecord *record);
 
-/* Process: apply worker.  Within a nest level of the caller (NewGUCNestLevel), whose end brings the worker's own settings back.  The times stay to the end of the transaction.
- * role: that the statement runs for here; InvalidOid: it is only read, and the application's own settings don't matter. */
+/*
+ * On a replica: takes on the origin's settings until the caller's nest level (NewGUCNestLevel) ends, and
+ * its times until the transaction ends.  Custom settings are set as `role`.  Pass InvalidOid to leave
+ * them out, if the statement is only to be parsed or its names looked up.
+ */
 extern void ddl_session_assume(const DdlRecord *record, Oid role);
 
-/* Then, where somebody else looks up names for that role: "$user" in search_path is the role. */
+/* Then, if another role looks up the names: replaces "$user" in search_path with the origin's role. */
 extern void ddl_session_name_user(const DdlRecord *record);
 
 #endif							/* QUORUM_DDL_SESSION_H */

@@ -1,8 +1,8 @@
 /*
  * ddl_targets.c
- *	  What a statement is about, and what that rests on; see the header.
+ *	  Finds the objects that a statement names, and checks what they depend on; see the header.
  *
- * Locks: AccessShareLock on the catalogs.
+ * Locks: ACCESS SHARE on catalogs, and on the named objects other than relations.
  */
 #include "postgres.h"
 
@@ -47,13 +47,28 @@
 
 /* ---- names ---- */
 
-static void
-note_relation(const RangeVar *name)
+/* ALTER TABLE may report nothing, and REFRESH CONCURRENTLY reports only its temporary tables. */
+void
+ddl_target_relation(DdlStatement *statement)
 {
-	Oid			relid = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
 
 	if (OidIsValid(relid))
 		ddl_effects_note(RelationRelationId, relid);
+}
+
+/* Counts as a change of an object without a schema, which is replicated if the database is. */
+void
+ddl_target_database(DdlStatement *statement)
+{
+	ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
+}
+
+void
+ddl_target_large_objects(DdlStatement *statement)
+{
+	if (large_objects_named_in(statement->node) != NIL && database_capture_is_complete())
+		ddl_target_database(statement);
 }
 
 static bool
@@ -67,9 +82,13 @@ find_object(ObjectType type, Node *name, ObjectAddress *address)
 	return OidIsValid(address->objectId);
 }
 
-static void
-note_object(ObjectType type, Node *name)
+/* For COMMENT and SECURITY LABEL. */
+void
+ddl_target_object(DdlStatement *statement)
 {
+	Node	   *node = statement->node;
+	ObjectType	type = IsA(node, CommentStmt) ? ((CommentStmt *) node)->objtype : castNode(SecLabelStmt, node)->objtype;
+	Node	   *name = IsA(node, CommentStmt) ? ((CommentStmt *) node)->object : ((SecLabelStmt *) node)->object;
 	ObjectAddress address;
 
 	if (type != OBJECT_LARGEOBJECT && find_object(type, name, &address))
@@ -90,25 +109,30 @@ note_own_or_builtin(const ObjectAddress *address)
 }
 
 /* The server reports only the members of the family, which belong to no schema. */
-static void
-note_operator_family(const AlterOpFamilyStmt *statement)
+void
+ddl_target_operator_family(DdlStatement *statement)
 {
-	List	   *name = lcons(makeString(statement->amname), list_copy(statement->opfamilyname));
+	const AlterOpFamilyStmt *alter = castNode(AlterOpFamilyStmt, statement->node);
+	List	   *name = lcons(makeString(alter->amname), list_copy(alter->opfamilyname));
 	ObjectAddress address;
 
-	if (find_object(OBJECT_OPFAMILY, (Node *) name, &address))
+	if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS &&
+		find_object(OBJECT_OPFAMILY, (Node *) name, &address))
 		note_own_or_builtin(&address);
 }
 
 /* ALTER ... DEPENDS ON EXTENSION writes only pg_depend, which the server does not report. */
-static void
-note_dependent(const AlterObjectDependsStmt *statement)
+void
+ddl_target_dependent(DdlStatement *statement)
 {
+	const AlterObjectDependsStmt *alter = castNode(AlterObjectDependsStmt, statement->node);
 	Relation	relation = NULL;
-	ObjectAddress address = get_object_address_rv(statement->objectType, statement->relation,
-												  copyObject((List *) statement->object), &relation,
-												  AccessShareLock, false);
+	ObjectAddress address;
 
+	if (log_format_in_force() < LOG_FORMAT_FAMILIES_AND_DEPENDS)
+		return;
+	address = get_object_address_rv(alter->objectType, alter->relation, copyObject((List *) alter->object),
+									&relation, AccessShareLock, false);
 	if (relation != NULL)
 		relation_close(relation, NoLock);
 	ddl_effects_note(address.classId, address.objectId);
@@ -116,7 +140,10 @@ note_dependent(const AlterObjectDependsStmt *statement)
 
 /* ---- GRANT ---- */
 
-/* What has no schema is told by its class alone: whether the database is replicated counts, not which it is. */
+/*
+ * An object without a schema is replicated if the database is, so a stand-in serves for most of
+ * them.
+ */
 static bool
 find_granted_without_schema(const GrantStmt *grant, Node *name, ObjectAddress *address)
 {
@@ -144,62 +171,22 @@ find_granted(const GrantStmt *grant, Node *name, ObjectAddress *address)
 	return OidIsValid(address->objectId);
 }
 
-static void
-note_granted(const GrantStmt *grant, Node *name)
-{
-	ObjectAddress address;
-
-	if (find_granted(grant, name, &address))
-		note_own_or_builtin(&address);
-}
-
 void
-ddl_note_targets(Node *statement)
+ddl_target_granted(DdlStatement *statement)
 {
+	const GrantStmt *grant = castNode(GrantStmt, statement->node);
+	ObjectAddress address;
 	ListCell   *cell;
 
-	/* Large objects belong to the database, as roles do. */
-	if (large_objects_named_in(statement) != NIL && database_capture_is_complete())
-		ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
-	switch (nodeTag(statement))
-	{
-		case T_AlterTableStmt:
-			note_relation(((AlterTableStmt *) statement)->relation);
-			break;
-		case T_GrantRoleStmt:
-		case T_DropOwnedStmt:
-		case T_ReassignOwnedStmt:
-			ddl_effects_note(AuthMemRelationId, FirstNormalObjectId);
-			break;
-		case T_RefreshMatViewStmt:	/* CONCURRENTLY seems to touch a temporary table alone */
-			note_relation(((RefreshMatViewStmt *) statement)->relation);
-			break;
-		case T_AlterOpFamilyStmt:
-			if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS)
-				note_operator_family((AlterOpFamilyStmt *) statement);
-			break;
-		case T_AlterObjectDependsStmt:
-			if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS)
-				note_dependent((AlterObjectDependsStmt *) statement);
-			break;
-		case T_CommentStmt:
-			note_object(((CommentStmt *) statement)->objtype, ((CommentStmt *) statement)->object);
-			break;
-		case T_SecLabelStmt:
-			note_object(((SecLabelStmt *) statement)->objtype, ((SecLabelStmt *) statement)->object);
-			break;
-		case T_GrantStmt:
-			if (((GrantStmt *) statement)->targtype != ACL_TARGET_DEFAULTS)
-				foreach(cell, ((GrantStmt *) statement)->objects)
-					note_granted((GrantStmt *) statement, lfirst(cell));
-			break;
-		default:
-			break;
-	}
+	if (grant->targtype != ACL_TARGET_DEFAULTS)
+		foreach(cell, grant->objects)
+			if (find_granted(grant, lfirst(cell), &address))
+				note_own_or_builtin(&address);
 }
 
-/* ---- from schema to schema ---- */
+/* ---- SET SCHEMA ---- */
 
+/* InvalidOid unless the extension is in a replicated schema. */
 static Oid
 schema_of_extension(const char *name)
 {
@@ -212,33 +199,37 @@ schema_of_extension(const char *name)
 	return schema_is_replicated(DatumGetObjectId(schema)) ? DatumGetObjectId(schema) : InvalidOid;
 }
 
-Oid
-ddl_check_move(Node *node)
+/* Refuses to move an object into the replicated schemas, or out of them. */
+void
+ddl_check_move(DdlStatement *statement)
 {
-	const AlterObjectSchemaStmt *statement = (AlterObjectSchemaStmt *) node;
-	bool		is_type;
+	const AlterObjectSchemaStmt *move = castNode(AlterObjectSchemaStmt, statement->node);
+	Node	   *name = move->object;
 	Oid			old_schema = InvalidOid;
 	ObjectAddress address;
 
-	if (!IsA(node, AlterObjectSchemaStmt))
-		return InvalidOid;
-	if (statement->objectType == OBJECT_EXTENSION)
-		return schema_of_extension(strVal(statement->object));
-	is_type = statement->objectType == OBJECT_TYPE || statement->objectType == OBJECT_DOMAIN;	/* here it is named as a table is */
-	if (statement->relation != NULL)
-		old_schema = get_rel_namespace(RangeVarGetRelid(statement->relation, NoLock, true));
-	else if (find_object(statement->objectType, is_type ? (Node *) makeTypeNameFromNameList((List *) statement->object) : statement->object, &address))
+	/* An extension may move.  The server will report only its new schema, so note the old one. */
+	if (move->objectType == OBJECT_EXTENSION)
+	{
+		statement->left_schema = schema_of_extension(strVal(name));
+		return;
+	}
+	if (move->objectType == OBJECT_TYPE || move->objectType == OBJECT_DOMAIN)
+		name = (Node *) makeTypeNameFromNameList((List *) name);
+	if (move->relation != NULL)
+		old_schema = get_rel_namespace(RangeVarGetRelid(move->relation, NoLock, true));
+	else if (find_object(move->objectType, name, &address))
 		old_schema = ddl_schema_of(address.classId, address.objectId);
-	if (OidIsValid(old_schema) && schema_is_replicated(old_schema) != schema_is_replicated(get_namespace_oid(statement->newschema, true)))
+	if (OidIsValid(old_schema) &&
+		schema_is_replicated(old_schema) != schema_is_replicated(get_namespace_oid(move->newschema, true)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot move an object between a replicated schema and a local schema"),
 				 errdetail("The other nodes have only what is in replicated schemas."),
 				 errhint("Call quorum.replicate_schema() for both schemas first.")));
-	return InvalidOid;
 }
 
-/* ---- both sides at once ---- */
+/* ---- replicated and local objects in one statement ---- */
 
 static bool
 find_named(Node *statement, Node *name, ObjectAddress *address)
@@ -258,10 +249,11 @@ names_in(Node *statement)
 	return NIL;
 }
 
+/* For GRANT and DROP.  A DROP of relations is split instead, by ddl_text_of_drop(). */
 void
-ddl_check_names(Node *statement)
+ddl_check_names(DdlStatement *statement)
 {
-	List	   *names = names_in(statement);
+	List	   *names = names_in(statement->node);
 	bool		has_replicated = false;
 	bool		has_others = false;
 	ListCell   *cell;
@@ -271,7 +263,8 @@ ddl_check_names(Node *statement)
 	foreach(cell, names)
 	{
 		ObjectAddress address;
-		Oid			schema = find_named(statement, lfirst(cell), &address) ? ddl_schema_of(address.classId, address.objectId) : InvalidOid;
+		Oid			schema = find_named(statement->node, lfirst(cell), &address) ?
+			ddl_schema_of(address.classId, address.objectId) : InvalidOid;
 
 		has_replicated |= OidIsValid(schema) && schema_is_replicated(schema);
 		has_others |= OidIsValid(schema) && !schema_is_replicated(schema);
@@ -284,7 +277,7 @@ ddl_check_names(Node *statement)
 				 errhint("Use separate statements for replicated and local objects.")));
 }
 
-/* Rows of a parent are those of its children, too. */
+/* A query of the parent also returns the rows of its children. */
 static void
 check_parent(const RangeVar *child_name, const RangeVar *parent_name)
 {
@@ -301,37 +294,50 @@ check_parent(const RangeVar *child_name, const RangeVar *parent_name)
 			 errhint("Call quorum.replicate_schema() for both schemas.")));
 }
 
+/* A CreateForeignTableStmt begins with a CreateStmt. */
 void
-ddl_check_parents(Node *statement)
+ddl_check_parents(DdlStatement *statement)
+{
+	const CreateStmt *create = (CreateStmt *) statement->node;
+	ListCell   *cell;
+
+	foreach(cell, create->inhRelations)
+		check_parent(create->relation, lfirst_node(RangeVar, cell));
+}
+
+void
+ddl_check_new_parents(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	if (IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt))
-		foreach(cell, ((CreateStmt *) statement)->inhRelations)
-			check_parent(((CreateStmt *) statement)->relation, lfirst_node(RangeVar, cell));
-	if (!IsA(statement, AlterTableStmt))
-		return;
-	foreach(cell, ((AlterTableStmt *) statement)->cmds)
+	foreach(cell, castNode(AlterTableStmt, statement->node)->cmds)
 	{
 		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
 
 		if (command->subtype == AT_AttachPartition)
-			check_parent(castNode(PartitionCmd, command->def)->name, ((AlterTableStmt *) statement)->relation);
+			check_parent(castNode(PartitionCmd, command->def)->name, statement->relation);
 		else if (command->subtype == AT_AddInherit)
-			check_parent(((AlterTableStmt *) statement)->relation, castNode(RangeVar, command->def));
+			check_parent(statement->relation, castNode(RangeVar, command->def));
 	}
 }
 
 void
-ddl_check_travels(Node *statement)
+ddl_check_event_trigger(DdlStatement *statement)
 {
-	if (IsA(statement, AlterEventTrigStmt) && (((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ALWAYS || ((AlterEventTrigStmt *) statement)->tgenabled == TRIGGER_FIRES_ON_REPLICA))
+	char		fires = castNode(AlterEventTrigStmt, statement->node)->tgenabled;
+
+	if (fires == TRIGGER_FIRES_ALWAYS || fires == TRIGGER_FIRES_ON_REPLICA)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("event triggers in a replicated database can fire only on the origin node"),
 				 errdetail("The changes that the trigger makes there are replicated to all nodes."),
 				 errhint("Use ALTER EVENT TRIGGER ... ENABLE.")));
-	if ((IsA(statement, DropOwnedStmt) || IsA(statement, ReassignOwnedStmt)) && !database_is_replicated())
+}
+
+void
+ddl_check_owned(DdlStatement *statement)
+{
+	if (!database_is_replicated())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot run DROP OWNED or REASSIGN OWNED on objects in replicated schemas"),
@@ -355,50 +361,45 @@ ddl_extension_in(Node *statement)
 
 /* ---- roles ---- */
 
-static List *
-add_ordinary_role(List *roles, const RoleSpec *role)
+static void
+note_owner(DdlRecord *record, const RoleSpec *role)
 {
 	Oid			role_id = role != NULL ? get_rolespec_oid(role, true) : InvalidOid;
 
-	return OidIsValid(role_id) && !superuser_arg(role_id) ? lappend(roles, GetUserNameFromId(role_id, false)) : roles;
+	if (OidIsValid(role_id) && !superuser_arg(role_id))
+		record->ordinary_roles = lappend(record->ordinary_roles, GetUserNameFromId(role_id, false));
 }
 
-static List *
-add_ordinary_roles(List *roles, const List *added)
+/* A replica must not give the objects of an ordinary role to a superuser of the same name. */
+void
+ddl_note_new_owners(DdlStatement *statement)
 {
+	Node	   *node = statement->node;
+	DdlRecord  *record = &statement->record;
 	ListCell   *cell;
+	ListCell   *role;
 
-	foreach(cell, added)
-		roles = add_ordinary_role(roles, lfirst_node(RoleSpec, cell));
-	return roles;
-}
-
-List *
-ddl_ordinary_roles(Node *statement)
-{
-	List	   *roles = NIL;
-	ListCell   *cell;
-
-	if (IsA(statement, AlterOwnerStmt))
-		return add_ordinary_role(NIL, ((AlterOwnerStmt *) statement)->newowner);
-	if (IsA(statement, CreateSchemaStmt))
-		return add_ordinary_role(NIL, ((CreateSchemaStmt *) statement)->authrole);
-	if (IsA(statement, ReassignOwnedStmt))
-		return add_ordinary_role(NIL, ((ReassignOwnedStmt *) statement)->newrole);
-	if (IsA(statement, AlterDefaultPrivilegesStmt))
+	if (IsA(node, AlterOwnerStmt))
+		note_owner(record, ((AlterOwnerStmt *) node)->newowner);
+	else if (IsA(node, CreateSchemaStmt))
+		note_owner(record, ((CreateSchemaStmt *) node)->authrole);
+	else if (IsA(node, ReassignOwnedStmt))
+		note_owner(record, ((ReassignOwnedStmt *) node)->newrole);
+	else if (IsA(node, AlterTableStmt))
+		foreach(cell, ((AlterTableStmt *) node)->cmds)
+			note_owner(record, lfirst_node(AlterTableCmd, cell)->newowner);
+	else
 	{
-		roles = superuser() ? NIL : list_make1(GetUserNameFromId(GetUserId(), false));
-		foreach(cell, ((AlterDefaultPrivilegesStmt *) statement)->options)
+		/* Without FOR ROLE, the default privileges are those of the current role. */
+		record->ordinary_roles = superuser() ? NIL : list_make1(record->role);
+		foreach(cell, castNode(AlterDefaultPrivilegesStmt, node)->options)
 			if (strcmp(lfirst_node(DefElem, cell)->defname, "roles") == 0)
-				roles = add_ordinary_roles(roles, (List *) lfirst_node(DefElem, cell)->arg);
+				foreach(role, (List *) lfirst_node(DefElem, cell)->arg)
+					note_owner(record, lfirst_node(RoleSpec, role));
 	}
-	if (IsA(statement, AlterTableStmt))
-		foreach(cell, ((AlterTableStmt *) statement)->cmds)
-			roles = add_ordinary_role(roles, lfirst_node(AlterTableCmd, cell)->newowner);
-	return roles;
 }
 
-/* ---- what it rests on ---- */
+/* ---- dependencies ---- */
 
 pg_noreturn static void
 refuse_dependency(const ObjectAddress *object, const ObjectAddress *needed)
@@ -443,6 +444,8 @@ check_dependencies_of(const ObjectAddress *object)
 			refuse_local_dependency(object, &needed);
 		if (!OidIsValid(schema) || schema_is_replicated(schema) || IsToastNamespace(schema))
 			continue;
+
+		/* The schema is not replicated.  That is allowed for an extension, which all nodes install. */
 		if (isTempOrTempToastNamespace(schema))
 			is_permanent = false;
 		else if (!OidIsValid(getExtensionOfObject(needed.classId, needed.objectId)))

@@ -1,8 +1,9 @@
 /*
  * ddl_text.c
- *	  The text of a statement as other nodes are to run it; see the header.
+ *	  The text of a statement as the other nodes are to run it; see the header.
  *
- * A query is never run again to make a table: variables of PL/pgSQL and $1 are not in its text, and its result could be another one.
+ * Replicas never run the query of CREATE TABLE AS.  Its text lacks the values of parameters and of
+ * PL/pgSQL variables, and its result could differ.
  *
  * Locks: ACCESS SHARE on the new table.
  */
@@ -12,6 +13,7 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
@@ -44,7 +46,7 @@ ddl_text(const PlannedStmt *statement, const char *query, int *location)
 	return pnstrdup(text, length);
 }
 
-/* ---- tables that a query makes ---- */
+/* ---- new tables ---- */
 
 static bool
 is_executed(const ExplainStmt *explain)
@@ -80,9 +82,9 @@ ddl_table_by_query(Node *statement)
 	return made != NULL && made->objtype == OBJECT_TABLE ? made : NULL;
 }
 
-/* It says all by naming a table that the other nodes don't have. */
-bool
-ddl_copies_own_table(Node *node)
+/* Is it just CREATE TABLE name (LIKE t), where the other nodes lack t? */
+static bool
+copies_local_table(Node *node)
 {
 	const CreateStmt *statement = (CreateStmt *) node;
 	const TableLikeClause *like;
@@ -155,8 +157,9 @@ append_options(StringInfo text, const List *options)
 		appendStringInfoChar(text, ')');
 }
 
-char *
-ddl_text_of_table(Oid relid, const IntoClause *into)
+/* `into` has the options, if any. */
+static char *
+text_of_table(Oid relid, const IntoClause *into)
 {
 	Relation	relation = table_open(relid, AccessShareLock);
 	TupleDesc	descriptor = RelationGetDescr(relation);
@@ -176,6 +179,33 @@ ddl_text_of_table(Oid relid, const IntoClause *into)
 		appendStringInfo(&text, " TABLESPACE %s", quote_identifier(into->tableSpaceName));
 	table_close(relation, NoLock);
 	return text.data;
+}
+
+static Oid
+new_table_among(const List *objects)
+{
+	ListCell   *cell;
+
+	foreach(cell, objects)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_RELATION)
+			return object->objectId;
+	}
+	elog(ERROR, "the statement has made no table");
+}
+
+void
+ddl_text_of_new_table(DdlStatement *statement)
+{
+	const CreateTableAsStmt *by_query = ddl_table_by_query(statement->node);
+
+	/* Later actions describe the original statement, which is then not sent. */
+	statement->stop = by_query != NULL || copies_local_table(statement->node);
+	if (statement->stop)
+		statement->record.statement = text_of_table(new_table_among(statement->effects.touched),
+													by_query != NULL ? by_query->into : NULL);
 }
 
 /* ---- DROP ---- */
@@ -208,18 +238,19 @@ ddl_is_relation(ObjectType type)
 	return kind_of_relation(type) != NULL;
 }
 
-char *
-ddl_text_of_drop(const DropStmt *statement)
+void
+ddl_text_of_drop(DdlStatement *statement)
 {
-	const char *kind = kind_of_relation(statement->removeType);
+	const DropStmt *drop = castNode(DropStmt, statement->node);
+	const char *kind = kind_of_relation(drop->removeType);
 	bool		has_others = false;
 	StringInfoData names;
 	ListCell   *cell;
 
 	if (kind == NULL)
-		return NULL;
+		return;
 	initStringInfo(&names);
-	foreach(cell, statement->objects)
+	foreach(cell, drop->objects)
 	{
 		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(lfirst_node(List, cell)), NoLock, true);
 		char	   *name = get_rel_name(relid);
@@ -233,9 +264,9 @@ ddl_text_of_drop(const DropStmt *statement)
 		else
 			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_qualified_identifier(schema, name));
 	}
-	if (!has_others || names.len == 0)
-		return NULL;
-	return psprintf("DROP %s %s%s", kind, names.data, statement->behavior == DROP_CASCADE ? " CASCADE" : "");
+	if (has_others && names.len > 0)
+		statement->record.statement = psprintf("DROP %s %s%s", kind, names.data,
+											   drop->behavior == DROP_CASCADE ? " CASCADE" : "");
 }
 
 /* ---- extensions ---- */

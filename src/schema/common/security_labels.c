@@ -19,9 +19,9 @@
 #define PROVIDER_CONSTANT "provider"	/* empty if no label has changed */
 
 static bool
-needs_provider(Node *statement)
+needs_provider(const DdlStatement *statement)
 {
-	return IsA(statement, SecLabelStmt) && ((SecLabelStmt *) statement)->provider == NULL &&
+	return castNode(SecLabelStmt, statement->node)->provider == NULL &&
 		log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS;
 }
 
@@ -59,26 +59,27 @@ provider_only_in(const List *labels, const List *others)
 	return NULL;
 }
 
-List *
-security_labels_before(Node *statement)
+void
+security_labels_before(DdlStatement *statement)
 {
-	return needs_provider(statement) ? labels_of((SecLabelStmt *) statement) : NIL;
+	statement->labels = needs_provider(statement) ? labels_of((SecLabelStmt *) statement->node) : NIL;
 }
 
 /* The server does not export its list of providers, so the label that has changed tells the name. */
 void
-security_labels_note(Node *statement, const List *before, DdlRecord *record)
+security_labels_note(DdlStatement *statement)
 {
 	List	   *after;
 	char	   *provider;
 
 	if (!needs_provider(statement))
 		return;
-	after = labels_of((SecLabelStmt *) statement);
-	provider = provider_only_in(after, before);
+	after = labels_of((SecLabelStmt *) statement->node);
+	provider = provider_only_in(after, statement->labels);
 	if (provider == NULL)
-		provider = provider_only_in(before, after);
-	ddl_record_add_constant(record, CONSTANTS_PROVIDER, PROVIDER_CONSTANT, provider != NULL ? provider : "");
+		provider = provider_only_in(statement->labels, after);
+	ddl_record_add_constant(&statement->record, CONSTANTS_PROVIDER, PROVIDER_CONSTANT,
+							provider != NULL ? provider : "");
 }
 
 static void

@@ -11,13 +11,12 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
+#include "schema/common/ddl_statement.h"
 
-#include "schema/common/ddl_record.h"
 
-/* Origin, before and after any statement.  The second takes the result of the first. */
-extern List *security_labels_before(Node *statement);
-extern void security_labels_note(Node *statement, const List *before, DdlRecord *record);
+/* Origin, before and after the statement. */
+extern void security_labels_before(DdlStatement *statement);
+extern void security_labels_note(DdlStatement *statement);
 
 /* Apply worker.  Returns false if the statement changed nothing on the origin. */
 extern bool security_labels_fit(SecLabelStmt *statement, const DdlRecord *record);

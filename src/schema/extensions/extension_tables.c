@@ -32,13 +32,6 @@
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/written_tables.h"
 
-bool
-extension_tables_follow_script(Node *statement)
-{
-	return (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt)) &&
-		database_capture_is_complete();
-}
-
 static bool
 is_replicated_member(Oid relid)
 {

@@ -15,11 +15,8 @@
 
 #include "schema/common/ddl_effects.h"
 
-/* Does the statement run a script, after which the rows are sent? */
-extern bool extension_tables_follow_script(Node *statement);
-
 /*
- * On the origin, after such a statement, and before its new tables are registered.  written is the
+ * On the origin, after a script, and before its new tables are registered.  written is the
  * result of capture_end_script().  Returns the relations to be sent again, which are locked.
  */
 extern List *extension_tables_lock_scripted(const List *written, const DdlEffects *effects);

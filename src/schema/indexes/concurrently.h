@@ -40,7 +40,7 @@ extern void concurrently_at_commit(void (*action) (void *argument), void *argume
 /* Before a step is added to the write set: takes what locks it needs on the other nodes. */
 extern void concurrently_lock_step(Node *statement, DdlStep step);
 
-/* Replaces ddl_note_targets() in the last step, when the statement's names may be out of date. */
+/* Replaces the row's `targets` in the last step, when the statement's names may be out of date. */
 extern void concurrently_note_last_target(void);
 
 /* In multi-primary mode, keeps the other nodes from writing to these tables (OIDs) until the commit. */

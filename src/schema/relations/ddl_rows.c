@@ -53,6 +53,20 @@
 #include "schema/relations/ddl_rows.h"
 #include "transaction/capture/capture.h"
 
+/* What is known before ALTER TABLE runs. */
+typedef struct AlteredTable
+{
+	const AlterTableStmt *statement;	/* a copy: the server writes into its own */
+	Oid			relid;
+	List	   *files;			/* of it and what inherits from it */
+	List	   *columns;		/* char *: that ADD COLUMN will make */
+	bool		changes_type;	/* of a column */
+	bool		has_own_values;	/* other nodes might compute them otherwise */
+	List	   *merged;			/* char *: of those columns, the ones that a child already has */
+	List	   *replaceable;	/* char *: the ones whose default other nodes may replace with a constant */
+	bool		needs_rows;		/* it has such values, and no constant can stand for them */
+} AlteredTable;
+
 typedef struct TableFile
 {
 	Oid			relid;
@@ -233,16 +247,17 @@ note_new_column(AlteredTable *table, char *name)
 }
 
 void
-ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement, const char *query)
+ddl_rows_before(DdlStatement *statement)
 {
+	const AlterTableStmt *alter = castNode(AlterTableStmt, statement->node);
+	AlteredTable *table = statement->altered = palloc0(sizeof(AlteredTable));
 	Relation	relation;
 	ListCell   *cell;
 
-	memset(table, 0, sizeof(AlteredTable));
-	table->statement = copyObject(statement);
-	if (statement->objtype != OBJECT_TABLE || !relation_has_replicated_schema(RangeVarGetRelid(statement->relation, NoLock, true)))
+	table->statement = copyObject(alter);
+	if (alter->objtype != OBJECT_TABLE || !relation_has_replicated_schema(RangeVarGetRelid(alter->relation, NoLock, true)))
 		return;
-	table->relid = AlterTableLookupRelation((AlterTableStmt *) table->statement, AlterTableGetLockLevel(statement->cmds));	/* as the server does next */
+	table->relid = AlterTableLookupRelation((AlterTableStmt *) table->statement, AlterTableGetLockLevel(alter->cmds));	/* as the server does next */
 	if (!OidIsValid(table->relid))
 		return;
 	if (get_rel_relkind(table->relid) == RELKIND_INDEX || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_INDEX)
@@ -256,7 +271,7 @@ ddl_rows_before(AlteredTable *table, const AlterTableStmt *statement, const char
 		if (command->subtype == AT_AlterColumnType)
 		{
 			table->changes_type = true;
-			table->has_own_values |= converts_its_own_way(relation, command, query);
+			table->has_own_values |= converts_its_own_way(relation, command, statement->query);
 		}
 		else if (command->subtype == AT_AddColumn)
 			note_new_column(table, castNode(ColumnDef, command->def)->colname);
@@ -412,12 +427,17 @@ note_columns(AlteredTable *table, DdlRecord *record)
 	}
 }
 
-List *
-ddl_rows_after(AlteredTable *table, DdlRecord *record)
+void
+ddl_rows_after(DdlStatement *statement)
 {
+	AlteredTable *table = statement->altered;
+	DdlRecord  *record = &statement->record;
 	List	   *rewritten = NIL;
 	ListCell   *cell;
 
+	/* A concurrent detach rewrites nothing, but other sessions may while it waits. */
+	if (statement->is_concurrent)
+		return;
 	foreach(cell, table->files)
 	{
 		const TableFile *file = lfirst(cell);
@@ -433,7 +453,7 @@ ddl_rows_after(AlteredTable *table, DdlRecord *record)
 	if (rewritten != NIL || table->needs_rows)
 		record->constants = record->nulls = NIL;	/* the rows have them */
 	if (!table->needs_rows && (!table->has_own_values || rewritten == NIL))
-		return NIL;
+		return;
 
 	/* A new column is in all children, also in those that were not rewritten with their parent. */
 	if (table->columns != NIL)
@@ -455,7 +475,7 @@ ddl_rows_after(AlteredTable *table, DdlRecord *record)
 		*id = replicated_table_by_relid(lfirst_oid(cell))->table_id;
 		record->emptied = lappend(record->emptied, id);
 	}
-	return rewritten;
+	statement->filled = rewritten;
 }
 
 /* ---- rows ---- */

@@ -110,18 +110,19 @@ comment_targets(Node *statement, const DdlEffects *effects)
 /* ---- the origin ---- */
 
 void
-like_copies_note(Node *statement, const DdlEffects *effects, DdlRecord *record)
+like_copies_note(DdlStatement *statement)
 {
+	DdlRecord  *record = &statement->record;
 	ListCell   *cell;
 
-	if (includes(statement, CREATE_TABLE_LIKE_STATISTICS))
+	if (includes(statement->node, CREATE_TABLE_LIKE_STATISTICS))
 	{
 		ddl_record_add_constant(record, CONSTANTS_LIKE, HAS_STATISTICS_LIST, "");
-		foreach(cell, effects->statistics)
+		foreach(cell, statement->effects.statistics)
 			ddl_record_add_constant(record, CONSTANTS_LIKE,
 									psprintf(STATISTICS_FORMAT, (char *) lfirst(cell)), "");
 	}
-	foreach(cell, comment_targets(statement, effects))
+	foreach(cell, comment_targets(statement->node, &statement->effects))
 	{
 		const CommentTarget *target = lfirst(cell);
 		char	   *comment = GetComment(target->object.objectId, target->object.classId, target->object.objectSubId);

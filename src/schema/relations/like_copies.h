@@ -12,16 +12,14 @@
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "schema/common/ddl_statement.h"
 
-#include "schema/common/ddl_effects.h"
-#include "schema/common/ddl_record.h"
 
 /* All LIKE clauses of a statement, in the same order on each node. */
 extern List *like_clauses(Node *statement);
 
 /* On the origin, after the statement: lists the new statistics and comments in the record. */
-extern void like_copies_note(Node *statement, const DdlEffects *effects, DdlRecord *record);
+extern void like_copies_note(DdlStatement *statement);
 
 /* On a replica, after the statement: drops the extra copies, and sets the origin's comments. */
 extern void like_copies_fit(Node *statement, DdlEffects *effects, const DdlRecord *record);

@@ -41,24 +41,27 @@
 
 /* ---- the origin ---- */
 
-Oid
-view_rows_filled_by(Node *statement, const List *touched)
+void
+view_rows_note(DdlStatement *statement)
 {
-	const CreateTableAsStmt *create = ddl_made_by_query(statement);
-	bool		fills = IsA(statement, RefreshMatViewStmt) ? !((RefreshMatViewStmt *) statement)->skipData :
-		create != NULL && create->objtype == OBJECT_MATVIEW && !create->into->skipData;
+	const CreateTableAsStmt *create = ddl_made_by_query(statement->node);
+	const RefreshMatViewStmt *refresh = create == NULL ? castNode(RefreshMatViewStmt, statement->node) : NULL;
+	bool		fills = refresh != NULL ? !refresh->skipData : create->objtype == OBJECT_MATVIEW && !create->into->skipData;
 	ListCell   *cell;
 
 	if (!fills || log_format_in_force() < LOG_FORMAT_VIEW_ROWS)
-		return InvalidOid;
-	foreach(cell, touched)
+		return;
+	foreach(cell, statement->effects.touched)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_MATVIEW)
-			return object->objectId;
+		if (object->classId != RelationRelationId || get_rel_relkind(object->objectId) != RELKIND_MATVIEW)
+			continue;
+		statement->filled_view = object->objectId;
+		statement->view_stays_readable = refresh != NULL && refresh->concurrent;
+		statement->record.view_rows_follow = true;
+		return;
 	}
-	return InvalidOid;
 }
 
 static void

@@ -14,9 +14,10 @@
 #include "storage/lockdefs.h"
 
 #include "log/entries/writeset.h"
+#include "schema/common/ddl_statement.h"
 
-/* The view whose rows are to follow a statement that has touched these objects, or InvalidOid. */
-extern Oid	view_rows_filled_by(Node *statement, const List *touched);
+/* On the origin, after the statement: notes the view whose rows must follow it, if any. */
+extern void view_rows_note(DdlStatement *statement);
 
 /* Adds all rows of the view to the write set, unless the view is not populated. */
 extern void view_rows_capture(Oid relid, bool is_concurrent);

@@ -2,7 +2,7 @@
  * ddl_roles.c
  *	  Statements on roles; see the header.
  *
- * Must never let a password into the log: the server stores a verifier, and takes that for a password, too.
+ * A password must never enter the log.  The server stores a verifier, and accepts that in its place.
  *
  * Locks: none.
  */
@@ -41,7 +41,7 @@ ddl_is_of_roles(Node *statement)
 
 /* ---- passwords ---- */
 
-/* NULL: the role has none. */
+/* NULL if the role has none. */
 static char *
 stored_password(const char *role)
 {
@@ -58,16 +58,15 @@ stored_password(const char *role)
 	return stored;
 }
 
-/* Where the option PASSWORD stands in what the client has sent; -1: there is none.  The word alone may be the name of a role. */
-static int
-place_of_password(const List *options)
+static DefElem *
+find_option(const List *options, const char *name)
 {
 	ListCell   *cell;
 
 	foreach(cell, options)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, "password") == 0 && lfirst_node(DefElem, cell)->arg != NULL)
-			return lfirst_node(DefElem, cell)->location;
-	return -1;
+		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0)
+			return lfirst_node(DefElem, cell);
+	return NULL;
 }
 
 static bool
@@ -76,7 +75,10 @@ is_word(const char *text, const char *word)
 	return pg_strncasecmp(text, word, strlen(word)) == 0;
 }
 
-/* The constant behind the option, in whatever form it is written: the first thing that is none of its words. */
+/*
+ * Replaces the string constant of the option that begins at `place`.  The scanner finds its end,
+ * since it can be written in many forms.
+ */
 static char *
 replace_password(const char *text, int place, const char *secret)
 {
@@ -90,7 +92,7 @@ replace_password(const char *text, int place, const char *secret)
 	while (to < 0 && core_yylex(&value, &location, scanner) != 0)
 	{
 		if (from >= 0 && is_word(text + place + location, "uescape"))
-			(void) core_yylex(&value, &location, scanner);	/* it and its string belong to U&'...' */
+			(void) core_yylex(&value, &location, scanner);	/* UESCAPE 'c' is part of U&'...' */
 		else if (from >= 0)
 			to = location;
 		else if (!is_word(text + place + location, "encrypted") && !is_word(text + place + location, "password"))
@@ -102,33 +104,21 @@ replace_password(const char *text, int place, const char *secret)
 	return psprintf("%.*s%s %s", place + from, text, secret != NULL ? quote_literal_cstr(secret) : "NULL", to >= 0 ? text + place + to : "");
 }
 
-char *
-ddl_text_of_role(Node *statement, const char *text, int location)
+void
+ddl_hide_password(DdlStatement *statement)
 {
-	bool		is_new = IsA(statement, CreateRoleStmt);
-	int			place;
+	const CreateRoleStmt *create = IsA(statement->node, CreateRoleStmt) ? (CreateRoleStmt *) statement->node : NULL;
+	const AlterRoleStmt *alter = (AlterRoleStmt *) statement->node;
+	const DefElem *password = find_option(create != NULL ? create->options : alter->options, "password");
 
-	if (!is_new && !IsA(statement, AlterRoleStmt))
-		return pstrdup(text);
-	place = place_of_password(is_new ? ((CreateRoleStmt *) statement)->options : ((AlterRoleStmt *) statement)->options);
-	if (place < 0)
-		return pstrdup(text);
-	return replace_password(text, place - location,
-							stored_password(is_new ? ((CreateRoleStmt *) statement)->role : get_rolespec_name(((AlterRoleStmt *) statement)->role)));
+	/* The parser's location is needed, because the word PASSWORD can also be the name of a role. */
+	if (password != NULL && password->arg != NULL)
+		statement->record.statement =
+			replace_password(statement->record.statement, password->location - statement->location,
+							 stored_password(create != NULL ? create->role : get_rolespec_name(alter->role)));
 }
 
 /* ---- on another node ---- */
-
-static DefElem *
-find_option(const List *options, const char *name)
-{
-	ListCell   *cell;
-
-	foreach(cell, options)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0)
-			return lfirst_node(DefElem, cell);
-	return NULL;
-}
 
 bool
 ddl_sets_stored_password(const AlterRoleStmt *statement)
@@ -140,7 +130,7 @@ ddl_sets_stored_password(const AlterRoleStmt *statement)
 		strcmp(strVal(password->arg), stored) == 0;
 }
 
-/* As the connection string says that the other nodes have. */
+/* That is the user in this node's own connection string among the members. */
 char *
 ddl_login_of_peers(void)
 {

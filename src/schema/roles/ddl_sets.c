@@ -2,7 +2,7 @@
  * ddl_sets.c
  *	  Keeps the set of objects that a statement reaches the same on all nodes; see the header.
  *
- * The list travels among the record's constants, which older nodes ignore for GRANT.
+ * The list is among the record's constants, which older nodes ignore for GRANT.
  *
  * Locks: ACCESS EXCLUSIVE on the roles of REASSIGN OWNED and DROP OWNED, as for DROP ROLE.
  */
@@ -45,19 +45,16 @@ typedef struct SetMember
 	bool		was_written;	/* by this transaction */
 } SetMember;
 
-/* Whoever gives a role an object or a privilege holds a share lock on the role until COMMIT. */
+/* A transaction that gives a role an object or a privilege holds a share lock on the role until COMMIT. */
 void
-ddl_sets_lock(Node *statement)
+ddl_sets_lock(DdlStatement *statement)
 {
-	List	   *roles = NIL;
+	Node	   *node = statement->node;
+	List	   *roles = IsA(node, DropOwnedStmt) ? ((DropOwnedStmt *) node)->roles : castNode(ReassignOwnedStmt, node)->roles;
 	ListCell   *cell;
 
 	if (!database_is_replicated())	/* then these statements are local, or refused */
 		return;
-	if (IsA(statement, ReassignOwnedStmt))
-		roles = ((ReassignOwnedStmt *) statement)->roles;
-	else if (IsA(statement, DropOwnedStmt))
-		roles = ((DropOwnedStmt *) statement)->roles;
 	foreach(cell, roles)
 	{
 		Oid			role = get_rolespec_oid(lfirst_node(RoleSpec, cell), true);
@@ -194,22 +191,23 @@ is_only_for_columns(const GrantStmt *grant)
 }
 
 void
-ddl_sets_note(Node *statement, DdlRecord *record)
+ddl_sets_note(DdlStatement *statement)
 {
+	const GrantStmt *grant = castNode(GrantStmt, statement->node);
 	List	   *members;
 	ListCell   *cell;
 
-	if (!is_grant_on_all(statement))
+	if (grant->targtype != ACL_TARGET_ALL_IN_SCHEMA)
 		return;
-	ddl_record_add_constant(record, CONSTANTS_GRANTED, HAS_LIST, "");
-	members = members_of((GrantStmt *) statement);
+	ddl_record_add_constant(&statement->record, CONSTANTS_GRANTED, HAS_LIST, "");
+	members = members_of(grant);
 	foreach(cell, members)
 	{
 		const SetMember *member = lfirst(cell);
 
 		/* The statement rewrote the catalog row of each object that it reached, or else its columns' rows. */
-		if (member->was_written || is_only_for_columns((GrantStmt *) statement))
-			ddl_record_add_constant(record, CONSTANTS_GRANTED, LISTED_OBJECT, member->identity);
+		if (member->was_written || is_only_for_columns(grant))
+			ddl_record_add_constant(&statement->record, CONSTANTS_GRANTED, LISTED_OBJECT, member->identity);
 	}
 }
 

@@ -11,15 +11,14 @@
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "schema/common/ddl_statement.h"
 
-#include "schema/common/ddl_record.h"
 
 /* On the origin, before REASSIGN OWNED or DROP OWNED: the roles gain no objects until COMMIT. */
-extern void ddl_sets_lock(Node *statement);
+extern void ddl_sets_lock(DdlStatement *statement);
 
 /* On the origin, after GRANT or REVOKE: lists the objects that it reached in the record. */
-extern void ddl_sets_note(Node *statement, DdlRecord *record);
+extern void ddl_sets_note(DdlStatement *statement);
 
 /* On a replica: restricts GRANT or REVOKE to the listed objects and to this node's local ones. */
 extern void ddl_sets_fit(Node *statement, const DdlRecord *record);

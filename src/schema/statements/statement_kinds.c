@@ -9,14 +9,25 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "schema/extensions/ddl_packages.h"
+#include "schema/statements/ddl_resolved.h"
 
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_session.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
+#include "schema/common/security_labels.h"
+#include "schema/extensions/ddl_extensions.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/locks/ddl_locks.h"
+#include "schema/relations/ddl_models.h"
+#include "schema/relations/ddl_rows.h"
+#include "schema/relations/like_copies.h"
+#include "schema/relations/view_rows.h"
 #include "schema/roles/database_properties.h"
+#include "schema/roles/ddl_roles.h"
+#include "schema/roles/ddl_sets.h"
 #include "schema/statements/statement_kinds.h"
+#include "schema/types/type_oids.h"
 
 /* ---- conditions ---- */
 
@@ -60,6 +71,34 @@ alters_replicated_property(Node *statement)
 	return database_properties_replicate(castNode(AlterDatabaseStmt, statement));
 }
 
+/* ---- small actions ---- */
+
+static void
+describe_extension(DdlStatement *statement)
+{
+	ddl_check_packages(ddl_extension_in(statement->node));
+	statement->record.statement = ddl_text_of_extension(ddl_extension_in(statement->node), statement->node);
+	ddl_extensions_note(&statement->record);
+}
+
+static void
+require_extensions(DdlStatement *statement)
+{
+	statement->prerequisites = ddl_extensions_required(statement->node, &statement->effects);
+}
+
+static void
+note_models(DdlStatement *statement)
+{
+	ddl_models_note(statement->node, &statement->record);
+}
+
+static void
+expect_table(DdlStatement *statement)
+{
+	statement->creates_table = IsA(statement->node, CreateStmt) || ddl_table_by_query(statement->node) != NULL;
+}
+
 /* ---- the table ---- */
 
 static const StatementKind refused = {STATEMENT_REFUSED};
@@ -73,21 +112,29 @@ static const StatementKind container = {STATEMENT_CONTAINER};
 static const StatementKind *const kinds[] = {
 	/* Tables, views, sequences and indexes */
 	REPLICATED(CreateStmt, .only_if = is_not_temporary, .constants = CONSTANTS_LIKE,
-			   .names_replicated = ddl_creates_replicated, .locks = ddl_locks_of_create_table),
+			   .names_replicated = ddl_creates_replicated, .locks = ddl_locks_of_create_table,
+			   .before = {expect_table}, .after = {ddl_check_parents},
+			   .describe = {ddl_text_of_new_table, ddl_resolve_text, note_models, like_copies_note}),
 
 	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
 	REPLICATED(CreateForeignTableStmt, .even_as_subcommand = true, .constants = CONSTANTS_LIKE,
-			   .names_replicated = ddl_creates_replicated),
-	REPLICATED(CreateTableAsStmt, .only_if = is_not_temporary, .names_replicated = ddl_creates_replicated),
+			   .names_replicated = ddl_creates_replicated, .after = {ddl_check_parents},
+			   .describe = {ddl_resolve_text, note_models, like_copies_note}),
+	REPLICATED(CreateTableAsStmt, .only_if = is_not_temporary, .names_replicated = ddl_creates_replicated,
+			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
 
 	/* A replica strips the EXPLAIN, and follows the previous row. */
-	REPLICATED(ExplainStmt, .only_if = creates_by_query),
+	REPLICATED(ExplainStmt, .only_if = creates_by_query,
+			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
 	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation), .constants = CONSTANTS_DEFAULTS,
-			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement),
+			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
+			   .before = {ddl_note_new_owners, ddl_rows_before}, .targets = {ddl_target_relation},
+			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after}, .describe = {ddl_resolve_text}),
 	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation),
 			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement),
 	REPLICATED(ViewStmt, .names_replicated = ddl_creates_replicated),
-	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation)),
+	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation),
+			   .targets = {ddl_target_relation}, .describe = {view_rows_note}),
 	REPLICATED(CreateSeqStmt, .names_replicated = ddl_creates_replicated),
 	REPLICATED(AlterSeqStmt, .relation = offsetof(AlterSeqStmt, sequence)),
 	REPLICATED(AlterTableMoveAllStmt), REPLICATED(CreateStatsStmt), REPLICATED(AlterStatsStmt),
@@ -98,20 +145,22 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(CreatePolicyStmt, .relation = offsetof(CreatePolicyStmt, table), .lock_mode = AccessExclusiveLock),
 	REPLICATED(AlterPolicyStmt, .relation = offsetof(AlterPolicyStmt, table), .lock_mode = AccessExclusiveLock),
 	REPLICATED(CreateEventTrigStmt),
-	REPLICATED(AlterEventTrigStmt),
+	REPLICATED(AlterEventTrigStmt, .admit = {ddl_check_event_trigger}),
 
 	/* Types and functions.  CREATE FUNCTION can create a shell type for its result. */
-	REPLICATED(DefineStmt, .constants = CONSTANTS_TYPE_OIDS),
-	REPLICATED(CompositeTypeStmt, .constants = CONSTANTS_TYPE_OIDS),
-	REPLICATED(CreateRangeStmt, .constants = CONSTANTS_TYPE_OIDS),
-	REPLICATED(CreateDomainStmt, .constants = CONSTANTS_TYPE_OIDS),
-	REPLICATED(CreateEnumStmt, .constants = CONSTANTS_TYPE_OIDS),
+	REPLICATED(DefineStmt, .constants = CONSTANTS_TYPE_OIDS, .describe = {type_oids_note}),
+	REPLICATED(CompositeTypeStmt, .constants = CONSTANTS_TYPE_OIDS, .describe = {type_oids_note}),
+	REPLICATED(CreateRangeStmt, .constants = CONSTANTS_TYPE_OIDS, .describe = {type_oids_note}),
+	REPLICATED(CreateDomainStmt, .constants = CONSTANTS_TYPE_OIDS, .describe = {type_oids_note}),
+	REPLICATED(CreateEnumStmt, .constants = CONSTANTS_TYPE_OIDS, .describe = {type_oids_note}),
 	REPLICATED(AlterEnumStmt, .constants = CONSTANTS_TYPE_OIDS,
-			   .locks = ddl_locks_of_enum, .locks_origin = true),
+			   .locks = ddl_locks_of_enum, .locks_origin = true, .describe = {type_oids_note}),
 	REPLICATED(AlterDomainStmt, .locks = ddl_locks_of_domain),
-	REPLICATED(CreateFunctionStmt, .constants = CONSTANTS_SETTINGS | CONSTANTS_TYPE_OIDS),
-	REPLICATED(AlterFunctionStmt, .constants = CONSTANTS_SETTINGS),
-	REPLICATED(AlterOpFamilyStmt),
+	REPLICATED(CreateFunctionStmt, .constants = CONSTANTS_SETTINGS | CONSTANTS_TYPE_OIDS,
+			   .describe = {ddl_resolve_text, ddl_session_note_current, type_oids_note}),
+	REPLICATED(AlterFunctionStmt, .constants = CONSTANTS_SETTINGS,
+			   .describe = {ddl_session_note_current}),
+	REPLICATED(AlterOpFamilyStmt, .targets = {ddl_target_operator_family}),
 	REPLICATED(AlterTypeStmt), REPLICATED(AlterOperatorStmt), REPLICATED(AlterCollationStmt),
 	REPLICATED(CreateCastStmt), REPLICATED(CreateConversionStmt), REPLICATED(CreateTransformStmt),
 	REPLICATED(CreateOpClassStmt), REPLICATED(CreateOpFamilyStmt), REPLICATED(CreateAmStmt),
@@ -120,35 +169,47 @@ static const StatementKind *const kinds[] = {
 
 	/* Objects of any type */
 	REPLICATED(DropStmt, .only_if = is_not_pg_quorum, .names_replicated = ddl_drops_replicated,
-			   .locks = ddl_locks_of_drop, .is_concurrent = is_concurrent_statement),
+			   .locks = ddl_locks_of_drop, .is_concurrent = is_concurrent_statement,
+			   .check = {ddl_check_names}, .before = {ddl_text_of_drop}),
 	REPLICATED(RenameStmt, .only_if = renames_shared_definition,
 			   .relation = offsetof(RenameStmt, relation), .lock_mode = AccessExclusiveLock),
 	REPLICATED(AlterObjectSchemaStmt,
-			   .relation = offsetof(AlterObjectSchemaStmt, relation), .lock_mode = AccessExclusiveLock),
-	REPLICATED(AlterObjectDependsStmt),
-	REPLICATED(AlterOwnerStmt),
-	REPLICATED(CommentStmt),
-	REPLICATED(SecLabelStmt, .constants = CONSTANTS_PROVIDER, .locks = ddl_locks_of_label),
+			   .relation = offsetof(AlterObjectSchemaStmt, relation), .lock_mode = AccessExclusiveLock,
+			   .check = {ddl_check_move}),
+	REPLICATED(AlterObjectDependsStmt, .targets = {ddl_target_dependent}),
+	REPLICATED(AlterOwnerStmt, .before = {ddl_note_new_owners}, .targets = {ddl_target_large_objects}),
+	REPLICATED(CommentStmt, .targets = {ddl_target_large_objects, ddl_target_object}),
+	REPLICATED(SecLabelStmt, .constants = CONSTANTS_PROVIDER, .locks = ddl_locks_of_label,
+			   .check = {security_labels_before}, .targets = {ddl_target_large_objects, ddl_target_object},
+			   .describe = {security_labels_note}),
 
 	/* Schemas, extensions and the database */
-	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE, .names_replicated = ddl_creates_replicated),
+	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE, .names_replicated = ddl_creates_replicated,
+			   .before = {ddl_note_new_owners}, .describe = {ddl_resolve_text, note_models, like_copies_note}),
 	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
-			   .names_replicated = ddl_creates_replicated),
-	REPLICATED(AlterExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS),
+			   .names_replicated = ddl_creates_replicated, .runs_script = true,
+			   .describe = {describe_extension, type_oids_note, require_extensions}),
+	REPLICATED(AlterExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
+			   .runs_script = true, .describe = {describe_extension, type_oids_note}),
 	REPLICATED(AlterExtensionContentsStmt, .only_if = is_not_pg_quorum),
 	REPLICATED(AlterDatabaseStmt, .only_if = alters_replicated_property),
-	REPLICATED(AlterDatabaseSetStmt, .constants = CONSTANTS_SETTINGS),
+	REPLICATED(AlterDatabaseSetStmt, .constants = CONSTANTS_SETTINGS,
+			   .describe = {ddl_session_note_current}),
 
 	/* Roles and privileges */
-	REPLICATED(CreateRoleStmt),
-	REPLICATED(AlterRoleStmt),
-	REPLICATED(AlterRoleSetStmt, .constants = CONSTANTS_SETTINGS),
+	REPLICATED(CreateRoleStmt, .describe = {ddl_hide_password}),
+	REPLICATED(AlterRoleStmt, .describe = {ddl_hide_password}),
+	REPLICATED(AlterRoleSetStmt, .constants = CONSTANTS_SETTINGS,
+			   .describe = {ddl_session_note_current}),
 	REPLICATED(DropRoleStmt),
-	REPLICATED(GrantRoleStmt),
-	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED),
-	REPLICATED(AlterDefaultPrivilegesStmt),
-	REPLICATED(DropOwnedStmt),
-	REPLICATED(ReassignOwnedStmt),
+	REPLICATED(GrantRoleStmt, .targets = {ddl_target_database}),
+	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED, .check = {ddl_check_names},
+			   .targets = {ddl_target_large_objects, ddl_target_granted}, .describe = {ddl_sets_note}),
+	REPLICATED(AlterDefaultPrivilegesStmt, .before = {ddl_note_new_owners}),
+	REPLICATED(DropOwnedStmt, .check = {ddl_sets_lock},
+			   .targets = {ddl_target_database}, .admit = {ddl_check_owned}),
+	REPLICATED(ReassignOwnedStmt, .check = {ddl_sets_lock}, .before = {ddl_note_new_owners},
+			   .targets = {ddl_target_database}, .admit = {ddl_check_owned}),
 
 	/* Foreign data and publications */
 	REPLICATED(CreateUserMappingStmt),
@@ -196,4 +257,13 @@ statement_relation(const Node *statement)
 	size_t		offset = statement_kind(statement)->relation;	/* at 0 is the NodeTag */
 
 	return offset != 0 ? *(RangeVar *const *) ((const char *) statement + offset) : NULL;
+}
+
+bool
+ddl_run_actions(const DdlActions actions, DdlStatement *statement)
+{
+	statement->stop = false;
+	for (int i = 0; i < MAX_DDL_ACTIONS && actions[i] != NULL && !statement->stop; i++)
+		actions[i] (statement);
+	return !statement->stop;
 }

@@ -11,8 +11,9 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
 #include "storage/lockdefs.h"
+
+#include "schema/common/ddl_statement.h"
 
 typedef enum StatementClass
 {
@@ -21,6 +22,10 @@ typedef enum StatementClass
 	STATEMENT_CONTAINER,		/* the statements that it runs are judged one by one */
 	STATEMENT_REPLICATED		/* enters the log if it has touched a replicated object */
 } StatementClass;
+
+/* Functions that are called in order.  Unused places are NULL. */
+#define MAX_DDL_ACTIONS 4
+typedef void (*DdlActions[MAX_DDL_ACTIONS]) (DdlStatement *statement);
 
 /* Every field but the class is optional, and applies to STATEMENT_REPLICATED only. */
 typedef struct StatementKind
@@ -42,6 +47,16 @@ typedef struct StatementKind
 	List	   *(*locks) (Node *statement); /* or any list of TableLock * */
 	bool		locks_origin;	/* PostgreSQL does not take them, so we do, in either mode */
 	bool		(*is_concurrent) (Node *statement); /* true: concurrently.h takes the locks */
+
+	/* On the origin, in this order.  Only `targets` is called for a statement of ddl_local.h. */
+	bool		runs_script;	/* the rows that the script writes follow it (extension_tables.h) */
+	DdlActions	check;			/* refusals and further locks, before anything is recorded */
+	DdlActions	before;			/* records what the statement will destroy; then it runs */
+	DdlActions	targets;		/* adds the effects that the server does not report */
+	DdlActions	after;			/* refusals, whatever the statement has touched */
+	DdlActions	admit;			/* refusals, from here on only if it touched a replicated object */
+	DdlActions	rows;			/* decides which rows follow the record */
+	DdlActions	describe;		/* completes the record, once new tables are registered */
 } StatementKind;
 
 /* Never NULL: a statement without a row gets an empty one. */
@@ -49,5 +64,8 @@ extern const StatementKind *statement_kind(const Node *statement);
 
 /* The existing relation that the statement changes, or NULL. */
 extern const RangeVar *statement_relation(const Node *statement);
+
+/* Returns false if an action has set `stop`, which skips the rest of the list. */
+extern bool ddl_run_actions(const DdlActions actions, DdlStatement *statement);
 
 #endif							/* QUORUM_STATEMENT_KINDS_H */

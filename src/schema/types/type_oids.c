@@ -120,15 +120,15 @@ describe_type(StringInfo text, const FormData_pg_type *type)
 }
 
 void
-type_oids_note(Node *statement, const List *touched, DdlRecord *record)
+type_oids_note(DdlStatement *statement)
 {
 	StringInfoData text;
 	ListCell   *cell;
 
-	if ((record->constant_groups & CONSTANTS_TYPE_OIDS) == 0 || !database_capture_is_complete())
+	if (!database_capture_is_complete())
 		return;
 	initStringInfo(&text);
-	foreach(cell, touched)
+	foreach(cell, statement->effects.touched)
 	{
 		const ObjectAddress *object = lfirst(cell);
 		HeapTuple	row = object->classId == TypeRelationId ?
@@ -138,7 +138,7 @@ type_oids_note(Node *statement, const List *touched, DdlRecord *record)
 			describe_type(&text, (Form_pg_type) GETSTRUCT(row));
 	}
 	if (text.len > 0)
-		ddl_record_add_constant(record, CONSTANTS_TYPE_OIDS, MARK, text.data);
+		ddl_record_add_constant(&statement->record, CONSTANTS_TYPE_OIDS, MARK, text.data);
 }
 
 char *

@@ -17,14 +17,12 @@
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
-
 #include "base/util/hook_call.h"
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_statement.h"
 #include "transaction/remote/peer_query.h"
 
-/* Origin: lists the types among the objects (ObjectAddress *) that the statement touched, or all. */
-extern void type_oids_note(Node *statement, const List *touched, DdlRecord *record);
+/* Origin: lists the types that the statement touched, or all. */
+extern void type_oids_note(DdlStatement *statement);
 extern char *type_oids_of_database(void);
 
 /* Apply worker, before a statement or a script (RawStmt *).  In force until the next call. */

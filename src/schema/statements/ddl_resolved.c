@@ -26,7 +26,7 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "schema/capture/ddl_resolved.h"
+#include "schema/statements/ddl_resolved.h"
 
 /* The parts of a statement are replaced from left to right. */
 typedef struct Rewrite
@@ -256,44 +256,28 @@ resolve_function(Rewrite *rewrite, const CreateFunctionStmt *function)
 
 /* ---- statements ---- */
 
-static void
-resolve(Rewrite *rewrite, Node *statement)
+void
+ddl_resolve_text(DdlStatement *statement)
 {
+	Rewrite		rewrite = {.text = statement->record.statement, .location = statement->location,
+	.made = statement->effects.made};
+	Node	   *node = statement->node;
 	ListCell   *cell;
 
-	switch (nodeTag(statement))
-	{
-		case T_CreateForeignTableStmt:
-			qualify_name(rewrite, ((CreateStmt *) statement)->relation);
-			resolve_new_table(rewrite, (CreateStmt *) statement);
-			break;
-		case T_CreateStmt:
-			resolve_new_table(rewrite, (CreateStmt *) statement);
-			break;
-		case T_CreateSchemaStmt:
-			foreach(cell, ((CreateSchemaStmt *) statement)->schemaElts)
-				if (IsA(lfirst(cell), CreateStmt))
-					resolve_new_table(rewrite, lfirst(cell));
-			break;
-		case T_AlterTableStmt:
-			foreach(cell, ((AlterTableStmt *) statement)->cmds)
-				resolve_command(rewrite, lfirst_node(AlterTableCmd, cell));
-			break;
-		case T_CreateFunctionStmt:
-			resolve_function(rewrite, (CreateFunctionStmt *) statement);
-			break;
-		default:
-			break;
-	}
-}
-
-char *
-ddl_resolved_text(Node *statement, char *text, int location, const List *made)
-{
-	Rewrite		rewrite = {.text = text, .location = location, .made = made};
-
 	initStringInfo(&rewrite.result);
-	resolve(&rewrite, statement);
-	appendStringInfoString(&rewrite.result, text + rewrite.copied);
-	return rewrite.result.data;
+	if (IsA(node, CreateForeignTableStmt))
+		qualify_name(&rewrite, ((CreateStmt *) node)->relation);
+	if (IsA(node, CreateStmt) || IsA(node, CreateForeignTableStmt))
+		resolve_new_table(&rewrite, (CreateStmt *) node);
+	else if (IsA(node, CreateFunctionStmt))
+		resolve_function(&rewrite, (CreateFunctionStmt *) node);
+	else if (IsA(node, AlterTableStmt))
+		foreach(cell, ((AlterTableStmt *) node)->cmds)
+			resolve_command(&rewrite, lfirst_node(AlterTableCmd, cell));
+	else
+		foreach(cell, castNode(CreateSchemaStmt, node)->schemaElts)
+			if (IsA(lfirst(cell), CreateStmt))
+				resolve_new_table(&rewrite, lfirst(cell));
+	appendStringInfoString(&rewrite.result, rewrite.text + rewrite.copied);
+	statement->record.statement = rewrite.result.data;
 }
