@@ -160,18 +160,18 @@ ddl_session_note_current(DdlStatement *statement)
 }
 
 void
-ddl_session_fit_current(Node *statement, const DdlRecord *record)
+ddl_session_adapt_current(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	foreach(cell, current_clauses(statement))
+	foreach(cell, current_clauses(statement->node))
 	{
 		VariableSetStmt *clause = lfirst(cell);
 		A_Const    *value = makeNode(A_Const);
 
 		/* A string would be quoted as one element of a list such as search_path.  A number is copied. */
 		value->val.fval.type = T_Float;
-		value->val.fval.fval = ddl_record_constant(record, CONSTANTS_SETTINGS, clause->name);
+		value->val.fval.fval = ddl_record_constant(&statement->record, CONSTANTS_SETTINGS, clause->name);
 		value->location = -1;
 		if (value->val.fval.fval == NULL)
 			continue;			/* the entry is of an earlier log format */

@@ -16,7 +16,7 @@ extern void ddl_session_note(DdlRecord *record);
 extern void ddl_session_note_current(DdlStatement *statement);
 
 /* On a replica: puts those values into the parsed statement. */
-extern void ddl_session_fit_current(Node *statement, const DdlRecord *record);
+extern void ddl_session_adapt_current(DdlStatement *statement);
 
 /*
  * On a replica: takes on the origin's settings until the caller's nest level (NewGUCNestLevel) ends, and

@@ -30,6 +30,11 @@ typedef struct DdlStatement
 	List	   *filled;			/* OIDs of the tables whose rows follow the record */
 	Oid			filled_view;	/* the same for a materialized view */
 	bool		view_stays_readable;	/* REFRESH ... CONCURRENTLY */
+
+	/* On a replica */
+	List	   *models;			/* ddl_models.c */
+	List	   *checked;		/* ddl_checked.c */
+	bool		fills_view;		/* this node must run the query of the new materialized view */
 } DdlStatement;
 
 #endif							/* QUORUM_DDL_STATEMENT_H */

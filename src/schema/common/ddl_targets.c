@@ -30,11 +30,8 @@
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
-#include "utils/snapmgr.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -46,6 +43,36 @@
 #include "transaction/capture/large_objects.h"
 
 /* ---- names ---- */
+
+const RangeVar *
+ddl_new_relation(Node *statement)
+{
+	if (IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt))
+		return ((CreateStmt *) statement)->relation;
+	if (IsA(statement, CreateTableAsStmt))
+		return ((CreateTableAsStmt *) statement)->into->rel;
+	if (IsA(statement, ViewStmt))
+		return ((ViewStmt *) statement)->view;
+	return IsA(statement, CreateSeqStmt) ? ((CreateSeqStmt *) statement)->sequence : NULL;
+}
+
+ObjectAddress
+ddl_find_object(ObjectType type, Node *name, LOCKMODE mode)
+{
+	Relation	relation = NULL;
+	ObjectAddress address = get_object_address(type, name, &relation, mode, true);
+
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	return address;
+}
+
+static bool
+find_object(ObjectType type, Node *name, ObjectAddress *address)
+{
+	*address = ddl_find_object(type, name, AccessShareLock);
+	return OidIsValid(address->objectId);
+}
 
 /* ALTER TABLE may report nothing, and REFRESH CONCURRENTLY reports only its temporary tables. */
 void
@@ -69,17 +96,6 @@ ddl_target_large_objects(DdlStatement *statement)
 {
 	if (large_objects_named_in(statement->node) != NIL && database_capture_is_complete())
 		ddl_target_database(statement);
-}
-
-static bool
-find_object(ObjectType type, Node *name, ObjectAddress *address)
-{
-	Relation	relation = NULL;
-
-	*address = get_object_address(type, name, &relation, AccessShareLock, true);
-	if (relation != NULL)
-		relation_close(relation, NoLock);
-	return OidIsValid(address->objectId);
 }
 
 /* For COMMENT and SECURITY LABEL. */

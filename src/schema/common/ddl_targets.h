@@ -11,7 +11,15 @@
 
 #include "postgres.h"
 
+#include "catalog/objectaddress.h"
+
 #include "schema/common/ddl_statement.h"
+
+/* The name of the table, view or sequence that the statement creates, or NULL. */
+extern const RangeVar *ddl_new_relation(Node *statement);
+
+/* Finds and locks a named object.  Its objectId is InvalidOid if it does not exist. */
+extern ObjectAddress ddl_find_object(ObjectType type, Node *name, LOCKMODE mode);
 
 /* These add the objects to the effects that the server does not report. */
 extern void ddl_target_relation(DdlStatement *statement);

@@ -6,7 +6,6 @@
  */
 #include "postgres.h"
 
-#include "access/relation.h"
 #include "catalog/objectaddress.h"
 #include "commands/seclabel.h"
 #include "utils/memutils.h"
@@ -14,6 +13,7 @@
 #include "base/catalog/local_objects.h"
 #include "base/node/log_format.h"
 #include "base/util/internal_query.h"
+#include "schema/common/ddl_targets.h"
 #include "schema/common/security_labels.h"
 
 #define PROVIDER_CONSTANT "provider"	/* empty if no label has changed */
@@ -29,12 +29,8 @@ needs_provider(const DdlStatement *statement)
 static List *
 labels_of(const SecLabelStmt *statement)
 {
-	Relation	relation = NULL;
-	ObjectAddress object = get_object_address(statement->objtype, statement->object, &relation,
-											  ShareUpdateExclusiveLock, true);
+	ObjectAddress object = ddl_find_object(statement->objtype, statement->object, ShareUpdateExclusiveLock);
 
-	if (relation != NULL)
-		relation_close(relation, NoLock);
 	return internal_query_texts(psprintf("SELECT provider, label FROM ("
 										 "SELECT classoid, objoid, objsubid, provider, label FROM pg_seclabel"
 										 " UNION ALL SELECT classoid, objoid, 0, provider, label FROM pg_shseclabel"
@@ -103,20 +99,21 @@ security_labels_allow(const SecLabelStmt *statement)
 	MemoryContextSwitchTo(old_context);
 }
 
-bool
-security_labels_fit(SecLabelStmt *statement, const DdlRecord *record)
+void
+security_labels_adapt(DdlStatement *statement)
 {
-	if (statement->provider == NULL)
-		statement->provider = ddl_record_constant(record, CONSTANTS_PROVIDER, PROVIDER_CONSTANT);
-	if (statement->provider == NULL)
-		return true;			/* the entry is of an earlier log format */
-	if (statement->provider[0] == '\0')
-		return false;
+	SecLabelStmt *label = castNode(SecLabelStmt, statement->node);
+
+	if (label->provider == NULL)
+		label->provider = ddl_record_constant(&statement->record, CONSTANTS_PROVIDER, PROVIDER_CONSTANT);
+	if (label->provider == NULL)
+		return;					/* the entry is of an earlier log format */
+	statement->stop = label->provider[0] == '\0';
 
 	/* Before that format, a second provider would break the statements that name none. */
-	if (record->statement == NULL || log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS)
-		security_labels_allow(statement);
-	return true;
+	if (!statement->stop &&
+		(statement->record.statement == NULL || log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS))
+		security_labels_allow(label);
 }
 
 bool

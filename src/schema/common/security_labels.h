@@ -18,8 +18,8 @@
 extern void security_labels_before(DdlStatement *statement);
 extern void security_labels_note(DdlStatement *statement);
 
-/* Apply worker.  Returns false if the statement changed nothing on the origin. */
-extern bool security_labels_fit(SecLabelStmt *statement, const DdlRecord *record);
+/* Apply worker.  Stops a statement that changed nothing on the origin. */
+extern void security_labels_adapt(DdlStatement *statement);
 
 /* Apply worker: lets a statement that names its provider run, even if that is not loaded. */
 extern void security_labels_allow(const SecLabelStmt *statement);

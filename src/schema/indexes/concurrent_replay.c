@@ -248,25 +248,25 @@ apply_valid_step(const IndexStmt *statement)
 	return OidIsValid(index);
 }
 
-bool
-concurrent_replay_step(Node *statement, DdlStep step)
+void
+concurrent_replay_step(DdlStatement *statement)
 {
-	bool		is_done = false;
+	Node	   *node = statement->node;
+	DdlStep		step = statement->record.step;
 
 	if (step == DDL_STEP_WHOLE)
-		return false;
+		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (IsA(statement, DropStmt))
+	if (IsA(node, DropStmt))
 	{
-		apply_drop_step((DropStmt *) statement, step);
-		is_done = true;
+		apply_drop_step((DropStmt *) node, step);
+		statement->stop = true;
 	}
-	else if (IsA(statement, IndexStmt) && step == DDL_STEP_LAST)
-		is_done = apply_valid_step((IndexStmt *) statement);
-	else if (IsA(statement, AlterTableStmt) && step == DDL_STEP_LAST)
-		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype = AT_DetachPartitionFinalize;
+	else if (IsA(node, IndexStmt) && step == DDL_STEP_LAST)
+		statement->stop = apply_valid_step((IndexStmt *) node);
+	else if (IsA(node, AlterTableStmt) && step == DDL_STEP_LAST)
+		linitial_node(AlterTableCmd, ((AlterTableStmt *) node)->cmds)->subtype = AT_DetachPartitionFinalize;
 	PopActiveSnapshot();
-	return is_done;
 }
 
 /* ---- statements that the utility hook takes over ---- */

@@ -13,15 +13,14 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "nodes/nodes.h"
 
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_statement.h"
 
 /*
- * Applies a step that changes an existing index, and returns true.  Otherwise prepares the statement, which
- * ddl_fit() has seen, to be run as usual: concurrent_replay_utility() then takes it over.
+ * Applies a step that changes an existing index, and stops the statement.  Otherwise prepares the
+ * statement to be run as usual: concurrent_replay_utility() then takes it over.
  */
-extern bool concurrent_replay_step(Node *statement, DdlStep step);
+extern void concurrent_replay_step(DdlStatement *statement);
 
 /*
  * What pg_dump leaves out: statements for indexes that are invalid or not built yet, and for pending

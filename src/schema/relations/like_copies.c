@@ -87,14 +87,14 @@ add_target(List *targets, ObjectAddress object)
 
 /* The new objects of the kinds whose comments LIKE copies. */
 static List *
-comment_targets(Node *statement, const DdlEffects *effects)
+comment_targets(const DdlStatement *statement)
 {
 	List	   *targets = NIL;
 	ListCell   *cell;
 
-	if (!includes(statement, CREATE_TABLE_LIKE_COMMENTS))
+	if (!includes(statement->node, CREATE_TABLE_LIKE_COMMENTS))
 		return NIL;
-	foreach(cell, effects->touched)
+	foreach(cell, statement->effects.touched)
 	{
 		ObjectAddress object = *(ObjectAddress *) lfirst(cell);
 
@@ -122,7 +122,7 @@ like_copies_note(DdlStatement *statement)
 			ddl_record_add_constant(record, CONSTANTS_LIKE,
 									psprintf(STATISTICS_FORMAT, (char *) lfirst(cell)), "");
 	}
-	foreach(cell, comment_targets(statement->node, &statement->effects))
+	foreach(cell, comment_targets(statement))
 	{
 		const CommentTarget *target = lfirst(cell);
 		char	   *comment = GetComment(target->object.objectId, target->object.classId, target->object.objectSubId);
@@ -174,17 +174,17 @@ drop_extra_copies(DdlEffects *effects, const DdlRecord *record)
 }
 
 void
-like_copies_fit(Node *statement, DdlEffects *effects, const DdlRecord *record)
+like_copies_adapt(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	if (like_clauses(statement) == NIL)
+	if (like_clauses(statement->node) == NIL)
 		return;
-	drop_extra_copies(effects, record);
-	foreach(cell, comment_targets(statement, effects))
+	drop_extra_copies(&statement->effects, &statement->record);
+	foreach(cell, comment_targets(statement))
 	{
 		const CommentTarget *target = lfirst(cell);
-		const char *comment = ddl_record_constant(record, CONSTANTS_LIKE, target->constant);
+		const char *comment = ddl_record_constant(&statement->record, CONSTANTS_LIKE, target->constant);
 
 		if (comment != NULL)	/* an empty one removes the comment */
 			CreateComments(target->object.objectId, target->object.classId, target->object.objectSubId, comment);

@@ -22,6 +22,6 @@ extern List *like_clauses(Node *statement);
 extern void like_copies_note(DdlStatement *statement);
 
 /* On a replica, after the statement: drops the extra copies, and sets the origin's comments. */
-extern void like_copies_fit(Node *statement, DdlEffects *effects, const DdlRecord *record);
+extern void like_copies_adapt(DdlStatement *statement);
 
 #endif							/* QUORUM_LIKE_COPIES_H */

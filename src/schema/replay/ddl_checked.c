@@ -1,11 +1,11 @@
 /*
  * ddl_checked.c
- *	  Constraints that the origin of a statement has checked; see the header.
+ *	  Skips the validation of constraints on a replica; see the header.
  *
- * ALTER COLUMN … TYPE makes the checks of a table anew, and looks at the rows unless they are marked as not valid.  So they are, while it runs.  VALIDATE CONSTRAINT does
- * nothing else than to look at the rows and to set that mark.
+ * ALTER COLUMN ... TYPE creates a table's CHECK constraints again, and validates those that are marked
+ * as valid.  So the mark is removed while it runs.  For VALIDATE CONSTRAINT, setting the mark is enough.
  *
- * Locks: ROW EXCLUSIVE on pg_constraint.  Nobody else changes definitions here.
+ * Locks: ROW EXCLUSIVE on pg_constraint.  No other process changes these definitions.
  */
 #include "postgres.h"
 
@@ -19,20 +19,21 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "nodes/makefuncs.h"
-#include "nodes/parsenodes.h"
 #include "parser/parse_type.h"
 #include "storage/lockdefs.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "schema/common/ddl_session.h"
 #include "schema/replay/ddl_checked.h"
 
 typedef struct CheckedConstraint
 {
-	Oid			relid;			/* InvalidOid: the one that a domain gets */
-	char	   *name;			/* it may get another number */
+	Oid			relid;			/* InvalidOid for a domain's new constraint */
+	char	   *name;			/* the OID changes if it is created again */
 } CheckedConstraint;
 
 static void
@@ -65,7 +66,7 @@ make_checked(Oid relid, const char *name)
 	return checked;
 }
 
-/* Those checks of a table that are valid now. */
+/* The table's CHECK constraints that are marked as valid. */
 static List *
 list_valid_checks(Oid relid)
 {
@@ -145,7 +146,7 @@ begin_alter_table(AlterTableStmt *statement)
 	return changes_type ? list_concat(checked, suspend_checks(relids)) : checked;
 }
 
-/* False: it only looks at the values. */
+/* Returns false if nothing is left to run.  Subtype C is ADD CONSTRAINT, and V is VALIDATE. */
 static bool
 begin_alter_domain(AlterDomainStmt *statement, List **checked)
 {
@@ -165,18 +166,24 @@ begin_alter_domain(AlterDomainStmt *statement, List **checked)
 	return false;
 }
 
-bool
-ddl_checked_begin(Node *statement, List **checked)
+void
+ddl_checked_begin(DdlStatement *statement)
 {
-	*checked = NIL;
-	if (IsA(statement, AlterTableStmt))
-		*checked = begin_alter_table((AlterTableStmt *) statement);
-	return !IsA(statement, AlterDomainStmt) || begin_alter_domain((AlterDomainStmt *) statement, checked);
+	int			level = NewGUCNestLevel();
+
+	/* Names are looked up with the origin's search path. */
+	ddl_session_assume(&statement->record, InvalidOid);
+	ddl_session_name_user(&statement->record);
+	if (IsA(statement->node, AlterTableStmt))
+		statement->checked = begin_alter_table((AlterTableStmt *) statement->node);
+	else
+		statement->stop = !begin_alter_domain(castNode(AlterDomainStmt, statement->node), &statement->checked);
+	AtEOXact_GUC(true, level);
 }
 
 /* ---- after ---- */
 
-/* The server may have made up its name. */
+/* The server may have chosen the constraint's name, so it is found among the effects. */
 static void
 end_alter_domain(const List *touched)
 {
@@ -188,17 +195,17 @@ end_alter_domain(const List *touched)
 }
 
 void
-ddl_checked_end(const List *checked, const List *touched)
+ddl_checked_end(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	foreach(cell, checked)
+	foreach(cell, statement->checked)
 	{
 		const CheckedConstraint *check = lfirst(cell);
 		Oid			constraint = OidIsValid(check->relid) ? get_relation_constraint_oid(check->relid, check->name, true) : InvalidOid;
 
 		if (!OidIsValid(check->relid))
-			end_alter_domain(touched);
+			end_alter_domain(statement->effects.touched);
 		else if (OidIsValid(constraint))
 			mark(constraint, true);
 	}

@@ -1,21 +1,23 @@
 /*
  * ddl_checked.h
- *	  Constraints that the origin of a statement has checked: the rows are not looked at again here.  Process: apply worker.
+ *	  Keeps a replica from validating the constraints that the origin has validated.
  *
- * That would run functions of users: what they write is in the log already, and one that fails on this node alone would stop it.
+ * Validation runs users' functions.  What they write is in the log already, and one that fails on this
+ * node alone would stop apply.
+ *
+ * Process: apply worker.
  */
 #ifndef QUORUM_DDL_CHECKED_H
 #define QUORUM_DDL_CHECKED_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
-#include "nodes/pg_list.h"
+#include "schema/common/ddl_statement.h"
 
-/* Before the statement runs, which is changed so that it checks nothing; false: nothing else is left of it.  `checked` is for ddl_checked_end(). */
-extern bool ddl_checked_begin(Node *statement, List **checked);
+/* Before ALTER TABLE or ALTER DOMAIN.  Stops a statement that would do nothing but validate. */
+extern void ddl_checked_begin(DdlStatement *statement);
 
-/* After it: these constraints are valid, as at the origin.  touched: ObjectAddress * of what it has made and altered. */
-extern void ddl_checked_end(const List *checked, const List *touched);
+/* After it: marks the constraints as valid, as they are on the origin. */
+extern void ddl_checked_end(DdlStatement *statement);
 
 #endif							/* QUORUM_DDL_CHECKED_H */

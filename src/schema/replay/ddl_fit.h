@@ -1,17 +1,13 @@
 /*
  * ddl_fit.h
- *	  Changes in a parsed statement of another node before it runs here.  Process: apply worker.
+ *	  Adapts a statement of a script, by its row in statements/statement_kinds.c.
  */
 #ifndef QUORUM_DDL_FIT_H
 #define QUORUM_DDL_FIT_H
 
-#include "postgres.h"
+#include "schema/common/ddl_statement.h"
 
-#include "nodes/nodes.h"
-
-#include "schema/common/ddl_record.h"
-
-/* False: nothing is left of it, since it is for roles that are not here. */
+/* Returns false if the statement is to be skipped. */
 extern bool ddl_fit(Node *statement, const DdlRecord *record);
 
 #endif							/* QUORUM_DDL_FIT_H */

@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
@@ -27,15 +26,12 @@
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "parser/parse_utilcmd.h"
-#include "storage/bufmgr.h"
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/index_remains.h"
@@ -45,13 +41,11 @@
 #include "schema/common/ddl_secrets.h"
 #include "schema/common/ddl_session.h"
 #include "schema/indexes/concurrent_replay.h"
-#include "schema/replay/ddl_fit.h"
 #include "schema/replay/ddl_needed_indexes.h"
 #include "schema/replay/ddl_run.h"
 #include "schema/roles/ddl_roles.h"
 #include "tables/apply_internal.h"
 #include "tables/table_definition.h"
-#include "transaction/sessions/writer.h"
 
 typedef struct Run
 {

@@ -174,12 +174,6 @@ members_of(const GrantStmt *grant)
 }
 
 static bool
-is_grant_on_all(Node *statement)
-{
-	return IsA(statement, GrantStmt) && ((GrantStmt *) statement)->targtype == ACL_TARGET_ALL_IN_SCHEMA;
-}
-
-static bool
 is_only_for_columns(const GrantStmt *grant)
 {
 	ListCell   *cell;
@@ -212,17 +206,18 @@ ddl_sets_note(DdlStatement *statement)
 }
 
 void
-ddl_sets_fit(Node *statement, const DdlRecord *record)
+ddl_sets_adapt(DdlStatement *statement)
 {
-	GrantStmt  *grant = (GrantStmt *) statement;
-	List	   *objects = ddl_record_constants(record, CONSTANTS_GRANTED, LISTED_OBJECT);
+	GrantStmt  *grant = castNode(GrantStmt, statement->node);
+	List	   *objects = ddl_record_constants(&statement->record, CONSTANTS_GRANTED, LISTED_OBJECT);
 	const char **listed;
 	int			count = 0;
 	List	   *members;
 	List	   *names = NIL;
 	ListCell   *cell;
 
-	if (!is_grant_on_all(statement) || ddl_record_constant(record, CONSTANTS_GRANTED, HAS_LIST) == NULL)
+	if (grant->targtype != ACL_TARGET_ALL_IN_SCHEMA ||
+		ddl_record_constant(&statement->record, CONSTANTS_GRANTED, HAS_LIST) == NULL)
 		return;
 	listed = palloc(list_length(objects) * sizeof(char *));
 	foreach(cell, objects)

@@ -21,6 +21,6 @@ extern void ddl_sets_lock(DdlStatement *statement);
 extern void ddl_sets_note(DdlStatement *statement);
 
 /* On a replica: restricts GRANT or REVOKE to the listed objects and to this node's local ones. */
-extern void ddl_sets_fit(Node *statement, const DdlRecord *record);
+extern void ddl_sets_adapt(DdlStatement *statement);
 
 #endif							/* QUORUM_DDL_SETS_H */

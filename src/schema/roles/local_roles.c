@@ -148,7 +148,7 @@ keep_changeable(List **roles, const DdlRecord *record)
 }
 
 static bool
-fit_create(CreateRoleStmt *statement, const DdlRecord *record)
+adapt_create(CreateRoleStmt *statement, const DdlRecord *record)
 {
 	ListCell   *cell;
 
@@ -166,7 +166,7 @@ fit_create(CreateRoleStmt *statement, const DdlRecord *record)
 }
 
 static bool
-fit_rename(const RenameStmt *statement, const DdlRecord *record)
+adapt_rename(const RenameStmt *statement, const DdlRecord *record)
 {
 	if (statement->renameType != OBJECT_ROLE)
 		return true;
@@ -177,31 +177,29 @@ fit_rename(const RenameStmt *statement, const DdlRecord *record)
 	return free_name(statement->newname);
 }
 
-bool
-local_roles_fit_statement(Node *statement, const DdlRecord *record)
+void
+local_roles_adapt_statement(DdlStatement *statement)
 {
-	switch (nodeTag(statement))
-	{
-		case T_CreateRoleStmt:
-			return fit_create((CreateRoleStmt *) statement, record);
-		case T_RenameStmt:
-			return fit_rename((RenameStmt *) statement, record);
-		case T_AlterRoleStmt:
-			return may_change(((AlterRoleStmt *) statement)->role->rolename, record);
-		case T_AlterRoleSetStmt:
-			return ((AlterRoleSetStmt *) statement)->role == NULL ||
-				may_change(((AlterRoleSetStmt *) statement)->role->rolename, record);
-		case T_DropRoleStmt:
-			return keep_changeable(&((DropRoleStmt *) statement)->roles, record);
-		case T_GrantRoleStmt:
-			return keep_changeable(&((GrantRoleStmt *) statement)->granted_roles, record);
-		case T_DropOwnedStmt:
-			return keep_changeable(&((DropOwnedStmt *) statement)->roles, record);
-		case T_ReassignOwnedStmt:
-			return keep_changeable(&((ReassignOwnedStmt *) statement)->roles, record);
-		default:
-			return true;
-	}
+	const DdlRecord *record = &statement->record;
+	Node	   *node = statement->node;
+
+	if (IsA(node, CreateRoleStmt))
+		statement->stop = !adapt_create((CreateRoleStmt *) node, record);
+	else if (IsA(node, RenameStmt))
+		statement->stop = !adapt_rename((RenameStmt *) node, record);
+	else if (IsA(node, AlterRoleStmt))
+		statement->stop = !may_change(((AlterRoleStmt *) node)->role->rolename, record);
+	else if (IsA(node, AlterRoleSetStmt))
+		statement->stop = ((AlterRoleSetStmt *) node)->role != NULL &&
+			!may_change(((AlterRoleSetStmt *) node)->role->rolename, record);
+	else if (IsA(node, DropRoleStmt))
+		statement->stop = !keep_changeable(&((DropRoleStmt *) node)->roles, record);
+	else if (IsA(node, GrantRoleStmt))
+		statement->stop = !keep_changeable(&((GrantRoleStmt *) node)->granted_roles, record);
+	else if (IsA(node, DropOwnedStmt))
+		statement->stop = !keep_changeable(&((DropOwnedStmt *) node)->roles, record);
+	else
+		statement->stop = !keep_changeable(&castNode(ReassignOwnedStmt, node)->roles, record);
 }
 
 /* ---- scripts ---- */

@@ -14,13 +14,13 @@
 
 #include "postgres.h"
 
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_statement.h"
 
 /*
- * Apply worker, after ddl_fit(): frees the name that the statement needs, and removes from it the
- * roles that its user must not change here.  Returns false if nothing is left to run.
+ * Apply worker, after ddl_adapt.c: frees the name that the statement needs, and removes from it the
+ * roles that its user must not change here.  Stops it if nothing is left to run.
  */
-extern bool local_roles_fit_statement(Node *statement, const DdlRecord *record);
+extern void local_roles_adapt_statement(DdlStatement *statement);
 
 /*
  * The same before a script of schema_dump().  Returns those of its RawStmt that are to run.  If the

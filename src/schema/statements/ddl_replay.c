@@ -2,6 +2,8 @@
  * ddl_replay.c
  *	  Replays a DDL statement of the log; see the header.
  *
+ * This file has what all statements have in common, and calls the actions in the row of each.
+ *
  * The statement runs again, and the names of what it creates and drops are compared with the
  * origin's.  A local object can make the server choose another name, for a sequence for example,
  * and the next statement would then change the wrong object.
@@ -15,31 +17,24 @@
 
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
-#include "nodes/parsenodes.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/replicated_tables.h"
-#include "log/sequences/number_shares.h"
-#include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_local.h"
 #include "schema/common/ddl_secrets.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/schema_tables.h"
-#include "schema/indexes/concurrent_replay.h"
-#include "schema/relations/ddl_models.h"
-#include "schema/relations/like_copies.h"
-#include "schema/replay/ddl_checked.h"
 #include "schema/replay/ddl_fit.h"
 #include "schema/replay/ddl_run.h"
-#include "schema/roles/local_roles.h"
 #include "schema/statements/ddl_replay.h"
 #include "schema/statements/statement_kinds.h"
 #include "schema/types/type_oids.h"
 #include "tables/apply_internal.h"
 
+/* The origin's rows follow the record.  On an empty table the statement computes nothing. */
 static void
 empty_tables(const DdlRecord *record)
 {
@@ -57,7 +52,10 @@ empty_tables(const DdlRecord *record)
 	}
 }
 
-/* That of a partitioned table takes indexes which the partitions have; at the origin also one that CREATE INDEX CONCURRENTLY left behind there when it failed. */
+/*
+ * The index of a partitioned table adopts matching indexes of its partitions.  On the origin that
+ * can be one which a failed CREATE INDEX CONCURRENTLY left there, so this node may create more.
+ */
 static void
 forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
 {
@@ -84,7 +82,7 @@ check_effects(const DdlRecord *record, DdlEffects *effects)
 				 errhint("Rename or drop the local object whose name conflicts. Apply then resumes automatically.")));
 }
 
-/* One that was unlogged until now may have rows of this node. */
+/* A table that was unlogged until now may have local rows, which the origin's replace. */
 static void
 register_tables(const DdlRecord *record, uint32 origin_node)
 {
@@ -100,7 +98,10 @@ register_tables(const DdlRecord *record, uint32 origin_node)
 	}
 }
 
-/* What a backslash means is a setting.  Afterwards the record's text holds no secret. */
+/*
+ * Parses with the origin's settings, which decide what a backslash means.  Also removes the secrets
+ * from the record's text, which error messages quote.
+ */
 static RawStmt *
 parse_one(DdlRecord *record)
 {
@@ -118,82 +119,68 @@ parse_one(DdlRecord *record)
 	return linitial_node(RawStmt, statements);
 }
 
-/* Before LOG_FORMAT_VIEW_ROWS.  Its query runs apart: it may fail here, and the log does not wait for that. */
-static void
-fill_view(const DdlRecord *record, const CreateTableAsStmt *statement)
+void
+ddl_replay_without_data(DdlStatement *statement)
 {
-	DdlRecord	refresh = *record;
+	IntoClause *into = castNode(CreateTableAsStmt, statement->node)->into;
+
+	statement->fills_view = !statement->record.view_rows_follow && !into->skipData;
+	into->skipData = true;
+}
+
+/*
+ * Before LOG_FORMAT_VIEW_ROWS each node runs the view's query.  That is a REFRESH of its own, so that a
+ * failure leaves the view unpopulated and does not stop apply.
+ */
+void
+ddl_replay_fill_view(DdlStatement *statement)
+{
+	const RangeVar *view = castNode(CreateTableAsStmt, statement->node)->into->rel;
+	DdlRecord	refresh = statement->record;
 	DdlEffects	effects;
-	RangeVar   *view = statement->into->rel;
 
-	refresh.statement = psprintf("REFRESH MATERIALIZED VIEW %s", view->schemaname != NULL ? quote_qualified_identifier(view->schemaname, view->relname) :
-								 quote_identifier(view->relname));
+	if (!statement->fills_view)
+		return;
+	refresh.statement = psprintf("REFRESH MATERIALIZED VIEW %s",
+								 quote_qualified_identifier(view->schemaname, view->relname));
 	(void) ddl_run_record(&refresh, parse_one(&refresh), &effects);
-}
-
-static bool
-begin_checked(const DdlRecord *record, Node *statement, List **checked)
-{
-	int			level = NewGUCNestLevel();
-	bool		is_left;
-
-	ddl_session_assume(record, InvalidOid);
-	ddl_session_name_user(record);
-	is_left = ddl_checked_begin(statement, checked);
-	AtEOXact_GUC(true, level);
-	return is_left;
-}
-
-/* What it says of numbers is said to each node alike, and each has its own. */
-static bool
-changes_sequence(Node *statement)
-{
-	ListCell   *cell;
-
-	if (IsA(statement, AlterTableStmt))
-		foreach(cell, ((AlterTableStmt *) statement)->cmds)
-			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_SetIdentity)
-				return true;
-	return IsA(statement, AlterSeqStmt);
 }
 
 void
 ddl_replay_record(DdlRecord *record, uint32 origin_node)
 {
-	RawStmt    *statement = parse_one(record);
-	DdlEffects	effects;
-	List	   *checked;
-	List	   *models;
-	bool		fills_view = false;
+	RawStmt    *parsed = parse_one(record);
+	const StatementKind *kind = statement_kind(parsed->stmt);
+	DdlStatement statement = {.node = parsed->stmt, .record = *record};
+	DdlEffects *effects = &statement.effects;
 
-	if (record->view_rows_follow && IsA(statement->stmt, RefreshMatViewStmt))
+	statement.record.constant_groups = kind->constants;
+	if (!ddl_run_actions(kind->receive, &statement))
 		return;
-	record->constant_groups = statement_kind(statement->stmt)->constants;
-	type_oids_expect_record(record);
+
+	/* Also for a statement that creates no type: this ends what the previous one expected. */
+	type_oids_expect_record(&statement.record);
 	empty_tables(record);
 	ddl_set_locals_aside(record->effects);
-	if (!ddl_fit(statement->stmt, record) || !local_roles_fit_statement(statement->stmt, record) ||
-		concurrent_replay_step(statement->stmt, record->step))
+	if (!ddl_run_actions(kind->adapt, &statement) || !ddl_run_actions(kind->prepare, &statement))
 		return;
-	if (IsA(statement->stmt, CreateTableAsStmt))
-	{
-		fills_view = !record->view_rows_follow && !((CreateTableAsStmt *) statement->stmt)->into->skipData;
-		((CreateTableAsStmt *) statement->stmt)->into->skipData = true;
-	}
-	models = ddl_models_create(statement->stmt, record);
-	if (!begin_checked(record, statement->stmt, &checked) || !ddl_run_record(record, statement, &effects))
+	Assert(statement.node == parsed->stmt); /* actions change the tree in place */
+	if (!ddl_run_record(record, parsed, effects))
 		return;
-	ddl_models_drop(models);
-	ddl_checked_end(checked, effects.touched);
-	like_copies_fit(statement->stmt, &effects, record);
-	check_effects(record, &effects);
-	schema_tables_forget(effects.dropped_tables, effects.dropped_schemas);
+	(void) ddl_run_actions(kind->finish, &statement);
+	check_effects(record, effects);
+
+	/* The same as follow_tables() of ddl_capture.c, but with the table IDs that the origin chose. */
+	schema_tables_forget(effects->dropped_tables, effects->dropped_schemas);
 	register_tables(record, origin_node);
-	schema_tables_forget_unfit(effects.touched);
-	schema_tables_follow(statement->stmt);
-	(void) schema_tables_share_numbers(effects.touched);
-	if (changes_sequence(statement->stmt))
-		number_shares_settle();
-	if (fills_view)
-		fill_view(record, (CreateTableAsStmt *) statement->stmt);
+	schema_tables_forget_unfit(effects->touched);
+	schema_tables_follow(statement.node);
+	(void) schema_tables_share_numbers(effects->touched);
+	(void) ddl_run_actions(kind->last, &statement);
+}
+
+bool
+ddl_fit(Node *statement, const DdlRecord *record)
+{
+	return ddl_run_actions(statement_kind(statement)->adapt, &(DdlStatement) {.node = statement, .record = *record});
 }

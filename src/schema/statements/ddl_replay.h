@@ -9,8 +9,12 @@
 
 #include "postgres.h"
 
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_statement.h"
 
 extern void ddl_replay_record(DdlRecord *record, uint32 origin_node);
+
+/* Actions of statement_kinds.c, around CREATE MATERIALIZED VIEW. */
+extern void ddl_replay_without_data(DdlStatement *statement);
+extern void ddl_replay_fill_view(DdlStatement *statement);
 
 #endif							/* QUORUM_DDL_REPLAY_H */

@@ -9,7 +9,13 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "schema/replay/ddl_adapt.h"
+#include "log/sequences/number_shares.h"
 #include "schema/extensions/ddl_packages.h"
+#include "schema/indexes/concurrent_replay.h"
+#include "schema/replay/ddl_checked.h"
+#include "schema/roles/local_roles.h"
+#include "schema/statements/ddl_replay.h"
 #include "schema/statements/ddl_resolved.h"
 
 #include "schema/common/ddl_session.h"
@@ -35,10 +41,7 @@
 static bool
 is_not_temporary(Node *statement)
 {
-	const RangeVar *name = IsA(statement, CreateStmt) ? ((CreateStmt *) statement)->relation :
-		castNode(CreateTableAsStmt, statement)->into->rel;
-
-	return name->relpersistence != RELPERSISTENCE_TEMP;
+	return ddl_new_relation(statement)->relpersistence != RELPERSISTENCE_TEMP;
 }
 
 /* EXPLAIN ANALYZE executes a CREATE TABLE AS without passing it to the utility hook. */
@@ -94,9 +97,42 @@ note_models(DdlStatement *statement)
 }
 
 static void
+create_models(DdlStatement *statement)
+{
+	statement->models = ddl_models_create(statement->node, &statement->record);
+}
+
+static void
+drop_models(DdlStatement *statement)
+{
+	ddl_models_drop(statement->models);
+}
+
+static void
 expect_table(DdlStatement *statement)
 {
 	statement->creates_table = IsA(statement->node, CreateStmt) || ddl_table_by_query(statement->node) != NULL;
+}
+
+/* The rows replace those of the view, so REFRESH has nothing left to do. */
+static void
+skip_if_rows_follow(DdlStatement *statement)
+{
+	statement->stop = statement->record.view_rows_follow;
+}
+
+/* The statement gives all nodes the same next value, but each has its own share of the values. */
+static void
+settle_sequence(DdlStatement *statement)
+{
+	bool		is_changed = IsA(statement->node, AlterSeqStmt);
+	ListCell   *cell;
+
+	if (!is_changed)
+		foreach(cell, castNode(AlterTableStmt, statement->node)->cmds)
+			is_changed |= lfirst_node(AlterTableCmd, cell)->subtype == AT_SetIdentity;
+	if (is_changed)
+		number_shares_settle();
 }
 
 /* ---- the table ---- */
@@ -114,14 +150,17 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(CreateStmt, .only_if = is_not_temporary, .constants = CONSTANTS_LIKE,
 			   .names_replicated = ddl_creates_replicated, .locks = ddl_locks_of_create_table,
 			   .before = {expect_table}, .after = {ddl_check_parents},
-			   .describe = {ddl_text_of_new_table, ddl_resolve_text, note_models, like_copies_note}),
+			   .describe = {ddl_text_of_new_table, ddl_resolve_text, note_models, like_copies_note},
+			   .prepare = {create_models}, .finish = {drop_models, like_copies_adapt}),
 
 	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
 	REPLICATED(CreateForeignTableStmt, .even_as_subcommand = true, .constants = CONSTANTS_LIKE,
 			   .names_replicated = ddl_creates_replicated, .after = {ddl_check_parents},
-			   .describe = {ddl_resolve_text, note_models, like_copies_note}),
+			   .describe = {ddl_resolve_text, note_models, like_copies_note},
+			   .prepare = {create_models}, .finish = {drop_models, like_copies_adapt}),
 	REPLICATED(CreateTableAsStmt, .only_if = is_not_temporary, .names_replicated = ddl_creates_replicated,
-			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
+			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table},
+			   .prepare = {ddl_replay_without_data}, .last = {ddl_replay_fill_view}),
 
 	/* A replica strips the EXPLAIN, and follows the previous row. */
 	REPLICATED(ExplainStmt, .only_if = creates_by_query,
@@ -129,21 +168,27 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation), .constants = CONSTANTS_DEFAULTS,
 			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
 			   .before = {ddl_note_new_owners, ddl_rows_before}, .targets = {ddl_target_relation},
-			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after}, .describe = {ddl_resolve_text}),
+			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after}, .describe = {ddl_resolve_text},
+			   .adapt = {ddl_adapt_alter_table}, .prepare = {concurrent_replay_step, ddl_checked_begin},
+			   .finish = {ddl_checked_end}, .last = {settle_sequence}),
 	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation),
-			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement),
+			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement,
+			   .adapt = {ddl_adapt_index}, .prepare = {concurrent_replay_step}),
 	REPLICATED(ViewStmt, .names_replicated = ddl_creates_replicated),
 	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation),
-			   .targets = {ddl_target_relation}, .describe = {view_rows_note}),
+			   .targets = {ddl_target_relation}, .describe = {view_rows_note},
+			   .receive = {skip_if_rows_follow}, .adapt = {ddl_adapt_refresh}),
 	REPLICATED(CreateSeqStmt, .names_replicated = ddl_creates_replicated),
-	REPLICATED(AlterSeqStmt, .relation = offsetof(AlterSeqStmt, sequence)),
+	REPLICATED(AlterSeqStmt, .relation = offsetof(AlterSeqStmt, sequence), .last = {settle_sequence}),
 	REPLICATED(AlterTableMoveAllStmt), REPLICATED(CreateStatsStmt), REPLICATED(AlterStatsStmt),
 
 	/* Triggers, rules and policies */
 	REPLICATED(CreateTrigStmt, .relation = offsetof(CreateTrigStmt, relation), .locks = ddl_locks_of_trigger),
 	REPLICATED(RuleStmt, .relation = offsetof(RuleStmt, relation), .lock_mode = AccessExclusiveLock),
-	REPLICATED(CreatePolicyStmt, .relation = offsetof(CreatePolicyStmt, table), .lock_mode = AccessExclusiveLock),
-	REPLICATED(AlterPolicyStmt, .relation = offsetof(AlterPolicyStmt, table), .lock_mode = AccessExclusiveLock),
+	REPLICATED(CreatePolicyStmt, .relation = offsetof(CreatePolicyStmt, table), .lock_mode = AccessExclusiveLock,
+			   .adapt = {ddl_adapt_policy}),
+	REPLICATED(AlterPolicyStmt, .relation = offsetof(AlterPolicyStmt, table), .lock_mode = AccessExclusiveLock,
+			   .adapt = {ddl_adapt_policy}),
 	REPLICATED(CreateEventTrigStmt),
 	REPLICATED(AlterEventTrigStmt, .admit = {ddl_check_event_trigger}),
 
@@ -155,11 +200,13 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(CreateEnumStmt, .constants = CONSTANTS_TYPE_OIDS, .describe = {type_oids_note}),
 	REPLICATED(AlterEnumStmt, .constants = CONSTANTS_TYPE_OIDS,
 			   .locks = ddl_locks_of_enum, .locks_origin = true, .describe = {type_oids_note}),
-	REPLICATED(AlterDomainStmt, .locks = ddl_locks_of_domain),
+	REPLICATED(AlterDomainStmt, .locks = ddl_locks_of_domain,
+			   .prepare = {ddl_checked_begin}, .finish = {ddl_checked_end}),
 	REPLICATED(CreateFunctionStmt, .constants = CONSTANTS_SETTINGS | CONSTANTS_TYPE_OIDS,
-			   .describe = {ddl_resolve_text, ddl_session_note_current, type_oids_note}),
+			   .describe = {ddl_resolve_text, ddl_session_note_current, type_oids_note},
+			   .adapt = {ddl_session_adapt_current}),
 	REPLICATED(AlterFunctionStmt, .constants = CONSTANTS_SETTINGS,
-			   .describe = {ddl_session_note_current}),
+			   .describe = {ddl_session_note_current}, .adapt = {ddl_session_adapt_current}),
 	REPLICATED(AlterOpFamilyStmt, .targets = {ddl_target_operator_family}),
 	REPLICATED(AlterTypeStmt), REPLICATED(AlterOperatorStmt), REPLICATED(AlterCollationStmt),
 	REPLICATED(CreateCastStmt), REPLICATED(CreateConversionStmt), REPLICATED(CreateTransformStmt),
@@ -170,51 +217,69 @@ static const StatementKind *const kinds[] = {
 	/* Objects of any type */
 	REPLICATED(DropStmt, .only_if = is_not_pg_quorum, .names_replicated = ddl_drops_replicated,
 			   .locks = ddl_locks_of_drop, .is_concurrent = is_concurrent_statement,
-			   .check = {ddl_check_names}, .before = {ddl_text_of_drop}),
+			   .check = {ddl_check_names}, .before = {ddl_text_of_drop},
+			   .adapt = {ddl_adapt_drop}, .prepare = {concurrent_replay_step}),
 	REPLICATED(RenameStmt, .only_if = renames_shared_definition,
-			   .relation = offsetof(RenameStmt, relation), .lock_mode = AccessExclusiveLock),
+			   .relation = offsetof(RenameStmt, relation), .lock_mode = AccessExclusiveLock,
+			   .prepare = {local_roles_adapt_statement}),
 	REPLICATED(AlterObjectSchemaStmt,
 			   .relation = offsetof(AlterObjectSchemaStmt, relation), .lock_mode = AccessExclusiveLock,
 			   .check = {ddl_check_move}),
 	REPLICATED(AlterObjectDependsStmt, .targets = {ddl_target_dependent}),
-	REPLICATED(AlterOwnerStmt, .before = {ddl_note_new_owners}, .targets = {ddl_target_large_objects}),
-	REPLICATED(CommentStmt, .targets = {ddl_target_large_objects, ddl_target_object}),
+	REPLICATED(AlterOwnerStmt, .before = {ddl_note_new_owners}, .targets = {ddl_target_large_objects},
+			   .adapt = {ddl_adapt_roles, ddl_adapt_database_name}),
+	REPLICATED(CommentStmt, .targets = {ddl_target_large_objects, ddl_target_object},
+			   .adapt = {ddl_adapt_database_name}),
 	REPLICATED(SecLabelStmt, .constants = CONSTANTS_PROVIDER, .locks = ddl_locks_of_label,
 			   .check = {security_labels_before}, .targets = {ddl_target_large_objects, ddl_target_object},
-			   .describe = {security_labels_note}),
+			   .describe = {security_labels_note},
+			   .adapt = {ddl_adapt_database_name, security_labels_adapt}),
 
 	/* Schemas, extensions and the database */
 	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE, .names_replicated = ddl_creates_replicated,
-			   .before = {ddl_note_new_owners}, .describe = {ddl_resolve_text, note_models, like_copies_note}),
+			   .before = {ddl_note_new_owners}, .describe = {ddl_resolve_text, note_models, like_copies_note},
+			   .adapt = {ddl_adapt_schema},
+			   .prepare = {create_models}, .finish = {drop_models, like_copies_adapt}),
 	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
 			   .names_replicated = ddl_creates_replicated, .runs_script = true,
 			   .describe = {describe_extension, type_oids_note, require_extensions}),
 	REPLICATED(AlterExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
 			   .runs_script = true, .describe = {describe_extension, type_oids_note}),
 	REPLICATED(AlterExtensionContentsStmt, .only_if = is_not_pg_quorum),
-	REPLICATED(AlterDatabaseStmt, .only_if = alters_replicated_property),
+	REPLICATED(AlterDatabaseStmt, .only_if = alters_replicated_property,
+			   .adapt = {ddl_adapt_database_name}),
 	REPLICATED(AlterDatabaseSetStmt, .constants = CONSTANTS_SETTINGS,
-			   .describe = {ddl_session_note_current}),
+			   .describe = {ddl_session_note_current},
+			   .adapt = {ddl_adapt_database_name, ddl_session_adapt_current}),
 
 	/* Roles and privileges */
-	REPLICATED(CreateRoleStmt, .describe = {ddl_hide_password}),
-	REPLICATED(AlterRoleStmt, .describe = {ddl_hide_password}),
+	REPLICATED(CreateRoleStmt, .describe = {ddl_hide_password},
+			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
+	REPLICATED(AlterRoleStmt, .describe = {ddl_hide_password},
+			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
 	REPLICATED(AlterRoleSetStmt, .constants = CONSTANTS_SETTINGS,
-			   .describe = {ddl_session_note_current}),
-	REPLICATED(DropRoleStmt),
-	REPLICATED(GrantRoleStmt, .targets = {ddl_target_database}),
+			   .describe = {ddl_session_note_current},
+			   .adapt = {ddl_adapt_roles, ddl_adapt_database_name, ddl_session_adapt_current},
+			   .prepare = {local_roles_adapt_statement}),
+	REPLICATED(DropRoleStmt, .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
+	REPLICATED(GrantRoleStmt, .targets = {ddl_target_database},
+			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
 	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED, .check = {ddl_check_names},
-			   .targets = {ddl_target_large_objects, ddl_target_granted}, .describe = {ddl_sets_note}),
-	REPLICATED(AlterDefaultPrivilegesStmt, .before = {ddl_note_new_owners}),
+			   .targets = {ddl_target_large_objects, ddl_target_granted}, .describe = {ddl_sets_note},
+			   .adapt = {ddl_adapt_roles, ddl_adapt_database_name, ddl_sets_adapt}),
+	REPLICATED(AlterDefaultPrivilegesStmt, .before = {ddl_note_new_owners},
+			   .adapt = {ddl_adapt_default_privileges}),
 	REPLICATED(DropOwnedStmt, .check = {ddl_sets_lock},
-			   .targets = {ddl_target_database}, .admit = {ddl_check_owned}),
+			   .targets = {ddl_target_database}, .admit = {ddl_check_owned},
+			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
 	REPLICATED(ReassignOwnedStmt, .check = {ddl_sets_lock}, .before = {ddl_note_new_owners},
-			   .targets = {ddl_target_database}, .admit = {ddl_check_owned}),
+			   .targets = {ddl_target_database}, .admit = {ddl_check_owned},
+			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
 
 	/* Foreign data and publications */
-	REPLICATED(CreateUserMappingStmt),
-	REPLICATED(AlterUserMappingStmt),
-	REPLICATED(DropUserMappingStmt),
+	REPLICATED(CreateUserMappingStmt, .adapt = {ddl_adapt_roles}),
+	REPLICATED(AlterUserMappingStmt, .adapt = {ddl_adapt_roles}),
+	REPLICATED(DropUserMappingStmt, .adapt = {ddl_adapt_roles}),
 	REPLICATED(CreateFdwStmt), REPLICATED(AlterFdwStmt), REPLICATED(CreateForeignServerStmt),
 	REPLICATED(AlterForeignServerStmt), REPLICATED(CreatePublicationStmt),
 	REPLICATED(AlterPublicationStmt),

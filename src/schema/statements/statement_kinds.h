@@ -57,6 +57,13 @@ typedef struct StatementKind
 	DdlActions	admit;			/* refusals, from here on only if it touched a replicated object */
 	DdlActions	rows;			/* decides which rows follow the record */
 	DdlActions	describe;		/* completes the record, once new tables are registered */
+
+	/* On a replica, in this order.  If one of the first three lists stops, the statement is skipped. */
+	DdlActions	receive;		/* before anything is changed */
+	DdlActions	adapt;			/* rewrites the parse tree; also for the statements of a script */
+	DdlActions	prepare;		/* makes ready what the statement needs; then it runs */
+	DdlActions	finish;			/* corrects its result, before the effects are compared */
+	DdlActions	last;			/* once new tables are registered */
 } StatementKind;
 
 /* Never NULL: a statement without a row gets an empty one. */

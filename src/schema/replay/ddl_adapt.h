@@ -1,0 +1,25 @@
+/*
+ * ddl_adapt.h
+ *	  Rewrites the parse tree of another node's statement, so that it does the same here.
+ *
+ * These are actions of statements/statement_kinds.c.  They stop a statement that concerns only roles
+ * which this node lacks.
+ *
+ * Process: apply worker.
+ */
+#ifndef QUORUM_DDL_ADAPT_H
+#define QUORUM_DDL_ADAPT_H
+
+#include "schema/common/ddl_statement.h"
+
+extern void ddl_adapt_roles(DdlStatement *statement);
+extern void ddl_adapt_policy(DdlStatement *statement);
+extern void ddl_adapt_default_privileges(DdlStatement *statement);
+extern void ddl_adapt_schema(DdlStatement *statement);
+extern void ddl_adapt_database_name(DdlStatement *statement);
+extern void ddl_adapt_alter_table(DdlStatement *statement);
+extern void ddl_adapt_drop(DdlStatement *statement);
+extern void ddl_adapt_index(DdlStatement *statement);
+extern void ddl_adapt_refresh(DdlStatement *statement);
+
+#endif							/* QUORUM_DDL_ADAPT_H */
