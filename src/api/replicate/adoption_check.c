@@ -30,6 +30,7 @@
 #include "log/rows/table_rows.h"
 #include "schema/common/schema_tables.h"
 #include "schema/dump/schema_dump.h"
+#include "schema/dump/script_details.h"
 #include "schema/extensions/extension_limits.h"
 #include "schema/relations/local_rows.h"
 #include "transaction/remote/node_check.h"
@@ -261,6 +262,19 @@ static const char warnings_query[] =
 	" cannot be prepared', 'Make sure that the application does not use two-phase commit.'"
 	" WHERE current_setting('max_prepared_transactions') <> '0'";
 
+/* Physical copies have such triggers, so they do not prevent the adoption. */
+static void
+warn_of_triggers(ReturnSetInfo *result)
+{
+	List	   *tables = script_details_tables_with_tied_triggers("");
+	ListCell   *cell;
+
+	foreach(cell, tables)
+		add_row(result, "warning", lfirst(cell),
+				"an extension has tied an internal trigger to another table, which only a physical copy preserves",
+				"Add nodes with quorumctl join or from a base backup.");
+}
+
 /*
  * Before the adoption the view also lists what the adoption will replicate.  Tables that keep only
  * their rows local are not told apart from those yet.
@@ -304,6 +318,7 @@ quorum_adoption_check(PG_FUNCTION_ARGS)
 		if (!replicated_schemas_exist())
 			check_all(result);
 		add_rows(result, warnings_query);
+		warn_of_triggers(result);
 	}
 	add_rows(result, local_query);
 	return (Datum) 0;

@@ -47,6 +47,7 @@
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/column_order.h"
 #include "schema/dump/schema_dump.h"
+#include "schema/dump/script_details.h"
 #include "schema/extensions/extension_limits.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
@@ -412,7 +413,9 @@ begin_replication(char *name, bool may_discard)
 	(void) lock_tables(schema);
 	if (is_database)
 		database_properties_let_members_connect();
-	record.script = psprintf("%s\n%s", schema_dump(name), column_order_statements(name));
+	script_details_check_triggers(name);
+	record.script = psprintf("%s\n%s", schema_dump(name, log_format_in_force() >= LOG_FORMAT_EXACT_COPY),
+							 column_order_statements(name));
 	record.ordinary_roles = list_ordinary_roles();
 	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
 	replicated_schemas_invalidate();

@@ -51,6 +51,9 @@
 /* An empty file.  Its modification time is that of the last automatic resync. */
 #define LAST_RESYNC_PATH QUORUM_DIRECTORY "/last_resync"
 
+/* Without the rows that are here, and then without the definitions. */
+#define MOST_OTHER_WAYS 2
+
 #define MEGABYTE ((int64) 1024 * 1024)
 
 /* The entry at which apply has stopped. */
@@ -75,6 +78,7 @@ typedef struct Peers
 
 static Failure failure;
 static bool runs_request = false;	/* the current attempt is that of quorum.resync() */
+static int	other_ways = 0;		/* in which the current resync was tried again */
 
 /* ---- errors that a copy cannot cure ---- */
 
@@ -370,11 +374,21 @@ resync_report_success(void)
 	if (runs_request)
 		resync_request_finish(0, "");
 	runs_request = false;
+	other_ways = 0;
 }
 
 void
 resync_after_error(int sqlerrcode, const char *text)
 {
+	if (snapshot_tries_another_way() && other_ways++ < MOST_OTHER_WAYS)
+	{
+		ereport(LOG,
+				(errmsg("resync failed, and is tried again without what it kept on this node"),
+				 errdetail_internal("%s", text)));
+		failure.is_due = !runs_request;
+		return;
+	}
+	other_ways = 0;
 	failure.is_due = false;
 	failure.announced_us = 0;
 	if (runs_request)

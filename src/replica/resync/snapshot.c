@@ -38,6 +38,7 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
+#include "base/util/attempt.h"
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
 #include "cdc/slots/slot_requests.h"
@@ -55,8 +56,10 @@
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/resync/snapshot_internal.h"
+#include "schema/definitions/toast_check.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/schema_copy.h"
+#include "schema/dump/schema_rebuild.h"
 #include "tables/analyze_queue.h"
 #include "tables/index_builder.h"
 #include "transaction/capture/xid_floor.h"
@@ -70,6 +73,9 @@ static MemoryContext attempt_context = NULL;
 static uint32 attempts = 0;
 static bool asked_in_parts = false; /* in the attempt that is under way */
 static bool asks_whole = false; /* the last attempt has shown that tables cannot be compared */
+static bool may_have_failed_on_kept = false;	/* the last attempt */
+static char last_failure[256];	/* its message, if it failed for a reason of its own */
+static bool tries_another_way = false;	/* than the last attempt, which has failed */
 
 /* ---- progress ---- */
 
@@ -299,6 +305,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 			snapshot_copy_views(receiver);
 		if (database_capture_is_complete())
 			snapshot_copy_large_objects(receiver);
+		toast_check_copy();
 	}
 	mark_copy_end(incoming->index);
 	position_record(incoming->index);	/* tables from a backup may be as new already */
@@ -409,6 +416,57 @@ copy_from(const Donor *donor, const SnapshotDemand *demand)
 					incoming.index)));
 }
 
+/*
+ * What is stored here is damaged: an index that is built of it, that of a TOAST table too, may find the same twice.
+ */
+static bool
+says_not_to_compare(int sqlerrcode)
+{
+	return sqlerrcode == ERRCODE_UNIQUE_VIOLATION || check_says_damaged(sqlerrcode);
+}
+
+/* Could a copy from nothing avoid the error?  It would drop even more local objects. */
+static bool
+is_own_failure(const ErrorData *error)
+{
+	return !error_is_transient(error) && error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST &&
+		ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_CONNECTION_EXCEPTION &&
+		(error->filename == NULL || strcmp(error->filename, "peer_query.c") != 0);
+}
+
+static void
+attempt_copy(const Donor *donor, const SnapshotDemand *demand)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		copy_from(donor, demand);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+
+		/*
+		 * The same error twice was also that of an attempt from nothing.  To try that again would drop
+		 * local objects for nothing, if the real cause is fixed just then.
+		 */
+		if (is_own_failure(error))
+		{
+			may_have_failed_on_kept = demand != NULL ||
+				strncmp(last_failure, error->message, sizeof(last_failure) - 1) != 0;
+			if (!asked_in_parts || !says_not_to_compare(error->sqlerrcode))
+				strlcpy(last_failure, error->message, sizeof(last_failure));
+		}
+		FreeErrorData(error);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
 /* Outside of a transaction. */
 static void
 end_attempt(void)
@@ -441,26 +499,19 @@ snapshot_copy(const SnapshotDemand *demand)
 						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
 	snapshot_bound_lock_waits(true);
 	dead_files_begin_copy();
-	copy_from(donor, demand);
+	attempt_copy(donor, demand);
 	MemoryContextSwitchTo(caller_context);
 	dead_files_end_copy();
 	end_attempt();
 	attempts = 0;
 	snapshot_donor_note_outcome(0);
 	asks_whole = false;
+	last_failure[0] = '\0';
+	(void) schema_rebuild_end_attempt(false);
 	turn_resume();
 	index_builder_note_commit();
 	snapshot_enter_phase(SNAPSHOT_DONE);
 	return true;
-}
-
-/*
- * What is stored here is damaged: an index that is built of it, that of a TOAST table too, may find the same twice.
- */
-static bool
-says_not_to_compare(int sqlerrcode)
-{
-	return sqlerrcode == ERRCODE_UNIQUE_VIOLATION || check_says_damaged(sqlerrcode);
 }
 
 void
@@ -470,12 +521,22 @@ snapshot_after_error(int sqlerrcode, bool was_demanded)
 	attempts++;
 	snapshot_donor_note_outcome(sqlerrcode);
 	asks_whole = asked_in_parts && says_not_to_compare(sqlerrcode);
+
+	/* First give up the rows that are here, and then the definitions too. */
+	tries_another_way = schema_rebuild_end_attempt(may_have_failed_on_kept && !asks_whole) || asks_whole;
+	may_have_failed_on_kept = false;
 	committing_index = 0;
 	turn_resume();
 	snapshot_note_table("", "");
 
 	/* A demand may never be repeated, because the entry is retried first. */
 	snapshot_enter_phase(was_demanded ? SNAPSHOT_NONE : SNAPSHOT_WAITING);
+}
+
+bool
+snapshot_tries_another_way(void)
+{
+	return tries_another_way;
 }
 
 void

@@ -39,6 +39,9 @@ extern bool snapshot_is_due(void);
 extern bool snapshot_copy(const SnapshotDemand *demand);
 extern void snapshot_after_error(int sqlerrcode, bool was_demanded);
 
+/* After that: will the next attempt keep less of what this node has, and so perhaps succeed? */
+extern bool snapshot_tries_another_way(void);
+
 /* At the start of the apply worker: its predecessor may have ended in the middle of a copy. */
 extern void snapshot_reset(void);
 

@@ -14,6 +14,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 
+#include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "base/util/pinned_catalog.h"
 #include "replica/resync/snapshot_send_internal.h"
@@ -41,7 +42,7 @@ quorum_schema_scripts(PG_FUNCTION_ARGS)
 	{
 		Datum		values[2] = {
 			DirectFunctionCall1(namein, CStringGetDatum(lfirst(cell))),
-			CStringGetTextDatum(schema_dump(lfirst(cell)))
+			CStringGetTextDatum(schema_dump(lfirst(cell), log_format_in_force() >= LOG_FORMAT_EXACT_COPY))
 		};
 		bool		nulls[2] = {false, false};
 

@@ -25,6 +25,7 @@
 #include "ipc/turn.h"
 #include "replica/verify/verify_schema.h"
 #include "schema/definitions/definition_compare.h"
+#include "schema/definitions/toast_check.h"
 #include "schema/types/type_oids.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
@@ -114,12 +115,14 @@ Datum
 quorum_definition_lines(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	List	   *lines;
 	ListCell   *cell;
 
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
-	foreach(cell, read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)),
-								   (uint64) Max(PG_GETARG_INT64(2), 0)))
+	lines = read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)),
+							 (uint64) Max(PG_GETARG_INT64(2), 0));
+	foreach(cell, definitions_for_peers(lines))
 	{
 		const DefinitionLine *line = lfirst(cell);
 		Datum		values[] = {
@@ -135,26 +138,6 @@ quorum_definition_lines(PG_FUNCTION_ARGS)
 }
 
 /* ---- two nodes ---- */
-
-static List *
-compare_both_ways(const NodeDefinitions *here, const NodeDefinitions *there)
-{
-	List	   *differences = definitions_compare(here, there);
-	ListCell   *cell;
-
-	foreach(cell, definitions_compare(there, here))
-	{
-		DefinitionDifference *difference = lfirst(cell);
-
-		if (strcmp(difference->line.property, DEFINITION_EXISTS) != 0)
-			continue;
-		difference->other_value = difference->line.value;
-		difference->line.value = "";
-		differences = lappend(differences, difference);
-	}
-	definitions_sort(differences);
-	return differences;
-}
 
 static List *
 lasting_differences(const List *earlier, const List *later)
@@ -199,7 +182,10 @@ compare_in_rounds(Comparison *comparison)
 			comparison->outcome = "skipped";
 			break;
 		}
-		found = compare_both_ways(&here, there);
+		found = definitions_compare_both_ways(&here, there);
+		if (comparison->relation_name[0] == '\0')
+			found = list_concat(found, toast_check_compare(peer));
+		definitions_sort(found);
 		comparison->differences = round == 0 ? found : lasting_differences(comparison->differences, found);
 		comparison->outcome = comparison->differences != NIL ? "differs" : "equal";
 	}

@@ -7,7 +7,7 @@
  *
  *	- physical settings: tablespace, storage, compression, statistics targets, CLUSTER ON;
  *	- whether an index is valid, since each node builds its own;
- *	- the start, step and limit of sequences, which are interleaved in multi-primary mode;
+ *	- the start of sequences, which are interleaved in multi-primary mode;
  *	- whether a column or constraint is inherited or local, which pg_dump does not preserve;
  *	- comments, and the passwords and user mappings that must not get into messages;
  *	- what newer servers add by themselves: NOT NULL constraints (17, 18), the privilege MAINTAIN
@@ -19,6 +19,7 @@
 
 #include "access/htup_details.h"
 #include "access/reloptions.h"
+#include "catalog/dependency.h"
 #include "catalog/objectaddress.h"
 #include "catalog/partition.h"
 #include "catalog/pg_aggregate.h"
@@ -58,6 +59,8 @@
 #include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
+#include "commands/extension.h"
+#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "optimizer/optimizer.h"
@@ -71,7 +74,9 @@
 
 #include "base/catalog/index_remains.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/member_config.h"
 #include "base/util/compat.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/definitions/definition_catalogs.h"
@@ -146,12 +151,14 @@ property_value(const Property *property, const CatalogRow *row)
 		value = name_of_object(property->refers_to, catalog_row_oid(row, property->column));
 	else
 		value = (property->print != NULL ? property->print : print_plain) (row, property->column);
-	return value != NULL ? value : "";
+	if (value == NULL)
+		return "";
+	return property->is_sql ? definition_plain_sql(value) : value;
 }
 
 /* Calls a function of ruleutils.c.  These return null for an object that was just dropped. */
 static char *
-deparse(Oid function, Datum first, Datum second)
+deparse_exactly(Oid function, Datum first, Datum second)
 {
 	LOCAL_FCINFO(call, 2);
 	FmgrInfo	info;
@@ -162,14 +169,14 @@ deparse(Oid function, Datum first, Datum second)
 	call->args[0] = (NullableDatum) {first, false};
 	call->args[1] = (NullableDatum) {second, false};
 	result = FunctionCallInvoke(call);
-	return call->isnull ? NULL : definition_plain_sql(TextDatumGetCString(result));
+	return call->isnull ? NULL : TextDatumGetCString(result);
 }
 
 #define DEPARSER(name, function, oid_column) \
 	static char * \
 	name(const CatalogRow *row, const char *column) \
 	{ \
-		return deparse(function, ObjectIdGetDatum(catalog_row_oid(row, oid_column)), 0); \
+		return deparse_exactly(function, ObjectIdGetDatum(catalog_row_oid(row, oid_column)), 0); \
 	}
 
 DEPARSER(print_arguments, F_PG_GET_FUNCTION_ARGUMENTS, "oid")
@@ -194,7 +201,7 @@ deparse_expression_in(const CatalogRow *row, const char *column, Oid relid)
 	expression = stringToNode(TextDatumGetCString(tree));
 	if (!contain_var_clause(expression) && !checkExprHasSubLink(expression))
 		relid = InvalidOid;
-	return deparse(F_PG_GET_EXPR_PG_NODE_TREE_OID, tree, ObjectIdGetDatum(relid));
+	return deparse_exactly(F_PG_GET_EXPR_PG_NODE_TREE_OID, tree, ObjectIdGetDatum(relid));
 }
 
 static char *
@@ -267,6 +274,49 @@ print_missing_value(const CatalogRow *row, const char *column)
 	return replicated_table_by_relid(row->owner_id) != NULL ? print_plain(row, column) : NULL;
 }
 
+static char *
+print_extension(const CatalogRow *row, const char *column)
+{
+	Oid			extension = getExtensionOfObject(row->tuple->t_tableOid, row->owner_id);
+
+	return OidIsValid(extension) ? get_extension_name(extension) : NULL;
+}
+
+/*
+ * An interleaved sequence (log/sequences/number_shares.h) counts in steps of a power of two, and ends
+ * just below the limit of its type, or of the type that it had until this transaction.  Nodes change
+ * that at different times, so it is printed as it was before.
+ */
+static bool
+is_interleaved(const FormData_pg_sequence *sequence)
+{
+	static const int64 limits[] = {PG_INT16_MAX, PG_INT32_MAX, PG_INT64_MAX};
+	int64		step = sequence->seqincrement;
+
+	if (step < 2 || step > QUORUM_MAX_MEMBERS || (step & (step - 1)) != 0)
+		return false;
+	for (int i = 0; i < lengthof(limits); i++)
+		if (sequence->seqmax < limits[i] && sequence->seqmax >= limits[i] - step)
+			return true;
+	return false;
+}
+
+static char *
+print_increment(const CatalogRow *row, const char *column)
+{
+	return is_interleaved(FORM(pg_sequence, row)) ? "1" : print_plain(row, column);
+}
+
+static char *
+print_maximum(const CatalogRow *row, const char *column)
+{
+	Oid			type = FORM(pg_sequence, row)->seqtypid;
+
+	if (!is_interleaved(FORM(pg_sequence, row)))
+		return print_plain(row, column);
+	return psprintf(INT64_FORMAT, type == INT2OID ? PG_INT16_MAX : type == INT4OID ? PG_INT32_MAX : PG_INT64_MAX);
+}
+
 /* ---- sets ---- */
 
 static List *
@@ -321,6 +371,25 @@ static List *
 list_parent(const CatalogRow *row, const char *column)
 {
 	return add_item(NIL, name_of_object(RelationRelationId, catalog_row_oid(row, column)), "true");
+}
+
+/* The trigger's own name has an OID in it.  Partitions have constraints that each version names itself. */
+static List *
+list_constraint_trigger(const CatalogRow *row, const char *column)
+{
+	const FormData_pg_trigger *trigger = FORM(pg_trigger, row);
+	HeapTuple	tuple;
+	char	   *name;
+
+	if (trigger->tgenabled == TRIGGER_FIRES_ON_ORIGIN)
+		return NIL;
+	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(trigger->tgconstraint));
+	if (tuple != NULL && !OidIsValid(((Form_pg_constraint) GETSTRUCT(tuple))->conparentid))
+		name = name_of_object(ConstraintRelationId, trigger->tgconstraint);
+	else
+		name = name_of_object(RelationRelationId, trigger->tgconstrrelid);
+	return add_item(NIL, psprintf("%s for %s", get_func_name(trigger->tgfoid), name != NULL ? name : "a partition"),
+					print_plain(row, column));
 }
 
 static char *
@@ -450,13 +519,26 @@ is_local_index(const CatalogRow *row)
 	return false;
 }
 
+/* That of a running pg_repack is internal too, and stays on its node. */
 static bool
-is_internal_trigger(const CatalogRow *row)
+is_trigger_of_system(const CatalogRow *row)
 {
 	const char *name = NameStr(FORM(pg_trigger, row)->tgname);
 
-	return FORM(pg_trigger, row)->tgisinternal || strcmp(name, CAPTURE_TRIGGER_NAME) == 0 ||
-		strcmp(name, TRUNCATE_TRIGGER_NAME) == 0 || strcmp(name, COPY_TRIGGER_NAME) == 0;
+	if (FORM(pg_trigger, row)->tgisinternal &&
+		(OidIsValid(FORM(pg_trigger, row)->tgconstraint) || strcmp(name, "repack_trigger") == 0))
+		return true;
+	return strcmp(name, CAPTURE_TRIGGER_NAME) == 0 || strcmp(name, TRUNCATE_TRIGGER_NAME) == 0 ||
+		strcmp(name, COPY_TRIGGER_NAME) == 0;
+}
+
+static bool
+is_not_of_replicated_constraint(const CatalogRow *row)
+{
+	const FormData_pg_trigger *trigger = FORM(pg_trigger, row);
+
+	return !trigger->tgisinternal || !OidIsValid(trigger->tgconstraint) ||
+		(OidIsValid(trigger->tgconstrrelid) && !relation_has_replicated_schema(trigger->tgconstrrelid));
 }
 
 static bool
@@ -478,7 +560,11 @@ is_pg_quorum(const CatalogRow *row)
 #define PLAIN(label, column) {label, column, DEFINITION_GENERAL}
 #define REFERENCE(label, column, catalog) {label, column, DEFINITION_GENERAL, catalog}
 #define PRINTED(label, column, function) {label, column, DEFINITION_GENERAL, .print = (function)}
-#define QUERY(label, column, function) {label, column, DEFINITION_QUERY, .print = (function)}
+#define SQL(label, column, function) {label, column, DEFINITION_GENERAL, .print = (function), .is_sql = true}
+#define QUERY(label, column, function) {label, column, DEFINITION_QUERY, .print = (function), .is_sql = true}
+#define EXACT(label, column, function) {"exact " label, column, DEFINITION_EXPRESSION, .print = (function)}
+#define DETAIL(label, column, function) {label, column, DEFINITION_DETAIL, .print = (function)}
+#define EXTENSION DETAIL("extension", "oid", print_extension)
 #define OPTIONS(column) {"option", column, DEFINITION_GENERAL, .list = list_options}
 #define SCHEMA(column) REFERENCE("schema", column, NamespaceRelationId)
 #define OWNER(column) {"owner", column, DEFINITION_ACCESS, AuthIdRelationId}
@@ -491,7 +577,8 @@ is_pg_quorum(const CatalogRow *row)
 	.index = (index_id), .owner_column = (owner), .key_column = (key)
 
 static const Property constraint_properties[] = {
-	PRINTED("definition", NULL, print_constraint),
+	SQL("definition", NULL, print_constraint),
+	EXACT("definition", "conbin", print_constraint),
 	{0}
 };
 
@@ -509,16 +596,21 @@ const Catalog relation_parts[] = {
 				   PRIVILEGES("attacl", list_plain_acl)),
 		is_hidden_column, OBJECTS_IN(AttributeRelidNumIndexId, "attrelid", "attnum")},
 	{AttrDefaultRelationId,
-		PROPERTIES({"expression", "adbin", DEFINITION_DEFAULT, .print = print_expression}),
+		PROPERTIES({"expression", "adbin", DEFINITION_DEFAULT, .print = print_expression, .is_sql = true},
+				   EXACT("expression", "adbin", print_expression)),
 		OBJECTS_IN(AttrDefaultIndexId, "adrelid", "oid")},
 	{ConstraintRelationId, constraint_properties,
 		is_implied_constraint, OBJECTS_IN(ConstraintRelidTypidNameIndexId, "conrelid", "oid")},
 	{IndexRelationId,
-		PROPERTIES(PRINTED("definition", NULL, print_index)),
+		PROPERTIES(SQL("definition", NULL, print_index), EXACT("definition", "indexprs", print_index)),
 		is_local_index, OBJECTS_IN(IndexIndrelidIndexId, "indrelid", "indexrelid")},
 	{TriggerRelationId,
-		PROPERTIES(PRINTED("definition", NULL, print_trigger), PLAIN("enabled", "tgenabled")),
-		is_internal_trigger, OBJECTS_IN(TriggerRelidNameIndexId, "tgrelid", "oid")},
+		PROPERTIES(SQL("definition", NULL, print_trigger), PLAIN("enabled", "tgenabled"),
+				   DETAIL("internal", "tgisinternal", print_plain)),
+		is_trigger_of_system, OBJECTS_IN(TriggerRelidNameIndexId, "tgrelid", "oid")},
+	{TriggerRelationId,
+		PROPERTIES({"state of trigger", "tgenabled", DEFINITION_DETAIL, .list = list_constraint_trigger}),
+		is_not_of_replicated_constraint, DETAILS_IN(TriggerRelidNameIndexId, "tgrelid", "oid")},
 	{RewriteRelationId,
 		PROPERTIES(PLAIN("enabled", "ev_enabled"), QUERY("definition", "ev_action", print_rule)),
 		OBJECTS_IN(RewriteRelRulenameIndexId, "ev_class", "oid")},
@@ -533,7 +625,8 @@ const Catalog relation_parts[] = {
 		PROPERTIES({"child of", "inhparent", DEFINITION_GENERAL, .list = list_parent}),
 		DETAILS_IN(InheritsRelidSeqnoIndexId, "inhrelid", "inhparent")},
 	{PartitionedRelationId,
-		PROPERTIES(PRINTED("partition key", "partstrat", print_partition_key)),
+		PROPERTIES(SQL("partition key", "partstrat", print_partition_key),
+				   EXACT("partition key", "partstrat", print_partition_key)),
 		DETAILS_IN(PartitionedRelidIndexId, "partrelid", "partrelid")},
 	{ForeignTableRelationId,
 		PROPERTIES(REFERENCE("server", "ftserver", ForeignServerRelationId), OPTIONS("ftoptions")),
@@ -541,6 +634,9 @@ const Catalog relation_parts[] = {
 	{SequenceRelationId,
 		PROPERTIES(REFERENCE("type", "seqtypid", TypeRelationId),
 				   PLAIN("minimum", "seqmin"),
+				   DETAIL("maximum", "seqmax", print_maximum),
+				   DETAIL("increment", "seqincrement", print_increment),
+				   DETAIL("cache", "seqcache", print_plain),
 				   PLAIN("cycle", "seqcycle")),
 		DETAILS_IN(SequenceRelidIndexId, "seqrelid", "seqrelid")},
 	{0}
@@ -572,13 +668,13 @@ static const Catalog function_parts[] = {
 
 const Catalog definition_catalogs[] = {
 	{RelationRelationId,
-		PROPERTIES(PLAIN("name", "relname"), SCHEMA("relnamespace"), OWNER("relowner"),
+		PROPERTIES(PLAIN("name", "relname"), SCHEMA("relnamespace"), OWNER("relowner"), EXTENSION,
 				   {"columns", "relnatts", DEFINITION_LAYOUT, .print = print_column_count},
 				   PLAIN("kind", "relkind"),
 				   PLAIN("persistence", "relpersistence"),
 				   REFERENCE("access method", "relam", AccessMethodRelationId),
 				   REFERENCE("of type", "reloftype", TypeRelationId),
-				   PRINTED("partition bound", "relpartbound", print_expression),
+				   SQL("partition bound", "relpartbound", print_expression),
 				   PLAIN("replica identity", "relreplident"),
 				   PLAIN("row security", "relrowsecurity"),
 				   PLAIN("forced row security", "relforcerowsecurity"),
@@ -586,18 +682,18 @@ const Catalog definition_catalogs[] = {
 				   PRIVILEGES("relacl", list_relation_acl)),
 		is_part_of_other_object, ClassNameNspIndexId, relation_parts},
 	{TypeRelationId,
-		PROPERTIES(PLAIN("name", "typname"), SCHEMA("typnamespace"), OWNER("typowner"),
+		PROPERTIES(PLAIN("name", "typname"), SCHEMA("typnamespace"), OWNER("typowner"), EXTENSION,
 				   PLAIN("kind", "typtype"),
 				   {"base type", "typbasetype", DEFINITION_LAYOUT, .print = print_base_type},
 				   REFERENCE("input function", "typinput", ProcedureRelationId),
 				   PRINTED("collation", "typcollation", print_collation),
 				   PLAIN("not null", "typnotnull"),
-				   PRINTED("default", "typdefaultbin", print_domain_default),
+				   SQL("default", "typdefaultbin", print_domain_default),
 				   PRIVILEGES("typacl", list_type_acl)),
 		NULL, TypeNameNspIndexId, type_parts},
 	{ProcedureRelationId,
-		PROPERTIES(PLAIN("name", "proname"), SCHEMA("pronamespace"), OWNER("proowner"),
-				   PRINTED("arguments", "proargdefaults", print_arguments),
+		PROPERTIES(PLAIN("name", "proname"), SCHEMA("pronamespace"), OWNER("proowner"), EXTENSION,
+				   SQL("arguments", "proargdefaults", print_arguments),
 				   REFERENCE("result", "prorettype", TypeRelationId),
 				   PLAIN("returns set", "proretset"),
 				   REFERENCE("language", "prolang", LanguageRelationId),
@@ -612,10 +708,11 @@ const Catalog definition_catalogs[] = {
 				   PRIVILEGES("proacl", list_function_acl)),
 		NULL, ProcedureNameArgsNspIndexId, function_parts},
 	{NamespaceRelationId,
-		PROPERTIES(PLAIN("name", "nspname"), OWNER("nspowner"), PRIVILEGES("nspacl", list_schema_acl)),
+		PROPERTIES(PLAIN("name", "nspname"), OWNER("nspowner"), EXTENSION,
+				   PRIVILEGES("nspacl", list_schema_acl)),
 		NULL, NamespaceNameIndexId},
 	{StatisticExtRelationId,
-		PROPERTIES(PRINTED("definition", "stxname", print_statistics), OWNER("stxowner")),
+		PROPERTIES(SQL("definition", "stxname", print_statistics), OWNER("stxowner")),
 		is_of_local_table, StatisticExtNameIndexId},
 	{OperatorRelationId,
 		PROPERTIES(REFERENCE("function", "oprcode", ProcedureRelationId), OWNER("oprowner")),

@@ -37,6 +37,8 @@ typedef struct Property
 	 * called for the row as it was before the transaction, whose OIDs may be gone.
 	 */
 	List	   *(*list) (const CatalogRow *row, const char *column);
+
+	bool		is_sql;			/* the printed text goes through definition_plain_sql() */
 } Property;
 
 typedef struct Catalog

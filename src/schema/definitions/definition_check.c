@@ -32,10 +32,11 @@ static bool has_sent_rows = false;	/* valid if something is noted */
 static void
 put_record(bool follows_script, List *names, List *lines)
 {
-	DefinitionRecord record = {follows_script, names, {PG_MAJORVERSION_NUM, lines}};
+	DefinitionRecord record = {follows_script, names, {PG_MAJORVERSION_NUM, definitions_for_peers(lines)}};
 	StringInfoData bytes;
 
-	if (lines == NIL)
+	/* One line may only say that details are included. */
+	if (list_length(record.origin.lines) == (definitions_have_details(&record.origin) ? 1 : 0))
 		return;
 	initStringInfo(&bytes);
 	definition_record_put(&bytes, &record);
@@ -105,13 +106,14 @@ definition_check_put_schema(const char *schema_name)
  * except in what apply does not depend on, and new objects take over from old ones: release 1.1
  * could leave other defaults and privileges here, and each new partition copies them.
  *
- * A script is the last remedy.  If pg_dump does not reproduce a detail, a retry would not either.
+ * If a committed script does not reproduce something, a retry would not either.
  */
 static bool
 is_fatal(DefinitionKind kind, bool follows_script)
 {
 	return apply_is_tentative || kind == DEFINITION_LAYOUT ||
-		(kind != DEFINITION_ACCESS && kind != DEFINITION_DEFAULT && !follows_script);
+		(kind != DEFINITION_ACCESS && kind != DEFINITION_DEFAULT && !definition_is_detail(kind) &&
+		 !follows_script);
 }
 
 static void
@@ -161,9 +163,44 @@ definition_check_apply(WriteSetReader *reader)
 		  "origin");
 }
 
+/* A node's own roles stay (local_roles.h), and with them their default privileges. */
+static bool
+may_differ_in_copy(const DefinitionDifference *difference)
+{
+	const DefinitionLine *line = &difference->line;
+
+	return line->is_optional ||
+		(line->kind == DEFINITION_ACCESS && line->value[0] == '\0' && strcmp(line->property, DEFINITION_EXISTS) == 0);
+}
+
+static void
+check_exact_copy(const NodeDefinitions *donor)
+{
+	NodeDefinitions here = {PG_MAJORVERSION_NUM, definitions_of_schema("", NULL)};
+	ListCell   *cell;
+
+	foreach(cell, definitions_compare_both_ways(donor, &here))
+	{
+		const DefinitionDifference *difference = lfirst(cell);
+
+		if (!may_differ_in_copy(difference))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("could not copy %s exactly", difference->line.object),
+					 errdetail_internal("%s", definition_difference_text(difference, "on the donor", "here")),
+					 errhint("Change or drop the object in the cluster, or rebuild this node as a physical copy.")));
+	}
+}
+
 void
 definition_check_copy(const NodeDefinitions *donor)
 {
-	if (donor != NULL && donor->lines != NIL)
+	if (donor == NULL || donor->lines == NIL)
+		return;
+
+	/* Without details in its script, a donor can only give what release 1.2 gave. */
+	if (definitions_have_details(donor))
+		check_exact_copy(donor);
+	else
 		check(donor, definitions_of_schema("", NULL), true, "donor");
 }

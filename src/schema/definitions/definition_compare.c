@@ -25,10 +25,31 @@ is_described_in_full(const NodeDefinitions *node, const DefinitionLine *line)
 	return definitions_find(node->lines, line->object, DEFINITION_EXISTS) != NULL;
 }
 
+bool
+definitions_have_details(const NodeDefinitions *node)
+{
+	return definitions_find(node->lines, DEFINITION_DETAILS, NULL) != NULL;
+}
+
 static bool
 is_comparable(const DefinitionLine *line, const NodeDefinitions *one, const NodeDefinitions *other)
 {
-	return line->kind != DEFINITION_QUERY || one->major_version == other->major_version;
+	if (definition_is_detail(line->kind) && !(definitions_have_details(one) && definitions_have_details(other)))
+		return false;
+	return one->major_version == other->major_version ||
+		(line->kind != DEFINITION_QUERY && line->kind != DEFINITION_VERSION_DETAIL &&
+		 line->kind != DEFINITION_EXPRESSION);
+}
+
+/* An exact text adds nothing if the plain one differs too. */
+static bool
+is_new_difference(const DefinitionLine *line, const NodeDefinitions *one, const NodeDefinitions *other)
+{
+	const char *plain = strchr(line->property, ' ');
+	const DefinitionLine *left = plain != NULL ? definitions_find(one->lines, line->object, plain + 1) : NULL;
+	const DefinitionLine *right = plain != NULL ? definitions_find(other->lines, line->object, plain + 1) : NULL;
+
+	return left != NULL && right != NULL && strcmp(left->value, right->value) == 0;
 }
 
 List *
@@ -50,6 +71,9 @@ definitions_compare(const NodeDefinitions *one, const NodeDefinitions *other)
 		if (line->kind == DEFINITION_FILL && (found == NULL || line->value[0] == '\0'))
 			continue;
 
+		if (line->kind == DEFINITION_EXPRESSION && (found == NULL || !is_new_difference(line, one, other)))
+			continue;
+
 		/* A missing object is one difference, not one for each of its properties. */
 		if (!is_described_in_full(other, line) &&
 			(line->is_optional ||
@@ -63,10 +87,30 @@ definitions_compare(const NodeDefinitions *one, const NodeDefinitions *other)
 	{
 		const DefinitionLine *line = lfirst(cell);
 
-		if (line->kind != DEFINITION_FILL && is_comparable(line, one, other) &&
-			is_described_in_full(one, line) &&
+		if (line->kind != DEFINITION_FILL && line->kind != DEFINITION_EXPRESSION &&
+			is_comparable(line, one, other) && is_described_in_full(one, line) &&
 			definitions_find(one->lines, line->object, line->property) == NULL)
 			differences = add_difference(differences, line, "", line->value);
+	}
+	definitions_sort(differences);
+	return differences;
+}
+
+List *
+definitions_compare_both_ways(const NodeDefinitions *one, const NodeDefinitions *other)
+{
+	List	   *differences = definitions_compare(one, other);
+	ListCell   *cell;
+
+	foreach(cell, definitions_compare(other, one))
+	{
+		DefinitionDifference *difference = lfirst(cell);
+
+		if (strcmp(difference->line.property, DEFINITION_EXISTS) != 0)
+			continue;
+		difference->other_value = difference->line.value;
+		difference->line.value = "";
+		differences = lappend(differences, difference);
 	}
 	definitions_sort(differences);
 	return differences;

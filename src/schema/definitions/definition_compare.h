@@ -28,6 +28,11 @@ typedef struct DefinitionDifference
  */
 extern List *definitions_compare(const NodeDefinitions *one, const NodeDefinitions *other);
 
+/* The same, with the objects that only `other` has. */
+extern List *definitions_compare_both_ways(const NodeDefinitions *one, const NodeDefinitions *other);
+
+extern bool definitions_have_details(const NodeDefinitions *node);
+
 /* For messages: a sentence that names the property and gives both values. */
 extern char *definition_difference_text(const DefinitionDifference *difference, const char *where,
 										const char *other_where);

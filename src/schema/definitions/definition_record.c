@@ -70,6 +70,9 @@ read_line(WriteSetReader *reader, const List *earlier)
 		case DEFINITION_QUERY:
 		case DEFINITION_ACCESS:
 		case DEFINITION_FILL:
+		case DEFINITION_DETAIL:
+		case DEFINITION_VERSION_DETAIL:
+		case DEFINITION_EXPRESSION:
 			return line;
 	}
 	writeset_malformed("unknown kind of definition");

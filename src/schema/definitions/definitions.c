@@ -25,9 +25,14 @@
 #include "catalog/pg_default_acl.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_index.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
+#include "commands/extension.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
@@ -40,6 +45,7 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/log_format.h"
 #include "base/util/attempt.h"
 #include "base/util/internal_identity.h"
 #include "base/util/pinned_catalog.h"
@@ -48,12 +54,22 @@
 #include "schema/definitions/definition_text.h"
 #include "schema/definitions/definitions.h"
 
+/* How the members of extensions are described.  All their lines are details. */
+typedef enum Membership
+{
+	NOT_A_MEMBER,
+	MEMBER_TABLE,				/* or sequence: in full */
+	MEMBER_DUMPED,				/* in full, for the same major version (extensions/extension_members.h) */
+	MEMBER_OTHER				/* only that it exists, for the same major version */
+} Membership;
+
 typedef struct Reading
 {
 	/* What is wanted.  If neither is set, everything. */
 	Snapshot	before;			/* the changes since this snapshot */
 	const List *wanted;			/* the objects of these lines */
 
+	Membership	membership;		/* of the object that is being described */
 	List	   *lines;
 	List	   *names;
 	MemoryContext result_context;
@@ -67,6 +83,8 @@ typedef struct Subject
 	char	   *name;
 	bool		is_optional;
 	bool		has_layout;		/* its values can be in replicated rows */
+	bool		is_detail;		/* all its lines are */
+	bool		is_of_child;	/* it may be a copy of something that a parent table has */
 } Subject;
 
 /* ---- lists of lines ---- */
@@ -114,6 +132,32 @@ definitions_find(const List *lines, const char *object, const char *property)
 	return NULL;
 }
 
+List *
+definitions_for_peers(List *lines)
+{
+	List	   *known = NIL;
+	ListCell   *cell;
+
+	if (log_format_in_force() >= LOG_FORMAT_EXACT_COPY)
+		return lines;
+	foreach(cell, lines)
+		if (!definition_is_detail(((DefinitionLine *) lfirst(cell))->kind))
+			known = lappend(known, lfirst(cell));
+	return known;
+}
+
+static DefinitionKind
+kind_of_line(const Reading *reading, const Subject *subject, DefinitionKind kind)
+{
+	if (kind == DEFINITION_EXPRESSION)
+		return kind;
+	if (reading->membership == MEMBER_DUMPED || reading->membership == MEMBER_OTHER)
+		return DEFINITION_VERSION_DETAIL;
+	if (reading->membership == MEMBER_TABLE || subject->is_detail)
+		return kind == DEFINITION_QUERY ? DEFINITION_VERSION_DETAIL : DEFINITION_DETAIL;
+	return kind == DEFINITION_LAYOUT && !subject->has_layout ? DEFINITION_GENERAL : kind;
+}
+
 static void
 add_line(Reading *reading, const Subject *subject, const char *property, const char *value,
 		 DefinitionKind kind)
@@ -124,7 +168,7 @@ add_line(Reading *reading, const Subject *subject, const char *property, const c
 	line->object = pstrdup(subject->name);
 	line->property = pstrdup(property);
 	line->value = definition_shorten(value);
-	line->kind = kind == DEFINITION_LAYOUT && !subject->has_layout ? DEFINITION_GENERAL : kind;
+	line->kind = kind_of_line(reading, subject, kind);
 	line->is_optional = subject->is_optional;
 	reading->lines = lappend(reading->lines, line);
 	MemoryContextSwitchTo(old_context);
@@ -196,7 +240,7 @@ find_version(const Catalog *catalog, const List *old_rows, const CatalogRow *row
 
 /* ---- which objects ---- */
 
-/* Is it made by an extension or as a part of another object, or does it end with a session? */
+/* Is it made as a part of another object, or does it end with a session? */
 static bool
 is_dependent(const ObjectAddress *object)
 {
@@ -221,12 +265,46 @@ is_dependent(const ObjectAddress *object)
 				object->classId == CastRelationId;
 		else if (edge->deptype == DEPENDENCY_NORMAL && edge->refobjid >= FirstNormalObjectId)
 			result = isAnyTempNamespace(ddl_schema_of(edge->refclassid, edge->refobjid));
-		else
-			result = edge->deptype == DEPENDENCY_EXTENSION;
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return result;
+}
+
+static Membership
+membership_of(const Catalog *catalog, const CatalogRow *row)
+{
+	Oid			extension = getExtensionOfObject(catalog->relid, row->owner_id);
+	Oid			language;
+	char		kind;
+
+	if (!OidIsValid(extension))
+		return NOT_A_MEMBER;
+	switch (catalog->relid)
+	{
+		case RelationRelationId:
+			kind = get_rel_relkind(row->owner_id);
+			return kind == RELKIND_VIEW ? MEMBER_DUMPED : MEMBER_TABLE;
+		case TypeRelationId:
+			kind = get_typtype(row->owner_id);
+			return kind == TYPTYPE_ENUM || kind == TYPTYPE_DOMAIN || kind == TYPTYPE_COMPOSITE ?
+				MEMBER_DUMPED : MEMBER_OTHER;
+		case ProcedureRelationId:
+			language = catalog_row_oid(row, "prolang");
+			return language != INTERNALlanguageId && language != ClanguageId ? MEMBER_DUMPED : MEMBER_OTHER;
+		case NamespaceRelationId:
+			return MEMBER_DUMPED;
+		default:
+			return MEMBER_OTHER;
+	}
+}
+
+/* A replicated schema has no extensions of its own, and pg_quorum is updated node by node. */
+static bool
+is_replicated_member(const ObjectAddress *object)
+{
+	return database_is_replicated() &&
+		getExtensionOfObject(object->classId, object->objectId) != get_extension_oid("pg_quorum", true);
 }
 
 static bool
@@ -290,6 +368,9 @@ find_subject(const Reading *reading, const Catalog *catalog, const CatalogRow *r
 	subject->is_optional = is_optional(reading, catalog, row);
 	subject->has_layout = owner->classId == TypeRelationId ||
 		(owner->classId == RelationRelationId && get_rel_relkind(owner->objectId) == RELKIND_RELATION);
+	subject->is_detail = catalog->relid == TriggerRelationId && catalog->is_object &&
+		((Form_pg_trigger) GETSTRUCT(row->tuple))->tgisinternal;
+	subject->is_of_child = owner->classId == RelationRelationId && has_superclass(owner->objectId);
 	return reading->wanted == NIL || definitions_find(reading->wanted, subject->name, NULL) != NULL;
 }
 
@@ -328,10 +409,19 @@ describe_set(Reading *reading, const Subject *subject, const Property *property,
 }
 
 static bool
-is_wanted(const Reading *reading, const Property *property)
+is_wanted(const Reading *reading, const Subject *subject, const Property *property)
 {
+	if (reading->membership == MEMBER_OTHER)
+		return false;
 	if (property->kind == DEFINITION_FILL)
-		return reading->before != NULL || reading->wanted != NIL;
+		return reading->membership == NOT_A_MEMBER && (reading->before != NULL || reading->wanted != NIL);
+
+	/*
+	 * Release 1.2 could give the nodes different trees with the same meaning.  That must not stop the
+	 * creation of partitions, which copy their parent's.
+	 */
+	if (property->kind == DEFINITION_EXPRESSION)
+		return reading->before == NULL || !subject->is_of_child;
 	return property->kind != DEFINITION_ACCESS || database_is_replicated();
 }
 
@@ -346,7 +436,7 @@ describe_row(Reading *reading, const Subject *subject, const Catalog *catalog,
 	{
 		const char *value;
 
-		if (!is_wanted(reading, property) ||
+		if (!is_wanted(reading, subject, property) ||
 			(old_row != NULL && property->column != NULL &&
 			 have_same_value(row, old_row, property->column)))
 			continue;
@@ -418,10 +508,12 @@ describe_object(Reading *reading, const Catalog *catalog, Oid object_id)
 	MemoryContext old_context = MemoryContextSwitchTo(reading->object_context);
 	ObjectAddress object = {catalog->relid, object_id, 0};
 	int			count_before = list_length(reading->lines);
+	List	   *rows = rows_of(catalog, object_id, NULL);
 
 	CHECK_FOR_INTERRUPTS();
-	if (rows_of(catalog, object_id, NULL) != NIL && is_replicated(catalog->relid, object_id) &&
-		!is_dependent(&object))
+	reading->membership = rows != NIL ? membership_of(catalog, linitial(rows)) : NOT_A_MEMBER;
+	if (rows != NIL && is_replicated(catalog->relid, object_id) && !is_dependent(&object) &&
+		(reading->membership == NOT_A_MEMBER || is_replicated_member(&object)))
 	{
 		describe_rows(reading, catalog, object_id, &object);
 		describe_parts(reading, catalog->parts, object_id, &object);
@@ -474,6 +566,10 @@ without_replaced(List *lines)
 static List *
 end_reading(Reading *reading, List **names)
 {
+	Subject		details = {.name = DEFINITION_DETAILS};
+
+	reading->membership = NOT_A_MEMBER;
+	add_line(reading, &details, "included", "true", DEFINITION_DETAIL);
 	internal_identity_restore(&reading->caller);
 	PopActiveSnapshot();
 	MemoryContextDelete(reading->object_context);

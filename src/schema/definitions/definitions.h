@@ -7,8 +7,10 @@
  *		table column public.orders.total	type	numeric(10,2)
  *
  * An object that is described in full has the line DEFINITION_EXISTS, and no lines for properties
- * that are null or false.  definition_catalogs.c lists the properties.  Local objects and the
- * members of extensions are left out.
+ * that are null or false.  definition_catalogs.c lists the properties.  Local objects are left out.
+ *
+ * Release 1.2 knows only some of the lines.  The others are called details, and have kinds of their own.
+ * A list that includes the details has a line for the object DEFINITION_DETAILS.
  *
  * Process: any with a database connection.  All lists of lines are sorted by object and property.
  */
@@ -20,6 +22,7 @@
 #include "nodes/pg_list.h"
 
 #define DEFINITION_EXISTS "exists"
+#define DEFINITION_DETAILS "details"
 
 /* What a difference in a line means.  The letters are part of the log format. */
 typedef enum DefinitionKind
@@ -29,8 +32,17 @@ typedef enum DefinitionKind
 	DEFINITION_DEFAULT = 'v',	/* a column's default, which apply never computes */
 	DEFINITION_QUERY = 'q',		/* each major version prints it in its own way */
 	DEFINITION_ACCESS = 'a',	/* roles, owners and privileges, in a replicated database only */
-	DEFINITION_FILL = 'f'		/* a new column's value in old rows; gone after a rewrite */
+	DEFINITION_FILL = 'f',		/* a new column's value in old rows; gone after a rewrite */
+	DEFINITION_DETAIL = 'x',
+	DEFINITION_VERSION_DETAIL = 'y',	/* may depend on the major version */
+	DEFINITION_EXPRESSION = 'e' /* likewise, and is compared only if both nodes give it */
 } DefinitionKind;
+
+static inline bool
+definition_is_detail(DefinitionKind kind)
+{
+	return kind == DEFINITION_DETAIL || kind == DEFINITION_VERSION_DETAIL || kind == DEFINITION_EXPRESSION;
+}
 
 typedef struct DefinitionLine
 {
@@ -63,6 +75,9 @@ extern List *definitions_of_relation(Oid relid);
 
 /* This node's full description of the objects that another node's lines are about. */
 extern List *definitions_named(const List *names, const List *lines);
+
+/* The lines that all members understand. */
+extern List *definitions_for_peers(List *lines);
 
 extern void definitions_sort(List *lines);
 

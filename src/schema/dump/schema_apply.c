@@ -19,8 +19,9 @@
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "schema/common/exact_expressions.h"
+#include "schema/dump/script_details.h"
 #include "schema/statements/ddl_replay.h"
-#include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
@@ -188,13 +189,14 @@ typedef struct ScriptRun
 	List	   *orders;
 	List	   *settings;		/* VariableSetStmt *: the last one so far of each name */
 	Oid			grantor;
+	ScriptDetails details;
 } ScriptRun;
 
 static void
 prepare_script(ScriptRun *run)
 {
 	const char *script = run->record->script;
-	List	   *statements = pg_parse_query(script);
+	List	   *statements = parse_with_exact_expressions(&script);
 	ListCell   *cell;
 
 	foreach(cell, statements)
@@ -207,6 +209,22 @@ prepare_script(ScriptRun *run)
 		run->head_length = (int) (schema_dump_definitions(script) - script);
 	run->text = ddl_text_without_secrets(script, statements);
 	run->statements = local_roles_fit_script(statements, run->record);
+	script_details_begin(&run->details, run->record, run->selects);
+}
+
+static void
+run_script_statement(ScriptRun *run, RawStmt *dumped, const DdlRecord *facts)
+{
+	ListCell   *cell;
+
+	foreach(cell, script_details_fit(&run->details, dumped))
+	{
+		RawStmt    *statement = lfirst(cell);
+
+		if (adapt_script_statement(statement->stmt, facts) &&
+			!column_order_create_child(statement, run->text, run->orders))
+			run_statement(statement, run->text, run->grantor);
+	}
 }
 
 static void
@@ -246,13 +264,11 @@ run_part_of_script(void *argument)
 		if (statement->stmt_location > run->head_length && copy_step_is_full())
 			return;
 		if (!IsA(statement->stmt, VariableSetStmt))
-		{
-			if (adapt_script_statement(statement->stmt, &facts) && !column_order_create_child(statement, run->text, run->orders))
-				run_statement(statement, run->text, run->grantor);
-		}
+			run_script_statement(run, statement, &facts);
 		else if (!is_grantor((VariableSetStmt *) statement->stmt, &run->grantor))
 			assume_and_remember(run, (VariableSetStmt *) statement->stmt);
 	}
+	script_details_finish(&run->details);
 	column_order_check(run->orders);
 }
 

@@ -23,11 +23,13 @@
 #include "schema/common/ddl_record.h"
 #include "schema/common/schema_script.h"
 #include "schema/common/schema_tables.h"
+#include "schema/definitions/toast_check.h"
 #include "schema/dump/column_order.h"
 #include "schema/dump/schema_apply.h"
 #include "schema/dump/schema_copy.h"
 #include "schema/dump/schema_dump.h"
 #include "schema/dump/schema_rebuild.h"
+#include "schema/dump/script_details.h"
 #include "schema/dump/script_versions.h"
 #include "schema/relations/local_rows.h"
 #include "schema/roles/local_roles.h"
@@ -134,15 +136,18 @@ install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_object
 {
 	const char *definitions = schema_dump_definitions(record->script);
 	SchemaScript *theirs = schema_script_parse(definitions);
-	SchemaScript *ours = schema_script_parse(schema_dump_definitions(schema_dump(record->schema_name)));
+	char	   *own_script = schema_dump(record->schema_name, script_has_details(theirs->statements));
+	SchemaScript *ours = schema_script_parse(schema_dump_definitions(own_script));
 	SchemaRecord others = *record;
 
-	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs))
+	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs) ||
+		toast_check_damaged(record->schema_name) != NIL || !schema_rebuild_may_keep())
 	{
 		schema_rebuild(record, locks, true, may_drop_local_objects);
 		return;
 	}
-	others.script = pnstrdup(record->script, definitions - record->script);
+	others.script = psprintf("%.*s%s", (int) (definitions - record->script), record->script,
+							 script_details_only(theirs->statements));
 	others.keeps_definitions = true;
 	schema_apply_script(&others);
 }

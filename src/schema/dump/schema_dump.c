@@ -39,6 +39,7 @@
 #include "schema/common/schema_script.h"
 #include "schema/common/security_labels.h"
 #include "schema/dump/schema_dump.h"
+#include "schema/dump/script_details.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/roles/database_properties.h"
 #include "schema/roles/local_roles.h"
@@ -86,7 +87,7 @@ own_host(void)
 
 /* Definitions are read as they are on this node.  To wait for the log would be to wait for ever, if the apply worker asks. */
 static char *
-own_conninfo(void)
+own_conninfo(const char *more_options)
 {
 	StringInfoData conninfo;
 
@@ -96,17 +97,17 @@ own_conninfo(void)
 	append_parameter(&conninfo, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
 	append_parameter(&conninfo, "dbname", get_database_name(MyDatabaseId));
 	append_parameter(&conninfo, "application_name", DUMP_APPLICATION_NAME);
-	append_parameter(&conninfo, "options", fixed_settings_of_dump());
+	append_parameter(&conninfo, "options", psprintf("%s%s", fixed_settings_of_dump(), more_options));
 	return conninfo.data;
 }
 
 static void
-append_program(StringInfo command, const char *program)
+append_program(StringInfo command, const char *program, const char *more_options)
 {
 	initStringInfo(command);
 	append_argument(command, psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, program));
 	append_argument(command, psprintf("--encoding=%s", GetDatabaseEncodingName()));
-	append_argument(command, psprintf("--dbname=%s", own_conninfo()));
+	append_argument(command, psprintf("--dbname=%s", own_conninfo(more_options)));
 	appendStringInfo(command, " --no-password --lock-wait-timeout=" LOCK_PATIENCE);
 }
 
@@ -116,7 +117,7 @@ make_command_for_roles(void)
 {
 	StringInfoData command;
 
-	append_program(&command, "pg_dumpall");
+	append_program(&command, "pg_dumpall", "");
 	append_argument(&command, psprintf("--database=%s", get_database_name(MyDatabaseId)));
 	appendStringInfoString(&command, " --roles-only");
 	return command.data;
@@ -160,7 +161,7 @@ append_exclusions(StringInfo command)
 }
 
 static char *
-make_command(const char *schema_name)
+make_command(const char *schema_name, bool with_details)
 {
 	StringInfoData command;
 	StringInfoData pattern;
@@ -169,7 +170,7 @@ make_command(const char *schema_name)
 	appendStringInfoString(&pattern, "--schema=");
 	append_pattern(&pattern, schema_name);
 
-	append_program(&command, "pg_dump");
+	append_program(&command, "pg_dump", with_details && schema_name[0] == '\0' ? DUMP_MEMBERS_OPTION : "");
 	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces");
 	if (catalog_is_pinned())
 		append_argument(&command, psprintf("--snapshot=%s", ExportSnapshot(pinned_snapshot)));
@@ -325,11 +326,14 @@ statement_for_public(void)
 }
 
 char *
-schema_dump(const char *schema_name)
+schema_dump(const char *schema_name, bool with_details)
 {
 	char	   *roles = schema_name[0] == '\0' ? schema_dump_roles() : NULL;	/* soon after the snapshot */
-	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name)), ask(own_indexes_query), concurrent_replay_script(schema_name));
+	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name, with_details)),
+								  ask(own_indexes_query), concurrent_replay_script(schema_name));
 
+	if (with_details)
+		script = script_details_add(schema_name, script);
 	if (schema_name[0] != '\0')
 		return script;
 	return psprintf("%s\n%s%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", roles,
@@ -346,7 +350,7 @@ schema_dump_definitions(const char *script)
 
 /* --verbose also reports its progress, object by object.  Errors have shown in the run without it. */
 char *
-schema_dump_with_oids(const char *schema_name)
+schema_dump_with_oids(const char *schema_name, bool with_details)
 {
-	return dump_definitions(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name)));
+	return dump_definitions(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name, with_details)));
 }

@@ -14,6 +14,9 @@
  * A copy in steps (copy_steps.h) that resumes keeps more: each unchanged table with its rows, indexes
  * and constraints.  It empties only the tables whose old rows a statement of the script would check.
  *
+ * An attempt that fails later, in the rows or in the check against the donor's catalogs, may have failed
+ * on something that it kept.  The next one then keeps nothing.
+ *
  * Locks: what DROP and CREATE take.
  */
 #include "postgres.h"
@@ -45,11 +48,13 @@
 #include "schema/common/schema_script.h"
 #include "schema/common/schema_tables.h"
 #include "schema/common/security_labels.h"
+#include "schema/definitions/toast_check.h"
 #include "schema/dump/column_order.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/schema_apply.h"
 #include "schema/dump/schema_dump.h"
 #include "schema/dump/schema_rebuild.h"
+#include "schema/dump/script_details.h"
 #include "schema/relations/local_rows.h"
 #include "schema/replay/ddl_run.h"
 
@@ -75,7 +80,11 @@ typedef struct Rebuild
 	int64	   *kept;			/* their keys, sorted */
 	int			kept_count;
 	char	   *kept_keys;
+	char	   *dumped_keys;	/* of the objects that have an entry in our script */
 } Rebuild;
+
+static bool has_kept = false;	/* this attempt of a copy may have kept definitions */
+static bool keeps_nothing = false;	/* because the last attempt did, and failed */
 
 static ObjectAddress
 address_at(const List *texts, int position)
@@ -249,13 +258,13 @@ report_dropped(const List *locals, bool is_allowed)
 /*
  * The arguments are the keys of the local objects, of the objects that have an entry, and of those that
  * have changed.  An object needs what it depends on, and also its parts: what is internal to it or is
- * printed within its entry, and the copies of a partitioned index or trigger.  A CHECK constraint is
- * always a part, because children inherit it.
+ * printed within its entry, the copies of a partitioned index or trigger, and the members of an
+ * extension.  A CHECK constraint is always a part, because children inherit it.
  */
 static const char kept_query[] =
 	"WITH RECURSIVE needs (object, other) AS MATERIALIZED ("
 	"SELECT " DEPENDENT ", " REFERENCED " FROM pg_depend AS d WHERE refclassid <> 'pg_namespace'::regclass"
-	" UNION SELECT " REFERENCED ", " DEPENDENT " FROM pg_depend AS d WHERE deptype IN ('i', 'P')"
+	" UNION SELECT " REFERENCED ", " DEPENDENT " FROM pg_depend AS d WHERE deptype IN ('i', 'P', 'e')"
 	"  OR (deptype = 'a' AND classid IN ('pg_attrdef'::regclass, 'pg_constraint'::regclass,"
 	"   'pg_amop'::regclass, 'pg_amproc'::regclass) AND " DEPENDENT " NOT IN (SELECT unnest($2::int8[])))"
 	"  OR (deptype = 'a' AND classid = 'pg_constraint'::regclass"
@@ -349,6 +358,8 @@ add_other_changes(const Rebuild *rebuild, StringInfo changed)
 
 	foreach(cell, column_order_differences(column_orders_in(rebuild->theirs->statements)))
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
+	foreach(cell, toast_check_damaged(rebuild->record->schema_name))
+		append_key(changed, RelationRelationId, lfirst_oid(cell));
 	if (copy_is_in_steps())
 		add_indexes_of_growing_parents(rebuild, changed);
 	if (rebuild->record->schema_name[0] == '\0')
@@ -389,7 +400,8 @@ choose_kept(Rebuild *rebuild)
 	}
 	add_other_changes(rebuild, &changed);
 	values[0] = CStringGetTextDatum(psprintf("{%s}", locals.data));
-	values[1] = CStringGetTextDatum(psprintf("{%s}", dumped.data));
+	rebuild->dumped_keys = psprintf("{%s}", dumped.data);
+	values[1] = CStringGetTextDatum(rebuild->dumped_keys);
 	values[2] = CStringGetTextDatum(psprintf("{%s}", changed.data));
 	found = internal_query_texts(kept_query, 3, types, values);
 	rebuild->kept = palloc(sizeof(int64) * list_length(found));
@@ -417,11 +429,12 @@ static const char contents_query[] =
 	" AND NOT EXISTS (SELECT FROM pg_depend AS e WHERE e.classid = d.classid AND e.objid = d.objid AND e.deptype = 'e')"
 	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.provider = '" LOCAL_OBJECT_PROVIDER "' AND (l.classoid, l.objoid) IN ((d.classid, d.objid), (d.refclassid, d.refobjid)))";
 
-/* Of the database, what has no schema, and empty schemas. */
+/* Of the database, what has no schema, the extensions in pg_catalog, and empty schemas. */
 static const char others_query[] =
 	"SELECT o.classid::oid, o.objid FROM (SELECT 'pg_foreign_data_wrapper'::regclass AS classid, oid AS objid FROM pg_foreign_data_wrapper UNION ALL SELECT 'pg_foreign_server'::regclass, oid FROM pg_foreign_server"
 	" UNION ALL SELECT 'pg_event_trigger'::regclass, oid FROM pg_event_trigger UNION ALL SELECT 'pg_publication'::regclass, oid FROM pg_publication"
 	" UNION ALL SELECT 'pg_cast'::regclass, oid FROM pg_cast UNION ALL SELECT 'pg_transform'::regclass, oid FROM pg_transform UNION ALL SELECT 'pg_language'::regclass, oid FROM pg_language"
+	" UNION ALL SELECT tableoid, oid FROM pg_extension WHERE extnamespace = 'pg_catalog'::regnamespace AND extname <> 'pg_quorum'"
 	" UNION ALL SELECT 'pg_am'::regclass, oid FROM pg_am UNION ALL SELECT 'pg_namespace'::regclass, n.oid FROM pg_namespace AS n WHERE nspname !~ '^pg_'"
 	"  AND NOT EXISTS (SELECT FROM pg_depend AS d WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid"
 	"   AND d.classid NOT IN ('pg_default_acl'::regclass, 'pg_publication_namespace'::regclass))) AS o"
@@ -429,14 +442,15 @@ static const char others_query[] =
 	" AND NOT EXISTS (SELECT FROM pg_seclabel AS l WHERE l.provider = '" LOCAL_OBJECT_PROVIDER "' AND l.classoid = o.classid AND l.objoid = o.objid)";
 
 /*
- * The indexes, triggers and so on of kept objects.  Those of an extension's tables stay, because no
- * script would create them again.  So do the triggers that capture the rows.
+ * The indexes, triggers and so on of kept objects ($1).  Only what a script creates again may go: the
+ * objects that have an entry ($2), and the invalid indexes, which follow the entries.  The index of a
+ * TOAST table and the triggers that capture the rows are neither.
  */
 static const char attachments_query[] =
 	"SELECT DISTINCT classid, objid FROM pg_depend AS d WHERE deptype = 'a' AND " REFERENCED " IN (SELECT unnest($1::int8[]))"
-	" AND refobjid >= 16384 AND NOT EXISTS (SELECT FROM pg_depend AS e"
-	"  WHERE e.classid = d.refclassid AND e.objid = d.refobjid AND e.deptype = 'e')"
-	" AND (classid <> 'pg_trigger'::regclass OR objid NOT IN (SELECT oid FROM pg_trigger WHERE tgisinternal))"
+	" AND refobjid >= 16384 AND (" DEPENDENT " IN (SELECT unnest($2::int8[]))"
+	"  OR (classid = 'pg_class'::regclass AND objid IN (SELECT indexrelid FROM pg_index"
+	"   JOIN pg_class AS c ON c.oid = indrelid WHERE NOT indisvalid AND c.relkind <> 't')))"
 	" AND NOT EXISTS (SELECT FROM pg_depend AS o WHERE o.classid = d.classid AND o.objid = d.objid"
 	"  AND o.deptype IN ('i', 'P') AND o.objsubid = 0)";
 
@@ -496,7 +510,12 @@ drop_contents(const Rebuild *rebuild)
 	List	   *found = query_with_text(contents_query, name);
 
 	if (rebuild->ours != NULL)
-		found = list_concat(found, query_with_text(attachments_query, rebuild->kept_keys));
+	{
+		Oid			types[2] = {TEXTOID, TEXTOID};
+		Datum		keys[2] = {CStringGetTextDatum(rebuild->kept_keys), CStringGetTextDatum(rebuild->dumped_keys)};
+
+		found = list_concat(found, internal_query_texts(attachments_query, 2, types, keys));
+	}
 	drop_unless_kept(rebuild, found);
 	if (name[0] == '\0')
 		drop_unless_kept(rebuild, internal_query_texts(others_query, 0, NULL, NULL));
@@ -710,33 +729,19 @@ try_to_keep(Rebuild *rebuild)
 	return false;
 }
 
-/*
- * The same for a copy in steps, which cannot roll back.  The error ends the attempt, and the next
- * one keeps nothing.
- */
-static bool
-try_to_keep_in_steps(Rebuild *rebuild)
+bool
+schema_rebuild_may_keep(void)
 {
-	static bool has_failed = false;
-	MemoryContext context = CurrentMemoryContext;
+	has_kept |= !keeps_nothing;
+	return !keeps_nothing;
+}
 
-	if (has_failed)
-	{
-		has_failed = false;
-		return false;
-	}
-	PG_TRY();
-	{
-		replace_definitions(rebuild);
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		has_failed = !error_is_transient(CopyErrorData());
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
-	return true;
+bool
+schema_rebuild_end_attempt(bool has_failed)
+{
+	keeps_nothing = has_failed && has_kept;
+	has_kept = false;
+	return keeps_nothing;
 }
 
 void
@@ -749,9 +754,14 @@ schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
 		copy_locks_check_drop(locks, contents_query, record->schema_name);
 	rebuild.theirs = schema_script_parse(schema_dump_definitions(record->script));
 	rebuild.locals = list_concat(list_local_objects(record->schema_name), list_local_rows());
-	if (is_copy && (rebuild.locals != NIL || copy_is_in_steps()))
-		rebuild.ours = schema_script_parse(schema_dump_with_oids(record->schema_name));
-	if (rebuild.ours == NULL || !(copy_is_in_steps() ? try_to_keep_in_steps(&rebuild) : try_to_keep(&rebuild)))
+	if (is_copy && (rebuild.locals != NIL || copy_is_in_steps()) && schema_rebuild_may_keep())
+		rebuild.ours = schema_script_parse(schema_dump_with_oids(record->schema_name,
+																 script_has_details(rebuild.theirs->statements)));
+
+	/* A copy in steps cannot roll back, so an error ends its attempt. */
+	if (rebuild.ours != NULL && copy_is_in_steps())
+		replace_definitions(&rebuild);
+	else if (rebuild.ours == NULL || !try_to_keep(&rebuild))
 	{
 		rebuild.ours = NULL;
 		rebuild.kept_count = 0;

@@ -21,6 +21,12 @@
 extern void schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
 						   bool may_drop_local_objects);
 
+/* Ask before keeping any of this node's definitions.  False if the last attempt failed after it did so. */
+extern bool schema_rebuild_may_keep(void);
+
+/* After each attempt of a copy.  Returns true if the next one will keep nothing, unlike this one. */
+extern bool schema_rebuild_end_attempt(bool has_failed);
+
 /* Raises that error. */
 pg_noreturn extern void schema_rebuild_refuse_drop(const char *objects);
 

@@ -107,7 +107,7 @@ update_from_forced_version(UtilityCall *call)
 		catalog_rows_explain(ExtensionRelationId, 1);
 }
 
-/* A copy of the database is made with pg_dump, which relies on CREATE EXTENSION for all members. */
+/* A copy of the database relies on CREATE EXTENSION for some kinds of members (extension_members.h). */
 static void
 change_members(UtilityCall *call)
 {
@@ -117,9 +117,9 @@ change_members(UtilityCall *call)
 	ereport(NOTICE,
 			(errmsg("the members of extension \"%s\" may now differ from those that its script creates",
 					statement->extname),
-			 errdetail("A node that joins or resynchronizes creates the extension from its script, "
-					   "as a restore of a dump does."),
-			 errhint("Make the same change in the extension's script on all nodes.")));
+			 errdetail("A node that joins or resynchronizes gets this change only for a schema, relation, "
+					   "enum, domain, composite type, or function that is not written in C."),
+			 errhint("For other objects, make the same change in the extension's script on all nodes.")));
 }
 
 /* ---- on the other nodes ---- */

@@ -339,13 +339,16 @@ extension_members_fit(MemberCopy *copy, Node *statement)
 
 /* ---- membership ---- */
 
-/* $1 has four texts for each of the donor's members.  Returns this node's surplus members first. */
+/*
+ * $1 has four texts for each of the donor's members.  Returns the object, whether only this node has it
+ * as a member (these come first), whether the donor lists its extension, and the statement.
+ */
 static const char changes_query[] =
 	WITH_MEMBERS ", wanted AS (SELECT m[1]::name AS extname, a.classid, a.objid"
 	" FROM (SELECT array_agg(v ORDER BY i) FROM unnest($1) WITH ORDINALITY AS u (v, i)"
 	"  GROUP BY (i - 1) / 4) AS marks (m),"
 	" pg_get_object_address(m[2], m[3]::text[], m[4]::text[]) AS a)"
-	" SELECT classid, objid, member.nsp IS NOT NULL,"
+	" SELECT classid, objid, member.nsp IS NOT NULL, extname IN (SELECT extname FROM wanted),"
 	"  format('ALTER EXTENSION %I %s %s %s', extname, CASE WHEN member.nsp IS NULL THEN 'ADD' ELSE 'DROP' END,"
 	"   o.type, o.identity)"
 	" FROM wanted FULL JOIN member USING (extname, classid, objid), pg_identify_object(classid, objid, 0) AS o"
@@ -389,22 +392,26 @@ extension_members_finish(const MemberCopy *copy, const List *selects)
 	List	   *rows = internal_query_texts(changes_query, 1, &type, &members);
 	ObjectAddresses *obsolete = new_object_addresses();
 
-	for (int i = 0; i < list_length(rows); i += 4)
+	for (int i = 0; i < list_length(rows); i += 5)
 	{
 		ObjectAddress object = {atooid(list_nth(rows, i)), atooid(list_nth(rows, i + 1)), 0};
 		bool		is_surplus = ((char *) list_nth(rows, i + 2))[0] == 't';
+		bool		donor_has_extension = ((char *) list_nth(rows, i + 3))[0] == 't';
 
 		/* The donor has dropped this object, unless the script of its major version never made it. */
 		if (is_surplus && !is_defined(copy, &object))
 		{
-			if (!copy->is_same_major)
+			bool		is_old = list_member_oid(copy->old_extensions,
+												 getExtensionOfObject(object.classId, object.objectId));
+
+			if (!copy->is_same_major || (is_old && !donor_has_extension))
 				continue;
 
-			/* The statements for what a resync keeps are not in the script. */
-			if (!list_member_oid(copy->old_extensions, getExtensionOfObject(object.classId, object.objectId)))
+			/* An old extension may have kept the object, whose statements are then not in the script. */
+			if (!is_old)
 				add_exact_object_address(&object, obsolete);
 		}
-		internal_query_run(list_nth(rows, i + 3));
+		internal_query_run(list_nth(rows, i + 4));
 		CommandCounterIncrement();
 	}
 	performMultipleDeletions(obsolete, DROP_RESTRICT, PERFORM_DELETION_QUIETLY);

@@ -16,7 +16,6 @@
 #include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
-#include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -26,6 +25,7 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/owner_rights.h"
+#include "schema/common/exact_expressions.h"
 #include "schema/common/schema_tables.h"
 #include "schema/relations/ddl_models.h"
 #include "schema/relations/like_copies.h"
@@ -179,11 +179,12 @@ typedef struct ModelScript
 } ModelScript;
 
 static void
-run_statements(void *text)
+run_statements(void *argument)
 {
+	const char *text = argument;
 	ListCell   *cell;
 
-	foreach(cell, pg_parse_query(text))
+	foreach(cell, parse_with_exact_expressions(&text))
 		ddl_run_parsed(lfirst_node(RawStmt, cell), text);
 }
 

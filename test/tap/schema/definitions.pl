@@ -4,6 +4,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use PhysicalCopies;
 use QuorumCluster;
 use Test::More;
 
@@ -138,10 +139,12 @@ is($n1->query(q{BEGIN; ALTER TYPE mood RENAME VALUE 'low' TO 'lower'; ALTER TYPE
 # ---- after a copy
 $n1->sql("$undumpable; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALUES");
 my $n3 = $cluster->add_instance('n3');
-$cluster->join_node($n3, $n1);
-like(PostgreSQL::Test::Utils::slurp_file($n3->logfile),
-	qr/WARNING: .*1 definition differs from that on the donor\n.*"replica identity" of table public.odd/,
-	'a node that joins reports what its copy lacks');
+like(try_join($n3, $n1)->{stderr}, qr/55000: .*cannot copy its tables\nDETAIL: .*could not copy table public.odd exactly/,
+	'a join is refused if the copy would differ');
+like(PostgreSQL::Test::Utils::slurp_file($n3->logfile), qr/"replica identity" of table public.odd is "i" on the donor/,
+	'the node reports what its copy lacks');
+$n1->sql('DROP TABLE odd');
+QuorumCluster::wait_until('the copy', sub { $n3->query('TABLE no_columns')->{ok} }, 120);
 is($n3->sql('SELECT count(*) FROM no_columns'), 1, 'a table without columns is copied');
 
 # ---- without confirmation
