@@ -1,8 +1,9 @@
 /*
  * workers.c
- *	  What all background workers have in common, and which of them have come to life; see the header.
+ *	  Code common to all background workers, and tracking of which have started; see workers.h.
  *
- * Process: each worker (notes), client backends (ask), whoever starts a worker.  Locks: none.
+ * Process: each worker records its start, client backends check for missing ones, and any process
+ * may describe a worker to register.  Locks: none.
  */
 #include "postgres.h"
 
@@ -24,8 +25,8 @@
 #include "base/util/wait.h"
 
 #define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
-#define FIRST_PATIENCE_MS 60000	/* the first one waits until recovery is finished, as clients do */
-#define STATISTICS_DELAY_MS 1000	/* the server takes them no more often */
+#define FIRST_PATIENCE_MS 60000	/* the first worker, like clients, waits for recovery */
+#define STATISTICS_DELAY_MS 1000	/* the server flushes statistics at most this often */
 
 bool		am_apply_worker = false;
 bool		am_ahead_worker = false;
@@ -97,7 +98,10 @@ worker_connect(void)
 	worker_failures_note_running();
 }
 
-/* The server measures its delay by the end of the last transaction.  So for a worker that has nothing more to do it never runs out, and the report must be forced. */
+/*
+ * The server measures its flush interval up to the end of the last transaction.  For an idle worker
+ * the interval therefore never expires, and the flush must be forced.
+ */
 long
 worker_report_statistics(long sleep_ms)
 {
@@ -120,7 +124,7 @@ worker_note_started(QuorumWorker number)
 		note_start(START_PATIENCE_MS);
 	worker_failures_watch(true);
 
-	/* The others get there in worker_connect(). */
+	/* Workers with a database connection do this in worker_connect(). */
 	if ((MyBgworkerEntry->bgw_flags & BGWORKER_BACKEND_DATABASE_CONNECTION) == 0)
 	{
 		fix_worker_settings();
@@ -156,6 +160,7 @@ workers_missing_text(void)
 	for (int i = 0; i < WORKER_COUNT; i++)
 		if ((started & (1u << i)) == 0)
 			names = names == NULL ? pstrdup(worker_names[i]) : psprintf("%s, %s", names, worker_names[i]);
-	return psprintf("not all workers of pg_quorum run: %s; max_worker_processes is %d, raise it by %d at least and restart the server",
+	return psprintf("not all workers of pg_quorum run: %s; max_worker_processes is %d, "
+					"raise it by %d at least and restart the server",
 					names, max_worker_processes, WORKER_COUNT - pg_popcount32(started));
 }

@@ -1,12 +1,16 @@
 /*
  * number_shares.c
- *	  Sets sequences to this node's share of their numbers.  See the header.
+ *	  Interleaves sequences, so that each gives only this node's share of the values; see
+ *	  number_shares.h.
  *
- * Nodes don't wait for each other here: a share that changes is taken by each one when it hears of it.  So whoever gets numbers that others had begins behind all that they can
- * have drawn.  As a rule a sequence is at most STEPS_BEHIND steps behind the others' (number_share_least).
+ * Nodes do not coordinate a change of shares: each adopts its new share when it learns of it.  So a
+ * node that takes over values from others starts beyond all that they can have used.  Normally a
+ * sequence is at most STEPS_BEHIND steps behind the other nodes' copies (number_share_least).
  *
- * Must never wait for those who draw: ALTER SEQUENCE does, so the definition is changed in the catalog.  Whoever is in the middle of a transaction goes on with the old one, and
- * puts the sequence right before his commit (number_share_keep).  Nor keep the log from being applied: a sequence that cannot be changed stays as it is.
+ * Must never wait for transactions that call nextval().  ALTER SEQUENCE would, so the definition is
+ * changed directly in the catalog.  A transaction in progress continues with the old definition,
+ * and corrects the sequence before it commits (number_share_keep).  Must never stop apply either: a
+ * sequence that cannot be changed is left as it is.
  *
  * Locks: ROW EXCLUSIVE on a sequence, which keeps ALTER SEQUENCE out.
  */
@@ -41,23 +45,23 @@
 #include "log/sequences/sequences.h"
 
 #define STEPS_BEHIND NUMBER_SHARE_STEPS_BEHIND
-#define ROOM_MIN 1024			/* of a sequence that is shared out, in numbers */
+#define ROOM_MIN 1024			/* a sequence with fewer values is not interleaved */
 #define RETRY_FIRST_MS 10		/* a commit asks for a pass just before it releases its locks */
 #define RETRY_LONGEST_MS 1000
-#define TABLES_AT_ONCE 64		/* that follow in one transaction: it locks each of them */
+#define TABLES_AT_ONCE 64		/* changed in one transaction, which locks each of them */
 
 typedef struct Share
 {
-	int			count;			/* 0: not known; 1: there is one, with all numbers */
-	int			number;			/* what is left of its numbers when they are divided by the count */
+	int			count;			/* number of shares; 0 if unknown, 1 if not interleaved */
+	int			number;			/* this share's values modulo count */
 } Share;
 
-/* What a definition says. */
+/* The interleaving that a sequence's definition encodes. */
 typedef struct SharedNumbers
 {
 	Share		share;
-	int64		first;			/* START WITH of the whole */
-	int64		highest;		/* of its type */
+	int64		first;			/* START WITH before interleaving */
+	int64		highest;		/* the maximum of its type */
 } SharedNumbers;
 
 /* This node's Share, packed; 0: not known.  The consensus worker writes it. */
@@ -69,7 +73,7 @@ static pg_atomic_uint64 *joined_at = NULL;
 /* 1: a commit has changed sequences since the apply worker last looked at them. */
 static pg_atomic_uint32 *needs_reconciling = NULL;
 
-/* Apply worker: the last packed Share that all sequences have followed. */
+/* Apply worker: the last packed Share that all sequences have adopted. */
 static uint32 followed = 0;
 
 /* The last transaction of this process that defined a sequence, and its first packed Share. */
@@ -125,7 +129,7 @@ unpack(uint32 share)
 
 /* ---- definitions ---- */
 
-/* As one counts, also below zero. */
+/* The modulo operation, whose result is never negative. */
 static int64
 remainder_of(int64 value, int64 divisor)
 {
@@ -144,14 +148,14 @@ is_number_of_shares(int64 count)
 	return count >= 2 && count <= QUORUM_MAX_MEMBERS && (count & (count - 1)) == 0;
 }
 
-/* How far the value is behind the last one before it that leaves what the other one does. */
+/* Returns (value - other) modulo count, without overflow. */
 static int64
 distance_behind(int64 value, int64 other, int64 count)
 {
 	return remainder_of(remainder_of(value, count) - remainder_of(other, count), count);
 }
 
-/* The last number below the highest one that is whole steps from the first. */
+/* Returns the largest value below `highest` that is congruent to `first` modulo count. */
 static int64
 last_number(int64 first, int64 highest, int64 count)
 {
@@ -164,7 +168,7 @@ is_last_number(int64 value, int64 highest, int64 count)
 	return value < highest && value >= highest - count;
 }
 
-/* False: it is not one that is shared out. */
+/* Decodes a definition.  Returns false if the sequence is not eligible for interleaving. */
 static bool
 read_definition(Form_pg_sequence form, SharedNumbers *numbers)
 {
@@ -182,9 +186,13 @@ read_definition(Form_pg_sequence form, SharedNumbers *numbers)
 		return false;
 	numbers->share.count = (int) form->seqincrement;
 	numbers->share.number = (int) remainder_of(form->seqstart, form->seqincrement);
-	if (pg_sub_s64_overflow(form->seqstart, distance_behind(form->seqstart, form->seqmax, form->seqincrement), &numbers->first) ||
+
+	/* MAXVALUE is congruent to the original START WITH, which can be recovered from it. */
+	if (pg_sub_s64_overflow(form->seqstart,
+							distance_behind(form->seqstart, form->seqmax, form->seqincrement),
+							&numbers->first) ||
 		numbers->first < form->seqmin)
-		numbers->first = form->seqmin;	/* somebody has given it another START WITH */
+		numbers->first = form->seqmin;	/* a user has changed START WITH */
 	return is_last_number(form->seqmax, numbers->highest, form->seqincrement);
 }
 
@@ -230,7 +238,10 @@ number_share_next(Form_pg_sequence form, int64 value)
 	return pg_add_s64_overflow(value, distance, &next) || next > form->seqmax ? value : next;
 }
 
-/* What this share had in the hands of an earlier holder, or before a crash, counts to the last number. */
+/*
+ * A value of this node's own share must be passed exactly: an earlier holder of the share used it,
+ * or this node did before a crash.
+ */
 int64
 number_share_least(Form_pg_sequence form, int64 value)
 {
@@ -241,7 +252,7 @@ number_share_least(Form_pg_sequence form, int64 value)
 	return pg_sub_s64_overflow(value, STEPS_BEHIND * form->seqincrement, &least) ? PG_INT64_MIN : least;
 }
 
-/* ---- where a sequence is ---- */
+/* ---- the position of a sequence ---- */
 
 typedef struct Move
 {
@@ -264,7 +275,10 @@ move_place(SequencePlace *place, void *context)
 	return true;
 }
 
-/* So far ahead, and to its own numbers, if there are any.  Returns where it is then. */
+/*
+ * Advances a sequence by `ahead`, and then to the next value of its share, if it has one left.
+ * Returns the new position.
+ */
 static int64
 move(Oid sequence, int64 ahead)
 {
@@ -309,7 +323,9 @@ number_share_beyond_all(Oid sequence, int64 value)
 	if (!HeapTupleIsValid(tuple))
 		return value;
 	if (number_share_is_part((Form_pg_sequence) GETSTRUCT(tuple)) &&
-		(pg_add_s64_overflow(value, (STEPS_BEHIND + 1) * ((Form_pg_sequence) GETSTRUCT(tuple))->seqincrement, &beyond) ||
+		(pg_add_s64_overflow(value,
+							 (STEPS_BEHIND + 1) * ((Form_pg_sequence) GETSTRUCT(tuple))->seqincrement,
+							 &beyond) ||
 		 beyond > ((Form_pg_sequence) GETSTRUCT(tuple))->seqmax))
 		beyond = value;
 	ReleaseSysCache(tuple);
@@ -318,7 +334,7 @@ number_share_beyond_all(Oid sequence, int64 value)
 
 /* ---- changes of the share ---- */
 
-/* Others may have drawn what becomes this node's, unless that is a part of what it had. */
+/* Is the new share a subset of the earlier one?  If not, other nodes may have used its values. */
 static bool
 had_it_before(Share earlier, Share share)
 {
@@ -347,11 +363,12 @@ find_definition(Oid sequence, SharedNumbers *numbers)
 	return is_shared;
 }
 
-/* Does the sequence have another share, and may have one? */
+/* Is the sequence eligible for interleaving, and set to a different share? */
 static bool
-is_to_change(Oid sequence, Share share, SharedNumbers *numbers)
+needs_change(Oid sequence, Share share, SharedNumbers *numbers)
 {
-	return find_definition(sequence, numbers) && (numbers->share.count != share.count || numbers->share.number != share.number);
+	return find_definition(sequence, numbers) &&
+		(numbers->share.count != share.count || numbers->share.number != share.number);
 }
 
 /* ---- transactions that define sequences ---- */
@@ -408,14 +425,18 @@ number_shares_at_commit(void)
 
 /* ---- tables ---- */
 
-/* ALTER SEQUENCE … AS raises a MAXVALUE that is the highest of the earlier type.  A share's is just below that. */
+/*
+ * ALTER SEQUENCE ... AS raises MAXVALUE only if it equals the old type's maximum.  That of an
+ * interleaved sequence is slightly lower, so it is raised here.
+ */
 static void
 raise_maximum(Form_pg_sequence form)
 {
 	const int64 earlier[] = {PG_INT16_MAX, PG_INT32_MAX};
 
 	for (int i = 0; i < lengthof(earlier); i++)
-		if (earlier[i] < highest_of_type(form->seqtypid) && is_last_number(form->seqmax, earlier[i], form->seqincrement))
+		if (earlier[i] < highest_of_type(form->seqtypid) &&
+			is_last_number(form->seqmax, earlier[i], form->seqincrement))
 		{
 			form->seqmax = last_number(form->seqmax, highest_of_type(form->seqtypid), form->seqincrement);
 			return;
@@ -456,7 +477,7 @@ number_shares_begin(Oid relid)
 		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
 		note_definition(packed);
 		widen_copied_share(lfirst_oid(cell));
-		if (!is_to_change(lfirst_oid(cell), share, &numbers))
+		if (!needs_change(lfirst_oid(cell), share, &numbers))
 			continue;
 		set_share(lfirst_oid(cell), &numbers, share, true);
 		has_changed = true;
@@ -474,7 +495,7 @@ number_shares_may_differ(void)
 	if (share.count != 1)
 		return true;
 	foreach(cell, internal_query_oids("SELECT seqrelid FROM pg_sequence WHERE seqincrement > 1"))
-		if (is_to_change(lfirst_oid(cell), share, &numbers))
+		if (needs_change(lfirst_oid(cell), share, &numbers))
 			return true;
 	return false;
 }
@@ -502,14 +523,17 @@ number_shares_end(Oid relid)
 		if (feeds_replicated_table(lfirst_oid(cell)))
 			continue;
 		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
-		if (is_to_change(lfirst_oid(cell), all, &numbers))
+		if (needs_change(lfirst_oid(cell), all, &numbers))
 			set_share(lfirst_oid(cell), &numbers, all, false);
 	}
 }
 
-/* With another START WITH it has the numbers of another node. */
+/*
+ * Restores the interleaving after ALTER SEQUENCE.  A new START WITH may have selected another
+ * node's share.
+ */
 static void
-put_definition_right(Oid sequence)
+correct_definition(Oid sequence)
 {
 	Share		share = unpack(pg_atomic_read_u32(shared_share));
 	HeapTuple	tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
@@ -546,22 +570,22 @@ number_shares_settle(void)
 		if (sequence_is_altered_here(sequence))
 		{
 			note_definition(pg_atomic_read_u32(shared_share));
-			put_definition_right(sequence);
+			correct_definition(sequence);
 		}
 		if (find_definition(sequence, &numbers) && numbers.share.count > 1)
 			(void) move(sequence, 0);
 	}
 }
 
-static Share wanted;			/* while the tables are visited, as the next ones */
+static Share wanted;			/* these three are state for adopt_in_table() */
 static bool all_follow;
 static int	changed_tables;
 static int64 tried_at = 0;		/* monotonic_us() of a pass that is to be repeated, or 0 */
 static long retry_ms = 0;
 
-/* One of a damaged disk, say, stays as it is. */
+/* Leaves a sequence unchanged if it fails, for example on a damaged disk. */
 static void
-try_to_follow(Oid sequence, const SharedNumbers *numbers)
+try_to_adopt(Oid sequence, const SharedNumbers *numbers)
 {
 	Attempt		attempt;
 
@@ -583,9 +607,9 @@ try_to_follow(Oid sequence, const SharedNumbers *numbers)
 	PG_END_TRY();
 }
 
-/* Who changes a sequence has his turn first. */
+/* Does not wait for a sequence that another transaction is altering, but retries later. */
 static bool
-follow_with_sequences(Oid relid)
+adopt_in_sequences(Oid relid)
 {
 	bool		has_changed = false;
 	SharedNumbers numbers;
@@ -593,20 +617,20 @@ follow_with_sequences(Oid relid)
 
 	foreach(cell, sequences_of_table(relid))
 	{
-		if (!is_to_change(lfirst_oid(cell), wanted, &numbers))
+		if (!needs_change(lfirst_oid(cell), wanted, &numbers))
 			continue;
 		has_changed = true;
 		if (ConditionalLockRelationOid(lfirst_oid(cell), RowExclusiveLock))
-			try_to_follow(lfirst_oid(cell), &numbers);
+			try_to_adopt(lfirst_oid(cell), &numbers);
 		else
 			all_follow = false;
 	}
 	return has_changed;
 }
 
-/* The same for a table. */
+/* Changes the sequences of one table.  A locked table is also retried later. */
 static void
-follow(Oid relid)
+adopt_in_table(Oid relid)
 {
 	const ReplicatedTable *table;
 
@@ -616,7 +640,8 @@ follow(Oid relid)
 		return;
 	}
 	table = replicated_table_by_relid(relid);
-	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE && get_rel_name(relid) != NULL && follow_with_sequences(relid))
+	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE && get_rel_name(relid) != NULL &&
+		adopt_in_sequences(relid))
 		changed_tables++;
 	else
 		UnlockRelationOid(relid, RowExclusiveLock);
@@ -648,7 +673,7 @@ follow_where_different(void)
 		Oid			table = sequence_fed_table(lfirst_oid(cell));
 
 		if (OidIsValid(table))
-			follow(table);
+			adopt_in_table(table);
 	}
 }
 
@@ -690,7 +715,7 @@ number_shares_follow(void)
 	if (tried_at == 0)
 		retry_ms = 0;
 	if (!all_follow && tried_at == 0)
-		SetLatch(MyLatch);		/* the next ones follow at once */
+		SetLatch(MyLatch);		/* continue with the next tables at once */
 }
 
 /* ---- joining ---- */

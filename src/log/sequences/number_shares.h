@@ -1,16 +1,23 @@
 /*
  * number_shares.h
- *	  Where each node writes: its share of the numbers that the sequences of replicated tables give, so that nodes which insert at once never draw the same one.
+ *	  Interleaved sequences.  In multi-primary mode, each node takes its own share of the values of
+ *	  replicated tables' sequences, so that concurrent inserts never get the same value.
  *
- * The numbers are dealt out in turn.  With four shares the first node draws 1, 5, 9, …, the second one 2, 6, 10, …, wherever the sequence starts: so it does no harm if that
- * differs between the nodes.  A member's share is its place in the configuration (member_config.h), and there are as many as the highest place takes, rounded up to a power of
- * two: when they are doubled, each node goes on with half of what it had.  Where one node writes, it has all numbers.
+ * Values are assigned round-robin.  With four shares the first node gets 1, 5, 9, ... and the
+ * second 2, 6, 10, ..., wherever the sequence starts, so the start may differ between nodes.  A
+ * member's share is its place in the configuration (member_config.h).  The number of shares is the
+ * highest place, rounded up to a power of two; when it doubles, each node keeps half of its values.
+ * In single-primary mode, the primary has all values.
  *
- * What share a sequence gives stands in its own definition, so it survives whatever that survives: a crash, a dump, pg_upgrade.  INCREMENT BY is the number of shares, START WITH the
- * share's first number, and MAXVALUE is the last one below the type's that is whole steps from the START WITH of the whole.  Nothing else looks like that.  A sequence is shared out if it counts by one
- * to the end of its type; one that somebody defines otherwise, before or afterwards, is left alone.
+ * A sequence's share is encoded in its own definition, so it survives a crash, a dump and
+ * pg_upgrade.  INCREMENT BY is the number of shares, and START WITH is the share's first value.
+ * MAXVALUE is the largest value below the type's maximum that is a whole number of steps from the
+ * original START WITH.  No ordinary sequence looks like that.  A sequence is interleaved only if it
+ * counts by one up to its type's maximum.  One that a user defines differently, before or
+ * afterwards, is left alone.
  *
- * Process: each says.  Inside a transaction, but for the first two.
+ * Process: stated for each function.  Those that access sequences need a transaction, except
+ * number_shares_follow().
  */
 #ifndef QUORUM_NUMBER_SHARES_H
 #define QUORUM_NUMBER_SHARES_H
@@ -21,9 +28,9 @@
 
 #include "base/util/shared_area.h"
 
-#define NUMBER_SHARE_STEPS_BEHIND 32	/* so far a sequence may stay behind the others' */
+#define NUMBER_SHARE_STEPS_BEHIND 32	/* how far a sequence may lag the other nodes' */
 
-/* Consensus worker: which place this node has, from 1 on, and the highest of all members. */
+/* Consensus worker: publishes this node's place (from 1) and the highest of all members. */
 extern void number_share_publish(int highest_place, int place);
 
 /*
@@ -44,50 +51,61 @@ extern void number_shares_check_definitions(void);
 extern void number_shares_at_commit(void);
 
 /*
- * A joining node's share was drawn from by others until its admission, and a physical copy even begins
- * with its source's share.  So until it has applied the log up to there and all sequences have followed,
- * it moves them past every value that it sees, and commits no transaction that has used one.
+ * Other nodes used a joining node's share until its admission, and a physical copy even starts with
+ * its source's share.  So until the node has applied the log up to its admission and adjusted all
+ * sequences, it advances them past every value that it sees, and commits no transaction that has
+ * used one.
  *
- * The apply worker begins that before the node can commit, and may try to end it in each turn of its loop.
+ * The apply worker begins this phase before the node can commit, and may try to end it in each
+ * iteration.
  */
 extern void number_shares_begin_join(void);
 extern void number_shares_end_join(void);
 extern bool number_shares_are_joining(void);
 
-/* Client backend, at COMMIT: raises 40001 if the transaction began before that had ended. */
+/* Client backend, at COMMIT: raises 40001 if the transaction began before that phase ended. */
 extern void number_shares_check_joined(Oid sequence);
 
-/* By whoever begins to replicate the table here, or gives it sequences, or has ended that; he holds a strong lock of it.  True: some give another share now. */
+/*
+ * Call the first when a table becomes replicated here or gets new sequences; it returns true if it
+ * changed any.  Call the second when the table stops being replicated.  The caller holds a strong
+ * lock on the table.
+ */
 extern bool number_shares_begin(Oid relid);
 extern void number_shares_end(Oid relid);
 
-/* False: number_shares_begin() would change no sequence of the database.  Locks none of them. */
+/* Returns false if number_shares_begin() would change no sequence in the database.  Locks none. */
 extern bool number_shares_may_differ(void);
 
 /*
- * Client backend, before the commit of a transaction with setval() or ALTER SEQUENCE, and the apply worker after the latter: what it left at a number of another node goes on to an own one, and a definition that it
- * changed gives this node's share again.
+ * Moves sequences that were left at another node's value to one of this node's, and restores this
+ * node's share in altered definitions.  A client backend calls this before it commits a setval() or
+ * ALTER SEQUENCE, and the apply worker after ALTER SEQUENCE.
  */
 extern void number_shares_settle(void);
 
 /* ---- for sequences.c ---- */
 
-/* Does it give a share, and not all numbers? */
+/* Is the sequence interleaved? */
 extern bool number_share_is_part(Form_pg_sequence form);
 
-/* Where it has to be at least when another node's is at that value. */
+/* Returns the lowest allowed position of a sequence whose copy on another node is at `value`. */
 extern int64 number_share_least(Form_pg_sequence form, int64 value);
 
-/* The first of its own numbers there or behind; the value itself if it has none left. */
+/* Returns the first value of the share at or after `value`, or `value` itself if none is left. */
 extern int64 number_share_next(Form_pg_sequence form, int64 value);
 
 /*
- * Client backend, before the commit, of one that it has drawn from: if the share was changed meanwhile it may be at a number of another node.  Then it goes on to its own.  Returns
- * where it is.
+ * Client backend, before commit, for a sequence on which it called nextval().  If the share changed
+ * meanwhile, the sequence may be at another node's value, and is advanced to one of this node's.
+ * Returns its position.
  */
 extern int64 number_share_keep(Oid sequence, int64 value);
 
-/* No row that this node has seen has a number behind it. */
+/*
+ * Given the sequence's position, returns an upper bound on its values in all rows that this node
+ * has seen.
+ */
 extern int64 number_share_beyond_all(Oid sequence, int64 value);
 
 extern const SharedArea number_shares_area;
