@@ -57,7 +57,8 @@ office_forget(void)
 bool
 office_is_elsewhere(void)
 {
-	return pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE;
+	return pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER &&
+		pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE;
 }
 
 uint64
