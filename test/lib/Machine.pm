@@ -55,6 +55,8 @@ sub new
 }
 
 sub name { my ($self) = @_; return $self->{name}; }
+sub host { return '127.0.0.1'; }
+sub port { my ($self) = @_; return $self->{port}; }
 sub address { my ($self) = @_; return "127.0.0.1:$self->{port}"; }
 
 # The options that name its server, and those that also name the node.

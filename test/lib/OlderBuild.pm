@@ -30,6 +30,7 @@ use warnings;
 
 use Cwd;
 use IPC::Run;
+use OwnInstallation;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -49,6 +50,21 @@ sub new
 }
 
 sub extension { my ($self) = @_; return "VERSION '$self->{version}'"; }
+
+# From release 1.2 on.
+sub quorumctl { my ($self) = @_; return "$self->{folder}/quorumctl/quorumctl"; }
+
+# The directory of programs of a PostgreSQL installation that has this release, for servers that quorumctl sets up.
+sub installation
+{
+	my ($self) = @_;
+	return $self->{programs} if $self->{programs};
+	my $installation = OwnInstallation->new;
+	my $control = slurp_file("$ENV{TESTDIR}/pg_quorum.control") =~ s/^default_version = .*/default_version = '$self->{version}'/mr;
+	$installation->replace_library("$self->{folder}/pg_quorum.so");
+	$installation->add_extension_file('pg_quorum.control', $control);
+	return $self->{programs} = $installation->path . '/bin';
+}
 
 # OlderBuild::make_leader($cluster, $node): a switchover, whichever releases the nodes run.
 sub make_leader

@@ -21,7 +21,7 @@ package OwnInstallation;
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use File::Basename qw(basename dirname);
 use File::Copy qw(cp);
 use File::Path qw(make_path);
 use PostgreSQL::Test::Utils;
@@ -45,10 +45,19 @@ sub new
 	make_path("$root$bin");
 	cp("$bin/$_", "$root$bin/$_") or die "$bin/$_: $!" foreach 'postgres', 'pg_ctl';
 	_link_entries($root, $_) foreach "$share/extension", $share, $bin, $lib;
-	return bless { path => dirname("$root$bin"), extensions => "$root$share/extension" }, $class;
+	return bless { path => dirname("$root$bin"), extensions => "$root$share/extension", libraries => "$root$lib" }, $class;
 }
 
 sub path { return $_[0]{path}; }
+
+sub replace_library
+{
+	my ($self, $file) = @_;
+	my $target = "$self->{libraries}/" . basename($file);
+	unlink($target);
+	cp($file, $target) or die "$target: $!";
+	return;
+}
 
 # Replaces an installed file of that name, without writing through its link.
 sub add_extension_file
