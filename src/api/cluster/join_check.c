@@ -414,7 +414,7 @@ check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows)
 void
 check_before_witness(PeerConnection *leader)
 {
-	if (peer_query(leader, "SELECT pg_catalog.to_regprocedure('quorum.request_witness(text, text, text)')", 0, NULL)->rows[0][0] == NULL)
+	if (!peer_extension_is_at_least(leader, "1.1"))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the cluster does not support witnesses"),

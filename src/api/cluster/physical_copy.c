@@ -125,8 +125,7 @@ ask_for_log(PeerConnection *leader, LeaderLog *log)
 	const char *position = psprintf(UINT64_FORMAT, physical_copy_position());
 	char	  **row;
 
-	row = peer_query(leader, "SELECT pg_catalog.to_regproc('quorum.log_lineage')", 0, NULL)->rows[0];
-	if (row[0] == NULL)
+	if (!peer_extension_is_at_least(leader, "1.2"))
 		return false;
 	row = peer_query(leader, "SELECT * FROM quorum.log_lineage($1)", 1, &position)->rows[0];
 	if (row[0] == NULL)

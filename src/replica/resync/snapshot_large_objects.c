@@ -32,7 +32,7 @@ snapshot_copy_large_objects(SnapshotReceiver *receiver)
 	SnapshotFrameKind kind;
 	uint64		count = 0;
 
-	if (peer_query(receiver->peer, "SELECT to_regproc('quorum.send_large_objects')", 0, NULL)->rows[0][0] == NULL)
+	if (!peer_extension_is_at_least(receiver->peer, "1.2"))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the donor cannot send large objects"),

@@ -47,7 +47,7 @@ void
 snapshot_copy_views(SnapshotReceiver *receiver)
 {
 	PeerResult *views = peer_query(receiver->peer, views_query, 0, NULL);
-	bool		can_send = peer_query(receiver->peer, "SELECT to_regproc('quorum.send_view')", 0, NULL)->rows[0][0] != NULL;
+	bool		can_send = peer_extension_is_at_least(receiver->peer, "1.2");
 
 	for (int i = 0; i < views->row_count; i++)
 	{

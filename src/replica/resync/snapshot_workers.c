@@ -372,7 +372,7 @@ share_snapshot(TableQueue *queue, const SnapshotReceiver *receiver)
 
 	/* A donor before version 1.2 sends rows only on the connection that has listed the tables. */
 	if (quorum_copy_workers == 0 || !receiver->in_parts ||
-		peer_query(receiver->peer, "SELECT to_regproc('quorum.send_view')", 0, NULL)->rows[0][0] == NULL)
+		!peer_extension_is_at_least(receiver->peer, "1.2"))
 		return own;
 	second = try_to_connect(&queue->donor);
 	if (second == NULL)

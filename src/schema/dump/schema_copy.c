@@ -40,7 +40,7 @@
 bool
 schema_copy_hold(PeerConnection *peer)
 {
-	if (peer_query(peer, "SELECT pg_catalog.to_regproc('quorum.hold_schemas')", 0, NULL)->rows[0][0] == NULL)
+	if (!peer_extension_is_at_least(peer, "1.1"))
 		return false;
 	(void) peer_query(peer, "SELECT quorum.hold_schemas()", 0, NULL);
 	return true;

@@ -436,3 +436,11 @@ peer_copy_next(PeerConnection *peer, int *length)
 	finish_copy(peer, deadline);
 	return NULL;
 }
+
+bool
+peer_extension_is_at_least(PeerConnection *peer, const char *version)
+{
+	return peer_query(peer, "SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'"
+					  " AND pg_catalog.string_to_array(extversion, '.')::int[] >="
+					  " pg_catalog.string_to_array($1, '.')::int[]", 1, &version)->row_count > 0;
+}

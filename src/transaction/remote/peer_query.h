@@ -67,4 +67,7 @@ extern bool peer_is_idle(PeerConnection *peer);
 
 extern int	peer_socket(PeerConnection *peer);
 
+/* The version of the extension, such as "1.2", decides which functions a peer has. */
+extern bool peer_extension_is_at_least(PeerConnection *peer, const char *version);
+
 #endif							/* QUORUM_PEER_QUERY_H */
