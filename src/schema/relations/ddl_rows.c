@@ -361,7 +361,7 @@ is_misread(Oid type, void *context)
 }
 
 /*
- * Given a constant, the other nodes add the column with it and then run SET DEFAULT (ddl_fit.c).  That
+ * Given a constant, the other nodes add the column with it and then run SET DEFAULT (ddl_adapt.c).  That
  * would also replace the default of a child that had the column, or use that of a skipped ADD COLUMN.
  */
 static bool

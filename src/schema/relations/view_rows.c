@@ -45,8 +45,8 @@ void
 view_rows_note(DdlStatement *statement)
 {
 	const CreateTableAsStmt *create = ddl_made_by_query(statement->node);
-	const RefreshMatViewStmt *refresh = create == NULL ? castNode(RefreshMatViewStmt, statement->node) : NULL;
-	bool		fills = refresh != NULL ? !refresh->skipData : create->objtype == OBJECT_MATVIEW && !create->into->skipData;
+	const RefreshMatViewStmt *refresh = (RefreshMatViewStmt *) statement->node; /* if not `create` */
+	bool		fills = create != NULL ? create->objtype == OBJECT_MATVIEW && !create->into->skipData : !refresh->skipData;
 	ListCell   *cell;
 
 	if (!fills || log_format_in_force() < LOG_FORMAT_VIEW_ROWS)
@@ -58,7 +58,7 @@ view_rows_note(DdlStatement *statement)
 		if (object->classId != RelationRelationId || get_rel_relkind(object->objectId) != RELKIND_MATVIEW)
 			continue;
 		statement->filled_view = object->objectId;
-		statement->view_stays_readable = refresh != NULL && refresh->concurrent;
+		statement->view_stays_readable = create == NULL && refresh->concurrent;
 		statement->record.view_rows_follow = true;
 		return;
 	}

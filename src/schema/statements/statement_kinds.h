@@ -51,7 +51,7 @@ typedef struct StatementKind
 	/* On the origin, in this order.  Only `targets` is called for a statement of ddl_local.h. */
 	bool		runs_script;	/* the rows that the script writes follow it (extension_tables.h) */
 	DdlActions	check;			/* refusals and further locks, before anything is recorded */
-	DdlActions	before;			/* records what the statement will destroy; then it runs */
+	DdlActions	before;			/* notes what cannot be seen afterwards; then it runs */
 	DdlActions	targets;		/* adds the effects that the server does not report */
 	DdlActions	after;			/* refusals, whatever the statement has touched */
 	DdlActions	admit;			/* refusals, from here on only if it touched a replicated object */
