@@ -50,7 +50,7 @@ $origin = $cluster->wait_for_leader;
 $origin->sql(q{SELECT quorum.set('key', '1'); SET ROLE app;
 	CREATE FUNCTION negate() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.id := -NEW.id; RETURN NEW; END';
 	CREATE TABLE loaded (id int PRIMARY KEY);
-	CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF parts DEFAULT;
+	CREATE TABLE parts (id int) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF parts DEFAULT;
 	CREATE TRIGGER negate BEFORE INSERT ON loaded FOR EACH ROW EXECUTE FUNCTION negate();
 	CREATE TRIGGER negate BEFORE INSERT ON parts FOR EACH ROW EXECUTE FUNCTION negate();
 	CREATE TYPE mood AS ENUM ('glad', 'sad');
