@@ -14,6 +14,7 @@
 #include "storage/lock.h"
 
 #include "base/node/shmem.h"
+#include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "ipc/pinned_table.h"
 
@@ -108,13 +109,28 @@ try_to_lock(Oid relid)
 	return true;
 }
 
+static bool
+is_locked(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	return lock_is_held(&tag, modes[0]);
+}
+
 void
 pinned_table_follow(void)
 {
 	static uint64 held = 0;
 	uint64		wanted = pg_atomic_read_u64(&pin->wanted);
 
-	if (wanted == held)
+	if (wanted == 0 && held == 0)
+		return;
+
+	/* An abort releases session locks too, whether after an error or a dry run. */
+	if (held != 0 && !is_locked((Oid) held))
+		held = 0;
+	else if (wanted == held)
 		return;
 	if (held != 0)
 		unlock((Oid) held, lengthof(modes));

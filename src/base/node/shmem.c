@@ -133,6 +133,16 @@ shmem_set_last_error(const char *message)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	strlcpy(QuorumShmem->last_error, message ? message : "", sizeof(QuorumShmem->last_error));
+	QuorumShmem->last_error_is_of_apply = QuorumShmem->apply_pid == MyProcPid;
+	LWLockRelease(QuorumShmem->lock);
+}
+
+void
+shmem_clear_apply_error(void)
+{
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	if (QuorumShmem->last_error_is_of_apply)
+		QuorumShmem->last_error[0] = '\0';
 	LWLockRelease(QuorumShmem->lock);
 }
 

@@ -136,6 +136,7 @@ typedef struct QuorumShared
 	NodeIdentity identity;		/* under lock */
 	NodeStatus	status;			/* under lock */
 	char		last_error[1024];	/* under lock; empty if none.  Survives until the cause is gone */
+	bool		last_error_is_of_apply; /* under lock: an apply worker has set it */
 	int64		consensus_failed_at;	/* under lock; an error ended that worker, and it has not run well for a while since: monotonic_us(), or 0 */
 	TimestampTz no_quorum_since;	/* under lock; 0: there is one, or this start of the server has not looked for it yet */
 	TimestampTz consensus_seen_at;	/* under lock; when that worker last went round its loop; 0: never */
@@ -225,6 +226,7 @@ extern void shmem_restart_consensus(void);
 
 /* The one place where a worker's trouble becomes visible in quorum.status.  NULL clears it. */
 extern void shmem_set_last_error(const char *message);
+extern void shmem_clear_apply_error(void);	/* only if an apply worker has set it */
 extern char *shmem_last_error(void);	/* palloc'd copy */
 
 /* Shared memory for a link could not be had, for that reason; NULL: it could. */

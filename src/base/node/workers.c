@@ -7,10 +7,13 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "port/pg_bitutils.h"
+#include "storage/ipc.h"
+#include "storage/lock.h"
 #include "storage/pmsignal.h"
 #include "utils/guc.h"
 #include "utils/timestamp.h"
@@ -88,11 +91,20 @@ worker_describe(BackgroundWorker *worker, const char *name, const char *function
 	strlcpy(worker->bgw_type, name, BGW_MAXLEN);
 }
 
+/* At exit the server releases session locks only if it has a transaction to abort. */
+static void
+release_locks(int code, Datum argument)
+{
+	AbortOutOfAnyTransaction();
+	LockReleaseAll(DEFAULT_LOCKMETHOD, true);
+}
+
 void
 worker_connect(void)
 {
 	worker_failures_watch(false);
 	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	before_shmem_exit(release_locks, (Datum) 0);
 	fix_worker_settings();
 	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_SUSET, PGC_S_OVERRIDE);
 	worker_failures_note_running();

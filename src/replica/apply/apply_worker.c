@@ -870,6 +870,7 @@ quorum_apply_worker_main(Datum argument)
 	state.entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
 	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);
 	set_failed(false);
+	shmem_clear_apply_error();	/* an earlier worker's; this one reports it again if it recurs */
 	check_job_reset();
 	snapshot_reset();
 	resync_init();

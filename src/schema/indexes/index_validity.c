@@ -114,9 +114,18 @@ look_at_indexes(const Watch *watch)
 
 		/* Writers certify a unique key once its index is maintained, but cache that by table. */
 		CacheInvalidateRelcacheByRelid(before->table);
-		if (get_index_isvalid(index) && !is_name_of_remains(NameStr(before->name)) &&
-			relation_has_replicated_schema(index))
+		if (!get_index_isvalid(index) || !relation_has_replicated_schema(index))
+			continue;
+		if (!is_name_of_remains(NameStr(before->name)))
 			handle_valid(watch, before, index);
+		else if (!am_apply_worker && strcmp(get_rel_name(index), NameStr(before->name)) == 0)
+		{
+			/*
+			 * The statement has rebuilt a leftover along with its table.  (The new index of a REINDEX
+			 * that succeeds has another name by now.)  The index builder drops only invalid ones.
+			 */
+			index_leave_invalid(index, false);
+		}
 	}
 	PopActiveSnapshot();
 }

@@ -14,7 +14,7 @@
  * Must never take a statement for such a one that reads anything else, in a subquery, trigger or function.  Nor one within a savepoint: that
  * may be rolled back, and what certifies the row with it, though the client has seen that there was one (read_barrier.c sees to it).
  *
- * Locks: relies on those that the statement holds.
+ * Locks: those of the statement.
  */
 #include "postgres.h"
 
@@ -54,11 +54,14 @@ is_equality_of_index(const Expr *qual, Relation index, Bitmapset **columns)
 	return true;
 }
 
-/* Does the scan fix each column of the index? */
+/*
+ * Does the scan fix each column of the index?  Nothing has locked the index of a cached plan yet, so
+ * this takes the lock that the executor is about to take.
+ */
 static bool
 finds_one_row(const IndexScan *scan)
 {
-	Relation	index = index_open(scan->indexid, NoLock);
+	Relation	index = index_open(scan->indexid, RowExclusiveLock);
 	int			column_count = IndexRelationGetNumberOfKeyAttributes(index);
 	Bitmapset  *columns = NULL;
 	bool		finds = index->rd_index->indisprimary && list_length(scan->indexqual) == column_count;

@@ -1,0 +1,77 @@
+# An apply worker that is terminated, or a REINDEX that is canceled, leaves nothing on its node.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 2, database => 1,
+	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 60s\n");
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+$leader->sql('CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE); INSERT INTO t SELECT g, g FROM generate_series(11, 1000) g');
+$cluster->wait_applied;
+
+# Only a server with assertions notices if the index of a cached plan is opened without a lock.
+is($leader->query('PREPARE bump(int) AS UPDATE t SET u = u WHERE id = $1;' . ' EXECUTE bump(11);' x 8)->{stderr},
+	'', 'a prepared UPDATE by key');
+
+sub wait_for
+{
+	my ($node, $rows) = @_;
+	return QuorumCluster::wait_until($rows, sub { $node->sql("SELECT count(*) FROM $rows") > 0 }, 60);
+}
+
+sub terminate_apply_worker
+{
+	my $pid = $follower->worker_pid('apply');
+	$follower->sql("SELECT pg_terminate_backend($pid, 60000)", timeout => 90);
+	return;
+}
+
+# ---- The apply worker holds session locks while another node's migration waits for a table.
+
+my ($reader, $migration) = map { WaitingSession->new($_) } $follower, $leader;
+$reader->run('BEGIN; SELECT count(*) FROM t');
+$migration->send('ALTER TABLE t ADD a int');
+wait_for($follower, q{pg_locks WHERE relation = 't'::regclass AND NOT granted});
+wait_for($follower, q{pg_locks WHERE relation = 't'::regclass AND pid = } . $follower->worker_pid('apply'));
+terminate_apply_worker();
+is( $follower->sql(q{SELECT count(*) FROM pg_locks LEFT JOIN pg_stat_activity AS a USING (pid)
+		WHERE relation = 't'::regclass AND a.pid IS NULL}),
+	0, 'its locks go with it');
+$reader->run('COMMIT');
+$migration->outcome;
+
+# ---- Its error text goes with it, too.
+
+$migration->run('BEGIN; LOCK t');    # the donor waits for this
+$reader->send('SELECT quorum.resync()');
+wait_for($follower, 'quorum.status WHERE last_error IS NOT NULL');
+terminate_apply_worker();
+$reader->outcome;
+$migration->run('COMMIT');
+$leader->sql('INSERT INTO t VALUES (1, 1)');
+$cluster->wait_applied;
+is($follower->sql('SELECT last_error FROM quorum.status'), '', 'a node that applies the log again reports no error');
+
+# ---- A plain REINDEX rebuilds what the canceled one has left.
+
+my ($writer, $concurrent, $plain) = map { WaitingSession->new($leader) } 1 .. 3;
+$writer->run('BEGIN; INSERT INTO t VALUES (2, 2)');
+foreach my $step ([ $concurrent, 'REINDEX TABLE CONCURRENTLY t' ], [ $plain, 'REINDEX TABLE t' ])
+{
+	$step->[0]->send($step->[1]);
+	wait_for($leader, 'pg_locks WHERE NOT granted AND pid = ' . $step->[0]->backend_pid);
+}
+$leader->sql('SELECT pg_cancel_backend(' . $concurrent->backend_pid . ')');
+is($concurrent->outcome, '57014', 'REINDEX CONCURRENTLY is canceled');
+$writer->run('COMMIT');
+is($plain->outcome, '00000', 'and a plain one succeeds');
+is($leader->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 't'::regclass AND indisvalid}), 2, 'the leftovers stay invalid');
+$leader->sql('ALTER TABLE t DROP CONSTRAINT t_u_key');
+is($leader->query('INSERT INTO t VALUES (3, 1)')->{stderr}, '', 'and reject no row once the constraint is dropped');
+
+done_testing();
