@@ -42,6 +42,7 @@
 #include "base/catalog/database_state.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/state_damage.h"
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
@@ -54,6 +55,7 @@
 #include "ipc/pinned_table.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
+#include "ipc/rows_to_keep.h"
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
@@ -118,6 +120,7 @@ typedef struct WorkerState
 	bool		failed;			/* invariant 3 */
 	bool		copies;			/* it copies all tables from another node, rather than to apply the log */
 	bool		resyncs;		/* the same, because resync.c wants it */
+	bool		may_be_damaged; /* until state_damage_find() has found nothing */
 } WorkerState;
 
 static WorkerState state;
@@ -576,12 +579,49 @@ copy_tables(void)
 	return copied;
 }
 
+/*
+ * A node whose own tables are damaged counts as stopped, so it neither leads nor takes writes.  No
+ * resync starts by itself: the node may have rows that no other has.
+ */
+static bool
+stop_if_damaged(void)
+{
+	const char *damage;
+
+	state.may_be_damaged |= state_damage_take_request();
+	if (!state.may_be_damaged || rows_to_keep_pending() || resync_is_due())
+		return false;
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	damage = state_damage_find();
+	state.may_be_damaged = damage != NULL;
+	if (damage != NULL)
+	{
+		if (!state.failed)
+			ereport(LOG,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg("this node has stopped because the tables of schema \"quorum\" are damaged"),
+					 errdetail_internal("%s.", damage),
+					 errhint("Save the rows that only this node has, and replace the node.")));
+		state.retry_delay_ms = RETRY_LONGEST_MS;
+		schedule_retry();
+		set_failed(true);
+		show_error(psprintf("the tables of schema \"quorum\" are damaged: %s", damage));
+	}
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(state.loop_context);
+	return state.may_be_damaged;
+}
+
 /* The log, entry by entry; what it lacks is copied. */
 static bool
 go_on(void)
 {
 	bool		progressed;
 
+	if (stop_if_damaged())
+		return false;
 	lineage_record();
 	subscriptions_follow();
 	pinned_table_follow();
@@ -883,5 +923,6 @@ quorum_apply_worker_main(Datum argument)
 	find_position();
 	mend_triggers();
 	index_builder_look();
+	state_damage_request_check();
 	apply_loop();
 }

@@ -33,6 +33,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/adoption_state.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
@@ -332,6 +333,8 @@ snapshot_xact(XactEvent event)
 static void
 commit_tables(const IncomingSnapshot *incoming)
 {
+	/* A backup from during an adoption has triggers on tables that the cluster may not replicate. */
+	adoption_cancel();
 	if (copy_is_in_steps())
 	{
 		copy_unmark();
