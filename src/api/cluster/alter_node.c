@@ -1,15 +1,18 @@
 /*
  * alter_node.c
- *	  quorum.alter_node(): a member is reached at another address from now on.
+ *	  quorum.alter_node(): changes the address at which a member is reached.
  *
- * Runs in client backends.  Must never let a copy of a node take the original's place: whoever answers at an address is asked who he is.
+ * Runs in client backends.  Must never let a copy of a node replace the original, so the server
+ * that responds at an address is asked for its identity.
  *
- * With a leader the address is an entry of the log, like every change of members, whichever node is asked and whether the member runs or not.  When all machines have
- * moved no node reaches another, and there is none: then the address is noted on this node alone (consensus/addresses.c), and the next leader tells the log.  That
- * changes where links go and nothing else, so it makes no second cluster of one.  What could is a copy of all disks that is started beside the originals; so it is refused
- * as long as the member answers where it was.
+ * If there is a leader, the new address is a log entry like any membership change, regardless of
+ * which node is called and whether the member is running.  If all machines have moved, no node can
+ * reach another and there is no leader.  The address is then recorded on this node only
+ * (consensus/addresses.c), and the next leader writes it to the log.  That only redirects links, so
+ * it cannot split the cluster.  A copy of all disks started beside the originals could, so the
+ * change is refused while the member still responds at its old address.
  *
- * Locks: see membership.c; the lock is given back before anything is waited for that another node does.
+ * Locks: see membership.c.  The lock is released before waiting for another node.
  */
 #include "postgres.h"
 
@@ -35,11 +38,14 @@
 PG_FUNCTION_INFO_V1(quorum_alter_node);
 PG_FUNCTION_INFO_V1(quorum_request_address);
 
-static const char *new_conninfo = NULL; /* of the call that is under way, for leader_try() */
+static const char *new_conninfo = NULL; /* argument of the current call, for leader_try() */
 
-/* ---- who answers there ---- */
+/* ---- identifying the server at an address ---- */
 
-/* The name that the node there has in its cluster, empty if it is in none; NULL: nobody answers.  Whoever it is, he is asked only what any server can answer at first. */
+/*
+ * Returns the node name of the server at conninfo: empty if it is not a member of a cluster, NULL
+ * if no server responds.  The first query is one that any PostgreSQL server can answer.
+ */
 static char *
 name_at(const char *conninfo, const char *target, const char **instance_id)
 {
@@ -83,13 +89,14 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("conninfo points to a server other than node \"%s\"", member->node_name),
-				 name[0] != '\0' ? errdetail("Node \"%s\" answers there.", name) : errdetail("That server is not a member of a cluster."),
+				 name[0] != '\0' ? errdetail("Node \"%s\" answers there.", name) :
+				 errdetail("That server is not a member of a cluster."),
 				 errhint("Give the host and port at which the other nodes reach node \"%s\".", member->node_name)));
 }
 
-/* ---- by the log ---- */
+/* ---- through the log ---- */
 
-/* On the leader. */
+/* Proposes the new address.  Runs on the leader. */
 static void
 request_address_here(uint32 node_id)
 {
@@ -128,7 +135,7 @@ quorum_request_address(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* The members as this node has them, which is what it goes by. */
+/* Does this node's member list, which its links follow, have the new address yet? */
 static bool
 is_known_here(uint32 node_id)
 {
@@ -147,7 +154,7 @@ is_known_here(uint32 node_id)
 	return is_known;
 }
 
-/* False: there is no leader. */
+/* Asks the leader for the change and waits for it.  Returns false if there is no leader. */
 static bool
 change_by_log(uint32 node_id)
 {
@@ -218,7 +225,8 @@ change_on_this_node(const NodeIdentity *identity, uint32 node_id)
 		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);
 	}
 	ereport(NOTICE,
-			(errmsg("the cluster has no leader, so the new address of node \"%s\" is known on this node only", member->node_name),
+			(errmsg("the cluster has no leader, so the new address of node \"%s\" is known on this "
+					"node only", member->node_name),
 			 errhint("Call quorum.alter_node() on every node for each node that has moved, until a "
 					 "majority can elect a leader.")));
 	pfree(status);
@@ -236,7 +244,7 @@ quorum_alter_node(PG_FUNCTION_ARGS)
 	check_conninfo(new_conninfo, "conninfo");
 	require_membership(&identity);
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
-		gate_check_may_write(); /* says why */
+		gate_check_may_write(); /* raises the error for a removed node */
 	shmem_get_status(status);
 	member = status_member_by_name(status, node_name);
 	if (member == NULL)

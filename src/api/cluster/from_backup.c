@@ -1,15 +1,19 @@
 /*
  * from_backup.c
- *	  quorum.create_cluster_from_backup(): an instance that was restored from a backup of a node becomes the first node of a new cluster.
+ *	  quorum.create_cluster_from_backup(): turns a server restored from a node's backup into the
+ *	  first node of a new cluster.
  *
- * Runs in a client backend.  A backup has the tables and their numbers, but neither journal nor identity, so the instance belongs to nobody and knows no
- * address of the cluster that it comes from.  Must never change that: the new cluster has an id of its own, which all others refuse.
+ * Runs in a client backend.  A backup contains the tables and their IDs, but neither the journal
+ * nor the node identity, so the server belongs to no cluster and knows no address of its former
+ * one.  Must never change that: the new cluster gets its own ID, which all other clusters reject.
  *
  * Invariants
- *	 1. The new log begins behind all that the earlier cluster can have written since the backup.  So a place in its log (a lock's token, an index that a client has
- *		noted) is never given out again, and what somebody asks about the earlier ones is answered with "no longer known".
- *	 2. The new cluster has a generation.  So it takes in no other restored instance with its tables as they are (join.c): that may come from a cluster that
- *		went on in another way, which their position does not tell.
+ *	 1. The new log starts after any index that the former cluster can have reached since the
+ *		backup.  So a log index (a fencing token, or an index that a client recorded) is never
+ *		reused, and a question about an earlier index is answered with "no longer known".
+ *	 2. The new cluster has a generation.  So it does not accept the tables of another restored
+ *		server as they are (join.c).  That server may come from a cluster whose history has
+ *		diverged, which the log position of its tables does not reveal.
  *
  * Locks: see membership.c.
  */
@@ -26,8 +30,11 @@
 #include "base/util/internal_query.h"
 #include "transaction/remote/node_check.h"
 
-/* The new log begins at a multiple of this; the distance fits the 32 bits that a write set has for one (docs/internals/PROTOCOL.md). */
-#define PLACES_LEFT_OUT UINT64CONST(1000000000)
+/*
+ * The new log starts at a multiple of this.  The gap fits in the 32 bits that a write set has for a
+ * distance between indexes (docs/internals/PROTOCOL.md).
+ */
+#define LOG_INDEX_GAP UINT64CONST(1000000000)
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster_from_backup);
 
@@ -42,7 +49,7 @@ refuse_new_database(void)
 				 errhint("Use quorum.create_cluster() instead.")));
 }
 
-/* quorum.replicate() was under way when the backup was made: what of the table is here is not known to be all. */
+/* Rejects a table that quorum.replicate() was still copying, since it may be incomplete. */
 static void
 check_table(Oid relid)
 {
@@ -53,20 +60,23 @@ check_table(Oid relid)
 	if (table->state != REPLICATED_TABLE_ACTIVE)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("quorum.replicate() was still copying table \"%s\" at the recovery target", get_rel_name(relid)),
+				 errmsg("quorum.replicate() was still copying table \"%s\" at the recovery target",
+						get_rel_name(relid)),
 				 errhint("Restore the backup to another recovery target.")));
 	if (table->quarantined_index != 0)
 		ereport(WARNING,
-				(errmsg("table \"%s\" was known to differ from the other nodes' copies when the backup was taken", get_rel_name(relid)),
+				(errmsg("table \"%s\" was known to differ from the other nodes' copies when the "
+						"backup was taken", get_rel_name(relid)),
 				 errhint("Use a backup of another node if you have one.")));
 }
 
 static uint64
-first_place(void)
+first_log_index(void)
 {
-	uint64		position = strtou64(internal_query_value("SELECT applied_index FROM quorum.position", 0, NULL, NULL), NULL, 10);
+	uint64		position =
+		strtou64(internal_query_value("SELECT applied_index FROM quorum.position", 0, NULL, NULL), NULL, 10);
 
-	return (position / PLACES_LEFT_OUT + 2) * PLACES_LEFT_OUT;
+	return (position / LOG_INDEX_GAP + 2) * LOG_INDEX_GAP;
 }
 
 /* The default of the argument is 'unchanged' from extension 1.2 on, and 'any' before. */
@@ -99,7 +109,7 @@ quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 	refuse_new_database();
 	replicated_tables_visit(check_table);
 	writes = choose_write_mode(text_to_cstring(PG_GETARG_TEXT_PP(2)));
-	create_first_node(node_name, conninfo, first_place());
+	create_first_node(node_name, conninfo, first_log_index());
 	if (writes != WRITES_ANY)
 		one_writer_set(writes);
 	ereport(NOTICE, (errmsg("the write mode of the new cluster is \"%s\"", writes_mode_name(writes))));

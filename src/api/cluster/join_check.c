@@ -1,10 +1,13 @@
 /*
  * join_check.c
- *	  What is looked at before the leader is asked to take this node in: afterwards the cluster has a member more, and its log comes.
+ *	  Checks made before the leader is asked to add this node.  After that, the cluster has one more
+ *	  member and starts sending it the log.
  *
- * Runs in a client backend of the joining instance.  Must never change anything for good: what is tried out is rolled back.
+ * Runs in a client backend of the joining server.  Must never make a lasting change: trial changes
+ * are rolled back.
  *
- * Locks: ACCESS SHARE on tables in the way, ACCESS EXCLUSIVE while one is compared, and what the tables of the cluster take while they are tried out.
+ * Locks: ACCESS SHARE on local tables that have the name of a replicated one, ACCESS EXCLUSIVE
+ * while one is compared, and the locks taken by the trial creation of the cluster's tables.
  */
 #include "postgres.h"
 
@@ -26,7 +29,7 @@
 
 /* ---- the extension ---- */
 
-/* 1.10 is above 1.9. */
+/* Compares numerically, so that 1.10 is greater than 1.9. */
 static int
 compare_versions(const char *one, const char *other)
 {
@@ -38,7 +41,10 @@ compare_versions(const char *one, const char *other)
 	return major[0] != major[1] ? major[0] - major[1] : minor[0] - minor[1];
 }
 
-/* What the cluster has in its schema by now may be written to by any member.  (Members are upgraded one after the other; that is not the time to join with less.) */
+/*
+ * Any member may write to the extension tables that the cluster has by now, so a new node must not
+ * have an older version than the leader, even during a rolling upgrade.
+ */
 static void
 check_extension(PeerConnection *leader)
 {
@@ -51,7 +57,8 @@ check_extension(PeerConnection *leader)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the extension pg_quorum of this database is older than the cluster's"),
 				 errdetail("This database has version %s; the leader has version %s.", here, there->rows[0][0]),
-				 errhint("Install the version that the members run, and run ALTER EXTENSION pg_quorum UPDATE on this node.")));
+				 errhint("Install the version that the members run, and run ALTER EXTENSION "
+						 "pg_quorum UPDATE on this node.")));
 }
 
 static void
@@ -82,13 +89,16 @@ check_types(PeerConnection *leader)
 
 /* ---- schemas ---- */
 
-/* A replicated database brings its extensions along, but not their files. */
+/* The extensions of a replicated database are replicated, but their files must be installed here. */
 static void
 check_packages(PeerConnection *leader)
 {
 	PeerResult *packages = peer_query(leader,
-									  "SELECT pg_catalog.string_agg(extname || ' ' || extversion, E'\\n') FROM pg_catalog.pg_extension"
-									  " WHERE extname NOT IN ('pg_quorum', 'plpgsql') AND EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name = '')", 0, NULL);
+									  "SELECT pg_catalog.string_agg(extname || ' ' || extversion, "
+									  "E'\\n') FROM pg_catalog.pg_extension"
+									  " WHERE extname NOT IN ('pg_quorum', 'plpgsql') "
+									  "AND EXISTS (SELECT FROM quorum.replicated_schema "
+									  "WHERE schema_name = '')", 0, NULL);
 	Oid			type = TEXTOID;
 	Datum		value;
 	char	   *missing;
@@ -105,7 +115,7 @@ check_packages(PeerConnection *leader)
 				 errhint("Install the package here, and call quorum.join_cluster() again.")));
 }
 
-/* They come with the copy, with all that is in them. */
+/* Replicated schemas arrive complete with the initial sync, so they must be empty here. */
 static void
 check_schemas(PeerConnection *leader)
 {
@@ -120,7 +130,8 @@ check_schemas(PeerConnection *leader)
 		if (contents != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 schemas->rows[i][0][0] == '\0' ? errmsg("this database is not empty, and the cluster replicates one as a whole") :
+					 schemas->rows[i][0][0] == '\0' ?
+					 errmsg("this database is not empty, and the cluster replicates one as a whole") :
 					 errmsg("local schema \"%s\" conflicts with a replicated schema", schemas->rows[i][0]),
 					 errdetail("Existing objects include: %s.", contents),
 					 errhint("Drop the local objects. Alternatively, quorum.join_cluster(..., keep_rows "
@@ -129,7 +140,7 @@ check_schemas(PeerConnection *leader)
 	}
 }
 
-/* The copy would replace them with the cluster's. */
+/* The initial sync would replace local large objects with the cluster's. */
 static void
 check_large_objects(PeerConnection *leader)
 {
@@ -147,16 +158,20 @@ check_large_objects(PeerConnection *leader)
 }
 
 /*
- * The log may lead through tables and types from before the schema was replicated, and nobody has them here.  So this node begins with a copy, whatever the log still
- * holds, and that is at the leader's position at least.
+ * The log may refer to tables and types that were created before the schema was replicated and do
+ * not exist here.  So this node starts with an initial sync, however much of the log is retained,
+ * and that sync must reach at least the leader's current position.
  */
 static void
 begin_with_copy(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 {
 	PeerResult *tables = peer_query(leader,
-									"SELECT greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring)), r.table_id FROM quorum.position AS p"
-									" LEFT JOIN quorum.replicated_table AS r ON r.state = 'a' AND r.schema_name <> 'quorum'"
-									"  AND EXISTS (SELECT FROM quorum.replicated_schema AS s WHERE s.schema_name IN (r.schema_name, ''))"
+									"SELECT greatest(p.applied_index, (SELECT max(log_index) "
+									"FROM quorum.position_ring)), r.table_id FROM quorum.position AS p"
+									" LEFT JOIN quorum.replicated_table AS r ON r.state = 'a' "
+									"AND r.schema_name <> 'quorum'"
+									"  AND EXISTS (SELECT FROM quorum.replicated_schema AS s "
+									"WHERE s.schema_name IN (r.schema_name, ''))"
 									" WHERE EXISTS (SELECT FROM quorum.replicated_schema)", 0, NULL);
 
 	if (tables->row_count == 0)
@@ -172,17 +187,21 @@ begin_with_copy(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 
 /* ---- tables ---- */
 
-/* The number of a table is drawn at random when it is replicated, so whoever knows the same number has the same table. */
+/* Table IDs are chosen at random, so the same ID means the same table. */
 static bool
 is_known_here(const char *table_id)
 {
 	Oid			type = TEXTOID;
 	Datum		value = CStringGetTextDatum(table_id);
 
-	return internal_query_value("SELECT 1 FROM quorum.replicated_table WHERE table_id = $1::pg_catalog.int8", 1, &type, &value) != NULL;
+	return internal_query_value("SELECT 1 FROM quorum.replicated_table "
+								"WHERE table_id = $1::pg_catalog.int8", 1, &type, &value) != NULL;
 }
 
-/* For a copy that does not record its cluster, a table in common is the evidence (but see refuse_other_history). */
+/*
+ * For a physical copy that does not record its cluster, a table in common is the evidence that it
+ * comes from this one (but see refuse_other_history).
+ */
 static void
 check_remains(PeerConnection *leader)
 {
@@ -198,8 +217,9 @@ check_remains(PeerConnection *leader)
 }
 
 /*
- * The log does not lead from a physical copy that lacks a replicated schema: a cluster of one adopts its tables
- * without logging their rows.  And nothing has kept clients from writing to those tables on the copy.
+ * A physical copy that lacks a replicated schema cannot catch up from the log: a single-node
+ * cluster adopts its tables without logging their rows.  Also, nothing has kept clients from
+ * writing to those tables on the copy.
  */
 static bool
 lacks_replicated_schema(PeerConnection *leader, bool keep_rows)
@@ -239,7 +259,7 @@ refuse_table(const char *schema_name, const char *table_name, const char *reason
 			 errhint("Drop, rename or empty the local table.")));
 }
 
-/* Its rows are the cluster's from now on, which only the caller can allow. */
+/* The local rows will be replaced by the cluster's, which the caller must allow with keep_rows. */
 static void
 check_table_with_rows(const char *schema_name, const char *table_name, bool is_active, bool keep_rows)
 {
@@ -254,21 +274,27 @@ check_table_with_rows(const char *schema_name, const char *table_name, bool is_a
 	if (!is_active)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("local table \"%s.%s\" conflicts with a table that quorum.replicate() is still copying", schema_name, table_name),
+				 errmsg("local table \"%s.%s\" conflicts with a table that quorum.replicate() is "
+						"still copying", schema_name, table_name),
 				 errdetail("The local table has rows."),
 				 errhint("Retry after quorum.replicate() has finished in the cluster.")));
 }
 
-/* NULL: it is gone there by now. */
+/* Returns NULL if the leader no longer has the table. */
 static char *
 definition_there(PeerConnection *leader, const char *table_id)
 {
-	PeerResult *answer = peer_query(leader, "SELECT quorum.table_definition(relation) FROM quorum.replicated_table WHERE table_id = $1", 1, &table_id);
+	PeerResult *answer =
+		peer_query(leader, "SELECT quorum.table_definition(relation) FROM quorum.replicated_table "
+						   "WHERE table_id = $1", 1, &table_id);
 
 	return answer->row_count == 1 ? answer->rows[0][0] : NULL;
 }
 
-/* Of a table that is here; one that is not is noted, to be tried out together with the others of its kind. */
+/*
+ * Compares a local table with the leader's definition, and returns the difference or NULL.  A table
+ * that does not exist here is added to *missing; those are created together in one trial.
+ */
 static char *
 differs_reason(PeerConnection *leader, char *const *row, List **missing)
 {
@@ -288,7 +314,7 @@ differs_reason(PeerConnection *leader, char *const *row, List **missing)
 	return NULL;
 }
 
-/* A type, a function or an extension that is missing here would stop this node in the middle of the log. */
+/* A type, function or extension that is missing here would stop apply in the middle of the log. */
 static void
 check_missing_tables(List *missing)
 {
@@ -298,25 +324,32 @@ check_missing_tables(List *missing)
 	if (reason != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("could not create replicated table \"%s.%s\" on this node", table->schema_name, table->table_name),
+				 errmsg("could not create replicated table \"%s.%s\" on this node",
+						table->schema_name, table->table_name),
 				 errdetail_internal("%s", reason),
 				 errhint("Create the objects that the table depends on, as they are on the members, and "
 						 "call quorum.join_cluster() again.")));
 }
 
 /*
- * A table here that is in the way of a replicated one would stop this node in the middle of the log.  Notes those that have rows which are to be kept, and the
- * log index that the leader's tables are at.
+ * Rejects a local table that conflicts with a replicated one, because it would stop apply in the
+ * middle of the log.  Records in *rows the tables whose rows are to be kept, and the log index of
+ * the leader's tables.
  */
 static void
 check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows, RowsToKeep *rows)
 {
-	/* Up to the last entry that took effect: tables that are copied later on are known to be as new by that alone. */
-	const char *position = has_schemas ? "greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring))" : "p.applied_index";
+	/* Use the last entry that took effect: only that shows a later copy to be recent enough. */
+	const char *position = has_schemas ?
+		"greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring))" : "p.applied_index";
 	PeerResult *tables = peer_query(leader,
-									psprintf("SELECT r.schema_name, r.table_name, quorum.table_shape(r.relation), r.table_id, r.state = 'a', %s "
+									psprintf("SELECT r.schema_name, r.table_name, "
+											 "quorum.table_shape(r.relation), r.table_id, r.state = 'a', %s "
 											 "FROM quorum.replicated_table AS r, quorum.position AS p%s", position,
-											 has_schemas ? " WHERE r.schema_name = 'quorum' OR NOT EXISTS (SELECT FROM quorum.replicated_schema AS s WHERE s.schema_name IN (r.schema_name, ''))" : ""),
+											 has_schemas ?
+											 " WHERE r.schema_name = 'quorum' "
+											 "OR NOT EXISTS (SELECT FROM quorum.replicated_schema "
+											 "AS s WHERE s.schema_name IN (r.schema_name, ''))" : ""),
 									0, NULL);
 	List	   *missing = NIL;
 
@@ -347,7 +380,9 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 bool
 check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 {
-	bool		has_schemas = peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0, NULL)->rows[0][0] != NULL;
+	bool		has_schemas =
+		peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0,
+				   NULL)->rows[0][0] != NULL;
 	bool		is_new = !database_has_remains();
 	bool		has_lineage;
 	bool		needs_copy = is_new;
@@ -400,7 +435,7 @@ check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows)
 {
 	CopyLocks	locks;
 
-	/* The tables come by the log if nothing has been compacted. */
+	/* If nothing has been compacted, the tables arrive through the log. */
 	if (rows->index == 0 &&
 		peer_query(leader, "SELECT FROM quorum.stats WHERE first_held_index > 1", 0, NULL)->row_count == 0)
 		return;
@@ -410,7 +445,10 @@ check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows)
 	copy_locks_check(&locks);
 }
 
-/* It makes no tables, so only what the copy of the log's state looks at has to fit.  What an earlier cluster has left would be taken for this one's. */
+/*
+ * A witness creates no tables, so only what the log snapshot depends on has to match.  Data left by
+ * an earlier cluster is rejected, because it would be mistaken for this cluster's.
+ */
 void
 check_before_witness(PeerConnection *leader)
 {

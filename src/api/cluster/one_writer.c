@@ -1,11 +1,12 @@
 /*
  * one_writer.c
- *	  quorum.set_writes(), and what clients, poolers and probes ask: is_writer(), is_ready(), connection_string().
+ *	  quorum.set_writes(), and the functions for clients, poolers and health checks: is_writer(),
+ *	  is_ready() and connection_string().
  *
- * Runs in client backends.  Who writes is a property of the cluster, in its configuration: the leader proposes the change, whichever node is asked.  The health
- * functions must never wait for anything.
+ * Runs in client backends.  The write mode is part of the cluster's configuration, so the leader
+ * proposes the change, whichever node is called.  The health checks must never wait.
  *
- * Locks: see membership.c; QuorumShmem->lock shortly.
+ * Locks: see membership.c; QuorumShmem->lock briefly.
  */
 #include "postgres.h"
 
@@ -41,7 +42,7 @@ PG_FUNCTION_INFO_V1(quorum_is_writer);
 PG_FUNCTION_INFO_V1(quorum_is_ready);
 PG_FUNCTION_INFO_V1(quorum_connection_string);
 
-/* ---- the change ---- */
+/* ---- changing the write mode ---- */
 
 WritesMode
 writes_mode_of(const char *text)
@@ -73,7 +74,8 @@ request_writes_here(uint32 writes)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("a member of the cluster runs a release that does not support single-primary mode"),
-				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), LOG_FORMAT_ONE_WRITER),
+				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(),
+						   LOG_FORMAT_ONE_WRITER),
 				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
 	(void) gate_propose_member_change(&change);
 }
@@ -83,12 +85,13 @@ quorum_request_writes(PG_FUNCTION_ARGS)
 {
 	require_started_member();
 	if (PG_GETARG_INT32(0) != WRITES_ANY && PG_GETARG_INT32(0) != WRITES_LEADER)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid write mode: %d", PG_GETARG_INT32(0))));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("invalid write mode: %d", PG_GETARG_INT32(0))));
 	request_writes_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }
 
-/* In force, and if there is to be one writer, there is one. */
+/* Is the mode in effect on this node?  Single-primary mode also needs an established primary. */
 static bool
 is_in_force(WritesMode writes)
 {
@@ -100,7 +103,7 @@ void
 one_writer_set(WritesMode writes)
 {
 	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
-	Deadline	next_question = 0;
+	Deadline	next_request = 0;
 	ErrorData  *why_not = NULL;
 
 	while (!is_in_force(writes))
@@ -114,10 +117,10 @@ one_writer_set(WritesMode writes)
 					 errmsg("the change is not in force on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
 					 errhint("Check quorum.status, and call the function again if the change has not taken effect.")));
 		}
-		if (deadline_has_passed(next_question) && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
+		if (deadline_has_passed(next_request) && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
 		{
 			(void) leader_try(request_writes_here, "SELECT quorum.request_writes($1)", (uint32) writes, &why_not);
-			next_question = deadline_in_ms(ASK_AGAIN_MS);
+			next_request = deadline_in_ms(ASK_AGAIN_MS);
 			continue;
 		}
 		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);
@@ -144,8 +147,10 @@ quorum_is_writer(PG_FUNCTION_ARGS)
 {
 	if (QuorumShmem == NULL)
 		PG_RETURN_BOOL(false);
-	PG_RETURN_BOOL(pg_atomic_read_u32(&QuorumShmem->may_write) != 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 &&
-				   (pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER || pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE));
+	PG_RETURN_BOOL(pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
+				   pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 &&
+				   (pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER ||
+					pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE));
 }
 
 Datum
@@ -157,14 +162,17 @@ quorum_is_ready(PG_FUNCTION_ARGS)
 		PG_RETURN_BOOL(false);
 	status = palloc(sizeof(NodeStatus));
 	shmem_get_status(status);
-	PG_RETURN_BOOL(status->has_quorum && !shmem_is_witness() && turn_is_initialised() && !turn_is_suspended() && flow_control_node_is_current() &&
-				   pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0 && pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 &&
-				   pg_atomic_read_u32(&QuorumShmem->removed) == 0 && pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0);
+	PG_RETURN_BOOL(status->has_quorum && !shmem_is_witness() && turn_is_initialised() &&
+				   !turn_is_suspended() && flow_control_node_is_current() &&
+				   pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0 &&
+				   pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 &&
+				   pg_atomic_read_u32(&QuorumShmem->removed) == 0 &&
+				   pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0);
 }
 
 /* ---- how to connect ---- */
 
-/* Clients have no business with a witness. */
+/* Witnesses have no tables, so clients must not connect to them. */
 static void
 leave_witnesses_out(NodeStatus *status)
 {
@@ -193,7 +201,8 @@ libpq_string(const NodeStatus *status)
 		appendStringInfo(&hosts, "%s%s", i > 0 ? "," : "", host);
 		appendStringInfo(&ports, "%s%s", i > 0 ? "," : "", port);
 	}
-	return psprintf("host=%s port=%s dbname=%s target_session_attrs=read-write connect_timeout=2 tcp_user_timeout=2000 keepalives_idle=2 keepalives_interval=1",
+	return psprintf("host=%s port=%s dbname=%s target_session_attrs=read-write connect_timeout=2 "
+					"tcp_user_timeout=2000 keepalives_idle=2 keepalives_interval=1",
 					hosts.data, ports.data, quorum_database);
 }
 

@@ -1,12 +1,14 @@
 /*
  * skip_entry.c
- *	  quorum.skip_entry(): the way past an entry of the log that cannot be applied.
+ *	  quorum.skip_entry(): skips a log entry that cannot be applied.
  *
- * Runs in a client backend of a node that stands still at it.  Must work while reads and writes are refused, on all nodes if need be.  Must never let an entry be skipped
- * that this node could apply, nor without saying what is lost.
+ * Runs in a client backend of a node whose apply has stopped at that entry.  Must work while reads
+ * and writes are refused, even on all nodes.  Must never skip an entry that this node could apply,
+ * or skip one without reporting what is lost.
  *
- * A majority agrees on it, as on everything else in the log.  Nodes that stand at the entry pass it; those that have applied it keep its effect, and differ until their
- * tables are repaired.
+ * The decision needs a majority, like everything else in the log.  Nodes that have stopped at the
+ * entry skip it.  Nodes that have already applied it keep its effect, and differ from the others
+ * until their tables are repaired.
  *
  * Locks: none.
  */
@@ -39,7 +41,7 @@ PG_FUNCTION_INFO_V1(quorum_skip_entry);
 #define MAX_TABLES 1000
 #define RESULT_COLUMNS 5
 
-/* ---- what is lost ---- */
+/* ---- describing the lost changes ---- */
 
 typedef struct LostRows
 {
@@ -47,7 +49,7 @@ typedef struct LostRows
 	int64		inserted;
 	int64		updated;
 	int64		deleted;
-	bool		is_other;		/* something else than rows: a table that was to be made, say */
+	bool		is_other;		/* not a row change; for example, a table's creation */
 } LostRows;
 
 typedef struct Loss
@@ -70,7 +72,7 @@ lost_of_table(Loss *loss, uint64 table_id)
 	return &loss->tables[loss->count++];
 }
 
-/* False: what follows cannot be read past. */
+/* Counts one change.  Returns false if the changes after it cannot be located. */
 static bool
 add_change(Loss *loss, WriteSetReader *reader, WriteSetOperation operation, uint64 table_id)
 {
@@ -108,7 +110,7 @@ read_loss(Loss *loss, const LogItem *item)
 			return;
 }
 
-/* NULL: it is not here. */
+/* Returns NULL if this node does not have the table. */
 static char *
 name_of_table(uint64 table_id)
 {
@@ -129,12 +131,14 @@ describe_loss(const Loss *loss)
 		const LostRows *lost = &loss->tables[i];
 		char	   *name = name_of_table(lost->table_id);
 
-		appendStringInfo(&text, "%s%s: ", i > 0 ? "; " : "", name != NULL ? name : psprintf("table number " UINT64_FORMAT, lost->table_id));
+		appendStringInfo(&text, "%s%s: ", i > 0 ? "; " : "", name != NULL ? name :
+						 psprintf("table number " UINT64_FORMAT, lost->table_id));
 		if (lost->is_other)
 			appendStringInfoString(&text, "a change of the table itself");
 		else
-			appendStringInfo(&text, INT64_FORMAT " rows inserted, " INT64_FORMAT " updated, " INT64_FORMAT " deleted", lost->inserted, lost->updated,
-							 lost->deleted);
+			appendStringInfo(&text,
+							 INT64_FORMAT " rows inserted, " INT64_FORMAT " updated, " INT64_FORMAT " deleted",
+							 lost->inserted, lost->updated, lost->deleted);
 	}
 	return text.data;
 }
@@ -161,7 +165,7 @@ put_result(ReturnSetInfo *result, const Loss *loss)
 
 /* ---- the call ---- */
 
-/* Only the one that this node stands at, and cannot apply. */
+/* Reads the entry, which must be the one at which apply has stopped on this node. */
 static void
 check_entry(uint64 index, LogItem *item)
 {
@@ -194,7 +198,8 @@ skip_and_wait(uint64 index)
 		if (deadline_has_passed(deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("log index " UINT64_FORMAT " was not skipped within %d seconds", index, SKIP_TIMEOUT_MS / 1000),
+					 errmsg("log index " UINT64_FORMAT " was not skipped within %d seconds", index,
+							SKIP_TIMEOUT_MS / 1000),
 					 errdetail("A majority of the voters has to agree."),
 					 errhint("Call the function again when quorum.nodes shows that a majority can be reached.")));
 		if (interval_is_due(&next_request, ASK_INTERVAL_MS))

@@ -1,8 +1,9 @@
 /*
  * index_check.c
- *	  Computes expressions and predicates of indexes as other nodes do.  See the header.
+ *	  Evaluates index expressions and predicates as other nodes will.  See index_check.h.
  *
- * Must never change anything: functions run read-only.  A table that is empty shows less: there the bodies of functions in SQL are looked at.
+ * Must never change anything: the functions run read-only.  An empty table has no rows to evaluate,
+ * so the bodies of SQL functions are validated as well.
  *
  * Locks: ACCESS SHARE on the indexes.
  */
@@ -36,7 +37,7 @@ struct IndexCheck
 	ComputedIndex *indexes;
 };
 
-/* ---- functions in SQL ---- */
+/* ---- SQL functions ---- */
 
 static bool
 validate_function(Oid function, void *context)
@@ -46,7 +47,8 @@ validate_function(Oid function, void *context)
 
 	if (!HeapTupleIsValid(tuple))
 		return false;
-	is_sql = ((Form_pg_proc) GETSTRUCT(tuple))->prolang == SQLlanguageId && heap_attisnull(tuple, Anum_pg_proc_proconfig, NULL);
+	is_sql = ((Form_pg_proc) GETSTRUCT(tuple))->prolang == SQLlanguageId &&
+		heap_attisnull(tuple, Anum_pg_proc_proconfig, NULL);
 	ReleaseSysCache(tuple);
 	if (is_sql && function >= FirstNormalObjectId)
 		(void) OidFunctionCall1(F_FMGR_SQL_VALIDATOR, ObjectIdGetDatum(function));

@@ -1,16 +1,18 @@
 /*
  * replicate_schema.c
- *	  quorum.replicate_schema() and quorum.replicate_database(), and back.
+ *	  quorum.replicate_schema(), quorum.replicate_database(), and the functions that undo them.
  *
- * The database stands under an empty name, with InvalidOid for all of its schemas.
+ * The whole database is represented by an empty schema name, and by InvalidOid as schema OID.
  *
- * Runs in a client backend, of the writer if there is one.  Must never let anything slip between what is there and what comes: nobody changes the schema, or rows in it, from before it is
- * read to the end of the transaction.
+ * Runs in a client backend, on the primary in single-primary mode.  Must never miss a change
+ * between the copy and the start of replication: the schema and its rows cannot change from before
+ * they are read until the end of the transaction.
  *
- * The other nodes run the script of pg_dump, get the rows of each table as those that quorum.replicate() copies, and the places of sequences.  All of it is one
- * transaction: an interruption leaves nothing.  A cluster of one adopts its database instead (adopt.c).
+ * The other nodes run the script from pg_dump, and receive the rows of each table (as with
+ * quorum.replicate()) and the positions of sequences.  All this is one transaction, so an
+ * interruption leaves nothing behind.  A single-node cluster adopts its database instead (adopt.c).
  *
- * Locks: SHARE ROW EXCLUSIVE of quorum.replicated_schema, and of each table.
+ * Locks: SHARE ROW EXCLUSIVE on quorum.replicated_schema and on each table.
  */
 #include "postgres.h"
 
@@ -79,7 +81,8 @@ find_schema(const char *name, bool is_replicated)
 {
 	Oid			schema = get_namespace_oid(name, false);
 
-	if (IsCatalogNamespace(schema) || IsToastNamespace(schema) || isAnyTempNamespace(schema) || strcmp(name, "information_schema") == 0 || strcmp(name, "quorum") == 0)
+	if (IsCatalogNamespace(schema) || IsToastNamespace(schema) || isAnyTempNamespace(schema) ||
+		strcmp(name, "information_schema") == 0 || strcmp(name, "quorum") == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("schema \"%s\" cannot be replicated", name),
@@ -87,7 +90,8 @@ find_schema(const char *name, bool is_replicated)
 	if (schema_is_replicated(schema) != is_replicated)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg(is_replicated ? "schema \"%s\" is not replicated" : "schema \"%s\" is already replicated", name)));
+				 errmsg(is_replicated ? "schema \"%s\" is not replicated" :
+						"schema \"%s\" is already replicated", name)));
 	return schema;
 }
 
@@ -130,22 +134,32 @@ check_members(const char *schema_name)
 	pfree(status);
 }
 
-/* Rows of such a partition would stay on this node.  The other way round the child depends on its parent, see below. */
+/*
+ * Rejects a partition or child table in a schema that is not replicated, because its rows would
+ * stay on this node.  The reverse case is found as a dependency of the child on its parent.
+ */
 static void
 check_children(Oid schema, const char *name)
 {
-	List	   *children = schema_query_texts("SELECT c.oid::regclass FROM pg_inherits AS i JOIN pg_class AS p ON p.oid = i.inhparent JOIN pg_class AS c ON c.oid = i.inhrelid"
-									   " JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE p.relnamespace = $1 AND c.relnamespace <> $1 AND c.relpersistence <> 't'"
-									   " AND n.nspname NOT IN (SELECT schema_name FROM quorum.replicated_schema) LIMIT 1", schema);
+	List	   *children = schema_query_texts("SELECT c.oid::regclass FROM pg_inherits AS i "
+											  "JOIN pg_class AS p ON p.oid = i.inhparent "
+											  "JOIN pg_class AS c ON c.oid = i.inhrelid"
+									   " JOIN pg_namespace AS n ON n.oid = c.relnamespace "
+									   "WHERE p.relnamespace = $1 AND c.relnamespace <> $1 "
+									   "AND c.relpersistence <> 't'"
+									   " AND n.nspname NOT IN (SELECT schema_name "
+									   "FROM quorum.replicated_schema) LIMIT 1", schema);
 
 	if (children != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("table \"%s\" belongs to one of schema \"%s\", and is in a schema that is not replicated", (char *) linitial(children), name),
-				 errhint("Move the table to that schema with ALTER TABLE ... SET SCHEMA, and call this function again.")));
+				 errmsg("table \"%s\" belongs to one of schema \"%s\", and is in a schema that is "
+						"not replicated", (char *) linitial(children), name),
+				 errhint("Move the table to that schema with ALTER TABLE ... SET SCHEMA, and call "
+						 "this function again.")));
 }
 
-/* ---- what the others get ---- */
+/* ---- what the other nodes receive ---- */
 
 static void
 run_query(void *argument)
@@ -165,7 +179,9 @@ lock_tables(Oid schema)
 	List	   *tables = NIL;
 	ListCell   *cell;
 
-	foreach(cell, schema_query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'r' ORDER BY oid", schema))
+	foreach(cell, schema_query_texts("SELECT oid FROM pg_class "
+									 "WHERE " IS_WANTED("relnamespace") " AND relkind = 'r' "
+									 "ORDER BY oid", schema))
 	{
 		Relation	relation = try_table_open(to_oid(cell), ShareRowExclusiveLock);
 
@@ -226,7 +242,8 @@ put_sequences(Oid schema)
 {
 	ListCell   *cell;
 
-	foreach(cell, schema_query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'S'", schema))
+	foreach(cell, schema_query_texts("SELECT oid FROM pg_class "
+									 "WHERE " IS_WANTED("relnamespace") " AND relkind = 'S'", schema))
 	{
 		StringInfoData bytes;
 
@@ -237,25 +254,32 @@ put_sequences(Oid schema)
 	}
 }
 
-/* pg_dump leaves them empty.  The dump of one schema creates no extension, hence none of its views. */
+/*
+ * Sends the rows of materialized views, which pg_dump leaves empty.  The dump of a single schema
+ * creates no extension, and hence none of an extension's views.
+ */
 static void
 put_views(Oid schema)
 {
 	ListCell   *cell;
 
-	foreach(cell, schema_query_texts("SELECT oid FROM pg_class WHERE " IS_WANTED("relnamespace") " AND relkind = 'm'", schema))
+	foreach(cell, schema_query_texts("SELECT oid FROM pg_class "
+									 "WHERE " IS_WANTED("relnamespace") " AND relkind = 'm'", schema))
 		if (relation_has_replicated_schema(to_oid(cell)) &&
 			!(OidIsValid(schema) && OidIsValid(getExtensionOfObject(RelationRelationId, to_oid(cell)))))
 			view_rows_capture(to_oid(cell), false);
 }
 
-/* Until all members can take their rows. */
+/* Has the other nodes refresh materialized views, while the log format cannot carry their rows. */
 static void
 put_refreshes(Oid schema)
 {
-	List	   *views = schema_query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
-									" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_roles AS r ON r.oid = c.relowner"
-									" WHERE " IS_WANTED("c.relnamespace") " AND c.relkind = 'm' AND c.relispopulated ORDER BY c.oid", schema);
+	List	   *views = schema_query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', "
+										   "n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
+									" FROM pg_class AS c JOIN pg_namespace AS n "
+									"ON n.oid = c.relnamespace JOIN pg_roles AS r ON r.oid = c.relowner"
+									" WHERE " IS_WANTED("c.relnamespace") " AND c.relkind = 'm' "
+									"AND c.relispopulated ORDER BY c.oid", schema);
 
 	for (int i = 0; i < list_length(views); i += 3)
 	{
@@ -304,8 +328,10 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 	else if (!record->was_replicated)
 		put_views(schema);
 	ereport(NOTICE,
-			(record->was_replicated ? errmsg("the whole database is replicated from the commit of this transaction on") :
-			 record->schema_name[0] == '\0' ? errmsg("the database is replicated from the commit of this transaction on") :
+			(record->was_replicated ?
+			 errmsg("the whole database is replicated from the commit of this transaction on") :
+			 record->schema_name[0] == '\0' ?
+			 errmsg("the database is replicated from the commit of this transaction on") :
 			 errmsg("schema \"%s\" is replicated from the commit of this transaction on", record->schema_name),
 			 errdetail("%d tables with " UINT64_FORMAT " rows were copied.", list_length(relids), row_count)));
 }
@@ -323,8 +349,8 @@ awaits_completion(void)
 }
 
 /*
- * A transaction that wrote one of these tables takes the lock on the schemas at its COMMIT, to warn
- * (complete.c).  So the tables come first, or the two would deadlock.
+ * A transaction that wrote one of these tables takes the lock on the schemas at COMMIT, in order to
+ * warn (complete.c).  So lock the tables first, or the two transactions would deadlock.
  */
 static void
 lock_for_completion(void)
@@ -344,7 +370,7 @@ lock_for_completion(void)
 		LockRelationOid(((TableLock *) lfirst(cell))->relid, ShareRowExclusiveLock);
 }
 
-/* Sends what version 1.1 has left out of a replicated database.  Writes to other tables go on. */
+/* Sends what version 1.1 left out of a replicated database.  Writes to other tables continue. */
 static void
 complete_database(bool may_discard)
 {
@@ -400,7 +426,8 @@ begin_replication(char *name, bool may_discard)
 	else if (replicated_schemas_exist())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg(database_is_replicated() ? "the database is already replicated" : "some schemas of the database are already replicated"),
+				 errmsg(database_is_replicated() ? "the database is already replicated" :
+						"some schemas of the database are already replicated"),
 				 errhint("Call quorum.unreplicate_schema() for any replicated schemas, drop their copies "
 						 "on the other nodes, and call this function again.")));
 	record.is_complete = is_database && database_capture_can_be_complete();
@@ -417,7 +444,9 @@ begin_replication(char *name, bool may_discard)
 	record.script = psprintf("%s\n%s", schema_dump(name, log_format_in_force() >= LOG_FORMAT_EXACT_COPY),
 							 column_order_statements(name));
 	record.ordinary_roles = list_ordinary_roles();
-	schema_do_own_work(run_query, psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)", quote_literal_cstr(name)));
+	schema_do_own_work(run_query,
+					   psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)",
+								quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
 	schema_do_own_work(set_complete, &record);
 	schema_check_objects(schema_objects(schema));
@@ -444,7 +473,7 @@ quorum_replicate_database(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* ---- and back ---- */
+/* ---- ending replication ---- */
 
 static void
 forget_table(void *argument)
@@ -477,7 +506,9 @@ end_replication(char *name, Oid schema)
 	}
 	put_schema(&record);
 	schema_do_own_work(set_complete, &record);
-	schema_do_own_work(run_query, psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
+	schema_do_own_work(run_query,
+					   psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s",
+								quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
 	subscriptions_require_replicated_tables();
 }

@@ -1,12 +1,14 @@
 /*
  * table_needs.c
- *	  Lists and locks what a table's definition names.  See the header.
+ *	  Lists and locks the objects that a table's definition depends on.  See table_needs.h.
  *
- * The server itself locks nothing of it: CREATE TABLE and DROP TYPE at the same moment leave a table without its type.
+ * PostgreSQL does not lock them: a concurrent CREATE TABLE and DROP TYPE can leave a table without
+ * its type.
  *
- * Must never lock a replicated table, for which the apply worker could have to wait.  It has no need to: such a table is changed by the log alone.
+ * Must never lock a replicated table, because the apply worker might have to wait for it.  That is
+ * not needed either, since only the log changes such a table.
  *
- * Locks: on types SHARE, which new labels of an enum wait for; on relations and all else ACCESS SHARE.
+ * Locks: SHARE on types, which blocks new enum labels; ACCESS SHARE on all other objects.
  */
 #include "postgres.h"
 
@@ -19,26 +21,33 @@
 #include "base/util/internal_query.h"
 
 /*
- * part: the table, and what was made for it.  need: what these refer to, and what that is made of in turn, as an array type is of its elements and a composite type of its
- * columns.  On most of what came with the server nothing depends by name: it stays anyhow.
+ * "part" is the table and the objects that were created for it.  "need" is what those refer to,
+ * recursively: an array type needs its element type, and a composite type its columns' types.  Most
+ * built-in objects have no pg_depend entries, but they cannot be dropped anyway.
  */
 static const char needs_query[] =
 	"WITH RECURSIVE part(class, id) AS ("
 	"SELECT 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid, $1 "
-	"UNION SELECT d.classid, d.objid FROM part JOIN pg_catalog.pg_depend AS d ON d.refclassid = class AND d.refobjid = id WHERE d.deptype IN ('a', 'i')"
+	"UNION SELECT d.classid, d.objid FROM part JOIN pg_catalog.pg_depend AS d "
+	"ON d.refclassid = class AND d.refobjid = id WHERE d.deptype IN ('a', 'i')"
 	"), need(class, id) AS ("
 	"SELECT d.refclassid, d.refobjid FROM part JOIN pg_catalog.pg_depend AS d ON d.classid = class AND d.objid = id "
 	"UNION SELECT other.class, other.id FROM need, LATERAL ("
 	"SELECT d.refclassid, d.refobjid FROM pg_catalog.pg_depend AS d WHERE d.classid = need.class AND d.objid = need.id "
-	"UNION ALL SELECT d.classid, d.objid FROM pg_catalog.pg_depend AS d WHERE d.refclassid = need.class AND d.refobjid = need.id AND d.deptype = 'i'"
+	"UNION ALL SELECT d.classid, d.objid FROM pg_catalog.pg_depend AS d "
+	"WHERE d.refclassid = need.class AND d.refobjid = need.id AND d.deptype = 'i'"
 	") AS other(class, id) "
-	"WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = need.id AND need.class = 'pg_catalog.pg_class'::pg_catalog.regclass)"
+	"WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = need.id "
+	"AND need.class = 'pg_catalog.pg_class'::pg_catalog.regclass)"
 	"), role(class, id) AS ("
 	"SELECT d.refclassid, d.refobjid FROM part JOIN pg_catalog.pg_shdepend AS d ON d.classid = class AND d.objid = id "
-	"JOIN pg_catalog.pg_database AS b ON b.oid = d.dbid AND b.datname = pg_catalog.current_database() WHERE d.deptype = 'r'"
+	"JOIN pg_catalog.pg_database AS b ON b.oid = d.dbid "
+	"AND b.datname = pg_catalog.current_database() WHERE d.deptype = 'r'"
 	") "
-	"SELECT pg_catalog.string_agg(pg_catalog.format('%s %s', class, id), ' ' ORDER BY class, id) FROM (SELECT * FROM need UNION SELECT * FROM role EXCEPT SELECT * FROM part) AS held "
-	"WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = id AND class = 'pg_catalog.pg_class'::pg_catalog.regclass)";
+	"SELECT pg_catalog.string_agg(pg_catalog.format('%s %s', class, id), ' ' ORDER BY class, id) "
+	"FROM (SELECT * FROM need UNION SELECT * FROM role EXCEPT SELECT * FROM part) AS held "
+	"WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relation = id "
+	"AND class = 'pg_catalog.pg_class'::pg_catalog.regclass)";
 
 char *
 table_needs(Oid relid)

@@ -1,6 +1,6 @@
 /*
  * at_once.c
- *	  Changes of the services' tables in an entry of the log of their own; see the header.
+ *	  Changes the services' tables in a separate log entry.  See at_once.h.
  */
 #include "postgres.h"
 
@@ -30,7 +30,7 @@
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
-#define MOST_ATTEMPTS 200
+#define MAX_ATTEMPTS 200
 #define LONGEST_PAUSE_MS 20
 
 static void
@@ -43,9 +43,12 @@ catch_up(void)
 		gate_report_no_writes();
 }
 
-/* The more often it was late, the longer, and by lot: so that those who are after the same row don't meet each time. */
+/*
+ * Randomized backoff that grows with each attempt, so that contenders for a row do not collide
+ * again.
+ */
 static void
-pause_a_moment(int attempts)
+back_off(int attempts)
 {
 	long		longest_ms = Min(attempts, LONGEST_PAUSE_MS);
 	long		pause_ms = (long) pg_prng_uint64_range(&pg_global_prng_state, 0, (uint64) longest_ms);
@@ -62,11 +65,11 @@ at_once_begin(AtOnce *entry, ServiceTable table)
 
 	writer_check();
 	if (entry->attempts++ > 0)
-		pause_a_moment(entry->attempts - 1);
-	if (entry->attempts > MOST_ATTEMPTS)
+		back_off(entry->attempts - 1);
+	if (entry->attempts > MAX_ATTEMPTS)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("others have changed the same name %d times in a row", MOST_ATTEMPTS),
+				 errmsg("others have changed the same name %d times in a row", MAX_ATTEMPTS),
 				 errhint("Retry.")));
 	catch_up();
 	entry->relation = table_open(service_table_relid(table), RowExclusiveLock);
@@ -75,7 +78,9 @@ at_once_begin(AtOnce *entry, ServiceTable table)
 		elog(ERROR, "table \"%s\" is not replicated", RelationGetRelationName(entry->relation));
 	entry->table_id = replicated->table_id;
 	entry->primary_key = primary_key_index(entry->relation);
-	entry->base = turn_applied_index(); /* first: what is applied is visible */
+
+	/* Read the index before taking the snapshot, so that every entry up to it is visible. */
+	entry->base = turn_applied_index();
 	entry->snapshot = RegisterSnapshot(GetLatestSnapshot());
 	entry->snapshot->curcid = FirstCommandId;	/* without this transaction's own changes */
 	entry->key_count = entry->change_count = 0;
@@ -116,8 +121,9 @@ at_once_is_own_change(HeapTuple row)
 
 	if ((mask & HEAP_XMAX_INVALID) != 0)
 		return false;
-	if (HEAP_XMAX_IS_LOCKED_ONLY(mask)) /* quorum.send() does, if the message is there already */
-		return (mask & HEAP_XMAX_IS_MULTI) == 0 && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmax(row->t_data));
+	if (HEAP_XMAX_IS_LOCKED_ONLY(mask)) /* by quorum.send(), if the message already exists */
+		return (mask & HEAP_XMAX_IS_MULTI) == 0 &&
+			TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmax(row->t_data));
 	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(row->t_data));
 }
 
@@ -163,7 +169,7 @@ at_once_insert(AtOnce *entry, const Datum *values, const bool *nulls)
 	ExecDropSingleTupleTableSlot(slot);
 }
 
-/* The primary key stays. */
+/* The primary key must not change. */
 void
 at_once_update(AtOnce *entry, const Datum *values, const bool *nulls, CertifierMode mode)
 {
@@ -178,9 +184,12 @@ at_once_update(AtOnce *entry, const Datum *values, const bool *nulls, CertifierM
 	ExecDropSingleTupleTableSlot(slot);
 }
 
-/* ---- the end ---- */
+/* ---- committing ---- */
 
-/* The table's key is for who writes more of its rows than can be listed, or all of it. */
+/*
+ * Returns true if the entry was certified.  The table's key makes it conflict with transactions
+ * that write the whole table, or too many of its rows to list them.
+ */
 static bool
 propose(AtOnce *entry)
 {
@@ -190,7 +199,8 @@ propose(AtOnce *entry)
 	appendBinaryStringInfo(&entry->keys, entry->changes.data, entry->changes.len);
 	writeset_finish(&entry->keys, entry->base, 0, 0, entry->key_count + 1, entry->change_count);
 	(void) gate_propose_at_once(entry->keys.data, entry->keys.len, &verdict);
-	if (verdict.reason != CERTIFIER_APPLY && verdict.reason != CERTIFIER_CONFLICT && verdict.reason != CERTIFIER_TOO_OLD)
+	if (verdict.reason != CERTIFIER_APPLY && verdict.reason != CERTIFIER_CONFLICT &&
+		verdict.reason != CERTIFIER_TOO_OLD)
 		elog(ERROR, "the log has rejected an entry for reason %d", (int) verdict.reason);
 	return verdict.reason == CERTIFIER_APPLY;
 }
@@ -200,6 +210,7 @@ at_once_commit(AtOnce *entry)
 {
 	bool		is_committed;
 
+	Assert(entry->snapshot != NULL);
 	UnregisterSnapshot(entry->snapshot);
 	entry->snapshot = NULL;
 	table_close(entry->relation, RowExclusiveLock); /* the apply worker needs it */

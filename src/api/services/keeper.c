@@ -1,8 +1,9 @@
 /*
  * keeper.c
- *	  The process that looks after the coordination services of one node; see the header.
+ *	  The services worker, which maintains the coordination services of one node.  See keeper.h.
  *
- * Processes: client backends (ask for it), the keeper itself, which writes as a client does.
+ * Runs in client backends, which start the worker, and in the worker, which writes as a client
+ * does.
  *
  * Locks: those of its transactions.
  */
@@ -48,32 +49,41 @@
 #include "transaction/sessions/may_write.h"
 
 #define READY_PATIENCE_MS 30000
-#define FORMAT_PATIENCE_MS 5000	/* a new cluster raises it within a second */
+#define FORMAT_PATIENCE_MS 5000	/* a new cluster raises its log format within a second */
 #define START_PATIENCE_MS 3000
-#define SHOW_PATIENCE_MS 5000
+#define MEMBER_TIMEOUT_MS 5000
 #define POLL_MS 20
 #define RETRY_MS 250
 #define RENEWAL_MS 1000
-#define FRESH_MS 2500			/* so old a renewal lets a session take a lock: the next one comes before KEEPER_LIFE_MS */
-#define LONGEST_STEP_MS 1500	/* of its work while sessions' locks are to be kept */
-#define LOST_MS 3000			/* without a renewal; one more step ends before KEEPER_LIFE_MS */
+
+/* A session may take a lock if the last renewal is this recent, since the next will be in time. */
+#define FRESH_MS 2500
+
+/* Time limit for each step of the worker, so that session locks are renewed in time. */
+#define LONGEST_STEP_MS 1500
+
+/* Give session locks up after this long without a renewal; one more step fits in KEEPER_LIFE_MS. */
+#define LOST_MS 3000
+
 #define AGAIN_MS 100
 #define SWEEP_MS 60000
 #define IDLE_LIFE_MS (10 * 60 * 1000)
-#define ENDED_LOOKS 10			/* a session that ends is seen for some milliseconds after it has said so */
-#define ENDED_LOOK_MS 40
+
+/* An exiting session stays visible for some milliseconds after its signal, so check repeatedly. */
+#define EXIT_CHECKS 10
+#define EXIT_CHECK_MS 40
 
 typedef struct Keeper
 {
-	slock_t		mutex;			/* for the latch */
-	Latch	   *latch;			/* NULL: it does not run */
-	pg_atomic_uint64 started_at_ms;	/* when it was asked for; monotonic clock */
-	pg_atomic_uint64 used_at_ms;	/* the services were used */
-	pg_atomic_uint32 is_preparing;	/* 1: the tables are being replicated, or are on their way to the others */
-	pg_atomic_uint32 sessions_wanted;	/* 1: a session is about to take a lock for its life */
-	pg_atomic_uint64 renewed_at_ms; /* when the keeper began to say so in the log, the last time that it was agreed on; 0: never */
-	pg_atomic_uint32 sessions_ended;	/* counts them */
-	char		error[256];		/* why the tables are not replicated; by the keeper, read without a lock */
+	slock_t		mutex;			/* protects latch */
+	Latch	   *latch;			/* NULL if the worker is not running */
+	pg_atomic_uint64 started_at_ms;	/* when its start was requested; monotonic clock */
+	pg_atomic_uint64 used_at_ms;	/* last use of the services */
+	pg_atomic_uint32 is_preparing;	/* 1 until the tables have reached the other nodes */
+	pg_atomic_uint32 sessions_wanted;	/* 1 if a session is about to take a session lock */
+	pg_atomic_uint64 renewed_at_ms; /* start of the last committed renewal; 0 if none */
+	pg_atomic_uint32 sessions_ended;	/* number of watched sessions that have exited */
+	char		error[256];		/* the worker's last error; read without a lock */
 } Keeper;
 
 static Keeper *shared = NULL;
@@ -131,7 +141,7 @@ runs(void)
 	return *(Latch *volatile *) &shared->latch != NULL;
 }
 
-/* One that was asked for a moment ago may be on its way. */
+/* A worker that was requested a moment ago may still be starting. */
 bool
 keeper_start(void)
 {
@@ -141,7 +151,9 @@ keeper_start(void)
 	if (runs() || (asked_at != 0 && now_ms() - asked_at < START_PATIENCE_MS) ||
 		!pg_atomic_compare_exchange_u64(&shared->started_at_ms, &asked_at, now_ms()))
 		return true;
-	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);	/* it is not started again once it has ended by itself */
+
+	/* The postmaster does not restart the worker after a normal exit. */
+	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 		return true;
 	pg_atomic_write_u64(&shared->started_at_ms, 0);
@@ -154,7 +166,7 @@ is_recent_use(uint64 used_at_ms)
 	return used_at_ms != 0 && now_ms() - used_at_ms < IDLE_LIFE_MS;
 }
 
-/* A worker that has run only for listeners has more to do from now on. */
+/* Wakes a worker that has run only for listeners so far, since it now has more to do. */
 static void
 note_use(void)
 {
@@ -181,7 +193,8 @@ check_log_format(int64 began_us)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("locks, queues and settings need log format %d; the cluster's is %d", LOG_FORMAT_PIECES, log_format_in_force()),
+			 errmsg("locks, queues and settings need log format %d; the cluster's is %d",
+					LOG_FORMAT_PIECES, log_format_in_force()),
 			 errhint("Upgrade all members, and remove any that are permanently lost. The log format is "
 					 "then raised automatically.")));
 }
@@ -206,7 +219,8 @@ wait_until_ready(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the tables of locks, queues and settings are not replicated yet"),
-					 shared->error[0] != '\0' ? errdetail_internal("%s", shared->error) : errdetail("The tables are created on first use, which is still in progress."),
+					 shared->error[0] != '\0' ? errdetail_internal("%s", shared->error) :
+					 errdetail("The tables are created on first use, which is still in progress."),
 					 errhint("Retry.")));
 		wait_a_moment(POLL_MS, WAIT_KEEPER_MAIN);
 		AcceptInvalidationMessages();
@@ -221,7 +235,10 @@ services_note_use(void)
 		(void) keeper_start();
 }
 
-/* Once the tables are there the keeper is missed by nobody for a while, so it does not matter if there is no room for it. */
+/*
+ * Once the tables exist, the worker is not needed immediately, so the lack of a free worker slot is
+ * not an error.
+ */
 void
 services_require_ready(void)
 {
@@ -231,13 +248,13 @@ services_require_ready(void)
 }
 
 static void
-tell_end(int code, Datum argument)
+report_session_exit(int code, Datum argument)
 {
 	pg_atomic_fetch_add_u32(&shared->sessions_ended, 1);
 	(void) keeper_wake();
 }
 
-/* The keeper may have found no locks just before, and stopped to keep any. */
+/* The worker may have just found no session locks and stopped renewing them. */
 void
 keeper_note_lock(void)
 {
@@ -251,7 +268,7 @@ keeper_watch_session(void)
 	int64		began_us = monotonic_us();
 
 	if (!session_is_watched)
-		on_shmem_exit(tell_end, (Datum) 0);
+		on_shmem_exit(report_session_exit, (Datum) 0);
 	session_is_watched = true;
 	while (ms_since_renewal() >= FRESH_MS)
 	{
@@ -267,19 +284,23 @@ keeper_watch_session(void)
 	}
 }
 
-/* ---- the keeper ---- */
+/* ---- the worker ---- */
 
 static bool try_to(void (*action) (void), int longest_ms);
 
-static int	kept_sessions = 0;		/* locks of them, by the last look */
-static bool look_failed = false;
-static int	swept = 0;				/* rows, by the last sweep */
+static int	kept_sessions = 0;		/* session locks found by the last check */
+static bool check_failed = false;
+static int	swept = 0;				/* rows deleted by the last sweep */
 
-/* Who waits is told; the server log says it once.  That another node was quicker is no error. */
+/*
+ * Saves the message for waiting backends, and logs it once.  Losing a conflict to another node is
+ * not logged.
+ */
 static void
 note_error(const ErrorData *error)
 {
-	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK && strncmp(shared->error, error->message, sizeof(shared->error) - 1) != 0)
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK &&
+		strncmp(shared->error, error->message, sizeof(shared->error) - 1) != 0)
 		ereport(LOG,
 				(errcode(error->sqlerrcode),
 				 errmsg("locks, queues and settings: %s", error->message),
@@ -288,7 +309,7 @@ note_error(const ErrorData *error)
 	strlcpy(shared->error, error->message, sizeof(shared->error));
 }
 
-/* The first column of the first row, an integer; 0: none. */
+/* Returns the first column of the first row as an integer, or 0 if there is no row. */
 static int
 run(const char *sql, int parameter_count, Oid *types, Datum *values)
 {
@@ -298,7 +319,10 @@ run(const char *sql, int parameter_count, Oid *types, Datum *values)
 	return (int) sql_number(&result, 0, 0);
 }
 
-/* All in one transaction, so that whoever finds one table finds all.  Another node's keeper may be at the same: then its tables come by the log. */
+/*
+ * Replicates all the tables in one transaction, so that they appear together.  If another node's
+ * worker does the same first, its tables arrive through the log.
+ */
 static void
 replicate_tables(void)
 {
@@ -314,11 +338,11 @@ replicate_tables(void)
 }
 
 /*
- * Whoever reads on a node that does not know yet that they are replicated would not wait for what was acknowledged.  So the first use ends when the members that can
- * be reached know.
+ * A read on a node that does not yet know that the tables are replicated would not wait for
+ * acknowledged commits.  So the first use completes only when all reachable members know.
  */
 static void
-show_others(void)
+wait_for_members(void)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const char *parameters[1] = {psprintf(UINT64_FORMAT, position_last_committed())};
@@ -329,12 +353,13 @@ show_others(void)
 	{
 		const MemberState *member = &status->members[i];
 		char	   *why_not;
-		PeerConnection *peer = member->node_id != QuorumShmem->identity.node_id && member->reachable && !member->is_witness ?
+		PeerConnection *peer = member->node_id != QuorumShmem->identity.node_id &&
+			member->reachable && !member->is_witness ?
 			peer_connect(member->conninfo, NULL, member->node_name, &why_not) : NULL;
 
 		if (peer == NULL)
 			continue;
-		peer_set_query_timeout(peer, SHOW_PATIENCE_MS);
+		peer_set_query_timeout(peer, MEMBER_TIMEOUT_MS);
 		(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, parameters);
 		peer_close(peer);
 	}
@@ -347,12 +372,12 @@ prepare(void)
 	bool		is_done = try_to(replicate_tables, 0) && log_format_in_force() >= LOG_FORMAT_PIECES;
 
 	if (is_done && pg_atomic_read_u32(&shared->is_preparing) != 0)
-		(void) try_to(show_others, 0);
+		(void) try_to(wait_for_members, 0);
 	pg_atomic_write_u32(&shared->is_preparing, 0);
 	return is_done;
 }
 
-/* Frees the locks of sessions that have ended, and says now and then that the others' are kept. */
+/* Releases the locks of sessions that have exited, and periodically renews the other session locks. */
 static void
 keep_sessions(void)
 {
@@ -385,11 +410,13 @@ end_sessions(void)
 	int			ended;
 
 	worker_begin_transaction();
-	ended = run("SELECT count(pg_terminate_backend(l.pid))::int FROM quorum.lease AS l JOIN pg_stat_activity AS a ON a.pid = l.pid AND a.backend_start = l.session_start "
-				"WHERE l.node_id = $1 AND l.ttl_ms IS NULL AND l.server_start = pg_postmaster_start_time()", 1, types, values);
+	ended = run("SELECT count(pg_terminate_backend(l.pid))::int FROM quorum.lease AS l "
+				"JOIN pg_stat_activity AS a ON a.pid = l.pid AND a.backend_start = l.session_start "
+				"WHERE l.node_id = $1 AND l.ttl_ms IS NULL "
+				"AND l.server_start = pg_postmaster_start_time()", 1, types, values);
 	worker_commit_transaction();
 	kept_sessions = 0;
-	look_failed = false;
+	check_failed = false;
 	if (ended == 0)
 		return;
 	ereport(LOG,
@@ -397,7 +424,10 @@ end_sessions(void)
 			 errdetail("The locks could not be renewed without a quorum, and will soon expire on the other nodes.")));
 }
 
-/* The clock notes where the log is: so it knows later how old tokens are, though nobody else asks it about them. */
+/*
+ * Deletes expired rows.  Also records the log position in the lease clock, so that it can report
+ * the age of tokens later even if nothing else consults it.
+ */
 static void
 sweep(void)
 {
@@ -407,7 +437,7 @@ sweep(void)
 	worker_commit_transaction();
 }
 
-/* Returns whether it succeeded.  longest_ms: then it is cancelled; 0: never. */
+/* Returns whether the action succeeded.  It is canceled after longest_ms, unless that is 0. */
 static bool
 try_to(void (*action) (void), int longest_ms)
 {
@@ -434,9 +464,9 @@ at_exit(int code, Datum argument)
 	pg_atomic_write_u64(&shared->started_at_ms, 0);
 }
 
-/* What there is to do now; returns for how long nothing is. */
+/* Does the work that is due, and returns how many milliseconds the worker may sleep. */
 static long
-one_turn(bool *is_ready, int *ended_looks, int64 *swept_us)
+do_due_work(bool *is_ready, int *exit_checks, int64 *swept_us)
 {
 	static uint32 seen_ended = 0;
 	uint32		ended = pg_atomic_read_u32(&shared->sessions_ended);
@@ -447,31 +477,31 @@ one_turn(bool *is_ready, int *ended_looks, int64 *swept_us)
 		*is_ready = prepare();
 		if (!*is_ready)
 			return RETRY_MS;
-		kept_sessions = 1;		/* an earlier life of the server may have left some */
+		kept_sessions = 1;		/* locks may remain from before a server restart */
 	}
 	if (ended != seen_ended)
-		*ended_looks = ENDED_LOOKS;
+		*exit_checks = EXIT_CHECKS;
 	seen_ended = ended;
-	if (kept_sessions > 0 || is_wanted || look_failed)
+	if (kept_sessions > 0 || is_wanted || check_failed)
 	{
-		look_failed = !try_to(keep_sessions, LONGEST_STEP_MS);
-		if (look_failed && ms_since_renewal() < LOST_MS)
+		check_failed = !try_to(keep_sessions, LONGEST_STEP_MS);
+		if (check_failed && ms_since_renewal() < LOST_MS)
 			return AGAIN_MS;
-		if (look_failed)
+		if (check_failed)
 			(void) try_to(end_sessions, LONGEST_STEP_MS);
 	}
 	if (ms_since(*swept_us) >= SWEEP_MS)
 	{
 		if (try_to(sweep, LONGEST_STEP_MS) && swept > 0)
-			return 0;			/* there is more, but locks of sessions come first */
+			return 0;			/* more to sweep, but renew session locks first */
 		*swept_us = monotonic_us();
 	}
-	if (*ended_looks > 0)
+	if (*exit_checks > 0)
 	{
-		(*ended_looks)--;
-		return ENDED_LOOK_MS;
+		(*exit_checks)--;
+		return EXIT_CHECK_MS;
 	}
-	return kept_sessions > 0 || look_failed ? RENEWAL_MS / 2 : SWEEP_MS / 2;
+	return kept_sessions > 0 || check_failed ? RENEWAL_MS / 2 : SWEEP_MS / 2;
 }
 
 static bool
@@ -480,7 +510,7 @@ services_are_in_use(void)
 	return kept_sessions > 0 || is_recent_use(pg_atomic_read_u64(&shared->used_at_ms));
 }
 
-/* Returns for how long there is nothing to report. */
+/* Returns the number of milliseconds until there may be something to report. */
 static long
 report_expired_locks(void)
 {
@@ -500,21 +530,23 @@ quorum_keeper_main(Datum argument)
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum keeper", ALLOCSET_DEFAULT_SIZES);
 	uint64		generation = pg_atomic_read_u64(&QuorumShmem->identity_generation);
 	bool		is_ready = false;
-	int			ended_looks = 0;
+	int			exit_checks = 0;
 	int64		swept_us = 0;
 
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 	if (runs())
-		proc_exit(0);			/* another one was asked for while this one was to be started again */
+		proc_exit(0);			/* another worker started while this one awaited its restart */
 	worker_connect();
-	SetConfigOption("quorum.commit_timeout", "2s", PGC_USERSET, PGC_S_OVERRIDE);	/* sessions whose locks can't be kept must hear of it in time */
-	flow_control_exempt_process();	/* or they would lose their locks to a slow replica */
+
+	/* Sessions must be terminated in time if their locks cannot be renewed. */
+	SetConfigOption("quorum.commit_timeout", "2s", PGC_USERSET, PGC_S_OVERRIDE);
+	flow_control_exempt_process();	/* a slow follower must not delay the renewals */
 	before_shmem_exit(at_exit, (Datum) 0);
 	publish(MyLatch);
 
-	/* Until nobody has used the services for a while, or the node has left its cluster. */
+	/* Run until the services have been idle for a while, or the node has left its cluster. */
 	while (pg_atomic_read_u64(&QuorumShmem->identity_generation) == generation &&
 		   (services_are_in_use() || expiry_has_listeners()))
 	{
@@ -531,11 +563,12 @@ quorum_keeper_main(Datum argument)
 			ProcessConfigFile(PGC_SIGHUP);
 		}
 		if (services_are_in_use())
-			pause_ms = one_turn(&is_ready, &ended_looks, &swept_us);
+			pause_ms = do_due_work(&is_ready, &exit_checks, &swept_us);
 		expiry_ms = report_expired_locks();
 		pause_ms = worker_report_statistics(Min(pause_ms, expiry_ms));
 		pgstat_report_activity(STATE_IDLE, NULL);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms, quorum_wait(WAIT_KEEPER_MAIN));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms,
+						 quorum_wait(WAIT_KEEPER_MAIN));
 	}
 
 	/* A listener that saw this worker running will not ask again.  Exit code 1 restarts it. */

@@ -1,15 +1,18 @@
 /*
  * locks.c
- *	  Locks with a name that all nodes see: quorum.try_lock(), lock(), renew() and require_lock().
+ *	  Cluster-wide named locks: quorum.try_lock(), lock(), renew() and require_lock().
  *
- * A lock is a row of quorum.lease.  Its *token* is a place in the log: greater than all that the name had before, so whoever is told a token by a client knows which of two
- * holders is the later one.  Who takes a lock changes its key for certification, so transactions that rest on the last token are rejected; who renews it does not.
+ * A lock is a row of quorum.lease.  Its fencing token is a log index greater than all earlier
+ * tokens of that name, so a system that receives tokens from clients can tell which of two holders
+ * is the later one.  Acquiring a lock counts as a key update in certification, so transactions that
+ * rely on the previous token are rejected.  Renewing it does not.
  *
- * A lock that has run out is nobody's, and stays with its last holder until somebody takes it.
+ * An expired lock is free, but its last holder can still use it until it is acquired again.
  *
  * Process: client backends.
  *
- * Locks: see at_once.h.  Sessions of a node that wait for the same name stand in a line, by a heavyweight lock, and only the first of them looks.
+ * Locks: see at_once.h.  Sessions of one node that wait for the same name queue on a heavyweight
+ * lock, and only the first of them polls.
  */
 #include "postgres.h"
 
@@ -48,15 +51,15 @@ PG_FUNCTION_INFO_V1(quorum_lock);
 PG_FUNCTION_INFO_V1(quorum_renew);
 PG_FUNCTION_INFO_V1(quorum_require_lock);
 
-#define MOST_DATA_BYTES (64 * 1024)
+#define MAX_DATA_BYTES (64 * 1024)
 #define NOT_TAKEN 0
-#define SESSION 0				/* as a ttl: as long as this session lives */
-#define LINE_CLASS 0x5155		/* in the tag of the lock for which waiters stand in a line; the server's own functions use 1 and 2 */
-#define LONGEST_LOOK_MS 1000
+#define SESSION 0				/* as a ttl: until this session ends */
+#define WAIT_QUEUE_CLASS 0x5155		/* in the wait queue's lock tag; PostgreSQL uses 1 and 2 */
+#define MAX_POLL_MS 1000
 
 typedef struct Lease
 {
-	HeapTuple	row;			/* NULL: there is none */
+	HeapTuple	row;			/* NULL if there is no row */
 	Datum		values[LEASE_COLUMNS];
 	bool		nulls[LEASE_COLUMNS];
 } Lease;
@@ -85,7 +88,10 @@ holds(const Lease *lease, int64 token)
 	return lease->row != NULL && DatumGetInt64(VALUE(lease, LEASE_TOKEN)) == token;
 }
 
-/* For how long the node that keeps a session's lock has said nothing; it may have been started anew since. */
+/*
+ * Returns the time since the holder's node last renewed its session locks.  Renewals made after a
+ * restart of that node do not count.
+ */
 static int64
 keeper_age_ms(const Lease *lease)
 {
@@ -99,7 +105,8 @@ keeper_age_ms(const Lease *lease)
 	{
 		slot_getallattrs(row);
 		if (row->tts_values[KEEPER_NODE_ID - 1] == VALUE(lease, LEASE_NODE_ID) &&
-			DatumGetTimestampTz(row->tts_values[KEEPER_SERVER_START - 1]) == DatumGetTimestampTz(VALUE(lease, LEASE_SERVER_START)))
+			DatumGetTimestampTz(row->tts_values[KEEPER_SERVER_START - 1]) ==
+			DatumGetTimestampTz(VALUE(lease, LEASE_SERVER_START)))
 			age_ms = lease_clock_age_ms((uint64) DatumGetInt64(row->tts_values[KEEPER_RENEWED - 1]));
 	}
 	ExecDropSingleTupleTableSlot(row);
@@ -109,7 +116,7 @@ keeper_age_ms(const Lease *lease)
 	return age_ms;
 }
 
-/* In ms; 0 or less: it has run out. */
+/* Returns the remaining time in milliseconds; 0 or less if the lock has expired. */
 static int64
 left_ms(const Lease *lease)
 {
@@ -117,7 +124,8 @@ left_ms(const Lease *lease)
 		return 0;
 	if (IS_NULL(lease, LEASE_TTL_MS))
 		return KEEPER_LIFE_MS - keeper_age_ms(lease);
-	return DatumGetInt64(VALUE(lease, LEASE_TTL_MS)) - lease_clock_age_ms((uint64) DatumGetInt64(VALUE(lease, LEASE_RENEWED)));
+	return DatumGetInt64(VALUE(lease, LEASE_TTL_MS)) -
+		lease_clock_age_ms((uint64) DatumGetInt64(VALUE(lease, LEASE_RENEWED)));
 }
 
 int64
@@ -157,7 +165,7 @@ is_of_this_session(const Lease *lease)
 		DatumGetTimestampTz(VALUE(lease, LEASE_SESSION_START)) == MyStartTimestamp;
 }
 
-/* ---- taking ---- */
+/* ---- acquiring ---- */
 
 typedef struct Request
 {
@@ -176,14 +184,14 @@ read_request(FunctionCallInfo fcinfo, Request *request)
 	request->ttl_ms = PG_ARGISNULL(1) ? SESSION : service_interval_ms(PG_GETARG_DATUM(1), "ttl");
 	request->has_data = !PG_ARGISNULL(2);
 	request->data = request->has_data ? PointerGetDatum(PG_GETARG_JSONB_P(2)) : (Datum) 0;
-	if (request->has_data && VARSIZE_ANY(DatumGetPointer(request->data)) > MOST_DATA_BYTES)
+	if (request->has_data && VARSIZE_ANY(DatumGetPointer(request->data)) > MAX_DATA_BYTES)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("lock data must not exceed %d kB", MOST_DATA_BYTES / 1024)));
+				 errmsg("lock data must not exceed %d kB", MAX_DATA_BYTES / 1024)));
 	service_use_name(request->name, "lock");
 }
 
-/* The token, or NOT_TAKEN; then *wait_ms says when it runs out unless it is renewed. */
+/* Returns the token, or NOT_TAKEN.  In that case *wait_ms is the time until the lock expires. */
 static int64
 take(const Request *request, int64 *wait_ms)
 {
@@ -193,19 +201,28 @@ take(const Request *request, int64 *wait_ms)
 
 	do
 	{
+		/*
+		 * Check the renewal on every attempt.  After a long wait, the session could otherwise get a
+		 * lock that other nodes consider expired.
+		 */
 		if (request->ttl_ms == SESSION)
-			keeper_watch_session(); /* each time: who has waited long would have a lock that other nodes take to be free */
+			keeper_watch_session();
 		at_once_begin(&entry, SERVICE_LEASE);
 		find_lease(&entry, request->name, &lease);
 		token = at_once_place(&entry);
 		*wait_ms = left_ms(&lease);
+
+		/*
+		 * A session that already holds the lock gets its token again, because its first call may
+		 * have ended with an unknown outcome.
+		 */
 		if (*wait_ms > 0 && request->ttl_ms == SESSION && is_of_this_session(&lease))
-			token = DatumGetInt64(VALUE(&lease, LEASE_TOKEN));	/* it may never have been told: the outcome of its first call was unknown */
+			token = DatumGetInt64(VALUE(&lease, LEASE_TOKEN));
 		else if (*wait_ms > 0)
 			token = NOT_TAKEN;
 		else
 		{
-			/* a dump from another cluster may have brought a higher one */
+			/* A dump from another cluster may have brought a higher token. */
 			if (lease.row != NULL)
 				token = Max(token, DatumGetInt64(VALUE(&lease, LEASE_TOKEN)) + 1);
 			set_value(&lease, LEASE_NAME, CStringGetTextDatum(request->name), false);
@@ -261,7 +278,7 @@ report_not_free(const Wait *wait)
 			 errmsg("lock \"%s\" was not free within %lld ms", wait->name, (long long) wait->longest_ms)));
 }
 
-/* The server's own message speaks of a lock timeout, which nobody has set. */
+/* Replaces PostgreSQL's message about lock_timeout, which the user has not set. */
 static void
 explain_timeout(void *argument)
 {
@@ -271,26 +288,32 @@ explain_timeout(void *argument)
 		errmsg("lock \"%s\" was not free within %lld ms", wait->name, (long long) wait->longest_ms);
 }
 
-/* In the order of arrival.  The line is left at the end of the transaction at the latest. */
+/*
+ * Waits in order of arrival.  The queue lock is released at the end of the transaction at the
+ * latest.
+ */
 static void
-stand_in_line(const Wait *wait, LOCKTAG *line)
+join_wait_queue(const Wait *wait, LOCKTAG *line)
 {
 	uint64		hash = hash_bytes_extended((const unsigned char *) wait->name, (int) strlen(wait->name), 0);
-	ErrorContextCallback callback = {.previous = error_context_stack, .callback = explain_timeout, .arg = (void *) wait};
+	ErrorContextCallback callback = {.previous = error_context_stack, .callback = explain_timeout,
+									 .arg = (void *) wait};
 	int			level = NewGUCNestLevel();
 	int64		longest_ms = Max(wait_left_ms(wait), 1);
 
-	SET_LOCKTAG_ADVISORY(*line, MyDatabaseId, (uint32) (hash >> 32), (uint32) hash, LINE_CLASS);
+	SET_LOCKTAG_ADVISORY(*line, MyDatabaseId, (uint32) (hash >> 32), (uint32) hash, WAIT_QUEUE_CLASS);
 	if (LockTimeout > 0)
 		longest_ms = Min(longest_ms, LockTimeout);
-	(void) set_config_option("lock_timeout", psprintf("%lld", (long long) Min(longest_ms, PG_INT32_MAX)), PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("lock_timeout",
+							 psprintf("%lld", (long long) Min(longest_ms, PG_INT32_MAX)),
+							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	error_context_stack = &callback;
 	(void) LockAcquire(line, ExclusiveLock, false, false);
 	error_context_stack = callback.previous;
 	AtEOXact_GUC(true, level);
 }
 
-/* Nobody could give it back before its ttl, and those who come next would wait for that. */
+/* A lock acquired for a disconnected client would block other waiters until its ttl expires. */
 static void
 check_client(const Wait *wait)
 {
@@ -300,11 +323,11 @@ check_client(const Wait *wait)
 				 errmsg("client disconnected while it waited for lock \"%s\"", wait->name)));
 }
 
-/* Until it is free or runs out, as far as this node knows. */
+/* Sleeps until the lock may have been released or has expired, as far as this node knows. */
 static void
-wait_for_change(const Wait *wait, int64 runs_out_ms)
+wait_for_change(const Wait *wait, int64 expires_in_ms)
 {
-	int64		pause_ms = Min(Min(runs_out_ms, wait_left_ms(wait)), LONGEST_LOOK_MS);
+	int64		pause_ms = Min(Min(expires_in_ms, wait_left_ms(wait)), MAX_POLL_MS);
 
 	service_changes_wait((long) Max(pause_ms, 1));
 }
@@ -315,7 +338,7 @@ quorum_lock(PG_FUNCTION_ARGS)
 	Request		request;
 	Wait		wait = {.began_us = monotonic_us()};
 	LOCKTAG		line;
-	int64		runs_out_ms;
+	int64		expires_in_ms;
 	int64		token;
 
 	read_request(fcinfo, &request);
@@ -323,17 +346,17 @@ quorum_lock(PG_FUNCTION_ARGS)
 		service_report_null("wait");
 	wait.name = request.name;
 	wait.longest_ms = service_interval_ms(PG_GETARG_DATUM(3), "wait");
-	stand_in_line(&wait, &line);
+	join_wait_queue(&wait, &line);
 	for (;;)
 	{
 		check_client(&wait);
 		service_changes_prepare_to_wait();
-		token = take(&request, &runs_out_ms);
+		token = take(&request, &expires_in_ms);
 		if (token != NOT_TAKEN)
 			break;
 		if (wait_left_ms(&wait) <= 0)
 			report_not_free(&wait);
-		wait_for_change(&wait, runs_out_ms);
+		wait_for_change(&wait, expires_in_ms);
 	}
 	service_changes_end_wait();
 	(void) LockRelease(&line, ExclusiveLock, false);
@@ -369,7 +392,7 @@ quorum_renew(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* Looks now; what comes until COMMIT is found by certification (transaction/capture/lock_guard.h). */
+/* Checks the token now.  Certification detects a change before COMMIT (see lock_guard.h). */
 Datum
 quorum_require_lock(PG_FUNCTION_ARGS)
 {
@@ -393,6 +416,6 @@ quorum_require_lock(PG_FUNCTION_ARGS)
 	if (!row_keys_primary_hash(entry.relation, entry.table_id, entry.primary_key, &key, &hash))
 		elog(ERROR, "the key of lock \"%s\" has no hash", name);
 	lock_guard_add(name, token, hash, entry.base, entry.table_id, RelationGetRelid(entry.relation), entry.primary_key);
-	(void) at_once_commit(&entry);	/* without a change */
+	(void) at_once_commit(&entry);	/* proposes nothing */
 	PG_RETURN_VOID();
 }

@@ -1,9 +1,12 @@
 /*
  * messages.c
- *	  Queues that all nodes see: quorum.receive() and extend(), which take effect at once.  What goes with the caller's transaction is in the extension's script.
+ *	  Cluster-wide queues: quorum.receive() and extend(), which take effect immediately.  The
+ *	  functions that are part of the caller's transaction are in the extension's script.
  *
- * Which message?  The first that is ready.  Consumers of one node keep out of each other's way by a lock that none waits for.  Those of several nodes would all take the first one, and all
- * but one would lose; so once that has happened a node takes for a while from its own share, a part of the messages by their ids, and from the others' only if that is empty.
+ * A consumer takes the first message that is ready.  Consumers on one node avoid each other with a
+ * conditional lock.  Consumers on different nodes would all pick the first message, and all but one
+ * would lose the conflict.  So after a conflict, a node prefers its own share of the messages (by a
+ * hash of their IDs) for a while, and takes from other shares only if its own is empty.
  *
  * Process: client backends.
  *
@@ -40,12 +43,12 @@
 PG_FUNCTION_INFO_V1(quorum_receive);
 PG_FUNCTION_INFO_V1(quorum_extend);
 
-#define MOST_MESSAGES 100		/* each is locked for a moment, in a table that all sessions share */
-#define MOST_BYTES (190 * 1024)	/* in one entry of the log; the script limits a body to less */
-#define ROW_BYTES 160			/* of a message there, beside its names, which stand there twice, and its body */
-#define MOST_OF_OTHERS 32
+#define MAX_MESSAGES 100		/* each briefly takes a slot in the shared lock table */
+#define MAX_ENTRY_BYTES (190 * 1024)	/* per log entry; the script limits a body to less */
+#define ROW_BYTES 160			/* per message, excluding its body and its names (sent twice) */
+#define MAX_OF_OTHERS 32
 #define CONTENTION_MS 5000
-#define TAKING_CLASS 0x5156		/* in the tag of the lock for a message; see locks.c */
+#define TAKING_CLASS 0x5156		/* in a message's lock tag; see locks.c */
 
 #define VALUE(message, column) ((message)->values[(column) - 1])
 #define IS_NULL(message, column) ((message)->nulls[(column) - 1])
@@ -66,10 +69,10 @@ typedef struct Picking
 	List	   *messages;		/* to be taken */
 	List	   *of_others;		/* from the other nodes' shares */
 	int			share;
-	int			shares;			/* 1: all is ours */
+	int			shares;			/* 1 if this node takes any message */
 } Picking;
 
-static pg_atomic_uint64 *contended_at_ms = NULL;	/* a consumer of this node has lost against another node's */
+static pg_atomic_uint64 *contended_at_ms = NULL;	/* When a consumer on this node last lost a conflict. */
 
 static void
 initialize_shared(void)
@@ -133,11 +136,15 @@ read_message(const Picking *picking, HeapTuple row)
 	return message;
 }
 
-/* In the entry.  A body travels as text, which may be much longer than what is stored, or shorter. */
+/*
+ * Estimates the size in the log entry.  The body is sent as text, which can be much longer or
+ * shorter than its stored form.
+ */
 static Size
 bytes_of(const Message *message)
 {
-	Size		names = VARSIZE_ANY_EXHDR(DatumGetPointer(VALUE(message, MESSAGE_QUEUE))) + VARSIZE_ANY_EXHDR(DatumGetPointer(VALUE(message, MESSAGE_ID)));
+	Size		names = VARSIZE_ANY_EXHDR(DatumGetPointer(VALUE(message, MESSAGE_QUEUE))) +
+		VARSIZE_ANY_EXHDR(DatumGetPointer(VALUE(message, MESSAGE_ID)));
 	Jsonb	   *body = IS_NULL(message, MESSAGE_BODY) ? NULL : DatumGetJsonbP(VALUE(message, MESSAGE_BODY));
 
 	return ROW_BYTES + 2 * names + (body != NULL ? strlen(JsonbToCString(NULL, &body->root, VARSIZE(body))) : 0);
@@ -146,18 +153,18 @@ bytes_of(const Message *message)
 static bool
 is_full(const Picking *picking)
 {
-	return list_length(picking->messages) >= picking->most || picking->bytes >= MOST_BYTES;
+	return list_length(picking->messages) >= picking->most || picking->bytes >= MAX_ENTRY_BYTES;
 }
 
-/* Unless another session of this node is just taking it, or it is too much for one entry. */
+/* Picks the message, unless it does not fit in the entry or another local session is taking it. */
 static void
 pick(Picking *picking, Message *message)
 {
 	Size		bytes = bytes_of(message);
 
-	if (picking->messages != NIL && picking->bytes + bytes > MOST_BYTES)
+	if (picking->messages != NIL && picking->bytes + bytes > MAX_ENTRY_BYTES)
 	{
-		picking->bytes = MOST_BYTES;
+		picking->bytes = MAX_ENTRY_BYTES;
 		return;
 	}
 	if (LockAcquire(&message->lock, ExclusiveLock, false, true) == LOCKACQUIRE_NOT_AVAIL)
@@ -166,22 +173,23 @@ pick(Picking *picking, Message *message)
 	picking->messages = lappend(picking->messages, message);
 }
 
-/* Of a row as it lies there: most that are passed over are never copied. */
+/* Reads the row in place, so that skipped messages are never copied. */
 static bool
 is_due(const Picking *picking, HeapTuple row)
 {
 	bool		is_null;
-	Datum		not_before = column_of_row(row, MESSAGE_NOT_BEFORE, RelationGetDescr(picking->entry->relation), &is_null);
+	Datum		not_before = column_of_row(row, MESSAGE_NOT_BEFORE,
+										   RelationGetDescr(picking->entry->relation), &is_null);
 
 	return is_null || DatumGetTimestampTz(not_before) <= GetCurrentTimestamp();
 }
 
-/* Its consumer has not finished it in time. */
+/* Has the consumer failed to finish the message within its ttl? */
 static bool
 is_overdue(const Picking *picking, HeapTuple row)
 {
 	TupleDesc	descriptor = RelationGetDescr(picking->entry->relation);
-	bool		is_null;		/* never, of one that is taken */
+	bool		is_null;		/* never true for a taken message */
 	uint64		renewed = (uint64) DatumGetInt64(column_of_row(row, MESSAGE_RENEWED, descriptor, &is_null));
 
 	return lease_clock_age_ms(renewed) >= DatumGetInt64(column_of_row(row, MESSAGE_TTL_MS, descriptor, &is_null));
@@ -190,20 +198,24 @@ is_overdue(const Picking *picking, HeapTuple row)
 static bool
 is_of_share(const Picking *picking, const Message *message)
 {
-	return picking->shares == 1 || (int) (hash_of_text(VALUE(message, MESSAGE_ID), 1) % picking->shares) == picking->share;
+	return picking->shares == 1 ||
+		(int) (hash_of_text(VALUE(message, MESSAGE_ID), 1) % picking->shares) == picking->share;
 }
 
 static void
-visit(Picking *picking, const char *index_name, bool (*is_wanted) (const Picking *picking, HeapTuple row), void (*visitor) (Picking *picking, Message *message))
+visit(Picking *picking, const char *index_name,
+	  bool (*is_wanted) (const Picking *picking, HeapTuple row),
+	  void (*visitor) (Picking *picking, Message *message))
 {
-	Relation	index = index_open(get_relname_relid(index_name, RelationGetNamespace(picking->entry->relation)), AccessShareLock);
+	Relation	index = index_open(get_relname_relid(index_name, RelationGetNamespace(picking->entry->relation)),
+								   AccessShareLock);
 	ScanKeyData key;
 	SysScanDesc scan;
 	HeapTuple	row;
 
 	ScanKeyInit(&key, MESSAGE_QUEUE, BTEqualStrategyNumber, F_TEXTEQ, CStringGetTextDatum(picking->queue));
 	scan = systable_beginscan_ordered(picking->entry->relation, index, picking->entry->snapshot, 1, &key);
-	while (!is_full(picking) && list_length(picking->of_others) < MOST_OF_OTHERS &&
+	while (!is_full(picking) && list_length(picking->of_others) < MAX_OF_OTHERS &&
 		   HeapTupleIsValid(row = systable_getnext_ordered(scan, ForwardScanDirection)))
 	{
 		CHECK_FOR_INTERRUPTS();
@@ -223,7 +235,7 @@ visit_ready(Picking *picking, Message *message)
 		picking->of_others = lappend(picking->of_others, message);
 }
 
-/* One by lot: the other nodes' consumers are at the first. */
+/* Starts at a random message, because the other nodes' consumers take the first ones. */
 static void
 pick_of_others(Picking *picking)
 {
@@ -257,7 +269,7 @@ set_value(Message *message, MessageColumn column, Datum value)
 	IS_NULL(message, column) = false;
 }
 
-/* One that has failed too often is dead. */
+/* Marks the messages as taken, or as dead if they have used up their attempts. */
 static void
 take_messages(AtOnce *entry, const Picking *picking, int64 ttl_ms)
 {
@@ -280,7 +292,7 @@ take_messages(AtOnce *entry, const Picking *picking, int64 ttl_ms)
 	}
 }
 
-/* Other sessions of this node may look at them again. */
+/* Unlocks the messages for the other sessions of this node. */
 static void
 release(const Picking *picking)
 {
@@ -298,7 +310,8 @@ put_result(ReturnSetInfo *result, const Picking *picking)
 	foreach(cell, picking->messages)
 	{
 		const Message *message = lfirst(cell);
-		Datum		values[4] = {VALUE(message, MESSAGE_ID), VALUE(message, MESSAGE_TOKEN), VALUE(message, MESSAGE_ATTEMPT), VALUE(message, MESSAGE_BODY)};
+		Datum		values[4] = {VALUE(message, MESSAGE_ID), VALUE(message, MESSAGE_TOKEN),
+								 VALUE(message, MESSAGE_ATTEMPT), VALUE(message, MESSAGE_BODY)};
 		bool		nulls[4] = {false, false, false, IS_NULL(message, MESSAGE_BODY)};
 
 		if (strcmp(TextDatumGetCString(VALUE(message, MESSAGE_STATE)), "taken") == 0)
@@ -306,7 +319,7 @@ put_result(ReturnSetInfo *result, const Picking *picking)
 	}
 }
 
-/* All that were picked have failed too often: there may be others. */
+/* If all picked messages were dead, the caller must look for others. */
 static bool
 are_all_dead(const Picking *picking)
 {
@@ -331,10 +344,10 @@ quorum_receive(PG_FUNCTION_ARGS)
 	picking.queue = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	picking.most = PG_GETARG_INT32(1);
 	ttl_ms = service_interval_ms(PG_GETARG_DATUM(2), "ttl");
-	if (picking.most < 1 || picking.most > MOST_MESSAGES)
+	if (picking.most < 1 || picking.most > MAX_MESSAGES)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("max must be between 1 and %d", MOST_MESSAGES)));
+				 errmsg("max must be between 1 and %d", MAX_MESSAGES)));
 	service_use_name(picking.queue, "queue");
 	InitMaterializedSRF(fcinfo, 0);
 	picking.entry = &entry;
@@ -380,11 +393,13 @@ quorum_extend(PG_FUNCTION_ARGS)
 		at_once_begin(&entry, SERVICE_MESSAGE);
 		row = at_once_find(&entry, queue, id);
 		message = row != NULL ? read_message(&picking, row) : NULL;
-		if (message == NULL || IS_NULL(message, MESSAGE_TOKEN) || DatumGetInt64(VALUE(message, MESSAGE_TOKEN)) != token ||
+		if (message == NULL || IS_NULL(message, MESSAGE_TOKEN) ||
+			DatumGetInt64(VALUE(message, MESSAGE_TOKEN)) != token ||
 			strcmp(TextDatumGetCString(VALUE(message, MESSAGE_STATE)), "taken") != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_STALE_TOKEN),
-					 errmsg("message \"%s\" of queue \"%s\" is no longer held with token %lld", id, queue, (long long) token),
+					 errmsg("message \"%s\" of queue \"%s\" is no longer held with token %lld", id,
+							queue, (long long) token),
 					 errhint("Stop the work that depends on the message. The message is done or was "
 							 "delivered to another consumer.")));
 		if (at_once_is_own_change(row))

@@ -1,9 +1,12 @@
 /*
  * names.c
- *	  Names of locks, queues and settings, and who may use them; see the header.
+ *	  Names of locks, queues and settings, and the privileges to use them.  See names.h.
  *
- * The functions in PL/pgSQL run as the extension's owner, so whose rights count is the outer role: that of the session, or of SET ROLE.  It is nobody's where the server runs code of
- * a table's owner in the session of somebody else, or in a process of its own: for ANALYZE, say, or an index while the log is applied.
+ * The PL/pgSQL functions run as the extension's owner, so privileges are checked for the outer
+ * role: the session user, or the role set by SET ROLE.  No role counts in a security-restricted
+ * operation, where the server runs a table owner's code in another user's session or in a
+ * background process, as for ANALYZE or for an index during apply.  Reserved names cannot be used
+ * there.
  *
  * Locks: those of base/catalog/name_rules.c.
  */
@@ -23,7 +26,8 @@
 #include "ipc/turn.h"
 #include "transaction/sessions/may_write.h"
 
-#define LONGEST_MS (100000.0 * DAYS_PER_YEAR * SECS_PER_DAY * 1000.0)	/* the view of locks shows it as an interval, in microseconds */
+/* The view of locks shows a ttl as an interval, so it must fit in 64 bits of microseconds. */
+#define LONGEST_MS (100000.0 * DAYS_PER_YEAR * SECS_PER_DAY * 1000.0)
 
 PG_FUNCTION_INFO_V1(quorum_use_name);
 PG_FUNCTION_INFO_V1(quorum_use_services);
@@ -81,7 +85,8 @@ int64
 service_interval_ms(Datum datum, const char *argument)
 {
 	const Interval *interval = DatumGetIntervalP(datum);
-	double		ms = ((double) interval->month * DAYS_PER_MONTH + interval->day) * SECS_PER_DAY * 1000.0 + (double) interval->time / 1000.0;
+	double		ms = ((double) interval->month * DAYS_PER_MONTH + interval->day) * SECS_PER_DAY * 1000.0 +
+		(double) interval->time / 1000.0;
 
 	if (ms < 1 || ms > LONGEST_MS)
 		ereport(ERROR,
@@ -90,7 +95,7 @@ service_interval_ms(Datum datum, const char *argument)
 	return (int64) ms;
 }
 
-/* ---- for the functions in PL/pgSQL, and the views ---- */
+/* ---- for the PL/pgSQL functions and the views ---- */
 
 Datum
 quorum_use_name(PG_FUNCTION_ARGS)
@@ -110,7 +115,7 @@ quorum_use_services(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* Asked for each row of a view: the rules are read once for each statement. */
+/* Called for each row of a view, so the rules are cached for the statement. */
 Datum
 quorum_may_use_name(PG_FUNCTION_ARGS)
 {
@@ -134,7 +139,7 @@ quorum_may_use_name(PG_FUNCTION_ARGS)
 	PG_RETURN_BOOL(known->rules == NIL || may_use_name(known->rules, text_to_cstring(PG_GETARG_TEXT_PP(0))));
 }
 
-/* The next one in the log, as far as this node has applied it. */
+/* Returns the log index after the last one that this node has applied. */
 Datum
 quorum_place(PG_FUNCTION_ARGS)
 {

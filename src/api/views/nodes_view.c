@@ -1,10 +1,13 @@
 /*
  * nodes_view.c
- *	  quorum.nodes: the members, as they tell of themselves and of each other.  The same on each node that is connected with the others.
+ *	  quorum.nodes: what the members report about themselves and each other.  The view is the same
+ *	  on every node that is connected to the others.
  *
- * Process: client backends.  Reads shared memory and waits for nothing.  Locks: those of known_nodes.h and QuorumShmem->lock, for copies.
+ * Runs in client backends.  Reads shared memory and never waits.  Locks: those of known_nodes.h and
+ * QuorumShmem->lock, while copying.
  *
- * A link has one direction.  A node is judged by the links of the others to it, as far as these others are heard: so one that is dead is not held against the rest.
+ * Links are directed.  A node is judged by the other nodes' links to it, counting only nodes with a
+ * recent report, so that a dead node does not make the rest look unhealthy.
  */
 #include "postgres.h"
 
@@ -30,7 +33,7 @@ PG_FUNCTION_INFO_V1(quorum_node_members_1_2);
 
 #define LAGGING_MS 1000
 
-/* All that is known at one moment. */
+/* A copy of everything known about the cluster at one moment. */
 typedef struct Picture
 {
 	NodeIdentity identity;
@@ -42,13 +45,13 @@ typedef struct Picture
 /* The links of all others to one node. */
 typedef struct Links
 {
-	const ReportedLink *worst;	/* NULL: nobody who is heard has one */
+	const ReportedLink *worst;	/* NULL if no recent report has such a link */
 	uint32		worst_from;
 	bool		is_reached;		/* one of them is up */
-	const ReportedLink *stopped;	/* says that its node has stopped, and why; NULL: none does */
+	const ReportedLink *stopped;	/* a link that reports why the node stopped, or NULL */
 } Links;
 
-/* Of two links that is worse whose state comes later here. */
+/* Ranks link states; higher is worse. */
 static int
 badness(LinkState state)
 {
@@ -120,7 +123,7 @@ name_of(const Picture *picture, uint32 node_id)
 
 /* ---- columns ---- */
 
-/* NULL unless the node is heard, and says that it is joining. */
+/* Returns NULL unless a recent report says that the node is joining. */
 static const char *
 join_progress(const KnownNode *node)
 {
@@ -135,7 +138,10 @@ is_in_initial_sync(const KnownNode *node)
 	return node != NULL && join_progress(node) != NULL && node->report.is_in_initial_sync;
 }
 
-/* Only the leader hears each member all the time.  Others have little to say to each other: then the link counts. */
+/*
+ * Only the leader constantly receives messages from every member.  Followers rarely exchange any,
+ * so on a follower a link that is up counts too.
+ */
 static bool
 is_reachable(const Picture *picture, const MemberState *member)
 {
@@ -143,9 +149,10 @@ is_reachable(const Picture *picture, const MemberState *member)
 		is_in_initial_sync(find_known(picture, member->node_id));
 }
 
-/* Those of extension 1.0, which had neither NULL for an unknown index, nor links. */
+/* The columns of extension 1.0, which neither showed an unknown index as NULL nor considered links. */
 static void
-put_member(RowBuilder *row, const Picture *picture, const MemberState *member, uint64 applied_index, uint64 lag_entries, bool as_of_1_1)
+put_member(RowBuilder *row, const Picture *picture, const MemberState *member, uint64 applied_index,
+		   uint64 lag_entries, bool as_of_1_1)
 {
 	put(row, Int32GetDatum((int32) member->node_id));
 	put_text(row, member->node_name);
@@ -224,60 +231,61 @@ trouble_name(NodeTrouble trouble)
 	return NULL;
 }
 
-/* The one thing to look at first; NULL: the node is well, or nobody can say. */
+/* Returns the most important problem, or NULL if the node is healthy or its state is unknown. */
 static const char *
 find_trouble(const KnownNode *node, const Links *links, int64 lag_ms)
 {
-	bool		is_heard = node != NULL && known_node_is_fresh(node);
+	bool		is_fresh = node != NULL && known_node_is_fresh(node);
 
 	if (links->stopped != NULL)
 		return trouble_name(TROUBLE_STOPPED);
-	if (is_heard && (node->report.trouble == TROUBLE_STOPPED || node->report.trouble == TROUBLE_NOT_APPLYING))
+	if (is_fresh && (node->report.trouble == TROUBLE_STOPPED || node->report.trouble == TROUBLE_NOT_APPLYING))
 		return trouble_name(node->report.trouble);
 	if (links->worst != NULL && links->worst->state == LINK_REFUSED)
 		return "refused";
 	if (is_in_initial_sync(node))
 		return trouble_name(node->report.trouble);
-	if (!is_heard && links->worst != NULL && !links->is_reached)
+	if (!is_fresh && links->worst != NULL && !links->is_reached)
 		return "unreachable";
 	if (links->worst != NULL && links->worst->state == LINK_DOWN)
 		return "link down";
-	if (is_heard && node->report.trouble != TROUBLE_NONE)
+	if (is_fresh && node->report.trouble != TROUBLE_NONE)
 		return trouble_name(node->report.trouble);
 	return lag_ms >= LAGGING_MS && join_progress(node) == NULL ? "lagging" : NULL;
 }
 
-/* What 1.1 has beyond 1.0.  Of a node that is not heard only what does not change by itself. */
+/* The columns added in 1.1.  Without a recent report, only those that do not go stale are filled. */
 static void
 put_report(RowBuilder *row, const Picture *picture, const MemberState *member, uint64 lag_entries)
 {
 	const KnownNode *node = find_known(picture, member->node_id);
 	const NodeReport *report = node != NULL ? &node->report : NULL;
-	bool		is_heard = node != NULL && known_node_is_fresh(node);
+	bool		is_fresh = node != NULL && known_node_is_fresh(node);
 	Links		links = links_to(picture, member->node_id);
 	int64		lag_ms = lag_entries == 0 && member->lag_ms >= 0 ? 0 : member->lag_ms;
 	const char *trouble = find_trouble(node, &links, lag_ms);
-	bool		stands_still = is_heard && (report->trouble == TROUBLE_NOT_APPLYING || report->trouble == TROUBLE_BLOCKED);
+	bool		apply_has_stopped = is_fresh && (report->trouble == TROUBLE_NOT_APPLYING ||
+												 report->trouble == TROUBLE_BLOCKED);
 
 	put_links(row, picture, &links);
 	if (member->newest_log_format != 0 || report != NULL)
 		put(row, Int32GetDatum(member->newest_log_format != 0 ? member->newest_log_format : report->newest_log_format));
 	else
 		put_null(row);
-	put_text(row, links.stopped != NULL ? role_name(NODE_STOPPED) : is_heard ? role_name(report->role) :
+	put_text(row, links.stopped != NULL ? role_name(NODE_STOPPED) : is_fresh ? role_name(report->role) :
 			 links.is_reached && member->node_id == picture->status.leader_id ? role_name(NODE_LEADER) : NULL);
 	put_text(row, trouble);
-	put_foreign_text(row, links.stopped != NULL ? links.stopped->error : is_heard ? report->last_error : "");
-	if (stands_still)
+	put_foreign_text(row, links.stopped != NULL ? links.stopped->error : is_fresh ? report->last_error : "");
+	if (apply_has_stopped)
 		put_uint64(row, report->applied_index + 1);
 	else
 		put_null(row);
-	if (is_heard && report->blocked_by != 0)
+	if (is_fresh && report->blocked_by != 0)
 		put(row, Int32GetDatum((int32) report->blocked_by));
 	else
 		put_null(row);
 	put_interval(row, lag_ms >= 0 ? lag_ms * 1000 : -1);
-	put_interval(row, is_heard && report->journal_sync_us != 0 ? (int64) report->journal_sync_us : -1);
+	put_interval(row, is_fresh && report->journal_sync_us != 0 ? (int64) report->journal_sync_us : -1);
 	if (report != NULL)
 		put(row, Int32GetDatum(report->leader_priority));
 	else

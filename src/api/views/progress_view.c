@@ -1,8 +1,8 @@
 /*
  * progress_view.c
- *	  quorum.progress: long work that is under way on this node, how fast it goes, and how long it may still take.
+ *	  quorum.progress: long-running operations on this node, with their rate and remaining time.
  *
- * Process: client backends.  Must never wait.  Locks: QuorumShmem->lock, shared, for a copy.
+ * Runs in client backends.  Must never wait.  Locks: QuorumShmem->lock, shared, while copying.
  */
 #include "postgres.h"
 
@@ -52,12 +52,13 @@ put_progress(ReturnSetInfo *result, const Progress *progress)
 		put_null(&row);
 	put_text(&row, progress->unit);
 	put(&row, Float8GetDatum((double) progress->done * 1000000 / (double) passed_us));
-	put_interval(&row, progress->done > 0 && left >= 0 ? (int64) ((double) left * (double) passed_us / (double) progress->done) : -1);
+	put_interval(&row, progress->done > 0 && left >= 0 ?
+				 (int64) ((double) left * (double) passed_us / (double) progress->done) : -1);
 	put_time(&row, progress->started_at);
 	tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 }
 
-/* False: it is at no such command. */
+/* Returns false if the backend is not running one of these commands. */
 static bool
 describe_command(LongCommand command, Progress *progress)
 {
@@ -104,7 +105,7 @@ put_sessions(ReturnSetInfo *result)
 	}
 }
 
-/* Of the tables from another node, by the apply worker. */
+/* Reports the apply worker's initial sync or resync. */
 static void
 put_copy(ReturnSetInfo *result)
 {

@@ -1,8 +1,9 @@
 /*
  * stats_view.c
- *	  quorum.stats and quorum.peers: sums and counts since quorum.reset_stats(), or since the server was started.
+ *	  quorum.stats and quorum.peers: totals since quorum.reset_stats() or the server's start.
  *
- * Process: client backends.  The counters go on for ever; what they were at the last reset is taken off when they are shown.  Locks: QuorumShmem->lock and those of known_nodes.h, shared or for a copy.
+ * Runs in client backends.  The counters are never reset; their values at the last reset are
+ * subtracted for display.  Locks: QuorumShmem->lock and those of known_nodes.h, briefly.
  */
 #include "postgres.h"
 
@@ -56,7 +57,7 @@ counted(pg_atomic_uint64 *counter)
 	return pg_atomic_read_u64(counter) - at_reset->counters[place];
 }
 
-/* Those that the consensus worker keeps begin anew with it. */
+/* The counters of the consensus worker, which start from zero when it restarts. */
 static void
 list_status_counters(const NodeStatus *status, uint64 *numbers)
 {
@@ -130,7 +131,7 @@ put_counters_1_1(RowBuilder *row)
 	require_shared_state();
 	counters = &QuorumShmem->counters;
 	put_counters(row);
-	turn_wait_us = counted(&counters->turn_wait_us);	/* before the sum that it is a part of */
+	turn_wait_us = counted(&counters->turn_wait_us);	/* read before the total that includes it */
 	commit_wait_us = counted(&counters->commit_wait_us);
 	put_milliseconds(row, counted(&counters->queue_wait_us));
 	put_milliseconds(row, commit_wait_us > turn_wait_us ? commit_wait_us - turn_wait_us : 0);
@@ -161,7 +162,7 @@ quorum_node_counters_1_2(PG_FUNCTION_ARGS)
 
 /* ---- quorum.peers ---- */
 
-/* A server that was started anew counts from 0. */
+/* A restarted server counts from zero again. */
 static uint64
 since(uint64 number, uint64 base)
 {

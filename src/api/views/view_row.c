@@ -1,6 +1,6 @@
 /*
  * view_row.c
- *	  See view_row.h.  Process: client backends.
+ *	  Builds the rows of views.  See view_row.h.  Runs in client backends.
  */
 #include "postgres.h"
 
