@@ -1,15 +1,20 @@
 /*
  * current_entry.c
- *	  What the apply worker is at: the entry, the table, the row.  For its own messages, and for those who stand in its way.
+ *	  Tracks the entry, table and row that the apply worker is processing, for its own messages and
+ *	  for those of the transactions that block it.
  *
- * Processes: apply worker, lock watcher.  Whoever is aborted because he holds a lock that the worker needs is told which row that is for.  To make the text of each
- * row's key would slow the worker down, and while it waits for a lock it can make none.  So it notes where the row is, which costs two stores.  The handler
- * of its timer, which finds it waiting, copies the key's values to shared memory.  The lock watcher makes the text of them, by the output functions of common
- * types, which need no catalog.  Keys of other types, or long ones, are not told.
+ * Runs in the apply worker and the lock watcher.  A transaction that is aborted for holding a lock
+ * is told which row the worker needed.  Formatting every row's key would slow the worker down, and
+ * it cannot do so while it waits for a lock.  So it only records a pointer to the row, which costs
+ * two stores.  When its timer finds it waiting, the handler copies the key's values to shared
+ * memory.  The lock watcher formats them with the output functions of common types, which need no
+ * catalog.  Keys of other types and long keys are not shown.
  *
- * Must never read the noted row but while the worker waits for a lock: only then does it stay as it is.
+ * Must never read the recorded row unless the worker is waiting for a lock, because only then is
+ * the row stable.
  *
- * Locks: none.  The one writer makes the version odd while it writes; the one reader takes nothing that changed meanwhile.
+ * Locks: none.  The single writer makes the version odd while it writes, and the single reader
+ * discards a copy during which the version changed.
  */
 #include "postgres.h"
 
@@ -36,7 +41,7 @@ struct ShownKey
 	{
 		char		name[NAMEDATALEN];
 		AttrNumber	attribute;
-		Oid			type;		/* below any domains */
+		Oid			type;		/* the base type, if a domain */
 		int16		length;
 		bool		by_value;
 	}			columns[MAX_SHOWN_COLUMNS];
@@ -47,7 +52,7 @@ typedef struct CurrentEntry
 	uint64		index;			/* 0: none */
 	uint32		origin;
 	bool		has_table;
-	Oid			relid;			/* whose names these are, beyond the entry; invalid: not known */
+	Oid			relid;			/* The table whose names are cached across entries, or InvalidOid. */
 	char		schema_name[NAMEDATALEN];
 	char		table_name[NAMEDATALEN];
 	const ShownKey *key;
@@ -86,7 +91,7 @@ const SharedArea current_entry_area = {
 	.initialize = initialize_shared
 };
 
-/* ---- apply worker: what it is at ---- */
+/* ---- apply worker: recording its position ---- */
 
 void
 apply_note_table(const char *schema_name, const char *table_name)
@@ -120,7 +125,7 @@ apply_note_entry(uint64 index, uint32 origin)
 	current.row = NULL;
 	current.has_table = false;
 	if (index == 0)
-		current.relid = InvalidOid;	/* it may have another name by the next time */
+		current.relid = InvalidOid;	/* the table may be renamed before the next use */
 }
 
 uint64
@@ -142,7 +147,8 @@ apply_add_error_context(void)
 	if (current.index == 0)
 		return;
 	if (current.has_table)
-		errcontext("applying log index %llu of node %u, table %s.%s", (unsigned long long) current.index, current.origin,
+		errcontext("applying log index %llu of node %u, table %s.%s",
+				   (unsigned long long) current.index, current.origin,
 				   current.schema_name, current.table_name);
 	else
 		errcontext("applying log index %llu of node %u", (unsigned long long) current.index, current.origin);
@@ -226,7 +232,7 @@ value_size(int16 length, bool by_value, Datum value)
 	return length == -1 ? VARSIZE_ANY(DatumGetPointer(value)) : (Size) length;
 }
 
-/* False: it does not fit. */
+/* Returns false if the values do not fit. */
 static bool
 copy_values(const ShownKey *key, const TupleTableSlot *row)
 {
@@ -284,10 +290,12 @@ append_value(StringInfo text, const WantedLock *lock, int column)
 	}
 	if (lock->key.columns[column].by_value)
 		memcpy(&value, place, sizeof(Datum));
-	appendStringInfoString(text, DatumGetCString(DirectFunctionCall1(output_function(lock->key.columns[column].type), value)));
+	appendStringInfoString(text,
+						   DatumGetCString(DirectFunctionCall1(output_function(lock->key.columns[column].type),
+															   value)));
 }
 
-/* As the server writes keys: "(a, b)=(1, 2)". */
+/* Formats the key as PostgreSQL does: "(a, b)=(1, 2)". */
 static char *
 key_text(const WantedLock *lock)
 {
@@ -306,7 +314,7 @@ key_text(const WantedLock *lock)
 	return text.data;
 }
 
-/* False: it was written meanwhile. */
+/* Returns false if a concurrent write made the copy inconsistent. */
 static bool
 read_wanted(WantedLock *lock)
 {

@@ -1,12 +1,17 @@
 /*
  * index_builder.c
- *	  Builds indexes of large tables beside the log; see the header.
+ *	  Builds the indexes of large tables in the background, while apply continues.  See
+ *	  index_builder.h.
  *
- * What is to be built is marked in pg_index (base/catalog/given_up_index.h), so it is found again after a crash.  An attempt that failed leaves an index that is called _ccnew, or
- * _ccold, which the next one drops.  One that cannot be built at all is given up, as if the apply worker had tried; but for a unique one: that is tried again, and told, until it can be.
+ * Indexes to build are marked in pg_index (base/catalog/given_up_index.h), so they are found again
+ * after a crash.  A failed attempt leaves an index whose name ends in _ccnew or _ccold, which the
+ * next attempt drops.  An index that cannot be built at all is marked invalid, as it would be by
+ * the apply worker.  A unique index is instead retried, and the failure reported, until it
+ * succeeds.
  *
- * Locks: those of REINDEX CONCURRENTLY, which let rows through.  Where the log needs more than that, this process is ended and begins anew.  Old transactions, for which it waits,
- * may go on as long as nobody misses the index (lock_watcher.c).
+ * Locks: those of REINDEX CONCURRENTLY, which allow row changes.  If apply needs a stronger lock,
+ * this process is terminated and starts over.  The old transactions that it waits for may continue
+ * as long as the index is not needed (lock_watcher.c).
  */
 #include "postgres.h"
 
@@ -46,10 +51,10 @@
 #include "tables/index_builder.h"
 
 #define RETRY_SECONDS 5
-#define WANTED_WITHOUT_WORKER 2 /* as wanted: the builder could not be started */
+#define WANTED_WITHOUT_WORKER 2 /* value of wanted if the builder could not be started */
 
-static bool is_wanted = false;	/* by the transaction that is under way */
-static List *refused = NIL;		/* unique ones that this process could not build */
+static bool is_wanted = false;	/* by the current transaction */
+static List *refused = NIL;		/* unique indexes that this process could not build */
 
 #define INDEX_BUILDER_RETURNS PG_UINT32_MAX /* as pid: the server is about to restart the builder */
 
@@ -112,14 +117,17 @@ index_builder_want(void)
 	is_wanted = true;
 }
 
-/* One builds them all.  A streaming worker that calls this may itself have the last worker slot. */
+/*
+ * One builder handles all indexes.  A streaming apply worker that calls this may itself occupy the
+ * last worker slot.
+ */
 static void
 start_worker(void)
 {
 	BackgroundWorker worker;
 
 	pg_atomic_write_u32(&shared->wanted, 1);
-	pg_memory_barrier();		/* it looks at that after it has said that it ends */
+	pg_memory_barrier();		/* the builder clears pid, then checks wanted */
 	if (pg_atomic_read_u32(&shared->pid) != 0)
 		return;
 	worker_describe(&worker, "quorum index builder", "quorum_index_builder_main", RETRY_SECONDS);
@@ -149,7 +157,8 @@ index_builder_try_again(void)
 		ereport(WARNING,
 				(errmsg("no background worker is free to build an index"),
 				 errdetail("The index is built as soon as a worker is free."),
-				 errhint("To build it now, run REINDEX. To prevent this, raise max_worker_processes and restart the server.")));
+				 errhint("To build it now, run REINDEX. To prevent this, raise "
+						 "max_worker_processes and restart the server.")));
 }
 
 void
@@ -160,11 +169,12 @@ index_builder_note_commit(void)
 	is_wanted = false;
 }
 
-/* ---- which ---- */
+/* ---- finding indexes to build ---- */
 
 static const char candidates_query[] =
 	"SELECT i.indexrelid FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid"
-	" WHERE NOT i.indisvalid AND NOT i.indisready AND i.indislive AND i.indcheckxmin AND c.relname !~ '_cc(new|old)[0-9]*$' ORDER BY i.indisunique DESC, 1";
+	" WHERE NOT i.indisvalid AND NOT i.indisready AND i.indislive AND i.indcheckxmin "
+	"AND c.relname !~ '_cc(new|old)[0-9]*$' ORDER BY i.indisunique DESC, 1";
 
 static List *
 find_candidates(void)
@@ -187,16 +197,17 @@ find_next(void)
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach(cell, find_candidates())
-		if (!OidIsValid(index) && !list_member_oid(refused, lfirst_oid(cell)) && own_indexes_is_unbuilt(lfirst_oid(cell)))
+		if (!OidIsValid(index) && !list_member_oid(refused, lfirst_oid(cell)) &&
+			own_indexes_is_unbuilt(lfirst_oid(cell)))
 			index = lfirst_oid(cell);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	return index;
 }
 
-/* ---- what attempts have left that came to no end ---- */
+/* ---- leftovers of interrupted builds ---- */
 
-/* False: somebody has the table open, or is still at it.  To wait for the lock would keep readers waiting. */
+/* Returns false if the table is in use.  Waiting for the lock would block its readers. */
 static bool
 drop_remains_of(Oid index)
 {
@@ -211,7 +222,10 @@ drop_remains_of(Oid index)
 	return true;
 }
 
-/* A unique one may still be filled, and would refuse rows once the index that it was for is dropped. */
+/*
+ * A leftover unique index may still be maintained, and would reject rows even after the index that
+ * it was meant to replace has been dropped.
+ */
 static bool
 drop_remains(void)
 {
@@ -234,7 +248,7 @@ index_builder_look(void)
 		start_worker();
 }
 
-/* As DROP INDEX CONCURRENTLY, which commits several times.  False: somebody is working on the table. */
+/* Like DROP INDEX CONCURRENTLY, this commits several times.  Returns false if the table is locked. */
 static bool
 drop_concurrently(const IndexRemains *remains, MemoryContext context)
 {
@@ -263,7 +277,7 @@ drop_concurrently(const IndexRemains *remains, MemoryContext context)
 	return is_locked;
 }
 
-/* For tables that are never without a user.  This waits for their old transactions. */
+/* For tables that are always in use.  This waits for their old transactions. */
 static bool
 drop_remains_concurrently(MemoryContext context)
 {
@@ -283,7 +297,7 @@ drop_remains_concurrently(MemoryContext context)
 
 /* ---- building ---- */
 
-/* False: it is gone, or built. */
+/* Returns false if the index has been dropped or built. */
 static bool
 find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
 {
@@ -306,7 +320,7 @@ find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
 	return is_there;
 }
 
-/* It commits several times meanwhile. */
+/* Runs REINDEX CONCURRENTLY, which commits several times. */
 static void
 rebuild(RangeVar *name)
 {
@@ -315,9 +329,11 @@ rebuild(RangeVar *name)
 	statement->kind = REINDEX_OBJECT_INDEX;
 	statement->relation = name;
 	statement->params = list_make1(makeDefElem("concurrently", NULL, -1));
-	pgstat_report_activity(STATE_RUNNING, psprintf("building index %s", quote_qualified_identifier(name->schemaname, name->relname)));
+	pgstat_report_activity(STATE_RUNNING,
+						   psprintf("building index %s",
+									quote_qualified_identifier(name->schemaname, name->relname)));
 	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; it ends with the first of its transactions */
+	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; REINDEX pops it */
 	ExecReindex(make_parsestate(NULL), statement, true);
 	CommitTransactionCommand();
 	pgstat_report_activity(STATE_IDLE, NULL);
@@ -340,14 +356,16 @@ give_up(Oid index, const ErrorData *error)
 	}
 }
 
-/* What passes by itself ends this process, and the server starts it again in a moment. */
+/* A transient error ends this process, and the postmaster restarts it shortly afterwards. */
 static bool
-is_passing(int sqlerrcode)
+is_transient(int sqlerrcode)
 {
 	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
 
-	return category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
-		category == ERRCODE_TRANSACTION_ROLLBACK || sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || sqlerrcode == ERRCODE_UNDEFINED_OBJECT || sqlerrcode == ERRCODE_UNDEFINED_TABLE;
+	return category == ERRCODE_INSUFFICIENT_RESOURCES ||
+		category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
+		category == ERRCODE_TRANSACTION_ROLLBACK || sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ||
+		sqlerrcode == ERRCODE_UNDEFINED_OBJECT || sqlerrcode == ERRCODE_UNDEFINED_TABLE;
 }
 
 static void
@@ -363,7 +381,7 @@ rebuild_or_give_up(Oid index, RangeVar *name, MemoryContext context)
 
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
-		if (is_passing(error->sqlerrcode))
+		if (is_transient(error->sqlerrcode))
 			PG_RE_THROW();
 		EmitErrorReport();
 		AbortOutOfAnyTransaction();
@@ -390,7 +408,7 @@ build(Oid index, MemoryContext context)
 
 /* ---- the process ---- */
 
-/* False: there is one already, which sees what is wanted. */
+/* Returns false if another builder is running, which will see the wanted flag. */
 static bool
 become_builder(void)
 {
@@ -401,7 +419,7 @@ become_builder(void)
 		pg_atomic_compare_exchange_u32(&shared->pid, &returning, (uint32) MyProcPid);
 }
 
-/* After an error the server starts it again. */
+/* After an error, the postmaster restarts the builder. */
 static void
 leave(int code, Datum argument)
 {
@@ -410,7 +428,7 @@ leave(int code, Datum argument)
 	(void) pg_atomic_compare_exchange_u32(&shared->pid, &own_pid, code == 0 ? 0 : INDEX_BUILDER_RETURNS);
 }
 
-/* Its place among the processes is soon another one's, who would be waited for. */
+/* Clears the mark, or the next process in this backend slot would be waited for as maintenance. */
 static void
 end_maintenance(int code, Datum argument)
 {
@@ -441,8 +459,8 @@ quorum_index_builder_main(Datum argument)
 	BackgroundWorkerUnblockSignals();
 	if (!become_builder())
 		return;
-	publish_table(InvalidOid);	/* that of a builder that was ended */
-	am_apply_worker = true;		/* what it drops is this node's own */
+	publish_table(InvalidOid);	/* a terminated builder may have left one */
+	am_apply_worker = true;		/* what it drops is local, and not replicated */
 	before_shmem_exit(leave, (Datum) 0);
 	worker_connect();
 	owner_rights_watch_process();
@@ -454,7 +472,7 @@ quorum_index_builder_main(Datum argument)
 	SetConfigOption("default_transaction_read_only", "on", PGC_SUSET, PGC_S_OVERRIDE);
 	context = AllocSetContextCreate(TopMemoryContext, "quorum index builder", ALLOCSET_DEFAULT_SIZES);
 	before_shmem_exit(end_maintenance, (Datum) 0);
-	maintenance_set(true);		/* it would have to begin anew if it were aborted */
+	maintenance_set(true);		/* an abort would make the build start over */
 	do
 	{
 		(void) pg_atomic_exchange_u32(&shared->wanted, 0);

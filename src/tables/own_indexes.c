@@ -1,13 +1,17 @@
 /*
  * own_indexes.c
- *	  Maintains the indexes of a table that rows are applied to, and gives up those of this node alone that cannot take one.  See the header.
+ *	  Maintains a table's indexes during apply, and invalidates those that reject a row on this node
+ *	  only.  See own_indexes.h.
  *
- * Process: apply worker.  Must never give up a unique index without keeping this node from proposing rows: the others rely on it that these are unique.
+ * Runs in the apply worker.  Must never invalidate a unique index without stopping this node from
+ * proposing rows, because the other nodes rely on those rows being unique.
  *
- * An error in an index ends the local transaction.  Which index it was is known, because they are worked on one by one.  The next attempt marks it invalid in the
- * same transaction that applies the row: so no query uses an index that lacks a row which the query sees.
+ * An error in an index aborts the local transaction.  The indexes are processed one at a time, so
+ * the failing one is known.  The next attempt marks it invalid in the same transaction that applies
+ * the row, so no query uses an index that lacks a visible row.
  *
- * Locks: ROW EXCLUSIVE on each index; ACCESS EXCLUSIVE on one that is given up, since a transaction that has used it may use it again.
+ * Locks: ROW EXCLUSIVE on each index.  ACCESS EXCLUSIVE on one that is invalidated, since a
+ * transaction that has used it may use it again.
  */
 #include "postgres.h"
 
@@ -37,17 +41,18 @@
 #include "tables/apply_internal.h"
 #include "tables/own_indexes.h"
 
-/* The next attempt may run ALTER TABLE anew, which makes another index of that name. */
+/* The name is kept because the next attempt may rerun ALTER TABLE, which creates a new index OID. */
 typedef struct FailedIndex
 {
 	Oid			index;
 	Oid			table;
 	NameData	name;
-	bool		is_given_up;	/* by the transaction that is under way */
+	bool		is_given_up;	/* by the current transaction */
 	char		reason[512];
 } FailedIndex;
 
-static FailedIndex current;		/* that may be given up, and is being worked on; index InvalidOid: none */
+/* The index being processed, if it may be invalidated; otherwise its OID is InvalidOid. */
+static FailedIndex current;
 static List *to_give_up = NIL;	/* of FailedIndex, in TopMemoryContext */
 static DeferredCheck defer_check = NULL;
 
@@ -59,7 +64,10 @@ may_be_given_up(Relation index)
 	return !(index->rd_index->indisunique || index->rd_index->indisexclusion) || index_calls_functions_of_users(index);
 }
 
-/* As the remains of CREATE INDEX CONCURRENTLY: neither written nor read, until REINDEX has made it anew.  Returns whether it says which rows may be there: it is unique, or excludes rows. */
+/*
+ * Leaves the index as a failed CREATE INDEX CONCURRENTLY would: neither maintained nor used until
+ * REINDEX.  Returns whether it restricts rows, as a unique index or exclusion constraint.
+ */
 static bool
 mark_invalid(Oid index_id, Relation table, bool is_to_be_built)
 {
@@ -110,8 +118,9 @@ give_up_valid(const FailedIndex *failed, Relation table)
 }
 
 /*
- * A unique one that takes no agreed row is of an index that the others have dropped meanwhile.  Whoever builds it has been ended by the lock; what is left is dropped later.
- * It may be valid: so VACUUM FULL, say, leaves what it finds.
+ * Stops maintaining the leftover of a concurrent build.  If a unique one rejects a replicated row,
+ * the other nodes have dropped the original index.  Taking the lock terminates its builder, and the
+ * leftover is dropped later.  It may be marked valid, for example by VACUUM FULL.
  */
 static void
 stop_filling(Oid index, Relation table)
@@ -135,7 +144,7 @@ stop_maintaining(Oid index, Relation table)
 		index_leave_invalid(index, false);
 }
 
-/* Another index may fail after that, and take it back with the transaction: then all of them are given up by the next one. */
+/* If another index fails later, the abort undoes this, and the next attempt invalidates them all. */
 static void
 give_up_failed(Relation table)
 {
@@ -186,7 +195,7 @@ work_on(Relation index, bool is_own)
 	current.name = index->rd_rel->relname;
 }
 
-/* To look at an index may be to compute its expressions. */
+/* BuildIndexInfo() may evaluate the index's expressions, and so can fail. */
 static void
 add_index(ResultRelInfo *table, Relation index, bool is_own)
 {
@@ -217,8 +226,9 @@ own_indexes_open(ResultRelInfo *table)
 
 		if (index->rd_index->indisready)
 		{
-			/* Not valid: it is being built. */
-			are_own[table->ri_NumIndices] = !index->rd_index->indisvalid || is_name_of_remains(RelationGetRelationName(index)) || may_be_given_up(index);
+			/* An index that is ready but not valid is being built. */
+			are_own[table->ri_NumIndices] = !index->rd_index->indisvalid ||
+				is_name_of_remains(RelationGetRelationName(index)) || may_be_given_up(index);
 			add_index(table, index, are_own[table->ri_NumIndices]);
 		}
 		else
@@ -234,9 +244,10 @@ own_indexes_defer_unique_checks(DeferredCheck callback)
 	defer_check = callback;
 }
 
-/* The server's function works on all indexes of the table: it is shown one at a time. */
+/* PostgreSQL's function processes all indexes of the table, so show it one at a time. */
 void
-own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *row, EState *estate, bool is_update, ConcernedIndexes concerned)
+own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *row, EState *estate,
+				   bool is_update, ConcernedIndexes concerned)
 {
 	int			count = table->ri_NumIndices;
 	RelationPtr indexes = table->ri_IndexRelationDescs;
@@ -299,7 +310,7 @@ own_indexes_forget_blame(void)
 	to_give_up = NIL;
 }
 
-/* ---- after rows were copied, or an index was made ---- */
+/* ---- after a resync, or the creation of an index ---- */
 
 static bool
 is_own_index(Oid index_id)
@@ -311,13 +322,14 @@ is_own_index(Oid index_id)
 	return result;
 }
 
-/* What passes by itself is for the whole copy to wait for. */
+/* A transient error fails the whole operation, which is retried, instead of invalidating the index. */
 static bool
-is_passing_error(int sqlerrcode)
+is_transient_error(int sqlerrcode)
 {
 	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
 
-	return category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
+	return category == ERRCODE_INSUFFICIENT_RESOURCES ||
+		category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
 		category == ERRCODE_TRANSACTION_ROLLBACK;
 }
 
@@ -337,7 +349,7 @@ rebuild_or_give_up(Oid index, Relation table)
 	{
 		ErrorData  *error;
 
-		if (is_passing_error(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
+		if (is_transient_error(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
 			PG_RE_THROW();
 		error = attempt_failed(&attempt);
 		failed = palloc0(sizeof(FailedIndex));
@@ -353,7 +365,7 @@ static void
 rebuild(Oid index, Relation table)
 {
 	if (index_is_left_invalid(index))
-		index_leave_invalid(index, false);	/* the rows need not fit it */
+		index_leave_invalid(index, false);	/* the rows may violate it */
 	else if (is_own_index(index))
 		rebuild_or_give_up(index, table);
 	else
@@ -393,7 +405,7 @@ own_indexes_give_up_new(Oid index_id, const char *reason)
 	return may_go;
 }
 
-/* ---- those that are built beside the log ---- */
+/* ---- indexes that are built in the background ---- */
 
 bool
 own_indexes_leave_to_builder(Oid index_id)
@@ -450,7 +462,9 @@ void
 own_indexes_finish(Oid index_id)
 {
 	Oid			relid = IndexGetRelation(index_id, true);
-	Relation	table = OidIsValid(relid) ? try_table_open(relid, ShareUpdateExclusiveLock) : NULL; /* so the builder is not at it */
+
+	/* The lock keeps the index builder out. */
+	Relation	table = OidIsValid(relid) ? try_table_open(relid, ShareUpdateExclusiveLock) : NULL;
 
 	if (table == NULL)
 		return;

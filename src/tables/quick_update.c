@@ -2,14 +2,16 @@
  * quick_update.c
  *	  See quick_update.h.
  *
- * It spares three things that the server's own way for replicated rows does.  That locks a row before it changes it, which is one more record in the WAL.  And it prunes a
- * page at each visit once the page is filled up to its fillfactor, to free one old version.  Here a page is pruned when room gets short, which frees several.
- * And it goes down the index for each row.  Here the place where the index led last time is tried first.
+ * This saves three costs of PostgreSQL's own code for replicated rows.  That code locks a row
+ * before updating it, which writes an extra WAL record.  It prunes a page on every visit once the
+ * page is filled to its fillfactor, freeing one old version each time; here a page is pruned only
+ * when space runs short, which frees several.  And it descends the index for every row; here the
+ * TID that the index returned last time is tried first.
  *
- * A remembered place is only a hint: rows are deleted and moved without a word to this file.  What is found there counts if it is alive and has the key, for no other
- * row can.
+ * A cached TID is only a hint, since rows are deleted and moved without notice.  The row found
+ * there is used if it is live and has the key, because no other row can be both.
  *
- * Locks: the row.  Its page stays pinned until the row is changed, so the row's place is given to no other.
+ * Locks: the row.  Its page stays pinned until the update, so that its TID is not reused.
  */
 #include "postgres.h"
 
@@ -31,19 +33,19 @@
 #include "tables/quick_update.h"
 #include "tables/whole_row.h"
 
-/* A page that a reader has pinned can't be pruned, so that is tried one update before it is needed. */
+/* A page that a reader has pinned cannot be pruned, so pruning is tried one update early. */
 #define VERSIONS_OF_ROOM 2
 
-#define KNOWN_PLACES (128 * 1024)	/* 1 MB */
+#define CACHED_TIDS (128 * 1024)	/* 1 MB */
 
-/* Where the index led for a key.  That stays right while the row's versions follow each other on its page (HOT). */
-typedef struct KnownPlace
+/* The TID that the index returned for a key.  It stays valid as long as the row's updates are HOT. */
+typedef struct CachedTid
 {
-	ItemPointerData place;		/* invalid: none */
-	uint16		tag;			/* more of the key's hash: spares most other keys a look at that page */
-} KnownPlace;
+	ItemPointerData tid;		/* invalid: none */
+	uint16		tag;			/* more hash bits, so that most other keys skip the page */
+} CachedTid;
 
-static KnownPlace *known_places = NULL;	/* by the hash of table and key */
+static CachedTid *tid_cache = NULL;	/* by the hash of table and key */
 
 static Size
 room_for(const TupleTableSlot *row)
@@ -55,23 +57,23 @@ room_for(const TupleTableSlot *row)
 }
 
 static bool
-search_chain(Relation relation, Buffer buffer, ItemPointerData place, HeapTuple tuple, bool *all_are_dead)
+search_chain(Relation relation, Buffer buffer, ItemPointerData tid, HeapTuple tuple, bool *all_are_dead)
 {
 	bool		is_found;
 
 	LockBuffer(buffer, BUFFER_LOCK_SHARE);
-	is_found = heap_hot_search_buffer(&place, relation, buffer, SnapshotSelf, tuple, all_are_dead, true);
+	is_found = heap_hot_search_buffer(&tid, relation, buffer, SnapshotSelf, tuple, all_are_dead, true);
 	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
 	return is_found;
 }
 
-/* The newest version that an index entry with this place leads to.  False: none is left. */
+/* Fetches the live version in the HOT chain at that TID.  Returns false if there is none. */
 static bool
-fetch_version(Relation relation, ItemPointerData place, Size wanted_room, TupleTableSlot *found, bool *all_are_dead)
+fetch_version(Relation relation, ItemPointerData tid, Size wanted_room, TupleTableSlot *found, bool *all_are_dead)
 {
 	HeapTuple	tuple = &((BufferHeapTupleTableSlot *) found)->base.tupdata;
-	Buffer		buffer = ReadBuffer(relation, ItemPointerGetBlockNumber(&place));
-	bool		is_found = search_chain(relation, buffer, place, tuple, all_are_dead);
+	Buffer		buffer = ReadBuffer(relation, ItemPointerGetBlockNumber(&tid));
+	bool		is_found = search_chain(relation, buffer, tid, tuple, all_are_dead);
 
 	/* The new row may lack its unchanged columns so far, so the old one tells how large it is. */
 	if (is_found)
@@ -81,7 +83,7 @@ fetch_version(Relation relation, ItemPointerData place, Size wanted_room, TupleT
 		heap_page_prune_opt(relation, buffer);
 
 		/* Pruning moves the tuples within the page. */
-		is_found = is_found && search_chain(relation, buffer, place, tuple, all_are_dead);
+		is_found = is_found && search_chain(relation, buffer, tid, tuple, all_are_dead);
 	}
 	if (!is_found)
 	{
@@ -92,7 +94,7 @@ fetch_version(Relation relation, ItemPointerData place, Size wanted_room, TupleT
 	return true;
 }
 
-/* ---- by a known place ---- */
+/* ---- by a cached TID ---- */
 
 static uint32
 hash_of_key(Relation primary_key, const TupleTableSlot *key)
@@ -121,17 +123,19 @@ has_key(Relation primary_key, const TupleTableSlot *key, TupleTableSlot *found)
 		bool		is_null;
 		Datum		stored = slot_getattr(found, column + 1, &is_null);
 
-		if (is_null || key->tts_isnull[column] || !datum_image_eq(stored, key->tts_values[column], type->attbyval, type->attlen))
+		if (is_null || key->tts_isnull[column] ||
+			!datum_image_eq(stored, key->tts_values[column], type->attbyval, type->attlen))
 			return false;
 	}
 	return true;
 }
 
 static bool
-find_at(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointerData place, Size wanted_room, TupleTableSlot *found)
+find_at(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointerData tid,
+		Size wanted_room, TupleTableSlot *found)
 {
-	if (ItemPointerIsValid(&place) && table_has_page(relation, ItemPointerGetBlockNumber(&place)) &&
-		fetch_version(relation, place, wanted_room, found, NULL) && has_key(primary_key, key, found))
+	if (ItemPointerIsValid(&tid) && table_has_page(relation, ItemPointerGetBlockNumber(&tid)) &&
+		fetch_version(relation, tid, wanted_room, found, NULL) && has_key(primary_key, key, found))
 		return true;
 	ExecClearTuple(found);
 	return false;
@@ -139,9 +143,10 @@ find_at(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointe
 
 /* ---- by the index ---- */
 
-/* *place: what the index has for the row. */
+/* Sets *tid to the TID in the row's index entry. */
 static bool
-find_by_index(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointer place, Size wanted_room, TupleTableSlot *found)
+find_by_index(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointer tid,
+			  Size wanted_room, TupleTableSlot *found)
 {
 	ScanKeyData keys[INDEX_MAX_KEYS];
 	int			key_count = IndexRelationGetNumberOfKeyAttributes(primary_key);
@@ -156,7 +161,7 @@ find_by_index(Relation relation, Relation primary_key, TupleTableSlot *key, Item
 		is_found = fetch_version(relation, scan->xs_heaptid, wanted_room, found, &scan->kill_prior_tuple);
 	if (is_found)
 	{
-		*place = scan->xs_heaptid;
+		*tid = scan->xs_heaptid;
 		pgstat_count_heap_fetch(primary_key);
 	}
 	index_endscan(scan);
@@ -172,18 +177,18 @@ quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, Tuple
 	Size		wanted_room = VERSIONS_OF_ROOM * room_for(row);
 	uint32		hash;
 	uint16		tag;
-	KnownPlace *known;
+	CachedTid *known;
 	bool		is_found;
 
 	if (relation->rd_tableam != GetHeapamTableAmRoutine())
 		return false;
-	if (known_places == NULL)
-		known_places = MemoryContextAllocZero(TopMemoryContext, KNOWN_PLACES * sizeof(KnownPlace));
+	if (tid_cache == NULL)
+		tid_cache = MemoryContextAllocZero(TopMemoryContext, CACHED_TIDS * sizeof(CachedTid));
 	hash = hash_of_key(primary_key, key);
 	tag = hash >> 16;
-	known = &known_places[hash % KNOWN_PLACES];
-	is_found = (known->tag == tag && find_at(relation, primary_key, key, known->place, wanted_room, found)) ||
-		find_by_index(relation, primary_key, key, &known->place, wanted_room, found);
+	known = &tid_cache[hash % CACHED_TIDS];
+	is_found = (known->tag == tag && find_at(relation, primary_key, key, known->tid, wanted_room, found)) ||
+		find_by_index(relation, primary_key, key, &known->tid, wanted_room, found);
 	known->tag = tag;
 	if (is_found)
 		writeset_complete_row(row, unchanged, found);
@@ -193,6 +198,6 @@ quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, Tuple
 		return false;
 	}
 	if (*concerned == INDEXES_ALL)
-		ItemPointerSetInvalid(&known->place);	/* the next look into the index marks the old entry as dead */
+		ItemPointerSetInvalid(&known->tid);	/* so that the next index scan marks the old entry dead */
 	return true;
 }

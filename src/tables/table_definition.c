@@ -1,14 +1,18 @@
 /*
  * table_definition.c
- *	  Runs the statements of a table's definition from another node.  See the header.
+ *	  Runs the statements of a table definition from another node.  See table_definition.h.
  *
- * Must never run anything but what makes that one table, nor any code in it as a superuser.
+ * Must never run anything but the statements that create that one table, or run code in them as a
+ * superuser.
  *
- * The definition is a script of plain SQL, since older builds hand it to the server as it is.  Here its statements are taken one by one.  What depends on a role is
- * wrapped in DO there, of the form "IF EXISTS (SELECT FROM pg_catalog.pg_roles WHERE ...) THEN statement; END IF;".  The block is not run: the statements are taken
- * out of it, and those that name a role which does not exist here are left out.
+ * The definition is a plain SQL script, because older builds pass it to the server unchanged.  Here
+ * its statements are processed one by one.  A statement that depends on a role is wrapped in a DO
+ * block of the form "IF EXISTS (SELECT FROM pg_catalog.pg_roles WHERE ...) THEN statement; END
+ * IF;".  The block is not run.  Its statements are extracted, and those that name a role that does
+ * not exist here are skipped.
  *
- * A foreign key is not checked, as with CREATE TABLE: the table is empty.  Else the server would plan a query on both tables, and compute their owners' expressions.
+ * Foreign keys are not validated, as in CREATE TABLE, because the table is empty.  Validation would
+ * plan a query on both tables, and evaluate their owners' expressions.
  *
  * Locks: what the statements take.
  */
@@ -41,7 +45,8 @@
 #include "base/util/run_sql.h"
 #include "tables/table_definition.h"
 
-#define ORDINARY_ROLE "rolsuper"	/* stands in the condition if the role must be no superuser here, because it is none there */
+/* Appears in the condition if the role is not a superuser on the origin, and so must not be here. */
+#define ORDINARY_ROLE "rolsuper"
 
 typedef struct Statement
 {
@@ -49,14 +54,14 @@ typedef struct Statement
 	bool		wants_ordinary_role;
 } Statement;
 
-typedef struct Making
+typedef struct TableCreation
 {
 	List	   *statements;
 	RangeVar   *table;
 	const char *owner;
-} Making;
+} TableCreation;
 
-/* ---- taking the script apart ---- */
+/* ---- parsing the script ---- */
 
 pg_noreturn static void
 refuse(const char *what)
@@ -66,7 +71,10 @@ refuse(const char *what)
 			 errmsg("malformed definition of a table: %s", what)));
 }
 
-/* Up to the character or the word outside of quotes; NULL: it does not come.  What quoted texts hold is doubled quotes and pairs of backslashes. */
+/*
+ * Finds the first occurrence of `wanted` outside quotes, or returns NULL.  Quoted text escapes
+ * quotes and backslashes only by doubling them, so escapes need no special handling.
+ */
 static const char *
 find_outside_quotes(const char *text, const char *wanted)
 {
@@ -96,7 +104,7 @@ skip_word(const char *text, const char *word)
 
 static void add_statements(List **statements, const char *script, bool wants_ordinary_role);
 
-/* One piece of a block, without its semicolon. */
+/* Adds one statement of a DO block, given without its semicolon. */
 static void
 add_part_of_block(List **statements, const char *part)
 {
@@ -159,7 +167,7 @@ add_statements(List **statements, const char *script, bool wants_ordinary_role)
 
 /* ---- roles ---- */
 
-/* NULL: it is none that changes the owner. */
+/* Returns NULL unless the statement changes the owner. */
 static AlterTableCmd *
 change_of_owner(const Statement *statement)
 {
@@ -171,7 +179,10 @@ change_of_owner(const Statement *statement)
 	return linitial_node(AlterTableCmd, alter->cmds);
 }
 
-/* A role of the same name that is a superuser here, and none at the origin, is somebody else: code of the one must not run as the other. */
+/*
+ * A role that is a superuser here but not on the origin counts as a different role: an ordinary
+ * user's code must not run with superuser privileges.
+ */
 static bool
 role_is_here(const char *name, bool wants_ordinary_role)
 {
@@ -210,7 +221,7 @@ owner_of_relation(Oid relid)
 	return owner;
 }
 
-/* Made when it is needed first. */
+/* Creates NOBODY_ROLE on first use. */
 static Oid
 role_of_owner(const char *name)
 {
@@ -232,7 +243,7 @@ role_of_nobody(void)
 	return role_of_owner(NOBODY_ROLE);
 }
 
-/* ---- running them ---- */
+/* ---- running the statements ---- */
 
 static bool
 is_table(const RangeVar *relation, const RangeVar *table)
@@ -241,17 +252,20 @@ is_table(const RangeVar *relation, const RangeVar *table)
 		strcmp(relation->relname, table->relname) == 0;
 }
 
-/* By CREATE SEQUENCE, or with a column that is GENERATED AS IDENTITY: then it belongs to the table by now. */
+/*
+ * Does the definition create this sequence?  That of an identity column has no CREATE SEQUENCE, but
+ * belongs to the table by now.
+ */
 static bool
-is_made_sequence(const RangeVar *sequence, const Making *making)
+is_created_sequence(const RangeVar *sequence, const TableCreation *creation)
 {
 	Oid			relid = RangeVarGetRelid(sequence, NoLock, true);
-	Oid			table = RangeVarGetRelid(making->table, NoLock, true);
+	Oid			table = RangeVarGetRelid(creation->table, NoLock, true);
 	Oid			owning_table;
 	int32		column;
 	ListCell   *cell;
 
-	foreach(cell, making->statements)
+	foreach(cell, creation->statements)
 	{
 		Node	   *node = ((Statement *) lfirst(cell))->node;
 
@@ -273,22 +287,24 @@ is_comment_on(const CommentStmt *comment, const RangeVar *table)
 }
 
 static bool
-is_grant_on(const GrantStmt *grant, const Making *making)
+is_grant_on(const GrantStmt *grant, const TableCreation *creation)
 {
 	ListCell   *cell;
 
-	if (!grant->is_grant || grant->targtype != ACL_TARGET_OBJECT || (grant->objtype != OBJECT_TABLE && grant->objtype != OBJECT_SEQUENCE))
+	if (!grant->is_grant || grant->targtype != ACL_TARGET_OBJECT ||
+		(grant->objtype != OBJECT_TABLE && grant->objtype != OBJECT_SEQUENCE))
 		return false;
 	foreach(cell, grant->objects)
-		if (!is_table(lfirst_node(RangeVar, cell), making->table) && !is_made_sequence(lfirst_node(RangeVar, cell), making))
+		if (!is_table(lfirst_node(RangeVar, cell), creation->table) &&
+			!is_created_sequence(lfirst_node(RangeVar, cell), creation))
 			return false;
 	return true;
 }
 
 static bool
-makes_table(Node *statement, const Making *making)
+makes_table(Node *statement, const TableCreation *creation)
 {
-	const RangeVar *table = making->table;
+	const RangeVar *table = creation->table;
 
 	switch (nodeTag(statement))
 	{
@@ -308,17 +324,17 @@ makes_table(Node *statement, const Making *making)
 		case T_CreateSeqStmt:
 			return true;
 		case T_AlterSeqStmt:
-			return is_made_sequence(((AlterSeqStmt *) statement)->sequence, making);
+			return is_created_sequence(((AlterSeqStmt *) statement)->sequence, creation);
 		case T_CommentStmt:
 			return is_comment_on(((CommentStmt *) statement), table);
 		case T_GrantStmt:
-			return is_grant_on((GrantStmt *) statement, making);
+			return is_grant_on((GrantStmt *) statement, creation);
 		default:
 			return false;
 	}
 }
 
-/* That there is a row without its counterpart is looked for where the rows are written. */
+/* Foreign keys are checked on the node that writes the rows. */
 static void
 skip_check_of_foreign_keys(const AlterTableStmt *statement)
 {
@@ -345,12 +361,13 @@ run(Node *statement)
 	wrapper->utilityStmt = statement;
 	wrapper->stmt_location = -1;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	ProcessUtility(wrapper, "definition of a replicated table", false, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+	ProcessUtility(wrapper, "definition of a replicated table", false, PROCESS_UTILITY_QUERY, NULL,
+				   NULL, None_Receiver, NULL);
 	PopActiveSnapshot();
 	CommandCounterIncrement();
 }
 
-/* Those that exist here. */
+/* Keeps only the grantees that exist here.  Returns false if none is left. */
 static bool
 find_grantees(GrantStmt *grant)
 {
@@ -368,19 +385,24 @@ find_grantees(GrantStmt *grant)
 	return found != NIL;
 }
 
-/* What ALTER DEFAULT PRIVILEGES of this server has given to others with the table and its sequences. */
+/* Revokes what this server's ALTER DEFAULT PRIVILEGES granted on the table and its sequences. */
 static void
-take_default_privileges_back(const RangeVar *table)
+revoke_default_privileges(const RangeVar *table)
 {
 	Oid			type = OIDOID;
 	Datum		relid = ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, false));
 	SqlResult	result;
 
-	result = sql_execute("SELECT string_agg(format('REVOKE ALL ON %s %s FROM %s CASCADE', kind, name, roles), '; ') FROM ("
-						 "SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind, c.oid::regclass AS name,"
-						 " string_agg(DISTINCT CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(g.grantee)) END, ', ') AS roles"
-						 " FROM pg_class c CROSS JOIN aclexplode(c.relacl) g WHERE g.grantee <> c.relowner AND (c.oid = $1 OR c.oid IN"
-						 " (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_class'::regclass"
+	result = sql_execute("SELECT string_agg(format('REVOKE ALL ON %s %s "
+						 "FROM %s CASCADE', kind, name, roles), '; ') FROM ("
+						 "SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind, "
+						 "c.oid::regclass AS name,"
+						 " string_agg(DISTINCT CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE "
+						 "quote_ident(pg_get_userbyid(g.grantee)) END, ', ') AS roles"
+						 " FROM pg_class c CROSS JOIN aclexplode(c.relacl) g "
+						 "WHERE g.grantee <> c.relowner AND (c.oid = $1 OR c.oid IN"
+						 " (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass "
+						 "AND refclassid = 'pg_class'::regclass"
 						 " AND refobjid = $1 AND deptype IN ('a', 'i'))) GROUP BY c.oid, c.relkind) AS given",
 						 (SqlOptions) {.row_limit = 1, .parameters = {1, &type, &relid}});
 	if (sql_text(&result, 0, 0) != NULL)
@@ -405,18 +427,18 @@ set_owner(RangeVar *table, const char *owner)
 }
 
 static void
-grant_privileges(const Making *making)
+grant_privileges(const TableCreation *creation)
 {
 	ListCell   *cell;
 
-	take_default_privileges_back(making->table);
-	foreach(cell, making->statements)
+	revoke_default_privileges(creation->table);
+	foreach(cell, creation->statements)
 	{
 		Statement  *statement = lfirst(cell);
 
 		if (!IsA(statement->node, GrantStmt))
 			continue;
-		if (!makes_table(statement->node, making))
+		if (!makes_table(statement->node, creation))
 			refuse("it gives privileges for something else");
 		if (find_grantees((GrantStmt *) statement->node))
 			run(statement->node);
@@ -426,67 +448,67 @@ grant_privileges(const Making *making)
 static void
 make_table(void *argument)
 {
-	const Making *making = argument;
+	const TableCreation *creation = argument;
 	ListCell   *cell;
 
-	foreach(cell, making->statements)
+	foreach(cell, creation->statements)
 	{
 		Statement  *statement = lfirst(cell);
 
 		if (IsA(statement->node, VariableSetStmt) || IsA(statement->node, GrantStmt))
 			continue;
-		if (!makes_table(statement->node, making))
+		if (!makes_table(statement->node, creation))
 			refuse("it contains a statement that is not needed to create the table");
 		if (change_of_owner(statement) != NULL)
-			set_owner(making->table, making->owner);	/* before there are indexes, which the server builds as the owner */
+			set_owner(creation->table, creation->owner);	/* before the indexes, which are built as the owner */
 		else
 			run(statement->node);
 	}
 }
 
 static void
-read_definition(Making *making, const char *definition, char *schema_name, char *table_name)
+read_definition(TableCreation *creation, const char *definition, char *schema_name, char *table_name)
 {
-	memset(making, 0, sizeof(Making));
-	making->table = makeRangeVar(schema_name, table_name, -1);
-	add_statements(&making->statements, definition, false);
-	making->owner = owner_of(making->statements);
+	memset(creation, 0, sizeof(TableCreation));
+	creation->table = makeRangeVar(schema_name, table_name, -1);
+	add_statements(&creation->statements, definition, false);
+	creation->owner = owner_of(creation->statements);
 }
 
 void
 table_definition_run(const char *definition, const char *schema_name, const char *table_name)
 {
 	int			level = NewGUCNestLevel();
-	Making		making;
+	TableCreation		creation;
 
 	fix_text_settings();
-	read_definition(&making, definition, pstrdup(schema_name), pstrdup(table_name));
-	owner_rights_watch(role_of_owner(making.owner), make_table, &making);
-	grant_privileges(&making);
+	read_definition(&creation, definition, pstrdup(schema_name), pstrdup(table_name));
+	owner_rights_watch(role_of_owner(creation.owner), make_table, &creation);
+	grant_privileges(&creation);
 	AtEOXact_GUC(true, level);
 }
 
 char *
 table_definition_owner(const char *definition)
 {
-	Making		making;
+	TableCreation		creation;
 
-	read_definition(&making, definition, NULL, NULL);
-	return pstrdup(making.owner);
+	read_definition(&creation, definition, NULL, NULL);
+	return pstrdup(creation.owner);
 }
 
 void
 table_definition_hand_over(Oid relid, const char *definition)
 {
 	int			level = NewGUCNestLevel();
-	Making		making;
+	TableCreation		creation;
 
 	fix_text_settings();
-	read_definition(&making, definition, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
-	if (role_of_owner(making.owner) != owner_of_relation(relid))
+	read_definition(&creation, definition, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
+	if (role_of_owner(creation.owner) != owner_of_relation(relid))
 	{
-		set_owner(making.table, making.owner);
-		grant_privileges(&making);
+		set_owner(creation.table, creation.owner);
+		grant_privileges(&creation);
 	}
 	AtEOXact_GUC(true, level);
 }

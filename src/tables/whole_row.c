@@ -1,14 +1,16 @@
 /*
  * whole_row.c
- *	  Finds a row of a table where no primary key leads to it; see the header.
+ *	  Finds a row that cannot be looked up by primary key.  See whole_row.h.
  *
- * Two rows are the same if their values are, byte for byte: that needs no operator, which not all types have.
+ * Two rows match if their values are equal byte for byte.  That needs no equality operator, which
+ * some types lack.
  *
  * But one value can be stored in several ways.  A composite keeps the attributes that its type had when it
  * was stored, and an array may keep a null bitmap that it no longer needs.  So if no row has the same bytes,
  * a second search compares the rows in the encoding in which they are replicated.
  *
- * An index with plain columns leads there, if the table has one and the row has values for all of its columns; else all rows are looked at.
+ * The search uses an index on plain columns if the table has one and the row has values for all of
+ * its columns.  Otherwise it scans the table.
  *
  * One statement can change all rows in a single scan on the origin, while either search here may pass
  * most of the table for each row.  So once the searches have cost as much as hashing the table would,
@@ -51,7 +53,7 @@ typedef struct Search
 {
 	Relation	relation;
 	TupleTableSlot *wanted;
-	Bitmapset  *columns;		/* as the relation cache numbers them; NULL: all */
+	Bitmapset  *columns;		/* numbered as in the relcache; NULL for all */
 	bool		but_names;
 	StringInfo	encoded;		/* `wanted` in the second search, otherwise NULL */
 	MemoryContext row_context;	/* for encoding one row */
@@ -100,7 +102,8 @@ is_same(const Search *search, TupleTableSlot *found)
 	{
 		if (!counts(search, i))
 			continue;
-		if (found->tts_isnull[i] != search->wanted->tts_isnull[i] || (!found->tts_isnull[i] && !is_same_value(search, i, found->tts_values[i])))
+		if (found->tts_isnull[i] != search->wanted->tts_isnull[i] ||
+			(!found->tts_isnull[i] && !is_same_value(search, i, found->tts_values[i])))
 			return false;
 	}
 	return search->encoded == NULL || has_same_encoding(search, found);
@@ -113,7 +116,8 @@ whole_row_make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys)
 {
 	Form_pg_index form = index->rd_index;
 
-	if (index->rd_rel->relam != BTREE_AM_OID || !form->indisvalid || !form->indisready || RelationGetIndexPredicate(index) != NIL)
+	if (index->rd_rel->relam != BTREE_AM_OID || !form->indisvalid || !form->indisready ||
+		RelationGetIndexPredicate(index) != NIL)
 		return false;
 	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
 	{
@@ -123,13 +127,14 @@ whole_row_make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys)
 
 		if (column <= 0 || wanted->tts_isnull[column - 1] || !OidIsValid(equality))
 			return false;
-		ScanKeyEntryInitialize(&keys[i], 0, i + 1, BTEqualStrategyNumber, type, index->rd_indcollation[i], get_opcode(equality),
+		ScanKeyEntryInitialize(&keys[i], 0, i + 1, BTEqualStrategyNumber, type,
+							   index->rd_indcollation[i], get_opcode(equality),
 							   wanted->tts_values[column - 1]);
 	}
 	return true;
 }
 
-/* NULL: there is none.  The caller closes it. */
+/* Opens an index that can find the row, or returns NULL.  The caller closes it. */
 static Relation
 open_leading_index(Relation relation, TupleTableSlot *wanted, ScanKeyData *keys)
 {
@@ -173,7 +178,7 @@ find_by_index(const Search *search, Relation index, ScanKeyData *keys, Snapshot 
 	return is_found;
 }
 
-/* ---- by a look at all ---- */
+/* ---- by a sequential scan ---- */
 
 static bool
 find_by_scan(const Search *search, Snapshot snapshot, TupleTableSlot *found)
@@ -278,7 +283,7 @@ find(const Search *search, TupleTableSlot *found)
 	return is_found;
 }
 
-/* A local session may hold the row, or have moved it meanwhile: then it is looked for once more. */
+/* A local session may have locked the row.  If it has also updated it, the search is repeated. */
 static bool
 find_and_lock(const Search *search, TupleTableSlot *found)
 {
@@ -289,7 +294,8 @@ find_and_lock(const Search *search, TupleTableSlot *found)
 		TM_Result	result;
 
 		PushActiveSnapshot(GetLatestSnapshot());
-		result = table_tuple_lock(search->relation, &place, GetActiveSnapshot(), found, GetCurrentCommandId(false), LockTupleNoKeyExclusive, LockWaitBlock,
+		result = table_tuple_lock(search->relation, &place, GetActiveSnapshot(), found,
+								  GetCurrentCommandId(false), LockTupleNoKeyExclusive, LockWaitBlock,
 								  0, &failure);
 		PopActiveSnapshot();
 		if (result == TM_Ok)

@@ -1,11 +1,13 @@
 /*
  * ahead.c
- *	  Who performs large transactions ahead of their turn, and how the apply worker leaves their entries to them; see ahead.h.
+ *	  Manages the streaming apply workers, and hands final entries over to them.  See ahead.h.
  *
- * Processes: apply worker, lock watcher, those that perform ahead.  Locks: the spinlock of the places; latches are set after it is released.
+ * Runs in the apply worker, the lock watcher and the streaming apply workers.  Locks: the spinlock
+ * of the worker slots; latches are set after it is released.
  *
- * A place is FREE, STARTING from when its process was asked for, WORKING while that performs, and IN_TURN from when the apply worker has left it the entry.
- * It is IDLE while a process that has confirmed and committed DDL waits for the next transaction.
+ * A slot starts FREE.  It is STARTING once its process has been requested, WORKING while that
+ * process applies chunks, and IN_TURN once the apply worker has handed it the final entry.  It is
+ * IDLE while a process that has confirmed and committed DDL waits for the next transaction.
  */
 #include "postgres.h"
 
@@ -29,9 +31,9 @@
 #include "log/entries/piece.h"
 #include "replica/apply/ahead.h"
 
-#define PLACES 3					/* each is a background worker only while there is something to do */
-#define START_TIMEOUT_MS 30000		/* the server had no place for the process, or was too busy */
-#define LOOK_INTERVAL_MS 1000
+#define WORKER_SLOTS 3					/* a slot has a process only while there is work */
+#define START_TIMEOUT_MS 30000		/* in case the postmaster does not start the process */
+#define CHECK_INTERVAL_MS 1000
 #define LINGER_MS 10000				/* a new process costs more than a small DDL statement */
 
 typedef enum AheadState
@@ -43,28 +45,30 @@ typedef enum AheadState
 	AHEAD_IDLE
 } AheadState;
 
-typedef struct AheadPlace
+typedef struct WorkerSlot
 {
 	AheadState	state;
-	uint32		ticket;			/* of the process that was asked for last */
+	uint32		ticket;			/* identifies the last process requested */
 	Deadline	start_deadline;
 	AheadTask	task;
 	int			pid;
 	Latch	   *latch;
 	uint64		performed_index;	/* see ahead_note_performed */
-	uint64		entry_index;	/* IN_TURN */
-} AheadPlace;
+	uint64		entry_index;	/* the final entry, if IN_TURN */
+} WorkerSlot;
 
 typedef struct AheadShared
 {
 	slock_t		mutex;
-	int			working;		/* places that are neither FREE nor IDLE; read without the mutex, too */
-	AheadPlace	places[PLACES];
+	int			working;		/* slots neither FREE nor IDLE; also read without the mutex */
+	WorkerSlot	slots[WORKER_SLOTS];
 } AheadShared;
 
 static AheadShared *shared = NULL;
-static AheadPlace *own = NULL;	/* of a process that performs ahead */
-static volatile uint64 request_index = 0;	/* of its transaction; 0: it is not being confirmed */
+static WorkerSlot *own = NULL;	/* in a streaming apply worker */
+
+/* The log index of the confirmation request for this worker's transaction, or 0. */
+static volatile uint64 request_index = 0;
 
 static void
 initialize_shared(void)
@@ -85,32 +89,35 @@ is_any_working(void)
 	return *(volatile int *) &shared->working > 0;
 }
 
-/* For the senders of pieces, who go no faster (ipc/bulk_flow.h).  The caller holds the mutex. */
+/*
+ * Publishes the slowest worker's progress, which paces the senders of chunks (ipc/bulk_flow.h).
+ * The caller holds the mutex.
+ */
 static void
-publish_performed(void)
+publish_progress(void)
 {
 	uint64		least = 0;
 
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < WORKER_SLOTS; i++)
 	{
-		const AheadPlace *place = &shared->places[i];
+		const WorkerSlot *slot = &shared->slots[i];
 
-		if ((place->state == AHEAD_STARTING || place->state == AHEAD_WORKING) && place->performed_index != 0)
-			least = least == 0 ? place->performed_index : Min(least, place->performed_index);
+		if ((slot->state == AHEAD_STARTING || slot->state == AHEAD_WORKING) && slot->performed_index != 0)
+			least = least == 0 ? slot->performed_index : Min(least, slot->performed_index);
 	}
 	pg_atomic_write_u64(&QuorumShmem->performed_ahead, least);
 }
 
 /* The caller holds the mutex. */
 static void
-free_place(AheadPlace *place)
+free_slot(WorkerSlot *slot)
 {
-	if (place->state != AHEAD_IDLE)
+	if (slot->state != AHEAD_IDLE)
 		shared->working--;
-	place->state = AHEAD_FREE;
-	place->pid = 0;
-	place->latch = NULL;
-	publish_performed();
+	slot->state = AHEAD_FREE;
+	slot->pid = 0;
+	slot->latch = NULL;
+	publish_progress();
 }
 
 /* ---- apply worker ---- */
@@ -121,54 +128,55 @@ is_same_task(const AheadTask *one, const AheadTask *other)
 	return one->group == other->group && one->origin == other->origin && one->incarnation == other->incarnation;
 }
 
-/* The place of that transaction, or NULL.  The caller holds the mutex. */
-static AheadPlace *
-find_place(const AheadTask *task, int64 now)
+/* Returns that transaction's slot, or NULL.  The caller holds the mutex. */
+static WorkerSlot *
+find_slot(const AheadTask *task, int64 now)
 {
-	AheadPlace *found = NULL;
+	WorkerSlot *found = NULL;
 
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < WORKER_SLOTS; i++)
 	{
-		AheadPlace *place = &shared->places[i];
+		WorkerSlot *slot = &shared->slots[i];
 
-		if (place->state == AHEAD_STARTING && now > place->start_deadline)
-			free_place(place);
-		if (place->state != AHEAD_FREE && place->state != AHEAD_IDLE && is_same_task(&place->task, task))
-			found = place;
+		if (slot->state == AHEAD_STARTING && now > slot->start_deadline)
+			free_slot(slot);
+		if (slot->state != AHEAD_FREE && slot->state != AHEAD_IDLE && is_same_task(&slot->task, task))
+			found = slot;
 	}
 	return found;
 }
 
 /* An idle process is better than a new one.  The caller holds the mutex. */
-static AheadPlace *
-find_unused_place(void)
+static WorkerSlot *
+find_unused_slot(void)
 {
-	AheadPlace *found = NULL;
+	WorkerSlot *found = NULL;
 
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < WORKER_SLOTS; i++)
 	{
-		if (shared->places[i].state == AHEAD_IDLE)
-			return &shared->places[i];
-		if (shared->places[i].state == AHEAD_FREE)
-			found = &shared->places[i];
+		if (shared->slots[i].state == AHEAD_IDLE)
+			return &shared->slots[i];
+		if (shared->slots[i].state == AHEAD_FREE)
+			found = &shared->slots[i];
 	}
 	return found;
 }
 
 /*
- * Returns a place whose process is to be started.  NULL: there is none, or the group has one, or an
- * idle process has got the task; ahead_wake() tells it.
+ * Returns a slot whose process must be started.  Returns NULL if no slot is available, if the
+ * transaction already has one, or if an idle process got the task; ahead_wake() wakes that one.
  */
-static AheadPlace *
-take_place(const AheadTask *task, uint32 *ticket)
+static WorkerSlot *
+take_slot(const AheadTask *task, uint32 *ticket)
 {
 	int64		now = monotonic_us();
-	AheadPlace *taken;
+	WorkerSlot *taken;
 	bool		needs_process = false;
 
 	SpinLockAcquire(&shared->mutex);
-	/* The apply worker passes a piece again after an error. */
-	taken = find_place(task, now) == NULL ? find_unused_place() : NULL;
+
+	/* After an error, the apply worker can pass the same chunk again. */
+	taken = find_slot(task, now) == NULL ? find_unused_slot() : NULL;
 	if (taken != NULL)
 	{
 		needs_process = taken->state == AHEAD_FREE;
@@ -177,7 +185,7 @@ take_place(const AheadTask *task, uint32 *ticket)
 		taken->start_deadline = now + (int64) START_TIMEOUT_MS * 1000;
 		taken->entry_index = 0;
 		taken->performed_index = task->is_for_request ? 0 : task->first_index;
-		publish_performed();
+		publish_progress();
 		*ticket = ++taken->ticket;
 		shared->working++;
 	}
@@ -190,20 +198,22 @@ start_process(const AheadTask *task)
 {
 	BackgroundWorker worker;
 	uint32		ticket = 0;
-	AheadPlace *place = take_place(task, &ticket);
+	WorkerSlot *slot = take_slot(task, &ticket);
 
-	if (place == NULL)
+	if (slot == NULL)
 		return;
 	worker_describe(&worker, "quorum ahead", "quorum_ahead_worker_main", BGW_NEVER_RESTART);
-	worker.bgw_main_arg = UInt32GetDatum(ticket * PLACES + (uint32) (place - shared->places));
+	worker.bgw_main_arg = UInt32GetDatum(ticket * WORKER_SLOTS + (uint32) (slot - shared->slots));
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 		return;
-	SpinLockAcquire(&shared->mutex);	/* max_worker_processes are there: then it is done in its turn */
-	free_place(place);
+
+	/* No background worker is free, so the apply worker will apply the transaction itself. */
+	SpinLockAcquire(&shared->mutex);
+	free_slot(slot);
 	SpinLockRelease(&shared->mutex);
 }
 
-/* A group that has so many pieces that one names an earlier one: its first. */
+/* Starts a worker at the first chunk that refers to an earlier one, namely the transaction's first. */
 void
 ahead_note_piece(const LogItem *item)
 {
@@ -218,7 +228,7 @@ ahead_note_piece(const LogItem *item)
 	if (head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
 		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index});
 	if (head.kind == PIECE_GIVEN_UP)
-		ahead_cancel(item, head.group); /* it may be inside a long statement, and not reading the log */
+		ahead_cancel(item, head.group); /* it may be in a long statement, not reading the log */
 }
 
 void
@@ -234,7 +244,7 @@ ahead_is_started(const LogItem *request, uint64 group)
 	bool		is_started;
 
 	SpinLockAcquire(&shared->mutex);
-	is_started = find_place(&(AheadTask) {request->origin, request->incarnation, group}, now) != NULL;
+	is_started = find_slot(&(AheadTask) {request->origin, request->incarnation, group}, now) != NULL;
 	SpinLockRelease(&shared->mutex);
 	return is_started;
 }
@@ -243,15 +253,15 @@ void
 ahead_cancel(const LogItem *request, uint64 group)
 {
 	int64		now = monotonic_us();
-	AheadPlace *place;
+	WorkerSlot *slot;
 	int			pid = 0;
 
 	SpinLockAcquire(&shared->mutex);
-	place = find_place(&(AheadTask) {request->origin, request->incarnation, group}, now);
-	if (place != NULL && place->state == AHEAD_STARTING)
-		free_place(place);
-	else if (place != NULL && place->state == AHEAD_WORKING)
-		pid = place->pid;
+	slot = find_slot(&(AheadTask) {request->origin, request->incarnation, group}, now);
+	if (slot != NULL && slot->state == AHEAD_STARTING)
+		free_slot(slot);
+	else if (slot != NULL && slot->state == AHEAD_WORKING)
+		pid = slot->pid;
 	SpinLockRelease(&shared->mutex);
 	if (pid != 0)
 		(void) kill(pid, SIGINT);
@@ -260,81 +270,84 @@ ahead_cancel(const LogItem *request, uint64 group)
 void
 ahead_wake(void)
 {
-	for (int i = 0; is_any_working() && i < PLACES; i++)
+	for (int i = 0; is_any_working() && i < WORKER_SLOTS; i++)
 	{
-		Latch	   *latch = *(Latch *volatile *) &shared->places[i].latch;
+		Latch	   *latch = *(Latch *volatile *) &shared->slots[i].latch;
 
-		if (latch != NULL && *(volatile AheadState *) &shared->places[i].state != AHEAD_IDLE)
+		if (latch != NULL && *(volatile AheadState *) &shared->slots[i].state != AHEAD_IDLE)
 			SetLatch(latch);
 	}
 }
 
 /*
- * The place of the process that performs the entry's pieces, which has its turn from now on; NULL: there is none.  It may have had it before, if the apply
- * worker was interrupted while it waited.  One that has not begun yet comes too late.
+ * Hands the final entry to the worker that is applying its chunks, and returns that worker's slot,
+ * or NULL if there is none.  The entry may already have been handed over, if the apply worker was
+ * interrupted while waiting.  A worker that has not started yet is too late, and loses its slot.
  */
-static AheadPlace *
-leave_to(const LogItem *item, uint64 group)
+static WorkerSlot *
+hand_over(const LogItem *item, uint64 group)
 {
 	AheadTask	task = {item->origin, item->incarnation, group, 0};
-	AheadPlace *found = NULL;
+	WorkerSlot *found = NULL;
 
 	SpinLockAcquire(&shared->mutex);
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < WORKER_SLOTS; i++)
 	{
-		AheadPlace *place = &shared->places[i];
+		WorkerSlot *slot = &shared->slots[i];
 
-		if (place->state == AHEAD_FREE || place->state == AHEAD_IDLE || !is_same_task(&place->task, &task))
+		if (slot->state == AHEAD_FREE || slot->state == AHEAD_IDLE || !is_same_task(&slot->task, &task))
 			continue;
-		if (place->state == AHEAD_STARTING)
+		if (slot->state == AHEAD_STARTING)
 		{
-			free_place(place);
+			free_slot(slot);
 			continue;
 		}
-		place->state = AHEAD_IN_TURN;
-		place->entry_index = item->index;
-		found = place;
-		publish_performed();
+		slot->state = AHEAD_IN_TURN;
+		slot->entry_index = item->index;
+		found = slot;
+		publish_progress();
 	}
 	SpinLockRelease(&shared->mutex);
 	return found;
 }
 
 static bool
-is_in_turn(const AheadPlace *place, uint64 index)
+is_in_turn(const WorkerSlot *slot, uint64 index)
 {
 	bool		is_in_turn;
 
 	SpinLockAcquire(&shared->mutex);
-	is_in_turn = place->state == AHEAD_IN_TURN && place->entry_index == index;
+	is_in_turn = slot->state == AHEAD_IN_TURN && slot->entry_index == index;
 	SpinLockRelease(&shared->mutex);
 	return is_in_turn;
 }
 
-static AheadPlace *
-find_performer(const LogItem *item)
+static WorkerSlot *
+find_worker(const LogItem *item)
 {
 	char	   *payload = chosen_log_read_payload(item);
 	WriteSetHeader header;
 	bool		is_large = writeset_peek_header(payload, item->length, &header) && header.piece_count > 0;
 
 	pfree(payload);
-	return is_large ? leave_to(item, header.piece_group) : NULL;
+	return is_large ? hand_over(item, header.piece_group) : NULL;
 }
 
 bool
 ahead_finish(const LogItem *item)
 {
-	AheadPlace *place = is_any_working() ? find_performer(item) : NULL;
+	WorkerSlot *slot = is_any_working() ? find_worker(item) : NULL;
 
-	if (place != NULL)
+	if (slot != NULL)
 		ahead_wake();
-	while (place != NULL && turn_applied_index() < item->index && is_in_turn(place, item->index))
+	while (slot != NULL && turn_applied_index() < item->index && is_in_turn(slot, item->index))
 	{
-		wait_a_moment(LOOK_INTERVAL_MS, WAIT_APPLY_MAIN);
+		wait_a_moment(CHECK_INTERVAL_MS, WAIT_APPLY_MAIN);
 	}
 	pg_read_barrier();
-	return turn_applied_index() >= item->index; /* without a place, too: it may just have ended */
+
+	/* Check even without a slot, since the worker may just have committed and exited. */
+	return turn_applied_index() >= item->index;
 }
 
 /* ---- lock watcher ---- */
@@ -347,8 +360,8 @@ ahead_is_working(int pid)
 	if (!is_any_working())
 		return false;
 	SpinLockAcquire(&shared->mutex);
-	for (int i = 0; i < PLACES; i++)
-		found |= shared->places[i].state == AHEAD_WORKING && shared->places[i].pid == pid;
+	for (int i = 0; i < WORKER_SLOTS; i++)
+		found |= shared->slots[i].state == AHEAD_WORKING && shared->slots[i].pid == pid;
 	SpinLockRelease(&shared->mutex);
 	return found;
 }
@@ -363,30 +376,30 @@ ahead_give_way(int pid)
 }
 
 int
-ahead_next_in_turn(int *place)
+ahead_next_in_turn(int *slot)
 {
 	int			pid = 0;
 
 	if (!is_any_working())
 		return 0;
 	SpinLockAcquire(&shared->mutex);
-	for (; *place < PLACES && pid == 0; ++*place)
-		if (shared->places[*place].state == AHEAD_IN_TURN)
-			pid = shared->places[*place].pid;
+	for (; *slot < WORKER_SLOTS && pid == 0; ++*slot)
+		if (shared->slots[*slot].state == AHEAD_IN_TURN)
+			pid = shared->slots[*slot].pid;
 	SpinLockRelease(&shared->mutex);
 	return pid;
 }
 
-/* ---- those that perform ahead ---- */
+/* ---- streaming apply workers ---- */
 
-/* Whatever its end was: the apply worker looks what has become of the entry. */
+/* Frees the slot on any exit.  The apply worker then checks whether the entry was applied. */
 static void
 leave(int code, Datum argument)
 {
 	if (own == NULL)
 		return;
 	SpinLockAcquire(&shared->mutex);
-	free_place(own);
+	free_slot(own);
 	SpinLockRelease(&shared->mutex);
 	own = NULL;
 	shmem_wake_apply();
@@ -396,16 +409,16 @@ bool
 ahead_begin(Datum argument, AheadTask *task)
 {
 	uint32		number = DatumGetUInt32(argument);
-	AheadPlace *place = &shared->places[number % PLACES];
+	WorkerSlot *slot = &shared->slots[number % WORKER_SLOTS];
 
 	SpinLockAcquire(&shared->mutex);
-	if (place->state == AHEAD_STARTING && place->ticket * PLACES + number % PLACES == number)
+	if (slot->state == AHEAD_STARTING && slot->ticket * WORKER_SLOTS + number % WORKER_SLOTS == number)
 	{
-		place->state = AHEAD_WORKING;
-		place->pid = MyProcPid;
-		place->latch = MyLatch;
-		*task = place->task;
-		own = place;
+		slot->state = AHEAD_WORKING;
+		slot->pid = MyProcPid;
+		slot->latch = MyLatch;
+		*task = slot->task;
+		own = slot;
 	}
 	SpinLockRelease(&shared->mutex);
 	if (own == NULL)
@@ -414,18 +427,18 @@ ahead_begin(Datum argument, AheadTask *task)
 	return true;
 }
 
-/* At the end of its patience the place is freed in the same step, so that no task gets lost. */
+/* On the last check, the slot is freed under the same lock, so that no task is lost. */
 static bool
-take_next_task(AheadTask *task, bool is_last_look)
+take_next_task(AheadTask *task, bool is_last_check)
 {
 	bool		has_task;
 
 	SpinLockAcquire(&shared->mutex);
 	has_task = own->state != AHEAD_IDLE;
 	*task = own->task;
-	if (!has_task && is_last_look)
+	if (!has_task && is_last_check)
 	{
-		free_place(own);
+		free_slot(own);
 		own = NULL;
 	}
 	SpinLockRelease(&shared->mutex);
@@ -454,7 +467,7 @@ void
 ahead_note_request(uint64 index)
 {
 	request_index = index;
-	ahead_note_performed(0);	/* all its pieces have been sent */
+	ahead_note_performed(0);	/* all its chunks have been sent */
 }
 
 bool
@@ -463,7 +476,7 @@ ahead_is_confirming(void)
 	return request_index != 0 && ahead_is_before_turn();
 }
 
-/* Nothing of an earlier leader term commits, and a writer that is gone may never say so. */
+/* A transaction from an earlier leader term cannot commit, and a lost primary may never cancel it. */
 bool
 ahead_is_outdated(void)
 {
@@ -476,7 +489,7 @@ ahead_note_performed(uint64 index)
 {
 	SpinLockAcquire(&shared->mutex);
 	own->performed_index = index;
-	publish_performed();
+	publish_progress();
 	SpinLockRelease(&shared->mutex);
 }
 

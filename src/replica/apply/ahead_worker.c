@@ -1,16 +1,21 @@
 /*
  * ahead_worker.c
- *	  Performs one large transaction of another node while its pieces come; see ahead.h.  Process: one for each such transaction, which ends with it.
+ *	  The streaming apply worker, which applies one large transaction of another node while its
+ *	  chunks arrive.  See ahead.h.
  *
- * A piece is performed when all before it in the log is applied here, hence all that its transaction has seen.  What locks others out (TRUNCATE, the end of
- * quorum.replicate()) waits until the last entry has its turn, and so does what follows it.
+ * A chunk is applied once all earlier log entries have been applied here, which includes everything
+ * its transaction has seen.  A change that locks out other transactions (TRUNCATE, the end of
+ * quorum.replicate()) waits until the final entry is next in commit order, and so do all changes
+ * after it.
  *
- * A request for confirmation lifts that restriction: the writer holds the same locks, so no entry before the final one needs them.  The process applies all of
- * the transaction, answers, and waits.  If it ends before it has answered, it refuses the transaction, or has the writer ask again for a dry run.
+ * A request for confirmation lifts that restriction: the primary holds the same locks, so no entry
+ * before the final one needs them.  The worker applies the whole transaction, answers, and waits.
+ * If it exits before answering, it either refuses the transaction or has the primary ask again for
+ * a dry run.
  *
- * Must never commit before its turn, nor anything else than the entry's pieces.
+ * Must never commit out of commit order, or commit anything but the entry's own changes.
  *
- * Locks: those of the rows and tables that it changes, as long as it lives.
+ * Locks: those on the rows and tables that it changes, until its transaction ends.
  */
 #include "postgres.h"
 
@@ -53,19 +58,23 @@
 #include "tables/index_builder.h"
 #include "tables/own_indexes.h"
 
-#define PATIENCE_MS 30000			/* without a piece, or for a lock: its sender may be gone, and others wait for what is locked here */
+/*
+ * Limits the wait for a chunk or a lock.  The sender may be gone, and other transactions may be
+ * waiting for this worker's locks.
+ */
+#define PATIENCE_MS 30000
 #define INITIAL_PIECES 64
 
 typedef struct Ahead
 {
 	AheadTask	task;
-	uint64		next_index;		/* of the log, to be looked at */
-	uint64	   *indexes;		/* of the pieces by number; 0: it has not come yet */
+	uint64		next_index;		/* next log entry to examine */
+	uint64	   *indexes;		/* log index by chunk number; 0 if not yet seen */
 	uint32		capacity;
-	uint32		performed;		/* pieces that were put into the stream */
-	bool		must_wait;		/* the next change is for the entry's turn */
+	uint32		performed;		/* number of chunks added to the stream */
+	bool		must_wait;		/* the next change waits for the final entry */
 	ChangeStream stream;
-	MemoryContext context;		/* of what is looked at */
+	MemoryContext context;		/* reset after each chunk */
 	Deadline	next_piece_due;
 	uint64		committing_index;
 	bool		is_confirming;	/* this node was asked to confirm the transaction */
@@ -76,7 +85,7 @@ typedef struct Ahead
 } Ahead;
 
 static Ahead ahead;
-static ConfirmAnswer answer = {.outcome = CONFIRM_ASK_AGAIN};	/* if the process ends now */
+static ConfirmAnswer answer = {.outcome = CONFIRM_ASK_AGAIN};	/* sent if the process exits now */
 
 static void
 transaction_callback(XactEvent event, void *argument)
@@ -97,18 +106,19 @@ kind_of_transaction(void)
 }
 
 pg_noreturn static void
-give_up(const char *why)
+abandon(const char *why)
 {
 	ereport(LOG,
-			(errmsg("streaming apply of a %s from node %u was abandoned: %s", kind_of_transaction(), ahead.task.origin, why)));
+			(errmsg("streaming apply of a %s from node %u was abandoned: %s", kind_of_transaction(),
+					ahead.task.origin, why)));
 	proc_exit(0);				/* its transaction is rolled back */
 }
 
-/* ---- performing ---- */
+/* ---- applying changes ---- */
 
-/* A change that would wait for its turn if the transaction were not being confirmed. */
+/* Applies a change that would wait for the final entry if the transaction were not being confirmed. */
 static void
-perform_tentatively(WriteSetReader *change)
+apply_tentatively(WriteSetReader *change)
 {
 	if (tentative_must_defer(change))
 	{
@@ -130,9 +140,12 @@ perform_tentatively(WriteSetReader *change)
 	apply_perform_changes(change, 0, ahead.task.origin);
 }
 
-/* All changes that are there; before its turn (entry_index 0) up to one that has to wait. */
+/*
+ * Applies the buffered changes.  Before the final entry (entry_index 0), stops at one that must
+ * wait.
+ */
 static void
-perform_changes(uint64 entry_index)
+apply_buffered_changes(uint64 entry_index)
 {
 	WriteSetReader changes;
 
@@ -141,7 +154,7 @@ perform_changes(uint64 entry_index)
 		if (entry_index != 0 || operation_has((uint8) changes.data.data[0], OPERATION_STREAMED))
 			apply_perform_changes(&changes, entry_index, ahead.task.origin);
 		else if (ahead.is_confirming)
-			perform_tentatively(&changes);
+			apply_tentatively(&changes);
 		else
 		{
 			change_stream_put_back(&ahead.stream, &changes);
@@ -152,7 +165,7 @@ perform_changes(uint64 entry_index)
 }
 
 static void
-perform_piece(uint64 index, uint64 entry_index)
+apply_chunk(uint64 index, uint64 entry_index)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(ahead.context);
 	LogItem		item;
@@ -162,20 +175,20 @@ perform_piece(uint64 index, uint64 entry_index)
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(ahead.context);
 	ahead.performed++;
-	perform_changes(entry_index);
+	apply_buffered_changes(entry_index);
 	if (!ahead.must_wait && !ahead.is_confirming)
 		ahead_note_performed(index);
 }
 
 static void
-perform_what_is_there(uint64 entry_index)
+apply_available_chunks(uint64 entry_index)
 {
 	PushActiveSnapshot(GetTransactionSnapshot());
-	perform_changes(entry_index);
+	apply_buffered_changes(entry_index);
 	while (!ahead.must_wait && ahead.performed < ahead.capacity && ahead.indexes[ahead.performed] != 0)
 	{
 		CHECK_FOR_INTERRUPTS();
-		perform_piece(ahead.indexes[ahead.performed], entry_index);
+		apply_chunk(ahead.indexes[ahead.performed], entry_index);
 		if (entry_index == 0)
 			entry_index = ahead_entry_index();
 	}
@@ -221,7 +234,7 @@ set_lock_timeout(int timeout_ms)
 	SetConfigOption("lock_timeout", value, PGC_SUSET, PGC_S_OVERRIDE);
 }
 
-/* A process that was started by the request has not seen the pieces yet. */
+/* A worker that was started by the request has not seen the chunks yet. */
 static void
 begin_confirming(const LogItem *item, const ConfirmRequest *request)
 {
@@ -233,11 +246,13 @@ begin_confirming(const LogItem *item, const ConfirmRequest *request)
 	piece_reader_begin(&pieces, &request->pieces);
 	for (uint32 number = 0; number < pieces.piece_count; number++)
 		note_piece(number, pieces.indexes[number]);
-	set_lock_timeout(0);		/* the lock watcher clears its way, and the writer decides how long it may take */
+
+	/* The lock watcher aborts blockers, and the primary decides how long to wait. */
+	set_lock_timeout(0);
 	tentative_begin();
 }
 
-/* Each repetition shows that the writer is still waiting, if only for another node. */
+/* A repeated request shows that the primary is still waiting, if only for another node. */
 static void
 note_request(const LogItem *item)
 {
@@ -251,14 +266,14 @@ note_request(const LogItem *item)
 		begin_confirming(item, &request);
 }
 
-/* All pieces are in the stream by now. */
+/* All chunks are in the stream by now. */
 static void
 confirm(void)
 {
 	if (!ahead.has_confirmed)
 	{
 		ahead.stream.is_ended = true;
-		perform_what_is_there(0);
+		apply_available_chunks(0);
 		tentative_check();
 		tentative_end();
 		ahead.has_confirmed = true;
@@ -269,9 +284,9 @@ confirm(void)
 	confirm_send_answer(&(ConfirmAnswer) {.group = ahead.task.group, .outcome = CONFIRM_APPLIED});
 }
 
-/* An entry that is applied here, or was passed over. */
+/* Examines an entry that the apply worker has applied or skipped. */
 static void
-look_at(uint64 index)
+examine_entry(uint64 index)
 {
 	LogItem		item;
 	PieceHead	head;
@@ -280,22 +295,22 @@ look_at(uint64 index)
 	if (item.origin != ahead.task.origin)
 		return;
 	if (item.incarnation > ahead.task.incarnation)
-		give_up("the origin node has restarted");
+		abandon("the origin node has restarted");
 	if (item.verdict == LOG_VERDICT_REJECTED && is_own_last_entry(&item))
-		give_up("the transaction was rejected");
+		abandon("the transaction was rejected");
 	if (item.verdict == LOG_VERDICT_APPLY && is_own_last_entry(&item))
-		give_up("a resync or quorum.skip_entry() has passed over the transaction");
+		abandon("a resync or quorum.skip_entry() has passed over the transaction");
 	if (!piece_read_head(&item, ahead.task.group, &head))
 		return;
 	if (head.kind == PIECE_GIVEN_UP)
-		give_up("the origin node canceled the transaction");
+		abandon("the origin node canceled the transaction");
 	if (head.kind == PIECE_DATA)
 		note_piece(head.number, index);
 	if (head.kind == PIECE_REQUEST)
 		note_request(&item);
 }
 
-/* ---- the last entry ---- */
+/* ---- the final entry ---- */
 
 static void
 finish_tentative_changes(uint64 entry_index)
@@ -319,10 +334,10 @@ finish(uint64 entry_index)
 	apply_note_entry(entry_index, ahead.task.origin);
 	ahead.must_wait = ahead.owes_answer = false;
 	tentative_end();
-	perform_what_is_there(entry_index);
+	apply_available_chunks(entry_index);
 	ahead.stream.is_ended = true;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	perform_changes(entry_index);
+	apply_buffered_changes(entry_index);
 	if (ahead.performed != last.header.piece_count)
 		writeset_malformed("its chunks differ from those already applied");
 	finish_tentative_changes(entry_index);
@@ -341,7 +356,8 @@ finish(uint64 entry_index)
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count());
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
 	ereport(quorum_log_level,
-			(errmsg("streaming apply of a %s from node %u finished at log index %llu", kind_of_transaction(), ahead.task.origin,
+			(errmsg("streaming apply of a %s from node %u finished at log index %llu",
+					kind_of_transaction(), ahead.task.origin,
 					(unsigned long long) entry_index)));
 }
 
@@ -357,19 +373,20 @@ run(void)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		while (ahead.next_index <= turn_applied_index())
-			look_at(ahead.next_index++);
+			examine_entry(ahead.next_index++);
 		if (deadline_has_passed(ahead.next_piece_due))
-			give_up("no further chunks arrived");
-		perform_what_is_there(0);
+			abandon("no further chunks arrived");
+		apply_available_chunks(0);
 		if (ahead.owes_answer && ahead.is_confirming)
 			confirm();
 		if (!ahead.must_wait && !ahead.is_confirming)
-			ahead_note_performed(ahead.next_index - 1);	/* all that came so far */
+			ahead_note_performed(ahead.next_index - 1);	/* everything received so far */
 		if (ahead.next_index > turn_applied_index() && ahead_entry_index() == 0)
-			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, PATIENCE_MS, quorum_wait(WAIT_APPLY_MAIN));
+			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, PATIENCE_MS,
+							 quorum_wait(WAIT_APPLY_MAIN));
 	}
 	while (ahead.next_index < entry_index)
-		look_at(ahead.next_index++);
+		examine_entry(ahead.next_index++);
 	finish(entry_index);
 }
 
@@ -404,7 +421,10 @@ run_task(MemoryContext context)
 	return ahead.is_confirming;
 }
 
-/* The apply worker cures some errors by trying again, and so does a dry run. */
+/*
+ * Refuses the transaction, unless a retry may fix the error; a dry run retries as the apply worker
+ * does.
+ */
 static void
 note_failure(const ErrorData *error)
 {
@@ -415,7 +435,7 @@ note_failure(const ErrorData *error)
 	tentative_refuse(&answer, error);
 }
 
-/* Runs after the rollback and after the place is freed, so the next request finds neither in its way. */
+/* Runs after the rollback and after the slot is freed, so that neither blocks the next request. */
 static void
 answer_at_exit(int code, Datum argument)
 {
@@ -461,7 +481,7 @@ quorum_ahead_worker_main(Datum argument)
 		error = CopyErrorData();
 		note_failure(error);
 		FlushErrorState();
-		give_up(error->message);
+		abandon(error->message);
 	}
 	PG_END_TRY();
 }

@@ -1,11 +1,14 @@
 /*
  * key_compression.c
- *	  Compresses keys as the session did that wrote them.  See the header.
+ *	  Finds a compression method with which a long key fits in its index.  See key_compression.h.
  *
- * An index holds a long text compressed: by pglz, or by lz4 if the session's default_toast_compression or the table that the text comes from says so.  Each makes texts
- * short enough that the other does not.  The log has the text as it is.
+ * An index stores long values compressed: with pglz, or with lz4 if the session's
+ * default_toast_compression or the source table says so.  Each method makes some values fit that
+ * the other does not.  The log contains the uncompressed value.
  *
- * Must never try the same entry again and again without a pause.  But after one it is tried the other way: of two entries in a row each may need another.  Locks: none.
+ * Must never retry the same entry repeatedly without a pause.  The method is still switched for the
+ * attempt after the pause, because two consecutive entries may each need a different one.  Locks:
+ * none.
  */
 #include "postgres.h"
 
@@ -26,5 +29,6 @@ key_compression_try_other(const ErrorData *error, uint64 log_index)
 	if (error->sqlerrcode != ERRCODE_PROGRAM_LIMIT_EXCEEDED)
 		return false;
 	tried_index = log_index;
-	return set_config_option("default_toast_compression", other, PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_SET, true, DEBUG1, false) > 0 && !is_tried;
+	return set_config_option("default_toast_compression", other, PGC_SUSET, PGC_S_OVERRIDE,
+							 GUC_ACTION_SET, true, DEBUG1, false) > 0 && !is_tried;
 }

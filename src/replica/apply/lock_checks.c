@@ -1,8 +1,8 @@
 /*
  * lock_checks.c
- *	  A timer that calls the lock watcher; see lock_checks.h.
+ *	  A timer that wakes the lock watcher.  See lock_checks.h.
  *
- * Who sleeps in the lock manager can't do anything himself.  Locks: none.
+ * A timer is needed because a process that sleeps in the lock manager cannot act.  Locks: none.
  */
 #include "postgres.h"
 
@@ -22,22 +22,25 @@
 #include "tables/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
-#define LOOK_EVERY_CHECKS 100	/* within the grace period quorum.nodes tells who is waited for */
+#define LOOK_EVERY_CHECKS 100	/* so that quorum.nodes shows the blocker in the grace period */
 #define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
-#define WAKE_AFTER_CHECKS 1		/* who waits for this entry himself (transaction/reads/give_way.h) */
+#define WAKE_AFTER_CHECKS 1		/* wakes a blocker that waits for this entry (give_way.h) */
 #define CANCEL_AFTER_CHECKS 4
 
 static TimeoutId timer;
 static bool is_running = false;
 
-/* While a file grows, say, and never by somebody who waits: it is free before its holder could have rolled back. */
+/*
+ * These locks are held only briefly, as while extending a file, and never across a wait.  They are
+ * released before their holder could be rolled back.
+ */
 static bool
 is_held_for_a_moment(const LOCK *lock)
 {
 	return lock->tag.locktag_type == LOCKTAG_RELATION_EXTEND || lock->tag.locktag_type == LOCKTAG_PAGE;
 }
 
-/* What a cancel request does. */
+/* Has the same effect as a cancel request. */
 static void
 cancel_statement(void)
 {
@@ -59,8 +62,9 @@ insist_after_grace_period(int checks)
 }
 
 /*
- * Runs in the signal handler of a timer, every few milliseconds while entries are performed.  MyProc->waitLock may go at any time, but what it
- * points to stays in the lock table's memory: at worst a check comes too early.
+ * Runs in the timer's signal handler, every few milliseconds while entries are applied.
+ * MyProc->waitLock can be cleared at any time, but always points into the lock table, so at worst a
+ * check comes too early.
  */
 static void
 check_for_blocked_wait(void)
@@ -68,8 +72,12 @@ check_for_blocked_wait(void)
 	static LOCK *last_lock = NULL;
 	static uint64 last_wait = 0;
 	static int	checks = 0;
-	LOCK	   *lock = MyProc != NULL ? *(LOCK *volatile *) &MyProc->waitLock : NULL;	/* NULL: about to exit */
-	uint64		wait = lock != NULL ? pg_atomic_read_u64(&MyProc->waitStart) : 0;	/* the next entry may need the same lock at once */
+
+	/* MyProc is NULL when the process is about to exit. */
+	LOCK	   *lock = MyProc != NULL ? *(LOCK *volatile *) &MyProc->waitLock : NULL;
+
+	/* The start time tells two waits apart, since the next entry may need the same lock at once. */
+	uint64		wait = lock != NULL ? pg_atomic_read_u64(&MyProc->waitStart) : 0;
 
 	if (dry_run_is_obsolete() || ahead_is_outdated())
 		cancel_statement();
@@ -81,13 +89,14 @@ check_for_blocked_wait(void)
 		return;
 	if (ahead_is_confirming() && !index_builder_end_if_blocking())
 		insist_after_grace_period(checks);
-	if (ahead_is_before_turn()) /* otherwise it waits as any client does */
+	if (ahead_is_before_turn()) /* until then it waits like any client */
 		return;
 	if (lock->tag.locktag_type == LOCKTAG_RELATION && checks < quorum_lock_grace_period_ms / LOCK_CHECK_INTERVAL_MS)
 	{
 		if (checks == WAKE_AFTER_CHECKS || checks % LOOK_EVERY_CHECKS == LOOK_EVERY_CHECKS - 1)
 		{
-			pg_atomic_write_u32(&QuorumShmem->watcher_only_looks, checks == WAKE_AFTER_CHECKS ? WATCHER_WAKES : WATCHER_LOOKS);
+			pg_atomic_write_u32(&QuorumShmem->watcher_only_looks,
+								checks == WAKE_AFTER_CHECKS ? WATCHER_WAKES : WATCHER_LOOKS);
 			shmem_wake_watcher();
 		}
 		return;
@@ -97,7 +106,7 @@ check_for_blocked_wait(void)
 	shmem_wake_watcher();
 }
 
-/* The same timer, in a process that gives up instead. */
+/* The timer's handler in a process that cancels its own wait instead. */
 static void
 cancel_blocked_wait(void)
 {
@@ -126,7 +135,9 @@ lock_checks_start(void)
 {
 	if (is_running)
 		return;
-	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOCK_CHECK_INTERVAL_MS), LOCK_CHECK_INTERVAL_MS);
+	enable_timeout_every(timer,
+						 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOCK_CHECK_INTERVAL_MS),
+						 LOCK_CHECK_INTERVAL_MS);
 	is_running = true;
 }
 

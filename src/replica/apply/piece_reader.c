@@ -1,8 +1,9 @@
 /*
  * piece_reader.c
- *	  Reads the changes of a large transaction from its pieces; see piece_reader.h.  Process: apply worker and its helpers.
+ *	  Reads the changes of a large transaction from its chunks.  See piece_reader.h.
  *
- * In memory are one piece and one change at most, and eight bytes for each piece.  Must never trust the bytes: they come from a peer.
+ * Keeps at most one chunk and one change in memory, plus eight bytes for each chunk.  Must never
+ * trust the bytes, which come from a peer.
  */
 #include "postgres.h"
 
@@ -22,7 +23,7 @@ change_stream_begin(ChangeStream *stream)
 	stream->is_ended = false;
 }
 
-/* What was taken makes room. */
+/* Appends a chunk, after discarding the bytes that have been consumed. */
 void
 change_stream_put(ChangeStream *stream, const char *piece, uint32 length)
 {
@@ -34,15 +35,15 @@ change_stream_put(ChangeStream *stream, const char *piece, uint32 length)
 	appendBinaryStringInfo(bytes, piece + PIECE_HEAD_BYTES, (int) (length - PIECE_HEAD_BYTES));
 }
 
-/* The length of the change at that place, which is behind the cursor; false: it is not all there. */
+/* Gets the length of the change at that offset.  Returns false if the change is incomplete. */
 static bool
-look_at_change(const ChangeStream *stream, Size place, uint32 *length)
+peek_change(const ChangeStream *stream, Size offset, uint32 *length)
 {
-	Size		left = stream->bytes.len - place;
+	Size		left = stream->bytes.len - offset;
 
 	if (left < sizeof(uint32))
 		return false;
-	memcpy(length, stream->bytes.data + place, sizeof(uint32));
+	memcpy(length, stream->bytes.data + offset, sizeof(uint32));
 	*length = pg_ntoh32(*length);
 	if (*length == 0)
 		writeset_malformed("a change in its chunks is empty");
@@ -50,8 +51,8 @@ look_at_change(const ChangeStream *stream, Size place, uint32 *length)
 }
 
 /*
- * Tables of a foreign key are truncated by one statement, so TRUNCATEs that follow each other are given out together: the lengths between them are taken out.
- * False: the next change has to be seen first.
+ * Tables linked by a foreign key must be truncated in one statement, so consecutive TRUNCATEs are
+ * merged by removing the lengths between them.  Returns false if the next change is needed first.
  */
 static bool
 join_truncates(ChangeStream *stream, uint32 *length)
@@ -64,7 +65,7 @@ join_truncates(ChangeStream *stream, uint32 *length)
 		char	   *next = first + *length;
 		uint32		next_length;
 
-		if (!look_at_change(stream, next - bytes->data, &next_length))
+		if (!peek_change(stream, next - bytes->data, &next_length))
 			return stream->is_ended;
 		if (next[sizeof(uint32)] != WRITESET_TRUNCATE)
 			break;
@@ -83,17 +84,17 @@ change_stream_take(ChangeStream *stream, WriteSetReader *changes)
 	StringInfo	bytes = &stream->bytes;
 	uint32		length;
 
-	if (!look_at_change(stream, bytes->cursor, &length) || !join_truncates(stream, &length))
+	if (!peek_change(stream, bytes->cursor, &length) || !join_truncates(stream, &length))
 	{
 		if (stream->is_ended && bytes->cursor != bytes->len)
 			writeset_malformed("its chunks end within a change");
 		return false;
 	}
 	memset(changes, 0, sizeof(*changes));
-	changes->header.change_count = PG_UINT32_MAX;	/* as many as there are bytes for */
+	changes->header.change_count = PG_UINT32_MAX;	/* limited only by the number of bytes */
 	changes->data.data = bytes->data + bytes->cursor + sizeof(uint32);
 	changes->data.len = (int) length;
-	changes->data.maxlen = (int) length + 1;	/* there is always a byte behind it */
+	changes->data.maxlen = (int) length + 1;	/* the buffer always has one more byte */
 	bytes->cursor += (int) (sizeof(uint32) + length);
 	return true;
 }
@@ -102,9 +103,10 @@ void
 change_stream_put_back(ChangeStream *stream, const WriteSetReader *changes)
 {
 	stream->bytes.cursor -= (int) sizeof(uint32) + changes->data.len;
+	Assert(stream->bytes.cursor >= 0);
 }
 
-/* ---- an entry's pieces ---- */
+/* ---- the chunks of an entry ---- */
 
 bool
 piece_read_head(const LogItem *item, uint64 group, PieceHead *head)
@@ -124,7 +126,7 @@ check_piece(const PieceReader *reader, uint32 number, const LogItem *item, Piece
 		writeset_malformed("it refers to a chunk of another transaction");
 }
 
-/* Backwards: each piece names the one that was sent from its place before it. */
+/* Walks backwards: each chunk has the log index of the one PIECES_SIDE_BY_SIDE before it. */
 static void
 find_pieces(PieceReader *reader, const WriteSetHeader *header)
 {

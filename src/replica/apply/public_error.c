@@ -1,10 +1,12 @@
 /*
  * public_error.c
- *	  Leaves out of an error's text what may be a value of a row, and adds what helps.  See the header.
+ *	  Removes possible row values from an error's text, and adds a remedy.  See public_error.h.
  *
- * Process: apply worker, after an error.  Must never hand on a value: the server log has all of the error, and who may read that may read more.
+ * Runs in the apply worker, after an error.  Must never disclose a value.  The full error is in the
+ * server log, whose readers are more privileged.
  *
- * Values stand in the detail of violations, in the message behind the name of a type that cannot read them, and anywhere in what a function of a user says.
+ * Values can appear in the detail of a constraint violation, in the message of a type's input
+ * function, and anywhere in an error raised by a user-defined function.
  */
 #include "postgres.h"
 
@@ -13,7 +15,7 @@
 #include "base/util/owner_rights.h"
 #include "replica/apply/public_error.h"
 
-/* ---- what helps ---- */
+/* ---- remedies ---- */
 
 typedef struct Remedy
 {
@@ -23,7 +25,8 @@ typedef struct Remedy
 
 static const Remedy remedies[] = {
 	{ERRCODE_DISK_FULL, "Free some disk space."},
-	{ERRCODE_INVALID_TEXT_REPRESENTATION, "Make the column's type match the other nodes, for example with ALTER TYPE ... ADD VALUE."},
+	{ERRCODE_INVALID_TEXT_REPRESENTATION,
+	 "Make the column's type match the other nodes, for example with ALTER TYPE ... ADD VALUE."},
 	{ERRCODE_DATATYPE_MISMATCH, "Make the types of the columns the same as on the other nodes."},
 	{ERRCODE_CHECK_VIOLATION, "Make the domain that the column uses the same as on the other nodes."},
 	{ERRCODE_UNDEFINED_OBJECT, "Create the object on this node as it is on the other nodes."},
@@ -33,7 +36,7 @@ static const Remedy remedies[] = {
 	{ERRCODE_LOCK_NOT_AVAILABLE, "See pg_locks for the process that holds the lock."}
 };
 
-/* By the untranslated message, since PostgreSQL has one SQLSTATE for all missing objects. */
+/* Compares the untranslated message, since PostgreSQL has one SQLSTATE for all missing objects. */
 static bool
 lacks(const ErrorData *error, const char *kind)
 {
@@ -48,16 +51,20 @@ public_error_remedy(const ErrorData *error)
 	if (lacks(error, "tablespace"))
 		return "Run CREATE TABLESPACE. Tablespaces are not replicated, so each node needs one of this name.";
 	if (lacks(error, "role"))
-		return "Run CREATE ROLE. Roles are replicated only with the whole database, and only if they are created there.";
+		return "Run CREATE ROLE. Roles are replicated only with the whole database, and only if "
+			   "they are created there.";
 	for (int i = 0; i < lengthof(remedies); i++)
 		if (remedies[i].sqlerrcode == error->sqlerrcode)
 			return remedies[i].text;
 	return NULL;
 }
 
-/* ---- what is wrong ---- */
+/* ---- the message ---- */
 
-/* "PL/pgSQL function public.key(text) line 3 at RAISE", "SQL function "key" during inlining": the function's name and no more. */
+/*
+ * Extracts only the function's name from a context such as "PL/pgSQL function public.key(text) line
+ * 3 at RAISE" or "SQL function "key" during inlining".
+ */
 static char *
 failed_function(const ErrorData *error)
 {
@@ -80,7 +87,7 @@ is_cancelled_function(const ErrorData *error)
 	return error->sqlerrcode == ERRCODE_QUERY_CANCELED && OidIsValid(owner_rights_failed_function());
 }
 
-/* Up to what could not be read as a value of the type: invalid input value for enum mood: "glad". */
+/* Masks the quoted parts of a message such as: invalid input value for enum mood: "glad". */
 static char *
 without_value(const char *message)
 {
@@ -101,7 +108,7 @@ without_value(const char *message)
 	return text.data;
 }
 
-/* Details about definitions and the host say nothing of rows. */
+/* Details about definitions or the host contain no row values. */
 static bool
 detail_is_public(int sqlerrcode)
 {
@@ -124,7 +131,8 @@ public_error_message(const ErrorData *error)
 	if (is_cancelled_function(error))
 		return psprintf("%s ran for too long", failed_function(error));
 	if (OidIsValid(owner_rights_failed_function()))
-		return psprintf("%s failed with SQLSTATE %s; the server log says more", failed_function(error), unpack_sql_state(error->sqlerrcode));
+		return psprintf("%s failed with SQLSTATE %s; the server log says more",
+						failed_function(error), unpack_sql_state(error->sqlerrcode));
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION)
 		return without_value(error->message);
 	if (error->detail != NULL && detail_is_public(error->sqlerrcode))

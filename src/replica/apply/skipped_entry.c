@@ -1,8 +1,9 @@
 /*
  * skipped_entry.c
- *	  Searches the log for the entry that quorum.skip_entry() has put into it.  See the header.
+ *	  Searches the log for an entry written by quorum.skip_entry().  See skipped_entry.h.
  *
- * Nodes that could apply the entry have its effect, the others have not: the call says so, and the next check of its tables finds it.
+ * Nodes that could apply the skipped entry keep its effect, and the others lack it.  The function
+ * says so, and the next verification of the tables finds the difference.
  *
  * Locks: none.
  */
@@ -14,7 +15,7 @@
 #include "log/entries/writeset.h"
 #include "replica/apply/skipped_entry.h"
 
-#define LONGEST_SKIP 64			/* bytes: others need not be read */
+#define LONGEST_SKIP 64			/* in bytes; longer entries need not be read */
 
 static bool
 skips(const LogItem *item, uint64 index)

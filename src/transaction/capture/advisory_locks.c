@@ -1,8 +1,9 @@
 /*
  * advisory_locks.c
- *	  Warns who takes an advisory lock where each node takes writes: there it keeps out the sessions of one node only.  Process: client backend.
+ *	  Warns about advisory locks in multi-primary mode, where they exclude only the sessions of one
+ *	  node.  Runs in client backends.
  *
- * Must never keep a lock from being taken.  Locks: none.
+ * Must never prevent a lock from being taken.  Locks: none.
  */
 #include "postgres.h"
 
@@ -44,11 +45,12 @@ takes_advisory_lock(Oid function)
 	return false;
 }
 
-/* Does it keep out only some of those who write the same rows? */
+/* Can sessions on other nodes write the same rows without seeing this node's advisory locks? */
 static bool
 is_for_one_node(void)
 {
-	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_ANY && *(volatile int *) &QuorumShmem->status.member_count > 1 &&
+	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_ANY &&
+		*(volatile int *) &QuorumShmem->status.member_count > 1 &&
 		!am_apply_worker && in_quorum_database() && replicated_tables_exist();
 }
 
@@ -64,7 +66,7 @@ warn_once(void)
 			 errhint("Call quorum.set_writes('leader') to make advisory locks effective for the whole cluster.")));
 }
 
-/* Called each time that an expression with the function is made ready. */
+/* Called whenever an expression that uses the function is initialized. */
 pg_attribute_hot void
 advisory_locks_note_function(Oid function)
 {

@@ -1,13 +1,15 @@
 /*
  * change_store.c
- *	  The stream of the current transaction's changes, in memory or in a temporary file; see change_store.h.  Process: client backend.
+ *	  Stores the current transaction's changes in memory or in a temporary file.  See
+ *	  change_store.h.  Runs in client backends.
  *
- * Must never give back other bytes than were put in: after a write that failed the file's own buffer may not know where it stands, and a savepoint can
- * survive that; so nothing is read from such a file, nor written to it.
+ * Must never return bytes other than those stored.  After a failed write, the state of the file's
+ * buffer is unknown, but the transaction can survive by rolling back to a savepoint.  So such a
+ * file is never read or written again.
  *
  * Invariants
- *	 1. The runs lie in the stream one behind the other, without gaps, and end where it ends.
- *	 2. Without a file `data` is the whole stream; with one it holds the change that is being put in.
+ *	 1. The runs cover the whole stream, in order and without gaps.
+ *	 2. Without a file, `data` is the whole stream.  With one, it holds the change being added.
  *
  * Locks: none.
  */
@@ -23,12 +25,14 @@
 #include "transaction/capture/change_store.h"
 
 #define INITIAL_RUNS 64
-#define MOST_CHANGE_BYTES (MaxAllocSize - 4 * LOG_ENTRY_MAX_BYTES)	/* a reader needs room for the pieces that it begins and ends in */
+
+/* A reader needs room for a change and for the chunks in which it begins and ends. */
+#define MAX_CHANGE_BYTES (MaxAllocSize - 4 * LOG_ENTRY_MAX_BYTES)
 
 typedef struct ChangeStore
 {
 	StringInfoData data;
-	int			change_begin;	/* in data, of the change that is being put in */
+	int			change_begin;	/* offset in data of the change being added */
 	ChangeRun  *runs;
 	uint32		run_count;
 	uint32		run_capacity;
@@ -36,7 +40,7 @@ typedef struct ChangeStore
 	BufFile    *file;			/* NULL: none */
 	uint64		file_length;
 	bool		must_seek;		/* the file's own position is not at file_length */
-	bool		is_writing;		/* or a write failed */
+	bool		is_writing;		/* stays true if the write fails */
 } ChangeStore;
 
 typedef struct ChangeReader
@@ -62,7 +66,7 @@ change_store_begin(void)
 pg_attribute_hot void
 change_store_forget(void)
 {
-	memset(&store, 0, sizeof(store));	/* its memory goes with the transaction */
+	memset(&store, 0, sizeof(store));	/* the memory is freed with the transaction */
 }
 
 /* ---- the file ---- */
@@ -84,7 +88,8 @@ seek(uint64 offset)
 	if (BufFileSeek(store.file, 0, (off_t) offset, SEEK_SET) != 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
-				 errmsg("could not find offset " UINT64_FORMAT " in the temporary file of this transaction's changes", offset)));
+				 errmsg("could not find offset " UINT64_FORMAT " in the temporary file of this "
+						"transaction's changes", offset)));
 }
 
 static void
@@ -101,7 +106,7 @@ write_data(void)
 	resetStringInfo(&store.data);
 }
 
-/* The file belongs to the transaction, not to the statement or savepoint that runs now. */
+/* The file must belong to the top transaction, not to the current statement or savepoint. */
 void
 change_store_move_to_file(void)
 {
@@ -140,19 +145,19 @@ change_store_close_file(void)
 	store.file = NULL;
 }
 
-/* ---- putting in ---- */
+/* ---- adding changes ---- */
 
 StringInfo
 change_store_begin_change(void)
 {
 	if (store.file != NULL)
-		resetStringInfo(&store.data);	/* what a statement left that failed */
+		resetStringInfo(&store.data);	/* discard what a failed statement left */
 	store.change_begin = store.data.len;
 	appendStringInfoSpaces(&store.data, sizeof(uint32));
 	return &store.data;
 }
 
-/* At the change that is being put in. */
+/* Starts a run at the change that is being added. */
 static ChangeRun *
 add_run(uint32 places_before)
 {
@@ -184,11 +189,11 @@ change_store_end_change(uint32 places_before, bool joins)
 	uint32		prefix = pg_hton32(length);
 	ChangeRun  *run = store.run_count > 0 ? &store.runs[store.run_count - 1] : NULL;
 
-	if (length > MOST_CHANGE_BYTES)
+	if (length > MAX_CHANGE_BYTES)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a row is too large to be replicated"),
-				 errdetail("The encoded row has %u bytes, and the maximum is %zu.", length, (Size) MOST_CHANGE_BYTES)));
+				 errdetail("The encoded row has %u bytes, and the maximum is %zu.", length, (Size) MAX_CHANGE_BYTES)));
 	memcpy(store.data.data + store.change_begin, &prefix, sizeof(prefix));
 	if (!joins || run == NULL || run->is_closed)
 	{
@@ -223,11 +228,11 @@ change_store_go_back(const ChangePlace *place)
 	else
 	{
 		store.file_length = place->length;
-		store.must_seek = true; /* no file is touched in an abort */
+		store.must_seek = true; /* seek later: no file access during an abort */
 	}
 }
 
-/* ---- what there is ---- */
+/* ---- accessors ---- */
 
 pg_attribute_hot uint32
 change_store_run_count(void)
@@ -247,7 +252,7 @@ change_store_length(void)
 	return store.file != NULL ? store.file_length : (uint64) store.data.len;
 }
 
-/* ---- taking out ---- */
+/* ---- reading changes ---- */
 
 uint32
 change_store_put_all(StringInfo payload, const uint32 *order)
@@ -293,7 +298,8 @@ read_part(char *buffer, uint64 offset, Size size)
 	if (BufFileRead(store.file, buffer, size) != size)
 		ereport(ERROR,
 				(errcode_for_file_access(),
-				 errmsg("could not read the temporary file of this transaction's changes at offset " UINT64_FORMAT, offset)));
+				 errmsg("could not read the temporary file of this transaction's changes at "
+						"offset " UINT64_FORMAT, offset)));
 }
 
 Size

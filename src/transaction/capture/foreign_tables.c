@@ -1,11 +1,13 @@
 /*
  * foreign_tables.c
- *	  Refuses the statement by which a transaction would have written both replicated and foreign tables.  See the header.
+ *	  Rejects the statement that would make a transaction write both replicated and foreign tables.
+ *	  See foreign_tables.h.
  *
- * Must never let such a transaction come to its COMMIT: the hook of postgres_fdw is called before ours there.  What the statement has sent is rolled back by the
- * error, on the foreign server too.
+ * Must never let such a transaction reach COMMIT, where postgres_fdw's callback runs before ours.
+ * The error also rolls back what the statement has sent to the foreign server.
  *
- * A foreign partition is found when the statement has run, since only the rows tell which partitions are written.
+ * Foreign partitions are detected after the statement has run, since the rows determine which
+ * partitions are written.
  *
  * Locks: none.
  */

@@ -1,6 +1,6 @@
 /*
  * local_effects.c
- *	  Notes what a transaction does beside its rows.  See the header.
+ *	  Tracks the effects of a transaction other than row changes.  See local_effects.h.
  */
 #include "postgres.h"
 
@@ -23,7 +23,8 @@ static int	sequence_calls = 0;
 bool
 local_effects_need_flushed_commit(void)
 {
-	return sends_messages || (replorigin_session_origin != InvalidRepOriginId && replorigin_session_origin != DoNotReplicateId);
+	return sends_messages || (replorigin_session_origin != InvalidRepOriginId &&
+							  replorigin_session_origin != DoNotReplicateId);
 }
 
 pg_attribute_hot int
@@ -45,7 +46,7 @@ local_effects_forget(void)
 	sequence_calls = 0;
 }
 
-/* Called each time that an expression with the function is made ready. */
+/* Called whenever an expression that uses the function is initialized. */
 pg_attribute_hot void
 local_effects_note_function(Oid function)
 {

@@ -1,6 +1,7 @@
 /*
  * lock_guard.c
- *	  quorum.require_lock(): what the current transaction rests on; see the header.  Locks: none.
+ *	  The locks that the current transaction requires (quorum.require_lock()).  See lock_guard.h.
+ *	  Locks: none.
  */
 #include "postgres.h"
 
@@ -65,5 +66,6 @@ report_stale_lock(const char *name, int64 token)
 	ereport(ERROR,
 			(errcode(ERRCODE_STALE_TOKEN),
 			 errmsg("lock \"%s\" is no longer held with token %lld", name, (long long) token),
-			 errhint("Stop the work that depends on the lock instead of retrying. The lock was released or has a new holder.")));
+			 errhint("Stop the work that depends on the lock instead of retrying. The lock was "
+					 "released or has a new holder.")));
 }

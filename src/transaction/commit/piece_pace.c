@@ -1,6 +1,6 @@
 /*
  * piece_pace.c
- *	  How far the sender of pieces may be ahead of those who perform them; see piece_pace.h.
+ *	  Limits how far the sender of chunks may be ahead of streaming apply.  See piece_pace.h.
  *
  * Locks: none of its own.
  */
@@ -11,8 +11,8 @@
 #include "log/entries/piece.h"
 #include "transaction/commit/piece_pace.h"
 
-#define LEAST_AHEAD 2
-#define MOST_AHEAD 64
+#define MIN_WINDOW 2
+#define MAX_WINDOW 64
 #define QUICK_US INT64CONST(250000)
 #define SLOW_US INT64CONST(500000)
 
@@ -24,10 +24,10 @@ typedef struct SentPiece
 
 typedef struct Pace
 {
-	uint32		performed;		/* all pieces below this number are */
-	uint32		ahead;			/* so many more may be on their way */
-	int64		shrunk_us;		/* when that was made less: what was chosen before says nothing new */
-	SentPiece	pieces[MOST_AHEAD]; /* by number, a ring */
+	uint32		performed;		/* all chunks below this number have been applied */
+	uint32		ahead;			/* window size, in chunks */
+	int64		shrunk_us;		/* when the window last shrank */
+	SentPiece	pieces[MAX_WINDOW]; /* ring buffer, indexed by chunk number */
 } Pace;
 
 static Pace pace;
@@ -35,7 +35,7 @@ static Pace pace;
 static SentPiece *
 sent_piece(uint32 number)
 {
-	return &pace.pieces[number % MOST_AHEAD];
+	return &pace.pieces[number % MAX_WINDOW];
 }
 
 void
@@ -57,17 +57,21 @@ adapt(const SentPiece *piece, int64 now_us)
 {
 	int64		took_us = now_us - piece->chosen_us;
 
+	/*
+	 * Additive increase, multiplicative decrease.  A slow chunk that was chosen before the last
+	 * decrease says nothing about the current window, so it does not shrink it again.
+	 */
 	if (took_us < QUICK_US)
-		pace.ahead = Min(pace.ahead + 1, MOST_AHEAD);
+		pace.ahead = Min(pace.ahead + 1, MAX_WINDOW);
 	else if (took_us > SLOW_US && piece->chosen_us > pace.shrunk_us)
 	{
-		pace.ahead = Max(pace.ahead / 2, LEAST_AHEAD);
+		pace.ahead = Max(pace.ahead / 2, MIN_WINDOW);
 		pace.shrunk_us = now_us;
 	}
 }
 
 static void
-note_performed(uint32 sent, uint64 performed_index)
+note_applied(uint32 sent, uint64 performed_index)
 {
 	int64		now_us = monotonic_us();
 
@@ -84,15 +88,16 @@ note_performed(uint32 sent, uint64 performed_index)
 bool
 piece_pace_allows(uint32 number)
 {
+	Assert(number >= pace.performed);
 	for (int look = 0; look < 2; look++)
 	{
-		/* Who has to wait looks once more, from when on the latch is set. */
+		/* Before waiting, check once more, this time asking for the latch to be set. */
 		uint64		performed_index = bulk_flow_performed_index(look > 0);
 
 		if (performed_index == BULK_FLOW_NOBODY_PERFORMS)
 			pace.performed = number;
 		else
-			note_performed(number, performed_index);
+			note_applied(number, performed_index);
 		if (number - pace.performed < pace.ahead)
 		{
 			sent_piece(number)->log_index = 0;

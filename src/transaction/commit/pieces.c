@@ -1,13 +1,16 @@
 /*
  * pieces.c
- *	  The sender of pieces; see pieces.h and log/entries/piece.h.  Process: client backend, before its gate.
+ *	  Sends the chunks of a large transaction.  See pieces.h and log/entries/piece.h.  Runs in a
+ *	  client backend, before its pre-commit wait.
  *
- * A few pieces are under way at a time (ipc/bulk_flow.h), each in a place of a small ring.  A place is free again when its piece is chosen: then its index is
- * known, which the next piece in that place names.
+ * A few chunks are in flight at a time (ipc/bulk_flow.h), each in one entry of a small ring.  An
+ * entry is free again once its chunk is chosen.  The chunk's log index is then known, and the next
+ * chunk sent from that entry refers to it.
  *
- * Must never send a piece again whose fate is not known: the log would have it twice.
+ * Must never resend a chunk whose outcome is unknown, or the log could contain it twice.
  *
- * Locks: none held while waiting but those of the transaction.  Interrupts are not held, so the lock watcher can abort it.
+ * Locks: only the transaction's own are held while waiting.  Interrupts are not held off, so the
+ * lock watcher can abort the transaction.
  */
 #include "postgres.h"
 
@@ -33,22 +36,22 @@
 #define CLIENT_CHECK_INTERVAL_MS 1000
 #define NO_SLOT (-1)
 
-typedef struct PlaceInRing
+typedef struct RingEntry
 {
 	int			slot;			/* NO_SLOT: free */
-	uint32		number;			/* of the piece */
+	uint32		number;			/* of the chunk */
 	int64		sent_at;		/* monotonic_us() */
-	bool		is_full;		/* the time of a shorter piece says nothing about the links */
-	uint64		log_index;		/* of the last piece that was chosen from here; 0: none */
-} PlaceInRing;
+	bool		is_full;		/* only full chunks measure the speed of the links */
+	uint64		log_index;		/* of this entry's last chosen chunk, or 0 */
+} RingEntry;
 
 typedef struct Sender
 {
 	uint64		group;			/* 0: nothing was sent */
 	uint32		piece_count;
-	int			under_way;
-	uint64		incarnation;	/* of this node's start that takes them; 0: not known yet */
-	PlaceInRing ring[PIECES_SIDE_BY_SIDE];
+	int			in_flight;
+	uint64		incarnation;	/* of the consensus worker that took them; 0 if unknown */
+	RingEntry ring[PIECES_SIDE_BY_SIDE];
 	int			request_slot;	/* NO_SLOT: no request is under way */
 	StringInfoData payload;
 	Deadline	next_client_check;
@@ -72,13 +75,14 @@ begin_group(void)
 	sender.next_client_check = deadline_in_ms(CLIENT_CHECK_INTERVAL_MS);
 }
 
-/* ---- what becomes of those under way ---- */
+/* ---- outcomes of the chunks in flight ---- */
 
 static void
-free_place(PlaceInRing *place, int64 took_us)
+free_place(RingEntry *place, int64 took_us)
 {
+	Assert(sender.in_flight > 0);
 	place->slot = NO_SLOT;
-	sender.under_way--;
+	sender.in_flight--;
 	bulk_flow_give_back(took_us);
 }
 
@@ -98,11 +102,12 @@ report_restarted(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("could not commit: this node's consensus worker was restarted while the transaction's changes were sent"),
+			 errmsg("could not commit: this node's consensus worker was restarted while the "
+					"transaction's changes were sent"),
 			 errhint("Retry the transaction.")));
 }
 
-/* Returns 0 until the entry is chosen.  What is still under way after an error is given up at the abort. */
+/* Returns 0 until the entry is chosen.  After an error, the abort abandons what is in flight. */
 static uint64
 chosen_index_of(int slot, int64 took_us)
 {
@@ -112,9 +117,11 @@ chosen_index_of(int slot, int64 took_us)
 	if (outcome.state == PROPOSAL_REJECTED)
 		report_rejected(&outcome);
 	if (outcome.state == PROPOSAL_REFUSED ||
-		(outcome.state != PROPOSAL_CHOSEN && quorum_commit_timeout_ms > 0 && took_us > (int64) quorum_commit_timeout_ms * 1000))
+		(outcome.state != PROPOSAL_CHOSEN && quorum_commit_timeout_ms > 0 &&
+		 took_us > (int64) quorum_commit_timeout_ms * 1000))
 		gate_report_no_writes();
-	if (outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 && outcome.incarnation != sender.incarnation))
+	if (outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 &&
+						 outcome.incarnation != sender.incarnation))
 		report_restarted();
 	if (outcome.state != PROPOSAL_CHOSEN)
 		return 0;
@@ -123,7 +130,7 @@ chosen_index_of(int slot, int64 took_us)
 }
 
 static void
-look_at(PlaceInRing *place)
+poll_chunk(RingEntry *place)
 {
 	int64		took_us = monotonic_us() - place->sent_at;
 	uint64		log_index = chosen_index_of(place->slot, took_us);
@@ -137,18 +144,18 @@ look_at(PlaceInRing *place)
 }
 
 static void
-look_at_all(void)
+poll_chunks(void)
 {
 	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
 		if (sender.ring[i].slot != NO_SLOT)
-			look_at(&sender.ring[i]);
+			poll_chunk(&sender.ring[i]);
 }
 
 /* ---- sending ---- */
 
-/* False: that was all. */
+/* Builds the next chunk.  Returns false at the end of the stream. */
 static bool
-fill(PlaceInRing *place, Size size)
+fill(RingEntry *place, Size size)
 {
 	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index};
 	Size		length;
@@ -176,26 +183,26 @@ submit(const char *payload, Size length)
 }
 
 static void
-send_piece(PlaceInRing *place)
+send_piece(RingEntry *place)
 {
 	place->sent_at = monotonic_us();
 	place->slot = submit(sender.payload.data, sender.payload.len);
 	place->number = sender.piece_count++;
 }
 
-/* False: there is no place now, or (*at_end) nothing left to send. */
+/* Returns false if no chunk may be sent now, or if none is left; the latter sets *at_end. */
 static bool
 send_next(bool *at_end)
 {
-	PlaceInRing *place = &sender.ring[sender.piece_count % PIECES_SIDE_BY_SIDE];
+	RingEntry *place = &sender.ring[sender.piece_count % PIECES_SIDE_BY_SIDE];
 	Size		size;
 
 	if (place->slot != NO_SLOT || !piece_pace_allows(sender.piece_count))
 		return false;
-	size = bulk_flow_take(sender.under_way);
+	size = bulk_flow_take(sender.in_flight);
 	if (size == 0)
 		return false;
-	sender.under_way++;
+	sender.in_flight++;
 	*at_end = !fill(place, size);
 	if (*at_end)
 		free_place(place, 0);
@@ -204,7 +211,7 @@ send_next(bool *at_end)
 	return !*at_end;
 }
 
-/* A COPY whose client has gone would else be committed minutes later. */
+/* Without this check, a COPY could commit minutes after its client disconnected. */
 void
 pieces_check_client(void)
 {
@@ -239,12 +246,13 @@ pieces_send(WriteSetHeader *last)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		pieces_check_client();
-		look_at_all();
+		poll_chunks();
 		while (!at_end && send_next(&at_end))
 			;
-		if (at_end && sender.under_way == 0)
+		if (at_end && sender.in_flight == 0)
 			break;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CLIENT_CHECK_INTERVAL_MS, quorum_wait(WAIT_QUORUM));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+						 CLIENT_CHECK_INTERVAL_MS, quorum_wait(WAIT_QUORUM));
 	}
 	bulk_flow_stop_waiting();
 	pfree(sender.payload.data);
@@ -266,7 +274,7 @@ pieces_send_request(const char *payload, Size length)
 	sender.request_slot = NO_SLOT;
 }
 
-/* ---- the end ---- */
+/* ---- end of the transaction ---- */
 
 pg_attribute_hot void
 pieces_committed(void)
@@ -275,7 +283,7 @@ pieces_committed(void)
 }
 
 static void
-tell_given_up(void)
+send_cancellation(void)
 {
 	PieceHead	head = {.kind = PIECE_GIVEN_UP, .group = sender.group};
 	char		bytes[PIECE_HEAD_BYTES];
@@ -292,7 +300,7 @@ pieces_give_up(void)
 	bulk_flow_stop_waiting();
 	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
 	{
-		PlaceInRing *place = &sender.ring[i];
+		RingEntry *place = &sender.ring[i];
 
 		if (place->slot == NO_SLOT)
 			continue;
@@ -302,12 +310,12 @@ pieces_give_up(void)
 	}
 	if (sender.request_slot != NO_SLOT && !proposal_withdraw(sender.request_slot))
 		proposal_abandon(sender.request_slot);
-	while (sender.under_way > 0)	/* an error came between taking a place and sending */
+	while (sender.in_flight > 0)	/* an error came between reserving and sending */
 	{
-		sender.under_way--;
+		sender.in_flight--;
 		bulk_flow_give_back(0);
 	}
 	if (sender.piece_count > 0)
-		tell_given_up();
+		send_cancellation();
 	sender.group = 0;
 }

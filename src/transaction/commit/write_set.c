@@ -1,12 +1,14 @@
 /*
  * write_set.c
- *	  The write set of the current transaction as it leaves this node; see write_set.h.  Process: client backend, before its commit.
+ *	  Encodes the write set of the current transaction.  See write_set.h.  Runs in a client backend,
+ *	  before commit.
  *
- * Order of the changes: see change_order.h.  How far sequences are stands before the rows: where these are applied nextval() is past them by then.  But
- * behind a TRUNCATE that starts the sequences again, which would do so with what was said before it; and behind the definition of a table that begins to be
- * replicated, since its sequences are not there before.
+ * For the order of the changes, see change_order.h.  Sequence positions normally precede the rows,
+ * so that nextval() is already past the rows' values when they are applied.  They come last after a
+ * TRUNCATE that restarts sequences, which would undo them, and after the definition of a newly
+ * replicated table, whose sequences do not exist until then.
  *
- * Must never leave before it is known that all changes are in it.  Locks: none.
+ * Must never send a write set without checking that it contains all changes.  Locks: none.
  */
 #include "postgres.h"
 
@@ -27,25 +29,29 @@
 #include "transaction/capture/xid_floor.h"
 #include "transaction/commit/write_set.h"
 
-#define ROOM_FOR_HEADER (32 * 1024)	/* and for the keys of collations, 16 for each index that has one */
+#define ROOM_FOR_HEADER (32 * 1024)	/* Also covers the keys of collations, 16 for each index that has one. */
 #define GIVEN_UP_POLL_MS 10
-#define BYTES_OF_SEQUENCES 100	/* of a table, as a rule; what is beside the rule has the room for the header, too */
+#define BYTES_OF_SEQUENCES 100	/* Typical size for one table. Any excess comes out of ROOM_FOR_HEADER. */
 
-/* As one more change of the stream. */
+/* The sequence positions, encoded as one more change of the stream. */
 static StringInfoData sequences;
 
-/* The rows of a table that begins to be replicated always travel in pieces, in which each change has its length: some nodes pass them over. */
+/*
+ * The rows of a newly replicated table are always sent in chunks, where each change carries its
+ * length, because some nodes skip them.
+ */
 bool
 write_set_needs_pieces(void)
 {
 	if (change_store_is_in_file() || capture_makes_table())
 		return true;
 	return log_format_in_force() >= LOG_FORMAT_PIECES &&
-		change_store_length() + certified_keys_most_bytes() + (uint64) capture_inserted_table_count() * BYTES_OF_SEQUENCES + ROOM_FOR_HEADER >
+		change_store_length() + certified_keys_most_bytes() +
+		(uint64) capture_inserted_table_count() * BYTES_OF_SEQUENCES + ROOM_FOR_HEADER >
 		LOG_ENTRY_MAX_BYTES;
 }
 
-/* ---- in pieces ---- */
+/* ---- in chunks ---- */
 
 void
 write_set_read_begin(void)
@@ -88,7 +94,7 @@ write_set_read(char *buffer, Size size)
 	return done;
 }
 
-/* ---- the entry that decides ---- */
+/* ---- the final entry ---- */
 
 static uint32
 put_changes(StringInfo payload)
@@ -124,7 +130,8 @@ write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
 		change_count += put_changes(payload);
 	change_count += subscription_progress_put(payload);
 	change_count += xid_floor_put(payload);
-	writeset_finish(payload, base, pieces != NULL ? WRITESET_PIECES : 0, quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,
+	writeset_finish(payload, base, pieces != NULL ? WRITESET_PIECES : 0,
+					quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,
 					key_count, change_count);
 }
 

@@ -1,14 +1,17 @@
 /*
  * first_snapshot.c
- *	  Replaces the one snapshot of a REPEATABLE READ or SERIALIZABLE transaction before anything was read under it.
+ *	  Replaces the snapshot of a REPEATABLE READ or SERIALIZABLE transaction before anything has
+ *	  been read with it.
  *
- * Process: client backend, at the start of the client's own statements, and of the first one behind a COMMIT in a procedure (read_barrier.c).
+ * Runs in client backends, at the start of a top-level statement, or of the first statement after a
+ * COMMIT in a procedure (read_barrier.c).
  *
- * The snapshot manager makes that snapshot once and keeps a reference of its own.  AtEOXact_Snapshot() lets go of it, and leaves the manager as at the
- * begin of a transaction.  So all other references are taken back first: that of the query, and those of the portal.  They are made anew afterwards.
- * If one is left that is not ours to take (a portal that was bound before), the old snapshot stays.
+ * The snapshot manager takes that snapshot once and keeps its own reference.  AtEOXact_Snapshot()
+ * releases it, and resets the manager to its state at the start of a transaction.  So all other
+ * references, those of the query and the portal, are dropped first and recreated afterwards.  If a
+ * reference remains that we cannot drop (a portal that was bound earlier), the old snapshot stays.
  *
- * A parallel worker and a walsender have their snapshot from somebody else, and keep it.
+ * Parallel workers and walsenders get their snapshot from elsewhere, and keep it.
  */
 #include "postgres.h"
 
@@ -34,7 +37,8 @@ static LocalTransactionId transaction_with_gap = InvalidLocalTransactionId;
 bool
 first_snapshot_is_open(void)
 {
-	return IsolationUsesXactSnapshot() && settled_transaction != LOCAL_XID(MyProc) && MyBackendType == B_BACKEND && !IsParallelWorker();
+	return IsolationUsesXactSnapshot() && settled_transaction != LOCAL_XID(MyProc) &&
+		MyBackendType == B_BACKEND && !IsParallelWorker();
 }
 
 void
@@ -43,7 +47,7 @@ first_snapshot_settle(void)
 	settled_transaction = LOCAL_XID(MyProc);
 }
 
-/* What refers to the snapshot at the start of a statement. */
+/* The references to the snapshot at the start of a statement. */
 typedef struct References
 {
 	bool		is_active;
@@ -52,7 +56,7 @@ typedef struct References
 } References;
 
 static References
-take_back_references(QueryDesc *query)
+drop_references(QueryDesc *query)
 {
 	References	references = {.is_active = ActiveSnapshotSet()};
 
@@ -80,7 +84,7 @@ take_back_references(QueryDesc *query)
 }
 
 static void
-give_references(const References *references, QueryDesc *query, Snapshot snapshot)
+restore_references(const References *references, QueryDesc *query, Snapshot snapshot)
 {
 	if (references->is_held)
 		ActivePortal->holdSnapshot = RegisterSnapshotOnOwner(snapshot, ActivePortal->resowner);
@@ -95,7 +99,10 @@ give_references(const References *references, QueryDesc *query, Snapshot snapsho
 		query->snapshot = RegisterSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : snapshot);
 }
 
-/* The manager keeps its own in the heap of registered snapshots: is that the only one, without a node above or below it? */
+/*
+ * Is the snapshot manager's reference the only one left?  Then its node in the heap of registered
+ * snapshots has neither a parent nor a child.
+ */
 static bool
 only_the_managers_is_left(void)
 {
@@ -109,11 +116,12 @@ only_the_managers_is_left(void)
 }
 
 /*
- * predicate.c finds the writer of a row by its transaction id, and enters that when it is assigned.  One that was assigned before the
- * SERIALIZABLEXACT was made is entered here, or write skew would pass.  (LOCK TABLE ... IN ACCESS EXCLUSIVE MODE assigns one.)
+ * predicate.c finds the writer of a row by its transaction ID, which it registers on assignment.
+ * An ID that was assigned before the SERIALIZABLEXACT was created must be registered here, or write
+ * skew would go undetected. (LOCK TABLE ...  IN ACCESS EXCLUSIVE MODE assigns one.)
  */
 static void
-enter_transaction_id(void)
+register_transaction_id(void)
 {
 	SERIALIZABLEXACT *own = (SERIALIZABLEXACT *) ShareSerializableXact();
 	TransactionId transaction = GetTopTransactionIdIfAny();
@@ -127,7 +135,7 @@ enter_transaction_id(void)
 }
 
 static Snapshot
-take_anew(void)
+take_new_snapshot(void)
 {
 	if (IsolationIsSerializable())
 		ReleasePredicateLocks(false, false);
@@ -135,16 +143,16 @@ take_anew(void)
 	return GetTransactionSnapshot();
 }
 
-/* All references have been taken back.  False: somebody else has one. */
+/* Call after dropping our references.  Returns false if another reference remains. */
 static bool
 replace_snapshot(int patience_ms)
 {
 	if (!only_the_managers_is_left())
 		return false;
-	if (exact_snapshot_try(take_anew, patience_ms) == NULL)
+	if (exact_snapshot_try(take_new_snapshot, patience_ms) == NULL)
 		transaction_with_gap = LOCAL_XID(MyProc);
 	if (IsolationIsSerializable())
-		enter_transaction_id();
+		register_transaction_id();
 	return true;
 }
 
@@ -157,17 +165,18 @@ first_snapshot_has_gap(void)
 bool
 first_snapshot_renew(QueryDesc *query, int patience_ms)
 {
-	References	references = take_back_references(query);
+	References	references = drop_references(query);
 	bool		is_replaced = replace_snapshot(patience_ms);
 
-	give_references(&references, query, GetTransactionSnapshot());
+	restore_references(&references, query, GetTransactionSnapshot());
 	first_snapshot_settle();
 	return is_replaced;
 }
 
 /*
- * The active ones are the caller's, if it has one yet, and above it one for each cursor, function or expression on the way to the query.  All belong to the transaction itself,
- * so they can be pushed anew: nobody keeps a pointer to his own.
+ * The active stack holds the caller's snapshot, if it has one yet, and above it one for each
+ * cursor, function or expression that leads to the query.  All belong to the top transaction, and
+ * their users keep no pointers to them, so they can be popped and pushed again.
  */
 bool
 first_snapshot_renew_in_procedure(QueryDesc *query, Portal caller)

@@ -1,13 +1,16 @@
 /*
  * give_way.c
- *	  Readers and changes of the schema; see the header.
+ *	  Keeps a waiting reader from blocking a schema change.  See give_way.h.
  *
- * The server locks a query's tables when it analyses it, before any hook is called.  Then the query waits at the read barrier for what was acknowledged before: perhaps
- * for an ALTER TABLE that needs such a table for itself.  On one server the query would wait for the ALTER TABLE without a lock, and see the new columns.  So it does here.
+ * PostgreSQL locks a query's tables during parse analysis, before any hook is called.  The query
+ * then waits at the read barrier for earlier commits, which may include an ALTER TABLE that needs
+ * an exclusive lock on one of those tables.  On a single server, the query would wait for the ALTER
+ * TABLE without holding a lock, and then see the new columns.  This file gives the same behavior.
  *
- * Only a SELECT of the client that is the first statement of its transaction: others may rely on the locks that they hold.  They are aborted after the grace period.
+ * It applies only to a top-level SELECT that is the first statement of its transaction.  Other
+ * statements may rely on the locks already held, and are aborted after the grace period instead.
  *
- * Locks: gives back all locks on relations.
+ * Locks: releases all relation locks.
  */
 #include "postgres.h"
 
@@ -27,7 +30,7 @@
 #include "transaction/reads/replan.h"
 
 static LocalTransactionId transaction_with_statements = InvalidLocalTransactionId;
-static QueryDesc *waiting_query = NULL; /* that may be planned again */
+static QueryDesc *waiting_query = NULL; /* set if it may be planned again */
 static LocalTransactionId waiting_transaction = InvalidLocalTransactionId;
 static bool has_given_way = false;
 
@@ -39,9 +42,12 @@ give_way_note_statement(void)
 
 /* ---- locks ---- */
 
-/* What it points to stays in the lock table's memory: at worst the answer is about another lock. */
+/*
+ * Is the apply worker waiting for a relation that we have locked?  Its waitLock can change at any
+ * time, but always points into the lock table; at worst the answer is about another lock.
+ */
 static bool
-is_in_the_way(void)
+blocks_apply(void)
 {
 	PGPROC	   *apply = QuorumShmem->apply_pid != 0 ? BackendPidGetProc(QuorumShmem->apply_pid) : NULL;
 	LOCK	   *lock = apply != NULL ? *(LOCK *volatile *) &apply->waitLock : NULL;
@@ -57,7 +63,8 @@ static void
 release_all_of(const LockInstanceData *lock)
 {
 	for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; mode++)
-		while ((lock->holdMask & LOCKBIT_ON(mode)) != 0 && lock_is_held(&lock->locktag, mode) && LockRelease(&lock->locktag, mode, false))
+		while ((lock->holdMask & LOCKBIT_ON(mode)) != 0 && lock_is_held(&lock->locktag, mode) &&
+			   LockRelease(&lock->locktag, mode, false))
 			;
 }
 
@@ -67,7 +74,7 @@ release_relations(void)
 	LockData   *locks = GetLockStatusData();
 	ResourceOwner saved = CurrentResourceOwner;
 
-	CurrentResourceOwner = CurTransactionResourceOwner; /* which the analysis has taken them for */
+	CurrentResourceOwner = CurTransactionResourceOwner; /* the owner during parse analysis */
 	for (int i = 0; i < locks->nelements; i++)
 		if (locks->locks[i].pid == MyProcPid && locks->locks[i].locktag.locktag_type == LOCKTAG_RELATION)
 			release_all_of(&locks->locks[i]);
@@ -81,7 +88,8 @@ give_way_begin(QueryDesc *query)
 {
 	has_given_way = false;
 	waiting_transaction = LOCAL_XID(MyProc);
-	waiting_query = query->operation == CMD_SELECT && query->instrument_options == 0 && ActivePortal != NULL && MyBackendType == B_BACKEND &&
+	waiting_query = query->operation == CMD_SELECT && query->instrument_options == 0 &&
+		ActivePortal != NULL && MyBackendType == B_BACKEND &&
 		!IsSubTransaction() && transaction_with_statements != LOCAL_XID(MyProc) ? query : NULL;
 }
 
@@ -89,7 +97,7 @@ void
 give_way_if_needed(void)
 {
 	/* An error in the wait leaves waiting_query behind, but it also ends the transaction. */
-	if (waiting_query == NULL || waiting_transaction != LOCAL_XID(MyProc) || !is_in_the_way())
+	if (waiting_query == NULL || waiting_transaction != LOCAL_XID(MyProc) || !blocks_apply())
 		return;
 	if (replan_is_plain_select(waiting_query))
 	{

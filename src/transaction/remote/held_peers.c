@@ -1,13 +1,18 @@
 /*
  * held_peers.c
- *	  Keeps a connection to each member that was asked for, within a transaction there, until the caller's transaction ends.  See the header.
+ *	  Keeps a connection with an open transaction to each requested member, until the local
+ *	  transaction ends.  See held_peers.h.
  *
- * After a rollback they are closed.  After a commit each member is asked to wait until it has applied that.  A moment is left to them, so that whoever goes to another node next finds the table
- * there.  One that takes longer is left alone: its session ends when it finds that nobody is there any more.
+ * After a rollback the connections are closed.  After a commit, each member is asked to wait until
+ * it has applied the transaction.  We wait briefly for that, so that a client that goes to another
+ * node next finds the table there.  A slower member is not waited for: its session ends when it
+ * notices that the connection is closed.
  *
- * Migrations are many transactions, and a connection costs more than what most of them do.  So a connection whose member has answered is spared for the next one, for a second.
+ * A migration consists of many transactions, most of them cheaper than a new connection.  So a
+ * connection whose member has answered is cached for one second, for the next transaction.
  *
- * Must never fail at the commit.  A member that is lost meanwhile locks nothing any more; it is not missed.
+ * Must never fail at commit.  A member that was lost in the meantime holds no locks, and is
+ * ignored.
  *
  * Locks: none here.
  */
@@ -24,19 +29,21 @@
 #include "transaction/remote/held_peers.h"
 
 #define PATIENCE_MS 1000
-#define SPARED_MS 1000
+#define CACHE_MS 1000
 
 typedef struct HeldPeer
 {
 	uint32		node_id;		/* 0: free */
 	MemoryContext context;		/* of the connection */
-	PeerConnection *connection; /* NULL: it did not come about */
-	bool		is_spared;		/* of an earlier transaction, and outside of one there */
-	volatile int socket;		/* of one that is spared; -1: it was hung up */
+	PeerConnection *connection; /* NULL if not connected */
+	bool		is_cached;		/* kept from an earlier transaction, and idle */
+	volatile int socket;		/* while cached; -1 after it was shut down */
 } HeldPeer;
 
 static HeldPeer peers[QUORUM_MAX_MEMBERS];
-static bool holds_any = false;	/* the current transaction has asked a member: few do, so the others spare what follows at their end */
+
+/* Has this transaction used a connection?  Few do, so the rest skip the work at their end. */
+static bool holds_any = false;
 static TimeoutId timer;
 
 /* ---- one connection ---- */
@@ -45,7 +52,7 @@ static void
 close_peer(HeldPeer *peer)
 {
 	if (peer->context != NULL)
-		MemoryContextDelete(peer->context); /* and the connection with it */
+		MemoryContextDelete(peer->context); /* also closes the connection */
 	memset(peer, 0, sizeof(HeldPeer));
 }
 
@@ -72,21 +79,24 @@ connect_and_begin(HeldPeer *peer, const MemberState *member, char **why_not)
 		close_peer(peer);
 		return NULL;
 	}
-	/* However long the caller's transaction takes. */
-	(void) peer_query(peer->connection, "SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings WHERE name IN "
-					  "('idle_in_transaction_session_timeout', 'statement_timeout', 'transaction_timeout', 'client_connection_check_interval')", 0, NULL);
+	/* Disable timeouts, since the local transaction may take arbitrarily long. */
+	(void) peer_query(peer->connection,
+					  "SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings "
+					  "WHERE name IN "
+					  "('idle_in_transaction_session_timeout', 'statement_timeout', "
+					  "'transaction_timeout', 'client_connection_check_interval')", 0, NULL);
 	begin(peer->connection);
 	return peer;
 }
 
-/* ---- those that are spared ---- */
+/* ---- cached connections ---- */
 
-/* In the signal handler of a timer: the other server finds that nobody is there. */
+/* Runs in the timer's signal handler.  Shutting the socket down ends the remote session. */
 static void
 hang_up(void)
 {
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
-		if (peers[i].is_spared && peers[i].socket >= 0)
+		if (peers[i].is_cached && peers[i].socket >= 0)
 		{
 			(void) shutdown(peers[i].socket, SHUT_RDWR);
 			peers[i].socket = -1;
@@ -94,7 +104,7 @@ hang_up(void)
 }
 
 static void
-spare(HeldPeer *peer)
+cache_connection(HeldPeer *peer)
 {
 	static bool is_registered = false;
 
@@ -102,16 +112,16 @@ spare(HeldPeer *peer)
 		timer = RegisterTimeout(USER_TIMEOUT, hang_up);
 	is_registered = true;
 	peer->socket = peer_socket(peer->connection);
-	peer->is_spared = true;
-	enable_timeout_after(timer, SPARED_MS);
+	peer->is_cached = true;
+	enable_timeout_after(timer, CACHE_MS);
 }
 
-/* False: it was hung up meanwhile, or the other server has ended it. */
+/* Returns false if the timer or the other server has closed the connection. */
 static bool
-take_again(HeldPeer *peer)
+reuse_connection(HeldPeer *peer)
 {
 	holds_any = true;
-	peer->is_spared = false;	/* the timer leaves it alone from here on */
+	peer->is_cached = false;	/* from here on, the timer leaves it alone */
 	if (peer->socket < 0 || !peer_is_idle(peer->connection))
 		return false;
 	begin(peer->connection);
@@ -128,11 +138,11 @@ wait_until_applied(void)
 
 	snprintf(sql, sizeof(sql), "SELECT quorum.wait_for(" UINT64_FORMAT "); COMMIT", position_last_committed());
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
-		if (peers[i].connection != NULL && !peers[i].is_spared)
+		if (peers[i].connection != NULL && !peers[i].is_cached)
 			peer_send_last(peers[i].connection, sql);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
-		if (peers[i].connection != NULL && !peers[i].is_spared && peer_has_answered(peers[i].connection, deadline))
-			spare(&peers[i]);
+		if (peers[i].connection != NULL && !peers[i].is_cached && peer_has_answered(peers[i].connection, deadline))
+			cache_connection(&peers[i]);
 }
 
 pg_attribute_hot void
@@ -143,16 +153,16 @@ held_peers_xact(XactEvent event)
 	if (event == XACT_EVENT_COMMIT)
 		wait_until_applied();
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
-		if (peers[i].node_id != 0 && !peers[i].is_spared)
+		if (peers[i].node_id != 0 && !peers[i].is_cached)
 			close_peer(&peers[i]);
 	holds_any = false;
 }
 
-/* ---- asking for one ---- */
+/* ---- getting a connection ---- */
 
-/* Members come and go: there is always a place that none of today's has. */
+/* Finds or frees the member's slot.  There are enough slots for all current members. */
 static HeldPeer *
-place_of(uint32 node_id)
+slot_of(uint32 node_id)
 {
 	HeldPeer   *place = NULL;
 
@@ -160,7 +170,7 @@ place_of(uint32 node_id)
 	{
 		if (peers[i].node_id == node_id)
 			return &peers[i];
-		if (place == NULL || peers[i].node_id == 0 || (peers[i].is_spared && place->node_id != 0))
+		if (place == NULL || peers[i].node_id == 0 || (peers[i].is_cached && place->node_id != 0))
 			place = &peers[i];
 	}
 	close_peer(place);
@@ -170,11 +180,11 @@ place_of(uint32 node_id)
 PeerConnection *
 held_peer(const MemberState *member, char **why_not)
 {
-	HeldPeer   *peer = place_of(member->node_id);
+	HeldPeer   *peer = slot_of(member->node_id);
 
-	if (peer->connection != NULL && !peer->is_spared && peer_is_in_transaction(peer->connection))
+	if (peer->connection != NULL && !peer->is_cached && peer_is_in_transaction(peer->connection))
 		return peer->connection;
-	if (peer->connection != NULL && peer->is_spared && take_again(peer))
+	if (peer->connection != NULL && peer->is_cached && reuse_connection(peer))
 		return peer->connection;
 	close_peer(peer);
 	peer = connect_and_begin(peer, member, why_not);

@@ -1,11 +1,15 @@
 /*
  * same_types.c
- *	  Compares the types that users made between two nodes: labels of enums, columns of composite types, what domains and ranges rest on.
+ *	  Compares user-defined types between two nodes: enum labels, the columns of composite types,
+ *	  and the base types of domains and ranges.
  *
- * A row that a node's types cannot hold would stop that node.  Once a table is replicated new labels go through the log (log/rows/type_labels.h), and other changes of its types
- * are refused, so they are compared when it is replicated, and when a node joins.  The order of labels counts too: CHECK constraints and ranges rest on it.
+ * A row that a node's types cannot represent would stop apply on that node.  Once a table is
+ * replicated, new labels go through the log (log/rows/type_labels.h) and other changes to its types
+ * are refused.  So types are compared when a table is first replicated and when a node joins.  The
+ * order of labels matters too, because CHECK constraints and ranges depend on it.
  *
- * Runs in client backends.  Must never change anything, nor ask the other server for more than its catalogs.
+ * Runs in client backends.  Must never change anything, or need more than the other server's
+ * catalogs.
  *
  * Locks: none.
  */
@@ -14,32 +18,46 @@
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 
-/* What a row of pg_type is made of, as a list of texts. */
+/* The components of a pg_type row, as a JSON array of strings. */
 #define PARTS(t) \
-	"CASE " t ".typtype WHEN 'e' THEN (SELECT pg_catalog.jsonb_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_catalog.pg_enum AS e WHERE e.enumtypid = " t ".oid) " \
-	"WHEN 'c' THEN (SELECT pg_catalog.jsonb_agg(pg_catalog.format('%I %s', a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod)) ORDER BY a.attnum) FROM pg_catalog.pg_attribute AS a " \
+	"CASE " t ".typtype WHEN 'e' THEN (SELECT pg_catalog.jsonb_agg(e.enumlabel " \
+	"ORDER BY e.enumsortorder) FROM pg_catalog.pg_enum AS e WHERE e.enumtypid = " t ".oid) " \
+	"WHEN 'c' THEN (SELECT pg_catalog.jsonb_agg(pg_catalog.format('%I %s', a.attname, " \
+	"pg_catalog.format_type(a.atttypid, a.atttypmod)) ORDER BY a.attnum) FROM pg_catalog.pg_attribute AS a " \
 	"WHERE a.attrelid = " t ".typrelid AND a.attnum > 0 AND NOT a.attisdropped) " \
 	"WHEN 'd' THEN pg_catalog.jsonb_build_array(pg_catalog.format_type(" t ".typbasetype, " t ".typtypmod)) " \
-	"WHEN 'r' THEN (SELECT pg_catalog.jsonb_build_array(pg_catalog.format_type(r.rngsubtype, NULL)) FROM pg_catalog.pg_range AS r WHERE r.rngtypid = " t ".oid) END"
+	"WHEN 'r' THEN (SELECT pg_catalog.jsonb_build_array(pg_catalog.format_type(r.rngsubtype, NULL)) " \
+	"FROM pg_catalog.pg_range AS r WHERE r.rngtypid = " t ".oid) END"
 
-/* An object with the parts of each type in the columns of these tables that did not come with the server: also within arrays, domains, composite types and ranges. */
+/*
+ * A JSON object with the components of each user-defined type in the columns of these tables,
+ * including types nested in arrays, domains, composite types and ranges.
+ */
 #define TYPES(tables) \
 	"WITH RECURSIVE used(type) AS (" \
-	"SELECT a.atttypid FROM pg_catalog.pg_attribute AS a WHERE a.attnum > 0 AND NOT a.attisdropped AND a.attrelid " tables " " \
+	"SELECT a.atttypid FROM pg_catalog.pg_attribute AS a WHERE a.attnum > 0 AND NOT a.attisdropped " \
+	"AND a.attrelid " tables " " \
 	"UNION SELECT part.type FROM used JOIN pg_catalog.pg_type AS t ON t.oid = used.type, LATERAL (" \
 	"SELECT t.typelem UNION ALL SELECT t.typbasetype " \
 	"UNION ALL SELECT r.rngsubtype FROM pg_catalog.pg_range AS r WHERE t.oid IN (r.rngtypid, r.rngmultitypid) " \
-	"UNION ALL SELECT a.atttypid FROM pg_catalog.pg_attribute AS a WHERE a.attrelid = t.typrelid AND a.attnum > 0 AND NOT a.attisdropped" \
+	"UNION ALL SELECT a.atttypid FROM pg_catalog.pg_attribute AS a WHERE a.attrelid = t.typrelid " \
+	"AND a.attnum > 0 AND NOT a.attisdropped" \
 	") AS part(type) WHERE part.type <> 0) " \
 	"SELECT pg_catalog.jsonb_object_agg(pg_catalog.format('%I.%I', n.nspname, t.typname), " PARTS("t") ") " \
-	"FROM used JOIN pg_catalog.pg_type AS t ON t.oid = used.type JOIN pg_catalog.pg_namespace AS n ON n.oid = t.typnamespace " \
+	"FROM used JOIN pg_catalog.pg_type AS t ON t.oid = used.type JOIN pg_catalog.pg_namespace AS n " \
+	"ON n.oid = t.typnamespace " \
 	"WHERE t.typtype IN ('e', 'c', 'd', 'r') AND t.oid >= 16384"
 
-/* $1: what the query above gave on the other node.  Whoever runs it may have no rights in the schemas, so it does not look names up as the server does. */
+/*
+ * $1 is the result of the query above on the other node.  The user may lack privileges on the
+ * schemas, so names are matched by a join instead of the usual lookup.
+ */
 static const char difference_query[] =
-	"SELECT pg_catalog.format('Type %s %s %s on one node and %s on the other.', name, CASE t.typtype WHEN 'e' THEN 'has the labels' ELSE 'is made of' END, there, here) "
+	"SELECT pg_catalog.format('Type %s %s %s on one node and %s on the other.', name, CASE "
+	"t.typtype WHEN 'e' THEN 'has the labels' ELSE 'is made of' END, there, here) "
 	"FROM pg_catalog.jsonb_each($1::pg_catalog.jsonb) AS other(name, there) "
-	"JOIN (pg_catalog.pg_type AS t JOIN pg_catalog.pg_namespace AS n ON n.oid = t.typnamespace) ON pg_catalog.format('%I.%I', n.nspname, t.typname) = name, "
+	"JOIN (pg_catalog.pg_type AS t JOIN pg_catalog.pg_namespace AS n ON n.oid = t.typnamespace) "
+	"ON pg_catalog.format('%I.%I', n.nspname, t.typname) = name, "
 	"LATERAL (SELECT " PARTS("t") ") AS own(here) "
 	"WHERE here IS DISTINCT FROM nullif(there, 'null') ORDER BY name LIMIT 1";
 

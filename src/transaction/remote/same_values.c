@@ -1,17 +1,21 @@
 /*
  * same_values.c
- *	  Do the databases of two nodes take the same values for equal, and have them in one order?
+ *	  Checks that the databases of two nodes agree on equality and sort order.
  *
- * Runs in client backends: of a joining node, of the leader that is asked to take one in, and of quorum.replicate().  Must never change anything, nor ask the
- * other server for more than its catalogs, which every version has.
+ * Runs in client backends: on a joining node, on the leader that is asked to add one, and in
+ * quorum.replicate().  Must never change anything, or need more than the other server's catalogs,
+ * which every version has.
  *
- * Why each trait has to be the same
- *	 encoding		a text travels in the bytes of the database; what one of them cannot hold would stop it
- *	 LC_CTYPE		lower(), and what rests on it: a unique index on lower(name) has a duplicate on one node only
- *	 LC_COLLATE		a range of texts is valid in one order and not in the other, and a partition or a page of a list holds other rows
- *	 hashes			certification compares keys by their hashes, which are those of the machine's byte order
- * A collation's version changes with the operating system, which is upgraded node by node.  Then some texts may stand in another order, and equal ones stay equal: that
- * is told, not refused.  Not so where the collation itself takes different texts for equal (deterministic = false).
+ * Why each trait must match:
+ *	 encoding		text is replicated in the database encoding; an invalid value would stop apply
+ *	 LC_CTYPE		affects lower(): a unique index on lower(name) could fail on one node only
+ *	 LC_COLLATE		a text range could be valid on one node only, and a partition or a page of
+ *					results would contain different rows
+ *	 hashes			certification compares keys by their hashes, which depend on the byte order
+ *
+ * A collation's version changes with the operating system, which is upgraded node by node.  Some
+ * strings may then sort differently, but equal ones stay equal, so that only causes a warning.
+ * Nondeterministic collations are the exception, because their version also affects equality.
  *
  * Locks: none.
  */
@@ -34,23 +38,26 @@ typedef enum Trait
 	TRAIT_LOCALE,
 	TRAIT_RULES,
 	TRAIT_HASHES,
-	TRAIT_VERSION,				/* of the default collation, here and now; not refused */
+	TRAIT_VERSION,				/* actual version of the default collation; only warns */
 	TRAIT_COUNT
 } Trait;
 
 static const char *const trait_names[TRAIT_COUNT] = {
-	"encoding", "locale provider", "LC_COLLATE", "LC_CTYPE", "ICU locale", "ICU rules", "way to hash values", "version of the default collation"
+	"encoding", "locale provider", "LC_COLLATE", "LC_CTYPE", "ICU locale", "ICU rules",
+	"way to hash values", "version of the default collation"
 };
 
-/* As one text.  The columns of pg_database have other names in each version. */
+/* Returns all traits in one string.  The columns of pg_database differ between versions. */
 static const char traits_query[] =
-	"SELECT pg_catalog.concat_ws(pg_catalog.chr(31), pg_catalog.pg_encoding_to_char(d.encoding), d.datlocprovider, d.datcollate, d.datctype, "
+	"SELECT pg_catalog.concat_ws(pg_catalog.chr(31), pg_catalog.pg_encoding_to_char(d.encoding), "
+	"d.datlocprovider, d.datcollate, d.datctype, "
 	"coalesce(j ->> 'datlocale', j ->> 'daticulocale', ''), coalesce(j ->> 'daticurules', ''), "
 	"pg_catalog.hashtextextended('pg_quorum hashes', 0), "
 	"coalesce(pg_catalog.pg_database_collation_actual_version(d.oid), '')) "
-	"FROM pg_catalog.pg_database AS d, LATERAL pg_catalog.to_jsonb(d) AS j WHERE d.datname = pg_catalog.current_database()";
+	"FROM pg_catalog.pg_database AS d, LATERAL pg_catalog.to_jsonb(d) AS j "
+	"WHERE d.datname = pg_catalog.current_database()";
 
-/* Cuts the text into its traits, and leaves the last ones empty if there are less. */
+/* Splits the string into its traits.  Missing trailing traits are left empty. */
 static void
 split_traits(char *text, char **traits)
 {
@@ -68,7 +75,7 @@ split_traits(char *text, char **traits)
 	}
 }
 
-/* en_US.UTF-8 is en_US.utf8, and POSIX is C. */
+/* Normalizes a locale name, so that en_US.UTF-8 matches en_US.utf8, and POSIX matches C. */
 static char *
 plain_locale(const char *name)
 {
@@ -108,12 +115,14 @@ refuse_trait(Trait trait, const char *joiner, char *const *joining, char *const 
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("the %s of the database of %s is not that of the cluster", trait_names[trait], joiner),
-			 errdetail("The database has \"%s\"; the cluster has \"%s\". Values would compare or sort differently between nodes.", joining[trait], present[trait]),
+			 errdetail("The database has \"%s\"; the cluster has \"%s\". Values would compare or "
+					   "sort differently between nodes.", joining[trait], present[trait]),
 			 errhint("Create a new database with CREATE DATABASE ... TEMPLATE template0 ENCODING '%s' "
 					 "LC_COLLATE '%s' LC_CTYPE '%s'%s, set quorum.database to it, restart the server, and "
 					 "create the extension there.",
 					 present[TRAIT_ENCODING], present[TRAIT_COLLATE], present[TRAIT_CTYPE],
-					 present[TRAIT_PROVIDER][0] == 'i' ? psprintf(" LOCALE_PROVIDER icu ICU_LOCALE '%s'", present[TRAIT_LOCALE]) : "")));
+					 present[TRAIT_PROVIDER][0] == 'i' ?
+					 psprintf(" LOCALE_PROVIDER icu ICU_LOCALE '%s'", present[TRAIT_LOCALE]) : "")));
 }
 
 void
@@ -144,34 +153,44 @@ check_same_values(PeerConnection *peer, const char *joiner, bool peer_joins)
 				 errhint("Run the same operating system release on all nodes.")));
 }
 
-/* ---- collations that take different texts for equal ---- */
+/* ---- nondeterministic collations ---- */
 
-/* What texts it takes for equal.  The columns of pg_collation have other names in each version. */
+/* Describes a collation's notion of equality.  The columns of pg_collation differ between versions. */
 #define EQUALITY(c) \
-	"CASE WHEN " c ".collisdeterministic THEN 'only those of the same bytes' ELSE pg_catalog.format('what locale %s of version %s does', " \
-	"coalesce(pg_catalog.to_jsonb(" c ") ->> 'colllocale', pg_catalog.to_jsonb(" c ") ->> 'colliculocale', " c ".collcollate), " \
+	"CASE WHEN " c ".collisdeterministic THEN 'only those of the same bytes' ELSE " \
+	"pg_catalog.format('what locale %s of version %s does', " \
+	"coalesce(pg_catalog.to_jsonb(" c ") ->> 'colllocale', pg_catalog.to_jsonb(" c ") ->> " \
+	"'colliculocale', " c ".collcollate), " \
 	"pg_catalog.pg_collation_actual_version(" c ".oid)) END"
 
-/* Each that somebody made and a key has, a line each; NULL: there is none. */
+/* One line for each user-defined collation of a unique key, or NULL if there is none. */
 #define KEY_COLLATIONS(tables) \
-	"SELECT pg_catalog.string_agg(DISTINCT pg_catalog.format('%I.%I', n.nspname, c.collname) || pg_catalog.chr(31) || " EQUALITY("c") ", pg_catalog.chr(10)) " \
+	"SELECT pg_catalog.string_agg(DISTINCT pg_catalog.format('%I.%I', n.nspname, c.collname) || " \
+	"pg_catalog.chr(31) || " EQUALITY("c") ", pg_catalog.chr(10)) " \
 	"FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_collation AS c ON c.oid = ANY (i.indcollation) " \
 	"JOIN pg_catalog.pg_namespace AS n ON n.oid = c.collnamespace " \
 	"WHERE i.indisunique AND c.oid >= 16384 AND i.indrelid " tables
 
-/* The first of them that is another one where this is asked. */
+/* Finds the first of those collations that differs on the node that runs this query. */
 static const char difference_query[] =
-	"SELECT pg_catalog.format('Collation %s of a key takes for equal %s on one node, and %s on the other.', name, here, coalesce(there, 'is missing')) "
+	"SELECT pg_catalog.format('Collation %s of a key takes for equal %s on one node, and %s on the "
+	"other.', name, here, coalesce(there, 'is missing')) "
 	"FROM pg_catalog.unnest(pg_catalog.string_to_array($1, pg_catalog.chr(10))) AS line, "
-	"LATERAL (SELECT pg_catalog.split_part(line, pg_catalog.chr(31), 1) AS name, pg_catalog.split_part(line, pg_catalog.chr(31), 2) AS here) AS a, "
-	"LATERAL (SELECT (SELECT " EQUALITY("c") " FROM pg_catalog.pg_collation AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.collnamespace "
-	"WHERE pg_catalog.format('%I.%I', n.nspname, c.collname) = name AND c.collencoding IN (-1, pg_catalog.pg_char_to_encoding(pg_catalog.getdatabaseencoding()))) AS there) AS b "
+	"LATERAL (SELECT pg_catalog.split_part(line, pg_catalog.chr(31), 1) AS name, "
+	"pg_catalog.split_part(line, pg_catalog.chr(31), 2) AS here) AS a, "
+	"LATERAL (SELECT (SELECT " EQUALITY("c") " FROM pg_catalog.pg_collation AS c "
+	"JOIN pg_catalog.pg_namespace AS n ON n.oid = c.collnamespace "
+	"WHERE pg_catalog.format('%I.%I', n.nspname, c.collname) = name "
+	"AND c.collencoding IN (-1, pg_catalog.pg_char_to_encoding(pg_catalog.getdatabaseencoding()))) "
+	"AS there) AS b "
 	"WHERE there IS DISTINCT FROM here LIMIT 1";
 
 char *
 different_key_collation_there(PeerConnection *peer)
 {
-	return catalog_difference_there(peer, KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"), difference_query);
+	return catalog_difference_there(peer,
+									KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"),
+									difference_query);
 }
 
 char *

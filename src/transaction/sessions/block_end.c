@@ -1,14 +1,14 @@
 /*
  * block_end.c
- *	  See block_end.h.  Must not raise anything, nor allocate: it is asked while an error is reported.
+ *	  See block_end.h.  Runs while an error is reported, so it must not raise errors or allocate.
  */
 #include <string.h>
 
 #include "transaction/sessions/block_end.h"
 
-#define WORD_LENGTH 16			/* longer ones are cut off, and are none of ours */
+#define WORD_LENGTH 16			/* longer words are truncated, and match no keyword */
 
-/* Of a comment in the style of C, which may have others in it. */
+/* Skips a C-style comment, which may be nested. */
 static const char *
 skip_comment(const char *text)
 {
@@ -49,10 +49,11 @@ skip_space(const char *text)
 static bool
 is_in_word(char c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '$' || (c & 0x80) != 0;
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
+		c == '$' || (c & 0x80) != 0;
 }
 
-/* Empty if there is none. */
+/* Copies the next word in upper case, or an empty string if there is none. */
 static const char *
 next_word(const char *text, char word[WORD_LENGTH])
 {

@@ -1,17 +1,21 @@
 /*
  * idle_abort.c
- *	  A doomed transaction is aborted while its session waits for the client, and the session lives on.  Process: client backend.
+ *	  Aborts a transaction that is marked for abort while its session is waiting for the client,
+ *	  without ending the session.  Runs in client backends.
  *
- * The lock watcher wakes the session by an invalidation message (session_signal.c).  The server reads it while it waits for the client's next command, and calls
- * message_arrived(), which aborts the transaction there and gives its locks back.  What the client then gets:
- *	 - In a transaction block each statement is answered with 40001 until the block ends, and so is COMMIT.  The server refuses statements of an aborted block
- *	   before any hook is called, with 25P02; a callback for the context of errors makes that 40001.
- *	 - Without a block (extended protocol, before Sync) the server's main loop goes on to believe that a transaction is open.  So an empty one takes its place, a
- *	   *substitute*, in which nothing runs and which never commits.
+ * The lock watcher wakes the session with an invalidation message (session_signal.c).  The server
+ * processes it while waiting for the next command, and calls message_arrived(), which aborts the
+ * transaction and releases its locks.  The client then sees the following:
+ *	 - In a transaction block, every statement fails with 40001 until the block ends, including
+ *	   COMMIT.  The server rejects statements in an aborted block with 25P02 before any hook is
+ *	   called, so an error context callback changes that to 40001.
+ *	 - Without a block (extended protocol, before Sync), the server's main loop still assumes an
+ *	   open transaction.  So an empty "substitute" transaction is started, which runs nothing and
+ *	   never commits.
  *
  * Invariants
- *	 1. No error is raised while a message is read from the client: the server would end the session.
- *	 2. A block is lost, or a substitute is open, only until the next transaction begins.
+ *	 1. No error is raised while a client message is being read, as that would end the session.
+ *	 2. block_is_lost and the substitute last only until the next transaction begins.
  *
  * Locks: those of session_signal_settle() and of the list of conflicts.
  */
@@ -39,12 +43,13 @@
 #include "transaction/sessions/session_signal.h"
 #include "transaction/sessions/shown_keys.h"
 
-extern bool pq_is_reading_msg(void);	/* libpq/libpq.h needs GSSAPI headers that the server package does not bring */
+/* libpq/libpq.h needs GSSAPI headers that the server package does not install. */
+extern bool pq_is_reading_msg(void);
 
 static bool block_is_lost = false;
 static LocalTransactionId substitute = InvalidLocalTransactionId;
 static bool is_aborting = false;
-static bool block_ends = false;		/* the server has been told so by a statement, and is about to do it */
+static bool block_ends = false;		/* a statement has asked the server to end the block */
 static char reason[DOOM_DETAIL_LENGTH];
 
 
@@ -54,7 +59,7 @@ substitute_is_open(void)
 	return LocalTransactionIdIsValid(substitute) && substitute == LOCAL_XID(MyProc);
 }
 
-/* ---- what the client is told ---- */
+/* ---- the client's error ---- */
 
 static int
 put_error(void)
@@ -69,13 +74,16 @@ nothing_is_lost(void)
 	return !block_is_lost && !substitute_is_open();
 }
 
-static void look_at_refusal(void *argument);
+static void replace_error(void *argument);
 
-static MessageWatch watch = {.context = {.callback = look_at_refusal}, .is_over = nothing_is_lost};
+static MessageWatch watch = {.context = {.callback = replace_error}, .is_over = nothing_is_lost};
 
-/* Called for each message of any level.  Of a substitute it is the client's portal that is gone. */
+/*
+ * Called for every message at any level.  In a substitute, the error to replace is the one about
+ * the client's missing portal.
+ */
 static void
-look_at_refusal(void *argument)
+replace_error(void *argument)
 {
 	int			code = geterrcode();
 
@@ -121,8 +129,9 @@ abort_transaction(const DoomedTransaction *doomed)
 }
 
 /*
- * Called wherever the server looks for invalidation messages, for this one or for all.  A transaction that is only being started, to catch up or to take a
- * notification, is not doomed.
+ * Called wherever the server processes this invalidation message or resets all caches.  A
+ * transaction that was started only for catch-up or to deliver notifications is never marked for
+ * abort.
  */
 static void
 message_arrived(Datum argument, int cache, uint32 hash)
@@ -135,7 +144,7 @@ message_arrived(Datum argument, int cache, uint32 hash)
 		abort_transaction(&doomed);
 }
 
-/* The cancel of a statement rolls back only the savepoint, or the exception block, that it was in. */
+/* Canceling a statement rolls back only its savepoint or exception block, so signal again. */
 void
 idle_abort_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
@@ -182,7 +191,7 @@ idle_abort_xact(XactEvent event)
 	}
 }
 
-/* ---- statements that the server lets through in an aborted block, and those of a substitute ---- */
+/* ---- statements that run in an aborted block or in a substitute ---- */
 
 static void
 check_transaction_statement(const TransactionStmt *statement)
@@ -191,11 +200,11 @@ check_transaction_statement(const TransactionStmt *statement)
 	{
 		case TRANS_STMT_COMMIT:
 		case TRANS_STMT_PREPARE:
-			UserAbortTransactionBlock(false);	/* the error ends the block, as it does when a COMMIT fails */
+			UserAbortTransactionBlock(false);	/* end the block, as a failed COMMIT does */
 			block_is_lost = false;
 			ereport(ERROR, put_error());
 			break;
-		case TRANS_STMT_ROLLBACK_TO:	/* its savepoint is gone */
+		case TRANS_STMT_ROLLBACK_TO:	/* the savepoint is gone */
 			ereport(ERROR, put_error());
 			break;
 		case TRANS_STMT_ROLLBACK:
@@ -209,13 +218,15 @@ check_transaction_statement(const TransactionStmt *statement)
 static bool
 is_end_of_block(const TransactionStmt *statement)
 {
-	return statement->kind == TRANS_STMT_COMMIT || statement->kind == TRANS_STMT_PREPARE || statement->kind == TRANS_STMT_ROLLBACK;
+	return statement->kind == TRANS_STMT_COMMIT || statement->kind == TRANS_STMT_PREPARE ||
+		statement->kind == TRANS_STMT_ROLLBACK;
 }
 
 void
 idle_abort_utility(UtilityCall *call)
 {
-	bool		is_of_block = IsA(call->statement->utilityStmt, TransactionStmt);	/* no function has such a statement: triggers of a COMMIT change nothing here */
+	/* Functions cannot run such statements, so triggers fired by COMMIT do not change this state. */
+	bool		is_of_block = IsA(call->statement->utilityStmt, TransactionStmt);
 	bool		is_end = is_of_block && is_end_of_block((TransactionStmt *) call->statement->utilityStmt);
 
 	if (block_is_lost && is_of_block)
@@ -228,7 +239,7 @@ idle_abort_utility(UtilityCall *call)
 		block_ends = is_end;
 }
 
-/* "COMMIT; BEGIN; ..." in one message: the text says nothing of the block that is open now. */
+/* With "COMMIT; BEGIN; ..." in one message, the first words are not about the current block. */
 static bool
 block_began_with_message(void)
 {
@@ -236,13 +247,15 @@ block_began_with_message(void)
 }
 
 /*
- * The server is about to report that a COMMIT was cancelled before it had begun, and would leave the block open for a ROLLBACK.  But whoever hears 40001 from COMMIT
- * begins anew, as after one that has failed.
+ * The server is about to report that a COMMIT was canceled before it started, and would leave the
+ * block open for a ROLLBACK.  But a client that gets 40001 from COMMIT starts over, as after any
+ * failed COMMIT, so end the block.
  */
 void
 idle_abort_cancelled(void)
 {
-	if (!block_ends && IsTransactionBlock() && !block_began_with_message() && debug_query_string != NULL && ends_block(debug_query_string))
+	if (!block_ends && IsTransactionBlock() && !block_began_with_message() &&
+		debug_query_string != NULL && ends_block(debug_query_string))
 		UserAbortTransactionBlock(false);
 }
 
@@ -254,7 +267,7 @@ idle_abort_start(QueryCall *call)
 	query_goes_on(call);
 }
 
-/* Not at the executor's start: the stack of contexts is what it was before when that is over. */
+/* ExecutorStart is too early for this, because the context stack is restored when it returns. */
 pg_attribute_hot void
 idle_abort_run(QueryCall *call)
 {
@@ -265,5 +278,6 @@ idle_abort_run(QueryCall *call)
 void
 idle_abort_init(void)
 {
-	CacheRegisterSyscacheCallback(SESSION_SIGNAL_CACHE, message_arrived, (Datum) 0);	/* inherited by all processes */
+	/* All child processes inherit the callback. */
+	CacheRegisterSyscacheCallback(SESSION_SIGNAL_CACHE, message_arrived, (Datum) 0);
 }

@@ -1,12 +1,16 @@
 /*
  * login_triggers.c
- *	  Event triggers for logins do not shut out those who bring the quorum back.  Process: client backend.
+ *	  Keeps login event triggers from locking out the connections that restore the quorum.  Runs in
+ *	  client backends.
  *
- * A trigger that notes each login in a replicated table needs a quorum.  Without one it fails, and so does the login.  The links of other nodes are logins,
- * too, so after a restart of all nodes none would ever have a quorum again.  Therefore such triggers never fire for members of quorum_peer, and, while
- * this node has no quorum, not for superusers, who could switch them off anyway.
+ * A trigger that records logins in a replicated table needs a quorum.  Without one it fails, and so
+ * does the login.  Links from other nodes are logins too, so after a restart of all nodes the
+ * cluster would never regain its quorum.  Therefore these triggers never fire for members of
+ * quorum_peer.  While this node has no quorum, they do not fire for superusers either, who could
+ * disable them anyway.
  *
- * The server fires them right after the first transaction of a session, in which it has looked up role and database; so that is where they are skipped.
+ * The server fires them right after the session's first transaction, which looks up the role and
+ * the database.  So they are disabled at the end of that transaction.
  */
 #include "postgres.h"
 
@@ -33,7 +37,7 @@ is_peer(void)
 static bool
 has_no_quorum(void)
 {
-	/* The file, since after a start the first logins may come before the consensus worker. */
+	/* Check the identity file, since the first logins may precede the consensus worker's start. */
 	return pg_atomic_read_u32(&QuorumShmem->may_write) == 0 && identity_exists();
 }
 

@@ -1,16 +1,20 @@
 /*
  * session_signal.c
- *	  Tells a backend that its transaction must end, so that only the transaction does, and not the session.  Processes: lock watcher, client backends.
+ *	  Signals a backend to abort its transaction, if possible without ending the session.  Runs in
+ *	  the lock watcher and in client backends.
  *
- * Nobody knows what the backend does at the moment it hears of it, so it is told in two ways:
- *	 - It waits for its client's next command: then it takes no notice of a cancel, but it does read invalidation messages if it is asked to catch up with them.
- *	   One of a cache for which only idle_abort.c has a callback makes it abort the transaction there.
- *	 - It is at a statement: SIGINT cancels that.  What else the transaction holds, in savepoints around the statement, goes when it waits for the client again.
- *	 - It waits for its client in the middle of a statement: COPY without data, or a result that is not read.  There the server hears of nothing but the end of the
- *	   session.
+ * The sender cannot know what the backend is doing when the signal arrives.  There are three cases:
+ *	 - It is waiting for the client's next command.  It ignores a cancel request then, but processes
+ *	   invalidation messages on a catch-up interrupt.  A message for a cache on which only
+ *	   idle_abort.c has a callback makes it abort the transaction.
+ *	 - It is running a statement, which SIGINT cancels.  Locks held by enclosing savepoints are
+ *	   released when it next waits for the client.
+ *	 - It is waiting for the client within a statement: COPY gets no data, or a result is not read.
+ *	   Only terminating the session interrupts that.
  *
- * Invariant: a signal is sent only while the lock is held, and after a look that the transaction is still there.  One that ends takes the lock once it has left
- * the array of processes.  So no signal for it comes later, and the next transaction of the session is not cancelled in its place.
+ * Invariant: a signal is sent only while holding the lock, after checking that the transaction is
+ * still running.  A transaction that ends takes the lock after it has left the ProcArray.  So no
+ * signal for it can be sent later and cancel the session's next transaction.
  *
  * Locks: one LWLock, for as long as it takes to send three signals.
  */
@@ -34,7 +38,7 @@
 
 #define TRANCHE "pg_quorum_sessions"
 #define SIGNALS_AT_ONCE 3		/* to one backend: SIGUSR1, SIGINT and SIGTERM */
-#define ANY_PLACE (-1)			/* SendProcSignal() looks for the pid */
+#define ANY_BACKEND_ID (-1)			/* SendProcSignal() searches by pid */
 
 static LWLock *signal_lock = NULL;
 
@@ -52,7 +56,7 @@ const SharedArea session_signal_area = {
 
 /* ---- lock watcher ---- */
 
-/* The hash value means nothing: who reads the message asks whether his own transaction is doomed. */
+/* The hash value is arbitrary: each recipient checks whether its own transaction must abort. */
 static void
 send_invalidation(void)
 {
@@ -66,7 +70,7 @@ send_invalidation(void)
 }
 
 static bool
-is_under_way(const PGPROC *process, int pid, LocalTransactionId transaction)
+is_still_running(const PGPROC *process, int pid, LocalTransactionId transaction)
 {
 	return process != NULL && *(volatile const int *) &process->pid == pid &&
 		*(volatile const LocalTransactionId *) &LOCAL_XID(process) == transaction;
@@ -79,15 +83,15 @@ session_signal_abort(int pid, VirtualTransactionId transaction)
 
 	send_invalidation();
 	LWLockAcquire(signal_lock, LW_EXCLUSIVE);
-	if (is_under_way(process, pid, transaction.localTransactionId))
+	if (is_still_running(process, pid, transaction.localTransactionId))
 	{
-		(void) SendProcSignal(pid, PROCSIG_CATCHUP_INTERRUPT, ANY_PLACE);
+		(void) SendProcSignal(pid, PROCSIG_CATCHUP_INTERRUPT, ANY_BACKEND_ID);
 		(void) kill(pid, SIGINT);
 	}
 	LWLockRelease(signal_lock);
 }
 
-/* One that is idle in its transaction hears of the message, however late it is on a busy machine. */
+/* A session that is idle in a transaction will process the message, however late on a busy machine. */
 static bool
 is_idle(int pid)
 {
@@ -114,7 +118,7 @@ session_signal_end_if_silent(int pid, VirtualTransactionId transaction)
 	if ((event != WAIT_EVENT_CLIENT_READ && event != WAIT_EVENT_CLIENT_WRITE) || is_idle(pid))
 		return;
 	LWLockAcquire(signal_lock, LW_EXCLUSIVE);
-	if (is_under_way(process, pid, transaction.localTransactionId))
+	if (is_still_running(process, pid, transaction.localTransactionId))
 		(void) kill(pid, SIGTERM);
 	LWLockRelease(signal_lock);
 }
@@ -129,14 +133,17 @@ session_signal_self(void)
 }
 
 /*
- * A signal that was sent may not have arrived.  By POSIX one of those that are pending has when sigprocmask() returns, whatever it is asked for.  A cancel that
- * its user sends in this very moment is lost with ours; he would have to have meant the next statement of a procedure.
+ * A signal that was sent may not have been delivered yet.  POSIX guarantees that at least one
+ * pending signal is delivered before sigprocmask() returns, whatever its arguments.  A user's
+ * cancel request at this very moment is cleared with ours, but it could only have affected the next
+ * statement of a procedure.
  */
 void
 session_signal_settle(void)
 {
 	sigset_t	none;
 
+	/* Wait for a sender that saw the transaction still running. */
 	LWLockAcquire(signal_lock, LW_SHARED);
 	LWLockRelease(signal_lock);
 	sigemptyset(&none);

@@ -1,14 +1,16 @@
 /*
  * shown_keys.c
- *	  Of which tables may this session's client be told the keys?  Process: client backend.
+ *	  Tracks the tables whose key values this session's client may see.  Runs in client backends.
  *
- * Whoever stands in the way of another node's entry is told which row that needs.  It need not be one that he has seen.  When he is told, no catalog can be read
- * any more; so it is asked when his transaction begins to use the table.  The rule is that of the server's own messages about duplicate keys, without its
- * exception for columns.
+ * The error for a transaction that blocked apply names the row that the entry needed, which the
+ * client may never have seen.  The catalogs cannot be read when that error is raised, so privileges
+ * are checked when the transaction first uses the table.  The rule is that of PostgreSQL's
+ * duplicate key messages, without the exception for column privileges.
  *
- * That costs a look into several catalogs, which a short SELECT would feel.  So the answer is remembered beyond the transaction, until one of them changes.
+ * The check reads several catalogs, which would slow down a short SELECT.  So the result is cached
+ * across transactions until one of those catalogs changes.
  *
- * Locks: relies on that of the table.
+ * Locks: relies on the caller's lock on the table.
  */
 #include "postgres.h"
 
@@ -20,7 +22,7 @@
 
 #include "transaction/sessions/shown_keys.h"
 
-#define MAX_SHOWN 32			/* of further tables no key is told */
+#define MAX_SHOWN 32			/* keys of further tables are not shown */
 
 typedef struct Tables
 {
@@ -29,9 +31,9 @@ typedef struct Tables
 } Tables;
 
 static Tables shown;			/* used by this transaction */
-static Tables remembered;		/* whose keys that user may be told */
+static Tables remembered;		/* tables whose keys remembered_user may see */
 static Oid	remembered_user = InvalidOid;
-static uint32 changes = 0;		/* of the catalogs that say so */
+static uint32 changes = 0;		/* number of invalidations received */
 
 static bool
 has(const Tables *tables, Oid relid)
@@ -49,7 +51,10 @@ note_change(Datum argument, int cache, uint32 hash)
 	remembered.count = 0;
 }
 
-/* Privileges, row security and owners of tables; who is a member of what, a superuser, or exempt from row security. */
+/*
+ * Watches table privileges, row security and ownership, as well as role membership and the
+ * SUPERUSER and BYPASSRLS attributes.
+ */
 static void
 watch_catalogs(void)
 {
@@ -62,7 +67,7 @@ watch_catalogs(void)
 }
 
 static bool
-may_be_told(Oid relid, Oid user)
+may_see_keys(Oid relid, Oid user)
 {
 	uint32		changes_before;
 
@@ -77,17 +82,17 @@ may_be_told(Oid relid, Oid user)
 		return false;
 	if (changes == changes_before)
 	{
-		remembered.count %= MAX_SHOWN;	/* a session that uses many begins anew */
+		remembered.count %= MAX_SHOWN;	/* start over when the cache is full */
 		remembered.relids[remembered.count++] = relid;
 	}
 	return true;
 }
 
-/* The outer user: a function that runs as its owner may read what its caller may not. */
+/* Checks the outer user, since a SECURITY DEFINER function may read what its caller may not. */
 pg_attribute_hot void
 shown_keys_note_table(Oid relid)
 {
-	if (shown.count < MAX_SHOWN && !has(&shown, relid) && may_be_told(relid, GetOuterUserId()))
+	if (shown.count < MAX_SHOWN && !has(&shown, relid) && may_see_keys(relid, GetOuterUserId()))
 		shown.relids[shown.count++] = relid;
 }
 

@@ -1,26 +1,33 @@
 /*
  * writer.c
- *	  What sessions are told of the one writer of a cluster, so that each driver's own list of hosts finds it.  Process: client backends.
+ *	  Shows sessions whether this node is the primary in single-primary mode, so that a driver can
+ *	  find the primary in its list of hosts.  Runs in client backends.
  *
- * On the other nodes a session reports in_hot_standby = on, and default_transaction_read_only = on unless its database, role or client says otherwise: as of a
- * standby, but it can be written there to what is not replicated.  When its node becomes the writer it hears of that with its next ReadyForQuery, as of a
- * promotion.  When its node ceases to be, it is ended (57P01), as when a server stops: a pool would keep it, and get errors for ever.
+ * On other nodes, a session reports in_hot_standby = on, and default_transaction_read_only = on
+ * unless its database, role or client overrides that.  The node looks like a standby, but tables
+ * that are not replicated can still be written.  When the node becomes the primary, the session
+ * reports that with its next ReadyForQuery, as after a promotion.  When the node stops being the
+ * primary, the session is terminated (57P01) as in a shutdown.  Otherwise a pool would keep the
+ * connection and get errors forever.
  *
- * A login waits while nobody knows who writes, so a client that has lost its connection finds the new writer with one connect().  Members of quorum_writer are
- * refused with 57P03 wherever they could not write: a pooler or a load balancer, which can't choose, goes on to the next host.
+ * A login waits while the primary is unknown, so a client that lost its connection finds the new
+ * primary with a single connect().  Members of quorum_writer are refused with 57P03 wherever they
+ * could not write, so that a pooler or load balancer that cannot choose a host tries the next one.
  *
  * In either write mode, a login also waits while a node that has just started looks for its quorum.
  * Waiting in the first write instead would hold row locks that the node needs to catch up.
  *
- * Exempt from being told and ended: peers, administrators, walsenders, other databases.  Not from writer_enter_gate(), which holds for each process that writes
- * through the executor.
+ * Peers, administrators, walsenders and sessions in other databases are exempt from these reports
+ * and from termination.  They are not exempt from writer_enter_gate(), which applies to every
+ * process that writes through the executor.
  *
- * Invariant: transaction_office is the office that stood when the transaction's first statement began.
+ * Invariant: transaction_office identifies the leader term that this node held when the
+ * transaction's first statement began, or is OFFICE_NONE.
  *
  * Locks: none.
  */
 #include "postgres.h"
-#undef ENABLE_GSS				/* libpq-be.h: its headers are not there, and Port is the same without */
+#undef ENABLE_GSS				/* libpq-be.h would need missing headers; Port is the same without */
 
 #include "access/parallel.h"
 #include "access/xact.h"
@@ -62,20 +69,22 @@
 #include "transaction/sessions/writer.h"
 
 #define ELECTION_PATIENCE_MS 3000
-#define WAKE_UP_MS 100			/* what is waited for is broadcast; but valid_until_ms just passes */
-#define DEFAULT_SOURCE PGC_S_ARGV	/* above postgresql.conf, below what database, role and client say */
+#define WAKE_UP_MS 100			/* changes are broadcast, but expiry of valid_until_ms is not */
+
+/* Overrides postgresql.conf, but not the settings of a database, role or client. */
+#define DEFAULT_SOURCE PGC_S_ARGV
 #define WRITER_ROLE "quorum_writer"
 
 static GucShowHook previous_show_hook = NULL;
 
-static OfficeSession *session = NULL;	/* NULL: this process is not told of the writer */
-static bool configured_read_only = false;	/* what the default would be without us */
+static OfficeSession *session = NULL;	/* NULL if this process is exempt */
+static bool configured_read_only = false;	/* the default before we override it */
 
 static LocalTransactionId seen_transaction = InvalidLocalTransactionId;
 static uint64 transaction_office = OFFICE_NONE;
 static bool writes_rows = false;
 
-/* ---- the state of the office ---- */
+/* ---- the state of the leader term ---- */
 
 static bool
 has_one_writer(void)
@@ -83,14 +92,18 @@ has_one_writer(void)
 	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER;
 }
 
-/* The consensus worker has not read in the log who writes since the server's start: this node must not pass for one that does. */
+/*
+ * True until the consensus worker has read the write mode from the log after a server start.  Until
+ * then, this node must not appear to accept writes.
+ */
 static bool
-is_without_log(void)
+write_mode_is_unknown(void)
 {
-	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == OFFICE_WRITES_UNKNOWN && identity_exists();
+	return OfficeShmem != NULL &&
+		pg_atomic_read_u32(&OfficeShmem->writes) == OFFICE_WRITES_UNKNOWN && identity_exists();
 }
 
-/* A new node hears of no election until its initial sync has ended. */
+/* A new node learns of no election until its initial sync has ended. */
 static bool
 is_in_initial_sync(void)
 {
@@ -102,7 +115,7 @@ is_in_initial_sync(void)
 static bool
 is_starting(void)
 {
-	if (is_without_log())
+	if (write_mode_is_unknown())
 		return *(volatile char *) QuorumShmem->last_error == '\0';
 	pg_read_barrier();			/* the flag was set before the write mode */
 	return pg_atomic_read_u32(&OfficeShmem->awaits_first_quorum) != 0;
@@ -120,7 +133,7 @@ writer_is_unknown(void)
 	return is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0);
 }
 
-/* Not for ever: there may be no quorum. */
+/* The wait is limited, because there may be no quorum. */
 static void
 wait_while(bool (*condition) (void))
 {
@@ -144,27 +157,28 @@ writer_await_start(void)
 }
 
 static bool
-office_is_overdue(void)
+term_is_overdue(void)
 {
 	return transaction_office != OFFICE_NONE && pg_atomic_read_u64(&OfficeShmem->held_index) == transaction_office &&
 		office_now_ms() > pg_atomic_read_u64(&OfficeShmem->valid_until_ms);
 }
 
 /*
- * The consensus worker has not heard a majority for long.  Others may have a writer already, so nothing begins here until that is known: a lock that was taken
- * now would be worth nothing.  What is written is judged by the log in any case.
+ * Waits while the consensus worker has not heard from a majority for too long.  The other nodes may
+ * already have a new primary, and a lock taken here would then protect nothing, so no statement
+ * starts until that is known.  Writes are certified by the log in any case.
  */
 static void
 wait_for_renewal(void)
 {
-	if (!office_is_overdue())
+	if (!term_is_overdue())
 		return;
-	while (office_is_overdue())
+	while (term_is_overdue())
 		wait_for_change(WAKE_UP_MS);
 	ConditionVariableCancelSleep();
 }
 
-/* ---- what is said of the writer ---- */
+/* ---- messages about the primary ---- */
 
 char *
 writer_address(void)
@@ -225,7 +239,7 @@ writer_report_change(void)
 			 errhint("Retry the transaction, on a new connection if this one is ended.")));
 }
 
-/* ---- what the session is told ---- */
+/* ---- what the session reports ---- */
 
 static const char *
 show_in_hot_standby(void)
@@ -239,13 +253,17 @@ static void
 set_default(bool read_only)
 {
 	SetConfigOption("default_transaction_read_only", read_only ? "on" : "off", PGC_USERSET, DEFAULT_SOURCE);
-	/* marks it as changed: what is reported comes from show_in_hot_standby() */
+
+	/* This marks the setting as changed.  The reported value comes from show_in_hot_standby(). */
 	SetConfigOption("in_hot_standby", "false", PGC_INTERNAL, PGC_S_OVERRIDE);
 }
 
-/* First the mark, then the look: whoever ends the office looks for marks afterwards. */
+/*
+ * Returns the leader term that this node holds.  The session is marked as a writer before the term
+ * is read, because the process that ends a term looks for such marks afterwards.
+ */
 static uint64
-look_at_office(bool as_writer)
+read_held_term(bool as_writer)
 {
 	uint64		held;
 
@@ -259,7 +277,9 @@ look_at_office(bool as_writer)
 }
 
 /*
- * This node has become the writer, or all nodes are.  A statement outside of a block has its snapshot already, which may be older than that: it stays one that reads.
+ * Called when this node has become the primary, or the cluster has changed to multi-primary mode.
+ * A statement outside a block already has a snapshot, which may predate the change, so it stays
+ * read-only.
  */
 static void
 begin_to_write(void)
@@ -270,7 +290,10 @@ begin_to_write(void)
 		XactReadOnly = DefaultXactReadOnly;	/* as StartTransaction() would have done */
 }
 
-/* It was spared for its last transaction, and the consensus worker has not looked since.  Its advisory locks may have kept nobody out meanwhile. */
+/*
+ * Terminates a session that was spared until the end of its last transaction, if the consensus
+ * worker has not done so yet.  Its advisory locks may have excluded nobody in the meantime.
+ */
 static void
 end_if_outdated(void)
 {
@@ -280,7 +303,7 @@ end_if_outdated(void)
 	CHECK_FOR_INTERRUPTS();
 }
 
-/* The first statement of a transaction, before it does anything. */
+/* Called before the first statement of a transaction does anything. */
 static void
 transaction_begins(void)
 {
@@ -297,13 +320,16 @@ transaction_begins(void)
 		return;
 	}
 	if (session != NULL && !is_reader && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
-		wait_for_election();	/* it may just be opened anew */
-	transaction_office = look_at_office(!is_reader);
+		wait_for_election();	/* this node may be starting a new term */
+	transaction_office = read_held_term(!is_reader);
 	if (is_reader && transaction_office != OFFICE_NONE)
 		begin_to_write();
 }
 
-/* The apply worker and its like write what the log says, whoever leads.  The workers named here write as clients do. */
+/*
+ * The apply worker and similar workers write what the log says, whichever node leads.  The workers
+ * named here write as clients do.
+ */
 static bool
 is_own_worker(void)
 {
@@ -353,13 +379,13 @@ enter_session(void)
 	on_shmem_exit(leave_session, (Datum) 0);
 }
 
-/* A health check names no database that is there, and wants its answer at once. */
+/* A health check names a database that does not exist, and must be answered without waiting. */
 static void
 refuse_where_none_writes(const char *database)
 {
 	if (strcmp(database, quorum_database) == 0)
 		wait_for_election();
-	if ((has_one_writer() || is_without_log()) && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
+	if ((has_one_writer() || write_mode_is_unknown()) && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
 		ereport(FATAL,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("this node takes no writes now"),
@@ -371,7 +397,7 @@ writer_note_login(Port *port, int status)
 {
 	if (status != STATUS_OK || am_walsender || OfficeShmem == NULL)
 		return;
-	if ((has_one_writer() || is_without_log()) && has_role(port->user_name, WRITER_ROLE))
+	if ((has_one_writer() || write_mode_is_unknown()) && has_role(port->user_name, WRITER_ROLE))
 		refuse_where_none_writes(port->database_name);
 	if (strcmp(port->database_name, quorum_database) != 0 || has_role(port->user_name, "quorum_peer") ||
 		has_role(port->user_name, "quorum_admin"))
@@ -381,13 +407,13 @@ writer_note_login(Port *port, int status)
 	configured_read_only = DefaultXactReadOnly;
 	if (!has_one_writer())
 		pg_atomic_write_u32(&session->may_write, 1);
-	else if (look_at_office(true) == OFFICE_NONE)
+	else if (read_held_term(true) == OFFICE_NONE)
 		set_default(true);
 }
 
 /* ---- statements ---- */
 
-/* Before the server says that the transaction is read-only, and nothing of where to go. */
+/* Preempts PostgreSQL's read-only error, which would not say where the primary is. */
 static void
 check_written_tables(const QueryDesc *query)
 {
@@ -410,7 +436,8 @@ writer_check_channel(const char *statement)
 	if (session != NULL && has_one_writer() && transaction_office == OFFICE_NONE)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-				 errmsg("%s is for the leader, where listeners and notifications meet, and this node does not lead", statement),
+				 errmsg("%s is for the leader, where listeners and notifications meet, and this "
+						"node does not lead", statement),
 				 put_writer_address()));
 }
 
@@ -432,22 +459,23 @@ writer_utility(UtilityCall *call)
 	utility_goes_on(call);
 }
 
-/* ---- the gate ---- */
+/* ---- commit ---- */
 
 void
 writer_check(void)
 {
 	if (writes_rows)
 		return;
-	statement_begins();			/* logical replication writes without the executor's start */
+	statement_begins();			/* logical replication bypasses ExecutorStart */
 	if (has_one_writer() && transaction_office == OFFICE_NONE)
 		report_not_writer();
 	writes_rows = true;
 }
 
 /*
- * The index is read first: what is applied had been delivered, and openings in it noted.  So if the office still stands afterwards, no other one was opened up
- * to the base.
+ * The applied index is read first.  Every entry up to it has been delivered, and any new leader
+ * term among them recorded.  So if our term is still current afterwards, no other term began up to
+ * *base.
  */
 bool
 writer_enter_gate(uint64 *base)
@@ -515,7 +543,9 @@ writer_word_message(ErrorData *error)
 	if (error->elevel == FATAL && error->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && session != NULL && has_one_writer() &&
 		pg_atomic_read_u32(&session->may_write) == 0 && pg_atomic_read_u32(&session->pid) == 0)
 	{
-		error->message = MemoryContextStrdup(error->assoc_context, "terminating connection: this node is not the cluster's writer any more");
+		error->message = MemoryContextStrdup(error->assoc_context,
+											 "terminating connection: this node is not the "
+											 "cluster's writer any more");
 		error->hint = MemoryContextStrdup(error->assoc_context, "Reconnect to the leader.");
 	}
 }
