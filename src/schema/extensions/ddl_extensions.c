@@ -29,9 +29,11 @@
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
 #include "log/sequences/sequence_place.h"
+#include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
 #include "schema/common/schema_tables.h"
 #include "schema/extensions/ddl_extensions.h"
+#include "schema/extensions/ddl_packages.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/written_tables.h"
@@ -46,8 +48,12 @@
 static const char *forced_version = NULL;
 
 void
-ddl_extensions_note(DdlRecord *record)
+ddl_extensions_note(DdlStatement *statement)
 {
+	DdlRecord  *record = &statement->record;
+
+	ddl_check_packages(ddl_extension_in(statement->node));
+	record->statement = ddl_text_of_extension(ddl_extension_in(statement->node), statement->node);
 	record->settings = lappend(record->settings, pstrdup(ORIGIN_PATH));
 	record->settings = lappend(record->settings, pstrdup(GetConfigOptionResetString("search_path")));
 	if (forced_version != NULL)
@@ -55,23 +61,20 @@ ddl_extensions_note(DdlRecord *record)
 								   pstrdup(forced_version));
 }
 
-List *
-ddl_extensions_required(Node *statement, const DdlEffects *effects)
+void
+ddl_extensions_note_required(DdlStatement *statement)
 {
-	List	   *statements = NIL;
 	ListCell   *cell;
 
-	if (!IsA(statement, CreateExtensionStmt))
-		return NIL;
-	foreach(cell, effects->touched_in_database)
+	foreach(cell, statement->effects.touched_in_database)
 	{
 		const ObjectAddress *object = lfirst(cell);
 		char	   *name = object->classId == ExtensionRelationId ? get_extension_name(object->objectId) : NULL;
 
-		if (name != NULL && strcmp(name, ((CreateExtensionStmt *) statement)->extname) != 0)
-			statements = lappend(statements, ddl_text_of_extension(name, statement));
+		if (name != NULL && strcmp(name, ddl_extension_in(statement->node)) != 0)
+			statement->prerequisites = lappend(statement->prerequisites,
+											   ddl_text_of_extension(name, statement->node));
 	}
-	return statements;
 }
 
 /* ---- on the origin ---- */

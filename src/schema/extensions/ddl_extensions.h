@@ -9,16 +9,15 @@
 
 #include "postgres.h"
 
-#include "schema/common/ddl_effects.h"
-#include "schema/common/ddl_record.h"
+#include "schema/common/ddl_statement.h"
 
-/* On the origin, for a statement that has run a script. */
-extern void ddl_extensions_note(DdlRecord *record);
+/* On the origin, after a script: checks the other nodes' packages, and records version and settings. */
+extern void ddl_extensions_note(DdlStatement *statement);
 
 /*
- * Statements (char *) that create the extensions which CASCADE has created, in the same versions.  The
+ * Makes replicas first create the extensions that CASCADE has created, in the same versions.  The
  * packages of another node may have other default versions.
  */
-extern List *ddl_extensions_required(Node *statement, const DdlEffects *effects);
+extern void ddl_extensions_note_required(DdlStatement *statement);
 
 #endif							/* QUORUM_DDL_EXTENSIONS_H */

@@ -145,11 +145,11 @@ check_defaults(Oid model)
 }
 
 void
-ddl_models_note(Node *statement, DdlRecord *record)
+ddl_models_note(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	foreach(cell, like_clauses(statement))
+	foreach(cell, like_clauses(statement->node))
 	{
 		const TableLikeClause *like = lfirst(cell);
 		Oid			model = RangeVarGetRelid(like->relation, NoLock, true);
@@ -166,7 +166,8 @@ ddl_models_note(Node *statement, DdlRecord *record)
 							 quote_identifier(get_rel_name(model)))));
 		if ((like->options & CREATE_TABLE_LIKE_DEFAULTS) != 0)
 			check_defaults(model);
-		ddl_record_add_constant(record, CONSTANTS_LIKE, name, describe_model(model, name, like->options));
+		ddl_record_add_constant(&statement->record, CONSTANTS_LIKE, name,
+								describe_model(model, name, like->options));
 	}
 }
 
@@ -198,17 +199,16 @@ run_script(void *argument)
 	owner_rights_watch(script->role, run_statements, (void *) script->text);
 }
 
-List *
-ddl_models_create(Node *statement, const DdlRecord *record)
+void
+ddl_models_create(DdlStatement *statement)
 {
-	List	   *models = NIL;
 	ListCell   *cell;
 
-	foreach(cell, like_clauses(statement))
+	foreach(cell, like_clauses(statement->node))
 	{
 		char	   *name = model_name(foreach_current_index(cell));
-		ModelScript script = {ddl_record_constant(record, CONSTANTS_LIKE, name),
-		get_role_oid(record->role, true)};
+		ModelScript script = {ddl_record_constant(&statement->record, CONSTANTS_LIKE, name),
+		get_role_oid(statement->record.role, true)};
 
 		if (script.text == NULL)
 			continue;
@@ -216,16 +216,15 @@ ddl_models_create(Node *statement, const DdlRecord *record)
 			script.role = role_of_nobody();
 		schema_do_own_work(run_script, &script);
 		lfirst_node(TableLikeClause, cell)->relation = makeRangeVar("pg_temp", name, -1);
-		models = lappend(models, name);
+		statement->models = lappend(statement->models, name);
 	}
-	return models;
 }
 
 void
-ddl_models_drop(const List *models)
+ddl_models_drop(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	foreach(cell, models)
+	foreach(cell, statement->models)
 		schema_do_own_work(run_statements, psprintf("DROP TABLE pg_temp.%s", (char *) lfirst(cell)));
 }

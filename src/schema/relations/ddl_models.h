@@ -11,15 +11,14 @@
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "schema/common/ddl_statement.h"
 
-#include "schema/common/ddl_record.h"
 
 /* On the origin, after the statement: adds the scripts to the record, or refuses the statement. */
-extern void ddl_models_note(Node *statement, DdlRecord *record);
+extern void ddl_models_note(DdlStatement *statement);
 
-/* On the other nodes, around the statement.  The first returns what the second needs. */
-extern List *ddl_models_create(Node *statement, const DdlRecord *record);
-extern void ddl_models_drop(const List *models);
+/* On the other nodes, before and after the statement. */
+extern void ddl_models_create(DdlStatement *statement);
+extern void ddl_models_drop(DdlStatement *statement);
 
 #endif							/* QUORUM_DDL_MODELS_H */

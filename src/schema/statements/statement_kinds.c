@@ -11,7 +11,6 @@
 #include "catalog/pg_class.h"
 #include "schema/replay/ddl_adapt.h"
 #include "log/sequences/number_shares.h"
-#include "schema/extensions/ddl_packages.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/replay/ddl_checked.h"
 #include "schema/roles/local_roles.h"
@@ -77,38 +76,6 @@ alters_replicated_property(Node *statement)
 /* ---- small actions ---- */
 
 static void
-describe_extension(DdlStatement *statement)
-{
-	ddl_check_packages(ddl_extension_in(statement->node));
-	statement->record.statement = ddl_text_of_extension(ddl_extension_in(statement->node), statement->node);
-	ddl_extensions_note(&statement->record);
-}
-
-static void
-require_extensions(DdlStatement *statement)
-{
-	statement->prerequisites = ddl_extensions_required(statement->node, &statement->effects);
-}
-
-static void
-note_models(DdlStatement *statement)
-{
-	ddl_models_note(statement->node, &statement->record);
-}
-
-static void
-create_models(DdlStatement *statement)
-{
-	statement->models = ddl_models_create(statement->node, &statement->record);
-}
-
-static void
-drop_models(DdlStatement *statement)
-{
-	ddl_models_drop(statement->models);
-}
-
-static void
 expect_table(DdlStatement *statement)
 {
 	statement->creates_table = IsA(statement->node, CreateStmt) || ddl_table_by_query(statement->node) != NULL;
@@ -150,14 +117,14 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(CreateStmt, .only_if = is_not_temporary, .constants = CONSTANTS_LIKE,
 			   .names_replicated = ddl_creates_replicated, .locks = ddl_locks_of_create_table,
 			   .before = {expect_table}, .after = {ddl_check_parents},
-			   .describe = {ddl_text_of_new_table, ddl_resolve_text, note_models, like_copies_note},
-			   .prepare = {create_models}, .finish = {drop_models, like_copies_adapt}),
+			   .describe = {ddl_text_of_new_table, ddl_resolve_text, ddl_models_note, like_copies_note},
+			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, like_copies_adapt}),
 
 	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
 	REPLICATED(CreateForeignTableStmt, .even_as_subcommand = true, .constants = CONSTANTS_LIKE,
 			   .names_replicated = ddl_creates_replicated, .after = {ddl_check_parents},
-			   .describe = {ddl_resolve_text, note_models, like_copies_note},
-			   .prepare = {create_models}, .finish = {drop_models, like_copies_adapt}),
+			   .describe = {ddl_resolve_text, ddl_models_note, like_copies_note},
+			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, like_copies_adapt}),
 	REPLICATED(CreateTableAsStmt, .only_if = is_not_temporary, .names_replicated = ddl_creates_replicated,
 			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table},
 			   .prepare = {ddl_replay_without_data}, .last = {ddl_replay_fill_view}),
@@ -237,14 +204,14 @@ static const StatementKind *const kinds[] = {
 
 	/* Schemas, extensions and the database */
 	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE, .names_replicated = ddl_creates_replicated,
-			   .before = {ddl_note_new_owners}, .describe = {ddl_resolve_text, note_models, like_copies_note},
+			   .before = {ddl_note_new_owners}, .describe = {ddl_resolve_text, ddl_models_note, like_copies_note},
 			   .adapt = {ddl_adapt_schema},
-			   .prepare = {create_models}, .finish = {drop_models, like_copies_adapt}),
+			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, like_copies_adapt}),
 	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
 			   .names_replicated = ddl_creates_replicated, .runs_script = true,
-			   .describe = {describe_extension, type_oids_note, require_extensions}),
+			   .describe = {ddl_extensions_note, type_oids_note, ddl_extensions_note_required}),
 	REPLICATED(AlterExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
-			   .runs_script = true, .describe = {describe_extension, type_oids_note}),
+			   .runs_script = true, .describe = {ddl_extensions_note, type_oids_note}),
 	REPLICATED(AlterExtensionContentsStmt, .only_if = is_not_pg_quorum),
 	REPLICATED(AlterDatabaseStmt, .only_if = alters_replicated_property,
 			   .adapt = {ddl_adapt_database_name}),
