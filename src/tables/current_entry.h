@@ -1,7 +1,7 @@
 /*
  * current_entry.h
- *	  What the apply worker is at: the entry, the table, the row.  For its own messages, and for those who stand in its way.
- *	  Processes: apply worker, lock watcher.
+ *	  Tracks the entry, table and row that the apply worker is processing, for its own messages and
+ *	  for those of the transactions that block it.  Runs in the apply worker and the lock watcher.
  */
 #ifndef QUORUM_CURRENT_ENTRY_H
 #define QUORUM_CURRENT_ENTRY_H
@@ -21,15 +21,15 @@ extern const SharedArea current_entry_area;
 extern void apply_note_entry(uint64 index, uint32 origin);	/* no table yet; index 0: no entry */
 extern uint64 apply_noted_index(void);
 
-/* The table, by name or as a relation that need not be locked yet; NULL: none.  Kept by value. */
+/* Record the table by name (NULL for none), or by OID without needing a lock.  Names are copied. */
 extern void apply_note_table(const char *schema_name, const char *table_name);
 extern void apply_note_relation(Oid relid);
 
-/* How the keys of a table's rows are shown.  In the current memory context. */
+/* Describes how to show a table's keys.  Allocated in the current memory context. */
 typedef struct ShownKey ShownKey;
 extern ShownKey *apply_make_shown_key(Relation relation, Oid primary_key);
 
-/* The row whose lock may have to be waited for.  It must stay as it is until another is noted; NULL: none. */
+/* Records the row that may cause a lock wait, or NULL.  It must not change until the next call. */
 extern void apply_note_row(const ShownKey *key, const TupleTableSlot *row);
 
 extern void apply_add_error_context(void);	/* in an error's callback */

@@ -1,7 +1,7 @@
 /*
  * index_builder.h
- *	  Builds indexes of large tables beside the log, as REINDEX CONCURRENTLY does: the apply worker only makes their definition.
- *	  It also analyzes the tables of analyze_queue.h.
+ *	  Builds the indexes of large tables in the background, as REINDEX CONCURRENTLY does; the apply
+ *	  worker only creates their definitions.  It also analyzes the tables of analyze_queue.h.
  *
  * Process: a background worker of its own, which ends when there is nothing left to build.
  */
@@ -12,7 +12,10 @@
 
 #include "base/util/shared_area.h"
 
-/* Apply worker, and those that perform ahead of it, outside of any transaction: once it has started, and after a commit that may have left something to build. */
+/*
+ * For the apply worker and streaming apply workers, outside any transaction.  Call the first at
+ * startup, and the second after a commit that may have left an index to build.
+ */
 extern void index_builder_look(void);
 extern void index_builder_note_commit(void);
 

@@ -1,6 +1,6 @@
 /*
  * table_definition.h
- *	  A table's definition from another node (quorum.table_definition): statements that make it here.
+ *	  Creates a table from another node's definition of it (quorum.table_definition).
  *
  * Process: apply worker, client backends; inside a transaction, as a superuser.
  */
@@ -10,22 +10,26 @@
 #include "postgres.h"
 
 /*
- * Makes the table.  Its owner and those who have privileges are the origin's, as far as these roles exist here; a table whose owner does not belongs to
- * quorum_nobody, who has no rights.  No code in the definition is run with more rights than the owner has (owner_rights.h).  ERROR if it says anything else than how
- * to make that table.
+ * Creates the table.  Its owner and grantees are those on the origin, as far as these roles exist
+ * here.  If the owner does not, the table belongs to quorum_nobody, which has no privileges.  No
+ * code in the definition runs with more privileges than the owner has (owner_rights.h).  Raises an
+ * error if the definition does anything but create that table.
  */
 extern void table_definition_run(const char *definition, const char *schema_name, const char *table_name);
 
-/* Who the table would belong to here; palloc'd. */
+/* Returns the palloc'd name of the role that would own the table here. */
 extern char *table_definition_owner(const char *definition);
 
-/* Whose is what belongs to a role that is not here.  Made when it is needed first. */
+/* Owns the objects whose owner does not exist on this node.  Created on first use. */
 #define NOBODY_ROLE "quorum_nobody"
 extern Oid	role_of_nobody(void);
 
 extern Oid	owner_of_relation(Oid relid);
 
-/* An existing table, which the caller has locked, goes to the owner that the definition says, with the privileges there; nothing happens if it is his. */
+/*
+ * Gives an existing table, which the caller has locked, the owner and privileges in the definition.
+ * Does nothing if it already has that owner.
+ */
 extern void table_definition_hand_over(Oid relid, const char *definition);
 
 #endif							/* QUORUM_TABLE_DEFINITION_H */

@@ -1,6 +1,7 @@
 /*
  * whole_row.h
- *	  Finds a row of a table where no primary key leads to it: the one that is the same in all columns.  Process: apply worker.
+ *	  Finds a row by the values of all its columns, where no primary key identifies it.  Runs in the
+ *	  apply worker.
  */
 #ifndef QUORUM_WHOLE_ROW_H
 #define QUORUM_WHOLE_ROW_H
@@ -16,7 +17,7 @@ typedef struct WholeRowFinder
 {
 	MemoryContext context;
 	uint64		entry_index;
-	uint64		wasted;			/* rows that searches for that entry have passed in vain, roughly */
+	uint64		wasted;			/* rough number of other rows scanned for that entry */
 	struct RowLocator *locator; /* NULL until it pays off */
 } WholeRowFinder;
 
@@ -25,18 +26,21 @@ extern void whole_row_note_stored(WholeRowFinder *finder, TupleTableSlot *row);
 extern void whole_row_end(WholeRowFinder *finder);
 
 /*
- * Locks the row and leaves it in `found`; false: there is none.  Of several that are the same it does not matter which.  `wanted` has values for all columns.
+ * Locks the row and stores it in `found`, or returns false if there is none.  Any one of several
+ * identical rows will do. `wanted` has values for all columns.
  */
 extern bool whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted,
 						   TupleTableSlot *found);
 
 /*
- * The same where the row was not found, neither so nor by its primary key: a value in it may name an object that one of the nodes does not have any more (log/rows/object_names.h).  It
- * counts for any other then.  Of a table with a primary key `wanted` has values for its columns only.
+ * A fallback for a row that was found neither this way nor by its primary key.  One of its values
+ * may name an object that no longer exists on one of the nodes (log/rows/object_names.h); such a
+ * value matches any other.  If the table has a primary key, `wanted` has values for the key columns
+ * only.
  */
 extern bool whole_row_find_but_names(Relation relation, TupleTableSlot *wanted, TupleTableSlot *found);
 
-/* For a scan of the index that finds the row.  False: this index can't lead to it. */
+/* Builds scan keys for finding the row.  Returns false if this index cannot be used for that. */
 extern bool whole_row_make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys);
 
 #endif							/* QUORUM_WHOLE_ROW_H */

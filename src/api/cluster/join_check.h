@@ -1,6 +1,6 @@
 /*
  * join_check.h
- *	  Can this node join that cluster?  Process: a client backend of the joining instance.
+ *	  Checks whether this node can join a cluster.  Runs in a client backend of the joining server.
  */
 #ifndef QUORUM_JOIN_CHECK_H
 #define QUORUM_JOIN_CHECK_H
@@ -11,8 +11,10 @@
 #include "transaction/remote/peer_query.h"
 
 /*
- * ERROR, with what is to be done, if this node could not take part, or would hold other values than the cluster.  Notes in *rows which tables here have rows that are
- * to be kept.  Neither side is changed.  True: the database is known to be a physical copy from the cluster's current generation.
+ * Raises an error, with a hint, if this node could not take part or would store different values
+ * than the cluster.  Records in *rows which local tables have rows to keep.  Changes neither side.
+ * Returns true if the database is known to be a physical copy from the cluster's current
+ * generation.
  */
 extern bool check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows);
 extern void check_before_witness(PeerConnection *leader);

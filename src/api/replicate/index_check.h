@@ -1,9 +1,11 @@
 /*
  * index_check.h
- *	  Can the rows of a table be indexed on another node as they are here?  Process: client backend of quorum.replicate().
+ *	  Checks that other nodes can index a table's rows as this node does.  Runs in the client
+ *	  backend that calls quorum.replicate().
  *
- * A function that an index calls may work only with the search path or the settings of those who made it.  Other nodes compute it with settings of their own, as
- * the owner of the table.  So it is computed once like that here, for each row that is copied.
+ * A function used by an index may depend on its creator's search path or settings.  Other nodes
+ * evaluate it with their own settings, as the table's owner.  So it is evaluated that way here,
+ * once for each copied row.
  */
 #ifndef QUORUM_INDEX_CHECK_H
 #define QUORUM_INDEX_CHECK_H
@@ -15,7 +17,7 @@
 
 typedef struct IndexCheck IndexCheck;
 
-/* NULL: no index computes anything.  ERROR if one can't be built elsewhere. */
+/* Returns NULL if no index needs the check.  Raises an error if one cannot be built elsewhere. */
 extern IndexCheck *index_check_begin(Relation relation);
 extern void index_check_row(IndexCheck *check, TupleTableSlot *row);
 extern void index_check_end(IndexCheck *check);

@@ -1,18 +1,26 @@
 /*
  * table_needs.h
- *	  What the definition of a table names beside its own parts: types, functions, collations, free-standing sequences, roles of policies.  Process: client backend.
+ *	  The objects that a table's definition depends on, apart from its own parts: types, functions,
+ *	  collations, standalone sequences and the roles of policies.  Runs in client backends.
  *
- * While a table begins to be replicated all of it has to stay as it was when it was looked at, here and on the other nodes, or they could not make the table.
+ * While replication of a table starts, these objects must stay as they were when they were checked,
+ * here and on the other nodes.  Otherwise those nodes could not create the table.
  */
 #ifndef QUORUM_TABLE_NEEDS_H
 #define QUORUM_TABLE_NEEDS_H
 
 #include "postgres.h"
 
-/* A text for the next function; NULL if it needs nothing.  The table may be rolled back in between. */
+/*
+ * Returns the list as text for table_needs_hold(), or NULL if it is empty.  The table's creation
+ * may be rolled back between the two calls.
+ */
 extern char *table_needs(Oid relid);
 
-/* Until the end of the transaction nobody drops, renames or changes any of it.  May wait; what is gone then has to be found out by who goes on. */
+/*
+ * Keeps the objects from being dropped, renamed or altered until the end of the transaction.  May
+ * wait; the caller must detect objects that were dropped in the meantime.
+ */
 extern void table_needs_hold(const char *needs);
 
 #endif							/* QUORUM_TABLE_NEEDS_H */

@@ -1,13 +1,22 @@
 /*
  * at_once.h
- *	  Changes of the services' tables in an entry of the log of their own: they take effect at once, whatever becomes of the caller's transaction.
+ *	  Changes the services' tables in a separate log entry, which takes effect immediately,
+ *	  regardless of the outcome of the caller's transaction.
  *
- * Of two clients that are told "you have it" one would be wrong if that depended on their later COMMIT.  So nothing of this is part of the caller's transaction: the apply worker of each
- * node performs the entry, this one's too, and the caller waits for that.  If somebody else has changed the row first, the caller looks again and decides anew.
+ * If acquiring a lock depended on a later COMMIT, two clients could both be told that they hold it.
+ * So the change is not part of the caller's transaction: the apply worker of every node, including
+ * this one, applies the entry, and the caller waits for that.  If another session changed the row
+ * first, the caller reads it again and decides again.
  *
- * Use:	do { at_once_begin(); look at rows, under at_once_snapshot(); at_once_insert() …; } while (!at_once_commit());
+ * Usage:
+ *		do
+ *		{
+ *			at_once_begin(&entry, table);
+ *			... read rows with entry.snapshot; call at_once_insert() or at_once_update() ...
+ *		} while (!at_once_commit(&entry));
  *
- * Process: client backends and the keeper.  Locks: ROW EXCLUSIVE on the table from begin to the end.
+ * Runs in client backends.  Locks: ROW EXCLUSIVE on the table, from at_once_begin() until
+ * at_once_commit().
  */
 #ifndef QUORUM_AT_ONCE_H
 #define QUORUM_AT_ONCE_H
@@ -27,7 +36,7 @@ typedef struct AtOnce
 	Snapshot	snapshot;
 	uint64		table_id;
 	Oid			primary_key;
-	uint64		base;			/* all up to here is seen */
+	uint64		base;			/* the snapshot sees all entries up to this index */
 	int			attempts;
 	int			key_count;
 	int			change_count;
@@ -35,25 +44,39 @@ typedef struct AtOnce
 	StringInfoData changes;
 } AtOnce;
 
-/* Sums up what was acknowledged anywhere before the call; raises 25006 without a quorum.  Zero the struct before the first attempt. */
+/*
+ * Starts an attempt, which sees every commit acknowledged on any node before the call.  Raises
+ * SQLSTATE 25006 without a quorum.  Zero the struct before the first attempt.
+ */
 extern void at_once_begin(AtOnce *entry, ServiceTable table);
 
 /*
- * Greater than any index that was known anywhere when the caller's call began, and not above that of the entry: a token, and the place by which its age is known.
+ * Returns a log index greater than any that was acknowledged when the attempt began, and not
+ * greater than the entry's own.  It serves as a fencing token, and to measure the row's age.
  */
 extern int64 at_once_place(const AtOnce *entry);
 
-/* The row with that primary key as it is committed, without what this transaction has changed; NULL: there is none.  palloc'd. */
+/*
+ * Returns a palloc'd copy of the committed row with this primary key, ignoring the current
+ * transaction's changes, or NULL if there is none.
+ */
 extern HeapTuple at_once_find(const AtOnce *entry, const char *first, const char *second);
 
-/* Has the caller's own transaction changed, freed or locked it?  Then nothing can be done to it at once: the entry would wait for the transaction. */
+/*
+ * Has the current transaction updated, deleted or locked the row?  If so, a separate entry must not
+ * change it, because applying that entry would wait for the transaction.
+ */
 extern bool at_once_is_own_change(HeapTuple row);
 
 extern void at_once_insert(AtOnce *entry, const Datum *values, const bool *nulls);
-/* mode: what it is to others, CERTIFIER_NO_KEY_UPDATE if whoever requires the lock is not concerned. */
+
+/* Pass CERTIFIER_NO_KEY_UPDATE if the change must not conflict with quorum.require_lock(). */
 extern void at_once_update(AtOnce *entry, const Datum *values, const bool *nulls, CertifierMode mode);
 
-/* Ends it, without a change if there was none.  False: another one came first, or this node's memory of others is too short; try again. */
+/*
+ * Ends the attempt, and proposes its changes if there are any.  Returns false if the caller must
+ * retry, because of a conflict or because the snapshot is too old for certification.
+ */
 extern bool at_once_commit(AtOnce *entry);
 
 #endif							/* QUORUM_AT_ONCE_H */

@@ -1,13 +1,15 @@
 /*
  * keeper.h
- *	  The process that looks after the coordination services of one node: "quorum keeper".
+ *	  The services worker ("quorum keeper"), which maintains the coordination services of one node.
  *
- * It is started when somebody uses the services, and ends when nobody has for a while, so a cluster that does not use them has neither the process nor the tables'
- * traffic.  What it does:
- *	 - With the first use in the cluster it replicates the services' tables.
- *	 - It keeps the locks of this node's sessions (ttl NULL), and frees those of sessions that have ended.  If it can't keep them for want of a quorum, it ends the sessions before
- *	   others take the locks to be free.
- *	 - It deletes what has run out.
+ * The worker starts when the services are used and exits after they have been idle for a while, so
+ * a cluster that does not use them has neither the process nor its log traffic.
+ * The worker does the following:
+ *	 - On the first use in the cluster, it replicates the services' tables.
+ *	 - It renews the locks of this node's sessions (ttl NULL), and releases those of sessions that
+ *	   have exited.  If it cannot renew them for lack of a quorum, it terminates the sessions before
+ *	   other nodes consider the locks expired.
+ *	 - It deletes expired rows.
  *
  * It also runs while a session listens for locks, and reports those that expire (expiry.c).  That
  * alone is no use of the services: it creates no tables and writes nothing.
@@ -20,7 +22,7 @@
 #include "base/util/compat.h"
 #include "base/util/shared_area.h"
 
-#define KEEPER_LIFE_MS 5000		/* so long locks of sessions outlive the last word of their node */
+#define KEEPER_LIFE_MS 5000		/* session locks expire this long after their last renewal */
 
 extern const SharedArea keeper_area;
 
@@ -32,16 +34,16 @@ extern bool keeper_start(void);
 /* False if the worker does not run. */
 extern bool keeper_wake(void);
 
-/* Returns once the tables are replicated here; 55000 or 53000 says why they are not. */
+/* Waits until the tables are replicated on this node, or raises SQLSTATE 55000 or 53000. */
 extern void services_require_ready(void);
 
-/* For who does not need them at once: that they be made, and looked after. */
+/* Has the worker create and maintain the tables, without waiting for them. */
 extern void services_note_use(void);
 
-/* This session is about to take a lock for as long as it lives: returns once somebody looks after it. */
+/* Call before taking a session lock.  Returns once the worker is renewing this node's locks. */
 extern void keeper_watch_session(void);
 
-/* It has taken it. */
+/* Call after taking a session lock. */
 extern void keeper_note_lock(void);
 
 #endif							/* QUORUM_KEEPER_H */

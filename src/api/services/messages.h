@@ -1,6 +1,6 @@
 /*
  * messages.h
- *	  What sessions of a node share about the queues of the coordination services.
+ *	  Shared memory for the queues of the coordination services.
  */
 #ifndef QUORUM_MESSAGES_H
 #define QUORUM_MESSAGES_H

@@ -1,6 +1,6 @@
 /*
  * names.h
- *	  Names of locks, queues and settings, as callers of the coordination services give them.  Process: client backends.
+ *	  Checks the names and arguments passed to the coordination services.  Runs in client backends.
  */
 #ifndef QUORUM_SERVICE_NAMES_H
 #define QUORUM_SERVICE_NAMES_H
@@ -9,18 +9,23 @@
 
 #include "base/util/compat.h"
 
-#define SERVICE_NAME_MAX 250	/* bytes: two of them fit into an index, and a name into a notification */
+/* In bytes.  Two names must fit in an index entry, and one in a notification. */
+#define SERVICE_NAME_MAX 250
 
 /*
- * Before anything is done with a name: it is one (22023), the caller may use it (42501), and the services are ready, which the first use of them in a cluster
- * waits for.  `what` is for messages: lock, queue, …
+ * Call before using a name.  Checks that it is valid (SQLSTATE 22023) and that the caller may use
+ * it (42501), and waits until the services are ready if this is their first use in the cluster.
+ * "what" names the kind of object in messages, such as "lock" or "queue".
  */
 extern void service_use_name(const char *name, const char *what);
 
-/* 22004 */
+/* Raises SQLSTATE 22004. */
 pg_noreturn extern void service_report_null(const char *argument);
 
-/* A duration as the services count it; 22023 unless it is positive, or 0 where that means something. */
+/*
+ * Convert an interval to milliseconds.  Raise SQLSTATE 22023 unless it is positive, or, for the
+ * second function, zero.
+ */
 extern int64 service_interval_ms(Datum interval, const char *argument);
 extern int64 service_interval_or_zero_ms(Datum interval, const char *argument);
 

@@ -1,6 +1,6 @@
 /*
  * view_row.h
- *	  A row of a view under construction: columns are added from left to right.  For the functions beneath the views.
+ *	  Builds a result row column by column, for the functions that implement the views.
  */
 #ifndef QUORUM_VIEW_ROW_H
 #define QUORUM_VIEW_ROW_H
@@ -23,13 +23,16 @@ typedef struct RowBuilder
 
 extern void put(RowBuilder *row, Datum value);
 extern void put_null(RowBuilder *row);
-extern void put_text(RowBuilder *row, const char *text);	/* NULL or empty: NULL */
+extern void put_text(RowBuilder *row, const char *text);	/* NULL or empty gives SQL NULL */
 
-/* The same of another node or of a process without a database: it may be in another encoding, or cut within a character. */
+/*
+ * Like put_text(), for text from another node or from a process without a database.  Such text may
+ * be in another encoding, or truncated within a character.
+ */
 extern void put_foreign_text(RowBuilder *row, const char *text);
 extern void put_uint64(RowBuilder *row, uint64 number);
-extern void put_time(RowBuilder *row, TimestampTz time);	/* 0: NULL */
-extern void put_interval(RowBuilder *row, int64 microseconds);	/* negative: NULL */
+extern void put_time(RowBuilder *row, TimestampTz time);	/* 0 gives SQL NULL */
+extern void put_interval(RowBuilder *row, int64 microseconds);	/* negative gives SQL NULL */
 
 extern Datum row_datum(FunctionCallInfo fcinfo, RowBuilder *row);
 

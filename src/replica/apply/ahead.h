@@ -1,16 +1,20 @@
 /*
  * ahead.h
- *	  Other nodes' large transactions are performed while their pieces come, so that nobody waits for them when they are decided.
+ *	  Streaming apply: other nodes' large transactions are applied while their chunks arrive, so
+ *	  that they cause no long wait when they commit.
  *
- * The apply worker passes pieces over, since they take no effect.  For a group that has several of them it starts a process of its own (ahead_worker.c), which
- * performs them in a local transaction and waits.  When the last entry comes and takes effect, the apply worker leaves it to that process in its turn.  To
- * everybody else that is a client of this node until then: if it is in the way of an entry it is aborted, and then the apply worker performs the large one
- * from the log.  So nothing depends on these processes but how long others wait.
+ * The apply worker skips chunks, since they have no effect by themselves.  For a transaction with
+ * several chunks it starts a separate worker (ahead_worker.c), which applies them in a local
+ * transaction and waits.  When the final entry is certified and next in commit order, the apply
+ * worker hands it to that worker.  Until then, the worker is treated like any local client: it is
+ * aborted if it blocks an entry, and the apply worker later applies the large transaction from the
+ * log.  So these workers affect only latency.
  *
- * In single-primary mode the same processes confirm DDL (confirm_request.h).  At the request they apply all of the transaction, answer, and keep it open, so the
- * DDL runs once and the log goes on meanwhile.  Migrations come in series, so such a process waits a while for the next one.
+ * In single-primary mode, the same workers confirm DDL (confirm_request.h).  On a request they
+ * apply the whole transaction, answer, and keep it open, so the DDL runs only once and the log
+ * continues meanwhile.  Migrations come in series, so such a worker waits a while for the next one.
  *
- * Shared memory: a few places, under a spinlock.
+ * Shared memory: a few worker slots, protected by a spinlock.
  */
 #ifndef QUORUM_AHEAD_H
 #define QUORUM_AHEAD_H
@@ -25,7 +29,7 @@ extern const SharedArea ahead_area;
 
 /* ---- apply worker ---- */
 
-/* A piece is about to be passed over. */
+/* Call before skipping a chunk. */
 extern void ahead_note_piece(const LogItem *item);
 
 /* These are for the transaction of a request for confirmation.  A start may fail for lack of a worker. */
@@ -33,22 +37,28 @@ extern void ahead_start(const LogItem *request, uint64 group);
 extern bool ahead_is_started(const LogItem *request, uint64 group);
 extern void ahead_cancel(const LogItem *request, uint64 group);
 
-/* After entries have been passed: those that wait for them go on. */
+/* Wakes the streaming apply workers after the applied index has advanced. */
 extern void ahead_wake(void);
 
-/* The entry takes effect, and its turn has come.  True: it was performed and the turn passed on; false: the caller has to do it. */
+/*
+ * Call for a certified entry that is next in commit order.  Returns true if a streaming apply
+ * worker has applied it and advanced the applied index, or false if the caller must apply it.
+ */
 extern bool ahead_finish(const LogItem *item);
 
 /* ---- lock watcher ---- */
 
-/* Aborts it if that process performs ahead; false: it does not, or has its turn. */
+/* Aborts a streaming apply worker.  Returns false if pid is not one, or already has its final entry. */
 extern bool ahead_give_way(int pid);
 
-/* Is that process applying a transaction ahead of its turn? */
+/* Is that process a streaming apply worker that does not have its final entry yet? */
 extern bool ahead_is_working(int pid);
 
-/* The next one from *place on (0 at first) that performs an entry in its turn, whose way is to be free; 0: there are no more. */
-extern int	ahead_next_in_turn(int *place);
+/*
+ * Iterates over the workers that are applying a final entry, and therefore must not be blocked.
+ * Start with *slot = 0.  Returns the next pid, or 0 at the end.
+ */
+extern int	ahead_next_in_turn(int *slot);
 
 /* ---- ahead_worker.c ---- */
 
@@ -57,30 +67,36 @@ typedef struct AheadTask
 	uint32		origin;
 	uint64		incarnation;
 	uint64		group;
-	uint64		first_index;	/* of its first piece, or of the request */
+	uint64		first_index;	/* of its first chunk, or of the request */
 	bool		is_for_request; /* it was started by a request for confirmation */
 } AheadTask;
 
-/* False: the task is gone.  From then on the process is known, until it ends. */
+/* Attaches this process to its slot until it exits.  Returns false if the task is gone. */
 extern bool ahead_begin(Datum argument, AheadTask *task);
 
 /* After a commit: offers this process for the next transaction.  Returns false if none came. */
 extern bool ahead_linger(AheadTask *task);
 
-/* The transaction is being confirmed, since the request at that index. */
+/* Records that the transaction is being confirmed, for the request at that index. */
 extern void ahead_note_request(uint64 index);
 
-/* These two are safe in a signal handler.  A transaction is outdated if its writer is gone or has been replaced. */
+/*
+ * These two are safe in a signal handler.  A transaction is outdated if its primary is lost or has
+ * been replaced.
+ */
 extern bool ahead_is_confirming(void);
 extern bool ahead_is_outdated(void);
 
-/* 0: the last entry has not come to its turn yet. */
+/* Returns the index of the final entry, or 0 if it has not been handed over yet. */
 extern uint64 ahead_entry_index(void);
 
-/* This process has performed the pieces up to that index.  0: it does not go on before its turn, so nobody is to wait for it. */
+/*
+ * Reports that chunks up to that index are applied. 0 means that this worker will not continue
+ * before the final entry, so the sender must not wait for it.
+ */
 extern void ahead_note_performed(uint64 index);
 
-/* And has not its turn yet.  Takes no lock: for signal handlers, too. */
+/* Is this a streaming apply worker without its final entry?  Lock-free, so safe in a signal handler. */
 extern bool ahead_is_before_turn(void);
 
 extern PGDLLEXPORT void quorum_ahead_worker_main(Datum argument);

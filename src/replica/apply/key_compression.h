@@ -1,6 +1,7 @@
 /*
  * key_compression.h
- *	  Long keys of unique indexes, which fit in compressed in one way only.  Process: apply worker, after an error, outside of any transaction.
+ *	  Handles long unique keys that fit in their index with only one compression method.  Runs in
+ *	  the apply worker, after an error, outside any transaction.
  */
 #ifndef QUORUM_KEY_COMPRESSION_H
 #define QUORUM_KEY_COMPRESSION_H
@@ -8,8 +9,9 @@
 #include "postgres.h"
 
 /*
- * Was it a key that is too long?  Then this process compresses in the other way from now on, and the caller tries again at once.  False also if the entry at that index
- * failed with both; 0: of a copy of tables, which is tried again in any case.
+ * If the error is about a key that is too long, switches this process to the other compression
+ * method and returns true; the caller then retries immediately.  Returns false if the entry at that
+ * index has failed with both methods.  Pass 0 for a resync, which is always retried.
  */
 extern bool key_compression_try_other(const ErrorData *error, uint64 log_index);
 

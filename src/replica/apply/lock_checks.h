@@ -1,13 +1,14 @@
 /*
  * lock_checks.h
- *	  Calls the lock watcher when this process waits for a lock that an agreed entry needs.  Process: apply worker, and those that perform ahead of it.
+ *	  Wakes the lock watcher when this process waits for a lock that a chosen entry needs.  Runs in
+ *	  the apply worker and in streaming apply workers.
  */
 #ifndef QUORUM_LOCK_CHECKS_H
 #define QUORUM_LOCK_CHECKS_H
 
-extern void lock_checks_init(void); /* before the connection to the database */
-extern void lock_checks_init_without_waits(void);	/* or this: such a wait is canceled instead */
-extern void lock_checks_start(void);	/* from now on, while entries are performed */
+extern void lock_checks_init(void); /* call before connecting to the database */
+extern void lock_checks_init_without_waits(void);	/* alternative: cancels such a wait instead */
+extern void lock_checks_start(void);	/* runs the timer while entries are applied */
 extern void lock_checks_stop(void);
 
 #endif							/* QUORUM_LOCK_CHECKS_H */

@@ -1,6 +1,7 @@
 /*
  * piece_reader.h
- *	  The changes of a large transaction, read from its pieces in the chosen log.  Process: apply worker and its helpers.
+ *	  Reads the changes of a large transaction from its chunks in the chosen log.  Runs in the apply
+ *	  worker and its helper processes.
  */
 #ifndef QUORUM_PIECE_READER_H
 #define QUORUM_PIECE_READER_H
@@ -13,37 +14,37 @@
 #include "log/entries/piece.h"
 #include "log/entries/writeset.h"
 
-/* Puts a group's stream together, piece by piece, and takes it apart into changes. */
+/* Reassembles a transaction's stream from its chunks, and splits it into changes. */
 typedef struct ChangeStream
 {
-	StringInfoData bytes;		/* what was put in and not taken yet begins at its cursor */
-	bool		is_ended;		/* no more pieces come */
+	StringInfoData bytes;		/* unconsumed bytes begin at its cursor */
+	bool		is_ended;		/* no more chunks will follow */
 } ChangeStream;
 
 extern void change_stream_begin(ChangeStream *stream);	/* in the current memory context */
 extern void change_stream_put(ChangeStream *stream, const char *piece, uint32 length);
 
 /*
- * Sets a write set reader over what follows and is to be read before the next call: one change, or several that belong together.  False: more pieces are needed
- * for it, or that was all.
+ * Points the reader at the next change, or at several that belong together.  They must be read
+ * before the next call.  Returns false if more chunks are needed, or at the end of the stream.
  */
 extern bool change_stream_take(ChangeStream *stream, WriteSetReader *changes);
 
-/* Undoes the last take, of which nothing was read. */
+/* Undoes the last change_stream_take(), provided that nothing was read from it. */
 extern void change_stream_put_back(ChangeStream *stream, const WriteSetReader *changes);
 
-/* The head of an entry that is a piece of that group; false: it is not. */
+/* Reads the head of a chunk.  Returns false if the entry is not a chunk of that group. */
 extern bool piece_read_head(const LogItem *item, uint64 group, PieceHead *head);
 
-/* All pieces of an entry, one after the other. */
+/* Reads all chunks of a final entry in order. */
 typedef struct PieceReader
 {
 	uint64		group;
 	uint32		piece_count;
 	uint32		pieces_read;
-	uint64	   *indexes;		/* of the pieces */
+	uint64	   *indexes;		/* log indexes of the chunks */
 	ChangeStream stream;
-	MemoryContext context;		/* of the piece that is being read */
+	MemoryContext context;		/* for the chunk being read */
 } PieceReader;
 
 extern void piece_reader_begin(PieceReader *reader, const WriteSetHeader *header);

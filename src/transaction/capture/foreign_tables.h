@@ -1,8 +1,10 @@
 /*
  * foreign_tables.h
- *	  A transaction writes replicated tables, or foreign ones (postgres_fdw), not both.  Process: client backend.
+ *	  A transaction may write replicated tables or foreign tables (postgres_fdw), but not both.
+ *	  Runs in client backends.
  *
- * The foreign server is told to commit before the quorum is asked.  If that says no, the foreign rows stay.
+ * The foreign server commits before the quorum is asked.  If the transaction were then rejected,
+ * the foreign rows would remain.
  */
 #ifndef QUORUM_FOREIGN_TABLES_H
 #define QUORUM_FOREIGN_TABLES_H
@@ -11,7 +13,7 @@
 
 #include "access/xact.h"
 
-/* Has the current transaction written one? */
+/* Has the current transaction written a foreign table? */
 extern bool foreign_tables_are_written(void);
 
 /* At the end of each transaction. */

@@ -1,10 +1,13 @@
 /*
  * lock_guard.h
- *	  quorum.require_lock(): the transaction commits only if nobody takes the lock before it in the log.  Process: client backend.
+ *	  quorum.require_lock(): the transaction commits only if no earlier log entry has acquired or
+ *	  released the lock.  Runs in client backends.
  *
- * The lease's key is among those that the transaction is certified by, as if a foreign key pointed to it: who renews the lock does not disturb, who takes it or frees it does.  So
- * no clock has a part in it, and no row is locked here: a holder that sleeps in its transaction stands in nobody's way.  A transaction with a guard is proposed even if
- * it has changed nothing that is replicated; else one of a node that is cut off could write a local table while another node has given the lock away.
+ * The key of the lock's row is certified with the transaction, as if a foreign key referenced it.
+ * Renewing the lock does not conflict with that; acquiring or releasing it does.  So no clock is
+ * involved and no row is locked, and a holder that stalls in its transaction blocks nobody.  A
+ * transaction with a guard is proposed even if it changed nothing that is replicated.  Otherwise a
+ * partitioned node could write a local table after the lock has passed to another holder.
  */
 #ifndef QUORUM_LOCK_GUARD_H
 #define QUORUM_LOCK_GUARD_H
@@ -13,21 +16,23 @@
 
 #include "base/util/compat.h"
 
-#define ERRCODE_STALE_TOKEN MAKE_SQLSTATE('Q', '0', '0', '0', '1')	/* somebody else has it by now: trying again is wrong */
+/* The lock is no longer held with this token, so the client must not retry. */
+#define ERRCODE_STALE_TOKEN MAKE_SQLSTATE('Q', '0', '0', '0', '1')
 
-/* The lease with that key was held with the token up to the log index `base`. */
-extern void lock_guard_add(const char *name, int64 token, uint64 hash, uint64 base, uint64 table_id, Oid relid, Oid index);
+/* Records that the lock whose key has this hash was held with the token at log index `base`. */
+extern void lock_guard_add(const char *name, int64 token, uint64 hash, uint64 base, uint64 table_id,
+						   Oid relid, Oid index);
 
-/* Is there one in this transaction?  Perhaps of a savepoint that was rolled back. */
+/* Does this transaction have a guard?  One from a savepoint that was rolled back may count. */
 extern bool lock_guard_exists(void);
 
-/* The transaction lost by this key: raises Q0001 if it is a guard's. */
+/* After a conflict on this key: raises SQLSTATE Q0001 if the key belongs to a guard. */
 extern void lock_guard_report(uint64 hash);
 
 /* At the end of the transaction. */
 extern void lock_guard_forget(void);
 
-/* Q0001, with a hint. */
+/* Raises SQLSTATE Q0001. */
 pg_noreturn extern void report_stale_lock(const char *name, int64 token);
 
 #endif							/* QUORUM_LOCK_GUARD_H */

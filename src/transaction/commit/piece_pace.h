@@ -1,10 +1,11 @@
 /*
  * piece_pace.h
- *	  A large transaction's pieces are sent no faster than the other nodes perform them.
+ *	  Sends the chunks of a large transaction no faster than the other nodes apply them.
  *
- * What a node has not performed when the last entry comes holds up all that is committed or read there afterwards.  So the sender looks how long each piece takes
- * from when it is chosen until the node that sets the pace has applied it, and lets so many be on their way that this stays below a second.  A node that is
- * down, does no streaming apply or makes no progress is not waited for (ipc/bulk_flow.h).
+ * Whatever a node has not applied when the final entry arrives delays all later commits and reads
+ * there.  So the sender measures how long each chunk takes from being chosen until the pacing node
+ * has applied it, and sizes its window to keep that time below a second.  It does not wait for a
+ * node that is down, does no streaming apply or makes no progress (ipc/bulk_flow.h).
  *
  * Process: client backend.
  */
@@ -15,10 +16,13 @@
 
 extern void piece_pace_begin(void);
 
-/* May that piece be sent now?  They are asked for in order, from 0.  False: the latch will be set when it is time to ask again. */
+/*
+ * May this chunk be sent now?  Ask for chunks in order, starting at 0.  If the result is false, the
+ * latch will be set when it is time to ask again.
+ */
 extern bool piece_pace_allows(uint32 number);
 
-/* It is chosen, with that log index. */
+/* Records that the chunk was chosen at this log index. */
 extern void piece_pace_note_chosen(uint32 number, uint64 log_index);
 
 #endif							/* QUORUM_PIECE_PACE_H */

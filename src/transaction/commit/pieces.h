@@ -1,6 +1,7 @@
 /*
  * pieces.h
- *	  Sends what a large transaction has changed, in pieces, before its last entry is proposed.  Process: client backend.
+ *	  Sends the changes of a large transaction in chunks, before its final entry is proposed.  Runs
+ *	  in client backends.
  */
 #ifndef QUORUM_PIECES_H
 #define QUORUM_PIECES_H
@@ -10,21 +11,25 @@
 #include "log/entries/writeset.h"
 
 /*
- * Sends all of write_set_read() and waits until it is chosen; *last says what the last entry has to name.  Interruptible: nothing is decided yet, so every error
- * is a plain one, and "not committed" is true.
+ * Sends the whole stream of write_set_read(), waits until all chunks are chosen, and fills *last
+ * with the references that the final entry needs.  Can be interrupted: nothing is decided yet, so
+ * any error means that the transaction did not commit.
  */
 extern void pieces_send(WriteSetHeader *last);
 
 /* After pieces_send(): sends a request for confirmation, and waits in the same way. */
 extern void pieces_send_request(const char *payload, Size length);
 
-/* For waits before the last entry: ends the session if its client has gone. */
+/* Call during waits before the final entry.  Ends the session if its client has disconnected. */
 extern void pieces_check_client(void);
 
-/* The last entry took effect. */
+/* Call when the final entry has taken effect. */
 extern void pieces_committed(void);
 
-/* At the end of a transaction that did not commit: lets go of what is under way, and tells the others that no more comes. */
+/*
+ * Call at the end of a transaction that did not commit.  Abandons the chunks in flight, and tells
+ * the other nodes that no more will follow.
+ */
 extern void pieces_give_up(void);
 
 #endif							/* QUORUM_PIECES_H */

@@ -1,6 +1,7 @@
 /*
  * write_set.h
- *	  The write set of the current transaction as it leaves: in one entry of the log, or in pieces and a last entry.  Process: client backend.
+ *	  Encodes the current transaction's write set, either as one log entry or as chunks and a final
+ *	  entry.  Runs in client backends.
  */
 #ifndef QUORUM_WRITE_SET_H
 #define QUORUM_WRITE_SET_H
@@ -11,19 +12,27 @@
 
 #include "log/entries/writeset.h"
 
-/* Is it too much for one entry?  Not before the cluster's log knows pieces. */
+/* Must the write set be sent in chunks?  Never true before the log format supports them. */
 extern bool write_set_needs_pieces(void);
 
-/* The stream that travels in pieces (log/entries/piece.h): up to `size` bytes each time, 0 at its end. */
+/*
+ * Read the stream that is sent in chunks (log/entries/piece.h).  Each call returns up to `size`
+ * bytes, and 0 at the end.
+ */
 extern void write_set_read_begin(void);
 extern Size write_set_read(char *buffer, Size size);
 
-/* The entry that decides: keys, and all changes or (pieces not NULL) which pieces they are in.  The buffer lives in the current memory context. */
+/*
+ * Encodes the entry that is certified: the keys, and either all changes or, if `pieces` is not
+ * NULL, references to their chunks.  The buffer is allocated in the current memory context.
+ */
 extern void write_set_encode(StringInfo payload, const WriteSetHeader *pieces);
 
 /*
- * Lets certification spare the transaction others of this node, whose locks keep them apart, unless something was given up that has lost its locks
- * (ipc/given_up.h).  Who has a whole table among his keys depends on that if anybody else here has written the table, so he waits for a while.
+ * Lets certification ignore conflicts with other transactions of this node, since local locks keep
+ * them apart.  That is not safe while an abandoned transaction, which has lost its locks, is
+ * pending (ipc/given_up.h).  A transaction with a whole-table key would conflict with any other
+ * local writer of that table, so it waits a while for the abandoned ones.
  */
 extern void write_set_vouch_for_locks(char *payload);
 

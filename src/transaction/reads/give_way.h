@@ -1,7 +1,7 @@
 /*
  * give_way.h
- *	  A query that waits at the read barrier for the very entry that needs its tables lets go of them, and is planned again afterwards.
- *	  Process: client backend.
+ *	  A query that waits at the read barrier for an entry that needs its tables releases their
+ *	  locks, and is planned again afterwards.  Runs in client backends.
  */
 #ifndef QUORUM_GIVE_WAY_H
 #define QUORUM_GIVE_WAY_H
@@ -10,16 +10,16 @@
 
 #include "executor/execdesc.h"
 
-/* A statement of the client runs, other than BEGIN and SET: from now on the transaction keeps its locks. */
+/* Call for each client statement except BEGIN and SET.  The transaction then keeps its locks. */
 extern void give_way_note_statement(void);
 
 /* `query` is about to wait, and has not been started. */
 extern void give_way_begin(QueryDesc *query);
 
-/* Whenever it wakes: lets go of its locks if the apply worker waits for one of them. */
+/* Call on each wakeup.  Releases the query's locks if the apply worker is waiting for one of them. */
 extern void give_way_if_needed(void);
 
-/* It has waited.  True: it has released its locks, and must be planned again (replan.h). */
+/* Call after the wait.  Returns true if the query lost its locks and must be replanned (replan.h). */
 extern bool give_way_end(void);
 
 #endif							/* QUORUM_GIVE_WAY_H */

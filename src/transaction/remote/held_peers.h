@@ -1,7 +1,7 @@
 /*
  * held_peers.h
- *	  Connections to members that belong to the caller's transaction, one for each: what they lock there stays locked until that member has applied the transaction.
- *	  Process: client backend.
+ *	  One connection to each member, tied to the local transaction.  Locks taken through it are held
+ *	  until that member has applied the transaction.  Runs in client backends.
  */
 #ifndef QUORUM_HELD_PEERS_H
 #define QUORUM_HELD_PEERS_H
@@ -11,7 +11,10 @@
 #include "access/xact.h"
 #include "transaction/remote/peer_query.h"
 
-/* Within a transaction there.  Not to be closed.  NULL, with the reason in *why_not: it cannot be reached. */
+/*
+ * Returns a connection with an open transaction, which the caller must not close.  Returns NULL,
+ * with the reason in *why_not, if the member cannot be reached.
+ */
 extern PeerConnection *held_peer(const MemberState *member, char **why_not);
 
 /* Called by hooks.c at the events of each transaction. */

@@ -1,6 +1,6 @@
 /*
  * same_types.h
- *	  Are the types that replicated tables use the same on two nodes?  Process: client backends.
+ *	  Checks that the types of replicated tables match on two nodes.  Runs in client backends.
  */
 #ifndef QUORUM_SAME_TYPES_H
 #define QUORUM_SAME_TYPES_H
@@ -9,11 +9,14 @@
 
 #include "transaction/remote/peer_query.h"
 
-#define TYPES_HINT "Make the type the same on both nodes, with the same labels in the same order, using ALTER TYPE ... ADD VALUE or RENAME VALUE."
+#define TYPES_HINT \
+	"Make the type the same on both nodes, with the same labels in the same order, using " \
+	"ALTER TYPE ... ADD VALUE or RENAME VALUE."
 
 /*
- * The first type that differs between the two nodes, as a sentence for DETAIL; NULL if there is none.  One that a node does not have at all is left to whoever makes
- * the table there.  Of the tables that `peer` replicates, or of one here.
+ * Return the first type that differs between the two nodes as a sentence for DETAIL, or NULL.  A
+ * type that is missing on one node is reported later, when the table is created there.  The first
+ * function checks all tables that `peer` replicates, and the second one local table.
  */
 extern char *different_type_there(PeerConnection *peer);
 extern char *different_type_of(PeerConnection *peer, Oid relid);

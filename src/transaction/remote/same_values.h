@@ -1,6 +1,7 @@
 /*
  * same_values.h
- *	  Do the databases of two nodes take the same values for equal, and have them in one order?  Process: client backends.
+ *	  Checks that the databases of two nodes agree on equality and sort order.  Runs in client
+ *	  backends.
  */
 #ifndef QUORUM_SAME_VALUES_H
 #define QUORUM_SAME_VALUES_H
@@ -10,15 +11,18 @@
 #include "transaction/remote/peer_query.h"
 
 /*
- * Compares this database with the one that `peer` leads to; `joiner` names the one of the two that is about to join ("this node", "the joining node \"n4\""),
- * which is the other one if `peer_joins`.  ERROR 55000 if a value that both have could be two, or in another place among others, on one of them.  WARNING
- * where only another version of the same collation may order some texts otherwise: so it is while operating systems are upgraded one after the other.
+ * Compares this database with that of `peer`. `joiner` names the joining node in messages ("this
+ * node", "the joining node \"n4\""); it is the peer if `peer_joins`.  Raises SQLSTATE 55000 if
+ * values could compare or sort differently.  Only warns if just the version of the collation
+ * differs, which is normal during a rolling upgrade of the operating system.
  */
 extern void check_same_values(PeerConnection *peer, const char *joiner, bool peer_joins);
 
 /*
- * Keys whose collation takes different texts for equal.  What is equal, and how it is hashed, depends on the version of the collation there.  The first one that has
- * another version on the two nodes, or is missing on one, as a sentence for DETAIL; NULL if there is none.  Of the tables that `peer` replicates, or of one here.
+ * For keys with a nondeterministic collation, equality and hashing depend on the collation's
+ * version.  These functions return the first collation that differs between the two nodes or is
+ * missing on one, as a sentence for DETAIL, or NULL.  The first checks all tables that `peer`
+ * replicates, and the second one local table.
  */
 extern char *different_key_collation_there(PeerConnection *peer);
 extern char *different_key_collation_of(PeerConnection *peer, Oid relid);

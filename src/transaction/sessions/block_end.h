@@ -1,6 +1,7 @@
 /*
  * block_end.h
- *	  Is a statement to end its transaction block?  Told by its text, for the moment in which the server has not parsed it yet.  Pure: needs nothing of PostgreSQL.  Process: any.
+ *	  Determines from a statement's text whether it ends the transaction block, for use before
+ *	  PostgreSQL has parsed it.  Does not depend on PostgreSQL, and runs in any process.
  */
 #ifndef QUORUM_BLOCK_END_H
 #define QUORUM_BLOCK_END_H

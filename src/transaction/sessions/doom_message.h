@@ -1,6 +1,7 @@
 /*
  * doom_message.h
- *	  What a client is told whose transaction stood in the way of an agreed entry: 40001, and why.  Process: client backend.
+ *	  The error (SQLSTATE 40001) for a client whose transaction was aborted because it blocked
+ *	  apply.  Runs in client backends.
  */
 #ifndef QUORUM_DOOM_MESSAGE_H
 #define QUORUM_DOOM_MESSAGE_H
@@ -9,31 +10,36 @@
 
 #include "ipc/doomed.h"
 
-/* Why, for the DETAIL; with the key only if the client may see it, which is known until the transaction ends. */
+/*
+ * Formats the reason for DETAIL.  It includes the key only if the client may see it, which is known
+ * only until the transaction ends.
+ */
 #define DOOM_DETAIL_LENGTH (DOOMED_KEY_LENGTH + 3 * NAMEDATALEN + 200)
 extern void doom_message_describe(const DoomedTransaction *doomed, char detail[DOOM_DETAIL_LENGTH]);
 
-/* Code, detail and hint of an error, for ereport(). */
+/* Sets the SQLSTATE, detail and hint, inside ereport(). */
 extern int	doom_message_put(const char *detail);
 
-/* Before each statement: sees to it that its error has the right code even if errors are not logged. */
+/* Call before each statement, so that its error gets the right SQLSTATE even if it is not logged. */
 extern void doom_message_watch_statement(void);
 
 /*
- * Looks at each message of any level that this session raises.  It is put at the outer end of the stack of error contexts, so whoever is in there now may leave it as ever.  An error, and
- * the end of a statement, empty the stack: from doom_message_watch() on it is put there again before the server reads the next command, which may fail while it is parsed.
+ * An error context callback that sees every message of this session, at any level.  It goes at the
+ * outermost end of the context stack, so the current entries can be popped as usual.  An error or
+ * the end of a statement empties the stack.  After doom_message_watch(), the callback is
+ * reinstalled before the server reads the next command, which may already fail in the parser.
  */
 typedef struct MessageWatch
 {
 	ErrorContextCallback context;
-	bool		(*is_over) (void);	/* then it is not put there again */
+	bool		(*is_over) (void);	/* if true, the callback is not reinstalled */
 	MemoryContextCallback next_command;
 	bool		awaits_next_command;
 } MessageWatch;
 
 extern void doom_message_watch(MessageWatch *watch);
 
-/* The transaction was aborted for it: puts it into the list of the last conflicts. */
+/* Records the aborted transaction in the list of recent conflicts. */
 extern void doom_message_note_conflict(const DoomedTransaction *doomed);
 
 #endif							/* QUORUM_DOOM_MESSAGE_H */

@@ -1,16 +1,20 @@
 /*
  * idle_abort.h
- *	  A doomed transaction is aborted while its session waits for the client, and the session lives on.  Process: client backend.
+ *	  Aborts a transaction that is marked for abort while its session is waiting for the client,
+ *	  without ending the session.  Runs in client backends.
  */
 #ifndef QUORUM_IDLE_ABORT_H
 #define QUORUM_IDLE_ABORT_H
 
 #include "access/xact.h"
 
-/* Call in _PG_init, after whatever else has a hook for utility statements: it must see a COMMIT first. */
+/* Call in _PG_init().  Registers the invalidation callback. */
 extern void idle_abort_init(void);
 
-/* Call when a statement of a doomed transaction is reported as cancelled, before the server's main loop aborts it. */
+/*
+ * Call when a statement of a transaction marked for abort is reported as canceled, before the
+ * server's main loop aborts the transaction.
+ */
 extern void idle_abort_cancelled(void);
 
 /* Called by hooks.c at the events of each transaction. */

@@ -1,6 +1,6 @@
 /*
  * login_triggers.h
- *	  Who logs in without the database's event triggers for logins.  Process: client backend.
+ *	  Decides which logins skip the database's login event triggers.  Runs in client backends.
  */
 #ifndef QUORUM_LOGIN_TRIGGERS_H
 #define QUORUM_LOGIN_TRIGGERS_H

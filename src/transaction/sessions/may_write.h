@@ -1,6 +1,7 @@
 /*
  * may_write.h
- *	  Does this node take writes now, and what is said if not: 25006, not committed.  Process: client backend.
+ *	  Checks that this node accepts writes.  If it does not, the error is SQLSTATE 25006, and the
+ *	  transaction has not committed.  Runs in client backends.
  */
 #ifndef QUORUM_MAY_WRITE_H
 #define QUORUM_MAY_WRITE_H
@@ -12,8 +13,8 @@
 /* Raises the error, which says why, unless this node may take writes now. */
 extern void gate_check_may_write(void);
 
-/* That error, for what has been refused. */
+/* Raises that error for a write that was refused. */
 pg_noreturn extern void gate_report_no_writes(void);
-pg_noreturn extern void gate_report_witness(void);	/* this node is one, and was asked for tables */
+pg_noreturn extern void gate_report_witness(void);	/* for table access on a witness */
 
 #endif							/* QUORUM_MAY_WRITE_H */

@@ -1,6 +1,6 @@
 /*
  * session_signal.h
- *	  Tells a backend that its transaction must end.  Processes: lock watcher, client backends.
+ *	  Signals a backend to abort its transaction.  Runs in the lock watcher and in client backends.
  */
 #ifndef QUORUM_SESSION_SIGNAL_H
 #define QUORUM_SESSION_SIGNAL_H
@@ -16,23 +16,30 @@ extern const SharedArea session_signal_area;
 /* ---- lock watcher ---- */
 
 /*
- * Aborts a doomed transaction (ipc/doomed.h), whether its session waits for its client or is at a statement; if it is over, nothing happens.  May have to
- * be said again: see proposal_doom().
+ * Aborts a transaction that is marked for abort (ipc/doomed.h), whether its session is idle or
+ * running a statement.  Does nothing if it has ended.  May have to be repeated: see
+ * proposal_doom().
  */
 extern void session_signal_abort(int pid, VirtualTransactionId transaction);
 
-/* Ends the session if it waits for its client in the middle of a statement, where it hears of nothing else. */
+/*
+ * Terminates the session if it is waiting for its client within a statement, where nothing else can
+ * interrupt it.
+ */
 extern void session_signal_end_if_silent(int pid, VirtualTransactionId transaction);
 
 /* ---- client backends ---- */
 
-/* To itself: what is left of a doomed transaction goes as soon as the session waits for its client's next command. */
+/* Makes this session abort the rest of its transaction when it next waits for a command. */
 extern void session_signal_self(void);
 
-/* A doomed transaction has just left the array of processes: no signal for it hits the next one. */
+/*
+ * Call after a marked transaction has left the ProcArray, so that no signal for it hits the next
+ * one.
+ */
 extern void session_signal_settle(void);
 
-/* The system cache whose invalidation messages wake a session for this.  Nobody else has a callback for it. */
+/* The system cache whose invalidation messages wake the session.  It has no other callback. */
 #define SESSION_SIGNAL_CACHE AMNAME
 
 #endif							/* QUORUM_SESSION_SIGNAL_H */

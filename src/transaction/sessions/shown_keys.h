@@ -1,13 +1,13 @@
 /*
  * shown_keys.h
- *	  Of which tables may this session's client be told the keys?  Process: client backend.
+ *	  Tracks the tables whose key values this session's client may see.  Runs in client backends.
  */
 #ifndef QUORUM_SHOWN_KEYS_H
 #define QUORUM_SHOWN_KEYS_H
 
 #include "postgres.h"
 
-/* The current transaction uses this replicated table; call it while the catalogs may be read. */
+/* Records that the transaction uses this replicated table.  Call while the catalogs can be read. */
 extern void shown_keys_note_table(Oid relid);
 
 /* May the client see keys of the table?  Reads no catalog.  False for one that was not noted. */

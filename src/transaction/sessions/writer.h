@@ -1,7 +1,7 @@
 /*
  * writer.h
- *	  Where the cluster has one writer (ipc/office.h): what a session is told of it, and whether its transaction may commit.  Process: client backends, and
- *	  whoever else writes through the server's executor.
+ *	  Single-primary mode (ipc/office.h): what a session reports about the primary, and whether its
+ *	  transaction may commit.  Runs in every process that writes through the executor.
  */
 #ifndef QUORUM_WRITER_H
 #define QUORUM_WRITER_H
@@ -10,45 +10,52 @@
 
 #include "base/util/compat.h"
 
-/* Call in _PG_init, last: its hooks come before all others, since they say whether the transaction is one that writes. */
+/* Call in _PG_init().  Installs the show hook of in_hot_standby. */
 extern void writer_init(void);
 
 /* After a server start, waits up to three seconds until the node has read its journal and looked for a quorum. */
 extern void writer_await_start(void);
 
-/* Is it that one node at a time takes writes, and this transaction began where it was this one? */
+/* Is the cluster in single-primary mode, and was this node the primary when the transaction began? */
 extern bool writer_is_one(void);
 
 /* The leader term in which such a transaction began; otherwise 0. */
 extern uint64 writer_term(void);
 
-/* Does each node take writes? */
+/* Is the cluster in multi-primary mode? */
 extern bool writer_is_each_node(void);
 
-/* Before the transaction's first change of a replicated row: 25006, with the writer's address, if this node is not the writer. */
+/*
+ * Call before the transaction's first change to a replicated row.  In single-primary mode, raises
+ * SQLSTATE 25006 with the primary's address unless this node is the primary.
+ */
 extern void writer_check(void);
 
-/* 25006 for LISTEN and NOTIFY where the cluster has one writer and this node is not it: they would meet nobody. */
+/*
+ * In single-primary mode, rejects LISTEN and NOTIFY on other nodes with SQLSTATE 25006, because
+ * listeners and notifications meet only on the primary.
+ */
 extern void writer_check_channel(const char *statement);
 
 /*
- * Before the transaction is proposed.  True: its write set is to list OFFICE_KEY as read, with that base.  40001 if the writer has changed since it began.
+ * Call before the transaction is proposed.  Returns true if its write set must list OFFICE_KEY as
+ * read at index *base.  Raises SQLSTATE 40001 if the primary has changed since it began.
  */
 extern bool writer_enter_gate(uint64 *base);
 
-/* It was proposed, and is given up: its locks don't protect it any more. */
+/* Call when a proposed transaction is abandoned, so that its locks no longer protect it. */
 extern void writer_give_up(void);
 
-/* What this session asks for may change the writer: it is not ended for that before its transaction has. */
+/* This session's request may change the primary.  Defers its termination until the transaction ends. */
 extern void writer_outlive_change(void);
 
 /* At the end of the transaction. */
 extern void writer_leave_gate(void);
 
-/* 40001: that is why it was not committed. */
+/* Raises SQLSTATE 40001 because the primary has changed. */
 pg_noreturn extern void writer_report_change(void);
 
-/* "node "n1", host=… port=…"; NULL: nobody leads. */
+/* Describes the leader, as in: node "n1", host=...  port=...  Returns NULL if there is none. */
 extern char *writer_address(void);
 
 #endif							/* QUORUM_WRITER_H */
