@@ -43,6 +43,7 @@
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/attempt.h"
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
@@ -360,12 +361,8 @@ give_up(Oid index, const ErrorData *error)
 static bool
 is_transient(int sqlerrcode)
 {
-	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
-
-	return category == ERRCODE_INSUFFICIENT_RESOURCES ||
-		category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
-		category == ERRCODE_TRANSACTION_ROLLBACK || sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ||
-		sqlerrcode == ERRCODE_UNDEFINED_OBJECT || sqlerrcode == ERRCODE_UNDEFINED_TABLE;
+	return error_is_transient(sqlerrcode) || sqlerrcode == ERRCODE_UNDEFINED_OBJECT ||
+		sqlerrcode == ERRCODE_UNDEFINED_TABLE;
 }
 
 static void

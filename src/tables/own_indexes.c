@@ -322,17 +322,6 @@ is_own_index(Oid index_id)
 	return result;
 }
 
-/* A transient error fails the whole operation, which is retried, instead of invalidating the index. */
-static bool
-is_transient_error(int sqlerrcode)
-{
-	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
-
-	return category == ERRCODE_INSUFFICIENT_RESOURCES ||
-		category == ERRCODE_OPERATOR_INTERVENTION || category == ERRCODE_SYSTEM_ERROR ||
-		category == ERRCODE_TRANSACTION_ROLLBACK;
-}
-
 static void
 rebuild_or_give_up(Oid index, Relation table)
 {
@@ -349,7 +338,7 @@ rebuild_or_give_up(Oid index, Relation table)
 	{
 		ErrorData  *error;
 
-		if (is_transient_error(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
+		if (error_is_transient(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
 			PG_RE_THROW();
 		error = attempt_failed(&attempt);
 		failed = palloc0(sizeof(FailedIndex));

@@ -51,11 +51,11 @@ attempt_failed(const Attempt *attempt)
 }
 
 bool
-error_is_transient(const ErrorData *error)
+error_is_transient(int sqlstate)
 {
-	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
+	int			category = ERRCODE_TO_CATEGORY(sqlstate);
 
 	return category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_INSUFFICIENT_RESOURCES ||
 		category == ERRCODE_OPERATOR_INTERVENTION ||
-		category == ERRCODE_SYSTEM_ERROR || error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE;
+		category == ERRCODE_SYSTEM_ERROR || sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
 }

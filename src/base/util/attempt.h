@@ -44,6 +44,6 @@ extern void attempt_take_back(const Attempt *attempt);
 extern ErrorData *attempt_failed(const Attempt *attempt);
 
 /* Might the same statement succeed later, as after a lock timeout or a full disk? */
-extern bool error_is_transient(const ErrorData *error);
+extern bool error_is_transient(int sqlstate);
 
 #endif							/* QUORUM_ATTEMPT_H */

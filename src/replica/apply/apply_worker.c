@@ -48,6 +48,7 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/attempt.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
 #include "base/util/wait_events.h"
@@ -447,15 +448,7 @@ apply_next(void)
 bool
 apply_error_is_retryable(int sqlerrcode)
 {
-	switch (ERRCODE_TO_CATEGORY(sqlerrcode))
-	{
-		case ERRCODE_TRANSACTION_ROLLBACK:
-		case ERRCODE_INSUFFICIENT_RESOURCES:
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:
-			return true;
-	}
-	return sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || sqlerrcode == ERRCODE_OBJECT_IN_USE;
+	return error_is_transient(sqlerrcode) || sqlerrcode == ERRCODE_OBJECT_IN_USE;
 }
 
 bool

@@ -432,7 +432,7 @@ says_not_to_compare(int sqlerrcode)
 static bool
 is_own_failure(const ErrorData *error)
 {
-	return !error_is_transient(error) && error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST &&
+	return !error_is_transient(error->sqlerrcode) && error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST &&
 		ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_CONNECTION_EXCEPTION &&
 		(error->filename == NULL || strcmp(error->filename, "peer_query.c") != 0);
 }

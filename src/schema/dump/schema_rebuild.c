@@ -721,7 +721,7 @@ try_to_keep(Rebuild *rebuild)
 	PG_END_TRY();
 	if (error == NULL)
 		return true;
-	if (error_is_transient(error))
+	if (error_is_transient(error->sqlerrcode))
 		ReThrowError(error);
 	ereport(LOG,
 			(errmsg("resync could not keep the replicated objects that local objects depend on"),

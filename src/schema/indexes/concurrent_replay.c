@@ -184,7 +184,7 @@ build_now(Oid index)
 	PG_END_TRY();
 	if (error == NULL)
 		return;
-	if (apply_is_tentative || error_is_transient(error) || !own_indexes_give_up_new(index, error->message))
+	if (apply_is_tentative || error_is_transient(error->sqlerrcode) || !own_indexes_give_up_new(index, error->message))
 		ReThrowError(error);
 	owner_rights_forget_failed_function();
 }

@@ -310,7 +310,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 	error = is_here ? try_to(&run, run_as_role) : NULL;
 	if (!is_here || (error != NULL && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE))
 		error = try_to(&run, run_as_superuser);
-	if (error != NULL && IsA(statement->stmt, IndexStmt) && !error_is_transient(error) && !apply_is_tentative)
+	if (error != NULL && IsA(statement->stmt, IndexStmt) && !error_is_transient(error->sqlerrcode) && !apply_is_tentative)
 	{
 		run.reason = error;
 		owner_rights_forget_failed_function();
@@ -321,7 +321,7 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 		index_remains_drop_rebuilt(remains);
 		return true;
 	}
-	if (!can_be_done_without(statement->stmt, error) || error_is_transient(error))
+	if (!can_be_done_without(statement->stmt, error) || error_is_transient(error->sqlerrcode))
 		ReThrowError(error);
 	owner_rights_forget_failed_function();
 	ereport(WARNING,
