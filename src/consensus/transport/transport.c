@@ -190,17 +190,6 @@ transport_get_link(uint32 node_id, LinkReport *report)
 	return true;
 }
 
-bool
-transport_get_peer_counters(uint32 node_id, TransportCounters *counters)
-{
-	Peer	   *peer = find_peer(node_id);
-
-	if (peer == NULL)
-		return false;
-	*counters = peer->counters;
-	return true;
-}
-
 int
 transport_peer_version(uint32 node_id)
 {

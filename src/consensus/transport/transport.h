@@ -159,9 +159,6 @@ extern void transport_get_counters(TransportCounters *counters);
 /* False: no such peer. */
 extern bool transport_get_link(uint32 node_id, LinkReport *report);
 
-/* Of one link since the peer was added.  False: no such peer. */
-extern bool transport_get_peer_counters(uint32 node_id, TransportCounters *counters);
-
 /* Of the handshake that the link to that node began with; 0: it is not up. */
 extern int	transport_peer_version(uint32 node_id);
 

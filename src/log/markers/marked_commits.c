@@ -237,21 +237,6 @@ marked_commits_index_at(XLogRecPtr lsn)
 	return 0;
 }
 
-bool
-marked_commits_latest(MarkedCommit *commit)
-{
-	bool		is_known;
-
-	if (shared == NULL)
-		return false;
-	SpinLockAcquire(&shared->mutex);
-	is_known = shared->next > shared->first;
-	if (is_known)
-		*commit = shared->ring[(shared->next - 1) % RING_SIZE];
-	SpinLockRelease(&shared->mutex);
-	return is_known;
-}
-
 uint64
 marked_commits_last_gap(void)
 {

@@ -33,9 +33,6 @@ extern const SharedArea marked_commits_area;
  */
 extern uint64 marked_commits_index_at(XLogRecPtr lsn);
 
-/* Never waits.  False: none is known. */
-extern bool marked_commits_latest(MarkedCommit *commit);
-
 /* The highest index that was committed with a MARKER_GAP since the server started, or 0. */
 extern uint64 marked_commits_last_gap(void);
 
