@@ -473,7 +473,7 @@ known_nodes_write(uint32 to, uint8 *buffer, size_t capacity)
 	if (!exists)
 		return 0;
 	LWLockAcquire(known->lock, LW_SHARED);
-	first++;
+	first = (first + 1) % QUORUM_MAX_MEMBERS;
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 	{
 		const KnownNode *node = &known->nodes[(first + i) % QUORUM_MAX_MEMBERS];
