@@ -38,7 +38,6 @@ PG_FUNCTION_INFO_V1(quorum_skip_entry);
 #define SKIP_TIMEOUT_MS 60000
 #define STATUS_INTERVAL_MS 100
 #define ASK_INTERVAL_MS 5000
-#define MAX_TABLES 1000
 #define RESULT_COLUMNS 5
 
 /* ---- describing the lost changes ---- */
@@ -54,7 +53,7 @@ typedef struct LostRows
 
 typedef struct Loss
 {
-	LostRows	tables[MAX_TABLES];
+	LostRows   *tables;
 	int			count;
 	int64		rows;
 } Loss;
@@ -65,8 +64,8 @@ lost_of_table(Loss *loss, uint64 table_id)
 	for (int i = 0; i < loss->count; i++)
 		if (loss->tables[i].table_id == table_id)
 			return &loss->tables[i];
-	if (loss->count == MAX_TABLES)
-		return &loss->tables[MAX_TABLES - 1];
+	loss->tables = loss->count == 0 ? palloc(sizeof(LostRows)) :
+		repalloc(loss->tables, (loss->count + 1) * sizeof(LostRows));
 	memset(&loss->tables[loss->count], 0, sizeof(LostRows));
 	loss->tables[loss->count].table_id = table_id;
 	return &loss->tables[loss->count++];
