@@ -31,6 +31,7 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
+#include "cdc/worker/idle_timeout.h"
 #include "cdc/worker/reconcile.h"
 #include "cdc/worker/retention.h"
 #include "cdc/worker/server_slots.h"
@@ -97,6 +98,7 @@ check_prerequisites(void)
 	worker.may_work = obstacle == NULL;
 	if (obstacle != NULL)
 		slots_worker_set_error(obstacle);
+	idle_timeout_restart(&catalog);
 	if (is_copying)
 		return;
 	worker.has_own_rows = false;
