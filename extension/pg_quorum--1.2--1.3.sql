@@ -48,3 +48,16 @@ COMMENT ON FUNCTION quorum.advance_slot(text, pg_lsn)
 
 REVOKE ALL ON FUNCTION quorum.index_at_position(pg_lsn), quorum.advance_slot(text, pg_lsn) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.advance_slot(text, pg_lsn) TO quorum_admin;
+
+/* ---- transaction status ---- */
+
+-- These take the place of pg_xact_status() and txid_status(), and check their privileges.
+CREATE FUNCTION quorum.xact_status(xid8) RETURNS text
+	AS 'MODULE_PATHNAME', 'quorum_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+CREATE FUNCTION quorum.xact_status(bigint) RETURNS text
+	AS 'MODULE_PATHNAME', 'quorum_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+COMMENT ON FUNCTION quorum.xact_status(xid8)
+	IS 'internal: replaces pg_xact_status(), and returns NULL if this node cannot know the outcome';
+COMMENT ON FUNCTION quorum.xact_status(bigint)
+	IS 'internal: replaces txid_status(), and returns NULL if this node cannot know the outcome';
+GRANT EXECUTE ON FUNCTION quorum.xact_status(xid8), quorum.xact_status(bigint) TO PUBLIC;

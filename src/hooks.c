@@ -16,11 +16,13 @@
 
 #include "executor/executor.h"
 #include "libpq/auth.h"
+#include "nodes/nodeFuncs.h"
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
 
 #include "api/cluster/member_notice.h"
 #include "base/catalog/database_state.h"
+#include "base/node/oid_ranges.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/pinned_catalog.h"
@@ -54,6 +56,7 @@
 #include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
 #include "transaction/commit/logical_messages.h"
+#include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/large_object_reads.h"
 #include "transaction/remote/held_peers.h"
@@ -108,6 +111,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	analyzed_tables_utility,
 	drawn_utility,				/* changes errors of the statement itself */
 	locks_utility,
+	oid_ranges_utility,
 	type_oids_utility,			/* renumbers a new type before anything else looks at it */
 	capture_utility				/* counts what the server does, and nothing else */
 };
@@ -271,6 +275,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		large_objects_note_access(access, class_id, object_id);
+		oid_ranges_note_access(access, class_id);
 		new_table_note_access(access, class_id, object_id, sub_id, argument);
 		return;
 	}
@@ -281,6 +286,8 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	message_guard_note_function(object_id);
 	advisory_locks_note_function(object_id);
 	xid_floor_note_function(object_id);
+	xact_status_note_function(object_id);
+	oid_ranges_note_function(object_id);
 	repack_note_function(object_id);
 	subscriptions_note_function(object_id);
 	plugin_wrapper_note_function(object_id);
@@ -296,6 +303,30 @@ parsed_hook(ParseState *state, Query *query, JumbleState *jumble)
 	locks_note_parsed(query);
 }
 
+/* Each returns a function of the extension that takes the place of the server's, or InvalidOid. */
+static Oid	(*const replacements[]) (Oid function) = {
+	notifications_replacement,
+	logical_messages_replacement,
+	xact_status_replacement
+};
+
+static bool
+replace_calls(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, Query))
+		return query_tree_walker((Query *) node, replace_calls, context, 0);
+	for (int i = 0; IsA(node, FuncExpr) && i < lengthof(replacements); i++)
+	{
+		Oid			own_function = replacements[i] (((FuncExpr *) node)->funcid);
+
+		if (OidIsValid(own_function))
+			((FuncExpr *) node)->funcid = own_function;
+	}
+	return expression_tree_walker(node, replace_calls, context);
+}
+
 /* Before the planner, which would put functions in the place of their calls. */
 static PlannedStmt *
 plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
@@ -303,8 +334,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	bool		uses_large_objects = query_calls_large_object_function(query);
 	PlannedStmt *plan;
 
-	notifications_note_planned(query);
-	logical_messages_note_planned(query);
+	(void) replace_calls((Node *) query, NULL);
 	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
 	query = extension_members_before_planning(query, text);
@@ -318,7 +348,7 @@ static bool
 claims_hook(Oid function)
 {
 	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) || notifications_claims(function) ||
-		logical_messages_claims(function);
+		logical_messages_claims(function) || xact_status_claims(function);
 }
 
 /* If the start of a call fails, the server reports no end. */

@@ -27,6 +27,7 @@
 #include "base/node/config.h"
 #include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
+#include "base/node/oid_ranges.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
 #include "base/node/worker_failures.h"
@@ -76,6 +77,7 @@
 #include "transaction/capture/notifications.h"
 #include "transaction/capture/xid_floor.h"
 #include "transaction/commit/log_order.h"
+#include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/held_peers.h"
@@ -135,6 +137,8 @@ static const SharedArea *const shared_areas[] = {
 	&dead_files_area,
 	&complete_area,
 	&xid_floor_area,
+	&xact_status_area,
+	&oid_ranges_area,
 	&slot_requests_area,
 	&marked_commits_area,
 	&lease_clock_area,

@@ -23,6 +23,7 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
+#include "base/node/oid_ranges.h"
 #include "base/node/snapshot_progress.h"
 #include "consensus/holding.h"
 #include "consensus/reports.h"
@@ -640,6 +641,7 @@ publish_number_share(void)
 		return;
 	for (int i = 0; i < worker.config.member_count; i++)
 		highest_place = Max(highest_place, worker.config.members[i].place);
+	oid_ranges_publish(self->place);
 	number_share_publish(worker.config.writes == WRITES_LEADER ? 1 : highest_place, worker.config.writes == WRITES_LEADER ? 1 : self->place);
 }
 

@@ -11,6 +11,8 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "ipc/given_up.h"
 #include "ipc/proposal_queue_internal.h"
 #include "ipc/turn.h"
@@ -23,10 +25,23 @@ given_up_note_whole_table(int slot)
 	SpinLockRelease(&proposal_queue->mutex);
 }
 
-/* The caller holds the mutex. */
+/* Subtransactions share the outcome.  They are listed in the order of their IDs. */
+static uint64
+highest_own_xid(void)
+{
+	uint64		top = U64FromFullTransactionId(GetTopFullTransactionIdIfAny());
+	TransactionId *children;
+	int			count = xactGetCommittedChildren(&children);
+
+	return top + (count > 0 ? children[count - 1] - (TransactionId) top : 0);
+}
+
+/* The caller is the slot's backend, and holds the mutex. */
 void
 given_up_note(const ProposalSlot *item)
 {
+	if (item->kind == PROPOSAL_WRITE_SET)
+		proposal_queue->given_up_xid = Max(proposal_queue->given_up_xid, highest_own_xid());
 	for (int i = 0; i < GIVEN_UP_KINDS; i++)
 	{
 		GivenUp    *given_up = &proposal_queue->given_up[i];
@@ -38,6 +53,17 @@ given_up_note(const ProposalSlot *item)
 		else
 			given_up->index = Max(given_up->index, item->log_index);
 	}
+}
+
+uint64
+given_up_last_xid(void)
+{
+	uint64		xid;
+
+	SpinLockAcquire(&proposal_queue->mutex);
+	xid = proposal_queue->given_up_xid;
+	SpinLockRelease(&proposal_queue->mutex);
+	return xid;
 }
 
 bool

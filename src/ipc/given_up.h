@@ -30,4 +30,10 @@ extern bool given_up_is_under_way(bool only_whole_tables);
  */
 extern void given_up_settle(uint64 oldest_sequence);
 
+/*
+ * The highest full transaction ID that was given up since the server's start, or 0.  Such a transaction
+ * is aborted in the commit log, whatever becomes of its entry.
+ */
+extern uint64 given_up_last_xid(void);
+
 #endif							/* QUORUM_GIVEN_UP_H */

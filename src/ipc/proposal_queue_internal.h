@@ -91,6 +91,7 @@ typedef struct ProposalQueue
 	CommittedEntry committed[COMMITTED_ENTRIES];	/* at index % COMMITTED_ENTRIES */
 	int			detached_waiting;	/* CHOSEN ones that are no write set: their backend waits for applied_index */
 	GivenUp		given_up[GIVEN_UP_KINDS];
+	uint64		given_up_xid;	/* see given_up_last_xid() */
 	bool		position_valid;
 	ItemPointerData position_tid;
 	uint64		recorded_index; /* what the position row says */

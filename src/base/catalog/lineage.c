@@ -12,6 +12,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/lineage.h"
+#include "base/node/oid_ranges.h"
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
 
@@ -69,6 +70,7 @@ lineage_record(void)
 
 	if (incarnation == recorded_incarnation || incarnation == 0)
 		return;
+	oid_ranges_start();			/* a copy has its source's OID counter, too */
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	values = !lineage_of_node(&lineage) ? "NULL::bigint, NULL::bigint, NULL::bigint" :

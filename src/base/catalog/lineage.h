@@ -35,7 +35,10 @@ extern bool lineage_of_node(Lineage *lineage);
 /* By the table, in a transaction.  False: it is not recorded. */
 extern bool lineage_of_database(Lineage *lineage);
 
-/* Apply worker, outside a transaction: brings the table up to date.  Cheap if it is. */
+/*
+ * Apply worker, outside a transaction: brings the table up to date.  Cheap if it is.
+ * The first call as a new member also moves the OID counter (base/node/oid_ranges.h).
+ */
 extern void lineage_record(void);
 
 /* Apply worker, in a transaction, before any entry is applied or committed after a start. */

@@ -140,9 +140,8 @@ extern void catalog_writes_note_access(ObjectAccessType access, Oid class_id, Oi
 extern void composite_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern void ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 
-/* After a query is parsed (it may be planned later, or never), and just before it is planned. */
+/* After a query is parsed.  It may be planned later, or never. */
 extern void locks_note_parsed(Query *query);
-extern void notifications_note_planned(Query *query);
 
 /* Must the function be called through fmgr_hook, and therefore not be inlined? */
 extern bool owner_rights_claims(Oid function);

@@ -75,18 +75,13 @@ cannot_continue(const char *reason)
 static void
 refuse_origin_filter(LogicalDecodingContext *ctx)
 {
-	if (plugin.filter_by_origin_cb == NULL)
-		return;
-
-	/* Each plugin has its own option for this, so ask the plugin itself. */
-	for (RepOriginId origin = InvalidRepOriginId + 1; origin < DoNotReplicateId; origin++)
-		if (plugin.filter_by_origin_cb(ctx, origin))
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("cluster slot \"%s\" cannot filter changes by their origin",
-							NameStr(ctx->slot->data.name)),
-					 errdetail("Replication origins are not replicated to the other nodes."),
-					 errhint("Use origin = any, or create the slot with quorum.local_slot on.")));
+	if (decoding_filters_by_origin(ctx, &plugin))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cluster slot \"%s\" cannot filter changes by their origin",
+						NameStr(ctx->slot->data.name)),
+				 errdetail("Replication origins are not replicated to the other nodes."),
+				 errhint("Use origin = any, or create the slot with quorum.local_slot on.")));
 }
 
 /* A position from another cluster must not wait until this one has reached the same index. */

@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "replication/origin.h"
 #include "replication/snapbuild.h"
 
 #include "cdc/decoding/decoding_context.h"
@@ -24,6 +25,18 @@ decoding_start_position(const LogicalDecodingContext *ctx)
 			start = candidate;
 	}
 	return start;
+}
+
+/* Each plugin has its own option for this, so ask the plugin itself. */
+bool
+decoding_filters_by_origin(LogicalDecodingContext *ctx, const OutputPluginCallbacks *plugin)
+{
+	if (plugin->filter_by_origin_cb == NULL)
+		return false;
+	for (RepOriginId origin = InvalidRepOriginId + 1; origin < DoNotReplicateId; origin++)
+		if (plugin->filter_by_origin_cb(ctx, origin))
+			return true;
+	return false;
 }
 
 void

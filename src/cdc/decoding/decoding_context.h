@@ -15,6 +15,9 @@
  */
 extern XLogRecPtr decoding_start_position(const LogicalDecodingContext *ctx);
 
+/* After startup_cb: does the plugin leave out the changes of some replication origin? */
+extern bool decoding_filters_by_origin(LogicalDecodingContext *ctx, const OutputPluginCallbacks *plugin);
+
 /* For each change that the plugin does not get, so that the consumer still gets keepalives. */
 extern void decoding_skip_change(LogicalDecodingContext *ctx);
 

@@ -4,7 +4,8 @@
  *
  * The consumer gets what the plugin would send anyway, without the extension's tables and markers.
  * Two things would make it miss changes silently, and are errors instead: a start position from
- * another node, and a resync, which replaces rows without decodable changes.
+ * another node, and a resync, which replaces rows without decodable changes.  It is also an error if the
+ * consumer filters by origin and meets changes whose origin only another node knows.
  *
  * Process: walsenders, and backends that call the SQL functions for slots.
  */
@@ -25,6 +26,9 @@ static OutputPluginCallbacks plugin;
 
 /* A resync that is being streamed, and may yet abort. */
 static TransactionId resync_xid;
+
+/* The plugin has been asked, and leaves out no origin. */
+static bool takes_all_origins;
 
 static void
 check_start_position(const LogicalDecodingContext *ctx)
@@ -54,6 +58,7 @@ local_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool is
 {
 	check_start_position(ctx);
 	resync_xid = InvalidTransactionId;
+	takes_all_origins = false;
 	if (plugin.startup_cb != NULL)
 		plugin.startup_cb(ctx, options, is_init);
 }
@@ -127,6 +132,21 @@ report_resync(const LogicalDecodingContext *ctx)
 			 errhint("Drop the slot, create a new one, and take a new initial copy.")));
 }
 
+/* The consumer may have the transaction's rows by now, but never gets its commit. */
+static void
+check_origin_filter(LogicalDecodingContext *ctx)
+{
+	takes_all_origins = takes_all_origins || !decoding_filters_by_origin(ctx, &plugin);
+	if (!takes_all_origins)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("local replication slot \"%s\" cannot filter these changes by their origin",
+						NameStr(ctx->slot->data.name)),
+				 errdetail("This node has applied a subscription's changes from the cluster's log, "
+						   "and its WAL does not show their origin."),
+				 errhint("Use origin = any, or a slot on the node that runs the subscription.")));
+}
+
 static void
 local_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn,
 			  bool transactional, const char *prefix, Size size, const char *bytes)
@@ -137,6 +157,8 @@ local_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn
 	{
 		if (marker.kind == MARKER_COPY)
 			report_resync(ctx);
+		if (marker.kind == MARKER_ORIGIN)
+			check_origin_filter(ctx);
 	}
 	else if (plugin.message_cb != NULL)
 		plugin.message_cb(ctx, txn, lsn, transactional, prefix, size, bytes);
@@ -152,6 +174,8 @@ local_stream_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRec
 	{
 		if (marker.kind == MARKER_COPY)
 			resync_xid = txn->xid;
+		if (marker.kind == MARKER_ORIGIN)
+			check_origin_filter(ctx);
 	}
 	else if (plugin.stream_message_cb != NULL)
 		plugin.stream_message_cb(ctx, txn, lsn, transactional, prefix, size, bytes);

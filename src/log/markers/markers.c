@@ -109,6 +109,7 @@ marker_parse(bool transactional, const char *prefix, Size size, const char *byte
 		case MARKER_ENTRY_END:
 		case MARKER_COPY:
 		case MARKER_GAP:
+		case MARKER_ORIGIN:
 			marker->index = number;
 			return true;
 		case MARKER_FILL_BEGIN:
@@ -125,6 +126,14 @@ marker_parse(bool transactional, const char *prefix, Size size, const char *byte
 			 errmsg("the WAL has a marker of pg_quorum that this version cannot read"),
 			 errdetail("The marker is of kind %d and has %zu bytes.", bytes[0], size),
 			 errhint("Install the version of pg_quorum that wrote this WAL.")));
+}
+
+/* Until the format is raised, the node may go back to a release that cannot read this marker. */
+void
+marker_write_origin(void)
+{
+	if (XLogLogicalInfoActive() && log_format_in_force() >= LOG_FORMAT_ORIGIN_MARKERS)
+		marker_write(&(Marker) {.kind = MARKER_ORIGIN});
 }
 
 bool

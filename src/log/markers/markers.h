@@ -35,6 +35,12 @@ typedef enum MarkerKind
 	 */
 	MARKER_GAP = 'G',
 
+	/*
+	 * The current transaction has applied an entry that was written under a replication origin, which
+	 * this node's WAL does not show.  Also written if quorum.cluster_slots is off.
+	 */
+	MARKER_ORIGIN = 'O',
+
 	/* A call of pg_logical_emit_message() in the current entry. */
 	MARKER_MESSAGE = 'M',
 
@@ -61,6 +67,9 @@ extern bool marker_parse(bool transactional, const char *prefix, Size size, cons
 
 /* Writes it in the current transaction, whatever quorum.cluster_slots is. */
 extern void marker_write(const Marker *marker);
+
+/* Writes MARKER_ORIGIN, if this node can have logical slots. */
+extern void marker_write_origin(void);
 
 /* Does this node put into its write sets what other nodes need to decode them alike? */
 extern bool markers_in_write_sets(void);

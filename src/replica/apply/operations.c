@@ -12,6 +12,7 @@
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
 #include "log/markers/change_filter.h"
+#include "log/markers/markers.h"
 #include "log/markers/stream_operations.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
@@ -81,7 +82,7 @@ apply_large_object(const Operation *op)
 static void
 apply_next_xid(const Operation *op)
 {
-	xid_floor_apply(op->table_id);
+	xid_floor_apply(op->table_id, op->is_from_here);
 }
 
 static void
@@ -106,6 +107,7 @@ static void
 apply_subscription(const Operation *op)
 {
 	subscription_progress_apply(op->reader, op->is_from_here);
+	marker_write_origin();
 }
 
 static void

@@ -203,8 +203,6 @@ prepare_script(ScriptRun *run)
 		if (IsA(lfirst_node(RawStmt, cell)->stmt, SelectStmt))
 			run->selects = lappend(run->selects, lfirst(cell));
 	run->orders = column_orders_in(run->selects);
-	if (run->record->is_complete)
-		type_oids_separate_counter();
 	if (copy_is_in_steps())
 		run->head_length = (int) (schema_dump_definitions(script) - script);
 	run->text = ddl_text_without_secrets(script, statements);

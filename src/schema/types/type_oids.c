@@ -2,7 +2,7 @@
  * type_oids.c
  *	  The same OIDs of types and enum labels on all nodes; see the header.
  *
- * Process: client backends list OIDs, apply workers assign them.  Locks: OidGenLock, briefly.
+ * Process: client backends list OIDs, apply workers assign them.
  */
 #include "postgres.h"
 
@@ -11,19 +11,15 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
-#include "common/pg_prng.h"
-#include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
-#include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
@@ -40,14 +36,6 @@
 #include "schema/types/type_renumber.h"
 
 #define MARK "type OIDs"
-
-/* A node's counter moves here.  Some drivers take OIDs from 2^31 on for negative numbers. */
-#define FIRST_SEPARATE_OID (1U << 28)
-#define LAST_SEPARATE_OID (1U << 30)
-
-/* A counter that is there already may be a copy of another node's, and moves on by this much. */
-#define SHORTEST_MOVE (1U << 22)
-#define LONGEST_MOVE (1U << 26)
 
 /* The OIDs of a type in the order of the statement.  One CREATE makes those before OID_OF_BASE. */
 enum
@@ -380,44 +368,6 @@ add_label(const UtilityCall *call, const AlterEnumStmt *statement)
 		assign_label_oids(type, statement->newVal, expected_after(statement_number, type));
 }
 
-/* ---- the counter ---- */
-
-/* To the server a jump is like many OIDs that were used and freed.  It checks each new one for a collision. */
-static void
-move_counter(bool even_if_separate)
-{
-	Oid		   *next = &TransamVariables->nextOid;
-
-	LWLockAcquire(OidGenLock, LW_EXCLUSIVE);
-	if (*next < FIRST_SEPARATE_OID)
-		*next = (Oid) pg_prng_uint64_range(&pg_global_prng_state, FIRST_SEPARATE_OID, LAST_SEPARATE_OID);
-	else if (even_if_separate)
-		*next += (Oid) pg_prng_uint64_range(&pg_global_prng_state, SHORTEST_MOVE, LONGEST_MOVE);
-	TransamVariables->oidCount = 0; /* so that the next OID logs the counter */
-	LWLockRelease(OidGenLock);
-}
-
-void
-type_oids_separate_counter(void)
-{
-	static bool has_moved = false;	/* a copy may be tried many times */
-
-	if (!has_moved && !database_capture_is_complete())
-	{
-		move_counter(true);
-		has_moved = true;
-	}
-}
-
-/* Otherwise our own tables' row types would take the first OIDs, which another node's types have. */
-static bool
-creates_pg_quorum(Node *statement)
-{
-	return IsA(statement, CreateExtensionStmt) &&
-		strcmp(((CreateExtensionStmt *) statement)->extname, "pg_quorum") == 0 &&
-		!RecoveryInProgress() && superuser();
-}
-
 void
 type_oids_utility(UtilityCall *call)
 {
@@ -426,8 +376,6 @@ type_oids_utility(UtilityCall *call)
 
 	statement_count++;
 	type_renumber_refresh_cache();
-	if (creates_pg_quorum(statement))
-		move_counter(false);
 	if (names != NIL)
 		create_type(call, names);
 	else if (expected != NIL && IsA(statement, AlterEnumStmt) && ((AlterEnumStmt *) statement)->oldVal == NULL)

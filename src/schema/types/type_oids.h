@@ -29,9 +29,6 @@ extern char *type_oids_of_database(void);
 extern void type_oids_expect_record(const DdlRecord *record);
 extern void type_oids_expect_script(const List *statements);
 
-/* Apply worker, when it first receives the database: makes it unlikely that an origin's OID is taken. */
-extern void type_oids_separate_counter(void);
-
 extern void type_oids_utility(UtilityCall *call);
 
 /* Warns if the other node has different OIDs. */

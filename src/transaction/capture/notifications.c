@@ -23,7 +23,6 @@
 #include "common/hashfn.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
-#include "nodes/nodeFuncs.h"
 #include "nodes/parsenodes.h"
 #include "optimizer/planner.h"
 #include "tcop/utility.h"
@@ -246,24 +245,10 @@ find_own_function(void)
 		GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("notify"), PointerGetDatum(buildoidvector(types, 2)), ObjectIdGetDatum(schema));
 }
 
-static bool
-replace_calls(Node *node, void *context)
+Oid
+notifications_replacement(Oid function)
 {
-	FuncExpr   *call = (FuncExpr *) node;
-
-	if (node == NULL)
-		return false;
-	if (IsA(node, Query))
-		return query_tree_walker((Query *) node, replace_calls, context, 0);
-	if (IsA(node, FuncExpr) && call->funcid == F_PG_NOTIFY && OidIsValid(find_own_function()))
-		call->funcid = find_own_function();
-	return expression_tree_walker(node, replace_calls, context);
-}
-
-void
-notifications_note_planned(Query *query)
-{
-	(void) replace_calls((Node *) query, NULL);
+	return function == F_PG_NOTIFY ? find_own_function() : InvalidOid;
 }
 
 /* A body that was parsed when the function was made has the number of what it calls. */

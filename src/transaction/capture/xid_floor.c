@@ -25,6 +25,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/util/atomic_max.h"
 #include "base/util/file_bytes.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wal_flush.h"
@@ -32,9 +33,6 @@
 #include "transaction/capture/xid_floor.h"
 #include "transaction/capture/xid_skip.h"
 #include "transaction/sessions/writer.h"
-
-/* Replicas stay this far ahead, for IDs that the primary hands out after its last entry. */
-#define MARGIN 10000
 
 /* A step takes a few milliseconds.  The pause leaves the disk to the journal. */
 #define STEP 65536
@@ -58,6 +56,8 @@ typedef struct XidFloor
 {
 	pg_atomic_uint64 floor;		/* stays after the gap has closed, for transactions that began before */
 	pg_atomic_uint64 in_file;	/* 0: there is no file, and no gap to close */
+	pg_atomic_uint64 first_own; /* see xid_floor_first_own(); 0 until xid_floor_load() */
+	pg_atomic_uint32 has_sent;	/* 1: the node has been the primary since the server's start */
 } XidFloor;
 
 static XidFloor *shared = NULL;
@@ -68,6 +68,8 @@ initialize_shared(void)
 {
 	pg_atomic_init_u64(&shared->floor, 0);
 	pg_atomic_init_u64(&shared->in_file, 0);
+	pg_atomic_init_u64(&shared->first_own, 0);
+	pg_atomic_init_u32(&shared->has_sent, 0);
 }
 
 const SharedArea xid_floor_area = {
@@ -84,6 +86,12 @@ xid_floor_lag(void)
 	uint64		next = xid_next();
 
 	return floor > next ? floor - next : 0;
+}
+
+uint64
+xid_floor_first_own(void)
+{
+	return pg_atomic_read_u64(&shared->first_own);
 }
 
 /* ---- sending ---- */
@@ -104,6 +112,8 @@ xid_floor_put(StringInfo payload)
 {
 	if (!writer_is_one() || !database_capture_is_complete())
 		return 0;
+	if (pg_atomic_read_u32(&shared->has_sent) == 0)
+		pg_atomic_write_u32(&shared->has_sent, 1);
 	put_next_xid(payload);
 	return 1;
 }
@@ -166,6 +176,25 @@ remove_file(void)
 	pg_atomic_write_u64(&shared->in_file, 0);
 }
 
+/*
+ * A crash loses the IDs that had not reached the WAL, and the server would assign them again.  Clients
+ * may have seen them, so the node skips them like those of another primary.
+ */
+static void
+skip_earlier_ids(void)
+{
+	uint64		first_own = Max(xid_next(), pg_atomic_read_u64(&shared->floor));
+
+	StartTransactionCommand();
+	if (quorum_sync_transaction_ids && database_capture_is_complete())
+	{
+		first_own += XID_MARGIN;
+		(void) xid_skip_to(xid_next() + XID_MARGIN);
+	}
+	CommitTransactionCommand();
+	atomic_raise_u64(&shared->first_own, first_own);
+}
+
 void
 xid_floor_load(void)
 {
@@ -173,6 +202,8 @@ xid_floor_load(void)
 
 	pg_atomic_write_u64(&shared->in_file, floor);
 	pg_atomic_write_u64(&shared->floor, floor);
+	if (xid_floor_first_own() == 0)
+		skip_earlier_ids();
 }
 
 /* ---- following ---- */
@@ -211,17 +242,24 @@ warn_of_gap(uint64 wanted, uint64 next)
 }
 
 void
-xid_floor_apply(uint64 wanted)
+xid_floor_apply(uint64 wanted, bool is_own)
 {
 	uint64		next = xid_next();
 	uint64		gap = wanted > next ? wanted - next : 0;
 
+	/*
+	 * A node becomes the primary only after it has applied its entries from before the server's start.
+	 * Its later ones tell it nothing new.
+	 */
+	if (is_own && pg_atomic_read_u32(&shared->has_sent) != 0)
+		return;
+	atomic_raise_u64(&shared->first_own, wanted + XID_MARGIN);
 	if (!quorum_sync_transaction_ids)
 		return;
 	if (gap > LARGEST_GAP)
 		warn_of_gap(wanted, next);
-	else if (gap > STEP || !xid_skip_to(wanted + MARGIN))
-		raise_floor(wanted, wanted + MARGIN - next);
+	else if (gap > STEP || !xid_skip_to(wanted + XID_MARGIN))
+		raise_floor(wanted, wanted + XID_MARGIN - next);
 }
 
 void
@@ -230,13 +268,13 @@ xid_floor_apply_from_copy(WriteSetReader *frame)
 	if (frame->data.cursor == frame->data.len || frame->data.data[frame->data.cursor] != WRITESET_NEXT_XID)
 		return;
 	(void) writeset_read_u8(frame);
-	xid_floor_apply(writeset_read_u64(frame));
+	xid_floor_apply(writeset_read_u64(frame), false);
 }
 
 void
 xid_floor_catch_up(void)
 {
-	uint64		target = pg_atomic_read_u64(&shared->floor) + MARGIN;
+	uint64		target = pg_atomic_read_u64(&shared->floor) + XID_MARGIN;
 	uint64		step_end;
 	bool		has_room;
 

@@ -22,6 +22,9 @@
 #include "base/util/shared_area.h"
 #include "log/entries/writeset.h"
 
+/* Replicas stay this far ahead, for IDs that the primary hands out after its last entry. */
+#define XID_MARGIN 10000
+
 extern const SharedArea xid_floor_area;
 
 /* Append WRITESET_NEXT_XID if needed: to a write set, which counts the result, or to a copy. */
@@ -29,11 +32,14 @@ extern uint32 xid_floor_put(StringInfo payload);
 extern void xid_floor_put_in_copy(StringInfo frame);
 
 /* Call inside the transaction that applies the entry, or installs the copy. */
-extern void xid_floor_apply(uint64 wanted);
+extern void xid_floor_apply(uint64 wanted, bool is_own);
 extern void xid_floor_apply_from_copy(WriteSetReader *frame);
 
-/* The apply worker loads the floor when it starts. */
+/* The apply worker loads the floor when it starts, outside a transaction. */
 extern void xid_floor_load(void);
+
+/* Lower IDs may be from another primary, or from before the server's start. */
+extern uint64 xid_floor_first_own(void);
 
 /* The idle apply worker takes a step, outside a transaction, and then sleeps this long (-1: no limit). */
 extern void xid_floor_catch_up(void);

@@ -14,7 +14,6 @@
 #include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "nodes/nodeFuncs.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -140,30 +139,11 @@ own_function_for(Oid original)
 						   ObjectIdGetDatum(get_namespace_oid("quorum", true)));
 }
 
-static bool
-replace_calls(Node *node, void *context)
+/* The planner adds the default of the last argument. */
+Oid
+logical_messages_replacement(Oid function)
 {
-	if (node == NULL)
-		return false;
-	if (IsA(node, Query))
-		return query_tree_walker((Query *) node, replace_calls, context, 0);
-	if (IsA(node, FuncExpr) && is_server_function(((FuncExpr *) node)->funcid))
-	{
-		FuncExpr   *call = (FuncExpr *) node;
-		Oid			own_function = own_function_for(call->funcid);
-
-		/* The planner adds the default of the last argument. */
-		if (OidIsValid(own_function))
-			call->funcid = own_function;
-	}
-	return expression_tree_walker(node, replace_calls, context);
-}
-
-void
-logical_messages_note_planned(Query *query)
-{
-	if (quorum_cluster_slots)
-		(void) replace_calls((Node *) query, NULL);
+	return quorum_cluster_slots && is_server_function(function) ? own_function_for(function) : InvalidOid;
 }
 
 bool

@@ -9,10 +9,8 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
-
-/* Before planning: replaces the calls with those of quorum.emit_message(). */
-extern void logical_messages_note_planned(Query *query);
+/* The function that the planner is to call instead of this one, or InvalidOid. */
+extern Oid	logical_messages_replacement(Oid function);
 
 /* Is it an SQL function that may make such a call?  Inlining would hide the call from the above. */
 extern bool logical_messages_claims(Oid function);

@@ -84,6 +84,26 @@ ok(!$reader->start('used', '40000000/100'), 'so is the position of a cluster slo
 like($reader->error, qr/^55000 .*from a cluster slot/, 'with its reason');
 $reader->close;
 
+# ---- changes under a replication origin, as those of a subscription are
+$_->sql("SELECT pg_create_logical_replication_slot('back_" . $_->name . "', 'test_decoding')") foreach $leader, $follower;
+
+sub local_changes
+{
+	my ($node, $only_local) = @_;
+	$cluster->wait_applied;
+	$node->sql('CHECKPOINT');
+	return $node->query(qq{SELECT count(*) FROM pg_logical_slot_peek_changes('back_${\ $node->name}', NULL, NULL,
+		'only-local', '$only_local') WHERE data ~ 'INSERT'});
+}
+$leader->sql('INSERT INTO t VALUES (4)');
+is(local_changes($follower, 'on')->{rows}, 1, 'a filter by origin passes ordinary changes');
+$leader->sql(q{SELECT pg_replication_origin_create('upstream')});
+$leader->sql(q{SELECT pg_replication_origin_session_setup('upstream'); INSERT INTO t VALUES (5)});
+is(local_changes($leader, 'on')->{rows}, 1, 'the writer leaves out changes that have an origin');
+is(local_changes($follower, 'on')->{sqlstate}, '0A000', 'another node cannot, and fails');
+is(local_changes($follower, 'off')->{rows}, 2, 'unless the consumer takes all origins');
+$_->sql("SELECT pg_drop_replication_slot('back_" . $_->name . "')") foreach $leader, $follower;
+
 # ---- other databases
 $follower->sql('CREATE DATABASE other');
 $follower->sql(q{SELECT pg_create_logical_replication_slot('elsewhere', 'test_decoding')}, dbname => 'other');

@@ -72,7 +72,7 @@ is($n2->sql(q{SELECT count(*) FROM pg_logical_slot_get_binary_changes('changes',
 	'publication_names', 'everything') WHERE get_byte(data, 0) = ascii('I') AND position('outbox' IN encode(data, 'escape')) = 0}) >= 2,
 	1, 'logical decoding reads past them');
 is($n2->sql(qq{SELECT pg_xact_status('$last'), (SELECT bool_and(pg_xact_commit_timestamp(xmin) IS NOT NULL) FROM outbox)}),
-	'aborted|t', 'a skipped ID counts as aborted, and commit timestamps work after it');
+	'|t', 'the status of a skipped ID is unknown, and commit timestamps work after it');
 
 # A new slot waits for two generations of open transactions, and its snapshot begins with the third.
 my $reader = SlotReader->new($n2);
