@@ -1,12 +1,13 @@
 /*
  * ddl_effects.c
- *	  What a statement makes, alters and drops; see the header.
+ *	  Collects the objects that a statement creates, alters and drops; see the header.
  *
- * The caches don't have what the command has just written, so rows are read with SnapshotSelf.
+ * The object access hook runs before the command counter is incremented, so the system caches do
+ * not show the new catalog rows yet. They are read with SnapshotSelf instead.
  *
- * Must never raise for an object that it does not understand: that belongs to no schema then.
+ * An object of an unknown class must not raise an error. It counts as having no schema.
  *
- * Locks: AccessShareLock on the catalogs.
+ * Locks: ACCESS SHARE on the catalogs.
  */
 #include "postgres.h"
 
@@ -68,14 +69,14 @@
 #define TEMPORARY_PREFIX "pg_temp_"
 #define TEMPORARY_TOAST_PREFIX "pg_toast_temp_"
 
-/* Objects without a schema of their own, and which column says what they belong to. */
+/* Catalogs whose objects belong to a relation or schema, and the column that refers to it. */
 typedef struct PartOfObject
 {
 	Oid			class_id;
 	Oid			index_id;
 	AttrNumber	oid_column;
 	AttrNumber	owner_column;
-	bool		is_schema;		/* that is a schema, else a relation */
+	bool		is_schema;		/* owner_column refers to a schema, not to a relation */
 } PartOfObject;
 
 static const PartOfObject parts[] = {
@@ -105,6 +106,8 @@ ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_
 	if (HeapTupleIsValid(tuple))
 	{
 		*value = column_of_row(tuple, column, RelationGetDescr(catalog), &is_null);
+
+		/* A name points into the tuple, which is only valid until the scan ends. */
 		if (!is_null && TupleDescAttr(RelationGetDescr(catalog), column - 1)->atttypid == NAMEOID)
 			*value = CStringGetDatum(pstrdup(NameStr(*DatumGetName(*value))));
 	}
@@ -116,7 +119,8 @@ ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_
 static bool
 column_of_object(Oid class_id, Oid object_id, AttrNumber column, Datum *value)
 {
-	return ddl_object_column(class_id, get_object_oid_index(class_id), get_object_attnum_oid(class_id), object_id, column, value);
+	return ddl_object_column(class_id, get_object_oid_index(class_id),
+							 get_object_attnum_oid(class_id), object_id, column, value);
 }
 
 Oid
@@ -130,9 +134,11 @@ ddl_schema_of(Oid class_id, Oid object_id)
 	{
 		if (parts[i].class_id != class_id)
 			continue;
-		if (!ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id, parts[i].owner_column, &value))
-			value = ObjectIdGetDatum(object_id);	/* a new default is told under its table's number */
-		return parts[i].is_schema ? DatumGetObjectId(value) : ddl_schema_of(RelationRelationId, DatumGetObjectId(value));
+		if (!ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id,
+							   parts[i].owner_column, &value))
+			value = ObjectIdGetDatum(object_id);	/* a new default has its table's OID */
+		return parts[i].is_schema ?
+			DatumGetObjectId(value) : ddl_schema_of(RelationRelationId, DatumGetObjectId(value));
 	}
 	if (!is_objectclass_supported(class_id) || get_object_attnum_namespace(class_id) == InvalidAttrNumber ||
 		!column_of_object(class_id, object_id, get_object_attnum_namespace(class_id), &value))
@@ -145,16 +151,20 @@ table_of_trigger(Oid trigger)
 {
 	Datum		table;
 
-	/* One that watches a foreign key belongs to the table that has the key. */
-	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger, Anum_pg_trigger_tgconstrrelid, &table) &&
+	/*
+	 * The triggers of a local table's foreign key belong to it, even those on the referenced table.
+	 */
+	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger,
+						  Anum_pg_trigger_tgconstrrelid, &table) &&
 		OidIsValid(DatumGetObjectId(table)) && object_is_local(RelationRelationId, DatumGetObjectId(table)))
 		return DatumGetObjectId(table);
-	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger, Anum_pg_trigger_tgrelid, &table))
+	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger,
+						  Anum_pg_trigger_tgrelid, &table))
 		return DatumGetObjectId(table);
 	return InvalidOid;
 }
 
-/* Also of the array of a table's type. */
+/* The relation whose row type this is, or whose row type is this array's element. */
 static Oid
 relation_of_type(Oid type)
 {
@@ -163,7 +173,9 @@ relation_of_type(Oid type)
 
 	if (!column_of_object(TypeRelationId, type, Anum_pg_type_typrelid, &relation))
 		return InvalidOid;
-	if (!OidIsValid(DatumGetObjectId(relation)) && column_of_object(TypeRelationId, type, Anum_pg_type_typelem, &element) && OidIsValid(DatumGetObjectId(element)))
+	if (!OidIsValid(DatumGetObjectId(relation)) &&
+		column_of_object(TypeRelationId, type, Anum_pg_type_typelem, &element) &&
+		OidIsValid(DatumGetObjectId(element)))
 		(void) column_of_object(TypeRelationId, DatumGetObjectId(element), Anum_pg_type_typrelid, &relation);
 	return DatumGetObjectId(relation);
 }
@@ -178,19 +190,21 @@ ddl_relation_of(Oid class_id, Oid object_id)
 	if (class_id == TriggerRelationId)
 		return table_of_trigger(object_id);
 	if (class_id == ConstraintRelationId)
-		return column_of_object(class_id, object_id, Anum_pg_constraint_conrelid, &value) ? DatumGetObjectId(value) : InvalidOid;
+		return column_of_object(class_id, object_id, Anum_pg_constraint_conrelid, &value) ?
+			DatumGetObjectId(value) : InvalidOid;
 	if (class_id == TypeRelationId)
 		return relation_of_type(object_id);
 	for (int i = 0; i < lengthof(parts); i++)
 		if (parts[i].class_id == class_id && !parts[i].is_schema)
-			return ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id, parts[i].owner_column, &value) ?
-				DatumGetObjectId(value) : object_id;	/* a new default is told under its table's number */
+			return ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id,
+									 parts[i].owner_column, &value) ?
+				DatumGetObjectId(value) : object_id;	/* a new default has its table's OID */
 	return InvalidOid;
 }
 
-/* Made for this node alone, or part of what was. */
+/* Is the object a local relation, or a part or an index of one? */
 static bool
-is_own(Oid class_id, Oid object_id)
+belongs_to_local_relation(Oid class_id, Oid object_id)
 {
 	Oid			relation = ddl_relation_of(class_id, object_id);
 	Datum		table;
@@ -199,7 +213,8 @@ is_own(Oid class_id, Oid object_id)
 		return false;
 	if (object_is_local(RelationRelationId, relation))
 		return true;
-	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, relation, Anum_pg_index_indrelid, &table) &&
+	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, relation,
+							 Anum_pg_index_indrelid, &table) &&
 		object_is_local(RelationRelationId, DatumGetObjectId(table));
 }
 
@@ -215,7 +230,7 @@ ddl_schema_is_temporary(Oid schema)
 		 strncmp(DatumGetCString(name), TEMPORARY_TOAST_PREFIX, strlen(TEMPORARY_TOAST_PREFIX)) == 0);
 }
 
-/* ---- noting ---- */
+/* ---- recording effects ---- */
 
 static bool
 is_index(Oid relid)
@@ -226,18 +241,23 @@ is_index(Oid relid)
 		(DatumGetChar(kind) == RELKIND_INDEX || DatumGetChar(kind) == RELKIND_PARTITIONED_INDEX);
 }
 
-/* What a failed attempt to build an index has left on the node that runs the statement first; the others may have an index of that name, and then make more than this one. */
+/*
+ * Is this index left over from a failed concurrent build? Such an index may exist on one node only,
+ * so rebuilding it must not count as a difference between the nodes.
+ */
 static bool
-is_of_this_node(Oid index, const char *name)
+is_leftover_index(Oid index, const char *name)
 {
 	Datum		is_valid;
 
 	return is_name_of_remains(name) ||
-		(!am_apply_worker && ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index, Anum_pg_index_indisvalid, &is_valid) && !DatumGetBool(is_valid));
+		(!am_apply_worker &&
+		 ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index,
+						   Anum_pg_index_indisvalid, &is_valid) && !DatumGetBool(is_valid));
 }
 
 static bool
-is_remade(const char *index_name)
+is_rebuilt_leftover(const char *index_name)
 {
 	ListCell   *cell;
 
@@ -267,8 +287,9 @@ is_implied_constraint(Oid class_id, Oid object_id)
 }
 
 /*
- * Names that the server makes up must come out the same everywhere; but not those of files that a table is written into, which are called pg_temp_ and a number.  An
- * index that goes with its table may be one node's own; and so is what an interrupted build has left, also if it is made anew with its table.
+ * Records the name of a created ('+') or dropped ('-') relation or constraint. Replicas compare
+ * these names with the origin's, because the names that the server generates must be equal on all
+ * nodes.
  */
 static void
 note_name(char sign, Oid class_id, Oid object_id)
@@ -277,15 +298,25 @@ note_name(char sign, Oid class_id, Oid object_id)
 	Datum		name;
 	List	  **names;
 
-	if (class_id == StatisticExtRelationId && sign == '+' && column_of_object(class_id, object_id, Anum_pg_statistic_ext_stxname, &name))
+	/* Statistics objects have a list of their own, which is not part of the comparison. */
+	Assert(sign == '+' || sign == '-');
+	if (class_id == StatisticExtRelationId && sign == '+' &&
+		column_of_object(class_id, object_id, Anum_pg_statistic_ext_stxname, &name))
 		current->statistics = lappend(current->statistics, DatumGetCString(name));
 	if ((class_id != RelationRelationId && class_id != ConstraintRelationId) || creating_extension ||
 		!column_of_object(class_id, object_id, get_object_attnum_name(class_id), &name))
 		return;
-	if (is_of_index && sign == '-' && is_of_this_node(object_id, DatumGetCString(name)))
+
+	/*
+	 * Dropped indexes are not compared, because a table may take a local index with it. Nor is a
+	 * leftover index that a table rewrite drops and creates again.
+	 */
+	if (is_of_index && sign == '-' && is_leftover_index(object_id, DatumGetCString(name)))
 		current->dropped_remains = lappend(current->dropped_remains, DatumGetCString(name));
-	if (is_of_index && (sign == '-' || is_remade(DatumGetCString(name))))
+	if (is_of_index && (sign == '-' || is_rebuilt_leftover(DatumGetCString(name))))
 		return;
+
+	/* The transient table of a rewrite is named after an OID, which differs between nodes. */
 	if (strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0)
 		return;
 	names = is_implied_constraint(class_id, object_id) ? &current->implied_names : &current->names;
@@ -299,7 +330,8 @@ add_address(List *addresses, Oid class_id, Oid object_id)
 	ListCell   *cell;
 
 	foreach(cell, addresses)
-		if (((ObjectAddress *) lfirst(cell))->classId == class_id && ((ObjectAddress *) lfirst(cell))->objectId == object_id)
+		if (((ObjectAddress *) lfirst(cell))->classId == class_id &&
+			((ObjectAddress *) lfirst(cell))->objectId == object_id)
 			return addresses;
 	address = palloc(sizeof(ObjectAddress));
 	ObjectAddressSet(*address, class_id, object_id);
@@ -324,13 +356,17 @@ note_drop(Oid class_id, Oid object_id)
 		current->dropped_schemas = lappend(current->dropped_schemas, DatumGetCString(name));
 }
 
-/* What has no schema, and is yet the same on all nodes if the database is. */
+/* Is this one of the objects without a schema that are replicated with the whole database? */
 static bool
 is_of_database(Oid class_id, Oid object_id)
 {
-	static const Oid classes[] = {AuthIdRelationId, AuthMemRelationId, ParameterAclRelationId, ExtensionRelationId, DefaultAclRelationId, CastRelationId, TransformRelationId,
-		LanguageRelationId, AccessMethodRelationId, ForeignDataWrapperRelationId, ForeignServerRelationId, UserMappingRelationId, EventTriggerRelationId,
-		PublicationRelationId, PublicationRelRelationId, PublicationNamespaceRelationId};
+	static const Oid classes[] = {
+		AuthIdRelationId, AuthMemRelationId, ParameterAclRelationId, ExtensionRelationId,
+		DefaultAclRelationId, CastRelationId, TransformRelationId, LanguageRelationId,
+		AccessMethodRelationId, ForeignDataWrapperRelationId, ForeignServerRelationId,
+		UserMappingRelationId, EventTriggerRelationId, PublicationRelationId,
+		PublicationRelRelationId, PublicationNamespaceRelationId
+	};
 
 	if (class_id == DatabaseRelationId || class_id == DbRoleSettingRelationId)
 		return object_id == MyDatabaseId || (class_id == DbRoleSettingRelationId && !OidIsValid(object_id));
@@ -343,6 +379,7 @@ is_of_database(Oid class_id, Oid object_id)
 static void
 count_replicated(void)
 {
+	/* The statement's record will be inserted at the write set position of its first effect. */
 	if (current->replicated++ == 0 && current->place != NULL)
 		current->first_place = current->place();
 }
@@ -387,12 +424,14 @@ note(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 		current->temporary += class_id != NamespaceRelationId;
 		return;
 	}
-	if (!schema_is_replicated(schema) || is_own(class_id, object_id))
+	if (!schema_is_replicated(schema) || belongs_to_local_relation(class_id, object_id))
 	{
 		current->local += database_is_replicated() && is_local_in_schema(class_id, schema);
 		return;
 	}
 	count_replicated();
+
+	/* A nonzero sub_id is a column, and dropping a column only alters its table. */
 	if (access == OAT_DROP && sub_id == 0)
 		note_drop(class_id, object_id);
 	else
@@ -415,7 +454,9 @@ note_in_context(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id
 void
 ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
-	if (current != NULL && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP) && class_id != InheritsRelationId)
+	if (current != NULL &&
+		(access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP) &&
+		class_id != InheritsRelationId)
 		note_in_context(access, class_id, object_id, sub_id);
 }
 
@@ -481,6 +522,7 @@ names_as_text(const DdlEffects *effects, bool with_implied)
 	StringInfoData text;
 	ListCell   *cell;
 
+	/* Sort, so that the order in which a server reports the objects does not matter. */
 	list_sort(names, compare_names);
 	initStringInfo(&text);
 	foreach(cell, names)
@@ -501,6 +543,7 @@ ddl_effects_text(const DdlEffects *effects)
 bool
 ddl_effects_match(const DdlEffects *effects, const char *origin_text)
 {
+	/* The origin may have written either form; see ddl_effects_text(). */
 	return strcmp(names_as_text(effects, false), origin_text) == 0 ||
 		strcmp(names_as_text(effects, true), origin_text) == 0;
 }

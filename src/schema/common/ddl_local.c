@@ -50,7 +50,8 @@ is_made(const DdlEffects *effects, Oid class_id, Oid object_id)
 	ListCell   *cell;
 
 	foreach(cell, effects->made)
-		if (((ObjectAddress *) lfirst(cell))->classId == class_id && ((ObjectAddress *) lfirst(cell))->objectId == object_id)
+		if (((ObjectAddress *) lfirst(cell))->classId == class_id &&
+			((ObjectAddress *) lfirst(cell))->objectId == object_id)
 			return true;
 	return false;
 }
@@ -61,8 +62,10 @@ constrains_replicated_rows(const DdlEffects *effects, Oid index)
 {
 	Datum		is_unique;
 
-	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index, Anum_pg_index_indisunique, &is_unique) && DatumGetBool(is_unique) &&
-		!is_made(effects, RelationRelationId, IndexGetRelation(index, false)) && relation_has_replicated_schema(IndexGetRelation(index, false));
+	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index,
+							 Anum_pg_index_indisunique, &is_unique) && DatumGetBool(is_unique) &&
+		!is_made(effects, RelationRelationId, IndexGetRelation(index, false)) &&
+		relation_has_replicated_schema(IndexGetRelation(index, false));
 }
 
 static bool
@@ -71,12 +74,17 @@ may_stay(const DdlEffects *effects, const ObjectAddress *object)
 	Oid			relation = ddl_relation_of(object->classId, object->objectId);
 	Datum		is_internal;
 
-	if (is_made(effects, NamespaceRelationId, ddl_schema_of(object->classId, object->objectId)) || OidIsValid(getExtensionOfObject(object->classId, object->objectId)))
+	/* Anything may be local in a new local schema, or as a member of an extension. */
+	if (is_made(effects, NamespaceRelationId, ddl_schema_of(object->classId, object->objectId)) ||
+		OidIsValid(getExtensionOfObject(object->classId, object->objectId)))
 		return true;
 	if (object->classId == TriggerRelationId &&
-		ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, object->objectId, Anum_pg_trigger_tgisinternal, &is_internal) && DatumGetBool(is_internal))
+		ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, object->objectId,
+						  Anum_pg_trigger_tgisinternal, &is_internal) && DatumGetBool(is_internal))
 		return true;			/* a foreign key's trigger on the referenced table */
-	return OidIsValid(relation) && is_made(effects, RelationRelationId, relation) && !constrains_replicated_rows(effects, relation);
+	/* Otherwise it must be a new relation, or a part of one. */
+	return OidIsValid(relation) && is_made(effects, RelationRelationId, relation) &&
+		!constrains_replicated_rows(effects, relation);
 }
 
 void
@@ -122,6 +130,8 @@ rename_relation(void *argument)
 
 	LockRelationOid(relid, AccessExclusiveLock);
 	kind = get_rel_relkind(relid);
+
+	/* The relation may have been dropped while we waited for the lock. */
 	if (kind == '\0')
 		return;
 	new_name = ChooseRelationName(get_rel_name(relid), NULL, "local", get_rel_namespace(relid), false);
@@ -134,7 +144,8 @@ rename_relation(void *argument)
 
 static const char named_locals_query[] =
 	"SELECT c.oid FROM pg_catalog.pg_seclabel AS l JOIN pg_catalog.pg_class AS c ON c.oid = l.objoid"
-	" WHERE l.classoid = 'pg_catalog.pg_class'::pg_catalog.regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relname = $1";
+	" WHERE l.classoid = 'pg_catalog.pg_class'::pg_catalog.regclass"
+	" AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relname = $1";
 
 void
 ddl_set_local_aside(const char *name)
@@ -143,6 +154,7 @@ ddl_set_local_aside(const char *name)
 	Datum		value = CStringGetTextDatum(name);
 	char	   *found;
 
+	/* The name has no schema, so several relations may match. Each pass renames one. */
 	while ((found = internal_query_value(named_locals_query, 1, &type, &value)) != NULL)
 	{
 		Oid			relid = (Oid) strtoul(found, NULL, 10);

@@ -28,6 +28,7 @@ ddl_record_constants(const DdlRecord *record, DdlConstants group, const char *ke
 {
 	List	   *values = NIL;
 
+	Assert(list_length(record->constants) % 2 == 0);
 	if ((record->constant_groups & group) != 0)
 		for (int i = 0; i < list_length(record->constants); i += 2)
 			if (strcmp(list_nth(record->constants, i), key) == 0)
@@ -100,6 +101,8 @@ ddl_record_put(StringInfo buffer, const DdlRecord *record)
 {
 	ListCell   *cell;
 
+	Assert(record->step <= DDL_STEP_LAST);
+	Assert(list_length(record->settings) % 2 == 0 && list_length(record->constants) % 2 == 0);
 	put_operation(buffer, WRITESET_DDL,
 				  (record->role_is_superuser ? IS_SUPERUSER : 0) | (record->view_rows_follow ? VIEW_ROWS_FOLLOW : 0) |
 				  record->step << STEP_SHIFT);

@@ -67,7 +67,8 @@ note_custom_settings(DdlRecord *record)
 	struct config_generic **settings = all_settings(&count);
 
 	for (int i = 0; i < count; i++)
-		if (strchr(settings[i]->name, '.') != NULL && settings[i]->source >= PGC_S_CLIENT && strncmp(settings[i]->name, "quorum.", strlen("quorum.")) != 0)
+		if (strchr(settings[i]->name, '.') != NULL && settings[i]->source >= PGC_S_CLIENT &&
+			strncmp(settings[i]->name, "quorum.", strlen("quorum.")) != 0)
 		{
 			const char *value = GetConfigOption(settings[i]->name, true, false);
 
@@ -198,7 +199,9 @@ ddl_session_name_user(const DdlRecord *record)
 		return;
 	initStringInfo(&path);
 	foreach(cell, names)
-		appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "", quote_identifier(strcmp(lfirst(cell), "$user") == 0 ? record->role : lfirst(cell)));
+		appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "",
+						 quote_identifier(strcmp(lfirst(cell), "$user") == 0 ?
+										  record->role : lfirst(cell)));
 	assume("search_path", path.data, PGC_USERSET);
 }
 
@@ -245,6 +248,8 @@ ddl_session_assume(const DdlRecord *record, Oid role)
 {
 	for (int i = 0; i < lengthof(known_settings); i++)
 		assume_setting(record, known_settings[i].name, known_settings[i].value, role);
+
+	/* The record has only the settings that differ from those defaults. */
 	for (int i = 0; i < list_length(record->settings); i += 2)
 		assume_setting(record, list_nth(record->settings, i), list_nth(record->settings, i + 1), role);
 

@@ -165,7 +165,8 @@ find_granted_without_schema(const GrantStmt *grant, Node *name, ObjectAddress *a
 {
 	if (grant->objtype == OBJECT_DATABASE)
 		ObjectAddressSet(*address, DatabaseRelationId, get_database_oid(strVal(name), true));
-	else if (grant->objtype == OBJECT_FOREIGN_SERVER || grant->objtype == OBJECT_FDW || grant->objtype == OBJECT_LANGUAGE || grant->objtype == OBJECT_PARAMETER_ACL)
+	else if (grant->objtype == OBJECT_FOREIGN_SERVER || grant->objtype == OBJECT_FDW ||
+			 grant->objtype == OBJECT_LANGUAGE || grant->objtype == OBJECT_PARAMETER_ACL)
 		ObjectAddressSet(*address, ParameterAclRelationId, FirstNormalObjectId);
 	return OidIsValid(address->objectId);
 }
@@ -180,7 +181,8 @@ find_granted(const GrantStmt *grant, Node *name, ObjectAddress *address)
 		ObjectAddressSet(*address, RelationRelationId, RangeVarGetRelid((RangeVar *) name, NoLock, true));
 	else if (grant->objtype == OBJECT_TYPE || grant->objtype == OBJECT_DOMAIN)
 		return find_object(OBJECT_TYPE, (Node *) makeTypeNameFromNameList((List *) name), address);
-	else if (grant->objtype == OBJECT_FUNCTION || grant->objtype == OBJECT_PROCEDURE || grant->objtype == OBJECT_ROUTINE)
+	else if (grant->objtype == OBJECT_FUNCTION || grant->objtype == OBJECT_PROCEDURE ||
+			 grant->objtype == OBJECT_ROUTINE)
 		return find_object(grant->objtype, name, address);
 	else
 		return find_granted_without_schema(grant, name, address);
@@ -210,7 +212,8 @@ schema_of_extension(const char *name)
 	Datum		schema;
 
 	if (!OidIsValid(extension) ||
-		!ddl_object_column(ExtensionRelationId, ExtensionOidIndexId, Anum_pg_extension_oid, extension, Anum_pg_extension_extnamespace, &schema))
+		!ddl_object_column(ExtensionRelationId, ExtensionOidIndexId, Anum_pg_extension_oid, extension,
+						   Anum_pg_extension_extnamespace, &schema))
 		return InvalidOid;
 	return schema_is_replicated(DatumGetObjectId(schema)) ? DatumGetObjectId(schema) : InvalidOid;
 }
@@ -305,7 +308,8 @@ check_parent(const RangeVar *child_name, const RangeVar *parent_name)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("\"%s\" and its parent \"%s\" must both be in replicated schemas, or neither", get_rel_name(child), get_rel_name(parent)),
+			 errmsg("\"%s\" and its parent \"%s\" must both be in replicated schemas, or neither",
+					get_rel_name(child), get_rel_name(parent)),
 			 errdetail("Otherwise the other nodes would not have all rows of the parent."),
 			 errhint("Call quorum.replicate_schema() for both schemas.")));
 }
@@ -422,7 +426,8 @@ refuse_dependency(const ObjectAddress *object, const ObjectAddress *needed)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("%s is in a replicated schema and cannot depend on %s", getObjectDescription(object, false), getObjectDescription(needed, false)),
+			 errmsg("%s is in a replicated schema and cannot depend on %s",
+					getObjectDescription(object, false), getObjectDescription(needed, false)),
 			 errdetail("The other nodes have only what is in replicated schemas, and extensions."),
 			 errhint("Call quorum.replicate_schema() for schema \"%s\" first.",
 					 get_namespace_name(ddl_schema_of(needed->classId, needed->objectId)))));
@@ -454,8 +459,10 @@ check_dependencies_of(const ObjectAddress *object)
 	{
 		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
 		ObjectAddress needed = {form->refclassid, form->refobjid, 0};
-		Oid			schema = needed.objectId >= FirstNormalObjectId ? ddl_schema_of(needed.classId, needed.objectId) : InvalidOid;
+		Oid			schema = needed.objectId >= FirstNormalObjectId ?
+			ddl_schema_of(needed.classId, needed.objectId) : InvalidOid;
 
+		/* A local relation can be in a replicated schema, so its schema does not decide. */
 		if (needed.classId == RelationRelationId && object_is_local(needed.classId, needed.objectId))
 			refuse_local_dependency(object, &needed);
 		if (!OidIsValid(schema) || schema_is_replicated(schema) || IsToastNamespace(schema))

@@ -87,12 +87,16 @@ copies_local_table(Node *node)
 	const TableLikeClause *like;
 	Oid			model;
 
-	if (!IsA(node, CreateStmt) || list_length(statement->tableElts) != 1 || !IsA(linitial(statement->tableElts), TableLikeClause) || statement->inhRelations != NIL ||
+	if (!IsA(node, CreateStmt) || list_length(statement->tableElts) != 1 ||
+		!IsA(linitial(statement->tableElts), TableLikeClause) || statement->inhRelations != NIL ||
 		statement->partspec != NULL || statement->partbound != NULL || statement->options != NIL)
 		return false;
 	like = linitial_node(TableLikeClause, statement->tableElts);
 	model = RangeVarGetRelid(like->relation, NoLock, true);
-	return like->options == 0 && OidIsValid(model) && model >= FirstNormalObjectId && !relation_has_replicated_schema(model);
+
+	/* With INCLUDING options the table has more than the columns that text_of_table() prints. */
+	return like->options == 0 && OidIsValid(model) && model >= FirstNormalObjectId &&
+		!relation_has_replicated_schema(model);
 }
 
 static char *
@@ -115,8 +119,10 @@ append_column(StringInfo text, Form_pg_attribute column)
 {
 	if (column->attisdropped)
 		return;
-	appendStringInfo(text, "%s%s %s", text->data[text->len - 1] == '(' ? "" : ", ", quote_identifier(NameStr(column->attname)),
-					 format_type_extended(column->atttypid, column->atttypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
+	appendStringInfo(text, "%s%s %s", text->data[text->len - 1] == '(' ? "" : ", ",
+					 quote_identifier(NameStr(column->attname)),
+					 format_type_extended(column->atttypid, column->atttypmod,
+										  FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
 	if (OidIsValid(column->attcollation) && column->attcollation != get_typcollation(column->atttypid))
 		appendStringInfo(text, " COLLATE %s", collation_name(column->attcollation));
 	if (!column->attnotnull)
@@ -163,8 +169,10 @@ text_of_table(Oid relid, const IntoClause *into)
 	StringInfoData text;
 
 	initStringInfo(&text);
-	appendStringInfo(&text, "CREATE %sTABLE %s (", relation->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED ? "UNLOGGED " : "",
-					 quote_qualified_identifier(get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation)));
+	appendStringInfo(&text, "CREATE %sTABLE %s (",
+					 relation->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED ? "UNLOGGED " : "",
+					 quote_qualified_identifier(get_namespace_name(RelationGetNamespace(relation)),
+												RelationGetRelationName(relation)));
 	for (int i = 0; i < descriptor->natts; i++)
 		append_column(&text, TupleDescAttr(descriptor, i));
 	appendStringInfoChar(&text, ')');
@@ -261,6 +269,8 @@ ddl_text_of_drop(DdlStatement *statement)
 		else
 			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_qualified_identifier(schema, name));
 	}
+
+	/* Only a mixed list needs new text, because replicas lack the other relations. */
 	if (has_others && names.len > 0)
 		statement->record.statement = psprintf("DROP %s %s%s", kind, names.data,
 											   drop->behavior == DROP_CASCADE ? " CASCADE" : "");

@@ -52,7 +52,11 @@ schema_do_own_work(void (*action) (void *argument), void *argument)
 	DdlEffects	ignored;
 	CatalogBracket bracket;
 
-	(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	/* Users' event triggers do not fire in the replica role. */
+	(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+
+	/* Keep these effects apart from those of the user's statement, inside which we may be running. */
 	ddl_effects_begin(&ignored, NULL);
 	catalog_bracket_open(&bracket);
 	is_at_own_work = true;
@@ -82,7 +86,8 @@ schema_table_has_rows(Oid relid)
 	if (!HeapTupleIsValid(tuple))
 		return false;
 	form = (Form_pg_class) GETSTRUCT(tuple);
-	has_rows = form->relkind == RELKIND_RELATION && form->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated(form->relnamespace);
+	has_rows = form->relkind == RELKIND_RELATION &&
+		form->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated(form->relnamespace);
 	ReleaseSysCache(tuple);
 	return has_rows && !object_is_local(RelationRelationId, relid) && !table_keeps_rows_local(relid) &&
 		(database_capture_is_complete() || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)));
@@ -135,7 +140,8 @@ schema_table_find(const DdlTable *table)
 	if (!OidIsValid(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
-				 errmsg("log entry did not create table \"%s.%s\" on this node", table->schema_name, table->table_name)));
+				 errmsg("log entry did not create table \"%s.%s\" on this node", table->schema_name,
+						table->table_name)));
 	return relid;
 }
 
@@ -161,7 +167,7 @@ schema_table_register(Oid relid, uint64 table_id, uint32 origin_node)
 {
 	NewTable	table = {relid, table_id, origin_node};
 
-	/* The caller sends the rows that it has so far. */
+	/* The caller sends the existing rows, so they do not count as uncaptured writes. */
 	if (!am_apply_worker)
 		direct_writes_exclude(relid);
 	schema_do_own_work(register_table, &table);
@@ -195,7 +201,9 @@ schema_tables_forget(List *relids, List *schema_names)
 			schema_do_own_work(forget_table, &table_id);
 	}
 	foreach(cell, schema_names)
-		schema_do_own_work(run_query, psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(lfirst(cell))));
+		schema_do_own_work(run_query,
+						   psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name = %s",
+									quote_literal_cstr(lfirst(cell))));
 	if (schema_names != NIL)
 		replicated_schemas_invalidate();
 }
@@ -210,7 +218,9 @@ schema_tables_forget_unfit(const List *objects)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_RELATION && replicated_table_by_relid(object->objectId) != NULL &&
+		if (object->classId == RelationRelationId &&
+			get_rel_relkind(object->objectId) == RELKIND_RELATION &&
+			replicated_table_by_relid(object->objectId) != NULL &&
 			!schema_table_has_rows(object->objectId))
 			unfit = lappend_oid(unfit, object->objectId);
 	}
@@ -218,7 +228,7 @@ schema_tables_forget_unfit(const List *objects)
 }
 
 static bool
-is_locked_here(Oid relid)
+is_locked_by_us(Oid relid)
 {
 	LOCKTAG		tag;
 
@@ -241,29 +251,34 @@ schema_tables_share_numbers(const List *objects)
 
 		/* GRANT takes no lock on the table and changes no column, so it must not wait for one here. */
 		if (object->classId == RelationRelationId && replicated_table_by_relid(object->objectId) != NULL &&
-			is_locked_here(object->objectId) && number_shares_begin(object->objectId))
+			is_locked_by_us(object->objectId) && number_shares_begin(object->objectId))
 			changed = lappend_oid(changed, object->objectId);
 	}
 	return changed;
 }
 
-/* ---- what else a statement changes ---- */
+/* ---- renamed tables and schemas ---- */
 
 #define FOLLOW_NAMES \
-	"UPDATE quorum.replicated_table AS r SET schema_name = n.nspname, table_name = c.relname FROM pg_catalog.pg_class AS c" \
-	" JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid = r.relation AND (r.schema_name <> n.nspname OR r.table_name <> c.relname)"
+	"UPDATE quorum.replicated_table AS r SET schema_name = n.nspname, table_name = c.relname" \
+	" FROM pg_catalog.pg_class AS c" \
+	" JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace" \
+	" WHERE c.oid = r.relation AND (r.schema_name <> n.nspname OR r.table_name <> c.relname)"
 
 static void
 follow_rename(const RenameStmt *statement)
 {
 	if (statement->renameType == OBJECT_SCHEMA)
 	{
-		schema_do_own_work(run_query, psprintf("UPDATE quorum.replicated_schema SET schema_name = %s WHERE schema_name = %s",
-											   quote_literal_cstr(statement->newname), quote_literal_cstr(statement->subname)));
+		schema_do_own_work(run_query,
+						   psprintf("UPDATE quorum.replicated_schema SET schema_name = %s"
+									" WHERE schema_name = %s",
+									quote_literal_cstr(statement->newname),
+									quote_literal_cstr(statement->subname)));
 		replicated_schemas_invalidate();
 	}
 
-	/* ALTER INDEX renames a table too. */
+	/* ALTER INDEX ... RENAME also accepts a table. */
 	if (statement->renameType == OBJECT_SCHEMA || statement->renameType == OBJECT_TABLE ||
 		statement->renameType == OBJECT_INDEX)
 		schema_do_own_work(run_query, FOLLOW_NAMES);

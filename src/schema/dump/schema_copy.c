@@ -1,10 +1,10 @@
 /*
  * schema_copy.c
- *	  Replicated schemas for a node that copies the tables; see the header.
+ *	  Installs the donor's replicated schemas in an initial sync or a resync; see the header.
  *
  * The donor's half is in replica/resync/snapshot_send_schemas.c.
  *
- * Locks: what DROP and CREATE take.
+ * Locks: those of DROP and CREATE.
  */
 #include "postgres.h"
 
@@ -46,7 +46,7 @@ schema_copy_hold(PeerConnection *peer)
 	return true;
 }
 
-/* From its catalog, so that a donor of any release can answer. */
+/* Reads the donor's catalog directly, so that a donor of any release can answer. */
 static bool
 donor_is_complete(PeerConnection *peer)
 {
@@ -75,7 +75,10 @@ schema_copy_ask(PeerConnection *peer)
 		schema->is_complete = name[0] == '\0' && donor_is_complete(peer);
 		schema->schema_name = found->rows[i][0];
 
-		/* From its catalog, under the snapshot of the script: so a donor of any release gives the order. */
+		/*
+		 * Read the column order from the donor's catalog, which works with any release. The query
+		 * uses the same snapshot as the script.
+		 */
 		schema->script = psprintf("%s\n%s", script_for_this_version(found->rows[i][1]),
 								  peer_query(peer, column_order_query, 1, &name)->rows[0][0]);
 		schema->ordinary_roles = ordinary_roles;
@@ -88,7 +91,7 @@ schema_copy_ask(PeerConnection *peer)
 /* ---- installing ---- */
 
 static bool
-is_known(const char *name)
+is_replicated_here(const char *name)
 {
 	Oid			schema = get_namespace_oid(name, true);
 
@@ -105,16 +108,17 @@ some_contents(const char *name)
 	return internal_query_value(schema_contents_query, 1, &type, &value);
 }
 
-/* A new node may have come with rows that are to be kept. */
+/* Could the schema here equal the donor's? A new node may have joined with rows to keep. */
 static bool
 may_be_the_same(const char *name)
 {
-	return is_known(name) || (rows_to_keep_pending() && some_contents(name) != NULL);
+	return is_replicated_here(name) || (rows_to_keep_pending() && some_contents(name) != NULL);
 }
 
 /*
- * Equal dumps can hide that: a child's column was dropped and added again meanwhile, or release 1.1
- * copied the child to one of the two nodes.  In the second case this node's values may be the right ones.
+ * Column order can differ although the dumps are equal: a child's column was dropped and added
+ * again meanwhile, or release 1.1 copied the child to one of the two nodes. In the second case this
+ * node's values may be the right ones.
  */
 static bool
 has_other_column_order(const SchemaScript *theirs)
@@ -130,7 +134,7 @@ has_other_column_order(const SchemaScript *theirs)
 	return relids != NIL;
 }
 
-/* Where all schemas are the same, there may still be other roles, rights and settings. */
+/* Keeps the schema's tables if its definitions equal the donor's, and otherwise rebuilds it. */
 static void
 install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_objects)
 {
@@ -146,6 +150,11 @@ install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_object
 		schema_rebuild(record, locks, true, may_drop_local_objects);
 		return;
 	}
+
+	/*
+	 * The definitions are equal, but roles, privileges and settings may still differ. Run the part
+	 * of the script before the definitions, and the details that pg_dump leaves out.
+	 */
 	others.script = psprintf("%.*s%s", (int) (definitions - record->script), record->script,
 							 script_details_only(theirs->statements));
 	others.keeps_definitions = true;
@@ -176,7 +185,7 @@ schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_o
 		if (record->is_complete)
 			schema_do_own_work(local_roles_drop_obsolete,
 							   pnstrdup(record->script, schema_dump_definitions(record->script) - record->script));
-		if (!is_known(record->schema_name))
+		if (!is_replicated_here(record->schema_name))
 			schema_apply_note(record->schema_name, true);
 		local_rows_install(record->schema_name, record->local_rows);
 	}
@@ -188,7 +197,8 @@ Oid
 schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id, uint32 origin_node)
 {
 	Oid			schema = get_namespace_oid(schema_name, true);
-	Oid			relid = OidIsValid(schema) && schema_is_replicated(schema) ? get_relname_relid(table_name, schema) : InvalidOid;
+	Oid			relid = OidIsValid(schema) && schema_is_replicated(schema) ?
+		get_relname_relid(table_name, schema) : InvalidOid;
 
 	if (OidIsValid(relid) && replicated_table_by_relid(relid) == NULL)
 	{

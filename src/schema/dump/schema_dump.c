@@ -1,14 +1,15 @@
 /*
  * schema_dump.c
- *	  What a schema or the database holds, as a script of pg_dump; see the header.
+ *	  Dumps the definitions of a schema or the database with pg_dump; see the header.
  *
- * The server has no other way to tell that sorted by what needs what.  pg_dump logs in by the server's socket as the bootstrap superuser, as whoever may run the server
- * does; so no password is needed where pg_hba.conf has "peer" or "trust" for that, and else the passfile has it.
+ * The server itself cannot print definitions in dependency order. pg_dump connects through the
+ * server's socket as the bootstrap superuser. That needs "peer" or "trust" in pg_hba.conf, or an
+ * entry in the password file.
  *
- * If the caller's catalogs are pinned (base/util/pinned_catalog.h), so are pg_dump's, to the same
- * snapshot.  DDL may then run meanwhile.
+ * If the caller's catalogs are pinned (base/util/pinned_catalog.h), pg_dump uses the same snapshot,
+ * and DDL may run meanwhile.
  *
- * Locks: otherwise pg_dump takes ACCESS SHARE on the tables.
+ * Locks: pg_dump takes ACCESS SHARE on the tables, unless the catalogs are pinned.
  */
 #include "postgres.h"
 
@@ -45,14 +46,14 @@
 #include "schema/roles/local_roles.h"
 #include "schema/types/type_oids.h"
 
-#define LOCK_PATIENCE "10s"
-#define DATABASE_SCRIPT_MARK "-- definitions\n"	/* behind what belongs to no schema */
+#define LOCK_WAIT_TIMEOUT "10s"
+#define DATABASE_SCRIPT_MARK "-- definitions\n"	/* follows the objects without a schema */
 #define RESTRICT "\\restrict "
 #define UNRESTRICT "\\unrestrict "
 
 /* ---- the command ---- */
 
-/* For the shell, which leaves what stands in single quotes as it is. */
+/* Appends an argument, quoted for the shell. */
 static void
 append_argument(StringInfo command, const char *argument)
 {
@@ -62,7 +63,7 @@ append_argument(StringInfo command, const char *argument)
 	appendStringInfoChar(command, '\'');
 }
 
-/* For libpq, which knows a backslash. */
+/* Appends a parameter, quoted for a libpq connection string. */
 static void
 append_parameter(StringInfo conninfo, const char *name, const char *value)
 {
@@ -76,7 +77,7 @@ append_parameter(StringInfo conninfo, const char *name, const char *value)
 	appendStringInfoString(conninfo, "' ");
 }
 
-/* The first folder for sockets; a server without one is asked on loopback. */
+/* The first socket directory, or localhost if the server has none. */
 static char *
 own_host(void)
 {
@@ -85,7 +86,10 @@ own_host(void)
 	return host[0] != '\0' ? host : pstrdup("localhost");
 }
 
-/* Definitions are read as they are on this node.  To wait for the log would be to wait for ever, if the apply worker asks. */
+/*
+ * The session reads this node's definitions without waiting for the log. If the apply worker is the
+ * caller, such a wait would never end.
+ */
 static char *
 own_conninfo(const char *more_options)
 {
@@ -105,13 +109,15 @@ static void
 append_program(StringInfo command, const char *program, const char *more_options)
 {
 	initStringInfo(command);
-	append_argument(command, psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, program));
+	append_argument(command,
+					psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path),
+							 my_exec_path, program));
 	append_argument(command, psprintf("--encoding=%s", GetDatabaseEncodingName()));
 	append_argument(command, psprintf("--dbname=%s", own_conninfo(more_options)));
-	appendStringInfo(command, " --no-password --lock-wait-timeout=" LOCK_PATIENCE);
+	appendStringInfo(command, " --no-password --lock-wait-timeout=" LOCK_WAIT_TIMEOUT);
 }
 
-/* With what is stored for their passwords. */
+/* The output includes the password verifiers. */
 static char *
 make_command_for_roles(void)
 {
@@ -123,7 +129,7 @@ make_command_for_roles(void)
 	return command.data;
 }
 
-/* A name is a pattern unless it stands in double quotes. */
+/* pg_dump treats a name as a pattern unless it is in double quotes. */
 static void
 append_pattern(StringInfo pattern, const char *name)
 {
@@ -133,17 +139,26 @@ append_pattern(StringInfo pattern, const char *name)
 	appendStringInfoChar(pattern, '"');
 }
 
-/* What is of this node alone.  Indexes can't be left out here: see own_indexes_query. */
+/* Excludes local relations and schemas. pg_dump cannot exclude indexes; see local_indexes_query. */
 static void
 append_exclusions(StringInfo command)
 {
 	/* pg_dump cannot exclude a type, so that of a running pg_repack is left out with its schema. */
-	List	   *found = internal_query_texts("SELECT n.nspname, CASE WHEN c.relkind <> 'c' OR n.nspname <> 'repack' THEN c.relname END"
-											 " FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid JOIN pg_namespace AS n ON n.oid = c.relnamespace"
-											 " WHERE l.classoid = 'pg_class'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relkind NOT IN ('i', 'I')"
-											 " UNION ALL SELECT n.nspname, NULL FROM pg_seclabel AS l JOIN pg_namespace AS n ON n.oid = l.objoid"
-											 " WHERE l.classoid = 'pg_namespace'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "'", 0, NULL, NULL);
+	List	   *found = internal_query_texts(
+		"SELECT n.nspname,"
+		" CASE WHEN c.relkind <> 'c' OR n.nspname <> 'repack' THEN c.relname END"
+		" FROM pg_seclabel AS l"
+		" JOIN pg_class AS c ON c.oid = l.objoid"
+		" JOIN pg_namespace AS n ON n.oid = c.relnamespace"
+		" WHERE l.classoid = 'pg_class'::regclass"
+		" AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relkind NOT IN ('i', 'I')"
+		" UNION ALL SELECT n.nspname, NULL FROM pg_seclabel AS l"
+		" JOIN pg_namespace AS n ON n.oid = l.objoid"
+		" WHERE l.classoid = 'pg_namespace'::regclass"
+		" AND l.provider = '" LOCAL_OBJECT_PROVIDER "'",
+		0, NULL, NULL);
 
+	/* The list has pairs of schema and relation. A NULL relation stands for the whole schema. */
 	for (int i = 0; i < list_length(found); i += 2)
 	{
 		StringInfoData argument;
@@ -182,14 +197,17 @@ make_command(const char *schema_name, bool with_details)
 		append_argument(&command, pattern.data);
 	}
 	else
-		appendStringInfoString(&command, " --exclude-schema=quorum");	/* which each database has by CREATE EXTENSION */
+		appendStringInfoString(&command, " --exclude-schema=quorum");	/* CREATE EXTENSION creates it */
 	append_exclusions(&command);
 	return command.data;
 }
 
 /* ---- its output ---- */
 
-/* Newer minor releases tell psql that nothing in the script is a command for it: one line at the beginning, one at the end. */
+/*
+ * Blanks out the \restrict and \unrestrict lines that newer minor releases of pg_dump put around
+ * the script. They are psql commands, which the SQL parser would reject.
+ */
 static char *
 without_commands_of_psql(char *script)
 {
@@ -202,6 +220,8 @@ without_commands_of_psql(char *script)
 	if (strncmp(begin, RESTRICT, strlen(RESTRICT)) != 0)
 		return script;
 	memset(begin, ' ', strcspn(begin, "\n"));
+
+	/* For the same reason, only the last \unrestrict line is pg_dump's own. */
 	for (char *found = strstr(begin, "\n" UNRESTRICT); found != NULL; found = strstr(found + 1, "\n" UNRESTRICT))
 		end = found + 1;
 	if (end != NULL)
@@ -219,7 +239,7 @@ run_command(const char *command)
 	int			status;
 
 	if (catalog_is_pinned())
-		pinned_catalog_release_locks(); /* not to be kept while we wait */
+		pinned_catalog_release_locks(); /* do not hold them while pg_dump runs */
 	pipe = OpenPipeStream(command, PG_BINARY_R);
 	if (pipe == NULL)
 		ereport(ERROR,
@@ -289,23 +309,31 @@ schema_dump_roles(void)
 
 /* ---- what pg_dump leaves out ---- */
 
-/* In the version that is here: CREATE EXTENSION alone makes the newest one. */
+/* Names the installed versions, because CREATE EXTENSION would install the default ones. */
 static const char extensions_query[] =
-	"SELECT string_agg(CASE WHEN n.nspname ~ '^pg_' OR m.objid IS NOT NULL THEN '' ELSE format('CREATE SCHEMA IF NOT EXISTS %I; ', n.nspname) END"
-	" || format('CREATE EXTENSION IF NOT EXISTS %I %sVERSION %L CASCADE;', e.extname, CASE WHEN m.objid IS NULL THEN format('SCHEMA %I ', n.nspname) END, e.extversion), E'\n' ORDER BY e.oid)"
+	"SELECT string_agg(CASE WHEN n.nspname ~ '^pg_' OR m.objid IS NOT NULL THEN '' ELSE"
+	" format('CREATE SCHEMA IF NOT EXISTS %I; ', n.nspname) END"
+	" || format('CREATE EXTENSION IF NOT EXISTS %I %sVERSION %L CASCADE;', e.extname,"
+	" CASE WHEN m.objid IS NULL THEN format('SCHEMA %I ', n.nspname) END, e.extversion), E'\n'"
+	" ORDER BY e.oid)"
 	" FROM pg_extension AS e JOIN pg_namespace AS n ON n.oid = e.extnamespace"
 	" LEFT JOIN pg_depend AS m ON m.classid = 'pg_namespace'::regclass AND m.objid = n.oid AND m.deptype = 'e'"
 	" WHERE e.extname NOT IN ('pg_quorum', 'plpgsql')";
 
-/* Indexes of this node alone: nothing is built, since the tables are empty where the script runs. */
-static const char own_indexes_query[] =
+/*
+ * Drops the local indexes that pg_dump has included. Creating them first costs little, because the
+ * tables are empty where the script runs.
+ */
+static const char local_indexes_query[] =
 	"SELECT string_agg(format('DROP INDEX IF EXISTS %I.%I;', n.nspname, c.relname), E'\n' ORDER BY c.oid)"
-	" FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_index AS i ON i.indexrelid = c.oid"
+	" FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid"
+	" JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_index AS i ON i.indexrelid = c.oid"
 	" WHERE l.classoid = 'pg_class'::regclass AND l.provider = '" LOCAL_OBJECT_PROVIDER "'"
-	" AND NOT EXISTS (SELECT FROM pg_seclabel AS t WHERE t.classoid = l.classoid AND t.objoid = i.indrelid AND t.provider = l.provider)";
+	" AND NOT EXISTS (SELECT FROM pg_seclabel AS t"
+	" WHERE t.classoid = l.classoid AND t.objoid = i.indrelid AND t.provider = l.provider)";
 
 static const char *
-ask(const char *query)
+query_text(const char *query)
 {
 	const char *text = internal_query_value(query, 0, NULL, NULL);
 
@@ -330,14 +358,16 @@ schema_dump(const char *schema_name, bool with_details)
 {
 	char	   *roles = schema_name[0] == '\0' ? schema_dump_roles() : NULL;	/* soon after the snapshot */
 	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name, with_details)),
-								  ask(own_indexes_query), concurrent_replay_script(schema_name));
+								  query_text(local_indexes_query),
+								  concurrent_replay_script(schema_name));
 
 	if (with_details)
 		script = script_details_add(schema_name, script);
 	if (schema_name[0] != '\0')
 		return script;
 	return psprintf("%s\n%s%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", roles,
-					local_roles_describe(), type_oids_of_database(), statement_for_public(), ask(extensions_query), database_properties_script(), script);
+					local_roles_describe(), type_oids_of_database(), statement_for_public(),
+					query_text(extensions_query), database_properties_script(), script);
 }
 
 const char *

@@ -1,8 +1,8 @@
 /*
  * ddl_packages.c
- *	  Asks the other nodes for the packages of an extension; see the header.
+ *	  Checks that the other nodes have the packages of an extension; see the header.
  *
- * Locks: none of its own; the transaction holds those of the new extension meanwhile.
+ * Locks: none of its own. The transaction holds those of the new extension meanwhile.
  */
 #include "postgres.h"
 
@@ -15,10 +15,15 @@
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/peer_query.h"
 
-/* "name version" of the extension itself, and the names of those that it needs: they may be there in another version. */
+/*
+ * Returns "name version" for the extension, and only the names of the extensions that it requires,
+ * whose versions may differ between nodes.
+ */
 static const char packages_query[] =
 	"WITH RECURSIVE needed(extension) AS (SELECT oid FROM pg_catalog.pg_extension WHERE extname = $1"
-	" UNION SELECT refobjid FROM needed JOIN pg_catalog.pg_depend ON classid = 'pg_catalog.pg_extension'::pg_catalog.regclass AND objid = extension AND refclassid = classid)"
+	" UNION SELECT refobjid FROM needed"
+	" JOIN pg_catalog.pg_depend ON classid = 'pg_catalog.pg_extension'::pg_catalog.regclass"
+	" AND objid = extension AND refclassid = classid)"
 	" SELECT pg_catalog.string_agg(CASE extname WHEN $1 THEN extname || ' ' || extversion ELSE extname END, E'\\n')"
 	" FROM needed JOIN pg_catalog.pg_extension ON oid = extension";
 
@@ -30,7 +35,7 @@ check_member(const MemberState *member, const char *packages)
 	PeerResult *answer;
 
 	if (peer == NULL)
-		return;					/* it will say so itself */
+		return;					/* it reports a missing package when it applies the entry */
 	answer = peer_query(peer, missing_packages_query, 1, &packages);
 	peer_close(peer);
 	if (answer->rows[0][0] != NULL)
@@ -53,7 +58,8 @@ ddl_check_packages(const char *extension)
 	shmem_get_identity(&identity);
 	shmem_get_status(status);
 	for (int i = 0; packages != NULL && i < status->member_count; i++)
-		if (status->members[i].node_id != identity.node_id && status->members[i].reachable && !status->members[i].is_witness)
+		if (status->members[i].node_id != identity.node_id && status->members[i].reachable &&
+			!status->members[i].is_witness)
 			check_member(&status->members[i], packages);
 	pfree(status);
 }

@@ -2,10 +2,10 @@
  * cluster_locks.c
  *	  Locks tables on all nodes for a statement that changes them; see the header.
  *
- * On each of the others a session of ours does it (held_tables.c), over a connection that lasts as long as the transaction (transaction/remote/held_peers.h).  All nodes are asked in the order of their
- * numbers, this one too: so of two that want to change the schema one waits for the other, and neither for ever.
+ * On each other node, a session takes the locks for us (held_tables.c). Its connection is kept for
+ * the whole transaction (transaction/remote/held_peers.h).
  *
- * Locks: ROW EXCLUSIVE on the turn of this node (replicated_schemas_take_turn()).
+ * Locks: ROW EXCLUSIVE on this node's schema change lock (replicated_schemas_take_turn()).
  */
 #include "postgres.h"
 
@@ -43,7 +43,10 @@ cluster_locks_are_held(void)
 	return held_in == LOCAL_XID(MyProc);
 }
 
-/* Schema, name and mode of each, as an array in text form.  A negative mode asks only to wait for its holders. */
+/*
+ * Returns an array literal with the schema, name and lock mode of each table. A negative mode asks
+ * only to wait for the holders of conflicting locks.
+ */
 static char *
 describe_tables(const List *tables, bool only_waits)
 {
@@ -57,20 +60,29 @@ describe_tables(const List *tables, bool only_waits)
 		char	   *name = get_rel_name(table->relid);
 		char	   *schema = get_namespace_name(get_rel_namespace(table->relid));
 
+		/* The table is not locked here, so it may have been dropped. */
 		if (name == NULL || schema == NULL)
 			continue;
 		texts[count++] = CStringGetTextDatum(schema);
 		texts[count++] = CStringGetTextDatum(name);
 		texts[count++] = CStringGetTextDatum(psprintf("%d", only_waits ? -table->mode : table->mode));
 	}
-	return OidOutputFunctionCall(F_ARRAY_OUT, PointerGetDatum(construct_array(texts, count, TEXTOID, -1, false, TYPALIGN_INT)));
+	return OidOutputFunctionCall(F_ARRAY_OUT,
+								 PointerGetDatum(construct_array(texts, count, TEXTOID, -1, false,
+																 TYPALIGN_INT)));
 }
 
-/* NULL: there was no answer, since the node or the link is gone, or its extension is still to be updated.  *why_not: that is why there was no question. */
+/*
+ * Calls quorum.hold_tables() on a member. Returns NULL if the node or the connection was lost, or
+ * if its extension is too old to have the function. Sets *why_not if connecting failed.
+ */
 static PeerResult *
-ask(const MemberState *member, const char *tables, char **why_not)
+call_hold_tables(const MemberState *member, const char *tables, char **why_not)
 {
-	const char *parameters[4] = {psprintf("%u", QuorumShmem->identity.node_id), psprintf(UINT64_FORMAT, turn_applied_index()), tables, psprintf("%d", LockTimeout)};
+	const char *parameters[4] = {
+		psprintf("%u", QuorumShmem->identity.node_id), psprintf(UINT64_FORMAT, turn_applied_index()),
+		tables, psprintf("%d", LockTimeout)
+	};
 	MemoryContext context = CurrentMemoryContext;
 	PeerResult *answer = NULL;
 
@@ -80,11 +92,14 @@ ask(const MemberState *member, const char *tables, char **why_not)
 		PeerConnection *peer = held_peer(member, why_not);
 
 		if (peer != NULL)
-			answer = peer_query_patiently(peer, "SELECT quorum.hold_tables($1, $2, $3, $4)", lengthof(parameters), parameters);
+			answer = peer_query_patiently(peer, "SELECT quorum.hold_tables($1, $2, $3, $4)",
+										  lengthof(parameters), parameters);
 	}
 	PG_CATCH();
 	{
-		if (geterrcode() != ERRCODE_CONNECTION_FAILURE && geterrcode() != ERRCODE_ADMIN_SHUTDOWN && geterrcode() != ERRCODE_UNDEFINED_FUNCTION)
+		/* A missing node does no harm, but a lock timeout or a cancel must fail the statement. */
+		if (geterrcode() != ERRCODE_CONNECTION_FAILURE && geterrcode() != ERRCODE_ADMIN_SHUTDOWN &&
+			geterrcode() != ERRCODE_UNDEFINED_FUNCTION)
 			PG_RE_THROW();
 		MemoryContextSwitchTo(context);
 		FlushErrorState();
@@ -93,22 +108,29 @@ ask(const MemberState *member, const char *tables, char **why_not)
 	return answer;
 }
 
-/* Returns how far the log was there when the tables were locked; 0: they are not.  A connection that was spared may have been lost: then there is another one. */
+/*
+ * Returns the member's chosen index at the time when it had locked the tables, or 0 if it has not
+ * locked them.
+ */
 static uint64
 lock_on_other(const MemberState *member, const char *tables)
 {
 	char	   *why_not = NULL;
 	PeerResult *answer = NULL;
 
-	for (int attempt = 0; attempt < ATTEMPTS && answer == NULL && why_not == NULL && !known_node_is_lost(member->node_id); attempt++)
-		answer = ask(member, tables, &why_not);
+	/* A reused connection may turn out to be broken. The second attempt opens a new one. */
+	for (int attempt = 0; attempt < ATTEMPTS && answer == NULL && why_not == NULL &&
+		 !known_node_is_lost(member->node_id); attempt++)
+		answer = call_hold_tables(member, tables, &why_not);
 	if (why_not != NULL)
 		ereport(NOTICE,
-				(errmsg("node \"%s\" cannot be reached: its writers do not wait for this schema change", member->node_name),
+				(errmsg("node \"%s\" cannot be reached: its writers do not wait for this schema change",
+						member->node_name),
 				 errdetail_internal("%s", why_not)));
 	else if (answer != NULL && answer->rows[0][0] == NULL)
 		ereport(NOTICE,
-				(errmsg("node \"%s\" is not applying the log: its writers do not wait for this schema change", member->node_name),
+				(errmsg("node \"%s\" is not applying the log: its writers do not wait for this schema change",
+						member->node_name),
 				 errdetail("Its apply worker is not running.")));
 	return answer != NULL && answer->rows[0][0] != NULL ? strtoull(answer->rows[0][0], NULL, 10) : 0;
 }
@@ -131,6 +153,11 @@ lock_everywhere(const char *tables)
 
 	shmem_get_identity(&identity);
 	shmem_get_status(status);
+
+	/*
+	 * Lock the nodes in the order of their IDs, this one included. Of two concurrent schema
+	 * changes, one then waits for the other, and they cannot deadlock across nodes.
+	 */
 	qsort(status->members, status->member_count, sizeof(MemberState), compare_members);
 	for (int i = 0; i < status->member_count; i++)
 		if (status->members[i].node_id == identity.node_id)
@@ -142,6 +169,8 @@ lock_everywhere(const char *tables)
 			index = Max(index, locked_at);
 		}
 	pfree(status);
+
+	/* The statement must see all rows that other nodes committed before the locks were granted. */
 	if (!read_wait_until_applied(index, INT_MAX))
 		gate_report_no_writes();
 }
@@ -149,12 +178,15 @@ lock_everywhere(const char *tables)
 void
 cluster_locks_take(const List *tables)
 {
+	/* In single-primary mode no other node has writers, so the local lock is enough. */
 	if (!writer_is_each_node())
 	{
 		replicated_schemas_take_turn(RowExclusiveLock);
 		return;
 	}
 	gate_check_may_write();
+
+	/* A later statement of the transaction contacts the other nodes only if it has tables to lock. */
 	if (!cluster_locks_are_held() || tables != NIL)
 		lock_everywhere(describe_tables(tables, false));
 	capture_note_schema_change();
@@ -176,8 +208,9 @@ cluster_locks_await_holders(const List *tables)
 		char	   *why_not = NULL;
 
 		/* On a node that does not answer, apply aborts them after the grace period. */
-		if (member->node_id != QuorumShmem->identity.node_id && !member->is_witness && !known_node_is_lost(member->node_id))
-			(void) ask(member, describe_tables(tables, true), &why_not);
+		if (member->node_id != QuorumShmem->identity.node_id && !member->is_witness &&
+			!known_node_is_lost(member->node_id))
+			(void) call_hold_tables(member, describe_tables(tables, true), &why_not);
 	}
 	pfree(status);
 }

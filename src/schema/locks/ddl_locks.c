@@ -80,13 +80,16 @@ ddl_creates_replicated(Node *statement)
 		case T_CreateForeignTableStmt:
 			return will_be_replicated(((CreateStmt *) statement)->relation, ((CreateStmt *) statement)->if_not_exists);
 		case T_CreateTableAsStmt:
-			return will_be_replicated(((CreateTableAsStmt *) statement)->into->rel, ((CreateTableAsStmt *) statement)->if_not_exists);
+			return will_be_replicated(((CreateTableAsStmt *) statement)->into->rel,
+									  ((CreateTableAsStmt *) statement)->if_not_exists);
 		case T_CreateSeqStmt:
-			return will_be_replicated(((CreateSeqStmt *) statement)->sequence, ((CreateSeqStmt *) statement)->if_not_exists);
+			return will_be_replicated(((CreateSeqStmt *) statement)->sequence,
+									  ((CreateSeqStmt *) statement)->if_not_exists);
 		case T_ViewStmt:
 			return will_be_replicated(((ViewStmt *) statement)->view, false);
 		case T_CreateSchemaStmt:
-			return !((CreateSchemaStmt *) statement)->if_not_exists || ((CreateSchemaStmt *) statement)->schemaname == NULL ||
+			return !((CreateSchemaStmt *) statement)->if_not_exists ||
+				((CreateSchemaStmt *) statement)->schemaname == NULL ||
 				!OidIsValid(get_namespace_oid(((CreateSchemaStmt *) statement)->schemaname, true));
 		case T_CreateExtensionStmt:
 			return !((CreateExtensionStmt *) statement)->if_not_exists ||
@@ -110,7 +113,8 @@ add_table(List *locks, Oid relid, LOCKMODE mode)
 		return add_table(locks, IndexGetRelation(relid, true), mode);
 
 	/* Weaker modes do not conflict with writers. */
-	if (mode < ShareLock || (kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE) || !relation_has_replicated_schema(relid))
+	if (mode < ShareLock || (kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE) ||
+		!relation_has_replicated_schema(relid))
 		return locks;
 	foreach(cell, locks)
 	{
@@ -156,12 +160,15 @@ add_named(List *locks, const RangeVar *name, LOCKMODE mode)
 
 /* Adds a table that the user need not own, if the user has that privilege on it. */
 static List *
-add_allowed(List *locks, const RangeVar *name, AclMode right)
+add_allowed(List *locks, const RangeVar *name, AclMode privilege)
 {
 	Oid			relid = relation_of(name);
 
-	if (!OidIsValid(relid) || (pg_class_aclcheck(relid, GetUserId(), right) != ACLCHECK_OK &&
-							   (right != ACL_REFERENCES || pg_attribute_aclcheck_all(relid, GetUserId(), right, ACLMASK_ANY) != ACLCHECK_OK)))
+	/* REFERENCES can also be granted on single columns. */
+	if (!OidIsValid(relid) ||
+		(pg_class_aclcheck(relid, GetUserId(), privilege) != ACLCHECK_OK &&
+		 (privilege != ACL_REFERENCES ||
+		  pg_attribute_aclcheck_all(relid, GetUserId(), privilege, ACLMASK_ANY) != ACLCHECK_OK)))
 		return locks;
 	return add_family(locks, relid, ShareRowExclusiveLock);
 }
@@ -174,7 +181,8 @@ add_neighbours(List *locks, Oid relid)
 	Datum		value = ObjectIdGetDatum(relid);
 	ListCell   *cell;
 
-	foreach(cell, internal_query_texts("SELECT CASE conrelid WHEN $1 THEN confrelid ELSE conrelid END FROM pg_catalog.pg_constraint"
+	foreach(cell, internal_query_texts("SELECT CASE conrelid WHEN $1 THEN confrelid ELSE conrelid END"
+									   " FROM pg_catalog.pg_constraint"
 									   " WHERE contype = 'f' AND $1 IN (conrelid, confrelid)", 1, &type, &value))
 		locks = add_table(locks, (Oid) strtoul(lfirst(cell), NULL, 10), AccessExclusiveLock);
 	return locks;
@@ -243,7 +251,8 @@ add_of_command(List *locks, const AlterTableCmd *command, Oid relid)
 			return add_neighbours(locks, relid);
 		case AT_AttachPartition:
 		case AT_DetachPartition:
-			return add_default_partition(add_named(locks, castNode(PartitionCmd, command->def)->name, AccessExclusiveLock), relid);
+			return add_default_partition(add_named(locks, castNode(PartitionCmd, command->def)->name,
+												   AccessExclusiveLock), relid);
 		case AT_DetachPartitionFinalize:
 			return add_named(add_neighbours(locks, relation_of(castNode(PartitionCmd, command->def)->name)),
 							 castNode(PartitionCmd, command->def)->name, AccessExclusiveLock);
@@ -303,13 +312,18 @@ add_dropped(List *locks, const DropStmt *statement, Node *object)
 		case OBJECT_TRIGGER:	/* the table's name, followed by the object's */
 		case OBJECT_RULE:
 		case OBJECT_POLICY:
-			return add_named(locks, makeRangeVarFromNameList(list_truncate(list_copy((List *) object), list_length((List *) object) - 1)), AccessExclusiveLock);
+			return add_named(locks,
+							 makeRangeVarFromNameList(list_truncate(list_copy((List *) object),
+																	list_length((List *) object) - 1)),
+							 AccessExclusiveLock);
 		case OBJECT_SCHEMA:
 			schema = get_namespace_oid(strVal(object), true);
-			return OidIsValid(schema) && owns_schema(GetUserId(), schema) ? list_concat(locks, ddl_table_locks_of_schema(schema, AccessExclusiveLock)) : locks;
+			return OidIsValid(schema) && owns_schema(GetUserId(), schema) ?
+				list_concat(locks, ddl_table_locks_of_schema(schema, AccessExclusiveLock)) : locks;
 		case OBJECT_TYPE:
 		case OBJECT_DOMAIN:
-			return add_users_of_type(locks, LookupTypeNameOid(NULL, castNode(TypeName, object), true), AccessExclusiveLock);
+			return add_users_of_type(locks, LookupTypeNameOid(NULL, castNode(TypeName, object), true),
+									 AccessExclusiveLock);
 		default:
 			return locks;
 	}
@@ -335,7 +349,9 @@ ddl_table_locks_of_schema(Oid schema, LOCKMODE mode)
 	List	   *locks = NIL;
 	ListCell   *cell;
 
-	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class WHERE relkind IN ('r', 'p') AND oid >= 16384 AND $1 IN (relnamespace, 0) ORDER BY oid", 1, &type, &value))
+	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class"
+									   " WHERE relkind IN ('r', 'p') AND oid >= 16384"
+									   " AND $1 IN (relnamespace, 0) ORDER BY oid", 1, &type, &value))
 		locks = add_table(locks, (Oid) strtoul(lfirst(cell), NULL, 10), mode);
 	return locks;
 }

@@ -1,14 +1,19 @@
 /*
  * held_tables.c
- *	  quorum.hold_tables(): locks tables here for a transaction of another node that changes them (cluster_locks.h).
+ *	  quorum.hold_tables(): locks tables here for a schema change on another node (cluster_locks.h).
  *
- * Process: a session of that node, within a transaction that lasts until this one has applied the other's.  Those who use the tables already may finish, for the grace period; then the lock
- * watcher aborts them, as it would if the change stood in the log.  All others queue behind this session.  The apply worker performs the change in spite of it: both are of one lock group, whose
- * members don't wait for each other.  At a deadlock with one of those who use several of the tables it lets go of all, and begins anew: he is to go on.
+ * Process: a session that the origin has opened. Its transaction lasts until this node has applied
+ * the origin's. Transactions that already use the tables may finish within the grace period. After
+ * that the lock watcher aborts them, as it would if they blocked apply. Later ones queue behind
+ * this session. The apply worker is not blocked, because this session joins its lock group.
  *
- * Must never hold anything for a node that is gone: the connection tells, also while this session waits for a lock.
+ * In a deadlock with a transaction that uses several of the tables, this session releases its table
+ * locks and starts again, so that the user's transaction survives.
  *
- * Locks: SHARE on the turn; ROW EXCLUSIVE of quorum.replicated_schema, as whoever changes a schema; what it is asked for.
+ * No lock may be kept for a node that is gone. So the connection is checked even during lock waits.
+ *
+ * Locks: SHARE on the schema change lock (replicated_schemas_take_turn()); ROW EXCLUSIVE on
+ * quorum.replicated_schema, like any schema change; the requested table locks.
  */
 #include "postgres.h"
 
@@ -45,29 +50,29 @@
 #include "tables/index_builder.h"
 #include "transaction/capture/capture.h"
 
-#define LOG_PATIENCE_MS 2000		/* a node that is further behind is not waited for */
-#define RESTART_PATIENCE_MS 2000	/* the postmaster restarts the apply worker after a second */
-#define LOOK_INTERVAL_MS 100
+#define CATCH_UP_WAIT_MS 2000		/* a node that is further behind is not waited for */
+#define WORKER_RESTART_MS 2000	/* the postmaster restarts the apply worker after a second */
+#define POLL_INTERVAL_MS 100
 #define WATCH_INTERVAL_MS 500
-#define MOST_IDLE_LOOKS 10
-#define NO_LOOK_FOR_DEADLOCKS "2147483647"	/* by the server: it would look once, and this session looks all the time */
-#define MOST_DEADLOCKS 5			/* then whoever else is in one loses */
+#define MAX_IDLE_CHECKS 10
+#define NO_DEADLOCK_TIMEOUT "2147483647"	/* our timer checks repeatedly instead */
+#define MAX_DEADLOCKS 5			/* after that, the other transaction is aborted */
 
 PG_FUNCTION_INFO_V1(quorum_hold_tables);
 
-static uint32 origin = 0;		/* the node that this session is of */
+static uint32 origin = 0;		/* the node that opened this session */
 static int	apply_pid = 0;		/* of the worker whose lock group it has joined */
-static TimeoutId look;
-static TimeoutId watch;
-static Deadline patient_until;	/* the end of the grace period of those whom it waits for */
-static bool lets_go;			/* at a deadlock */
+static TimeoutId lock_timer;	/* fires during a lock wait */
+static TimeoutId session_timer; /* fires for the rest of the session */
+static Deadline grace_deadline;	/* when blocking transactions are aborted */
+static bool yields_in_deadlock; /* is this session the one to give up its locks? */
 
 typedef struct HeldTable
 {
 	const char *schema_name;
 	const char *name;
 	LOCKMODE	mode;
-	bool		only_waits;		/* for those who hold a lock that conflicts with that mode */
+	bool		only_waits;		/* only wait for the holders of conflicting locks */
 } HeldTable;
 
 /*
@@ -84,43 +89,53 @@ node_is_copying(void)
 }
 
 /*
- * In the signal handler of a timer.  The processes of that node may stand still, and its connections stay open.  An apply worker that has started anew is in another lock group, and would wait for
- * this session.  Nor is one kept for long that nobody uses.
+ * Timer handler, run in signal context. Ends this session when its locks are useless or harmful:
+ * the origin is lost (its processes may hang with their connections open), the apply worker has
+ * restarted (it is then in another lock group, and would wait for us), the session has been idle
+ * for long, or this node has begun a resync.
  */
 static void
-look_for_others(void)
+check_session_needed(void)
 {
 	static int	idle = 0;
 
 	idle = MyProc != NULL && LOCAL_XID(MyProc) == InvalidLocalTransactionId ? idle + 1 : 0;
-	if (known_node_is_lost(origin) || QuorumShmem->apply_pid != apply_pid || idle > MOST_IDLE_LOOKS ||
+	if (known_node_is_lost(origin) || QuorumShmem->apply_pid != apply_pid || idle > MAX_IDLE_CHECKS ||
 		node_is_copying())
 		(void) kill(MyProcPid, SIGTERM);
 }
 
 static void
-let_go(int code, Datum argument)
+unpin_on_error(int code, Datum argument)
 {
 	pinned_table_let_go();
 }
 
-/* In the signal handler of a timer, while it waits for a lock. */
+/* Timer handler, run in signal context while this session waits for a lock. */
 static void
-look_who_is_in_the_way(void)
+check_blockers(void)
 {
 	if (MyProc == NULL || *(LOCK *volatile *) &MyProc->waitLock == NULL)
 		return;
-	if (!index_builder_end_if_blocking() && lets_go)
+
+	/*
+	 * Stop a background index build that blocks us. Otherwise request a deadlock check. The process
+	 * that detects a deadlock is the one that fails, so checking often spares the user's
+	 * transaction.
+	 */
+	if (!index_builder_end_if_blocking() && yields_in_deadlock)
 		CheckDeadLockAlert();
-	if (!deadline_has_passed(patient_until))
+	if (!deadline_has_passed(grace_deadline))
 		return;
+
+	/* The grace period is over: have the lock watcher abort the transactions that block us. */
 	pg_atomic_write_u32(&QuorumShmem->impatient_pid, (uint32) MyProcPid);
 	shmem_wake_watcher();
 }
 
 /*
- * False if that worker does not run.  Clients keep writing while it restarts, so it is waited for,
- * but only once in a session.
+ * Joins the apply worker's lock group. Returns false if the worker is not running. Clients keep
+ * writing while it restarts, so we wait for it, but only once in a session.
  */
 static bool
 join_apply_worker(void)
@@ -133,7 +148,7 @@ join_apply_worker(void)
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("terminating connection because the apply worker has exited")));
 	if (deadline == 0)
-		deadline = deadline_in_ms(RESTART_PATIENCE_MS);
+		deadline = deadline_in_ms(WORKER_RESTART_MS);
 	while (apply_pid == 0)
 	{
 		int			pid = QuorumShmem->apply_pid;
@@ -141,7 +156,7 @@ join_apply_worker(void)
 
 		if (apply != NULL && BecomeLockGroupMember(apply, pid))
 			apply_pid = pid;
-		else if (!wait_until(deadline, LOOK_INTERVAL_MS, WAIT_READ))
+		else if (!wait_until(deadline, POLL_INTERVAL_MS, WAIT_READ))
 			return false;
 	}
 	return true;
@@ -153,48 +168,55 @@ set_for_now(const char *name, const char *value)
 	(void) set_config_option(name, value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 }
 
-/* The other node may vanish without a word, while this session waits for a lock, or for its next statement. */
+/*
+ * Detects an origin that disappears without closing the connection, both during a lock wait and
+ * between statements.
+ */
 static void
 watch_connection(void)
 {
 	SetConfigOption("tcp_keepalives_idle", "1", PGC_USERSET, PGC_S_SESSION);
 	SetConfigOption("tcp_keepalives_interval", "1", PGC_USERSET, PGC_S_SESSION);
 	SetConfigOption("tcp_keepalives_count", "2", PGC_USERSET, PGC_S_SESSION);
-	set_for_now("client_connection_check_interval", psprintf("%d", LOOK_INTERVAL_MS));
-	enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, LOOK_INTERVAL_MS);
+	set_for_now("client_connection_check_interval", psprintf("%d", POLL_INTERVAL_MS));
+	enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, POLL_INTERVAL_MS);
 }
 
-/* To the end of this session. */
+/* Registers the timers on the first call, and starts the one that runs until the session ends. */
 static void
 watch_origin(uint32 node_id)
 {
 	if (origin != 0)
 		return;
 	origin = node_id;
-	look = RegisterTimeout(USER_TIMEOUT, look_who_is_in_the_way);
-	watch = RegisterTimeout(USER_TIMEOUT, look_for_others);
-	enable_timeout_every(watch, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WATCH_INTERVAL_MS), WATCH_INTERVAL_MS);
+	lock_timer = RegisterTimeout(USER_TIMEOUT, check_blockers);
+	session_timer = RegisterTimeout(USER_TIMEOUT, check_session_needed);
+	enable_timeout_every(session_timer,
+						 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WATCH_INTERVAL_MS),
+						 WATCH_INTERVAL_MS);
 }
 
-/* From the grace period on others are made to give way. */
+/* Waits for the lock. Transactions that still block it after the grace period are aborted. */
 static void
-lock_patiently(Oid relid, LOCKMODE mode)
+lock_with_grace_period(Oid relid, LOCKMODE mode)
 {
 	if (ConditionalLockRelationOid(relid, mode))
 		return;
-	patient_until = deadline_in_ms(quorum_lock_grace_period_ms);
-	PG_ENSURE_ERROR_CLEANUP(let_go, (Datum) 0);
+	grace_deadline = deadline_in_ms(quorum_lock_grace_period_ms);
+	PG_ENSURE_ERROR_CLEANUP(unpin_on_error, (Datum) 0);
 	{
 		pinned_table_ask(relid);
-		enable_timeout_every(look, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOOK_INTERVAL_MS), LOOK_INTERVAL_MS);
+		enable_timeout_every(lock_timer,
+							 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), POLL_INTERVAL_MS),
+							 POLL_INTERVAL_MS);
 		LockRelationOid(relid, mode);
-		disable_timeout(look, false);
+		disable_timeout(lock_timer, false);
 	}
-	PG_END_ENSURE_ERROR_CLEANUP(let_go, (Datum) 0);
+	PG_END_ENSURE_ERROR_CLEANUP(unpin_on_error, (Datum) 0);
 	pinned_table_let_go();
 }
 
-/* By its name, which may be another table's when the lock is there. */
+/* Locks a table by name, because OIDs differ between nodes. */
 static void
 lock_table(const HeldTable *table)
 {
@@ -204,21 +226,27 @@ lock_table(const HeldTable *table)
 		Oid			relid = OidIsValid(schema) ? get_relname_relid(table->name, schema) : InvalidOid;
 
 		if (!OidIsValid(relid))
-			return;				/* the log brings it later, or has taken it away */
-		lock_patiently(relid, table->mode);
+			return;				/* not created here yet, or already dropped */
+		lock_with_grace_period(relid, table->mode);
+
+		/* The table may have been renamed or replaced during the wait. If so, try again. */
 		if (get_relname_relid(table->name, schema) == relid)
 			return;
 		UnlockRelationOid(relid, table->mode);
 	}
 }
 
-/* Returns `count`; or, at a deadlock, the place of the table that it could not get, and then holds none of them. */
+/*
+ * Returns `count` if all tables are locked. After a deadlock, none of them is, and the result is
+ * the position of the table that could not be locked.
+ */
 static int
 lock_all_or_none(const HeldTable *tables, int count)
 {
 	Attempt		attempt;
 	volatile int locked = 0;
 
+	/* Use a subtransaction, whose rollback releases the locks taken so far. */
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
@@ -228,7 +256,7 @@ lock_all_or_none(const HeldTable *tables, int count)
 	}
 	PG_CATCH();
 	{
-		disable_timeout(look, false);
+		disable_timeout(lock_timer, false);
 		if (geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED)
 			PG_RE_THROW();
 		FreeErrorData(attempt_failed(&attempt));
@@ -238,7 +266,7 @@ lock_all_or_none(const HeldTable *tables, int count)
 	return locked;
 }
 
-/* Begins anew with the one that it could not get. */
+/* Locks all tables, retrying after deadlocks. Reorders the array. */
 static void
 lock_tables(HeldTable *tables, int count)
 {
@@ -247,25 +275,32 @@ lock_tables(HeldTable *tables, int count)
 		int			locked;
 		HeldTable	missing;
 
-		lets_go = deadlocks < MOST_DEADLOCKS;
+		yields_in_deadlock = deadlocks < MAX_DEADLOCKS;
 		locked = lock_all_or_none(tables, count);
 		if (locked == count)
 			return;
+
+		/*
+		 * Move the contended table to the front, so that we wait for it without holding the others.
+		 */
+		Assert(locked >= 0 && locked < count);
 		missing = tables[locked];
 		memmove(&tables[1], tables, (Size) locked * sizeof(HeldTable));
 		tables[0] = missing;
 	}
 }
 
-/* As CONCURRENTLY does on one server: nobody is aborted, and nobody queues behind this session. */
+/* Waits as CONCURRENTLY does: no transaction is aborted, and none queues behind this session. */
 static void
 await_holders(const HeldTable *tables, int count)
 {
 	for (int i = 0; i < count; i++)
-		lock_holders_await(get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true)), tables[i].mode);
+		lock_holders_await(get_relname_relid(tables[i].name,
+											 get_namespace_oid(tables[i].schema_name, true)),
+						   tables[i].mode);
 }
 
-/* Schema, name and mode of each. */
+/* Parses the array that describe_tables() in cluster_locks.c builds. */
 static HeldTable *
 read_tables(ArrayType *array, int *count)
 {
@@ -285,14 +320,18 @@ read_tables(ArrayType *array, int *count)
 		if (tables[i].only_waits)
 			tables[i].mode = -tables[i].mode;
 		if (tables[i].mode < ShareLock || tables[i].mode > AccessExclusiveLock)
-			ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("a table cannot be held in mode %d", tables[i].mode)));
+			ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+							errmsg("a table cannot be held in mode %d", tables[i].mode)));
 	}
 	return tables;
 }
 
 /*
- * Returns how far the log is known here: what was written to the tables before is not behind that.
- * Nothing is locked if it returns 0 (this node has no writers) or NULL (it has no apply worker).
+ * The arguments are the origin's node ID, its applied index, the tables, and its lock_timeout.
+ *
+ * Returns this node's chosen index, which covers all writes that were committed here before the
+ * locks were granted. Nothing is locked if it returns 0 (this node has no writers) or NULL (it has
+ * no apply worker).
  */
 Datum
 quorum_hold_tables(PG_FUNCTION_ARGS)
@@ -308,9 +347,11 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 		PG_RETURN_INT64(0);		/* the timer ends this session, so that none pile up */
 	level = NewGUCNestLevel();
 	set_for_now("lock_timeout", psprintf("%d", PG_GETARG_INT32(3)));
-	set_for_now("deadlock_timeout", NO_LOOK_FOR_DEADLOCKS);
+	set_for_now("deadlock_timeout", NO_DEADLOCK_TIMEOUT);
 	watch_connection();
-	(void) read_wait_until_applied((uint64) PG_GETARG_INT64(1), LOG_PATIENCE_MS);
+
+	/* Catch up with the origin if that is quick, so that the names mean the same tables here. */
+	(void) read_wait_until_applied((uint64) PG_GETARG_INT64(1), CATCH_UP_WAIT_MS);
 	if (count > 0 && tables[0].only_waits)
 		await_holders(tables, count);
 	else

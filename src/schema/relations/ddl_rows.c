@@ -1,9 +1,11 @@
 /*
  * ddl_rows.c
- *	  Values that a statement gives to rows that are there; see the header.
+ *	  The values that ALTER TABLE gives to existing rows; see the header.
  *
- * ADD COLUMN with a default that is computed once: the server keeps that value beside the column, and the record has it.  Where the table is written anew (USING, a
- * volatile default) the statement is run again on the other nodes if it comes out the same there; else they run it on the empty table, and get the rows.
+ * If ADD COLUMN evaluates its default once, the server stores the value in attmissingval, and the
+ * record carries it as a constant. If the table is rewritten (USING, a volatile default), replicas
+ * repeat the rewrite only if it must give the same result there. Otherwise they empty the table,
+ * run the statement, and receive the origin's rows.
  *
  * Locks: the statement's.
  */
@@ -56,12 +58,12 @@
 /* What is known before ALTER TABLE runs. */
 typedef struct AlteredTable
 {
-	const AlterTableStmt *statement;	/* a copy: the server writes into its own */
+	const AlterTableStmt *statement;	/* a copy: the server modifies its own */
 	Oid			relid;
-	List	   *files;			/* of it and what inherits from it */
-	List	   *columns;		/* char *: that ADD COLUMN will make */
+	List	   *files;			/* TableFile *: the table and its descendants */
+	List	   *columns;		/* char *: the columns that ADD COLUMN will create */
 	bool		changes_type;	/* of a column */
-	bool		has_own_values;	/* other nodes might compute them otherwise */
+	bool		values_may_differ;	/* replicas might compute different values */
 	List	   *merged;			/* char *: of those columns, the ones that a child already has */
 	List	   *replaceable;	/* char *: the ones whose default other nodes may replace with a constant */
 	bool		needs_rows;		/* it has such values, and no constant can stand for them */
@@ -71,61 +73,71 @@ typedef struct TableFile
 {
 	Oid			relid;
 	Oid			file;
-	bool		calls_users;	/* functions of theirs, in an index: to build it anew may fail elsewhere, to put rows in does not */
-	bool		excludes_by_users;	/* in that of an exclusion constraint */
+	bool		calls_users;	/* an index calls user-defined functions */
+	bool		excludes_by_users;	/* an exclusion constraint's index does */
 } TableFile;
 
 /* ---- expressions ---- */
 
-/* Such functions read the catalogs or the state of the server, and are stable all the same. */
+/* Functions with these prefixes read the catalogs or the server's state, although they are STABLE. */
 static bool
 looks_at_server(const char *name)
 {
 	return strncmp(name, "pg_", strlen("pg_")) == 0 || strncmp(name, "has_", strlen("has_")) == 0;
 }
 
-/* Its values are numbers that each node assigns by itself, or stand for such numbers. */
+/* Are the type's values identifiers that each node assigns by itself, or aliases of such? */
 static bool
-is_own_type(Oid type)
+is_node_specific_type(Oid type)
 {
 	return type == OIDOID || type == XIDOID || type == CIDOID || type == TIDOID || type_names_objects(type);
 }
 
-/* Of users, or one whose result depends on more than arguments, settings that travel, role and time. */
+/*
+ * Is the function user-defined, or can its result depend on more than its arguments and the
+ * replicated settings, role and time?
+ */
 static bool
-is_own_function(Oid function, void *context)
+is_node_specific_function(Oid function, void *context)
 {
 	char		volatility;
 
 	if (function >= FirstNormalObjectId)
 		return true;
 	volatility = func_volatile(function);
+
+	/* A stable function without arguments can only report the state of the session or server. */
 	if (volatility == PROVOLATILE_STABLE)
 		return get_func_nargs(function) == 0 || looks_at_server(get_func_name(function)) ||
 			function == F_CURRENT_SETTING_TEXT || function == F_CURRENT_SETTING_TEXT_BOOL;
 	return volatility == PROVOLATILE_VOLATILE;
 }
 
-/* Might another node come to another result? */
+/* Might the expression give a different result on another node? */
 static bool
-is_own(Node *node, void *context)
+is_node_specific(Node *node, void *context)
 {
 	if (node == NULL)
 		return false;
+
+	/* A domain's constraints may call user-defined functions. */
 	if (IsA(node, CoerceToDomain) || IsA(node, NextValueExpr))
 		return true;
-	if ((IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr) || IsA(node, CoerceViaIO)) && is_own_type(exprType(node)))
+	if ((IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr) || IsA(node, CoerceViaIO)) &&
+		is_node_specific_type(exprType(node)))
 		return true;
 	if (IsA(node, SQLValueFunction))
-		return ((SQLValueFunction *) node)->op == SVFOP_SESSION_USER || ((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG;
-	return check_functions_in_node(node, is_own_function, context) || expression_tree_walker(node, is_own, context);
+		return ((SQLValueFunction *) node)->op == SVFOP_SESSION_USER ||
+			((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG;
+	return check_functions_in_node(node, is_node_specific_function, context) ||
+		expression_tree_walker(node, is_node_specific, context);
 }
 
 /* ---- before ---- */
 
-/* How the old values become new ones: by USING, or as in an assignment. */
+/* Might ALTER COLUMN ... TYPE convert the values differently on another node? */
 static bool
-converts_its_own_way(Relation relation, const AlterTableCmd *command, const char *query)
+conversion_may_differ(Relation relation, const AlterTableCmd *command, const char *query)
 {
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	ParseState *parse = make_parsestate(NULL);
@@ -136,7 +148,8 @@ converts_its_own_way(Relation relation, const AlterTableCmd *command, const char
 	int32		modifier;
 
 	if (number <= 0)
-		return false;			/* the server will say so */
+		return false;			/* the server will report the error */
+	/* Build the conversion as the server will: USING or the old column, with an assignment cast. */
 	parse->p_sourcetext = query;
 	addNSItemToQuery(parse, item, false, true, true);
 	typenameTypeIdAndMod(NULL, column->typeName, &type, &modifier);
@@ -144,11 +157,12 @@ converts_its_own_way(Relation relation, const AlterTableCmd *command, const char
 		expression = transformExpr(parse, copyObject(column->raw_default), EXPR_KIND_ALTER_COL_TRANSFORM);
 	else
 		expression = scanNSItemForColumn(parse, item, 0, command->name, -1);
-	expression = coerce_to_target_type(parse, expression, exprType(expression), type, modifier, COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
-	return expression != NULL && is_own((Node *) expression_planner((Expr *) expression), NULL);
+	expression = coerce_to_target_type(parse, expression, exprType(expression), type, modifier,
+									   COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
+	return expression != NULL && is_node_specific((Node *) expression_planner((Expr *) expression), NULL);
 }
 
-/* It has another one once it was written anew. */
+/* The table's relfilenode, which a rewrite changes. InvalidOid if the table is gone. */
 static Oid
 file_of(Oid relid)
 {
@@ -255,9 +269,13 @@ ddl_rows_before(DdlStatement *statement)
 	ListCell   *cell;
 
 	table->statement = copyObject(alter);
-	if (alter->objtype != OBJECT_TABLE || !relation_has_replicated_schema(RangeVarGetRelid(alter->relation, NoLock, true)))
+	if (alter->objtype != OBJECT_TABLE ||
+		!relation_has_replicated_schema(RangeVarGetRelid(alter->relation, NoLock, true)))
 		return;
-	table->relid = AlterTableLookupRelation((AlterTableStmt *) table->statement, AlterTableGetLockLevel(alter->cmds));	/* as the server does next */
+
+	/* Take the lock that the server is about to take, so that what we note here stays true. */
+	table->relid = AlterTableLookupRelation((AlterTableStmt *) table->statement,
+											AlterTableGetLockLevel(alter->cmds));
 	if (!OidIsValid(table->relid))
 		return;
 	if (get_rel_relkind(table->relid) == RELKIND_INDEX || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_INDEX)
@@ -271,13 +289,13 @@ ddl_rows_before(DdlStatement *statement)
 		if (command->subtype == AT_AlterColumnType)
 		{
 			table->changes_type = true;
-			table->has_own_values |= converts_its_own_way(relation, command, statement->query);
+			table->values_may_differ |= conversion_may_differ(relation, command, statement->query);
 		}
 		else if (command->subtype == AT_AddColumn)
 			note_new_column(table, castNode(ColumnDef, command->def)->colname);
 #if PG_VERSION_NUM >= 170000
 		else if (command->subtype == AT_SetExpression)
-			table->has_own_values = true;
+			table->values_may_differ = true;
 #endif
 	}
 	table_close(relation, NoLock);
@@ -285,7 +303,10 @@ ddl_rows_before(DdlStatement *statement)
 
 /* ---- after ---- */
 
-/* What the server keeps for rows that were there; false: nothing.  A partitioned table has no rows, but its partitions have. */
+/*
+ * Finds the value that the server stores for existing rows (attmissingval), as text. Returns false
+ * if there is none. The children are searched too, because a partitioned table stores none.
+ */
 static bool
 find_constant(Oid relid, const char *column, char **value)
 {
@@ -305,8 +326,11 @@ find_constant(Oid relid, const char *column, char **value)
 		kept = SysCacheGetAttr(ATTNAME, tuple, Anum_pg_attribute_attmissingval, &is_null);
 		if (!is_null)
 		{
+			/* attmissingval is an array of one element. */
 			int			first = 1;
-			Datum		element = array_get_element(kept, 1, &first, -1, form->attlen, form->attbyval, form->attalign, &is_null);
+			Datum		element =
+				array_get_element(kept, 1, &first, -1, form->attlen, form->attbyval, form->attalign,
+								  &is_null);
 			Oid			output;
 			bool		is_varlena;
 
@@ -378,22 +402,27 @@ note_column(AlteredTable *table, DdlRecord *record, const ColumnDef *column)
 {
 	AttrNumber	number = get_attnum(table->relid, column->colname);
 	Node	   *expression = number > 0 ? first_default(table, column, number) : NULL;
-	bool		is_own_value;
+	bool		may_differ;
 	int			level;
 	char	   *value;
 
 	/* A serial column has no DEFAULT clause, and SET DEFAULT has replaced its call of nextval(). */
 	if (expression == NULL)
 	{
-		table->has_own_values |= count_commands(table, AT_ColumnDefault, column->colname) > 0;
+		table->values_may_differ |= count_commands(table, AT_ColumnDefault, column->colname) > 0;
 		return;
 	}
-	is_own_value = is_own((Node *) expression_planner((Expr *) expression), NULL);
-	table->has_own_values |= is_own_value;
+	may_differ = is_node_specific((Node *) expression_planner((Expr *) expression), NULL);
+	table->values_may_differ |= may_differ;
+
+	/*
+	 * If no constant can stand for the default, a value that may differ must be sent as rows. A
+	 * generated column is left to ddl_rows_after(), which sees the rewrite.
+	 */
 	if (contain_volatile_functions(expression) || !can_replace_default(table, column) ||
 		type_contains(get_atttype(table->relid, number), is_misread, NULL))
 	{
-		table->needs_rows |= is_own_value && get_attgenerated(table->relid, number) == '\0';
+		table->needs_rows |= may_differ && get_attgenerated(table->relid, number) == '\0';
 		return;
 	}
 	level = NewGUCNestLevel();
@@ -441,18 +470,25 @@ ddl_rows_after(DdlStatement *statement)
 	foreach(cell, table->files)
 	{
 		const TableFile *file = lfirst(cell);
-		bool		begins_to_exclude = !file->excludes_by_users && get_rel_name(file->relid) != NULL && has_index_of_users(file->relid, true);
+		bool		begins_to_exclude = !file->excludes_by_users &&
+			get_rel_name(file->relid) != NULL && has_index_of_users(file->relid, true);
 
+		/*
+		 * A new file means a rewrite. Treat a table the same way if the statement may have built an
+		 * index that calls user-defined functions: that build could fail on a replica alone, so the
+		 * replica must run it on an empty table.
+		 */
 		if (file_of(file->relid) == file->file && !(file->calls_users && table->changes_type) && !begins_to_exclude)
 			continue;
-		table->has_own_values |= file->calls_users || begins_to_exclude;
+		table->values_may_differ |= file->calls_users || begins_to_exclude;
 		rewritten = lappend_oid(rewritten, file->relid);
 	}
 	if (table->columns != NIL && get_rel_name(table->relid) != NULL)
 		note_columns(table, record);
 	if (rewritten != NIL || table->needs_rows)
 		record->constants = record->nulls = NIL;	/* the rows have them */
-	if (!table->needs_rows && (!table->has_own_values || rewritten == NIL))
+	/* No rows are sent if the constants suffice, or if replicas can repeat the rewrite. */
+	if (!table->needs_rows && (!table->values_may_differ || rewritten == NIL))
 		return;
 
 	/* A new column is in all children, also in those that were not rewritten with their parent. */

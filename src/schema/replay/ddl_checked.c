@@ -138,6 +138,11 @@ begin_alter_table(AlterTableStmt *statement)
 		changes_type |= command->subtype == AT_AlterColumnType;
 		if (command->subtype != AT_ValidateConstraint || !is_check(relid, command->name))
 			continue;
+
+		/*
+		 * Remove VALIDATE from the statement. ddl_checked_end() marks the constraint, in the
+		 * children too.
+		 */
 		foreach(child, relids)
 			if (is_check(lfirst_oid(child), command->name))
 				checked = lappend(checked, make_checked(lfirst_oid(child), command->name));
@@ -153,6 +158,7 @@ begin_alter_domain(AlterDomainStmt *statement, List **checked)
 	Oid			domain;
 	Oid			constraint;
 
+	/* Add the constraint as NOT VALID. ddl_checked_end() then marks it as valid. */
 	if (statement->subtype == 'C' && !castNode(Constraint, statement->def)->skip_validation)
 	{
 		castNode(Constraint, statement->def)->skip_validation = true;
@@ -202,7 +208,8 @@ ddl_checked_end(DdlStatement *statement)
 	foreach(cell, statement->checked)
 	{
 		const CheckedConstraint *check = lfirst(cell);
-		Oid			constraint = OidIsValid(check->relid) ? get_relation_constraint_oid(check->relid, check->name, true) : InvalidOid;
+		Oid			constraint = OidIsValid(check->relid) ?
+			get_relation_constraint_oid(check->relid, check->name, true) : InvalidOid;
 
 		if (!OidIsValid(check->relid))
 			end_alter_domain(statement->effects.touched);

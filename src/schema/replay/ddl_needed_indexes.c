@@ -1,11 +1,13 @@
 /*
  * ddl_needed_indexes.c
- *	  Has indexes built that a statement needs; see the header.
+ *	  Finishes the index builds that a statement depends on; see the header.
  *
- * The server takes no invalid index for a foreign key, a constraint, the identity of rows or CLUSTER, and what it is attached to stays invalid for good.  Everything else
- * goes on without it.
+ * The server does not accept an invalid index for a foreign key, a constraint, a replica identity
+ * or CLUSTER ON. A partitioned index to which one is attached stays invalid permanently. Other
+ * statements need not wait for the build.
  *
- * Process: apply worker.  Locks: SHARE UPDATE EXCLUSIVE on tables with such indexes, and those of REINDEX.
+ * Process: apply worker. Locks: SHARE UPDATE EXCLUSIVE on the tables of such indexes, and the locks
+ * of REINDEX.
  */
 #include "postgres.h"
 
@@ -32,8 +34,9 @@ is_unique(Oid index)
 	return result;
 }
 
-/* ---- which: lists of Oid ---- */
+/* ---- the indexes that a statement needs, as lists of OIDs ---- */
 
+/* The unbuilt unique indexes of a referenced table. A foreign key may use any of them. */
 static List *
 referred_to(const RangeVar *table)
 {
@@ -47,7 +50,7 @@ referred_to(const RangeVar *table)
 	return indexes;
 }
 
-/* Those of a table and its partitions that belong to none of a partitioned one yet. */
+/* The unbuilt indexes of a table and its partitions that have no parent index yet. */
 static List *
 unattached(Oid relid)
 {
@@ -60,6 +63,7 @@ unattached(Oid relid)
 	return indexes;
 }
 
+/* For ATTACH PARTITION, which names either an index or a table. */
 static List *
 attached(const RangeVar *name)
 {
@@ -88,10 +92,11 @@ named(const RangeVar *table, const char *index)
 static List *
 needed_by_constraint(const RangeVar *table, const Constraint *constraint)
 {
-	return constraint->contype == CONSTR_FOREIGN ? referred_to(constraint->pktable) : named(table, constraint->indexname);
+	return constraint->contype == CONSTR_FOREIGN ?
+		referred_to(constraint->pktable) : named(table, constraint->indexname);
 }
 
-/* Of a table that is made or gets them: a column with its constraints, or a constraint. */
+/* The element is a constraint, or a column with its constraints. */
 static List *
 needed_by_element(const RangeVar *table, Node *element)
 {
@@ -125,7 +130,7 @@ needed_by_command(const RangeVar *table, const AlterTableCmd *command)
 	}
 }
 
-/* That of a partitioned table takes those which its partitions have. */
+/* CREATE INDEX on a partitioned table attaches the matching indexes of its partitions. */
 static List *
 needed_by_index(const IndexStmt *statement)
 {
@@ -147,7 +152,9 @@ needed_by(Node *statement)
 			indexes = list_concat(indexes, needed_by_element(((CreateStmt *) statement)->relation, lfirst(cell)));
 	if (IsA(statement, AlterTableStmt))
 		foreach(cell, ((AlterTableStmt *) statement)->cmds)
-			indexes = list_concat(indexes, needed_by_command(((AlterTableStmt *) statement)->relation, lfirst_node(AlterTableCmd, cell)));
+			indexes = list_concat(indexes,
+								  needed_by_command(((AlterTableStmt *) statement)->relation,
+													lfirst_node(AlterTableCmd, cell)));
 	return indexes;
 }
 
@@ -158,6 +165,7 @@ ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 	List	   *indexes;
 	ListCell   *cell;
 
+	/* Names are looked up with the origin's search path. */
 	ddl_session_assume(record, InvalidOid);
 	ddl_session_name_user(record);
 	indexes = needed_by(statement);

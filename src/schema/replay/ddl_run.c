@@ -1,15 +1,17 @@
 /*
  * ddl_run.c
- *	  Runs a statement of another node with the rights of its role; see the header.
+ *	  Runs a replicated statement with the privileges of its role; see the header.
  *
- * Process: apply worker, a superuser.  The statement runs as the role that ran it, in a security-restricted operation: code of users in it can neither change the role
- * nor leave anything behind that runs later.
+ * Process: apply worker, which is a superuser. The statement runs as the origin's role, in a
+ * security-restricted operation, so users' code can neither change the role nor leave anything
+ * behind that runs later.
  *
- * The role may have fewer rights here than at the origin, which has checked them, or not be here at all.  The log can't wait for that: then the statement runs as a
- * superuser, functions of users in it as the role (base/util/owner_rights.h), and what it has made is given to the role.
+ * The role may lack privileges here that the origin has checked, or may not exist. Apply cannot
+ * wait for that to be fixed. The statement then runs as a superuser, user-defined functions in it
+ * run as the role (base/util/owner_rights.h), and the role becomes the owner of the new objects.
  *
- * An index that calls functions of users may fail here alone.  Then it is made without being built, as one that is given up (tables/own_indexes.h): statements that name
- * it later find it.
+ * An index that calls user-defined functions may fail to build on this node alone. It is then
+ * created unbuilt and invalid (tables/own_indexes.h), so that later statements can still name it.
  *
  * Locks: the statement's.
  */
@@ -53,10 +55,12 @@ typedef struct Run
 	RawStmt    *statement;
 	DdlEffects *effects;
 	Oid			role;
-	const ErrorData *reason;	/* why it is tried in another way */
+	const ErrorData *reason;	/* the error of the failed index build, or NULL */
 } Run;
 
-/* What functions in its query wrote at the origin is in the log already. */
+/*
+ * Runs read-only, because whatever the query's functions wrote on the origin is in the log already.
+ */
 static void
 refresh_view(RefreshMatViewStmt *statement, const char *text)
 {
@@ -83,7 +87,8 @@ run_parsed(void *argument)
 
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	plans = pg_plan_queries(pg_analyze_and_rewrite_fixedparams(statement, text, NULL, 0, NULL), text, CURSOR_OPT_PARALLEL_OK, NULL);
+	plans = pg_plan_queries(pg_analyze_and_rewrite_fixedparams(statement, text, NULL, 0, NULL), text,
+							CURSOR_OPT_PARALLEL_OK, NULL);
 	foreach(cell, plans)
 	{
 		PlannedStmt *plan = lfirst_node(PlannedStmt, cell);
@@ -101,12 +106,16 @@ run_parsed(void *argument)
 	PopActiveSnapshot();
 }
 
-/* The server itself becomes the owner while it builds an index, and calls nothing for the key of partitions. */
+/*
+ * The server switches to the table's owner while it builds an index, and calls no function when it
+ * defines a partition key.
+ */
 static bool
 calls_nothing_as_superuser(Node *statement)
 {
 	return !superuser() || IsA(statement, IndexStmt) ||
-		(IsA(statement, CreateStmt) && ((CreateStmt *) statement)->partspec != NULL && ((CreateStmt *) statement)->partbound == NULL);
+		(IsA(statement, CreateStmt) && ((CreateStmt *) statement)->partspec != NULL &&
+		 ((CreateStmt *) statement)->partbound == NULL);
 }
 
 static void
@@ -140,7 +149,7 @@ run_as_role(const Run *run)
 	SetUserIdAndSecContext(saved_user, saved_context);
 }
 
-/* ---- as a superuser, for it ---- */
+/* ---- as a superuser, on behalf of the role ---- */
 
 static void
 run_for_role(void *argument)
@@ -182,7 +191,7 @@ run_as_superuser(const Run *run)
 
 /* ---- one attempt ---- */
 
-/* The error if there was one. */
+/* Runs the action in a subtransaction with the origin's settings. Returns its error, or NULL. */
 static ErrorData *
 try_to(const Run *run, void (*action) (const Run *run))
 {
@@ -209,9 +218,12 @@ try_to(const Run *run, void (*action) (const Run *run))
 	return error;
 }
 
-/* ---- indexes that can't be built here, or not now ---- */
+/* ---- indexes whose build is deferred or has failed ---- */
 
-/* Without a reason it will be built later.  That of a partitioned table is one for each partition. */
+/*
+ * Leaves the index to the background builder if `reason` is NULL, and otherwise marks it as failed.
+ * For a partitioned index, this applies to the index of each partition.
+ */
 static void
 leave_index(Oid index, const ErrorData *reason)
 {
@@ -293,24 +305,37 @@ static bool
 can_be_done_without(Node *statement, const ErrorData *error)
 {
 	return (!apply_is_tentative && (IsA(statement, RefreshMatViewStmt) || ddl_is_of_roles(statement))) ||
-		(is_of_index(statement) && (error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE));
+		(is_of_index(statement) &&
+		 (error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT ||
+		  error->sqlerrcode == ERRCODE_UNDEFINED_TABLE));
 }
 
 bool
 ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 {
 	bool		is_here = ddl_role_fits(record->role, record->role_is_superuser ? NIL : list_make1(record->role));
-	Run			run = {record, statement, effects, is_here ? get_role_oid(record->role, false) : role_of_nobody(), NULL};
+	Run			run = {record, statement, effects,
+		is_here ? get_role_oid(record->role, false) : role_of_nobody(), NULL};
 	List	   *remains = IsA(statement->stmt, AlterTableStmt) ? index_remains() : NIL;
 	ErrorData  *error;
 
 	ddl_finish_needed_indexes(record, statement->stmt);
+
+	/* Leave a long index build to the background builder if possible, so that apply continues. */
 	if (is_for_builder(&run) && try_to(&run, make_unbuilt_index) == NULL)
 		return true;
+
+	/* Try as the role first. Only a missing role or privilege justifies running as a superuser. */
 	error = is_here ? try_to(&run, run_as_role) : NULL;
 	if (!is_here || (error != NULL && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE))
 		error = try_to(&run, run_as_superuser);
-	if (error != NULL && IsA(statement->stmt, IndexStmt) && !error_is_transient(error->sqlerrcode) && !apply_is_tentative)
+
+	/*
+	 * A committed index that cannot be built here must not stop apply, so create it as invalid.
+	 * During confirmation the error stands, because the transaction can still be refused.
+	 */
+	if (error != NULL && IsA(statement->stmt, IndexStmt) && !error_is_transient(error->sqlerrcode) &&
+		!apply_is_tentative)
 	{
 		run.reason = error;
 		owner_rights_forget_failed_function();

@@ -89,6 +89,7 @@ replace_password(const char *text, int place, const char *secret)
 	int			from = -1;
 	int			to = -1;
 
+	/* The first token after [ENCRYPTED] PASSWORD is the constant, and the next one marks its end. */
 	while (to < 0 && core_yylex(&value, &location, scanner) != 0)
 	{
 		if (from >= 0 && is_word(text + place + location, "uescape"))
@@ -101,7 +102,9 @@ replace_password(const char *text, int place, const char *secret)
 	scanner_finish(scanner);
 	if (from < 0)
 		elog(ERROR, "the password was not found in the statement");
-	return psprintf("%.*s%s %s", place + from, text, secret != NULL ? quote_literal_cstr(secret) : "NULL", to >= 0 ? text + place + to : "");
+	return psprintf("%.*s%s %s", place + from, text,
+					secret != NULL ? quote_literal_cstr(secret) : "NULL",
+					to >= 0 ? text + place + to : "");
 }
 
 void
@@ -130,7 +133,7 @@ ddl_sets_stored_password(const AlterRoleStmt *statement)
 		strcmp(strVal(password->arg), stored) == 0;
 }
 
-/* That is the user in this node's own connection string among the members. */
+/* Other nodes log in as the user in this node's own connection string in the member list. */
 char *
 ddl_login_of_peers(void)
 {
@@ -164,7 +167,9 @@ ddl_keep_own_password(Node *statement)
 	if (!IsA(statement, AlterRoleStmt))
 		return;
 	password = find_option(alter->options, "password");
-	if (password != NULL && (get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID || ddl_is_login_of_peers(get_rolespec_name(alter->role))))
+	if (password != NULL &&
+		(get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID ||
+		 ddl_is_login_of_peers(get_rolespec_name(alter->role))))
 		alter->options = list_delete_ptr(alter->options, password);
 }
 

@@ -1,13 +1,15 @@
 /*
  * index_building.c
- *	  Makes CREATE INDEX of a large replicated table one that is CONCURRENTLY, which lets the log go on.  Process: client backend.
+ *	  Turns CREATE INDEX on a large replicated table into CREATE INDEX CONCURRENTLY.
  *
- * The plain form keeps all writes off the table for as long as it takes, those of the log too.  As the log is applied in its order, everything else of this node would
- * wait: writes, and reads that are to be current.  In a transaction block the server cannot do it otherwise; there the node waits, and says for whom.
+ * The plain form blocks all writes to the table, including those of apply. The log is applied in
+ * order, so all writes and linearizable reads on this node would wait too. CONCURRENTLY is not
+ * possible in a transaction block; there the node waits, and reports what blocks it.
  *
- * Must leave nothing in the way if it fails: an invalid index of that name is replaced by the next attempt.
+ * A failed build must not block a retry, so the next attempt replaces an invalid index of that
+ * name.
  *
- * Locks: those of the statement.
+ * Process: client backend. Locks: the statement's.
  */
 #include "postgres.h"
 
@@ -42,7 +44,7 @@ is_large(Oid relid)
 	BlockNumber blocks;
 
 	if (table == NULL || table->state != REPLICATED_TABLE_ACTIVE || relation_has_replicated_schema(relid))
-		return false;			/* in a replicated schema it is for all nodes (schema/capture/ddl_capture.c) */
+		return false;			/* capture/ddl_capture.c handles replicated schemas */
 	relation = try_table_open(relid, AccessShareLock);
 	if (relation == NULL)
 		return false;
@@ -54,24 +56,30 @@ is_large(Oid relid)
 static bool
 can_be_concurrent(const IndexStmt *statement, ProcessUtilityContext context)
 {
-	return !statement->concurrent && !statement->unique && statement->excludeOpNames == NIL && context == PROCESS_UTILITY_TOPLEVEL &&
+	return !statement->concurrent && !statement->unique && statement->excludeOpNames == NIL &&
+		context == PROCESS_UTILITY_TOPLEVEL &&
 		!am_apply_worker && in_quorum_database() && !IsInTransactionBlock(true) &&
 		is_large(RangeVarGetRelid(statement->relation, NoLock, true));
 }
 
-/* What an attempt left that failed.  If this one is refused, that is taken back. */
+/*
+ * Drops the invalid index that a failed attempt left. The drop is rolled back if the server refuses
+ * this statement.
+ */
 static void
 drop_remains(const IndexStmt *statement)
 {
 	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
-	Oid			index = statement->idxname != NULL ? get_relname_relid(statement->idxname, get_rel_namespace(relid)) : InvalidOid;
+	Oid			index = statement->idxname != NULL ?
+		get_relname_relid(statement->idxname, get_rel_namespace(relid)) : InvalidOid;
 	HeapTuple	tuple = OidIsValid(index) ? SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index)) : NULL;
 	bool		is_remains;
 	ObjectAddress address;
 
 	if (!HeapTupleIsValid(tuple))
 		return;
-	is_remains = ((Form_pg_index) GETSTRUCT(tuple))->indrelid == relid && !((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
+	is_remains = ((Form_pg_index) GETSTRUCT(tuple))->indrelid == relid &&
+		!((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
 	ReleaseSysCache(tuple);
 	if (!is_remains)
 		return;
@@ -83,7 +91,8 @@ drop_remains(const IndexStmt *statement)
 void
 building_utility(UtilityCall *call)
 {
-	if (IsA(call->statement->utilityStmt, IndexStmt) && can_be_concurrent((IndexStmt *) call->statement->utilityStmt, call->context))
+	if (IsA(call->statement->utilityStmt, IndexStmt) &&
+		can_be_concurrent((IndexStmt *) call->statement->utilityStmt, call->context))
 	{
 		call->statement = copyObject(call->statement);
 		castNode(IndexStmt, call->statement->utilityStmt)->concurrent = true;

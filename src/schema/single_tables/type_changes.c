@@ -1,12 +1,16 @@
 /*
  * type_changes.c
- *	  ALTER TYPE of a type that replicated tables use: new labels of an enum go to all nodes, other names are refused.  Process: client backend.
+ *	  ALTER TYPE on a type that replicated tables use: enum labels are replicated, and renaming the
+ *	  type is refused.
  *
- * So what one node stores in a column of such a type can be read by the others.  composite_types.c does the same for attributes.
+ * This keeps the values that one node stores readable on the others. composite_types.c does the
+ * same for attributes.
  *
- * Must never make a migration fail that is run on each node: where a label has come by the log already, ADD VALUE says so and goes on.
+ * A migration that is run on each node must not fail. So if a label has already arrived through the
+ * log, ADD VALUE only prints a notice.
  *
- * Locks: those of the statement, a moment earlier; ACCESS EXCLUSIVE on a type that gets another name.
+ * Process: client backend; apply workers only take locks here. Locks: the statement's, taken
+ * slightly earlier; ACCESS EXCLUSIVE on a type that is renamed.
  */
 #include "postgres.h"
 
@@ -36,7 +40,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
 
-/* So that quorum.replicate() is not under way for a table that needs the type (api/replicate/table_needs.h). */
+/* Conflicts with quorum.replicate() of a table that needs the type (api/replicate/table_needs.h). */
 static void
 lock_type(Oid type, LOCKMODE lock_mode)
 {
@@ -52,7 +56,10 @@ type_of_names(List *names)
 	return LookupTypeNameOid(NULL, makeTypeNameFromNameList(names), true);
 }
 
-/* Two nodes that change labels of one type at the same moment: the second is rejected, or their order could differ. */
+/*
+ * Adds the label to the write set, with the type's name as the conflict key. If two nodes change
+ * one enum concurrently, the second is rejected, because the order of the labels could differ.
+ */
 static void
 propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 {
@@ -62,13 +69,15 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 
 	initStringInfo(&bytes);
 	type_label_put(&bytes, type, statement);
-	capture_add_entry(bytes.data, bytes.len, hash_bytes_extended((unsigned char *) name, strlen(name), 0), table->table_id, relid);
+	capture_add_entry(bytes.data, bytes.len,
+					  hash_bytes_extended((unsigned char *) name, strlen(name), 0), table->table_id,
+					  relid);
 	pfree(bytes.data);
 }
 
 /* ---- the hook ---- */
 
-/* A replicated schema has its types with it. */
+/* A table in a replicated schema is exempt, because DDL on its types is replicated. */
 static void
 refuse_if_used(Oid table, const char *what)
 {
@@ -115,7 +124,10 @@ refuse_other_name_of_schema(const char *name)
 		refuse_if_used(table_that_uses_types_of(schema), psprintf("the name of schema \"%s\", with a type", name));
 }
 
-/* Other nodes know a type by its name: a label that is added later would not come to them, and the first row with it would stop them. */
+/*
+ * Other nodes identify a type by its name. After a rename, a new label would not reach them, and
+ * the first row with that label would stop apply there.
+ */
 static void
 refuse_other_names(Node *node)
 {
@@ -159,8 +171,9 @@ void
 type_utility(UtilityCall *call)
 {
 	Node	   *node = call->statement->utilityStmt;
-	bool		is_concerned = !am_apply_worker && (IsA(node, AlterEnumStmt) || IsA(node, RenameStmt) ||
-												IsA(node, AlterObjectSchemaStmt)) && IsTransactionState() && in_quorum_database();
+	bool		is_concerned = !am_apply_worker &&
+		(IsA(node, AlterEnumStmt) || IsA(node, RenameStmt) || IsA(node, AlterObjectSchemaStmt)) &&
+		IsTransactionState() && in_quorum_database();
 	AlterEnumStmt *label;
 	Oid			type;
 	Oid			relid;
@@ -175,14 +188,19 @@ type_utility(UtilityCall *call)
 		utility_goes_on(call);
 		return;
 	}
+
+	/* The tree may belong to a cached plan, so change a copy. */
 	call->statement = copyObject(call->statement);
 	label = castNode(AlterEnumStmt, call->statement->utilityStmt);
 	type = type_of_names(label->typeName);
 	lock_type(type, ExclusiveLock);
 	relid = OidIsValid(type) ? table_that_uses_type(type) : InvalidOid;
 	if (OidIsValid(relid) && relation_has_replicated_schema(relid))
-		relid = InvalidOid;		/* the statement itself travels */
-	is_new = OidIsValid(relid) && !SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(type), CStringGetDatum(label->newVal));
+		relid = InvalidOid;		/* the statement itself is replicated */
+	is_new = OidIsValid(relid) &&
+		!SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(type), CStringGetDatum(label->newVal));
+
+	/* Imply IF NOT EXISTS, because the same migration may already have run on another node. */
 	if (OidIsValid(relid) && label->oldVal == NULL)
 		label->skipIfNewValExists = true;
 	utility_goes_on(call);
