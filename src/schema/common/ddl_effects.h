@@ -1,9 +1,11 @@
 /*
  * ddl_effects.h
- *	  What a statement makes, alters and drops, as the server tells it while the statement runs.
+ *	  The objects that a statement creates, alters and drops, as the server reports them.
  *
- * Process: the client backend that runs the statement, and each apply worker that runs it again.  Only the effect tells whether a statement is for all nodes: "DROP
- * TABLE t" is not if t is temporary.
+ * Only these effects show whether a statement is replicated: DROP TABLE t is not, if t is
+ * temporary.
+ *
+ * Process: the client backend that runs the statement, and each apply worker that replays it.
  */
 #ifndef QUORUM_DDL_EFFECTS_H
 #define QUORUM_DDL_EFFECTS_H
@@ -17,36 +19,36 @@
 
 typedef struct DdlEffects
 {
-	struct DdlEffects *outer;	/* of the statement that this one runs in */
+	struct DdlEffects *outer;	/* those of the enclosing statement, or NULL */
 	MemoryContext context;
-	uint32		(*place) (void);	/* NULL, or: where the write set is now */
-	uint32		first_place;	/* where it was when the statement first had an effect */
-	int			temporary;		/* objects of the session that were touched */
-	int			local;			/* objects that are known to belong to this node alone */
-	int			replicated;		/* objects that all nodes have */
-	int			dropped;		/* of these */
-	List	   *touched;		/* ObjectAddress *: of these, what was made or altered */
+	uint32		(*place) (void);	/* returns the write set's position; may be NULL */
+	uint32		first_place;	/* that position at the first replicated effect */
+	int			temporary;		/* number of effects on temporary objects */
+	int			local;			/* on objects that are known to be local */
+	int			replicated;		/* on replicated objects */
+	int			dropped;		/* of those, drops of schemas or of objects in them */
+	List	   *touched;		/* ObjectAddress *: created or altered in replicated schemas */
 	List	   *touched_in_database;	/* ObjectAddress *: the same for objects without a schema */
-	List	   *made;			/* ObjectAddress *: of these, what has an owner and was made */
+	List	   *made;			/* ObjectAddress *: new replicated objects that have an owner */
 	List	   *dropped_tables; /* Oid, of replicated schemas */
 	List	   *dropped_schemas;	/* char * */
-	List	   *dropped_remains;	/* char *, of index_remains.h */
-	List	   *names;			/* char *: "+name" and "-name" of relations and constraints in replicated schemas */
-	List	   *implied_names;	/* the same for constraints that differ between major versions; not in `names` */
+	List	   *dropped_remains;	/* char *: dropped leftover indexes (index_remains.h) */
+	List	   *names;			/* char *: "+name" or "-name" of relations and constraints */
+	List	   *implied_names;	/* the same for constraint_is_implied(); not in `names` */
 	List	   *statistics;		/* char *: names of new statistics objects; not in `names` */
 } DdlEffects;
 
-/* Around the statement.  An error in between leaves nothing behind if end is called in PG_FINALLY. */
+/* Call these around the statement. The second must also be called after an error (PG_FINALLY). */
 extern void ddl_effects_begin(DdlEffects *effects, uint32 (*place) (void));
 extern void ddl_effects_end(const DdlEffects *effects);
 
-/* The server tells nothing of some statements (GRANT, COMMENT, REFRESH …): then whoever knows it says what they are about. */
+/* Adds an object that the server does not report, as for GRANT, COMMENT and REFRESH. */
 extern void ddl_effects_note(Oid class_id, Oid object_id);
 
 /* An object that the running statement has created now has another OID. */
 extern void ddl_effects_renumber(Oid class_id, Oid old_id, Oid new_id);
 
-/* The names in the order of the alphabet, one a line; the same wherever the statement did the same. */
+/* The names, sorted, one per line. The text is equal on nodes where the effects were equal. */
 extern char *ddl_effects_text(const DdlEffects *effects);
 
 /* Did the statement do here what ddl_effects_text() reported on its origin? */
@@ -62,13 +64,17 @@ extern bool ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char 
  */
 extern bool constraint_is_implied(char type, Oid parent);
 
-/* A column of an object's row in its catalog, also if this very command has just written it; false: there is no such row, or it is null. */
-extern bool ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id, AttrNumber column, Datum *value);
+/*
+ * Reads a column of an object's catalog row, even if the current command wrote it. Returns false if
+ * there is no such row, or the value is NULL. The column must be a name or passed by value.
+ */
+extern bool ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id,
+							  AttrNumber column, Datum *value);
 
-/* The relation that it is, or that it belongs to; InvalidOid: none. */
+/* The relation that the object is or belongs to, or InvalidOid. */
 extern Oid	ddl_relation_of(Oid class_id, Oid object_id);
 
-/* The schema that it belongs to; InvalidOid: to none.  A trigger, default, rule or policy has that of its table. */
+/* The object's schema, or InvalidOid. A trigger, default, rule or policy has that of its table. */
 extern Oid	ddl_schema_of(Oid class_id, Oid object_id);
 
 /* Also true of a schema that this command has just created. */

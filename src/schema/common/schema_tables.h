@@ -1,8 +1,11 @@
 /*
  * schema_tables.h
- *	  The tables of replicated schemas: each ordinary one has a number and our triggers from the statement on that makes it.
+ *	  Registers the tables of replicated schemas.
  *
- * Process: the client backend that runs a statement, and the apply workers that run it again; inside its transaction.
+ * An ordinary table gets its table ID and the capture triggers in the statement that creates it.
+ *
+ * Process: the client backend that runs a statement, and the apply workers that replay it; inside
+ * the statement's transaction.
  */
 #ifndef QUORUM_SCHEMA_TABLES_H
 #define QUORUM_SCHEMA_TABLES_H
@@ -15,8 +18,9 @@
 #include "schema/common/ddl_record.h"
 
 /*
- * Are rows of that relation to travel?  Not those of unlogged tables, which a crash empties on one node alone, nor those of this node alone.
- * Those of an extension's table do only if the database's capture is complete.
+ * Are this relation's rows replicated? Those of local tables are not, nor are those of unlogged
+ * tables, which a crash empties on one node alone. Those of an extension's table are replicated
+ * only if the database's capture is complete.
  */
 extern bool schema_table_has_rows(Oid relid);
 
@@ -36,16 +40,22 @@ extern void schema_table_register(Oid relid, uint64 table_id, uint32 origin_node
 /* After a statement that has dropped these relations and schemas (names). */
 extern void schema_tables_forget(List *relids, List *schema_names);
 
-/* Of objects (ObjectAddress *) that a statement has altered: tables whose rows no longer travel. */
+/* Unregisters those altered tables (ObjectAddress *) whose rows are no longer replicated. */
 extern void schema_tables_forget_unfit(const List *objects);
 
-/* Of the same objects: new sequences of replicated tables give this node's share of their numbers (log/sequences/number_shares.h).  Returns the tables (Oid) that have such ones. */
+/*
+ * Interleaves the new sequences of the replicated tables among the same objects
+ * (log/sequences/number_shares.h). Returns the OIDs of the tables that have such sequences.
+ */
 extern List *schema_tables_share_numbers(const List *objects);
 
-/* After any statement, as the server parsed it: follows the names that it has changed. */
+/* After any statement: updates our catalog tables for renamed or moved tables and schemas. */
 extern void schema_tables_follow(Node *statement);
 
-/* True while this module itself runs statements: they are not noted, and no event trigger of a user sees them. */
+/*
+ * schema_do_own_work() runs internal statements, which are not captured and do not fire users'
+ * event triggers. schema_at_own_work() is true meanwhile.
+ */
 extern bool schema_at_own_work(void);
 extern void schema_do_own_work(void (*action) (void *argument), void *argument);
 

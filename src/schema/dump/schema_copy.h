@@ -1,6 +1,6 @@
 /*
  * schema_copy.h
- *	  Replicated schemas for a node that copies the tables (resync/), because the log that would lead there is no longer held.
+ *	  Installs the donor's replicated schemas in an initial sync or a resync (replica/resync/).
  *
  * Process: apply worker.
  */
@@ -15,18 +15,26 @@
 #include "transaction/remote/peer_query.h"
 
 /*
- * Before a transaction there.  A donor with release 1.1 then holds off DDL until schema_copy_ask()
- * has read the schemas.  Returns false if the donor knows of no replicated schemas.
+ * Call this before starting a transaction on the donor. A donor with release 1.1 then blocks DDL
+ * until schema_copy_ask() has read the schemas. Returns false if the donor's extension is too old
+ * to have replicated schemas.
  */
 extern bool schema_copy_hold(PeerConnection *peer);
 
-/* As its first statement: what is to be here, a list of SchemaRecord (ddl_record.h) without tables. */
+/* Must be that transaction's first query. Returns SchemaRecords (ddl_record.h) without tables. */
 extern List *schema_copy_ask(PeerConnection *peer);
 
-/* Makes the schemas here what they are there.  One that is the same keeps its tables; all others are emptied and made anew. */
+/*
+ * Makes this node's schemas equal to the donor's. One that is equal already keeps its tables; the
+ * others are rebuilt.
+ */
 extern void schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects);
 
-/* A table of such a schema is here by now; it gets that number. */
-extern Oid	schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id, uint32 origin_node);
+/*
+ * Finds a table that schema_copy_install() has created or kept. If it is not registered yet,
+ * empties it and registers it with this ID. Returns InvalidOid if no replicated schema has it.
+ */
+extern Oid	schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id,
+								   uint32 origin_node);
 
 #endif							/* QUORUM_SCHEMA_COPY_H */

@@ -1,6 +1,8 @@
 /*
  * schema_dump.h
- *	  What a schema or the database holds, as a script of pg_dump.  Process: client backend, apply worker.
+ *	  Dumps the definitions of a schema or the database with pg_dump.
+ *
+ * Process: client backend, apply worker.
  */
 #ifndef QUORUM_SCHEMA_DUMP_H
 #define QUORUM_SCHEMA_DUMP_H
@@ -8,18 +10,21 @@
 #include "postgres.h"
 
 /*
- * palloc'd.  pg_dump sees what is committed, so the caller has changed nothing in this transaction, and keeps everybody else from changing the schema.  ERROR with what to
- * do if it does not run.  with_details: see script_details.h.
+ * Returns a palloc'd script. An empty name stands for the database, with its roles, extensions and
+ * settings. For with_details, see script_details.h. Raises an error if pg_dump fails.
+ *
+ * pg_dump sees only committed changes, so the caller's transaction must have made none. The caller
+ * must also block DDL, or have pinned the catalogs.
  */
-extern char *schema_dump(const char *schema_name, bool with_details);	/* an empty name: the database, with roles, extensions and settings */
+extern char *schema_dump(const char *schema_name, bool with_details);
 
-/* What in that script makes the schemas.  What is before it can be run again where that is all there. */
+/* The part of that script that creates the schemas. The part before it is safe to run again. */
 extern const char *schema_dump_definitions(const char *script);
 
 /* The definitions alone, with each object's OID in the comment above it.  Call schema_dump() first. */
 extern char *schema_dump_with_oids(const char *schema_name, bool with_details);
 
-/* The part with the roles alone. */
+/* Dumps only the roles. */
 extern char *schema_dump_roles(void);
 
 #endif							/* QUORUM_SCHEMA_DUMP_H */

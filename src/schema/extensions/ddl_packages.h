@@ -1,6 +1,8 @@
 /*
  * ddl_packages.h
- *	  Extensions need their packages on each node.  Process: client backend.
+ *	  Checks that an extension's package is installed on every node.
+ *
+ * Process: client backend.
  */
 #ifndef QUORUM_DDL_PACKAGES_H
 #define QUORUM_DDL_PACKAGES_H
@@ -8,8 +10,9 @@
 #include "postgres.h"
 
 /*
- * After CREATE or ALTER EXTENSION, before its transaction commits: an error if a node that can be reached does not have the package.  One that can't be reached, or
- * loses it later, stops at the entry, says so in last_error, and goes on when the package is there.
+ * Call this after CREATE or ALTER EXTENSION, before the commit. Raises an error if a reachable node
+ * lacks the package. On a node that is unreachable, or loses the package later, apply stops at the
+ * entry, reports the reason in last_error, and resumes once the package is installed.
  */
 extern void ddl_check_packages(const char *extension);
 

@@ -1,11 +1,15 @@
 /*
  * cluster_locks.h
- *	  Where each node takes writes: whoever changes the schema locks the tables that he changes on all nodes, as on one server.
+ *	  In multi-primary mode, DDL locks the tables that it changes on all nodes.
  *
- * Process: client backend.  Writers elsewhere wait in the server's own queue for a lock, and go on with the new definition.  All is given back when the transaction ends, when the others
- * have applied it, or when the session, its server or its link is gone.
+ * Writers on other nodes wait in the server's ordinary lock queue, and continue with the new
+ * definition. A node releases the locks when it has applied the transaction, when the transaction
+ * aborts, or when the origin's session, server or connection is lost.
  *
- * It is there for the changes to succeed, and for the writers.  That the nodes stay the same rests on certification alone, so a node that can't be reached does no harm.
+ * The locks only keep DDL and writers from failing with conflicts. Consistency rests on
+ * certification alone, so an unreachable node does no harm.
+ *
+ * Process: client backend.
  */
 #ifndef QUORUM_CLUSTER_LOCKS_H
 #define QUORUM_CLUSTER_LOCKS_H
@@ -15,18 +19,21 @@
 #include "nodes/pg_list.h"
 
 /*
- * Waits until no other node changes the schema, until these tables (TableLock, ddl_locks.h) are locked on all nodes, and until this one has applied what was written to them.  Interruptible,
- * and bounded by lock_timeout.  Where one node takes writes it only keeps its place for later.
+ * Waits until no other node is changing the schema, these tables (TableLock, ddl_locks.h) are
+ * locked on the other nodes, and this node has applied all earlier writes to them. Interruptible;
+ * each lock wait is bounded by lock_timeout. In single-primary mode it only takes this node's
+ * schema change lock.
  */
 extern void cluster_locks_take(const List *tables);
 
 /*
- * Takes no lock, but waits until the transactions on other nodes have ended that hold one which conflicts with these.  In both write modes; does
- * nothing before log format 4.  Interruptible, and bounded by lock_timeout.  lock_holders.h has the exceptions.
+ * Takes no lock, but waits for the transactions on other nodes that hold conflicting locks. Works
+ * in both write modes, and does nothing before log format 4. Interruptible, and bounded by
+ * lock_timeout. lock_holders.h lists the exceptions.
  */
 extern void cluster_locks_await_holders(const List *tables);
 
-/* Has this transaction taken them before? */
+/* Has this transaction already taken cluster locks in multi-primary mode? */
 extern bool cluster_locks_are_held(void);
 
 #endif							/* QUORUM_CLUSTER_LOCKS_H */

@@ -149,6 +149,7 @@ conversion_may_differ(Relation relation, const AlterTableCmd *command, const cha
 
 	if (number <= 0)
 		return false;			/* the server will report the error */
+
 	/* Build the conversion as the server will: USING or the old column, with an assignment cast. */
 	parse->p_sourcetext = query;
 	addNSItemToQuery(parse, item, false, true, true);
@@ -487,6 +488,7 @@ ddl_rows_after(DdlStatement *statement)
 		note_columns(table, record);
 	if (rewritten != NIL || table->needs_rows)
 		record->constants = record->nulls = NIL;	/* the rows have them */
+
 	/* No rows are sent if the constants suffice, or if replicas can repeat the rewrite. */
 	if (!table->needs_rows && (!table->values_may_differ || rewritten == NIL))
 		return;

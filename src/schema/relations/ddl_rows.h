@@ -22,8 +22,8 @@ extern void ddl_rows_before(DdlStatement *statement);
 extern void ddl_rows_after(DdlStatement *statement);
 
 /*
- * All rows, as insertions.  The table is locked against others.  is_decoded: cluster slots on the other
- * nodes are to show them.
+ * Adds all rows of a table to the write set as insertions. The caller has locked out other writers.
+ * is_decoded says whether cluster slots on the other nodes are to show the rows.
  */
 extern void ddl_send_rows(Oid relid, uint64 table_id, bool is_decoded);
 

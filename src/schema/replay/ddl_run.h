@@ -1,6 +1,8 @@
 /*
  * ddl_run.h
- *	  Runs a statement of another node with the rights of its role.  Process: apply worker.
+ *	  Runs a replicated statement with the privileges of its role.
+ *
+ * Process: apply worker.
  */
 #ifndef QUORUM_DDL_RUN_H
 #define QUORUM_DDL_RUN_H
@@ -10,10 +12,13 @@
 #include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_record.h"
 
-/* A parsed one, as the role that the process has now. */
+/* Runs a parsed statement as the current user. */
 extern void ddl_run_parsed(RawStmt *statement, const char *text);
 
-/* False: it could not be done, and the log goes on without (the contents of a materialized view, a role that another database here needs). */
+/*
+ * Returns false if the statement failed and apply may continue without it: a REFRESH, a statement
+ * on roles, or one on an index that this node lacks. Other failures raise an error.
+ */
 extern bool ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects);
 
 #endif							/* QUORUM_DDL_RUN_H */
