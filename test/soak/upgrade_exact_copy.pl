@@ -14,6 +14,9 @@ my ($n1) = $cluster->nodes;
 $released->install($n1);
 $cluster->form;
 
+$n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+QuorumCluster::wait_until('writes', sub { $n1->sql('SELECT quorum.is_writer()') eq 't' });
+
 my $columns = q{(id int, state varchar(9) CONSTRAINT known CHECK (state IN ('new', 'done')))};
 $n1->sql(qq{CREATE EXTENSION citext; CREATE TABLE doc (id int GENERATED ALWAYS AS IDENTITY, body text);
 	ALTER SEQUENCE doc_id_seq AS bigint;
