@@ -100,6 +100,10 @@ ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_
 	HeapTuple	tuple;
 	bool		is_null = true;
 
+	Assert(column > 0 && column <= RelationGetDescr(catalog)->natts);
+	Assert(TupleDescAttr(RelationGetDescr(catalog), column - 1)->attbyval ||
+		   TupleDescAttr(RelationGetDescr(catalog), column - 1)->atttypid == NAMEOID);
+
 	ScanKeyInit(&key, oid_column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
 	scan = systable_beginscan(catalog, index_id, true, SnapshotSelf, 1, &key);
 	tuple = systable_getnext(scan);
@@ -349,6 +353,7 @@ note_drop(Oid class_id, Oid object_id)
 {
 	Datum		name;
 
+	Assert(current->dropped < current->replicated);
 	current->dropped++;
 	if (class_id == RelationRelationId)
 		current->dropped_tables = lappend_oid(current->dropped_tables, object_id);
@@ -414,6 +419,9 @@ static void
 note(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
 	Oid			schema = ddl_schema_of(class_id, object_id);
+
+	Assert(current != NULL && CurrentMemoryContext == current->context);
+	Assert(access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP);
 
 	if (!OidIsValid(schema))
 		note_of_database(access, class_id, object_id);

@@ -158,6 +158,8 @@ append_exclusions(StringInfo command)
 		" AND l.provider = '" LOCAL_OBJECT_PROVIDER "'",
 		0, NULL, NULL);
 
+	Assert(list_length(found) % 2 == 0);
+
 	/* The list has pairs of schema and relation. A NULL relation stands for the whole schema. */
 	for (int i = 0; i < list_length(found); i += 2)
 	{

@@ -60,6 +60,8 @@ describe_tables(const List *tables, bool only_waits)
 		char	   *name = get_rel_name(table->relid);
 		char	   *schema = get_namespace_name(get_rel_namespace(table->relid));
 
+		Assert(table->mode >= ShareLock && table->mode <= AccessExclusiveLock);
+
 		/* The table is not locked here, so it may have been dropped. */
 		if (name == NULL || schema == NULL)
 			continue;

@@ -510,6 +510,7 @@ ddl_rows_after(DdlStatement *statement)
 	{
 		uint64	   *id = palloc(sizeof(uint64));
 
+		Assert(replicated_table_by_relid(lfirst_oid(cell)) != NULL);
 		*id = replicated_table_by_relid(lfirst_oid(cell))->table_id;
 		record->emptied = lappend(record->emptied, id);
 	}

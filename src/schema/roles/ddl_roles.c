@@ -89,6 +89,8 @@ replace_password(const char *text, int place, const char *secret)
 	int			from = -1;
 	int			to = -1;
 
+	Assert(place >= 0 && (size_t) place < strlen(text));
+
 	/* The first token after [ENCRYPTED] PASSWORD is the constant, and the next one marks its end. */
 	while (to < 0 && core_yylex(&value, &location, scanner) != 0)
 	{
