@@ -53,7 +53,6 @@
  * (transaction/capture/name_changes.c).  That is no read of data, and needs log format 5.
  */
 #define CERTIFIER_NAMES_KEY UINT64_C(0x6E616D6573303031)
-#define LOG_FORMAT_NAMES_KEY 5
 
 typedef enum CertifierMode
 {
