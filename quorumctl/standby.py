@@ -1,5 +1,6 @@
 """From a physical standby, or a backup in recovery, to a promoted copy."""
 
+import re
 import time
 from typing import Any, Optional
 
@@ -18,13 +19,19 @@ TABLES_NAMED = 10
 STANDBYS = "SELECT lower(application_name) FROM pg_stat_replication WHERE state = 'streaming'"
 RECEIVER = "SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"
 
+OPTION = re.compile(r"(\w+)\s*=\s*(?:'(?:\\.|[^'\\])*'|(?:\\.|[^\s\\])*)")  # of a connection string
+
 
 def in_recovery(local: Connection) -> bool:
     return bool(local.value("SELECT pg_is_in_recovery()"))
 
 
 def _application_name(local: Connection) -> str:
-    conninfo = db.parse_conninfo(local.setting("primary_conninfo"), allow_password=True)
+    text = local.setting("primary_conninfo")
+    if not text.startswith(("postgres://", "postgresql://")):
+        # The driver's libpq may be older than the server's, and would refuse the newer options.
+        text = " ".join(match[0] for match in OPTION.finditer(text) if match[1] == "application_name")
+    conninfo = db.parse_conninfo(text, allow_password=True)
     return (conninfo.get("application_name") or local.setting("cluster_name") or "walreceiver").lower()
 
 
