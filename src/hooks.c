@@ -91,7 +91,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	catalog_writes_utility,		/* around every step that may write catalogs */
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	validity_utility,			/* what it logs follows the statement itself */
-	definition_utility,			/* sees the statement as the client wrote it */
+	ddl_capture_utility,		/* sees the statement as the client wrote it */
 	large_objects_utility,		/* what it captures precedes the statement, whose cluster locks are held */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
@@ -102,7 +102,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	concurrent_replay_utility,	/* takes the place of the server for some replayed statements */
 	sequence_bounds_utility,
 	local_objects_utility,
-	local_rows_utility,			/* after definition_utility, which acts on the labels that it sets */
+	local_rows_utility,			/* after ddl_capture_utility, which acts on the labels that it sets */
 	member_notice_utility,
 	other_databases_utility,
 	foreign_utility,			/* looks when all has been captured */

@@ -54,7 +54,7 @@ extern void quarantine_utility(UtilityCall *call);
 extern void barrier_utility(UtilityCall *call);
 extern void catalog_writes_utility(UtilityCall *call);
 extern void extension_guard_utility(UtilityCall *call);
-extern void definition_utility(UtilityCall *call);
+extern void ddl_capture_utility(UtilityCall *call);
 extern void extension_script_utility(UtilityCall *call);
 extern void extension_limits_utility(UtilityCall *call);
 extern void repack_utility(UtilityCall *call);

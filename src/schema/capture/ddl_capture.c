@@ -413,7 +413,7 @@ capture_statement(const UtilityCall *call)
 }
 
 void
-definition_utility(UtilityCall *call)
+ddl_capture_utility(UtilityCall *call)
 {
 	if (!needs_capture(call->statement->utilityStmt, call->context))
 	{
