@@ -19,6 +19,7 @@
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "schema/common/ddl_targets.h"
 #include "schema/common/exact_expressions.h"
 #include "schema/dump/script_details.h"
 #include "schema/statements/ddl_replay.h"
@@ -48,10 +49,10 @@
 #include "schema/dump/script_versions.h"
 #include "schema/relations/local_rows.h"
 #include "schema/relations/view_rows.h"
-#include "schema/replay/ddl_fit.h"
 #include "schema/replay/ddl_run.h"
 #include "schema/roles/ddl_roles.h"
 #include "schema/roles/local_roles.h"
+#include "schema/statements/statement_kinds.h"
 #include "schema/types/type_oids.h"
 #include "tables/apply_internal.h"
 #include "tables/table_definition.h"
@@ -92,28 +93,6 @@ run_as(Oid role, RawStmt *statement, const char *script)
 	SetUserIdAndSecContext(saved_user, saved_context);
 }
 
-/* The name of the relation that the statement creates, or NULL. */
-static const char *
-new_relation_in(Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_CreateStmt:
-		case T_CreateForeignTableStmt:
-			return ((CreateStmt *) statement)->relation->relname;
-		case T_CreateTableAsStmt:
-			return ((CreateTableAsStmt *) statement)->into->rel->relname;
-		case T_ViewStmt:
-			return ((ViewStmt *) statement)->view->relname;
-		case T_CreateSeqStmt:
-			return ((CreateSeqStmt *) statement)->sequence->relname;
-		case T_IndexStmt:
-			return ((IndexStmt *) statement)->idxname;
-		default:
-			return NULL;
-	}
-}
-
 /* A script drops schema public if the cluster has none.  This node may have one of its own. */
 static bool
 drops_local_schema(Node *statement)
@@ -128,7 +107,7 @@ drops_local_schema(Node *statement)
 static bool
 adapt_script_statement(Node *statement, const DdlRecord *facts)
 {
-	const char *name = new_relation_in(statement);
+	const RangeVar *relation = ddl_new_relation(statement);
 
 	if (IsA(statement, SelectStmt))
 		return false;			/* prepare_script() has read those that matter */
@@ -138,10 +117,13 @@ adapt_script_statement(Node *statement, const DdlRecord *facts)
 		return false;
 	if (IsA(statement, CreateSchemaStmt))
 		((CreateSchemaStmt *) statement)->if_not_exists = true;
-	if (name != NULL)
-		ddl_set_local_aside(name);
+	if (relation != NULL)
+		ddl_set_local_aside(relation->relname);
+	else if (IsA(statement, IndexStmt) && ((IndexStmt *) statement)->idxname != NULL)
+		ddl_set_local_aside(((IndexStmt *) statement)->idxname);
 	ddl_keep_own_password(statement);
-	return ddl_fit(statement, facts);
+	return ddl_run_actions(statement_kind(statement)->adapt,
+						   &(DdlStatement) {.node = statement, .record = *facts});
 }
 
 typedef struct ScriptStatement
@@ -206,7 +188,7 @@ prepare_script(ScriptRun *run)
 	if (copy_is_in_steps())
 		run->head_length = (int) (schema_dump_definitions(script) - script);
 	run->text = ddl_text_without_secrets(script, statements);
-	run->statements = local_roles_fit_script(statements, run->record);
+	run->statements = local_roles_adapt_script(statements, run->record);
 	script_details_begin(&run->details, run->record, run->selects);
 }
 
@@ -215,7 +197,7 @@ run_script_statement(ScriptRun *run, RawStmt *dumped, const DdlRecord *facts)
 {
 	ListCell   *cell;
 
-	foreach(cell, script_details_fit(&run->details, dumped))
+	foreach(cell, script_details_adapt(&run->details, dumped))
 	{
 		RawStmt    *statement = lfirst(cell);
 

@@ -282,7 +282,7 @@ in_place_of(const RawStmt *original, Node *statement)
 }
 
 List *
-script_details_fit(ScriptDetails *details, RawStmt *statement)
+script_details_adapt(ScriptDetails *details, RawStmt *statement)
 {
 	Node	   *node = statement->stmt;
 	AlterSeqStmt *sequence;
@@ -292,7 +292,7 @@ script_details_fit(ScriptDetails *details, RawStmt *statement)
 	if (IsA(node, SelectStmt) && script_has_details(list_make1(statement)))
 		drop_default_privileges(details->record);
 	if (details->record->schema_name[0] == '\0')
-		node = extension_members_fit(&details->members, node);
+		node = extension_members_adapt(&details->members, node);
 	if (node == NULL || alters_missing_trigger(node))
 		return NIL;
 	sequence = split_identity(details, node);

@@ -55,7 +55,7 @@ typedef struct ScriptDetails
 extern void script_details_begin(ScriptDetails *details, const SchemaRecord *record, const List *selects);
 
 /* Before each statement.  Returns those (RawStmt *) that are to run in its place. */
-extern List *script_details_fit(ScriptDetails *details, RawStmt *statement);
+extern List *script_details_adapt(ScriptDetails *details, RawStmt *statement);
 
 extern void script_details_finish(const ScriptDetails *details);
 

@@ -283,7 +283,7 @@ fit_domain_constraint(AlterDomainStmt *alter)
 }
 
 Node *
-extension_members_fit(MemberCopy *copy, Node *statement)
+extension_members_adapt(MemberCopy *copy, Node *statement)
 {
 	switch (nodeTag(statement))
 	{

@@ -47,7 +47,7 @@ extern void extension_members_begin(MemberCopy *copy, bool is_same_major);
  * If an extension has created the statement's object, returns a statement that gives the object the
  * donor's definition, or NULL if there is nothing to do.  Else returns the statement itself.
  */
-extern Node *extension_members_fit(MemberCopy *copy, Node *statement);
+extern Node *extension_members_adapt(MemberCopy *copy, Node *statement);
 
 /* After the script, whose SELECT statements (RawStmt *) are given. */
 extern void extension_members_finish(const MemberCopy *copy, const List *selects);

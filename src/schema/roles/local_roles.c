@@ -523,7 +523,7 @@ adopt_role(const char *name)
 }
 
 List *
-local_roles_fit_script(List *statements, const SchemaRecord *record)
+local_roles_adapt_script(List *statements, const SchemaRecord *record)
 {
 	List	   *remaining = list_copy(statements);
 	List	   *in_the_way = NIL;

@@ -26,7 +26,7 @@ extern void local_roles_adapt_statement(DdlStatement *statement);
  * The same before a script of schema_dump().  Returns those of its RawStmt that are to run.  If the
  * script is complete, this also resets what it is about to set (database_properties.h).
  */
-extern List *local_roles_fit_script(List *statements, const SchemaRecord *record);
+extern List *local_roles_adapt_script(List *statements, const SchemaRecord *record);
 
 /* For schema_do_own_work(), after a complete script: drops the roles that it lacks, unless local. */
 extern void local_roles_drop_obsolete(void *script);

@@ -27,7 +27,6 @@
 #include "schema/common/ddl_secrets.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/schema_tables.h"
-#include "schema/replay/ddl_fit.h"
 #include "schema/replay/ddl_run.h"
 #include "schema/statements/ddl_replay.h"
 #include "schema/statements/statement_kinds.h"
@@ -177,10 +176,4 @@ ddl_replay_record(DdlRecord *record, uint32 origin_node)
 	schema_tables_follow(statement.node);
 	(void) schema_tables_share_numbers(effects->touched);
 	(void) ddl_run_actions(kind->last, &statement);
-}
-
-bool
-ddl_fit(Node *statement, const DdlRecord *record)
-{
-	return ddl_run_actions(statement_kind(statement)->adapt, &(DdlStatement) {.node = statement, .record = *record});
 }
