@@ -97,27 +97,8 @@ is_whole(const StringInfoData *bytes)
 static bool
 read_file(StringInfo bytes)
 {
-	int			fd = OpenTransientFile(ROWS_TO_KEEP_PATH, O_RDONLY | PG_BINARY);
-	ssize_t		length;
-
-	if (fd < 0 && errno == ENOENT)
+	if (!file_read(ROWS_TO_KEEP_PATH, file_bytes(MOST_TABLES), bytes))
 		return false;
-	if (fd < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not open file \"%s\": %m", ROWS_TO_KEEP_PATH)));
-	initStringInfo(bytes);
-	do
-	{
-		enlargeStringInfo(bytes, BLCKSZ);
-		length = read(fd, bytes->data + bytes->len, BLCKSZ);
-		if (length < 0)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not read file \"%s\": %m", ROWS_TO_KEEP_PATH)));
-		bytes->len += length;
-	} while (length > 0 && bytes->len <= file_bytes(MOST_TABLES));
-	CloseTransientFile(fd);
 	if (!is_whole(bytes))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),

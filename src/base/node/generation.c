@@ -276,26 +276,15 @@ parse_file(ClusterGeneration *generation, char *content, Size length)
 GenerationFileState
 generation_file_read(const char *name, ClusterGeneration *generation)
 {
-	char		content[FILE_MAX_BYTES];
+	StringInfoData content;
 	char		path[MAXPGPATH];
-	ssize_t		length;
-	int			fd;
+	bool		is_valid;
 
 	memset(generation, 0, sizeof(*generation));
 	path_of(name, path);
-	fd = OpenTransientFile(path, O_RDONLY | PG_BINARY);
-	if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
+	if (!file_read(path, FILE_MAX_BYTES - 2, &content))
 		return GENERATION_FILE_ABSENT;
-	if (fd < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not open file \"%s\": %m", path)));
-	length = read(fd, content, sizeof(content) - 1);
-	if (length < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not read file \"%s\": %m", path)));
-	CloseTransientFile(fd);
-	content[length] = '\0';
-	return parse_file(generation, content, (Size) length) ? GENERATION_FILE_VALID : GENERATION_FILE_MALFORMED;
+	is_valid = parse_file(generation, content.data, content.len);
+	pfree(content.data);
+	return is_valid ? GENERATION_FILE_VALID : GENERATION_FILE_MALFORMED;
 }

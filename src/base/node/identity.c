@@ -242,32 +242,6 @@ read_config(IdentityReader *reader, IdentityFile *identity)
 	pfree(value);
 }
 
-static void
-read_whole_file(StringInfo buffer)
-{
-	int			fd = OpenTransientFile(IDENTITY_PATH, O_RDONLY | PG_BINARY);
-	ssize_t		length;
-
-	if (fd < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not open file \"%s\": %m", IDENTITY_PATH)));
-	do
-	{
-		if (buffer->len > IDENTITY_MAX_BYTES)
-			report_malformed(1, "the file is too long");
-		enlargeStringInfo(buffer, 8192);
-		length = read(fd, buffer->data + buffer->len, 8192);
-		if (length < 0)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not read file \"%s\": %m", IDENTITY_PATH)));
-		buffer->len += (int) length;
-	} while (length > 0);
-	buffer->data[buffer->len] = '\0';
-	CloseTransientFile(fd);
-}
-
 void
 identity_read(IdentityFile *identity)
 {
@@ -276,8 +250,12 @@ identity_read(IdentityFile *identity)
 	size_t		first_line_length = strlen(IDENTITY_FIRST_LINE);
 	uint32		crc;
 
-	initStringInfo(&buffer);
-	read_whole_file(&buffer);
+	if (!file_read(IDENTITY_PATH, IDENTITY_MAX_BYTES, &buffer))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_FILE),
+				 errmsg("could not open file \"%s\": %m", IDENTITY_PATH)));
+	if (buffer.len > IDENTITY_MAX_BYTES)
+		report_malformed(1, "the file is too long");
 	memset(identity, 0, sizeof(*identity));
 	if (memchr(buffer.data, '\0', buffer.len) != NULL)
 		report_malformed(1, "the file holds a zero byte");

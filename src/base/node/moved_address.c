@@ -108,21 +108,12 @@ decode(const uint8 *bytes, Size length, MovedAddress *addresses, int *count)
 int
 moved_addresses_read(MovedAddress *addresses)
 {
-	uint8	   *bytes;
-	int			fd = OpenTransientFile(MOVED_PATH, O_RDONLY | PG_BINARY);
-	ssize_t		length;
+	StringInfoData content;
 	int			count = 0;
 
-	if (fd < 0 && errno == ENOENT)
+	if (!file_read(MOVED_PATH, MOST_BYTES, &content))
 		return 0;
-	if (fd < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not open file \"%s\": %m", MOVED_PATH)));
-	bytes = palloc(MOST_BYTES + 1);
-	length = read(fd, bytes, MOST_BYTES + 1);
-	CloseTransientFile(fd);
-	if (length < 0 || !decode(bytes, (Size) length, addresses, &count))
+	if (!decode((uint8 *) content.data, content.len, addresses, &count))
 	{
 		ereport(LOG,
 				(errcode(ERRCODE_DATA_CORRUPTED),
@@ -130,6 +121,6 @@ moved_addresses_read(MovedAddress *addresses)
 				 errhint("If members have moved, call quorum.alter_node() for them again.")));
 		count = 0;
 	}
-	pfree(bytes);
+	pfree(content.data);
 	return count;
 }

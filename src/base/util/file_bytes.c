@@ -46,3 +46,31 @@ file_replace(const char *path, const char *temporary_path, const StringInfoData 
 	write_and_sync(temporary_path, content);
 	(void) durable_rename(temporary_path, path, ERROR);
 }
+
+bool
+file_read(const char *path, Size limit, StringInfo content)
+{
+	int			fd = OpenTransientFile(path, O_RDONLY | PG_BINARY);
+	ssize_t		length;
+
+	if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
+		return false;
+	if (fd < 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not open file \"%s\": %m", path)));
+	initStringInfo(content);
+	do
+	{
+		enlargeStringInfo(content, BLCKSZ);
+		length = read(fd, content->data + content->len, Min(BLCKSZ, limit + 1 - content->len));
+		if (length < 0)
+			ereport(ERROR,
+					(errcode_for_file_access(),
+					 errmsg("could not read file \"%s\": %m", path)));
+		content->len += (int) length;
+	} while (length > 0 && content->len <= limit);
+	content->data[content->len] = '\0';
+	CloseTransientFile(fd);
+	return true;
+}

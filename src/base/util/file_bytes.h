@@ -60,4 +60,10 @@ crc_of(const void *bytes, Size length)
  */
 extern void file_replace(const char *path, const char *temporary_path, const StringInfoData *content);
 
+/*
+ * Reads a small file into a new buffer.  Returns false if the file does not exist, and raises an error
+ * if it cannot be read.  Stops after limit + 1 bytes, so that the caller can tell that it is too long.
+ */
+extern bool file_read(const char *path, Size limit, StringInfo content);
+
 #endif							/* QUORUM_FILE_BYTES_H */

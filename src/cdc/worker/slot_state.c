@@ -37,29 +37,6 @@ add_known_slot(const char *name, int64 id)
 	MemoryContextSwitchTo(old_context);
 }
 
-/* False: it does not exist. */
-static bool
-read_file(StringInfo content)
-{
-	FILE	   *file = AllocateFile(STATE_PATH, PG_BINARY_R);
-	char		buffer[BLCKSZ];
-	size_t		length;
-
-	if (file == NULL && errno == ENOENT)
-		return false;
-	while (file != NULL && !ferror(file) && !feof(file))
-	{
-		length = fread(buffer, 1, sizeof(buffer), file);
-		appendBinaryStringInfo(content, buffer, (int) length);
-	}
-	if (file == NULL || ferror(file))
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not read file \"%s\": %m", STATE_PATH)));
-	(void) FreeFile(file);
-	return true;
-}
-
 /* False: it is damaged, or of a later version. */
 static bool
 parse(StringInfo content)
@@ -104,8 +81,7 @@ slot_state_load(void)
 		return;
 	list_free_deep(slot_state.known_slots);
 	memset(&slot_state, 0, sizeof(slot_state));
-	initStringInfo(&content);
-	if (read_file(&content) && !parse(&content))
+	if (file_read(STATE_PATH, MaxAllocSize / 2, &content) && !parse(&content))
 		ereport(WARNING,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("ignoring invalid file \"%s\"", STATE_PATH),

@@ -146,19 +146,13 @@ write_file(uint64 floor)
 static uint64
 read_file(void)
 {
-	uint8		bytes[FILE_BYTES + 1];
-	int			fd = OpenTransientFile(FLOOR_PATH, O_RDONLY | PG_BINARY);
-	ssize_t		length;
+	StringInfoData content;
+	const uint8 *bytes;
 
-	if (fd < 0 && errno == ENOENT)
+	if (!file_read(FLOOR_PATH, FILE_BYTES, &content))
 		return 0;
-	if (fd < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not open file \"%s\": %m", FLOOR_PATH)));
-	length = read(fd, bytes, sizeof(bytes));
-	CloseTransientFile(fd);
-	if (length == FILE_BYTES && get_uint32(bytes + CRC_OFFSET) == crc_of(bytes, CRC_OFFSET) &&
+	bytes = (const uint8 *) content.data;
+	if (content.len == FILE_BYTES && get_uint32(bytes + CRC_OFFSET) == crc_of(bytes, CRC_OFFSET) &&
 		get_uint32(bytes) == FLOOR_MAGIC && bytes[FLOOR_OFFSET - 1] == FLOOR_VERSION)
 		return get_uint64(bytes + FLOOR_OFFSET);
 	ereport(WARNING,
