@@ -176,12 +176,7 @@ propose_joiner(const char *node_name, const char *conninfo, bool as_voter, bool 
 static void
 check_format_for_witness(void)
 {
-	if (log_format_in_force() < LOG_FORMAT_WITNESS)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a release that does not support witnesses"),
-				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), LOG_FORMAT_WITNESS),
-				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
+	require_log_format(LOG_FORMAT_WITNESS, "does not support witnesses");
 }
 
 static Datum

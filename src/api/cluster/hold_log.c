@@ -59,13 +59,7 @@ propose_change(const void *argument)
 	gate_check_may_write();
 	if (gate_propose_member_change(change) != 0 || change->kind == MEMBER_RELEASE_LOG)
 		return;
-	if (log_format_in_force() < LOG_FORMAT_HOLDS)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a release that cannot hold the log"),
-				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(),
-						   LOG_FORMAT_HOLDS),
-				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
+	require_log_format(LOG_FORMAT_HOLDS, "cannot hold the log");
 	ereport(ERROR,
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 			 errmsg("cannot hold the log for more than %d nodes", MAX_LOG_HOLDS),

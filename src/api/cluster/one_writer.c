@@ -70,13 +70,7 @@ request_writes_here(uint32 writes)
 
 	require_leadership();
 	gate_check_may_write();
-	if (log_format_in_force() < LOG_FORMAT_ONE_WRITER)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a release that does not support single-primary mode"),
-				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(),
-						   LOG_FORMAT_ONE_WRITER),
-				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
+	require_log_format(LOG_FORMAT_ONE_WRITER, "does not support single-primary mode");
 	(void) gate_propose_member_change(&change);
 }
 

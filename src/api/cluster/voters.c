@@ -48,13 +48,7 @@ PG_FUNCTION_INFO_V1(quorum_request_voters);
 static void
 check_log_format(void)
 {
-	if (log_format_in_force() < LOG_FORMAT_VOTERS)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a release that cannot promote or demote nodes"),
-				 errdetail("The cluster's log has format %d; %d is needed.",
-						   log_format_in_force(), LOG_FORMAT_VOTERS),
-				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
+	require_log_format(LOG_FORMAT_VOTERS, "cannot promote or demote nodes");
 }
 
 static int

@@ -13,3 +13,14 @@ log_format_in_force(void)
 {
 	return *(volatile int *) &QuorumShmem->status.log_format;
 }
+
+void
+require_log_format(int format, const char *lack)
+{
+	if (log_format_in_force() < format)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a member of the cluster runs a release that %s", lack),
+				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), format),
+				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
+}

@@ -72,4 +72,7 @@
  */
 extern int	log_format_in_force(void);
 
+/* Raises 55000 before that format: "a member of the cluster runs a release that <lack>". */
+extern void require_log_format(int format, const char *lack);
+
 #endif							/* QUORUM_LOG_FORMAT_H */
