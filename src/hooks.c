@@ -1,18 +1,22 @@
 /*
  * hooks.c
- *	  All hooks of PostgreSQL that this library takes, and who has his turn when.  See the header.
+ *	  All PostgreSQL hooks that this library installs, and the order of their steps.
+ *	  base/util/hook_call.h says what a step must do.
  *
- * Steps stand in their order: the first one is around all others, and the last one is nearest to the server.  Other libraries' hooks come behind all of ours if they were loaded
- * before, else before them.
+ * Steps are listed in calling order: the first wraps all others, and the last is closest to the
+ * server.  Hooks of other libraries run after all of ours if those were loaded earlier, and
+ * otherwise before them.
  *
- * What each SELECT runs through is marked pg_attribute_hot, here and wherever it stands.  So the linker puts it side by side, into few pages of memory.  Where many sessions take
- * turns on a processor, to find a page again costs more than what is done there.
+ * Functions that every SELECT runs are marked pg_attribute_hot, here and in other files, so that
+ * the linker groups them into few memory pages.  When many sessions share a processor, TLB misses
+ * cost more than the work these functions do.
  *
- * Not here: shared memory (pg_quorum.c), the setting in_hot_standby (transaction/sessions/writer.c), and what a peer's
- * stream leaves out of the log (consensus/transport/peer_stream.c).
+ * Not here: shared memory (pg_quorum.c), the setting in_hot_standby
+ * (transaction/sessions/writer.c), and the filter for a peer stream's log messages
+ * (consensus/transport/peer_stream.c).
  */
 #include "postgres.h"
-#undef ENABLE_GSS				/* libpq/auth.h: its headers are not there, and Port is the same without */
+#undef ENABLE_GSS				/* libpq/auth.h would need missing headers; Port is the same without */
 
 #include "executor/executor.h"
 #include "libpq/auth.h"
@@ -74,16 +78,16 @@ static needs_fmgr_hook_type others_claims = NULL;
 static ClientAuthentication_hook_type others_login = NULL;
 static emit_log_hook_type others_message = NULL;
 
-/* ---- statements without a plan ---- */
+/* ---- utility statements ---- */
 
 static void (*const utility_steps[]) (UtilityCall *call) = {
 	pinned_catalog_utility,		/* skips LOCK TABLE, which no other step must act on then */
-	writer_utility,				/* says whether the transaction is one that writes, before anybody asks */
+	writer_utility,				/* decides whether the transaction may write, so it comes early */
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	state_guard_utility,
-	quarantine_utility,			/* a table that is known to differ is not worth waiting for */
-	barrier_utility,			/* waits for what was acknowledged; the snapshot is taken behind it */
-	capture_direct_utility,		/* what came before the statement stands before it in the log */
+	quarantine_utility,			/* rejects a quarantined table before any wait */
+	barrier_utility,			/* the read barrier; the snapshot is taken after it */
+	capture_direct_utility,		/* earlier changes must precede the statement in the log */
 	subscriptions_utility,		/* what it records follows the statement in the write set */
 	extension_limits_utility,
 	extension_script_utility,	/* this one and the next explain catalog rows outside of a bracket */
@@ -97,7 +101,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	maintenance_utility,		/* is not to be marked while it only waits at the barrier */
 	guard_utility,				/* refuses what would make the nodes differ, before anything is done */
 	all_triggers_utility,		/* changes the statement, which is logged as it was written */
-	type_utility,				/* behind the guard: what it refuses is not proposed */
+	type_utility,				/* after the guard, so that nothing refused is proposed */
 	composite_utility,
 	concurrent_replay_utility,	/* takes the place of the server for some replayed statements */
 	sequence_bounds_utility,
@@ -105,7 +109,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	local_rows_utility,			/* after ddl_capture_utility, which acts on the labels that it sets */
 	member_notice_utility,
 	other_databases_utility,
-	foreign_utility,			/* looks when all has been captured */
+	foreign_utility,			/* checks after all changes have been captured */
 	notify_utility,
 	expiry_utility,
 	analyzed_tables_utility,
@@ -126,14 +130,17 @@ utility_rest(const UtilityCall *call)
 		utility_steps[next.step] (&next);
 	else
 		(others_utility != NULL ? others_utility : standard_ProcessUtility)
-			(next.statement, next.query, next.read_only_tree, next.context, next.parameters, next.environment, next.destination, next.completion);
+			(next.statement, next.query, next.read_only_tree, next.context, next.parameters,
+			 next.environment, next.destination, next.completion);
 }
 
 static void
-utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree, ProcessUtilityContext context, ParamListInfo parameters,
+utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree,
+			 ProcessUtilityContext context, ParamListInfo parameters,
 			 QueryEnvironment *environment, DestReceiver *destination, QueryCompletion *completion)
 {
-	const UtilityCall call = {statement, query, read_only_tree, context, parameters, environment, destination, completion, -1, utility_rest};
+	const UtilityCall call = {statement, query, read_only_tree, context, parameters, environment,
+							  destination, completion, -1, utility_rest};
 
 	utility_rest(&call);
 }
@@ -141,22 +148,22 @@ utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree, Pro
 /* ---- queries ---- */
 
 static void (*const start_steps[]) (QueryCall *call) = {
-	writer_start,				/* as for other statements, and the next three as well */
+	writer_start,				/* these four have the same order as for utility statements */
 	idle_abort_start,
 	quarantine_start,
 	barrier_start,
-	locks_start					/* looks at the plan when the server has made it ready */
+	locks_start					/* inspects the plan after the server has initialized it */
 };
 
 static void (*const run_steps[]) (QueryCall *call) = {
-	idle_abort_run,				/* puts a callback for errors around all */
+	idle_abort_run,				/* installs an error callback around all other steps */
 	barrier_run,				/* may run the query again, with a newer snapshot */
-	drawn_run,					/* from here on for queries that may write */
+	drawn_run,					/* this and later steps run only for queries that may write */
 	capture_run
 };
 #define RUN_STEPS_OF_READS 2
 
-/* For queries that may write: what else would there be to finish? */
+/* These run only for queries that may write; other queries have nothing to finish. */
 static void (*const finish_steps[]) (QueryCall *call) = {
 	state_guard_finish,
 	barrier_finish,				/* triggers fire now: their queries are part of this one */
@@ -165,7 +172,7 @@ static void (*const finish_steps[]) (QueryCall *call) = {
 	capture_finish
 };
 
-/* Most queries only read, and each step that they are spared is felt by the short ones. */
+/* Most queries only read, and every step that they skip matters for the short ones. */
 static bool
 only_reads(const QueryDesc *query)
 {
@@ -216,7 +223,8 @@ run_rest(const QueryCall *call)
 pg_attribute_hot static void
 run_hook(EXECUTOR_RUN_PARAMETERS)
 {
-	const QueryCall call = {.query = query, .direction = direction, .count = count, .execute_once = EXECUTOR_RUN_ONCE, .step = -1, .rest = run_rest};
+	const QueryCall call = {.query = query, .direction = direction, .count = count,
+							.execute_once = EXECUTOR_RUN_ONCE, .step = -1, .rest = run_rest};
 
 	run_rest(&call);
 	if (unlikely(catalog_is_pinned()))
@@ -238,14 +246,15 @@ finish_rest(const QueryCall *call)
 pg_attribute_hot static void
 finish_hook(QueryDesc *query)
 {
-	const QueryCall call = {.query = query, .step = only_reads(query) ? lengthof(finish_steps) : -1, .rest = finish_rest};
+	const QueryCall call = {.query = query, .step = only_reads(query) ? lengthof(finish_steps) :
+							-1, .rest = finish_rest};
 
 	finish_rest(&call);
 }
 
-/* ---- what is only looked at ---- */
+/* ---- other hooks ---- */
 
-/* The barrier is last: it may wait, and who is refused need not. */
+/* The read barrier comes late, so that a call that is refused does not wait first. */
 pg_attribute_hot static void
 access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *argument)
 {
@@ -347,7 +356,8 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 static bool
 claims_hook(Oid function)
 {
-	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) || notifications_claims(function) ||
+	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) ||
+		notifications_claims(function) ||
 		logical_messages_claims(function) || xact_status_claims(function);
 }
 

@@ -1,14 +1,18 @@
 /*
  * notifications.c
- *	  Notes NOTIFY and pg_notify(), for the write set, and looks for room in the queue before a transaction with notifications is proposed.  See the header.
+ *	  Records NOTIFY and pg_notify() for the write set, and checks that the notification queue has
+ *	  room before such a transaction is proposed.  See notifications.h.
  *
- * The server tells nobody what pg_notify() is called with.  So before a query is planned its calls become calls of quorum.notify(), which notes it and calls the other one.  A function in
- * SQL would be put into the query that calls it after that; one that may notify is kept from it.
+ * PostgreSQL has no hook that sees the arguments of pg_notify().  So before a query is planned, its
+ * calls are replaced by quorum.notify(), which calls pg_notify() and records the arguments.  SQL
+ * functions are inlined after that step, so inlining is prevented for those that may notify.
  *
- * Must never refuse a transaction that does not notify: a session that listens and never ends its transaction lets the queue fill up, and others have nothing to
- * do with that.  Not seen is code in C that notifies by itself, as the extension tcn does: that is for this node alone, and if the queue is full then, its transaction ends with 08007.
+ * Must never reject a transaction that does not notify.  A listening session that never ends its
+ * transaction can fill the queue, and that must not affect unrelated transactions.  C code that
+ * notifies directly, such as the tcn extension, is not detected: its notifications stay on this
+ * node, and if the queue is full, its transaction ends with SQLSTATE 08007.
  *
- * Locks: the queue's, shortly, and for transactions that notify only.
+ * Locks: the queue's lock, briefly, and only in transactions that notify.
  */
 #include "postgres.h"
 
@@ -49,7 +53,7 @@ PG_FUNCTION_INFO_V1(quorum_notify);
 
 typedef struct Notification
 {
-	int			nest_level;		/* of the (sub)transaction that it goes with */
+	int			nest_level;		/* of the (sub)transaction that owns it */
 	uint64		hash;
 	char	   *channel;
 	char	   *payload;
@@ -58,7 +62,10 @@ typedef struct Notification
 
 static bool notifies = false;
 
-/* Of the current transaction, in their order; each once, as the server sends it.  In TopTransactionContext. */
+/*
+ * The current transaction's notifications in order, without duplicates, as PostgreSQL sends them.
+ * Allocated in TopTransactionContext.
+ */
 static Notification *notifications = NULL;
 static int	notification_count = 0;
 static int	notification_capacity = 0;
@@ -93,9 +100,12 @@ make_room(void)
 	notification_capacity *= 2;
 }
 
-/* The server does not look at a text that it has from the catalogs, the name of a role that was made in another database, say.  Other nodes do. */
+/*
+ * PostgreSQL does not validate the encoding of text from the catalogs, such as the name of a role
+ * created from another database.  The receiving nodes do.
+ */
 static bool
-is_readable(const char *text)
+has_valid_encoding(const char *text)
 {
 	return pg_verifymbstr(text, (int) strlen(text), true);
 }
@@ -111,7 +121,7 @@ note(const char *channel, const char *payload)
 	if (log_format_in_force() < LOG_FORMAT_NOTIFICATIONS || !in_quorum_database())
 		return;
 	writer_check_channel("NOTIFY");
-	if (!is_readable(channel) || !is_readable(payload))
+	if (!has_valid_encoding(channel) || !has_valid_encoding(payload))
 	{
 		ereport(WARNING,
 				(errcode(ERRCODE_CHARACTER_NOT_IN_REPERTOIRE),
@@ -148,8 +158,10 @@ notifications_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId 
 }
 
 /*
- * Where one node writes its listeners are all there are: then the log needs them only with rows, in case that somebody else performs the transaction.  Without a quorum
- * there may be nothing to do with replicated tables at all, so the transaction goes on.
+ * Must the notifications go into the write set?  In single-primary mode all listeners are on the
+ * primary, so the log needs notifications only along with rows, in case another process applies the
+ * transaction.  Without a quorum, the transaction may have nothing to do with replicated tables, so
+ * it continues with a warning.
  */
 static bool
 are_for_others(void)
@@ -162,7 +174,9 @@ are_for_others(void)
 		return true;
 	ereport(WARNING,
 			(errmsg("notifications reach the listeners of this node only"),
-			 foreign_tables_are_written() ? errdetail("The transaction has written a foreign table, whose server does not wait for the quorum.") :
+			 foreign_tables_are_written() ?
+			 errdetail("The transaction has written a foreign table, whose server does not wait "
+					   "for the quorum.") :
 			 errdetail("This node does not currently accept writes to replicated tables.")));
 	return false;
 }
@@ -199,7 +213,7 @@ pg_attribute_hot void
 notifications_forget(void)
 {
 	notifies = false;
-	notifications = NULL;		/* its memory goes with the transaction */
+	notifications = NULL;		/* the memory is freed with the transaction */
 	notification_count = 0;
 	noted_hashes = NULL;
 }
@@ -216,7 +230,7 @@ notify_utility(UtilityCall *call)
 	utility_goes_on(call);
 }
 
-/* In place of pg_notify(), which says whether its arguments are right. */
+/* Replaces pg_notify(), and calls it first to validate the arguments. */
 Datum
 quorum_notify(PG_FUNCTION_ARGS)
 {
@@ -226,7 +240,10 @@ quorum_notify(PG_FUNCTION_ARGS)
 	return result;
 }
 
-/* Called each time that an expression with the function is made ready.  Those that were not replaced. */
+/*
+ * Called whenever an expression that uses the function is initialized.  Detects the calls of
+ * pg_notify() that were not replaced.
+ */
 pg_attribute_hot void
 notifications_note_function(Oid function)
 {
@@ -234,7 +251,7 @@ notifications_note_function(Oid function)
 		notifies = true;
 }
 
-/* InvalidOid: the extension is not there, or at 1.0. */
+/* Returns InvalidOid if the extension is not installed, or is at version 1.0. */
 static Oid
 find_own_function(void)
 {
@@ -242,7 +259,8 @@ find_own_function(void)
 	Oid			schema = get_namespace_oid("quorum", true);
 
 	return !OidIsValid(schema) ? InvalidOid :
-		GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("notify"), PointerGetDatum(buildoidvector(types, 2)), ObjectIdGetDatum(schema));
+		GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("notify"),
+						PointerGetDatum(buildoidvector(types, 2)), ObjectIdGetDatum(schema));
 }
 
 Oid
@@ -251,7 +269,7 @@ notifications_replacement(Oid function)
 	return function == F_PG_NOTIFY ? find_own_function() : InvalidOid;
 }
 
-/* A body that was parsed when the function was made has the number of what it calls. */
+/* A SQL-standard body is stored as a parse tree, which names the called function by OID. */
 static bool
 body_may_call(HeapTuple function, const char *name, Oid called)
 {
@@ -281,7 +299,7 @@ sql_function_may_call(Oid function, const char *name, Oid called)
 	return is_needed;
 }
 
-/* What a hook is to see is not put into the query that calls it. */
+/* For needs_fmgr_hook: the planner does not inline a function that the hook claims. */
 bool
 notifications_claims(Oid function)
 {

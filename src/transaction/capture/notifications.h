@@ -1,11 +1,12 @@
 /*
  * notifications.h
- *	  What the current transaction says with NOTIFY and pg_notify().  Process: client backend.
+ *	  The current transaction's NOTIFY and pg_notify() calls.  Runs in client backends.
  *
- * The server keeps notifications to itself until the commit, and then tells its own listeners.  Where each node takes writes they go into the write set, too, so those
- * of the other nodes hear of them; and whoever performs a transaction that its backend has given up sends them.
+ * PostgreSQL holds notifications until commit, and then delivers them to local listeners.  In
+ * multi-primary mode they also go into the write set, so that listeners on other nodes receive
+ * them.  If a backend abandons its transaction, the process that applies it sends them instead.
  *
- * At the commit there may be no room for them here.  That is after the quorum has agreed, so it is looked at before.
+ * The queue may be full at commit.  The quorum has agreed by then, so this is checked earlier.
  */
 #ifndef QUORUM_NOTIFICATIONS_H
 #define QUORUM_NOTIFICATIONS_H
@@ -14,10 +15,10 @@
 
 #include "access/xact.h"
 
-/* Before the commit: puts them into the write set, if they are for others. */
+/* Before commit: adds the notifications to the write set if other nodes need them. */
 extern void notifications_capture(void);
 
-/* ERROR if the transaction notifies and its notifications may find no room. */
+/* Raises an error if the transaction notifies and the queue may have no room. */
 extern void notifications_check_room(void);
 
 /* The function that the planner is to call instead of this one, or InvalidOid. */
