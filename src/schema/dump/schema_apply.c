@@ -64,7 +64,8 @@ static void
 assume_setting(VariableSetStmt *statement)
 {
 	if (statement->kind == VAR_SET_VALUE)
-		(void) set_config_option(statement->name, ExtractSetVariableArgs(statement), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
+		(void) set_config_option(statement->name, ExtractSetVariableArgs(statement), PGC_SUSET,
+								 PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
 }
 
 /*
@@ -77,7 +78,8 @@ is_grantor(const VariableSetStmt *statement, Oid *grantor)
 {
 	if (strcmp(statement->name, "session_authorization") != 0)
 		return false;
-	*grantor = statement->kind == VAR_SET_VALUE ? get_role_oid(ExtractSetVariableArgs((VariableSetStmt *) statement), true) : InvalidOid;
+	*grantor = statement->kind == VAR_SET_VALUE ?
+		get_role_oid(ExtractSetVariableArgs((VariableSetStmt *) statement), true) : InvalidOid;
 	return true;
 }
 
@@ -148,7 +150,8 @@ static void
 run_statement(RawStmt *statement, const char *script, Oid grantor)
 {
 	ScriptStatement run = {statement, script};
-	Oid			relid = IsA(statement->stmt, AlterTableStmt) ? RangeVarGetRelid(((AlterTableStmt *) statement->stmt)->relation, NoLock, true) : InvalidOid;
+	Oid			relid = IsA(statement->stmt, AlterTableStmt) ?
+		RangeVarGetRelid(((AlterTableStmt *) statement->stmt)->relation, NoLock, true) : InvalidOid;
 	Oid			owner = OidIsValid(relid) ? owner_of_relation(relid) : InvalidOid;
 
 	if (OidIsValid(grantor) && IsA(statement->stmt, GrantStmt))
@@ -231,8 +234,12 @@ run_part_of_script(void *argument)
 
 	fix_text_settings();
 	(void) set_config_option("search_path", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+
+	/* The script is parsed once, in the first part. */
 	if (run->text == NULL)
 		prepare_script(run);
+
+	/* Each part starts afresh, so restore the expected type OIDs and the script's settings so far. */
 	type_oids_expect_script(run->selects);
 	foreach(cell, run->settings)
 		assume_setting(lfirst(cell));
@@ -278,7 +285,8 @@ void
 schema_apply_note(const char *name, bool begins)
 {
 	internal_query_run(psprintf(begins ? "INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)" :
-								"DELETE FROM quorum.replicated_schema WHERE schema_name = %s", quote_literal_cstr(name)));
+								"DELETE FROM quorum.replicated_schema WHERE schema_name = %s",
+								quote_literal_cstr(name)));
 	replicated_schemas_invalidate();
 }
 
@@ -290,8 +298,10 @@ schema_apply_forget_others(const List *records)
 
 	initStringInfo(&names);
 	foreach(cell, records)
-		appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_literal_cstr(((SchemaRecord *) lfirst(cell))->schema_name));
-	internal_query_run(psprintf("DELETE FROM quorum.replicated_schema WHERE schema_name <> ALL (ARRAY[%s]::name[])", names.data));
+		appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "",
+						 quote_literal_cstr(((SchemaRecord *) lfirst(cell))->schema_name));
+	internal_query_run(psprintf("DELETE FROM quorum.replicated_schema"
+								" WHERE schema_name <> ALL (ARRAY[%s]::name[])", names.data));
 	replicated_schemas_invalidate();
 }
 
@@ -304,14 +314,20 @@ drop_copies(void *schema_name)
 {
 	Oid			type = NAMEOID;
 	Datum		value = DirectFunctionCall1(namein, CStringGetDatum(schema_name));
-	List	   *copies = internal_query_texts("SELECT format('%I.%I', n.nspname, c.relname) FROM pg_trigger AS t JOIN pg_class AS c ON c.oid = t.tgrelid"
-											  " JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE t.tgname = '" COPY_TRIGGER_NAME "' AND $1 IN (n.nspname, '')", 1, &type, &value);
+	List	   *copies =
+		internal_query_texts("SELECT format('%I.%I', n.nspname, c.relname) FROM pg_trigger AS t"
+							 " JOIN pg_class AS c ON c.oid = t.tgrelid"
+							 " JOIN pg_namespace AS n ON n.oid = c.relnamespace"
+							 " WHERE t.tgname = '" COPY_TRIGGER_NAME "' AND $1 IN (n.nspname, '')",
+							 1, &type, &value);
 	ListCell   *cell;
 
 	foreach(cell, copies)
 	{
 		internal_query_run(psprintf("DROP TABLE %s CASCADE", (char *) lfirst(cell)));
-		ereport(LOG, (errmsg("the copy of table %s that quorum.unreplicate() left here was dropped: its schema is replicated now", (char *) lfirst(cell))));
+		ereport(LOG,
+				(errmsg("the copy of table %s that quorum.unreplicate() left here was dropped: "
+						"its schema is replicated now", (char *) lfirst(cell))));
 	}
 }
 
