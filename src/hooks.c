@@ -266,6 +266,8 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		guard_note_drop(class_id, object_id);
 		name_changes_note(class_id, object_id, sub_id);
 	}
+	if (access == OAT_POST_CREATE)
+		name_changes_note_create(class_id, object_id);
 	if (access == OAT_POST_ALTER && object_was_renamed(class_id, object_id, sub_id))
 	{
 		guard_note_rename(class_id, object_id);

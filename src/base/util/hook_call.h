@@ -134,6 +134,7 @@ extern void local_effects_note_change(Oid class_id, Oid object_id);
 extern bool object_was_renamed(Oid class_id, Oid object_id, int sub_id);
 extern void guard_note_rename(Oid class_id, Oid object_id);
 extern void name_changes_note(Oid class_id, Oid object_id, int sub_id);
+extern void name_changes_note_create(Oid class_id, Oid object_id);
 
 /* Any object access that changes something.  For a column, sub_id is its number. */
 extern void catalog_writes_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument);

@@ -26,6 +26,7 @@
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/catcache.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -181,6 +182,40 @@ may_be_stored(Oid type, Datum value)
 		(database_is_replicated() && (type != REGCLASSOID || get_rel_relkind(DatumGetObjectId(value)) == '\0'));
 }
 
+bool
+name_is_shared(Oid class_id, Oid object_id, const char *name, Oid schema)
+{
+	bool		is_function = class_id == ProcedureRelationId;
+	CatCList   *namesakes = SearchSysCacheList1(is_function ? PROCNAMEARGSNSP : OPERNAMENSP,
+												CStringGetDatum(name));
+	bool		is_shared = false;
+
+	Assert(is_function || class_id == OperatorRelationId);
+	for (int i = 0; i < namesakes->n_members; i++)
+	{
+		HeapTuple	tuple = &namesakes->members[i]->tuple;
+		Form_pg_proc function = (Form_pg_proc) GETSTRUCT(tuple);
+		Form_pg_operator operator = (Form_pg_operator) GETSTRUCT(tuple);
+
+		is_shared |= is_function ? function->pronamespace == schema && function->oid != object_id :
+			operator->oprnamespace == schema && operator->oid != object_id;
+	}
+	ReleaseSysCacheList(namesakes);
+	return is_shared;
+}
+
+/* A regproc or regoper is written without argument types, so the other nodes could not resolve it. */
+static bool
+is_overloaded(Oid type, Datum value)
+{
+	ObjectAddress object = {.classId = catalog_of_names(type), .objectId = DatumGetObjectId(value)};
+	const char *name = type == REGPROCOID ? get_func_name(object.objectId) :
+		type == REGOPEROID ? get_opname(object.objectId) : NULL;
+
+	return name != NULL &&
+		name_is_shared(object.classId, object.objectId, name, get_object_namespace(&object));
+}
+
 /* ---- values ---- */
 
 typedef struct CheckedColumn
@@ -196,13 +231,15 @@ check_name(const CheckedColumn *column, Oid type, Datum value)
 {
 	Oid			output;
 	bool		is_varlena;
+	bool		is_ambiguous;
 
 	if (column->test != NULL)
 	{
 		*column->is_found |= column->test(type, value);
 		return;
 	}
-	if (may_be_stored(type, value))
+	is_ambiguous = is_overloaded(type, value);
+	if (!is_ambiguous && may_be_stored(type, value))
 		return;
 	getTypeOutputInfo(type, &output, &is_varlena);
 	ereport(ERROR,
@@ -210,8 +247,12 @@ check_name(const CheckedColumn *column, Oid type, Datum value)
 			 errmsg("cannot store \"%s\" in column \"%s\" of replicated table \"%s\"",
 					OidOutputFunctionCall(output, value),
 					NameStr(column->attribute->attname), RelationGetRelationName(column->relation)),
+			 is_ambiguous ?
+			 errdetail("A value of type %s is replicated as a name, and this name is overloaded.",
+					   format_type_be(type)) :
 			 errdetail("A value of type %s names an object, and the other nodes "
 					   "need not have this one.", format_type_be(type)),
+			 is_ambiguous ? errhint("Use type regprocedure or regoperator.") :
 			 errhint("Use type text, or replicate that table.")));
 }
 

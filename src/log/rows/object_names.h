@@ -38,6 +38,9 @@ extern bool value_has_changeable_name(Oid type, Datum value);
 /* The type whose values name the objects of a catalog, or InvalidOid. */
 extern Oid	type_that_names(Oid class_id);
 
+/* Does another function, or another operator, in that schema have the same name? */
+extern bool name_is_shared(Oid class_id, Oid object_id, const char *name, Oid schema);
+
 /* Can values of this type be read at all?  Some types are only produced by the server itself. */
 extern bool type_has_input(Oid type);
 

@@ -87,7 +87,7 @@ typedef struct WriteSet
 {
 	bool		begun;			/* all below is valid, and lives in TopTransactionContext */
 	bool		has_gaps;		/* in the order of the outermost statement that runs now: each of its changes has a place of its own */
-	bool		renames_after_gap;	/* a row that fills a gap would be applied before that rename */
+	int			renamed_at_depth;	/* so many running statements have left a gap before a rename */
 	SavepointMark *marks;
 	int			mark_count;
 	int			mark_capacity;
@@ -230,6 +230,7 @@ capture_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent
 	{
 		direct_writes_roll_back(id);
 		stream_truncates_roll_back(id);
+		write_set.renamed_at_depth = Min(write_set.renamed_at_depth, changing_statements);
 	}
 	if (!write_set.begun || write_set.mark_count == 0)
 		return;
@@ -344,17 +345,19 @@ void
 capture_note_name_change(void)
 {
 	certified_keys_note_name_change();
-	write_set.renames_after_gap |= write_set.has_gaps;
+	if (write_set.has_gaps)
+		write_set.renamed_at_depth = changing_statements;
 }
 
 /*
  * A row is encoded at the end of its statement, but goes into the write set where it was written
  * (change_order.h).  A trigger or function of the statement may have renamed an object in between.
+ * Statements that began after the rename are nested deeper, and their rows follow it.
  */
 static void
 note_name(void)
 {
-	if (write_set.renames_after_gap)
+	if (write_set.renamed_at_depth > 0 && changing_statements <= write_set.renamed_at_depth)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot store the name of an object in a statement that also renames or drops an object"),
@@ -693,7 +696,7 @@ end_statement(uint32 first_run)
 		if (change_store_run(i)->places_before == STATEMENT_OPEN)
 			change_store_run(i)->places_before = places_before;
 	write_set.has_gaps = changing_statements > 0 && (write_set.has_gaps || places_before > 0);
-	write_set.renames_after_gap &= write_set.has_gaps;
+	write_set.renamed_at_depth = Min(write_set.renamed_at_depth, changing_statements);
 }
 
 static void

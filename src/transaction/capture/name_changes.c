@@ -18,11 +18,14 @@
 #include "access/genam.h"
 #include "access/table.h"
 #include "catalog/objectaddress.h"
+#include "catalog/pg_operator.h"
+#include "catalog/pg_proc.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -101,5 +104,17 @@ name_changes_note(Oid class_id, Oid object_id, int sub_id)
 	if (is_concerned(class_id, sub_id) &&
 		!value_names_only_here(type_that_names(class_id), ObjectIdGetDatum(object_id)) &&
 		!is_transient(class_id, object_id))
+		capture_note_name_change();
+}
+
+/* A second function or operator of a name makes a regproc or regoper of the first ambiguous. */
+void
+name_changes_note_create(Oid class_id, Oid object_id)
+{
+	ObjectName	object;
+
+	if ((class_id == ProcedureRelationId || class_id == OperatorRelationId) && is_concerned(class_id, 0) &&
+		read_name(class_id, object_id, SnapshotSelf, &object) && schema_is_replicated(object.schema) &&
+		name_is_shared(class_id, object_id, NameStr(object.name), object.schema))
 		capture_note_name_change();
 }

@@ -23,12 +23,6 @@ sub beside
 	return substr($session->query('COMMIT'), 0, 5);
 }
 
-sub on_all_nodes
-{
-	my ($query, $expected, $name) = @_;
-	return is(join(' / ', map { $_->sql($query) } $cluster->nodes), "$expected / $expected", $name);
-}
-
 # ---- single tables
 
 $leader->sql(q{
@@ -59,7 +53,7 @@ $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $leader->sql(q{
 	CREATE DOMAIN relation AS regclass; CREATE TYPE link AS (target regclass); CREATE TYPE grant_of AS (item aclitem);
 	CREATE TABLE names (id serial PRIMARY KEY, note text, class regclass, list regclass[], domain relation, link link,
-		type regtype, function regprocedure, config regconfig, schema regnamespace, role regrole, acl aclitem[]);
+		type regtype, proc regproc, operator regoper, function regprocedure, config regconfig, schema regnamespace, role regrole, acl aclitem[]);
 	CREATE TABLE keyed (class regclass PRIMARY KEY); CREATE TABLE keyless (item aclitem, inner_item grant_of);
 	CREATE TABLE stable (); CREATE MATERIALIZED VIEW summary AS SELECT 1 AS one; CREATE SCHEMA spare});
 
@@ -71,6 +65,7 @@ my @changes = (
 	[ 'link', '(s@.t)', 'CREATE SCHEMA s@ CREATE TABLE t ()', 'ALTER SCHEMA s@ RENAME TO old@' ],
 	[ 'type', 'e@', 'CREATE TYPE e@ AS ENUM ()', 'ALTER TYPE e@ RENAME TO old@' ],
 	[ 'function', 'f@()', 'CREATE FUNCTION f@() RETURNS int RETURN 1', 'ALTER FUNCTION f@ RENAME TO old@' ],
+	[ 'proc', 'f@', 'CREATE FUNCTION f@() RETURNS int RETURN 1', 'CREATE FUNCTION f@(int) RETURNS int RETURN 2' ],
 	[ 'config', 'c@', 'CREATE TEXT SEARCH CONFIGURATION c@ (COPY = simple)', 'ALTER TEXT SEARCH CONFIGURATION c@ SET SCHEMA spare' ],
 	[ 'role', 'r@', 'CREATE ROLE r@', 'DROP ROLE r@; CREATE ROLE r@' ],
 	[ 'acl', '{r@=r/r@}', 'CREATE ROLE r@', 'ALTER ROLE r@ RENAME TO old@' ]);
@@ -92,7 +87,7 @@ foreach my $mode (qw(any leader))
 	is( beside($writer, q{DELETE FROM keyed WHERE class = 'wanted'::regclass},
 			'BEGIN; ALTER TABLE wanted RENAME TO swap; ALTER TABLE stable RENAME TO wanted; ALTER TABLE swap RENAME TO stable; COMMIT'),
 		'40001', "$mode: the key that finds a row");
-	on_all_nodes('SELECT count(*) FROM keyed', 2, 'no node has deleted the other row');
+	$cluster->all_show('SELECT count(*) FROM keyed', 2, 'no node has deleted the other row');
 	is( beside($writer,
 			q{UPDATE names SET note = 'unchanged name'; INSERT INTO names (config, link) VALUES ('english', '(pg_class)');
 			SAVEPOINT s; INSERT INTO names (class) VALUES ('wanted'); ROLLBACK TO s}, 'DROP TABLE wanted'),
@@ -113,26 +108,41 @@ is(beside($leader, q{INSERT INTO keyed VALUES ('stable')}, q{INSERT INTO keyed V
 $leader->sql(q{BEGIN; CREATE TABLE a (); INSERT INTO names (class) VALUES ('a');
 	ALTER TABLE a RENAME TO b; CREATE TABLE a (); INSERT INTO names (class) VALUES ('a'), ('b');
 	ALTER INDEX b RENAME TO c; COMMIT});
-on_all_nodes(q{SELECT string_agg(class::text, ' ' ORDER BY id) FROM names}, 'c a c', 'a transaction renames and stores in any order');
-on_all_nodes(q{SELECT table_name FROM quorum.replicated_table WHERE relation = 'c'::regclass}, 'c', 'ALTER INDEX renames a table');
+$cluster->all_show(q{SELECT string_agg(class::text, ' ' ORDER BY id) FROM names}, 'c a c', 'a transaction renames and stores in any order');
+$cluster->all_show(q{SELECT table_name FROM quorum.replicated_table WHERE relation = 'c'::regclass}, 'c', 'ALTER INDEX renames a table');
 $leader->sql(q{CREATE FUNCTION rename_it() RETURNS trigger LANGUAGE plpgsql
 		AS 'BEGIN INSERT INTO names DEFAULT VALUES; ALTER TABLE a RENAME TO d; RETURN NULL; END';
 	CREATE TRIGGER "!first" AFTER INSERT ON keyed FOR EACH ROW EXECUTE FUNCTION rename_it()});
 like($leader->query(q{INSERT INTO keyed VALUES ('a')})->{stderr}, qr/0A000: cannot store the name/,
 	'a rename between the insertion of a row and its capture is refused');
 
+$leader->sql(q{CREATE TABLE tenant (id int PRIMARY KEY); TRUNCATE names;
+	CREATE FUNCTION add_tenant() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+		CREATE TABLE fresh (); EXECUTE 'ALTER TABLE fresh RENAME TO tenant_' || NEW.id;
+		INSERT INTO names (class) VALUES (('tenant_' || NEW.id)::regclass); RETURN NULL; END$$;
+	CREATE TRIGGER add AFTER INSERT ON tenant FOR EACH ROW EXECUTE FUNCTION add_tenant()});
+is($leader->query('INSERT INTO tenant VALUES (1), (2)')->{stderr}, '', 'a trigger may store a name after it has renamed');
+$cluster->all_show(q{SELECT string_agg(class::text, ' ' ORDER BY id) FROM names}, 'tenant_1 tenant_2', 'all nodes have those names');
+
+# ---- overloaded names
+
+$leader->refuses('an overloaded regproc', q{INSERT INTO names (proc) VALUES ('abs(int)'::regprocedure)}, '0A000', qr/overloaded/);
+$leader->refuses('an overloaded regoper', q{INSERT INTO names (operator) VALUES ('+(int,int)'::regoperator)}, '0A000', qr/overloaded/);
+$leader->sql(q{INSERT INTO names (proc, operator) VALUES ('add_tenant', '||/')});
+$cluster->all_show('SELECT proc, operator FROM names WHERE proc IS NOT NULL', 'add_tenant|||/', 'unique names are stored');
+
 # ---- an aclitem that outlives its role
 
 $leader->sql(q{CREATE ROLE "Odd ""=/"; CREATE ROLE ada;
 	INSERT INTO keyless (item) VALUES ('"Odd ""=/"=r*w/ada'), ('=U/"Odd ""=/"')});
-on_all_nodes(q{SELECT string_agg(item::text, ' ' ORDER BY item::text COLLATE "C") FROM keyless},
+$cluster->all_show(q{SELECT string_agg(item::text, ' ' ORDER BY item::text COLLATE "C") FROM keyless},
 	'"Odd ""=/"=r*w/ada =U/"Odd ""=/"', 'quoted roles and PUBLIC are read');
 $leader->sql(q{INSERT INTO keyless (inner_item) VALUES ('(ada=r/ada)'); DROP ROLE ada;
 	INSERT INTO names (acl) SELECT array_agg(item) FROM keyless WHERE item IS NOT NULL;
 	DELETE FROM keyless WHERE item IS NOT NULL});
-on_all_nodes('SELECT count(*) FROM keyless', 1, 'it can be copied, and its row deleted');
+$cluster->all_show('SELECT count(*) FROM keyless', 1, 'it can be copied, and its row deleted');
 like($leader->query('DELETE FROM keyless')->{stderr}, qr/42704.*as the other nodes do/s,
 	'within a composite type that is refused');
-on_all_nodes('SELECT last_error IS NULL FROM quorum.status', 't', 'no node has stopped');
+$cluster->all_show('SELECT last_error IS NULL FROM quorum.status', 't', 'no node has stopped');
 
 done_testing();
