@@ -318,6 +318,7 @@ position_at_abort(void)
 	own_index = 0;
 	position_ring_at_abort();
 	marked_commits_at_abort();
+	number_shares_at_abort();
 }
 
 uint64

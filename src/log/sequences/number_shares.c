@@ -413,7 +413,7 @@ number_shares_at_commit(void)
 	if (defined_in == InvalidLocalTransactionId)
 		return;
 
-	/* MyProc has no transaction ID any more.  After an abort, this causes one pass too many. */
+	/* MyProc has no transaction ID any more to compare with. */
 	defined_in = InvalidLocalTransactionId;
 	(void) pg_atomic_exchange_u32(needs_reconciling, 1);
 
@@ -421,6 +421,13 @@ number_shares_at_commit(void)
 	if (definitions_are_outdated())
 		number_shares_begin_join();
 	shmem_wake_apply();
+}
+
+/* If the entry takes effect all the same, the apply worker defines the sequence and notes that. */
+void
+number_shares_at_abort(void)
+{
+	defined_in = InvalidLocalTransactionId;
 }
 
 /* ---- tables ---- */

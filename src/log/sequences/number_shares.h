@@ -49,6 +49,7 @@ extern void number_shares_check_definitions(void);
 
 /* After a replicated commit has become visible and has sent its invalidations. */
 extern void number_shares_at_commit(void);
+extern void number_shares_at_abort(void);
 
 /*
  * Other nodes used a joining node's share until its admission, and a physical copy even starts with
