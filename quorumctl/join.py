@@ -103,10 +103,16 @@ class Join:
     # ---- 1. the data ----
 
     def _mark(self) -> Row:
-        return staging.read_mark(self.server.data) or {}
+        """A mark says nothing about other data that was put in its place, such as the old data."""
+        mark = staging.read_mark(self.server.data) or {}
+        return mark if mark.get("identifier") in (None, self.server.system_identifier()) else {}
 
     def _change_mark(self, **changes: object) -> None:
         staging.write_mark(self.server.data, {**self._mark(), **changes})
+
+    def _give_up_data(self) -> None:
+        """--replace-data then starts again, and can still tell this data from the old data."""
+        staging.write_mark(self.server.data, {"identifier": self._mark().get("identifier")})
 
     def _classify(self, members: list[Row]) -> Data:
         data = self.server.data
@@ -280,9 +286,14 @@ class Join:
         if missing := preflight.missing_bytes(needed, present + aside):
             raise Refused(f"the disk lacks {missing // 2**20 + 1} MB for the new data, even without "
                           "the old", "Make room. If the file system compresses, empty the directory.")
-        if aside and not self._is_voter(members):
-            # The present data is then only that of a join which has failed.
-            return False, not preflight.missing_bytes(ample, present)
+        if staging.has_data_aside(data):
+            if not self._mark().get("identifier") and not staging.is_begun(data):
+                raise Refused(f'"{data / staging.OLD}" has the data from before an earlier join, '
+                              f'but the data in "{data}" is not from that join',
+                              "Move that directory elsewhere, or delete it.")
+            if not self._is_voter(members):
+                # The present data is then only that of a join which has failed.
+                return False, not preflight.missing_bytes(ample, present)
         has_room = not preflight.missing_bytes(ample, unfinished + aside)
         return has_room and not staging.is_begun(data), False
 
@@ -367,7 +378,14 @@ class Join:
             identifier.replace(copy)
         new_data.adapt_configuration(server, copy, self.name)
         staging.write_mark(copy, {"name": self.name, "is_logical": is_logical, "is_new": True,
-                                  "has_identifier": True})
+                                  "identifier": servers.system_identifier(copy)})
+
+    def _check_staged(self, members: list[Row]) -> None:
+        """The old server may have been started and used since the run that staged the new data."""
+        if staging.old_data_is_in_place(self.server.data):
+            self._check_may_replace(Data.OTHER, members)
+            self._name_losses(members)
+            self._announce_deletion(keeps_present=True, keeps_aside=True)
 
     # ---- 2. the server ----
 
@@ -449,7 +467,7 @@ class Join:
 
     def _give_identifier(self) -> None:
         """A standby or a restored backup has needed its source's identifier until now."""
-        if self._mark().get("has_identifier"):
+        if self._mark().get("identifier"):
             return
         try:
             with self.server.connect("postgres") as local:
@@ -459,7 +477,7 @@ class Join:
                              f' {refusal.hint} Run "quorumctl new-identifier" before you back it up.')
             return
         identifier.renew(self.server, self.report)
-        self._change_mark(has_identifier=True)
+        self._change_mark(identifier=self.server.system_identifier())
         self.report.step("start the server")
         self.server.start()
 
@@ -485,7 +503,7 @@ class Join:
             if self.server.node_name is not None:
                 return False  # the call of an interrupted run has come first
             if not check.has_extension(local) or not access.role_exists(local, self.login.role):
-                staging.remove_mark(self.server.data)
+                self._give_up_data()
                 raise Refused("this copy is older than the cluster", "--rebuild takes a new one.")
             init.check_login(self.server, conninfo)
             self.report.step(f"join the cluster as {self.name}")
@@ -502,7 +520,7 @@ class Join:
                                     "--peers named this address. " + failure.hint)
                 elif failure.sqlstate == "55000" or (isinstance(failure, Refused)
                                                      and not self._mark().get("is_new")):
-                    staging.remove_mark(self.server.data)  # so that --replace-data starts again
+                    self._give_up_data()
                 raise
             finally:
                 for warning in local.take_warnings():
@@ -630,6 +648,8 @@ class Join:
         self._check_cluster(found, members)
         if found in (Data.NOTHING, Data.OTHER):
             self._create_data(found, members)
+        elif found == Data.STAGED:
+            self._check_staged(members)
         if report.dry_run and found != Data.MEMBER:
             self._describe_the_rest(found)
             return Exit.OK
@@ -643,9 +663,9 @@ class Join:
         except Failure as failure:
             if isinstance(failure, Refused) and server.node_name is not None and self._mark():
                 self._change_mark(is_new=False)
-            if self._mark() and not self._mark().get("is_new"):
+            if self._mark().get("name") and not self._mark().get("is_new"):
                 failure.hint = f"{failure.hint} If this copy is unusable, --rebuild DELETES it.".lstrip()
-            if staging.set_aside(server.data):
+            if staging.has_data_aside(server.data):
                 report.warn(f'the old data is kept in "{server.data / staging.OLD}"')
             raise
         self._delete_set_aside()

@@ -71,13 +71,23 @@ def cluster_id(node: Connection) -> Optional[int]:
 
 
 def _own_members(server: Server) -> Iterator[Connection]:
-    """This node, and the other members of its cluster that answer."""
+    """This node, and the other members of its cluster that answer.  Refuses if none is known."""
     conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
+    own = Address(conninfo.get("host") or conninfo.get("hostaddr") or "",
+                  int(conninfo.get("port", 5432)))
     peers = access.stored_addresses(server.passfile, conninfo.get("user", server.superuser))
+    has_answered = False
     with contextlib.suppress(Failure):
         with server.connect(conninfo.get("dbname") or server.setting("quorum.database")) as local:
             peers += map(clusters.address_of, local.rows("SELECT conninfo FROM quorum.nodes"))
+            has_answered = True
             yield local
+    if not has_answered and all(peer == own for peer in peers):
+        raise Refused(f'"{server.data}" belongs to node "{server.node_name}" of another cluster, '
+                      "which may have a quorum: the server does not answer, and its password file "
+                      "names no other member",
+                      "Check --via. Start the server and run this command again, or empty the "
+                      "directory yourself.")
     for peer in dict.fromkeys(peers):
         with contextlib.suppress(Failure), _connect(server, conninfo, peer) as node:
             if cluster_id(node) in (None, server.cluster_id):

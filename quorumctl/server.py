@@ -159,11 +159,7 @@ class Server:
             raise UsageError(str(failure)) from None
 
     def system_identifier(self) -> Optional[int]:
-        try:
-            with open(self.data / "global" / "pg_control", "rb") as control:
-                return int.from_bytes(control.read(8), sys.byteorder)
-        except FileNotFoundError:
-            return None
+        return system_identifier(self.data)
 
     def lock(self) -> None:
         """Keeps out a second quorumctl, and waits for the children of one that was killed."""
@@ -298,6 +294,14 @@ class DebianServer(Server):
     def _control(self, action: str) -> None:
         account.run(["pg_ctlcluster", *self._words, action], self.owner.environment(),
                     as_caller=True)
+
+
+def system_identifier(data: Path) -> Optional[int]:
+    try:
+        with open(data / "global" / "pg_control", "rb") as control:
+            return int.from_bytes(control.read(8), sys.byteorder)
+    except FileNotFoundError:
+        return None
 
 
 def major_version(postgres: Path) -> int:

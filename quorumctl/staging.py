@@ -11,7 +11,7 @@ The directory itself stays, because it may be a mount point.  The new data is cr
 The directory of a tablespace has a quorumctl.new and a quorumctl.old of its own.
 
 The mark has the node's "name", "is_logical" for the kind of join, the "slot" that a standby leaves
-on its primary, "has_identifier" once the system identifier is its own, and "is_new" while the data
+on its primary, the system "identifier" once that is its own, and "is_new" while the data
 is quorumctl's own work and not known to be unusable.
 """
 
@@ -52,6 +52,11 @@ def set_aside(data: Path) -> list[Path]:
     return [*(path.resolve() for path in data.glob(f"{OLD}/pg_tblspc/*/{OLD}")), data / OLD]
 
 
+def has_data_aside(data: Path) -> bool:
+    """An empty directory remains when the operator has moved the old data back."""
+    return (data / OLD / "PG_VERSION").exists()
+
+
 def _delete(path: Path) -> None:
     if path.is_dir() and not path.is_symlink():
         shutil.rmtree(path)
@@ -66,6 +71,11 @@ def is_begun(data: Path) -> bool:
 
 def is_ready(data: Path) -> bool:
     return (data / READY).exists()
+
+
+def old_data_is_in_place(data: Path) -> bool:
+    """Whether the old server can still be started, although new data is staged."""
+    return (data / KEEP).exists() and (data / "PG_VERSION").exists()
 
 
 def _tablespaces(staged: Path) -> list[Path]:
@@ -125,7 +135,9 @@ def _move_old_aside(data: Path) -> None:
         (directory.parent / OLD).mkdir(mode=0o700, exist_ok=True)
         directory.rename(directory.parent / OLD / directory.name)
         files.sync_directory(directory.parent)
-    for entry in old_entries(data):
+
+    # Without PG_VERSION, no server starts on the files that an interruption leaves behind.
+    for entry in sorted(old_entries(data), key=lambda entry: entry.name != "PG_VERSION"):
         entry.rename(data / OLD / entry.name)
     files.sync_directory(data / OLD)
     files.sync_directory(data)

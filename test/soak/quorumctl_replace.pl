@@ -3,6 +3,7 @@ use strict;
 use warnings;
 use lib 'test/lib';
 use ClusterSlots;
+use File::Path qw(remove_tree);
 use Machine;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -12,6 +13,15 @@ use Test::More;
 my $identifier = 'SELECT system_identifier FROM pg_control_system()';
 
 sub stop { my ($machine) = @_; return $machine->run_or_die(qw(pg_ctl -s -w stop -D), $machine->{data}); }
+
+# The way back from a failed join, without deleting what quorumctl has left.
+sub move_old_files_up
+{
+	my ($directory) = @_;
+	remove_tree(grep { !m{/(quorumctl\.\w+|\w+\.conf)$} } glob("$directory/*"));
+	rename($_, s{/quorumctl\.old/}{/}r) or die "$_: $!" foreach glob("$directory/quorumctl.old/*");
+	return;
+}
 
 {
 	my $has_small_disks = SmallDisk::can_be_made();
@@ -27,7 +37,7 @@ sub stop { my ($machine) = @_; return $machine->run_or_die(qw(pg_ctl -s -w stop 
 	$n1->ctl_is([ 'init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart', '--peers', join(',', map { $_->address } $n3, $n4, $n5) ],
 		0, qr/n1 is ready/, 'init');
 
-	# ---- The base backup fails, then the join fails twice, and then it works.
+	# ---- The base backup fails, then the join fails in several ways, and then it works.
 	my @join = ($n2->join_through($n1), '--learner', '--tablespace-mapping', "$n1->{home}/space=$n2->{home}/space");
 	my $file = $n2->sql(q{SELECT pg_relation_filepath('t')}) =~ s{^pg_tblspc/\d+/}{}r;
 	append_to_file("$n1->{data}/unreadable", '');
@@ -38,7 +48,31 @@ sub stop { my ($machine) = @_; return $machine->run_or_die(qw(pg_ctl -s -w stop 
 	$n2->start;
 	is($n2->sql('TABLE t'), 'n2', 'the old server starts, and has its rows');
 
+	# A dangling link ends the run when the clone is complete, before any old file has moved.
+	symlink('absent', "$n2->{data}/quorumctl.old") or die "symlink: $!";
+	$n2->ctl_is([ @join, '--replace-data' ], 1, qr/clone n1.*File exists/s, 'a run ends with staged data');
+	unlink("$n2->{data}/quorumctl.old");
+	$n2->start;
+	$n2->sql('CREATE DATABASE later');
+	$n2->ctl_is(\@join, 3, qr/\A[^\n]*neither empty nor/, 'which replaces nothing without --replace-data');
+	is($n2->sql('TABLE t'), 'n2', 'the old server still runs');
+	$n2->ctl_is([ @join, '--replace-data' ], 1, qr/\A(?!.*clone n1).*database later .*old data is kept in/s,
+		'with it, the losses are listed again');
+
+	stop($n2);
+	move_old_files_up($_) foreach $n2->{data}, "$n2->{home}/space";
+	rmdir("$n2->{home}/space/quorumctl.old");
+	$n2->start;
+	ok(-e "$n2->{data}/quorumctl.$_", "going back leaves quorumctl.$_") foreach qw(old joining);
+	$n2->ctl_is(\@join, 3, qr/\A[^\n]*neither empty nor/, 'the restored data is not taken for the clone');
 	$n2->ctl_is([ @join, '--replace-data' ], 1, qr/old data is kept in.*quorumctl allow/s, 'the clone cannot join');
+	like(slurp_file("$n2->{home}/space/quorumctl.old/$file"), qr/n2/, 'and the restored data is kept again');
+
+	rename("$n2->{data}/quorumctl.joining", "$n2->{home}/mark") or die "rename: $!";
+	$n2->ctl_is([ @join, '--replace-data' ], 3, qr/\A[^\n]*is not from that join/, 'beside unknown data, neither is deleted');
+	rename("$n2->{home}/mark", "$n2->{data}/quorumctl.joining") or die "rename: $!";
+	$n2->sql(q{SET quorum.ddl = 'local'; ALTER ROLE quorum_link RENAME TO renamed}, 'postgres');
+	$n2->ctl_is(\@join, 3, qr/older than the cluster/, 'the clone is given up');
 	$n2->ctl_is([ @join, '--logical', '--replace-data' ], 1, qr/create an empty server.*old data is kept in/s, 'nor can the server that replaces it');
 	like(slurp_file("$n2->{home}/space/quorumctl.old/$file"), qr/n2/, 'the first data is still kept, with its tablespace');
 	$n1->ctl_is([ 'allow', $n1->server, $n2->address ], 0, qr/\.pgpass/, 'allow');
@@ -104,6 +138,17 @@ sub stop { my ($machine) = @_; return $machine->run_or_die(qw(pg_ctl -s -w stop 
 	$_->ctl_is([ $_->join_through($n1) ], 0, qr/n\d is a/, $_->name . ' joins') foreach $n2, $n3;
 	stop($n3);
 	$n3->ctl_is([ $n3->join_through($other), '--rebuild' ], 3, qr/\A[^\n]*of another cluster, which has a quorum/, 'a stopped voter is spared');
+
+	# With certificate authentication, the password file has no addresses.
+	my $own_line = join('', grep { /:$n3->{port}:/ } split(/^/, slurp_file("$n3->{home}/.pgpass")));
+	foreach my $case ([ '', '--replace-data' ], [ '', '--rebuild' ], [ $own_line, '--rebuild' ])
+	{
+		my ($lines, $option) = @$case;
+		truncate("$n3->{home}/.pgpass", 0);
+		append_to_file("$n3->{home}/.pgpass", $lines);
+		$n3->ctl_is([ $n3->join_through($other), $option ], 3, qr/\A(?!.*--rebuild)[^\n]*may have a quorum.*Start the server/s,
+			"and by $option if " . ($lines ? 'only its own' : 'no') . ' address is known');
+	}
 	$_->kill9 foreach @machines;
 }
 
