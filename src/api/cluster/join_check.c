@@ -97,6 +97,9 @@ check_packages(PeerConnection *leader)
 									  "SELECT pg_catalog.string_agg(extname || ' ' || extversion, "
 									  "E'\\n') FROM pg_catalog.pg_extension"
 									  " WHERE extname NOT IN ('pg_quorum', 'plpgsql') "
+									  "AND extnamespace NOT IN (SELECT objoid FROM pg_catalog.pg_seclabel "
+									  "WHERE provider = '" LOCAL_OBJECT_PROVIDER "' "
+									  "AND classoid = 'pg_catalog.pg_namespace'::pg_catalog.regclass) "
 									  "AND EXISTS (SELECT FROM quorum.replicated_schema "
 									  "WHERE schema_name = '')", 0, NULL);
 	Oid			type = TEXTOID;

@@ -547,11 +547,13 @@ is_of_local_table(const CatalogRow *row)
 	return object_is_local(RelationRelationId, FORM(pg_statistic_ext, row)->stxrelid);
 }
 
-/* It is updated node by node. */
+/* pg_quorum is updated node by node.  It needs plpgsql, which an old restore may have created again. */
 static bool
-is_pg_quorum(const CatalogRow *row)
+is_on_every_node(const CatalogRow *row)
 {
-	return strcmp(NameStr(FORM(pg_extension, row)->extname), "pg_quorum") == 0;
+	const char *name = NameStr(FORM(pg_extension, row)->extname);
+
+	return strcmp(name, "pg_quorum") == 0 || strcmp(name, "plpgsql") == 0;
 }
 
 /* ---- the catalogs ---- */
@@ -747,7 +749,7 @@ const Catalog definition_catalogs[] = {
 		NULL, AuthIdRolnameIndexId},
 	{ExtensionRelationId,
 		PROPERTIES(PLAIN("version", "extversion"), SCHEMA("extnamespace")),
-		is_pg_quorum},
+		is_on_every_node},
 	{AccessMethodRelationId, PROPERTIES(REFERENCE("handler", "amhandler", ProcedureRelationId))},
 	{CastRelationId,
 		PROPERTIES(REFERENCE("function", "castfunc", ProcedureRelationId),

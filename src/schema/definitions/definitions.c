@@ -24,6 +24,7 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_default_acl.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_language.h"
@@ -50,6 +51,7 @@
 #include "base/util/internal_identity.h"
 #include "base/util/pinned_catalog.h"
 #include "schema/common/ddl_effects.h"
+#include "schema/common/local_extensions.h"
 #include "schema/definitions/definition_catalogs.h"
 #include "schema/definitions/definition_text.h"
 #include "schema/definitions/definitions.h"
@@ -299,12 +301,15 @@ membership_of(const Catalog *catalog, const CatalogRow *row)
 	}
 }
 
-/* A replicated schema has no extensions of its own, and pg_quorum is updated node by node. */
+/* A replicated schema has no extensions of its own, and each node has its own pg_quorum and plpgsql. */
 static bool
 is_replicated_member(const ObjectAddress *object)
 {
-	return database_is_replicated() &&
-		getExtensionOfObject(object->classId, object->objectId) != get_extension_oid("pg_quorum", true);
+	Oid			extension = getExtensionOfObject(object->classId, object->objectId);
+
+	return database_is_replicated() && extension != get_extension_oid("pg_quorum", true) &&
+		extension != get_extension_oid("plpgsql", true) &&
+		!object_is_of_local_extension(ExtensionRelationId, extension);
 }
 
 static bool
@@ -318,7 +323,9 @@ is_replicated(Oid catalog, Oid object_id)
 	schema = ddl_schema_of(catalog, object_id);
 	if ((!OidIsValid(schema) || catalog == DefaultAclRelationId) && !database_is_replicated())
 		return false;
-	return (!OidIsValid(schema) || schema_is_replicated(schema)) && !object_is_local(catalog, object_id);
+	if (OidIsValid(schema) ? !schema_is_replicated(schema) : object_is_of_local_extension(catalog, object_id))
+		return false;
+	return !object_is_local(catalog, object_id);
 }
 
 static ObjectAddress

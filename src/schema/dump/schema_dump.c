@@ -37,6 +37,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/pinned_catalog.h"
 #include "schema/common/extension_guard.h"
+#include "schema/common/local_extensions.h"
 #include "schema/common/schema_script.h"
 #include "schema/common/security_labels.h"
 #include "schema/dump/schema_dump.h"
@@ -278,7 +279,7 @@ is_our_label(Node *statement, const void *unused)
 static char *
 dump_definitions(const char *command)
 {
-	char	   *script = run_command(command);
+	char	   *script = local_extensions_leave_out(run_command(command));
 
 	if (strstr(script, "SECURITY LABEL FOR " LOCAL_OBJECT_PROVIDER) == NULL)
 		return script;
@@ -320,7 +321,8 @@ static const char extensions_query[] =
 	" ORDER BY e.oid)"
 	" FROM pg_extension AS e JOIN pg_namespace AS n ON n.oid = e.extnamespace"
 	" LEFT JOIN pg_depend AS m ON m.classid = 'pg_namespace'::regclass AND m.objid = n.oid AND m.deptype = 'e'"
-	" WHERE e.extname NOT IN ('pg_quorum', 'plpgsql')";
+	" WHERE e.extname NOT IN ('pg_quorum', 'plpgsql') AND NOT EXISTS (SELECT FROM pg_seclabel"
+	"  WHERE provider = '" LOCAL_OBJECT_PROVIDER "' AND classoid = n.tableoid AND objoid = n.oid)";
 
 /*
  * Drops the local indexes that pg_dump has included. Creating them first costs little, because the

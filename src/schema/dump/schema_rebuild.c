@@ -45,6 +45,7 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_effects.h"
+#include "schema/common/local_extensions.h"
 #include "schema/common/schema_script.h"
 #include "schema/common/schema_tables.h"
 #include "schema/common/security_labels.h"
@@ -151,7 +152,7 @@ is_local(const ObjectAddress *object, const char *schema_name)
 	Oid			relid = ddl_relation_of(object->classId, object->objectId);
 
 	if (!OidIsValid(schema))
-		return schema_name[0] != '\0';
+		return schema_name[0] != '\0' || object_is_of_local_extension(object->classId, object->objectId);
 	if (isAnyTempNamespace(schema) || IsToastNamespace(schema) || schema == get_namespace_oid("quorum", false))
 		return false;
 	if (object_is_local(NamespaceRelationId, schema) ||
@@ -434,7 +435,8 @@ static const char others_query[] =
 	"SELECT o.classid::oid, o.objid FROM (SELECT 'pg_foreign_data_wrapper'::regclass AS classid, oid AS objid FROM pg_foreign_data_wrapper UNION ALL SELECT 'pg_foreign_server'::regclass, oid FROM pg_foreign_server"
 	" UNION ALL SELECT 'pg_event_trigger'::regclass, oid FROM pg_event_trigger UNION ALL SELECT 'pg_publication'::regclass, oid FROM pg_publication"
 	" UNION ALL SELECT 'pg_cast'::regclass, oid FROM pg_cast UNION ALL SELECT 'pg_transform'::regclass, oid FROM pg_transform UNION ALL SELECT 'pg_language'::regclass, oid FROM pg_language"
-	" UNION ALL SELECT tableoid, oid FROM pg_extension WHERE extnamespace = 'pg_catalog'::regnamespace AND extname <> 'pg_quorum'"
+	" UNION ALL SELECT tableoid, oid FROM pg_extension WHERE extnamespace = 'pg_catalog'::regnamespace"
+	"  AND extname NOT IN ('pg_quorum', 'plpgsql')"
 	" UNION ALL SELECT 'pg_am'::regclass, oid FROM pg_am UNION ALL SELECT 'pg_namespace'::regclass, n.oid FROM pg_namespace AS n WHERE nspname !~ '^pg_'"
 	"  AND NOT EXISTS (SELECT FROM pg_depend AS d WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid"
 	"   AND d.classid NOT IN ('pg_default_acl'::regclass, 'pg_publication_namespace'::regclass))) AS o"

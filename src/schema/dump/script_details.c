@@ -14,12 +14,14 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_default_acl.h"
 #include "catalog/pg_type.h"
+#include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "lib/stringinfo.h"
 #include "nodes/makefuncs.h"
 #include "parser/parser.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/util/internal_query.h"
@@ -31,9 +33,10 @@
 #define CONSTRAINT_MARK "constraint trigger"
 #define SEQUENCE_MARK "identity sequence"
 
-/* The relation c, if it is in the script of schema $1. */
-#define IN_SCRIPT(relid) \
-	" JOIN pg_class AS c ON c.oid = " relid " JOIN pg_namespace AS n ON n.oid = c.relnamespace" \
+/* The relation or other object c, if it is in the script of schema $1. */
+#define IN_SCRIPT(relid) " JOIN pg_class AS c ON c.oid = " relid OBJECT_IN_SCRIPT("c.relnamespace")
+#define OBJECT_IN_SCRIPT(schema) \
+	" JOIN pg_namespace AS n ON n.oid = " schema \
 	" WHERE n.nspname !~ '^pg_' AND n.nspname NOT IN ('quorum', 'information_schema')" \
 	" AND $1 IN (n.nspname, '') AND NOT EXISTS (SELECT FROM pg_seclabel" \
 	"  WHERE provider = '" LOCAL_OBJECT_PROVIDER "' AND (classoid, objoid) IN ((c.tableoid, c.oid), (n.tableoid, n.oid)))"
@@ -58,6 +61,65 @@
 	" FROM pg_trigger AS t" IN_SCRIPT("t.tgrelid") " AND tgisinternal AND tgconstraint <> 0" \
 	" AND NOT EXISTS (SELECT FROM pg_seclabel WHERE provider = '" LOCAL_OBJECT_PROVIDER "'" \
 	"  AND classoid = c.tableoid AND objoid = tgconstrrelid)"
+
+/* Each row of a catalog that belongs to a child table, with each ancestor's row of the same name. */
+#define INHERITED(catalog, relid, name) \
+	"WITH RECURSIVE family (child, ancestor) AS (SELECT inhrelid, inhparent FROM pg_inherits" \
+	"  UNION SELECT child, inhparent FROM family JOIN pg_inherits ON inhrelid = ancestor)" \
+	" SELECT DISTINCT nspname, relname, own." name " FROM family" \
+	" JOIN " catalog " AS own ON own." relid " = child" \
+	" JOIN " catalog " AS above ON above." relid " = ancestor AND above." name " = own." name \
+	IN_SCRIPT("child")
+#define INHERITED_COLUMNS INHERITED("pg_attribute", "attrelid", "attname") " AND NOT own.attisdropped"
+
+/*
+ * A state that a restore does not reproduce.  Both nodes run the query, and the receiver corrects the
+ * objects that only the donor has found.
+ */
+typedef struct Correction
+{
+	const char *mark;
+	const char *query;			/* returns schema, name, and a column or constraint or '' */
+	const char *statement;		/* for format(), with those three; NULL: store_null_default() */
+} Correction;
+
+static const Correction corrections[] = {
+	/* ALTER TYPE leaves this of "varchar(n) DEFAULT NULL".  SET DEFAULT would store nothing. */
+	{"null default",
+		"SELECT nspname, relname, attname FROM pg_attrdef"
+		" JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum" IN_SCRIPT("adrelid")
+		" AND attgenerated = '' AND adbin::text ~ '^[{]CONST .*:constisnull true'",
+	NULL},
+
+	/* pg_dump prints DEFAULT NULL for these, which is stored if the type has a modifier or is a domain. */
+	{"no default",
+		INHERITED_COLUMNS " AND above.atthasdef AND NOT own.atthasdef AND own.attidentity = ''",
+	"ALTER TABLE IF EXISTS ONLY %I.%I ALTER %I DROP DEFAULT"},
+
+	/* A new child or domain takes the next three from its parent. */
+#if PG_VERSION_NUM < 180000
+	{"nullable",
+		INHERITED_COLUMNS " AND above.attnotnull AND NOT own.attnotnull",
+	"ALTER TABLE IF EXISTS ONLY %I.%I ALTER %I DROP NOT NULL"},
+#endif
+	{"domain without default",
+		"SELECT nspname, c.typname, '' FROM pg_type AS base JOIN pg_type AS c ON c.typbasetype = base.oid"
+		OBJECT_IN_SCRIPT("c.typnamespace") " AND base.typtype = 'd' AND c.typdefaultbin IS NULL",
+	"ALTER DOMAIN %I.%I DROP DEFAULT"},
+
+	/* VALIDATE would run the owner's code, on rows that are about to be replaced by the donor's. */
+	{"valid constraint",
+		INHERITED("pg_constraint", "conrelid", "conname")
+		" AND own.contype = 'c' AND own.convalidated AND NOT above.convalidated",
+		"UPDATE pg_constraint SET convalidated = true"
+	" WHERE conrelid = to_regclass(format('%%I.%%I', %L, %L)) AND conname = %L"},
+
+	/* DROP INDEX leaves this, and no statement sets it. */
+	{"replica identity without index",
+		"SELECT nspname, relname, '' FROM pg_class AS c" OBJECT_IN_SCRIPT("c.relnamespace")
+		" AND relreplident = 'i' AND c.oid NOT IN (SELECT indrelid FROM pg_index WHERE indisreplident)",
+	"UPDATE pg_class SET relreplident = 'i' WHERE oid = to_regclass(format('%%I.%%I', %L, %L))"},
+};
 
 static List *
 query_schema(const char *query, const char *schema_name)
@@ -95,6 +157,15 @@ script_details_add(const char *schema_name, const char *definitions)
 		appendStringInfo(&script, "%s\n", extension_members_statements());
 	foreach(cell, query_schema(details_query, schema_name))
 		appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
+	for (int i = 0; i < lengthof(corrections); i++)
+	{
+		char	   *query = psprintf("SELECT format('SELECT ''%s'', %%L, %%L, %%L;', a, b, c)"
+									 " FROM (%s) AS found (a, b, c)",
+									 corrections[i].mark, corrections[i].query);
+
+		foreach(cell, query_schema(query, schema_name))
+			appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
+	}
 	return script.data;
 }
 
@@ -352,19 +423,64 @@ table_of(const List *rows, int width)
 	return PointerGetDatum(construct_md_array(texts, NULL, 2, sizes, first, TEXTOID, -1, false, TYPALIGN_INT));
 }
 
-static void
-run_results_of(const ScriptDetails *details, const char *query, const char *mark, int width)
+static List *
+query_marked(const ScriptDetails *details, const char *query, const char *mark, int width)
 {
 	Oid			types[2] = {TEXTOID, TEXTARRAYOID};
 	Datum		values[2] = {CStringGetTextDatum(details->record->schema_name),
 							 table_of(marked(details->selects, mark, width), width)};
+
+	return internal_query_texts(query, 2, types, values);
+}
+
+static void
+run_results_of(const ScriptDetails *details, const char *query, const char *mark, int width)
+{
 	ListCell   *cell;
 
-	foreach(cell, internal_query_texts(query, 2, types, values))
+	foreach(cell, query_marked(details, query, mark, width))
 	{
 		internal_query_run(lfirst(cell));
 		CommandCounterIncrement();
 	}
+}
+
+static void
+store_null_default(Oid relid, const char *column)
+{
+	AlterTableCmd *command = makeNode(AlterTableCmd);
+	Oid			type;
+
+	command->subtype = AT_CookedColumnDefault;
+	command->num = get_attnum(relid, column);
+	if (command->num <= 0)
+		return;					/* the comparison with the donor reports it */
+	type = get_atttype(relid, command->num);
+	command->def = (Node *) makeNullConst(type, -1, get_typcollation(type));
+	AlterTableInternal(relid, list_make1(command), false);
+	CommandCounterIncrement();
+}
+
+static void
+correct(const ScriptDetails *details, const Correction *correction)
+{
+	char	   *wanting = psprintf(" FROM (SELECT m[1]::name, m[2]::name, m[3]::name FROM " MARKS
+								   " EXCEPT (%s)) AS wanting (a, b, c)", correction->query);
+	List	   *found;
+
+	if (marked(details->selects, correction->mark, 3) == NIL)
+		return;
+	if (correction->statement != NULL)
+	{
+		run_results_of(details,
+					   psprintf("SELECT format(%s, a, b, c)%s", quote_literal_cstr(correction->statement), wanting),
+					   correction->mark, 3);
+		return;
+	}
+	found = query_marked(details, psprintf("SELECT coalesce(to_regclass(format('%%I.%%I', a, b))::oid, 0), c%s", wanting),
+						 correction->mark, 3);
+	for (int i = 0; i < list_length(found); i += 2)
+		store_null_default(atooid(list_nth(found, i)), list_nth(found, i + 1));
 }
 
 void
@@ -380,4 +496,6 @@ script_details_finish(const ScriptDetails *details)
 	run_results_of(details, hide_triggers_query, TRIGGER_MARK, 5);
 	run_results_of(details, constraint_states_query, CONSTRAINT_MARK, 4);
 	run_results_of(details, sequence_types_query, SEQUENCE_MARK, 3);
+	for (int i = 0; i < lengthof(corrections); i++)
+		correct(details, &corrections[i]);
 }

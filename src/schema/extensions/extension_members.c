@@ -53,7 +53,7 @@
 	"  WHERE d.deptype = 'e' AND e.extname <> 'pg_quorum' AND n.nspname !~ '^pg_'" \
 	"  AND n.nspname NOT IN ('quorum', 'information_schema')" \
 	"  AND NOT EXISTS (SELECT FROM pg_seclabel WHERE provider = '" LOCAL_OBJECT_PROVIDER "'" \
-	"   AND (classoid, objoid) IN ((o.classid, o.objid), (n.tableoid, n.oid)))) "
+	"   AND (classoid, objoid) IN ((o.classid, o.objid), (n.tableoid, n.oid), (n.tableoid, e.extnamespace)))) "
 
 /* ---- the node that is dumped ---- */
 

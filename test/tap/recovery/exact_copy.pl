@@ -50,6 +50,21 @@ CREATE TABLE ticket (wide int GENERATED ALWAYS AS IDENTITY, narrow bigint GENERA
 ALTER SEQUENCE ticket_wide_seq AS bigint MAXVALUE 5000000000; ALTER SEQUENCE ticket_narrow_seq AS smallint;
 
 CREATE TABLE doc (id int PRIMARY KEY, body text);
+
+-- Children that differ from their parents.
+CREATE DOMAIN code AS text; CREATE DOMAIN subcode AS code; ALTER DOMAIN code SET DEFAULT 'none';
+CREATE TABLE task (id int, state varchar(20) DEFAULT 'new', code code DEFAULT 'x') PARTITION BY LIST (id);
+CREATE TABLE task_1 (LIKE task); ALTER TABLE task ATTACH PARTITION task_1 FOR VALUES IN (1);
+CREATE TABLE animal (id int, weight numeric(5, 2)); ALTER TABLE animal ADD CHECK (id > 0) NOT VALID;
+CREATE TABLE dog () INHERITS (animal); CREATE TABLE puppy () INHERITS (dog); INSERT INTO puppy VALUES (NULL);
+ALTER TABLE ONLY animal ALTER weight SET DEFAULT 1;
+DO $$ BEGIN
+	IF current_setting('server_version_num')::int < 180000 THEN ALTER TABLE ONLY animal ALTER id SET NOT NULL; END IF;
+END $$;
+
+-- What migrations and restores leave behind.
+CREATE TABLE person (id int NOT NULL, name varchar(20) DEFAULT NULL); ALTER TABLE person ALTER name TYPE varchar;
+CREATE UNIQUE INDEX old_key ON person (id); ALTER TABLE person REPLICA IDENTITY USING INDEX old_key; DROP INDEX old_key;
 SQL
 my $columns = q{(id int, state varchar(9), other varchar(9), CONSTRAINT known CHECK (state IN ('new', 'a])::b')),
 	CONSTRAINT small CHECK (id BETWEEN 0 AND 99 AND state <> ''),
@@ -58,6 +73,17 @@ my $columns = q{(id int, state varchar(9), other varchar(9), CONSTRAINT known CH
 $donor->sql("CREATE TABLE event $columns PARTITION BY RANGE (id); CREATE INDEX ON event (id) WHERE state IN ('new', 'old')");
 $donor->sql('SELECT quorum.replicate_database()', timeout => 120);
 $cluster->wait_for_newest_log_format;
+$donor->sql(q{SET quorum.ddl = 'local'; CREATE SCHEMA mon; CREATE EXTENSION citext SCHEMA mon;
+	CREATE EXTENSION pg_buffercache SCHEMA mon; GRANT SELECT ON mon.pg_buffercache TO app;
+	GRANT EXECUTE ON FUNCTION mon.pg_buffercache_pages TO app;
+	CREATE EXTENSION file_fdw SCHEMA mon; CREATE SERVER logs FOREIGN DATA WRAPPER file_fdw;
+	CREATE USER MAPPING FOR app SERVER logs; GRANT USAGE ON FOREIGN SERVER logs TO app});
+
+# Other nodes need no package for such an extension.
+$installation->add_extension_file('probe.control', "default_version = '1'\n");
+$installation->add_extension_file('probe--1.sql', 'CREATE FUNCTION probe() RETURNS int RETURN 1;');
+$donor->sql(q{SET quorum.ddl = 'local'; CREATE EXTENSION probe SCHEMA mon});
+unlink(map { "$installation->{extensions}/$_" } 'probe.control', 'probe--1.sql') == 2 or die "unlink: $!";
 
 # What a dump leaves out, read without the code under test.
 my $catalogs = <<'SQL';
@@ -72,12 +98,17 @@ UNION ALL SELECT concat_ws(' ', tgrelid::regclass, tgfoid::regproc, tgisinternal
 	WHERE tgname !~ '^!'
 UNION ALL SELECT concat_ws(' ', seqrelid::regclass, seqtypid::regtype, seqmin, seqmax) FROM pg_sequence
 UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'event'::regclass
+UNION ALL SELECT concat_ws(' ', attrelid::regclass, attname, atthasdef, attnotnull) FROM pg_attribute
+	WHERE attrelid::regclass::text IN ('task_1', 'dog', 'puppy', 'person') AND attnum > 0
 UNION ALL SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE indrelid = 'event'::regclass
 UNION ALL SELECT oid::regclass || ' has no TOAST index' FROM pg_class
 	WHERE reltoastrelid <> 0 AND reltoastrelid NOT IN (SELECT indrelid FROM pg_index)) AS lines (line) ORDER BY 1
 SQL
 
 my $copy = $cluster->add_instance('n2', @options);
+
+# As after the restore of an old dump, plpgsql is not the one that initdb made.
+$copy->sql(q{DROP EXTENSION plpgsql CASCADE; CREATE EXTENSION plpgsql; CREATE EXTENSION pg_quorum});
 
 sub differences
 {
@@ -117,12 +148,15 @@ $copy->sql(sprintf(q{SELECT quorum.join_cluster('n2', '%s', via => '%s', as_vote
 	$copy->peer_conninfo, $donor->peer_conninfo(user => 'quorum_operator')), timeout => 120);
 assert_exact('a join');
 is($copy->sql('SELECT body FROM pending'), 'first', 'a table that was added to an extension has its rows');
+is($copy->sql(q{SELECT to_regnamespace('mon')}), '', 'a local schema with extensions stays on the donor');
 
 is($donor->query("CREATE TABLE event_1 $columns; CREATE INDEX ON event_1 (id) WHERE state IN ('new', 'old');
 	ALTER TABLE event ATTACH PARTITION event_1 FOR VALUES FROM (0) TO (10)")->{stderr}, '', 'a partition is attached');
 
 # ---- a resync that keeps some tables for the sake of local objects
-$copy->sql(q{SET quorum.ddl = 'local'; CREATE VIEW own_docs AS TABLE doc; CREATE VIEW own_jobs AS TABLE queues.jobs});
+$copy->sql(q{SET quorum.ddl = 'local'; CREATE VIEW own_docs AS TABLE doc; CREATE VIEW own_jobs AS TABLE queues.jobs;
+	CREATE SCHEMA own; CREATE EXTENSION hstore SCHEMA own;
+	CREATE EXTENSION file_fdw SCHEMA own; CREATE SERVER own_logs FOREIGN DATA WRAPPER file_fdw});
 damage('CREATE TABLE stray (); ALTER DEFAULT PRIVILEGES GRANT DELETE ON TABLES TO app; DROP INDEX queues.meta_note_idx');
 $copy->sql('SELECT quorum.resync()', timeout => 120);
 assert_exact('a resync that keeps tables');
@@ -174,6 +208,8 @@ $copy->sql('SELECT quorum.resync(drop_local_objects => true)', timeout => 120);
 like(slurp_file($copy->logfile, $offset), qr/tried again without what it kept.*\n.*could not copy table public.doc exactly/,
 	'a resync that fails on what it kept tries again');
 assert_exact('a resync from nothing');
+is($copy->sql(q{SELECT own.hstore('a', 'b')::json}), '{"a": "b"}', 'an extension in a local schema survives, with its casts');
+is($copy->sql('SELECT srvname FROM pg_foreign_server'), 'own_logs', 'and with its servers');
 
 # ---- what cannot be copied
 $donor->sql(q{CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);
