@@ -63,6 +63,17 @@ my $type = 'differs: sequence public.doc_id_seq, type';
 is(differences($n2), $type, 'a node of release 1.2 gets no lines that it does not know');
 is(differences($n1), "$type\ndiffers: table public.note, TOAST index", 'an upgraded node finds a missing TOAST index at once');
 
+# A script without details names this partition's foreign key triggers by the donor's OIDs.
+$n1->sql(q{CREATE TABLE customer (id int PRIMARY KEY); CREATE TABLE visit (id int REFERENCES customer) PARTITION BY LIST (id);
+	CREATE TABLE visit_1 PARTITION OF visit DEFAULT; ALTER TABLE visit_1 DISABLE TRIGGER ALL; INSERT INTO visit VALUES (1)});
+my $n3 = $cluster->add_instance('n3', extension => $released->extension);
+$n3->sql(sprintf(q{SELECT quorum.join_cluster('n3', '%s', via => '%s', as_voter => false)},
+	$n3->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')), timeout => 120);
+is($n3->sql('TABLE visit'), 1, 'an upgraded node joins although a partition has disabled triggers');
+$n1->sql(q{SELECT quorum.remove_node('n3')}, timeout => 60);
+$n3->stop;
+@{ $cluster->{nodes} } = ($n1, $n2);
+
 # ---- both upgraded
 $released->remove($n2);
 $cluster->wait_for_newest_log_format;

@@ -329,7 +329,10 @@ split_identity(const ScriptDetails *details, Node *statement)
 	return alter;
 }
 
-/* pg_dump prints the state of a partition's internal trigger, but not the trigger.  Both follow later. */
+/*
+ * pg_dump prints the state of a partition's internal trigger, but not the trigger, and that of a foreign
+ * key has another name here.  Both follow later if the script has details.
+ */
 static bool
 alters_missing_trigger(Node *statement)
 {
@@ -359,7 +362,7 @@ script_details_adapt(ScriptDetails *details, RawStmt *statement)
 	AlterSeqStmt *sequence;
 
 	if (details->selects == NIL)
-		return list_make1(statement);
+		return alters_missing_trigger(node) ? NIL : list_make1(statement);
 	if (IsA(node, SelectStmt) && script_has_details(list_make1(statement)))
 		drop_default_privileges(details->record);
 	if (details->record->schema_name[0] == '\0')
