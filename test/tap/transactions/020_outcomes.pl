@@ -109,8 +109,13 @@ SKIP:
 		heal();
 		is(outcome($_, $token), 'rejected', 'open: when the links are back, ' . $_->name . ' still says so') foreach $cluster->nodes;
 		is(rows($_, 4), '0', 'open: the row is not on ' . $_->name) foreach $cluster->nodes;
-		like($leader->sql(q{SELECT verdict FROM quorum.log WHERE origin_node = '} . $follower->name . q{' AND kind = 'transaction' ORDER BY log_index DESC LIMIT 1}),
-			qr/rejected/, 'open: its entry has come into the log since, and takes no effect');
+
+		# The node repeats its proposal, and its own call of outcome() may have added another entry.
+		my (undef, $incarnation, $sequence) = split(/\./, $token);
+		my $verdict = "SELECT verdict FROM quorum.log WHERE origin_node = '" . $follower->name
+		  . "' AND incarnation = $incarnation AND sequence = $sequence ORDER BY log_index LIMIT 1";
+		QuorumCluster::wait_until('its entry to come into the log', sub { $leader->sql($verdict) ne '' });
+		like($leader->sql($verdict), qr/rejected/, 'open: its entry has come into the log since, and takes no effect');
 		$session->finish;
 	}
 
