@@ -459,7 +459,10 @@ concurrent_replay_script(const char *schema_name)
 	return script.data;
 }
 
-/* The log would stand still meanwhile.  A unique index may be what finds rows, unless they have a primary key; and where this node writes, too, it is to be there. */
+/*
+ * Building an index of a large table would stop apply for long.  A unique index cannot wait, though,
+ * if this node accepts writes too, or if apply may need it to find rows for lack of a primary key.
+ */
 bool
 ddl_index_is_for_builder(Oid relid, bool is_unique)
 {
