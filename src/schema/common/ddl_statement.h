@@ -5,6 +5,8 @@
 #ifndef QUORUM_DDL_STATEMENT_H
 #define QUORUM_DDL_STATEMENT_H
 
+#include "postgres.h"
+
 #include "nodes/parsenodes.h"
 
 #include "schema/common/ddl_effects.h"

@@ -10,6 +10,8 @@
 #ifndef QUORUM_DDL_ADAPT_H
 #define QUORUM_DDL_ADAPT_H
 
+#include "postgres.h"
+
 #include "schema/common/ddl_statement.h"
 
 extern void ddl_adapt_roles(DdlStatement *statement);

@@ -6,6 +6,8 @@
 #ifndef QUORUM_IDLE_ABORT_H
 #define QUORUM_IDLE_ABORT_H
 
+#include "postgres.h"
+
 #include "access/xact.h"
 
 /* Call in _PG_init().  Registers the invalidation callback. */

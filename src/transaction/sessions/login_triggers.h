@@ -5,6 +5,8 @@
 #ifndef QUORUM_LOGIN_TRIGGERS_H
 #define QUORUM_LOGIN_TRIGGERS_H
 
+#include "postgres.h"
+
 #include "access/xact.h"
 
 /* Called by hooks.c at the events of each transaction. */
