@@ -35,9 +35,10 @@ GRANT SELECT, UPDATE (note) ON orders TO reader;
 CREATE DOMAIN score AS int DEFAULT 1;
 SQL
 
-# pg_dump does not reproduce a replica identity whose index is gone.
-my $undumpable = 'CREATE TABLE odd (id int NOT NULL); CREATE UNIQUE INDEX odd_key ON odd (id);
-	ALTER TABLE odd REPLICA IDENTITY USING INDEX odd_key; DROP INDEX odd_key';
+# No script reproduces row security on a view, which only a change of the catalog can turn on.
+my $view = 'CREATE VIEW odd AS SELECT 1 AS one';
+my $undumpable = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	UPDATE pg_class SET relrowsecurity = true WHERE oid = 'odd'::regclass};
 
 sub refused
 {
@@ -48,10 +49,10 @@ sub refused
 	return;
 }
 
-$n1->sql($undumpable);
-refused('SELECT quorum.replicate_database()', qr/"replica identity" of table public.odd is "i" on the origin/,
+$n1->sql("$view; $undumpable");
+refused('SELECT quorum.replicate_database()', qr/"row security" of view public.odd is "t(?:rue)?" on the origin/,
 	'a script that gives another definition');
-$n1->sql('DROP TABLE odd');
+$n1->sql('DROP VIEW odd');
 $n1->sql('SELECT quorum.replicate_database()', timeout => 120);
 $cluster->wait_applied;
 $n2->sql(q{SET quorum.ddl = 'local'; CREATE INDEX ON orders (note); CREATE TABLE notes (id int);
@@ -137,13 +138,15 @@ is($n1->query(q{BEGIN; ALTER TYPE mood RENAME VALUE 'low' TO 'lower'; ALTER TYPE
 	'', 'an enum label can be renamed and added again in one transaction');
 
 # ---- after a copy
-$n1->sql("$undumpable; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALUES");
+$n1->sql("$view; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALUES");
+$cluster->wait_applied;
+$_->sql($undumpable) foreach $n1, $n2;    # either may be the donor
 my $n3 = $cluster->add_instance('n3');
-like(try_join($n3, $n1)->{stderr}, qr/55000: .*cannot copy its tables\nDETAIL: .*could not copy table public.odd exactly/,
+like(try_join($n3, $n1)->{stderr}, qr/55000: .*cannot copy its tables\nDETAIL: .*could not copy view public.odd exactly/,
 	'a join is refused if the copy would differ');
-like(PostgreSQL::Test::Utils::slurp_file($n3->logfile), qr/"replica identity" of table public.odd is "i" on the donor/,
+like(PostgreSQL::Test::Utils::slurp_file($n3->logfile), qr/"row security" of view public.odd is "t(?:rue)?" on the donor/,
 	'the node reports what its copy lacks');
-$n1->sql('DROP TABLE odd');
+$n1->sql('DROP VIEW odd');
 QuorumCluster::wait_until('the copy', sub { $n3->query('TABLE no_columns')->{ok} }, 120);
 is($n3->sql('SELECT count(*) FROM no_columns'), 1, 'a table without columns is copied');
 
