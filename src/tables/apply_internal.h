@@ -97,9 +97,6 @@ extern void index_builder_want(void);	/* after this transaction */
 
 /* ---- apply_worker.c, for those that perform ahead of it ---- */
 
-/* What the log says must have the same effect whatever postgresql.conf, the database or the role say. */
-extern void apply_fix_settings(void);
-
 /* All changes that the reader has, of the entry at that index (0: it is not known yet). */
 extern void apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin);
 

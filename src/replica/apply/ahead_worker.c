@@ -38,7 +38,6 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/file_bytes.h"
-#include "base/util/owner_rights.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/position.h"
@@ -46,8 +45,8 @@
 #include "ipc/turn.h"
 #include "log/entries/piece.h"
 #include "log/markers/marked_commits.h"
-#include "log/rows/writeset_row.h"
 #include "replica/apply/ahead.h"
+#include "replica/apply/apply_process.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/operations.h"
@@ -455,16 +454,12 @@ quorum_ahead_worker_main(Datum argument)
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGINT, StatementCancelHandler);	/* from the lock watcher and the apply worker */
 	BackgroundWorkerUnblockSignals();
-	am_apply_worker = am_ahead_worker = true;
+	am_ahead_worker = true;
 	before_shmem_exit(answer_at_exit, (Datum) 0);
 	if (!ahead_begin(argument, &ahead.task))
 		return;
 	ahead.owes_answer = ahead.task.is_for_request;
-	lock_checks_init();
-	worker_connect();
-	apply_fix_settings();
-	owner_rights_watch_process();
-	writeset_trust_domains();
+	apply_process_start();
 	RegisterXactCallback(transaction_callback, NULL);
 	PG_TRY();
 	{

@@ -62,10 +62,10 @@
 #include "log/entries/chosen_log.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/marked_commits.h"
-#include "log/rows/writeset_row.h"
 #include "log/sequences/number_shares.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
+#include "replica/apply/apply_process.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
@@ -672,12 +672,7 @@ try_to_go_on(void)
 		error = CopyErrorData();
 		if (!was_round)
 			public_error_log(error, state.failed ? turn_applied_index() + 1 : 0);
-		AbortOutOfAnyTransaction();
-		FlushErrorState();
-		row_apply_forget_tables();
-		service_changes_forget();
-		(void) row_apply_take_count();
-		MemoryContextSwitchTo(state.loop_context);
+		apply_process_clean_up(state.loop_context);
 		MemoryContextReset(state.entry_context);
 		if (state.copies || state.resyncs)
 			handle_failed_copy(error);
@@ -699,30 +694,6 @@ try_to_go_on(void)
 
 /* ---- start ---- */
 
-static void
-fix_setting(const char *name, const char *value)
-{
-	SetConfigOption(name, value, PGC_SUSET, PGC_S_OVERRIDE);
-}
-
-void
-apply_fix_settings(void)
-{
-	fix_setting("session_replication_role", "replica");
-	fix_setting("synchronous_commit", "off");
-	fix_setting("check_function_bodies", "off");
-	fix_setting("default_tablespace", "");
-	fix_setting("default_toast_compression", "pglz");
-	fix_setting("default_table_access_method", "heap");
-
-	/*
-	 * The insertion that fills a GIN index's pending list merges all of it into the index.  On the
-	 * writer that delays one session.  Here it stops the whole log, on all replicas at about the same
-	 * entry, and with the default of 4 MB and a slow disk for many seconds.  So use the shortest list.
-	 */
-	fix_setting("gin_pending_list_limit", "64kB");
-}
-
 /*
  * Who is in the way of the log gives way, not the log.  The server's own look for deadlocks would have this worker give up, and begin to wait anew, before the others' grace
  * period is over; it remains for those who can't be aborted.
@@ -733,7 +704,7 @@ let_lock_watcher_come_first(void)
 	char		after[12];
 
 	snprintf(after, sizeof(after), "%d", Min(quorum_lock_grace_period_ms, INT_MAX - DEADLOCK_BEHIND_GRACE_MS) + DEADLOCK_BEHIND_GRACE_MS);
-	fix_setting("deadlock_timeout", after);
+	SetConfigOption("deadlock_timeout", after, PGC_SUSET, PGC_S_OVERRIDE);
 }
 
 static void
@@ -887,15 +858,9 @@ quorum_apply_worker_main(Datum argument)
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 	worker_note_started(WORKER_APPLY);
-	am_apply_worker = true;
 	memset(&state, 0, sizeof(state));
-	lock_checks_init();
-
-	worker_connect();
-	apply_fix_settings();
+	apply_process_start();
 	let_lock_watcher_come_first();
-	owner_rights_watch_process();
-	writeset_trust_domains();
 	RegisterXactCallback(transaction_callback, NULL);
 	before_shmem_exit(withdraw_worker, (Datum) 0);
 	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (schema/locks/held_tables.c) */

@@ -8,14 +8,12 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "tcop/tcopprot.h"
 
-#include "base/node/workers.h"
-#include "base/util/owner_rights.h"
-#include "log/rows/writeset_row.h"
+#include "replica/apply/apply_process.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/resync/snapshot.h"
-#include "tables/apply_internal.h"
 
 PGDLLEXPORT void quorum_copy_worker_main(Datum argument);
 
@@ -24,12 +22,7 @@ quorum_copy_worker_main(Datum argument)
 {
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	am_apply_worker = true;
-	lock_checks_init();
-	worker_connect();
-	apply_fix_settings();
-	owner_rights_watch_process();
-	writeset_trust_domains();
+	apply_process_start();
 	lock_checks_start();		/* its timer also stops a user's function that runs too long */
 	snapshot_work_for(DatumGetUInt32(argument));
 	lock_checks_stop();

@@ -22,7 +22,7 @@
 #include "base/util/owner_rights.h"
 #include "ipc/known_nodes.h"
 #include "ipc/open_requests.h"
-#include "ipc/service_changes.h"
+#include "replica/apply/apply_process.h"
 #include "replica/apply/dry_run.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
@@ -102,16 +102,11 @@ attempt(const LogItem *item, const ConfirmRequest *request)
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
 		EmitErrorReport();
-		FlushErrorState();
 	}
 	PG_END_TRY();
 	set_running(0, 0);
 	tentative_end();
-	AbortOutOfAnyTransaction();
-	MemoryContextSwitchTo(context);
-	row_apply_forget_tables();
-	(void) row_apply_take_count();
-	service_changes_forget();
+	apply_process_clean_up(context);
 	apply_note_entry(0, 0);
 	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
 	QueryCancelPending = false;

@@ -22,10 +22,10 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
-#include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"
 #include "log/rows/writeset_row.h"
+#include "replica/apply/apply_process.h"
 #include "replica/apply/lane_worker.h"
 #include "replica/apply/lock_checks.h"
 #include "tables/apply_internal.h"
@@ -174,14 +174,11 @@ quorum_lane_worker_main(dsm_segment *segment, shm_toc *toc)
 	shared = shm_toc_lookup(toc, LANES_KEY_SHARED, false);
 	changes = shm_toc_lookup(toc, LANES_KEY_CHANGES, false);
 	rechecks = shm_toc_lookup(toc, LANES_KEY_RECHECKS, false);
-	am_apply_worker = true;
-	owner_rights_watch_process();
-	writeset_trust_domains();
+	apply_process_start();
 
 	/* The apply worker gets our messages and logs them.  An error only costs a serial retry. */
 	(void) set_config_option("log_min_messages", "panic", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE,
 							 true, 0, false);
-	lock_checks_init_without_waits();
 	lock_checks_start();
 	if (shared->only_prefetch)
 		take_lanes(prefetch_change);

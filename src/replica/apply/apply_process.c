@@ -1,0 +1,69 @@
+/*
+ * apply_process.c
+ *	  Start and error cleanup of the processes that store other nodes' rows; see the header.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "utils/guc.h"
+
+#include "base/node/workers.h"
+#include "base/util/owner_rights.h"
+#include "ipc/service_changes.h"
+#include "log/rows/writeset_row.h"
+#include "replica/apply/apply_process.h"
+#include "replica/apply/lock_checks.h"
+#include "tables/apply_internal.h"
+
+static void
+fix_setting(const char *name, const char *value)
+{
+	SetConfigOption(name, value, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+/* An entry must have the same effect whatever postgresql.conf, the database or the role say. */
+static void
+fix_settings(void)
+{
+	fix_setting("session_replication_role", "replica");
+	fix_setting("synchronous_commit", "off");
+	fix_setting("check_function_bodies", "off");
+	fix_setting("default_tablespace", "");
+	fix_setting("default_toast_compression", "pglz");
+	fix_setting("default_table_access_method", "heap");
+
+	/*
+	 * The insertion that fills a GIN index's pending list merges all of it into the index.  On the
+	 * writer that delays one session.  Here it stops the whole log, on all replicas at about the same
+	 * entry, and with the default of 4 MB and a slow disk for many seconds.  So use the shortest list.
+	 */
+	fix_setting("gin_pending_list_limit", "64kB");
+}
+
+void
+apply_process_start(void)
+{
+	am_apply_worker = true;
+	if (IsParallelWorker())
+		lock_checks_init_without_waits();
+	else
+	{
+		lock_checks_init();
+		worker_connect();
+		fix_settings();
+	}
+	owner_rights_watch_process();
+	writeset_trust_domains();
+}
+
+void
+apply_process_clean_up(MemoryContext context)
+{
+	AbortOutOfAnyTransaction();
+	FlushErrorState();
+	row_apply_forget_tables();
+	(void) row_apply_take_count();
+	service_changes_forget();
+	MemoryContextSwitchTo(context);
+}
