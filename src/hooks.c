@@ -41,8 +41,10 @@
 #include "schema/definitions/definition_check.h"
 #include "schema/extensions/applied_tables.h"
 #include "schema/extensions/extension_members.h"
+#include "schema/indexes/clustered_index.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
+#include "schema/indexes/local_indexes.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "schema/relations/all_triggers.h"
 #include "schema/relations/new_table_rows.h"
@@ -94,6 +96,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	repack_utility,
 	catalog_writes_utility,		/* around every step that may write catalogs */
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
+	clustered_index_utility,	/* may commit, so the next step must have finished */
 	validity_utility,			/* what it logs follows the statement itself */
 	ddl_capture_utility,		/* sees the statement as the client wrote it */
 	large_objects_utility,		/* what it captures precedes the statement, whose cluster locks are held */
@@ -274,7 +277,10 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		name_changes_note(class_id, object_id, sub_id);
 	}
 	if (access == OAT_POST_ALTER)
+	{
 		local_effects_note_change(class_id, object_id);
+		clustered_index_note_change(class_id, object_id);
+	}
 	if (access == OAT_TRUNCATE)
 	{
 		state_guard_check_write(object_id);
@@ -283,6 +289,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	if (access != OAT_FUNCTION_EXECUTE)
 	{
 		catalog_writes_note_access(access, class_id, object_id, argument);
+		local_indexes_note_access(access, class_id, object_id, sub_id, argument);
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		large_objects_note_access(access, class_id, object_id);
@@ -408,6 +415,8 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	consumer_xact,				/* acts only in the transaction of the login */
 
 	/* These finish a statement's work on indexes, or log what it did. */
+	local_indexes_xact,			/* labels an index before the others ask whether it is local */
+	clustered_index_xact,
 	concurrently_xact,
 	validity_xact,				/* must see what the step above has done to an index */
 	concurrent_replay_xact,
