@@ -47,6 +47,7 @@ static bool looks_into_functions = false;
 
 static volatile int functions_under_way = 0;
 static volatile uint32 function_calls = 0;
+static volatile bool ran_too_long = false;	/* the timer has canceled the current call */
 static Oid	failed_function = InvalidOid;
 
 static bool
@@ -238,6 +239,27 @@ end_call(FunctionState *state)
 	state->depth--;
 }
 
+/*
+ * Call while an error is being handled.  A cancel request says nothing about the function that it
+ * interrupts.  The SQLSTATE is not enough: a function that raised it itself would stall apply.
+ */
+static bool
+is_cancel_request(void)
+{
+	MemoryContext old_context;
+	ErrorData  *error;
+	bool		result;
+
+	if (geterrcode() != ERRCODE_QUERY_CANCELED || ran_too_long)
+		return false;
+	old_context = MemoryContextSwitchTo(CurTransactionContext);
+	error = CopyErrorData();
+	result = error->funcname != NULL && strcmp(error->funcname, "ProcessInterrupts") == 0;
+	FreeErrorData(error);
+	MemoryContextSwitchTo(old_context);
+	return result;
+}
+
 /* Records the innermost function that failed, which is the first to see FHET_ABORT. */
 static void
 note_call(FmgrHookEventType event, Oid function)
@@ -246,11 +268,17 @@ note_call(FmgrHookEventType event, Oid function)
 	{
 		failed_function = InvalidOid;
 		function_calls++;
+		if (functions_under_way == 0)
+			ran_too_long = false;
 		functions_under_way++;
 		return;
 	}
 	functions_under_way = Max(functions_under_way - 1, 0);
-	if (event == FHET_ABORT && !OidIsValid(failed_function))
+
+	/* A function may have caught the error of one that it called. */
+	if (event == FHET_END || is_cancel_request())
+		failed_function = InvalidOid;
+	else if (!OidIsValid(failed_function))
 		failed_function = function;
 }
 
@@ -278,6 +306,7 @@ owner_rights_stop_long_function(int interval_ms)
 	last_call = function_calls;
 	if (running_ms < OWNER_RIGHTS_LONGEST_FUNCTION_MS)
 		return;
+	ran_too_long = true;
 	InterruptPending = true;
 	QueryCancelPending = true;
 	SetLatch(MyLatch);

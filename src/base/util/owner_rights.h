@@ -58,7 +58,10 @@ extern void owner_rights_look_into_functions(void (*action) (void *argument), vo
  */
 extern bool index_calls_functions_of_users(Relation index);
 
-/* After owner_rights_watch_process(): the function that raised the last error, or InvalidOid. */
+/*
+ * After owner_rights_watch_process(): the function that raised the last error or ran for too long,
+ * or InvalidOid.  A cancel request is no function's fault.
+ */
 extern Oid	owner_rights_failed_function(void);
 extern void owner_rights_forget_failed_function(void);
 

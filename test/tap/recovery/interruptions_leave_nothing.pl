@@ -1,4 +1,4 @@
-# An apply worker that is terminated, or a REINDEX that is canceled, leaves nothing on its node.
+# An apply worker that is canceled or terminated, or a REINDEX that is canceled, leaves nothing on its node.
 use strict;
 use warnings;
 use FindBin;
@@ -56,6 +56,28 @@ $migration->run('COMMIT');
 $leader->sql('INSERT INTO t VALUES (1, 1)');
 $cluster->wait_applied;
 is($follower->sql('SELECT last_error FROM quorum.status'), '', 'a node that applies the log again reports no error');
+
+# ---- A cancel is not the fault of the index whose function is running.
+
+$leader->sql(q{CREATE UNLOGGED TABLE slow (); CREATE TABLE keyed (id int PRIMARY KEY);
+	CREATE FUNCTION key(id int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN PERFORM pg_sleep(60) FROM public.slow WHERE id = 1;
+			IF id = 2 AND EXISTS (TABLE public.slow) THEN RAISE query_canceled; END IF; RETURN id; END';
+	CREATE INDEX by_key ON keyed (key(id))});
+$cluster->wait_applied;
+$follower->sql('SET default_transaction_read_only = off; INSERT INTO slow DEFAULT VALUES');
+$reader->run(q{SET quorum.read_consistency = 'local'; SET default_transaction_read_only = off});
+my $apply_pid = $follower->worker_pid('apply');
+$leader->sql('INSERT INTO keyed VALUES (1)');
+wait_for($follower, q{pg_stat_activity WHERE wait_event = 'PgSleep'});
+$reader->run('DELETE FROM slow');
+$reader->run("SELECT pg_cancel_backend($apply_pid)");
+my $index_and_rows = q{SELECT indisvalid, (SELECT count(*) FROM keyed) FROM pg_index WHERE indexrelid = 'by_key'::regclass};
+$cluster->all_show($index_and_rows, 't|1', 'the row is applied, and the index stays valid');
+$reader->run('INSERT INTO slow DEFAULT VALUES');
+$leader->sql('INSERT INTO keyed VALUES (2)');
+$cluster->wait_applied;
+is($follower->sql($index_and_rows), 'f|2', 'a function that raises the same SQLSTATE does not stall apply');
 
 # ---- A plain REINDEX rebuilds what the canceled one has left.
 
