@@ -3,7 +3,7 @@
  *	  Builds the indexes of large tables in the background, while apply continues.  See
  *	  index_builder.h.
  *
- * Indexes to build are marked in pg_index (base/catalog/given_up_index.h), so they are found again
+ * Indexes to build are marked in pg_index (base/catalog/invalid_indexes.h), so they are found again
  * after a crash.  A failed attempt leaves an index whose name ends in _ccnew or _ccold, which the
  * next attempt drops.  An index that cannot be built at all is marked invalid, as it would be by
  * the apply worker.  A unique index is instead retried, and the failure reported, until it
@@ -38,7 +38,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/node/config.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
@@ -199,7 +199,7 @@ find_next(void)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach(cell, find_candidates())
 		if (!OidIsValid(index) && !list_member_oid(refused, lfirst_oid(cell)) &&
-			own_indexes_is_unbuilt(lfirst_oid(cell)))
+			index_state(lfirst_oid(cell)) == INDEX_UNBUILT)
 			index = lfirst_oid(cell);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
@@ -236,7 +236,7 @@ drop_remains(void)
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach(cell, index_remains())
-		all_dropped &= drop_remains_of(((IndexRemains *) lfirst(cell))->index);
+		all_dropped &= drop_remains_of(((InvalidIndex *) lfirst(cell))->index);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	return all_dropped;
@@ -251,7 +251,7 @@ index_builder_look(void)
 
 /* Like DROP INDEX CONCURRENTLY, this commits several times.  Returns false if the table is locked. */
 static bool
-drop_concurrently(const IndexRemains *remains, MemoryContext context)
+drop_concurrently(const InvalidIndex *remains, MemoryContext context)
 {
 	bool		is_locked;
 
@@ -306,7 +306,7 @@ find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	is_there = own_indexes_is_unbuilt(index);
+	is_there = index_state(index) == INDEX_UNBUILT;
 	if (is_there)
 	{
 		char	   *schema_name = get_namespace_name(get_rel_namespace(index));

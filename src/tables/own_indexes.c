@@ -33,8 +33,6 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "base/catalog/given_up_index.h"
-#include "base/catalog/index_remains.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/util/attempt.h"
 #include "base/util/owner_rights.h"
@@ -80,10 +78,7 @@ mark_invalid(Oid index_id, Relation table, bool is_to_be_built)
 		elog(ERROR, "cache lookup failed for index %u", index_id);
 	index = (Form_pg_index) GETSTRUCT(tuple);
 	restricts_rows = index->indisunique || index->indisexclusion;
-	if (restricts_rows)
-		unique_index_give_up(index);
-	else
-		index->indcheckxmin = is_to_be_built;
+	index->indcheckxmin = restricts_rows || is_to_be_built;	/* it awaits a rebuild */
 	index->indisvalid = index->indisready = false;
 	index->indislive = true;
 	index->indisclustered = index->indisreplident = false;
@@ -370,7 +365,7 @@ own_indexes_rebuild(Oid relid, bool with_toast)
 	ListCell   *cell;
 
 	foreach(cell, index_remains_of(relid))
-		index_remains_drop(((IndexRemains *) lfirst(cell))->index);
+		index_remains_drop(((InvalidIndex *) lfirst(cell))->index);
 	indexes = RelationGetIndexList(table);
 	foreach(cell, indexes)
 		rebuild(lfirst_oid(cell), table);
@@ -413,21 +408,6 @@ own_indexes_leave_to_builder(Oid index_id)
 	return may_wait;
 }
 
-bool
-own_indexes_is_unbuilt(Oid index_id)
-{
-	Relation	index = try_relation_open(index_id, AccessShareLock);
-	bool		is_unbuilt;
-
-	if (index == NULL)
-		return false;
-
-	/* A builder that was ended after its swap leaves the old index with the same marks.  It is to be dropped. */
-	is_unbuilt = index_is_unbuilt(index) && !is_name_of_remains(RelationGetRelationName(index));
-	relation_close(index, AccessShareLock);
-	return is_unbuilt;
-}
-
 List *
 own_indexes_unbuilt(Oid relid)
 {
@@ -440,7 +420,7 @@ own_indexes_unbuilt(Oid relid)
 		Relation	table = relation_open(lfirst_oid(table_cell), AccessShareLock);
 
 		foreach(cell, RelationGetIndexList(table))
-			if (own_indexes_is_unbuilt(lfirst_oid(cell)))
+			if (index_state(lfirst_oid(cell)) == INDEX_UNBUILT)
 				unbuilt = lappend_oid(unbuilt, lfirst_oid(cell));
 		relation_close(table, NoLock);
 	}
@@ -457,7 +437,7 @@ own_indexes_finish(Oid index_id)
 
 	if (table == NULL)
 		return;
-	if (own_indexes_is_unbuilt(index_id))
+	if (index_state(index_id) == INDEX_UNBUILT)
 		rebuild(index_id, table);
 	table_close(table, NoLock);
 }

@@ -10,7 +10,7 @@
  * Unique indexes are the same on all nodes, so certified rows satisfy them.  The exception is an
  * index that calls a user-defined function, which may be defined differently here.  Such an index
  * is also marked invalid, and the table accepts no writes on this node until it is rebuilt
- * (base/catalog/given_up_index.h).
+ * (base/catalog/invalid_indexes.h).
  */
 #ifndef QUORUM_OWN_INDEXES_H
 #define QUORUM_OWN_INDEXES_H

@@ -39,7 +39,7 @@
 #include "utils/relcache.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"

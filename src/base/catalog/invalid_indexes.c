@@ -1,88 +1,106 @@
 /*
  * invalid_indexes.c
- *	  Finds and marks invalid indexes of replicated schemas; see the header.
+ *	  Tells apart, finds and marks the invalid indexes of replicated tables; see the header.
  *
- * Locks: those of the catalogs.  A caller that changes an index holds SHARE UPDATE EXCLUSIVE on its table.
+ * Locks: those of the catalogs, and ACCESS SHARE on an index that is examined.  A caller that changes
+ * an index holds SHARE UPDATE EXCLUSIVE on its table.
  */
 #include "postgres.h"
 
+#include "access/attmap.h"
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
 #include "catalog/indexing.h"
-#include "catalog/pg_class.h"
-#include "catalog/pg_index.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "base/catalog/given_up_index.h"
-#include "base/catalog/index_remains.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/owner_rights.h"
 
+#define SUFFIX_LENGTH 6			/* of "_ccnew" and "_ccold" */
+
+/* ---- the state of one index ---- */
+
+bool
+is_name_of_remains(const char *name)
+{
+	size_t		length = strlen(name);
+
+	/* PostgreSQL may have appended a number to make the name unique. */
+	while (length > 0 && name[length - 1] >= '0' && name[length - 1] <= '9')
+		length--;
+	return length > SUFFIX_LENGTH &&
+		(strncmp(name + length - SUFFIX_LENGTH, "_ccnew", SUFFIX_LENGTH) == 0 ||
+		 strncmp(name + length - SUFFIX_LENGTH, "_ccold", SUFFIX_LENGTH) == 0);
+}
+
+/* Is it valid in the cluster, but given up or not built yet on this node? */
 static bool
-is_candidate(const FormData_pg_index *index)
+awaits_rebuild(const FormData_pg_index *index)
 {
-	return !index->indisvalid && !index_awaits_rebuild(index) && relation_has_replicated_schema(index->indrelid);
+	return index->indislive && !index->indisvalid && !index->indisready && index->indcheckxmin;
 }
 
-/* Returns NULL for the index of a partitioned table, whose validity follows from its partitions. */
-static InvalidIndex *
-describe(const FormData_pg_index *index, Snapshot snapshot)
+bool
+unique_index_is_given_up(const FormData_pg_index *index)
 {
-	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
-	InvalidIndex *invalid = NULL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(index->indexrelid));
-	scan = systable_beginscan(catalog, ClassOidIndexId, true, snapshot, 1, &key);
-	tuple = systable_getnext(scan);
-	if (HeapTupleIsValid(tuple) && ((Form_pg_class) GETSTRUCT(tuple))->relkind == RELKIND_INDEX)
-	{
-		invalid = palloc(sizeof(InvalidIndex));
-		invalid->index = index->indexrelid;
-		invalid->table = index->indrelid;
-		invalid->schema = ((Form_pg_class) GETSTRUCT(tuple))->relnamespace;
-		invalid->name = ((Form_pg_class) GETSTRUCT(tuple))->relname;
-		invalid->is_unique = index->indisunique;
-	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return invalid;
+	return (index->indisunique || index->indisexclusion) && awaits_rebuild(index);
 }
 
-List *
-invalid_indexes_before(CommandId command)
+static IndexState
+state_of(Relation index)
 {
-	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	List	   *found = NIL;
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	const FormData_pg_index *form = index->rd_index;
 
-	/* This includes what others committed while the statement waited for its locks. */
-	snapshot->curcid = command;
-	scan = systable_beginscan(catalog, InvalidOid, false, snapshot, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		Form_pg_index index = (Form_pg_index) GETSTRUCT(tuple);
-		InvalidIndex *invalid = is_candidate(index) ? describe(index, snapshot) : NULL;
+	if (form == NULL)
+		return INDEX_MISSING;
+	if (form->indisvalid)
+		return INDEX_VALID;
 
-		if (invalid != NULL)
-			found = lappend(found, invalid);
-	}
-	systable_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	table_close(catalog, AccessShareLock);
-	return found;
+	/* A unique index that calls no user-defined function is never given up. */
+	if (unique_index_is_given_up(form) && (form->indisexclusion || index_calls_functions_of_users(index)))
+		return INDEX_GIVEN_UP;
+
+	/* A builder that was ended after its swap leaves the old index with the flags of an unbuilt one. */
+	if (is_name_of_remains(RelationGetRelationName(index)))
+		return INDEX_REMAINS;
+	if (awaits_rebuild(form))
+		return INDEX_UNBUILT;
+	if (index->rd_rel->relkind != RELKIND_INDEX)
+		return INDEX_INCOMPLETE;
+	if (!form->indisunique && !form->indisready && form->indislive && index_calls_functions_of_users(index))
+		return INDEX_MAYBE_FAILED;
+	return INDEX_LEFT_INVALID;
+}
+
+IndexState
+index_state(Oid index_id)
+{
+	Relation	index = try_relation_open(index_id, AccessShareLock);
+	IndexState	state;
+
+	if (index == NULL)
+		return INDEX_MISSING;
+	state = state_of(index);
+	relation_close(index, AccessShareLock);
+	return state;
+}
+
+bool
+index_is_left_invalid(Oid index)
+{
+	return relation_has_replicated_schema(index) && index_state(index) == INDEX_LEFT_INVALID;
 }
 
 bool
@@ -98,27 +116,109 @@ index_state_is_uncommitted(Oid index)
 	return result;
 }
 
-bool
-index_looks_left_invalid(Oid index_id)
+static bool
+has_same_definition(Relation index, Relation other, AttrMap *columns)
 {
-	Relation	index = try_relation_open(index_id, AccessShareLock);
-	bool		result;
-
-	if (index == NULL)
-		return false;
-	result = index->rd_rel->relkind == RELKIND_INDEX && !index->rd_index->indisvalid &&
-		!index_awaits_rebuild(index->rd_index) && !is_name_of_remains(RelationGetRelationName(index)) &&
-		(index->rd_index->indisunique || index->rd_index->indisready || !index->rd_index->indislive ||
-		 !index_calls_functions_of_users(index));
-	relation_close(index, AccessShareLock);
-	return result;
+	return CompareIndexInfo(BuildIndexInfo(index), BuildIndexInfo(other), index->rd_indcollation,
+							other->rd_indcollation, index->rd_opfamily, other->rd_opfamily,
+							columns);
 }
 
 bool
-index_is_left_invalid(Oid index)
+index_is_replaced(Relation table, Relation index)
 {
-	return relation_has_replicated_schema(index) && index_looks_left_invalid(index);
+	AttrMap    *columns = make_attrmap(RelationGetNumberOfAttributes(table));
+	bool		is_replaced = false;
+	ListCell   *cell;
+
+	/* Both indexes are on the same table, so each column maps to itself. */
+	for (int i = 0; i < columns->maplen; i++)
+		columns->attnums[i] = (AttrNumber) (i + 1);
+	foreach(cell, RelationGetIndexList(table))
+	{
+		Relation	other = index_open(lfirst_oid(cell), AccessShareLock);
+
+		is_replaced |= other->rd_index->indisvalid && has_same_definition(index, other, columns);
+		index_close(other, NoLock);
+	}
+	free_attrmap(columns);
+	return is_replaced;
 }
+
+/* ---- lists ---- */
+
+/* Returns NULL for the index of a partitioned table, whose validity follows from its partitions. */
+static InvalidIndex *
+describe(const FormData_pg_index *index, Snapshot snapshot)
+{
+	HeapTuple	tuple = catalog_scan_object(RelationRelationId, index->indexrelid, snapshot);
+	InvalidIndex *invalid;
+
+	if (tuple == NULL || ((Form_pg_class) GETSTRUCT(tuple))->relkind != RELKIND_INDEX)
+		return NULL;
+	invalid = palloc(sizeof(InvalidIndex));
+	invalid->index = index->indexrelid;
+	invalid->table = index->indrelid;
+	invalid->schema = ((Form_pg_class) GETSTRUCT(tuple))->relnamespace;
+	invalid->name = ((Form_pg_class) GETSTRUCT(tuple))->relname;
+	invalid->is_unique = index->indisunique;
+	return invalid;
+}
+
+/* Lists either the remains, or all that await no rebuild.  Without a key, it looks at all tables. */
+static List *
+list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
+{
+	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, IndexIndrelidIndexId, table != NULL, snapshot,
+										  table != NULL, table);
+	List	   *found = NIL;
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_index index = (Form_pg_index) GETSTRUCT(tuple);
+		InvalidIndex *invalid = index->indisvalid ? NULL : describe(index, snapshot);
+
+		if (invalid != NULL &&
+			(only_remains ? is_name_of_remains(NameStr(invalid->name)) : !awaits_rebuild(index)) &&
+			relation_has_replicated_schema(index->indrelid))
+			found = lappend(found, invalid);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return found;
+}
+
+List *
+invalid_indexes_before(CommandId command)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	List	   *found;
+
+	/* This includes what others committed while the statement waited for its locks. */
+	snapshot->curcid = command;
+	found = list_invalid(NULL, snapshot, false);
+	UnregisterSnapshot(snapshot);
+	return found;
+}
+
+List *
+index_remains(void)
+{
+	return list_invalid(NULL, NULL, true);
+}
+
+List *
+index_remains_of(Oid table)
+{
+	ScanKeyData key;
+
+	ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
+	return list_invalid(&key, NULL, true);
+}
+
+/* ---- changes ---- */
 
 void
 index_leave_invalid(Oid index_id, bool is_maintained)
@@ -137,4 +237,29 @@ index_leave_invalid(Oid index_id, bool is_maintained)
 	CacheInvalidateRelcacheByRelid(index->indrelid);
 	table_close(catalog, RowExclusiveLock);
 	CommandCounterIncrement();
+}
+
+void
+index_remains_drop(Oid index)
+{
+	ObjectAddress address;
+
+	ObjectAddressSet(address, RelationRelationId, index);
+	performDeletion(&address, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	CommandCounterIncrement();
+}
+
+void
+index_remains_drop_rebuilt(List *remains)
+{
+	ListCell   *cell;
+
+	foreach(cell, remains)
+	{
+		const InvalidIndex *before = lfirst(cell);
+		Oid			index = get_relname_relid(NameStr(before->name), get_rel_namespace(before->table));
+
+		if (OidIsValid(index) && IndexGetRelation(index, true) == before->table && get_index_isvalid(index))
+			index_remains_drop(index);
+	}
 }

@@ -57,7 +57,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"

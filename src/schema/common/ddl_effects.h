@@ -32,7 +32,7 @@ typedef struct DdlEffects
 	List	   *made;			/* ObjectAddress *: new replicated objects that have an owner */
 	List	   *dropped_tables; /* Oid, of replicated schemas */
 	List	   *dropped_schemas;	/* char * */
-	List	   *dropped_remains;	/* char *: dropped leftover indexes (index_remains.h) */
+	List	   *dropped_remains;	/* char *: dropped leftover indexes (invalid_indexes.h) */
 	List	   *names;			/* char *: "+name" or "-name" of relations and constraints */
 	List	   *implied_names;	/* the same for constraint_is_implied(); not in `names` */
 	List	   *statistics;		/* char *: names of new statistics objects; not in `names` */

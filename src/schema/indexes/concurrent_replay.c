@@ -36,7 +36,6 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "base/catalog/index_remains.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -194,7 +193,7 @@ make_valid(Oid index, Oid table, bool is_unique)
 {
 	bool		should_wait;
 
-	if (get_index_isvalid(index) || own_indexes_is_unbuilt(index))
+	if (get_index_isvalid(index) || index_state(index) == INDEX_UNBUILT)
 		return;
 	should_wait = ddl_index_is_for_builder(table, is_unique) ||
 		(!is_unique && !ConditionalLockRelationOid(table, ShareLock));
@@ -446,7 +445,7 @@ concurrent_replay_script(const char *schema_name)
 	{
 		const char *definition = list_nth(rows, i + 1);
 		const char *name = strstr(definition, "INDEX ") + strlen("INDEX ");
-		bool		is_left_invalid = index_looks_left_invalid(atooid(list_nth(rows, i)));
+		bool		is_left_invalid = index_state(atooid(list_nth(rows, i))) == INDEX_LEFT_INVALID;
 
 		/* The others are valid in the cluster, and only this node has not built them. */
 		if (has_steps || !is_left_invalid)

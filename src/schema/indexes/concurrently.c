@@ -21,7 +21,6 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"

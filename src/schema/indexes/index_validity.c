@@ -23,7 +23,6 @@
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"

@@ -25,7 +25,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/indexes/local_indexes.h"

@@ -19,6 +19,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/invalid_indexes.h"
 #include "schema/common/ddl_session.h"
 #include "schema/replay/ddl_needed_indexes.h"
 #include "tables/apply_internal.h"
@@ -171,6 +172,6 @@ ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 	indexes = needed_by(statement);
 	AtEOXact_GUC(true, level);
 	foreach(cell, indexes)
-		if (own_indexes_is_unbuilt(lfirst_oid(cell)))
+		if (index_state(lfirst_oid(cell)) == INDEX_UNBUILT)
 			own_indexes_finish(lfirst_oid(cell));
 }

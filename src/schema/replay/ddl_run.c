@@ -36,7 +36,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/index_remains.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"

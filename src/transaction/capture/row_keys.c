@@ -42,7 +42,7 @@
 #include "utils/rel.h"
 #include "utils/typcache.h"
 
-#include "base/catalog/given_up_index.h"
+#include "base/catalog/invalid_indexes.h"
 #include "base/node/shmem.h"
 #include "base/util/as_other_node.h"
 #include "base/util/compat.h"
@@ -261,7 +261,7 @@ check_unique_indexes(Relation relation, List *indexes)
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 		bool		is_given_up = unique_index_is_given_up(index->rd_index);
-		bool		is_being_built = is_given_up && index_is_unbuilt(index);
+		bool		is_being_built = is_given_up && index_state(lfirst_oid(cell)) != INDEX_GIVEN_UP;
 		bool		is_replaced = is_being_built && index_is_replaced(relation, index);
 
 		index_close(index, NoLock);

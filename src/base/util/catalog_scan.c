@@ -1,0 +1,60 @@
+/*
+ * catalog_scan.c
+ *	  Reads rows of a system catalog; see the header.
+ *
+ * Locks: ACCESS SHARE on the catalog, during the scan.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/pg_depend.h"
+#include "utils/fmgroids.h"
+
+#include "base/util/catalog_scan.h"
+
+List *
+catalog_scan(Oid catalog, Oid index, Snapshot snapshot, int key_count, ScanKey keys)
+{
+	Relation	relation = table_open(catalog, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(relation, index, OidIsValid(index), snapshot, key_count, keys);
+	List	   *rows = NIL;
+	HeapTuple	row;
+
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+		rows = lappend(rows, heap_copytuple(row));
+	systable_endscan(scan);
+	table_close(relation, AccessShareLock);
+	return rows;
+}
+
+List *
+catalog_scan_by_oid(Oid catalog, Oid index, Snapshot snapshot, AttrNumber column, Oid value)
+{
+	ScanKeyData key;
+
+	ScanKeyInit(&key, column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(value));
+	return catalog_scan(catalog, index, snapshot, 1, &key);
+}
+
+HeapTuple
+catalog_scan_object(Oid catalog, Oid object, Snapshot snapshot)
+{
+	List	   *rows = catalog_scan_by_oid(catalog, get_object_oid_index(catalog), snapshot,
+										   get_object_attnum_oid(catalog), object);
+
+	return rows != NIL ? linitial(rows) : NULL;
+}
+
+List *
+catalog_scan_dependencies(const ObjectAddress *object)
+{
+	ScanKeyData keys[2];
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(object->classId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(object->objectId));
+	return catalog_scan(DependRelationId, DependDependerIndexId, NULL, 2, keys);
+}
