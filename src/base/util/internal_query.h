@@ -10,9 +10,15 @@
 
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "nodes/pg_list.h"
+#include "utils/builtins.h"
 
 #include "base/util/internal_identity.h"
+
+/* The last three arguments of the next two functions, for a query with one parameter. */
+#define TEXT_PARAMETER(text) 1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(text)}
+#define OID_PARAMETER(oid) 1, (Oid[]) {OIDOID}, (Datum[]) {ObjectIdGetDatum(oid)}
 
 /*
  * The first column of the first row as a text in the caller's memory context; NULL if there is no row or it is NULL.

@@ -27,20 +27,13 @@ notification_queue_is_full(void)
 	return DatumGetFloat8(DirectFunctionCall1(pg_notification_queue_usage, (Datum) 0)) > QUEUE_LIMIT;
 }
 
-static void
-put_text(StringInfo buffer, const char *text)
-{
-	pq_sendint32(buffer, strlen(text));
-	appendBinaryStringInfo(buffer, text, strlen(text));
-}
-
 void
 notification_put(StringInfo buffer, const char *channel, const char *payload)
 {
 	pq_sendbyte(buffer, WRITESET_NOTIFICATION);
 	pq_sendint64(buffer, 0);	/* no table */
-	put_text(buffer, channel);
-	put_text(buffer, payload);
+	writeset_put_text(buffer, channel);
+	writeset_put_text(buffer, payload);
 }
 
 static void

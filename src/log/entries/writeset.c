@@ -139,8 +139,8 @@ writeset_set_nonce(char *payload, uint64 nonce)
 
 /* ---- writers of control operations ---- */
 
-static void
-put_text(StringInfo buffer, const char *text)
+void
+writeset_put_text(StringInfo buffer, const char *text)
 {
 	pq_sendint32(buffer, strlen(text));
 	appendBinaryStringInfo(buffer, text, strlen(text));
@@ -158,9 +158,9 @@ writeset_put_table_create(StringInfo buffer, uint64 table_id, const char *schema
 						  const char *ddl)
 {
 	put_operation(buffer, WRITESET_TABLE_CREATE, table_id);
-	put_text(buffer, schema_name);
-	put_text(buffer, table_name);
-	put_text(buffer, ddl);
+	writeset_put_text(buffer, schema_name);
+	writeset_put_text(buffer, table_name);
+	writeset_put_text(buffer, ddl);
 }
 
 void

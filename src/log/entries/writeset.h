@@ -136,6 +136,9 @@ extern uint32 writeset_read_u32(WriteSetReader *reader);
 extern uint64 writeset_read_u64(WriteSetReader *reader);
 extern char *writeset_read_text(WriteSetReader *reader);
 
+/* Writes what writeset_read_text() reads. */
+extern void writeset_put_text(StringInfo buffer, const char *text);
+
 /* For writeset_row.c: the checked steps of the reader. */
 
 /* The next `length` bytes, inside the reader's own copy; one more byte after them may be written to for a moment. */

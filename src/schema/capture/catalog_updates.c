@@ -25,10 +25,10 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "base/util/compat.h"
 #include "schema/capture/catalog_updates.h"
+#include "schema/common/schema_tables.h"
 #include "transaction/capture/change_store.h"
 #include "transaction/capture/complete.h"
 #include "transaction/capture/written_tables.h"
@@ -78,15 +78,7 @@ values_are_equal(Relation catalog, AttrNumber column, HeapTuple left, HeapTuple 
 static Oid
 file_of_index(HeapTuple index_row)
 {
-	Oid			index = ((Form_pg_index) GETSTRUCT(index_row))->indexrelid;
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(index));
-	Oid			file;
-
-	if (!HeapTupleIsValid(tuple))
-		return InvalidOid;
-	file = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
-	ReleaseSysCache(tuple);
-	return file;
+	return schema_relation_file(((Form_pg_index) GETSTRUCT(index_row))->indexrelid);
 }
 
 /* ---- after a query ---- */

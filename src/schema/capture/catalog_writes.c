@@ -10,7 +10,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/sysattr.h"
 #include "access/xact.h"
@@ -26,13 +25,13 @@
 #include "commands/extension.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
-#include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/hook_call.h"
 #include "schema/capture/catalog_updates.h"
 #include "schema/capture/catalog_writes.h"
@@ -135,20 +134,12 @@ updates_only(ResultRelInfo *result, EState *state, const AttrNumber *columns)
 
 /* Has the query written the current version of this database's row in pg_database? */
 static bool
-has_updated_this_database(Relation catalog, EState *state)
+has_updated_this_database(EState *state)
 {
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	row;
-	bool		has_updated;
+	HeapTuple	row = catalog_scan_object(DatabaseRelationId, MyDatabaseId, SnapshotSelf);
 
-	ScanKeyInit(&key, Anum_pg_database_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(MyDatabaseId));
-	scan = systable_beginscan(catalog, DatabaseOidIndexId, true, SnapshotSelf, 1, &key);
-	row = systable_getnext(scan);
-	has_updated = row != NULL && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
+	return row != NULL && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
 		HeapTupleHeaderGetCmin(row->t_data) >= state->es_output_cid;
-	systable_endscan(scan);
-	return has_updated;
 }
 
 static bool
@@ -159,7 +150,7 @@ changes_database_properties(ResultRelInfo *result, EState *state)
 
 	for (int i = 0; i < lengthof(replicated); i++)
 		if (bms_is_member(replicated[i] - FirstLowInvalidHeapAttributeNumber, ExecGetUpdatedCols(result, state)))
-			return has_updated_this_database(result->ri_RelationDesc, state);
+			return has_updated_this_database(state);
 	return false;
 }
 

@@ -73,26 +73,41 @@
 typedef struct PartOfObject
 {
 	Oid			class_id;
-	Oid			index_id;
-	AttrNumber	oid_column;
 	AttrNumber	owner_column;
 	bool		is_schema;		/* owner_column refers to a schema, not to a relation */
 } PartOfObject;
 
 static const PartOfObject parts[] = {
-	{TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, Anum_pg_trigger_tgrelid, false},
-	{AttrDefaultRelationId, AttrDefaultOidIndexId, Anum_pg_attrdef_oid, Anum_pg_attrdef_adrelid, false},
-	{PolicyRelationId, PolicyOidIndexId, Anum_pg_policy_oid, Anum_pg_policy_polrelid, false},
-	{RewriteRelationId, RewriteOidIndexId, Anum_pg_rewrite_oid, Anum_pg_rewrite_ev_class, false},
-	{DefaultAclRelationId, DefaultAclOidIndexId, Anum_pg_default_acl_oid, Anum_pg_default_acl_defaclnamespace, true}
+	{TriggerRelationId, Anum_pg_trigger_tgrelid, false},
+	{AttrDefaultRelationId, Anum_pg_attrdef_adrelid, false},
+	{PolicyRelationId, Anum_pg_policy_polrelid, false},
+	{RewriteRelationId, Anum_pg_rewrite_ev_class, false},
+	{DefaultAclRelationId, Anum_pg_default_acl_defaclnamespace, true}
 };
 
 static DdlEffects *current = NULL;
 
 /* ---- catalogs ---- */
 
+/* The index on the catalog's first column, which is the object's OID. */
+static Oid
+oid_index_of(Oid class_id)
+{
+	switch (class_id)
+	{
+		case AttrDefaultRelationId:
+			return AttrDefaultOidIndexId;
+		case IndexRelationId:
+			return IndexRelidIndexId;
+		case InheritsRelationId:
+			return InheritsRelidSeqnoIndexId;
+		default:
+			return get_object_oid_index(class_id);
+	}
+}
+
 bool
-ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id, AttrNumber column, Datum *value)
+ddl_object_column(Oid class_id, Oid object_id, AttrNumber column, Datum *value)
 {
 	Relation	catalog = table_open(class_id, AccessShareLock);
 	ScanKeyData key;
@@ -104,8 +119,8 @@ ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_
 	Assert(TupleDescAttr(RelationGetDescr(catalog), column - 1)->attbyval ||
 		   TupleDescAttr(RelationGetDescr(catalog), column - 1)->atttypid == NAMEOID);
 
-	ScanKeyInit(&key, oid_column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
-	scan = systable_beginscan(catalog, index_id, true, SnapshotSelf, 1, &key);
+	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
+	scan = systable_beginscan(catalog, oid_index_of(class_id), true, SnapshotSelf, 1, &key);
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
 	{
@@ -120,13 +135,6 @@ ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_
 	return !is_null;
 }
 
-static bool
-column_of_object(Oid class_id, Oid object_id, AttrNumber column, Datum *value)
-{
-	return ddl_object_column(class_id, get_object_oid_index(class_id),
-							 get_object_attnum_oid(class_id), object_id, column, value);
-}
-
 Oid
 ddl_schema_of(Oid class_id, Oid object_id)
 {
@@ -138,14 +146,13 @@ ddl_schema_of(Oid class_id, Oid object_id)
 	{
 		if (parts[i].class_id != class_id)
 			continue;
-		if (!ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id,
-							   parts[i].owner_column, &value))
+		if (!ddl_object_column(class_id, object_id, parts[i].owner_column, &value))
 			value = ObjectIdGetDatum(object_id);	/* a new default has its table's OID */
 		return parts[i].is_schema ?
 			DatumGetObjectId(value) : ddl_schema_of(RelationRelationId, DatumGetObjectId(value));
 	}
 	if (!is_objectclass_supported(class_id) || get_object_attnum_namespace(class_id) == InvalidAttrNumber ||
-		!column_of_object(class_id, object_id, get_object_attnum_namespace(class_id), &value))
+		!ddl_object_column(class_id, object_id, get_object_attnum_namespace(class_id), &value))
 		return InvalidOid;
 	return DatumGetObjectId(value);
 }
@@ -158,12 +165,10 @@ table_of_trigger(Oid trigger)
 	/*
 	 * The triggers of a local table's foreign key belong to it, even those on the referenced table.
 	 */
-	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger,
-						  Anum_pg_trigger_tgconstrrelid, &table) &&
+	if (ddl_object_column(TriggerRelationId, trigger, Anum_pg_trigger_tgconstrrelid, &table) &&
 		OidIsValid(DatumGetObjectId(table)) && object_is_local(RelationRelationId, DatumGetObjectId(table)))
 		return DatumGetObjectId(table);
-	if (ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, trigger,
-						  Anum_pg_trigger_tgrelid, &table))
+	if (ddl_object_column(TriggerRelationId, trigger, Anum_pg_trigger_tgrelid, &table))
 		return DatumGetObjectId(table);
 	return InvalidOid;
 }
@@ -175,12 +180,12 @@ relation_of_type(Oid type)
 	Datum		relation;
 	Datum		element;
 
-	if (!column_of_object(TypeRelationId, type, Anum_pg_type_typrelid, &relation))
+	if (!ddl_object_column(TypeRelationId, type, Anum_pg_type_typrelid, &relation))
 		return InvalidOid;
 	if (!OidIsValid(DatumGetObjectId(relation)) &&
-		column_of_object(TypeRelationId, type, Anum_pg_type_typelem, &element) &&
+		ddl_object_column(TypeRelationId, type, Anum_pg_type_typelem, &element) &&
 		OidIsValid(DatumGetObjectId(element)))
-		(void) column_of_object(TypeRelationId, DatumGetObjectId(element), Anum_pg_type_typrelid, &relation);
+		(void) ddl_object_column(TypeRelationId, DatumGetObjectId(element), Anum_pg_type_typrelid, &relation);
 	return DatumGetObjectId(relation);
 }
 
@@ -194,14 +199,13 @@ ddl_relation_of(Oid class_id, Oid object_id)
 	if (class_id == TriggerRelationId)
 		return table_of_trigger(object_id);
 	if (class_id == ConstraintRelationId)
-		return column_of_object(class_id, object_id, Anum_pg_constraint_conrelid, &value) ?
+		return ddl_object_column(class_id, object_id, Anum_pg_constraint_conrelid, &value) ?
 			DatumGetObjectId(value) : InvalidOid;
 	if (class_id == TypeRelationId)
 		return relation_of_type(object_id);
 	for (int i = 0; i < lengthof(parts); i++)
 		if (parts[i].class_id == class_id && !parts[i].is_schema)
-			return ddl_object_column(class_id, parts[i].index_id, parts[i].oid_column, object_id,
-									 parts[i].owner_column, &value) ?
+			return ddl_object_column(class_id, object_id, parts[i].owner_column, &value) ?
 				DatumGetObjectId(value) : object_id;	/* a new default has its table's OID */
 	return InvalidOid;
 }
@@ -217,8 +221,7 @@ belongs_to_local_relation(Oid class_id, Oid object_id)
 		return false;
 	if (object_is_local(RelationRelationId, relation))
 		return true;
-	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, relation,
-							 Anum_pg_index_indrelid, &table) &&
+	return ddl_object_column(IndexRelationId, relation, Anum_pg_index_indrelid, &table) &&
 		object_is_local(RelationRelationId, DatumGetObjectId(table));
 }
 
@@ -229,7 +232,7 @@ ddl_schema_is_temporary(Oid schema)
 
 	if (isTempOrTempToastNamespace(schema))
 		return true;
-	return column_of_object(NamespaceRelationId, schema, Anum_pg_namespace_nspname, &name) &&
+	return ddl_object_column(NamespaceRelationId, schema, Anum_pg_namespace_nspname, &name) &&
 		(strncmp(DatumGetCString(name), TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0 ||
 		 strncmp(DatumGetCString(name), TEMPORARY_TOAST_PREFIX, strlen(TEMPORARY_TOAST_PREFIX)) == 0);
 }
@@ -241,7 +244,7 @@ is_index(Oid relid)
 {
 	Datum		kind;
 
-	return column_of_object(RelationRelationId, relid, Anum_pg_class_relkind, &kind) &&
+	return ddl_object_column(RelationRelationId, relid, Anum_pg_class_relkind, &kind) &&
 		(DatumGetChar(kind) == RELKIND_INDEX || DatumGetChar(kind) == RELKIND_PARTITIONED_INDEX);
 }
 
@@ -256,8 +259,8 @@ is_leftover_index(Oid index, const char *name)
 
 	return is_name_of_remains(name) ||
 		(!am_apply_worker &&
-		 ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index,
-						   Anum_pg_index_indisvalid, &is_valid) && !DatumGetBool(is_valid));
+		 ddl_object_column(IndexRelationId, index, Anum_pg_index_indisvalid, &is_valid) &&
+		 !DatumGetBool(is_valid));
 }
 
 static bool
@@ -285,8 +288,8 @@ is_implied_constraint(Oid class_id, Oid object_id)
 	Datum		parent;
 
 	return class_id == ConstraintRelationId &&
-		column_of_object(class_id, object_id, Anum_pg_constraint_contype, &type) &&
-		column_of_object(class_id, object_id, Anum_pg_constraint_conparentid, &parent) &&
+		ddl_object_column(class_id, object_id, Anum_pg_constraint_contype, &type) &&
+		ddl_object_column(class_id, object_id, Anum_pg_constraint_conparentid, &parent) &&
 		constraint_is_implied(DatumGetChar(type), DatumGetObjectId(parent));
 }
 
@@ -305,10 +308,10 @@ note_name(char sign, Oid class_id, Oid object_id)
 	/* Statistics objects have a list of their own, which is not part of the comparison. */
 	Assert(sign == '+' || sign == '-');
 	if (class_id == StatisticExtRelationId && sign == '+' &&
-		column_of_object(class_id, object_id, Anum_pg_statistic_ext_stxname, &name))
+		ddl_object_column(class_id, object_id, Anum_pg_statistic_ext_stxname, &name))
 		current->statistics = lappend(current->statistics, DatumGetCString(name));
 	if ((class_id != RelationRelationId && class_id != ConstraintRelationId) || creating_extension ||
-		!column_of_object(class_id, object_id, get_object_attnum_name(class_id), &name))
+		!ddl_object_column(class_id, object_id, get_object_attnum_name(class_id), &name))
 		return;
 
 	/*
@@ -357,7 +360,8 @@ note_drop(Oid class_id, Oid object_id)
 	current->dropped++;
 	if (class_id == RelationRelationId)
 		current->dropped_tables = lappend_oid(current->dropped_tables, object_id);
-	if (class_id == NamespaceRelationId && column_of_object(class_id, object_id, Anum_pg_namespace_nspname, &name))
+	if (class_id == NamespaceRelationId &&
+		ddl_object_column(class_id, object_id, Anum_pg_namespace_nspname, &name))
 		current->dropped_schemas = lappend(current->dropped_schemas, DatumGetCString(name));
 }
 

@@ -68,8 +68,7 @@ extern bool constraint_is_implied(char type, Oid parent);
  * Reads a column of an object's catalog row, even if the current command wrote it. Returns false if
  * there is no such row, or the value is NULL. The column must be a name or passed by value.
  */
-extern bool ddl_object_column(Oid class_id, Oid index_id, AttrNumber oid_column, Oid object_id,
-							  AttrNumber column, Datum *value);
+extern bool ddl_object_column(Oid class_id, Oid object_id, AttrNumber column, Datum *value);
 
 /* The relation that the object is or belongs to, or InvalidOid. */
 extern Oid	ddl_relation_of(Oid class_id, Oid object_id);

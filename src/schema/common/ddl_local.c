@@ -18,11 +18,9 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_trigger.h"
-#include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
 #include "storage/lmgr.h"
-#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/local_objects.h"
@@ -62,8 +60,8 @@ constrains_replicated_rows(const DdlEffects *effects, Oid index)
 {
 	Datum		is_unique;
 
-	return ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index,
-							 Anum_pg_index_indisunique, &is_unique) && DatumGetBool(is_unique) &&
+	return ddl_object_column(IndexRelationId, index, Anum_pg_index_indisunique, &is_unique) &&
+		DatumGetBool(is_unique) &&
 		!is_made(effects, RelationRelationId, IndexGetRelation(index, false)) &&
 		relation_has_replicated_schema(IndexGetRelation(index, false));
 }
@@ -79,8 +77,8 @@ may_stay(const DdlEffects *effects, const ObjectAddress *object)
 		OidIsValid(getExtensionOfObject(object->classId, object->objectId)))
 		return true;
 	if (object->classId == TriggerRelationId &&
-		ddl_object_column(TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_oid, object->objectId,
-						  Anum_pg_trigger_tgisinternal, &is_internal) && DatumGetBool(is_internal))
+		ddl_object_column(TriggerRelationId, object->objectId, Anum_pg_trigger_tgisinternal, &is_internal) &&
+		DatumGetBool(is_internal))
 		return true;			/* a foreign key's trigger on the referenced table */
 	/* Otherwise it must be a new relation, or a part of one. */
 	return OidIsValid(relation) && is_made(effects, RelationRelationId, relation) &&
@@ -150,12 +148,10 @@ static const char named_locals_query[] =
 void
 ddl_set_local_aside(const char *name)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(name);
 	char	   *found;
 
 	/* The name has no schema, so several relations may match. Each pass renames one. */
-	while ((found = internal_query_value(named_locals_query, 1, &type, &value)) != NULL)
+	while ((found = internal_query_value(named_locals_query, TEXT_PARAMETER(name))) != NULL)
 	{
 		Oid			relid = (Oid) strtoul(found, NULL, 10);
 

@@ -56,20 +56,13 @@ ddl_record_add_constant(DdlRecord *record, DdlConstants group, const char *key, 
 /* ---- writing ---- */
 
 static void
-put_text(StringInfo buffer, const char *text)
-{
-	pq_sendint32(buffer, strlen(text));
-	appendBinaryStringInfo(buffer, text, (int) strlen(text));
-}
-
-static void
 put_texts(StringInfo buffer, const List *texts)
 {
 	ListCell   *cell;
 
 	pq_sendint32(buffer, list_length(texts));
 	foreach(cell, texts)
-		put_text(buffer, lfirst(cell));
+		writeset_put_text(buffer, lfirst(cell));
 }
 
 static void
@@ -83,8 +76,8 @@ put_tables(StringInfo buffer, const List *tables)
 		const DdlTable *table = lfirst(cell);
 
 		pq_sendint64(buffer, table->table_id);
-		put_text(buffer, table->schema_name);
-		put_text(buffer, table->table_name);
+		writeset_put_text(buffer, table->schema_name);
+		writeset_put_text(buffer, table->table_name);
 	}
 }
 
@@ -106,20 +99,20 @@ ddl_record_put(StringInfo buffer, const DdlRecord *record)
 	put_operation(buffer, WRITESET_DDL,
 				  (record->role_is_superuser ? IS_SUPERUSER : 0) | (record->view_rows_follow ? VIEW_ROWS_FOLLOW : 0) |
 				  record->step << STEP_SHIFT);
-	put_text(buffer, record->role);
-	put_text(buffer, record->session_role);
+	writeset_put_text(buffer, record->role);
+	writeset_put_text(buffer, record->session_role);
 	put_texts(buffer, record->ordinary_roles);
 	put_texts(buffer, record->settings);
 	pq_sendint64(buffer, (uint64) record->transaction_start);
 	pq_sendint64(buffer, (uint64) record->statement_start);
-	put_text(buffer, record->statement);
+	writeset_put_text(buffer, record->statement);
 	put_texts(buffer, record->constants);
 	put_texts(buffer, record->nulls);
 	pq_sendint32(buffer, list_length(record->emptied));
 	foreach(cell, record->emptied)
 		pq_sendint64(buffer, *(uint64 *) lfirst(cell));
 	put_tables(buffer, record->tables);
-	put_text(buffer, record->effects);
+	writeset_put_text(buffer, record->effects);
 }
 
 void
@@ -129,8 +122,8 @@ schema_record_put(StringInfo buffer, const SchemaRecord *record)
 				  (record->begins ? BEGINS : 0) | (record->is_complete ? IS_COMPLETE : 0) |
 				  (record->was_replicated ? WAS_REPLICATED : 0) | (record->local_rows != NIL ? HAS_LOCAL_ROWS : 0) |
 				  (record->adopted_at != InvalidXLogRecPtr ? IS_ADOPTION : 0));
-	put_text(buffer, record->schema_name);
-	put_text(buffer, record->script);
+	writeset_put_text(buffer, record->schema_name);
+	writeset_put_text(buffer, record->script);
 	put_texts(buffer, record->ordinary_roles);
 	put_tables(buffer, record->tables);
 	if (record->local_rows != NIL)

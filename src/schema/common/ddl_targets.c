@@ -6,10 +6,8 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
-#include "access/table.h"
 #include "access/transam.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
@@ -30,12 +28,12 @@
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_targets.h"
@@ -212,8 +210,7 @@ schema_of_extension(const char *name)
 	Datum		schema;
 
 	if (!OidIsValid(extension) ||
-		!ddl_object_column(ExtensionRelationId, ExtensionOidIndexId, Anum_pg_extension_oid, extension,
-						   Anum_pg_extension_extnamespace, &schema))
+		!ddl_object_column(ExtensionRelationId, extension, Anum_pg_extension_extnamespace, &schema))
 		return InvalidOid;
 	return schema_is_replicated(DatumGetObjectId(schema)) ? DatumGetObjectId(schema) : InvalidOid;
 }
@@ -446,18 +443,12 @@ refuse_local_dependency(const ObjectAddress *object, const ObjectAddress *needed
 static bool
 check_dependencies_of(const ObjectAddress *object)
 {
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
 	bool		is_permanent = true;
+	ListCell   *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
-	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(cell, catalog_scan_dependencies(object))
 	{
-		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 		ObjectAddress needed = {form->refclassid, form->refobjid, 0};
 		Oid			schema = needed.objectId >= FirstNormalObjectId ?
 			ddl_schema_of(needed.classId, needed.objectId) : InvalidOid;
@@ -474,8 +465,6 @@ check_dependencies_of(const ObjectAddress *object)
 		else if (!OidIsValid(getExtensionOfObject(needed.classId, needed.objectId)))
 			refuse_dependency(object, &needed);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return is_permanent;
 }
 

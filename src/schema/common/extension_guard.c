@@ -86,8 +86,7 @@ schema_of_extension(Oid extension)
 {
 	Datum		schema;
 
-	if (!ddl_object_column(ExtensionRelationId, ExtensionOidIndexId, Anum_pg_extension_oid,
-						   extension, Anum_pg_extension_extnamespace, &schema))
+	if (!ddl_object_column(ExtensionRelationId, extension, Anum_pg_extension_extnamespace, &schema))
 		return InvalidOid;
 	return DatumGetObjectId(schema);
 }
@@ -137,9 +136,7 @@ role_owns(Oid role, Oid class_id, Oid object_id)
 {
 	Datum		owner;
 
-	return ddl_object_column(class_id, get_object_oid_index(class_id),
-							 get_object_attnum_oid(class_id), object_id,
-							 get_object_attnum_owner(class_id), &owner) &&
+	return ddl_object_column(class_id, object_id, get_object_attnum_owner(class_id), &owner) &&
 		DatumGetObjectId(owner) == role;
 }
 

@@ -30,14 +30,12 @@ object_is_of_local_extension(Oid class_id, Oid object_id)
 	Datum		value;
 
 	if (class_id == ForeignServerRelationId &&
-		ddl_object_column(class_id, ForeignServerOidIndexId, Anum_pg_foreign_server_oid, object_id,
-						  Anum_pg_foreign_server_srvfdw, &value) &&
+		ddl_object_column(class_id, object_id, Anum_pg_foreign_server_srvfdw, &value) &&
 		object_is_of_local_extension(ForeignDataWrapperRelationId, DatumGetObjectId(value)))
 		return true;
 	extension = class_id == ExtensionRelationId ? object_id : getExtensionOfObject(class_id, object_id);
 	return OidIsValid(extension) &&
-		ddl_object_column(ExtensionRelationId, ExtensionOidIndexId, Anum_pg_extension_oid, extension,
-						  Anum_pg_extension_extnamespace, &value) &&
+		ddl_object_column(ExtensionRelationId, extension, Anum_pg_extension_extnamespace, &value) &&
 		object_is_local(NamespaceRelationId, DatumGetObjectId(value));
 }
 

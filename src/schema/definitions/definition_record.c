@@ -8,13 +8,6 @@
 
 #include "schema/definitions/definition_record.h"
 
-static void
-put_text(StringInfo bytes, const char *text)
-{
-	pq_sendint32(bytes, (uint32) strlen(text));
-	pq_sendbytes(bytes, text, (int) strlen(text));
-}
-
 void
 definition_record_put(StringInfo bytes, const DefinitionRecord *record)
 {
@@ -31,8 +24,8 @@ definition_record_put(StringInfo bytes, const DefinitionRecord *record)
 		const DefinitionName *name = lfirst(cell);
 
 		pq_sendint32(bytes, name->catalog);
-		put_text(bytes, name->schema_name);
-		put_text(bytes, name->name);
+		writeset_put_text(bytes, name->schema_name);
+		writeset_put_text(bytes, name->name);
 	}
 	pq_sendint32(bytes, list_length(record->origin.lines));
 	foreach(cell, record->origin.lines)
@@ -41,9 +34,9 @@ definition_record_put(StringInfo bytes, const DefinitionRecord *record)
 
 		pq_sendbyte(bytes, line->kind);
 		pq_sendbyte(bytes, line->is_optional);
-		put_text(bytes, strcmp(line->object, previous) != 0 ? line->object : "");
-		put_text(bytes, line->property);
-		put_text(bytes, line->value);
+		writeset_put_text(bytes, strcmp(line->object, previous) != 0 ? line->object : "");
+		writeset_put_text(bytes, line->property);
+		writeset_put_text(bytes, line->value);
 		previous = line->object;
 	}
 }

@@ -48,6 +48,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
 #include "base/util/attempt.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/internal_identity.h"
 #include "base/util/pinned_catalog.h"
 #include "schema/common/ddl_effects.h"
@@ -246,20 +247,12 @@ find_version(const Catalog *catalog, const List *old_rows, const CatalogRow *row
 static bool
 is_dependent(const ObjectAddress *object)
 {
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	List	   *edges = catalog_scan_dependencies(object);
 	bool		result = false;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(object->objectId));
-	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, keys);
-	while (!result && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	for (int i = 0; !result && i < list_length(edges); i++)
 	{
-		Form_pg_depend edge = (Form_pg_depend) GETSTRUCT(tuple);
+		Form_pg_depend edge = (Form_pg_depend) GETSTRUCT((HeapTuple) list_nth(edges, i));
 
 		/* Array and row types, and a range's constructors and cast; not identity sequences or rules. */
 		if (edge->deptype == DEPENDENCY_INTERNAL)
@@ -268,8 +261,6 @@ is_dependent(const ObjectAddress *object)
 		else if (edge->deptype == DEPENDENCY_NORMAL && edge->refobjid >= FirstNormalObjectId)
 			result = isAnyTempNamespace(ddl_schema_of(edge->refclassid, edge->refobjid));
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return result;
 }
 
@@ -498,8 +489,7 @@ add_name(Reading *reading, Oid catalog, Oid object_id)
 
 	*name = (DefinitionName) {catalog, "", ""};
 	if (get_object_attnum_name(catalog) != InvalidAttrNumber &&
-		ddl_object_column(catalog, get_object_oid_index(catalog), get_object_attnum_oid(catalog),
-						  object_id, get_object_attnum_name(catalog), &value))
+		ddl_object_column(catalog, object_id, get_object_attnum_name(catalog), &value))
 		name->name = DatumGetCString(value);
 	if (get_object_attnum_namespace(catalog) != InvalidAttrNumber)
 		name->schema_name = get_namespace_name(ddl_schema_of(catalog, object_id));
@@ -601,8 +591,8 @@ whole_of(const ObjectAddress *part)
 	else if (get_rel_relkind(whole.objectId) == RELKIND_COMPOSITE_TYPE)
 		whole = (ObjectAddress) {TypeRelationId, get_rel_type_id(whole.objectId), 0};
 	else if (!OidIsValid(whole.objectId) && part->classId == ConstraintRelationId &&
-			 ddl_object_column(ConstraintRelationId, ConstraintOidIndexId, Anum_pg_constraint_oid,
-							   part->objectId, Anum_pg_constraint_contypid, &domain))
+			 ddl_object_column(ConstraintRelationId, part->objectId,
+							   Anum_pg_constraint_contypid, &domain))
 		ObjectAddressSet(whole, TypeRelationId, DatumGetObjectId(domain));
 	return OidIsValid(whole.objectId) ? whole : *part;
 }

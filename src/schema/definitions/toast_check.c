@@ -6,9 +6,7 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
 #include "nodes/value.h"
-#include "utils/builtins.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -38,12 +36,10 @@ static const char replicated_query[] =
 List *
 toast_check_damaged(const char *schema_name)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
 	List	   *relids = NIL;
 	ListCell   *cell;
 
-	foreach(cell, internal_query_texts(of_schema_query, 1, &type, &value))
+	foreach(cell, internal_query_texts(of_schema_query, TEXT_PARAMETER(schema_name)))
 		relids = lappend_oid(relids, atooid(lfirst(cell)));
 	return relids;
 }
@@ -61,12 +57,10 @@ replicated_schemas(void)
 static List *
 damaged_here(void)
 {
-	Oid			type = TEXTOID;
-	Datum		schemas = CStringGetTextDatum(replicated_schemas());
 	List	   *names = NIL;
 	ListCell   *cell;
 
-	foreach(cell, internal_query_texts(replicated_query, 1, &type, &schemas))
+	foreach(cell, internal_query_texts(replicated_query, TEXT_PARAMETER(replicated_schemas())))
 		names = lappend(names, makeString(lfirst(cell)));
 	return names;
 }

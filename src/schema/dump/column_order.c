@@ -11,7 +11,6 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
 #include "nodes/makefuncs.h"
@@ -72,19 +71,17 @@ static const char reordered_query[] =
 char *
 column_order_statements(const char *schema_name)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
 	char	   *child = NULL;
 
 	if (log_format_in_force() < LOG_FORMAT_COLUMN_ORDER)
-		child = internal_query_value(reordered_query, 1, &type, &value);
+		child = internal_query_value(reordered_query, TEXT_PARAMETER(schema_name));
 	if (child != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot replicate table %s until all nodes run pg_quorum 1.2", child),
 				 errdetail("Older nodes would create the columns of this inheritance child in another order."),
 				 errhint("Finish the rolling upgrade, and call this function again.")));
-	return internal_query_value(column_order_query, 1, &type, &value);
+	return internal_query_value(column_order_query, TEXT_PARAMETER(schema_name));
 }
 
 /* ---- reading and checking ---- */

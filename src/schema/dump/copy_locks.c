@@ -7,10 +7,8 @@
 #include "postgres.h"
 
 #include "access/twophase.h"
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
-#include "utils/builtins.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
@@ -73,8 +71,7 @@ copy_locks_check(const CopyLocks *locks)
 void
 copy_locks_check_drop(const CopyLocks *locks, const char *query, const char *schema_name)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
+	char	   *count = internal_query_value(query_for_parts(query), TEXT_PARAMETER(schema_name));
 
-	check(locks, strtoi64(internal_query_value(query_for_parts(query), 1, &type, &value), NULL, 10));
+	check(locks, strtoi64(count, NULL, 10));
 }

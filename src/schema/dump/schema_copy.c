@@ -10,9 +10,7 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
-#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/local_objects.h"
@@ -102,10 +100,7 @@ is_replicated_here(const char *name)
 static char *
 some_contents(const char *name)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(name);
-
-	return internal_query_value(schema_contents_query, 1, &type, &value);
+	return internal_query_value(schema_contents_query, TEXT_PARAMETER(name));
 }
 
 /* Could the schema here equal the donor's? A new node may have joined with rows to keep. */

@@ -125,15 +125,6 @@ is_kept(const Rebuild *rebuild, const ObjectAddress *object)
 		bsearch(&key, rebuild->kept, rebuild->kept_count, sizeof(int64), compare_keys) != NULL;
 }
 
-static List *
-query_with_text(const char *query, const char *text)
-{
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(text);
-
-	return internal_query_texts(query, 1, &type, &value);
-}
-
 /* ---- local objects ---- */
 
 /* Objects and columns that depend on something, and are neither internal nor an extension's. */
@@ -364,8 +355,8 @@ add_other_changes(const Rebuild *rebuild, StringInfo changed)
 	if (copy_is_in_steps())
 		add_indexes_of_growing_parents(rebuild, changed);
 	if (rebuild->record->schema_name[0] == '\0')
-		foreach(cell, query_with_text(updated_extensions_query,
-									  pnstrdup(script, schema_dump_definitions(script) - script)))
+		foreach(cell, internal_query_texts(updated_extensions_query,
+										   TEXT_PARAMETER(pnstrdup(script, schema_dump_definitions(script) - script))))
 			append_key(changed, ExtensionRelationId, atooid(lfirst(cell)));
 }
 
@@ -509,7 +500,7 @@ static void
 drop_contents(const Rebuild *rebuild)
 {
 	const char *name = rebuild->record->schema_name;
-	List	   *found = query_with_text(contents_query, name);
+	List	   *found = internal_query_texts(contents_query, TEXT_PARAMETER(name));
 
 	if (rebuild->ours != NULL)
 	{

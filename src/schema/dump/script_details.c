@@ -121,15 +121,6 @@ static const Correction corrections[] = {
 	"UPDATE pg_class SET relreplident = 'i' WHERE oid = to_regclass(format('%%I.%%I', %L, %L))"},
 };
 
-static List *
-query_schema(const char *query, const char *schema_name)
-{
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
-
-	return internal_query_texts(query, 1, &type, &value);
-}
-
 /* ---- the node that is dumped ---- */
 
 /* A partition gets its copy of a trigger from its parent. */
@@ -155,7 +146,7 @@ script_details_add(const char *schema_name, const char *definitions)
 	appendStringInfo(&script, "SELECT '" BEGIN_MARK "', '%d';\n%s\n", PG_MAJORVERSION_NUM, definitions);
 	if (schema_name[0] == '\0')
 		appendStringInfo(&script, "%s\n", extension_members_statements());
-	foreach(cell, query_schema(details_query, schema_name))
+	foreach(cell, internal_query_texts(details_query, TEXT_PARAMETER(schema_name)))
 		appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
 	for (int i = 0; i < lengthof(corrections); i++)
 	{
@@ -163,7 +154,7 @@ script_details_add(const char *schema_name, const char *definitions)
 									 " FROM (%s) AS found (a, b, c)",
 									 corrections[i].mark, corrections[i].query);
 
-		foreach(cell, query_schema(query, schema_name))
+		foreach(cell, internal_query_texts(query, TEXT_PARAMETER(schema_name)))
 			appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
 	}
 	return script.data;
@@ -172,7 +163,8 @@ script_details_add(const char *schema_name, const char *definitions)
 List *
 script_details_tables_with_tied_triggers(const char *schema_name)
 {
-	return query_schema(WITH_TRIGGERS " SELECT DISTINCT tgrelid::regclass FROM here WHERE is_tied", schema_name);
+	return internal_query_texts(WITH_TRIGGERS " SELECT DISTINCT tgrelid::regclass FROM here WHERE is_tied",
+								TEXT_PARAMETER(schema_name));
 }
 
 void
@@ -258,7 +250,7 @@ drop_default_privileges(const SchemaRecord *record)
 
 	if (record->keeps_definitions)
 		return;
-	foreach(cell, query_schema(default_privileges_query, record->schema_name))
+	foreach(cell, internal_query_texts(default_privileges_query, TEXT_PARAMETER(record->schema_name)))
 	{
 		ObjectAddress object = {DefaultAclRelationId, atooid(lfirst(cell)), 0};
 

@@ -17,7 +17,6 @@
 #include "commands/sequence.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_extension.h"
-#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
@@ -25,6 +24,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
+#include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
@@ -33,10 +33,11 @@
 #include "schema/common/ddl_text.h"
 #include "schema/common/schema_tables.h"
 #include "schema/extensions/ddl_extensions.h"
-#include "schema/extensions/ddl_packages.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/written_tables.h"
+#include "transaction/remote/catalog_difference.h"
+#include "transaction/remote/peer_query.h"
 
 /* Among the statement's settings, so it is in force for just as long as they are. */
 #define ORIGIN_PATH "quorum_origin.default_search_path"
@@ -47,12 +48,64 @@
 /* While an ALTER EXTENSION runs that begins at a version which the other nodes do not have. */
 static const char *forced_version = NULL;
 
+/*
+ * Returns "name version" for the extension, and only the names of the extensions that it requires,
+ * whose versions may differ between nodes.
+ */
+static const char packages_query[] =
+	"WITH RECURSIVE needed(extension) AS (SELECT oid FROM pg_catalog.pg_extension WHERE extname = $1"
+	" UNION SELECT refobjid FROM needed"
+	" JOIN pg_catalog.pg_depend ON classid = 'pg_catalog.pg_extension'::pg_catalog.regclass"
+	" AND objid = extension AND refclassid = classid)"
+	" SELECT pg_catalog.string_agg(CASE extname WHEN $1 THEN extname || ' ' || extversion ELSE extname END, E'\\n')"
+	" FROM needed JOIN pg_catalog.pg_extension ON oid = extension";
+
+static void
+check_member(const MemberState *member, const char *packages)
+{
+	char	   *why_not = NULL;
+	PeerConnection *peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
+	PeerResult *answer;
+
+	if (peer == NULL)
+		return;					/* it reports a missing package when it applies the entry */
+	answer = peer_query(peer, missing_packages_query, 1, &packages);
+	peer_close(peer);
+	if (answer->rows[0][0] != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("node \"%s\" does not have the package of extension %s", member->node_name, answer->rows[0][0]),
+				 errdetail("All nodes must have the same version of the extension."),
+				 errhint("Install the package there, and run the statement again.")));
+}
+
+/*
+ * Raises an error if a reachable node lacks the package. On a node that is unreachable, or loses the
+ * package later, apply stops at the entry, reports the reason in last_error, and resumes once the
+ * package is installed.
+ */
+static void
+check_packages(const char *extension)
+{
+	char	   *packages = internal_query_value(packages_query, TEXT_PARAMETER(extension));
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	shmem_get_status(status);
+	for (int i = 0; packages != NULL && i < status->member_count; i++)
+		if (status->members[i].node_id != identity.node_id && status->members[i].reachable &&
+			!status->members[i].is_witness)
+			check_member(&status->members[i], packages);
+	pfree(status);
+}
+
 void
 ddl_extensions_note(DdlStatement *statement)
 {
 	DdlRecord  *record = &statement->record;
 
-	ddl_check_packages(ddl_extension_in(statement->node));
+	check_packages(ddl_extension_in(statement->node));
 	record->statement = ddl_text_of_extension(ddl_extension_in(statement->node), statement->node);
 	record->settings = lappend(record->settings, pstrdup(ORIGIN_PATH));
 	record->settings = lappend(record->settings, pstrdup(GetConfigOptionResetString("search_path")));
@@ -82,10 +135,8 @@ ddl_extensions_note_required(DdlStatement *statement)
 static char *
 installed_version(const char *extension)
 {
-	Oid			type = TEXTOID;
-	Datum		name = CStringGetTextDatum(extension);
-
-	return internal_query_value("SELECT extversion FROM pg_extension WHERE extname = $1", 1, &type, &name);
+	return internal_query_value("SELECT extversion FROM pg_extension WHERE extname = $1",
+								TEXT_PARAMETER(extension));
 }
 
 /* If no script runs after the UPDATE of pg_extension, that row stays unexplained and COMMIT fails. */

@@ -1,6 +1,7 @@
 /*
  * ddl_extensions.h
- *	  What the script of an extension needs from the origin's session, beyond ddl_session.h.
+ *	  What the script of an extension needs on the other nodes: its package, and what
+ *	  ddl_session.h does not bring from the origin's session.
  *
  * Each node runs the script itself.  In the apply workers, extension_script_utility() surrounds it.
  */

@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/transam.h"
@@ -36,7 +35,6 @@
 #include "nodes/parsenodes.h"
 #include "storage/proc.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -44,6 +42,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "schema/extensions/repack.h"
@@ -74,22 +73,14 @@ trigger_form(HeapTuple tuple)
 static HeapTuple
 find_trigger(Oid relid)
 {
-	Relation	catalog = table_open(TriggerRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_trigger_tgrelid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(relid));
-	ScanKeyInit(&keys[1], Anum_pg_trigger_tgname, BTEqualStrategyNumber, F_NAMEEQ,
-				CStringGetDatum(REPACK_TRIGGER));
-	scan = systable_beginscan(catalog, TriggerRelidNameIndexId, true, NULL, 2, keys);
-	tuple = heap_copytuple(systable_getnext(scan));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	if (tuple == NULL || !is_repack_schema(get_func_namespace(trigger_form(tuple)->tgfoid)))
-		return NULL;
-	return tuple;
+	foreach(cell, catalog_scan_by_oid(TriggerRelationId, TriggerRelidNameIndexId, NULL,
+									  Anum_pg_trigger_tgrelid, relid))
+		if (strcmp(NameStr(trigger_form(lfirst(cell))->tgname), REPACK_TRIGGER) == 0 &&
+			is_repack_schema(get_func_namespace(trigger_form(lfirst(cell))->tgfoid)))
+			return lfirst(cell);
+	return NULL;
 }
 
 static void

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -17,7 +16,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
 #include "nodes/makefuncs.h"
@@ -27,7 +25,6 @@
 #include "storage/lmgr.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -42,6 +39,7 @@
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "base/util/attempt.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
@@ -330,22 +328,17 @@ static void
 set_detach_pending(Oid parent, Oid partition, bool is_pending)
 {
 	Relation	catalog = table_open(InheritsRelationId, RowExclusiveLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	List	   *rows = catalog_scan_by_oid(InheritsRelationId, InheritsRelidSeqnoIndexId, NULL,
+										   Anum_pg_inherits_inhrelid, partition);
+	HeapTuple	tuple = rows != NIL ? linitial(rows) : NULL;
 
-	ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(partition));
-	scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
 	if (!HeapTupleIsValid(tuple) || ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent != parent)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("relation \"%s\" is not a partition of relation \"%s\"",
 						get_rel_name(partition), get_rel_name(parent))));
-	tuple = heap_copytuple(tuple);
 	((Form_pg_inherits) GETSTRUCT(tuple))->inhdetachpending = is_pending;
 	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
-	systable_endscan(scan);
 	table_close(catalog, RowExclusiveLock);
 	CacheInvalidateRelcacheByRelid(parent);
 	CommandCounterIncrement();
@@ -434,9 +427,7 @@ char *
 concurrent_replay_script(const char *schema_name)
 {
 	bool		has_steps = log_format_in_force() >= LOG_FORMAT_DDL_STEPS;
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
-	List	   *rows = internal_query_texts(invalid_indexes_query, 1, &type, &value);
+	List	   *rows = internal_query_texts(invalid_indexes_query, TEXT_PARAMETER(schema_name));
 	StringInfoData script;
 	ListCell   *cell;
 
@@ -453,7 +444,7 @@ concurrent_replay_script(const char *schema_name)
 							 is_left_invalid ? "CONCURRENTLY " : "", name, (char *) list_nth(rows, i + 2));
 	}
 	if (has_steps)
-		foreach(cell, internal_query_texts(pending_detaches_query, 1, &type, &value))
+		foreach(cell, internal_query_texts(pending_detaches_query, TEXT_PARAMETER(schema_name)))
 			appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
 	return script.data;
 }

@@ -6,18 +6,14 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
@@ -25,6 +21,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
@@ -150,12 +147,11 @@ concurrently_exclude_writers(const List *relids)
 List *
 tables_concerned_by_detach(Oid parent, Oid partition)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(partition);
 	List	   *relids = lcons_oid(parent, find_all_inheritors(partition, NoLock, NULL));
 	ListCell   *cell;
 
-	foreach(cell, internal_query_texts("SELECT conrelid FROM pg_constraint WHERE confrelid = $1", 1, &type, &value))
+	foreach(cell, internal_query_texts("SELECT conrelid FROM pg_constraint WHERE confrelid = $1",
+									   OID_PARAMETER(partition)))
 		if (relation_has_replicated_schema(atooid(lfirst(cell))))
 			relids = list_concat_unique_oid(relids, find_all_inheritors(atooid(lfirst(cell)), NoLock, NULL));
 	return relids;
@@ -224,30 +220,21 @@ name_dropped_index(DdlStep step)
 static char *
 committed_name(Oid relid)
 {
-	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	ScanKeyData key;
-	SysScanDesc scan;
 	HeapTuple	tuple;
 	Form_pg_class row;
 	char	   *schema;
-	char	   *name;
 
 	snapshot->curcid = FirstCommandId;
-	ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
-	scan = systable_beginscan(catalog, ClassOidIndexId, true, snapshot, 1, &key);
-	tuple = systable_getnext(scan);
+	tuple = catalog_scan_object(RelationRelationId, relid, snapshot);
+	UnregisterSnapshot(snapshot);
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "could not find tuple for relation %u", relid);
 	row = (Form_pg_class) GETSTRUCT(tuple);
 	schema = get_namespace_name(row->relnamespace);
 	if (schema == NULL)
 		elog(ERROR, "cache lookup failed for namespace %u", row->relnamespace);
-	name = quote_qualified_identifier(schema, NameStr(row->relname));
-	systable_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	table_close(catalog, AccessShareLock);
-	return name;
+	return quote_qualified_identifier(schema, NameStr(row->relname));
 }
 
 /* Neither table is locked between the steps, so both can be renamed or moved.  PostgreSQL continues by OID. */

@@ -95,16 +95,13 @@ note_new_relation(Oid relid, bool is_internal)
 	Datum		name;
 	bool		is_local = false;
 
-	if (!ddl_object_column(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, relid,
-						   Anum_pg_index_indrelid, &table))
+	if (!ddl_object_column(IndexRelationId, relid, Anum_pg_index_indrelid, &table))
 		return;
 
 	/* The index of a partition gets a generated name, which may have been that of another one. */
-	if (ddl_object_column(InheritsRelationId, InheritsRelidSeqnoIndexId, Anum_pg_inherits_inhrelid,
-						  relid, Anum_pg_inherits_inhparent, &parent))
+	if (ddl_object_column(InheritsRelationId, relid, Anum_pg_inherits_inhparent, &parent))
 		is_local = object_is_local(RelationRelationId, DatumGetObjectId(parent));
-	else if (ddl_object_column(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, relid,
-							   Anum_pg_class_relname, &name))
+	else if (ddl_object_column(RelationRelationId, relid, Anum_pg_class_relname, &name))
 	{
 		is_local = is_internal && replaces_dropped_index(DatumGetObjectId(table), DatumGetCString(name));
 		if (!is_local && is_name_of_remains(DatumGetCString(name)))

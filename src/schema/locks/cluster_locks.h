@@ -29,7 +29,7 @@ extern void cluster_locks_take(const List *tables);
 /*
  * Takes no lock, but waits for the transactions on other nodes that hold conflicting locks. Works
  * in both write modes, and does nothing before log format 4. Interruptible, and bounded by
- * lock_timeout. lock_holders.h lists the exceptions.
+ * lock_timeout. remote_waits.h explains the exceptions.
  */
 extern void cluster_locks_await_holders(const List *tables);
 

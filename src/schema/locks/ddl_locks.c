@@ -15,7 +15,6 @@
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
@@ -177,13 +176,12 @@ add_allowed(List *locks, const RangeVar *name, AclMode privilege)
 static List *
 add_neighbours(List *locks, Oid relid)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(relid);
 	ListCell   *cell;
 
 	foreach(cell, internal_query_texts("SELECT CASE conrelid WHEN $1 THEN confrelid ELSE conrelid END"
 									   " FROM pg_catalog.pg_constraint"
-									   " WHERE contype = 'f' AND $1 IN (conrelid, confrelid)", 1, &type, &value))
+									   " WHERE contype = 'f' AND $1 IN (conrelid, confrelid)",
+									   OID_PARAMETER(relid)))
 		locks = add_table(locks, (Oid) strtoul(lfirst(cell), NULL, 10), AccessExclusiveLock);
 	return locks;
 }
@@ -344,14 +342,12 @@ ddl_locks_of_drop(Node *node)
 List *
 ddl_table_locks_of_schema(Oid schema, LOCKMODE mode)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(schema);
 	List	   *locks = NIL;
 	ListCell   *cell;
 
 	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class"
 									   " WHERE relkind IN ('r', 'p') AND oid >= 16384"
-									   " AND $1 IN (relnamespace, 0) ORDER BY oid", 1, &type, &value))
+									   " AND $1 IN (relnamespace, 0) ORDER BY oid", OID_PARAMETER(schema)))
 		locks = add_table(locks, (Oid) strtoul(lfirst(cell), NULL, 10), mode);
 	return locks;
 }

@@ -28,10 +28,12 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "storage/sinvaladt.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
@@ -46,9 +48,11 @@
 #include "ipc/pinned_table.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
-#include "schema/locks/lock_holders.h"
+#include "schema/locks/remote_waits.h"
 #include "tables/index_builder.h"
 #include "transaction/capture/capture.h"
+
+#define HOLDER_CHECK_MS 500		/* how often a wait looks for a deadlock across nodes */
 
 #define CATCH_UP_WAIT_MS 2000		/* a node that is further behind is not waited for */
 #define WORKER_RESTART_MS 2000	/* the postmaster restarts the apply worker after a second */
@@ -290,14 +294,82 @@ lock_tables(HeldTable *tables, int count)
 	}
 }
 
+static bool
+could_deadlock(VirtualTransactionId holder)
+{
+	const PGPROC *process = BackendIdGetProc(VXID_BACKEND_ID(holder));	/* NULL if it is prepared */
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "quorum lock holder", ALLOCSET_SMALL_SIZES);
+	MemoryContext old_context = MemoryContextSwitchTo(context);
+	bool		result = process != NULL && may_wait_for_other_node(process->pid);
+
+	MemoryContextSwitchTo(old_context);
+	MemoryContextDelete(context);
+	return result;
+}
+
+/* Returns whether the transaction has ended.  At the deadline the lock timeout is an error. */
+static bool
+wait_briefly(VirtualTransactionId holder, Deadline deadline)
+{
+	long		timeout_ms = ms_until(deadline);
+	volatile bool has_ended = true;
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	(void) set_config_option("lock_timeout", psprintf("%ld", Max(Min(timeout_ms, HOLDER_CHECK_MS), 1)),
+							 PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	PG_TRY();
+	{
+		(void) VirtualXactLock(holder, true);
+		CHECK_FOR_INTERRUPTS(); /* the timeout may have fired as the lock was granted */
+		attempt_take_back(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || deadline_has_passed(deadline))
+			ReThrowError(error);
+		FreeErrorData(error);
+		has_ended = false;
+	}
+	PG_END_TRY();
+	return has_ended;
+}
+
+/*
+ * Like WaitForLockers(): it locks the holders' virtual transaction IDs, so that pg_blocking_pids() shows
+ * the wait, and lock_timeout applies.  The other node's statement holds locks there, so this skips a
+ * transaction that may be waiting for it (remote_waits.h).  When the statement then locks the table,
+ * that transaction gets the grace period.
+ */
+static void
+await_holders_of(Oid relid, LOCKMODE mode)
+{
+	VirtualTransactionId *holders;
+	LOCKTAG		tag;
+	int			count;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	holders = GetLockConflicts(&tag, mode, &count);
+	for (int i = 0; i < count; i++)
+	{
+		Deadline	deadline = LockTimeout > 0 ? deadline_in_ms(LockTimeout) : NO_DEADLINE;
+
+		while (!wait_briefly(holders[i], deadline))
+			if (could_deadlock(holders[i]))
+				break;
+	}
+}
+
 /* Waits as CONCURRENTLY does: no transaction is aborted, and none queues behind this session. */
 static void
 await_holders(const HeldTable *tables, int count)
 {
 	for (int i = 0; i < count; i++)
-		lock_holders_await(get_relname_relid(tables[i].name,
-											 get_namespace_oid(tables[i].schema_name, true)),
-						   tables[i].mode);
+		await_holders_of(get_relname_relid(tables[i].name,
+										   get_namespace_oid(tables[i].schema_name, true)),
+						 tables[i].mode);
 }
 
 /* Parses the array that describe_tables() in cluster_locks.c builds. */

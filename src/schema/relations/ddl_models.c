@@ -128,13 +128,11 @@ is_on_all_nodes(Oid relid)
 static void
 check_defaults(Oid model)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(model);
 	ListCell   *cell;
 
 	foreach(cell, internal_query_texts("SELECT refobjid FROM pg_attrdef AS a JOIN pg_depend ON objid = a.oid"
 									   " WHERE classid = a.tableoid AND refclassid = 'pg_class'::regclass"
-									   " AND adrelid = $1 AND refobjid <> $1", 1, &type, &value))
+									   " AND adrelid = $1 AND refobjid <> $1", OID_PARAMETER(model)))
 		if (!is_on_all_nodes(atooid(lfirst(cell))))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

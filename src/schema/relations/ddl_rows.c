@@ -52,6 +52,7 @@
 #include "log/rows/table_rows.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
+#include "schema/common/schema_tables.h"
 #include "schema/relations/ddl_rows.h"
 #include "transaction/capture/capture.h"
 
@@ -163,20 +164,6 @@ conversion_may_differ(Relation relation, const AlterTableCmd *command, const cha
 	return expression != NULL && is_node_specific((Node *) expression_planner((Expr *) expression), NULL);
 }
 
-/* The table's relfilenode, which a rewrite changes. InvalidOid if the table is gone. */
-static Oid
-file_of(Oid relid)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
-	Oid			file;
-
-	if (!HeapTupleIsValid(tuple))
-		return InvalidOid;
-	file = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
-	ReleaseSysCache(tuple);
-	return file;
-}
-
 static bool
 has_index_of_users(Oid relid, bool must_exclude)
 {
@@ -209,7 +196,7 @@ list_files(Oid relid)
 			continue;
 		file = palloc(sizeof(TableFile));
 		file->relid = lfirst_oid(cell);
-		file->file = file_of(file->relid);
+		file->file = schema_relation_file(file->relid);
 		file->calls_users = has_index_of_users(file->relid, false);
 		file->excludes_by_users = has_index_of_users(file->relid, true);
 		files = lappend(files, file);
@@ -479,7 +466,8 @@ ddl_rows_after(DdlStatement *statement)
 		 * index that calls user-defined functions: that build could fail on a replica alone, so the
 		 * replica must run it on an empty table.
 		 */
-		if (file_of(file->relid) == file->file && !(file->calls_users && table->changes_type) && !begins_to_exclude)
+		if (schema_relation_file(file->relid) == file->file &&
+			!(file->calls_users && table->changes_type) && !begins_to_exclude)
 			continue;
 		table->values_may_differ |= file->calls_users || begins_to_exclude;
 		rewritten = lappend_oid(rewritten, file->relid);

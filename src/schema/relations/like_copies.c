@@ -140,8 +140,8 @@ is_extra_statistics(const ObjectAddress *object, const DdlRecord *record)
 
 	return object->classId == StatisticExtRelationId &&
 		ddl_record_constant(record, CONSTANTS_LIKE, HAS_STATISTICS_LIST) != NULL &&
-		ddl_object_column(StatisticExtRelationId, StatisticExtOidIndexId, Anum_pg_statistic_ext_oid,
-						  object->objectId, Anum_pg_statistic_ext_stxname, &name) &&
+		ddl_object_column(StatisticExtRelationId, object->objectId,
+						  Anum_pg_statistic_ext_stxname, &name) &&
 		ddl_record_constant(record, CONSTANTS_LIKE,
 							psprintf(STATISTICS_FORMAT, DatumGetCString(name))) == NULL;
 }

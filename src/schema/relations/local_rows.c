@@ -11,12 +11,10 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
 #include "commands/seclabel.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -270,9 +268,7 @@ static const char names_query[] =
 List *
 local_rows_list(const char *schema_name)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(schema_name);
-	List	   *names = internal_query_texts(names_query, 1, &type, &value);
+	List	   *names = internal_query_texts(names_query, TEXT_PARAMETER(schema_name));
 
 	if (names != NIL)
 		check_format();

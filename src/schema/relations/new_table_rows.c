@@ -38,7 +38,7 @@ class_column(Oid relid, AttrNumber column)
 {
 	Datum		value;
 
-	if (!ddl_object_column(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, relid, column, &value))
+	if (!ddl_object_column(RelationRelationId, relid, column, &value))
 		return '\0';
 	return DatumGetChar(value);
 }

@@ -64,13 +64,6 @@ view_rows_note(DdlStatement *statement)
 	}
 }
 
-static void
-put_text(StringInfo change, const char *text)
-{
-	pq_sendint32(change, strlen(text));
-	appendStringInfoString(change, text);
-}
-
 typedef struct ViewCapture
 {
 	Relation	view;
@@ -88,8 +81,8 @@ add_operation(ViewCapture *capture)
 	pq_sendbyte(&change, WRITESET_VIEW_ROWS);
 	pq_sendint64(&change, 0);	/* a view has no table id */
 	pq_sendbyte(&change, capture->flags);
-	put_text(&change, get_namespace_name(RelationGetNamespace(capture->view)));
-	put_text(&change, RelationGetRelationName(capture->view));
+	writeset_put_text(&change, get_namespace_name(RelationGetNamespace(capture->view)));
+	writeset_put_text(&change, RelationGetRelationName(capture->view));
 	pq_sendint32(&change, capture->count);
 	appendBinaryStringInfo(&change, capture->rows.data, capture->rows.len);
 	capture_add_rows(change.data, change.len);

@@ -9,7 +9,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -21,12 +20,12 @@
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "storage/lockdefs.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "base/util/catalog_scan.h"
 #include "schema/common/ddl_session.h"
 #include "schema/replay/ddl_checked.h"
 
@@ -70,23 +69,17 @@ make_checked(Oid relid, const char *name)
 static List *
 list_valid_checks(Oid relid)
 {
-	Relation	catalog = table_open(ConstraintRelationId, AccessShareLock);
 	List	   *found = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&key, Anum_pg_constraint_conrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
-	scan = systable_beginscan(catalog, ConstraintRelidTypidNameIndexId, true, NULL, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(cell, catalog_scan_by_oid(ConstraintRelationId, ConstraintRelidTypidNameIndexId, NULL,
+									  Anum_pg_constraint_conrelid, relid))
 	{
-		Form_pg_constraint form = (Form_pg_constraint) GETSTRUCT(tuple);
+		Form_pg_constraint form = (Form_pg_constraint) GETSTRUCT((HeapTuple) lfirst(cell));
 
 		if (form->contype == CONSTRAINT_CHECK && form->convalidated)
 			found = lappend(found, make_checked(relid, NameStr(form->conname)));
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return found;
 }
 

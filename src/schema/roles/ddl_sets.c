@@ -8,9 +8,7 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
@@ -24,13 +22,13 @@
 #include "nodes/parsenodes.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/catalog_scan.h"
 #include "schema/roles/ddl_sets.h"
 
 /* Names of constants.  The first tells an empty list from a record of an older node. */
@@ -138,17 +136,14 @@ static List *
 members_in_schema(ObjectType type, char *schema)
 {
 	bool		are_relations = type == OBJECT_TABLE || type == OBJECT_SEQUENCE;
-	Relation	catalog = table_open(are_relations ? RelationRelationId : ProcedureRelationId, AccessShareLock);
+	Oid			catalog = are_relations ? RelationRelationId : ProcedureRelationId;
 	List	   *members = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&key, get_object_attnum_namespace(RelationGetRelid(catalog)), BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(get_namespace_oid(schema, true)));
-	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(cell, catalog_scan_by_oid(catalog, InvalidOid, NULL, get_object_attnum_namespace(catalog),
+									  get_namespace_oid(schema, true)))
 	{
+		HeapTuple	tuple = lfirst(cell);
 		SetMember  *member = are_relations ? relation_member(type, schema, (Form_pg_class) GETSTRUCT(tuple)) :
 			routine_member(type, schema, (Form_pg_proc) GETSTRUCT(tuple));
 
@@ -157,8 +152,6 @@ members_in_schema(ObjectType type, char *schema)
 		member->was_written = TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
 		members = lappend(members, member);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return members;
 }
 

@@ -15,7 +15,6 @@
 
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
-#include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/seclabel.h"
 #include "commands/user.h"
@@ -236,15 +235,6 @@ typedef enum RoleVerdict
 	ROLE_LEFT_ALONE				/* it keeps its name, attributes and password */
 } RoleVerdict;
 
-static List *
-ask_about_role(const char *query, Oid role)
-{
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(role);
-
-	return internal_query_texts(query, 1, &type, &value);
-}
-
 char *
 local_roles_describe(void)
 {
@@ -372,7 +362,8 @@ owns_replicated_table(Oid role)
 {
 	ListCell   *cell;
 
-	foreach(cell, ask_about_role("SELECT oid FROM pg_class WHERE relowner = $1 AND relkind IN ('r', 'p')", role))
+	foreach(cell, internal_query_texts("SELECT oid FROM pg_class WHERE relowner = $1 AND relkind IN ('r', 'p')",
+									   OID_PARAMETER(role)))
 		if (relation_has_replicated_schema(atooid(lfirst(cell))))
 			return true;
 	return false;
@@ -406,11 +397,12 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 		return ROLE_OF_CLUSTER;
 	if (has_labels ? object_is_local(AuthIdRelationId, role) : is_superuser_only_here)
 		return ROLE_IN_THE_WAY;
-	if (ask_about_role(used_here_query, role) != NIL)
+	if (internal_query_texts(used_here_query, OID_PARAMETER(role)) != NIL)
 		return ROLE_OF_CLUSTER;
 
 	/* If the other node also uses it outside this database, each node has one for itself. */
-	comment = ask_about_role("SELECT " COMMENT_ON_ROLE ROLES_USED_ELSEWHERE " AND r.oid = $1", role);
+	comment = internal_query_texts("SELECT " COMMENT_ON_ROLE ROLES_USED_ELSEWHERE " AND r.oid = $1",
+								   OID_PARAMETER(role));
 	if (comment != NIL && schema_script_find_mark(record->script, linitial(comment)) != NULL)
 		return ROLE_LEFT_ALONE;
 	if (has_labels)
@@ -418,7 +410,7 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 	if (comment != NIL)
 		return ROLE_IN_THE_WAY;
 
-	foreach(cell, ask_about_role(groups_query, role))
+	foreach(cell, internal_query_texts(groups_query, OID_PARAMETER(role)))
 		if (!script_grants(statements, lfirst(cell), name))
 			return ROLE_IN_THE_WAY;
 	return ROLE_OF_CLUSTER;
@@ -582,11 +574,12 @@ local_roles_drop_obsolete(void *script)
 			continue;
 
 		/* The resync replaces all large objects anyway, but only after the schema. */
-		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE classid = 'pg_largeobject'::regclass"
-						   " AND dbid = " THIS_DATABASE " AND refobjid = $1 LIMIT 1", role) != NIL)
+		if (internal_query_texts("SELECT 1 FROM pg_shdepend WHERE classid = 'pg_largeobject'::regclass"
+								 " AND dbid = " THIS_DATABASE " AND refobjid = $1 LIMIT 1",
+								 OID_PARAMETER(role)) != NIL)
 			large_object_unlink_all();
-		if (ask_about_role("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
-						   " AND refobjid = $1 LIMIT 1", role) == NIL)
+		if (internal_query_texts("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
+								 " AND refobjid = $1 LIMIT 1", OID_PARAMETER(role)) == NIL)
 		{
 			internal_query_run(psprintf("DROP ROLE %s", name));
 			ereport(LOG, (errmsg("resync dropped role %s, which the cluster no longer has", name)));

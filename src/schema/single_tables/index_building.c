@@ -13,19 +13,17 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_index.h"
 #include "nodes/parsenodes.h"
 #include "storage/bufmgr.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -72,16 +70,9 @@ drop_remains(const IndexStmt *statement)
 	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
 	Oid			index = statement->idxname != NULL ?
 		get_relname_relid(statement->idxname, get_rel_namespace(relid)) : InvalidOid;
-	HeapTuple	tuple = OidIsValid(index) ? SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index)) : NULL;
-	bool		is_remains;
 	ObjectAddress address;
 
-	if (!HeapTupleIsValid(tuple))
-		return;
-	is_remains = ((Form_pg_index) GETSTRUCT(tuple))->indrelid == relid &&
-		!((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
-	ReleaseSysCache(tuple);
-	if (!is_remains)
+	if (!OidIsValid(index) || IndexGetRelation(index, true) != relid || get_index_isvalid(index))
 		return;
 	ObjectAddressSet(address, RelationRelationId, index);
 	performDeletion(&address, DROP_RESTRICT, 0);

@@ -14,7 +14,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/transam.h"
@@ -39,6 +38,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/types/type_renumber.h"
@@ -130,22 +130,13 @@ map_value(const OidMap *map, Datum value, Oid type)
 static List *
 find_rows(const Reference *reference, const Oid *values)
 {
-	Relation	catalog = table_open(reference->catalog, AccessShareLock);
 	ScanKeyData keys[MOST_KEYS];
 	int			count = 0;
-	SysScanDesc scan;
-	HeapTuple	row;
-	List	   *rows = NIL;
 
 	for (; reference->keys[count] != 0; count++)
 		ScanKeyInit(&keys[count], reference->keys[count], BTEqualStrategyNumber, F_OIDEQ,
 					ObjectIdGetDatum(values[count]));
-	scan = systable_beginscan(catalog, reference->index, true, NULL, count, keys);
-	while (HeapTupleIsValid(row = systable_getnext(scan)))
-		rows = lappend(rows, heap_copytuple(row));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return rows;
+	return catalog_scan(reference->catalog, reference->index, NULL, count, keys);
 }
 
 /* A row may be updated twice, which is harmless because no new OID is also an old one. */
