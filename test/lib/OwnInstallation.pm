@@ -37,6 +37,23 @@ sub _link_entries
 	return;
 }
 
+# conda's server does not look relative to its program file.  Its directories were written into that
+# file at installation, with room for longer names, and so they can be written again.
+sub _relocate_conda_server
+{
+	my ($root, $program, @directories) = @_;
+	my $bytes = slurp_file($program);
+	my $room = length($root);
+	foreach my $directory (@directories)
+	{
+		$bytes =~ s/(?<=\0)\Q$directory\E\0{$room}(?=\0)/$root$directory/g or die "$program has no room for $root$directory";
+	}
+	open(my $file, '>:raw', $program) or die "$program: $!";
+	print $file $bytes;
+	close($file) or die "$program: $!";
+	return;
+}
+
 sub new
 {
 	my ($class) = @_;
@@ -44,6 +61,7 @@ sub new
 	my ($bin, $share, $lib) = split(/\n/, `pg_config --bindir --sharedir --pkglibdir`);
 	make_path("$root$bin");
 	cp("$bin/$_", "$root$bin/$_") or die "$bin/$_: $!" foreach 'postgres', 'pg_ctl';
+	_relocate_conda_server($root, "$root$bin/postgres", $share, $lib) if -d "$bin/../conda-meta";
 	_link_entries($root, $_) foreach "$share/extension", $share, $bin, $lib;
 	return bless { path => dirname("$root$bin"), extensions => "$root$share/extension", libraries => "$root$lib" }, $class;
 }
