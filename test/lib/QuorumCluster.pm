@@ -429,7 +429,8 @@ sub digest
 {
 	my ($self, $table) = @_;
 	return $self->sql(
-		qq{SELECT count(*) || ':' || md5(coalesce(string_agg(t::text, E'\\n' ORDER BY t::text COLLATE "C"), '')) FROM $table AS t});
+		qq{SELECT count(*) || ':' || md5(coalesce(string_agg(t::text, E'\\n' ORDER BY t::text COLLATE "C"), '')) FROM $table AS t},
+		repeated => 1);
 }
 
 # $node->session: a psql that stays connected (PostgreSQL::Test::BackgroundPsql); errors don't end it.
@@ -642,8 +643,9 @@ sub wait_applied
 {
 	my ($self, @nodes) = @_;
 	@nodes = @nodes ? map { $self->node($_) } @nodes : $self->awake_nodes;
+	local $DirectQuery::open_sessions = $DirectQuery::open_sessions || {};
 	my $leader = $self->wait_for_leader;
-	my $chosen = $leader->sql('SELECT chosen_index FROM quorum.status');
+	my $chosen = $leader->sql('SELECT chosen_index FROM quorum.status', repeated => 1);
 	foreach my $node (@nodes)
 	{
 		wait_until(
@@ -676,6 +678,7 @@ sub assert_same_digest
 {
 	my ($self, $table, $name) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	local $DirectQuery::open_sessions = $DirectQuery::open_sessions || {};
 	$self->wait_applied;
 	my %digests = map { $_->name => $_->digest($table) } $self->awake_nodes;
 	my %different = map { $_ => 1 } values %digests;
@@ -721,6 +724,18 @@ sub wait_until
 		$pause_us = 100_000 if ($pause_us *= 1.2) > 100_000;
 	}
 	return 1;
+}
+
+# ---- short and long runs --------------------------------------------------------------------------------------------
+
+# `make check` runs a part of some tests; `make check-long` sets QUORUM_LONG, and runs all of them.
+sub is_long_run { return $ENV{QUORUM_LONG} ? 1 : 0; }
+
+# How often a test repeats a fault: that often in a short and in a long run, unless ROUNDS says otherwise.
+sub rounds
+{
+	my ($short, $long) = @_;
+	return $ENV{ROUNDS} || (is_long_run() ? $long : $short);
 }
 
 # ---- versions of the server -----------------------------------------------------------------------------------------

@@ -4,6 +4,8 @@
 #
 # CASES=regex runs the cases with such names only, MODE=certified or MODE=applied only this half of each.  STOP_AT_FAILURE=1 ends the test at once when a
 # transaction did not get what it should: nodes that differ by then may wait for each other for long.
+#
+# Unless cases or a mode are chosen, a short run has the second half only of every fourth case, and of those with another outcome there.
 use strict;
 use warnings;
 use FindBin;
@@ -15,6 +17,8 @@ use Test::More;
 
 my $chosen_cases = defined $ENV{CASES} ? qr/$ENV{CASES}/ : undef;
 my @modes = $ENV{MODE} ? ($ENV{MODE}) : ('certified', 'applied');
+my $runs_all = QuorumCluster::is_long_run() || $chosen_cases || $ENV{MODE};
+my $cases_run = 0;
 
 my $cluster = QuorumCluster->new(nodes => 3);
 my ($first, $second) = $cluster->followers;    # neither leads: both forward what they propose
@@ -95,7 +99,8 @@ sub check
 {
 	my ($name, $winner_sql, $loser_sql, $expected, %options) = @_;
 	return if $chosen_cases && $name !~ $chosen_cases;
-	foreach my $mode (@modes)
+	my $has_all_modes = $runs_all || $options{applied} || $cases_run++ % 4 == 0;
+	foreach my $mode ($has_all_modes ? @modes : 'certified')
 	{
 		my ($sqlstate, $error) = race($winner_sql, $loser_sql, $mode, $options{begin} || 'BEGIN');
 		is($sqlstate, ($options{$mode} || $expected) eq 'both' ? '00000' : '40001', "$name ($mode)") or stop_here($error);

@@ -191,12 +191,16 @@ sub undecided_commit_is_never_seen
 	return;
 }
 
+# A short run has every other event for each way of parting, and still each event.
+my %turn = ('others stopped' => 0, 'links cut' => 1);
 foreach my $parting (sort keys %part)
 {
+	my @chosen = $parting eq 'answers cut' ? grep { $_->{one_way_too} } @events : @events;
+	@chosen = @chosen[ grep { $_ % 2 == ($turn{$parting} // 0) } 0 .. $#chosen ] if $namespaces && !QuorumCluster::is_long_run();
 	SKIP:
 	{
 		skip('links can be cut by those only who may make network namespaces', 1) if $parting =~ /cut/ && !$namespaces;
-		undecided_commit_is_never_seen($parting, $_) foreach grep { $parting ne 'answers cut' || $_->{one_way_too} } @events;
+		undecided_commit_is_never_seen($parting, $_) foreach @chosen;
 	}
 }
 

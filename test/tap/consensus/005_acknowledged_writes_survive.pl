@@ -20,7 +20,7 @@ foreach my $writes (qw(any leader))
 	$cluster->wait_applied;
 	$load->start;
 	$load->wait_for_writes(50);
-	$rounds->run($ENV{ROUNDS} || 12);
+	$rounds->run(QuorumCluster::rounds(4, 12));
 	$load->wait_for_writes(50);
 	$load->stop;
 }

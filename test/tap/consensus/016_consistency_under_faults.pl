@@ -27,7 +27,7 @@ $consistency->stop;
 $consistency->check(least_acknowledged => 50);
 
 $consistency->start;
-$rounds->run($ENV{ROUNDS} || 10);
+$rounds->run(QuorumCluster::rounds(5, 10));
 $consistency->stop;
 $rounds->report;
 $consistency->check(least_acknowledged => 50);

@@ -36,7 +36,7 @@ foreach my $keep ('none', 'random')
 		$load->wait_for_writes(100);
 	}
 }
-$rounds->run($ENV{ROUNDS} || 3);
+$rounds->run(QuorumCluster::rounds(1, 3));
 $load->wait_for_writes(50);
 $load->stop;
 $rounds->report;

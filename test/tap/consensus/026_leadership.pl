@@ -107,13 +107,16 @@ foreach my $turn (1 .. 2)
 
 # ---- what_cannot_be_is_refused
 $leader = $cluster->wait_for_leader;
-my ($down, $up) = $cluster->followers;
-$down->stop('fast');
-QuorumCluster::wait_until('the leader to notice', sub { $leader->query(q{SELECT 1 FROM quorum.nodes WHERE NOT reachable})->{rows} eq '1' }, 60);
-$up->refuses('to one that is down', "SELECT quorum.transfer_leadership('" . $down->name . "')", '55000', qr/cannot reach.*HINT/s);
-succeeds('to the one that is there', $up, "SELECT quorum.transfer_leadership('" . $up->name . "')");
-$down->start;
-$cluster->wait_for_leader;
+if (QuorumCluster::is_long_run())    # it takes an election timeout
+{
+	my ($down, $up) = $cluster->followers;
+	$down->stop('fast');
+	QuorumCluster::wait_until('the leader to notice', sub { $leader->query(q{SELECT 1 FROM quorum.nodes WHERE NOT reachable})->{rows} eq '1' }, 60);
+	$up->refuses('to one that is down', "SELECT quorum.transfer_leadership('" . $down->name . "')", '55000', qr/cannot reach.*HINT/s);
+	succeeds('to the one that is there', $up, "SELECT quorum.transfer_leadership('" . $up->name . "')");
+	$down->start;
+	$cluster->wait_for_leader;
+}
 $leader->sql('CREATE ROLE somebody LOGIN');
 $leader->refuses('by somebody who may not', q{SET ROLE somebody; SELECT quorum.transfer_leadership()}, '42501', qr/permission denied/);
 

@@ -191,7 +191,7 @@ $cluster->wait_for_leader;
 # ---- two_changes_at_the_same_time: one after the other, and neither is lost
 @{ $cluster->{nodes} } = grep { !$_->{outside} } $cluster->nodes;
 my @removed = ($voters[0], $learner);
-foreach my $turn (1 .. 3)
+foreach my $turn (1 .. QuorumCluster::rounds(1, 3))
 {
 	foreach my $node (@removed)
 	{
@@ -218,11 +218,11 @@ $load->check(least_acknowledged => 300);
 
 # ---- a_node_that_was_cut_off_learns_of_its_removal_when_it_is_back
 # ---- an_operator_can_let_a_node_leave_that_reaches_nobody
-# Who can't leave waits for a minute; so both do at the same time.
+# Who can't leave waits for a minute; so both do at the same time, and only in a long run.
 my ($cut_off) = $cluster->followers;
 my ($asked) = grep { $_ != $cut_off } $cluster->followers;
 my $leaving;
-if ($namespaces)
+if ($namespaces && QuorumCluster::is_long_run())
 {
 	$cluster->isolate($cut_off);
 	$cut_off->{outside} = 1;
@@ -235,10 +235,11 @@ my $last = $cluster->wait_for_leader;
 my @others = grep { $_ != $last && !($leaving && $_ == $cut_off) } $cluster->nodes;
 $_->stop('immediate') foreach @others, @removed;
 QuorumCluster::wait_until('it to notice', sub { ($last->status('has_quorum') // '') eq 'f' }, 30);
-$last->refuses('leaving without a quorum', 'SELECT quorum.leave_cluster()', '25006', qr/quorum|no leader/);
+$last->refuses('leaving without a quorum', 'SELECT quorum.leave_cluster()', '25006', qr/quorum|no leader/)
+  if QuorumCluster::is_long_run();
 SKIP:
 {
-	skip('links cannot be cut here', 3) unless $leaving;
+	skip('needs a long run, and links that can be cut', 3) unless $leaving;
 	like(MemberRounds::end_call($leaving), qr/^25006/, 'and one that is cut off cannot leave without the others');
 	like($leaving->{stderr}, qr/quorum|no leader/, 'the error says why');
 	$_->start foreach @others;

@@ -54,7 +54,7 @@ my $load = FaultLoad->new($cluster, clients => 3);
 my $rounds = FaultRounds->new($cluster, $load, kinds => [ FaultRounds::power_cuts() ]);
 $load->start;
 $load->wait_for_writes(20);
-foreach my $round (0 .. ($ENV{ROUNDS} || 6) - 1)
+foreach my $round (0 .. QuorumCluster::rounds(3, 6) - 1)
 {
 	my $leader = $cluster->wait_for_leader;
 	my ($follower) = $cluster->followers;

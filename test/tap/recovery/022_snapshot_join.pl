@@ -150,6 +150,7 @@ sub wait_caught_up
 sub is_same_everywhere
 {
 	my ($name) = @_;
+	local $DirectQuery::open_sessions = {};
 	$cluster->wait_applied(grep { $_->is_awake } $cluster->nodes);
 	$cluster->assert_same_digest($_, "$name: $_") foreach @tables, 'empty';
 	return;
@@ -263,7 +264,7 @@ sub fall_behind
 my %seen;
 my $kills = 0;
 $away = ($cluster->wait_for_leader->name eq 'n3') ? $n2 : $n3;
-foreach my $round (1 .. 4)
+foreach my $round (1 .. QuorumCluster::rounds(1, 4))
 {
 	fall_behind($away);
 	$stop_load = start_load($cluster->wait_for_leader);

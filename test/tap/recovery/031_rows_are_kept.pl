@@ -79,6 +79,7 @@ sub counts_of
 sub is_same_everywhere
 {
 	my ($name) = @_;
+	local $DirectQuery::open_sessions = {};
 	$cluster->assert_same_digest($_, "$name: $_") foreach @tables;
 	return;
 }
@@ -236,7 +237,7 @@ sub start_load
 }
 
 my $mark = $victim->data_dir . '/pg_quorum/pgsql_tmp_journal/rows_to_keep';
-foreach my $round (1 .. 4)
+foreach my $round (1 .. QuorumCluster::rounds(1, 4))
 {
 	my $via = (grep { $_ != $victim } $cluster->awake_nodes)[0];
 	leave_and_change(<<'SQL');

@@ -44,7 +44,7 @@ $leader->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 60);
 assert_same_schema('at the beginning', $cluster->nodes);
 
 # ---- kill -9, each time a little later in the migration
-foreach my $round (1 .. ($ENV{ROUNDS} // 6))
+foreach my $round (1 .. QuorumCluster::rounds(4, 6))
 {
 	$leader = $cluster->wait_for_leader;
 	my $session = WaitingSession->new($leader);

@@ -4,9 +4,9 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
-use PhysicalCopies;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 2);
 my ($n1, $n2) = $cluster->nodes;
@@ -142,13 +142,22 @@ $n1->sql("$view; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALU
 $cluster->wait_applied;
 $_->sql($undumpable) foreach $n1, $n2;    # either may be the donor
 my $n3 = $cluster->add_instance('n3');
-like(try_join($n3, $n1)->{stderr}, qr/55000: .*cannot copy its tables\nDETAIL: .*could not copy view public.odd exactly/,
-	'a join is refused if the copy would differ');
-like(PostgreSQL::Test::Utils::slurp_file($n3->logfile), qr/"row security" of view public.odd is "t(?:rue)?" on the donor/,
-	'the node reports what its copy lacks');
+my $join = WaitingSession->new($n3);
+$join->send(sprintf(q{SELECT quorum.join_cluster('n3', '%s', via => '%s')},
+	$n3->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')));
+if (QuorumCluster::is_long_run())    # the call gives up after 12 attempts
+{
+	$join->outcome(300);
+	like($join->error, qr/55000: .*cannot copy its tables\nDETAIL: .*could not copy view public.odd exactly/,
+		'a join is refused if the copy would differ');
+}
+my $report = qr/"row security" of view public.odd is "t(?:rue)?" on the donor/;
+ok(QuorumCluster::wait_until('a failed copy', sub { $n3->log_contains($report) }, 120), 'the node reports what its copy lacks');
 $n1->sql('DROP VIEW odd');
 QuorumCluster::wait_until('the copy', sub { $n3->query('TABLE no_columns')->{ok} }, 120);
 is($n3->sql('SELECT count(*) FROM no_columns'), 1, 'a table without columns is copied');
+$join->outcome(120) unless QuorumCluster::is_long_run();
+$join->finish;
 
 # ---- without confirmation
 $n1->sql('SET quorum.confirm_ddl = off;

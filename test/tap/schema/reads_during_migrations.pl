@@ -165,7 +165,7 @@ note("SEED=$seed");
 srand($seed);
 my @way_names = sort keys %ways;
 my @anomalies;
-foreach my $round (1 .. $ENV{ROUNDS} || 60)
+foreach my $round (1 .. QuorumCluster::rounds(20, 60))
 {
 	my $kind = $kinds[ rand(@kinds) ];
 	my $way = $way_names[ rand(@way_names) ];

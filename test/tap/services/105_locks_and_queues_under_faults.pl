@@ -18,8 +18,8 @@ cmp_ok($load->commits_out_of_order, '>', 0, 'control: without the guard commits 
 $cluster->wait_for_leader->sql('DELETE FROM journal');
 
 # ---- the same with it, and queues, through faults
-$load->start(seconds => 25, guarded => 5, send => 2, consume => 4);
-foreach my $fault (qw(kill stop kill))
+$load->start(seconds => QuorumCluster::is_long_run() ? 25 : 14, guarded => 5, send => 2, consume => 4);
+foreach my $fault (QuorumCluster::is_long_run() ? qw(kill stop kill) : qw(kill stop))
 {
 	usleep(3_000_000);
 	my $victim = $cluster->wait_for_leader;

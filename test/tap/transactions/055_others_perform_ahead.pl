@@ -76,17 +76,20 @@ ok($small->{ok} || $small->{sqlstate} eq '40001', 'whichever that is');
 $cluster->assert_same_digest('item', 'and all nodes are equal');
 
 # ---- its_sender_dies
-$large = WaitingSession->new($near);
-$before = $pieces->();
-$large->send(q{INSERT INTO whole SELECT i, repeat(md5(i::text), 20) FROM generate_series(100001, 200000) AS i});
-QuorumCluster::wait_until('pieces to run', sub { $pieces->() > $before + 8 || $large->is_done }, 60);
-ok(!$large->is_done, 'a node dies in the middle of a large transaction');
-$near->kill9(all => 1);
-$large->finish;
-$near->start;
-$cluster->write_until_ok(q{INSERT INTO whole VALUES (-1, 'after') ON CONFLICT DO NOTHING});
-QuorumCluster::wait_until('those that performed it to end', sub { workers($leader) + workers($far) == 0 }, 60);
-is($leader->sql('SELECT count(*) FROM whole WHERE id > 100000'), 0, 'nothing of it took effect');
-$cluster->assert_same_digest('whole', 'on any node');
+if (QuorumCluster::is_long_run())    # the others wait half a minute for more of it
+{
+	$large = WaitingSession->new($near);
+	$before = $pieces->();
+	$large->send(q{INSERT INTO whole SELECT i, repeat(md5(i::text), 20) FROM generate_series(100001, 200000) AS i});
+	QuorumCluster::wait_until('pieces to run', sub { $pieces->() > $before + 8 || $large->is_done }, 60);
+	ok(!$large->is_done, 'a node dies in the middle of a large transaction');
+	$near->kill9(all => 1);
+	$large->finish;
+	$near->start;
+	$cluster->write_until_ok(q{INSERT INTO whole VALUES (-1, 'after') ON CONFLICT DO NOTHING});
+	QuorumCluster::wait_until('those that performed it to end', sub { workers($leader) + workers($far) == 0 }, 60);
+	is($leader->sql('SELECT count(*) FROM whole WHERE id > 100000'), 0, 'nothing of it took effect');
+	$cluster->assert_same_digest('whole', 'on any node');
+}
 
 done_testing();
