@@ -72,7 +72,7 @@
 static uint64 committing_index = 0; /* the transaction that is under way ends at this index; 0: it is none of ours */
 static MemoryContext attempt_context = NULL;
 static uint32 attempts = 0;
-static bool asked_in_parts = false; /* in the attempt that is under way */
+static bool may_compare = false;	/* in the attempt that is under way */
 static bool asks_whole = false; /* the last attempt has shown that tables cannot be compared */
 static bool may_have_failed_on_kept = false;	/* the last attempt */
 static char last_failure[256];	/* its message, if it failed for a reason of its own */
@@ -189,15 +189,13 @@ static void
 connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 {
 	NodeIdentity identity;
-	char	   *call;
 
 	shmem_get_identity(&identity);
 	receiver->peer = snapshot_connect(donor->conninfo, donor->node_name);
 	if (receiver->demand != NULL)	/* the donor may lag, and the tables must not go back */
 		(void) peer_query(receiver->peer,
 						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
-	receiver->in_parts = !asks_whole || identity.is_witness;	/* a witness asks for no rows */
-	asked_in_parts = receiver->in_parts;
+	may_compare = receiver->may_compare = !asks_whole || identity.is_witness;	/* a witness has no rows */
 	if (!identity.is_witness)
 		receiver->locks = copy_locks_ask(receiver->peer);
 	receiver->has_schemas = !identity.is_witness && schema_copy_hold(receiver->peer);
@@ -208,9 +206,8 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 		receiver->schemas = schema_copy_ask(receiver->peer);
 		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
 	}
-	call = psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
-					receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE, identity.cluster_id);
-	peer_copy_begin(receiver->peer, call);
+	snapshot_ask(receiver, psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
+									SNAPSHOT_VERSION_PARTS, identity.cluster_id));
 }
 
 /* ---- one attempt ---- */
@@ -284,8 +281,7 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 	mark_copy_begin(incoming->index);
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
-	if (receiver->in_parts)
-		receive_end(receiver, tables, &sequences);
+	receive_end(receiver, tables, &sequences);
 	if (!identity.is_witness)
 	{
 		if (snapshot_may_take_steps(receiver, tables))
@@ -298,8 +294,6 @@ receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, Strin
 			snapshot_install_each(receiver, tables, incoming->index);
 		else
 			snapshot_install_rows(receiver, tables, incoming->index);
-		if (!receiver->in_parts)
-			receive_end(receiver, tables, &sequences);
 		xid_floor_apply_from_copy(&sequences);
 		named_sequences_apply_all(&sequences, copy_step_commit_if_full);
 		if (receiver->schemas != NIL)
@@ -461,7 +455,7 @@ attempt_copy(const Donor *donor, const SnapshotDemand *demand)
 		{
 			may_have_failed_on_kept = demand != NULL ||
 				strncmp(last_failure, error->message, sizeof(last_failure) - 1) != 0;
-			if (!asked_in_parts || !says_not_to_compare(error->sqlerrcode))
+			if (!may_compare || !says_not_to_compare(error->sqlerrcode))
 				strlcpy(last_failure, error->message, sizeof(last_failure));
 		}
 		FreeErrorData(error);
@@ -523,7 +517,7 @@ snapshot_after_error(int sqlerrcode, bool was_demanded)
 	end_attempt();
 	attempts++;
 	snapshot_donor_note_outcome(sqlerrcode);
-	asks_whole = asked_in_parts && says_not_to_compare(sqlerrcode);
+	asks_whole = may_compare && says_not_to_compare(sqlerrcode);
 
 	/* First give up the rows that are here, and then the definitions too. */
 	tries_another_way = schema_rebuild_end_attempt(may_have_failed_on_kept && !asks_whole) || asks_whole;

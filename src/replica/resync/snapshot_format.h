@@ -37,7 +37,7 @@
 #ifndef QUORUM_SNAPSHOT_FORMAT_H
 #define QUORUM_SNAPSHOT_FORMAT_H
 
-#define SNAPSHOT_VERSION_WHOLE 1	/* all rows of all tables in one go: for a node whose own rows are damaged */
+#define SNAPSHOT_VERSION_WHOLE 1	/* all rows of all tables in one go; only nodes up to 1.2 ask for it */
 #define SNAPSHOT_VERSION_PARTS 2
 #define SNAPSHOT_CRC_BYTES 4
 #define SNAPSHOT_MAX_FRAME_BYTES ((Size) 1023 * 1024 * 1024)	/* one row may be so large */

@@ -202,7 +202,7 @@ sort_out_tables(const SnapshotReceiver *receiver, List *tables, uint32 own_node_
 		there->relid = relid;
 		there->keeps_rows = there->state == REPLICATED_TABLE_COPYING && there->origin_node == own_node_id;
 		there->is_emptied = !there->keeps_rows;
-		there->is_compared = receiver->in_parts && there->is_emptied && here.state == REPLICATED_TABLE_ACTIVE &&
+		there->is_compared = receiver->may_compare && there->is_emptied && here.state == REPLICATED_TABLE_ACTIVE &&
 			there->state == REPLICATED_TABLE_ACTIVE && here.quarantined_index == 0;
 	}
 	list_free(relids_here);
@@ -258,7 +258,7 @@ adopt_with_rows(const SnapshotReceiver *receiver, IncomingTable *table)
 	replicated_table_note_copying(relid, table->table_id, table->origin_node, true);
 	table->relid = relid;
 	table->is_emptied = table->is_adopted = true;
-	table->is_compared = receiver->in_parts;
+	table->is_compared = receiver->may_compare;
 }
 
 static void
@@ -391,16 +391,6 @@ activate(const IncomingTable *table)
 		replicated_table_set_activated_index(table->table_id, table->activated_index);
 }
 
-/* On the node that quorum.replicate() was called on they are the original; what comes is what of them is in the log. */
-static void
-skip_rows(SnapshotReceiver *receiver)
-{
-	if (receiver->in_parts)
-		return;					/* nobody asked for them */
-	while (snapshot_read_frame(receiver) == SNAPSHOT_FRAME_ROWS)
-		;
-}
-
 uint64
 snapshot_receive_rows(SnapshotReceiver *receiver, Oid relid)
 {
@@ -433,12 +423,10 @@ receive_rows(SnapshotReceiver *receiver, const IncomingTable *table)
 {
 	uint64		sent_rows;
 
-	if (receiver->in_parts)
-		snapshot_ask(receiver, psprintf("CALL quorum.send_rows(%lld, 0, '')", (long long) table->table_id));
+	snapshot_ask(receiver, psprintf("CALL quorum.send_rows(%lld, 0, '')", (long long) table->table_id));
 	sent_rows = snapshot_receive_rows(receiver, table->relid);
 	snapshot_advance_sequences(receiver, table);
-	if (receiver->in_parts)
-		snapshot_check_answer_end(receiver);
+	snapshot_check_answer_end(receiver);
 	return sent_rows;
 }
 
@@ -464,7 +452,6 @@ install_table(SnapshotReceiver *receiver, IncomingTable *table, bool is_own)
 
 	if (table->keeps_rows)
 	{
-		skip_rows(receiver);
 		snapshot_note_table_done(receiver, 0, 0);
 		return rows;
 	}

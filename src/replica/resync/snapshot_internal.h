@@ -75,7 +75,7 @@ typedef struct SnapshotReceiver
 	PeerConnection *peer;
 	const Donor *donor;			/* NULL in a copy worker */
 	const SnapshotDemand *demand;	/* NULL: the log that this node needs is no longer held */
-	bool		in_parts;		/* SNAPSHOT_VERSION_PARTS: the rows of each table are asked for */
+	bool		may_compare;	/* false if the rows here have proved damaged: all are replaced */
 	bool		has_schemas;	/* the donor knows of replicated schemas (schema/dump/schema_copy.h) */
 	List	   *schemas;
 	NodeDefinitions *definitions;	/* of those schemas; NULL if the donor is too old to report them */
@@ -94,7 +94,7 @@ extern SnapshotFrameKind snapshot_read_frame(SnapshotReceiver *receiver);
 /* Reads one that must be of that kind. */
 extern void snapshot_expect_frame(SnapshotReceiver *receiver, SnapshotFrameKind kind);
 
-/* In parts: a statement that answers with frames, the next of them (progress is passed over), and that none follows. */
+/* A statement that answers with frames, the next of them (progress is passed over), and that none follows. */
 extern void snapshot_ask(SnapshotReceiver *receiver, const char *call);
 extern SnapshotFrameKind snapshot_read_answer(SnapshotReceiver *receiver);
 extern void snapshot_check_answer_end(SnapshotReceiver *receiver);

@@ -118,7 +118,7 @@ snapshot_receive_begin(SnapshotReceiver *receiver, IncomingSnapshot *incoming)
 
 	shmem_get_identity(&identity);
 	snapshot_expect_frame(receiver, SNAPSHOT_FRAME_BEGIN);
-	if (writeset_read_u32(reader) != (receiver->in_parts ? SNAPSHOT_VERSION_PARTS : SNAPSHOT_VERSION_WHOLE))
+	if (writeset_read_u32(reader) != SNAPSHOT_VERSION_PARTS)
 		snapshot_malformed("The stream has a different version than was requested.");
 	if (writeset_read_u64(reader) != identity.cluster_id)
 		snapshot_malformed("The stream is from another cluster.");

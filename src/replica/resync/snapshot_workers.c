@@ -138,7 +138,7 @@ void
 snapshot_work_for(dsm_handle handle)
 {
 	dsm_segment *segment = dsm_attach(handle);
-	SnapshotReceiver receiver = {.in_parts = true};
+	SnapshotReceiver receiver = {.may_compare = true};
 	TableJob   *volatile job;
 	TableQueue *queue;
 
@@ -206,7 +206,7 @@ compare_jobs(const void *left, const void *right)
 }
 
 static void
-fill_queue(TableQueue *queue, const List *tables, bool may_reorder)
+fill_queue(TableQueue *queue, const List *tables)
 {
 	ListCell   *cell;
 
@@ -220,8 +220,7 @@ fill_queue(TableQueue *queue, const List *tables, bool may_reorder)
 		job->position = foreach_current_index(cell);
 		job->rank = rank_of_job(job);
 	}
-	if (may_reorder)
-		qsort(queue->jobs, queue->job_count, sizeof(TableJob), compare_jobs);
+	qsort(queue->jobs, queue->job_count, sizeof(TableJob), compare_jobs);
 }
 
 static void
@@ -367,11 +366,14 @@ try_to_connect(const Donor *donor)
 static SnapshotReceiver
 share_snapshot(TableQueue *queue, const SnapshotReceiver *receiver)
 {
-	SnapshotReceiver own = {.in_parts = receiver->in_parts, .peer = receiver->peer};
+	SnapshotReceiver own = {.may_compare = receiver->may_compare, .peer = receiver->peer};
 	PeerConnection *second;
 
-	/* A donor before version 1.2 sends rows only on the connection that has listed the tables. */
-	if (quorum_copy_workers == 0 || !receiver->in_parts ||
+	/*
+	 * Workers would compare tables.  A donor before version 1.2 sends rows only on the connection
+	 * that has listed the tables.
+	 */
+	if (quorum_copy_workers == 0 || !receiver->may_compare ||
 		!peer_extension_is_at_least(receiver->peer, "1.2"))
 		return own;
 	second = try_to_connect(&queue->donor);
@@ -425,9 +427,7 @@ snapshot_install_each(SnapshotReceiver *receiver, const List *tables, uint64 ind
 		namestrcpy(&queue->compression, GetConfigOption("default_toast_compression", false, false));
 		pg_atomic_init_u32(&queue->has_failed, 0);
 		pg_atomic_init_u32(&queue->next_job, 0);
-
-		/* In version 1 of the protocol the rows are already on their way, in the donor's order. */
-		fill_queue(queue, tables, receiver->in_parts);
+		fill_queue(queue, tables);
 		run_queue(segment, receiver);
 	}
 	PG_FINALLY();
