@@ -23,11 +23,11 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "api/cluster/join_adoption.h"
 #include "api/cluster/join_check.h"
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "base/catalog/adoption_state.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -38,6 +38,7 @@
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/remote/peer_query.h"
 #include "transaction/sessions/writer.h"
 
 #define STATUS_INTERVAL_MS 50
@@ -67,6 +68,63 @@ typedef struct Start
 	bool		has_lineage;	/* a physical copy from the cluster's current generation */
 	bytea	   *log_state;		/* for a physical copy; NULL: none */
 } Start;
+
+/*
+ * ---- adoptions (schema/dump/adoption.h) ----
+ *
+ * A joining node must not replay the log across an adoption.  join_check.c begins with a copy if the
+ * node lacks a replicated database.  These are the cases that it cannot see: the database is no longer
+ * replicated, was adopted twice, or is adopted right now.  Safety does not rest on either, because a
+ * node that reaches the entry of an adoption stops.
+ *
+ * A leader that got its own tables by a logical copy knows of no adoption, but neither does it have
+ * the log from before that copy.
+ */
+
+static uint64
+ask_number(PeerConnection *leader, const char *query)
+{
+	PeerResult *answer = peer_query(leader, query, 0, NULL);
+
+	return answer->row_count == 1 && answer->rows[0][0] != NULL ? strtou64(answer->rows[0][0], NULL, 10) : 0;
+}
+
+/* Before the checks of a join.  The leader's last adoption comes after this log index; 0: none. */
+static uint64
+adoption_index_of(PeerConnection *leader)
+{
+	if (ask_number(leader, "SELECT pg_catalog.to_regclass('quorum.adoption')::pg_catalog.oid") == 0)
+		return 0;
+	return ask_number(leader, "SELECT after_index FROM quorum.adoption");
+}
+
+/* After them.  Makes the node begin with a logical copy if its tables are not past that index. */
+static void
+copy_past_adoption(PeerConnection *leader, uint64 adoption_index, RowsToKeep *rows)
+{
+	/*
+	 * For a moment after the adoption's commit, the position is still before its chunks.  A copy from
+	 * that moment has the index that the same transaction wrote.
+	 */
+	if (adoption_get_index() == adoption_index)
+		return;
+	if (adoption_index != 0 && rows->index <= adoption_index && physical_copy_position() <= adoption_index)
+		rows->index = ask_number(leader, "SELECT greatest(applied_index, (SELECT pg_catalog.max(log_index)"
+								 " FROM quorum.position_ring)) FROM quorum.position");
+}
+
+/* After the admission.  40001 if the checks have missed an adoption, so that they are repeated. */
+static void
+refuse_new_adoption(PeerConnection *leader, uint64 adoption_index)
+{
+	if (adoption_index_of(leader) != adoption_index)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("the cluster adopted its database while this node was being admitted"),
+				 errhint("Call quorum.join_cluster() again.")));
+}
+
+/* ---- the join ---- */
 
 /* ---- asking ---- */
 

@@ -9,6 +9,7 @@
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/timestamp.h"
 
 #include "base/util/compat.h"
 #include "cdc/slots/anchor.h"
@@ -160,4 +161,51 @@ copy_move(const ServerSlot *copy, XLogRecPtr position)
 		return;
 	ReplicationSlotsComputeRequiredXmin(false);
 	ReplicationSlotsComputeRequiredLSN();
+}
+
+/* ---- idle_replication_slot_timeout (PostgreSQL 18) ---- */
+
+#if PG_VERSION_NUM >= 180000
+static bool
+has_consumer(const SlotCatalog *catalog, List *slots)
+{
+	foreach_ptr(NodeSlot, report, catalog->node_slots)
+		if (report->kind == NODE_SLOT_COPY && report->is_active)
+			return true;
+
+	/* Without a quorum, this node's own consumers are not reported. */
+	foreach_ptr(ServerSlot, slot, slots)
+		if (slot->kind == NODE_SLOT_COPY && slot->is_active)
+			return true;
+	return false;
+}
+#endif
+
+/*
+ * No consumer ever acquires the anchor, or the copies on the nodes that it is not connected to.  All
+ * cluster slots of a node depend on the one anchor, so they can only time out together.
+ */
+void
+server_slots_restart_idle_timeout(const SlotCatalog *catalog)
+{
+#if PG_VERSION_NUM >= 180000
+	List	   *slots = server_slots_list();
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (catalog->cluster_slots != NIL && !has_consumer(catalog, slots))
+		return;
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	foreach_ptr(ServerSlot, listed, slots)
+	{
+		ReplicationSlot *slot = SearchNamedReplicationSlot(listed->name, false);
+
+		if (slot == NULL || listed->kind == NODE_SLOT_LOCAL)
+			continue;
+		SpinLockAcquire(&slot->mutex);
+		if (slot->active_pid == 0)
+			ReplicationSlotSetInactiveSince(slot, now, false);
+		SpinLockRelease(&slot->mutex);
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+#endif
 }

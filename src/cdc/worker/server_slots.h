@@ -54,4 +54,10 @@ extern void copy_drop(const char *name);
  */
 extern void copy_move(const ServerSlot *copy, XLogRecPtr position);
 
+/*
+ * Restarts the idle timeout of the anchor and the copies, unless there are cluster slots and none
+ * has a consumer on any node.
+ */
+extern void server_slots_restart_idle_timeout(const SlotCatalog *catalog);
+
 #endif							/* QUORUM_SERVER_SLOTS_H */

@@ -31,7 +31,6 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "cdc/worker/idle_timeout.h"
 #include "cdc/worker/reconcile.h"
 #include "cdc/worker/retention.h"
 #include "cdc/worker/server_slots.h"
@@ -98,7 +97,7 @@ check_prerequisites(void)
 	worker.may_work = obstacle == NULL;
 	if (obstacle != NULL)
 		slots_worker_set_error(obstacle);
-	idle_timeout_restart(&catalog);
+	server_slots_restart_idle_timeout(&catalog);
 	if (is_copying)
 		return;
 	worker.has_own_rows = false;
