@@ -95,21 +95,4 @@ extern void own_indexes_finish(Oid index);
 /* ---- index_builder.c ---- */
 extern void index_builder_want(void);	/* after this transaction */
 
-/* ---- apply_worker.c, for those that perform ahead of it ---- */
-
-/* All changes that the reader has, of the entry at that index (0: it is not known yet). */
-extern void apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin);
-
-/* Conditions that pass by themselves, or when somebody makes room; never the entry's own fault. */
-extern bool apply_error_is_retryable(int sqlerrcode);
-
-/* The name of a new object was taken, perhaps only for a moment by a local session. */
-extern bool apply_name_is_taken(const ErrorData *error);
-
-/* ---- check_apply.c ---- */
-
-/* TABLE_CHECK, CHECK_RESULT, TABLE_COMPARE. */
-extern void check_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 log_index,
-								  uint32 origin_node);
-
 #endif							/* QUORUM_APPLY_INTERNAL_H */

@@ -46,6 +46,7 @@
 #include "log/entries/piece.h"
 #include "log/markers/marked_commits.h"
 #include "replica/apply/ahead.h"
+#include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/lock_checks.h"

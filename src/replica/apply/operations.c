@@ -17,6 +17,7 @@
 #include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/apply/operations.h"
+#include "replica/verify/check_worker.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/schema_apply.h"
 #include "tables/analyze_queue.h"

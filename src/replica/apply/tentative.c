@@ -15,6 +15,7 @@
 #include "ipc/position.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequence_place.h"
+#include "replica/apply/apply.h"
 #include "replica/apply/public_error.h"
 #include "replica/apply/tentative.h"
 #include "tables/apply_internal.h"

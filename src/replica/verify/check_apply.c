@@ -24,6 +24,7 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "log/rows/object_names.h"
+#include "replica/verify/check_worker.h"
 #include "replica/verify/repair_file.h"
 #include "tables/apply_internal.h"
 #include "tables/own_indexes.h"

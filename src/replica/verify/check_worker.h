@@ -7,6 +7,14 @@
 
 #include "postgres.h"
 
+#include "log/entries/writeset.h"
+
 extern PGDLLEXPORT void quorum_check_worker_main(Datum argument);
+
+/* ---- check_apply.c ---- */
+
+/* TABLE_CHECK, CHECK_RESULT, TABLE_COMPARE. */
+extern void check_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 log_index,
+								  uint32 origin_node);
 
 #endif							/* QUORUM_CHECK_WORKER_H */
