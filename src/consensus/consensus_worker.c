@@ -23,8 +23,6 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
-#include "tcop/tcopprot.h"
-#include "utils/guc.h"
 #include "utils/memutils.h"
 
 #include "base/node/acceptor_mark.h"
@@ -384,11 +382,7 @@ one_turn(void)
 	memory_check();
 	memory_look_for_confirmation();
 	worker_restart_if_wanted();
-	if (ConfigReloadPending)
-	{
-		ConfigReloadPending = false;
-		ProcessConfigFile(PGC_SIGHUP);
-	}
+	(void) worker_reload_config();
 	syncing_end();
 	if (worker_now_ms() >= worker.next_deadline_ms)
 	{
@@ -558,9 +552,7 @@ run(void)
 void
 quorum_consensus_worker_main(Datum argument)
 {
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	worker_note_started(WORKER_CONSENSUS);
 	show_worker();
 

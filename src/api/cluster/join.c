@@ -124,8 +124,6 @@ refuse_new_adoption(PeerConnection *leader, uint64 adoption_index)
 				 errhint("Call quorum.join_cluster() again.")));
 }
 
-/* ---- the join ---- */
-
 /* ---- asking ---- */
 
 /*

@@ -7,7 +7,6 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
-#include "access/xlogdefs.h"
 #include "access/xlogreader.h"
 #include "access/xlogutils.h"
 #include "fmgr.h"

@@ -37,6 +37,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/hook_call.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/worker_step.h"
 #include "ipc/service_changes.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/reads/read_barrier.h"
@@ -250,13 +251,11 @@ expiry_notify(void)
 	expired = hash_create("expired locks", 64, &control, HASH_ELEM | HASH_STRINGS | HASH_CONTEXT);
 
 	scan_began_us = monotonic_us();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	if (service_tables_are_ready())
 		earliest_us = scan_locks(expired, barrier_us, listening_since_us);
 	service_changes_notify();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 
 	if (reported_context != NULL)
 		MemoryContextDelete(reported_context);

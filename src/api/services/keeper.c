@@ -15,11 +15,9 @@
 #include "pgstat.h"
 #include "port/atomics.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/spin.h"
-#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
@@ -533,9 +531,7 @@ quorum_keeper_main(Datum argument)
 	int			exit_checks = 0;
 	int64		swept_us = 0;
 
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	if (runs())
 		proc_exit(0);			/* another worker started while this one awaited its restart */
 	worker_connect();
@@ -557,11 +553,7 @@ quorum_keeper_main(Datum argument)
 		MemoryContextReset(context);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
+		(void) worker_reload_config();
 		if (services_are_in_use())
 			pause_ms = do_due_work(&is_ready, &exit_checks, &swept_us);
 		expiry_ms = report_expired_locks();

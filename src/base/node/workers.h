@@ -32,6 +32,12 @@ extern const char *const worker_names[WORKER_COUNT];
  */
 extern void worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds);
 
+/* Sets the usual handlers of SIGHUP and SIGTERM, and unblocks signals. */
+extern void worker_accept_signals(void);
+
+/* Reloads the configuration if SIGHUP has asked for that.  Returns whether it did. */
+extern bool worker_reload_config(void);
+
 /*
  * Connects to the database, and overrides the defaults of the server, database and role that could
  * affect the worker's statements.

@@ -14,11 +14,8 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
-#include "tcop/tcopprot.h"
-#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -278,9 +275,7 @@ quorum_slots_worker_main(Datum argument)
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum slots",
 												  ALLOCSET_DEFAULT_SIZES);
 
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	worker_connect();
 	before_shmem_exit(detach, (Datum) 0);
 	worker.has_own_rows = true; /* until the table has been read */
@@ -292,11 +287,7 @@ quorum_slots_worker_main(Datum argument)
 		MemoryContextReset(context);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
+		(void) worker_reload_config();
 		pause_ms = worker_report_statistics(one_round());
 
 		/* Whoever has created a slot just now may have found this worker still attached. */

@@ -23,7 +23,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
@@ -406,11 +405,7 @@ run_task(MemoryContext context)
 	ahead.indexes = palloc0(INITIAL_PIECES * sizeof(uint64));
 	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
 	change_stream_begin(&ahead.stream);
-	if (ConfigReloadPending)
-	{
-		ConfigReloadPending = false;
-		ProcessConfigFile(PGC_SIGHUP);
-	}
+	(void) worker_reload_config();
 	set_lock_timeout(PATIENCE_MS);
 	pgstat_report_activity(STATE_RUNNING, psprintf("streaming apply of a %s", kind_of_transaction()));
 	lock_checks_start();
@@ -451,10 +446,8 @@ quorum_ahead_worker_main(Datum argument)
 {
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum ahead task", ALLOCSET_DEFAULT_SIZES);
 
-	pqsignal(SIGTERM, die);
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGINT, StatementCancelHandler);	/* from the lock watcher and the apply worker */
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	am_ahead_worker = true;
 	before_shmem_exit(answer_at_exit, (Datum) 0);
 	if (!ahead_begin(argument, &ahead.task))

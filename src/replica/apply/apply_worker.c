@@ -27,11 +27,9 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
-#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
@@ -52,6 +50,7 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_step.h"
 #include "cdc/slots/slot_requests.h"
 #include "ipc/pinned_table.h"
 #include "ipc/position.h"
@@ -349,9 +348,7 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 	uint64		last_index;
 
 	report_activity(first_index);
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	parallel_apply_begin(first_index, chosen_index, may_be_round(first_index));
 	fill_batch(first_index, chosen_index);
 	batch.rows_of_workers = parallel_apply_finish(batch.last_index);
@@ -360,8 +357,7 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 	row_apply_close_tables();
 	service_changes_notify();
 	last_index = batch.last_index;
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 	service_changes_committed(last_index);
 	own_indexes_note_commit();
 	index_builder_note_commit();
@@ -377,8 +373,7 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 static void
 skip_entry(uint64 index)
 {
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	memset(&batch, 0, sizeof(batch));
 	batch.first_index = batch.last_index = index;
 	mark_gap(index);
@@ -584,8 +579,7 @@ stop_if_damaged(void)
 	state.may_be_damaged |= state_damage_take_request();
 	if (!state.may_be_damaged || rows_to_keep_pending() || resync_is_due())
 		return false;
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	damage = state_damage_find();
 	state.may_be_damaged = damage != NULL;
 	if (damage != NULL)
@@ -601,8 +595,7 @@ stop_if_damaged(void)
 		set_failed(true);
 		show_error(psprintf("the tables of schema \"quorum\" are damaged: %s", damage));
 	}
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 	MemoryContextSwitchTo(state.loop_context);
 	return state.may_be_damaged;
 }
@@ -711,10 +704,8 @@ static void
 handle_signals(void)
 {
 	CHECK_FOR_INTERRUPTS();
-	if (!ConfigReloadPending)
+	if (!worker_reload_config())
 		return;
-	ConfigReloadPending = false;
-	ProcessConfigFile(PGC_SIGHUP);
 	let_lock_watcher_come_first();
 	if (state.failed)
 		state.retry_at = monotonic_us();
@@ -737,11 +728,9 @@ note_database_state(void)
 {
 	if (!extension_exists())
 		return;
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	database_state_initialize();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 }
 
 /* Until this instance is a member of a cluster and the extension is there. */
@@ -788,12 +777,10 @@ find_position(void)
 static void
 mend_triggers(void)
 {
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	database_state_initialize();
 	replicated_tables_mend_triggers();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 }
 
 /* ---- loop ---- */
@@ -854,9 +841,7 @@ apply_loop(void)
 void
 quorum_apply_worker_main(Datum argument)
 {
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	worker_note_started(WORKER_APPLY);
 	memset(&state, 0, sizeof(state));
 	apply_process_start();

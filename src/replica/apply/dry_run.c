@@ -20,6 +20,7 @@
 
 #include "base/catalog/table_health.h"
 #include "base/util/owner_rights.h"
+#include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
 #include "ipc/open_requests.h"
 #include "replica/apply/apply.h"
@@ -29,6 +30,7 @@
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/tentative.h"
+#include "tables/current_entry.h"
 #include "tables/own_indexes.h"
 #include "transaction/sessions/writer.h"
 
@@ -61,9 +63,7 @@ apply_changes(const LogItem *item, const ConfirmRequest *request)
 	PieceReader pieces;
 	WriteSetReader change;
 
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	apply_note_entry(item->index, item->origin);
 	tentative_begin();
 	piece_reader_begin(&pieces, &request->pieces);
@@ -152,11 +152,9 @@ restore_quarantine(void)
 {
 	MemoryContext context = CurrentMemoryContext;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	table_health_publish();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 	MemoryContextSwitchTo(context);
 }
 

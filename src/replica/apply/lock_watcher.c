@@ -22,15 +22,12 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"
-#include "tcop/tcopprot.h"
-#include "utils/guc.h"
 #include "utils/memutils.h"
 
 #include "base/node/config.h"
@@ -347,9 +344,7 @@ quorum_lock_watcher_main(Datum argument)
 {
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum lock watcher", ALLOCSET_DEFAULT_SIZES);
 
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	worker_note_started(WORKER_LOCK_WATCHER);
 	show_worker();
 	before_shmem_exit(forget_latch, (Datum) 0);
@@ -368,11 +363,7 @@ quorum_lock_watcher_main(Datum argument)
 		builder_pid = index_builder_pid();
 		if (pg_atomic_exchange_u32(&QuorumShmem->index_is_missed, 0) != 0 && builder_pid > 0)
 			free_maintenance(builder_pid);
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
+		(void) worker_reload_config();
 		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
 		if (impatient_pid != 0)
 		{

@@ -24,13 +24,13 @@
 #include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/shmem.h"
 #include "base/util/own_locks.h"
 #include "base/util/run_sql.h"
+#include "base/util/worker_step.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
 #include "replica/apply/lock_checks.h"
@@ -192,11 +192,9 @@ unlogged_tables_follow(bool is_about_to_copy)
 	/* One attempt is enough, and a failure must not keep the node from a resync. */
 	wants_emptying = false;
 	lock_checks_start();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	empty_tables();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 }
 
 /* ---- client backends ---- */

@@ -36,6 +36,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/file_bytes.h"
+#include "base/util/worker_step.h"
 #include "replica/resync/dead_files.h"
 
 #define COPYING_PATH QUORUM_DIRECTORY "/copying"
@@ -210,8 +211,7 @@ dead_files_remove(void)
 	if (database != MyDatabaseId || *list_was_used)
 		return;
 	*list_was_used = true;
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	numbers = list_used_numbers();
 	foreach(cell, written_files)
 	{
@@ -222,8 +222,7 @@ dead_files_remove(void)
 		remove_at_commit(file);
 		count++;
 	}
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 	dead_files_end_copy();
 	if (count > 0)
 		ereport(LOG,

@@ -39,6 +39,7 @@
 #include "base/util/file_bytes.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
+#include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
 #include "ipc/resync_state.h"
 #include "replica/resync/resync.h"
@@ -331,12 +332,10 @@ check_host(void)
 {
 	MemoryContext context = CurrentMemoryContext;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	check_tablespaces();
 	check_free_space();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 	MemoryContextSwitchTo(context);
 }
 

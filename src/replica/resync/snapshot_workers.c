@@ -31,6 +31,7 @@
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "base/util/worker_step.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/dump/copy_steps.h"
 #include "tables/analyze_queue.h"
@@ -138,7 +139,7 @@ void
 snapshot_work_for(dsm_handle handle)
 {
 	dsm_segment *segment = dsm_attach(handle);
-	SnapshotReceiver receiver = {.may_compare = true};
+	SnapshotReceiver receiver = {0};
 	TableJob   *volatile job;
 	TableQueue *queue;
 
@@ -298,13 +299,7 @@ try_to_work(TableQueue *queue, SnapshotReceiver *receiver, TableJob *first)
 	}
 	PG_CATCH();
 	{
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		AbortOutOfAnyTransaction();
-		FlushErrorState();
-		MemoryContextSwitchTo(context);
-		RESUME_INTERRUPTS();
+		error = worker_recover(context);
 	}
 	PG_END_TRY();
 	return error;
@@ -366,12 +361,12 @@ try_to_connect(const Donor *donor)
 static SnapshotReceiver
 share_snapshot(TableQueue *queue, const SnapshotReceiver *receiver)
 {
-	SnapshotReceiver own = {.may_compare = receiver->may_compare, .peer = receiver->peer};
+	SnapshotReceiver own = {.peer = receiver->peer};
 	PeerConnection *second;
 
 	/*
-	 * Workers would compare tables.  A donor before version 1.2 sends rows only on the connection
-	 * that has listed the tables.
+	 * After signs of damage the copy takes the plainest way.  A donor before version 1.2 sends rows
+	 * only on the connection that has listed the tables.
 	 */
 	if (quorum_copy_workers == 0 || !receiver->may_compare ||
 		!peer_extension_is_at_least(receiver->peer, "1.2"))

@@ -20,12 +20,10 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
-#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -42,6 +40,7 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_step.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
@@ -81,21 +80,12 @@ static BackgroundCheck background;
 static TimestampTz started_at;
 
 static void
-handle_signals(void)
-{
-	CHECK_FOR_INTERRUPTS();
-	if (!ConfigReloadPending)
-		return;
-	ConfigReloadPending = false;
-	ProcessConfigFile(PGC_SIGHUP);
-}
-
-static void
 wait_for_latch(long timeout_ms)
 {
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, quorum_wait(WAIT_CHECK_MAIN));
 	ResetLatch(MyLatch);
-	handle_signals();
+	CHECK_FOR_INTERRUPTS();
+	(void) worker_reload_config();
 }
 
 static void
@@ -234,18 +224,17 @@ do_job(const CheckJob *job)
 	check_job_done();
 }
 
-static void
-recover_from_error(MemoryContext context, ErrorData **error)
+static ErrorData *
+recover_from_error(MemoryContext context)
 {
+	ErrorData  *error;
+
 	HOLD_INTERRUPTS();
-	MemoryContextSwitchTo(context);
-	*error = CopyErrorData();
 	EmitErrorReport();
-	AbortOutOfAnyTransaction();
-	FlushErrorState();
-	MemoryContextSwitchTo(context);
+	error = worker_recover(context);
 	QueryCancelPending = false;
 	RESUME_INTERRUPTS();
+	return error;
 }
 
 static void
@@ -259,9 +248,8 @@ try_job(const CheckJob *job)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error;
+		ErrorData  *error = recover_from_error(context);
 
-		recover_from_error(context, &error);
 		check_job_refuse();
 		check_job_done();
 		if (job->kind == CHECK_JOB_SUM)
@@ -328,16 +316,14 @@ note_lost_checks(void)
 {
 	SqlResult	lost;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	lost = sql_execute(psprintf("SELECT check_index, table_id FROM quorum.table_check c WHERE NOT EXISTS (SELECT FROM quorum.check_result r"
 								" WHERE r.check_index = c.check_index AND r.node_id = %u) ORDER BY check_index DESC",
 								QuorumShmem->identity.node_id),
 					   (SqlOptions) {.flags = SQL_READ_ONLY, .row_limit = RESULTS_KEPT / 2});
 	for (uint64 i = 0; i < lost.row_count; i++)
 		add_result(sql_number(&lost, i, 0), sql_number(&lost, i, 1), CHECK_SKIPPED, NULL);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	worker_commit_transaction();
 }
 
 /* ---- checks in the background ---- */
@@ -404,9 +390,7 @@ schedule_check(void)
 		background.index = 0;
 		return;
 	}
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	worker_begin_transaction();
 	if (background_check_is_over())
 	{
 		background.index = 0;
@@ -437,9 +421,7 @@ try_to(void (*action) (void))
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error;
-
-		recover_from_error(context, &error);
+		(void) recover_from_error(context);
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
@@ -516,9 +498,7 @@ check_loop(MemoryContext loop_context)
 void
 quorum_check_worker_main(Datum argument)
 {
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	worker_accept_signals();
 	worker_note_started(WORKER_CHECK);
 	worker_connect();
 	SetConfigOption("default_transaction_isolation", "repeatable read", PGC_SUSET, PGC_S_OVERRIDE);
