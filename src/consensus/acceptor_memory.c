@@ -302,8 +302,8 @@ memory_look_for_confirmation(void)
 	if (missing == 0)
 	{
 		paxos_set_silent(worker.core, false);
-		if (told != NULL && strcmp(told, shmem_last_error()) == 0)
-			shmem_set_last_error(NULL);
+		if (told != NULL)
+			shmem_withdraw_error(ERROR_OF_CONSENSUS, told);
 		return;
 	}
 	if (begun_ms == 0)

@@ -217,7 +217,9 @@ handle_error(void)
 	LWLockReleaseAll();
 	if (error->sqlerrcode == ERRCODE_DATA_CORRUPTED)
 	{
-		shmem_set_last_error(psprintf("compactor: %s%s%s", error->message, error->detail ? ": " : "", error->detail ? error->detail : ""));
+		shmem_set_error(ERROR_OF_COMPACTOR,
+						psprintf("compactor: %s%s%s", error->message, error->detail ? ": " : "",
+								 error->detail ? error->detail : ""));
 		while (!is_of_earlier_log())
 			wait_for_latch(WORKERS_REMINDER_MS);
 		proc_exit(1);
@@ -286,6 +288,7 @@ quorum_compactor_main(Datum argument)
 	before_shmem_exit(forget_latch, (Datum) 0);
 	QuorumShmem->compactor_latch = MyLatch;
 	pg_atomic_write_u32(&request->wanted, LOG_STATE_NOT_WANTED);	/* an earlier life of this process may have left it */
+	shmem_set_error(ERROR_OF_COMPACTOR, NULL);	/* the same; it is reported again if it recurs */
 	state_context = AllocSetContextCreate(TopMemoryContext, "quorum log state", ALLOCSET_DEFAULT_SIZES);
 
 	for (;;)

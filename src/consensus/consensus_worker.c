@@ -261,9 +261,8 @@ note_running_well(uint64 now_ms)
 		return;
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	QuorumShmem->consensus_failed_at = 0;
-	if (strncmp(QuorumShmem->last_error, FAILURE_PREFIX, strlen(FAILURE_PREFIX)) == 0)
-		QuorumShmem->last_error[0] = '\0';
 	LWLockRelease(QuorumShmem->lock);
+	shmem_withdraw_error(ERROR_OF_CONSENSUS, FAILURE_PREFIX);
 }
 
 static void
@@ -510,7 +509,7 @@ start(void)
 	links_tell_those_down();
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 		shmem_set_last_error(REMOVED_ERROR);
-	else if (pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 && QuorumShmem->consensus_failed_at == 0)
+	else if (QuorumShmem->consensus_failed_at == 0)
 		shmem_set_last_error(NULL);
 	ereport(LOG,
 			(errmsg("consensus worker of node \"%s\" started with log index %llu chosen", identity.node_name,

@@ -14,8 +14,8 @@
 #include "storage/lock.h"
 
 #include "base/node/shmem.h"
-#include "base/util/compat.h"
 #include "base/util/wait.h"
+#include "base/util/worker_cleanup.h"
 #include "ipc/pinned_table.h"
 
 #define PATIENCE_MS 2000
@@ -109,31 +109,25 @@ try_to_lock(Oid relid)
 	return true;
 }
 
-static bool
-is_locked(Oid relid)
+/* The worker's cleanup has released the locks, after an error or a dry run.  They are taken again. */
+static void
+forget_locks(void)
 {
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	return lock_is_held(&tag, modes[0]);
+	pg_atomic_write_u64(&pin->held, 0);
 }
 
 void
 pinned_table_follow(void)
 {
-	static uint64 held = 0;
 	uint64		wanted = pg_atomic_read_u64(&pin->wanted);
+	uint64		held = pg_atomic_read_u64(&pin->held);
 
-	if (wanted == 0 && held == 0)
+	if (wanted == held)
 		return;
-
-	/* An abort releases session locks too, whether after an error or a dry run. */
-	if (held != 0 && !is_locked((Oid) held))
-		held = 0;
-	else if (wanted == held)
-		return;
+	worker_on_cleanup(forget_locks);
 	if (held != 0)
 		unlock((Oid) held, lengthof(modes));
 	held = wanted != 0 && try_to_lock((Oid) wanted) ? wanted : 0;
+	worker_keeps_locks_on((Oid) held);
 	pg_atomic_write_u64(&pin->held, held);
 }

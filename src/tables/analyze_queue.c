@@ -30,6 +30,7 @@
 #include "base/node/shmem.h"
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
+#include "base/util/worker_cleanup.h"
 #include "tables/analyze_queue.h"
 
 #define QUEUE_DIRECTORY QUORUM_DIRECTORY "/analyze"
@@ -171,7 +172,7 @@ analyze_or_log(Oid relid)
 		HOLD_INTERRUPTS();
 		errcontext("analyzing the table with OID %u", relid);
 		EmitErrorReport();
-		AbortOutOfAnyTransaction();
+		worker_clean_up();
 		FlushErrorState();
 		owner_rights_forget_failed_function();
 		RESUME_INTERRUPTS();

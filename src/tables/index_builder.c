@@ -47,6 +47,8 @@
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
+#include "base/util/worker_cleanup.h"
+#include "base/util/worker_step.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
@@ -108,6 +110,13 @@ static void
 publish_table(Oid relid)
 {
 	pg_atomic_write_u32(&shared->table, relid);
+}
+
+static void
+withdraw_table(void)
+{
+	if (index_builder_pid() == MyProcPid)	/* another builder may have taken over */
+		publish_table(InvalidOid);
 }
 
 /* ---- apply worker ---- */
@@ -242,9 +251,25 @@ drop_remains(void)
 	return all_dropped;
 }
 
+static void
+report_remains(void)
+{
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, index_remains())
+		ereport(LOG,
+				(errmsg("reconciliation at startup found leftover index \"%s\"",
+						NameStr(((InvalidIndex *) lfirst(cell))->name))));
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
 void
 index_builder_look(void)
 {
+	report_remains();
 	if (OidIsValid(find_next()) || !drop_remains() || !analyze_queue_is_empty())
 		start_worker();
 }
@@ -374,17 +399,10 @@ rebuild_or_give_up(Oid index, RangeVar *name, MemoryContext context)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error;
-
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		if (is_transient(error->sqlerrcode))
+		if (is_transient(geterrcode()))
 			PG_RE_THROW();
 		EmitErrorReport();
-		AbortOutOfAnyTransaction();
-		FlushErrorState();
-		MemoryContextSwitchTo(context);
-		give_up(index, error);
+		give_up(index, worker_recover(context));
 	}
 	PG_END_TRY();
 }
@@ -439,6 +457,7 @@ build_all(MemoryContext context)
 
 	while (OidIsValid(index = find_next()))
 	{
+		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(context);
 		build(index, context);
 		MemoryContextReset(context);
@@ -456,10 +475,10 @@ quorum_index_builder_main(Datum argument)
 	BackgroundWorkerUnblockSignals();
 	if (!become_builder())
 		return;
-	publish_table(InvalidOid);	/* a terminated builder may have left one */
 	am_apply_worker = true;		/* what it drops is local, and not replicated */
 	before_shmem_exit(leave, (Datum) 0);
 	worker_connect();
+	worker_on_cleanup(withdraw_table);
 	owner_rights_watch_process();
 
 	/*
@@ -472,6 +491,7 @@ quorum_index_builder_main(Datum argument)
 	maintenance_set(true);		/* an abort would make the build start over */
 	do
 	{
+		worker_assert_holds_nothing();
 		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
 		(void) drop_remains();
 		do

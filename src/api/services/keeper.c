@@ -36,6 +36,7 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "ipc/flow_control.h"
 #include "ipc/lease_clock.h"
@@ -549,6 +550,7 @@ quorum_keeper_main(Datum argument)
 		long		pause_ms = SWEEP_MS / 2;
 		long		expiry_ms;
 
+		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(context);
 		MemoryContextReset(context);
 		ResetLatch(MyLatch);

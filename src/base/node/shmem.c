@@ -128,22 +128,42 @@ shmem_wake_checker(void)
 	wake(&QuorumShmem->checker_latch);
 }
 
+/* last_error is the newest text, or after that is withdrawn any other that still stands. */
+static void
+set_error_locked(ErrorSource source, const char *message)
+{
+	char	   *text = QuorumShmem->errors[source];
+	bool		was_shown = strcmp(text, QuorumShmem->last_error) == 0;
+
+	strlcpy(text, message, LAST_ERROR_BYTES);
+	if (text[0] == '\0' && !was_shown)
+		return;
+	for (int i = 0; i < ERROR_SOURCE_COUNT && text[0] == '\0'; i++)
+		text = QuorumShmem->errors[i];
+	strlcpy(QuorumShmem->last_error, text, LAST_ERROR_BYTES);
+}
+
 void
-shmem_set_last_error(const char *message)
+shmem_set_error(ErrorSource source, const char *message)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	strlcpy(QuorumShmem->last_error, message ? message : "", sizeof(QuorumShmem->last_error));
-	QuorumShmem->last_error_is_of_apply = QuorumShmem->apply_pid == MyProcPid;
+	set_error_locked(source, message != NULL ? message : "");
 	LWLockRelease(QuorumShmem->lock);
 }
 
 void
-shmem_clear_apply_error(void)
+shmem_withdraw_error(ErrorSource source, const char *prefix)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	if (QuorumShmem->last_error_is_of_apply)
-		QuorumShmem->last_error[0] = '\0';
+	if (strncmp(QuorumShmem->errors[source], prefix, strlen(prefix)) == 0)
+		set_error_locked(source, "");
 	LWLockRelease(QuorumShmem->lock);
+}
+
+void
+shmem_set_last_error(const char *message)
+{
+	shmem_set_error(ERROR_OF_CONSENSUS, message);
 }
 
 void
@@ -229,6 +249,7 @@ shmem_forget_node(void)
 	memset(&QuorumShmem->status, 0, sizeof(QuorumShmem->status));
 	QuorumShmem->quarantine[0] = '\0';
 	QuorumShmem->last_error[0] = '\0';
+	memset(QuorumShmem->errors, 0, sizeof(QuorumShmem->errors));
 	QuorumShmem->consensus_failed_at = 0;
 	QuorumShmem->no_quorum_since = QuorumShmem->consensus_seen_at = 0;
 	LWLockRelease(QuorumShmem->lock);

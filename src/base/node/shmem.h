@@ -130,13 +130,24 @@ typedef struct AddressRequest
 	char		conninfo[QUORUM_MAX_CONNINFO];
 } AddressRequest;
 
+/* The workers that report trouble.  Each has a text of its own, which no other one can withdraw. */
+typedef enum ErrorSource
+{
+	ERROR_OF_CONSENSUS,
+	ERROR_OF_APPLY,
+	ERROR_OF_COMPACTOR
+} ErrorSource;
+
+#define ERROR_SOURCE_COUNT (ERROR_OF_COMPACTOR + 1)
+#define LAST_ERROR_BYTES 1024
+
 typedef struct QuorumShared
 {
 	LWLock	   *lock;
 	NodeIdentity identity;		/* under lock */
 	NodeStatus	status;			/* under lock */
-	char		last_error[1024];	/* under lock; empty if none.  Survives until the cause is gone */
-	bool		last_error_is_of_apply; /* under lock: an apply worker has set it */
+	char		errors[ERROR_SOURCE_COUNT][LAST_ERROR_BYTES];	/* under lock; empty if none */
+	char		last_error[LAST_ERROR_BYTES];	/* under lock; derived from errors */
 	int64		consensus_failed_at;	/* under lock; an error ended that worker, and it has not run well for a while since: monotonic_us(), or 0 */
 	TimestampTz no_quorum_since;	/* under lock; 0: there is one, or this start of the server has not looked for it yet */
 	TimestampTz consensus_seen_at;	/* under lock; when that worker last went round its loop; 0: never */
@@ -225,8 +236,9 @@ extern void shmem_wake_compactor(void);
 extern void shmem_restart_consensus(void);
 
 /* The one place where a worker's trouble becomes visible in quorum.status.  NULL clears it. */
-extern void shmem_set_last_error(const char *message);
-extern void shmem_clear_apply_error(void);	/* only if an apply worker has set it */
+extern void shmem_set_error(ErrorSource source, const char *message);
+extern void shmem_set_last_error(const char *message);	/* that of the consensus worker */
+extern void shmem_withdraw_error(ErrorSource source, const char *prefix);	/* if it begins so */
 extern char *shmem_last_error(void);	/* palloc'd copy */
 
 /* Shared memory for a link could not be had, for that reason; NULL: it could. */

@@ -7,14 +7,12 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "port/pg_bitutils.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
-#include "storage/lock.h"
 #include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
@@ -28,6 +26,7 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
+#include "base/util/worker_cleanup.h"
 
 #define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
 #define FIRST_PATIENCE_MS 60000	/* the first worker, like clients, waits for recovery */
@@ -111,12 +110,10 @@ worker_reload_config(void)
 	return true;
 }
 
-/* At exit the server releases session locks only if it has a transaction to abort. */
 static void
-release_locks(int code, Datum argument)
+clean_up_at_exit(int code, Datum argument)
 {
-	AbortOutOfAnyTransaction();
-	LockReleaseAll(DEFAULT_LOCKMETHOD, true);
+	worker_clean_up();
 }
 
 void
@@ -124,7 +121,7 @@ worker_connect(void)
 {
 	worker_failures_watch(false);
 	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
-	before_shmem_exit(release_locks, (Datum) 0);
+	before_shmem_exit(clean_up_at_exit, (Datum) 0);
 	fix_worker_settings();
 	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_SUSET, PGC_S_OVERRIDE);
 	worker_failures_note_running();

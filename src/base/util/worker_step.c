@@ -6,10 +6,10 @@
 
 #include "access/xact.h"
 #include "miscadmin.h"
-#include "replication/slot.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 
+#include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 
 void
@@ -35,9 +35,7 @@ worker_recover(MemoryContext context)
 	HOLD_INTERRUPTS();
 	MemoryContextSwitchTo(context);
 	error = CopyErrorData();
-	AbortOutOfAnyTransaction();
-	if (MyReplicationSlot != NULL)	/* an abort does not release it */
-		ReplicationSlotRelease();
+	worker_clean_up();
 	FlushErrorState();
 	MemoryContextSwitchTo(context);
 	RESUME_INTERRUPTS();

@@ -13,7 +13,7 @@
 extern void worker_begin_transaction(void);
 extern void worker_commit_transaction(void);
 
-/* In PG_CATCH: aborts the transaction, switches to the context, and returns a copy of the error there. */
+/* In PG_CATCH: runs worker_clean_up(), switches to the context, and returns a copy of the error there. */
 extern ErrorData *worker_recover(MemoryContext context);
 
 /* Return the step's error, or NULL.  It is cancelled after the timeout, unless that is 0. */

@@ -27,6 +27,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "cdc/worker/reconcile.h"
 #include "cdc/worker/retention.h"
@@ -283,6 +284,7 @@ quorum_slots_worker_main(Datum argument)
 	{
 		long		pause_ms;
 
+		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(context);
 		MemoryContextReset(context);
 		ResetLatch(MyLatch);

@@ -590,7 +590,10 @@ static int	changed_tables;
 static int64 tried_at = 0;		/* monotonic_us() of a pass that is to be repeated, or 0 */
 static long retry_ms = 0;
 
-/* Leaves a sequence unchanged if it fails, for example on a damaged disk. */
+/*
+ * Leaves a sequence unchanged if it fails, for example on a damaged disk.  After an error that may
+ * pass, such as a cancel request, the pass is repeated.
+ */
 static void
 try_to_adopt(Oid sequence, const SharedNumbers *numbers)
 {
@@ -606,6 +609,9 @@ try_to_adopt(Oid sequence, const SharedNumbers *numbers)
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
+		if (error_is_transient(error->sqlerrcode) &&
+			ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_SYSTEM_ERROR)
+			all_follow = false;
 		ereport(WARNING,
 				(errcode(error->sqlerrcode),
 				 errmsg("could not interleave sequence \"%s\" on this node", get_rel_name(sequence)),
@@ -695,6 +701,7 @@ number_shares_timeout_ms(long timeout_ms)
 void
 number_shares_follow(void)
 {
+	static bool is_first_pass = true;
 	uint32		share;
 
 	/* The last pass could not see what was uncommitted then. */
@@ -717,6 +724,9 @@ number_shares_follow(void)
 	follow_where_different();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
+	if (is_first_pass && changed_tables > 0 && !number_shares_are_joining())
+		ereport(LOG, (errmsg("reconciliation at startup found sequences with an outdated interleaving")));
+	is_first_pass = false;
 	followed = all_follow ? share : followed;
 	tried_at = all_follow || changed_tables == TABLES_AT_ONCE ? 0 : monotonic_us();
 	if (tried_at == 0)

@@ -39,6 +39,7 @@
 #include "base/util/file_bytes.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_cleanup.h"
 #include "ipc/position.h"
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
@@ -397,6 +398,7 @@ run_task(MemoryContext context)
 {
 	AheadTask	task = ahead.task;
 
+	worker_assert_holds_nothing();
 	MemoryContextReset(context);
 	MemoryContextSwitchTo(context);
 	ahead = (Ahead) {.task = task, .next_index = task.first_index, .owes_answer = task.is_for_request};

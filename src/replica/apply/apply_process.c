@@ -5,11 +5,11 @@
 #include "postgres.h"
 
 #include "access/parallel.h"
-#include "access/xact.h"
 #include "utils/guc.h"
 
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
+#include "base/util/worker_cleanup.h"
 #include "ipc/service_changes.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/apply_process.h"
@@ -41,6 +41,14 @@ fix_settings(void)
 	fix_setting("gin_pending_list_limit", "64kB");
 }
 
+static void
+forget_transaction(void)
+{
+	row_apply_forget_tables();
+	(void) row_apply_take_count();
+	service_changes_forget();
+}
+
 void
 apply_process_start(void)
 {
@@ -51,6 +59,7 @@ apply_process_start(void)
 	{
 		lock_checks_init();
 		worker_connect();
+		worker_on_cleanup(forget_transaction);
 		fix_settings();
 	}
 	owner_rights_watch_process();
@@ -60,10 +69,7 @@ apply_process_start(void)
 void
 apply_process_clean_up(MemoryContext context)
 {
-	AbortOutOfAnyTransaction();
+	worker_clean_up();
 	FlushErrorState();
-	row_apply_forget_tables();
-	(void) row_apply_take_count();
-	service_changes_forget();
 	MemoryContextSwitchTo(context);
 }

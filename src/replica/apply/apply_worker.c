@@ -50,6 +50,7 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "cdc/slots/slot_requests.h"
 #include "ipc/pinned_table.h"
@@ -140,7 +141,7 @@ publish_worker(Latch *latch, int pid)
 static void
 show_error(const char *message)
 {
-	shmem_set_last_error(message);
+	shmem_set_error(ERROR_OF_APPLY, message);
 	state.error_shown = message != NULL;
 }
 
@@ -152,13 +153,19 @@ set_failed(bool failed)
 	shmem_wake_consensus();		/* it must not lead, nor stay out, for longer than needed */
 }
 
+/* What the other processes know of the current transaction. */
+static void
+withdraw_transaction(void)
+{
+	pg_atomic_write_u32(&QuorumShmem->apply_is_dry_run, 0);
+	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
+}
+
 /* No timer may find a process that is half gone: an exit takes its time. */
 static void
 withdraw_worker(int code, Datum argument)
 {
 	lock_checks_stop();
-	pg_atomic_write_u32(&QuorumShmem->apply_is_dry_run, 0);
-	QuorumShmem->apply_blocked_by = 0;
 	publish_worker(NULL, 0);
 }
 
@@ -361,7 +368,7 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 	service_changes_committed(last_index);
 	own_indexes_note_commit();
 	index_builder_note_commit();
-	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
+	withdraw_transaction();
 	ahead_wake();
 	count_batch();
 	memset(&batch, 0, sizeof(batch));
@@ -478,7 +485,6 @@ handle_error(const ErrorData *error, uint64 first_index)
 {
 	bool		is_single = batch.applied_entries == 0 || first_index <= state.one_by_one_until;
 
-	QuorumShmem->apply_blocked_by = 0;
 	if (own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
 		return;
 	if (apply_error_is_retryable(error->sqlerrcode) || (is_single && deserves_fresh_attempt(error)))
@@ -823,6 +829,7 @@ apply_loop(void)
 	{
 		long		timeout_ms;
 
+		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(state.loop_context);
 		MemoryContextReset(state.loop_context);
 		ResetLatch(MyLatch);
@@ -847,13 +854,14 @@ quorum_apply_worker_main(Datum argument)
 	apply_process_start();
 	let_lock_watcher_come_first();
 	RegisterXactCallback(transaction_callback, NULL);
+	worker_on_cleanup(withdraw_transaction);
 	before_shmem_exit(withdraw_worker, (Datum) 0);
 	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (schema/locks/held_tables.c) */
 	publish_worker(MyLatch, MyProcPid);
 	state.entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
 	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);
 	set_failed(false);
-	shmem_clear_apply_error();	/* an earlier worker's; this one reports it again if it recurs */
+	show_error(NULL);			/* an earlier worker's; this one reports it again if it recurs */
 	check_job_reset();
 	snapshot_reset();
 	resync_init();

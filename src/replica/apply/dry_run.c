@@ -108,7 +108,6 @@ attempt(const LogItem *item, const ConfirmRequest *request)
 	tentative_end();
 	apply_process_clean_up(context);
 	apply_note_entry(0, 0);
-	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
 	QueryCancelPending = false;
 	RESUME_INTERRUPTS();
 	return error;

@@ -28,6 +28,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
@@ -293,6 +294,7 @@ try_step(void (*step) (const char *), const char *argument)
 {
 	volatile bool is_fine = true;
 
+	worker_assert_holds_nothing();
 	PG_TRY();
 	{
 		worker_begin_transaction();

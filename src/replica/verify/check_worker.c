@@ -40,6 +40,7 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -478,6 +479,7 @@ check_loop(MemoryContext loop_context)
 		bool		all_sent = true;
 		CheckJob	job;
 
+		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(loop_context);
 		MemoryContextReset(loop_context);
 		forget_earlier_log(&lost_are_noted);

@@ -3,6 +3,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
@@ -95,5 +96,33 @@ is($plain->outcome, '00000', 'and a plain one succeeds');
 is($leader->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 't'::regclass AND indisvalid}), 2, 'the leftovers stay invalid');
 $leader->sql('ALTER TABLE t DROP CONSTRAINT t_u_key');
 is($leader->query('INSERT INTO t VALUES (3, 1)')->{stderr}, '', 'and reject no row once the constraint is dropped');
+
+# ---- A worker that starts reconciles derived state, and says so only if something was wrong.
+
+# Returns the messages.  The entry is applied after the first passes.
+sub reconciled_at_start
+{
+	my ($id) = @_;
+	my $offset = -s $follower->logfile;
+	terminate_apply_worker();
+	$leader->sql("INSERT INTO t VALUES ($id, 0)");
+	$cluster->wait_applied;
+	return [ sort(slurp_file($follower->logfile, $offset) =~ /reconciliation at startup found (.*)/g) ];
+}
+
+$leader->sql('CREATE TABLE numbered (id serial)');
+$cluster->wait_applied;
+is_deeply(reconciled_at_start(4), [], 'nothing is to be done on an idle cluster');
+$follower->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	CREATE INDEX t_pkey_ccnew ON t (id);
+	UPDATE pg_index SET indisvalid = false WHERE indexrelid = 't_pkey_ccnew'::regclass;
+	UPDATE pg_sequence SET seqincrement = 4, seqmax = 2147483645 WHERE seqrelid = 'numbered_id_seq'::regclass});
+is_deeply(reconciled_at_start(5), [ 'leftover index "t_pkey_ccnew"', 'sequences with an outdated interleaving' ],
+	'a leftover index and a wrong interleaving are found');
+my $step = q{SELECT seqincrement FROM pg_sequence WHERE seqrelid = 'numbered_id_seq'::regclass};
+is($follower->sql($step), $leader->sql($step), 'the sequence is corrected');
+
+# If the table was in use, the index builder drops it.
+QuorumCluster::wait_until('the leftover to be dropped', sub { $follower->sql(q{SELECT to_regclass('t_pkey_ccnew')}) eq '' }, 60);
 
 done_testing();
