@@ -83,9 +83,6 @@ extern bool own_indexes_give_up_new(Oid index, const char *reason);
 /* A new one, which is to be built beside the log (index_builder.h) after the commit.  False: it can't be, since it is unique and calls functions of users. */
 extern bool own_indexes_leave_to_builder(Oid index);
 
-/* Is it still to be built so?  False if it is gone. */
-extern bool own_indexes_is_unbuilt(Oid index);
-
 /* All such indexes of a table and its partitions. */
 extern List *own_indexes_unbuilt(Oid relid);
 

@@ -189,20 +189,11 @@ adopt_existing_table(Oid relid, const NewTable *new_table, bool is_own)
 	table_definition_hand_over(relid, new_table->definition);
 }
 
-static uint32
-own_node_id(void)
-{
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return identity.node_id;
-}
-
 /* Did another node begin to copy this table to here?  Then it is of this module's making, and holds nothing that is not there. */
 static bool
 is_unfinished_copy(const ReplicatedTable *table)
 {
-	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != own_node_id();
+	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != shmem_node_id();
 }
 
 /* False: something of this node rests on it, a view, say. */
@@ -333,7 +324,7 @@ read_and_create_table(WriteSetReader *reader, uint64 table_id, bool is_origin, u
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("malformed write set: name is too long")));
 	apply_note_table(new_table.schema_name, new_table.table_name);
-	create_table(&new_table, is_origin, !is_origin && origin_node == own_node_id(), origin_node);
+	create_table(&new_table, is_origin, !is_origin && origin_node == shmem_node_id(), origin_node);
 }
 
 /* ---- TABLE_ROWS, TABLE_ACTIVATE, TABLE_FORGET ---- */

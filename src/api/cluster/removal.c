@@ -198,11 +198,9 @@ quorum_request_removal(PG_FUNCTION_ARGS)
 static bool
 is_removed_here(uint32 node_id)
 {
-	NodeIdentity identity;
 	NodeStatus	status;
 
-	shmem_get_identity(&identity);
-	if (identity.node_id == node_id)
+	if (shmem_node_id() == node_id)
 		return pg_atomic_read_u32(&QuorumShmem->removed) != 0;
 	shmem_get_status(&status);
 	return status.member_count > 0 && status_member(&status, node_id) == NULL;
@@ -301,14 +299,12 @@ removal_wait_until_known(uint32 node_id)
 {
 	Deadline	deadline = deadline_in_ms(KNOWN_TIMEOUT_MS);
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 	bool		known;
 
-	shmem_get_identity(&identity);
 	for (;;)
 	{
 		shmem_get_status(status);
-		known = majority_knows(status, identity.node_id, node_id);
+		known = majority_knows(status, shmem_node_id(), node_id);
 		if (known || deadline_has_passed(deadline))
 			break;
 		wait_for_change(KNOWN_INTERVAL_MS, "the node is removed; only the wait for the other nodes to confirm it ends here");

@@ -299,14 +299,12 @@ void
 replaced_data_check(bool needs_all_nodes)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 	StringInfoData losses;
 
 	initStringInfo(&losses);
-	shmem_get_identity(&identity);
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness)
+		if (status->members[i].node_id != shmem_node_id() && !status->members[i].is_witness)
 			compare_member(&status->members[i], needs_all_nodes, &losses);
 	pfree(status);
 	if (losses.len > 0)

@@ -124,12 +124,10 @@ static void
 check_members(const char *schema_name)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 
-	shmem_get_identity(&identity);
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness)
+		if (status->members[i].node_id != shmem_node_id() && !status->members[i].is_witness)
 			check_member(&status->members[i], schema_name);
 	pfree(status);
 }
@@ -300,20 +298,18 @@ put_refreshes(Oid schema)
 static void
 copy_schema(Oid schema, SchemaRecord *record, List *relids)
 {
-	NodeIdentity identity;
 	uint64		row_count = 0;
 	ListCell   *cell;
 
-	shmem_get_identity(&identity);
 	foreach(cell, relids)
-		record->tables = lappend(record->tables, make_table(lfirst_oid(cell), identity.node_id));
+		record->tables = lappend(record->tables, make_table(lfirst_oid(cell), shmem_node_id()));
 	record->local_rows = local_rows_list(record->schema_name);
 	capture_begin_table();
 	put_schema(record);
 	foreach(cell, relids)
 	{
 		DdlTable   *table = list_nth(record->tables, foreach_current_index(cell));
-		TableToCopy copy = {lfirst_oid(cell), table->table_id, identity.node_id, 0};
+		TableToCopy copy = {lfirst_oid(cell), table->table_id, shmem_node_id(), 0};
 
 		schema_do_own_work(copy_table, &copy);
 		row_count += copy.row_count;

@@ -61,10 +61,7 @@ holds_rows(Relation relation)
 static bool
 is_unfinished_copy(const ReplicatedTable *table)
 {
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != identity.node_id;
+	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != shmem_node_id();
 }
 
 /* The same for a table that is there already. */

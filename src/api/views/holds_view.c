@@ -28,13 +28,11 @@ quorum_node_log_holds(PG_FUNCTION_ARGS)
 	};
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	PublishedHolds published;
-	NodeIdentity identity;
 
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
-	shmem_get_identity(&identity);
 	log_holds_get(&published);
-	for (int i = 0; identity.node_id != 0 && i < published.holds.count; i++)
+	for (int i = 0; shmem_node_id() != 0 && i < published.holds.count; i++)
 	{
 		const LogHold *hold = &published.holds.items[i];
 		RowBuilder	row = {0};

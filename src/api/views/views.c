@@ -118,12 +118,10 @@ quorum_node_status(PG_FUNCTION_ARGS)
 static TimestampTz
 no_quorum_since(void)
 {
-	NodeIdentity identity;
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 
-	shmem_get_identity(&identity);
 	shmem_get_status(status);
-	if (identity.node_id == 0 || status->has_quorum)
+	if (shmem_node_id() == 0 || status->has_quorum)
 		return 0;
 	return QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since : workers_since();
 }

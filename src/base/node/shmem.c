@@ -216,6 +216,15 @@ shmem_get_identity(NodeIdentity *identity)
 	LWLockRelease(QuorumShmem->lock);
 }
 
+uint32
+shmem_node_id(void)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return identity.node_id;
+}
+
 bool
 shmem_is_witness(void)
 {

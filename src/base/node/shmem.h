@@ -262,6 +262,7 @@ extern bool shmem_claim_successor(const ClusterGeneration *successor, const Clus
 /* Copies for readers; they take the lock shortly. */
 extern void shmem_get_status(NodeStatus *status);
 extern void shmem_get_identity(NodeIdentity *identity);
+extern uint32 shmem_node_id(void);
 extern bool shmem_is_witness(void);	/* this node */
 
 /* "node 7" for one that is no member any more. */

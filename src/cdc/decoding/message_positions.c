@@ -61,10 +61,7 @@ static struct
 static XLogRecPtr
 own_node_offset(void)
 {
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return FIRST_POSITION / 2 + hash_bytes_uint32_extended(identity.node_id, 0) % (FIRST_POSITION / 4);
+	return FIRST_POSITION / 2 + hash_bytes_uint32_extended(shmem_node_id(), 0) % (FIRST_POSITION / 4);
 }
 
 /*

@@ -187,12 +187,10 @@ slot_lookup(const char *name)
 {
 	SlotListing listing = {0};
 	SlotCatalog catalog;
-	NodeIdentity identity;
 	const ClusterSlot *slot;
 	uint32		other_id;
 	bool		is_member = slot_catalog_lineage() != 0;
 
-	shmem_get_identity(&identity);
 	slot_catalog_read(&catalog);
 	slot = slot_catalog_find(&catalog, name);
 	if (slot != NULL && !is_member)
@@ -207,7 +205,7 @@ slot_lookup(const char *name)
 		listing.is_lost = slot->is_lost;
 		listing.confirmed_index = slot->confirmed_index;
 	}
-	other_id = slot_catalog_find_local(&catalog, name, identity.node_id);
+	other_id = slot_catalog_find_local(&catalog, name, shmem_node_id());
 	if (other_id != 0)
 		shmem_member_name(other_id, listing.other_node, sizeof(listing.other_node));
 	return listing;

@@ -168,13 +168,11 @@ static bool
 other_node_leads(void)
 {
 	uint32		leader_id;
-	NodeIdentity identity;
 
-	shmem_get_identity(&identity);
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
 	leader_id = QuorumShmem->status.leader_id;
 	LWLockRelease(QuorumShmem->lock);
-	return leader_id != 0 && leader_id != identity.node_id;
+	return leader_id != 0 && leader_id != shmem_node_id();
 }
 
 void

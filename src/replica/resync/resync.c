@@ -125,11 +125,9 @@ static Peers
 survey_peers(uint64 index, uint32 named_donor)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 	Peers		peers = {.donors.index = index};
 
 	shmem_get_status(status);
-	shmem_get_identity(&identity);
 	for (int i = 0; i < status->member_count; i++)
 	{
 		const MemberState *member = &status->members[i];
@@ -141,7 +139,7 @@ survey_peers(uint64 index, uint32 named_donor)
 			continue;
 		peers.count++;
 		if (report->copy_state == COPY_RUNNING ||
-			(report->copy_state == COPY_ANNOUNCED && member->node_id < identity.node_id))
+			(report->copy_state == COPY_ANNOUNCED && member->node_id < shmem_node_id()))
 			peers.first_in_line = member->node_name;
 		if (report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING ||
 			report->copy_state == COPY_RUNNING || report->has_quarantine ||

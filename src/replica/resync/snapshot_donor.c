@@ -118,14 +118,12 @@ bool
 snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 	const MemberState *candidates[QUORUM_MAX_MEMBERS];
 	int			ranks[QUORUM_MAX_MEMBERS] = {0};
 	int			count = 0;
 
-	shmem_get_identity(&identity);
 	if (rows_to_keep_pending() && donors_failed == 0)
-		await_reports(status, identity.node_id);
+		await_reports(status, shmem_node_id());
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
 		ranks[i] = rank_of_donor(&status->members[i], status);
@@ -134,7 +132,7 @@ snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 		{
 			const MemberState *member = &status->members[i];
 
-			if (member->node_id != identity.node_id && may_be_donor(member, demand) && ranks[i] == rank)
+			if (member->node_id != shmem_node_id() && may_be_donor(member, demand) && ranks[i] == rank)
 				candidates[count++] = member;
 		}
 	if (count > 0)

@@ -172,24 +172,15 @@ check_is_writer(const DdlStatement *statement)
 		cluster_locks_take(NIL);
 }
 
-static uint32
-own_node_id(void)
-{
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return identity.node_id;
-}
-
 static void
 register_table(DdlStatement *statement, Oid relid)
 {
 	DdlTable   *table = palloc(sizeof(DdlTable));
 
-	table->table_id = replicated_table_draw_id(own_node_id());
+	table->table_id = replicated_table_draw_id(shmem_node_id());
 	table->schema_name = get_namespace_name(get_rel_namespace(relid));
 	table->table_name = get_rel_name(relid);
-	schema_table_register(relid, table->table_id, own_node_id());
+	schema_table_register(relid, table->table_id, shmem_node_id());
 	statement->record.tables = lappend(statement->record.tables, table);
 	if (schema_table_has_pages(relid))
 		statement->filled = lappend_oid(statement->filled, relid);

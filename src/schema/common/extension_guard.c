@@ -54,10 +54,7 @@
 static bool
 is_member(void)
 {
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return identity.node_id != 0 || identity_exists();
+	return shmem_node_id() != 0 || identity_exists();
 }
 
 /* InvalidOid if this database does not have it. */

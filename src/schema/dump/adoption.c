@@ -98,15 +98,6 @@ finish_tables(void)
 
 /* ---- the list of tables ---- */
 
-static uint32
-own_node_id(void)
-{
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return identity.node_id;
-}
-
 /* One statement for all: each change of the list makes this process load it again. */
 static void
 list_as_replicated(const List *tables)
@@ -131,7 +122,7 @@ list_as_replicated(const List *tables)
 								" (table_id, relation, schema_name, table_name, state, origin_node)"
 								" SELECT id, relid, name[1], name[2], 'a', %u FROM (VALUES %s) AS t (id, relid),"
 								" pg_identify_object_as_address(%u, relid, 0) AS a (type, name)",
-								own_node_id(), rows.data, RelationRelationId));
+								shmem_node_id(), rows.data, RelationRelationId));
 	replicated_tables_invalidate();
 }
 
@@ -139,7 +130,7 @@ list_as_replicated(const List *tables)
 static List *
 number_unlisted_tables(void)
 {
-	uint64		table_id = replicated_table_draw_id(own_node_id());
+	uint64		table_id = replicated_table_draw_id(shmem_node_id());
 	List	   *tables = NIL;
 	ListCell   *cell;
 
@@ -210,7 +201,7 @@ adoption_apply(const SchemaRecord *record, uint32 origin_node)
 	SchemaRecord rest = *record;
 
 	/* The origin itself lacks the rows if its data files were replaced by older ones. */
-	if (origin_node != own_node_id() || GetWALInsertionTimeLine() != record->adopted_timeline ||
+	if (origin_node != shmem_node_id() || GetWALInsertionTimeLine() != record->adopted_timeline ||
 		GetXLogInsertRecPtr() < record->adopted_at)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

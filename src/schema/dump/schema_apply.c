@@ -262,10 +262,7 @@ run_part_of_script(void *argument)
 static bool
 is_own_node(uint32 node_id)
 {
-	NodeIdentity identity;
-
-	shmem_get_identity(&identity);
-	return identity.node_id == node_id;
+	return shmem_node_id() == node_id;
 }
 
 void

@@ -89,12 +89,10 @@ check_packages(const char *extension)
 {
 	char	   *packages = internal_query_value(packages_query, TEXT_PARAMETER(extension));
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 
-	shmem_get_identity(&identity);
 	shmem_get_status(status);
 	for (int i = 0; packages != NULL && i < status->member_count; i++)
-		if (status->members[i].node_id != identity.node_id && status->members[i].reachable &&
+		if (status->members[i].node_id != shmem_node_id() && status->members[i].reachable &&
 			!status->members[i].is_witness)
 			check_member(&status->members[i], packages);
 	pfree(status);

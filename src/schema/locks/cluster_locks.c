@@ -150,10 +150,8 @@ static void
 lock_everywhere(const char *tables)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 	uint64		index = 0;
 
-	shmem_get_identity(&identity);
 	shmem_get_status(status);
 
 	/*
@@ -162,7 +160,7 @@ lock_everywhere(const char *tables)
 	 */
 	qsort(status->members, status->member_count, sizeof(MemberState), compare_members);
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id == identity.node_id)
+		if (status->members[i].node_id == shmem_node_id())
 			replicated_schemas_take_turn(RowExclusiveLock);
 		else if (!status->members[i].is_witness)
 		{

@@ -140,13 +140,11 @@ char *
 ddl_login_of_peers(void)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	NodeIdentity identity;
 	char	   *user = NULL;
 
-	shmem_get_identity(&identity);
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id == identity.node_id)
+		if (status->members[i].node_id == shmem_node_id())
 			user = conninfo_get_user(status->members[i].conninfo);
 	pfree(status);
 	return user;
