@@ -129,7 +129,7 @@ sub _create_tables
 		CREATE TABLE transfer$suffix (number bigint PRIMARY KEY, source int NOT NULL, target int NOT NULL, amount bigint NOT NULL);
 		CREATE TABLE register$suffix (id int PRIMARY KEY, value bigint NOT NULL);
 		INSERT INTO account$suffix SELECT i, $initial_balance FROM generate_series(0, $accounts - 1) AS i});
-	$leader->sql("SELECT quorum.replicate('$_')") foreach $self->_tables;
+	$leader->replicate($self->_tables);
 	$self->{cluster}->wait_applied;
 	return;
 }

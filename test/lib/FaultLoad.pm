@@ -97,9 +97,7 @@ sub _create_tables
 		CREATE TABLE load_row (client int, n bigint, counter int NOT NULL, value bigint NOT NULL, filler text, PRIMARY KEY (client, n));
 		CREATE TABLE load_churn (id int PRIMARY KEY, changes int NOT NULL, note text);
 		INSERT INTO load_counter SELECT i, 0 FROM generate_series(0, $self->{clients}) AS i});
-	# In a replicated database they are replicated already.
-	$leader->sql("SELECT quorum.replicate('$_') WHERE '$_' NOT IN (SELECT table_name FROM quorum.tables)")
-	  foreach $self->tables;
+	$leader->replicate($self->tables);
 	$self->{cluster}->wait_applied;
 	return;
 }

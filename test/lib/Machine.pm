@@ -51,6 +51,7 @@ sub new
 	my $self = bless { name => $name, home => $home, data => "$home/data", port => PostgreSQL::Test::Cluster::get_free_port(),
 		log => "$PostgreSQL::Test::Utils::log_path/quorumctl_$$\_$place.log", database => 'app' }, $class;
 	push @machines, $self;
+	FinalChecks::watch_log($self->{log});
 	return $self;
 }
 

@@ -35,6 +35,13 @@ The set-up that the README recommends, and the usual assertions:
   $follower->refuses('a follower refuses DDL', 'CREATE TABLE u ()', '25006', qr/read-only/);
   $cluster->switch_over($follower);
 
+With QUORUM_SETUP=recommended in the environment, that set-up is the default of every cluster.  The recovery and
+consensus tests must pass in it too, or say why they cannot:
+
+  QuorumCluster::skip_all_in_recommended_setup('followers write');    # first
+  $leader->replicate('t');                           # quorum.replicate(), unless the table is replicated already
+  $cluster->writer($follower)->sql('INSERT ...');    # on the leader if $cluster->has_recommended_setup
+
 With C<< namespaces => 1 >> each node lives in a network namespace of its own, and links can be cut:
 
   QuorumCluster->skip_all_without_namespaces;        # first; a clear reason, or a failure where CI demands them
@@ -65,6 +72,8 @@ Different from PostgreSQL::Test::Cluster: fsync is on, restart_after_crash is on
 without a hand), and statements are not logged.  quorum.resync_after is 0, so that a node whose apply has stopped stays
 stopped for the test to find.
 
+A test of a replicated database ends with a comparison of its nodes: see FinalChecks.pm.
+
 =cut
 
 package QuorumNode;
@@ -73,6 +82,7 @@ use strict;
 use warnings;
 
 use DirectQuery;
+use FinalChecks;
 use IPC::Run;
 use POSIX qw(:sys_wait_h);
 use PostgreSQL::Test::Cluster;
@@ -169,6 +179,7 @@ sub start
 	my ($self, %params) = @_;
 	$self->wait_for_remains;
 	BAIL_OUT('node "' . $self->name . '" is already running') if defined $self->{_pid};
+	FinalChecks::watch_log($self->logfile);
 	local %ENV = $self->_get_env(PGAPPNAME => undef);
 	my @watched = $self->{power_loss} ? $self->{power_loss}->environment : ();
 	my $status = PostgreSQL::Test::Utils::system_log(
@@ -395,6 +406,15 @@ sub sql
 	return $result->{rows};
 }
 
+# $node->replicate(@tables): in a replicated database they are replicated already.
+sub replicate
+{
+	my ($self, @tables) = @_;
+	$self->sql("SELECT quorum.replicate('$_') WHERE '$_'::regclass NOT IN (SELECT relation FROM quorum.replicated_table)", timeout => 120)
+	  foreach @tables;
+	return;
+}
+
 # $node->sqlstate($sql): that of its first error, or '' if it succeeds.
 sub sqlstate
 {
@@ -463,6 +483,7 @@ my @clusters;
 #  form => 1			create the cluster on the first and let the others join; 0: only start instances with the extension
 #  writes => 'any'		the write mode; 'leader' for single-primary mode
 #  database => 0		replicate the whole database
+#  setup => 'tables'	'recommended' makes 'leader' and 1 the defaults of these two; QUORUM_SETUP overrides it
 #  conf => ''			more lines for postgresql.conf
 #  extension => ''		more words for CREATE EXTENSION, say, VERSION '1.0'
 sub new
@@ -471,15 +492,25 @@ sub new
 	my $names = $options{nodes} || 3;
 	$names = [ map { "n$_" } 1 .. $names ] unless ref $names;
 	my $self = bless { nodes => [], namespaces => $options{namespaces}, network => $options{network}, power_loss => $options{power_loss}, cuts => {} }, $class;
+	$self->{is_recommended} = ($ENV{QUORUM_SETUP} || $options{setup} || 'tables') eq 'recommended';
+	%options = (writes => 'leader', database => 1, %options) if $self->{is_recommended};
+	$self->{setup} = { %options{ 'writes', 'database' } };
 	push @clusters, $self;
 	QuorumNode::adopt_orphans();
 
 	$self->_make_hub if $self->{namespaces};
 	$self->add_instance($_, map { $_ => $options{$_} } 'conf', 'extension', 'install_path') foreach @$names;
 	$self->form if !defined $options{form} || $options{form};
-	$self->set_writes($options{writes}) if $options{writes};
-	$self->replicate_database if $options{database};
 	return $self;
+}
+
+sub has_recommended_setup { my ($self) = @_; return $self->{is_recommended}; }
+
+sub skip_all_in_recommended_setup
+{
+	my ($reason) = @_;
+	plan(skip_all => $reason) if ($ENV{QUORUM_SETUP} || '') eq 'recommended';
+	return;
 }
 
 # Makes and starts one more instance that has the extension and the link role, and is no member of the cluster yet.
@@ -514,7 +545,7 @@ CONF
 	return $node;
 }
 
-# create_cluster on the first node, join_cluster on the others, and all of them voters.
+# create_cluster on the first node, join_cluster on the others, and all of them voters; then the options writes and database.
 sub form
 {
 	my ($self) = @_;
@@ -528,6 +559,8 @@ sub form
 	{
 		wait_until($node->name . ' to know all voters', sub { ($node->status('voters') // '') eq scalar($self->nodes) });
 	}
+	$self->set_writes($self->{setup}{writes}) if $self->{setup}{writes};
+	$self->replicate_database if $self->{setup}{database};
 	return;
 }
 
@@ -608,6 +641,7 @@ sub leader
 }
 
 # Waits for a leader that all awake nodes (or those of `agreed_by`) name; not => $node: another one than that.
+# In the recommended set-up it also waits until that leader accepts writes, or says why it cannot.
 sub wait_for_leader
 {
 	my ($self, %params) = @_;
@@ -617,6 +651,7 @@ sub wait_for_leader
 		sub {
 			$leader = $self->leader or return 0;
 			return 0 if $params{not} && $leader == $self->node($params{not});
+			return 0 if $self->{is_recommended} && ($leader->status('quorum.is_writer() OR last_error IS NOT NULL') // '') ne 't';
 			my @asked = $params{agreed_by} ? map { $self->node($_) } @{ $params{agreed_by} } : $self->awake_nodes;
 			foreach my $node (@asked)
 			{
@@ -628,6 +663,9 @@ sub wait_for_leader
 		$params{timeout} || 60);
 	return $leader;
 }
+
+# Where a write goes that a test would like to run on this node.
+sub writer { my ($self, $node) = @_; return $self->{is_recommended} ? $self->wait_for_leader : $node; }
 
 sub followers
 {
@@ -903,10 +941,41 @@ sub power_cut
 
 # ---- the end --------------------------------------------------------------------------------------------------------
 
-# Stops all instances and drops the namespaces.
+# Leaves these nodes, or all, out of the comparison at the end.
+sub skip_final_comparison
+{
+	my ($self, $reason, @nodes) = @_;
+	note("not compared at the end: $reason");
+	$_->{is_not_compared} = 1 foreach @nodes ? @nodes : $self;
+	return;
+}
+
+sub _compare_nodes
+{
+	my ($self) = @_;
+	FinalChecks::assert_equal_nodes($self) if !$self->{is_not_compared}++ && Test::More->builder->is_passing;
+	return;
+}
+
+# Tests cannot be added after the plan has been printed, so an END block would be too late.
+{
+	my $done_testing = \&Test::Builder::done_testing;
+	no warnings 'redefine';
+	*Test::Builder::done_testing = sub {
+		if (!$_[0]->parent)    # not in a subtest
+		{
+			$_->_compare_nodes foreach @clusters;
+			FinalChecks::assert_no_automatic_resync();
+		}
+		goto &$done_testing;
+	};
+}
+
+# Compares the nodes, stops all instances and drops the namespaces.
 sub cleanup
 {
 	my ($self) = @_;
+	$self->_compare_nodes if ${^GLOBAL_PHASE} eq 'RUN';
 	foreach my $node ($self->nodes)
 	{
 		$node->sigcont if $node->{stopped_by_signal};

@@ -50,9 +50,7 @@ sub new
 		CREATE TABLE journal (n int PRIMARY KEY, token bigint, client int);
 		CREATE TABLE sent (id text PRIMARY KEY);
 		CREATE TABLE worked (id text, token bigint, PRIMARY KEY (id, token))});
-	# In a replicated database they are replicated already.
-	$leader->sql("SELECT quorum.replicate('$_') WHERE '$_' NOT IN (SELECT table_name FROM quorum.tables)")
-	  foreach qw(journal_end journal sent worked);
+	$leader->replicate(qw(journal_end journal sent worked));
 	$leader->sql(q{SELECT quorum.send('work', '0', 'first'); INSERT INTO sent VALUES ('first')}, timeout => 60);
 	$cluster->wait_applied;
 	return bless { cluster => $cluster, running => [], acknowledged => {}, stale => {} }, $class;

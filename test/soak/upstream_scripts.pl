@@ -81,6 +81,7 @@ sub start_cluster
 	my $cluster = QuorumCluster->new(nodes => [ map { "c${number}n$_" } 1 .. 3 ], form => 0,
 		conf => "$CONF$QUORUM_CONF${suite_conf}quorum.database = '$suite->{database}'\n");
 	$_->{database} = $suite->{database} foreach $cluster->nodes;
+	$cluster->skip_final_comparison('the scripts change catalogs, and the nodes are compared after each one');
 	$cluster->form;
 	my $leader = $cluster->wait_for_leader;
 	$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);

@@ -9,8 +9,13 @@ use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 3);
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t'); INSERT INTO t VALUES (1, 'a')});
+$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+$leader->replicate('t');
+$leader->sql(q{INSERT INTO t VALUES (1, 'a')});
 $cluster->wait_applied;
+
+# A single primary that steps down ends its sessions.
+my $refusal = $cluster->has_recommended_setup ? qr/^(?:25006|57P01)$/ : qr/^25006$/;
 
 # Once with the leader as the one that is left, once with a follower.
 foreach my $survivor_role ('leader', 'follower')
@@ -24,7 +29,7 @@ foreach my $survivor_role ('leader', 'follower')
 	foreach my $attempt (1, 2)
 	{
 		my $result = $left->query(qq{INSERT INTO t VALUES (10 + $attempt, 'minority')}, timeout => 20);
-		is($result->{sqlstate}, '25006', "a $survivor_role without the others refuses, attempt $attempt") or diag($result->{stderr});
+		like($result->{sqlstate}, $refusal, "a $survivor_role without the others refuses, attempt $attempt") or diag($result->{stderr});
 		cmp_ok($result->{seconds}, '<', 2, sprintf('it took %.2f s', $result->{seconds}));
 	}
 

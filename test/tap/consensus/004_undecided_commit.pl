@@ -17,7 +17,8 @@ my $cluster = QuorumCluster->new(
 	nodes => 3,
 	namespaces => $namespaces,
 	conf => "quorum.heartbeat_interval = '400ms'\nquorum.election_timeout = '1500ms'");
-$cluster->wait_for_leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t')});
+$cluster->wait_for_leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+$cluster->wait_for_leader->replicate('t');
 $cluster->wait_applied;
 
 # What is known of each row, for the last look at the end.

@@ -16,8 +16,8 @@ my $cluster = QuorumCluster->new(nodes => 3, namespaces => $namespaces);
 my $load = FaultLoad->new($cluster, clients => 3, pause_us => 8000);
 $cluster->wait_for_leader->sql(q{
 	CREATE TABLE contested (id int PRIMARY KEY, takers text NOT NULL);
-	SELECT quorum.replicate('contested');
 	INSERT INTO contested SELECT i, '' FROM generate_series(1, 20) AS i});
+$cluster->wait_for_leader->replicate('contested');
 $cluster->wait_applied;
 
 my $asleep_since;
@@ -59,6 +59,9 @@ sub take
 	my ($id, $who) = @_;
 	return "UPDATE contested SET takers = takers || '$who' WHERE id = $id";
 }
+
+# A single primary that steps down ends its sessions.
+my $outcomes = '00000|40001|25006|08007' . ($cluster->has_recommended_setup ? '|57P01' : '');
 
 my $id = 0;
 $load->start;
@@ -102,7 +105,7 @@ foreach my $fault (@faults)
 		{
 			my ($row, $when) = @$session;
 			my $name = "$fault->{name}, COMMIT on the old leader $when ($sqlstate{$when})";
-			like($sqlstate{$when}, qr/^(?:00000|40001|25006|08007)$/, "$name: an honest outcome");
+			like($sqlstate{$when}, qr/^(?:$outcomes)$/, "$name: an honest outcome");
 			my %takers = map { $_->sql("SELECT takers FROM contested WHERE id = $row") => 1 } $cluster->nodes;
 			my ($takers) = keys %takers;
 			is(scalar(keys %takers), 1, "$name: all nodes agree");

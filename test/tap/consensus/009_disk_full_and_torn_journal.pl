@@ -69,8 +69,8 @@ if (SmallDisk::can_be_made())
 $cluster->form;
 $cluster->wait_for_leader->sql(q{
 	CREATE TABLE t (id int PRIMARY KEY, v text);
-	SELECT quorum.replicate('t');
 	INSERT INTO t SELECT i, 'first' FROM generate_series(1, 50) AS i});
+$cluster->wait_for_leader->replicate('t');
 $cluster->wait_applied;
 my $next_id = 1000;
 
@@ -223,6 +223,7 @@ foreach my $tear (
 	unlike($victim->sql('SELECT role FROM quorum.status'), qr/^(?:leader|candidate|follower)$/, 'and does not vote');
 	my $seconds = $cluster->write_until_ok('INSERT INTO t VALUES (' . ++$next_id . ", 'without it') ON CONFLICT DO NOTHING");
 	cmp_ok($seconds, '<', 20, sprintf('the others go on: a write after %.2f s', $seconds));
+	$cluster->skip_final_comparison('its journal stays damaged', $victim);
 }
 
 done_testing();

@@ -49,7 +49,8 @@ note(join(', ', map { "$_ $counters{$_}" } sort keys %counters));
 # ---- a_new_table_is_durable_at_once_on_each_node, not only when the log is applied again; on the node that starts here nothing applies it
 {
 	my ($follower) = $cluster->followers;
-	$cluster->wait_for_leader->sql(q{CREATE TABLE fresh (id int PRIMARY KEY); SELECT quorum.replicate('fresh')});
+	$cluster->wait_for_leader->sql(q{CREATE TABLE fresh (id int PRIMARY KEY)});
+	$cluster->wait_for_leader->replicate('fresh');
 	$cluster->wait_applied;
 	$cluster->power_cut([$follower], keep => 'none');
 	$follower->append_conf('postgresql.conf', "quorum.database = 'template1'\n");
@@ -85,7 +86,8 @@ sub start_large_writes
 {
 	my $first = 1;
 	my @acknowledged;
-	$cluster->wait_for_leader->sql(q{CREATE TABLE large (id int PRIMARY KEY, v text, check_sum text); SELECT quorum.replicate('large')});
+	$cluster->wait_for_leader->sql(q{CREATE TABLE large (id int PRIMARY KEY, v text, check_sum text)});
+	$cluster->wait_for_leader->replicate('large');
 	$cluster->wait_applied;
 	foreach my $keep ('none', 'random')
 	{
@@ -116,7 +118,8 @@ sub write_rows
 }
 
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t')});
+$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+$leader->replicate('t');
 $cluster->wait_applied;
 {
 	my ($victim) = $cluster->followers;
@@ -136,14 +139,17 @@ $cluster->wait_applied;
 	$cluster->write_until_ok("INSERT INTO t VALUES (21, 'without it') ON CONFLICT DO NOTHING");
 	is($cluster->wait_for_leader(agreed_by => [ grep { $_ != $victim } $cluster->nodes ])->sql('SELECT count(*) FROM t'), 21,
 		'the others have all that was acknowledged');
+	$cluster->skip_final_comparison('its disk has lied', $victim);
 }
 
 # ---- these_power_cuts_find_lost_syncs: every disk lies about everything, and all lose power: acknowledged rows are gone.  If they were
 # ---- there, the tests above would prove nothing.
 {
 	my $liars = QuorumCluster->new(nodes => [ 'l1', 'l2', 'l3' ], power_loss => 1);
+	$liars->skip_final_comparison('all disks lie');
 	my $first = $liars->wait_for_leader;
-	$first->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t')});
+	$first->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+	$first->replicate('t');
 	write_rows($first, 1, 20);
 	$liars->wait_applied;
 	$_->sql('CHECKPOINT') foreach $liars->nodes;

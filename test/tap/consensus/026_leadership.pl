@@ -57,7 +57,11 @@ like(succeeds('to the one that leads', $leader, "SELECT quorum.transfer_leadersh
 $load->wait_for_writes(20);
 # All write on one node, so they do not even conflict with each other.
 $load->acknowledged;
-is($load->sqlstates, 'none', 'no client saw an error in all that') or diag($load->texts);
+SKIP:
+{
+	skip('in single-primary mode the former leader refuses them', 1) if $cluster->has_recommended_setup;
+	is($load->sqlstates, 'none', 'no client saw an error in all that') or diag($load->texts);
+}
 
 # ---- a_planned_restart_of_the_leader_hands_over --------------------------------------------------------------------
 foreach my $turn (1 .. 4)
@@ -117,7 +121,7 @@ if (QuorumCluster::is_long_run())    # it takes an election timeout
 	$down->start;
 	$cluster->wait_for_leader;
 }
-$leader->sql('CREATE ROLE somebody LOGIN');
+$cluster->writer($leader)->sql('CREATE ROLE somebody LOGIN');
 $leader->refuses('by somebody who may not', q{SET ROLE somebody; SELECT quorum.transfer_leadership()}, '42501', qr/permission denied/);
 
 # ---- nothing_was_lost

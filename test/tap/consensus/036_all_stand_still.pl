@@ -10,6 +10,8 @@ use WaitingSession;
 use Test::More;
 use Time::HiRes qw(usleep);
 
+QuorumCluster::skip_all_in_recommended_setup('a follower commits');
+
 # Four of these are waited for.
 my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.heartbeat_interval = '100ms'\nquorum.election_timeout = '1s'\n");
 my $leader = $cluster->wait_for_leader;

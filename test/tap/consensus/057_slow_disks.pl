@@ -13,7 +13,7 @@ use constant { SYNC_SECONDS => 0.5, CLIENTS => 8, SECONDS => 4 };
 my $cluster = QuorumCluster->new(nodes => 3, power_loss => 1);
 my $leader = $cluster->wait_for_leader;
 $leader->sql('CREATE TABLE t (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), v text)');
-$leader->sql(q{SELECT quorum.replicate('t')});
+$leader->replicate('t');
 append_to_file("$PostgreSQL::Test::Utils::tmp_check/slow_disks.sql", "INSERT INTO t (v) VALUES (repeat('x', 1000));\n");
 
 sub elections
@@ -58,7 +58,7 @@ foreach my $case (
 	my ($what, $origin, @slow) = @$case;
 	my $before = elections();
 	$_->{power_loss}->slow_syncs(SYNC_SECONDS * 1e6) foreach @slow;
-	my $count = write_for_a_while($origin);
+	my $count = write_for_a_while($cluster->writer($origin));
 	is(elections(), $before, "$what: no election");
 	cmp_ok($count, '>=', CLIENTS * SECONDS / SYNC_SECONDS / 4, "$what: clients commit side by side");
 	note(sprintf('%s: %.1f commits a second', $what, $count / SECONDS));

@@ -10,6 +10,8 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
+QuorumCluster::skip_all_in_recommended_setup('followers commit');
+
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nquorum.commit_timeout = '60s'\n");
 $cluster->wait_for_leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT i, 0 FROM generate_series(1, 9) AS i; SELECT quorum.replicate('t')});
 $cluster->wait_applied;

@@ -16,7 +16,7 @@ my $patience_seconds = 3;    # a commit that waits for the node is as long as th
 my $cluster = QuorumCluster->new(nodes => 3);
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{CREATE TABLE visit (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), client int); CREATE TABLE page (id int PRIMARY KEY, hits int)});
-$leader->sql("SELECT quorum.replicate('$_')") foreach qw(visit page);
+$leader->replicate(qw(visit page));
 $leader->sql(q{INSERT INTO page VALUES (1, 0); SELECT quorum.set_writes('leader')});
 $cluster->wait_applied;
 

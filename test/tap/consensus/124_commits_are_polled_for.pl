@@ -31,7 +31,8 @@ my $cluster = do {
 	QuorumCluster->new(nodes => 3, conf => "quorum.poll_for_commits = on\nquorum.check_interval = 0\nquorum.election_timeout = '2s'\n");
 };
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY); SELECT quorum.replicate('t')});
+$leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY)});
+$leader->replicate('t');
 $cluster->wait_applied;
 my $worker = $leader->worker_pid('consensus');
 my @followers = map { $_->worker_pid('consensus') } $cluster->followers;

@@ -10,8 +10,8 @@ my $cluster = QuorumCluster->new(nodes => 2, conf => "autovacuum = off\nquorum.e
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 $leader->sql(q{
-	CREATE TABLE t (id serial PRIMARY KEY, tags text[]); CREATE INDEX tags ON t USING gin (tags);
-	SELECT quorum.replicate('t')});
+	CREATE TABLE t (id serial PRIMARY KEY, tags text[]); CREATE INDEX tags ON t USING gin (tags)});
+$leader->replicate('t');
 $leader->sql('INSERT INTO t (tags) SELECT ARRAY[md5(random()::text)] FROM generate_series(1, 500);' x 20);
 $cluster->wait_applied;
 

@@ -9,12 +9,13 @@ use PowerLoss;
 use QuorumCluster;
 use Test::More;
 
-my $create = q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t')};
+my $create = q{CREATE TABLE t (id int PRIMARY KEY)};
 
 {
 	my $cluster = QuorumCluster->new(nodes => 1, power_loss => 1);
 	my $node = $cluster->wait_for_leader;
 	$node->sql($create);
+	$node->replicate('t');
 	my $session = $node->session;
 	$session->query_safe("INSERT INTO t VALUES ($_)") foreach 1 .. 30;
 
@@ -35,6 +36,7 @@ my $create = q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t')
 	my $cluster = QuorumCluster->new(nodes => ['failing']);
 	my $node = $cluster->wait_for_leader;
 	$node->sql($create);
+	$node->replicate('t');
 
 	append_to_file($ENV{FAILING_SYNC_FILE}, '');
 	my $result = $node->query('INSERT INTO t VALUES (1)');

@@ -9,7 +9,8 @@ use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '3s'\n");
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY); SELECT quorum.replicate('t')});
+$leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY)});
+$leader->replicate('t');
 $leader->sql(q{SELECT quorum.set_writes('leader')});
 
 sub insert { return $cluster->write_until_ok('INSERT INTO t DEFAULT VALUES'); }

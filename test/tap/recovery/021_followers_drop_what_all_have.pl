@@ -36,9 +36,9 @@ sub has_lost_its_link_to
 $leader->sql(<<'SQL');
 CREATE TABLE big (id int PRIMARY KEY, v text);
 ALTER TABLE big ALTER v SET STORAGE EXTERNAL;
-SELECT quorum.replicate('big');
 INSERT INTO big SELECT i, '' FROM generate_series(1, 100) AS i;
 SQL
+$leader->replicate('big');
 $cluster->wait_applied;
 
 # ---- a_link_that_is_down_holds_no_log

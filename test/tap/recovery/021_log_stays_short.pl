@@ -80,10 +80,10 @@ $cluster->wait_for_leader->sql(<<'SQL');
 CREATE TABLE big (id int PRIMARY KEY, v text);
 ALTER TABLE big ALTER v SET STORAGE EXTERNAL;
 CREATE TABLE small (id int PRIMARY KEY, v bigint);
-SELECT quorum.replicate('big'); SELECT quorum.replicate('small');
 INSERT INTO big SELECT i, '' FROM generate_series(1, 200) AS i;
 INSERT INTO small SELECT i, 0 FROM generate_series(1, 2000) AS i;
 SQL
+$cluster->wait_for_leader->replicate('big', 'small');
 
 # Waits until the node says why it takes no part; the others go on, and so does the instance itself.
 sub assert_takes_no_part
@@ -252,7 +252,7 @@ sub assert_same_verdicts
 }
 
 # ---- a_restart_begins_at_the_log_state_and_decides_as_before: a transaction that saw what is before the state comes after it
-foreach my $round (0, 1)
+foreach my $round ($cluster->has_recommended_setup ? () : (0, 1))    # it runs on a follower
 {
 	my $leader = $cluster->wait_for_leader;
 	my ($asks, $restarts) = ($cluster->followers)[ $round ? (1, 0) : (0, 1) ];

@@ -11,7 +11,7 @@ use FaultLoad;
 use FaultRounds;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, power_loss => 1, conf => <<'CONF');
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'recommended', power_loss => 1, conf => <<'CONF');
 quorum.log_keep_size = '16MB'
 quorum.log_retention_size = '64MB'
 quorum.log_level = log
@@ -20,9 +20,9 @@ CONF
 $cluster->wait_for_leader->sql(<<'SQL');
 CREATE TABLE big (id int PRIMARY KEY, v text);
 ALTER TABLE big ALTER v SET STORAGE EXTERNAL;
-SELECT quorum.replicate('big');
 INSERT INTO big SELECT i, '' FROM generate_series(1, 50) AS i;
 SQL
+$cluster->wait_for_leader->replicate('big');
 
 my $script = "$PostgreSQL::Test::Utils::tmp_check/big.$$.sql";
 open(my $handle, '>', $script) or die "$script: $!";

@@ -10,6 +10,8 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(usleep);
 
+QuorumCluster::skip_all_in_recommended_setup('it replicates and unreplicates single tables; initial_sync_in_steps.pl copies a database');
+
 my $cluster = QuorumCluster->new(nodes => [ 'n1', 'n2', 'n3' ], conf => <<'CONF');
 quorum.log_keep_size = '16MB'
 quorum.log_retention_size = '32MB'

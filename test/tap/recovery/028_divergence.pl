@@ -21,9 +21,8 @@ INSERT INTO account (id, owner, balance, opened, long_text)
 CREATE TABLE other (id int PRIMARY KEY, v text);
 INSERT INTO other SELECT i, 'other ' || i FROM generate_series(1, 100) AS i;
 SQL
-$_->sql(q{CREATE TYPE mood AS ENUM ('sad', 'ok')}) foreach grep { $_ != $leader } $cluster->nodes;
-$leader->sql(q{SELECT quorum.replicate('account')});
-$leader->sql(q{SELECT quorum.replicate('other')});
+$_->sql(q{CREATE TYPE mood AS ENUM ('sad', 'ok')}) foreach grep { $_ != $leader && !$cluster->has_recommended_setup } $cluster->nodes;
+$leader->replicate('account', 'other');
 $leader->sql(q{UPDATE account SET moods = '{sad,ok}' WHERE id % 7 = 0});
 $cluster->wait_applied;
 
@@ -106,7 +105,7 @@ sub stored
 # ---- equal_copies_match: whatever their physical form and the settings of their servers
 my ($n1, $n2, $n3) = map { $cluster->node($_) } 'n1', 'n2', 'n3';
 $n2->sql(q{ALTER SYSTEM SET timezone = 'Asia/Tokyo'; ALTER SYSTEM SET datestyle = 'German'; SELECT pg_reload_conf()});
-$n3->sql(q{ALTER TABLE account ALTER long_text SET STORAGE external});
+$cluster->writer($n3)->sql(q{ALTER TABLE account ALTER long_text SET STORAGE external});
 $n3->sql('VACUUM FULL account');
 is(verify($n1, 'account'), "n1|checked|500|t\nn2|checked|500|t\nn3|checked|500|t", 'equal copies match');
 is($n2->sql(q{SELECT count(DISTINCT checksum), count(*) FROM quorum.checks WHERE table_name = 'account'}), '1|3', 'the results are in the log of each node');
@@ -161,7 +160,7 @@ is(state_on($healthy, 'account'), 'active', 'and nobody else does');
 
 # ---- it_steps_aside
 foreach my $statement ('SELECT * FROM account', q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM account}, 'COPY account TO STDOUT',
-	'SELECT (SELECT max(id) FROM account)', q{CREATE FUNCTION pg_temp.f() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM account); END'; SELECT pg_temp.f()})
+	'SELECT (SELECT max(id) FROM account)', q{SET default_transaction_read_only = off; CREATE FUNCTION pg_temp.f() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM account); END'; SELECT pg_temp.f()})
 {
 	my $result = $broken->query($statement);
 	is($result->{sqlstate}, '25006', "quarantined: refuses $statement") or diag($result->{stderr});
@@ -173,7 +172,7 @@ is($broken->sql('SELECT count(*) > 0 FROM other'), 't', 'quarantined: other tabl
 QuorumCluster::wait_until('another leader', sub { ($broken->status('role') // '') ne 'leader' }, 30);
 $cluster->wait_for_leader(not => $broken);
 ok(1, 'quarantined: does not lead');
-$healthy->sql(q{UPDATE account SET balance = -5 WHERE id IN (7, 321); DELETE FROM account WHERE id = 8; INSERT INTO account (id, owner) VALUES (2000, 'new')});
+$cluster->writer($healthy)->sql(q{UPDATE account SET balance = -5 WHERE id IN (7, 321); DELETE FROM account WHERE id = 8; INSERT INTO account (id, owner) VALUES (2000, 'new')});
 $cluster->wait_applied;
 ok(1, 'quarantined: goes on applying the log');
 
@@ -218,7 +217,7 @@ like($broken->sql(q{SELECT removed_rows, copied_rows FROM quorum.repair('account
 is(state_on($broken, 'account'), 'active', 'the check after it ends the quarantine');
 is($broken->sql('SELECT last_error IS NULL FROM quorum.status'), 't', 'quorum.status shows no error any more');
 is($broken->sql('SELECT owner FROM account WHERE id = 321'), 'owner number 321', 'the row is right, by its key too');
-$broken->sql(q{INSERT INTO account (id, owner) VALUES (2001, 'written on the repaired node')});
+$cluster->writer($broken)->sql(q{INSERT INTO account (id, owner) VALUES (2001, 'written on the repaired node')});
 $cluster->assert_same_digest('account', 'repaired: all copies are the same');
 is(scalar(() = verify($broken, 'account') =~ /\|checked\|\d+\|t$/mg), 3, 'repaired: they match');
 
@@ -301,9 +300,10 @@ is($second->sql(q{SELECT removed_rows, copied_rows FROM quorum.repair('account')
 is(state_on($second, 'account'), 'active', 'the quarantine is over');
 $cluster->assert_same_digest('account', 'and all copies are the same');
 is($second->sql(q{SET enable_seqscan = off; SELECT owner FROM account WHERE id = 321}), 'owner number 321', 'the indexes were made anew too');
-$second->sql(q{UPDATE account SET balance = 3 WHERE id = 321});
+$cluster->writer($second)->sql(q{UPDATE account SET balance = 3 WHERE id = 321});
 
 # ---- no_false_alarm: while tables come, go and are truncated
+unless ($cluster->has_recommended_setup)
 {
 	my @sessions = map { $_->session } $n1, $n2;
 	$leader = $cluster->wait_for_leader;
@@ -382,7 +382,7 @@ $second->sql(q{UPDATE account SET balance = 3 WHERE id = 321});
 	is($n1->query(q{UPDATE other SET v = 'x' WHERE id = 1})->{sqlstate}, '25006', 'but takes no writes');
 	like($n1->sql(q{SELECT quorum.repair('account')}, timeout => 120), qr/^\(1,1,\d+\)$/, 'and they repair each other');
 	like($n2->sql(q{SELECT quorum.repair('other')}, timeout => 120), qr/^\(1,1,\d+\)$/, 'both of them');
-	$n1->sql(q{UPDATE other SET v = 'y' WHERE id = 1});
+	$cluster->writer($n1)->sql(q{UPDATE other SET v = 'y' WHERE id = 1});
 	$n3->start;
 	all_reachable();
 	$cluster->assert_same_digest($_) foreach 'account', 'other';

@@ -90,6 +90,7 @@ sub comes_back
 }
 
 # ---- a_journal_that_was_made_anew_is_refused: nothing is in the tables yet, so only the peers know.
+# The tables of a replicated database have a position in the log already.
 my $leader = $cluster->wait_for_leader;
 {
 	my ($victim) = $cluster->followers;
@@ -99,8 +100,9 @@ my $leader = $cluster->wait_for_leader;
 	unlink(glob(journal_directory($victim) . '/segment_*'), glob(journal_directory($victim) . '/chosen_index*'));
 	$victim->{power_loss}->settle;
 	$victim->start;
+	my $why = $cluster->has_recommended_setup ? qr/lost entries that are in the tables/ : qr/journal was recreated/;
 	my $noticed = eval {
-		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ /journal was recreated/ }, 30);
+		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ $why }, 30);
 	};
 	ok($noticed, 'a journal that was made anew: the node is refused and says so') or diag($victim->sql('SELECT role, last_error FROM quorum.status'));
 	$victim->stop('fast');
@@ -109,7 +111,8 @@ my $leader = $cluster->wait_for_leader;
 }
 
 $leader = $cluster->wait_for_leader;
-$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t')});
+$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+$leader->replicate('t');
 write_rows(5);
 
 # ---- who_forgot_nothing_is_never_refused: crashes and power cuts, of all and of one

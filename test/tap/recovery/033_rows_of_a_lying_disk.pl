@@ -10,10 +10,10 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "autovacuum = off\n");
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'recommended', conf => "autovacuum = off\n");
 $cluster->wait_for_leader->sql('CREATE TABLE main (id int PRIMARY KEY, v text)');
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{SELECT quorum.replicate('main')}, timeout => 60);
+$leader->replicate('main');
 $leader->sql(q{INSERT INTO main SELECT i, 'v' || i FROM generate_series(1, 2000) AS i}, timeout => 60);
 $cluster->wait_applied;
 my ($victim) = $cluster->followers;
@@ -90,8 +90,9 @@ $join = join_with_rows(60);
 ok($join->{ok}, 'it joins all the same') or diag($join->{stderr});
 like(PostgreSQL::Test::Utils::slurp_file($victim->logfile), qr/LOG:.*table "public\.main" has pages that are inconsistent with this server's state: it is copied whole/,
 	'a node joins whose table is from later than the rest of it, and gets that one anew');
-$victim->sql('CREATE TABLE of_this_node (n int)');
-$victim->sql("INSERT INTO of_this_node VALUES ($_)") foreach 1 .. 60;
+$cluster->writer($victim)->sql('CREATE TABLE of_this_node (n int)');
+$cluster->writer($victim)->sql("INSERT INTO of_this_node VALUES ($_)") foreach 1 .. 60;
+$cluster->wait_applied;
 $victim->sql('CHECKPOINT');
 is(by_heap($victim, 'true'), '1800', 'no row comes or goes later, when its transaction has come');
 $cluster->assert_same_digest('main', 'it has the rows of the others');

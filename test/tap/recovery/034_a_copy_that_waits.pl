@@ -10,7 +10,7 @@ use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "max_prepared_transactions = 5\nquorum.copy_lock_timeout = '20s'\n");
 $cluster->wait_for_leader->sql('CREATE TABLE main (id int PRIMARY KEY, v text)');
-$cluster->wait_for_leader->sql(q{SELECT quorum.replicate('main')}, timeout => 60);
+$cluster->wait_for_leader->replicate('main');
 $cluster->wait_for_leader->sql(q{INSERT INTO main SELECT i, 'v' || i FROM generate_series(1, 2000) AS i}, timeout => 60);
 $cluster->wait_applied;
 my ($victim) = $cluster->followers;
@@ -48,7 +48,7 @@ QuorumCluster::wait_until('the copy to wait for the lock', sub { $victim->query(
 note('waits, with status ' . ($victim->query('SELECT role, coalesce(last_error, $$-$$), (SELECT phase FROM quorum.snapshot_progress) FROM quorum.status')->{rows}));
 my $held = held_snapshots();
 like($held, qr/^(?:\d+,-|-,\d+)$/, 'with a donor that waits for it');
-ok($others[0]->query(q{INSERT INTO main VALUES (5000, 'meanwhile')}, timeout => 20)->{ok}, 'the cluster goes on');
+ok($cluster->writer($others[0])->query(q{INSERT INTO main VALUES (5000, 'meanwhile')}, timeout => 20)->{ok}, 'the cluster goes on');
 is($others[0]->sql("SELECT voters FROM quorum.status"), '2', 'with the voters that it had');
 my ($held_by) = $held =~ /(\d+)/;
 QuorumCluster::wait_until('the donor to be let go', sub { held_snapshots() !~ /\b$held_by\b/ }, 50);    # 20 s, as the setting says, and not 60
@@ -93,20 +93,23 @@ delete $victim->{outside};
 $cluster->assert_same_digest('main', 'when the others are back it comes to its end');
 
 # ---- what is more than its columns and keys say is not taken
-leave();
-my $call = sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,
-	$others[0]->peer_conninfo(user => 'quorum_operator'));
-$victim->sql(q{CREATE TABLE more () INHERITS (main); INSERT INTO more VALUES (-1, 'of this node alone')});
-my $inherits = $victim->query($call, timeout => 90);
-is($inherits->{sqlstate}, '55000', 'a table whose rows are in others, too, is refused');
-like($inherits->{stderr}, qr/inheritance tree/, 'with the reason');
-$victim->sql(q{DROP TABLE more; CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN new.v := 'changed'; RETURN new; END$$;
-	CREATE TRIGGER t BEFORE INSERT ON main FOR EACH ROW EXECUTE FUNCTION f(); ALTER TABLE main ENABLE ALWAYS TRIGGER t});
-is($victim->query($call, timeout => 90)->{sqlstate}, '55000', 'so is one with a trigger that would change what comes by the log');
-$victim->sql('DROP TRIGGER t ON main');
-my $joined = $victim->query($call, timeout => 90);
-ok($joined->{ok}, 'without them it is taken') or diag($joined->{stderr});
-delete $victim->{outside};
-$cluster->assert_same_digest('main', 'and has the rows of the others');
+unless ($cluster->has_recommended_setup)    # a copy of the database replaces these definitions
+{
+	leave();
+	my $call = sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,
+		$others[0]->peer_conninfo(user => 'quorum_operator'));
+	$victim->sql(q{CREATE TABLE more () INHERITS (main); INSERT INTO more VALUES (-1, 'of this node alone')});
+	my $inherits = $victim->query($call, timeout => 90);
+	is($inherits->{sqlstate}, '55000', 'a table whose rows are in others, too, is refused');
+	like($inherits->{stderr}, qr/inheritance tree/, 'with the reason');
+	$victim->sql(q{DROP TABLE more; CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN new.v := 'changed'; RETURN new; END$$;
+		CREATE TRIGGER t BEFORE INSERT ON main FOR EACH ROW EXECUTE FUNCTION f(); ALTER TABLE main ENABLE ALWAYS TRIGGER t});
+	is($victim->query($call, timeout => 90)->{sqlstate}, '55000', 'so is one with a trigger that would change what comes by the log');
+	$victim->sql('DROP TRIGGER t ON main');
+	my $joined = $victim->query($call, timeout => 90);
+	ok($joined->{ok}, 'without them it is taken') or diag($joined->{stderr});
+	delete $victim->{outside};
+	$cluster->assert_same_digest('main', 'and has the rows of the others');
+}
 
 done_testing();

@@ -7,6 +7,8 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
+QuorumCluster::skip_all_in_recommended_setup('it needs two writers, and a type that each node has created by itself');
+
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my ($first, $second, $third) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;

@@ -11,7 +11,7 @@ my $cluster = QuorumCluster->new(nodes => 2, conf => 'dynamic_shared_memory_type
 my ($n1, $n2) = $cluster->nodes;
 
 # With test/run/check-monitoring there is an alarm, too.
-$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $n1, $n2;
+$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->wait_for_leader, $cluster->has_recommended_setup ? () : $cluster->followers;
 my $monitoring = Monitoring->new($cluster);
 
 sub last_error { my ($node) = @_; return $node->sql(q{SELECT coalesce(last_error, '') FROM quorum.status}); }

@@ -19,7 +19,8 @@ my ($second, $victim) = $cluster->followers;
 my $disks = tempdir(CLEANUP => 1);
 my $next_id = 0;
 
-$first->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); ALTER TABLE t ALTER v SET STORAGE EXTERNAL; SELECT quorum.replicate('t')});
+$first->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); ALTER TABLE t ALTER v SET STORAGE EXTERNAL});
+$first->replicate('t');
 $cluster->wait_applied;
 
 sub write_megabytes
@@ -51,12 +52,18 @@ sub goes_on
 
 # ---- tables
 SmallDisk::mount("$disks/tables", 40);
-$victim->sql("CREATE TABLESPACE small LOCATION '$disks/tables'");
-$victim->sql('ALTER TABLE t SET TABLESPACE small');
+foreach my $node ($cluster->has_recommended_setup ? $cluster->nodes : $victim)    # replicated DDL needs it everywhere
+{
+	my $location = $node == $victim ? "$disks/tables" : tempdir(CLEANUP => 1);
+	$node->sql("SET default_transaction_read_only = off; CREATE TABLESPACE small LOCATION '$location'");
+}
+$cluster->writer($victim)->sql('ALTER TABLE t SET TABLESPACE small');
+$cluster->wait_applied;
 goes_on('tables', "$disks/tables");
-$victim->sql('ALTER TABLE t SET TABLESPACE pg_default');
+$cluster->writer($victim)->sql('ALTER TABLE t SET TABLESPACE pg_default');
 
 # ---- temporary files, of a transaction that is written there, and of one that comes from elsewhere
+unless ($cluster->has_recommended_setup)
 {
 	$victim->sql('ALTER SYSTEM SET temp_tablespaces = small');
 	$victim->reload;

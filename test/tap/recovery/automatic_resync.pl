@@ -11,6 +11,9 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
+QuorumCluster::skip_all_in_recommended_setup('it begins with single tables, and replicates the database later');
+
+FinalChecks::expect_automatic_resync();
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nallow_in_place_tablespaces = on\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $n1->sql('ALTER SYSTEM SET quorum.leader_priority = 10; SELECT pg_reload_conf()');

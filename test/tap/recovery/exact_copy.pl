@@ -23,7 +23,7 @@ $installation->add_extension_file('queues--1.sql', q{
 	CREATE FUNCTION depth(int, OUT n int) RETURN 0;
 	ALTER DEFAULT PRIVILEGES IN SCHEMA queues GRANT SELECT ON TABLES TO pg_monitor;});
 
-my $cluster = QuorumCluster->new(nodes => 1, @options);
+my $cluster = QuorumCluster->new(nodes => 1, database => 0, @options);
 my ($donor) = $cluster->nodes;
 $donor->sql(<<'SQL');
 CREATE ROLE app; CREATE EXTENSION queues; GRANT CREATE, USAGE ON SCHEMA queues TO app;
@@ -220,4 +220,5 @@ like($copy->query('SELECT quorum.resync()', timeout => 120)->{stderr}, qr/could 
 	'a copy that would lack it is refused');
 is($copy->sql('SELECT 1 === 1'), 't', 'and changes nothing');
 
+$cluster->skip_final_comparison('the copy was damaged, and its resync refused');
 done_testing();

@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 
 my $conf = "max_worker_processes = 16\nautovacuum = off\n";
-my $cluster = QuorumCluster->new(nodes => 1, conf => $conf);
+my $cluster = QuorumCluster->new(nodes => 1, database => 0, conf => $conf);
 my $donor = $cluster->wait_for_leader;
 my $new = $cluster->add_instance('new', conf => $conf);
 $new->{outside} = 1;

@@ -8,6 +8,8 @@ use PhysicalCopies;
 use QuorumCluster;
 use Test::More;
 
+QuorumCluster::skip_all_in_recommended_setup('it adopts a database that has tables, and locks do not depend on the write mode');
+
 my $conf = "quorum.election_timeout = 10s\nquorum.commit_timeout = 120s\nfsync = off\n";
 my $cluster = QuorumCluster->new(nodes => 1, conf => $conf);
 my $leader = $cluster->wait_for_leader;

@@ -6,8 +6,9 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
-$cluster->wait_for_leader->sql(q{CREATE TABLE t (damage text PRIMARY KEY); SELECT quorum.replicate('t')}, timeout => 60);
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'recommended');
+$cluster->wait_for_leader->sql(q{CREATE TABLE t (damage text PRIMARY KEY)});
+$cluster->wait_for_leader->replicate('t');
 my ($node, $other) = $cluster->followers;
 my $name = $node->name;
 my $directory = $node->data_dir . '/pg_quorum/pgsql_tmp_journal';
@@ -27,7 +28,7 @@ my %damages = (
 	'missing journal' => sub { unlink(glob("$directory/segment_*")) or die 'there is no journal' });
 foreach my $damage (sort keys %damages)
 {
-	$other->sql("INSERT INTO t VALUES ('before $damage')");
+	$cluster->writer($other)->sql("INSERT INTO t VALUES ('before $damage')");
 	$cluster->wait_applied;
 	$node->stop('fast');
 	$damages{$damage}->();

@@ -17,7 +17,7 @@ my $leader = $cluster->wait_for_leader;
 my ($node) = $cluster->followers;
 $leader->sql('CREATE TABLE t (id int PRIMARY KEY, v int)');
 $leader->sql('INSERT INTO t SELECT i, 0 FROM generate_series(1, 100000) AS i', timeout => 120);
-$leader->sql(q{SELECT quorum.replicate('t')}, timeout => 120);
+$leader->replicate('t');
 $cluster->wait_applied;
 
 $leader->sql(sprintf(q{SELECT quorum.remove_node('%s')}, $node->name), timeout => 90);

@@ -9,7 +9,7 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.log_keep_size = '16MB'\nquorum.log_retention_size = '32MB'\n");
+my $cluster = QuorumCluster->new(nodes => 3, database => 0, conf => "quorum.log_keep_size = '16MB'\nquorum.log_retention_size = '32MB'\n");
 my $leader = $cluster->wait_for_leader;
 my ($other, $away) = $cluster->followers;
 
@@ -28,7 +28,7 @@ SQL
 $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $cluster->wait_applied;
 $away->sql(<<'SQL');
-SET quorum.ddl = 'local'; CREATE SCHEMA reports;
+SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE SCHEMA reports;
 CREATE VIEW reports.by_day AS SELECT day, count(*) FROM orders GROUP BY 1;
 CREATE MATERIALIZED VIEW reports.frozen AS TABLE orders;
 CREATE TABLE audit (id int REFERENCES orders, state state); INSERT INTO audit VALUES (1, 'paid');
@@ -36,7 +36,7 @@ CREATE INDEX own_index ON orders (day);
 CREATE VIEW reports.copies AS TABLE quorum.tables;
 CREATE VIEW all_events AS TABLE events; CREATE VIEW reports.doomed AS TABLE changing;
 SQL
-$_->sql(q{SET quorum.ddl = 'local'; CREATE INDEX index_of_donor ON orders (day, id)}) foreach $leader, $other;
+$_->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE INDEX index_of_donor ON orders (day, id)}) foreach $leader, $other;
 
 # Keeps the node down until it needs a resync, and runs the statements.  Returns what it then logs.
 sub resync_after
@@ -53,6 +53,7 @@ sub resync_after
 	# They could still send the entries that they have in memory.
 	$_->restart foreach $leader, $other;
 	$cluster->wait_for_leader;
+	$cluster->switch_over($leader) if $cluster->has_recommended_setup;
 	QuorumCluster::wait_until('writes', sub { $leader->query('DELETE FROM spare.filler')->{ok} });
 	$leader->sql($statements);
 	$cluster->wait_applied($leader, $other);
@@ -94,15 +95,15 @@ my $indexes = q{SELECT count(*) FROM pg_indexes WHERE schemaname = 'quorum'};
 is($away->sql($indexes), $leader->sql($indexes), 'the tables of an extension keep their indexes');
 is($away->sql('TABLE child'), '1|late|own', 'the columns are in their new order');
 
-$away->sql(q{SET quorum.ddl = 'local'; DROP SCHEMA IF EXISTS reports CASCADE; DROP VIEW IF EXISTS all_events;
+$away->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; DROP SCHEMA IF EXISTS reports CASCADE; DROP VIEW IF EXISTS all_events;
 	DROP INDEX IF EXISTS own_index; DROP TABLE IF EXISTS audit});
-$leader->sql(q{SET quorum.ddl = 'local'; DROP INDEX index_of_donor});
+$leader->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; DROP INDEX index_of_donor});
 SameDatabase::assert_same_schemas('after the resync', $leader, $away);
 SameDatabase::assert_same_rows('after the resync', $leader, $away);
 
 $leader->sql('ALTER SCHEMA public RENAME TO main');
 $cluster->wait_applied;
-$away->sql(q{SET quorum.ddl = 'local'; CREATE SCHEMA public; CREATE TABLE public.notes AS SELECT 'kept' AS note});
+$away->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE SCHEMA public; CREATE TABLE public.notes AS SELECT 'kept' AS note});
 resync_after('SELECT 1');
 is($away->query('TABLE public.notes')->{rows}, 'kept', 'a local schema public is kept where the cluster has none');
 

@@ -14,10 +14,12 @@ my $leader = $cluster->wait_for_leader;
 my ($other, $replica) = $cluster->followers;
 QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
 like($replica->query('SELECT quorum.resync()')->{stderr}, qr/55000: .*there is nothing to copy/,
-	'a resync says so if nothing has ever been replicated');
+	'a resync says so if nothing has ever been replicated')
+  unless $cluster->has_recommended_setup;
 
-$leader->sql(q{CREATE TABLE t (id bigserial PRIMARY KEY, v text); SELECT quorum.replicate('t');
-	INSERT INTO t (v) VALUES ('a sound row')});
+$leader->sql(q{CREATE TABLE t (id bigserial PRIMARY KEY, v text)});
+$leader->replicate('t');
+$leader->sql(q{INSERT INTO t (v) VALUES ('a sound row')});
 $leader->sql(sprintf(q{SELECT quorum.alter_node('%s', '%s connect_timeout=9')}, $other->name, $other->peer_conninfo));
 $cluster->wait_applied;
 QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
@@ -33,7 +35,7 @@ QuorumCluster::wait_until('the donor to be missed', sub {
 my $refused = $replica->query(sprintf(q{SELECT quorum.resync('%s')}, $other->name));
 like($refused->{stderr}, qr/55000: could not resynchronize this node: no healthy donor/, 'a donor that is down is an error');
 $other->start;
-QuorumCluster::wait_until('writes', sub { $replica->query(q{INSERT INTO t (v) VALUES ('after a refusal')})->{ok} });
+QuorumCluster::wait_until('writes', sub { $cluster->writer($replica)->query(q{INSERT INTO t (v) VALUES ('after a refusal')})->{ok} });
 
 $replica->sql('CHECKPOINT');
 my $path = $replica->data_dir . '/' . $replica->sql(q{SELECT pg_relation_filepath('t')});
@@ -48,7 +50,7 @@ is($replica->sql('SELECT v FROM t ORDER BY id LIMIT 1'), 'a wrong row', 'a row i
 QuorumCluster::wait_until('all nodes to be healthy', sub {
 	$replica->sql('SELECT count(*) FROM quorum.nodes WHERE trouble IS NULL AND role IS NOT NULL') == 3 });
 
-# Clients write on every node, the one that is resynchronized included.  Each notes what it committed.
+# Clients write on every node that may, the one that is resynchronized included.  Each notes what it committed.
 my $script = "$PostgreSQL::Test::Utils::tmp_check/resync_writer.$$.sql";
 append_to_file($script, "INSERT INTO t (v) VALUES ('w') RETURNING id;\nSELECT FROM pg_sleep(0.01);\n" x 20_000);
 my @writers = map {
@@ -56,7 +58,7 @@ my @writers = map {
 	$writer->{run} = IPC::Run::start([ 'psql', '-XAtq', '-f', $script, $_->connstr('postgres') ],
 		'<', '/dev/null', '>', \$writer->{output}, '2>', '/dev/null');
 	$writer
-} $cluster->nodes;
+} $cluster->has_recommended_setup ? $leader : $cluster->nodes;
 
 sub wait_for_more_commits
 {

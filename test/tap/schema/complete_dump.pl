@@ -191,5 +191,6 @@ locally($n3, q{ALTER ROLE user1 SET work_mem = '1MB'; ALTER DATABASE postgres CO
 like(join("\n", SameDatabase::differences({}, $n1, $n3)), qr/n3 has ALTER ROLE user1 SET.*n3 has .* LIMIT = 60/s,
 	'the comparison finds differences');
 
+$cluster->skip_final_comparison('its settings were changed to make a difference', $n3);
 $cluster->cleanup;
 done_testing();

@@ -170,4 +170,5 @@ QuorumCluster::wait_until('n2 to stop', sub { $n2->status('last_error') });
 like($n2->status('last_error'), qr/definition of table column public.orders.points differs/,
 	'a replica stops at any other difference');
 
+$cluster->skip_final_comparison('the replicas have stopped at a difference');
 done_testing();

@@ -145,4 +145,5 @@ like($leader->query('DELETE FROM keyless')->{stderr}, qr/42704.*as the other nod
 	'within a composite type that is refused');
 $cluster->all_show('SELECT last_error IS NULL FROM quorum.status', 't', 'no node has stopped');
 
+$cluster->skip_final_comparison('each node shows its own OID for a role that was dropped');
 done_testing();

@@ -186,4 +186,5 @@ foreach my $statement (q{SELECT bypass_comment('t', 'stays')}, q{UPDATE pg_proc 
 	is("$result->{sqlstate}$warnings", '1', "commits with one warning: $statement");
 }
 
+$cluster->skip_final_comparison('the last changes have stayed on the leader');
 done_testing();
