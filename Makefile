@@ -6,7 +6,7 @@
 
 PG_CONFIG ?= pg_config
 
-DRIVER_GOALS = help dependencies installed check check-long soak sim fuzz bench deb demo demo-stop
+DRIVER_GOALS = help dependencies installed check check-long soak chaos sim fuzz bench deb demo demo-stop
 SHORTHANDS = check-% bench-% model rejoins random-life sanitize
 
 ifneq ($(filter $(DRIVER_GOALS) $(SHORTHANDS),$(MAKECMDGOALS)),)
@@ -32,6 +32,7 @@ help:
 	@test/run/phase --list long | $(LIST)
 	@echo "                     and, only on request: $$(test/run/phase --list other)"
 	@echo 'make check-PHASE     one phase, without the summary'
+	@echo 'make chaos           statements and faults at random, with assertions; MINUTES=10, SEED=n, PAIRS=".*"'
 	@echo 'make soak            random faults under load; ROUNDS=200, SEED=n repeats a run'
 	@echo 'make sim             the consensus simulator on fresh seeds; RUNS=n, SEED=n replays one schedule'
 	@echo 'make fuzz            malformed frames, journals and write sets; FUZZ_SECONDS=600'
@@ -56,6 +57,9 @@ check-long: installed
 
 soak:
 	@FULL_SOAK=yes ROUNDS=$(or $(ROUNDS),200) test/run/phase soak
+
+chaos:
+	@test/run/with-assertions test/run/check-chaos
 
 sim: dependencies
 	@$(MAKE) --no-print-directory -C test/sim run $(if $(RUNS),RUNS=$(RUNS)) $(if $(SEED),SEED=$(SEED))

@@ -1,0 +1,125 @@
+"""Runs everything at once on a cluster, and judges by what must hold.  README has the design.
+
+test/run/check-chaos builds what this needs, and passes the variables of `make chaos` on as options.
+A seed repeats all choices, but not the schedule of the operating system.
+"""
+import argparse
+import collections
+import contextlib
+import itertools
+import random
+import shutil
+import signal
+import sys
+import time
+import traceback
+from pathlib import Path
+
+from cluster import Cluster, Layout
+from episodes import Episode, Plan
+from journal import Journal
+from oracles import Oracles
+from pairs import Pairs, select_pairs
+from server_logs import ServerLogs
+from streams import Consumer, Publisher
+from workload import Ledger
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('directory', type=Path, help='for the servers; the logs of a failure stay there')
+    parser.add_argument('--seed', type=int, nargs='+', help='these seeds, instead of fresh ones')
+    parser.add_argument('--minutes', type=float, default=10, help='of load on fresh seeds')
+    parser.add_argument('--episodes', type=int, default=4, help='for each seed')
+    parser.add_argument('--seconds', type=int, default=25, help='of load in an episode')
+    parser.add_argument('--always', default='', help='pattern for kinds and faults that every episode has')
+    parser.add_argument('--without', default='', help='pattern for those that none has')
+    parser.add_argument('--writes', choices=['leader', 'any'], help='the write mode to begin with')
+    parser.add_argument('--plain', type=bool, default=False, help='one server without pg_quorum, as a control')
+    parser.add_argument('--pairs', help='instead of episodes, the pairs that match this pattern')
+    parser.add_argument('--share', default='1/1', help='i/n: every n-th pair, from the i-th on')
+    parser.add_argument('--stop', type=bool, default=False, help='stop after the first seed with a finding')
+    return parser.parse_args()
+
+
+def run_episodes(oracles, rng, options, cleanup):
+    cluster, journal = oracles.cluster, oracles.journal
+    consumer = cluster.layout.slots and cleanup.enter_context(contextlib.closing(Consumer(cluster)))
+    publisher = cluster.layout.subscription and cleanup.enter_context(contextlib.closing(Publisher(cluster)))
+    for number in range(1, options.episodes + 1):
+        journal.place = f'episode {number}'
+        cluster.may_copy.clear()
+        episode_rng = random.Random(rng.random())
+        Episode(oracles, Plan.draw(episode_rng, cluster.layout, options)).run(episode_rng, options.seconds)
+        with publisher.writing if publisher else contextlib.nullcontext():
+            if publisher and not journal.is_fatal:
+                if cluster.writes == 'any':     # there, a subscription does not leave a node that was replaced
+                    cluster.writes = 'leader'
+                    oracles.check_recovery()
+                    cluster.wait_for_leader().sql("SELECT quorum.set_writes('leader')")
+                publisher.wait_until_received(cluster.nodes[0])
+            if not oracles.judge():
+                return
+        if consumer:
+            consumer.judge(cluster.nodes[0])
+        if journal.is_fatal:
+            return
+
+
+def run_seed(seed, options):
+    rng = random.Random(seed)
+    layout = Layout(plain=True) if options.plain else Layout() if options.pairs else Layout.draw(rng)
+    layout.writes = options.writes or layout.writes
+    layout.subscription &= layout.writes == 'leader'
+    directory = options.directory.resolve() / str(seed)
+    directory.mkdir()
+    journal = Journal(directory, seed)
+    journal.trace(str(layout))
+
+    with contextlib.ExitStack() as cleanup:
+        cluster = cleanup.enter_context(contextlib.closing(Cluster(layout, directory, journal)))
+        oracles = Oracles(cluster, Ledger(), ServerLogs(cluster))
+        try:
+            cluster.create()
+            oracles.check_recovery()
+            if options.pairs:
+                Pairs(oracles).run(select_pairs(options.pairs, [int(part) for part in options.share.split('/')]))
+            else:
+                run_episodes(oracles, rng, options, cleanup)
+        except Exception as error:
+            journal.report('driver', repr(error), traceback.format_exc(), fatal=True)
+        oracles.logs.scan()
+
+    # A run in which the clients could do nothing proves nothing.
+    if not journal.findings and not journal.counts['commits']:
+        journal.report('driver', 'no transaction has committed')
+    for path in list(directory.iterdir()):
+        if path.is_dir():
+            shutil.rmtree(path)
+        elif not journal.findings or path.suffix not in ('.log', '.txt'):
+            path.unlink()
+    if not journal.findings:
+        directory.rmdir()
+    return journal
+
+
+def main():
+    options = parse_options()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))       # so that the servers are ended
+    seeds = options.seed or ([0] if options.pairs else itertools.count(int(time.time()) % 10 ** 7 * 100))
+    counts, failed = collections.Counter(), []
+    for seed in seeds:
+        journal = run_seed(seed, options)
+        counts += journal.counts
+        failed += [seed] * bool(journal.findings)
+        print(f"{'not ok' if journal.findings else 'ok'} - seed {seed}: {journal.counts['commits']} commits, "
+              f"{journal.counts['migrations']} migrations, {journal.counts['reads']} reads", flush=True)
+        if failed and options.stop or not options.seed and counts['seconds of load'] >= 60 * options.minutes:
+            break
+    print('chaos:', ', '.join(f'{name} {count}' for name, count in sorted(counts.items())))
+    print(f"chaos: repeat with SEED='{' '.join(map(str, failed))}'" if failed else 'chaos: nothing found')
+    return 1 if failed else 0
+
+
+if __name__ == '__main__':
+    sys.exit(main())

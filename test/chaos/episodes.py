@@ -1,0 +1,115 @@
+"""The random mode: each episode draws a few kinds of statements and faults, and runs them together."""
+import re
+import threading
+import time
+import traceback
+from dataclasses import dataclass
+
+import schema
+from disturbances import RATES
+from faults import FAULTS, Nemesis
+from servers import PATIENCE
+from statements import DDL, MAINTENANCE, ROWS, STANDALONE
+from workload import Maintainer, Migrator, Reader, Writer
+
+
+@dataclass
+class Plan:
+    rows: list
+    ddl: list
+    maintenance: list
+    faults: list
+    disturbances: list
+    tables: list            # for {t}
+    savepoints: bool
+    strength: float         # factor for the rates of the disturbances
+    sleep_doublings: int
+
+    @classmethod
+    def draw(cls, rng, layout, options):
+        """Small subsets collide more often than everything together."""
+        def some(names, share, least=0):
+            names = [name for name in names if not re.fullmatch(options.without, name)]
+            chosen = [name for name in names if rng.random() < share or re.fullmatch(options.always, name)]
+            return chosen or rng.sample(names, least)
+
+        def usable(kinds):
+            return [name for name, kind in kinds.items() if not (kind.needs_extension and layout.plain)]
+
+        rows = some(usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
+        tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()})) or ['kv']
+        return cls(
+            rows=rows,
+            ddl=some(usable(DDL | STANDALONE), rng.choice([0.1, 0.2, 0.3, 0.7])),
+            maintenance=some(usable(MAINTENANCE), 0.3),
+            faults=some([name for name, fault in FAULTS.items() if fault.fits(layout)], rng.choice([0, 0.15, 0.4])),
+            disturbances=some(['sleep'], 0.85) + some([name for name in RATES if name not in ('sleep', 'crash')], 0.25),
+            tables=rng.sample(tables, min(len(tables), rng.choice([1, 2, 5]))),
+            savepoints=rng.random() < 0.6,
+            strength=rng.choice([0.3, 1, 2]),
+            sleep_doublings=rng.choice([7, 9, 11]))
+
+
+class Episode:
+    def __init__(self, oracles, plan):
+        self.oracles, self.plan = oracles, plan
+        self.cluster, self.journal, self.ledger, self.logs = (oracles.cluster, oracles.journal, oracles.ledger,
+                                                              oracles.logs)
+        self.ended, self.ended_at = threading.Event(), None
+
+    @property
+    def is_running(self):
+        return not self.ended.is_set()
+
+    def is_overdue(self):
+        """Faults and disturbances have ended, and whatever still runs has had its time."""
+        return self.journal.is_fatal or self.ended.is_set() and time.monotonic() > self.ended_at + PATIENCE + 10
+
+    def disturb(self, node, *more):
+        if self.is_running:
+            self.cluster.disturbances[node].set([*self.plan.disturbances, *more], self.plan.strength,
+                                                self.plan.sleep_doublings)
+
+    def run(self, rng, seconds):
+        self.journal.trace(f'EPISODE {self.journal.place} {self.plan}')
+        actors = [Nemesis] + [Writer] * 4 + [Reader] * 2
+        actors += [Migrator] * rng.choice([1, 2, 2]) * bool(self.plan.ddl) + [Maintainer] * bool(self.plan.maintenance)
+        threads = [threading.Thread(name=f'{actor.__name__.lower()}{number}', daemon=True,
+                                    target=self._run_actor, args=(actor(self, rng.random()),))
+                   for number, actor in enumerate(actors)]
+        began = time.monotonic()
+        for thread in threads:
+            thread.start()
+        try:
+            while time.monotonic() < began + seconds and not self.journal.is_fatal:
+                for node in self.cluster.nodes:
+                    self.disturb(node)
+                time.sleep(2.5)
+                self.logs.scan()
+        finally:
+            self.ended_at = time.monotonic()
+            self.ended.set()
+        self.journal.counts['seconds of load'] += round(self.ended_at - began)
+        self._wait_for(threads)
+
+    def _run_actor(self, actor):
+        try:
+            actor.run()
+        except Exception as error:
+            self.journal.report('driver', repr(error), traceback.format_exc(), fatal=True)
+
+    def _wait_for(self, threads):
+        for thread in threads:
+            while thread.is_alive() and not self.is_overdue():
+                self._calm()
+                thread.join(2)
+                self.logs.scan()
+        self._calm()
+        if stuck := [thread.name for thread in threads if thread.is_alive()]:
+            running = dict(self.journal.running)
+            statements = sorted({text[:30] for _, _, text in running.values()})
+            self.oracles.hang(f'this does not end: {statements or stuck}', running)
+
+    def _calm(self):
+        for disturbances in self.cluster.disturbances.values():
+            disturbances.set([])

@@ -1,0 +1,246 @@
+"""The table of faults.  A feature is not done until its faults are here.
+
+Each fault ends by itself: when its function returns, all servers run and all links work.
+"""
+import random
+import signal
+import threading
+import time
+from dataclasses import dataclass
+from typing import Callable
+
+from network import CAN_PARTITION
+from servers import send_signal, wait_for
+
+
+@dataclass
+class Fault:
+    strike: Callable
+    interval: float         # the longest pause before it, in seconds
+    fits: Callable          # whether a layout allows it
+    changes_members: bool
+
+
+FAULTS = {}
+
+
+def fault(interval=8, fits=lambda layout: not layout.plain, changes_members=False):
+    def register(function):
+        FAULTS[function.__name__.replace('_', '-')] = Fault(function, interval, fits, changes_members)
+        return function
+    return register
+
+
+class Nemesis:
+    def __init__(self, episode, seed):
+        self.episode, self.cluster, self.journal = episode, episode.cluster, episode.journal
+        self.rng = random.Random(seed)
+        self.joiner = None
+
+    def run(self):
+        while self.episode.plan.faults:
+            name = self.rng.choice(self.episode.plan.faults)
+            if self.episode.ended.wait(self.rng.random() * FAULTS[name].interval):
+                break
+            if FAULTS[name].changes_members and self.is_joining():
+                continue
+            node = self.rng.choice(self.cluster.nodes)
+            self.journal.trace(f'FAULT {name} {node.name}')
+            self.journal.counts[name] += 1
+            FAULTS[name].strike(self, node)
+        if self.joiner:
+            self.joiner.join()
+
+    def is_joining(self):
+        return self.joiner and self.joiner.is_alive()
+
+    def pause(self, *seconds):
+        time.sleep(self.rng.choice(seconds))
+
+    def one_process(self, node, pattern):
+        titles = node.children(pattern)
+        pids = self.rng.sample(list(titles), min(1, len(titles)))
+        self.journal.trace(f'FAULT hits {[(pid, titles[pid]) for pid in pids]}')
+        return pids
+
+    def signal_clients(self, function):
+        for _ in range(5):
+            self.rng.choice(self.cluster.data_nodes).attempt(
+                f"SELECT {function}(pid) FROM (SELECT pid FROM pg_stat_activity WHERE application_name = 'chaos' "
+                "AND state = 'active' ORDER BY random() LIMIT 1) one", 5)
+
+    def freeze(self, pids, *seconds):
+        try:
+            send_signal(pids, signal.SIGSTOP)
+            self.pause(*seconds)
+        finally:
+            send_signal(pids, signal.SIGCONT)
+
+    def leader_other_than(self, node):
+        leader = self.cluster.leader()
+        return leader if leader is not node else None
+
+    def may_lose_data(self, node):
+        """The first node keeps the history of the change stream."""
+        return node is not self.cluster.nodes[0] or not self.cluster.layout.slots
+
+    def replace_node(self, node, make_server):
+        """Removes a follower.  It joins again in the background, while other faults go on."""
+        leader = self.leader_other_than(node)
+        if not leader or not self.may_lose_data(node):
+            return
+        if leader.attempt(f"SELECT quorum.remove_node('{node.name}')") is None and not self._was_removed(node):
+            return
+        self.cluster.may_copy.add(node)
+        node.kill()
+        self.episode.logs.scan()
+        self.joiner = threading.Thread(name='joiner', target=self._join, args=(node, make_server), daemon=True)
+        self.joiner.start()
+
+    def _was_removed(self, node):
+        """After an error, only a removal that is repeated until it ends leaves no doubt."""
+        def is_gone():
+            leader = self.cluster.leader()
+            if leader and leader is not node:
+                leader.attempt(f"SELECT quorum.remove_node('{node.name}')")
+                return leader.attempt(f"SELECT FROM quorum.nodes WHERE node_name = '{node.name}'") == []
+            return leader and 'leads'
+        return wait_for(is_gone) is True
+
+    def _join(self, node, make_server):
+        others = [other for other in self.cluster.data_nodes if other is not node]
+        rng, errors = random.Random(self.journal.seed), []
+
+        def has_joined():
+            errors.append(self.cluster.try_join(node, rng.choice(others)))
+            return errors[-1] is None
+
+        # Disturbances may defeat any number of attempts, so the time counts from the episode's end.
+        for step in lambda: make_server(rng.choice(others)), has_joined:
+            while not wait_for(step, 1):
+                if self.episode.is_overdue():
+                    self.journal.report('hang', f'a node cannot join: {errors[-1:]}', errors, fatal=True)
+                    return
+
+
+@fault(interval=1.5, fits=lambda layout: True)
+def cancel(nemesis, node):
+    nemesis.signal_clients('pg_cancel_backend')
+
+
+@fault(interval=1.5, fits=lambda layout: True)
+def terminate(nemesis, node):
+    nemesis.signal_clients('pg_terminate_backend')
+
+
+@fault(interval=1.5)
+def freeze_process(nemesis, node):
+    nemesis.freeze(nemesis.one_process(node, ': quorum|parallel worker|: app '), 0.05, 0.3, 1, 2.5)
+
+
+@fault()
+def freeze_node(nemesis, node):
+    nemesis.freeze(list(node.children()), 0.3, 1, 2.5, 7)
+
+
+@fault()
+def end_worker(nemesis, node):
+    send_signal(nemesis.one_process(node, ': quorum [a-z]|parallel worker|logical replication (apply )?worker'),
+                signal.SIGTERM)
+
+
+@fault(changes_members=True)
+def crash(nemesis, node):
+    """One process is killed, at a random place in pg_quorum or anywhere, and the server restarts."""
+    if nemesis.rng.random() < 0.3:
+        send_signal(nemesis.one_process(node, ': (quorum|app)'), signal.SIGKILL)
+    else:
+        nemesis.episode.disturb(node, 'crash')
+    nemesis.pause(2.5)
+
+
+@fault(changes_members=True)
+def kill(nemesis, node):
+    node.kill()
+    nemesis.pause(0, 1, 4)
+    node.start()
+
+
+@fault(changes_members=True, fits=lambda layout: layout.power_cuts)
+def power_cut(nemesis, node):
+    nodes = nemesis.rng.choice([[node], nemesis.cluster.nodes])
+    for node in nodes:
+        send_signal(list(node.children()), signal.SIGSTOP)
+    for node in nodes:
+        node.kill()
+        node.lose_unsynced_writes(nemesis.rng)
+    nemesis.pause(0, 1, 3)
+    for node in nodes:
+        node.start()
+
+
+@fault(changes_members=True)
+def restart(nemesis, node):
+    if not node.shut_down():
+        nemesis.episode.oracles.hang('a fast shutdown does not end', node.name)
+        node.kill()
+    nemesis.pause(0, 1, 3)
+    node.start()
+
+
+@fault(fits=lambda layout: CAN_PARTITION and not layout.plain)
+def partition(nemesis, node):
+    """The node loses one link or both, in one direction or both."""
+    rng = nemesis.rng
+    others = rng.sample([other.host for other in nemesis.cluster.nodes if other is not node], rng.choice([1, 2, 2]))
+    hears, is_heard = rng.choice([(False, False), (False, False), (True, False), (False, True)])
+    node.host.drop_packets_from([] if hears else others)
+    for host in others:
+        host.drop_packets_from([] if is_heard else [node.host])
+    nemesis.pause(0.5, 3, 7)
+    for host in [node.host, *others]:
+        host.drop_packets_from([])
+
+
+@fault(changes_members=True)
+def switchover(nemesis, node):
+    if leader := nemesis.leader_other_than(node):
+        leader.attempt(f"SELECT quorum.transfer_leadership('{node.name}')")
+
+
+@fault(changes_members=True)
+def write_mode(nemesis, node):
+    cluster = nemesis.cluster
+    if leader := cluster.leader():
+        cluster.was_multi_primary = True
+        cluster.writes = 'any' if cluster.writes == 'leader' else 'leader'
+        leader.attempt(f"SELECT quorum.set_writes('{cluster.writes}')")
+
+
+@fault(changes_members=True)
+def resync(nemesis, node):
+    if node in nemesis.cluster.data_nodes and nemesis.leader_other_than(node) and nemesis.may_lose_data(node):
+        nemesis.cluster.may_copy.add(node)
+        node.attempt('SELECT quorum.resync(drop_local_objects => true)')
+
+
+@fault(changes_members=True)
+def rejoin_empty(nemesis, node):
+    def make_server(source):
+        nemesis.cluster.install(node)
+        return True
+
+    nemesis.replace_node(node, make_server)
+
+
+@fault(changes_members=True)
+def rejoin_from_backup(nemesis, node):
+    def make_server(source):
+        if source.attempt(f"SELECT quorum.hold_log('{node.name}')") is None or not node.clone(source):
+            return False
+        nemesis.cluster.clones.add(node)
+        node.start()
+        return True
+
+    if node in nemesis.cluster.data_nodes:
+        nemesis.replace_node(node, make_server)

@@ -1,0 +1,65 @@
+"""A network namespace for each node, joined by a bridge, so that links can be cut.
+
+Clients use Unix sockets, which no cut affects.  Without the right to make namespaces, all nodes
+listen on loopback and there are no partitions.
+"""
+import os
+import socket
+import subprocess
+
+CAN_PARTITION = os.environ.get('QUORUM_NAMESPACES') == 'yes'
+
+
+class Namespace:
+    """It lives as long as a process that reads from a pipe of ours."""
+
+    def __init__(self):
+        self.holder = subprocess.Popen(['unshare', '--net', 'sh', '-c', 'echo; exec cat'],
+                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.holder.stdout.readline()
+        self.enter = ['nsenter', f'--net=/proc/{self.holder.pid}/ns/net']
+        self.ip('link set lo up')
+
+    def ip(self, *commands):
+        subprocess.run([*self.enter, 'ip', '-batch', '-'], input='\n'.join(commands), text=True, check=True)
+
+    def close(self):
+        self.holder.kill()
+        self.holder.communicate()
+
+
+class Host:
+    def __init__(self, address='127.0.0.1', namespace=None):
+        self.address, self.namespace = address, namespace
+        self.enter = namespace.enter if namespace else []
+        with socket.socket() as probe:
+            probe.bind(('127.0.0.1', 0))
+            self.port = probe.getsockname()[1]
+
+    def drop_packets_from(self, hosts):
+        drops = ''.join(f'ip saddr {host.address} drop\n' for host in hosts)
+        rules = ('table inet cuts {}\ndelete table inet cuts\ntable inet cuts {\nchain arriving {\n'
+                 f'type filter hook input priority 0; policy accept;\n{drops}}}\n}}\n')
+        subprocess.run([*self.enter, 'nft', '-f', '-'], input=rules, text=True, check=True)
+
+
+class Network:
+    def __init__(self):
+        self.namespaces = []
+        if CAN_PARTITION:
+            self.namespaces.append(Namespace())
+            self.namespaces[0].ip('link add hub type bridge', 'link set hub up')
+
+    def add_host(self):
+        if not CAN_PARTITION:
+            return Host()
+        number, namespace = len(self.namespaces), Namespace()
+        self.namespaces.append(namespace)
+        self.namespaces[0].ip(f'link add port{number} type veth peer name eth0 netns {namespace.holder.pid}',
+                              f'link set port{number} master hub up')
+        namespace.ip(f'address add 10.213.0.{number}/24 dev eth0', 'link set eth0 up')
+        return Host(f'10.213.0.{number}', namespace)
+
+    def close(self):
+        for namespace in self.namespaces:
+            namespace.close()

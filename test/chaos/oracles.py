@@ -1,0 +1,233 @@
+"""What must hold on a cluster at rest, whatever was done to it."""
+import collections
+import re
+import subprocess
+
+import psycopg
+
+import schema
+from servers import BIN, PATIENCE, stack_trace, wait_for
+
+_NO_INDEXES = '-c enable_indexscan=off -c enable_indexonlyscan=off -c enable_bitmapscan=off'
+
+# The names of local objects, and those that PostgreSQL gives to a local index on the partitions.
+_LOCAL = 'local_n|_id_n_idx'
+
+_REPLICATED_TABLES = f"""
+    SELECT oid::regclass::text FROM pg_class
+    WHERE relnamespace::regnamespace::text IN ('public', 'aux') AND relkind IN ('r', 'm')
+      AND relpersistence = 'p' AND relname !~ '{_LOCAL}'
+      AND oid NOT IN (SELECT objoid FROM pg_seclabel WHERE label = 'local rows')"""
+
+# What a dump does not show.  Each query returns lines of text.
+_CATALOGS = {
+    'large objects': """
+        SELECT concat_ws(' ', loid, pageno, md5(data)) FROM pg_largeobject UNION ALL
+        SELECT concat_ws(' ', oid, lomowner::regrole, lomacl) FROM pg_largeobject_metadata""",
+    'roles': """
+        SELECT concat_ws(' ', rolname, rolconfig,
+                         ARRAY(SELECT roleid::regrole::text FROM pg_auth_members WHERE member = r.oid ORDER BY 1))
+        FROM pg_roles r""",
+    # A failed REINDEX CONCURRENTLY leaves its invalid index on the node that ran it.
+    'indexes': f"""
+        SELECT concat_ws(' ', pg_get_indexdef(indexrelid), indisvalid, indisclustered, indisreplident)
+        FROM pg_index JOIN pg_class ON oid = indexrelid
+        WHERE relnamespace::regnamespace::text IN ('public', 'aux')
+          AND relname !~ '{_LOCAL}' AND (indisvalid OR relname !~ '_cc(new|old)')""",
+}
+
+# Each returns the rows that break a rule.
+_RULES = {
+    'amcheck of an index': """
+        SELECT relname FROM pg_index JOIN pg_class c ON c.oid = indexrelid
+        WHERE CASE WHEN indisvalid AND relam = 403 AND relkind = 'i' AND relpersistence = 'p'
+                        AND (c.oid >= 16384 OR relname ~ 'largeobject')
+                   THEN bt_index_check(indexrelid, true) IS NULL END""",
+    'amcheck of a table': """
+        SELECT relname, damage.* FROM pg_class c, verify_heapam(c.oid, check_toast => true) damage
+        WHERE relkind = 'r' AND relpersistence = 'p' AND relnamespace = 'public'::regnamespace""",
+    'TOAST index': """
+        SELECT relname FROM pg_class
+        WHERE relkind = 't' AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = oid AND indisvalid)""",
+    'exclusion constraint': 'SELECT a.id, b.id FROM excl a, excl b WHERE a.id < b.id AND a.r && b.r',
+    'total': f'SELECT sum(balance) FROM acct HAVING sum(balance) IS DISTINCT FROM {schema.TOTAL}',
+    'partition bound': "SELECT id, k FROM part WHERE tableoid::regclass::text <> 'part' || k / 10",
+}
+
+# Makes such a query for each constraint that exists now.
+_CONSTRAINT_RULES = """
+    SELECT 'check ' || conname, format('SELECT id FROM ONLY %s WHERE NOT %s', conrelid::regclass,
+                                       pg_get_expr(conbin, conrelid))
+    FROM pg_constraint
+    WHERE contype = 'c' AND convalidated AND conrelid <> 0 AND connamespace = 'public'::regnamespace
+    UNION ALL
+    SELECT 'domain ' || conname, format('SELECT d FROM (SELECT d::int AS value, d FROM typed) t WHERE NOT %s',
+                                        pg_get_expr(conbin, 0))
+    FROM pg_constraint WHERE contypid = 'small'::regtype
+    UNION ALL
+    SELECT 'foreign key ' || conname,
+           format('SELECT %1$s FROM ONLY %2$s WHERE %1$s IS NOT NULL EXCEPT SELECT id FROM %3$s',
+                  attname, conrelid::regclass, confrelid::regclass)
+    FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = conkey[1]
+    WHERE contype = 'f' AND connamespace = 'public'::regnamespace
+    UNION ALL
+    SELECT 'unique index ' || indexrelid::regclass,
+           format('SELECT %1$s FROM ONLY %2$s WHERE (%1$s) IS NOT NULL AND %3$s GROUP BY %1$s HAVING count(*) > 1',
+                  (SELECT string_agg(pg_get_indexdef(indexrelid, k, true), ', ')
+                   FROM generate_series(1, indnkeyatts) k),
+                  indrelid::regclass, coalesce(pg_get_expr(indpred, indrelid), 'true'))
+    FROM pg_index JOIN pg_class c ON c.oid = indrelid
+    WHERE indisunique AND indisvalid AND relkind = 'r' AND relnamespace = 'public'::regnamespace"""
+
+_LOCKS_WITHOUT_TRANSACTION = """
+    SELECT backend_type, locktype, relation::regclass::text, mode
+    FROM pg_locks held JOIN pg_stat_activity USING (pid)
+    WHERE locktype IN ('relation', 'object', 'advisory')
+      AND NOT EXISTS (SELECT FROM pg_locks WHERE pid = held.pid AND locktype = 'virtualxid')"""
+
+_EVIDENCE = [
+    'TABLE quorum.status',
+    'SELECT pid, backend_type, application_name, state, wait_event, pg_blocking_pids(pid), '
+    '(now() - query_start)::text, left(query, 120) FROM pg_stat_activity',
+    'SELECT pid, locktype, relation, objid, transactionid, virtualxid, mode, granted FROM pg_locks '
+    "WHERE NOT granted OR mode !~ 'AccessShare|RowExcl' AND locktype <> 'virtualxid'",
+]
+
+
+def differences(states):
+    """For each key, what some nodes have and others lack."""
+    found = {}
+    for key in set().union(*states.values()):
+        lines = {name: collections.Counter(state.get(key, ['(missing)'])) for name, state in states.items()}
+        common = collections.Counter(next(iter(lines.values())))
+        for counter in lines.values():
+            common &= counter
+        if any(counter != common for counter in lines.values()):
+            found[key] = {name: list(counter - common)[:4] for name, counter in lines.items()}
+    return found
+
+
+def read_state(connection, tables=None):
+    """The rows of these tables, by default of all replicated ones, and the catalogs."""
+    state = {}
+    for table, in connection.execute(_REPLICATED_TABLES).fetchall():
+        if tables is None or re.sub(r'\d$', '', table) in tables or table in tables:
+            state[f'rows of {table}'] = f'SELECT left(t::text, 60) || md5(t::text) FROM ONLY {table} t'
+    return {key: [line for line, in connection.execute(query)] for key, query in (state | _CATALOGS).items()}
+
+
+def read_dump(node):
+    dump = subprocess.run([BIN / 'pg_dump', '--schema-only', '-n', 'public', '-n', 'aux', node.conninfo()],
+                          capture_output=True, text=True, timeout=PATIENCE)
+    if dump.returncode:
+        raise psycopg.OperationalError(dump.stderr)
+    # In multi-primary mode each node starts its sequences at a number of its own.
+    statements = re.sub(r'^(--|\\).*|START WITH \d+', '', dump.stdout, flags=re.MULTILINE).split(';\n')
+    return [' '.join(statement.split()) for statement in statements if not re.search(_LOCAL, statement)]
+
+
+class Oracles:
+    def __init__(self, cluster, ledger, logs):
+        self.cluster, self.journal, self.ledger, self.logs = cluster, cluster.journal, ledger, logs
+
+    def judge(self):
+        """No client runs and no fault is in force.  Returns whether the cluster can go on."""
+        steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
+                 self.check_local_objects, self.check_locks]
+        for step in steps:
+            if not self.journal.is_fatal:
+                self._repeat_after_errors(step)
+        self.logs.scan()
+        return not self.journal.is_fatal
+
+    def _repeat_after_errors(self, step):
+        """A failover can still end a session.  But a check that cannot run is a finding."""
+        for attempts_left in range(3, -1, -1):
+            try:
+                return step()
+            except (psycopg.Error, subprocess.TimeoutExpired) as error:
+                self.journal.trace(f'{step.__name__} ! {error}')
+                if attempts_left == 0 or (getattr(error, 'sqlstate', None) or '').startswith('XX'):
+                    return self.hang(f'{step.__name__} fails: {error}')
+                self.check_recovery()
+
+    def check_recovery(self):
+        if self.cluster.layout.plain:
+            return
+        states = {}
+
+        def all_serve():
+            self.logs.scan()
+            for node in self.cluster.nodes:
+                rows = node.attempt('SELECT has_quorum AND voters = 3, last_error FROM quorum.status')
+                states[node.name] = rows[0] if rows else (False, 'no answer')
+            return self.journal.is_fatal or all(serves for serves, _ in states.values()) and all(
+                node.attempt('SELECT count(*) FROM ledger', 5) for node in self.cluster.data_nodes)
+
+        def errors():
+            return [error for _, error in states.values() if error]
+
+        if not wait_for(all_serve):
+            self.hang(f'the cluster does not recover: {errors()}', states)
+        elif errors() and not wait_for(lambda: all_serve() and not errors(), 15):
+            self.journal.report('stop', f'last_error stays on a node that serves: {errors()}', states)
+
+    def check_nodes_are_equal(self):
+        found = {}
+
+        def are_equal():
+            states = {}
+            for node in self.cluster.data_nodes:
+                with node.connect(options=f'-c statement_timeout={PATIENCE}s') as connection:
+                    states[node.name] = read_state(connection) | {'dump': read_dump(node)}
+            found.clear()
+            found.update(differences(states))
+            if not found and not self.cluster.layout.plain:
+                rows = self.cluster.nodes[0].sql('SELECT * FROM quorum.verify_schema() WHERE object IS NOT NULL')
+                found.update({'verify_schema()': rows[:5]} if rows else {})
+            return not found
+
+        # Replicas may still be building indexes.
+        if not wait_for(are_equal, 30):
+            self.journal.report('differ', ', '.join(sorted(found)), found, fatal=True)
+
+    def check_integrity(self):
+        for node in self.cluster.data_nodes:
+            with node.connect(options=f'-c statement_timeout={PATIENCE}s {_NO_INDEXES}') as connection:
+                for name, query in [*_RULES.items(), *connection.execute(_CONSTRAINT_RULES).fetchall()]:
+                    if rows := connection.execute(query).fetchall():
+                        self.journal.report('integrity', name, (node.name, query, rows[:5]), fatal=True)
+
+    def check_ledger(self):
+        for node in self.cluster.data_nodes:
+            present = {row for row, in node.sql('SELECT id FROM ledger')}
+            for row, outcome in self.ledger.outcomes.items():
+                if row and outcome != 'unknown' and (row in present) != (outcome == 'acknowledged'):
+                    self.journal.report('ledger', f"{outcome}, but {'present' if row in present else 'missing'}",
+                                        (node.name, row), fatal=True)
+
+    def check_local_objects(self):
+        for node in set(self.cluster.data_nodes) - self.cluster.clones:
+            if rows := node.sql(f"SELECT relname FROM pg_class WHERE relname ~ '^local_(?!{node.name})'"):
+                self.journal.report('differ', 'a local object has reached another node', (node.name, rows))
+
+    def check_locks(self):
+        for node in self.cluster.nodes:
+            if not wait_for(lambda: not node.sql(_LOCKS_WITHOUT_TRANSACTION), 15):
+                self.journal.report('lock', 'a process holds a lock without a transaction',
+                                    (node.name, node.sql(_LOCKS_WITHOUT_TRANSACTION)))
+
+    def hang(self, what, detail=''):
+        """Reports it, and writes what the servers are doing to hang.txt."""
+        if self.journal.is_fatal:
+            return
+        self.journal.report('hang', what, detail, fatal=True)
+        with open(self.cluster.directory / 'hang.txt', 'w') as file:
+            for node in self.cluster.nodes:
+                for query in _EVIDENCE:
+                    for row in node.attempt(f"SET quorum.read_consistency = 'local'; {query}", 5) or []:
+                        print(node.name, row, file=file)
+            for node in self.cluster.nodes:
+                busy = node.children(r'quorum (apply|ahead|index|copy)|parallel|: (app|postgres) (?!.*idle$)')
+                for pid, title in list(busy.items())[:7]:
+                    print(f"== {node.name} {pid} {title}\n{stack_trace('-p', pid)}", file=file)

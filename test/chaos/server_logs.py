@@ -1,0 +1,77 @@
+"""The oracle that reads the servers' logs: every message is expected, or it is a finding."""
+import re
+import threading
+import time
+from pathlib import Path
+
+from servers import stack_trace
+
+_MESSAGE = re.compile(
+    r'^\S+ \S+ \S+ \[\d+\] <(?P<process>.*?)\|(?P<application>.*?)> '
+    r'(?P<level>LOG|WARNING|ERROR|FATAL|PANIC):  (?P<sqlstate>\w{5}): (?P<text>.*)'
+    r'(?:\n(?:\t.*|.*> (?:DETAIL|HINT|CONTEXT|LOCATION|STATEMENT|QUERY):.*))*', re.MULTILINE)
+
+
+def _read_expected():
+    lines = (Path(__file__).parent / 'expected_messages.txt').read_text().splitlines()
+    return re.compile('|'.join(f'(?:{line})' for line in lines if line and not line.startswith('#')))
+
+
+EXPECTED = _read_expected()
+
+
+def summary_of(message):
+    """As in expected_messages.txt: process, level, SQLSTATE, and the text without names and numbers."""
+    process = message['process']
+    if process in ('client backend', 'walsender'):
+        process = 'peer' if message['application'].startswith('pg_quorum ') else process.split()[0]
+    text = ' '.join([message['text'], *re.findall('DETAIL: .*', message[0])[:1]])
+    text = re.sub(r'\b[0-9A-F]+/[0-9A-F]+\b|\b\d+(\.\d+)*', 'N', re.sub(r'"[^"]*"', '"_"', text))
+    return f"<{process}> {message['level']} {message['sqlstate']} {text}"
+
+
+class ServerLogs:
+    def __init__(self, cluster):
+        self.cluster, self.journal = cluster, cluster.journal
+        self.offsets = dict.fromkeys(cluster.nodes, 0)
+        self.lock = threading.Lock()
+
+    def scan(self):
+        with self.lock:
+            for node in self.cluster.nodes:
+                self._scan_log(node)
+                self._scan_cores(node)
+
+    def _scan_log(self, node):
+        with open(node.log, 'rb') as log:
+            log.seek(self.offsets[node])
+            data = log.read()
+        data = data[:data.rfind(b'\n') + 1]
+        self.offsets[node] += len(data)
+        text = data.decode(errors='replace')
+        for trap in re.finditer(r'TRAP: (.*?)(, PID.*)?$', text, re.MULTILINE):
+            self.journal.report('crash', trap[1], f'{node.name} {text[trap.start():trap.start() + 3000]}')
+        for message in _MESSAGE.finditer(text):
+            self._judge(node, message)
+
+    def _judge(self, node, message):
+        summary, detail = summary_of(message), f'{node.name} {message[0]}'
+        if re.search('terminated by signal (?!9:|15:)', message['text']):
+            self.journal.report('crash', message['text'], detail)
+        elif 'copying the replicated tables' in summary and node not in self.cluster.may_copy:
+            self.journal.report('stop', 'a resync that nobody asked for', detail)
+        elif not EXPECTED.match(summary):
+            self.journal.report('log', summary, detail, fatal='is quarantined' in summary)
+
+    def _scan_cores(self, node):
+        for core in node.data.glob('core*'):
+            kept = core.rename(node.directory / f'{node.name}.core')
+            size = -1
+            while size != kept.stat().st_size:      # the kernel may still be writing it
+                size = kept.stat().st_size
+                time.sleep(1)
+            trace = stack_trace(kept)
+            kept.unlink()
+            frames = [name for name in re.findall(r'^#\d+\s+(\w+)', trace, re.MULTILINE)
+                      if not re.match('_|abort|raise|Exceptional', name)]
+            self.journal.report('crash', 'core in ' + ' < '.join(frames[:4]), f'{node.name}\n{trace}')

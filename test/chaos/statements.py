@@ -1,0 +1,355 @@
+"""The table of statements.  A feature is not done until its statements are here.
+
+A kind names the subjects of schema.py that it uses, and has statements.  Parts that are separated
+by " ; " are sent one by one, and belong in one transaction.  The placeholders are:
+
+    {a} {b}      keys below 40            {t}          one of the episode's tables
+    {k}          a key below 30           {s}          t0 or t1, which may be dropped
+    {x}          a number below 4         {z}          0 or 1
+    {r}          a number below 10^6      {old} {new}  suffix of an object that should exist, or not
+    {node}       the session's node
+"""
+import re
+from dataclasses import dataclass
+
+
+@dataclass
+class Kind:
+    subjects: str
+    statements: list
+    needs_extension: bool = False       # so it is left out of the control run on a plain server
+
+
+ROWS = {
+    'bank': Kind('acct', [
+        'UPDATE acct SET balance = balance - {x} WHERE id = {k} ; '
+        'UPDATE acct SET balance = balance + {x} WHERE id = {a} % 30']),
+    'upsert': Kind('kv', [
+        'INSERT INTO kv (id, n) VALUES ({a}, 1), ({b} + 40, 1) ON CONFLICT (id) DO UPDATE SET n = kv.n + 1',
+        'INSERT INTO kv (id, n) VALUES ({a}, {r}) ON CONFLICT DO NOTHING',
+        'UPDATE kv SET n = n + 1 WHERE id = {a}',
+        'UPDATE kv SET n = {r} + id WHERE id % 2 = {x}',
+        'UPDATE kv SET id = {b} WHERE id = {a} AND NOT EXISTS (SELECT FROM kv WHERE id = {b})',
+        'DELETE FROM kv WHERE id = {a}']),
+    'merge': Kind('kv', [
+        'MERGE INTO kv USING (SELECT generate_series({a}, {a} + 4) i) s ON id = i '
+        'WHEN MATCHED AND n % 5 = 0 THEN DELETE WHEN MATCHED THEN UPDATE SET n = n + 1 '
+        'WHEN NOT MATCHED THEN INSERT (id, n) VALUES (i, {r})',
+        'WITH d AS (DELETE FROM kv WHERE id = {a} RETURNING id, n) '
+        'INSERT INTO kv (id, n) SELECT id, n + 1 FROM d']),
+    'locks': Kind('kv', [
+        'SELECT FROM kv WHERE id = {a} FOR UPDATE',
+        'SELECT FROM {t} LIMIT 3 FOR SHARE',
+        'LOCK {t} IN SHARE MODE',
+        'UPDATE kv SET n = n + 1 WHERE id IN (SELECT id FROM kv LIMIT 2 FOR UPDATE SKIP LOCKED)']),
+    'swap': Kind('unique', [
+        'UPDATE uq SET u = NULL WHERE u = {a} OR id = {b} ; UPDATE uq SET u = {a} WHERE id = {b}',
+        'DELETE FROM uq WHERE id = {a} OR u = {b} ; INSERT INTO uq (id, u) VALUES ({a}, {b})',
+        'INSERT INTO uq (id, u) VALUES ({a}, {b}) ON CONFLICT DO NOTHING',
+        'UPDATE ud SET u = CASE u WHEN {a} THEN {b} ELSE {a} END WHERE u IN ({a}, {b})',
+        'UPDATE ud SET u = (u + 1) % 40',
+        'INSERT INTO ud (id, u) VALUES ({a}, {b}) ON CONFLICT (id) DO NOTHING']),
+    'cascade': Kind('family', [
+        'INSERT INTO parent (id) VALUES ({k}) ON CONFLICT DO NOTHING ; '
+        'INSERT INTO child (parent) VALUES ({k}), ({k})',
+        'INSERT INTO child (parent) SELECT id FROM parent WHERE id = {k}',
+        'UPDATE parent SET id = {a} WHERE id = {b} AND NOT EXISTS (SELECT FROM parent WHERE id = {a})',
+        'UPDATE parent SET n = {r} WHERE id = {k}',
+        'DELETE FROM parent WHERE id = {k}']),
+    'move': Kind('part', [
+        'UPDATE part SET k = {k} WHERE id = {a}',
+        'INSERT INTO part (id, k) VALUES ({a}, {k}) ON CONFLICT DO NOTHING',
+        'DELETE FROM part WHERE id = {a}',
+        'UPDATE part1 SET n = {r} WHERE id < {a} + 11',
+        'INSERT INTO part1 (id, k) VALUES ({a}, {k} % 10 + 10) ON CONFLICT DO NOTHING']),
+    'keyless': Kind('keyless', [
+        'INSERT INTO keyless (id, n) VALUES ({k}, {x}), ({k}, {x})',
+        'UPDATE keyless SET n = {x} WHERE id = {k}',
+        'UPDATE keyless SET v = noise(100) WHERE id = {k}',
+        'DELETE FROM keyless WHERE id = {k}',
+        'DELETE FROM keyless WHERE ctid = (SELECT min(ctid) FROM keyless WHERE id = {k})']),
+    'toast': Kind('doc', [
+        'INSERT INTO doc (id, v, tags) VALUES ({k}, noise(150), ARRAY[{a}, {b}]) '
+        'ON CONFLICT (id) DO UPDATE SET v = excluded.v',
+        'UPDATE doc SET n = {r}, tags = ARRAY[{b}] WHERE id = {k}',
+        'UPDATE doc SET id = {a} WHERE id = {k} AND NOT EXISTS (SELECT FROM doc WHERE id = {a})',
+        'DELETE FROM doc WHERE id = {k}']),
+    'large': Kind('big doc', [
+        "INSERT INTO big (id, n, v) SELECT g, {r}, repeat('x', 1500) "
+        'FROM generate_series({x} * 300, {x} * 300 + 249) g '
+        "ON CONFLICT (id) DO UPDATE SET n = excluded.n, v = excluded.v || 'y'",
+        'UPDATE big SET n = n + 1 WHERE id = {x} * 300 + {a}',
+        'DELETE FROM big WHERE id / 300 = {x}',
+        'UPDATE doc SET v = repeat(noise(1), 12000) WHERE id = {k}']),
+    'wide': Kind('wide', [
+        'UPDATE wide SET n = {r} WHERE id = {a}',
+        'INSERT INTO wide (id, n) VALUES ({a}, {b}) ON CONFLICT DO NOTHING',
+        'DELETE FROM wide WHERE id = {a}']),
+    'copy': Kind('serial keyless', [
+        'COPY ser (n) FROM STDIN',
+        'COPY keyless (id) FROM STDIN',
+        'INSERT INTO ser (n) VALUES (1), (2)',
+        'DELETE FROM ser WHERE id % 4 = {x}']),
+    'large-object': Kind('large-objects', [
+        'INSERT INTO lobs SELECT {new}, lo_from_bytea(0, noise(90)::bytea) '
+        'WHERE NOT EXISTS (SELECT FROM lobs WHERE id = {new})',
+        'SELECT lo_put(o, {a} * 200, noise({k} + 1)::bytea) FROM lobs WHERE id = {old}',
+        'SELECT lo_truncate(lo_open(o, 131072), {a} * 150) FROM lobs WHERE id = {old}',
+        'SELECT length(lo_get(o)) FROM lobs',
+        'WITH d AS (DELETE FROM lobs WHERE id = {old} RETURNING o) SELECT lo_unlink(o) FROM d',
+        'SELECT lo_create(900000 + {new}) '
+        'WHERE NOT EXISTS (SELECT FROM pg_largeobject_metadata WHERE oid = 900000 + {new})',
+        'SELECT lo_put(oid, {a} * 200, noise({k} + 1)::bytea) '
+        'FROM pg_largeobject_metadata WHERE oid = 900000 + {old}',
+        'SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid = 900000 + {old}']),
+    'owned': Kind('large-objects', [
+        'SET LOCAL ROLE o{z} ; SELECT lo_create(0) ; RESET ROLE',
+        "SELECT lo_unlink(min(oid)) FROM pg_largeobject_metadata WHERE lomowner = 'o{z}'::regrole"]),
+    'sequence': Kind('serial sequences', [
+        'INSERT INTO numbers (n) VALUES (1) RETURNING id',
+        "SELECT nextval('loose')",
+        "SELECT setval('ser_id_seq', nextval('ser_id_seq') + 100)"]),
+    'exclude': Kind('exclusion', [
+        'INSERT INTO excl (id, r) VALUES ({k}, int4range({a}, {a} + 3)) ON CONFLICT DO NOTHING',
+        'DELETE FROM excl WHERE r @> {a}']),
+    'typed': Kind('typed', [
+        'INSERT INTO typed (id, m, p, d) VALUES ({k}, enum_last(NULL::mood), '
+        "jsonb_populate_record(NULL::pair, jsonb_build_object('a', 1, 'x0', 2)), {a}) "
+        'ON CONFLICT (id) DO UPDATE SET m = excluded.m, p = excluded.p, d = excluded.d',
+        'DELETE FROM typed WHERE id = {k}']),
+    'scratch': Kind('scratch', [
+        'INSERT INTO {s} (id, n) VALUES ({a}, {b}) ON CONFLICT DO NOTHING',
+        'UPDATE {s} SET n = n + 1 WHERE id <= {a}',
+        'DELETE FROM {s} WHERE id = {a}']),
+    'truncate': Kind('scratch keyless family part serial big doc', [
+        'TRUNCATE {s}', 'TRUNCATE keyless', 'TRUNCATE parent CASCADE', 'TRUNCATE part1',
+        'TRUNCATE ser RESTART IDENTITY', 'TRUNCATE big, doc', 'TRUNCATE audit']),
+    'local-rows': Kind('own', [
+        'INSERT INTO own (id, n) VALUES ({a}, 1) ON CONFLICT (id) DO UPDATE SET n = own.n + 1',
+        'DELETE FROM own WHERE id = {a}',
+        'INSERT INTO unlogged VALUES ({a}, 1) ON CONFLICT DO NOTHING',
+        'CREATE TEMP TABLE IF NOT EXISTS temporary ON COMMIT DROP AS SELECT id FROM kv']),
+    'message': Kind('', [
+        "NOTIFY channel, '{r}'",
+        "SELECT pg_logical_emit_message(true, 'p', '{r}')"]),
+    'cursor': Kind('kv', [
+        'DECLARE c{r} CURSOR FOR SELECT id FROM kv WHERE id >= {a} FOR UPDATE ; FETCH c{r} ; '
+        'UPDATE kv SET n = 0 WHERE CURRENT OF c{r} ; CLOSE c{r}',
+        'DECLARE h{r} CURSOR WITH HOLD FOR SELECT id FROM {t} LIMIT 5']),
+    'prepared': Kind('kv part', ['EXECUTE bump({a})', 'EXECUTE move({a}, {k})', 'EXECUTE put({a})']),
+    'names': Kind('names', [
+        "INSERT INTO refs (id, c, o) VALUES ({k}, 'q{z}', 'o{z}') "
+        'ON CONFLICT (id) DO UPDATE SET c = excluded.c, o = excluded.o',
+        'DELETE FROM refs WHERE id = {k}',
+        "SELECT nextval('q{z}')"]),
+    'coordination': Kind('', [
+        "SELECT quorum.send('q', '1')",
+        "SELECT quorum.done('q', id, token) FROM quorum.receive('q')",
+        "SELECT quorum.set('k{x}', '{r}')"], needs_extension=True),
+}
+
+DDL = {
+    'column': Kind('', [
+        'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int',
+        'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int DEFAULT {a}',
+        'ALTER TABLE {t} RENAME x{old} TO x{new}',
+        'ALTER TABLE {t} DROP IF EXISTS x{old}']),
+    'rewrite': Kind('', [
+        'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int DEFAULT random() * 100',
+        'ALTER TABLE {t} ADD IF NOT EXISTS x{new} serial',
+        'ALTER TABLE {t} ALTER x{old} TYPE bigint',
+        'ALTER TABLE {t} ALTER x{old} TYPE int USING {a}',
+        'ALTER TABLE {t} DROP IF EXISTS x{old} CASCADE',
+        'ALTER TABLE {s} SET UNLOGGED ; ALTER TABLE {s} SET LOGGED']),
+    'index': Kind('', [
+        'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (n)',
+        'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (twice(n))',
+        'CREATE UNIQUE INDEX IF NOT EXISTS {t}_i{new} ON {t} (n, id)',
+        'ALTER INDEX IF EXISTS {t}_i{old} RENAME TO {t}_i{new}',
+        'DROP INDEX IF EXISTS {t}_i{old}',
+        'REINDEX TABLE {t}']),
+    'unique': Kind('', [
+        'CREATE UNIQUE INDEX IF NOT EXISTS {t}_i{new} ON {t} ((coalesce(n, id) % 64)) WHERE id < 8',
+        'DROP INDEX IF EXISTS {t}_i{old} CASCADE',
+        'ALTER TABLE {s} ADD CONSTRAINT c{new} UNIQUE (n)',
+        'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS c{old}']),
+    'constraint': Kind('', [
+        'ALTER TABLE {t} ADD CONSTRAINT c{new} CHECK (id <> {a} + 3 * {b} + 60)',
+        'ALTER TABLE {t} ADD CONSTRAINT c{new} CHECK (id <> {a}) NOT VALID',
+        'ALTER TABLE {t} VALIDATE CONSTRAINT c{old}',
+        'ALTER TABLE {s} ADD CONSTRAINT c{new} FOREIGN KEY (id) REFERENCES kv '
+        'ON DELETE CASCADE ON UPDATE CASCADE',
+        'ALTER TABLE {t} DROP CONSTRAINT IF EXISTS c{old}']),
+    'key': Kind('', [
+        'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS {s}_pkey',
+        'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS {s}_pkey ; ALTER TABLE {s} ADD PRIMARY KEY (id)',
+        'ALTER TABLE {t} REPLICA IDENTITY FULL',
+        'ALTER TABLE {s} ALTER id TYPE bigint',
+        'ALTER TABLE {s} ALTER id TYPE int']),
+    'table': Kind('scratch', [
+        'DROP TABLE IF EXISTS {s} CASCADE ; CREATE TABLE {s} (id int PRIMARY KEY, n int, v text)',
+        'DROP TABLE IF EXISTS {s} CASCADE ; CREATE TABLE {s} AS SELECT id, n, v FROM kv',
+        'ALTER TABLE t0 RENAME TO tx ; ALTER TABLE t1 RENAME TO t0 ; ALTER TABLE tx RENAME TO t1',
+        'CREATE TABLE IF NOT EXISTS n{new} (LIKE {s} INCLUDING ALL)',
+        'ALTER TABLE n{old} INHERIT t1',
+        'ALTER TABLE n{old} NO INHERIT t1',
+        'DROP TABLE IF EXISTS n{old} CASCADE']),
+    'partition': Kind('part', [
+        'ALTER TABLE part DETACH PARTITION part1',
+        'DELETE FROM part1 WHERE k / 10 <> 1 ; '
+        'ALTER TABLE part ATTACH PARTITION part1 FOR VALUES FROM (10) TO (20)',
+        'DROP TABLE IF EXISTS part2 ; CREATE TABLE part2 PARTITION OF part FOR VALUES FROM (20) TO (30)']),
+    'type': Kind('typed', [
+        "ALTER TYPE mood ADD VALUE 'm{r}'",
+        "ALTER TYPE mood RENAME VALUE 'a' TO 'z'",
+        "ALTER TYPE mood RENAME VALUE 'z' TO 'a'",
+        'ALTER TYPE pair ADD ATTRIBUTE x{new} int',
+        'ALTER TYPE pair DROP ATTRIBUTE IF EXISTS x{old}',
+        'ALTER DOMAIN small ADD CONSTRAINT c{new} CHECK (VALUE <> {a})',
+        'ALTER DOMAIN small DROP CONSTRAINT IF EXISTS c{old}']),
+    'view': Kind('keyless', [
+        'REFRESH MATERIALIZED VIEW summary',
+        'REFRESH MATERIALIZED VIEW CONCURRENTLY summary',
+        'CREATE OR REPLACE VIEW v{new} AS SELECT id::int FROM {t}',
+        'DROP VIEW IF EXISTS v{old}']),
+    'code': Kind('functions', [
+        'CREATE OR REPLACE TRIGGER g AFTER INSERT OR UPDATE OR DELETE ON {t} '
+        'FOR EACH ROW EXECUTE FUNCTION note()',
+        'DROP TRIGGER IF EXISTS g ON {t}',
+        'ALTER TABLE {t} DISABLE TRIGGER USER ; ALTER TABLE {t} ENABLE TRIGGER USER',
+        'ALTER FUNCTION twice COST 1{x}',
+        'CREATE OR REPLACE FUNCTION f{new}() RETURNS int RETURN {a}',
+        'DROP FUNCTION IF EXISTS f{old}',
+        "COMMENT ON TABLE {t} IS '{r}'",
+        'ALTER TABLE {t} SET (autovacuum_enabled = on)']),
+    'role': Kind('roles large-objects', [
+        'CREATE ROLE r{new}',
+        'GRANT SELECT ON {t} TO r{old}',
+        'REVOKE ALL ON ALL TABLES IN SCHEMA public FROM r{old}',
+        'GRANT r{old} TO r{new}',
+        'REVOKE r{old} FROM r{new}',
+        "ALTER ROLE r{old} SET work_mem = '1{a}MB'",
+        'DROP ROLE IF EXISTS r{old}',
+        'GRANT SELECT ON LARGE OBJECT 90000{old} TO PUBLIC',
+        'GRANT SELECT ON {t} TO PUBLIC',
+        'REVOKE SELECT ON {t} FROM PUBLIC']),
+    'owner': Kind('scratch', [
+        'ALTER TABLE {s} OWNER TO o{z}',
+        'REASSIGN OWNED BY o{z} TO app',
+        'REASSIGN OWNED BY o{z} TO app ; DROP OWNED BY o{z}',
+        'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO o{z}',
+        'CREATE TABLE IF NOT EXISTS aux.n{new} (LIKE {t} INCLUDING ALL)',
+        'DROP TABLE IF EXISTS aux.n{old} CASCADE',
+        'ALTER TABLE {s} SET SCHEMA aux ; ALTER TABLE aux.{s} SET SCHEMA public']),
+    'extension': Kind('hstore', [
+        'CREATE EXTENSION IF NOT EXISTS hstore',
+        "CREATE EXTENSION IF NOT EXISTS hstore ; ALTER TABLE {t} ADD IF NOT EXISTS h hstore DEFAULT 'a=>1'",
+        'DROP EXTENSION IF EXISTS hstore CASCADE']),
+    'own-rows': Kind('own', [
+        "SELECT quorum.keep_rows_local('own')",
+        "SELECT quorum.replicate_rows('own')"], needs_extension=True),
+    'rename': Kind('names', [
+        'ALTER ROLE o0 RENAME TO ox ; ALTER ROLE o1 RENAME TO o0 ; ALTER ROLE ox RENAME TO o1',
+        'ALTER SEQUENCE q0 RENAME TO qx ; ALTER SEQUENCE q1 RENAME TO q0 ; ALTER SEQUENCE qx RENAME TO q1']),
+    'alter-sequence': Kind('sequences serial', [
+        'ALTER SEQUENCE loose CACHE 1{x}',
+        'ALTER SEQUENCE loose CACHE 1',
+        'ALTER TABLE ser ALTER id RESTART WITH {r}',
+        'CREATE SEQUENCE IF NOT EXISTS s{new}',
+        "SELECT nextval('s{old}')",
+        'DROP SEQUENCE IF EXISTS s{old}']),
+}
+
+# Statements that cannot run in a transaction block.
+STANDALONE = {
+    'concurrently': Kind('', [
+        'CREATE INDEX CONCURRENTLY IF NOT EXISTS {t}_i{new} ON {t} (n)',
+        'CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS {t}_i{new} ON {t} (n, id)',
+        'CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS {t}_i{new} ON {t} ((coalesce(n, id) % 64)) '
+        'WHERE id < 8',
+        'DROP INDEX CONCURRENTLY IF EXISTS {t}_i{old}']),
+    'reindex-concurrently': Kind('', [
+        'REINDEX TABLE CONCURRENTLY {t}',
+        'REINDEX INDEX CONCURRENTLY {t}_i{old}']),
+    'detach-concurrently': Kind('part', [
+        'ALTER TABLE part DETACH PARTITION part1 CONCURRENTLY',
+        'ALTER TABLE part DETACH PARTITION part1 FINALIZE',
+        'DELETE FROM part1 WHERE k / 10 <> 1; '
+        'ALTER TABLE part ATTACH PARTITION part1 FOR VALUES FROM (10) TO (20)']),
+    'vacuum': Kind('', [
+        'VACUUM FULL {t}', 'CLUSTER {t} USING {t}_pkey', 'VACUUM (FREEZE) {t}', 'ANALYZE {t}',
+        'VACUUM ANALYZE {t}']),
+    'procedure': Kind('kv', ['CALL steps({a})', 'DISCARD ALL']),
+}
+
+_LOCAL = "SET LOCAL quorum.ddl = 'local'; "
+
+# What a superuser runs on any node.
+MAINTENANCE = {
+    'node-vacuum': Kind('', [
+        'VACUUM FULL {t}', 'REINDEX TABLE {t}', 'REINDEX TABLE CONCURRENTLY {t}', 'VACUUM {t}',
+        'ANALYZE {t}', 'CHECKPOINT']),
+    'catalog-vacuum': Kind('', [
+        'VACUUM FULL pg_largeobject', 'VACUUM pg_class', 'VACUUM (FREEZE) pg_attribute',
+        'VACUUM FULL quorum.replicated_table', 'VACUUM'], needs_extension=True),
+    # The name of a local object says where it was made.
+    'local-objects': Kind('', [
+        _LOCAL + 'CREATE INDEX IF NOT EXISTS local_{node}_{t} ON {t} (id, n)',
+        _LOCAL + 'DROP INDEX IF EXISTS local_{node}_{t}',
+        _LOCAL + 'CREATE VIEW local_{node}_v{new} AS SELECT * FROM {t}',
+        _LOCAL + 'DROP VIEW IF EXISTS local_{node}_v{old}',
+        _LOCAL + 'CREATE TABLE IF NOT EXISTS local_{node}_t{new} AS SELECT id, v FROM {t}',
+        _LOCAL + 'DROP TABLE IF EXISTS local_{node}_t{old}'], needs_extension=True),
+    'slots': Kind('', [
+        "SELECT pg_create_logical_replication_slot('s{z}', 'test_decoding')",
+        "SELECT pg_drop_replication_slot('s{z}')"]),
+    'verify': Kind('', [
+        "SELECT * FROM quorum.verify('{t}', '5 s')",
+        'SELECT * FROM quorum.verify_schema()'], needs_extension=True),
+    'monitor': Kind('', [
+        f'SELECT * FROM quorum.{view}' for view in
+        'status nodes tables stats peers progress slots conflicts checks subscriptions log_holds '
+        'unreplicated_objects'.split()], needs_extension=True),
+}
+
+READS = [
+    'SELECT count(t.*), max(length(t::text)) FROM {t} t',
+    'SELECT * FROM {t} WHERE id = {a}',
+    'SELECT length(lo_get(o)) FROM lobs',
+    'SELECT count(*) FROM summary',
+]
+
+_TAKES_PARAMETERS = re.compile('SELECT|INSERT|UPDATE|DELETE|MERGE|WITH')
+_NUMBER = re.compile(r"(?<![\w']){([abkxr])}(?![\w'])")
+
+
+@dataclass
+class Statement:
+    text: str
+    parameterized: str      # the same with $1, $2, ... for its numbers, where it can have any
+    parameters: list
+
+
+def literal(text):
+    return Statement(text, text, [])
+
+
+def draw_values(rng, tables, node=''):
+    return dict(a=rng.randrange(40), b=rng.randrange(40), k=rng.randrange(30), x=rng.randrange(4),
+                old=rng.randrange(3), new=rng.randrange(3), r=rng.randrange(10 ** 6),
+                z=rng.randrange(2), t=rng.choice(tables), s=rng.choice(['t0', 't1']), node=node)
+
+
+def fill(template, values):
+    """The statements of a template."""
+    statements = []
+    for part in template.split(' ; '):
+        parameters = []
+
+        def to_parameter(match):
+            parameters.append(values[match.group(1)])
+            return f'${len(parameters)}::int'
+
+        general = _NUMBER.sub(to_parameter, part) if _TAKES_PARAMETERS.match(part) else part
+        statements.append(Statement(part.format(**values), general.format(**values), parameters))
+    return statements
