@@ -19,6 +19,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "commands/seclabel.h"
+#include "miscadmin.h"
 #include "nodes/pg_list.h"
 #include "storage/lmgr.h"
 #include "utils/inval.h"
@@ -252,6 +253,20 @@ replicated_schemas_take_turn(LOCKMODE mode)
 		return;
 	CurrentResourceOwner = TopTransactionResourceOwner;
 	LockDatabaseObject(RelationRelationId, listed_relid, TURN_OBJECT, mode);
+	CurrentResourceOwner = saved;
+}
+
+void
+replicated_schemas_give_up_turn(LOCKMODE mode)
+{
+	ResourceOwner saved = CurrentResourceOwner;
+	LOCKTAG		tag;
+
+	ensure_listed();
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, RelationRelationId, listed_relid, TURN_OBJECT);
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	while (lock_is_held(&tag, mode) && LockRelease(&tag, mode, false))
+		continue;
 	CurrentResourceOwner = saved;
 }
 

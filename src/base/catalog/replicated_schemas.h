@@ -69,6 +69,9 @@ extern bool replicated_schemas_lock(LOCKMODE mode);
  */
 extern void replicated_schemas_take_turn(LOCKMODE mode);
 
+/* Releases that lock early, however often it was taken in this mode. */
+extern void replicated_schemas_give_up_turn(LOCKMODE mode);
+
 /* After changing quorum.replicated_schema. */
 extern void replicated_schemas_invalidate(void);
 

@@ -5,6 +5,13 @@
  * On each other node, a session takes the locks for us (held_tables.c). Its connection is kept for
  * the whole transaction (transaction/remote/held_peers.h).
  *
+ * Nodes are locked in the order of their IDs, so of two schema changes one normally waits for the
+ * other before it has got past its own node. But a schema change may lack the lock of a node that
+ * was down, or where its session was lost, and may need that node later. Another one that has begun
+ * there meanwhile would deadlock with it. Hence the rule: a transaction that holds its own node's
+ * schema change lock waits only briefly for that of a later node. Then it releases all its cluster
+ * locks and starts again, or, if that cannot end the cycle, goes on without that node.
+ *
  * Locks: ROW EXCLUSIVE on this node's schema change lock (replicated_schemas_take_turn()).
  */
 #include "postgres.h"
@@ -34,6 +41,8 @@
 #include "transaction/sessions/writer.h"
 
 #define ATTEMPTS 2
+#define LATER_NODE_WAIT_MS 2000
+#define NO_TABLES "{}"
 
 static LocalTransactionId held_in = InvalidLocalTransactionId;
 
@@ -79,11 +88,13 @@ describe_tables(const List *tables, bool only_waits)
  * if its extension is too old to have the function. Sets *why_not if connecting failed.
  */
 static PeerResult *
-call_hold_tables(const MemberState *member, const char *tables, char **why_not)
+call_hold_tables(const MemberState *member, const char *tables, int timeout_ms, char **why_not)
 {
+	/* The member needs to catch up with this node only to look up the names of tables. */
+	uint64		applied = strcmp(tables, NO_TABLES) != 0 ? turn_applied_index() : 0;
 	const char *parameters[4] = {
-		psprintf("%u", QuorumShmem->identity.node_id), psprintf(UINT64_FORMAT, turn_applied_index()),
-		tables, psprintf("%d", LockTimeout)
+		psprintf("%u", QuorumShmem->identity.node_id), psprintf(UINT64_FORMAT, applied),
+		tables, psprintf("%d", timeout_ms)
 	};
 	MemoryContext context = CurrentMemoryContext;
 	PeerResult *answer = NULL;
@@ -115,7 +126,7 @@ call_hold_tables(const MemberState *member, const char *tables, char **why_not)
  * locked them.
  */
 static uint64
-lock_on_other(const MemberState *member, const char *tables)
+lock_on_other(const MemberState *member, const char *tables, int timeout_ms)
 {
 	char	   *why_not = NULL;
 	PeerResult *answer = NULL;
@@ -123,7 +134,7 @@ lock_on_other(const MemberState *member, const char *tables)
 	/* A reused connection may turn out to be broken. The second attempt opens a new one. */
 	for (int attempt = 0; attempt < ATTEMPTS && answer == NULL && why_not == NULL &&
 		 !known_node_is_lost(member->node_id); attempt++)
-		answer = call_hold_tables(member, tables, &why_not);
+		answer = call_hold_tables(member, tables, timeout_ms, &why_not);
 	if (why_not != NULL)
 		ereport(NOTICE,
 				(errmsg("node \"%s\" cannot be reached: its writers do not wait for this schema change",
@@ -137,6 +148,38 @@ lock_on_other(const MemberState *member, const char *tables)
 	return answer != NULL && answer->rows[0][0] != NULL ? strtoull(answer->rows[0][0], NULL, 10) : 0;
 }
 
+/*
+ * Like lock_on_other(), but returns false if the member's schema change lock is not granted soon.
+ * *waited_ms adds up these waits, so that lock_timeout limits their sum.
+ */
+static bool
+try_lock_on_later(const MemberState *member, const char *tables, int64 *waited_ms, uint64 *locked_at)
+{
+	MemoryContext context = CurrentMemoryContext;
+	bool		is_last = LockTimeout > 0 && LockTimeout - *waited_ms <= LATER_NODE_WAIT_MS;
+	int			timeout_ms = is_last ? (int) Max(LockTimeout - *waited_ms, 1) : LATER_NODE_WAIT_MS;
+	volatile bool is_busy = false;
+
+	PG_TRY();
+	{
+		*locked_at = lock_on_other(member, NO_TABLES, timeout_ms);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		if (is_last || geterrcode() != ERRCODE_LOCK_NOT_AVAILABLE)
+			PG_RE_THROW();
+		FlushErrorState();
+		is_busy = true;
+	}
+	PG_END_TRY();
+	if (is_busy)
+		*waited_ms += timeout_ms;
+	else if (*locked_at != 0 && strcmp(tables, NO_TABLES) != 0)
+		*locked_at = lock_on_other(member, tables, LockTimeout);
+	return !is_busy;
+}
+
 static int
 compare_members(const void *left, const void *right)
 {
@@ -146,29 +189,64 @@ compare_members(const void *left, const void *right)
 	return left_id < right_id ? -1 : left_id > right_id;
 }
 
+/*
+ * Locks the nodes in the order of their IDs, this one included, and sets *index to the highest of
+ * their chosen indexes. At a later node that is busy with another schema change, it returns false
+ * if may_start_again, and otherwise passes over that node.
+ */
+static bool
+lock_in_order(const char *tables, bool may_start_again, int64 *waited_ms, uint64 *index)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	bool		must_start_again = false;
+
+	shmem_get_status(status);
+	qsort(status->members, status->member_count, sizeof(MemberState), compare_members);
+	for (int i = 0; i < status->member_count && !must_start_again; i++)
+	{
+		const MemberState *member = &status->members[i];
+		uint64		locked_at = 0;
+
+		if (member->node_id == shmem_node_id())
+			replicated_schemas_take_turn(RowExclusiveLock);
+		else if (member->is_witness)
+			continue;
+		else if (member->node_id < shmem_node_id())
+			locked_at = lock_on_other(member, tables, LockTimeout);
+		else if (!try_lock_on_later(member, tables, waited_ms, &locked_at))
+		{
+			must_start_again = may_start_again;
+			if (!may_start_again)
+				ereport(NOTICE,
+						(errmsg("node \"%s\" is running another schema change: its writers do not wait for this one",
+								member->node_name),
+						 errdetail("Waiting for that node could deadlock.")));
+		}
+		*index = Max(*index, locked_at);
+	}
+	pfree(status);
+	return !must_start_again;
+}
+
 static void
 lock_everywhere(const char *tables)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	uint64		index = 0;
-
-	shmem_get_status(status);
+	int64		waited_ms = 0;
 
 	/*
-	 * Lock the nodes in the order of their IDs, this one included. Of two concurrent schema
-	 * changes, one then waits for the other, and they cannot deadlock across nodes.
+	 * Starting again is no way out for a transaction that has changed the schema already, or that
+	 * blocks another schema change of this node: the later node's may be waiting for that one. It
+	 * goes on, and certification decides between them.
 	 */
-	qsort(status->members, status->member_count, sizeof(MemberState), compare_members);
-	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id == shmem_node_id())
-			replicated_schemas_take_turn(RowExclusiveLock);
-		else if (!status->members[i].is_witness)
-		{
-			uint64		locked_at = lock_on_other(&status->members[i], tables);
+	bool		may_start_again = !cluster_locks_are_held();
 
-			index = Max(index, locked_at);
-		}
-	pfree(status);
+	while (!lock_in_order(tables, may_start_again, &waited_ms, &index))
+	{
+		held_peers_release();
+		replicated_schemas_give_up_turn(RowExclusiveLock);
+		may_start_again = !remote_waits_are_blocked_by_me();
+	}
 
 	/* The statement must see all rows that other nodes committed before the locks were granted. */
 	if (!read_wait_until_applied(index, INT_MAX))
@@ -210,7 +288,7 @@ cluster_locks_await_holders(const List *tables)
 		/* On a node that does not answer, apply aborts them after the grace period. */
 		if (member->node_id != QuorumShmem->identity.node_id && !member->is_witness &&
 			!known_node_is_lost(member->node_id))
-			(void) call_hold_tables(member, describe_tables(tables, true), &why_not);
+			(void) call_hold_tables(member, describe_tables(tables, true), LockTimeout, &why_not);
 	}
 	pfree(status);
 }

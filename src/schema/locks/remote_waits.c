@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_database.h"
+#include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -69,22 +70,36 @@ is_in_apply_group(int pid)
 	return process != NULL && (leader != NULL ? leader->pid : pid) == QuorumShmem->apply_pid;
 }
 
+/* Appends all processes that block those of the list, directly or not. */
+static List *
+add_blockers(List *pids)
+{
+	for (int next = 0; next < list_length(pids); next++)
+	{
+		Datum		waiter = Int32GetDatum(list_nth_int(pids, next));
+		ArrayType  *blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, waiter));
+
+		for (int i = 0; i < ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)); i++)
+			pids = list_append_unique_int(pids, ((int32 *) ARR_DATA_PTR(blockers))[i]);
+	}
+	return pids;
+}
+
 bool
 may_wait_for_other_node(int pid)
 {
 	List	   *marked = remote_waits_announced();
-	List	   *pids = list_make1_int(pid);
+	List	   *pids = add_blockers(list_make1_int(pid));
+	ListCell   *cell;
 
-	for (int next = 0; next < list_length(pids); next++)
-	{
-		int			waiter = list_nth_int(pids, next);
-		ArrayType  *blockers;
-
-		if (list_member_int(marked, waiter) || is_in_apply_group(waiter))
+	foreach(cell, pids)
+		if (list_member_int(marked, lfirst_int(cell)) || is_in_apply_group(lfirst_int(cell)))
 			return true;
-		blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(waiter)));
-		for (int i = 0; i < ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)); i++)
-			pids = list_append_unique_int(pids, ((int32 *) ARR_DATA_PTR(blockers))[i]);
-	}
 	return false;
+}
+
+bool
+remote_waits_are_blocked_by_me(void)
+{
+	return list_member_int(add_blockers(remote_waits_announced()), MyProcPid);
 }

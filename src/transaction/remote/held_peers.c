@@ -145,6 +145,15 @@ wait_until_applied(void)
 			cache_connection(&peers[i]);
 }
 
+void
+held_peers_release(void)
+{
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+		if (peers[i].node_id != 0 && !peers[i].is_cached)
+			close_peer(&peers[i]);
+	holds_any = false;
+}
+
 pg_attribute_hot void
 held_peers_xact(XactEvent event)
 {
@@ -152,10 +161,7 @@ held_peers_xact(XactEvent event)
 		return;
 	if (event == XACT_EVENT_COMMIT)
 		wait_until_applied();
-	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
-		if (peers[i].node_id != 0 && !peers[i].is_cached)
-			close_peer(&peers[i]);
-	holds_any = false;
+	held_peers_release();
 }
 
 /* ---- getting a connection ---- */

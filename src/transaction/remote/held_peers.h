@@ -17,6 +17,9 @@
  */
 extern PeerConnection *held_peer(const MemberState *member, char **why_not);
 
+/* Closes this transaction's connections, which releases the locks taken through them. */
+extern void held_peers_release(void);
+
 /* Called by hooks.c at the events of each transaction. */
 extern void held_peers_xact(XactEvent event);
 
