@@ -154,7 +154,8 @@ is($donor->query("CREATE TABLE event_1 $columns; CREATE INDEX ON event_1 (id) WH
 	ALTER TABLE event ATTACH PARTITION event_1 FOR VALUES FROM (0) TO (10)")->{stderr}, '', 'a partition is attached');
 
 # ---- a resync that keeps some tables for the sake of local objects
-$copy->sql(q{SET quorum.ddl = 'local'; CREATE VIEW own_docs AS TABLE doc; CREATE VIEW own_jobs AS TABLE queues.jobs;
+$copy->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	CREATE VIEW own_docs AS TABLE doc; CREATE VIEW own_jobs AS TABLE queues.jobs;
 	CREATE SCHEMA own; CREATE EXTENSION hstore SCHEMA own;
 	CREATE EXTENSION file_fdw SCHEMA own; CREATE SERVER own_logs FOREIGN DATA WRAPPER file_fdw});
 damage('CREATE TABLE stray (); ALTER DEFAULT PRIVILEGES GRANT DELETE ON TABLES TO app; DROP INDEX queues.meta_note_idx');
