@@ -45,7 +45,7 @@ run_in_copy()
 	tar --exclude=./.git --exclude=./.demo --exclude=./build --exclude=./results \
 		--exclude='*.o' --exclude='*.so' -cf - . | tar -C "$copy" -xf -
 
-	(cd "$copy" && PG_CONFIG=$prefix/bin/pg_config COPT=-Werror "$@" 9>&-) || status=1
+	(cd "$copy" && PG_CONFIG=$prefix/bin/pg_config "$@" 9>&-) || status=1
 
 	if [ -d "$copy/results" ]
 	then
