@@ -15,17 +15,21 @@
  *
  * Invariants
  *	 1. No error is raised while a client message is being read, as that would end the session.
- *	 2. block_is_lost and the substitute last only until the next transaction begins.
+ *	 2. No transaction is aborted while the server rebuilds a cache entry in it.
+ *	 3. block_is_lost and the substitute last only until the next transaction begins.
  *
  * Locks: those of session_signal_settle() and of the list of conflicts.
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "pgstat.h"
+#include "storage/lock.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
@@ -129,9 +133,33 @@ abort_transaction(const DoomedTransaction *doomed)
 }
 
 /*
+ * An earlier invalidation message can make the server rebuild the entry of an open relation.  That
+ * locks catalogs, and each new lock processes the remaining messages, ours included.  The server
+ * marks a lock as "clear" after that step, so a lock without the mark shows that we are inside it.
+ */
+static bool
+is_locking_a_catalog(void)
+{
+	for (Oid relid = 1; relid < FirstUnpinnedObjectId; relid++)
+	{
+		LOCKTAG		tag;
+		LockAcquireResult result;
+
+		SET_LOCKTAG_RELATION(tag, IsSharedRelation(relid) ? InvalidOid : MyDatabaseId, relid);
+		if (!lock_is_held(&tag, AccessShareLock))
+			continue;
+		result = LockAcquire(&tag, AccessShareLock, false, true);
+		LockRelease(&tag, AccessShareLock, false);
+		if (result != LOCKACQUIRE_ALREADY_CLEAR)
+			return true;
+	}
+	return false;
+}
+
+/*
  * Called wherever the server processes this invalidation message or resets all caches.  A
  * transaction that was started only for catch-up or to deliver notifications is never marked for
- * abort.
+ * abort.  The lock watcher repeats its signal for as long as the transaction is in the way.
  */
 static void
 message_arrived(Datum argument, int cache, uint32 hash)
@@ -140,7 +168,7 @@ message_arrived(Datum argument, int cache, uint32 hash)
 
 	if (is_aborting || !pq_is_reading_msg() || !proposal_own_doom(&doomed))
 		return;
-	if (IsTransactionState() || IsAbortedTransactionBlockState())
+	if (IsAbortedTransactionBlockState() || (IsTransactionState() && !is_locking_a_catalog()))
 		abort_transaction(&doomed);
 }
 

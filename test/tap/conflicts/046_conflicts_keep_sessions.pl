@@ -87,6 +87,14 @@ foreach my $next (
 	lives_on();
 }
 
+# ---- the signal arrives while the session rebuilds its cache entry for the table of an open cursor
+begin_case('idle with a cursor on a table that has changed');
+answers($client->query('BEGIN; DECLARE c CURSOR FOR TABLE local; FETCH c; ' . $lock->()), '00000 T', 'it has begun');
+$node->sql('GRANT SELECT ON local TO PUBLIC');
+loses_row();
+answers($client->query('FETCH c'), '40001 E', 'FETCH');
+lives_on();
+
 # ---- the end of a block, while the server reads what it is told: a long comment takes it a moment
 foreach my $end ('COMMIT', 'commit and chain', q{PREPARE TRANSACTION 'x'}, 'ROLLBACK', 'END')
 {
