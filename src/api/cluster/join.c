@@ -220,6 +220,7 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 {
 	PeerConnection *leader = connect_to_leader(via);
 	uint64		adoption_index = adoption_index_of(leader);
+	bool		replays_log = false;
 
 	if (wishes->as_witness)
 		check_before_witness(leader);
@@ -230,7 +231,10 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 	}
 	start->log_state = NULL;
 	if (start->rows.index == 0 && database_has_remains())
-		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows);
+		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows,
+														 &replays_log);
+	if (!wishes->as_witness)
+		check_types_before_join(leader, replays_log);
 	if (!wishes->as_witness && start->log_state == NULL)
 		check_locks_for_copy(leader, &start->rows);
 	ask_for_membership(leader, identity, wishes, start);

@@ -6,6 +6,9 @@
  * Runs in a client backend of the joining server.  Must never make a lasting change: trial changes
  * are rolled back.
  *
+ * Only what is each node's own is compared with the leader's catalogs.  What the log or the initial
+ * sync will bring may be missing or outdated here, because migrations go on during a join.
+ *
  * Locks: ACCESS SHARE on local tables that have the name of a replicated one, ACCESS EXCLUSIVE
  * while one is compared, and the locks taken by the trial creation of the cluster's tables.
  */
@@ -74,10 +77,10 @@ check_key_collations(PeerConnection *leader)
 				 errhint("Install the same ICU version and collations as on the members.")));
 }
 
-static void
-check_types(PeerConnection *leader)
+void
+check_types_before_join(PeerConnection *leader, bool replays_log)
 {
-	char	   *difference = different_type_there(leader);
+	char	   *difference = different_type_there(leader, replays_log);
 
 	if (difference != NULL)
 		ereport(ERROR,
@@ -294,9 +297,29 @@ definition_there(PeerConnection *leader, const char *table_id)
 	return answer->row_count == 1 ? answer->rows[0][0] : NULL;
 }
 
+/* Does the table, or a part such as a default or key, depend on a replicated schema in any way? */
+static bool
+needs_replicated_schema(PeerConnection *leader, const char *table_id)
+{
+	const char *query =
+		psprintf("WITH RECURSIVE needed(class, object) AS ("
+				 "SELECT 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid, "
+				 "relation::pg_catalog.oid FROM quorum.replicated_table WHERE table_id = $1 "
+				 "UNION SELECT other.* FROM needed, LATERAL ("
+				 "SELECT refclassid, refobjid FROM pg_catalog.pg_depend "
+				 "WHERE classid = class AND objid = object "
+				 "UNION ALL SELECT classid, objid FROM pg_catalog.pg_depend "
+				 "WHERE refclassid = class AND refobjid = object AND deptype IN ('a', 'i')) AS other) "
+				 "SELECT FROM needed WHERE class = 'pg_catalog.pg_namespace'::pg_catalog.regclass "
+				 "AND object IN %s", replicated_schemas_subquery(leader));
+
+	return peer_query(leader, query, 1, &table_id)->row_count > 0;
+}
+
 /*
  * Compares a local table with the leader's definition, and returns the difference or NULL.  A table
- * that does not exist here is added to *missing; those are created together in one trial.
+ * that does not exist here is added to *missing; those are created together in one trial.  One that
+ * needs a replicated schema cannot be tried before that has arrived.
  */
 static char *
 differs_reason(PeerConnection *leader, char *const *row, List **missing)
@@ -308,6 +331,8 @@ differs_reason(PeerConnection *leader, char *const *row, List **missing)
 		return NULL;
 	if (table_exists(row[0], row[1]))
 		return table_differs_reason(row[0], row[1], definition);
+	if (needs_replicated_schema(leader, row[3]))
+		return NULL;
 	table = palloc(sizeof(IncomingTable));
 	table->schema_name = row[0];
 	table->table_name = row[1];
@@ -408,7 +433,6 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 	check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
 	if (has_schemas && needs_copy)
 		begin_with_copy(leader, keep_rows, rows);
-	check_types(leader);
 	return has_lineage;
 }
 

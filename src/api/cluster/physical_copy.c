@@ -288,7 +288,8 @@ refuse_if_held(PeerConnection *leader, const char *node_name, uint64 position)
 }
 
 bytea *
-physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name, bool may_compare)
+physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name, bool may_compare,
+							  bool *replays_log)
 {
 	LeaderLog	log;
 	bytea	   *log_state = NULL;
@@ -312,6 +313,7 @@ physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name, boo
 		ereport(NOTICE,
 				(errmsg("this copy of a member catches up from the log after index " UINT64_FORMAT,
 						log.copy_index)));
+		*replays_log = true;
 		return log_state;
 	}
 	if (!may_compare)

@@ -26,10 +26,11 @@ extern bool physical_copy_check_lineage(PeerConnection *leader);
 /*
  * The log snapshot from which the leader's log leads on for this copy.  NULL: the node begins
  * without one, and compares its rows with a donor's if the log has been compacted.  That is an
- * error if the log was to be held for node_name, unless may_compare.
+ * error if the log was to be held for node_name, unless may_compare.  Sets *replays_log if
+ * the log leads on, with or without a snapshot.
  */
 extern bytea *physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name,
-											bool may_compare);
+											bool may_compare, bool *replays_log);
 
 /* For any join, before the identity is written.  NULL removes what an earlier attempt has left. */
 extern void physical_copy_install_log_state(const bytea *log_state);

@@ -22,6 +22,12 @@ extern char *catalog_difference_of(PeerConnection *peer, const char *facts_query
 								   const char *difference_query);
 
 /*
+ * A subquery for `peer` that yields the OIDs of its replicated schemas.  A joining node receives
+ * their objects from the log or the initial sync, so what it has of them now does not matter.
+ */
+extern const char *replicated_schemas_subquery(PeerConnection *peer);
+
+/*
  * Lists, as text, the objects in schema $1 (any user schema if $1 is empty) that would conflict
  * with a replicated schema.  Yields NULL if there are none.
  */

@@ -15,6 +15,9 @@
  */
 #include "postgres.h"
 
+#include "utils/builtins.h"
+
+#include "base/util/internal_query.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 
@@ -61,10 +64,31 @@ static const char difference_query[] =
 	"LATERAL (SELECT " PARTS("t") ") AS own(here) "
 	"WHERE here IS DISTINCT FROM nullif(there, 'null') ORDER BY name LIMIT 1";
 
+/*
+ * The types of the single tables that this node has replicated since before it was copied.  All
+ * changes to them are in the log.  $1 is the IDs of this node's tables.
+ */
+static const char logged_types_query[] =
+	TYPES("IN (SELECT r.relation FROM quorum.replicated_table AS r "
+		  "WHERE r.table_id = ANY ($1::pg_catalog.int8[]) AND NOT EXISTS "
+		  "(SELECT FROM quorum.replicated_schema WHERE schema_name IN (r.schema_name, '')) "
+		  "AND (SELECT log_format FROM quorum.status) >= 3)");
+
 char *
-different_type_there(PeerConnection *peer)
+different_type_there(PeerConnection *peer, bool replays_log)
 {
-	return catalog_difference_there(peer, TYPES("IN (SELECT relation FROM quorum.replicated_table)"), difference_query);
+	const char *table_ids = !replays_log ? NULL :
+		internal_query_value("SELECT pg_catalog.array_agg(table_id)::pg_catalog.text "
+							 "FROM quorum.replicated_table WHERE state = 'a'", 0, NULL, NULL);
+	const char *logged = table_ids == NULL ? NULL :
+		peer_query(peer, logged_types_query, 1, &table_ids)->rows[0][0];
+	const char *query = psprintf("%s AND n.oid NOT IN %s AND NOT %s::pg_catalog.jsonb ? %s",
+								 TYPES("IN (SELECT relation FROM quorum.replicated_table)"),
+								 replicated_schemas_subquery(peer),
+								 quote_literal_cstr(logged != NULL ? logged : "{}"),
+								 "pg_catalog.format('%I.%I', n.nspname, t.typname)");
+
+	return catalog_difference_there(peer, query, difference_query);
 }
 
 char *

@@ -17,8 +17,11 @@
  * Return the first type that differs between the two nodes as a sentence for DETAIL, or NULL.  A
  * type that is missing on one node is reported later, when the table is created there.  The first
  * function checks all tables that `peer` replicates, and the second one local table.
+ *
+ * The first is for a joining node, and skips the types that it will receive: those in replicated
+ * schemas and, if it `replays_log`, those of the single tables that it replicates already.
  */
-extern char *different_type_there(PeerConnection *peer);
+extern char *different_type_there(PeerConnection *peer, bool replays_log);
 extern char *different_type_of(PeerConnection *peer, Oid relid);
 
 #endif							/* QUORUM_SAME_TYPES_H */

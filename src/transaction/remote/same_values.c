@@ -185,12 +185,32 @@ static const char difference_query[] =
 	"AS there) AS b "
 	"WHERE there IS DISTINCT FROM here LIMIT 1";
 
+/* The root collation stands for those that this node does not have yet.  NULL without ICU. */
+#define ICU_VERSION \
+	"SELECT (SELECT pg_catalog.pg_collation_actual_version(oid) FROM pg_catalog.pg_collation " \
+	"WHERE collname = 'und-x-icu' AND oid < 16384)"
+
+static const char icu_needed_query[] =
+	ICU_VERSION " WHERE EXISTS (SELECT FROM quorum.replicated_table AS r "
+	"JOIN pg_catalog.pg_index AS i ON i.indrelid = r.relation "
+	"JOIN pg_catalog.pg_collation AS c ON c.oid = ANY (i.indcollation) "
+	"WHERE i.indisunique AND NOT c.collisdeterministic)";
+
+static const char icu_difference_query[] =
+	"SELECT pg_catalog.format('A key has a nondeterministic collation, and the collation version of "
+	"ICU is %s on one node and %s on the other.', $1, coalesce(here, 'missing')) "
+	"FROM (" ICU_VERSION ") AS own(here) WHERE here IS DISTINCT FROM $1";
+
 char *
 different_key_collation_there(PeerConnection *peer)
 {
-	return catalog_difference_there(peer,
-									KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"),
-									difference_query);
+	const char *query = psprintf("%s AND n.oid NOT IN %s",
+								 KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"),
+								 replicated_schemas_subquery(peer));
+	char	   *difference = catalog_difference_there(peer, query, difference_query);
+
+	return difference != NULL ? difference :
+		catalog_difference_there(peer, icu_needed_query, icu_difference_query);
 }
 
 char *

@@ -22,7 +22,8 @@ extern void check_same_values(PeerConnection *peer, const char *joiner, bool pee
  * For keys with a nondeterministic collation, equality and hashing depend on the collation's
  * version.  These functions return the first collation that differs between the two nodes or is
  * missing on one, as a sentence for DETAIL, or NULL.  The first checks all tables that `peer`
- * replicates, and the second one local table.
+ * replicates, and the second one local table.  The first is for a joining node, which will receive
+ * the collations in replicated schemas: for those it compares only the version of ICU.
  */
 extern char *different_key_collation_there(PeerConnection *peer);
 extern char *different_key_collation_of(PeerConnection *peer, Oid relid);

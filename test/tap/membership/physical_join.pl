@@ -23,6 +23,11 @@ $n1->sql(q{
 	CREATE TABLE events (what text);
 	CREATE TABLE filler (id int PRIMARY KEY, body text);
 	CREATE UNLOGGED TABLE cache (id int);
+	CREATE TYPE mood AS ENUM ('good');
+	CREATE TYPE pair AS (a int);
+	CREATE DOMAIN amount AS int;
+	CREATE TABLE diary (m mood, p pair, a amount);
+	CREATE TABLE old (id int);
 	INSERT INTO t (v) VALUES (0), (0);
 	INSERT INTO filler VALUES (1, '')});
 my $early = copy_of($cluster, $n1, 'early');
@@ -180,8 +185,15 @@ $leader->sql(q{SELECT quorum.hold_log('n3')});
 $cluster->wait_applied($follower);
 rebuild($n3, $follower);
 $leader->sql('ALTER TABLE t ADD w int; INSERT INTO t (v, w) VALUES (4, 4)');
+$leader->sql($_) foreach q{ALTER TYPE mood ADD VALUE 'bad'}, 'ALTER TYPE pair ADD ATTRIBUTE b text',
+  'DROP DOMAIN amount CASCADE; CREATE DOMAIN amount AS numeric; ALTER TABLE diary ADD a amount',
+  'CREATE COLLATION bytes FROM "C"; CREATE TABLE words (word text COLLATE bytes PRIMARY KEY)',
+  'CREATE EXTENSION hstore; CREATE ROLE author',
+  'ALTER TABLE old RENAME TO older; CREATE TABLE old (h hstore); DROP TABLE older',
+  q{INSERT INTO diary VALUES ('bad', (1, 'x'), 1.5)};
 $n3->start;
 joins_from_log($n3, $leader, 'a rebuilt voter');
+is($n3->sql('SELECT * FROM diary'), 'bad|(1,x)|1.5', 'it has replayed the migrations since its backup');
 cmp_ok($n3->sql($id_query), '>', $old_id, 'it votes under its old name, as a new member');
 is($n3->status('voters'), 3, 'in place of the old one');
 $cluster->switch_over($n3);
@@ -233,6 +245,38 @@ $bare->restart;
 my $messages = try_join($bare, $late)->{stderr};
 like($messages, qr/WARNING:.*pg_quorum was not loaded.*is a member now/s, 'the join warns before it goes on in the background');
 like($messages, qr/ERROR:\s+55000.*definitions do not match.*public\.t\.v/s, 'and finds its DDL');
+
+$cluster->cleanup;
+
+# ---- Single tables beside a replicated schema
+
+$cluster = QuorumCluster->new(nodes => ['m1'], conf => 'quorum.commit_timeout = 120s');
+my $m1 = $cluster->wait_for_leader;
+my $grade = q{CREATE TYPE grade AS ENUM ('a')};
+$m1->sql($_, timeout => 60)
+  foreach "$grade; CREATE TYPE size AS ENUM ('s'); CREATE SCHEMA app; CREATE TABLE exam (g grade PRIMARY KEY)",
+  q{SELECT quorum.replicate('exam')}, q{SELECT quorum.replicate_schema('app')}, q{SELECT quorum.hold_log('m2')};
+my $m2 = copy_of($cluster, $m1, 'm2');
+$m1->sql($_, timeout => 60)
+  foreach q{ALTER TYPE grade ADD VALUE 'b'}, q{ALTER TYPE size ADD VALUE 'm'},
+  q{CREATE TYPE app.color AS ENUM ('red'); CREATE COLLATION app.any_case
+		(provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+	CREATE TABLE app.words (word text COLLATE app.any_case PRIMARY KEY)},
+  'CREATE TABLE shirt (s size PRIMARY KEY, c app.color); CREATE TABLE sale (s size PRIMARY KEY REFERENCES shirt)',
+  q{SELECT quorum.replicate('shirt')}, q{SELECT quorum.replicate('sale')},
+  q{INSERT INTO exam VALUES ('b'); INSERT INTO shirt VALUES ('m', 'red')};
+$m2->start;
+is_refused($m2, $m1, qr/Type public\.size has the labels/, 'a copy that lacks a label which is not in the log');
+$m2->sql(q{ALTER TYPE size ADD VALUE 'm'});
+joins_from_log($m2, $m1, 'a copy that lacks a label which is in the log');
+is($m2->sql('SELECT * FROM exam, shirt'), 'b|m|red', 'it has the rows with the new labels');
+
+my $m3 = $cluster->add_instance('m3');
+$m3->sql(qq{$grade; CREATE TYPE size AS ENUM ('s', 'm')});
+is_refused($m3, $m1, qr/Type public\.grade has the labels/, 'an empty node whose own type lacks a label');
+$m3->sql(q{ALTER TYPE grade ADD VALUE 'b'});
+is(try_join($m3, $m1)->{sqlstate}, '', 'an empty node needs no type or collation of a replicated schema');
+is($m3->sql('SELECT * FROM exam, shirt'), 'b|m|red', 'it has the rows that use them');
 
 $cluster->cleanup;
 done_testing();
