@@ -46,6 +46,7 @@
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
 #include "ipc/lease_clock.h"
+#include "ipc/node_problems.h"
 #include "ipc/office.h"
 #include "ipc/open_requests.h"
 #include "ipc/pinned_table.h"
@@ -127,6 +128,7 @@ static const SharedArea *const shared_areas[] = {
 	&number_shares_area,
 	&resync_state_area,
 	&failover_watch_area,
+	&node_problems_area,
 	&flow_control_area,
 	&database_state_area,
 	&state_damage_area,

@@ -1,0 +1,123 @@
+/*
+ * node_problems.c
+ *	  See node_problems.h.
+ */
+#include "postgres.h"
+
+#include "storage/spin.h"
+
+#include "ipc/node_problems.h"
+
+const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
+	[PROBLEM_CANNOT_WRITE] = {
+		"cannot_write", "cannot write",
+		"Free some disk space on that node, or repair its storage.",
+		.hands_over = true
+	},
+	[PROBLEM_ADMITS_NO_CLIENT] = {
+		"admits_no_client", "admits no client",
+		"Find out why the postmaster of that node hangs, or restart its server.",
+		.hands_over = true
+	},
+	[PROBLEM_CANNOT_RELINK] = {
+		"cannot_relink", "could not make a link again",
+		"Correct the password, certificate, address or pg_hba.conf rule before the link breaks."
+	},
+	[PROBLEM_CREDENTIAL_EXPIRES] = {
+		"credential_expires", "has a password or certificate that expires soon",
+		"Renew the password or certificate that the nodes use for their links."
+	},
+	[PROBLEM_INDEX_MISSING] = {
+		"index_missing", "lacks an index",
+		"Wait until that node has built the index. If the build fails, see its server log."
+	},
+	[PROBLEM_INDEX_INVALID] = {
+		"index_invalid", "has an invalid index",
+		"Rebuild the index with REINDEX, or drop it."
+	},
+	[PROBLEM_INDEX_UNCHECKED] = {
+		"index_unchecked", "has an index that was built with another version of its collation",
+		"Rebuild the index with REINDEX, and then refresh the version of the collation."
+	},
+	[PROBLEM_SETTINGS_DIFFER] = {
+		"settings_differ", "has settings that differ from the leader's",
+		"Give the settings the same values on all nodes, and reload the configuration."
+	},
+	[PROBLEM_LIMIT_IS_LOWER] = {
+		"limit_is_lower", "has a lower limit than the leader",
+		"Raise the setting on that node to the leader's value, and restart its server."
+	},
+	[PROBLEM_LOGIN_RULES_DIFFER] = {
+		"login_rules_differ", "has login rules that differ from the leader's",
+		"Give pg_hba.conf the same rules for clients on all nodes, and reload the configuration."
+	},
+	[PROBLEM_PACKAGE_MISSING] = {
+		"package_missing", "lacks an extension's library or a slot's output plugin",
+		"Install the package on that node. Add a plugin to output_plugin_libraries, if that exists."
+	},
+	[PROBLEM_RESTART_PENDING] = {
+		"restart_pending", "needs a restart to apply a setting",
+		"Restart the server of that node, or undo the change."
+	},
+	[PROBLEM_RESTART_WOULD_FAIL] = {
+		"restart_would_fail", "would not start again",
+		"Correct the errors that pg_file_settings and pg_hba_file_rules show on that node."
+	},
+};
+
+typedef struct SharedProblems
+{
+	slock_t		mutex;
+	NodeProblems problems;
+} SharedProblems;
+
+static SharedProblems *shared = NULL;
+
+static void
+initialize_shared(void)
+{
+	SpinLockInit(&shared->mutex);
+}
+
+const SharedArea node_problems_area = {
+	.name = "pg_quorum node problems",
+	.pointer = &shared,
+	.size = sizeof(SharedProblems),
+	.initialize = initialize_shared
+};
+
+void
+node_problem_set(ProblemKind kind, const char *detail)
+{
+	char		text[PROBLEM_DETAIL_BYTES] = {0};
+
+	Assert(kind < PROBLEM_KIND_COUNT);
+	if (shared == NULL)			/* the library was not preloaded */
+		return;
+	if (detail != NULL)
+		strlcpy(text, detail, sizeof(text));
+	SpinLockAcquire(&shared->mutex);
+	shared->problems.kinds |= PROBLEM_BIT(kind);
+	memcpy(shared->problems.details[kind], text, sizeof(text));
+	SpinLockRelease(&shared->mutex);
+}
+
+void
+node_problem_clear(ProblemKind kind)
+{
+	Assert(kind < PROBLEM_KIND_COUNT);
+	if (shared == NULL)
+		return;
+	SpinLockAcquire(&shared->mutex);
+	shared->problems.kinds &= ~PROBLEM_BIT(kind);
+	shared->problems.details[kind][0] = '\0';
+	SpinLockRelease(&shared->mutex);
+}
+
+void
+node_problems_get(NodeProblems *problems)
+{
+	SpinLockAcquire(&shared->mutex);
+	*problems = shared->problems;
+	SpinLockRelease(&shared->mutex);
+}
