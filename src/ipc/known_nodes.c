@@ -19,6 +19,7 @@
 #include "base/util/version.h"
 #include "base/util/wait_events.h"
 #include "ipc/known_nodes.h"
+#include "ipc/open_requests.h"
 #include "ipc/read_round.h"
 #include "ipc/resync_state.h"
 #include "ipc/rows_to_keep.h"
@@ -285,6 +286,10 @@ make_own_report(NodeReport *report)
 	report->journal_syncs_us = pg_atomic_read_u64(&QuorumShmem->counters.journal_sync_us);
 	strlcpy(report->version, QUORUM_VERSION, sizeof(report->version));
 	report->trouble = own_trouble(report, worker_has_failed);
+
+	/* A blocked confirmation is not a trouble of this node, which goes on applying the log. */
+	if (report->blocked_by == 0)
+		report->blocked_by = (uint32) open_requests_blocker();
 	return true;
 }
 

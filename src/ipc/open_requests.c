@@ -9,8 +9,12 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "utils/memutils.h"
 
 #include "base/node/shmem.h"
+#include "base/util/lock_blockers.h"
 #include "ipc/open_requests.h"
 #include "log/entries/writeset.h"
 
@@ -28,6 +32,7 @@ typedef struct OpenRequests
 	/* It is never cleared: a process that has moved on is merely woken for nothing. */
 	Latch	   *volatile writer_latch;
 	pg_atomic_uint64 last_commit_index;
+	pg_atomic_uint32 confirming_pid;	/* the streaming worker of the latest request, or 0 */
 	OpenRequest requests[QUORUM_MAX_MEMBERS];
 } OpenRequests;
 
@@ -38,6 +43,7 @@ static void
 initialize_shared(void)
 {
 	pg_atomic_init_u64(&shared->last_commit_index, 0);
+	pg_atomic_init_u32(&shared->confirming_pid, 0);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		pg_atomic_init_u64(&shared->requests[i].group, 0);
 }
@@ -124,4 +130,44 @@ void
 open_requests_await_answers(void)
 {
 	shared->writer_latch = MyLatch;
+}
+
+void
+open_requests_begin_confirming(void)
+{
+	pg_atomic_write_u32(&shared->confirming_pid, (uint32) MyProcPid);
+}
+
+void
+open_requests_end_confirming(void)
+{
+	uint32		own_pid = (uint32) MyProcPid;
+
+	/* Another worker may have begun with the next request already. */
+	(void) pg_atomic_compare_exchange_u32(&shared->confirming_pid, &own_pid, 0);
+}
+
+int
+open_requests_blocker(void)
+{
+	int			pid = (int) pg_atomic_read_u32(&shared->confirming_pid);
+	PGPROC	   *worker = pid != 0 ? BackendPidGetProc(pid) : NULL;
+	MemoryContext context;
+	MemoryContext old_context;
+	Blocker    *blockers;
+	int			count;
+	int			blocker = 0;
+
+	if (worker == NULL || *(LOCK *volatile *) &worker->waitLock == NULL)
+		return 0;
+
+	/* The caller may be the consensus worker, which has no short-lived memory context. */
+	context = AllocSetContextCreate(CurrentMemoryContext, "quorum blockers", ALLOCSET_SMALL_SIZES);
+	old_context = MemoryContextSwitchTo(context);
+	blockers = find_blockers(pid, &count);
+	for (int i = 0; i < count && blocker == 0; i++)
+		blocker = blockers[i].pid;
+	MemoryContextSwitchTo(old_context);
+	MemoryContextDelete(context);
+	return blocker;
 }

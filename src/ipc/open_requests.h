@@ -10,7 +10,7 @@
  * All of this is a hint: a writer repeats its request until it has its answers.  A node commits one
  * transaction with DDL at a time, so it has at most one open request and one waiting backend.
  *
- * Locks: none.
+ * Locks: none of its own.
  */
 #ifndef QUORUM_OPEN_REQUESTS_H
 #define QUORUM_OPEN_REQUESTS_H
@@ -39,5 +39,12 @@ extern uint64 open_requests_last_commit_index(void);
 
 /* From now on, answers set the latch of this backend. */
 extern void open_requests_await_answers(void);
+
+/* A streaming worker calls these around its work on a request.  The second is always safe. */
+extern void open_requests_begin_confirming(void);
+extern void open_requests_end_confirming(void);
+
+/* The process whose lock that worker is waiting for, or 0.  Briefly locks the lock manager. */
+extern int	open_requests_blocker(void);
 
 #endif							/* QUORUM_OPEN_REQUESTS_H */

@@ -40,6 +40,7 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
+#include "ipc/open_requests.h"
 #include "ipc/position.h"
 #include "ipc/service_changes.h"
 #include "ipc/turn.h"
@@ -249,6 +250,7 @@ begin_confirming(const LogItem *item, const ConfirmRequest *request)
 
 	/* The lock watcher aborts blockers, and the primary decides how long to wait. */
 	set_lock_timeout(0);
+	open_requests_begin_confirming();
 	tentative_begin();
 }
 
@@ -413,6 +415,7 @@ run_task(MemoryContext context)
 	lock_checks_start();
 	run();
 	lock_checks_stop();
+	open_requests_end_confirming();
 	apply_note_entry(0, 0);
 	MemoryContextSwitchTo(TopMemoryContext);
 	return ahead.is_confirming;
@@ -437,6 +440,7 @@ static void
 answer_at_exit(int code, Datum argument)
 {
 	lock_checks_stop();
+	open_requests_end_confirming();
 	if (!ahead.owes_answer)
 		return;
 	answer.group = ahead.task.group;

@@ -10,6 +10,7 @@
  * unless no other is left.  A refusal by any of them fails the COMMIT.  The first confirmation is
  * awaited with no limit but statement_timeout, since nothing tells how long a statement takes on
  * another machine.  The others get as long again, plus the time to abort readers that block them.
+ * lock_timeout limits only the time for which a replica reports that it waits for a lock.
  *
  * A request can go unanswered: the replica may restart, or find its proposal queue full.  So the
  * writer repeats the request every second, to the nodes that have not confirmed yet.  This also
@@ -58,6 +59,13 @@ typedef enum ReplicaState
 	REPLICA_READY
 } ReplicaState;
 
+/* A replica that reports a wait for a lock. */
+typedef struct LockWait
+{
+	uint32		node_id;
+	int64		since_us;		/* when the first of these reports was made */
+} LockWait;
+
 typedef struct Confirmation
 {
 	const WriteSetHeader *pieces;
@@ -69,6 +77,7 @@ typedef struct Confirmation
 	Deadline	next_request;
 	Deadline	others_due;		/* set by the first confirmation */
 	Deadline	replica_due;	/* set while no replica is applying the log */
+	LockWait	lock_waits[QUORUM_MAX_MEMBERS]; /* in the order of status.members */
 } Confirmation;
 
 /* What was committed here when the transaction began its first DDL statement. */
@@ -371,6 +380,42 @@ check_replica_is_due(Confirmation *confirmation, ReplicaState best)
 					 "after SET quorum.confirm_ddl = off.")));
 }
 
+pg_noreturn static void
+report_lock_timeout(const MemberState *member, uint32 blocker_pid)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 errmsg("canceling statement due to lock timeout"),
+			 errdetail("Node \"%s\" cannot apply this transaction while its process %u holds a "
+					   "conflicting lock. Nothing was committed.", member->node_name, blocker_pid),
+			 errhint("Retry when that process has ended its transaction, or set lock_timeout "
+					 "above quorum.lock_grace_period.")));
+}
+
+/*
+ * This transaction keeps its locks while a replica waits for one, so lock_timeout applies to that
+ * wait too.  It is measured from report to report, so a wait that has ended cannot time out.
+ */
+static void
+check_lock_timeout(Confirmation *confirmation)
+{
+	for (int i = 0; LockTimeout > 0 && i < confirmation->status.member_count; i++)
+	{
+		const MemberState *member = &confirmation->status.members[i];
+		LockWait   *wait = &confirmation->lock_waits[i];
+		KnownNode	node;
+
+		if (!is_unanswered(confirmation, member->node_id) ||
+			!known_nodes_find(member->node_id, &node) || node.report.blocked_by == 0 ||
+			node.said_at < confirmation->began_us)
+			wait->node_id = 0;
+		else if (wait->node_id != member->node_id)
+			*wait = (LockWait) {.node_id = member->node_id, .since_us = node.said_at};
+		else if (node.said_at - wait->since_us >= LockTimeout * INT64CONST(1000))
+			report_lock_timeout(member, node.report.blocked_by);
+	}
+}
+
 /* The final entry would be refused or rejected, so there is no point in waiting any longer. */
 static void
 check_is_writer(void)
@@ -407,6 +452,7 @@ advance(Confirmation *confirmation)
 	}
 	else if (!awaits_others(confirmation))
 		return true;
+	check_lock_timeout(confirmation);
 	if (confirmation->asked != NIL && interval_is_due(&confirmation->next_request, REPEAT_MS))
 	{
 		send_request(confirmation);

@@ -141,6 +141,43 @@ foreach my $mode ('any', 'leader')
 	$reader->finish;
 }
 
+# ---- lock_timeout limits a replica's wait for a lock, but not its work
+sub set_grace_period
+{
+	my ($value) = @_;
+	foreach my $node ($cluster->nodes)
+	{
+		$node->sql("ALTER SYSTEM SET quorum.lock_grace_period = '$value'; SELECT pg_reload_conf()");
+		QuorumCluster::wait_until('the reload', sub { $node->sql('SHOW quorum.lock_grace_period') eq $value });
+	}
+	return;
+}
+{
+	set_grace_period('1h');
+	my ($report, $migration) = map { WaitingSession->new($_) } $one, $writer;
+	$report->run('BEGIN; SELECT * FROM app.t');
+	my ($name, $pid) = ($one->name, $report->backend_pid);
+	like($writer->query(q{SET lock_timeout = '100ms'; ALTER TABLE app.t ADD impatient int}, timeout => 30)->{stderr},
+		qr/55P03: .*Node "$name" .* process $pid /s, 'lock_timeout ends the wait for a report on a replica');
+	is(on_each(q{SELECT count(*) FROM app.t, pg_attribute WHERE attname = 'impatient'}), '0 0 0',
+		'nothing is committed, and all nodes can read the table');
+
+	my $blockers = q{SELECT node_name, blocked_by, stopped_at_index FROM quorum.nodes WHERE blocked_by IS NOT NULL};
+	QuorumCluster::wait_until('no blocker', sub { $writer->sql($blockers) eq '' });
+	$migration->send(q{ALTER TABLE app.t ADD patient int});
+	QuorumCluster::wait_until('a blocker', sub { $writer->sql($blockers) ne '' });
+	is($writer->sql($blockers), "$name|$pid|", 'quorum.nodes names the report');
+	$report->send('COMMIT');
+	is($report->outcome . $migration->outcome, '0000000000', 'without lock_timeout, both succeed');
+	$_->finish foreach $report, $migration;
+	set_grace_period('200ms');
+
+	$one->without_apply(sub {
+		is($writer->query(q{SET lock_timeout = '100ms'; SET statement_timeout = '1s'; CREATE TABLE app.slow ()})->{sqlstate},
+			'57014', 'lock_timeout does not apply to a replica that is only slow');
+	});
+}
+
 # ---- only DDL is confirmed
 sub pieces_of
 {
