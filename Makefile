@@ -137,7 +137,7 @@ include $(PGXS)
 install: install-quorumctl
 install-quorumctl: installdirs
 	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/quorumctl'
-	$(INSTALL_DATA) $(wildcard $(srcdir)/quorumctl/*.py) '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(INSTALL_DATA) $(wildcard $(srcdir)/quorumctl/*.py $(srcdir)/quorumctl/*.def) '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 

@@ -15,6 +15,27 @@
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.3'" to load this file. \quit
 
+/* ---- configuration ---- */
+
+CREATE FUNCTION quorum.check_setting(name text, value text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_check_setting' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.check_setting(text, text)
+	IS 'internal: raises an error if the value is invalid on this server, or names a missing library or file';
+
+-- A session cannot see the server's value of a setting that its client, role or database has set.
+CREATE FUNCTION quorum.file_settings(OUT name text, OUT setting text) RETURNS SETOF record
+	LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT DISTINCT ON (lower(f.name)) lower(f.name), f.setting
+	FROM pg_file_settings AS f WHERE f.name IS NOT NULL ORDER BY lower(f.name), f.seqno DESC
+$$;
+COMMENT ON FUNCTION quorum.file_settings()
+	IS 'internal: the last value of each setting in this server''s configuration files';
+
+REVOKE ALL ON FUNCTION quorum.check_setting(text, text), quorum.file_settings() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.check_setting(text, text) TO quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.file_settings() TO pg_read_all_settings;
+
 /* ---- positions of cluster slots ---- */
 
 CREATE FUNCTION quorum.current_position() RETURNS pg_lsn

@@ -4,7 +4,7 @@ import argparse
 from typing import Optional
 
 from . import cluster as clusters
-from . import files, settings
+from . import files, server_settings, settings
 from .cluster import Cluster
 from .db import Connection
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
@@ -13,42 +13,42 @@ from .report import Report, table
 # These may contain passwords.
 SECRET = ("primary_conninfo", "ssl_passphrase_command", "archive_command", "restore_command")
 
-# As for a new session, but without what a client, role or database sets.  Followers differ from
-# the primary in being read-only.
-SETTINGS = """
-SELECT lower(name), current_setting(name) || CASE WHEN pending_restart THEN ' (restart pending)' ELSE '' END
-FROM pg_settings
-WHERE source NOT IN ('client', 'session', 'user', 'database', 'database user')
-  AND name NOT IN ('default_transaction_read_only', 'transaction_read_only')
-"""
-
 # Their values are lists of quoted items, which ALTER SYSTEM takes as separate strings.
-QUOTED_LISTS = ("search_path", "temp_tablespaces", "unix_socket_directories",
-                "shared_preload_libraries", "session_preload_libraries", "local_preload_libraries")
+QUOTED_LISTS = ("search_path", "temp_tablespaces", "unix_socket_directories", *settings.LIBRARY_LISTS)
 
 
 def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Report) -> Exit:
     values: dict[str, dict[str, str]] = {}
+    custom = set()
     names = []
     members = cluster.members()
     for member in members:
         try:
             with cluster.connect(member) as node:
-                rows = node.run(SETTINGS)
-                if name is not None and all(row[0] != name for row in rows):
-                    rows = node.run("SELECT %s, current_setting(%s)", name, name)
+                found = server_settings.read(node, report)
+                if name is not None and name not in found and (shown_value := node.value(
+                        "SELECT current_setting(%s, %s)", name, "." in name)) is not None:
+                    found[name] = server_settings.Setting(shown_value)
         except Unreachable as failure:
             report.warn(str(failure))
             continue
         names.append(member["node_name"])
-        for setting, value in rows:
-            values.setdefault(setting, {})[member["node_name"]] = value
+        for setting, each in found.items():
+            values.setdefault(setting, {})[member["node_name"]] = (
+                each.value + (" (restart pending)" if each.is_pending else ""))
+            if not each.context:
+                custom.add(setting)
+    if name is not None and names and name not in values:
+        raise Refused(f'unrecognized configuration parameter "{name}"')
 
-    # A setting that a node does not have, as in another major version, is not a difference.
+    def differs(setting: str, by_node: dict[str, str]) -> bool:
+        # A built-in setting that a node lacks, as in another major version, is not a difference.
+        return len(set(by_node.values())) > 1 or setting in custom and len(by_node) < len(names)
+
     shown = {setting: {node: "(hidden)" if setting in SECRET and value else value
                        for node, value in by_node.items()}
              for setting, by_node in sorted(values.items())
-             if setting == name or name is None and len(set(by_node.values())) > 1
+             if setting == name or name is None and differs(setting, by_node)
              and (per_node_too or not settings.is_per_node(setting))}
     report.result["settings"] = shown
     if shown:
@@ -60,15 +60,32 @@ def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Rep
     return Exit.OK if len(names) == len(members) else Exit.DEGRADED
 
 
+def _items(name: str, value: str) -> list[str]:
+    return [item.strip('"') for item in settings.split(value)] if name in QUOTED_LISTS else [value]
+
+
 def _statement(node: Connection, name: str, value: Optional[str]) -> str:
     settings.check_change(name, value, node.database)
     target = ".".join(map(node.identifier, name.split(".")))
     if value is None:
         return f"ALTER SYSTEM RESET {target}"
-    items = [item.strip('"') for item in settings.split(value)] if name in QUOTED_LISTS else [value]
+    items = _items(name, value)
     if not items:
         raise UsageError(f"ALTER SYSTEM cannot make {name} empty", "Use --reset.")
     return f"ALTER SYSTEM SET {target} = {', '.join(map(node.literal, items))}"
+
+
+def _check_value(node: Connection, name: str, value: str) -> None:
+    if node.value("SELECT has_function_privilege(to_regprocedure('quorum.check_setting(text, text)'),"
+                  " 'EXECUTE')"):
+        if name in QUOTED_LISTS:
+            value = ", ".join(map(node.identifier, _items(name, value)))  # as ALTER SYSTEM writes it
+        node.run("SELECT quorum.check_setting(%s, %s)", name, value)
+    elif name in settings.LIBRARY_LISTS and not (
+            set(settings.split(value)) <= {"pg_quorum", *settings.split(node.setting(name))}):
+        raise Refused(f"could not check that the libraries are installed on {node.label}",
+                      "That needs version 1.3 of the extension there, and a member of quorum_admin. "
+                      "Or use ALTER SYSTEM on one node at a time.")
 
 
 def _reload(node: Connection) -> None:
@@ -83,7 +100,7 @@ def _reload(node: Connection) -> None:
 
 
 def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
-    # Nothing changes unless all nodes can be reached, and permit it.
+    # Nothing changes unless all nodes can be reached, permit it, and accept the value.
     nodes = {member["node_name"]: cluster.connect(member) for member in cluster.members()}
     statements = {key: _statement(node, name, value) for key, node in nodes.items()}
     for node in nodes.values():
@@ -93,6 +110,8 @@ def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -
             raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
                           "Connect with -d as a superuser, or on the leader run: "
                           f"GRANT ALTER SYSTEM ON PARAMETER {name} TO {node.identifier(node.user)}")
+        if value is not None:
+            _check_value(node, name, value)
 
     pending = []
     for key, node in nodes.items():

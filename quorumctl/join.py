@@ -4,7 +4,7 @@
   2. Its configuration, and a start or restart.  A standby is promoted.  A physical copy gets its own
      system identifier, and its other databases become read-only.
   3. quorum.join_cluster(), as a learner.
-  4. The vote; see voters.py.
+  4. Its links to the voters, and the vote; see links.py and voters.py.
 """
 
 import argparse
@@ -14,8 +14,8 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Optional
 
-from . import access, check, db, files, identifier, init, new_data, old_data, other_clusters
-from . import other_databases, preflight, settings, staging, standby, voters
+from . import access, check, db, files, identifier, init, links, new_data, old_data, other_clusters
+from . import other_databases, preflight, server_settings, settings, staging, standby, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -267,7 +267,7 @@ class Join:
         server = self.server
         preflight.check_rate(self.arguments.max_rate)
         preflight.check_settings(server, self.overrides)
-        preflight.check_libraries(server, self.donor, self.overrides)
+        preflight.check_libraries(server, self.donor, self.overrides, settings.LIBRARY_LISTS)
         preflight.check_locales(self.donor)
         preflight.check_writable([server.auto_conf, server.config_file, *tablespaces,
                                   *([server.passfile] if self.login.password else [])])
@@ -447,7 +447,8 @@ class Join:
             server.start()
         with server.connect("postgres") as local:
             access.reload(local)
-            pending = settings.need_restart(local, wanted)
+            shared = server_settings.take_over(server, local, self.donor, wanted, report)
+            pending = settings.need_restart(local, {**shared, **wanted})
         if pending:
             report.step("restart the server")
             server.restart()
@@ -620,6 +621,7 @@ class Join:
         if self.report.dry_run:
             return
         self._wait_until_caught_up()
+        links.require(self.cluster, [self.name], self.report)
         if not self._is_voter(members) or found != Data.MEMBER:
             mark = self._mark()
             if not has_succeeded and mark and not mark.get("is_new") and not mark.get("is_logical"):
@@ -677,11 +679,12 @@ class Join:
         if report.dry_run:
             return Exit.OK
         staging.remove_mark(server.data)
-        is_voter = self._is_voter(self.cluster.current_members())
+        members = self.cluster.current_members()
+        is_voter = self._is_voter(members)
         report.result.update(node_name=self.name, is_voter=is_voter)
         report.say(f"{self.name} is a {'voter' if is_voter else 'learner'}"
                    + (f" until {condition}." if condition else "."))
-        return Exit.OK
+        return Exit.DEGRADED if links.warn_of_missing_voters(members, report) else Exit.OK
 
 
 def join(arguments: argparse.Namespace, report: Report) -> Exit:

@@ -39,17 +39,19 @@ def check_settings(server: Server, overrides: Mapping[str, str]) -> None:
                 raise Refused(f'the server cannot read "{value}", its {name}')
 
 
-def check_libraries(server: Server, donor: Connection, overrides: Mapping[str, str]) -> None:
+def check_libraries(server: Server, donor: Connection, overrides: Mapping[str, str],
+                    names: Iterable[str]) -> None:
     """Only where they must be in the installation's own directory."""
     if not server.program("pg_config").exists() or "dynamic_library_path" in overrides or (
             donor.setting("dynamic_library_path") != "$libdir"):
         return
     directory = account.run([server.program("pg_config"), "--pkglibdir"]).strip()
-    name = "shared_preload_libraries"
-    for library in settings.split(overrides.get(name) or donor.setting(name)):
-        path = Path(directory, library.strip('"').replace("$libdir", directory))
-        if not path.exists() and not Path(f"{path}.so").exists():
-            raise Refused(f"library {library} of {name} is not installed on this machine")
+    for name in names:
+        home = Path(directory, "plugins" if name == "local_preload_libraries" else "")
+        for library in settings.split(overrides.get(name, donor.setting(name))):
+            path = home / library.strip('"').replace("$libdir", directory)
+            if not path.exists() and not Path(f"{path}.so").exists():
+                raise Refused(f"library {library} of {name} is not installed on this machine")
 
 
 def check_locales(donor: Connection) -> None:

@@ -1,5 +1,8 @@
 """The settings that a node needs.  They are written to postgresql.auto.conf."""
 
+import re
+from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import Iterable, Mapping, Optional
 
 from . import files
@@ -18,16 +21,24 @@ MINIMUM = {"max_worker_processes": 16, "max_wal_senders": 10}
 CAPACITY = ("max_connections", "max_worker_processes", "max_wal_senders",
             "max_locks_per_transaction", "max_prepared_transactions", "max_replication_slots")
 
+LIBRARY_LISTS = ("shared_preload_libraries", "session_preload_libraries", "local_preload_libraries")
+
 WILDCARDS = ("*", "0.0.0.0", "::")
 
 
+# The patterns of each kind of setting that belongs to the machine.
+PER_NODE, TUNING = (
+    re.findall(kind + r'\("(.+?)"\)', Path(__file__).with_name("machine_settings.def").read_text())
+    for kind in ("PER_NODE", "TUNING"))
+
+
 def is_per_node(name: str) -> bool:
-    """Whether the setting describes a machine, or the way that a copy was made."""
-    return name.startswith(("ssl_", "unix_socket_", "archive_", "recovery_", "primary_",
-                            "quorumctl.")) or name in (
-        "data_directory", "config_file", "hba_file", "ident_file", "external_pid_file", "port",
-        "listen_addresses", "cluster_name", "log_directory", "restore_command", "ssl",
-        "krb_server_keyfile", "synchronous_standby_names", "quorum.leader_priority")
+    return any(fnmatchcase(name, pattern) for pattern in PER_NODE)
+
+
+def is_shared(name: str) -> bool:
+    """Whether all nodes need the same value, so that a failover changes nothing for clients."""
+    return not any(fnmatchcase(name, pattern) for pattern in PER_NODE + TUNING)
 
 
 def split(value: str) -> list[str]:
@@ -51,6 +62,8 @@ def check_change(name: str, value: Optional[str], database: str) -> None:
         raise Refused("shared_preload_libraries must contain pg_quorum")
     if name == "quorum.database" and value != database:
         raise Refused(f'quorum.database must remain "{database}"')
+    if name == "wal_level" and (value or "").lower() == "minimal":
+        raise Refused("with wal_level minimal, a server that has walsenders does not start")
     if name in ("listen_addresses", "port") and value is None:
         raise Refused(f"after a reset of {name}, the nodes might not reach each other",
                       "Use ALTER SYSTEM on one node at a time.")

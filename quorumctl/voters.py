@@ -10,6 +10,7 @@ import time
 from typing import Optional
 
 from . import cluster as clusters
+from . import links
 from .cluster import Cluster
 from .db import Connection, Row
 from .errors import Refused, Unreachable
@@ -83,5 +84,6 @@ def after_join(cluster: Cluster, name: str, alone_too: bool, allow_fewer_copies:
         standbys, _ = cluster.on_leader(synchronous_standbys)
         if majority(1 + len(names)) <= standbys and not allow_fewer_copies:
             return f"a majority has as many copies as the primary and its {standbys} standbys"
+        links.require(cluster, names, report)
     promote(cluster, sorted(names), report)
     return None

@@ -18,6 +18,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'promote_nodes', 'demote_node', 'request_voters',
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'log_lineage',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',
+	'check_setting', 'file_settings',
 	'wait_for', 'last_commit_index', 'outcome',
 	'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows',
 	'node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',

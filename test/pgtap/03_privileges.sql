@@ -1,6 +1,6 @@
 -- PUBLIC may read the status views and nothing else; quorum_admin changes the cluster; quorum_peer only connects nodes.
 BEGIN;
-SELECT plan(17);
+SELECT plan(18);
 
 CREATE FUNCTION pg_temp.executable_by(role name) RETURNS SETOF text LANGUAGE sql AS $$
 	SELECT proname::text FROM pg_proc
@@ -31,14 +31,14 @@ SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['status', 'no
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 	ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
 		  'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership', 'set_writes', 'request_removal', 'request_transfer', 'request_writes', 'alter_node', 'create_cluster_from_backup', 'request_address',
-		  'promote_nodes', 'demote_node', 'request_voters',
+		  'promote_nodes', 'demote_node', 'request_voters', 'check_setting',
 		  'drop_slot', 'advance_slot', 'wal_free_bytes', 'hold_log', 'release_log', 'log_lineage', 'log_state',
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
 		  'adopt_database', 'adoption_check', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_admin')$$,
 	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'slots', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'lineage', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'],
 	'quorum_admin reads the log');
-SELECT set_eq($$SELECT pg_temp.executable_by('pg_monitor') EXCEPT SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['log_entries', 'last_conflicts', 'node_progress', 'wal_free_bytes'],
+SELECT set_eq($$SELECT pg_temp.executable_by('pg_monitor') EXCEPT SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['file_settings', 'log_entries', 'last_conflicts', 'node_progress', 'wal_free_bytes'],
 	'pg_monitor looks at the log and at conflicts');
 SELECT set_eq($$SELECT pg_temp.readable_by('pg_monitor') EXCEPT SELECT pg_temp.readable_by('tap_nobody')$$,
 	ARRAY['log', 'conflicts', 'checks', 'position', 'replicated_table', 'table_check', 'check_result', 'table_health', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'], 'and reads what tells how the cluster is');
@@ -48,7 +48,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_client') EXCEPT SELECT pg_t
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_client') EXCEPT SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['locks', 'messages', 'settings'],
 	'and reads their views');
 SELECT set_eq($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef$$,
-	ARRAY['check_replicate', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
+	ARRAY['check_replicate', 'file_settings', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
 SELECT is_empty($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef
 	AND (proconfig IS NULL OR NOT 'search_path=pg_catalog, pg_temp' = ANY (proconfig))$$, 'and find nothing that a caller has put into their way');
 SELECT is_empty($$SELECT rolname FROM pg_roles WHERE rolname IN ('quorum_admin', 'quorum_peer', 'quorum_client')
@@ -57,6 +57,10 @@ SELECT is_empty($$SELECT rolname FROM pg_roles WHERE rolname IN ('quorum_admin',
 SET LOCAL ROLE tap_nobody;
 SELECT throws_ok($$SELECT quorum.create_cluster('x', 'x')$$, '42501', NULL, 'create_cluster() is not for PUBLIC');
 SELECT lives_ok('SELECT * FROM quorum.status, quorum.nodes, quorum.stats', 'the status views are');
+RESET ROLE;
+
+SET LOCAL ROLE quorum_admin;
+SELECT throws_ok($$SELECT quorum.check_setting('hba_file', 'x')$$, '42501', NULL, 'check_setting() needs the privilege for ALTER SYSTEM');
 RESET ROLE;
 
 SELECT * FROM finish();

@@ -17,6 +17,10 @@ sub files_of_n1 { return join('', map { -e $_ ? slurp_file($_) : '' } glob("$n1-
 $n1->create_server;
 $n1->sql('CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 1000); CREATE UNLOGGED TABLE scratch (id int)');
 $n3->create_standby($n1);
+
+# Neither the standby nor a base backup has these, since their file is outside the data directory.
+append_to_file("$n1->{home}/shared.conf", "datestyle = 'iso, dmy'\nsearch_path = 'public, shop'\napp.region = 'eu'\n");
+append_to_file("$n1->{data}/postgresql.conf", "include '$n1->{home}/shared.conf'\n");
 $n1->sql($_) foreach q{ALTER SYSTEM SET synchronous_standby_names = 'n3'}, 'SELECT pg_reload_conf()';
 
 # ---- check and init
@@ -72,6 +76,8 @@ $n3->ctl_is(\@join3, 0,
 is($n1->voters, 'n1 n2 n3', 'three voters');
 is($_->sql(q{SELECT count(*), current_setting('synchronous_standby_names'), (SELECT count(*) FROM pg_replication_slots) FROM t}), '1001||0',
 	$_->name . ' has the rows, and neither a synchronous standby nor a slot') foreach $n1, $n2, $n3;
+is($_->sql(q{SELECT date '03/04/2025', current_setting('search_path'), current_setting('app.region')}), '2025-04-03|public, shop|eu',
+	$_->name . ' has the settings of its source') foreach $n2, $n3;
 is_deeply($n2->ctl_is([ @join2, '--replace-data', '--json' ], 0, qr/"is_voter": true/, 'join again')->{steps}, [], 'has nothing to do');
 
 # ---- status and top
@@ -81,10 +87,20 @@ is(join(' ', map { $_->{node_name} } @{ $n3->ctl('status', @remote, '--json')->{
 $n2->ctl_is([ 'top', $n2->server, '--once', '--interval', '0.1' ], 0, qr/^n2 \(.*^per second/ms, 'top');
 
 # ---- config
-$n2->sql($_) foreach q{ALTER SYSTEM SET work_mem = '9MB'}, 'SELECT pg_reload_conf()';
+$n2->sql($_) foreach q{ALTER SYSTEM SET work_mem = '9MB'}, q{ALTER SYSTEM SET lock_timeout = '300s'}, 'SELECT pg_reload_conf()';
 QuorumCluster::wait_until('the reload', sub { $n2->sql('SHOW work_mem') eq '9MB' });
 my $settings = $n1->ctl_is([ 'config', $n1->server, '--json' ], 0, qr/./, 'config')->{settings};
 is_deeply([ @$settings{qw(work_mem port wal_level)} ], [ { n1 => '4MB', n2 => '9MB', n3 => '4MB' }, undef, undef ], 'shows unexpected differences only');
+is_deeply($settings->{lock_timeout}, { n1 => '0', n2 => '5min', n3 => '0' }, 'also of a setting that its own session changes');
+is(join(' ', grep { /^(tcp_|search_path|datestyle|app\.)/ } keys %$settings), '', 'and none that only the sessions have');
+$n1->sql('GRANT ALTER SYSTEM ON PARAMETER shared_preload_libraries, ssl_key_file TO quorum_link');
+$files = files_of_n1();
+$n1->ctl_is([ 'config', $n1->server, 'shared_preload_libraries', 'pg_quorum, pg_stat_statments' ], 3,
+	qr/library "pg_stat_statments" .* is not installed/, 'a mistyped library is refused');
+$n1->ctl_is([ 'config', $n1->server, 'shared_preload_libraries', '$libdir/plpgsql, pg_quorum', '--dry-run' ], 0, qr/would set/, 'installed libraries are accepted');
+append_to_file("$_->{data}/new.key", '') foreach $n1, $n2;
+$n1->ctl_is([ 'config', $n1->server, 'ssl_key_file', 'new.key' ], 3, qr/node "n3": .*cannot read file "new.key"/, 'a file that the last node lacks is refused');
+is(files_of_n1(), $files, 'the first node has written nothing');
 $n1->ctl_is([ 'config', $n1->server, 'work_mem', '5MB' ], 3, qr/may not change work_mem on node "n2"/, 'a change needs the privilege on all nodes');
 is($n1->sql('SHOW work_mem'), '4MB', 'or no node has it');
 $n1->ctl_is([ 'config', @remote, 'quorum.lock_grace_period', q{1'; DROP TABLE t; --} ], 3, qr/invalid value/, 'a value stays text');

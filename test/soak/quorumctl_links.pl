@@ -1,0 +1,32 @@
+# quorumctl join succeeds only if the new node is linked to every voter.  It waits 30 s for a link.
+use strict;
+use warnings;
+use lib 'test/lib';
+use Machine;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my ($n1, $n2, $n3, $n4) = map { Machine->new($_) } qw(n1 n2 n3 n4);
+$n1->create_server;
+$n1->ctl_is([ 'init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart', '--peers', join(',', map { $_->address } $n2, $n3) ],
+	0, qr/n1 is ready/, 'init');
+$n2->ctl_is([ $n2->join_through($n1), '--voter' ], 0, qr/two voters tolerate no failure/, 'the second voter gets a warning');
+$n3->ctl_is([ $n3->join_through($n1) ], 0, qr/\A(?!.*tolerate).*n3 is a voter/s, 'the third does not');
+
+my $address = $n4->address;
+$_->ctl_is([ 'allow', $_->server, $address ], 0, qr/\.pgpass/, 'allow') foreach $n1, $n3;
+my @join = $n4->join_through($n1);
+$n4->ctl_is(\@join, 1, qr/node "n2" has no link to node "n4".*password.*"quorumctl allow $address" on n2/s,
+	'join names the voter on which allow was forgotten, and the remedy');
+is($n1->voters, 'n1 n2 n3', 'the node does not vote');
+$n2->ctl_is([ 'allow', $n2->server, $address ], 0, qr/\.pgpass/, 'the remedy');
+
+$n3->kill9;
+$n4->ctl_is(\@join, 6, qr/n4 is a voter.*"n3" is unreachable.*one more voter stops the cluster.*quorumctl remove n3/s,
+	'while a voter is down, the node votes, but join reports that the cluster is degraded');
+$n3->start;
+QuorumCluster::wait_until('all nodes to be healthy', sub { $n1->ctl('status', $n1->server)->{status} == 0 });
+$n4->ctl_is(\@join, 0, qr/\An4 is a voter\.\n\z/, 'with all links up, join succeeds');
+
+done_testing();
