@@ -8,6 +8,7 @@ import collections
 import contextlib
 import itertools
 import random
+import re
 import shutil
 import signal
 import sys
@@ -38,7 +39,7 @@ def parse_options():
     parser.add_argument('--plain', type=bool, default=False, help='one server without pg_quorum, as a control')
     parser.add_argument('--pairs', help='instead of episodes, the pairs that match this pattern')
     parser.add_argument('--share', default='1/1', help='i/n: every n-th pair, from the i-th on')
-    parser.add_argument('--stop', type=bool, default=False, help='stop after the first seed with a finding')
+    parser.add_argument('--until', help='stop after a seed with a finding that matches this pattern')
     return parser.parse_args()
 
 
@@ -114,7 +115,9 @@ def main():
         failed += [seed] * bool(journal.findings)
         print(f"{'not ok' if journal.findings else 'ok'} - seed {seed}: {journal.counts['commits']} commits, "
               f"{journal.counts['migrations']} migrations, {journal.counts['reads']} reads", flush=True)
-        if failed and options.stop or not options.seed and counts['seconds of load'] >= 60 * options.minutes:
+        if options.until and any(re.search(options.until, line) for line in journal.findings.values()):
+            break
+        if not options.seed and counts['seconds of load'] >= 60 * options.minutes:
             break
     print('chaos:', ', '.join(f'{name} {count}' for name, count in sorted(counts.items())))
     print(f"chaos: repeat with SEED='{' '.join(map(str, failed))}'" if failed else 'chaos: nothing found')

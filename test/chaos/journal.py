@@ -9,7 +9,7 @@ class Journal:
     def __init__(self, directory, seed):
         self.seed = seed
         self.place = 'set-up'           # the episode or pair that runs now
-        self.findings = set()
+        self.findings = {}
         self.is_fatal = False           # the cluster is of no further use
         self.counts = collections.Counter()
         self.running = {}               # by thread: (start, session, statement)
@@ -29,8 +29,7 @@ class Journal:
         key = (oracle, re.sub(r'\d+', 'N', what))
         if key in self.findings:
             return
-        self.findings.add(key)
-        line = f'FOUND seed {self.seed}, {self.place}: {oracle}: {what}'
+        line = self.findings[key] = f'FOUND seed {self.seed}, {self.place}: {oracle}: {what}'
         print(line[:400], flush=True)
         self.trace(line)
         with open(self._findings_path, 'a') as findings:

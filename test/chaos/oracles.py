@@ -1,5 +1,6 @@
 """What must hold on a cluster at rest, whatever was done to it."""
 import collections
+import itertools
 import re
 import subprocess
 
@@ -129,11 +130,12 @@ def read_dump(node):
 class Oracles:
     def __init__(self, cluster, ledger, logs):
         self.cluster, self.journal, self.ledger, self.logs = cluster, cluster.journal, ledger, logs
+        self._turns = itertools.count(cluster.journal.seed)
 
     def judge(self):
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
         steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
-                 self.check_local_objects, self.check_locks]
+                 self.check_local_objects, self.check_locks, self.check_derived_state]
         for step in steps:
             if not self.journal.is_fatal:
                 self._repeat_after_errors(step)
@@ -216,6 +218,20 @@ class Oracles:
             if not wait_for(lambda: not node.sql(_LOCKS_WITHOUT_TRANSACTION), 15):
                 self.journal.report('lock', 'a process holds a lock without a transaction',
                                     (node.name, node.sql(_LOCKS_WITHOUT_TRANSACTION)))
+
+    def check_derived_state(self):
+        """A new apply worker reconciles what a node derives from the log.  It must find nothing to do."""
+        if self.cluster.layout.plain:
+            return
+        node = self.cluster.data_nodes[next(self._turns) % len(self.cluster.data_nodes)]
+        workers = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum {}'"
+        wait_for(lambda: not node.sql(workers.format('index builder')), 30)
+        start = node.log.stat().st_size
+        node.sql(f"SELECT pg_terminate_backend(pid, 10000) FROM ({workers.format('apply')}) apply")
+        self.cluster.wait_for_leader().sql('INSERT INTO audit DEFAULT VALUES')
+        self.check_recovery()
+        for line in re.findall(b'reconciliation at startup found.*', node.log.read_bytes()[start:]):
+            self.journal.report('derived', line.decode(), node.name)
 
     def hang(self, what, detail=''):
         """Reports it, and writes what the servers are doing to hang.txt."""
