@@ -102,10 +102,10 @@ class Session:
     def _receive(self):
         """Reads all results, so that the connection is ready again, and raises the first error."""
         rows, failure = [], None
-        while True:
+        while self.is_open():
             result = self.libpq.get_result()
             if result is None:
-                if not self.libpq.pipeline_status or not self.is_open():
+                if not self.libpq.pipeline_status:
                     break
             elif result.status == pq.ExecStatus.PIPELINE_SYNC:
                 self.libpq.exit_pipeline_mode()
