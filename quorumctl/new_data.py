@@ -12,6 +12,7 @@ from .report import Report
 from .server import Server
 
 PROGRESS = re.compile(r"\s*([0-9]+)/([0-9]+) kB")
+INCLUDE = re.compile(r"\s*include(?:_dir)?\b\s*=?\s*(?:'([^']+)'|([^\s#']+))", re.IGNORECASE)
 
 # Settings that would make a copy use the files of the server that it was made from.
 LOCATIONS = ("data_directory", "hba_file", "ident_file", "external_pid_file")
@@ -108,6 +109,15 @@ def initdb(server: Server, donor: Connection, target: Path) -> None:
             raise Failure("\n".join(["initdb failed", *output.splitlines()[-5:]]))
 
 
+def _includes_missing_file(line: str, server: Server, copy: Path) -> bool:
+    """A base backup lacks what the donor includes from outside its data directory."""
+    match = INCLUDE.match(line)
+    if not match:
+        return False
+    target = os.path.normpath(match[1] or match[2])
+    return not os.path.exists((server.data if target.startswith("../") else copy) / target)
+
+
 def adapt_configuration(server: Server, copy: Path, name: str) -> None:
     """Runs before the copy is installed, while it is still known whose files are whose."""
     inherited = files.read(copy / files.AUTO_CONF).splitlines(keepends=True)
@@ -120,7 +130,8 @@ def adapt_configuration(server: Server, copy: Path, name: str) -> None:
     elif (copy / "postgresql.conf").exists():
         lines = files.read(copy / "postgresql.conf").splitlines(keepends=True)
         files.write(copy / "postgresql.conf", "".join(
-            "#" + line if files.name_in_line(line) in LOCATIONS else line for line in lines))
+            "#" + line if files.name_in_line(line) in LOCATIONS
+            or _includes_missing_file(line, server, copy) else line for line in lines))
         inherited += [files.setting_line("cluster_name", name),
                       files.setting_line("quorum.leader_priority", "0")]
 
