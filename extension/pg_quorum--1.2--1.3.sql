@@ -36,6 +36,15 @@ REVOKE ALL ON FUNCTION quorum.check_setting(text, text), quorum.file_settings() 
 GRANT EXECUTE ON FUNCTION quorum.check_setting(text, text) TO quorum_admin;
 GRANT EXECUTE ON FUNCTION quorum.file_settings() TO pg_read_all_settings;
 
+/* ---- links ---- */
+
+CREATE FUNCTION quorum.try_link(node_name text, conninfo text) RETURNS text
+	AS 'MODULE_PATHNAME', 'quorum_try_link' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.try_link(text, text)
+	IS 'internal: why this node cannot log in to that node with the connection string; NULL if it can';
+REVOKE ALL ON FUNCTION quorum.try_link(text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.try_link(text, text) TO quorum_peer;
+
 /* ---- positions of cluster slots ---- */
 
 CREATE FUNCTION quorum.current_position() RETURNS pg_lsn

@@ -12,6 +12,9 @@
  * it cannot split the cluster.  A copy of all disks started beside the originals could, so the
  * change is refused while the member still responds at its old address.
  *
+ * A new connection string replaces the links to the member at once, and a cluster without a quorum
+ * could not take it back.  So the members try it first; see check_links().
+ *
  * Locks: see membership.c.  The lock is released before waiting for another node.
  */
 #include "postgres.h"
@@ -26,6 +29,7 @@
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "transaction/capture/capture.h"
+#include "transaction/remote/link_trial.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 
@@ -69,11 +73,13 @@ name_at(const char *conninfo, const char *target, const char **instance_id)
 	return answer->rows[0][0];
 }
 
-static void
+/* Returns the result of a login from this node. */
+static LinkTrial
 check_new_address(const NodeStatus *status, const MemberState *member, const char *conninfo)
 {
 	const char *instance_id;
-	char	   *name;
+	char	   *name = NULL;
+	LinkTrial	trial;
 
 	for (int i = 0; i < status->member_count; i++)
 		if (status->members[i].node_id != member->node_id && strcmp(status->members[i].conninfo, conninfo) == 0)
@@ -81,17 +87,130 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("conninfo is already used by node \"%s\"", status->members[i].node_name),
 					 errhint("Give the host and port at which node \"%s\" itself is reached.", member->node_name)));
-	name = name_at(conninfo, "the server at the new address", &instance_id);
-	if (name == NULL)
+	trial = link_try(conninfo, member->node_name);
+	if (trial.result == LOGIN_FAILS)
+		name = name_at(conninfo, "the server at the new address", &instance_id);
+	if (trial.result == LOGIN_NO_ANSWER)
 		ereport(NOTICE,
 				(errmsg("no server responds at the new address of node \"%s\" yet", member->node_name)));
-	else if (strcmp(name, member->node_name) != 0)
+	else if (name != NULL && strcmp(name, member->node_name) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("conninfo points to a server other than node \"%s\"", member->node_name),
 				 name[0] != '\0' ? errdetail("Node \"%s\" answers there.", name) :
 				 errdetail("That server is not a member of a cluster."),
 				 errhint("Give the host and port at which the other nodes reach node \"%s\".", member->node_name)));
+	return trial;
+}
+
+/* ---- what the change would do to the links ---- */
+
+static bool
+is_linked(const MemberState *member)
+{
+	return member->link.state == LINK_UP;
+}
+
+/* A failed trial is an error if it would replace a link that works. */
+static void
+report_failed_trial(bool works_now, const char *from, const MemberState *member, const char *why)
+{
+	ereport(works_now ? ERROR : WARNING,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("node \"%s\" cannot connect to node \"%s\" with the new connection string",
+					from, member->node_name),
+			 errdetail_internal("%s", why),
+			 errhint("Check the options, and on that node the files that they name and the "
+					 "password file. Check pg_hba.conf on node \"%s\".", member->node_name)));
+}
+
+/* Each machine has its own certificates, password file and routes. */
+static void
+try_from(const MemberState *other, const MemberState *member)
+{
+	const char *parameters[] = {member->node_name, new_conninfo};
+	char	   *why_not;
+	PeerConnection *peer = peer_connect(other->conninfo, NULL,
+										psprintf("node \"%s\"", other->node_name), &why_not);
+	PeerResult *answer;
+
+	if (peer == NULL)
+	{
+		ereport(WARNING,
+				(errmsg("could not ask node \"%s\" to try the new connection string",
+						other->node_name),
+				 errdetail_internal("%s", why_not)));
+		return;
+	}
+	if (peer_extension_is_at_least(peer, "1.3"))
+	{
+		answer = peer_query(peer, "SELECT quorum.try_link($1, $2), EXISTS (SELECT FROM quorum.nodes"
+							" WHERE node_name = $1 AND link_state = 'up')", 2, parameters);
+		if (answer->rows[0][0] != NULL)
+			report_failed_trial(strcmp(answer->rows[0][1], "t") == 0, other->node_name, member,
+								answer->rows[0][0]);
+	}
+	peer_close(peer);
+}
+
+/* Would the voters that can be reached now lose their majority without this member? */
+static bool
+quorum_depends_on(const NodeStatus *status, const MemberState *member)
+{
+	int			voters = 0;
+	int			remaining = 0;
+
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *other = &status->members[i];
+
+		if (!other->is_voter)
+			continue;
+		voters++;
+
+		/* The login shows an address that the previous call has changed, even this node's. */
+		if (other != member && (is_linked(other) || other->node_id == shmem_node_id()) &&
+			link_try(other->conninfo, other->node_name).result != LOGIN_NO_ANSWER)
+			remaining++;
+	}
+	return member->is_voter && voters > 1 && remaining == voters / 2;
+}
+
+static bool
+is_reached_now(const MemberState *member)
+{
+	return is_linked(member) || link_try(member->conninfo, member->node_name).result == LOGIN_WORKS;
+}
+
+/*
+ * Silence at the new address means that the member is down or has not moved yet, which is allowed
+ * if the others can do without it.  If a server is there, every link that works now must also work
+ * with the new connection string.
+ */
+static void
+check_links(const NodeStatus *status, const MemberState *member, LinkTrial trial)
+{
+	const MemberState *self = status_member(status, shmem_node_id());
+
+	if (self == NULL || status->member_count == 1)
+		return;
+	if (trial.result == LOGIN_NO_ANSWER)
+	{
+		if (quorum_depends_on(status, member) && is_reached_now(member))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the cluster would lose its quorum without node \"%s\"",
+							member->node_name),
+					 errdetail("No server responds at the new address: %s", trial.why_not),
+					 errhint("Check the address. If it is right, bring the other voters back "
+							 "first, or move the node before you call this function.")));
+		return;
+	}
+	if (trial.result != LOGIN_WORKS)
+		report_failed_trial(is_reached_now(member), self->node_name, member, trial.why_not);
+	for (int i = 0; i < status->member_count; i++)
+		if (&status->members[i] != member && is_linked(&status->members[i]))
+			try_from(&status->members[i], member);
 }
 
 /* ---- through the log ---- */
@@ -110,7 +229,7 @@ request_address_here(uint32 node_id)
 	member = status_member(status, node_id);
 	if (member == NULL || strcmp(member->conninfo, new_conninfo) == 0)
 		return;
-	check_new_address(status, member, new_conninfo);
+	check_links(status, member, check_new_address(status, member, new_conninfo));
 	strlcpy(change.conninfo, new_conninfo, sizeof(change.conninfo));
 	lock_membership();
 	PG_TRY();
@@ -204,12 +323,14 @@ change_on_this_node(const NodeIdentity *identity, uint32 node_id)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberState *member;
 	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
+	LinkTrial	trial;
 
 	lock_membership();
 	shmem_get_status(status);
 	member = status_member(status, node_id);
-	check_new_address(status, member, new_conninfo);
+	trial = check_new_address(status, member, new_conninfo);
 	check_old_address(member, identity->node_id);
+	check_links(status, member, trial);
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	strlcpy(QuorumShmem->address_request.conninfo, new_conninfo, sizeof(QuorumShmem->address_request.conninfo));
 	QuorumShmem->address_request.node_id = node_id;

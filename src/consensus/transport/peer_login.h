@@ -11,6 +11,7 @@
 
 #include "libpq-fe.h"
 
+#include "base/util/login_errors.h"
 #include "consensus/transport/resolve.h"
 #include "consensus/transport/transport.h"
 
@@ -23,12 +24,6 @@ typedef enum LinkKind
 /* Starts a connection; continue with PQconnectPoll().  Returns NULL if libpq is out of memory. */
 extern PGconn *login_start(const TransportPeer *member, const Resolver *resolver,
 						   const TransportIdentity *self, LinkKind kind);
-
-/* Returns the SQLSTATE with which PostgreSQL refused the login, or 0 if it did not. */
-extern int	login_refusal(const PGconn *connection);
-
-/* Copies libpq's message about a failed login into text, truncated to size bytes. */
-extern void login_error(const PGconn *connection, char *text, size_t size);
 
 /* Makes the connection nonblocking and starts to send the CALL.  Returns like PQflush(). */
 extern int	login_call_stream(PGconn *connection, LinkKind kind, const TransportPeer *member,

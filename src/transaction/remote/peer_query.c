@@ -31,6 +31,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
+#include "base/util/login_errors.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -41,6 +42,7 @@ struct PeerConnection
 	PGconn	   *conn;			/* NULL once closed */
 	char	   *target;
 	int			query_timeout_ms;
+	bool		was_accepted;	/* something listens at the address */
 	char	   *copied;			/* libpq's buffer with the message that was returned last, or NULL */
 	MemoryContextCallback on_reset;
 };
@@ -165,9 +167,9 @@ peer_set_query_timeout(PeerConnection *peer, int timeout_ms)
 
 /* Drives the connection attempt to its end; NULL if it is established, else why it is not. */
 static char *
-finish_connecting(PeerConnection *peer)
+finish_connecting(PeerConnection *peer, int timeout_ms)
 {
-	Deadline	deadline = deadline_in_ms(PEER_CONNECT_TIMEOUT_MS);
+	Deadline	deadline = deadline_in_ms(timeout_ms);
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;	/* libpq: as if PQconnectPoll had said so */
 
 	if (PQstatus(peer->conn) == CONNECTION_BAD)
@@ -177,7 +179,8 @@ finish_connecting(PeerConnection *peer)
 		int			wanted = (status == PGRES_POLLING_READING) ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
 
 		if (!wait_for_socket(peer, wanted, deadline))
-			return psprintf("No answer within %d seconds.", PEER_CONNECT_TIMEOUT_MS / 1000);
+			return psprintf("No answer within %d seconds.", timeout_ms / 1000);
+		peer->was_accepted |= PQstatus(peer->conn) != CONNECTION_STARTED;
 		status = PQconnectPoll(peer->conn);
 		if (status == PGRES_POLLING_FAILED)
 			return pchomp(PQerrorMessage(peer->conn));
@@ -201,11 +204,10 @@ start_connecting(const char *conninfo, const char *user)
 	return PQconnectStartParams(keywords, values, true);
 }
 
-PeerConnection *
-peer_connect(const char *conninfo, const char *user, const char *target, char **why_not)
+static PeerConnection *
+create_connection(const char *conninfo, const char *user, const char *target)
 {
 	PeerConnection *peer = palloc0(sizeof(PeerConnection));
-	char	   *reason;
 
 	peer->target = pstrdup(target);
 	peer->query_timeout_ms = PEER_QUERY_TIMEOUT_MS;
@@ -225,8 +227,50 @@ peer_connect(const char *conninfo, const char *user, const char *target, char **
 	}
 	MemoryContextRegisterResetCallback(CurrentMemoryContext, &peer->on_reset);
 	PQsetNoticeProcessor(peer->conn, ignore_notice, NULL);
+	return peer;
+}
 
-	reason = finish_connecting(peer);
+LoginResult
+peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
+				 PeerConnection **peer, char **why_not)
+{
+	PeerConnection *attempt = create_connection(conninfo, NULL, target);
+	bool		has_started = PQstatus(attempt->conn) != CONNECTION_BAD;
+	LoginResult result = LOGIN_NO_ANSWER;
+
+	PQsetErrorVerbosity(attempt->conn, PQERRORS_VERBOSE);
+	*why_not = finish_connecting(attempt, timeout_ms);
+	*peer = *why_not == NULL ? attempt : NULL;
+	if (*peer != NULL)
+		return LOGIN_WORKS;
+
+	/* After a timeout the attempt is still in progress, and there is nothing to read. */
+	if (PQstatus(attempt->conn) == CONNECTION_BAD)
+	{
+		int			refusal = login_refusal(attempt->conn);
+
+		*why_not = palloc(LINK_ERROR_BYTES);
+		login_error(attempt->conn, *why_not, LINK_ERROR_BYTES);
+		(*why_not)[pg_mbcliplen(*why_not, strlen(*why_not), LINK_ERROR_BYTES - 2)] = '\0';
+		if (refusal == ERRCODE_CANNOT_CONNECT_NOW || refusal == ERRCODE_TOO_MANY_CONNECTIONS)
+			result = LOGIN_BUSY;
+		else if (attempt->was_accepted)
+			result = LOGIN_FAILS;
+
+		/* Only PQping() tells invalid options from an unknown host.  It fails as early. */
+		else if (!has_started && PQping(conninfo) == PQPING_NO_ATTEMPT)
+			result = LOGIN_FAILS;
+	}
+	peer_close(attempt);
+	return result;
+}
+
+PeerConnection *
+peer_connect(const char *conninfo, const char *user, const char *target, char **why_not)
+{
+	PeerConnection *peer = create_connection(conninfo, user, target);
+	char	   *reason = finish_connecting(peer, PEER_CONNECT_TIMEOUT_MS);
+
 	if (reason == NULL)
 		return peer;
 	peer_close(peer);

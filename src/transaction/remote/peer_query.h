@@ -29,6 +29,18 @@ typedef struct PeerResult
  */
 extern PeerConnection *peer_connect(const char *conninfo, const char *user, const char *target, char **why_not);
 
+typedef enum LoginResult
+{
+	LOGIN_WORKS,
+	LOGIN_BUSY,					/* the server starts, stops or has no free connection */
+	LOGIN_NO_ANSWER,
+	LOGIN_FAILS					/* the server or the options need an administrator */
+} LoginResult;
+
+/* Like peer_connect(), for a caller that must know what kind of failure it was. */
+extern LoginResult peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
+									PeerConnection **peer, char **why_not);
+
 /*
  * Parameters are texts, NULL for an SQL NULL.  An error of the other server is raised here with its SQLSTATE, message, detail and hint;
  * a lost connection with 08006, no answer in time with 08006 too.  Interruptible.

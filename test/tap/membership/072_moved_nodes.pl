@@ -33,6 +33,30 @@ $n1->refuses('a node that is none', "SELECT quorum.alter_node('n9', '" . $n1->pe
 $n1->refuses("another node's address", alter_sql($n2, $n3->peer_conninfo), '42710', qr/already used by node "n3"/);
 $n1->refuses('the address of another node, written in another way', alter_sql($n2, $n3->peer_conninfo . ' application_name=x'), '22023', qr/a server other than node.*Node "n3" answers/s);
 
+# ---- mistakes_that_would_cut_a_link
+my $before = addresses($n1);
+foreach my $node ($cluster->nodes)
+{
+	$n1->refuses('TLS options that do not work for ' . $node->name,
+		alter_sql($node, $node->peer_conninfo . ' sslmode=verify-full sslrootcert=/mistyped.crt'),
+		'22023', qr/cannot connect to node "n\d" with the new.*SSL/s);
+}
+$n2->refuses('an invalid option', alter_sql($n3, $n3->peer_conninfo . ' sslmode=requir'), '22023', qr/invalid sslmode/);
+$n2->refuses('a role that does not exist', alter_sql($n3, $n3->peer_conninfo(user => 'typo')), '22023', qr/"typo" does not exist/);
+is(addresses($n1), $before, 'none of them was stored');
+
+# ---- a_node_that_has_not_moved_yet
+{
+	my $leader = $cluster->wait_for_leader;
+	my ($early, $needed) = $cluster->followers;
+	my $elsewhere = sub { $_[0]->peer_conninfo =~ s/port=\d+/'port=' . PostgreSQL::Test::Cluster::get_free_port()/er };
+	my $result = $leader->query(alter_sql($early, $elsewhere->($early)));
+	ok($result->{ok}, 'a running node gets its future address') or diag($result->{stderr});
+	$leader->refuses('but not a second one', alter_sql($needed, $elsewhere->($needed)), '55000', qr/would lose its quorum/);
+	$leader->sql(alter_sql($early));
+	$cluster->wait_applied;
+}
+
 # ---- a_node_that_is_down_moves
 move($n3);
 my ($asked) = $cluster->followers;

@@ -1,0 +1,97 @@
+/*
+ * link_trial.c
+ *	  Finds out by a fresh login whether this node could open a link to a member.
+ *
+ * An established link outlives its password, certificate and line in pg_hba.conf, so it says
+ * nothing about the next one.  The trial uses an ordinary connection, because it must never take
+ * the walsender slot of a real link.
+ *
+ * Process: any with a database connection, so never the consensus worker.  Locks: none.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "utils/builtins.h"
+
+#include "transaction/remote/leader_request.h"
+#include "transaction/remote/link_trial.h"
+#include "transaction/remote/node_check.h"
+
+#define TRIAL_TIMEOUT_MS 5000
+
+PG_FUNCTION_INFO_V1(quorum_try_link);
+
+static void
+check_identity(PeerConnection *peer, const char *target, const char *node_name)
+{
+	PeerResult *answer;
+
+	peer_set_query_timeout(peer, TRIAL_TIMEOUT_MS);
+	check_is_quorum_node(peer, target, "quorum_peer");
+	answer = peer_query(peer, "SELECT FROM quorum.status WHERE node_name = $1", 1, &node_name);
+	if (answer->row_count == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the server at that address is not %s", target)));
+}
+
+/* The errors come from the other server, so there is nothing to roll back here. */
+static ErrorData *
+identity_error(PeerConnection *peer, const char *target, const char *node_name)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ErrorData  *volatile error = NULL;
+
+	PG_TRY();
+	{
+		check_identity(peer, target, node_name);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
+			ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
+			PG_RE_THROW();		/* an interrupt of this process */
+		FlushErrorState();
+	}
+	PG_END_TRY();
+	return error;
+}
+
+LinkTrial
+link_try(const char *conninfo, const char *node_name)
+{
+	char	   *target = psprintf("node \"%s\"", node_name);
+	PeerConnection *peer;
+	ErrorData  *error;
+	LinkTrial	trial;
+
+	trial.result = peer_try_connect(conninfo, target, TRIAL_TIMEOUT_MS, &peer, &trial.why_not);
+	if (trial.result != LOGIN_WORKS)
+		return trial;
+	error = identity_error(peer, target, node_name);
+	peer_close(peer);
+	if (error != NULL)
+	{
+		trial.result = is_passing_error(error->sqlerrcode) ? LOGIN_BUSY : LOGIN_FAILS;
+		trial.why_not = error->message;
+	}
+	return trial;
+}
+
+/*
+ * For quorum_peer, which is trusted like a superuser.  The node that asks has checked whether its
+ * own caller may use these options.
+ */
+Datum
+quorum_try_link(PG_FUNCTION_ARGS)
+{
+	LinkTrial	trial;
+
+	require_shared_state();
+	trial = link_try(text_to_cstring(PG_GETARG_TEXT_PP(1)), text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	if (trial.result == LOGIN_WORKS)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(trial.why_not));
+}
