@@ -21,6 +21,7 @@ from .report import Report
 from .server import Server
 
 PEER_ROLE = "quorum_link"
+SECOND_ROLE_SUFFIX = "_alt"
 
 # A setting of the peer role, so that "join" learns which machines "init" was told to expect.
 PEERS_SETTING = "quorumctl.peers"
@@ -94,6 +95,13 @@ def store_password(server: Server, login: Login, nodes: Iterable[Address], repor
         files.write(server.passfile, "\n".join(new + old) + "\n", mode=0o600)
 
 
+def forget_password(server: Server, role: str, report: Report) -> None:
+    lines = _lines(server.passfile)
+    kept = [line for line in lines if _fields(line)[3:4] != [role]]
+    if kept != lines and report.step(f'remove the password of {role} from "{server.passfile}"'):
+        files.write(server.passfile, "\n".join(kept) + "\n", mode=0o600)
+
+
 # ---- pg_hba.conf ----
 
 def _hba_name(name: str) -> str:
@@ -118,6 +126,29 @@ def allow_logins(server: Server, login: Login, nodes: Iterable[Address], report:
         files.write(path, "\n".join([text, "# Nodes of pg_quorum", *missing.values(), ""]))
 
 
+def copy_login_rules(server: Server, old: str, new: str, report: Report) -> None:
+    """Each copy follows its original, so both roles meet the same rules.  The caller reloads."""
+    path = Path(server.setting("hba_file"))
+    field = r'(?:"[^"\n]*"|[^\s"#])+'
+    rule = re.compile(rf"^([ \t]*(?:local|host\w*)[ \t]+{field}[ \t]+)({field})((?:\\\n|.)*)", re.MULTILINE)
+    text = files.read(path)
+
+    def words(line: str) -> list[str]:
+        return line.replace('"', "").split()
+
+    present = [words(match[0]) for match in rule.finditer(text)]
+
+    def with_copy(match: "re.Match[str]") -> str:
+        roles = match[2].replace('"', "").split(",")
+        copy = match[1] + _hba_name(new) + match[3]
+        is_needed = old in roles and new not in roles and words(copy) not in present
+        return f"{match[0]}\n{copy}" if is_needed else match[0]
+
+    changed = rule.sub(with_copy, text)
+    if changed != text and report.step(f'copy the rules of {old} for {new} in "{path}"'):
+        files.write(path, changed)
+
+
 def reload(local: Connection) -> None:
     """A server would ignore a faulty file at a reload, and then fail to start with it."""
     errors = local.run("SELECT 'pg_hba.conf', line_number, error FROM pg_hba_file_rules"
@@ -128,6 +159,12 @@ def reload(local: Connection) -> None:
 
 
 # ---- the role ----
+
+def other_role(role: str) -> str:
+    """The nodes alternate between two roles when their password is rotated."""
+    first = role.removesuffix(SECOND_ROLE_SUFFIX)
+    return first if first != role else role + SECOND_ROLE_SUFFIX
+
 
 def role_exists(local: Connection, role: str) -> bool:
     return bool(local.value("SELECT true FROM pg_roles WHERE rolname = %s", role))
@@ -148,6 +185,11 @@ def is_wrong_password(local: Connection, role: str, password: str) -> bool:
                                 base64.b64decode(match[2]), int(match[1]))
             for text in (password, normalized)]
     return all(hmac.digest(key, b"Server Key", "sha256") != base64.b64decode(match[3]) for key in keys)
+
+
+def has_password(local: Connection, role: str, password: str) -> bool:
+    return bool(local.value("SELECT rolpassword ^@ 'SCRAM-SHA-256$' FROM pg_authid WHERE rolname = %s",
+                            role)) and not is_wrong_password(local, role, password)
 
 
 def create_role(local: Connection, login: Login, report: Report) -> None:

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import access, check, config, identifier, init, join, operations, status, top
+from . import access, check, config, identifier, init, join, operations, rotate, status, top
 from .errors import Exit, Failure
 from .report import Report
 
@@ -94,6 +94,10 @@ def _parser() -> argparse.ArgumentParser:
 
     sub = command(init.allow, "let more machines connect to this node as peers", True)
     sub.add_argument("hosts", nargs="+", metavar="HOST[:PORT]")
+
+    sub = command(rotate.rotate_password, "change the nodes' password; run it on each machine", True)
+    sub.add_argument("--password-file", required=True, type=_path, metavar="FILE",
+                     help="the new password")
 
     command(identifier.new_identifier, "give a physical copy its own system identifier", True)
 

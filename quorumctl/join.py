@@ -75,7 +75,15 @@ class Join:
         if self.server.data.exists():
             self.server.lock()
         self._held_at: Optional[float] = None
-        self._connect(via, password)
+        try:
+            self._connect(via, password)
+        except Unreachable as failure:
+            if not password or "user" in db.parse_conninfo(arguments.via):
+                raise
+            try:  # after rotate-password, the nodes may use their second role
+                self._connect({**via, "user": access.other_role(via["user"])}, password)
+            except Unreachable:
+                raise failure from None
         for name, value in self.overrides.items():
             settings.check_change(name, value, self.login.database)
 
