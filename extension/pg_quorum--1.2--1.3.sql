@@ -79,6 +79,37 @@ COMMENT ON FUNCTION quorum.advance_slot(text, pg_lsn)
 REVOKE ALL ON FUNCTION quorum.index_at_position(pg_lsn), quorum.advance_slot(text, pg_lsn) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.advance_slot(text, pg_lsn) TO quorum_admin;
 
+/* ---- problems of nodes ---- */
+
+CREATE FUNCTION quorum.node_problems(OUT node_name text, OUT problem text, OUT cannot_serve bool,
+									 OUT description text, OUT detail text, OUT remedy text)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_problems' LANGUAGE C VOLATILE ROWS 1;
+COMMENT ON FUNCTION quorum.node_problems() IS 'internal: beneath the view quorum.problems';
+
+CREATE VIEW quorum.problems AS SELECT * FROM quorum.node_problems();
+COMMENT ON VIEW quorum.problems IS 'what would make each member a poor leader, and the remedy';
+COMMENT ON COLUMN quorum.problems.node_name IS 'the member that reports the problem';
+COMMENT ON COLUMN quorum.problems.problem IS 'the stable name of the kind of problem';
+COMMENT ON COLUMN quorum.problems.cannot_serve
+	IS 'a leader with this problem switches over; other problems only make a node a later choice';
+COMMENT ON COLUMN quorum.problems.description IS 'the problem in words';
+COMMENT ON COLUMN quorum.problems.detail IS 'the settings, files or objects concerned';
+COMMENT ON COLUMN quorum.problems.remedy IS 'what cures it';
+GRANT SELECT ON quorum.problems TO PUBLIC;
+
+CREATE OR REPLACE VIEW quorum.nodes AS
+	SELECT node_name, conninfo, is_voter, as_voter, is_leader, reachable, accepted_index,
+		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
+		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
+		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
+		   apply_backlog, joining, join_progress, cluster_slots,
+		   (SELECT pg_catalog.array_agg(p.problem) FROM quorum.node_problems() AS p
+			WHERE p.node_name = m.node_name) AS problems
+	FROM quorum.node_members_1_2() AS m;
+COMMENT ON COLUMN quorum.nodes.problems
+	IS 'what would make it a poor leader, see quorum.problems; NULL if it reports nothing';
+
 /* ---- transaction status ---- */
 
 -- These take the place of pg_xact_status() and txid_status(), and check their privileges.

@@ -83,6 +83,14 @@ groups:
           summary: Node {{ $labels.node_name }} reports a problem that needs attention.
           description: "See last_error in quorum.nodes."
 
+      - alert: QuorumNodeHasProblem
+        expr: max by (job, node_name) (pg_quorum_problems_reported and on (job, instance) pg_quorum_status_has_quorum == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node_name }} would be a poor leader.
+          description: "See quorum.problems for the cause and its remedy."
+
       - alert: QuorumApplyBlocked
         expr: max by (job, node_name) (pg_quorum_trouble_active{trouble="blocked"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 1
         for: 5s

@@ -84,6 +84,15 @@ pg_quorum_trouble:
     - trouble: {usage: LABEL, description: "as trouble in quorum.nodes"}
     - active: {usage: GAUGE, description: "1 if it has that trouble"}
 
+# This needs extension 1.3.
+pg_quorum_problems:
+  query: |
+    SELECT node_name, (SELECT count(*) FROM quorum.problems p WHERE p.node_name = n.node_name AND NOT cannot_serve) AS reported
+    FROM quorum.nodes n
+  metrics:
+    - node_name: {usage: LABEL, description: "name of the member"}
+    - reported: {usage: GAUGE, description: "its rows in quorum.problems, without those that show as trouble"}
+
 pg_quorum_stats:
   query: |
     SELECT transactions_committed AS committed_total, transactions_rejected AS rejected_total, transactions_refused AS refused_total,

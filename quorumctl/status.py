@@ -4,15 +4,24 @@ import argparse
 
 from . import cluster as clusters
 from . import top
+from .db import Connection, Row
 from .errors import Exit
 from .report import Report, table
+
+
+def problems_of(node: Connection) -> list[Row]:
+    """Empty if the extension is older than 1.3, or the role may not monitor the cluster."""
+    if not node.rows("SELECT 1 WHERE has_table_privilege(to_regclass('quorum.problems'), 'SELECT')"):
+        return []
+    return node.rows("SELECT * FROM quorum.problems ORDER BY node_name, problem")
 
 
 def status(arguments: argparse.Namespace, report: Report) -> Exit:
     cluster = clusters.find(arguments)
     own = clusters.status_of(cluster.entry)
     members = cluster.members()
-    report.result.update(status=own, nodes=members)
+    problems = problems_of(cluster.entry)
+    report.result.update(status=own, nodes=members, problems=problems)
 
     rows = [["NODE", "ADDRESS", "ROLE", "VOTES", "LAG", "STATE"]]
     rows += [[member["node_name"], str(clusters.address_of(member)), member["role"] or "?",
@@ -25,6 +34,11 @@ def status(arguments: argparse.Namespace, report: Report) -> Exit:
                   or member.get("join_progress"))
         if detail:
             report.say(f"{member['node_name']}: {' '.join(detail.split())}")
+    for problem in problems:
+        about = f" ({problem['detail']})" if problem["detail"] else ""
+        report.say(f"{problem['node_name']} {problem['description']}{about}. {problem['remedy']}")
+    if own.get("failover_problem"):
+        report.say(f"No replica can take over: {own['failover_problem']}.")
 
     if not own["has_quorum"]:
         return Exit.NO_QUORUM

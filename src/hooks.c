@@ -34,6 +34,7 @@
 #include "cdc/decoding/plugin_wrapper.h"
 #include "cdc/decoding/publication_tables.h"
 #include "cdc/slots/message_guard.h"
+#include "consensus/self_check.h"
 #include "replica/apply/unlogged_tables.h"
 #include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -398,6 +399,7 @@ message_hook(ErrorData *error)
 	secrets_word_message(error);
 	member_notice_message(error);
 	subscriptions_filter_message(error);
+	self_check_note_message(error);
 	if (others_message != NULL)
 		others_message(error);
 }

@@ -39,9 +39,11 @@
 #include "consensus/compactor.h"
 #include "consensus/consensus_worker.h"
 #include "consensus/published_state.h"
+#include "consensus/self_check.h"
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
+#include "ipc/config_digest.h"
 #include "ipc/failover_watch.h"
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
@@ -129,6 +131,8 @@ static const SharedArea *const shared_areas[] = {
 	&resync_state_area,
 	&failover_watch_area,
 	&node_problems_area,
+	&config_digest_area,
+	&self_check_area,
 	&flow_control_area,
 	&database_state_area,
 	&state_damage_area,

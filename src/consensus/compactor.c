@@ -38,6 +38,7 @@
 #include "consensus/compactor.h"
 #include "consensus/consensus_worker.h"
 #include "consensus/log_state_store.h"
+#include "consensus/self_check.h"
 #include "ipc/lease_clock.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -297,6 +298,7 @@ quorum_compactor_main(Datum argument)
 		if (is_wanted())
 			compact_once();
 		save_clock();
+		self_check_run();
 		MemoryContextReset(context);
 		wait_for_latch(WORKERS_REMINDER_MS);
 	}

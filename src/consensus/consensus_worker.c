@@ -299,6 +299,7 @@ publish(const PaxosStatus *status)
 	members_publish_status(status);
 	successors_control_flow(status);
 	successors_pass_on(status);
+	successors_retreat(status);
 	handover_to_preferred(status);
 	note_running_well(now_ms);
 	trimming_publish_lack(status);

@@ -22,6 +22,7 @@
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
 #include "ipc/known_nodes.h"
+#include "ipc/node_verdict.h"
 
 #define FIRST_PATIENCE_MS 5000
 #define LONGEST_PATIENCE_MS (10 * 60 * 1000)
@@ -54,7 +55,9 @@ preferred_leader(const PaxosStatus *status)
 {
 	uint32		preferred = 0;
 	int			priority = quorum_leader_priority;
+	NodeProblems problems;
 
+	node_problems_get(&problems);
 	for (uint32 p = 0; p < status->peer_count; p++)
 	{
 		const PaxosPeerStatus *peer = &status->peers[p];
@@ -64,7 +67,8 @@ preferred_leader(const PaxosStatus *status)
 		if (!peer->is_voter || member == NULL || member->is_witness || !peer->link_up || peer->delivered_slot + CAUGHT_UP_ENTRIES < status->chosen_slot ||
 			!known_nodes_find(peer->node_id, &node) || !known_node_is_fresh(&node) || node.report.trouble != TROUBLE_NONE ||
 			node.report.applied_index + CAUGHT_UP_ENTRIES < node.report.chosen_index || reports_lag_of(&node) >= CAUGHT_UP_MS ||
-			node.own_priority <= priority)
+			node.own_priority <= priority || node_verdict(&node.report).obstacle != NULL ||
+			node_verdict(&node.report).rank > problems_rank(&problems))
 			continue;
 		preferred = peer->node_id;
 		priority = node.own_priority;

@@ -6,6 +6,12 @@
 
 #include <stddef.h>
 
+static bool
+is_current(const Successor *node)
+{
+	return node->is_healthy && node->lag_ms < SUCCESSOR_LAG_MS;
+}
+
 /*
  * A report never shows more than its node has applied by now.  So the healthy node that has applied
  * most sees nobody ahead, and the nodes cannot all wait for each other.  That node may be unable to
@@ -39,14 +45,33 @@ successor_rule_holds_back(CampaignHold *hold, const Succession *now, uint32_t he
 		if (other->is_healthy && other->applied_index > now->applied_index &&
 			other->lag_ms + SUCCESSOR_LAG_MS <= now->lag_ms)
 			return true;
+
+		/* A lesser problem is not worth waiting for a node that lags. */
+		if (now->cannot_serve ? other->is_healthy : is_current(other) && other->rank < now->rank)
+			return true;
 	}
 	return false;
 }
 
 static bool
-is_current(const Successor *node)
+is_better(const Successor *node, const Successor *than)
 {
-	return node->is_healthy && node->lag_ms < SUCCESSOR_LAG_MS;
+	if (is_current(node) != is_current(than))
+		return is_current(node);
+	if (is_current(node) && node->rank != than->rank)
+		return node->rank < than->rank;
+	return node->applied_index > than->applied_index;
+}
+
+static const Successor *
+best_successor(const Succession *now)
+{
+	const Successor *best = NULL;
+
+	for (int i = 0; i < now->other_count; i++)
+		if (now->others[i].is_healthy && (best == NULL || is_better(&now->others[i], best)))
+			best = &now->others[i];
+	return best;
 }
 
 static const Successor *
@@ -64,16 +89,36 @@ most_advanced(const Succession *now)
 	return best;
 }
 
-/* If all are current, the core knows better: it takes the one with the most log, then the nearest. */
+/* Among equals the core knows better: it takes the one with the most log, then the nearest. */
 uint32_t
 successor_rule_target(const Succession *now)
 {
-	const Successor *best = most_advanced(now);
+	const Successor *best = best_successor(now);
 
 	for (int i = 0; best != NULL && i < now->other_count; i++)
-		if (!is_current(&now->others[i]))
+		if (!is_current(&now->others[i]) || now->others[i].rank != best->rank)
 			return best->node_id;
 	return 0;
+}
+
+/*
+ * The role only goes to a node that can serve, so it stays put when all disks are full.  The pause
+ * is for problems that leave a node with the role, and come back with it.
+ */
+uint32_t
+successor_rule_retreat(Retreat *retreat, const Succession *now)
+{
+	const Successor *best = best_successor(now);
+	int64_t		since_ms = now->now_ms - retreat->last_ms;
+
+	if (!now->cannot_serve || best == NULL || since_ms < retreat->pause_ms)
+		return 0;
+	if (retreat->pause_ms == 0 || since_ms > 2 * RETREAT_LONGEST_PAUSE_MS)
+		retreat->pause_ms = RETREAT_FIRST_PAUSE_MS;
+	else if ((retreat->pause_ms *= 2) > RETREAT_LONGEST_PAUSE_MS)
+		retreat->pause_ms = RETREAT_LONGEST_PAUSE_MS;
+	retreat->last_ms = now->now_ms;
+	return best->node_id;
 }
 
 uint32_t

@@ -16,20 +16,25 @@
 /* Lag is the age of the oldest unapplied entry.  Less than this makes no difference. */
 #define SUCCESSOR_LAG_MS 250
 
-/* A lagging node leaves the election to others for at most this many election timeouts. */
+/* A node leaves the election to better ones for at most this many election timeouts. */
 #define SUCCESSOR_HOLD_ELECTIONS 3
 
 /* A new leader that cannot take writes for this long, and for two election timeouts, resigns. */
 #define SUCCESSOR_PATIENCE_MS 2000
 
+/* A leader that cannot serve pauses between its switchovers, twice as long each time. */
+#define RETREAT_FIRST_PAUSE_MS 5000
+#define RETREAT_LONGEST_PAUSE_MS (5 * 60 * 1000)
+
 /* Another voter that holds tables, is linked, and has reported lately. */
 typedef struct Successor
 {
 	uint32_t	node_id;
-	bool		is_healthy;		/* it applies the log, and would campaign */
+	bool		is_healthy;		/* it applies the log, would campaign, and could serve */
 	uint64_t	applied_index;
 	int64_t		lag_ms;
 	int64_t		heard_ms;		/* when it made that report */
+	int			rank;			/* the more problems it has, the higher; see ipc/node_verdict.h */
 } Successor;
 
 /* What this node knows at one moment. */
@@ -41,6 +46,8 @@ typedef struct Succession
 	int64_t		lag_ms;
 	const Successor *others;
 	int			other_count;
+	int			rank;
+	bool		cannot_serve;
 } Succession;
 
 /* All zero at the beginning. */
@@ -57,6 +64,16 @@ extern bool successor_rule_holds_back(CampaignHold *hold, const Succession *now,
 
 /* The target of a switchover that names none.  0: any node will do. */
 extern uint32_t successor_rule_target(const Succession *now);
+
+/* All zero at the beginning. */
+typedef struct Retreat
+{
+	int64_t		pause_ms;		/* after the last switchover */
+	int64_t		last_ms;
+} Retreat;
+
+/* For a leader that cannot serve: the node to which it should switch over now, or 0. */
+extern uint32_t successor_rule_retreat(Retreat *retreat, const Succession *now);
 
 /* All zero when a leader term begins. */
 typedef struct TermStart

@@ -3,7 +3,7 @@
  *	  Keeps failover short: some replica stays close to the writer, and that one takes over.
  *
  * The decisions are made by flow_rule.c and successor_rule.c.  This file gives them the nodes'
- * reports, and carries the decisions out.  It needs no field that release 1.1 does not report.
+ * reports, and carries the decisions out.  Older releases report no problems.
  *
  * Process: consensus worker.  Locks: those of known_nodes.h and flow_control.h.
  */
@@ -19,10 +19,12 @@
 #include "ipc/bulk_flow.h"
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
+#include "ipc/node_verdict.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
 
 #define READ_HANGS_MS 3000		/* longer than the default of quorum.lock_grace_period */
+#define RETREAT_AFTER_MS 2000	/* disks tend to fill together: let the others notice theirs */
 #define LOG_INTERVAL_MS 60000
 
 typedef struct MemberFlow
@@ -244,9 +246,10 @@ successors_streaming_pace(const PaxosStatus *status)
 /* ---- who leads ---- */
 
 static Succession
-look_around(const PaxosStatus *status)
+look_at(const PaxosStatus *status, bool only_checked_nodes)
 {
 	static Successor others[PAXOS_MAX_MEMBERS];
+	NodeProblems problems;
 	Succession	now = {
 		.now_ms = (int64) worker_now_ms(),
 		.election_timeout_ms = quorum_election_timeout_ms,
@@ -255,23 +258,35 @@ look_around(const PaxosStatus *status)
 		.others = others
 	};
 
+	node_problems_get(&problems);
+	now.rank = problems_rank(&problems);
+	now.cannot_serve = problems_find_obstacle(&problems) >= 0;
 	for (uint32 p = 0; p < status->peer_count; p++)
 	{
 		const PaxosPeerStatus *peer = &status->peers[p];
 		KnownNode	node;
+		NodeVerdict verdict;
 
 		if (!peer->link_up || !could_lead(member_config_find(&worker.config, peer->node_id)) ||
-			!find_report(peer->node_id, &node))
+			!find_report(peer->node_id, &node) || (only_checked_nodes && !node.report.checks_itself))
 			continue;
+		verdict = node_verdict(&node.report);
 		others[now.other_count++] = (Successor) {
 			.node_id = peer->node_id,
-			.is_healthy = is_applying(&node.report) && !node.report.has_quarantine,
+			.is_healthy = verdict.obstacle == NULL,
 			.applied_index = node.report.applied_index,
 			.lag_ms = reports_lag_of(&node),
-			.heard_ms = node.said_at / 1000
+			.heard_ms = node.said_at / 1000,
+			.rank = verdict.rank
 		};
 	}
 	return now;
+}
+
+static Succession
+look_around(const PaxosStatus *status)
+{
+	return look_at(status, false);
 }
 
 /*
@@ -310,6 +325,38 @@ successors_switch_over(const PaxosStatus *status)
 	uint32		target_id = successor_rule_target(&now);
 
 	return (target_id != 0 && worker_transfer(target_id)) || worker_transfer(0);
+}
+
+void
+successors_retreat(const PaxosStatus *status)
+{
+	static Retreat retreat;
+	static uint64 served_ms = 0;	/* when this node last could serve, or did not lead */
+	NodeProblems problems;
+	Succession	now;
+	uint32		target_id;
+	int			kind;
+	char		node_name[NAMEDATALEN];
+
+	node_problems_get(&problems);
+	kind = problems_find_obstacle(&problems);
+	if (kind < 0 || status->role != PAXOS_LEADER)
+		served_ms = worker_now_ms();
+	if (kind < 0 || worker_now_ms() - served_ms < RETREAT_AFTER_MS || !status->leader_is_ready ||
+		status->config_is_pending || status->transfer_to != 0)
+		return;
+
+	/* A node of an older release might have the same problem, and would not say so. */
+	now = look_at(status, true);
+	target_id = successor_rule_retreat(&retreat, &now);
+	if (target_id == 0 || !worker_transfer(target_id))
+		return;
+	shmem_member_name(target_id, node_name, sizeof(node_name));
+	ereport(LOG,
+			(errmsg("switching over to node \"%s\", because this node %s",
+					node_name, problem_kinds[kind].text),
+			 errdetail("The check found that %s.", problems.details[kind]),
+			 errhint("%s", problem_kinds[kind].remedy)));
 }
 
 static bool

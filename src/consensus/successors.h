@@ -22,11 +22,14 @@ extern uint64 successors_streaming_pace(const PaxosStatus *status);
 /* Does this node lead, or hear a leader?  successors_hold_back() must be asked when that changes. */
 extern bool successors_hear_leader(const PaxosStatus *status);
 
-/* Should this node leave the election to one that has applied more? */
+/* Should this node leave the election to one that has applied more, or has fewer problems? */
 extern bool successors_hold_back(const PaxosStatus *status);
 
-/* Starts a switchover to the most up-to-date node.  False: not now. */
+/* Starts a switchover to the best successor.  False: not now. */
 extern bool successors_switch_over(const PaxosStatus *status);
+
+/* Lets a leader that cannot serve (ipc/node_problems.h) switch over to a node that can. */
+extern void successors_retreat(const PaxosStatus *status);
 
 /* Lets a new leader that cannot begin to take writes pass the role on. */
 extern void successors_pass_on(const PaxosStatus *status);

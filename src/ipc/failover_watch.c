@@ -10,6 +10,7 @@
 #include "base/util/wait.h"
 #include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
+#include "ipc/node_verdict.h"
 
 #define GRACE_MS 5000			/* longer than an election or a quick restart */
 #define WARNING_INTERVAL_MS 60000
@@ -53,13 +54,17 @@ why_unfit(const MemberState *member)
 	/* Release 1.0 sends no reports, so contact is all that is known of it. */
 	if (!known_nodes_find(member->node_id, &node) || !known_node_is_fresh(&node))
 		return member->reachable ? NULL : "is unreachable";
-	if (node.report.trouble == TROUBLE_STOPPED)
-		return "has stopped";
-	if (node.report.copy_state == COPY_RUNNING)
-		return "is being resynchronized";
-	if (node.report.trouble == TROUBLE_NOT_APPLYING)
-		return "has stopped applying the log";
-	return node.report.has_quarantine ? "has a quarantined table" : NULL;
+	return node_verdict(&node.report).obstacle;
+}
+
+/* A node that is joining has not yet had the chance to become a voter. */
+static bool
+is_joining(const MemberState *member)
+{
+	KnownNode	node;
+
+	return member->as_voter ||
+		(known_nodes_find(member->node_id, &node) && report_says_joining(&node.report));
 }
 
 /* Leaves `problem` empty if some replica could take over. */
@@ -74,9 +79,10 @@ describe_replicas(StringInfo problem)
 		const MemberState *member = &status.members[i];
 		const char *why;
 
-		if (member->node_id == status.leader_id || !member->is_voter || member->is_witness)
+		if (member->node_id == status.leader_id || member->is_witness ||
+			(!member->is_voter && is_joining(member)))
 			continue;
-		why = why_unfit(member);
+		why = member->is_voter ? why_unfit(member) : "is a learner and has to be promoted";
 		if (why == NULL)
 		{
 			resetStringInfo(problem);
@@ -132,8 +138,12 @@ failover_warn_writer(void)
 	char	   *problem;
 	bool		is_due;
 
-	/* A background worker must not use up the warning that is meant for a client. */
+	/*
+	 * A background worker must not use up the warning that is meant for a client.  A single voter
+	 * with learners is a deliberate setup, with which clients are not bothered.
+	 */
 	if (!shared->has_problem || whereToSendOutput != DestRemote ||
+		*(volatile int *) &QuorumShmem->status.voter_count == 1 ||
 		!deadline_has_passed(shared->next_warning) || (problem = failover_problem()) == NULL)
 		return;
 	SpinLockAcquire(&shared->mutex);

@@ -2,8 +2,8 @@
  * failover_watch.h
  *	  Notices on the leader that no replica could take over, and says so.
  *
- * A replica can take over if it is a voter with tables that is in contact, applies the log and has no
- * quarantined table.  A cluster without any other such voter never had failover, and is left alone.
+ * A replica can take over if it is a voter with tables that is in contact and has no obstacle
+ * (node_verdict.h).  A cluster without any replica never had failover, and is left alone.
  * Whether the others would still be a majority is not judged here: each absent node has its own alert.
  *
  * Process: the consensus worker looks; client backends read the result.  Locks: a spinlock of its own.

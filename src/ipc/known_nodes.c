@@ -26,6 +26,7 @@
 #include "ipc/turn.h"
 
 #define LOST_AFTER_MS 2000
+#define WISH_MS 1000
 #define COPY_FAILURES_TO_REPORT 3
 #define TRANCHE "pg_quorum known nodes"
 #define SLOW_SYNC_US (100 * 1000)	/* ten times what a slow but healthy disk takes */
@@ -43,6 +44,8 @@ typedef struct KnownNodes
 
 	volatile bool is_joining;	/* this node; survives a restart of the consensus worker */
 	pg_atomic_uint64 awaited_index; /* written under the lock */
+	SwitchoverWish wish;
+	int64		wished_at;
 	ConditionVariable report_came;
 	KnownNode	nodes[QUORUM_MAX_MEMBERS];
 } KnownNodes;
@@ -290,7 +293,23 @@ make_own_report(NodeReport *report)
 	/* A blocked confirmation is not a trouble of this node, which goes on applying the log. */
 	if (report->blocked_by == 0)
 		report->blocked_by = (uint32) open_requests_blocker();
+	report->checks_itself = true;
+	node_problems_get(&report->problems);
+	config_digest_get(&report->digest);
+	LWLockAcquire(known->lock, LW_SHARED);
+	if (ms_since(known->wished_at) < WISH_MS)
+		report->wish = known->wish;
+	LWLockRelease(known->lock);
 	return true;
+}
+
+void
+known_nodes_wish_switchover(SwitchoverWish wish)
+{
+	LWLockAcquire(known->lock, LW_EXCLUSIVE);
+	known->wish = wish;
+	known->wished_at = monotonic_us();
+	LWLockRelease(known->lock);
 }
 
 /* ---- the others ---- */
@@ -519,6 +538,7 @@ typedef struct Sender
 	bool		is_login;
 	uint32		own_node_id;
 	uint64		awaited_index;	/* from the sender's own report */
+	SwitchoverWish wish;		/* likewise */
 } Sender;
 
 static bool
@@ -549,7 +569,24 @@ take_report(void *context, const NodeReport *report, uint32 age_ms)
 	{
 		node->own_priority = report->leader_priority;
 		sender->awaited_index = report->awaited_index;
+		sender->wish = report->wish;
 	}
+}
+
+/* The ballot keeps a wish that is repeated or late from deposing the next leader too. */
+static void
+grant_wish(SwitchoverWish wish)
+{
+	bool		is_asked;
+
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	is_asked = QuorumShmem->status.role == NODE_LEADER &&
+		QuorumShmem->status.ballot_round == wish.ballot_round;
+	LWLockRelease(QuorumShmem->lock);
+	if (!is_asked)
+		return;
+	pg_atomic_write_u64(&QuorumShmem->transfer_request, TRANSFER_TO(wish.target_id));
+	shmem_wake_consensus();
 }
 
 bool
@@ -565,6 +602,8 @@ known_nodes_read(uint32 from, bool is_login, const uint8 *frame, size_t length)
 	LWLockRelease(known->lock);
 	if (sender.awaited_index != 0)
 		read_round_hurry(sender.awaited_index);
+	if (sender.wish.ballot_round != 0)
+		grant_wish(sender.wish);
 	ConditionVariableBroadcast(&known->report_came);
 	return is_valid;
 }

@@ -85,6 +85,9 @@ extern void known_nodes_await_applied(uint64 index, int patience_ms);
 /* The highest index that a session waits for in that way; 0: none. */
 extern uint64 known_nodes_awaited_index(void);
 
+/* Asks the leader of that ballot for a switchover, in this node's next few reports. */
+extern void known_nodes_wish_switchover(SwitchoverWish wish);
+
 /* ---- statistics ---- */
 
 extern void known_nodes_note_round_trip(uint32 node_id, int64 microseconds);

@@ -60,7 +60,7 @@ extern const SharedArea node_problems_area;
 /*
  * These are cheap, write no log message and raise no error.  Setting a problem again replaces its
  * detail.  The detail names the objects concerned, and may be NULL.  It is sent to the other nodes
- * and shown to every role that may monitor the cluster, so it must hold no secret.
+ * and shown to every role, so it must hold no secret.
  */
 extern void node_problem_set(ProblemKind kind, const char *detail);
 extern void node_problem_clear(ProblemKind kind);

@@ -111,6 +111,54 @@ get_link(Cursor *cursor, ReportedLink *link)
 }
 
 static void
+put_health(Cursor *cursor, const NodeReport *report)
+{
+	put(cursor, report->problems.kinds, 4);
+	for (int kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
+		if ((report->problems.kinds & PROBLEM_BIT(kind)) != 0)
+			put_text(cursor, report->problems.details[kind]);
+	put(cursor, report->digest.count, 1);
+	for (int i = 0; i < report->digest.count; i++)
+		put(cursor, report->digest.values[i], 4);
+	put(cursor, report->wish.ballot_round, 8);
+	put(cursor, report->wish.target_id, 4);
+}
+
+/* Skips the problems and digest items that only a newer build knows. */
+static void
+get_health(Cursor *cursor, NodeReport *report)
+{
+	uint32		kinds = (uint32) get(cursor, 4);
+	int			item_count;
+
+	report->checks_itself = true;
+	for (int kind = 0; kind < 32; kind++)
+	{
+		char		unknown[1];
+
+		if ((kinds & PROBLEM_BIT(kind)) == 0)
+			continue;
+		if (kind < PROBLEM_KIND_COUNT)
+		{
+			report->problems.kinds |= PROBLEM_BIT(kind);
+			get_text(cursor, report->problems.details[kind], PROBLEM_DETAIL_BYTES);
+		}
+		else
+			get_text(cursor, unknown, sizeof(unknown));
+	}
+	item_count = (int) get(cursor, 1);
+	for (int i = 0; i < item_count; i++)
+	{
+		uint32		value = (uint32) get(cursor, 4);
+
+		if (i < DIGEST_MAX_ITEMS)
+			report->digest.values[report->digest.count++] = value;
+	}
+	report->wish.ballot_round = get(cursor, 8);
+	report->wish.target_id = (uint32) get(cursor, 4);
+}
+
+static void
 put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 {
 	put(cursor, report->node_id, 4);
@@ -141,6 +189,8 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->is_in_initial_sync ? 1 : 0, 1);
 	put(cursor, report->has_cluster_slots ? 1 : 0, 1);
 	put(cursor, report->streamed_index, 8);
+	if (report->checks_itself)	/* a relayed report may be from an older node */
+		put_health(cursor, report);
 }
 
 static void
@@ -180,6 +230,8 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	report->is_in_initial_sync = get(cursor, 1) != 0;
 	report->has_cluster_slots = get(cursor, 1) != 0;
 	report->streamed_index = get(cursor, 8) & PG_INT64_MAX;
+	if (cursor->at != cursor->end)	/* release 1.2 ends here */
+		get_health(cursor, report);
 }
 
 /* ---- frames ---- */

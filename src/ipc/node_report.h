@@ -3,7 +3,7 @@
  *	  The status report that a node sends to the others, for quorum.nodes, and its wire format.
  *
  * The safety of consensus never depends on reports.  Any process that answers at a member's address
- * could forge them, so they are only displayed, and their values are bounded.
+ * could forge them, so their values are bounded, and at most influence which node leads.
  *
  * A frame, big-endian: u16 magic 0x514E ("QN"), u8 version 1, u8 number of reports, u32 length of
  * the frame; the reports; u32 CRC32C of all preceding bytes.  A report is a u16 length of the rest,
@@ -17,6 +17,8 @@
 
 #include "base/node/link_report.h"
 #include "base/node/shmem.h"
+#include "ipc/config_digest.h"
+#include "ipc/node_problems.h"
 
 /* Sizes include the terminating zero.  Longer texts are truncated. */
 #define REPORT_VERSION_BYTES 32
@@ -54,6 +56,13 @@ typedef struct ReportedLink
 	char		error[REPORT_LINK_ERROR_BYTES];
 } ReportedLink;
 
+/* A switchover that a session asks for over the link, because it cannot log in to the leader. */
+typedef struct SwitchoverWish
+{
+	uint64		ballot_round;	/* of the leader that is asked; 0: no wish */
+	uint32		target_id;		/* 0: any node */
+} SwitchoverWish;
+
 typedef struct NodeReport
 {
 	uint32		node_id;		/* 0: none */
@@ -85,6 +94,11 @@ typedef struct NodeReport
 	char		last_error[REPORT_ERROR_BYTES];
 	int			link_count;
 	ReportedLink links[QUORUM_MAX_MEMBERS];
+
+	bool		checks_itself;	/* false: release 1.2 or older, which reports none of the following */
+	NodeProblems problems;
+	ConfigDigest digest;
+	SwitchoverWish wish;
 } NodeReport;
 
 static inline bool

@@ -58,8 +58,8 @@ sub leave_mount_namespace
 
 sub mount
 {
-	my ($directory, $megabytes) = @_;
-	my ($type, $options) = ('tmpfs', "size=${megabytes}m,mode=0700");
+	my ($directory, $megabytes, @more_options) = @_;
+	my ($type, $options) = ('tmpfs', join(',', "size=${megabytes}m,mode=0700", @more_options));
 	mkdir($directory, 0700) or die "$directory: $!\n";
 	system_call("mounting $directory", $number_of{mount}, $type, $directory, $type, 0, $options);
 	return;

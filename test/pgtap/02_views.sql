@@ -1,6 +1,6 @@
 -- The columns of the views, with their types and order: what scripts of users rely on.
 BEGIN;
-SELECT plan(35);
+SELECT plan(36);
 
 CREATE FUNCTION pg_temp.shape_of(view regclass) RETURNS text LANGUAGE sql AS $$
 	SELECT string_agg(attname || ' ' || format_type(atttypid, atttypmod), ', ' ORDER BY attnum)
@@ -18,7 +18,9 @@ SELECT is(pg_temp.shape_of('quorum.nodes'),
 	'link_state text, link_kind text, link_error text, link_since timestamp with time zone, newest_log_format integer, '
 	'role text, trouble text, last_error text, stopped_at_index bigint, blocked_by integer, lag_time interval, journal_sync_time interval, '
 	'leader_priority integer, version text, server_version text, reported_at timestamp with time zone, apply_backlog interval, '
-	'joining boolean, join_progress text, cluster_slots boolean', 'quorum.nodes');
+	'joining boolean, join_progress text, cluster_slots boolean, problems text[]', 'quorum.nodes');
+SELECT is(pg_temp.shape_of('quorum.problems'),
+	'node_name text, problem text, cannot_serve boolean, description text, detail text, remedy text', 'quorum.problems');
 SELECT is(pg_temp.shape_of('quorum.tables'),
 	'schema_name name, table_name name, state text, row_count bigint, estimated_rows bigint, origin_node text, '
 	'activated_index bigint, table_id bigint', 'quorum.tables');

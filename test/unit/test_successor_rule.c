@@ -17,9 +17,9 @@ static CampaignHold hold;
 static void
 begin(void)
 {
-	others[0] = (Successor) {OTHER, true, 200, 0, 1000};
-	others[1] = (Successor) {OLD_LEADER, true, 200, 0, 1000};
-	now = (Succession) {1000, TIMEOUT_MS, 100, 3000, others, 2};
+	others[0] = (Successor) {OTHER, true, 200, 0, 1000, 0};
+	others[1] = (Successor) {OLD_LEADER, true, 200, 0, 1000, 0};
+	now = (Succession) {1000, TIMEOUT_MS, 100, 3000, others, 2, 0, false};
 	(void) successor_rule_holds_back(&hold, &now, OLD_LEADER);
 }
 
@@ -67,7 +67,7 @@ test_switchover(void)
 {
 	begin();
 	ok(successor_rule_target(&now) == 0, "if all are current, the core chooses the target");
-	others[0] = (Successor) {OTHER, true, 199, 3000, 1000};
+	others[0] = (Successor) {OTHER, true, 199, 3000, 1000, 0};
 	ok(successor_rule_target(&now) == others[1].node_id, "a lagging node is passed over");
 	others[1].is_healthy = false;
 	ok(successor_rule_target(&now) == OTHER, "but preferred to a failed one");
@@ -105,11 +105,66 @@ test_passing_on(void)
 	   passes_on_after(&start, 1) == OTHER, "a long election timeout gives it more time");
 }
 
+static void
+test_problems(void)
+{
+	begin();
+	now.lag_ms = 0;
+	now.rank = 1;
+	ok(holds_back_after(10), "a node with a problem leaves the election to one without");
+	ok(!holds_back_after(SUCCESSOR_HOLD_ELECTIONS * TIMEOUT_MS), "but never prevents it");
+
+	begin();
+	now.lag_ms = 0;
+	now.rank = others[0].rank = 1;
+	ok(!holds_back_after(10), "nodes with as many problems do not wait for each other");
+	others[0] = (Successor) {OTHER, true, 50, 3000, 1000, 0};
+	ok(!holds_back_after(10), "a lesser problem is no reason to wait for a lagging node");
+	now.cannot_serve = true;
+	ok(holds_back_after(10), "but a full disk is");
+
+	begin();
+	others[0] = (Successor) {OTHER, true, 201, 0, 1000, 1};
+	ok(successor_rule_target(&now) == others[1].node_id, "a switchover avoids a node with a problem");
+	others[1].lag_ms = 3000;
+	ok(successor_rule_target(&now) == OTHER, "unless the others lag");
+}
+
+static uint32_t
+retreats_after(Retreat *retreat, int64_t ms)
+{
+	now.now_ms += ms;
+	return successor_rule_retreat(retreat, &now);
+}
+
+static void
+test_retreat(void)
+{
+	Retreat		retreat = {0};
+
+	begin();
+	now.other_count = 1;
+	now.rank = 3;
+	ok(retreats_after(&retreat, 0) == 0, "a leader with lesser problems stays");
+	now.cannot_serve = true;
+	others[0].is_healthy = false;
+	ok(retreats_after(&retreat, 0) == 0, "so does one that cannot serve, if no other node can");
+	others[0].is_healthy = true;
+	ok(retreats_after(&retreat, 0) == OTHER, "it switches over as soon as one can");
+	ok(retreats_after(&retreat, RETREAT_FIRST_PAUSE_MS - 1) == 0 && retreats_after(&retreat, 1) == OTHER &&
+	   retreats_after(&retreat, 2 * RETREAT_FIRST_PAUSE_MS - 1) == 0 && retreats_after(&retreat, 1) == OTHER,
+	   "but ever less often");
+	ok(retreats_after(&retreat, 3 * RETREAT_LONGEST_PAUSE_MS) == OTHER &&
+	   retreats_after(&retreat, RETREAT_FIRST_PAUSE_MS) == OTHER, "until it has been well for long");
+}
+
 int
 main(void)
 {
 	test_election();
 	test_switchover();
 	test_passing_on();
+	test_problems();
+	test_retreat();
 	return tap_done();
 }

@@ -20,6 +20,7 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
+#include "ipc/known_nodes.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -217,8 +218,15 @@ transfer_and_wait(uint32 old_leader_id, uint32 target_id)
 					 errmsg("switchover did not complete within %d seconds", TRANSFER_TIMEOUT_MS / 1000),
 					 why_not != NULL ? errdetail_internal("%s", why_not->message) : 0,
 					 errhint("See quorum.status and quorum.nodes.")));
-		if (interval_is_due(&next_request, 2 * quorum_election_timeout_ms))
-			(void) leader_try(leader_request_transfer, "SELECT quorum.request_transfer($1)", target_id, &why_not);
+
+		/* A login brings the leader's reasons for a refusal, but it may have no connection left. */
+		if (interval_is_due(&next_request, 2 * quorum_election_timeout_ms) &&
+			!leader_try(leader_request_transfer, "SELECT quorum.request_transfer($1)", target_id, &why_not) &&
+			why_not->sqlerrcode == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION)
+		{
+			known_nodes_wish_switchover((SwitchoverWish) {status.ballot_round, target_id});
+			next_request = deadline_in_ms(2 * quorum_election_timeout_ms);
+		}
 		wait_for_change(STATUS_INTERVAL_MS, TRANSFER_GOES_ON);
 	}
 }

@@ -24,6 +24,7 @@
 #include "base/util/monotonic_clock.h"
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
+#include "ipc/node_verdict.h"
 #include "ipc/turn.h"
 #include "transaction/remote/node_check.h"
 
@@ -251,7 +252,19 @@ find_trouble(const KnownNode *node, const Links *links, int64 lag_ms)
 		return "link down";
 	if (is_fresh && node->report.trouble != TROUBLE_NONE)
 		return trouble_name(node->report.trouble);
+	if (is_fresh && problems_find_obstacle(&node->report.problems) >= 0)
+		return trouble_name(TROUBLE_IMPAIRED);
 	return lag_ms >= LAGGING_MS && join_progress(node) == NULL ? "lagging" : NULL;
+}
+
+static const char *
+last_error_of(const NodeReport *report)
+{
+	int			kind = problems_find_obstacle(&report->problems);
+
+	if (report->last_error[0] != '\0' || kind < 0)
+		return report->last_error;
+	return psprintf("the node %s: %s", problem_kinds[kind].text, report->problems.details[kind]);
 }
 
 /* The columns added in 1.1.  Without a recent report, only those that do not go stale are filled. */
@@ -275,7 +288,7 @@ put_report(RowBuilder *row, const Picture *picture, const MemberState *member, u
 	put_text(row, links.stopped != NULL ? role_name(NODE_STOPPED) : is_fresh ? role_name(report->role) :
 			 links.is_reached && member->node_id == picture->status.leader_id ? role_name(NODE_LEADER) : NULL);
 	put_text(row, trouble);
-	put_foreign_text(row, links.stopped != NULL ? links.stopped->error : is_fresh ? report->last_error : "");
+	put_foreign_text(row, links.stopped != NULL ? links.stopped->error : is_fresh ? last_error_of(report) : "");
 	if (apply_has_stopped)
 		put_uint64(row, report->applied_index + 1);
 	else

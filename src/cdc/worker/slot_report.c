@@ -10,6 +10,7 @@
 #include "utils/json.h"
 
 #include "base/util/compat.h"
+#include "base/util/libraries.h"
 #include "base/util/run_sql.h"
 #include "cdc/decoding/diversion.h"
 #include "cdc/slots/anchor.h"
@@ -77,6 +78,8 @@ slot_report_add_slots(SlotReport *report, const SlotCatalog *catalog)
 			row->problem = pstrdup("cluster slots are not supported on PostgreSQL " PG_MAJORVERSION);
 		else if (slot->kind == NODE_SLOT_LOCAL && slot->data.confirmed_flush < slot_state.resync_lsn)
 			row->problem = pstrdup("the node has been resynchronized since; drop the slot");
+		else if (slot->kind == NODE_SLOT_COPY)
+			row->problem = output_plugin_problem(row->plugin);
 		if (!SLOT_IS_INVALIDATED(&slot->data) && !XLogRecPtrIsInvalid(lsn))
 			row->retained_bytes = GetXLogInsertRecPtr() - lsn;
 		if (slot->kind == NODE_SLOT_ANCHOR)

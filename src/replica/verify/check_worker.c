@@ -47,6 +47,7 @@
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/check_worker.h"
+#include "replica/verify/config_check.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/write_mode.h"
 #include "transaction/capture/capture.h"
@@ -86,7 +87,8 @@ wait_for_latch(long timeout_ms)
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, quorum_wait(WAIT_CHECK_MAIN));
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
-	(void) worker_reload_config();
+	if (worker_reload_config())
+		config_check_note_reload();
 }
 
 static void
@@ -477,6 +479,7 @@ check_loop(MemoryContext loop_context)
 	for (;;)
 	{
 		bool		all_sent = true;
+		long		config_due_ms;
 		CheckJob	job;
 
 		worker_assert_holds_nothing();
@@ -491,9 +494,10 @@ check_loop(MemoryContext loop_context)
 			all_sent = lost_are_noted && try_to(send_results) && try_to(schedule_check);
 		}
 		all_sent = try_to(write_mode_record) && all_sent;
+		config_due_ms = config_check_run();
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))
-			wait_for_latch(time_to_next_ms(all_sent));
+			wait_for_latch(Min(time_to_next_ms(all_sent), config_due_ms));
 	}
 }
 

@@ -51,6 +51,16 @@ is($_->sql(slot_column('feed', 'plugin, confirmed_flush_lsn')), "test_decoding|$
 is($leader->sql(q{SELECT count(*) FROM quorum.unreplicated_objects WHERE kind = 'replication slot'}), 0,
 	'which a failover does not leave behind');
 
+if ($third->sql(q{SELECT current_setting('output_plugin_libraries', true) IS NOT NULL}) eq 't')
+{
+	change_setting('output_plugin_libraries', 'pgoutput', $third);
+	ok(wait_for_result($leader, q{SELECT node_name, problem FROM quorum.slots WHERE slot_name = 'feed' AND NOT can_serve},
+			$third->name . '|output plugin "test_decoding" is not in output_plugin_libraries'),
+		'a node that refuses the plugin cannot serve the slot');
+	change_setting('output_plugin_libraries', 'pgoutput, test_decoding', $third);
+	wait_for_servers($third, 'feed', @nodes);
+}
+
 insert(1, 2);
 is(consume($third, 'feed', 2), '1 2', 'a copy serves the consumer');
 wait_for_copies($third, 'feed');

@@ -1,0 +1,245 @@
+/*
+ * config_check.c
+ *	  Finds the problems in this node's configuration files and packages (ipc/node_problems.h), and
+ *	  computes the digest that is compared with the leader's (ipc/config_digest.h).
+ *
+ * A problem's detail names settings and lines, never values: those can be secrets.
+ *
+ * Process: the check worker.  Locks: ACCESS SHARE on system catalogs.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+
+#include "base/node/shmem.h"
+#include "base/util/file_bytes.h"
+#include "base/util/libraries.h"
+#include "base/util/run_sql.h"
+#include "base/util/wait.h"
+#include "base/util/worker_step.h"
+#include "ipc/config_digest.h"
+#include "ipc/node_problems.h"
+#include "log/markers/markers.h"
+#include "replica/verify/config_check.h"
+
+#define STEP_TIMEOUT_MS 2000
+
+static bool files_are_valid = false;
+static Deadline next_check = 0;
+
+static SqlResult
+query(const char *sql)
+{
+	return sql_execute(sql, (SqlOptions) {.flags = SQL_READ_ONLY});
+}
+
+static void
+set_or_clear(ProblemKind kind, const char *detail)
+{
+	if (detail != NULL)
+		node_problem_set(kind, detail);
+	else
+		node_problem_clear(kind);
+}
+
+/* ---- restarts ---- */
+
+/*
+ * pg_file_settings has the same error for an invalid value as for one that needs a restart, but
+ * reading it sets pending_restart for the latter.  So it is read first, by a statement of its own.
+ */
+static void
+check_restart(void)
+{
+	SqlResult	found = query("SELECT FROM pg_file_settings WHERE error IS NOT NULL");
+
+	if (found.row_count > 0)
+		found = query(
+			"SELECT string_agg(what, ', ') FILTER (WHERE is_pending),"
+			"       string_agg(what, ', ') FILTER (WHERE NOT is_pending)"
+			" FROM (SELECT coalesce(f.name, removed,"
+			"                       regexp_replace(f.sourcefile, '.*/', '') || ' line ' || f.sourceline,"
+			"                       'a configuration file') AS what,"
+			"              removed IS NOT NULL OR s.pending_restart IS TRUE AS is_pending"
+			"       FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name),"
+			"            substring(f.error FROM '^parameter \"(.*)\" cannot be changed without') AS removed"
+			"       WHERE f.error IS NOT NULL"
+		/* The command line wins at the next start too. */
+			"         AND (s.pending_restart AND s.source IN ('command line', 'override')) IS NOT TRUE"
+		/* A start only warns of an extension's setting, and cannot look into the catalogs. */
+			"         AND (s.pending_restart OR f.name IS NULL OR f.name !~*"
+			"              '[.]|^(default_(text_search_config|table)|temp_tablespaces|transaction_)')) e");
+	set_or_clear(PROBLEM_RESTART_PENDING, sql_text(&found, 0, 0));
+	files_are_valid = false;
+	if (sql_text(&found, 0, 1) != NULL)
+	{
+		node_problem_set(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 1));
+		return;
+	}
+
+	/* A rule that has a type was parsed: its error only says that it cannot match. */
+	found = query("SELECT 'pg_hba.conf line ' || min(line_number) FROM pg_hba_file_rules"
+				  " WHERE error IS NOT NULL AND type IS NULL");
+	set_or_clear(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
+	files_are_valid = sql_text(&found, 0, 0) == NULL;
+}
+
+/* ---- the digest ---- */
+
+static uint32
+checksum_of(const char *text)
+{
+	return text == NULL ? 0 : crc_of((const uint8 *) text, strlen(text));
+}
+
+/* Leaves out the rules that belong to the machine, to its standbys, or to the links between nodes. */
+static uint32
+checksum_of_login_rules(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	char	   *conninfos = "";
+	Oid			type = TEXTOID;
+	Datum		value;
+	SqlResult	rules;
+
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		conninfos = psprintf("%s %s", conninfos, status->members[i].conninfo);
+	value = CStringGetTextDatum(conninfos);
+	rules = sql_execute(
+		"SELECT string_agg(concat_ws(' ', type, database, user_name, address, netmask, auth_method),"
+		"                  ',' ORDER BY ordinality)"
+		" FROM pg_hba_file_rules() WITH ORDINALITY"
+		" WHERE type <> 'local' AND database <> '{replication}'"
+		"   AND address !~ '^(127[.].*|::1|localhost|samehost)$'"
+		"   AND address <> ALL (regexp_split_to_array($1, '[ =,''@/]+'))"
+		"   AND NOT user_name <@ ARRAY(SELECT pg_get_userbyid(member)::text FROM pg_auth_members"
+		"                              WHERE roleid = to_regrole('quorum_peer')"
+		"                              UNION ALL SELECT '+quorum_peer')",
+		(SqlOptions) {.flags = SQL_READ_ONLY, .parameters = {1, &type, &value}});
+	return checksum_of(sql_text(&rules, 0, 0));
+}
+
+/* Spellings that mean the same get the same checksum. */
+static uint32
+checksum_of_value(const char *name, const char *value)
+{
+	char	   *plain = palloc0(strlen(value) + 1);
+	int			length = 0;
+	bool		is_locale = strncmp(name, "lc_", 3) == 0;
+
+	for (const char *c = value; *c != '\0' && !(is_locale && *c == '.'); c++)
+		if (*c != ' ' && *c != '"')
+			plain[length++] = (char) pg_ascii_tolower((unsigned char) *c);
+	if (strcmp(name, "TimeZone") == 0)
+	{
+		if (strncmp(plain, "etc/", 4) == 0)
+			plain += 4;
+		if (strcmp(plain, "gmt") == 0)
+			return checksum_of("utc");
+	}
+	return checksum_of(plain);
+}
+
+static void
+set_for_a_moment(const char *name, const char *value)
+{
+	(void) set_config_option(name, value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG2,
+							 false);
+}
+
+/*
+ * This worker overrides many settings, and its role and database may too.  So the server's value is
+ * rebuilt from the default and the files, which also gives it the server's own spelling and unit.
+ */
+static uint32
+checksum_of_setting(const char *name, const SqlResult *sources)
+{
+	int			level = NewGUCNestLevel();
+	uint32		checksum;
+
+	for (uint64 i = 0; i < sources->row_count; i++)
+		if (pg_strcasecmp(sql_text(sources, i, 0), name) == 0 && sql_text(sources, i, 1) != NULL)
+			set_for_a_moment(name, sql_text(sources, i, 1));
+	checksum = checksum_of_value(name, GetConfigOption(name, false, false));
+	AtEOXact_GUC(true, level);
+	return checksum;
+}
+
+static void
+publish_digest(void)
+{
+	ConfigDigest digest = {.count = digest_item_count};
+	SqlResult	sources = query("SELECT name, boot_val, 0 FROM pg_settings UNION ALL"
+								" SELECT name, setting, seqno FROM pg_file_settings"
+								" WHERE name IS NOT NULL ORDER BY 3");
+
+	for (int i = 0; i < digest_item_count; i++)
+	{
+		const DigestItem *item = &digest_items[i];
+
+		if (item->kind == PROBLEM_LOGIN_RULES_DIFFER)
+			digest.values[i] = checksum_of_login_rules();
+		else if (item->kind == PROBLEM_LIMIT_IS_LOWER)
+			digest.values[i] = (uint32) pg_strtoint32(GetConfigOption(item->name, false, false));
+		else
+			digest.values[i] = checksum_of_setting(item->name, &sources);
+	}
+	config_digest_publish(&digest);
+}
+
+/* ---- packages ---- */
+
+static void
+check_packages(void)
+{
+	const char *missing = NULL;
+	SqlResult	found = query("SELECT DISTINCT p.probin, e.extname FROM pg_extension e"
+							  " JOIN pg_depend d ON d.refclassid = e.tableoid AND d.refobjid = e.oid"
+							  " JOIN pg_proc p ON d.classid = p.tableoid AND d.objid = p.oid"
+							  " WHERE d.deptype = 'e' AND p.probin IS NOT NULL ORDER BY 2, 1");
+
+	for (uint64 i = 0; i < found.row_count && missing == NULL; i++)
+		if (!library_exists(sql_text(&found, i, 0)))
+			missing = psprintf("the library of extension \"%s\" is not installed",
+							   sql_text(&found, i, 1));
+	found = query("SELECT DISTINCT plugin FROM pg_replication_slots"
+				  " WHERE database = current_database() AND NOT temporary AND plugin <> ''"
+				  " AND confirmed_flush_lsn IS NOT NULL AND slot_name <> '" ANCHOR_SLOT_NAME "'");
+	for (uint64 i = 0; i < found.row_count && missing == NULL; i++)
+		missing = output_plugin_problem(sql_text(&found, i, 0));
+	set_or_clear(PROBLEM_PACKAGE_MISSING, missing);
+}
+
+/* A step that fails leaves its last result in place. */
+static void
+try_step(void (*step) (void))
+{
+	ErrorData  *error = worker_try_in_transaction(step, STEP_TIMEOUT_MS);
+
+	if (error != NULL)
+		ereport(DEBUG1, (errmsg_internal("could not check the configuration: %s", error->message)));
+}
+
+void
+config_check_note_reload(void)
+{
+	next_check = 0;
+}
+
+long
+config_check_run(void)
+{
+	if (shmem_node_id() == 0)
+		return DIGEST_INTERVAL_MS;
+	if (!deadline_has_passed(next_check))
+		return ms_until(next_check);
+	next_check = deadline_in_ms(DIGEST_INTERVAL_MS);
+	try_step(check_restart);
+	if (files_are_valid)
+		try_step(publish_digest);
+	try_step(check_packages);
+	return DIGEST_INTERVAL_MS;
+}

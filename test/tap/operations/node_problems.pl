@@ -1,0 +1,75 @@
+# A node reports what would make it a poor leader, and is then passed over.  The problems that take
+# long to show are in test/soak/node_problems.pl.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 3);
+my ($n1, $n2, $n3) = $cluster->nodes;
+$cluster->switch_over($n1);
+
+sub reported
+{
+	my ($expected, $name) = @_;
+	my $shown;
+	my $query = q{SELECT string_agg(concat_ws(' ', node_name, problem, detail), '; ') FROM quorum.problems};
+	foreach my $node ($cluster->awake_nodes)
+	{
+		eval { QuorumCluster::wait_until($name, sub { ($shown = $node->sql($query)) eq $expected }, 30) } or last;
+	}
+	return is($shown, $expected, $name);
+}
+
+# Adds lines to a file of n2, and takes them out again after the check.
+sub with_lines
+{
+	my ($file, $lines, $check) = @_;
+	my $path = $n2->data_dir . "/$file";
+	my $size = -s $path;
+	$n2->append_conf($file, $lines);
+	$n2->reload;
+	$check->(1 + (substr(slurp_file($path), 0, $size) =~ tr/\n//));
+	truncate($path, $size) or die "$path: $!";
+	$n2->reload;
+	reported('', 'the report goes away with its cause');
+	return;
+}
+
+reported('', 'a healthy cluster reports nothing');
+with_lines('postgresql.conf', "work_mem = 'plenty'", sub { reported('n2 restart_would_fail work_mem', 'an invalid value') });
+with_lines('postgresql.conf', 'no setting at all',
+	sub { reported("n2 restart_would_fail postgresql.conf line $_[0]", 'a syntax error') });
+with_lines('pg_hba.conf', 'host all all nowhere',
+	sub { reported("n2 restart_would_fail pg_hba.conf line $_[0]", 'an invalid login rule') });
+
+# Neither a rule that cannot match nor a missing tablespace prevents a start.
+$n2->append_conf('pg_hba.conf', 'hostssl all all 127.0.0.1/32 trust');
+with_lines(
+	'postgresql.conf',
+	"shared_buffers = 48MB\ndefault_tablespace = 'elsewhere'",
+	sub {
+		reported('n2 restart_pending shared_buffers', 'a change that needs a restart');
+		like($n1->sql('SELECT remedy FROM quorum.problems'), qr/^Restart the server/, 'with its remedy');
+		is($n1->sql('SELECT node_name, problems, trouble FROM quorum.nodes WHERE problems IS NOT NULL'),
+			'n2|{restart_pending}|', 'quorum.nodes names it, but not as trouble');
+
+		$n1->sql('SELECT quorum.transfer_leadership()');
+		is($cluster->wait_for_leader(not => $n1)->name, 'n3', 'a switchover passes the node over');
+		$n3->kill9;
+		is($cluster->wait_for_leader(not => $n3)->name, 'n1', 'so does a failover');
+		$n3->start;
+		$cluster->switch_over($n2);
+		is($n2->status('role'), 'leader', 'but it leads when it is named');
+	});
+
+# ---- the leader admits no further connection of the link role
+$n2->sql('ALTER ROLE quorum_link CONNECTION LIMIT 0');
+is($n1->query(q{SELECT quorum.transfer_leadership('n1')}, timeout => 60)->{sqlstate},
+	'', 'a switchover needs no login on the leader');
+is($cluster->wait_for_leader->name, 'n1', 'and takes place');
+$cluster->writer($n2)->sql('ALTER ROLE quorum_link CONNECTION LIMIT -1');
+
+done_testing();
