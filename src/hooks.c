@@ -50,6 +50,7 @@
 #include "schema/relations/all_triggers.h"
 #include "schema/relations/new_table_rows.h"
 #include "schema/roles/other_databases.h"
+#include "schema/roles/peer_role_guard.h"
 #include "schema/types/type_oids.h"
 #include "schema/types/type_renumber.h"
 #include "transaction/capture/analyzed_tables.h"
@@ -434,6 +435,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	login_triggers_xact,		/* acts only in the transaction of the login */
 	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
 	state_guard_xact,
+	peer_role_guard_xact,
 	catalog_updates_xact,		/* may ask for confirmation by a replica */
 
 	commit_gate_xact,

@@ -66,10 +66,16 @@ with_lines(
 	});
 
 # ---- the leader admits no further connection of the link role
-$n2->sql('ALTER ROLE quorum_link CONNECTION LIMIT 0');
+my $rules = $n2->data_dir . '/pg_hba.conf';
+rename($rules, "$rules.good") or die "rename: $!";
+$n2->append_conf('pg_hba.conf', "host all quorum_link all reject\n" . PostgreSQL::Test::Utils::slurp_file("$rules.good"));
+$n2->reload;
+QuorumCluster::wait_until('the rule to take effect',
+	sub { $n1->sql(sprintf(q{SELECT quorum.try_link('n2', '%s')}, $n2->peer_conninfo)) =~ /rejects/ });
 is($n1->query(q{SELECT quorum.transfer_leadership('n1')}, timeout => 60)->{sqlstate},
 	'', 'a switchover needs no login on the leader');
 is($cluster->wait_for_leader->name, 'n1', 'and takes place');
-$cluster->writer($n2)->sql('ALTER ROLE quorum_link CONNECTION LIMIT -1');
+rename("$rules.good", $rules) or die "rename: $!";
+$n2->reload;
 
 done_testing();
