@@ -48,6 +48,7 @@
 #include "log/rows/table_rows.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/config_check.h"
+#include "replica/verify/link_problems.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/write_mode.h"
 #include "transaction/capture/capture.h"
@@ -494,6 +495,7 @@ check_loop(MemoryContext loop_context)
 			all_sent = lost_are_noted && try_to(send_results) && try_to(schedule_check);
 		}
 		all_sent = try_to(write_mode_record) && all_sent;
+		(void) try_to(link_problems_look);
 		config_due_ms = config_check_run();
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))

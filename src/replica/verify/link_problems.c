@@ -1,0 +1,133 @@
+/*
+ * link_problems.c
+ *	  Reports links that could not be made again, and a peer password that expires soon.
+ *
+ * Once a minute, and after each reload of the configuration, this node logs in to every member.
+ * That includes itself, so that a node which would refuse the others has the problem too.
+ *
+ * Process: check worker.  Must never report a member that is merely down, or wait for one.
+ * Locks: none.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_authid.h"
+#include "utils/builtins.h"
+#include "utils/syscache.h"
+#include "utils/timestamp.h"
+
+#include "base/node/shmem.h"
+#include "base/util/conninfo.h"
+#include "base/util/wait.h"
+#include "base/util/worker_step.h"
+#include "ipc/known_nodes.h"
+#include "ipc/node_problems.h"
+#include "replica/verify/link_problems.h"
+#include "transaction/remote/leader_request.h"
+#include "transaction/remote/link_trial.h"
+
+#define INTERVAL_MS 60000
+#define RETRY_MS 5000
+#define EXPIRY_NOTICE_US (7 * USECS_PER_DAY)
+
+static void
+look_at_expiry(const MemberState *self)
+{
+	char	   *name = conninfo_get_user(self->conninfo);
+	HeapTuple	role;
+	TimestampTz valid_until = DT_NOEND;
+
+	worker_begin_transaction();
+	role = name != NULL ? SearchSysCache1(AUTHNAME, CStringGetDatum(name)) : NULL;
+	if (role != NULL)
+	{
+		bool		is_null;
+		Datum		value = SysCacheGetAttr(AUTHNAME, role, Anum_pg_authid_rolvaliduntil, &is_null);
+
+		if (!is_null)
+			valid_until = DatumGetTimestampTz(value);
+		ReleaseSysCache(role);
+	}
+	if (valid_until < GetCurrentTimestamp() + EXPIRY_NOTICE_US)
+		node_problem_set(PROBLEM_CREDENTIAL_EXPIRES,
+						 psprintf("the password of role \"%s\" is valid until %s", name,
+								  timestamptz_to_str(valid_until)));
+	else
+		node_problem_clear(PROBLEM_CREDENTIAL_EXPIRES);
+	worker_commit_transaction();
+}
+
+/* The link to a machine that has vanished stays up for some seconds. */
+static bool
+is_running(const MemberState *member)
+{
+	KnownNode	node;
+
+	return known_nodes_find(member->node_id, &node) && known_node_is_fresh(&node);
+}
+
+/* The details are short, so drop libpq's introduction, which only repeats the address. */
+static const char *
+short_reason(const char *why_not)
+{
+	const char *reason = strstr(why_not, " failed: ");
+
+	return reason != NULL ? reason + strlen(" failed: ") : why_not;
+}
+
+/* Returns why a new link to the member would fail, or NULL. */
+static char *
+relink_failure(const MemberState *member)
+{
+	bool		is_linked = member->link.state == LINK_UP;
+	LinkTrial	trial;
+
+	/* A link that is down is being made again all the time, and quorum.nodes shows how that goes. */
+	if (member->node_id != shmem_node_id() && member->link.state != LINK_REFUSED &&
+		!(is_linked && is_running(member)))
+		return NULL;
+	trial = link_try(member->conninfo, member->node_name);
+	if (trial.result == LOGIN_FAILS ||
+		(trial.result == LOGIN_NO_ANSWER && is_linked && is_running(member)))
+		return psprintf("to %s: %s", member->node_name, short_reason(trial.why_not));
+	return NULL;
+}
+
+void
+link_problems_look(void)
+{
+	static Deadline due = 0;
+	static TimestampTz reloaded_at = 0;
+	static bool failed_before = false;
+	NodeStatus *status;
+	const MemberState *self;
+	char	   *failure = NULL;
+
+	if (!deadline_has_passed(due) && reloaded_at == PgReloadTime)
+		return;
+	reloaded_at = PgReloadTime;
+	due = deadline_in_ms(RETRY_MS);
+	status = palloc(sizeof(NodeStatus));
+	shmem_get_status(status);
+	self = status_member(status, shmem_node_id());
+	if (self == NULL || status->member_count == 1 || pg_atomic_read_u32(&QuorumShmem->removed) != 0)
+	{
+		node_problem_clear(PROBLEM_CANNOT_RELINK);
+		node_problem_clear(PROBLEM_CREDENTIAL_EXPIRES);
+		failed_before = false;
+		return;
+	}
+
+	for (int i = 0; i < status->member_count && failure == NULL; i++)
+		failure = relink_failure(&status->members[i]);
+
+	/* A single failure may come from a server that has stopped just then. */
+	if (failure == NULL)
+	{
+		node_problem_clear(PROBLEM_CANNOT_RELINK);
+		due = deadline_in_ms(INTERVAL_MS);
+	}
+	else if (failed_before)
+		node_problem_set(PROBLEM_CANNOT_RELINK, failure);
+	failed_before = failure != NULL;
+	look_at_expiry(self);
+}

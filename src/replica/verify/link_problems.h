@@ -1,0 +1,13 @@
+/*
+ * link_problems.h
+ *	  Reports links that could not be made again, and a peer password that expires soon.
+ */
+#ifndef QUORUM_LINK_PROBLEMS_H
+#define QUORUM_LINK_PROBLEMS_H
+
+#include "postgres.h"
+
+/* Call outside a transaction, every few seconds.  Does nothing unless a check is due. */
+extern void link_problems_look(void);
+
+#endif							/* QUORUM_LINK_PROBLEMS_H */

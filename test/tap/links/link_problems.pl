@@ -1,0 +1,62 @@
+# A link that could not be made again, and a peer password that expires soon, are problems of a node.
+use strict;
+use warnings;
+use lib 'test/lib';
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
+my $leader = $cluster->wait_for_leader;
+my ($follower, $other) = $cluster->followers;
+
+sub problems
+{
+	return $leader->sql(q{SELECT string_agg(node_name || ' ' || problem, ', ' ORDER BY node_name) FROM quorum.problems
+		WHERE problem IN ('cannot_relink', 'credential_expires')});
+}
+
+# A reload makes a node look at once.
+sub reload { $_->sql('SELECT pg_reload_conf()') foreach $cluster->awake_nodes; return; }
+
+sub all_report
+{
+	my ($problem, $what) = @_;
+	my $expected = $problem && join(', ', map { $_->name . " $problem" } $cluster->nodes);
+	QuorumCluster::wait_until($what, sub { reload(); problems() eq $expected });
+	return pass($what);
+}
+
+sub expires_in
+{
+	my ($time) = @_;
+	$leader->sql(q{ALTER ROLE quorum_link VALID UNTIL '} . $leader->sql("SELECT now() + '$time'") . q{'});
+	return;
+}
+
+expires_in('6 days');
+all_report('credential_expires', 'an expiry within a week is announced');
+like($leader->sql(q{SELECT detail FROM quorum.problems WHERE problem = 'credential_expires'}), qr/"quorum_link" is valid until \d/, 'with its date');
+expires_in('8 days');
+all_report('', 'a later one is not');
+
+my $file = $follower->data_dir . '/pg_hba.conf';
+rename($file, "$file.good") or die "rename: $!";
+append_to_file($file, "host all quorum_link all reject\n" . slurp_file("$file.good"));
+all_report('cannot_relink', 'a rule that rejects the next link is reported');
+like($leader->sql(q{SELECT detail || ' ' || remedy FROM quorum.problems WHERE problem = 'cannot_relink'}),
+	qr/^to ${\ $follower->name}: .*pg_hba.conf rejects.*Correct the/, 'with the node, the reason and the remedy');
+is($leader->sql(q{SELECT count(*) FROM quorum.nodes WHERE link_state = 'up'}), 3, 'while the links are still up');
+
+$follower->stop;
+QuorumCluster::wait_until('the reports to end', sub { reload(); problems() !~ /${\ $leader->name}|${\ $other->name}/ });
+pass('a node that is merely down is no problem of the others');
+rename("$file.good", $file) or die "rename: $!";
+$follower->start;
+all_report('', 'all is well after the correction');
+
+# The manual's cure for a node that has missed a change of the password.
+is($follower->sqlstate(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	ALTER ROLE quorum_link PASSWORD NULL}), '', "a follower's own password for the peer role can be set");
+
+done_testing();
