@@ -224,10 +224,10 @@ class Oracles:
         if self.cluster.layout.plain:
             return
         node = self.cluster.data_nodes[next(self._turns) % len(self.cluster.data_nodes)]
-        workers = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum {}'"
-        wait_for(lambda: not node.sql(workers.format('index builder')), 30)
+        # An index builder that had to give way starts again after some seconds.
+        wait_for(lambda: not node.sql("SELECT FROM pg_class WHERE relname ~ '^(?!pg_toast).*_cc(new|old)'"), 20)
         start = node.log.stat().st_size
-        node.sql(f"SELECT pg_terminate_backend(pid, 10000) FROM ({workers.format('apply')}) apply")
+        node.sql("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE backend_type = 'quorum apply'")
         self.cluster.wait_for_leader().sql('INSERT INTO audit DEFAULT VALUES')
         self.check_recovery()
         for line in re.findall(b'reconciliation at startup found.*', node.log.read_bytes()[start:]):
