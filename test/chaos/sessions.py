@@ -53,7 +53,8 @@ class Session:
         return self._exchange(text, lambda: self.libpq.send_query(text.encode()))
 
     def run(self, statement):
-        if self.protocol == 'simple' or ';' in statement.text:
+        # With the extended protocol, an early cancel of COPY leaves libpq one answer behind the server.
+        if self.protocol == 'simple' or ';' in statement.text or statement.text.startswith('COPY'):
             return self.sql(statement.text)
         if self.protocol != 'prepared' or not statement.parameters:
             return self._exchange(statement.text, lambda: self._send_with_parameters(statement))
