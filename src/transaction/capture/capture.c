@@ -54,6 +54,7 @@
 #include "transaction/capture/change_store.h"
 #include "transaction/capture/direct_writes.h"
 #include "transaction/capture/foreign_tables.h"
+#include "transaction/capture/key_check.h"
 #include "transaction/capture/row_keys.h"
 #include "transaction/capture/state_guard.h"
 #include "transaction/capture/stream_truncates.h"
@@ -465,6 +466,8 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	mark_savepoint();
 	truncated_tables_check(relation);
 	certified_keys_note_table(RelationGetRelid(relation));	/* who writes without a plan, as logical replication does */
+	if (old_row != NULL)
+		key_check_old_row(relation, old_row);
 	data = change_store_begin_change();
 	if (old_row == NULL)
 	{
