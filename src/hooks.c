@@ -47,6 +47,7 @@
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/local_indexes.h"
 #include "schema/indexes/maintenance_scope.h"
+#include "schema/indexes/repeated_reindex.h"
 #include "schema/relations/all_triggers.h"
 #include "schema/relations/new_table_rows.h"
 #include "schema/roles/other_databases.h"
@@ -98,6 +99,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	repack_utility,
 	catalog_writes_utility,		/* around every step that may write catalogs */
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
+	repeated_reindex_utility,	/* like the next one */
 	clustered_index_utility,	/* may commit, so the next step must have finished */
 	validity_utility,			/* what it logs follows the statement itself */
 	ddl_capture_utility,		/* sees the statement as the client wrote it */

@@ -9,6 +9,9 @@
  * the apply worker.  A unique index is instead retried, and the failure reported, until it
  * succeeds.
  *
+ * It also repeats the REINDEX of another node (reindex_queue.h).  If that fails, the old index stays
+ * in use, and is marked as damaged.
+ *
  * Locks: those of REINDEX CONCURRENTLY, which allow row changes.  If apply needs a stronger lock,
  * this process is terminated and starts over.  The old transactions that it waits for may continue
  * as long as the index is not needed (lock_watcher.c).
@@ -18,6 +21,7 @@
 #include <signal.h>
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -52,8 +56,15 @@
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
+#include "tables/index_damage.h"
+#include "tables/index_notes.h"
+#include "tables/reindex_queue.h"
+#include "tables/stand_in_indexes.h"
 
 #define RETRY_SECONDS 5
+#define REBUILDS_AT_ONCE 16		/* then it looks for unbuilt indexes, which are more urgent */
+#define MIN_MEMORY_KB 1024		/* the lowest maintenance_work_mem that all versions accept */
+#define LOCK_PATIENCE "1s"		/* of a plain REINDEX, behind which the table's users queue */
 #define WANTED_WITHOUT_WORKER 2 /* value of wanted if the builder could not be started */
 
 static bool is_wanted = false;	/* by the current transaction */
@@ -266,11 +277,26 @@ report_remains(void)
 	CommitTransactionCommand();
 }
 
+/* Returns false if a table is locked. */
+static bool
+retire_stand_ins(void)
+{
+	bool		all_retired;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	all_retired = stand_ins_retire();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	return all_retired;
+}
+
 void
 index_builder_look(void)
 {
 	report_remains();
-	if (OidIsValid(find_next()) || !drop_remains() || !analyze_queue_is_empty())
+	if (OidIsValid(find_next()) || !retire_stand_ins() || !drop_remains() ||
+		!analyze_queue_is_empty() || !reindex_queue_is_empty())
 		start_worker();
 }
 
@@ -323,15 +349,15 @@ drop_remains_concurrently(MemoryContext context)
 
 /* ---- building ---- */
 
-/* Returns false if the index has been dropped or built. */
+/* Returns false if the index is no longer in that state. */
 static bool
-find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
+find_name(Oid index, IndexState state, MemoryContext context, RangeVar **name, Oid *table)
 {
 	bool		is_there;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	is_there = index_state(index) == INDEX_UNBUILT;
+	is_there = index_state(index) == state;
 	if (is_there)
 	{
 		char	   *schema_name = get_namespace_name(get_rel_namespace(index));
@@ -346,21 +372,31 @@ find_name(Oid index, MemoryContext context, RangeVar **name, Oid *table)
 	return is_there;
 }
 
-/* Runs REINDEX CONCURRENTLY, which commits several times. */
+/* Runs REINDEX, which commits several times if it is concurrent. */
 static void
-rebuild(RangeVar *name)
+rebuild(RangeVar *name, const IndexNote *request)
 {
 	ReindexStmt *statement = makeNode(ReindexStmt);
+	bool		is_concurrent = request->kind != NOTE_REBUILD_LOCKED;
+	uint32		memory_kb = Min(Max(request->number, MIN_MEMORY_KB), MAX_KILOBYTES);
 
 	statement->kind = REINDEX_OBJECT_INDEX;
 	statement->relation = name;
-	statement->params = list_make1(makeDefElem("concurrently", NULL, -1));
+	statement->params = is_concurrent ? list_make1(makeDefElem("concurrently", NULL, -1)) : NIL;
+	SetConfigOption("maintenance_work_mem", request->number != 0 ? psprintf("%u", memory_kb) : NULL,
+					PGC_SUSET, PGC_S_SESSION);
+	SetCurrentStatementStartTimestamp();
 	pgstat_report_activity(STATE_RUNNING,
 						   psprintf("building index %s",
 									quote_qualified_identifier(name->schemaname, name->relname)));
 	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; REINDEX pops it */
+	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; CONCURRENTLY pops it */
+	if (!is_concurrent)
+		(void) set_config_option("lock_timeout", LOCK_PATIENCE, PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_LOCAL, true, 0, false);
 	ExecReindex(make_parsestate(NULL), statement, true);
+	if (ActiveSnapshotSet())
+		PopActiveSnapshot();
 	CommitTransactionCommand();
 	pgstat_report_activity(STATE_IDLE, NULL);
 }
@@ -382,6 +418,14 @@ give_up(Oid index, const ErrorData *error)
 	}
 }
 
+static void
+mark_damaged(Oid index)
+{
+	StartTransactionCommand();
+	index_damage_mark(index);
+	CommitTransactionCommand();
+}
+
 /* A transient error ends this process, and the postmaster restarts it shortly afterwards. */
 static bool
 is_transient(int sqlerrcode)
@@ -391,33 +435,41 @@ is_transient(int sqlerrcode)
 }
 
 static void
-rebuild_or_give_up(Oid index, RangeVar *name, MemoryContext context)
+rebuild_or_give_up(const IndexNote *request, RangeVar *name, MemoryContext context)
 {
 	PG_TRY();
 	{
-		rebuild(name);
+		rebuild(name, request);
 	}
 	PG_CATCH();
 	{
+		const ErrorData *error;
+
 		if (is_transient(geterrcode()))
 			PG_RE_THROW();
 		EmitErrorReport();
-		give_up(index, worker_recover(context));
+		error = worker_recover(context);
+		if (request->kind == NOTE_MEMORY)
+			give_up(request->object, error);
+		else
+			mark_damaged(request->object);
 	}
 	PG_END_TRY();
 }
 
+/* A request of the kind NOTE_MEMORY is for an unbuilt index, and the others are for a valid one. */
 static void
-build(Oid index, MemoryContext context)
+build(const IndexNote *request, MemoryContext context)
 {
 	RangeVar   *name;
 	Oid			table;
 
-	if (!find_name(index, context, &name, &table))
+	if (!find_name(request->object, request->kind == NOTE_MEMORY ? INDEX_UNBUILT : INDEX_VALID,
+				   context, &name, &table))
 		return;
 	MemoryContextSwitchTo(context);
 	publish_table(table);
-	rebuild_or_give_up(index, name, context);
+	rebuild_or_give_up(request, name, context);
 	publish_table(InvalidOid);
 }
 
@@ -450,6 +502,39 @@ end_maintenance(int code, Datum argument)
 	maintenance_set(false);
 }
 
+/* Without a note, the number is 0, and the build uses this node's own setting. */
+static IndexNote
+request_for_unbuilt(Oid index)
+{
+	List	   *notes = index_notes(NOTE_MEMORY);
+	ListCell   *cell;
+
+	foreach(cell, notes)
+		if (((IndexNote *) lfirst(cell))->object == index)
+			return *(IndexNote *) lfirst(cell);
+	return (IndexNote) {NOTE_MEMORY, index, 0};
+}
+
+/* The note of an index that is not visible stays while apply may be about to commit the index. */
+static void
+forget_memory_of_built(void)
+{
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	foreach(cell, index_notes(NOTE_MEMORY))
+	{
+		const IndexNote *note = lfirst(cell);
+
+		if (!ConditionalLockRelationOid(note->object, ShareLock))
+			continue;
+		if (index_state(note->object) != INDEX_UNBUILT)
+			index_note_remove(note);
+		UnlockRelationOid(note->object, ShareLock);
+	}
+	CommitTransactionCommand();
+}
+
 static void
 build_all(MemoryContext context)
 {
@@ -457,12 +542,38 @@ build_all(MemoryContext context)
 
 	while (OidIsValid(index = find_next()))
 	{
+		IndexNote	request;
+
 		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(context);
-		build(index, context);
+		request = request_for_unbuilt(index);
+		build(&request, context);
 		MemoryContextReset(context);
 		CHECK_FOR_INTERRUPTS();
 	}
+	forget_memory_of_built();
+}
+
+/* Works off some requests of that kind.  Returns false if there were none. */
+static bool
+repeat_reindex(IndexNoteKind kind, MemoryContext context)
+{
+	List	   *requests;
+	ListCell   *cell;
+
+	MemoryContextSwitchTo(context);
+	requests = list_truncate(index_notes(kind), REBUILDS_AT_ONCE);
+	foreach(cell, requests)
+	{
+		build(lfirst(cell), context);
+
+		/* The commit may have been asynchronous, and a crash must not undo the rebuild. */
+		XLogFlush(XactLastCommitEnd);
+		index_note_remove(lfirst(cell));
+		CHECK_FOR_INTERRUPTS();
+	}
+	MemoryContextReset(context);
+	return requests != NIL;
 }
 
 void
@@ -495,9 +606,14 @@ quorum_index_builder_main(Datum argument)
 		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
 		(void) drop_remains();
 		do
+		{
 			build_all(context);
-		while (analyze_queue_work());
-		all_dropped = drop_remains_concurrently(context);
+			all_dropped = retire_stand_ins();
+		} while (analyze_queue_work() || repeat_reindex(NOTE_REBUILD, context) ||
+				 repeat_reindex(NOTE_REBUILD_LOCKED, context));
+		MemoryContextSwitchTo(context);
+		reindex_queue_refresh_collations();
+		all_dropped &= drop_remains_concurrently(context);
 		leave(0, (Datum) 0);
 	} while (pg_atomic_read_u32(&shared->wanted) != 0 && become_builder());
 	maintenance_set(false);

@@ -1,7 +1,8 @@
 /*
  * index_builder.h
  *	  Builds the indexes of large tables in the background, as REINDEX CONCURRENTLY does; the apply
- *	  worker only creates their definitions.  It also analyzes the tables of analyze_queue.h.
+ *	  worker only creates their definitions.  It also works off analyze_queue.h and
+ *	  reindex_queue.h.
  *
  * Process: a background worker of its own, which ends when there is nothing left to build.
  */

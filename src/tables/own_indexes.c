@@ -26,6 +26,7 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -37,6 +38,7 @@
 #include "base/util/attempt.h"
 #include "base/util/owner_rights.h"
 #include "tables/apply_internal.h"
+#include "tables/index_notes.h"
 #include "tables/own_indexes.h"
 
 /* The name is kept because the next attempt may rerun ALTER TABLE, which creates a new index OID. */
@@ -402,6 +404,7 @@ own_indexes_leave_to_builder(Oid index_id)
 	if (may_wait)
 	{
 		(void) mark_invalid(index_id, table, true);
+		index_note_add(NOTE_MEMORY, index_id, maintenance_work_mem);
 		index_builder_want();
 	}
 	table_close(table, NoLock);

@@ -240,6 +240,9 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 			read_numbers(reader, "1");
 			read_texts(reader, 4);
 			return;
+		case WRITESET_REINDEX:
+			read_numbers(reader, "14");
+			/* FALLTHROUGH */
 		case WRITESET_NOTIFICATION:
 		case WRITESET_ANALYZE:
 			read_texts(reader, 2);

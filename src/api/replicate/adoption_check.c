@@ -33,6 +33,7 @@
 #include "schema/dump/script_details.h"
 #include "schema/extensions/extension_limits.h"
 #include "schema/relations/local_rows.h"
+#include "tables/index_damage.h"
 #include "transaction/remote/node_check.h"
 
 #define SAMPLE_ROWS 1000
@@ -193,11 +194,23 @@ check_indexes(const List *tables)
 	}
 }
 
-static List *
-tables_with_computed_indexes(void)
+/* Takes one table, because bisecting would read the indexes again and again. */
+static void
+check_unique_indexes(const List *one_table)
 {
-	List	   *relids = internal_query_oids("SELECT DISTINCT indrelid FROM pg_index"
-											 " WHERE indexprs IS NOT NULL OR indpred IS NOT NULL");
+	Relation	table = try_table_open(((ObjectAddress *) linitial(one_table))->objectId, AccessShareLock);
+
+	if (table == NULL)
+		return;
+	index_damage_refuse(table);
+	table_close(table, AccessShareLock);
+}
+
+static List *
+tables_with_index(const char *condition)
+{
+	List	   *relids = internal_query_oids(psprintf("SELECT DISTINCT indrelid FROM pg_index WHERE %s",
+													  condition));
 	List	   *tables = NIL;
 	ListCell   *cell;
 
@@ -224,9 +237,14 @@ check_definitions(ReturnSetInfo *result)
 static void
 check_all(ReturnSetInfo *result)
 {
+	ListCell   *cell;
+
 	check_definitions(result);
 	run_check(result, check_dump, NIL, NULL);
-	run_check(result, check_indexes, tables_with_computed_indexes(), name_of_object);
+	run_check(result, check_indexes, tables_with_index("indexprs IS NOT NULL OR indpred IS NOT NULL"),
+			  name_of_object);
+	foreach(cell, tables_with_index("indisunique"))
+		run_check(result, check_unique_indexes, list_make1(lfirst(cell)), name_of_object);
 }
 
 void

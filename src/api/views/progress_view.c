@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "commands/progress.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "utils/backend_status.h"
@@ -18,6 +19,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "base/util/progress.h"
+#include "tables/index_builder.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_progress);
@@ -83,6 +85,28 @@ describe_command(LongCommand command, Progress *progress)
 	return false;
 }
 
+/* The index builder runs REINDEX, which reports its own progress. */
+static void
+put_index_build(ReturnSetInfo *result, const PgBackendStatus *status)
+{
+	const int64 *reported = status->st_progress_param;
+	int64		phase = reported[PROGRESS_CREATEIDX_PHASE];
+	Progress	progress = {.pid = status->st_procpid, .command = "index build", .unit = "blocks"};
+
+	if (phase == PROGRESS_CREATEIDX_PHASE_BUILD)
+		progress.phase = "building";
+	else if (phase >= PROGRESS_CREATEIDX_PHASE_VALIDATE_IDXSCAN &&
+			 phase <= PROGRESS_CREATEIDX_PHASE_VALIDATE_TABLESCAN)
+		progress.phase = "validating";
+	else
+		progress.phase = "waiting for older transactions";
+	progress.table_name = get_rel_name(status->st_progress_command_target);
+	progress.done = reported[PROGRESS_SCAN_BLOCKS_DONE];
+	progress.total = reported[PROGRESS_SCAN_BLOCKS_TOTAL];
+	progress.started_at = status->st_activity_start_timestamp;
+	put_progress(result, &progress);
+}
+
 static void
 put_sessions(ReturnSetInfo *result)
 {
@@ -94,6 +118,9 @@ put_sessions(ReturnSetInfo *result)
 		const PgBackendStatus *status = backend != NULL ? &backend->backendStatus : NULL;
 		Progress	progress = {0};
 
+		if (status != NULL && status->st_procpid == index_builder_pid() &&
+			status->st_progress_command == PROGRESS_COMMAND_CREATE_INDEX)
+			put_index_build(result, status);
 		if (status == NULL || !describe_command((LongCommand) status->st_progress_command, &progress))
 			continue;
 		progress.pid = status->st_procpid;

@@ -118,16 +118,22 @@ cancel_blocked_wait(void)
 		cancel_statement();
 }
 
+static void
+register_timer(timeout_handler_proc handler)
+{
+	timer = RegisterTimeout(USER_TIMEOUT, handler);
+}
+
 void
 lock_checks_init_without_waits(void)
 {
-	timer = RegisterTimeout(USER_TIMEOUT, cancel_blocked_wait);
+	register_timer(cancel_blocked_wait);
 }
 
 void
 lock_checks_init(void)
 {
-	timer = RegisterTimeout(USER_TIMEOUT, check_for_blocked_wait);
+	register_timer(check_for_blocked_wait);
 }
 
 void

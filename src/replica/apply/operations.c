@@ -23,6 +23,7 @@
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/large_object_apply.h"
+#include "tables/reindex_queue.h"
 #include "transaction/capture/xid_floor.h"
 
 /* ---- applying ---- */
@@ -99,6 +100,12 @@ apply_analyze(const Operation *op)
 }
 
 static void
+apply_reindex(const Operation *op)
+{
+	reindex_queue_apply(op->reader);
+}
+
+static void
 apply_notification(const Operation *op)
 {
 	notification_apply(op->reader);
@@ -152,6 +159,14 @@ skip_two_texts(WriteSetReader *reader)
 	(void) writeset_read_text(reader);
 }
 
+static void
+skip_reindex(WriteSetReader *reader)
+{
+	(void) writeset_read_u8(reader);
+	(void) writeset_read_u32(reader);
+	skip_two_texts(reader);
+}
+
 /* ---- the table ---- */
 
 #define CONTROL (OPERATION_CONTROL | OPERATION_ENDS_BATCH)
@@ -193,6 +208,9 @@ static const OperationKind kinds[128] = {
 	[WRITESET_LARGE_OBJECT] = {apply_large_object, NULL, PASSES_ROWS | STREAMED},
 	[WRITESET_ANALYZE] = {apply_analyze, skip_two_texts, PASSES_ROWS},
 	[WRITESET_STREAM] = {apply_stream, stream_operation_skip, STREAMED},
+
+	/* log format 5 */
+	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS},
 };
 
 const OperationKind *

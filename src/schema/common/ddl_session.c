@@ -22,6 +22,9 @@
 #include "base/util/compat.h"
 #include "schema/common/ddl_session.h"
 
+/* Not in the list: an entry without it leaves the replica its own value. */
+#define BUILD_MEMORY "maintenance_work_mem"
+
 typedef struct KnownSetting
 {
 	const char *name;
@@ -115,6 +118,7 @@ ddl_session_note(DdlRecord *record)
 			note_setting(record, known_settings[i].name, value);
 	}
 	note_custom_settings(record);
+	note_setting(record, BUILD_MEMORY, GetConfigOption(BUILD_MEMORY, false, false));
 	record->transaction_start = GetCurrentTransactionStartTimestamp();
 	record->statement_start = GetCurrentStatementStartTimestamp();
 }
@@ -186,6 +190,14 @@ static void
 assume(const char *name, const char *value, GucContext context)
 {
 	(void) set_config_option(name, value, context, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
+}
+
+void
+ddl_session_assume_memory(const DdlRecord *record)
+{
+	for (int i = 0; i < list_length(record->settings); i += 2)
+		if (strcmp(list_nth(record->settings, i), BUILD_MEMORY) == 0)
+			assume(BUILD_MEMORY, list_nth(record->settings, i + 1), PGC_USERSET);
 }
 
 void

@@ -25,6 +25,9 @@ extern void ddl_session_adapt_current(DdlStatement *statement);
  */
 extern void ddl_session_assume(const DdlRecord *record, Oid role);
 
+/* The same for maintenance_work_mem alone. */
+extern void ddl_session_assume_memory(const DdlRecord *record);
+
 /* Then, if another role looks up the names: replaces "$user" in search_path with the origin's role. */
 extern void ddl_session_name_user(const DdlRecord *record);
 

@@ -25,6 +25,7 @@
 #include "storage/lmgr.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -44,9 +45,11 @@
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
 #include "base/util/owner_rights.h"
+#include "schema/common/ddl_session.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
 #include "tables/apply_internal.h"
+#include "tables/stand_in_indexes.h"
 #include "tables/table_definition.h"
 #include "transaction/sessions/writer.h"
 
@@ -224,10 +227,12 @@ apply_drop_step(const DropStmt *statement, DdlStep step)
 	Oid			index = find_index(name->schemaname, name->relname, &table);
 
 	/* It is missing if it was left by a failure under pg_quorum 1.1. */
-	if (OidIsValid(index) && step == DDL_STEP_FIRST)
-		index_leave_invalid(index, true);
-	else if (OidIsValid(index))
+	if (!OidIsValid(index))
+		return;
+	if (step != DDL_STEP_FIRST)
 		retire_index(index);
+	else if (!stand_in_keep(index))
+		index_leave_invalid(index, true);
 }
 
 /* Returns false if the index is missing, for the same reason.  Then the statement creates it. */
@@ -260,7 +265,13 @@ concurrent_replay_step(DdlStatement *statement)
 		statement->stop = true;
 	}
 	else if (IsA(node, IndexStmt) && step == DDL_STEP_LAST)
+	{
+		int			level = NewGUCNestLevel();
+
+		ddl_session_assume_memory(&statement->record);
 		statement->stop = apply_valid_step((IndexStmt *) node);
+		AtEOXact_GUC(true, level);
+	}
 	else if (IsA(node, AlterTableStmt) && step == DDL_STEP_LAST)
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) node)->cmds)->subtype = AT_DetachPartitionFinalize;
 	PopActiveSnapshot();

@@ -8,7 +8,8 @@
  * logs each index that it has made valid, and the other nodes build it.  Where nothing is logged, the
  * index is marked invalid again.
  *
- * REINDEX of a valid index stays local, and the index builder removes what it leaves after a failure.
+ * For REINDEX of a valid index, see repeated_reindex.c.  The index builder removes what it leaves
+ * after a failure.
  *
  * Process: client backends, and the workers that replay their statements.
  *

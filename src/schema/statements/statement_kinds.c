@@ -18,6 +18,7 @@
 #include "schema/extensions/ddl_extensions.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
+#include "schema/indexes/repeated_reindex.h"
 #include "schema/locks/ddl_locks.h"
 #include "schema/relations/ddl_models.h"
 #include "schema/relations/ddl_rows.h"
@@ -175,7 +176,8 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(AlterFunctionStmt, .constants = CONSTANTS_SETTINGS,
 			   .describe = {ddl_session_note_current}, .adapt = {ddl_session_adapt_current}),
 	REPLICATED(AlterOpFamilyStmt, .targets = {ddl_target_operator_family}),
-	REPLICATED(AlterTypeStmt), REPLICATED(AlterOperatorStmt), REPLICATED(AlterCollationStmt),
+	REPLICATED(AlterTypeStmt), REPLICATED(AlterOperatorStmt),
+	REPLICATED(AlterCollationStmt, .receive = {repeated_reindex_defer_refresh}),
 	REPLICATED(CreateCastStmt), REPLICATED(CreateConversionStmt), REPLICATED(CreateTransformStmt),
 	REPLICATED(CreateOpClassStmt), REPLICATED(CreateOpFamilyStmt), REPLICATED(CreateAmStmt),
 	REPLICATED(CreatePLangStmt), REPLICATED(AlterTSDictionaryStmt),

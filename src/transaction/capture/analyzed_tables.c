@@ -60,9 +60,8 @@ has_same_rows_everywhere(Oid relid)
 			kind == RELKIND_FOREIGN_TABLE) && relation_has_replicated_schema(relid);
 }
 
-/* ANALYZE needs no quorum, so it must not fail on a replica or on a node that is cut off. */
-static bool
-can_send(void)
+bool
+maintenance_can_be_logged(void)
 {
 	return !capture_is_empty() ||
 		(!XactReadOnly && gate_is_open() && (writer_is_one() || writer_is_each_node()));
@@ -116,7 +115,7 @@ analyzed_tables_xact(XactEvent event)
 	if (event == XACT_EVENT_PRE_COMMIT)
 	{
 		note_locked_tables();
-		if (is_analyzing || !database_capture_is_complete() || !can_send())
+		if (is_analyzing || !database_capture_is_complete() || !maintenance_can_be_logged())
 			return;
 
 		/* VACUUM ANALYZE has locked each table in two transactions. */

@@ -13,6 +13,9 @@
 
 extern void analyzed_tables_utility(UtilityCall *call);
 
+/* ANALYZE and REINDEX need no quorum, so they must not fail on a replica or a node that is cut off. */
+extern bool maintenance_can_be_logged(void);
+
 /* Called by hooks.c at the events of each transaction. */
 extern void analyzed_tables_xact(XactEvent event);
 
