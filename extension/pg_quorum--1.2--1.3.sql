@@ -122,3 +122,9 @@ COMMENT ON FUNCTION quorum.xact_status(xid8)
 COMMENT ON FUNCTION quorum.xact_status(bigint)
 	IS 'internal: replaces txid_status(), and returns NULL if this node cannot know the outcome';
 GRANT EXECUTE ON FUNCTION quorum.xact_status(xid8), quorum.xact_status(bigint) TO PUBLIC;
+
+/* ---- index builds in quorum.progress ---- */
+
+COMMENT ON COLUMN quorum.progress.command
+	IS 'join_cluster, replicate, repair, index build, or copy of the tables (see also quorum.snapshot_progress)';
+COMMENT ON COLUMN quorum.progress.unit IS 'entries, rows, parts, blocks or bytes';

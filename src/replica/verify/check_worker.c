@@ -48,9 +48,11 @@
 #include "log/rows/table_rows.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/config_check.h"
+#include "replica/verify/index_problems.h"
 #include "replica/verify/link_problems.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/write_mode.h"
+#include "tables/index_damage.h"
 #include "transaction/capture/capture.h"
 
 #define HOLD_PATIENCE_MS 30000	/* for the other node to come and take the snapshot, unless another job comes first */
@@ -58,7 +60,7 @@
 #define ROWS_PER_LOOK 200
 #define GENTLE_WORK_MS 20		/* then it sleeps as long: half of a core and of a disk at most */
 #define RETRY_MS 1000
-#define SCHEDULE_LONGEST_MS 10000
+#define SCHEDULE_LONGEST_MS INDEX_PROBLEMS_INTERVAL_MS
 #define RESULTS_KEPT 32
 #define BACKGROUND_PATIENCE_MS (30 * 60 * 1000)
 
@@ -174,6 +176,8 @@ sum_up(const CheckJob *job, Relation relation)
 		return;					/* too late; the apply worker has noted it as skipped */
 	complete = table_rows_visit(relation, GetActiveSnapshot(), 0, sum_row, &summing);
 	add_result(job->index, job->table_id, complete ? CHECK_DONE : CHECK_SKIPPED, &summing.sum);
+	if (complete && job->gently)
+		index_damage_search(relation);
 }
 
 /* For a node that compares: until it has imported the snapshot, and has a lock of its own. */
@@ -496,6 +500,7 @@ check_loop(MemoryContext loop_context)
 		}
 		all_sent = try_to(write_mode_record) && all_sent;
 		(void) try_to(link_problems_look);
+		(void) try_to(index_problems_look);
 		config_due_ms = config_check_run();
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))

@@ -1,0 +1,13 @@
+/*
+ * index_problems.h
+ *	  Reports this node's unbuilt, invalid and outdated indexes as problems (ipc/node_problems.h).
+ */
+#ifndef QUORUM_INDEX_PROBLEMS_H
+#define QUORUM_INDEX_PROBLEMS_H
+
+#define INDEX_PROBLEMS_INTERVAL_MS 5000
+
+/* In the check worker, outside of a transaction.  Does nothing until the interval has passed. */
+extern void index_problems_look(void);
+
+#endif							/* QUORUM_INDEX_PROBLEMS_H */
