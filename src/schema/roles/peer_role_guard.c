@@ -35,6 +35,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
+#include "base/util/compat.h"
 #include "base/util/conninfo.h"
 #include "schema/roles/peer_role_guard.h"
 #include "transaction/capture/written_tables.h"
@@ -88,7 +89,7 @@ get_column(Oid catalog, HeapTuple row, AttrNumber column, Datum *value)
 	Relation	relation = table_open(catalog, AccessShareLock);
 	bool		is_null;
 
-	*value = heap_getattr(row, column, RelationGetDescr(relation), &is_null);
+	*value = column_of_row(row, column, RelationGetDescr(relation), &is_null);
 	table_close(relation, AccessShareLock);
 	return !is_null;
 }
