@@ -427,6 +427,9 @@ note(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 	Assert(current != NULL && CurrentMemoryContext == current->context);
 	Assert(access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP);
 
+	if (access == OAT_DROP && sub_id == 0)
+		current->dropped_objects = list_concat(current->dropped_objects,
+											   add_address(NIL, class_id, object_id));
 	if (!OidIsValid(schema))
 		note_of_database(access, class_id, object_id);
 	if (!OidIsValid(schema) || IsToastNamespace(schema))

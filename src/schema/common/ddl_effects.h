@@ -30,6 +30,7 @@ typedef struct DdlEffects
 	List	   *touched;		/* ObjectAddress *: created or altered in replicated schemas */
 	List	   *touched_in_database;	/* ObjectAddress *: the same for objects without a schema */
 	List	   *made;			/* ObjectAddress *: new replicated objects that have an owner */
+	List	   *dropped_objects;	/* ObjectAddress *: all, whether replicated or not */
 	List	   *dropped_tables; /* Oid, of replicated schemas */
 	List	   *dropped_schemas;	/* char * */
 	List	   *dropped_remains;	/* char *: dropped leftover indexes (invalid_indexes.h) */

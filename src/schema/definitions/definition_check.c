@@ -15,6 +15,7 @@
 #include "utils/memutils.h"
 
 #include "base/node/log_format.h"
+#include "schema/definitions/dangling.h"
 #include "schema/definitions/definition_check.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/capture.h"
@@ -25,6 +26,7 @@
  * is not among the changes that the catalogs show.
  */
 static List *noted = NIL;
+static List *noted_drops = NIL;
 static bool has_sent_rows = false;	/* valid if something is noted */
 
 /* ---- the origin ---- */
@@ -48,17 +50,22 @@ pg_attribute_hot void
 definition_check_xact(XactEvent event)
 {
 	List	   *objects = noted;
+	List	   *dropped = noted_drops;
 	List	   *names;
 	List	   *lines;
 	ListCell   *cell;
 
 	noted = NIL;
-	if (event != XACT_EVENT_PRE_COMMIT || objects == NIL || !capture_changes_schema() ||
-		log_format_in_force() < LOG_FORMAT_DEFINITIONS)
+	noted_drops = NIL;
+	if (event != XACT_EVENT_PRE_COMMIT || (objects == NIL && dropped == NIL) ||
+		!capture_changes_schema())
 		return;
 
 	/* No other DDL may commit from here on, or replicas could see other names than these. */
 	confirm_serialize_commits();
+	dangling_check(objects, dropped);
+	if (objects == NIL || log_format_in_force() < LOG_FORMAT_DEFINITIONS)
+		return;
 	lines = definitions_changed(objects, &names);
 
 	/* A replica that adds a column to the emptied table may compute any value: no row uses it. */
@@ -68,23 +75,30 @@ definition_check_xact(XactEvent event)
 	put_record(false, names, lines);
 }
 
-void
-definition_check_note(const DdlEffects *effects, bool sends_rows)
+static List *
+append_copies(List *list, const List *objects)
 {
-	List	   *objects = list_concat_copy(effects->touched, effects->touched_in_database);
-	MemoryContext old_context;
+	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
 	ListCell   *cell;
 
-	has_sent_rows = sends_rows || (noted != NIL && has_sent_rows);
-	old_context = MemoryContextSwitchTo(TopTransactionContext);
 	foreach(cell, objects)
 	{
 		ObjectAddress *copy = palloc(sizeof(ObjectAddress));
 
 		*copy = *(ObjectAddress *) lfirst(cell);
-		noted = lappend(noted, copy);
+		list = lappend(list, copy);
 	}
 	MemoryContextSwitchTo(old_context);
+	return list;
+}
+
+void
+definition_check_note(const DdlEffects *effects, bool sends_rows)
+{
+	has_sent_rows = sends_rows || (noted != NIL && has_sent_rows);
+	noted = append_copies(noted, effects->touched);
+	noted = append_copies(noted, effects->touched_in_database);
+	noted_drops = append_copies(noted_drops, effects->dropped_objects);
 }
 
 void

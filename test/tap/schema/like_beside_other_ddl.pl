@@ -1,5 +1,6 @@
 # CREATE TABLE (LIKE source) gives the same table on all nodes, also when the source has other
 # indexes, statistics or comments by the time that a replica runs the statement.
+# No definition commits with a reference to an object that a concurrent transaction has dropped.
 use strict;
 use warnings;
 use FindBin;
@@ -55,6 +56,49 @@ COMMENT ON CONSTRAINT positive ON source IS 'new'; COMMENT ON STATISTICS pair IS
 SQL
 copy_beside('dropped statistics', $plain_copy, 'DROP STATISTICS pair', '40001');
 copy_beside('index options', $plain_copy, 'ALTER INDEX by_a SET (fillfactor = 50)', '40001');
+
+# ---- a new definition and a DROP of what it needs: the second to commit is refused
+$leader->sql('CREATE TABLE typed (id int PRIMARY KEY, n int)');
+my $function = 'FUNCTION needed() RETURNS int IMMUTABLE RETURN 1';
+my $enum = q{TYPE needed AS ENUM ('a')};
+my @cases = (
+	[ 'EXTENSION hstore', 'EXTENSION hstore', q{ALTER TABLE typed ADD h hstore DEFAULT 'a=>1'} ],
+	[ $enum, 'TYPE needed', 'CREATE FUNCTION takes(needed) RETURNS int RETURN 1' ],
+	[ $function, 'FUNCTION needed', 'ALTER TABLE typed ALTER n SET DEFAULT needed()' ],
+	[ $function, 'FUNCTION needed', 'CREATE VIEW calls AS SELECT needed()' ],
+	[ 'COLLATION needed FROM "C"', 'COLLATION needed', 'ALTER TABLE typed ADD c text COLLATE needed' ],
+	[ 'SCHEMA needed', 'SCHEMA needed', 'CREATE FUNCTION needed.one() RETURNS int RETURN 1' ]);
+
+# Recent minor releases of PostgreSQL lock what a definition refers to, so there the DROP waits.
+$leader->sql("CREATE $enum");
+$migration->query('BEGIN; CREATE FUNCTION takes(needed) RETURNS int RETURN 1');
+my $server_locks = $leader->sql(q{SELECT count(*) FROM pg_locks
+	WHERE classid = 'pg_type'::regclass AND objid = 'needed'::regtype});
+$migration->query('ROLLBACK');
+$leader->sql('DROP TYPE needed');
+note 'this server prevents the race itself' if $server_locks;
+
+foreach my $case ($server_locks ? () : @cases)
+{
+	my ($create, $object, $use) = @$case;
+	my $drop = "DROP $object CASCADE";
+	foreach my $order ([ $use, $drop ], [ $drop, $use ])
+	{
+		my ($loser, $winner) = @$order;
+		$leader->sql("CREATE $create");
+
+		# Without confirmation, no replica can refuse in place of the origin.
+		is($migration->query("BEGIN; SET LOCAL quorum.confirm_ddl = off; $loser"), '00000 T', $loser);
+		$leader->sql($winner);
+		is($migration->query('COMMIT'), '40001 I', "its COMMIT is refused after $winner");
+	}
+	is($migration->query($drop), '00000 I', "$drop succeeds when it is retried");
+}
+$leader->sql("CREATE $enum; CREATE TABLE kept (e needed)");
+is($migration->query('BEGIN; SAVEPOINT s; DROP TYPE needed CASCADE; ROLLBACK TO s; DROP TABLE typed; COMMIT'),
+	'00000 I', 'a DROP that was rolled back does not count');
+$cluster->wait_applied;
+SameDatabase::assert_same_schemas('definitions beside DROP', $leader, $replica);
 
 my $local_index = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE INDEX ON source (id)};
 my $indexes = q{SELECT indexname FROM pg_indexes WHERE tablename = 'copy'};
