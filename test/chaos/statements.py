@@ -309,7 +309,7 @@ MAINTENANCE = {
     'monitor': Kind('', [
         f'SELECT * FROM quorum.{view}' for view in
         'status nodes tables stats peers progress slots conflicts checks subscriptions log_holds '
-        'unreplicated_objects'.split()], needs_extension=True),
+        'problems unreplicated_objects'.split()], needs_extension=True),
 }
 
 READS = [
