@@ -87,7 +87,7 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("conninfo is already used by node \"%s\"", status->members[i].node_name),
 					 errhint("Give the host and port at which node \"%s\" itself is reached.", member->node_name)));
-	trial = link_try(conninfo, member->node_name);
+	trial = link_try_patiently(conninfo, member->node_name);
 	if (trial.result == LOGIN_FAILS)
 		name = name_at(conninfo, "the server at the new address", &instance_id);
 	if (trial.result == LOGIN_NO_ANSWER)
@@ -206,7 +206,9 @@ check_links(const NodeStatus *status, const MemberState *member, LinkTrial trial
 							 "first, or move the node before you call this function.")));
 		return;
 	}
-	if (trial.result != LOGIN_WORKS)
+	if (trial.result == LOGIN_BUSY)
+		link_report_busy(is_reached_now(member) ? ERROR : WARNING, member->node_name, trial.why_not);
+	else if (trial.result != LOGIN_WORKS)
 		report_failed_trial(is_reached_now(member), self->node_name, member, trial.why_not);
 	for (int i = 0; i < status->member_count; i++)
 		if (&status->members[i] != member && is_linked(&status->members[i]))

@@ -13,11 +13,15 @@
 #include "fmgr.h"
 #include "utils/builtins.h"
 
+#include "base/node/shmem.h"
+#include "base/util/wait.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/link_trial.h"
 #include "transaction/remote/node_check.h"
 
 #define TRIAL_TIMEOUT_MS 5000
+#define BUSY_PATIENCE_MS 2000
+#define BUSY_RETRY_MS 200
 
 PG_FUNCTION_INFO_V1(quorum_try_link);
 
@@ -80,6 +84,39 @@ link_try(const char *conninfo, const char *node_name)
 	return trial;
 }
 
+LinkTrial
+link_try_patiently(const char *conninfo, const char *node_name)
+{
+	Deadline	deadline = deadline_in_ms(BUSY_PATIENCE_MS);
+	LinkTrial	trial = link_try(conninfo, node_name);
+
+	while (trial.result == LOGIN_BUSY && wait_until(deadline, BUSY_RETRY_MS, WAIT_OTHER_NODE))
+		trial = link_try(conninfo, node_name);
+	return trial;
+}
+
+void
+link_report_busy(int elevel, const char *node_name, const char *why)
+{
+	ereport(elevel,
+			(errcode(ERRCODE_TOO_MANY_CONNECTIONS),
+			 errmsg("could not try the connection string, because node \"%s\" accepts no "
+					"connection now", node_name),
+			 errdetail_internal("%s", why),
+			 errhint("Try again when that node has a free connection.")));
+}
+
+static bool
+is_linked_to(const char *node_name)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const MemberState *member;
+
+	shmem_get_status(status);
+	member = status_member_by_name(status, node_name);
+	return member != NULL && member->link.state == LINK_UP;
+}
+
 /*
  * For quorum_peer, which is trusted like a superuser.  The node that asks has checked whether its
  * own caller may use these options.
@@ -87,10 +124,15 @@ link_try(const char *conninfo, const char *node_name)
 Datum
 quorum_try_link(PG_FUNCTION_ARGS)
 {
+	char	   *node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	LinkTrial	trial;
 
 	require_shared_state();
-	trial = link_try(text_to_cstring(PG_GETARG_TEXT_PP(1)), text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	trial = link_try_patiently(text_to_cstring(PG_GETARG_TEXT_PP(1)), node_name);
+
+	/* Without a link that could be lost, alter_node() only warns. */
+	if (trial.result == LOGIN_BUSY && is_linked_to(node_name))
+		link_report_busy(ERROR, node_name, trial.why_not);
 	if (trial.result == LOGIN_WORKS)
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(cstring_to_text(trial.why_not));

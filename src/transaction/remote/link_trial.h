@@ -18,4 +18,10 @@ typedef struct LinkTrial
 /* Works if the conninfo leads to that node, as a member of quorum_peer.  Waits a few seconds. */
 extern LinkTrial link_try(const char *conninfo, const char *node_name);
 
+/* The same, but tries again for a moment while the server is busy. */
+extern LinkTrial link_try_patiently(const char *conninfo, const char *node_name);
+
+/* Reports LOGIN_BUSY, which says nothing about the connection string. */
+extern void link_report_busy(int elevel, const char *node_name, const char *why);
+
 #endif							/* QUORUM_LINK_TRIAL_H */

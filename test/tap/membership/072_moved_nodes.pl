@@ -43,6 +43,11 @@ foreach my $node ($cluster->nodes)
 }
 $n2->refuses('an invalid option', alter_sql($n3, $n3->peer_conninfo . ' sslmode=requir'), '22023', qr/invalid sslmode/);
 $n2->refuses('a role that does not exist', alter_sql($n3, $n3->peer_conninfo(user => 'typo')), '22023', qr/"typo" does not exist/);
+$n3->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	CREATE ROLE crowded LOGIN REPLICATION CONNECTION LIMIT 0 IN ROLE quorum_peer});
+my $crowded = $n3->peer_conninfo(user => 'crowded');
+$n2->refuses('no free connection', alter_sql($n3, $crowded), '53300', qr/too many connections/);
+$n2->refuses('nor for the trial of another member', "SELECT quorum.try_link('n3', '$crowded')", '53300', qr/too many connections/);
 is(addresses($n1), $before, 'none of them was stored');
 
 # ---- a_node_that_has_not_moved_yet
