@@ -9,6 +9,7 @@
 
 import argparse
 import contextlib
+import functools
 import time
 from enum import Enum, auto
 from pathlib import Path
@@ -75,23 +76,32 @@ class Join:
         if self.server.data.exists():
             self.server.lock()
         self._held_at: Optional[float] = None
-        try:
-            self._connect(via, password)
-        except Unreachable as failure:
-            if not password or "user" in db.parse_conninfo(arguments.via):
-                raise
-            try:  # after rotate-password, the nodes may use their second role
-                self._connect({**via, "user": access.other_role(via["user"])}, password)
-            except Unreachable:
-                raise failure from None
+        self._log_in(via, password)
         for name, value in self.overrides.items():
             settings.check_change(name, value, self.login.database)
 
-    def _connect(self, via: db.Conninfo, password: Optional[str]) -> None:
+    def _log_in(self, via: db.Conninfo, password: Optional[str]) -> None:
+        """After rotate-password, the nodes may use their second role."""
+        roles = [via["user"]]
+        if "user" not in db.parse_conninfo(self.arguments.via):
+            roles.append(access.other_role(via["user"]))
         entry = clusters.address_of({"conninfo": db.format_conninfo(via)})
-        password = (password or access.stored_password(self.server.passfile, via["user"],
-                                                       via.get("dbname", ""), entry)
-                    or access.ask_for_password(via["user"]))
+        known = {role: password or access.stored_password(self.server.passfile, role,
+                                                          via.get("dbname", ""), entry)
+                 for role in roles}
+
+        # The user is asked at most once, and only after the known passwords have failed.
+        ask = functools.cache(lambda: access.ask_for_password(via["user"]))
+        failures = []
+        for role in sorted(roles, key=lambda role: not known[role]):
+            try:
+                self._connect({**via, "user": role}, known[role] or ask())
+                return
+            except Unreachable as failure:
+                failures.append(failure)
+        raise failures[0]
+
+    def _connect(self, via: db.Conninfo, password: Optional[str]) -> None:
         credentials = {"password": password} if password else {}
         self.cluster = Cluster(Connection({"hostaddr": "", "port": "5432", **via, **credentials},
                                           "the node of --via"), credentials)
@@ -384,7 +394,7 @@ class Join:
             options += [f"--max-rate={self.arguments.max_rate}"] if self.arguments.max_rate else []
             new_data.base_backup(server, self.donor, copy, options, self.report, self._hold_log)
             identifier.replace(copy)
-        new_data.adapt_configuration(server, copy, self.name)
+        new_data.adapt_configuration(server, copy, self.name, self.report)
         staging.write_mark(copy, {"name": self.name, "is_logical": is_logical, "is_new": True,
                                   "identifier": servers.system_identifier(copy)})
 

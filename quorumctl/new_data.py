@@ -3,7 +3,7 @@
 import os
 import re
 from pathlib import Path
-from typing import Callable, Mapping
+from typing import Callable, Mapping, Optional
 
 from . import account, db, files, settings, staging
 from .db import Connection, Row
@@ -109,16 +109,17 @@ def initdb(server: Server, donor: Connection, target: Path) -> None:
             raise Failure("\n".join(["initdb failed", *output.splitlines()[-5:]]))
 
 
-def _includes_missing_file(line: str, server: Server, copy: Path) -> bool:
+def _missing_include(line: str, server: Server, copy: Path) -> Optional[str]:
     """A base backup lacks what the donor includes from outside its data directory."""
     match = INCLUDE.match(line)
     if not match:
-        return False
+        return None
     target = os.path.normpath(match[1] or match[2])
-    return not os.path.exists((server.data if target.startswith("../") else copy) / target)
+    base = server.data if target.startswith("../") else copy
+    return None if os.path.exists(base / target) else target
 
 
-def adapt_configuration(server: Server, copy: Path, name: str) -> None:
+def adapt_configuration(server: Server, copy: Path, name: str, report: Report) -> None:
     """Runs before the copy is installed, while it is still known whose files are whose."""
     inherited = files.read(copy / files.AUTO_CONF).splitlines(keepends=True)
     own = files.read(server.auto_conf).splitlines(keepends=True)
@@ -129,9 +130,14 @@ def adapt_configuration(server: Server, copy: Path, name: str) -> None:
             (copy / unused).unlink(missing_ok=True)
     elif (copy / "postgresql.conf").exists():
         lines = files.read(copy / "postgresql.conf").splitlines(keepends=True)
+        missing = {line: path for line in lines if (path := _missing_include(line, server, copy))}
+        for path in missing.values():
+            report.warn(f'postgresql.conf includes "{path}", which this machine lacks, so that line '
+                        "is commented out. Settings in it that belong to the machine, such as "
+                        "shared_buffers, are not taken over.")
         files.write(copy / "postgresql.conf", "".join(
-            "#" + line if files.name_in_line(line) in LOCATIONS
-            or _includes_missing_file(line, server, copy) else line for line in lines))
+            "#" + line if files.name_in_line(line) in LOCATIONS or line in missing else line
+            for line in lines))
         inherited += [files.setting_line("cluster_name", name),
                       files.setting_line("quorum.leader_priority", "0")]
 

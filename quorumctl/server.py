@@ -152,6 +152,8 @@ class Server:
 
     def check_setting(self, name: str, value: str) -> None:
         """With an invalid value in its configuration, the server would not start again."""
+        if "." in name:
+            return  # postgres -C accepts any value, and ps would show one that is a secret
         try:
             account.run([self.program("postgres"), "-C", "port", "-D", self.data, *self.options(),
                          "-c", f"{name}={value}"], self.environment)

@@ -9,11 +9,15 @@ use Test::More;
 
 my ($n1, $n2, $n3, $n4) = map { Machine->new($_) } qw(n1 n2 n3 n4);
 $n1->create_server;
-append_to_file("$n1->{home}/shared.conf", "timezone = 'Asia/Tokyo'\nmax_pred_locks_per_transaction = 70\n");
+append_to_file("$n1->{home}/shared.conf", "timezone = 'Asia/Tokyo'\nmax_pred_locks_per_transaction = 70\nwal_recycle = off\n"
+	  . "basic_archive.archive_directory = '/n1'\napp.secret = 'hidden'\n");
 append_to_file("$n1->{data}/postgresql.conf", "include '../shared.conf'\n");
 $n1->ctl_is([ 'init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart', '--peers', join(',', map { $_->address } $n2, $n3) ],
 	0, qr/n1 is ready/, 'init');
-$n2->ctl_is([ $n2->join_through($n1), '--voter' ], 0, qr/two voters tolerate no failure/, 'the second voter gets a warning');
+$n2->ctl_is([ $n2->join_through($n1), '--voter' ], 0, qr{includes "\.\./shared\.conf", which this machine lacks.*two voters tolerate no failure}s,
+	'the second voter gets a warning, and so does a missing include file');
+is($n2->sql(q{SELECT current_setting('wal_recycle'), current_setting('basic_archive.archive_directory', true), current_setting('app.secret')}),
+	'on||hidden', 'custom settings are taken over, but not those of the machine');
 is($n2->sql(q{SELECT current_setting('timezone'), current_setting('max_pred_locks_per_transaction')}), 'Asia/Tokyo|70',
 	'a clone has the settings of an included file that its machine lacks, also one that needs a restart');
 $n3->ctl_is([ $n3->join_through($n1) ], 0, qr/\A(?!.*tolerate).*n3 is a voter/s, 'the third does not');
