@@ -95,9 +95,11 @@ def store_password(server: Server, login: Login, nodes: Iterable[Address], repor
         files.write(server.passfile, "\n".join(new + old) + "\n", mode=0o600)
 
 
-def forget_password(server: Server, role: str, report: Report) -> None:
+def forget_password(server: Server, role: str, nodes: Iterable[Address], report: Report) -> None:
+    """Other lines of the role, also those with a wildcard, may serve another cluster."""
+    ours = [[node.host, str(node.port)] for node in nodes]
     lines = _lines(server.passfile)
-    kept = [line for line in lines if _fields(line)[3:4] != [role]]
+    kept = [line for line in lines if _fields(line)[3:4] != [role] or _fields(line)[:2] not in ours]
     if kept != lines and report.step(f'remove the password of {role} from "{server.passfile}"'):
         files.write(server.passfile, "\n".join(kept) + "\n", mode=0o600)
 

@@ -62,6 +62,11 @@ class Rotation:
         self._check_version(self.local)
         self.old, self.new = self._choose_roles()
 
+        # Other clusters on this machine may share the password file and the names of the roles.
+        self.addresses = [*map(clusters.address_of, self.members),
+                          *access.expected_peers(self.local, self.old),
+                          *access.expected_peers(self.local, self.new)]
+
         # A node that is not the writer may still change roles that are not replicated.
         self.local.run("SET default_transaction_read_only = off")
 
@@ -150,12 +155,10 @@ class Rotation:
             local.run(f"CREATE ROLE {new} {options} IN ROLE quorum_peer, {local.identifier(self.old)}")
 
     def prepare(self) -> None:
-        nodes = [*map(clusters.address_of, self.members),
-                 *access.stored_addresses(self.server.passfile, self.old)]
         login = Login(self.new, self.local.database, self.password,
                       init.needs_tls(clusters.conninfo_of(self.own)))
         self._set_up_role()
-        access.store_password(self.server, login, nodes, self.report)
+        access.store_password(self.server, login, self.addresses, self.report)
         access.copy_login_rules(self.server, self.old, self.new, self.report)
         if not self.report.dry_run:
             access.reload(self.local)
@@ -200,7 +203,7 @@ class Rotation:
         if (_can_log_in(self.local, self.old) and self._owns_roles()
                 and self.report.step(f"retire the password of role {self.old}")):
             self.local.run(f"ALTER ROLE {self.local.identifier(self.old)} NOLOGIN PASSWORD NULL")
-        access.forget_password(self.server, self.old, self.report)
+        access.forget_password(self.server, self.old, self.addresses, self.report)
         if not self.report.dry_run:
             self._ask_all(self.new, self._accepts_old_role, RELOAD_SECONDS)
 

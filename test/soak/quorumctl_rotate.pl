@@ -48,7 +48,7 @@ $n2->ctl_is([ $n2->join_through($n1), '--voter' ], 0, qr/is a voter/, 'join');
 $witness->create_server;
 append_to_file("$witness->{data}/postgresql.conf", "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'app'\n");
 append_to_file("$witness->{data}/pg_hba.conf", "hostssl app nobody,quorum_link 127.0.0.0/8 scram-sha-256 # by hand\n");
-append_to_file("$witness->{home}/.pgpass", "127.0.0.1:*:*:quorum_link:$password{first}\n");
+append_to_file("$witness->{home}/.pgpass", "127.0.0.1:$_->{port}:*:quorum_link:$password{first}\n") foreach @all;
 chmod(0600, "$witness->{home}/.pgpass");
 stop($witness);
 $witness->start;
@@ -57,9 +57,15 @@ $witness->sql(sprintf(q{SELECT quorum.join_as_witness('w', '%s', via => '%s')}, 
 await_links();
 
 # ---- alter_node() asks the other members, which have their own password files
+my $passwords = slurp_file("$n1->{home}/.pgpass");
 append_to_file("$n1->{home}/.pgpass", "localhost:*:*:quorum_link:$password{first}\n");
 like($n1->run($n1->psql("SELECT quorum.alter_node('n2', 'host=localhost hostaddr=127.0.0.1 port=$n2->{port} dbname=app user=quorum_link')"))->{err},
 	qr/ERROR: +node "w" cannot connect to node "n2".*no password/s, 'a connection string that works only from the leader is refused');
+
+# The lines of another cluster on this machine take the place of that one.
+my $foreign = "127.0.0.1:1:*:quorum_link:foreign\n127.0.0.1:*:*:quorum_link:foreign\n";
+truncate("$n1->{home}/.pgpass", 0) or die "truncate: $!";
+append_to_file("$n1->{home}/.pgpass", $passwords . $foreign);
 
 # ---- a node is down
 my $files = files_of($n1);
@@ -88,7 +94,10 @@ $witness->ctl_is(rotate($witness, 'second'), 0, qr/retire the password.*no node 
 is_deeply($n2->ctl_is(rotate($n2, 'second', '--json'), 0, qr/"role": "quorum_link_alt"/, 'again')->{steps}, [], 'has nothing to do');
 is(accepting('quorum_link', 'first') . '/' . accepting('quorum_link_alt', 'second'), '/n1 n2 w', 'only the new password works');
 unlike(files_of($_), qr/first-secret/, $_->name . ' has forgotten the old one') foreach @all;
+is(join('', grep { /^127\.0\.0\.1:[1*]:/ } split(/^/, files_of($n1))), $foreign, 'the lines of another cluster are as they were');
 
+$n2->ctl_is([ 'join', $n2->server, '--name', 'n2', '--host', $n2->address, '--via', "host=127.0.0.1 port=$n1->{port} dbname=app $Machine::tls" ],
+	0, qr/is a voter/, 'join finds the stored password of the second role');
 $n2->ctl_is([ $n2->join_through($n1), '--password-file', "$Machine::password_file.second" ], 0, qr/is a voter/, 'join finds the second role');
 $n2->ctl_is([ 'resync', $n2->server, 'n2' ], 0, qr/is resynchronized/, 'a resync');
 is(accepting('quorum_link', 'first') . '/' . accepting('quorum_link_alt', 'second'), '/n1 n2 w', 'keeps the roles as they are');
