@@ -316,6 +316,69 @@ needs_replicated_schema(PeerConnection *leader, const char *table_id)
 	return peer_query(leader, query, 1, &table_id)->row_count > 0;
 }
 
+static void
+refuse_missing_table(const char *schema_name, const char *table_name, const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("could not create replicated table \"%s.%s\" on this node", schema_name, table_name),
+			 errdetail_internal("%s", reason),
+			 errhint("Create the objects that the table depends on, as they are on the members, and "
+					 "call quorum.join_cluster() again.")));
+}
+
+/* The objects that a table's definition can name, and a description that is equal on all nodes. */
+#define NAMED_OBJECTS \
+	"(SELECT tableoid, oid, typname, typnamespace FROM pg_catalog.pg_type " \
+	"UNION ALL SELECT tableoid, oid, proname, pronamespace FROM pg_catalog.pg_proc " \
+	"UNION ALL SELECT tableoid, oid, oprname, oprnamespace FROM pg_catalog.pg_operator " \
+	"UNION ALL SELECT tableoid, oid, collname, collnamespace FROM pg_catalog.pg_collation " \
+	"UNION ALL SELECT tableoid, oid, opcname, opcnamespace FROM pg_catalog.pg_opclass" \
+	") AS o(class, id, name, schema)"
+#define DESCRIPTION \
+	"(SELECT type || ' ' || identity FROM pg_catalog.pg_identify_object(o.class, o.id, 0))"
+
+/*
+ * For a table that cannot be tried: what it names outside replicated schemas must exist here.  The
+ * row types of replicated tables, and their arrays, arrive with those tables.
+ */
+static void
+check_named_objects(PeerConnection *leader, const char *schema_name, const char *table_name,
+					const char *table_id)
+{
+	const char *query =
+		psprintf("WITH RECURSIVE part(class, id) AS ("
+				 "SELECT 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid, "
+				 "relation::pg_catalog.oid FROM quorum.replicated_table WHERE table_id = $1 "
+				 "UNION SELECT classid, objid FROM part JOIN pg_catalog.pg_depend "
+				 "ON refclassid = class AND refobjid = id WHERE deptype IN ('a', 'i') "
+				 "AND classid = ANY ('{pg_class, pg_attrdef, pg_constraint, pg_trigger, pg_policy}'"
+				 "::pg_catalog.regclass[])) "
+				 "SELECT DISTINCT o.name, " DESCRIPTION " COLLATE \"C\" FROM part "
+				 "JOIN pg_catalog.pg_depend ON classid = part.class AND objid = part.id "
+				 "JOIN " NAMED_OBJECTS " ON o.class = refclassid AND o.id = refobjid "
+				 "WHERE o.schema NOT IN %s AND NOT EXISTS (SELECT FROM pg_catalog.pg_type AS t "
+				 "JOIN quorum.replicated_table AS r ON r.relation = t.typrelid "
+				 "WHERE o.class = t.tableoid AND o.id IN (t.oid, t.typarray)) ORDER BY 2",
+				 replicated_schemas_subquery(leader));
+	PeerResult *objects = peer_query(leader, query, 1, &table_id);
+
+	for (int i = 0; i < objects->row_count; i++)
+	{
+		char	   *const *row = objects->rows[i];
+		Oid			types[] = {TEXTOID, TEXTOID};
+		Datum		values[2];
+
+		if (row[1] == NULL)
+			continue;			/* dropped meanwhile */
+		values[0] = CStringGetTextDatum(row[0]);
+		values[1] = CStringGetTextDatum(row[1]);
+		if (internal_query_value("SELECT 1 FROM " NAMED_OBJECTS " WHERE o.name = $1::pg_catalog.name "
+								 "AND " DESCRIPTION " = $2", 2, types, values) == NULL)
+			refuse_missing_table(schema_name, table_name, psprintf("This node lacks %s.", row[1]));
+	}
+}
+
 /*
  * Compares a local table with the leader's definition, and returns the difference or NULL.  A table
  * that does not exist here is added to *missing; those are created together in one trial.  One that
@@ -332,7 +395,10 @@ differs_reason(PeerConnection *leader, char *const *row, List **missing)
 	if (table_exists(row[0], row[1]))
 		return table_differs_reason(row[0], row[1], definition);
 	if (needs_replicated_schema(leader, row[3]))
+	{
+		check_named_objects(leader, row[0], row[1], row[3]);
 		return NULL;
+	}
 	table = palloc(sizeof(IncomingTable));
 	table->schema_name = row[0];
 	table->table_name = row[1];
@@ -350,13 +416,7 @@ check_missing_tables(List *missing)
 	char	   *reason = tables_unmakeable_reason(missing, &table);
 
 	if (reason != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("could not create replicated table \"%s.%s\" on this node",
-						table->schema_name, table->table_name),
-				 errdetail_internal("%s", reason),
-				 errhint("Create the objects that the table depends on, as they are on the members, and "
-						 "call quorum.join_cluster() again.")));
+		refuse_missing_table(table->schema_name, table->table_name, reason);
 }
 
 /*

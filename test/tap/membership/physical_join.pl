@@ -275,6 +275,20 @@ my $m3 = $cluster->add_instance('m3');
 $m3->sql(qq{$grade; CREATE TYPE size AS ENUM ('s', 'm')});
 is_refused($m3, $m1, qr/Type public\.grade has the labels/, 'an empty node whose own type lacks a label');
 $m3->sql(q{ALTER TYPE grade ADD VALUE 'b'});
+my @needs = (
+	[ 'collation public.bytes', 'CREATE COLLATION bytes FROM "C"' ],
+	[ 'function public.one', 'CREATE FUNCTION one() RETURNS int RETURN 1' ],
+	[ 'operator class public.own_ops',
+		'CREATE OPERATOR CLASS own_ops FOR TYPE int USING hash AS OPERATOR 1 =, FUNCTION 1 hashint4(int)' ],
+	[ 'type public.amount', 'CREATE DOMAIN amount AS int' ]);
+$_->sql(join('; ', map { $_->[1] } @needs)) foreach $m1, $m2;
+$m1->sql(q{CREATE TABLE coat (id int PRIMARY KEY DEFAULT one(), c app.color, a amount, b text COLLATE bytes);
+	CREATE INDEX ON coat USING hash (id own_ops); SELECT quorum.replicate('coat')}, timeout => 60);
+foreach my $need (@needs)
+{
+	is_refused($m3, $m1, qr/"public\.coat".*\Q$need->[0]/s, "an empty node without $need->[0]");
+	$m3->sql($need->[1]);
+}
 is(try_join($m3, $m1)->{sqlstate}, '', 'an empty node needs no type or collation of a replicated schema');
 is($m3->sql('SELECT * FROM exam, shirt'), 'b|m|red', 'it has the rows that use them');
 
