@@ -5,7 +5,8 @@
  * CLUSTER rewrites a table on one node, but also marks the index for later runs, and that mark is a
  * part of the schema.  So each transaction of the statement restores the marks that it has changed.
  * At the end, a node that may write sets them again with ALTER TABLE ... CLUSTER ON, which is
- * replicated like any other DDL.
+ * replicated like any other DDL.  Before LOG_FORMAT_CLUSTER_MARK the mark stays on this node, because
+ * an older replica would stop if the index is invalid there.
  *
  * Process: client backend.  Locks: the statement's, and then those of ALTER TABLE.
  */
@@ -24,7 +25,9 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
+#include "base/node/log_format.h"
 #include "base/node/workers.h"
+#include "base/util/compat.h"
 #include "base/util/run_sql.h"
 #include "schema/indexes/clustered_index.h"
 #include "schema/indexes/maintenance_scope.h"
@@ -91,7 +94,28 @@ clustered_index_xact(XactEvent event)
 		restore_mark(current);
 }
 
-/* As the table's owner, because CLUSTER needs only the MAINTAIN privilege from PostgreSQL 17 on. */
+static void
+report_unmarked(const char *index_name, const char *reason)
+{
+	ereport(NOTICE,
+			(errmsg("index \"%s\" is not marked for later runs of CLUSTER", index_name),
+			 errdetail("The mark is replicated, and %s.", reason),
+			 errhint("Run ALTER TABLE ... CLUSTER ON as the table's owner on a writable node.")));
+}
+
+/*
+ * CLUSTER needs less than ALTER TABLE: no USAGE on the schema of a partition, and from PostgreSQL 17
+ * on only the MAINTAIN privilege.
+ */
+static bool
+may_alter(Oid relid)
+{
+	return owns_table(GetUserId(), relid) &&
+		DatumGetBool(DirectFunctionCall2(has_schema_privilege_id,
+										 ObjectIdGetDatum(get_rel_namespace(relid)),
+										 CStringGetTextDatum("USAGE")));
+}
+
 static void
 mark_on_all_nodes(Oid index)
 {
@@ -99,22 +123,18 @@ mark_on_all_nodes(Oid index)
 	Relation	table = OidIsValid(relid) ? try_relation_open(relid, AccessShareLock) : NULL;
 	const char *index_name = get_rel_name(index);
 	char	   *table_name;
-	Oid			owner;
-	Oid			user;
-	int			security_context;
 
 	if (table == NULL)
 		return;					/* dropped since an earlier transaction of the statement */
-	owner = table->rd_rel->relowner;
 	table_name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(table)),
 											RelationGetRelationName(table));
 	relation_close(table, NoLock);
 	if (index_name == NULL)
 		return;
-	GetUserIdAndSecContext(&user, &security_context);
-	SetUserIdAndSecContext(owner, security_context | SECURITY_LOCAL_USERID_CHANGE);
-	run_sql(psprintf("ALTER TABLE ONLY %s CLUSTER ON %s", table_name, quote_identifier(index_name)));
-	SetUserIdAndSecContext(user, security_context);
+	if (may_alter(relid))
+		run_sql(psprintf("ALTER TABLE ONLY %s CLUSTER ON %s", table_name, quote_identifier(index_name)));
+	else
+		report_unmarked(index_name, "the current role may not alter the table");
 }
 
 static void
@@ -151,7 +171,8 @@ clustered_index_utility(UtilityCall *call)
 
 	if (!IsA(statement, ClusterStmt) || statement->indexname == NULL || am_apply_worker ||
 		creating_extension || quorum_ddl == DDL_LOCAL || !IsTransactionState() ||
-		!in_quorum_database() || !replicated_schemas_exist())
+		!in_quorum_database() || !replicated_schemas_exist() ||
+		log_format_in_force() < LOG_FORMAT_CLUSTER_MARK)
 	{
 		utility_goes_on(call);
 		return;
@@ -171,8 +192,5 @@ clustered_index_utility(UtilityCall *call)
 	if (marks.wanted != NIL && may_write)
 		replicate_marks(&marks, call->context == PROCESS_UTILITY_TOPLEVEL);
 	else if (marks.wanted != NIL)
-		ereport(NOTICE,
-				(errmsg("index \"%s\" is not marked for later runs of CLUSTER", statement->indexname),
-				 errdetail("The mark is replicated, and this transaction cannot write."),
-				 errhint("Run ALTER TABLE ... CLUSTER ON on a writable node.")));
+		report_unmarked(statement->indexname, "this transaction cannot write");
 }

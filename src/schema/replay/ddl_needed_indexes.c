@@ -159,11 +159,36 @@ needed_by(Node *statement)
 	return indexes;
 }
 
+/*
+ * An index that has failed on this node alone cannot be marked, which is not worth stopping apply
+ * for.  The table is left without a mark, as if the index had failed after the statement.
+ */
+static void
+skip_marks_of_invalid(AlterTableStmt *statement, List *invalid)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->cmds)
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+		ListCell   *index;
+
+		foreach(index, invalid)
+		{
+			const char *name = get_rel_name(lfirst_oid(index));
+
+			if (command->subtype == AT_ClusterOn && name != NULL && strcmp(command->name, name) == 0)
+				command->subtype = AT_DropCluster;
+		}
+	}
+}
+
 void
 ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 {
 	int			level = NewGUCNestLevel();
 	List	   *indexes;
+	List	   *invalid = NIL;
 	ListCell   *cell;
 
 	/* Names are looked up with the origin's search path. */
@@ -172,6 +197,15 @@ ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 	indexes = needed_by(statement);
 	AtEOXact_GUC(true, level);
 	foreach(cell, indexes)
+	{
+		IndexState	state;
+
 		if (index_state(lfirst_oid(cell)) == INDEX_UNBUILT)
 			own_indexes_finish(lfirst_oid(cell));
+		state = index_state(lfirst_oid(cell));
+		if (state != INDEX_VALID && state != INDEX_MISSING)
+			invalid = lappend_oid(invalid, lfirst_oid(cell));
+	}
+	if (IsA(statement, AlterTableStmt))
+		skip_marks_of_invalid((AlterTableStmt *) statement, invalid);
 }

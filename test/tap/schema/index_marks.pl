@@ -64,6 +64,26 @@ $cluster->all_show($marked, 't_w p2_pkey', 'unless it is rolled back');
 like($follower->query('CLUSTER t USING t_pkey')->{stderr}, qr/NOTICE: .*"t_pkey" is not marked/, 'a follower may run it');
 $cluster->all_show($marked, 't_w p2_pkey', 'but that changes no mark');
 
+$leader->sql(q{CREATE ROLE keeper; CREATE SCHEMA closed; CREATE TABLE q (id int PRIMARY KEY) PARTITION BY LIST (id);
+	CREATE TABLE closed.q1 PARTITION OF q DEFAULT; ALTER TABLE q OWNER TO keeper; ALTER TABLE closed.q1 OWNER TO keeper});
+like($leader->query('SET ROLE keeper; CLUSTER q USING q_pkey')->{stderr}, qr/NOTICE: .*"q1_pkey" is not marked/,
+	'a caller who may not alter the table gets a notice');
+is($leader->query('CLUSTER closed.q1 USING q1_pkey')->{stderr}, '', 'the owner needs no privilege if a superuser runs it');
+is($leader->sql($marked), 't_w p2_pkey closed.q1_pkey', 'and the index is marked');
+
+$leader->sql(sprintf(q{DROP TABLE q; CREATE TABLE u (id int PRIMARY KEY);
+	CREATE FUNCTION fragile(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN RETURN $1 / (current_setting(''port'')::int - %d); END';
+	CREATE INDEX u_fragile ON u (fragile(id)); CLUSTER u USING u_pkey; INSERT INTO u VALUES (1)}, $follower->port));
+$cluster->wait_applied;
+is($follower->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'u_fragile'::regclass}), 'f',
+	'an index is invalid on the follower alone');
+is($leader->query('CLUSTER u USING u_fragile')->{stderr}, '', 'the leader can cluster on it');
+$cluster->wait_applied;
+is_deeply([ map { $_->sql($marked) } $leader, $follower ], [ 't_w p2_pkey u_fragile', 't_w p2_pkey' ],
+	'the follower goes on, with no mark on that table');
+$leader->sql('DROP TABLE u');
+
 $cluster->set_writes('any');
 $follower->sql('CLUSTER t USING t_pkey');
 $cluster->all_show($marked, 't_pkey p2_pkey', 'in multi-primary mode any node marks it');
