@@ -9,9 +9,6 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 #include "storage/latch.h"
-#include "storage/proc.h"
-#include "storage/procarray.h"
-#include "utils/memutils.h"
 
 #include "base/node/shmem.h"
 #include "base/util/lock_blockers.h"
@@ -33,6 +30,7 @@ typedef struct OpenRequests
 	Latch	   *volatile writer_latch;
 	pg_atomic_uint64 last_commit_index;
 	pg_atomic_uint32 confirming_pid;	/* the streaming worker of the latest request, or 0 */
+	pg_atomic_uint32 blocker_pid;	/* the process that it waits for, or 0 */
 	OpenRequest requests[QUORUM_MAX_MEMBERS];
 } OpenRequests;
 
@@ -44,6 +42,7 @@ initialize_shared(void)
 {
 	pg_atomic_init_u64(&shared->last_commit_index, 0);
 	pg_atomic_init_u32(&shared->confirming_pid, 0);
+	pg_atomic_init_u32(&shared->blocker_pid, 0);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		pg_atomic_init_u64(&shared->requests[i].group, 0);
 }
@@ -147,27 +146,24 @@ open_requests_end_confirming(void)
 	(void) pg_atomic_compare_exchange_u32(&shared->confirming_pid, &own_pid, 0);
 }
 
+bool
+open_requests_look_for_blocker(void)
+{
+	int			pid = (int) pg_atomic_read_u32(&shared->confirming_pid);
+	int			count = 0;
+	Blocker    *blockers = pid != 0 ? find_blockers(pid, &count) : NULL;
+	int			blocker = 0;
+
+	for (int i = 0; i < count && blocker == 0; i++)
+		blocker = blockers[i].pid;
+	pg_atomic_write_u32(&shared->blocker_pid, (uint32) blocker);
+	return blocker != 0;
+}
+
 int
 open_requests_blocker(void)
 {
-	int			pid = (int) pg_atomic_read_u32(&shared->confirming_pid);
-	PGPROC	   *worker = pid != 0 ? BackendPidGetProc(pid) : NULL;
-	MemoryContext context;
-	MemoryContext old_context;
-	Blocker    *blockers;
-	int			count;
-	int			blocker = 0;
-
-	if (worker == NULL || *(LOCK *volatile *) &worker->waitLock == NULL)
+	if (pg_atomic_read_u32(&shared->confirming_pid) == 0)
 		return 0;
-
-	/* The caller may be the consensus worker, which has no short-lived memory context. */
-	context = AllocSetContextCreate(CurrentMemoryContext, "quorum blockers", ALLOCSET_SMALL_SIZES);
-	old_context = MemoryContextSwitchTo(context);
-	blockers = find_blockers(pid, &count);
-	for (int i = 0; i < count && blocker == 0; i++)
-		blocker = blockers[i].pid;
-	MemoryContextSwitchTo(old_context);
-	MemoryContextDelete(context);
-	return blocker;
+	return (int) pg_atomic_read_u32(&shared->blocker_pid);
 }

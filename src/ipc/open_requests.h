@@ -44,7 +44,13 @@ extern void open_requests_await_answers(void);
 extern void open_requests_begin_confirming(void);
 extern void open_requests_end_confirming(void);
 
-/* The process whose lock that worker is waiting for, or 0.  Briefly locks the lock manager. */
+/*
+ * Publishes the process whose lock that worker is waiting for, and returns whether there is one.
+ * For the lock watcher: this locks the whole lock manager, which the consensus worker must not do.
+ */
+extern bool open_requests_look_for_blocker(void);
+
+/* The process that was found, or 0.  Takes no lock. */
 extern int	open_requests_blocker(void);
 
 #endif							/* QUORUM_OPEN_REQUESTS_H */

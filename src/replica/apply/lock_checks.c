@@ -61,6 +61,16 @@ insist_after_grace_period(int checks)
 	shmem_wake_watcher();
 }
 
+/* Whenever it wakes, the watcher publishes who blocks a confirmation.  This call aborts nobody. */
+static void
+have_blocker_published(void)
+{
+	uint32		no_call = 0;
+
+	(void) pg_atomic_compare_exchange_u32(&QuorumShmem->watcher_only_looks, &no_call, WATCHER_WAKES);
+	shmem_wake_watcher();
+}
+
 /*
  * Runs in the timer's signal handler, every few milliseconds while entries are applied.
  * MyProc->waitLock can be cleared at any time, but always points into the lock table, so at worst a
@@ -87,6 +97,8 @@ check_for_blocked_wait(void)
 	last_wait = wait;
 	if (lock == NULL || is_held_for_a_moment(lock))
 		return;
+	if (ahead_is_confirming() && checks == WAKE_AFTER_CHECKS)
+		have_blocker_published();
 	if (ahead_is_confirming() && !index_builder_end_if_blocking())
 		insist_after_grace_period(checks);
 	if (ahead_is_before_turn()) /* until then it waits like any client */

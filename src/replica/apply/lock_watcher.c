@@ -40,6 +40,7 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/doomed.h"
+#include "ipc/open_requests.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
 #include "replica/apply/ahead.h"
@@ -51,6 +52,7 @@
 
 #define SILENT_CLIENT_MS 500
 #define MIGRATION_CHECK_MS 2000
+#define CONFIRMATION_CHECK_MS 50
 
 /* If the apply worker has not said what it is at, that is the next entry, or one of those after it that are applied together with it. */
 static void
@@ -316,20 +318,25 @@ look_at_blockers_of(int apply_pid, bool notes)
 		QuorumShmem->apply_blocked_by = count > 0 ? blockers[0].pid : 0;
 }
 
-/* Waits for the latch.  A blocked migration does not set it, so poll for those meanwhile. */
+/*
+ * Waits for the latch.  Neither a blocked migration nor the end of a confirming worker's wait sets
+ * it, so poll for those meanwhile.
+ */
 static void
 wait_for_call(MemoryContext context)
 {
 	static Deadline next_check = 0;
 	ListCell   *cell;
+	long		sleep_ms;
 
 	do
 	{
 		if (interval_is_due(&next_check, MIGRATION_CHECK_MS))
 			foreach(cell, remote_waits_announced())
 				abort_blockers_of(lfirst_int(cell), free_blocker_of_migration);
+		sleep_ms = open_requests_look_for_blocker() ? CONFIRMATION_CHECK_MS : ms_until(next_check);
 		MemoryContextReset(context);
-	} while ((WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms_until(next_check),
+	} while ((WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, sleep_ms,
 						quorum_wait(WAIT_LOCK_WATCHER_MAIN)) & WL_LATCH_SET) == 0);
 }
 
