@@ -63,6 +63,7 @@ typedef enum ReplicaState
 typedef struct LockWait
 {
 	uint32		node_id;
+	uint32		blocker_pid;
 	int64		since_us;		/* when the first of these reports was made */
 } LockWait;
 
@@ -409,8 +410,8 @@ check_lock_timeout(Confirmation *confirmation)
 			!known_nodes_find(member->node_id, &node) || node.report.blocked_by == 0 ||
 			node.said_at < confirmation->began_us)
 			wait->node_id = 0;
-		else if (wait->node_id != member->node_id)
-			*wait = (LockWait) {.node_id = member->node_id, .since_us = node.said_at};
+		else if (wait->node_id != member->node_id || wait->blocker_pid != node.report.blocked_by)
+			*wait = (LockWait) {member->node_id, node.report.blocked_by, node.said_at};
 		else if (node.said_at - wait->since_us >= LockTimeout * INT64CONST(1000))
 			report_lock_timeout(member, node.report.blocked_by);
 	}
