@@ -102,8 +102,9 @@ successor_rule_target(const Succession *now)
 }
 
 /*
- * The role only goes to a node that can serve, so it stays put when all disks are full.  The pause
- * is for problems that leave a node with the role, and come back with it.
+ * The role only goes to a node that can serve, so it stays put when all disks are full.  That node
+ * must be current, because it would take no writes until it had caught up.  The pause is for
+ * problems that leave a node with the role, and come back with it.
  */
 uint32_t
 successor_rule_retreat(Retreat *retreat, const Succession *now)
@@ -111,7 +112,7 @@ successor_rule_retreat(Retreat *retreat, const Succession *now)
 	const Successor *best = best_successor(now);
 	int64_t		since_ms = now->now_ms - retreat->last_ms;
 
-	if (!now->cannot_serve || best == NULL || since_ms < retreat->pause_ms)
+	if (!now->cannot_serve || best == NULL || !is_current(best) || since_ms < retreat->pause_ms)
 		return 0;
 	if (retreat->pause_ms == 0 || since_ms > 2 * RETREAT_LONGEST_PAUSE_MS)
 		retreat->pause_ms = RETREAT_FIRST_PAUSE_MS;

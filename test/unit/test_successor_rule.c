@@ -150,6 +150,9 @@ test_retreat(void)
 	others[0].is_healthy = false;
 	ok(retreats_after(&retreat, 0) == 0, "so does one that cannot serve, if no other node can");
 	others[0].is_healthy = true;
+	others[0].lag_ms = SUCCESSOR_LAG_MS;
+	ok(retreats_after(&retreat, 0) == 0, "or if that node lags");
+	others[0].lag_ms = 0;
 	ok(retreats_after(&retreat, 0) == OTHER, "it switches over as soon as one can");
 	ok(retreats_after(&retreat, RETREAT_FIRST_PAUSE_MS - 1) == 0 && retreats_after(&retreat, 1) == OTHER &&
 	   retreats_after(&retreat, 2 * RETREAT_FIRST_PAUSE_MS - 1) == 0 && retreats_after(&retreat, 1) == OTHER,
