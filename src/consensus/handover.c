@@ -21,6 +21,7 @@
 #include "consensus/reports.h"
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
+#include "ipc/config_digest.h"
 #include "ipc/known_nodes.h"
 #include "ipc/node_verdict.h"
 
@@ -49,6 +50,18 @@ handover_on_request(const PaxosStatus *status)
 
 /* ---- quorum.leader_priority ---- */
 
+/* A node reports a difference only after it has lasted, which is too late for a handover. */
+static bool
+may_have_more_problems(const NodeReport *report, const NodeProblems *own)
+{
+	NodeProblems problems = {.kinds = report->problems.kinds};
+
+	if (report->checks_itself && report->digest.count == 0)
+		return true;
+	problems.kinds |= config_digest_differences(&report->digest);
+	return problems_rank(&problems) > problems_rank(own);
+}
+
 /* Whoever is to lead instead of this node, and could do so now; 0: nobody. */
 static uint32
 preferred_leader(const PaxosStatus *status)
@@ -68,7 +81,7 @@ preferred_leader(const PaxosStatus *status)
 			!known_nodes_find(peer->node_id, &node) || !known_node_is_fresh(&node) || node.report.trouble != TROUBLE_NONE ||
 			node.report.applied_index + CAUGHT_UP_ENTRIES < node.report.chosen_index || reports_lag_of(&node) >= CAUGHT_UP_MS ||
 			node.own_priority <= priority || node_verdict(&node.report).obstacle != NULL ||
-			node_verdict(&node.report).rank > problems_rank(&problems))
+			may_have_more_problems(&node.report, &problems))
 			continue;
 		preferred = peer->node_id;
 		priority = node.own_priority;

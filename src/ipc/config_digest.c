@@ -101,6 +101,27 @@ config_digest_get(ConfigDigest *digest)
 		digest->count = 0;
 }
 
+static bool
+item_differs(int i, const ConfigDigest *node, const ConfigDigest *leader)
+{
+	if (digest_items[i].kind == PROBLEM_LIMIT_IS_LOWER)
+		return node->values[i] < leader->values[i];
+	return node->values[i] != leader->values[i];
+}
+
+uint32
+config_digest_differences(const ConfigDigest *other)
+{
+	ConfigDigest own;
+	uint32		kinds = 0;
+
+	config_digest_get(&own);
+	for (int i = 0; i < Min(own.count, other->count); i++)
+		if (item_differs(i, other, &own))
+			kinds |= PROBLEM_BIT(digest_items[i].kind);
+	return kinds;
+}
+
 /* Compares the items of one kind that both nodes know. */
 static void
 compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *leader)
@@ -110,13 +131,8 @@ compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *lead
 
 	initStringInfo(&names);
 	for (int i = 0; i < Min(own->count, leader->count); i++)
-	{
-		bool		differs = kind == PROBLEM_LIMIT_IS_LOWER ?
-			own->values[i] < leader->values[i] : own->values[i] != leader->values[i];
-
-		if (digest_items[i].kind == kind && differs)
+		if (digest_items[i].kind == kind && item_differs(i, own, leader))
 			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", digest_items[i].name);
-	}
 	seconds[kind] = names.len == 0 ? 0 : Min(seconds[kind] + 1, GRACE_SECONDS);
 	if (seconds[kind] == GRACE_SECONDS)
 		node_problem_set(kind, names.data);

@@ -17,7 +17,7 @@
 #include "base/util/shared_area.h"
 #include "ipc/node_problems.h"
 
-#define DIGEST_INTERVAL_MS 10000	/* it is computed this often, and after each reload */
+#define DIGEST_INTERVAL_MS 10000	/* it is published this often, and after each reload */
 #define DIGEST_MAX_ITEMS 48
 
 typedef struct DigestItem
@@ -41,6 +41,9 @@ extern const SharedArea config_digest_area;
 
 extern void config_digest_publish(const ConfigDigest *digest);
 extern void config_digest_get(ConfigDigest *digest);
+
+/* For the leader: a PROBLEM_BIT() for each problem that the other node will report if it lasts. */
+extern uint32 config_digest_differences(const ConfigDigest *other);
 
 /* Sets and clears this node's problems that are differences from the leader.  Call once a second. */
 extern void config_digest_compare(void);

@@ -37,6 +37,7 @@ my %size = ('pg_hba.conf' => -s $n2->data_dir . '/pg_hba.conf');
 $_->append_conf('postgresql.conf', "timezone = 'UTC'\nstatement_timeout = '10min'") foreach $n1, $n2;
 $size{'postgresql.conf'} = -s $n2->data_dir . '/postgresql.conf';
 $n2->append_conf('postgresql.conf', "datestyle = 'iso, dmy'\nsearch_path = 'app'\nmax_locks_per_transaction = 32");
+$n2->append_conf('postgresql.conf', 'quorum.leader_priority = 1');
 $n2->append_conf('pg_hba.conf', 'host all app 192.0.2.0/24 scram-sha-256');
 $n3->append_conf('postgresql.conf', "TIMEZONE = 'Etc/UTC'\nstatement_timeout = 600000\ndatestyle = 'US'\n"
 	  . "array_nulls = true\nwork_mem = 9MB\nmax_locks_per_transaction = 128");
@@ -46,6 +47,7 @@ $_->restart foreach $n2, $n3;
 reported('problem, detail',
 	"n2 limit_is_lower max_locks_per_transaction\nn2 login_rules_differ pg_hba.conf\nn2 settings_differ DateStyle, search_path",
 	'real differences are reported');
+unlike(slurp_file($n1->logfile), qr/has a higher quorum.leader_priority/, 'a priority does not outrun the report');
 
 # ---- the leader's postmaster hangs
 kill('STOP', $n1->{_pid});
@@ -56,6 +58,9 @@ kill('CONT', $n1->{_pid});
 is($n3->sql(q{SELECT count(*) FROM quorum.problems WHERE node_name = 'n3'}), 0, 'other differences are not reported');
 $cluster->switch_over($n1);
 truncate($n2->data_dir . "/$_", $size{$_}) or die "$_: $!" foreach keys %size;
+reported('problem', "n2 limit_is_lower\nn2 login_rules_differ\nn2 restart_pending\nn2 settings_differ", 'an edit is noticed');
+sleep(3);    # a new digest would have been compared by now
+is($n3->sql(q{SELECT count(*) FROM quorum.problems WHERE problem LIKE '%differ'}), 2, 'but cures nothing without a reload');
 $n2->restart;
 reported('problem', '', 'all is cured');
 

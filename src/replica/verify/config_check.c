@@ -12,6 +12,8 @@
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
@@ -28,6 +30,11 @@
 
 static bool files_are_valid = false;
 static Deadline next_check = 0;
+
+/* What the files held at the start or the last reload.  Later edits are not in effect. */
+static TimestampTz loaded_at = DT_NOBEGIN;
+static ConfigDigest digest;
+static char *login_rules = NULL;	/* as JSON, without the options: they can be secrets */
 
 static SqlResult
 query(const char *sql)
@@ -94,31 +101,35 @@ checksum_of(const char *text)
 	return text == NULL ? 0 : crc_of((const uint8 *) text, strlen(text));
 }
 
-/* Leaves out the rules that belong to the machine, to its standbys, or to the links between nodes. */
+/*
+ * Leaves out the rules that belong to the machine, to its standbys, or to the links between nodes.
+ * Which those are changes with the members, without a reload.
+ */
 static uint32
 checksum_of_login_rules(void)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	char	   *conninfos = "";
-	Oid			type = TEXTOID;
-	Datum		value;
+	Oid			types[] = {TEXTOID, TEXTOID};
+	Datum		values[2];
 	SqlResult	rules;
 
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
 		conninfos = psprintf("%s %s", conninfos, status->members[i].conninfo);
-	value = CStringGetTextDatum(conninfos);
+	values[0] = CStringGetTextDatum(conninfos);
+	values[1] = CStringGetTextDatum(login_rules);
 	rules = sql_execute(
 		"SELECT string_agg(concat_ws(' ', type, database, user_name, address, netmask, auth_method),"
 		"                  ',' ORDER BY ordinality)"
-		" FROM pg_hba_file_rules() WITH ORDINALITY"
+		" FROM json_populate_recordset(NULL::pg_hba_file_rules, $2::json) WITH ORDINALITY"
 		" WHERE type <> 'local' AND database <> '{replication}'"
 		"   AND address !~ '^(127[.].*|::1|localhost|samehost)$'"
 		"   AND address <> ALL (regexp_split_to_array($1, '[ =,''@/]+'))"
 		"   AND NOT user_name <@ ARRAY(SELECT pg_get_userbyid(member)::text FROM pg_auth_members"
 		"                              WHERE roleid = to_regrole('quorum_peer')"
 		"                              UNION ALL SELECT '+quorum_peer')",
-		(SqlOptions) {.flags = SQL_READ_ONLY, .parameters = {1, &type, &value}});
+		(SqlOptions) {.flags = SQL_READ_ONLY, .parameters = {2, types, values}});
 	return checksum_of(sql_text(&rules, 0, 0));
 }
 
@@ -169,24 +180,37 @@ checksum_of_setting(const char *name, const SqlResult *sources)
 }
 
 static void
-publish_digest(void)
+read_files(void)
 {
-	ConfigDigest digest = {.count = digest_item_count};
+	SqlResult	rules = query("SELECT coalesce(jsonb_agg(to_jsonb(r) - 'options'), '[]')"
+							  " FROM pg_hba_file_rules r");
+	char	   *old_rules = login_rules;
 	SqlResult	sources = query("SELECT name, boot_val, 0 FROM pg_settings UNION ALL"
 								" SELECT name, setting, seqno FROM pg_file_settings"
 								" WHERE name IS NOT NULL ORDER BY 3");
 
+	login_rules = MemoryContextStrdup(TopMemoryContext, sql_text(&rules, 0, 0));
+	if (old_rules != NULL)
+		pfree(old_rules);
 	for (int i = 0; i < digest_item_count; i++)
 	{
 		const DigestItem *item = &digest_items[i];
 
-		if (item->kind == PROBLEM_LOGIN_RULES_DIFFER)
-			digest.values[i] = checksum_of_login_rules();
-		else if (item->kind == PROBLEM_LIMIT_IS_LOWER)
+		if (item->kind == PROBLEM_LIMIT_IS_LOWER)
 			digest.values[i] = (uint32) pg_strtoint32(GetConfigOption(item->name, false, false));
-		else
+		else if (item->kind == PROBLEM_SETTINGS_DIFFER)
 			digest.values[i] = checksum_of_setting(item->name, &sources);
 	}
+	digest.count = digest_item_count;
+	loaded_at = PgReloadTime;
+}
+
+static void
+publish_digest(void)
+{
+	for (int i = 0; i < digest_item_count; i++)
+		if (digest_items[i].kind == PROBLEM_LOGIN_RULES_DIFFER)
+			digest.values[i] = checksum_of_login_rules();
 	config_digest_publish(&digest);
 }
 
@@ -238,7 +262,9 @@ config_check_run(void)
 		return ms_until(next_check);
 	next_check = deadline_in_ms(DIGEST_INTERVAL_MS);
 	try_step(check_restart);
-	if (files_are_valid)
+	if (files_are_valid && loaded_at != PgReloadTime)
+		try_step(read_files);
+	if (loaded_at == PgReloadTime)
 		try_step(publish_digest);
 	try_step(check_packages);
 	return DIGEST_INTERVAL_MS;
