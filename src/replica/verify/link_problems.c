@@ -2,8 +2,9 @@
  * link_problems.c
  *	  Reports links that could not be made again, and a peer password that expires soon.
  *
- * Once a minute, and after each reload of the configuration, this node logs in to every member.
- * That includes itself, so that a node which would refuse the others has the problem too.
+ * Once a minute, and after each reload of the configuration, this node logs in to every other
+ * member.  While one of them fails to log in here, it also logs in to itself.  Otherwise a node that
+ * refuses the others would be the only one without a problem, and be preferred as the leader.
  *
  * Process: check worker.  Must never report a member that is merely down, or wait for one.
  * Locks: none.
@@ -15,6 +16,7 @@
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
 
+#include "base/node/check_job.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/wait.h"
@@ -27,6 +29,7 @@
 
 #define INTERVAL_MS 60000
 #define RETRY_MS 5000
+#define DETAIL_PREFIX "to %s: "
 #define EXPIRY_NOTICE_US (7 * USECS_PER_DAY)
 
 static void
@@ -74,6 +77,52 @@ short_reason(const char *why_not)
 	return reason != NULL ? reason + strlen(" failed: ") : why_not;
 }
 
+/* Does another node report that it cannot log in to this one? */
+static bool
+others_fail_here(void)
+{
+	KnownNode  *nodes = palloc(QUORUM_MAX_MEMBERS * sizeof(KnownNode));
+	int			count = known_nodes_get(nodes);
+	char		name[NAMEDATALEN];
+	char	   *prefix;
+
+	shmem_member_name(shmem_node_id(), name, sizeof(name));
+	prefix = psprintf(DETAIL_PREFIX, name);
+	for (int i = 0; i < count; i++)
+		if (nodes[i].report.node_id != shmem_node_id() && known_node_is_fresh(&nodes[i]) &&
+			strncmp(nodes[i].report.problems.details[PROBLEM_CANNOT_RELINK], prefix,
+					strlen(prefix)) == 0)
+			return true;
+	return false;
+}
+
+static bool
+job_is_offered(void)
+{
+	CheckJob	job;
+
+	return check_job_get(&job);
+}
+
+/* Apply waits until this worker takes a job, so a server that hangs must not keep it from that. */
+static LinkTrial
+try_until_job(const MemberState *member)
+{
+	LinkTrial	trial;
+
+	peer_give_up_when(job_is_offered);
+	PG_TRY();
+	{
+		trial = link_try(member->conninfo, member->node_name);
+	}
+	PG_FINALLY();
+	{
+		peer_give_up_when(NULL);
+	}
+	PG_END_TRY();
+	return trial;
+}
+
 /* Returns why a new link to the member would fail, or NULL. */
 static char *
 relink_failure(const MemberState *member)
@@ -85,10 +134,10 @@ relink_failure(const MemberState *member)
 	if (member->node_id != shmem_node_id() && member->link.state != LINK_REFUSED &&
 		!(is_linked && is_running(member)))
 		return NULL;
-	trial = link_try(member->conninfo, member->node_name);
+	trial = try_until_job(member);
 	if (trial.result == LOGIN_FAILS ||
 		(trial.result == LOGIN_NO_ANSWER && is_linked && is_running(member)))
-		return psprintf("to %s: %s", member->node_name, short_reason(trial.why_not));
+		return psprintf(DETAIL_PREFIX "%s", member->node_name, short_reason(trial.why_not));
 	return NULL;
 }
 
@@ -98,12 +147,15 @@ link_problems_look(void)
 	static Deadline due = 0;
 	static TimestampTz reloaded_at = 0;
 	static bool failed_before = false;
+	static bool tried_self = false;
+	bool		tries_self = others_fail_here();
 	NodeStatus *status;
 	const MemberState *self;
 	char	   *failure = NULL;
 
-	if (!deadline_has_passed(due) && reloaded_at == PgReloadTime)
+	if (!deadline_has_passed(due) && reloaded_at == PgReloadTime && tried_self == tries_self)
 		return;
+	tried_self = tries_self;
 	reloaded_at = PgReloadTime;
 	due = deadline_in_ms(RETRY_MS);
 	status = palloc(sizeof(NodeStatus));
@@ -118,7 +170,15 @@ link_problems_look(void)
 	}
 
 	for (int i = 0; i < status->member_count && failure == NULL; i++)
-		failure = relink_failure(&status->members[i]);
+	{
+		if (&status->members[i] != self || tries_self)
+			failure = relink_failure(&status->members[i]);
+		if (job_is_offered())
+		{
+			due = 0;			/* the trial may have been cut short: repeat it after the job */
+			return;
+		}
+	}
 
 	/* A single failure may come from a server that has stopped just then. */
 	if (failure == NULL)

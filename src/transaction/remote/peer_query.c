@@ -47,6 +47,8 @@ struct PeerConnection
 	MemoryContextCallback on_reset;
 };
 
+static bool (*must_give_up) (void) = NULL;
+
 /* The other server's notices are about itself; they would only confuse here. */
 static void
 ignore_notice(void *argument, const char *message)
@@ -145,7 +147,7 @@ wait_for_socket(PeerConnection *peer, int socket_events, Deadline deadline)
 		long		left_ms = ms_until(deadline);
 		int			events;
 
-		if (left_ms <= 0)
+		if (left_ms <= 0 || (must_give_up != NULL && must_give_up()))
 			return false;
 		events = WaitLatchOrSocket(MyLatch, socket_events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 								   PQsocket(peer->conn), left_ms, quorum_wait(WAIT_OTHER_NODE));
@@ -157,6 +159,12 @@ wait_for_socket(PeerConnection *peer, int socket_events, Deadline deadline)
 		if (events & socket_events)
 			return true;
 	}
+}
+
+void
+peer_give_up_when(bool (*condition) (void))
+{
+	must_give_up = condition;
 }
 
 void

@@ -50,6 +50,12 @@ extern PeerResult *peer_query(PeerConnection *peer, const char *sql, int paramet
 /* The same for one that waits there for others, as long as these take: without a limit, but for a peer that is lost. */
 extern PeerResult *peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
 
+/*
+ * From now on this process's waits end as if they had timed out once the condition holds.  Whoever
+ * makes it true must set the latch.  NULL ends that.
+ */
+extern void peer_give_up_when(bool (*condition) (void));
+
 /* For a query that may take long: how long an answer is waited for from now on, instead of PEER_QUERY_TIMEOUT_MS. */
 extern void peer_set_query_timeout(PeerConnection *peer, int timeout_ms);
 

@@ -5,6 +5,7 @@ use lib 'test/lib';
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
 my $leader = $cluster->wait_for_leader;
@@ -34,11 +35,29 @@ sub expires_in
 	return;
 }
 
+$leader->sql('ALTER SYSTEM SET log_connections = on');
 expires_in('6 days');
 all_report('credential_expires', 'an expiry within a week is announced');
 like($leader->sql(q{SELECT detail FROM quorum.problems WHERE problem = 'credential_expires'}), qr/"quorum_link" is valid until \d/, 'with its date');
 expires_in('8 days');
 all_report('', 'a later one is not');
+sub logs_in { return scalar(slurp_file($leader->logfile) =~ /authorized: .*pg_quorum ${\ $_[0]->name} admin/); }
+QuorumCluster::wait_until('a trial login', sub { reload(); logs_in($follower) });
+ok(!logs_in($leader), 'a node need not be able to log in to itself');
+
+$leader->sql('CREATE TABLE t (id int PRIMARY KEY)');
+my $session = WaitingSession->new($leader);
+kill('STOP', $follower->{_pid});
+$leader->sql('SELECT pg_reload_conf(), pg_sleep(0.3)');    # the trial then hangs for 5 s
+$session->send(q{SELECT FROM quorum.verify('t')});
+my $checked = eval {
+	QuorumCluster::wait_until('the results', sub { $leader->sql('SELECT count(*) FROM quorum.check_result') >= 3 }, 3);
+	1;
+};
+kill('CONT', $follower->{_pid});
+ok($checked, 'a trial login to a hung postmaster does not hold up a table check');
+is($session->outcome, '00000', 'which succeeds');
+$session->finish;
 
 my $file = $follower->data_dir . '/pg_hba.conf';
 rename($file, "$file.good") or die "rename: $!";
