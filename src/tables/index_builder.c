@@ -434,12 +434,16 @@ is_transient(int sqlerrcode)
 		sqlerrcode == ERRCODE_UNDEFINED_TABLE;
 }
 
-static void
+/* Returns whether the index was built. */
+static bool
 rebuild_or_give_up(const IndexNote *request, RangeVar *name, MemoryContext context)
 {
+	volatile bool is_built = false;
+
 	PG_TRY();
 	{
 		rebuild(name, request);
+		is_built = true;
 	}
 	PG_CATCH();
 	{
@@ -455,6 +459,7 @@ rebuild_or_give_up(const IndexNote *request, RangeVar *name, MemoryContext conte
 			mark_damaged(request->object);
 	}
 	PG_END_TRY();
+	return is_built;
 }
 
 /* A request of the kind NOTE_MEMORY is for an unbuilt index, and the others are for a valid one. */
@@ -463,14 +468,20 @@ build(const IndexNote *request, MemoryContext context)
 {
 	RangeVar   *name;
 	Oid			table;
+	bool		is_built;
 
 	if (!find_name(request->object, request->kind == NOTE_MEMORY ? INDEX_UNBUILT : INDEX_VALID,
 				   context, &name, &table))
 		return;
 	MemoryContextSwitchTo(context);
 	publish_table(table);
-	rebuild_or_give_up(request, name, context);
+	is_built = rebuild_or_give_up(request, name, context);
 	publish_table(InvalidOid);
+	if (is_built && request->kind != NOTE_MEMORY)
+	{
+		XLogFlush(XactLastCommitEnd);
+		reindex_queue_note_rebuilt(name);
+	}
 }
 
 /* ---- the process ---- */

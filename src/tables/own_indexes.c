@@ -96,6 +96,8 @@ give_up(const FailedIndex *failed, Relation table)
 {
 	bool		restricts_rows = mark_invalid(failed->index, table, false);
 
+	index_note_add(NOTE_GIVEN_UP, failed->index, 0);
+	index_notes_sync();
 	ereport(WARNING,
 			(errmsg("index \"%s\" of table \"%s\" is marked invalid: could not insert a replicated row",
 					get_rel_name(failed->index), RelationGetRelationName(table)),

@@ -6,7 +6,8 @@
  * crash loses a request.  If the transaction aborts, an index is rebuilt needlessly.
  *
  * Must never refresh a collation's version while an index may still have the old order, because
- * the version is the only sign of that.
+ * the version is the only sign of that.  So a refresh first queues each index that uses the collation,
+ * unless the builder has noted that it rebuilt the index with the present library.
  *
  * Process: the workers that apply entries, and the index builder.  Locks: only those of catalogs.
  */
@@ -22,6 +23,7 @@
 #include "catalog/pg_inherits.h"
 #include "commands/collationcmds.h"
 #include "commands/dbcommands.h"
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -35,19 +37,89 @@
 #include "tables/index_notes.h"
 #include "tables/reindex_queue.h"
 
+/* ---- which library an index was built with ---- */
+
+/* Those of the index i.  pg_depend would not show the default collation in an expression. */
+#define COLLATIONS_OF_INDEX \
+	"(SELECT unnest(i.indcollation::oid[]) UNION SELECT m[1]::oid" \
+	" FROM regexp_matches(concat(i.indexprs, i.indpred), 'collid ([0-9]+)', 'g') AS m)"
+
+static List *
+outdated_collations_of(Oid index)
+{
+	List	   *collations = internal_query_oids(psprintf("SELECT c.id FROM pg_index AS i, LATERAL "
+														  COLLATIONS_OF_INDEX " AS c (id)"
+														  " WHERE i.indexrelid = %u::oid", index));
+	ListCell   *cell;
+
+	foreach(cell, collations)
+		if (!collation_is_outdated(lfirst_oid(cell)))
+			collations = foreach_delete_current(collations, cell);
+	return collations;
+}
+
+static uint32
+hash_of_actual_version(Oid collation)
+{
+	const char *query = collation == DEFAULT_COLLATION_OID ?
+		"SELECT pg_database_collation_actual_version(oid) FROM pg_database"
+		" WHERE datname = current_database()" :
+		"SELECT pg_collation_actual_version(oid) FROM pg_collation WHERE oid = $1";
+	List	   *rows = internal_query_texts(query, OID_PARAMETER(collation));
+	const char *version = rows != NIL ? linitial(rows) : NULL;
+
+	return version != NULL ? hash_bytes((const unsigned char *) version, (int) strlen(version)) : 0;
+}
+
+/* If a crash loses the note, the index is rebuilt once more. */
+void
+reindex_queue_note_rebuilt(const RangeVar *name)
+{
+	Oid			index;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	index = get_relname_relid(name->relname, get_namespace_oid(name->schemaname, true));
+	foreach(cell, outdated_collations_of(index))
+		index_note_add(NOTE_REBUILT, index, hash_of_actual_version(lfirst_oid(cell)));
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+static List *
+rebuilt_with_actual_version(Oid collation)
+{
+	uint32		version = hash_of_actual_version(collation);
+	List	   *indexes = NIL;
+	ListCell   *cell;
+
+	foreach(cell, index_notes(NOTE_REBUILT))
+		if (((IndexNote *) lfirst(cell))->number == version)
+			indexes = lappend_oid(indexes, ((IndexNote *) lfirst(cell))->object);
+	return indexes;
+}
+
+static void
+forget_rebuilds(void)
+{
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, index_notes(NOTE_REBUILT))
+		if (outdated_collations_of(((IndexNote *) lfirst(cell))->object) == NIL)
+			index_note_remove(lfirst(cell));
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
 /* ---- requests ---- */
 
 static bool
-needs_repair(HeapTuple row)
+needs_repair(Oid index)
 {
-	bool		is_null;
-	const oidvector *collations = (oidvector *)
-		DatumGetPointer(SysCacheGetAttr(INDEXRELID, row, Anum_pg_index_indcollation, &is_null));
-
-	for (int i = 0; i < collations->dim1; i++)
-		if (collation_is_outdated(collations->values[i]))
-			return true;
-	return list_member_oid(damaged_indexes(), ((Form_pg_index) GETSTRUCT(row))->indexrelid);
+	return outdated_collations_of(index) != NIL || list_member_oid(damaged_indexes(), index);
 }
 
 static void
@@ -70,7 +142,7 @@ queue_index(Oid index_id, uint32 memory_kb)
 	 */
 	if (!index->indisexclusion && relation_has_replicated_schema(index->indrelid))
 		index_note_add(NOTE_REBUILD, index_id, memory_kb);
-	else if (needs_repair(row))
+	else if (needs_repair(index_id))
 		index_note_add(NOTE_REBUILD_LOCKED, index_id, memory_kb);
 }
 
@@ -105,15 +177,29 @@ indexes_of_schema(Oid schema)
 										FirstNormalObjectId, schema));
 }
 
+static List *
+indexes_of_collation(Oid collation)
+{
+	return internal_query_oids(psprintf("SELECT indexrelid FROM pg_index AS i WHERE indexrelid >= %u"
+										" AND %u::oid IN " COLLATIONS_OF_INDEX,
+										FirstNormalObjectId, collation));
+}
+
 static void
-queue_refresh(const char *schema_name, const char *name)
+queue_refresh(const char *schema_name, const char *name, uint32 memory_kb)
 {
 	Oid			collation = get_collation_oid(list_make2(makeString(pstrdup(schema_name)),
 														 makeString(pstrdup(name))), true);
+	ListCell   *cell;
 
 	/* A node that still has the old library must keep the version for the time when it is upgraded. */
-	if (collation_is_outdated(collation))
-		index_note_add(NOTE_REFRESH, collation, 0);
+	if (!collation_is_outdated(collation))
+		return;
+	foreach(cell, list_difference_oid(indexes_of_collation(collation),
+									  rebuilt_with_actual_version(collation)))
+		queue_index(lfirst_oid(cell), memory_kb);
+	index_notes_sync();			/* the refresh must not outlast them */
+	index_note_add(NOTE_REFRESH, collation, 0);
 }
 
 void
@@ -134,7 +220,7 @@ reindex_queue_apply(WriteSetReader *reader)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	if (target == TARGET_COLLATION)
-		queue_refresh(schema_name, name);
+		queue_refresh(schema_name, name, memory_kb);
 	else if (target == TARGET_RELATION)
 		indexes = indexes_of_relation(get_relname_relid(name, schema));
 	else
@@ -213,4 +299,5 @@ reindex_queue_refresh_collations(void)
 		CommitTransactionCommand();
 		index_note_remove(note);
 	}
+	forget_rebuilds();
 }

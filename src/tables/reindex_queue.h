@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "nodes/primnodes.h"
+
 #include "log/entries/writeset.h"
 
 /*
@@ -25,6 +27,9 @@ typedef enum ReindexTarget
 extern void reindex_queue_apply(WriteSetReader *reader);
 
 extern bool reindex_queue_is_empty(void);
+
+/* In the index builder, outside of a transaction, once the rebuild of that index is durable. */
+extern void reindex_queue_note_rebuilt(const RangeVar *name);
 
 /* In the index builder, outside of a transaction.  Does nothing while a rebuild is queued. */
 extern void reindex_queue_refresh_collations(void);

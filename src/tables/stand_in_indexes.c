@@ -24,6 +24,7 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
 #include "base/util/owner_rights.h"
 #include "tables/apply_internal.h"
@@ -96,14 +97,34 @@ stand_in_keep(Oid index)
 }
 
 List *
+stand_ins_of(Oid table)
+{
+	List	   *indexes = NIL;
+	ListCell   *row;
+
+	foreach(row, catalog_scan_by_oid(IndexRelationId, IndexIndrelidIndexId, NULL,
+									 Anum_pg_index_indrelid, table))
+	{
+		Oid			index = ((Form_pg_index) GETSTRUCT((HeapTuple) lfirst(row)))->indexrelid;
+		const char *name = get_rel_name(index);
+
+		if (name != NULL && is_name_of_remains(name) && strstr(name, "_" STAND_IN_SUFFIX) != NULL &&
+			object_is_local(RelationRelationId, index))
+			indexes = lappend_oid(indexes, index);
+	}
+	return indexes;
+}
+
+List *
 stand_ins_unneeded(void)
 {
-	/* An unbuilt index has the flags that invalid_indexes.h describes. */
+	/* An unbuilt index has the flags that invalid_indexes.h describes.  So may remains. */
 	return internal_query_oids("SELECT c.oid FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid"
 							   " JOIN pg_index AS i ON i.indexrelid = c.oid"
 							   " WHERE l.classoid = c.tableoid AND l.provider = '" LOCAL_OBJECT_PROVIDER "'"
 							   " AND i.indisvalid AND c.relname ~ '_" STAND_IN_SUFFIX "[0-9]*$'"
-							   " AND NOT EXISTS (SELECT FROM pg_index AS u WHERE u.indrelid = i.indrelid"
+							   " AND NOT EXISTS (SELECT FROM pg_index AS u JOIN pg_class AS n ON n.oid = u.indexrelid"
+							   " WHERE u.indrelid = i.indrelid AND n.relname !~ '_cc(new|old)[0-9]*$'"
 							   " AND u.indislive AND NOT u.indisvalid AND NOT u.indisready AND u.indcheckxmin)");
 }
 

@@ -20,6 +20,9 @@
  */
 extern bool stand_in_keep(Oid index);
 
+/* The OIDs of a table's stand-ins.  Needs no lock. */
+extern List *stand_ins_of(Oid table);
+
 /* The OIDs of the stand-ins that are no longer needed. */
 extern List *stand_ins_unneeded(void);
 

@@ -102,6 +102,19 @@ $follower->sql($locally . sprintf($define, '$1'));
 $leader->sql($repair);
 problems_become('', 'until a rebuild succeeds');
 
+# ---- a build that fails on the origin, and an index that fails here alone
+$leader->sql(q{CREATE TABLE fragile (i int PRIMARY KEY); INSERT INTO fragile VALUES (0);
+	CREATE INDEX fails_here ON fragile (f(i))});
+ok(!$leader->query('CREATE INDEX CONCURRENTLY fails_there ON fragile (f(1 / i))')->{ok}, 'a concurrent build fails');
+$cluster->wait_applied;
+$follower->sql($locally . sprintf($define, '1 / 0'));
+$leader->sql('INSERT INTO fragile VALUES (1)');
+problems_become('index_invalid public.fails_here', 'only the index that this node gave up is reported');
+$follower->sql($locally . sprintf($define, '$1'));
+$follower->sql('REINDEX INDEX fails_here');
+problems_become('', 'until it is rebuilt');
+$leader->sql('DROP TABLE fragile');
+
 # ---- an unbuilt index, and migrations while the old one stands in
 $leader->sql(q{CREATE TABLE large (id int PRIMARY KEY, v int, x text); CREATE INDEX old ON large (v);
 	INSERT INTO large SELECT i, i, repeat('x', 1000) FROM generate_series(1, 8000) AS i});

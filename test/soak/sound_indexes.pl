@@ -90,6 +90,15 @@ my %after = files();
 isnt($after{$_}, $before{$_}, "$_ is rebuilt after a restart") foreach qw(names_name_key names_name_excl);
 is($follower->sql($version), $leader->sql($version), 'and then the version is refreshed');
 
+# ---- a refresh rebuilds what no REINDEX has
+$leader->sql(q{CREATE COLLATION terms (provider = icu, locale = 'en', version = 'old');
+	CREATE TABLE terms (id int PRIMARY KEY, a text COLLATE terms UNIQUE, b text COLLATE terms UNIQUE);
+	CREATE INDEX terms_partial ON terms (id) WHERE a > 'm'});
+is(rebuilt_by('REINDEX INDEX terms_a_key'), 'terms_a_key', 'one index of an outdated collation is rebuilt');
+is(rebuilt_by(q{SET quorum.ddl = 'local'; REINDEX TABLE terms; RESET quorum.ddl; ALTER COLLATION terms REFRESH VERSION}),
+	'terms_b_key terms_partial', 'the refresh rebuilds the others');
+isnt($follower->sql($version =~ s/words/terms/r), 'old', 'and changes the version');
+
 # ---- an index is replaced
 $leader->sql(q{CREATE TABLE large (id int PRIMARY KEY, v int, x text); CREATE UNIQUE INDEX old ON large (v);
 	INSERT INTO large SELECT i, i, repeat('x', 1000) FROM generate_series(1, 8000) AS i;
@@ -113,6 +122,57 @@ wait_for_builder();
 is($follower->sql('SELECT count(*) FROM pg_index WHERE NOT indisvalid'), '0', "builds have the origin's memory");
 is(rebuilt_by(q{SET maintenance_work_mem = '77MB'; REINDEX INDEX t_needs_memory_idx}), 't_needs_memory_idx',
 	'and so have rebuilds');
+
+# ---- migrations while an index stands in
+sub leave_stand_in
+{
+	my ($table, $definition) = @_;
+	$leader->sql(qq{CREATE TABLE $table (id int, c text, x text); CREATE INDEX ${table}_old ON $table ($definition);
+		INSERT INTO $table SELECT i, i, repeat('x', 1000) FROM generate_series(1, 8000) AS i});
+	$cluster->wait_applied;
+	$report = hold_up_builds();
+	$leader->sql("CREATE INDEX CONCURRENTLY ${table}_new ON $table (id); DROP INDEX CONCURRENTLY ${table}_old");
+	$cluster->wait_applied;
+	is($follower->sql("SELECT count(*) FROM pg_class WHERE relname ~ '^${table}_old_standin'"), '1', "$table has a stand-in");
+	return;
+}
+
+my $indexes = q{SELECT indexrelid::regclass::text, indisvalid FROM pg_index WHERE indrelid = '%s'::regclass ORDER BY 1};
+$leader->sql(q{CREATE TABLE indexed (id int, c text, x text) PARTITION BY RANGE (id); CREATE INDEX ON indexed (c);
+	CREATE TABLE bare (LIKE indexed) PARTITION BY RANGE (id)});
+foreach (
+	[ 'retyped', 'lower(c)', 'ALTER TABLE retyped ALTER c TYPE int USING c::int' ],
+	[ 'attached', 'c', 'ALTER TABLE indexed ATTACH PARTITION attached DEFAULT' ],
+	[ 'part', 'c', 'ALTER TABLE bare ATTACH PARTITION part DEFAULT; CREATE INDEX ON bare (c)' ])
+{
+	my ($table, $definition, $migration) = @$_;
+	leave_stand_in($table, $definition);
+	$leader->sql($migration);
+	$report->finish;
+	wait_for_builder();
+	is($follower->sql(sprintf($indexes, $table)), $leader->sql(sprintf($indexes, $table)), $migration);
+}
+
+# ---- the builder ends after its swap, while the table is in use
+leave_stand_in('busy', 'c');
+my $reader = WaitingSession->new($follower);
+$reader->run('BEGIN READ ONLY; LOCK busy IN ACCESS SHARE MODE');
+$report->finish;
+my $is_valid = q{SELECT bool_or(indisvalid) FROM pg_index WHERE indexrelid::regclass::text ~ '^%s'};
+QuorumCluster::wait_until('the swap', sub { $follower->sql(sprintf($is_valid, 'busy_new$')) eq 't' });
+$follower->sql(q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'quorum index builder'});
+ok(eval { QuorumCluster::wait_until('the stand-in to retire',
+	sub { $follower->sql(sprintf($is_valid, 'busy_old_standin')) eq 'f' }, 30); 1 }, 'a leftover keeps no stand-in');
+$reader->finish;
+
+# ---- the node with the stand-in becomes the origin
+wait_for_builder();
+leave_stand_in('moved', 'lower(c)');
+$cluster->switch_over($follower);
+my $end_builder = q{SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE backend_type = 'quorum index builder'};
+ok($follower->query("$end_builder; ALTER TABLE moved ALTER c TYPE int USING c::int")->{ok}, 'the origin drops its stand-in too');
+$report->finish;
+$cluster->wait_applied;
 
 $cluster->cleanup;
 done_testing();

@@ -29,6 +29,7 @@
 #include "ipc/turn.h"
 #include "replica/verify/index_problems.h"
 #include "tables/index_damage.h"
+#include "tables/index_notes.h"
 
 /* Lists of OIDs. */
 typedef struct Findings
@@ -121,12 +122,39 @@ report(ProblemKind kind, const List *indexes)
 					 psprintf("%s and %d more", name, list_length(indexes) - 1));
 }
 
+/*
+ * The indexes that this node has given up.  Forgets those that are valid again or gone.  A transaction
+ * that gives up a valid or new index locks it exclusively, so its note stays until it has ended.
+ */
+static List *
+given_up_here(void)
+{
+	List	   *indexes = NIL;
+	ListCell   *cell;
+
+	foreach(cell, index_notes(NOTE_GIVEN_UP))
+	{
+		const IndexNote *note = lfirst(cell);
+		IndexState	state;
+
+		indexes = lappend_oid(indexes, note->object);
+		if (!ConditionalLockRelationOid(note->object, AccessShareLock))
+			continue;
+		state = index_state(note->object);
+		if (state == INDEX_VALID || state == INDEX_MISSING)
+			index_note_remove(note);
+		UnlockRelationOid(note->object, AccessShareLock);
+	}
+	return indexes;
+}
+
 static void
 look(void)
 {
 	Findings	findings = {0};
 	List	   *unbuilt = NIL;
 	List	   *failed = NIL;
+	List	   *given_up = given_up_here();
 	ListCell   *cell;
 
 	scan_indexes(&findings);
@@ -146,7 +174,8 @@ look(void)
 			state = list_member_oid(was_failed, index) ? INDEX_GIVEN_UP : INDEX_MISSING;
 		if (state == INDEX_UNBUILT)
 			unbuilt = lappend_oid(unbuilt, index);
-		else if (state == INDEX_GIVEN_UP || state == INDEX_MAYBE_FAILED)
+		else if (state == INDEX_GIVEN_UP ||
+				 (state == INDEX_MAYBE_FAILED && list_member_oid(given_up, index)))
 			failed = lappend_oid(failed, index);
 	}
 	report(PROBLEM_INDEX_MISSING, lasting(unbuilt, &was_unbuilt));

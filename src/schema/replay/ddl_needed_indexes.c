@@ -21,6 +21,7 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "schema/common/ddl_session.h"
+#include "schema/indexes/obsolete_indexes.h"
 #include "schema/replay/ddl_needed_indexes.h"
 #include "tables/apply_internal.h"
 
@@ -194,6 +195,7 @@ ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 	/* Names are looked up with the origin's search path. */
 	ddl_session_assume(record, InvalidOid);
 	ddl_session_name_user(record);
+	obsolete_indexes_drop(statement);
 	indexes = needed_by(statement);
 	AtEOXact_GUC(true, level);
 	foreach(cell, indexes)

@@ -18,6 +18,7 @@
 #include "schema/extensions/ddl_extensions.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
+#include "schema/indexes/obsolete_indexes.h"
 #include "schema/indexes/repeated_reindex.h"
 #include "schema/locks/ddl_locks.h"
 #include "schema/relations/ddl_models.h"
@@ -135,13 +136,14 @@ static const StatementKind *const kinds[] = {
 			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
 	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation), .constants = CONSTANTS_DEFAULTS,
 			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
-			   .before = {ddl_note_new_owners, ddl_rows_before}, .targets = {ddl_target_relation},
+			   .before = {ddl_note_new_owners, ddl_rows_before, obsolete_indexes_before},
+			   .targets = {ddl_target_relation},
 			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after}, .describe = {ddl_resolve_text},
 			   .adapt = {ddl_adapt_alter_table}, .prepare = {concurrent_replay_step, ddl_checked_begin},
 			   .finish = {ddl_checked_end}, .last = {settle_sequence}),
 	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation),
 			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement,
-			   .adapt = {ddl_adapt_index}, .prepare = {concurrent_replay_step}),
+			   .before = {obsolete_indexes_before}, .adapt = {ddl_adapt_index}, .prepare = {concurrent_replay_step}),
 	REPLICATED(ViewStmt, .names_replicated = ddl_creates_replicated),
 	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation),
 			   .targets = {ddl_target_relation}, .describe = {view_rows_note},
