@@ -62,6 +62,7 @@ check_reads('equal_rows', 2000, 'DELETE FROM equal_rows WHERE i = 1', 'many equa
 check_reads('poor_index', 2000, 'DELETE FROM poor_index WHERE i > 2000', 'an index with one value');
 check_reads('old_form', 2000, 'DELETE FROM old_form WHERE i > 2000', 'composites of an altered type');
 check_reads('lost_name', 2000, 'DELETE FROM lost_name WHERE i > 2000', 'names of a dropped table');
+$leader->sql('DROP TABLE lost_name');    # its values print as each node's own OID, so it cannot be compared
 check_reads(
 	'growing', 3200,
 	'DELETE FROM growing WHERE i > 100; INSERT INTO growing SELECT generate_series(1001, 7000);'
