@@ -105,22 +105,19 @@ job_is_offered(void)
 }
 
 /* Apply waits until this worker takes a job, so a server that hangs must not keep it from that. */
-static LinkTrial
-try_until_job(const MemberState *member)
+static void
+try_until_job(const MemberState *member, LinkTrial *trial)
 {
-	LinkTrial	trial;
-
 	peer_give_up_when(job_is_offered);
 	PG_TRY();
 	{
-		trial = link_try(member->conninfo, member->node_name);
+		*trial = link_try(member->conninfo, member->node_name);
 	}
 	PG_FINALLY();
 	{
 		peer_give_up_when(NULL);
 	}
 	PG_END_TRY();
-	return trial;
 }
 
 /* Returns why a new link to the member would fail, or NULL. */
@@ -134,7 +131,7 @@ relink_failure(const MemberState *member)
 	if (member->node_id != shmem_node_id() && member->link.state != LINK_REFUSED &&
 		!(is_linked && is_running(member)))
 		return NULL;
-	trial = try_until_job(member);
+	try_until_job(member, &trial);
 	if (trial.result == LOGIN_FAILS ||
 		(trial.result == LOGIN_NO_ANSWER && is_linked && is_running(member)))
 		return psprintf(DETAIL_PREFIX "%s", member->node_name, short_reason(trial.why_not));
