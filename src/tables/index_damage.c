@@ -27,6 +27,7 @@
 #include "utils/timestamp.h"
 
 #include "base/util/attempt.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
 #include "tables/index_damage.h"
 #include "tables/index_notes.h"
@@ -51,24 +52,10 @@ collation_is_outdated(Oid collation)
 
 /* ---- marks ---- */
 
-/* InvalidOid if the index has been dropped. */
-static Oid
-file_number(Oid index)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(index));
-	Oid			number;
-
-	if (!HeapTupleIsValid(tuple))
-		return InvalidOid;
-	number = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
-	ReleaseSysCache(tuple);
-	return number;
-}
-
 void
 index_damage_mark(Oid index)
 {
-	index_note_add(NOTE_DAMAGED, index, file_number(index));
+	index_note_add(NOTE_DAMAGED, index, relation_file_number(index));
 	index_notes_sync();
 }
 
@@ -84,7 +71,7 @@ damaged_indexes(void)
 	{
 		const IndexNote *note = lfirst(cell);
 
-		if (OidIsValid(note->number) && file_number(note->object) == note->number)
+		if (OidIsValid(note->number) && relation_file_number(note->object) == note->number)
 			indexes = lappend_oid(indexes, note->object);
 		else
 			index_note_remove(note);

@@ -9,8 +9,10 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
 #include "utils/fmgroids.h"
+#include "utils/syscache.h"
 
 #include "base/util/catalog_scan.h"
 
@@ -57,4 +59,17 @@ catalog_scan_dependencies(const ObjectAddress *object)
 	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(object->objectId));
 	return catalog_scan(DependRelationId, DependDependerIndexId, NULL, 2, keys);
+}
+
+Oid
+relation_file_number(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	Oid			file;
+
+	if (!HeapTupleIsValid(tuple))
+		return InvalidOid;
+	file = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
+	ReleaseSysCache(tuple);
+	return file;
 }

@@ -30,4 +30,7 @@ extern HeapTuple catalog_scan_object(Oid catalog, Oid object, Snapshot snapshot)
 /* The rows of pg_depend that say what an object, or any of its columns, depends on. */
 extern List *catalog_scan_dependencies(const ObjectAddress *object);
 
+/* pg_class.relfilenode, or InvalidOid if the relation has been dropped. */
+extern Oid	relation_file_number(Oid relid);
+
 #endif							/* QUORUM_CATALOG_SCAN_H */

@@ -26,6 +26,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "schema/capture/catalog_updates.h"
 #include "schema/common/schema_tables.h"
@@ -78,7 +79,7 @@ values_are_equal(Relation catalog, AttrNumber column, HeapTuple left, HeapTuple 
 static Oid
 file_of_index(HeapTuple index_row)
 {
-	return schema_relation_file(((Form_pg_index) GETSTRUCT(index_row))->indexrelid);
+	return relation_file_number(((Form_pg_index) GETSTRUCT(index_row))->indexrelid);
 }
 
 /* ---- after a query ---- */

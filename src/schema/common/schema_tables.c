@@ -93,19 +93,6 @@ schema_table_has_rows(Oid relid)
 		(database_capture_is_complete() || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)));
 }
 
-Oid
-schema_relation_file(Oid relid)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
-	Oid			file;
-
-	if (!HeapTupleIsValid(tuple))
-		return InvalidOid;
-	file = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
-	ReleaseSysCache(tuple);
-	return file;
-}
-
 List *
 schema_tables_to_adopt(const List *relids)
 {

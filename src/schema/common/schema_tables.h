@@ -24,9 +24,6 @@
  */
 extern bool schema_table_has_rows(Oid relid);
 
-/* The relfilenode of a table or index, which a rewrite changes. InvalidOid if it is gone. */
-extern Oid	schema_relation_file(Oid relid);
-
 /* Those of the relations (Oid) for which that is true once the whole database is replicated. */
 extern List *schema_tables_to_adopt(const List *relids);
 

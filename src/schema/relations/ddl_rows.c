@@ -45,6 +45,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
 #include "log/markers/stream_operations.h"
@@ -196,7 +197,7 @@ list_files(Oid relid)
 			continue;
 		file = palloc(sizeof(TableFile));
 		file->relid = lfirst_oid(cell);
-		file->file = schema_relation_file(file->relid);
+		file->file = relation_file_number(file->relid);
 		file->calls_users = has_index_of_users(file->relid, false);
 		file->excludes_by_users = has_index_of_users(file->relid, true);
 		files = lappend(files, file);
@@ -466,7 +467,7 @@ ddl_rows_after(DdlStatement *statement)
 		 * index that calls user-defined functions: that build could fail on a replica alone, so the
 		 * replica must run it on an empty table.
 		 */
-		if (schema_relation_file(file->relid) == file->file &&
+		if (relation_file_number(file->relid) == file->file &&
 			!(file->calls_users && table->changes_type) && !begins_to_exclude)
 			continue;
 		table->values_may_differ |= file->calls_users || begins_to_exclude;
