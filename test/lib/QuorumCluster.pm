@@ -583,6 +583,17 @@ sub set_writes
 	return;
 }
 
+# Until that node has built and rebuilt the indexes that the log asks for, and has left nothing behind.
+sub wait_for_index_builder
+{
+	my ($self, $node) = @_;
+	$self->wait_applied;
+	my $notes = $node->data_dir . '/pg_quorum/pgsql_tmp_journal/indexes';
+	wait_until('the index builder', sub {
+		!(() = glob("$notes/[rlvm].*")) && $node->sql(q{SELECT count(*) FROM pg_class WHERE relname ~ '_cc(new|old)'}) == 0 });
+	return;
+}
+
 sub replicate_database
 {
 	my ($self) = @_;

@@ -13,15 +13,6 @@ $cluster->replicate_database;
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 
-sub wait_for_builder
-{
-	$cluster->wait_applied;
-	my $notes = $follower->data_dir . '/pg_quorum/pgsql_tmp_journal/indexes';
-	QuorumCluster::wait_until('the index builder', sub {
-		!(() = glob("$notes/[rlvm].*")) && $follower->sql(q{SELECT count(*) FROM pg_class WHERE relname ~ '_cc(new|old)'}) == 0 });
-	return;
-}
-
 sub files
 {
 	return map { split /\|/ } split /\n/, $follower->sql(
@@ -32,10 +23,10 @@ sub files
 sub rebuilt_by
 {
 	my ($sql, $node) = @_;
-	wait_for_builder();
+	$cluster->wait_for_index_builder($follower);
 	my %before = files();
 	($node // $leader)->sql($sql);
-	wait_for_builder();
+	$cluster->wait_for_index_builder($follower);
 	my %after = files();
 	return join(' ', grep { $after{$_} != $before{$_} } sort keys %after);
 }
@@ -85,7 +76,7 @@ is($follower->sql($version), 'old', 'the version of the collation does');
 $follower->restart;
 $cluster->switch_over($leader);
 $report->finish;
-wait_for_builder();
+$cluster->wait_for_index_builder($follower);
 my %after = files();
 isnt($after{$_}, $before{$_}, "$_ is rebuilt after a restart") foreach qw(names_name_key names_name_excl);
 is($follower->sql($version), $leader->sql($version), 'and then the version is refreshed');
@@ -113,12 +104,12 @@ my $plan = 'SET enable_seqscan = off; EXPLAIN SELECT * FROM large WHERE v = 7';
 like($follower->sql($plan), qr/old_standin/, 'the old index serves until the new one is built');
 is($follower->sql('SELECT count(*) FROM large WHERE v = 7'), '2', 'and accepts duplicates');
 $report->finish;
-wait_for_builder();
+$cluster->wait_for_index_builder($follower);
 like($follower->sql($plan), qr/ new /, 'then it is dropped');
 
 $leader->sql(q{SET maintenance_work_mem = '77MB'; CREATE INDEX CONCURRENTLY ON t (needs_memory(id));
 	CREATE INDEX CONCURRENTLY ON large (needs_memory(id)); CREATE INDEX ON large (needs_memory(v))});
-wait_for_builder();
+$cluster->wait_for_index_builder($follower);
 is($follower->sql('SELECT count(*) FROM pg_index WHERE NOT indisvalid'), '0', "builds have the origin's memory");
 is(rebuilt_by(q{SET maintenance_work_mem = '77MB'; REINDEX INDEX t_needs_memory_idx}), 't_needs_memory_idx',
 	'and so have rebuilds');
@@ -149,7 +140,7 @@ foreach (
 	leave_stand_in($table, $definition);
 	$leader->sql($migration);
 	$report->finish;
-	wait_for_builder();
+	$cluster->wait_for_index_builder($follower);
 	is($follower->sql(sprintf($indexes, $table)), $leader->sql(sprintf($indexes, $table)), $migration);
 }
 
@@ -166,7 +157,7 @@ ok(eval { QuorumCluster::wait_until('the stand-in to retire',
 $reader->finish;
 
 # ---- the node with the stand-in becomes the origin
-wait_for_builder();
+$cluster->wait_for_index_builder($follower);
 leave_stand_in('moved', 'lower(c)');
 $cluster->switch_over($follower);
 my $end_builder = q{SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE backend_type = 'quorum index builder'};

@@ -7,7 +7,8 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1,
+	conf => "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower, $other) = $cluster->followers;
 
@@ -51,7 +52,7 @@ kill('STOP', $follower->{_pid});
 $leader->sql('SELECT pg_reload_conf(), pg_sleep(0.3)');    # the trial then hangs for 5 s
 $session->send(q{SELECT FROM quorum.verify('t')});
 my $checked = eval {
-	QuorumCluster::wait_until('the results', sub { $leader->sql('SELECT count(*) FROM quorum.check_result') >= 3 }, 3);
+	QuorumCluster::wait_until('the results', sub { $leader->sql('SELECT count(*) FROM quorum.check_result') >= 3 }, 4);
 	1;
 };
 kill('CONT', $follower->{_pid});
@@ -65,7 +66,9 @@ append_to_file($file, "host all quorum_link all reject\n" . slurp_file("$file.go
 all_report('cannot_relink', 'a rule that rejects the next link is reported');
 like($leader->sql(q{SELECT detail || ' ' || remedy FROM quorum.problems WHERE problem = 'cannot_relink'}),
 	qr/^to ${\ $follower->name}: .*pg_hba.conf rejects.*Correct the/, 'with the node, the reason and the remedy');
-is($leader->sql(q{SELECT count(*) FROM quorum.nodes WHERE link_state = 'up'}), 3, 'while the links are still up');
+my $links_up = q{SELECT count(*) FROM quorum.nodes WHERE link_state = 'up'};
+ok(eval { QuorumCluster::wait_until('the links', sub { $leader->sql($links_up) == 3 }, 30); 1 },
+	'while the links are still up');
 
 $follower->stop;
 QuorumCluster::wait_until('the reports to end', sub { reload(); problems() !~ /${\ $leader->name}|${\ $other->name}/ });

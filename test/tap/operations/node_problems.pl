@@ -7,7 +7,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
 

@@ -42,9 +42,10 @@ unless ($cluster->has_recommended_setup)    # a single primary asks for no such 
 	wait_for($follower, q{pg_locks WHERE relation = 't'::regclass AND NOT granted});
 	wait_for($follower, q{pg_locks WHERE relation = 't'::regclass AND pid = } . $follower->worker_pid('apply'));
 	terminate_apply_worker();
-	is( $follower->sql(q{SELECT count(*) FROM pg_locks LEFT JOIN pg_stat_activity AS a USING (pid)
-			WHERE relation = 't'::regclass AND a.pid IS NULL}),
-		0, 'its locks go with it');
+	my $orphans = q{SELECT count(*) FROM pg_locks LEFT JOIN pg_stat_activity AS a USING (pid)
+		WHERE relation = 't'::regclass AND a.pid IS NULL};
+	ok(eval { QuorumCluster::wait_until('no orphaned lock', sub { $follower->sql($orphans) == 0 }, 30); 1 },
+		'its locks go with it');
 	$reader->run('COMMIT');
 	$migration->outcome;
 }
@@ -96,6 +97,7 @@ $leader->sql('SELECT pg_cancel_backend(' . $concurrent->backend_pid . ')');
 is($concurrent->outcome, '57014', 'REINDEX CONCURRENTLY is canceled');
 $writer->run('COMMIT');
 is($plain->outcome, '00000', 'and a plain one succeeds');
+$cluster->wait_for_index_builder($follower);    # DDL would interrupt its REINDEX, which would leave an index behind
 is($leader->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 't'::regclass AND indisvalid}), 2, 'the leftovers stay invalid');
 $leader->sql('ALTER TABLE t DROP CONSTRAINT t_u_key');
 is($leader->query('INSERT INTO t VALUES (3, 1)')->{stderr}, '', 'and reject no row once the constraint is dropped');

@@ -85,6 +85,7 @@ is_deeply([ map { $_->sql($marked) } $leader, $follower ], [ 't_w p2_pkey u_frag
 $leader->sql('DROP TABLE u');
 
 $cluster->set_writes('any');
+QuorumCluster::wait_until('the follower to accept writes', sub { $follower->sql('SELECT quorum.is_writer()') eq 't' });
 $follower->sql('CLUSTER t USING t_pkey');
 $cluster->all_show($marked, 't_pkey p2_pkey', 'in multi-primary mode any node marks it');
 $leader->sql('BEGIN; CLUSTER t USING t_w; CLUSTER t; INSERT INTO t VALUES (2, 2, 2); COMMIT');

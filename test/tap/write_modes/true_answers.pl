@@ -59,10 +59,12 @@ $primary->sql(q{SELECT setval('payment_id_seq', 100)});
 # ---- skipped checks; which result comes first depends on the node that is asked
 foreach my $asked ($cluster->nodes)
 {
+	$cluster->wait_applied;    # a lock that holds up apply would be taken away
 	my @holders = map { $_->session } grep { $_ != $asked } $cluster->nodes;
 	$_->query_safe('BEGIN READ WRITE; LOCK payment') foreach @holders;
 	my $result = $asked->query(q{SELECT count(*) FILTER (WHERE outcome = 'skipped') FROM quorum.verify('payment'); SELECT});
 	is(($result->{rows} =~ s/\s+$//r) . $result->{stderr}, '2', 'verify() reports no difference if two nodes skip the check');
+	$_->query_safe('ROLLBACK') foreach @holders;
 	$_->quit foreach @holders;
 }
 
