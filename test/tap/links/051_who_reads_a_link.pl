@@ -194,9 +194,11 @@ is(last_words($link), '57014 canceling statement due to user request', 'and one 
 
 $link = open_link();
 is($node->worker_pid('consensus'), $worker, 'the worker has lived through all that');
-QuorumCluster::wait_until('the files to be closed', sub { open_files($worker) <= $files_of_worker }, 10);
+my $files;    # the postmaster has one more while it accepts the connection of the node's own check
+QuorumCluster::wait_until('the files to be closed',
+	sub { ($files = open_files($node->{_pid})) <= $files_of_postmaster && open_files($worker) <= $files_of_worker }, 10);
 cmp_ok(open_files($worker), '<=', $files_of_worker, 'and has no more files open than before');
-is(open_files($node->{_pid}), $files_of_postmaster, 'nor has the postmaster');
+cmp_ok($files, '<=', $files_of_postmaster, 'nor has the postmaster');
 
 kill 'TERM', $worker;
 is(last_words($link), '55000 the consensus worker of this node let go of the peer stream', 'when the worker ends, so does the link');

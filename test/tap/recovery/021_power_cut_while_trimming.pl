@@ -64,7 +64,16 @@ foreach my $round (0 .. QuorumCluster::rounds(3, 6) - 1)
 	# Nobody but the compactor flushes the WAL, so the tables lose all that it does not make durable.
 	$_->stop_walwriter foreach @victims;
 	start_big_writes($leader);
-	QuorumCluster::wait_until('the log to be trimmed', sub { trimmings($victims[0]) > $trimmings + 2 }, 120);
+	QuorumCluster::wait_until('the log to be trimmed', sub {
+		my $current = $cluster->wait_for_leader;
+		if ($current != $leader || !$big_writes->pumpable)    # an election has ended the clients
+		{
+			stop_big_writes();
+			start_big_writes($leader = $current);
+		}
+		$big_writes->pump_nb;
+		return trimmings($victims[0]) > $trimmings + 2;
+	}, 120);
 	my @done = $cluster->power_cut(\@victims, keep => $keep, seed => $rounds->lot(2**31));
 	note("power cut of " . join(', ', map { $_->name } @victims) . ", survivors: $keep; " . join('; ', @done));
 	stop_big_writes();

@@ -12,11 +12,17 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => 1, conf => 'autovacuum = off');
 my ($node) = $cluster->nodes;
 my $hold_file = $node->basedir . '/held_fork';
+
+# The node's check of its postmaster connects to the first socket.  That would wake the postmaster,
+# or be held in place of the session, so this socket is removed.
+my $unused = PostgreSQL::Test::Utils::tempdir_short();
+$node->append_conf('postgresql.conf', "unix_socket_directories = '$unused, " . $node->host . "'");
 {
 	local $ENV{LD_PRELOAD} = PowerLoss::build('held_fork', '-shared', '-fPIC', '-ldl');
 	local $ENV{HELD_FORK_FILE} = $hold_file;
 	$node->restart;
 }
+unlink("$unused/.s.PGSQL." . $node->port) or die "unlink: $!";
 
 my @workers = ('logical replication', map { "quorum $_" } 'consensus', 'compactor', 'apply', 'lock watcher', 'check');
 foreach my $worker ('apply', 'compactor', 'consensus')

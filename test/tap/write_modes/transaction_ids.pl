@@ -98,7 +98,7 @@ foreach my $generation (1, 2)
 is($reader->answer, '00000 I', 'a replica skips no IDs into the snapshot of a new slot');
 $open[2]->quit;
 $reader->close;
-wait_past($n2, $last + 10000);
+wait_past($n2, $last + 9000);    # a snapshot's xmax stays one batch of IDs short of the margin
 
 # The crash comes after the entry is durable in the WAL, so the node does not apply it again.
 $n3->sql('SELECT pg_switch_wal()');
