@@ -7,6 +7,7 @@ Monitoring - Prometheus and its exporters beside a cluster of a test
 
   my $monitoring = Monitoring->new($cluster);    # undef unless QUORUM_MONITORING names the folder that test/run/check-monitoring makes
   $monitoring->wait_for('QuorumNodeLags');       # that alarm fires, and no other; '' is none
+  $monitoring->wait_for_pending('QuorumNodeHasProblem', 'n2');    # for alerts that take minutes to fire; '' is no node
   my @unknown = $monitoring->unknown_metrics;    # that the dashboard or an alarm asks for, and no exporter gives
   $monitoring->stop;
 
@@ -95,6 +96,14 @@ sub wait_for
 	};
 	ok($as_expected, $expected ne '' ? "the alarm $expected fires, and no other" : 'no alarm fires') or diag('firing: ' . $self->firing);
 	return;
+}
+
+sub wait_for_pending
+{
+	my ($self, $alert, $expected) = @_;
+	my $nodes = sub { join(' ', sort map { $_->{metric}{node_name} } $self->_query(qq{ALERTS{alertname="$alert"}})) };
+	eval { QuorumCluster::wait_until($alert, sub { $nodes->() eq $expected }, 60) };
+	return is($nodes->(), $expected, "the alert $alert is pending for " . ($expected || 'no node'));
 }
 
 sub unknown_metrics

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Monitoring;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -10,6 +11,8 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
+$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->has_recommended_setup ? $n1 : $cluster->nodes;
+my $monitoring = Monitoring->new($cluster);    # only with test/run/check-monitoring
 
 sub reported
 {
@@ -55,6 +58,7 @@ with_lines(
 		like($n1->sql('SELECT remedy FROM quorum.problems'), qr/^Restart the server/, 'with its remedy');
 		is($n1->sql('SELECT node_name, problems, trouble FROM quorum.nodes WHERE problems IS NOT NULL'),
 			'n2|{restart_pending}|', 'quorum.nodes names it, but not as trouble');
+		$monitoring->wait_for_pending('QuorumNodeHasProblem', 'n2') if $monitoring;
 
 		$n1->sql('SELECT quorum.transfer_leadership()');
 		is($cluster->wait_for_leader(not => $n1)->name, 'n3', 'a switchover passes the node over');
@@ -64,6 +68,11 @@ with_lines(
 		$cluster->switch_over($n2);
 		is($n2->status('role'), 'leader', 'but it leads when it is named');
 	});
+if ($monitoring)
+{
+	$monitoring->wait_for_pending('QuorumNodeHasProblem', '');
+	$monitoring->stop;
+}
 
 # ---- the leader admits no further connection of the link role
 my $rules = $n2->data_dir . '/pg_hba.conf';
