@@ -17,6 +17,7 @@ import traceback
 from pathlib import Path
 
 from cluster import Cluster, Layout
+from disks import leave_mount_namespace
 from episodes import Episode, Plan
 from journal import Journal
 from oracles import Oracles
@@ -37,6 +38,7 @@ def parse_options():
     parser.add_argument('--without', default='', help='pattern for those that none has')
     parser.add_argument('--writes', choices=['leader', 'any'], help='the write mode to begin with')
     parser.add_argument('--plain', type=bool, default=False, help='one server without pg_quorum, as a control')
+    parser.add_argument('--healthy', type=bool, default=False, help='no faults, and no node may report a problem')
     parser.add_argument('--pairs', help='instead of episodes, the pairs that match this pattern')
     parser.add_argument('--share', default='1/1', help='i/n: every n-th pair, from the i-th on')
     parser.add_argument('--until', help='stop after a seed with a finding that matches this pattern')
@@ -67,11 +69,12 @@ def run_episodes(oracles, rng, options, cleanup):
             return
 
 
-def run_seed(seed, options):
+def run_seed(seed, options, can_mount):
     rng = random.Random(seed)
     layout = Layout(plain=True) if options.plain else Layout() if options.pairs else Layout.draw(rng)
     layout.writes = options.writes or layout.writes
     layout.subscription &= layout.writes == 'leader'
+    layout.own_disks = can_mount and seed % 2 == 1 and not layout.plain
     directory = options.directory.resolve() / str(seed)
     directory.mkdir()
     journal = Journal(directory, seed)
@@ -109,8 +112,9 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))       # so that the servers are ended
     seeds = options.seed or ([0] if options.pairs else itertools.count(int(time.time()) % 10 ** 7 * 100))
     counts, failed = collections.Counter(), []
+    can_mount = leave_mount_namespace()
     for seed in seeds:
-        journal = run_seed(seed, options)
+        journal = run_seed(seed, options, can_mount)
         counts += journal.counts
         failed += [seed] * bool(journal.findings)
         print(f"{'not ok' if journal.findings else 'ok'} - seed {seed}: {journal.counts['commits']} commits, "

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 import psycopg
 
 import schema
+from disks import Disk
 from disturbances import Disturbances
 from network import Network
 from servers import Server, wait_for
@@ -18,6 +19,7 @@ class Layout:
     slots: bool = False             # with a consumer of a cluster slot
     subscription: bool = False
     power_cuts: bool = False
+    own_disks: bool = False         # which can be filled
     parallel_apply: bool = False
     lock_grace_period: str = '2s'
 
@@ -46,7 +48,8 @@ class Cluster:
     def __init__(self, layout, directory, journal):
         self.layout, self.directory, self.journal = layout, directory, journal
         self.network = Network()
-        self.nodes = [Server(name, directory, self.network.add_host(), journal, layout.settings(), layout.power_cuts)
+        self.nodes = [Server(name, directory, self.network.add_host(), journal, layout.settings(), layout.power_cuts,
+                             Disk(directory / f'{name}.disk') if layout.own_disks else None)
                       for name in (['n1'] if layout.plain else ['n1', 'n2', 'n3'])]
         self.data_nodes = self.nodes[:2] if layout.witness else self.nodes
         self.disturbances = {node: Disturbances(node) for node in self.nodes}
@@ -102,5 +105,7 @@ class Cluster:
     def close(self):
         for node in self.nodes:
             node.kill()
+            if node.disk:
+                node.disk.close()
             self.journal.counts.update(self.disturbances[node].counts())
         self.network.close()

@@ -3,7 +3,7 @@ import re
 import threading
 import time
 import traceback
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import schema
 from disturbances import RATES
@@ -24,6 +24,7 @@ class Plan:
     savepoints: bool
     strength: float         # factor for the rates of the disturbances
     sleep_doublings: int
+    is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
     def draw(cls, rng, layout, options):
@@ -38,7 +39,7 @@ class Plan:
 
         rows = some(usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
         tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()})) or ['kv']
-        return cls(
+        plan = cls(
             rows=rows,
             ddl=some(usable(DDL | STANDALONE), rng.choice([0.1, 0.2, 0.3, 0.7])),
             maintenance=some(usable(MAINTENANCE), 0.3),
@@ -48,6 +49,7 @@ class Plan:
             savepoints=rng.random() < 0.6,
             strength=rng.choice([0.3, 1, 2]),
             sleep_doublings=rng.choice([7, 9, 11]))
+        return replace(plan, faults=[], disturbances=[], is_healthy=True) if options.healthy else plan
 
 
 class Episode:
@@ -86,6 +88,8 @@ class Episode:
                     self.disturb(node)
                 time.sleep(2.5)
                 self.logs.scan()
+                if self.plan.is_healthy:
+                    self.oracles.sample_problems()
         finally:
             self.ended_at = time.monotonic()
             self.ended.set()

@@ -188,6 +188,17 @@ def restart(nemesis, node):
     node.start()
 
 
+@fault(changes_members=True, fits=lambda layout: layout.own_disks)
+def full_disk(nemesis, node):
+    """After about 6 s a leader switches over.  PostgreSQL stops for good if its recovery finds no space."""
+    node.disk.shrink(nemesis.rng.choice([0, 64, 512]) * 1024)
+    try:
+        nemesis.pause(1, 4, 9)
+    finally:
+        node.disk.restore()
+    wait_for(lambda: node.start() or node.attempt('SELECT', 5) is not None or nemesis.journal.is_fatal)
+
+
 @fault(fits=lambda layout: CAN_PARTITION and not layout.plain)
 def partition(nemesis, node):
     """The node loses one link or both, in one direction or both."""

@@ -3,6 +3,7 @@ import collections
 import itertools
 import re
 import subprocess
+import time
 
 import psycopg
 
@@ -10,6 +11,9 @@ import schema
 from servers import BIN, PATIENCE, stack_trace, wait_for
 
 _NO_INDEXES = '-c enable_indexscan=off -c enable_indexonlyscan=off -c enable_bitmapscan=off'
+
+# A replica builds large indexes in the background, and rightly reports one that takes over 5 s.
+_INDEX_BUILD_SECONDS = 30
 
 # The names of local objects, and those that PostgreSQL gives to a local index on the partitions.
 _LOCAL = 'local_n|_id_n_idx'
@@ -22,8 +26,10 @@ _REPLICATED_TABLES = f"""
 
 # What a dump does not show.  Each query returns lines of text.
 _CATALOGS = {
+    # A write that is concurrent with an unlink leaves pages without an object, which are not replicated.
     'large objects': """
-        SELECT concat_ws(' ', loid, pageno, md5(data)) FROM pg_largeobject UNION ALL
+        SELECT concat_ws(' ', loid, pageno, md5(data)) FROM pg_largeobject
+        WHERE loid IN (SELECT oid FROM pg_largeobject_metadata) UNION ALL
         SELECT concat_ws(' ', oid, lomowner::regrole, lomacl) FROM pg_largeobject_metadata""",
     'roles': """
         SELECT concat_ws(' ', rolname, rolconfig,
@@ -131,11 +137,12 @@ class Oracles:
     def __init__(self, cluster, ledger, logs):
         self.cluster, self.journal, self.ledger, self.logs = cluster, cluster.journal, ledger, logs
         self._turns = itertools.count(cluster.journal.seed)
+        self._lacks_index_since = {}    # by node name
 
     def judge(self):
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
         steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
-                 self.check_local_objects, self.check_locks, self.check_derived_state]
+                 self.check_local_objects, self.check_locks, self.check_derived_state, self.check_no_problems]
         for step in steps:
             if not self.journal.is_fatal:
                 self._repeat_after_errors(step)
@@ -232,6 +239,29 @@ class Oracles:
         self.check_recovery()
         for line in re.findall(b'reconciliation at startup found.*', node.log.read_bytes()[start:]):
             self.journal.report('derived', line.decode(), node.name)
+
+    def _problems(self):
+        """The rows of quorum.problems on any node."""
+        return {row for node in self.cluster.nodes if not self.cluster.layout.plain
+                for row in node.sql('SELECT node_name, problem, detail FROM quorum.problems')}
+
+    def check_no_problems(self):
+        if not wait_for(lambda: not self._problems()):
+            for row in self._problems():
+                self.journal.report('problem', f'{row[1]} stays on a cluster at rest', row)
+        self._lacks_index_since.clear()
+
+    def sample_problems(self):
+        """For a cluster under load that meets no fault."""
+        rows, now = self._problems(), time.monotonic()
+        self.journal.counts['samples of quorum.problems'] += 1
+        self._lacks_index_since = {name: self._lacks_index_since.get(name, now)
+                                   for name, problem, _ in rows if problem == 'index_missing'}
+        for name, problem, detail in rows:
+            self.journal.trace(f'PROBLEM {name} {problem} {detail}')
+            self.journal.counts[problem] += 1
+            if problem != 'index_missing' or now - self._lacks_index_since[name] > _INDEX_BUILD_SECONDS:
+                self.journal.report('problem', f'a healthy cluster reports {problem}', (name, detail))
 
     def hang(self, what, detail=''):
         """Reports it, and writes what the servers are doing to hang.txt."""

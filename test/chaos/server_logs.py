@@ -7,7 +7,7 @@ from pathlib import Path
 from servers import stack_trace
 
 _MESSAGE = re.compile(
-    r'^\S+ \S+ \S+ \[\d+\] <(?P<process>.*?)\|(?P<application>.*?)> '
+    r'^\S+ \S+ \S+ \[(?P<pid>\d+)\] <(?P<process>.*?)\|(?P<application>.*?)> '
     r'(?P<level>LOG|WARNING|ERROR|FATAL|PANIC):  (?P<sqlstate>\w{5}): (?P<text>.*)'
     r'(?:\n(?:\t.*|.*> (?:DETAIL|HINT|CONTEXT|LOCATION|STATEMENT|QUERY):.*))*', re.MULTILINE)
 
@@ -35,12 +35,15 @@ class ServerLogs:
         self.cluster, self.journal = cluster, cluster.journal
         self.offsets = dict.fromkeys(cluster.nodes, 0)
         self.lock = threading.Lock()
+        self.out_of_space = set()   # processes that abort, as PostgreSQL's do when they cannot write WAL
+        self.may_dump_core = set()  # their nodes
 
     def scan(self):
         with self.lock:
             for node in self.cluster.nodes:
+                cores = list(node.data.glob('core*'))   # first, so that the log explains them all
                 self._scan_log(node)
-                self._scan_cores(node)
+                self._scan_cores(node, cores)
 
     def _scan_log(self, node):
         with open(node.log, 'rb') as log:
@@ -56,6 +59,12 @@ class ServerLogs:
 
     def _judge(self, node, message):
         summary, detail = summary_of(message), f'{node.name} {message[0]}'
+        aborted = re.search(r'\(PID (\d+)\) was terminated by signal 6:', message['text'])
+        if aborted and aborted[1] in self.out_of_space:
+            return
+        if node.disk and (message['level'], message['sqlstate']) == ('PANIC', '53100'):
+            self.out_of_space.add(message['pid'])
+            self.may_dump_core.add(node)
         if re.search('terminated by signal (?!9:|15:)', message['text']):
             self.journal.report('crash', message['text'], detail)
         elif 'copying the replicated tables' in summary and node not in self.cluster.may_copy:
@@ -63,9 +72,9 @@ class ServerLogs:
         elif not EXPECTED.match(summary):
             self.journal.report('log', summary, detail, fatal='is quarantined' in summary)
 
-    def _scan_cores(self, node):
-        for core in node.data.glob('core*'):
-            kept = core.rename(node.directory / f'{node.name}.core')
+    def _scan_cores(self, node, cores):
+        for core in cores:
+            kept = core.rename(node.data.parent / f'{node.name}.core')
             size = -1
             while size != kept.stat().st_size:      # the kernel may still be writing it
                 size = kept.stat().st_size
@@ -74,4 +83,6 @@ class ServerLogs:
             kept.unlink()
             frames = [name for name in re.findall(r'^#\d+\s+(\w+)', trace, re.MULTILINE)
                       if not re.match('_|abort|raise|Exceptional', name)]
+            if node in self.may_dump_core and (len(frames) < 2 or 'errfinish' in frames):
+                continue        # of that PANIC, or cut short by the full disk; other crashes show in the log too
             self.journal.report('crash', 'core in ' + ' < '.join(frames[:4]), f'{node.name}\n{trace}')

@@ -61,9 +61,10 @@ def process_state(pid):
 
 
 class Server:
-    def __init__(self, name, directory, host, journal, settings, can_lose_power=False):
+    def __init__(self, name, directory, host, journal, settings, can_lose_power=False, disk=None):
         self.name, self.directory, self.host, self.journal = name, directory, host, journal
-        self.data, self.log = directory / name, directory / f'{name}.log'
+        self.disk = disk
+        self.data, self.log = (disk.directory if disk else directory) / name, directory / f'{name}.log'
         self.settings, self.environment = settings, {}
         self.undo_log = directory / f'{name}.undo' if can_lose_power else None
         self.log.touch()
