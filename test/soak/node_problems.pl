@@ -1,5 +1,5 @@
 # The problems of a node that take a while to show: storage, a hung postmaster, differences from the
-# leader, missing packages, and learners.  See also test/tap/operations/node_problems.pl.
+# leader, output plugins, and learners.  problems_in_failover.pl has a failover for each kind of problem.
 use strict;
 use warnings;
 
@@ -64,12 +64,7 @@ is($n3->sql(q{SELECT count(*) FROM quorum.problems WHERE problem LIKE '%differ'}
 $n2->restart;
 reported('problem', '', 'all is cured');
 
-# ---- packages
-$n2->sql(q{CREATE EXTENSION citext;
-	UPDATE pg_proc SET probin = '$libdir/not_installed' WHERE proname = 'citext_eq'});
-$n2->reload;
-reported('problem, detail', 'n2 package_missing the library of extension "citext" is not installed', 'a missing library');
-$n2->sql('DROP EXTENSION citext');
+# ---- an output plugin that the server refuses
 if ($n2->sql(q{SELECT current_setting('output_plugin_libraries', true) IS NOT NULL}) eq 't')
 {
 	$n2->sql(q{SELECT pg_create_logical_replication_slot('feed', 'pgoutput')});
@@ -103,6 +98,17 @@ unlink($ballast{n2});
 leads('n2', 'until another node has room');
 unlink(@ballast{ 'n1', 'n3' });
 reported('problem', '', 'all is cured');
+
+# ---- the leader's disk is the first of them.  On a slow machine it may switch over once, but never back.
+my %log_start = map { $_->logfile => -s $_->logfile } $cluster->nodes;
+my @ballast = map { SmallDisk::fill_directory("$disks/$_") } 'n2', 'n1', 'n3';
+reported('problem', "n1 cannot_write\nn2 cannot_write\nn3 cannot_write", 'all are full');
+sleep(10);    # twice the first pause between two switchovers
+my @elections = map { slurp_file($_, $log_start{$_}) =~ /is now leader/g } keys %log_start;
+cmp_ok(scalar(@elections), '<=', 1, 'the role does not move back and forth');
+unlink(@ballast);
+reported('problem', '', 'all is cured');
+$cluster->switch_over($n2);
 
 # ---- there is free space, but no file can be created
 my $files = 0;
