@@ -26,6 +26,7 @@
 
 #include "api/cluster/member_notice.h"
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/node/oid_ranges.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
@@ -439,6 +440,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	state_guard_xact,
 	peer_role_guard_xact,
 	catalog_updates_xact,		/* may ask for confirmation by a replica */
+	instance_xact,				/* publishes a commit before the step below passes the turn on */
 
 	commit_gate_xact,
 

@@ -19,6 +19,7 @@
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/state_damage.h"
 #include "base/catalog/unfinished_copy.h"
@@ -135,6 +136,7 @@ static const SharedArea *const shared_areas[] = {
 	&self_check_area,
 	&flow_control_area,
 	&database_state_area,
+	&instance_area,
 	&state_damage_area,
 	&workers_area,
 	&snapshot_progress_area,

@@ -153,6 +153,7 @@ keeper_start(void)
 
 	/* The postmaster does not restart the worker after a normal exit. */
 	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);
+	worker_set_database(&worker, InvalidOid);
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 		return true;
 	pg_atomic_write_u64(&shared->started_at_ms, 0);

@@ -13,6 +13,7 @@
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_seclabel.h"
 #include "commands/seclabel.h"
@@ -22,6 +23,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
@@ -56,6 +58,11 @@ check_cluster_label(const ObjectAddress *object, const char *label)
 
 	if (IsBinaryUpgrade)
 		return;
+	if (object->classId == DatabaseRelationId)
+	{
+		instance_check_label(object->objectId, label);
+		return;
+	}
 	if (label != NULL && strcmp(label, LOCAL_ROWS_LABEL) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

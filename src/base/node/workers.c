@@ -34,6 +34,7 @@
 
 bool		am_apply_worker = false;
 bool		am_ahead_worker = false;
+Oid			workers_default_database = InvalidOid;
 
 const char *const worker_names[WORKER_COUNT] = {
 	[WORKER_CONSENSUS] = "quorum consensus",
@@ -90,6 +91,13 @@ worker_describe(BackgroundWorker *worker, const char *name, const char *function
 	strlcpy(worker->bgw_function_name, function, BGW_MAXLEN);
 	strlcpy(worker->bgw_name, name, BGW_MAXLEN);
 	strlcpy(worker->bgw_type, name, BGW_MAXLEN);
+	worker_set_database(worker, workers_default_database);
+}
+
+void
+worker_set_database(BackgroundWorker *worker, Oid database)
+{
+	memcpy(worker->bgw_extra, &database, sizeof(database));
 }
 
 void
@@ -119,8 +127,17 @@ clean_up_at_exit(int code, Datum argument)
 void
 worker_connect(void)
 {
+	Oid			database;
+
+	memcpy(&database, MyBgworkerEntry->bgw_extra, sizeof(database));
 	worker_failures_watch(false);
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+
+	/* A database that forbids connections still has to follow the log. */
+	if (OidIsValid(database))
+		BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
+	else
+		BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	workers_default_database = database;
 	before_shmem_exit(clean_up_at_exit, (Datum) 0);
 	fix_worker_settings();
 	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_SUSET, PGC_S_OVERRIDE);

@@ -28,9 +28,16 @@ typedef enum QuorumWorker
 extern const char *const worker_names[WORKER_COUNT];
 
 /*
- * Describes a worker that connects to the database, and restarts restart_seconds after a failure.
+ * Describes a worker that connects to workers_default_database, and restarts restart_seconds after
+ * a failure.
  */
 extern void worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds);
+
+/* Chooses another database for a worker that has been described.  InvalidOid is quorum.database. */
+extern void worker_set_database(BackgroundWorker *worker, Oid database);
+
+/* This process's database if that is tagged (base/catalog/instance.h), otherwise InvalidOid. */
+extern Oid	workers_default_database;
 
 /* Sets the usual handlers of SIGHUP and SIGTERM, and unblocks signals. */
 extern void worker_accept_signals(void);
@@ -39,8 +46,8 @@ extern void worker_accept_signals(void);
 extern bool worker_reload_config(void);
 
 /*
- * Connects to the database, and overrides the defaults of the server, database and role that could
- * affect the worker's statements.
+ * Connects to the worker's database, and overrides the defaults of the server, database and role
+ * that could affect the worker's statements.
  */
 extern void worker_connect(void);
 

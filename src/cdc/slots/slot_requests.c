@@ -91,6 +91,7 @@ wake_worker(void)
 		return true;
 	}
 	worker_describe(&worker, SLOTS_WORKER_NAME, SLOTS_WORKER_FUNCTION, 1);
+	worker_set_database(&worker, InvalidOid);
 	return RegisterDynamicBackgroundWorker(&worker, NULL);
 }
 

@@ -38,6 +38,7 @@
 #include "utils/wait_event.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/state_damage.h"
@@ -736,6 +737,7 @@ note_database_state(void)
 		return;
 	worker_begin_transaction();
 	database_state_initialize();
+	instance_publish();
 	worker_commit_transaction();
 }
 
@@ -785,6 +787,7 @@ mend_triggers(void)
 {
 	worker_begin_transaction();
 	database_state_initialize();
+	instance_publish();
 	replicated_tables_mend_triggers();
 	worker_commit_transaction();
 }

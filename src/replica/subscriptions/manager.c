@@ -138,6 +138,7 @@ start_manager(void)
 
 	/* The postmaster starts it again only if it fails or is terminated. */
 	worker_describe(&worker, "quorum subscriptions", "quorum_subscriptions_main", 1);
+	worker_set_database(&worker, InvalidOid);
 	context = MemoryContextSwitchTo(TopMemoryContext);
 	has_started = RegisterDynamicBackgroundWorker(&worker, &handle);
 	MemoryContextSwitchTo(context);

@@ -224,8 +224,8 @@ is_our_label(const Node *statement)
 {
 	const SecLabelStmt *label = (const SecLabelStmt *) statement;
 
-	return IsA(statement, SecLabelStmt) && label->provider != NULL &&
-		strcmp(label->provider, CLUSTER_LABEL_PROVIDER) == 0;
+	return IsA(statement, SecLabelStmt) && label->objtype != OBJECT_DATABASE &&
+		label->provider != NULL && strcmp(label->provider, CLUSTER_LABEL_PROVIDER) == 0;
 }
 
 void

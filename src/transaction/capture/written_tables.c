@@ -14,7 +14,6 @@
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
-#include "commands/dbcommands.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
@@ -60,22 +59,6 @@ bool
 row_counts_are_zero(RowCounts counts)
 {
 	return counts.inserted == 0 && counts.updated == 0 && counts.deleted == 0;
-}
-
-pg_attribute_hot bool
-in_quorum_database(void)
-{
-	static Oid	known_database = InvalidOid;
-	static bool is_it = false;
-
-	if (known_database != MyDatabaseId)
-	{
-		char	   *name = get_database_name(MyDatabaseId);
-
-		is_it = name != NULL && strcmp(name, quorum_database) == 0;
-		known_database = MyDatabaseId;
-	}
-	return is_it;
 }
 
 /* ---- track_counts ---- */

@@ -10,6 +10,7 @@
 #include "access/xact.h"
 #include "utils/pgstat_internal.h"
 
+#include "base/catalog/instance.h"
 #include "base/util/compat.h"
 
 /*
@@ -65,8 +66,5 @@ extern void check_no_uncaptured_writes(bool rows_are_captured);
 
 /* Call in _PG_init. */
 extern void written_tables_init(void);
-
-/* Is this session connected to quorum.database? */
-extern bool in_quorum_database(void);
 
 #endif							/* QUORUM_WRITTEN_TABLES_H */

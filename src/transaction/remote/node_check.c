@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
@@ -242,7 +243,7 @@ quorum_check_installation(PG_FUNCTION_ARGS)
 	const char *database = get_database_name(MyDatabaseId);
 
 	require_shared_state();
-	if (database == NULL || strcmp(database, quorum_database) != 0)
+	if (!in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pg_quorum can be created only in the database that quorum.database names"),
