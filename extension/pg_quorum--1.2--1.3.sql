@@ -36,6 +36,65 @@ REVOKE ALL ON FUNCTION quorum.check_setting(text, text), quorum.file_settings() 
 GRANT EXECUTE ON FUNCTION quorum.check_setting(text, text) TO quorum_admin;
 GRANT EXECUTE ON FUNCTION quorum.file_settings() TO pg_read_all_settings;
 
+/*
+ * The table is replicated with the first change, so it may have come through the log already.
+ * Row-level security without a policy also keeps out pg_read_all_data.
+ */
+DO $$
+BEGIN
+	IF pg_catalog.to_regclass('quorum.config_item') IS NOT NULL THEN
+		ALTER EXTENSION pg_quorum ADD TABLE quorum.config_item;
+		RETURN;
+	END IF;
+	CREATE TABLE quorum.config_item
+	(
+		kind		text COLLATE "C",
+		name		text COLLATE "C",
+		value		text COLLATE "C",
+		change_id	bigint NOT NULL,
+		changed_at	timestamptz NOT NULL,
+		PRIMARY KEY (kind, name)
+	);
+	ALTER TABLE quorum.config_item ENABLE ROW LEVEL SECURITY;
+END
+$$;
+COMMENT ON TABLE quorum.config_item IS 'internal: see the view quorum.configuration';
+COMMENT ON COLUMN quorum.config_item.kind IS 'setting or login rule';
+COMMENT ON COLUMN quorum.config_item.name IS 'name of the setting or rule';
+COMMENT ON COLUMN quorum.config_item.value IS 'NULL if it was removed';
+COMMENT ON COLUMN quorum.config_item.change_id IS 'random number that identifies the last change';
+COMMENT ON COLUMN quorum.config_item.changed_at IS 'time of the last change';
+
+CREATE VIEW quorum.configuration WITH (security_invoker) AS
+	SELECT kind, name, value, changed_at FROM quorum.config_item WHERE value IS NOT NULL;
+COMMENT ON VIEW quorum.configuration IS 'the settings and login rules that the cluster gives its data nodes';
+COMMENT ON COLUMN quorum.configuration.kind IS 'setting or login rule';
+COMMENT ON COLUMN quorum.configuration.name IS 'name of the setting or rule; rules apply in this order';
+COMMENT ON COLUMN quorum.configuration.value IS 'the value, or the line of pg_hba.conf';
+COMMENT ON COLUMN quorum.configuration.changed_at IS 'time of the last change';
+
+CREATE FUNCTION quorum.set_server_setting(name text, value text) RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_set_server_setting' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.set_server_setting(text, text)
+	IS 'stores a setting for all data nodes, or resets it with NULL; returns the number of the change';
+CREATE FUNCTION quorum.set_login_rule(name text, rule text) RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_set_login_rule' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.set_login_rule(text, text)
+	IS 'stores a line of pg_hba.conf for all data nodes, or removes it with NULL; returns the number of the change';
+CREATE FUNCTION quorum.check_config(kind text, name text, value text) RETURNS boolean
+	AS 'MODULE_PATHNAME', 'quorum_check_config' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.check_config(text, text, text)
+	IS 'internal: raises an error if this node could not apply that change; false on a witness';
+CREATE FUNCTION quorum.request_config(request text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_request_config' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.request_config(text)
+	IS 'internal: stores a change for which a superuser on another node is waiting';
+
+REVOKE ALL ON FUNCTION quorum.set_server_setting(text, text), quorum.set_login_rule(text, text),
+	quorum.check_config(text, text, text), quorum.request_config(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.check_config(text, text, text), quorum.request_config(text)
+	TO quorum_peer;
+
 /* ---- links ---- */
 
 CREATE FUNCTION quorum.try_link(node_name text, conninfo text) RETURNS text

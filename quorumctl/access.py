@@ -113,15 +113,28 @@ def _hba_name(name: str) -> str:
     return f'"{name}"'
 
 
+def _rules(login: Login, role: str, nodes: Iterable[Address]) -> dict[str, str]:
+    """A line for each network."""
+    return {network: f"{'hostssl' if login.needs_tls else 'host'}  "
+                     f"{_hba_name(login.database)},replication  {role}  {network}  scram-sha-256"
+            for node in nodes for network in node.networks()}
+
+
+def store_logins(local: Connection, login: Login, nodes: Iterable[Address], report: Report) -> None:
+    """For all data nodes.  The rules name the group, so that they outlast a change of the role."""
+    for network, line in _rules(login, "+quorum_peer", nodes).items():
+        if not local.value("SELECT true FROM quorum.configuration WHERE kind = 'login rule'"
+                           " AND value = %s", line) and report.step(
+                               f"store a login rule for {network} in the cluster"):
+            local.run("SELECT quorum.set_login_rule(%s, %s)", f"peers {network}", line)
+
+
 def allow_logins(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
     """The lines go last, so that they never override a stricter rule.  The caller reloads."""
     path = Path(server.setting("hba_file"))
     text = files.read(path)
     present = {tuple(line.split()) for line in text.splitlines()}
-    networks = dict.fromkeys(network for node in nodes for network in node.networks())
-    lines = {network: f"{'hostssl' if login.needs_tls else 'host'}  "
-                      f"{_hba_name(login.database)},replication  {_hba_name(login.role)}  "
-                      f"{network}  scram-sha-256" for network in networks}
+    lines = _rules(login, _hba_name(login.role), nodes)
     missing = {network: line for network, line in lines.items()
                if tuple(line.split()) not in present}
     if missing and report.step(f'allow {login.role} from {", ".join(missing)} in "{path}"'):

@@ -51,6 +51,13 @@ def check_quorum(local: Connection) -> None:
         raise Failure("this node has no quorum", status["last_error"] or "")
 
 
+def can_store_config(node: Connection) -> bool:
+    """Whether this session could change the settings and login rules that the cluster stores."""
+    status = status_of(node)
+    return bool(status["has_quorum"] and (status.get("log_format") or 0) >= 5 and node.value(
+        "SELECT current_setting('is_superuser')::bool AND to_regproc('quorum.check_config') IS NOT NULL"))
+
+
 def capture_state(node: Connection) -> str:
     return str(node.value("SELECT state FROM quorum.capture_status"))
 

@@ -16,6 +16,9 @@ SECRET = ("primary_conninfo", "ssl_passphrase_command", "archive_command", "rest
 # Their values are lists of quoted items, which ALTER SYSTEM takes as separate strings.
 QUOTED_LISTS = ("search_path", "temp_tablespaces", "unix_socket_directories", *settings.LIBRARY_LISTS)
 
+# Each node lists here the stored changes that it has loaded (src/replica/config/config_files.c).
+RECEIVED = "quorumctl.stored_changes"
+
 
 def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Report) -> Exit:
     values: dict[str, dict[str, str]] = {}
@@ -75,12 +78,17 @@ def _statement(node: Connection, name: str, value: Optional[str]) -> str:
     return f"ALTER SYSTEM SET {target} = {', '.join(map(node.literal, items))}"
 
 
+def _as_in_file(node: Connection, name: str, value: str) -> str:
+    """As ALTER SYSTEM writes it."""
+    if name not in QUOTED_LISTS:
+        return value
+    return ", ".join(node.value("SELECT quote_ident(%s)", item) for item in _items(name, value))
+
+
 def _check_value(node: Connection, name: str, value: str) -> None:
     if node.value("SELECT has_function_privilege(to_regprocedure('quorum.check_setting(text, text)'),"
                   " 'EXECUTE')"):
-        if name in QUOTED_LISTS:
-            value = ", ".join(map(node.identifier, _items(name, value)))  # as ALTER SYSTEM writes it
-        node.run("SELECT quorum.check_setting(%s, %s)", name, value)
+        node.run("SELECT quorum.check_setting(%s, %s)", name, _as_in_file(node, name, value))
     elif name in settings.LIBRARY_LISTS and not (
             set(settings.split(value)) <= {"pg_quorum", *settings.split(node.setting(name))}):
         raise Refused(f"could not check that the libraries are installed on {node.label}",
@@ -99,35 +107,108 @@ def _reload(node: Connection) -> None:
     clusters.retry(check)
 
 
-def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
+def _check_alter_system(node: Connection, name: str, value: Optional[str]) -> None:
+    node.run("SELECT current_setting(%s)", name)
+    if not node.value("SELECT has_parameter_privilege(%s, 'ALTER SYSTEM')"
+                      " AND has_function_privilege('pg_reload_conf()', 'EXECUTE')", name):
+        raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
+                      "Connect with -d as a superuser, or on the leader run: "
+                      f"GRANT ALTER SYSTEM ON PARAMETER {name} TO {node.identifier(node.user)}")
+    if value is not None:
+        _check_value(node, name, value)
+
+
+def _finish(nodes: dict[str, Connection], name: str, is_complete: bool, report: Report) -> Exit:
+    """The nodes are those that have loaded the change."""
+    pending = []
+    for key, node in nodes.items():
+        for source, is_pending in node.run("SELECT source, pending_restart FROM pg_settings"
+                                           " WHERE lower(name) = %s", name):
+            if source in ("command line", "database"):
+                report.warn(f"on {key}, the {source} overrides {name}")
+            if is_pending:
+                pending.append(key)
+    report.result["restart_needed"] = pending
+    if pending:
+        report.say(f"Restart {', '.join(pending)}, one at a time.")
+        return Exit.RESTART_NEEDED
+    return Exit.OK if is_complete else Exit.DEGRADED
+
+
+def _action(name: str, value: Optional[str], key: str) -> str:
+    return f"{'reset' if value is None else 'set'} {name} on {key}"
+
+
+def _change_each(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
     # Nothing changes unless all nodes can be reached, permit it, and accept the value.
     nodes = {member["node_name"]: cluster.connect(member) for member in cluster.members()}
     statements = {key: _statement(node, name, value) for key, node in nodes.items()}
     for node in nodes.values():
-        node.run("SELECT current_setting(%s)", name)
-        if not node.value("SELECT has_parameter_privilege(%s, 'ALTER SYSTEM')"
-                          " AND has_function_privilege('pg_reload_conf()', 'EXECUTE')", name):
-            raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
-                          "Connect with -d as a superuser, or on the leader run: "
-                          f"GRANT ALTER SYSTEM ON PARAMETER {name} TO {node.identifier(node.user)}")
-        if value is not None:
-            _check_value(node, name, value)
-
-    pending = []
+        _check_alter_system(node, name, value)
     for key, node in nodes.items():
-        if report.step(f"{'reset' if value is None else 'set'} {name} on {key}"):
+        if report.step(_action(name, value, key)):
             node.run(statements[key])
             _reload(node)
-            for source, is_pending in node.run("SELECT source, pending_restart FROM pg_settings"
-                                               " WHERE lower(name) = %s", name):
-                if source in ("command line", "database"):
-                    report.warn(f"on {key}, the {source} overrides {name}")
-                if is_pending:
-                    pending.append(key)
-    report.result["restart_needed"] = pending
-    if pending:
-        report.say(f"Restart {', '.join(pending)}, one at a time.")
-    return Exit.RESTART_NEEDED if pending else Exit.OK
+    return _finish({} if report.dry_run else nodes, name, True, report)
+
+
+def _wait_for_change(node: Connection, change: int) -> None:
+    def check() -> None:
+        if f",{change}," not in (node.value("SELECT current_setting(%s, true)", RECEIVED) or ""):
+            raise Failure(f"{node.label} has not applied the change yet; see quorum.problems")
+
+    clusters.retry(check)
+
+
+def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Optional[Exit]:
+    """None if a node's extension is too old for that."""
+    members = cluster.members()
+    nodes = {}
+    unreachable = []
+    for member in members:
+        try:
+            nodes[member["node_name"]] = cluster.connect(member)
+        except Unreachable as failure:
+            unreachable.append(failure)
+    if not all(node.value("SELECT to_regproc('quorum.check_config')") for node in nodes.values()):
+        return None
+
+    entry = cluster.entry
+    statement = _statement(entry, name, value)
+    entry.run("SELECT current_setting(%s)", name)
+    stored = value and _as_in_file(entry, name, value)
+    witnesses = [key for key, node in nodes.items()
+                 if not node.value("SELECT quorum.check_config('setting', %s, %s)", name, stored)]
+    change = 0
+    if report.step(f"store the change of {name} in the cluster"):
+        change = entry.value("SELECT quorum.set_server_setting(%s, %s)", name, stored)
+    for reason in unreachable:
+        report.warn(f"{reason}\nA data node gets the change when it returns. "
+                    "For a witness, run this command again then.")
+
+    changed = {}
+    for key, node in nodes.items():
+        try:
+            if key in witnesses:  # it has no tables, so the log does not configure it
+                _check_alter_system(node, name, value)
+            if not report.step(_action(name, value, key)):
+                continue
+            if key in witnesses:
+                node.run(statement)
+                _reload(node)
+            else:
+                _wait_for_change(node, change)
+            changed[key] = node
+        except Failure as failure:
+            report.warn(str(failure))
+    return _finish(changed, name, len(nodes if report.dry_run else changed) == len(members), report)
+
+
+def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
+    if settings.is_shared(name) and clusters.can_store_config(cluster.entry):
+        if (code := _change_stored(cluster, name, value, report)) is not None:
+            return code
+    return _change_each(cluster, name, value, report)
 
 
 def config(arguments: argparse.Namespace, report: Report) -> Exit:

@@ -12,7 +12,7 @@ from . import settings
 from .access import Login
 from .address import Address
 from .db import Connection, Conninfo
-from .errors import Exit, Refused, RestartNeeded, Unreachable, UsageError
+from .errors import Exit, Failure, Refused, RestartNeeded, Unreachable, UsageError
 from .report import Report
 from .server import Server
 
@@ -210,4 +210,9 @@ def allow(arguments: argparse.Namespace, report: Report) -> Exit:
         access.reload(local)
     if local.value("SELECT quorum.is_writer()"):
         access.expect_peers(local, login.role, peers, report)
+    if cluster.can_store_config(local):
+        try:
+            access.store_logins(local, login, peers, report)
+        except Failure as failure:
+            report.warn(f"only this node has the login rule: {failure}")
     return Exit.OK

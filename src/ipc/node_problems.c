@@ -63,6 +63,10 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"restart_would_fail", "would not start again",
 		"Correct the errors that pg_file_settings and pg_hba_file_rules show on that node."
 	},
+	[PROBLEM_STORED_CONFIG_DIFFERS] = {
+		"stored_config_differs", "does not use a setting or login rule that the cluster stores",
+		"Remove that node's own value, or store the setting again. Its server log has any error."
+	},
 };
 
 typedef struct SharedProblems

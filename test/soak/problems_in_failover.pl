@@ -148,6 +148,12 @@ my @problems = (
 		sub { run_locally(map { sprintf($move_library, $_) } 'not_installed', 'citext') } ],
 	[ 'restart_pending', 'shared_buffers', 'Restart the server', sub { set('shared_buffers = 48MB', 'reload') } ],
 	[ 'restart_would_fail', 'work_mem', 'Correct the errors', sub { set("work_mem = 'plenty'", 'reload') } ],
+	[ 'stored_config_differs', 'quorum.lock_grace_period', "Remove that node's own value", sub {
+		$leader->sql(q{SELECT quorum.set_server_setting('quorum.lock_grace_period', '3s')});
+		QuorumCluster::wait_until('the setting', sub { $sick->sql('SHOW quorum.lock_grace_period') eq '3s' });
+		$sick->sql(q{ALTER SYSTEM SET quorum.lock_grace_period = '4s'});
+		return sub { $sick->sql('ALTER SYSTEM RESET quorum.lock_grace_period') };
+	} ],
 );
 
 my @kinds = slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;

@@ -20,6 +20,7 @@ const char *const service_table_names[SERVICE_TABLE_COUNT] = {
 	[SERVICE_TOKEN] = "transaction_token",
 	[SERVICE_SLOT] = "slot",
 	[SERVICE_NODE_SLOT] = "node_slot",
+	[SERVICE_CONFIG] = "config_item",
 };
 
 /* Called for every written row, so it first compares the name, which nearly always decides. */

@@ -24,6 +24,7 @@ typedef enum ServiceTable
 	/* These come with extension 1.2.  Each is replicated when its own feature is first used. */
 	SERVICE_SLOT,				/* cluster slots (cdc/slots/slot_catalog.h) */
 	SERVICE_NODE_SLOT,
+	SERVICE_CONFIG,				/* extension 1.3 (replica/config/stored_config.h) */
 	SERVICE_TABLE_COUNT			/* also means "not a service table" */
 } ServiceTable;
 

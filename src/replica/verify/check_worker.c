@@ -46,6 +46,7 @@
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
+#include "replica/config/stored_config.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/config_check.h"
 #include "replica/verify/index_problems.h"
@@ -485,6 +486,7 @@ check_loop(MemoryContext loop_context)
 	{
 		bool		all_sent = true;
 		long		config_due_ms;
+		long		stored_due_ms;
 		CheckJob	job;
 
 		worker_assert_holds_nothing();
@@ -501,7 +503,9 @@ check_loop(MemoryContext loop_context)
 		all_sent = try_to(write_mode_record) && all_sent;
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
+		stored_due_ms = stored_config_apply();
 		config_due_ms = config_check_run();
+		config_due_ms = Min(config_due_ms, stored_due_ms);
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))
 			wait_for_latch(Min(time_to_next_ms(all_sent), config_due_ms));

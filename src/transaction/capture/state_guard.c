@@ -20,6 +20,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/service_tables.h"
 #include "base/catalog/state_damage.h"
 #include "base/node/workers.h"
 #include "base/util/run_sql.h"
@@ -58,8 +59,15 @@ check_write(Oid relid, Oid schema)
 {
 	Oid			extension;
 
-	if (am_apply_worker || own_function_depth > 0 || sql_is_running() ||
-		schema != get_namespace_oid("quorum", true))
+	if (am_apply_worker || schema != get_namespace_oid("quorum", true))
+		return;
+
+	/* The stored configuration runs code on every node, so no other role is ever exempt. */
+	if (!superuser() && relid == service_table_relid(SERVICE_CONFIG))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("only a superuser may change the cluster's configuration")));
+	if (own_function_depth > 0 || sql_is_running())
 		return;
 
 	/* In a database without the extension, a schema of that name is the user's. */

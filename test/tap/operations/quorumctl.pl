@@ -64,6 +64,7 @@ $n2->ctl_is([ @join2, '--replace-data' ], 1, qr/quorumctl allow 127.0.0.1:$n2->{
 $n1->ctl_is([ 'allow', $n1->server, $n2->address ], 0, qr/\.pgpass/, 'allow');
 $n2->ctl_is([ @join2, '--replace-data' ], 0, qr/\A(?!.*clone).*n2 is a learner until/s, 'the same command goes on, without a second clone');
 is($n1->voters, 'n1', 'no two voters');
+is($n2->sql('SELECT name FROM quorum.configuration'), 'peers 127.0.0.1/32', 'the cluster stores the rule of allow');
 
 $n1->sql('CREATE DATABASE other', 'postgres');
 $n3->ctl_is(\@join3, 3, qr/does not replicate: other/, 'another database would lose its synchronous copy');
@@ -120,7 +121,10 @@ is($n3->sql('SELECT phase FROM quorum.snapshot_progress'), 'done', 'which has co
 
 $n3->kill9;
 QuorumCluster::wait_until('status to notice', sub { $n2->ctl('status', $n2->server)->{status} == 6 });
-$n2->ctl_is([ 'config', $n2->server, 'quorum.read_lease', '--reset' ], 5, qr/node "n3"/, 'no setting changes while a node is down');
+$n2->ctl_is([ 'config', $n2->server, 'quorum.leader_priority', '--reset' ], 5, qr/node "n3"/, 'no setting of the machine changes while a node is down');
+$n1->ctl_is([ 'config', $n1->server, 'lock_timeout', '7min' ], 6, qr/gets the change when it returns/,
+	'a superuser on a follower stores another setting, without a GRANT');
+is($_->sql('SHOW lock_timeout'), '7min', $_->name . ' has it, whatever ALTER SYSTEM had set') foreach $n1, $n2;
 $n2->ctl_is([ 'remove', $n2->server, 'n3' ], 0, qr/tolerate no failure/, 'remove');
 is($n2->voters, 'n1 n2', 'two voters remain');
 $n2->ctl_is([ 'remove', $n2->server, 'n3' ], 0, qr/no node named/, 'remove again');

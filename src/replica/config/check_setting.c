@@ -5,10 +5,12 @@
  * ALTER SYSTEM checks a value only as it writes it, and does not look for the files that it names.
  * quorumctl calls this on every node before it changes a setting on any.
  *
- * Runs in client backends.  Must never change a setting or load a library.  Locks: none.
+ * Process: client backends and the check worker.  Must never change a setting or load a library.
+ * Locks: none.
  */
 #include "postgres.h"
 
+#include <fnmatch.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,6 +20,9 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/varlena.h"
+
+#include "base/node/config.h"
+#include "replica/config/stored_config.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_setting);
 
@@ -29,6 +34,13 @@ static const char *const library_settings[] = {
 static const char *const file_settings[] = {
 	"hba_file", "ssl_ca_file", "ssl_cert_file", "ssl_crl_file", "ssl_dh_params_file",
 	"ssl_key_file", NULL
+};
+
+#define PER_NODE(pattern) pattern,
+#define TUNING(pattern) pattern,
+static const char *const machine_settings[] = {
+#include "../../../quorumctl/machine_settings.def"
+	NULL
 };
 
 static bool
@@ -93,6 +105,22 @@ check_libraries(const char *name, const char *value)
 					 errhint("Correct the name, or install the library on every node.")));
 }
 
+static void
+check_value(const char *name, const char *value)
+{
+	/* As at server start, but without assigning the value. */
+	(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, ERROR,
+							 false);
+	if (is_among(name, library_settings))
+		check_libraries(name, value);
+	if (is_among(name, file_settings) && value[0] != '\0' && !is_readable_file(value))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the server cannot read file \"%s\" of %s", value, name),
+				 errdetail("A server that needs the file does not start."),
+				 errhint("Correct the name, or put the file on every node.")));
+}
+
 Datum
 quorum_check_setting(PG_FUNCTION_ARGS)
 {
@@ -106,16 +134,64 @@ quorum_check_setting(PG_FUNCTION_ARGS)
 				 errmsg("permission denied to set parameter \"%s\"", name),
 				 errhint("The ALTER SYSTEM privilege on the parameter is required.")));
 
-	/* As at server start, but without assigning the value. */
-	(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, ERROR,
-							 false);
-	if (is_among(name, library_settings))
-		check_libraries(name, value);
-	if (is_among(name, file_settings) && value[0] != '\0' && !is_readable_file(value))
+	check_value(name, value);
+	PG_RETURN_VOID();
+}
+
+static bool
+lists_this_library(const char *value)
+{
+	List	   *libraries = NIL;
+	ListCell   *cell;
+
+	(void) SplitDirectoriesString(pstrdup(value), ',', &libraries);
+	foreach(cell, libraries)
+	{
+		const char *slash = last_dir_separator(lfirst(cell));
+		const char *file = slash != NULL ? slash + 1 : lfirst(cell);
+
+		if (strcmp(file, "pg_quorum") == 0 || strcmp(file, "pg_quorum" DLSUFFIX) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* NULL if nothing speaks against it. */
+static const char *
+why_not_stored(const char *name, const char *value)
+{
+	if (name[0] == '\0' || name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_.")] != '\0')
+		return "That is not the name of a setting.";
+
+	/* The parser of configuration files accepts less than SET does. */
+	if (fnmatch("[0-9.]*", name, 0) == 0 || fnmatch("*.*.*", name, 0) == 0)
+		return "A configuration file cannot hold that name.";
+	for (const char *const *pattern = machine_settings; *pattern != NULL; pattern++)
+		if (fnmatch(*pattern, name, 0) == 0)
+			return "It belongs to each machine. Use ALTER SYSTEM or quorumctl config.";
+	if ((GetConfigOptionFlags(name, true) & (GUC_DISALLOW_IN_FILE | GUC_DISALLOW_IN_AUTO_FILE)) != 0)
+		return "It cannot be set in a configuration file.";
+	if (value != NULL && strpbrk(value, "\r\n") != NULL)
+		return "The value contains a line break.";
+	if (strcmp(name, "shared_preload_libraries") == 0 && (value == NULL || !lists_this_library(value)))
+		return "It must contain pg_quorum.";
+	if (strcmp(name, "quorum.database") == 0 && (value == NULL || strcmp(value, quorum_database) != 0))
+		return "The nodes would leave the cluster at their next start.";
+	if (strcmp(name, "wal_level") == 0 && value != NULL && pg_strcasecmp(value, "minimal") == 0)
+		return "With wal_level minimal, a server that has walsenders does not start.";
+	return NULL;
+}
+
+void
+check_stored_setting(const char *name, const char *value)
+{
+	const char *why_not = why_not_stored(name, value);
+
+	if (why_not != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the server cannot read file \"%s\" of %s", value, name),
-				 errdetail("A server that needs the file does not start."),
-				 errhint("Correct the name, or put the file on every node.")));
-	PG_RETURN_VOID();
+				 errmsg("cannot store this change of setting \"%s\" in the cluster", name),
+				 errdetail_internal("%s", why_not)));
+	if (value != NULL)
+		check_value(name, value);
 }

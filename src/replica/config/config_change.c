@@ -1,0 +1,264 @@
+/*
+ * config_change.c
+ *	  quorum.set_server_setting() and quorum.set_login_rule(); see stored_config.h.
+ *
+ * The caller's node has all reachable data nodes check the change, and then stores it, or asks the
+ * leader to.  It can ask only as the peer role, which must not gain this right.  So the superuser's
+ * session holds a lock on the hash of its request, of a kind that SQL cannot take, and the leader
+ * looks for that lock.
+ *
+ * Process: client backends.  Locks: that one, and SHARE ROW EXCLUSIVE on the table at its first use.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/formatting.h"
+#include "utils/guc.h"
+#include "utils/json.h"
+
+#include "base/catalog/service_tables.h"
+#include "base/node/log_format.h"
+#include "base/util/run_sql.h"
+#include "replica/config/stored_config.h"
+#include "transaction/remote/leader_request.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+
+#define REQUEST_LOCK_KIND 20803	/* pg_locks.objsubid; SQL's advisory locks have 1 or 2 */
+#define CONNECT_TIMEOUT_MS 5000
+
+PG_FUNCTION_INFO_V1(quorum_check_config);
+PG_FUNCTION_INFO_V1(quorum_request_config);
+PG_FUNCTION_INFO_V1(quorum_set_login_rule);
+PG_FUNCTION_INFO_V1(quorum_set_server_setting);
+
+static char *
+text_argument(FunctionCallInfo fcinfo, int number)
+{
+	return PG_ARGISNULL(number) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(number));
+}
+
+/* A request is a row of quorum.config_item as JSON.  It is a parameter, since it may be a secret. */
+static SqlResult
+query_with(const char *sql, const char *request)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(request);
+
+	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER, .parameters = {1, &type, &value}});
+}
+
+/* The lock's key: two numbers, as text. */
+static SqlResult
+hash_of(const char *request)
+{
+	return query_with("SELECT ('x' || substr(h, 1, 8))::bit(32)::int8, ('x' || substr(h, 9, 8))::bit(32)::int8"
+					  " FROM encode(sha256(convert_to($1, getdatabaseencoding())), 'hex') AS h", request);
+}
+
+static int
+compare_names(const ListCell *a, const ListCell *b)
+{
+	return strcmp(((ConfigItem *) lfirst(a))->name, ((ConfigItem *) lfirst(b))->name);
+}
+
+static void
+check_here(const char *kind, const char *name, const char *value)
+{
+	ConfigItem	changed = {name, value};
+	List	   *rules;
+	ListCell   *cell;
+
+	if (kind == NULL || name == NULL)
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the name must not be null")));
+	if (strcmp(kind, CONFIG_SETTING) == 0)
+	{
+		check_stored_setting(name, value);
+		return;
+	}
+	rules = stored_config_read(CONFIG_LOGIN_RULE);
+	foreach(cell, rules)
+		if (strcmp(((ConfigItem *) lfirst(cell))->name, name) == 0)
+			rules = foreach_delete_current(rules, cell);
+	rules = lappend(rules, &changed);
+	list_sort(rules, compare_names);
+	login_rules_check(rules);
+}
+
+static void
+name_node(void *node_name)
+{
+	errcontext("while node \"%s\" checked the change", (const char *) node_name);
+}
+
+static void
+check_there(const MemberState *member, const char *const *change)
+{
+	ErrorContextCallback context = {error_context_stack, name_node, (void *) member->node_name};
+	PeerConnection *peer;
+	char	   *why_not;
+
+	if (peer_try_connect(member->conninfo, psprintf("node \"%s\"", member->node_name),
+						 CONNECT_TIMEOUT_MS, &peer, &why_not) != LOGIN_WORKS)
+	{
+		ereport(NOTICE,
+				(errmsg("node \"%s\" will check the change when it receives it", member->node_name),
+				 errdetail_internal("%s", why_not)));
+		return;
+	}
+	if (peer_query(peer, "SELECT pg_catalog.to_regproc('quorum.check_config')", 0, NULL)->rows[0][0] == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node \"%s\" cannot check the change", member->node_name),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE there.")));
+	error_context_stack = &context;
+	(void) peer_query(peer, "SELECT quorum.check_config($1, $2, $3)", 3, change);
+	error_context_stack = context.previous;
+	peer_close(peer);
+}
+
+static void
+store(const char *request)
+{
+	if (!service_table_is_replicated(SERVICE_CONFIG))
+		LockRelationOid(service_table_relid(SERVICE_CONFIG), ShareRowExclusiveLock);
+	if (!service_table_is_replicated(SERVICE_CONFIG))
+	{
+		int			level = NewGUCNestLevel();
+
+		(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
+		(void) query_with("SELECT quorum.replicate($1::regclass)", "quorum.config_item");
+		AtEOXact_GUC(true, level);
+	}
+	(void) query_with("INSERT INTO quorum.config_item SELECT kind, name, value, change_id, now()"
+					  " FROM json_populate_record(NULL::quorum.config_item, $1::json)"
+					  " ON CONFLICT (kind, name) DO UPDATE SET value = excluded.value,"
+					  "   change_id = excluded.change_id, changed_at = excluded.changed_at", request);
+}
+
+static void
+refuse_as_new_leader(const void *argument)
+{
+	gate_report_no_writes();
+}
+
+static void
+store_on_leader(const char *request)
+{
+	SqlResult	hash = hash_of(request);
+	LeaderRequest call = {refuse_as_new_leader, NULL, "SELECT quorum.request_config($1)", request};
+	ErrorData  *why_not;
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, (uint32) sql_number(&hash, 0, 0),
+						 (uint32) sql_number(&hash, 0, 1), REQUEST_LOCK_KIND);
+	(void) LockAcquire(&tag, ShareLock, false, false);
+	if (!leader_try_request(&call, &why_not))
+		ReThrowError(why_not);
+	(void) LockRelease(&tag, ShareLock, false);
+}
+
+static void
+refuse_caller(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("only a superuser may change the cluster's configuration"),
+			 errdetail("Settings and login rules give control of every node.")));
+}
+
+static int64
+change(const char *kind, const char *name, const char *value)
+{
+	const char *const parameters[] = {kind, name, value};
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+	StringInfoData request;
+	int64		id;
+
+	if (!superuser())
+		refuse_caller();
+	require_membership(&identity);
+	require_log_format(LOG_FORMAT_STORED_CONFIG, "cannot store the configuration");
+	check_here(kind, name, value);
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness)
+			check_there(&status->members[i], parameters);
+
+	if (!pg_strong_random(&id, sizeof(id)))
+		elog(ERROR, "could not generate a random number");
+	id &= PG_INT64_MAX;
+	initStringInfo(&request);
+	appendStringInfo(&request, "{\"node\": %u, \"kind\": \"%s\", \"change_id\": " INT64_FORMAT ", \"name\": ",
+					 identity.node_id, kind, id);
+	escape_json(&request, name);
+	if (value != NULL)
+	{
+		appendStringInfoString(&request, ", \"value\": ");
+		escape_json(&request, value);
+	}
+	appendStringInfoChar(&request, '}');
+	if (sql_execute("SELECT WHERE quorum.is_writer()", (SqlOptions) {.flags = SQL_AS_SUPERUSER}).row_count > 0)
+		store(request.data);
+	else
+		store_on_leader(request.data);
+	return id;
+}
+
+Datum
+quorum_set_server_setting(PG_FUNCTION_ARGS)
+{
+	char	   *name = text_argument(fcinfo, 0);
+
+	PG_RETURN_INT64(change(CONFIG_SETTING, name != NULL ? asc_tolower(name, strlen(name)) : NULL,
+						   text_argument(fcinfo, 1)));
+}
+
+Datum
+quorum_set_login_rule(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(change(CONFIG_LOGIN_RULE, text_argument(fcinfo, 0), text_argument(fcinfo, 1)));
+}
+
+Datum
+quorum_check_config(PG_FUNCTION_ARGS)
+{
+	NodeIdentity identity;
+
+	require_shared_state();
+	shmem_get_identity(&identity);
+	if (!identity.is_witness)
+		check_here(text_argument(fcinfo, 0), text_argument(fcinfo, 1), text_argument(fcinfo, 2));
+	PG_RETURN_BOOL(!identity.is_witness);
+}
+
+Datum
+quorum_request_config(PG_FUNCTION_ARGS)
+{
+	char	   *request = text_argument(fcinfo, 0);
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	SqlResult	node = query_with("SELECT ($1::json->>'node')::int", request);
+	SqlResult	hash = hash_of(request);
+	const char *const key[] = {sql_text(&hash, 0, 0), sql_text(&hash, 0, 1)};
+	const MemberState *origin;
+	PeerConnection *peer;
+
+	require_shared_state();
+	shmem_get_status(status);
+	origin = status_member(status, (uint32) sql_number(&node, 0, 0));
+	if (origin == NULL)
+		refuse_caller();
+	peer = peer_connect(origin->conninfo, NULL, psprintf("node \"%s\"", origin->node_name), NULL);
+	if (peer_query(peer, "SELECT FROM pg_catalog.pg_locks WHERE locktype = 'advisory' AND classid = $1"
+				   " AND objid = $2 AND objsubid = " CppAsString2(REQUEST_LOCK_KIND), 2, key)->row_count == 0)
+		refuse_caller();
+	peer_close(peer);
+	store(request);
+	PG_RETURN_VOID();
+}

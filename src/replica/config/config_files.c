@@ -1,0 +1,336 @@
+/*
+ * config_files.c
+ *	  Brings this node's configuration files in line with quorum.config_item; see stored_config.h.
+ *
+ * A stored setting goes into postgresql.auto.conf, once for each change.  The same file lists the
+ * changes that it has received, so one rename records both, and a base backup carries both.  A later
+ * local value therefore stays, and is reported: that is how a node that does not start is cured.
+ *
+ * Process: the check worker.  Locks: AutoFileLock, as ALTER SYSTEM.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "storage/lwlock.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/timestamp.h"
+
+#include "base/catalog/service_tables.h"
+#include "base/node/shmem.h"
+#include "base/util/file_bytes.h"
+#include "base/util/run_sql.h"
+#include "base/util/wait.h"
+#include "base/util/worker_step.h"
+#include "ipc/node_problems.h"
+#include "replica/config/stored_config.h"
+
+#define RECEIVED_SETTING "quorumctl.stored_changes"	/* each change_id, between commas */
+#define INTERVAL_MS 2000
+#define UNUSED_INTERVAL_MS 5000	/* while the cluster stores nothing */
+#define STEP_TIMEOUT_MS 10000
+
+/* The state of one pass, in the worker's memory context for that pass. */
+static struct
+{
+	MemoryContext context;
+	List	   *settings;
+	List	   *rules;
+	List	   *lines;			/* ConfigVariables of postgresql.auto.conf */
+	const ConfigItem *item;		/* the setting that is being checked */
+	List	   *valid;			/* settings that have passed the check */
+	StringInfoData received;
+	StringInfoData differing;	/* names for the problem's detail */
+	const char *reason;			/* the first error */
+	bool		needs_reload;
+}			pass;
+
+List *
+stored_config_read(const char *kind)
+{
+	List	   *items = NIL;
+	SqlResult	rows;
+	int			level;
+
+	if (!service_table_is_replicated(SERVICE_CONFIG))
+		return NIL;
+	level = NewGUCNestLevel();
+	(void) set_config_option("quorum.read_consistency", "local", PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	rows = sql_execute(psprintf("SELECT name, value, change_id FROM quorum.config_item"
+								" WHERE kind = '%s' ORDER BY name", kind),
+					   (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
+	AtEOXact_GUC(true, level);
+	for (uint64 i = 0; i < rows.row_count; i++)
+	{
+		ConfigItem *item = palloc(sizeof(ConfigItem));
+
+		*item = (ConfigItem) {sql_text(&rows, i, 0), sql_text(&rows, i, 1), sql_text(&rows, i, 2)};
+		items = lappend(items, item);
+	}
+	return items;
+}
+
+/* ---- postgresql.auto.conf ---- */
+
+static void
+read_lines(void)
+{
+	ConfigVariable *head = NULL;
+	ConfigVariable *tail = NULL;
+
+	MemoryContextSwitchTo(pass.context);
+	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, ERROR, &head, &tail);
+	for (pass.lines = NIL; head != NULL; head = head->next)
+		if (head->name != NULL)
+			pass.lines = lappend(pass.lines, head);
+}
+
+/* Of several lines for one setting, the last counts. */
+static const char *
+value_in_file(const char *name)
+{
+	const char *value = NULL;
+	ListCell   *cell;
+
+	foreach(cell, pass.lines)
+		if (pg_strcasecmp(((ConfigVariable *) lfirst(cell))->name, name) == 0)
+			value = ((ConfigVariable *) lfirst(cell))->value;
+	return value;
+}
+
+static void
+set_line(const char *name, const char *value)
+{
+	ConfigVariable *line = palloc0(sizeof(ConfigVariable));
+	ListCell   *cell;
+
+	foreach(cell, pass.lines)
+		if (pg_strcasecmp(((ConfigVariable *) lfirst(cell))->name, name) == 0)
+			pass.lines = foreach_delete_current(pass.lines, cell);
+	if (value == NULL)
+		return;
+	line->name = pstrdup(name);
+	line->value = pstrdup(value);
+	pass.lines = lappend(pass.lines, line);
+}
+
+static void
+write_lines(void)
+{
+	StringInfoData text;
+	ListCell   *cell;
+
+	initStringInfo(&text);
+	appendStringInfoString(&text, "# ALTER SYSTEM and pg_quorum rewrite this file.\n");
+	foreach(cell, pass.lines)
+	{
+		const ConfigVariable *line = lfirst(cell);
+
+		appendStringInfo(&text, "%s = '", line->name);
+		for (const char *c = line->value; *c != '\0'; c++)
+		{
+			if (*c == '\'' || *c == '\\' || *c == '\n')
+				appendStringInfoChar(&text, *c == '\'' ? '\'' : '\\');
+			appendStringInfoChar(&text, *c == '\n' ? 'n' : *c);
+		}
+		appendStringInfoString(&text, "'\n");
+	}
+	file_replace(PG_AUTOCONF_FILENAME, PG_AUTOCONF_FILENAME ".tmp", &text);
+}
+
+static bool
+was_received(const ConfigItem *item)
+{
+	const char *received = value_in_file(RECEIVED_SETTING);
+
+	return received != NULL && strstr(received, psprintf(",%s,", item->change_id)) != NULL;
+}
+
+static bool
+needs_restart(const char *name)
+{
+	return sql_execute(psprintf("SELECT FROM pg_settings WHERE lower(name) = %s"
+								" AND context = 'postmaster'", quote_literal_cstr(name)),
+					   (SqlOptions) {.flags = SQL_READ_ONLY}).row_count > 0;
+}
+
+/* ---- the steps of a pass ---- */
+
+static void
+note_difference(const char *name)
+{
+	appendStringInfo(&pass.differing, "%s%s", pass.differing.len > 0 ? ", " : "", name);
+}
+
+static void
+read_items(void)
+{
+	MemoryContextSwitchTo(pass.context);
+	pass.settings = stored_config_read(CONFIG_SETTING);
+	pass.rules = stored_config_read(CONFIG_LOGIN_RULE);
+}
+
+static void
+apply_rules(void)
+{
+	ListCell   *cell;
+
+	pass.needs_reload = login_rules_write(pass.rules);
+	foreach(cell, pass.rules)
+		appendStringInfo(&pass.received, "%s,", ((ConfigItem *) lfirst(cell))->change_id);
+}
+
+/*
+ * After ALTER SYSTEM RESET the stored value returns.  But not one that is read at the start: its line
+ * may have been deleted because the server did not start with it.
+ */
+static void
+check_item(void)
+{
+	const ConfigItem *item = pass.item;
+
+	MemoryContextSwitchTo(pass.context);
+	if (was_received(item) && needs_restart(item->name))
+		return;
+	check_stored_setting(item->name, item->value);
+	pass.valid = lappend(pass.valid, (void *) item);
+}
+
+static bool
+is_missing(const ConfigItem *item)
+{
+	return !was_received(item) || (item->value != NULL && value_in_file(item->name) == NULL);
+}
+
+static void
+apply_settings(void)
+{
+	bool		is_changed = false;
+	const char *old_received;
+	ListCell   *cell;
+
+	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
+	read_lines();
+	foreach(cell, pass.settings)
+	{
+		const ConfigItem *item = lfirst(cell);
+		bool		is_due = list_member_ptr(pass.valid, item) && is_missing(item);
+
+		if (is_due)
+			set_line(item->name, item->value);
+		if (is_due || was_received(item))
+			appendStringInfo(&pass.received, "%s,", item->change_id);
+		is_changed |= is_due;
+	}
+	old_received = value_in_file(RECEIVED_SETTING);
+	if (is_changed || old_received == NULL || strcmp(old_received, pass.received.data) != 0)
+	{
+		set_line(RECEIVED_SETTING, pass.received.data);
+		write_lines();
+		pass.needs_reload = true;
+	}
+	LWLockRelease(AutoFileLock);
+}
+
+static void
+find_differences(void)
+{
+	SqlResult	options = sql_execute("SELECT lower(name) FROM pg_settings WHERE source = 'command line'",
+									  (SqlOptions) {.flags = SQL_READ_ONLY});
+	ListCell   *cell;
+
+	foreach(cell, pass.settings)
+	{
+		const ConfigItem *item = lfirst(cell);
+		const char *local = value_in_file(item->name);
+		bool		differs = !was_received(item) ||
+			(item->value != NULL && (local == NULL || strcmp(local, item->value) != 0));
+
+		for (uint64 i = 0; i < options.row_count && item->value != NULL; i++)
+			differs |= strcmp(sql_text(&options, i, 0), item->name) == 0;
+		if (differs)
+			note_difference(item->name);
+	}
+}
+
+static bool
+try_step(void (*step) (void))
+{
+	ErrorData  *error = worker_try_in_transaction(step, STEP_TIMEOUT_MS);
+
+	MemoryContextSwitchTo(pass.context);
+	if (pass.reason == NULL && error != NULL)
+		pass.reason = error->message;
+	return error == NULL;
+}
+
+static void
+apply_all(void)
+{
+	static bool is_first = true;
+	ListCell   *cell;
+
+	if (pass.rules != NIL && !try_step(apply_rules))
+		note_difference("pg_hba.conf");
+	(void) try_step(read_lines);
+	foreach(cell, pass.settings)
+	{
+		pass.item = lfirst(cell);
+		if (is_missing(pass.item))
+			(void) try_step(check_item);
+	}
+	if (!try_step(apply_settings))
+		note_difference(PG_AUTOCONF_FILENAME);
+	else
+	{
+		const char *loaded = GetConfigOption(RECEIVED_SETTING, true, false);
+
+		/* An earlier worker may have died before its reload.  Crash recovery reads no files. */
+		pass.needs_reload |= is_first && (loaded == NULL || strcmp(loaded, pass.received.data) != 0);
+		is_first = false;
+		(void) try_step(find_differences);
+	}
+	if (pass.needs_reload)
+		(void) kill(PostmasterPid, SIGHUP);
+}
+
+long
+stored_config_apply(void)
+{
+	static TimestampTz reloaded_at = 0;
+	static Deadline due = 0;
+	static uint32 logged = 0;
+	uint32		checksum;
+
+	if (reloaded_at == PgReloadTime && !deadline_has_passed(due))
+		return ms_until(due);
+	due = deadline_in_ms(INTERVAL_MS);
+	reloaded_at = PgReloadTime;
+	memset(&pass, 0, sizeof(pass));
+	pass.context = CurrentMemoryContext;
+	initStringInfo(&pass.differing);
+	initStringInfo(&pass.received);
+	appendStringInfoChar(&pass.received, ',');
+
+	/* A resync may have locked the table.  The last result then stays. */
+	if (shmem_node_id() != 0 && !try_step(read_items))
+		return INTERVAL_MS;
+	if (pass.settings != NIL || pass.rules != NIL)
+		apply_all();
+	else
+		due = deadline_in_ms(UNUSED_INTERVAL_MS);
+	if (pass.differing.len > 0)
+		node_problem_set(PROBLEM_STORED_CONFIG_DIFFERS, pass.differing.data);
+	else
+		node_problem_clear(PROBLEM_STORED_CONFIG_DIFFERS);
+
+	/* The reason may quote a value, so it goes only to the server log, and only once. */
+	checksum = pass.reason == NULL ? 0 : crc_of(pass.reason, strlen(pass.reason));
+	if (pass.reason != NULL && checksum != logged)
+		ereport(LOG, (errmsg("could not apply the stored configuration: %s", pass.reason)));
+	logged = checksum;
+	return ms_until(due);
+}

@@ -1,0 +1,49 @@
+/*
+ * stored_config.h
+ *	  The settings and login rules that the cluster stores in quorum.config_item.
+ *
+ * The table is replicated from its first use.  A row is never deleted: a removal sets its value to
+ * NULL, so that a node that was down learns of it, and an empty table changes no file.  Rows come
+ * from the log, so each node checks them again before it writes them.
+ *
+ * Process: client backends and the check worker, inside a transaction unless noted.
+ */
+#ifndef QUORUM_STORED_CONFIG_H
+#define QUORUM_STORED_CONFIG_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#define CONFIG_SETTING "setting"
+#define CONFIG_LOGIN_RULE "login rule"
+
+typedef struct ConfigItem
+{
+	const char *name;
+	const char *value;			/* NULL: removed */
+	const char *change_id;		/* a random number, in decimal */
+} ConfigItem;
+
+/* ---- config_files.c ---- */
+
+/* This node's ConfigItems of one kind, in the order of their names. */
+extern List *stored_config_read(const char *kind);
+
+/* For the check worker, outside a transaction.  Returns the milliseconds until it is due again. */
+extern long stored_config_apply(void);
+
+/* ---- check_setting.c ---- */
+
+/* Raises an error unless this node could take the value from the cluster.  NULL is a reset. */
+extern void check_stored_setting(const char *name, const char *value);
+
+/* ---- login_rules.c ---- */
+
+/* Raises an error unless pg_hba.conf would parse with these ConfigItems, and still admit the peers. */
+extern void login_rules_check(List *rules);
+
+/* Checks them and writes them to pg_hba.conf.  Returns false if the file has them already. */
+extern bool login_rules_write(List *rules);
+
+#endif							/* QUORUM_STORED_CONFIG_H */
