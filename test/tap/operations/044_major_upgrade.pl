@@ -42,16 +42,47 @@ sub run_pg_upgrade
 	$node->stop('fast');
 	PostgreSQL::Test::Utils::system_or_bail('cp', '-a', QuorumNode::template('plain'), $new_data);
 	PostgreSQL::Test::Utils::system_or_bail('cp', "$old_data/$_", $new_data) foreach 'postgresql.conf', 'pg_hba.conf';
+
+	# From version 18 on, initdb enables data checksums, and pg_upgrade wants both sides to agree.
+	PostgreSQL::Test::Utils::system_or_bail("$new_bindir/pg_checksums", '--disable', '--no-sync', $new_data)
+	  if $old_version < 180000 && QuorumCluster::server_version() >= 18;
 	my ($output, $ok) = ('', 0);
 	$ok = IPC::Run::run(
 		[ "$new_bindir/pg_upgrade", @options, '-b', $old_bindir, '-B', $new_bindir, '-d', $old_data, '-D', $new_data,
 			'-p', $node->port, '-P', $node->port, '-s', $node->host ],
 		'<', '/dev/null', '>&', \$output, init => sub { chdir($node->basedir) or die "chdir: $!" });
+	$output .= substr(slurp_file($1), -3000) if $output =~ /Consult the last few lines of "(.*)"/;
 	ok($ok, 'pg_upgrade of ' . $node->name) or die $output;
+	reported('', 'no problem is reported while ' . $node->name . ' is down');
 	rename($old_data, "$old_data.old") && rename($new_data, $old_data) or die "rename: $!";
 	$node->{_install_path} = undef;
 	$node->_set_pg_version;
 	return "$old_data.old";
+}
+
+sub reported
+{
+	my ($expected, $name) = @_;
+	my $query = q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.problems};
+	my $shown;
+	eval {
+		QuorumCluster::wait_until($name, sub { !grep { ($shown = $_->sql($query)) ne $expected } $cluster->awake_nodes }, 120);
+	};
+	return is($shown, $expected, $name);
+}
+
+# Differences from the leader are reported only after they have lasted, so silence proves little at first.
+# But once a deliberate difference of $follower is reported, any other one would be too.
+sub compares_equal
+{
+	my ($follower, $leader) = @_;
+	my $pair = $follower->name . ' under ' . $leader->name;
+	$cluster->switch_over($leader);
+	$follower->sql(q{ALTER SYSTEM SET xmlbinary = hex; SELECT pg_reload_conf()});
+	reported($follower->name . ' settings_differ xmlbinary', "$pair: only a deliberate difference is reported");
+	$follower->sql(q{ALTER SYSTEM RESET xmlbinary; SELECT pg_reload_conf()});
+	reported('', "$pair: and nothing without it");
+	return;
 }
 
 sub goes_on
@@ -63,6 +94,7 @@ sub goes_on
 	is($node->sql('SELECT count(*) FROM quorum.nodes'), 3, "$name is the same member");
 	$cluster->wait_applied;
 	$load->wait_for_writes(20);
+	reported('', "no problem is reported after the upgrade of $name");
 	return;
 }
 
@@ -71,6 +103,8 @@ my $old_data = run_pg_upgrade($first, '--link');
 rename("$old_data/pg_quorum", $first->data_dir . '/pg_quorum') or die "rename: $!";
 $first->start;
 goes_on($first);
+compares_equal($first, $second);
+compares_equal($second, $first);
 
 # ---- without_its_journal_a_node_takes_no_writes_until_it_has_it -----------------------------------------------------
 $old_data = run_pg_upgrade($second, '--link');
