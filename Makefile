@@ -109,7 +109,7 @@ PG_CPPFLAGS = -I$(srcdir)/src -I$(libpq_srcdir)
 PG_CFLAGS = -Wextra -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers \
 	-Wno-declaration-after-statement -Wno-cast-function-type
 SHLIB_LINK_INTERNAL = $(libpq)
-SHLIB_LINK += -pthread
+SHLIB_LINK += -pthread $(filter -lcrypto,$(LIBS))
 
 # Calls from one file to another are direct ones, and those of the server's functions make no detour: each statement makes many.
 SHLIB_LINK += -Wl,-Bsymbolic

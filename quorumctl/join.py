@@ -702,7 +702,8 @@ class Join:
         report.result.update(node_name=self.name, is_voter=is_voter)
         report.say(f"{self.name} is a {'voter' if is_voter else 'learner'}"
                    + (f" until {condition}." if condition else "."))
-        return Exit.DEGRADED if links.warn_of_missing_voters(members, report) else Exit.OK
+        is_unfit = voters.warn_of_problems(self.cluster, members, self.name, report)
+        return Exit.DEGRADED if links.warn_of_missing_voters(members, report) or is_unfit else Exit.OK
 
 
 def join(arguments: argparse.Namespace, report: Report) -> Exit:

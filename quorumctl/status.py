@@ -16,6 +16,11 @@ def problems_of(node: Connection) -> list[Row]:
     return node.rows("SELECT * FROM quorum.problems ORDER BY node_name, problem")
 
 
+def describe_problem(problem: Row) -> str:
+    about = f" ({problem['detail']})" if problem["detail"] else ""
+    return f"{problem['node_name']} {problem['description']}{about}. {problem['remedy']}"
+
+
 def status(arguments: argparse.Namespace, report: Report) -> Exit:
     cluster = clusters.find(arguments)
     own = clusters.status_of(cluster.entry)
@@ -35,8 +40,7 @@ def status(arguments: argparse.Namespace, report: Report) -> Exit:
         if detail:
             report.say(f"{member['node_name']}: {' '.join(detail.split())}")
     for problem in problems:
-        about = f" ({problem['detail']})" if problem["detail"] else ""
-        report.say(f"{problem['node_name']} {problem['description']}{about}. {problem['remedy']}")
+        report.say(describe_problem(problem))
     if own.get("failover_problem"):
         report.say(f"No replica can take over: {own['failover_problem']}.")
 

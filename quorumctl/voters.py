@@ -15,6 +15,7 @@ from .cluster import Cluster
 from .db import Connection, Row
 from .errors import Refused, Unreachable
 from .report import Report
+from .status import describe_problem, problems_of
 
 # Tells a learner that waits for a second one from a read replica, or from one whose join has failed.
 WANTS_VOTE = "quorumctl.wants_vote"
@@ -87,3 +88,19 @@ def after_join(cluster: Cluster, name: str, alone_too: bool, allow_fewer_copies:
         links.require(cluster, names, report)
     promote(cluster, sorted(names), report)
     return None
+
+
+def warn_of_problems(cluster: Cluster, members: list[Row], name: str, report: Report) -> bool:
+    """Names the new node's problems.  Returns whether it or a voter cannot serve or link again."""
+    voters = [member["node_name"] for member in members if member["is_voter"]]
+    problems = [problem for problem in cluster.on_leader(problems_of)
+                if problem["node_name"] == name or problem["node_name"] in voters and _is_grave(problem)]
+    for problem in problems:
+        report.warn(describe_problem(problem))
+    report.result.update(problems=problems)
+    return any(map(_is_grave, problems))
+
+
+def _is_grave(problem: Row) -> bool:
+    # Not cannot_relink: the report of a login rule that was just corrected lasts for some seconds.
+    return bool(problem["cannot_serve"]) or problem["problem"] == "credential_expired"

@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include <fnmatch.h>
+
 #include "lib/stringinfo.h"
 #include "storage/spin.h"
 
@@ -18,42 +20,21 @@
 #define GRACE_SECONDS 15
 #define VALID_MS (DIGEST_INTERVAL_MS + 3000)
 
-/* The positions are part of the wire format: add new items at the end. */
 const DigestItem digest_items[] = {
 	{"pg_hba.conf", PROBLEM_LOGIN_RULES_DIFFER},
-	{"max_connections", PROBLEM_LIMIT_IS_LOWER},
-	{"max_locks_per_transaction", PROBLEM_LIMIT_IS_LOWER},
-	{"max_prepared_transactions", PROBLEM_LIMIT_IS_LOWER},
-	{"max_wal_senders", PROBLEM_LIMIT_IS_LOWER},
-	{"max_worker_processes", PROBLEM_LIMIT_IS_LOWER},
-	{"DateStyle", PROBLEM_SETTINGS_DIFFER},
-	{"IntervalStyle", PROBLEM_SETTINGS_DIFFER},
-	{"TimeZone", PROBLEM_SETTINGS_DIFFER},
-	{"array_nulls", PROBLEM_SETTINGS_DIFFER},
-	{"backslash_quote", PROBLEM_SETTINGS_DIFFER},
-	{"bytea_output", PROBLEM_SETTINGS_DIFFER},
-	{"default_text_search_config", PROBLEM_SETTINGS_DIFFER},
-	{"default_transaction_isolation", PROBLEM_SETTINGS_DIFFER},
-	{"extra_float_digits", PROBLEM_SETTINGS_DIFFER},
-	{"idle_in_transaction_session_timeout", PROBLEM_SETTINGS_DIFFER},
-	{"idle_session_timeout", PROBLEM_SETTINGS_DIFFER},
-	{"lc_monetary", PROBLEM_SETTINGS_DIFFER},
-	{"lc_numeric", PROBLEM_SETTINGS_DIFFER},
-	{"lc_time", PROBLEM_SETTINGS_DIFFER},
-	{"lo_compat_privileges", PROBLEM_SETTINGS_DIFFER},
-	{"lock_timeout", PROBLEM_SETTINGS_DIFFER},
-	{"password_encryption", PROBLEM_SETTINGS_DIFFER},
-	{"row_security", PROBLEM_SETTINGS_DIFFER},
-	{"search_path", PROBLEM_SETTINGS_DIFFER},
-	{"standard_conforming_strings", PROBLEM_SETTINGS_DIFFER},
-	{"statement_timeout", PROBLEM_SETTINGS_DIFFER},
-	{"transform_null_equals", PROBLEM_SETTINGS_DIFFER},
-	{"xmlbinary", PROBLEM_SETTINGS_DIFFER},
-	{"xmloption", PROBLEM_SETTINGS_DIFFER},
+#define LIMIT(name) {name, PROBLEM_LIMIT_IS_LOWER},
+#define AFFECTS_RESULTS(name) {name, PROBLEM_SETTINGS_DIFFER},
+#include "../../quorumctl/machine_settings.def"
 };
 const int	digest_item_count = lengthof(digest_items);
 
 StaticAssertDecl(lengthof(digest_items) <= DIGEST_MAX_ITEMS, "too many items for a ConfigDigest");
+
+static const char *const machine_patterns[] = {
+#define PER_NODE(pattern) pattern,
+#define TUNING(pattern) pattern,
+#include "../../quorumctl/machine_settings.def"
+};
 
 typedef struct SharedDigest
 {
@@ -76,6 +57,24 @@ const SharedArea config_digest_area = {
 	.size = sizeof(SharedDigest),
 	.initialize = initialize_shared
 };
+
+bool
+setting_belongs_to_machine(const char *name)
+{
+	for (int i = 0; i < lengthof(machine_patterns); i++)
+		if (fnmatch(machine_patterns[i], name, 0) == 0)
+			return true;
+	return false;
+}
+
+bool
+config_digest_is_other(const char *name)
+{
+	for (int i = 0; i < digest_item_count; i++)
+		if (pg_strcasecmp(digest_items[i].name, name) == 0)
+			return false;
+	return !setting_belongs_to_machine(name);
+}
 
 void
 config_digest_publish(const ConfigDigest *digest)
@@ -122,23 +121,54 @@ config_digest_differences(const ConfigDigest *other)
 	return kinds;
 }
 
-/* Compares the items of one kind that both nodes know. */
 static void
-compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *leader)
+add_name(StringInfo names, const char *name)
+{
+	appendStringInfo(names, "%s%s", names->len > 0 ? ", " : "", name);
+}
+
+/* Reports the names once there have been some for long enough, and empties them. */
+static void
+note_differences(ProblemKind kind, StringInfo names)
 {
 	static int	seconds[PROBLEM_KIND_COUNT];
-	StringInfoData names;
 
-	initStringInfo(&names);
+	seconds[kind] = names->len == 0 ? 0 : Min(seconds[kind] + 1, GRACE_SECONDS);
+	node_problem_set_or_clear(kind, seconds[kind] == GRACE_SECONDS ? names->data : NULL);
+	resetStringInfo(names);
+}
+
+/* Compares the items of one kind that both nodes know. */
+static void
+compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *leader, StringInfo names)
+{
 	for (int i = 0; i < Min(own->count, leader->count); i++)
 		if (digest_items[i].kind == kind && item_differs(i, own, leader))
-			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", digest_items[i].name);
-	seconds[kind] = names.len == 0 ? 0 : Min(seconds[kind] + 1, GRACE_SECONDS);
-	if (seconds[kind] == GRACE_SECONDS)
-		node_problem_set(kind, names.data);
-	else
-		node_problem_clear(kind);
-	pfree(names.data);
+			add_name(names, digest_items[i].name);
+	note_differences(kind, names);
+}
+
+/* Adds the settings in `list` that `other` lacks, or those for which it has another checksum. */
+static void
+compare_others(const char *list, const char *other, bool finds_missing, bool skips_rest, StringInfo names)
+{
+	char		name[NAMEDATALEN * 2];
+	char		key[sizeof(name) + 2];
+	char		checksum[9];
+	int			length;
+
+	for (; sscanf(list, " %127[^=]=%8s%n", name, checksum, &length) == 2; list += length)
+	{
+		const char *found;
+
+		snprintf(key, sizeof(key), " %s=", name);
+		found = strstr(other, key);
+		if (skips_rest && strcmp(name, DIGEST_REST) == 0)
+			continue;
+		if (found == NULL ? finds_missing :
+			!finds_missing && strncmp(found + strlen(key), checksum, strlen(checksum)) != 0)
+			add_name(names, name);
+	}
 }
 
 void
@@ -149,6 +179,8 @@ config_digest_compare(void)
 	ConfigDigest leader = {0};
 	uint32		leader_id;
 	bool		is_compared;
+	bool		is_same_version = true;
+	StringInfoData names;
 
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
 	leader_id = QuorumShmem->status.leader_id;
@@ -162,10 +194,23 @@ config_digest_compare(void)
 		if (!known_nodes_find(leader_id, &node) || !known_node_is_fresh(&node))
 			return;
 		leader = node.report.digest;
-		if (node.report.checks_itself && (own.count == 0 || leader.count == 0))
+		is_same_version = node.report.server_version / 10000 == PG_VERSION_NUM / 10000;
+		if (node.report.checks_itself &&
+			(own.count == 0 || leader.count == 0 || node.report.role != NODE_LEADER))
 			return;
 	}
-	compare_kind(PROBLEM_SETTINGS_DIFFER, &own, &leader);
-	compare_kind(PROBLEM_LIMIT_IS_LOWER, &own, &leader);
-	compare_kind(PROBLEM_LOGIN_RULES_DIFFER, &own, &leader);
+	initStringInfo(&names);
+	compare_kind(PROBLEM_SETTINGS_DIFFER, &own, &leader, &names);
+	compare_kind(PROBLEM_LIMIT_IS_LOWER, &own, &leader, &names);
+	compare_kind(PROBLEM_LOGIN_RULES_DIFFER, &own, &leader, &names);
+	compare_others(leader.others, own.others, false, !is_same_version, &names);
+
+	/* Another major version may lack a setting, or have that value as its default. */
+	if (leader.count > 0 && is_same_version)
+	{
+		compare_others(leader.others, own.others, true, false, &names);
+		compare_others(own.others, leader.others, true, false, &names);
+	}
+	note_differences(PROBLEM_OTHER_SETTINGS_DIFFER, &names);
+	pfree(names.data);
 }

@@ -2,9 +2,9 @@
  * config_digest.h
  *	  The part of a node's configuration that must agree with the leader's, as numbers for its report.
  *
- * Only settings that change what a client's statement does are compared.  Their defaults are the same
- * in all supported server versions, so an upgrade shows no difference.  Their values are sent as
- * checksums.
+ * All settings are compared, except those that belong to the machine (quorumctl/machine_settings.def).
+ * The items, which affect a node's rank as a successor, are always sent.  Of the other settings, only
+ * the leader sends those that do not have their default.  Values are sent as checksums.
  *
  * Process: the check worker publishes the digest, and the compactor compares it with the leader's.
  * Locks: a spinlock of its own.
@@ -19,6 +19,8 @@
 
 #define DIGEST_INTERVAL_MS 10000	/* it is published this often, and after each reload */
 #define DIGEST_MAX_ITEMS 48
+#define DIGEST_OTHERS_BYTES 2048
+#define DIGEST_REST "..."		/* as a name: all the settings that did not fit */
 
 typedef struct DigestItem
 {
@@ -35,9 +37,14 @@ typedef struct ConfigDigest
 {
 	int			count;			/* 0: not known at present */
 	uint32		values[DIGEST_MAX_ITEMS];	/* in the order of digest_items */
+	char		others[DIGEST_OTHERS_BYTES];	/* " name=checksum" for each, in lower case */
 } ConfigDigest;
 
 extern const SharedArea config_digest_area;
+
+/* For a name in lower case.  The second says whether the setting belongs in `others`. */
+extern bool setting_belongs_to_machine(const char *name);
+extern bool config_digest_is_other(const char *name);
 
 extern void config_digest_publish(const ConfigDigest *digest);
 extern void config_digest_get(ConfigDigest *digest);

@@ -67,6 +67,16 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"stored_config_differs", "does not use a setting or login rule that the cluster stores",
 		"Remove that node's own value, or store the setting again. Its server log has any error."
 	},
+	[PROBLEM_CREDENTIAL_EXPIRED] = {
+		"credential_expired", "has a password or certificate that has expired",
+		"Renew it before any node restarts: a link that breaks cannot be made again.",
+		.is_urgent = true
+	},
+	[PROBLEM_OTHER_SETTINGS_DIFFER] = {
+		"other_settings_differ", "has further settings that differ from the leader's",
+		"Give the settings the same values on all nodes, unless the difference is intended.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems
@@ -116,6 +126,15 @@ node_problem_clear(ProblemKind kind)
 	shared->problems.kinds &= ~PROBLEM_BIT(kind);
 	shared->problems.details[kind][0] = '\0';
 	SpinLockRelease(&shared->mutex);
+}
+
+void
+node_problem_set_or_clear(ProblemKind kind, const char *detail)
+{
+	if (detail != NULL)
+		node_problem_set(kind, detail);
+	else
+		node_problem_clear(kind);
 }
 
 void

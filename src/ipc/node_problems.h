@@ -34,6 +34,8 @@ typedef enum ProblemKind
 	PROBLEM_RESTART_PENDING,
 	PROBLEM_RESTART_WOULD_FAIL,
 	PROBLEM_STORED_CONFIG_DIFFERS,
+	PROBLEM_CREDENTIAL_EXPIRED,
+	PROBLEM_OTHER_SETTINGS_DIFFER,
 	PROBLEM_KIND_COUNT
 } ProblemKind;
 
@@ -43,6 +45,8 @@ typedef struct ProblemKindRow
 	const char *text;			/* completes the sentence "node n1 ..." */
 	const char *remedy;
 	bool		hands_over;		/* the node cannot serve, so as a leader it switches over */
+	bool		is_urgent;		/* it can serve, but quorum.nodes shows it as impaired all the same */
+	bool		keeps_rank;		/* only reported: the node is no worse a successor for it */
 } ProblemKindRow;
 
 extern const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT];
@@ -65,6 +69,7 @@ extern const SharedArea node_problems_area;
  */
 extern void node_problem_set(ProblemKind kind, const char *detail);
 extern void node_problem_clear(ProblemKind kind);
+extern void node_problem_set_or_clear(ProblemKind kind, const char *detail);	/* NULL clears */
 
 extern void node_problems_get(NodeProblems *problems);
 

@@ -57,14 +57,13 @@ get_limited(Cursor *cursor, int highest)
 	return number < highest ? number : highest;
 }
 
-/* The length takes one byte, which is enough for every text in a report. */
 static void
-put_text(Cursor *cursor, const char *text)
+put_sized_text(Cursor *cursor, const char *text, int length_bytes)
 {
 	size_t		length = strlen(text);
 
-	Assert(length <= PG_UINT8_MAX);
-	put(cursor, length, 1);
+	Assert(length >> (8 * length_bytes) == 0);
+	put(cursor, length, length_bytes);
 	if (!has_room(cursor, length))
 		return;
 	memcpy(cursor->at, text, length);
@@ -72,9 +71,9 @@ put_text(Cursor *cursor, const char *text)
 }
 
 static void
-get_text(Cursor *cursor, char *text, size_t size)
+get_sized_text(Cursor *cursor, char *text, size_t size, int length_bytes)
 {
-	size_t		length = (size_t) get(cursor, 1);
+	size_t		length = (size_t) get(cursor, length_bytes);
 
 	text[0] = '\0';
 	if (!has_room(cursor, length))
@@ -82,6 +81,18 @@ get_text(Cursor *cursor, char *text, size_t size)
 	memcpy(text, cursor->at, Min(length, size - 1));
 	text[Min(length, size - 1)] = '\0';
 	cursor->at += length;
+}
+
+static void
+put_text(Cursor *cursor, const char *text)
+{
+	put_sized_text(cursor, text, 1);
+}
+
+static void
+get_text(Cursor *cursor, char *text, size_t size)
+{
+	get_sized_text(cursor, text, size, 1);
 }
 
 /* ---- one report ---- */
@@ -122,6 +133,7 @@ put_health(Cursor *cursor, const NodeReport *report)
 		put(cursor, report->digest.values[i], 4);
 	put(cursor, report->wish.ballot_round, 8);
 	put(cursor, report->wish.target_id, 4);
+	put_sized_text(cursor, report->role == NODE_LEADER ? report->digest.others : "", 2);
 }
 
 /* Skips the problems and digest items that only a newer build knows. */
@@ -156,6 +168,7 @@ get_health(Cursor *cursor, NodeReport *report)
 	}
 	report->wish.ballot_round = get(cursor, 8);
 	report->wish.target_id = (uint32) get(cursor, 4);
+	get_sized_text(cursor, report->digest.others, sizeof(report->digest.others), 2);
 }
 
 static void

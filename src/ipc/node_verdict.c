@@ -19,6 +19,17 @@ problems_find_obstacle(const NodeProblems *problems)
 }
 
 int
+problems_find_trouble(const NodeProblems *problems)
+{
+	int			found = problems_find_obstacle(problems);
+
+	for (int kind = 0; kind < PROBLEM_KIND_COUNT && found < 0; kind++)
+		if ((problems->kinds & PROBLEM_BIT(kind)) != 0 && problem_kinds[kind].is_urgent)
+			found = kind;
+	return found;
+}
+
+int
 problems_rank(const NodeProblems *problems)
 {
 	int			count = 0;
@@ -26,7 +37,7 @@ problems_rank(const NodeProblems *problems)
 	if (problems_find_obstacle(problems) >= 0)
 		return RANK_OF_OBSTACLE;
 	for (int kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
-		count += (problems->kinds & PROBLEM_BIT(kind)) != 0;
+		count += (problems->kinds & PROBLEM_BIT(kind)) != 0 && !problem_kinds[kind].keeps_rank;
 	return count;
 }
 

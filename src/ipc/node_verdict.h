@@ -28,4 +28,7 @@ extern int	problems_rank(const NodeProblems *problems);
 /* The first problem that keeps the node from serving, or -1. */
 extern int	problems_find_obstacle(const NodeProblems *problems);
 
+/* The same, or else the first urgent problem. */
+extern int	problems_find_trouble(const NodeProblems *problems);
+
 #endif							/* QUORUM_NODE_VERDICT_H */

@@ -44,7 +44,7 @@ sub new
 	mkdir($home) or die "$home: $!";
 	unless (-e "$root/server.crt")
 	{
-		system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=127.0.0.1),
+		system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 -subj /CN=127.0.0.1),
 			'-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', "$root/server.key", '-out', "$root/server.crt");
 		chmod(0600, "$root/server.key");
 	}

@@ -69,7 +69,7 @@ sub create_certificate
 {
 	my ($self, $name, $subject, @options) = @_;
 	my $path = "$self->{certificates}/$name";
-	system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2),
+	system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30),
 		'-subj', "/CN=$subject", '-keyout', "$path.key", '-out', "$path.crt", @options);
 	chmod(0600, "$path.key");
 	return;

@@ -5,8 +5,10 @@ use lib 'test/lib';
 use Machine;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use SmallDisk;
 use Test::More;
 
+SmallDisk::leave_mount_namespace() if SmallDisk::can_be_made();
 my ($n1, $n2, $n3, $n4) = map { Machine->new($_) } qw(n1 n2 n3 n4);
 $n1->create_server;
 append_to_file("$n1->{home}/shared.conf", "timezone = 'Asia/Tokyo'\nmax_pred_locks_per_transaction = 70\nwal_recycle = off\n"
@@ -36,5 +38,27 @@ $n4->ctl_is(\@join, 6, qr/n4 is a voter.*"n3" is unreachable.*one more voter sto
 $n3->start;
 QuorumCluster::wait_until('all nodes to be healthy', sub { $n1->ctl('status', $n1->server)->{status} == 0 });
 $n4->ctl_is(\@join, 0, qr/\An4 is a voter\.\n\z/, 'with all links up, join succeeds');
+
+# The role is replicated, so it expires on all nodes.
+my ($leader) = grep { $_->sql('SELECT role FROM quorum.status') eq 'leader' } $n1, $n2, $n3, $n4;
+$leader->sql(q{SET client_min_messages = error; DO $$BEGIN
+	EXECUTE format('ALTER ROLE quorum_link VALID UNTIL %L', now() + '1 day'); END$$});
+QuorumCluster::wait_until('the report of n4',
+	sub { $leader->sql(q{SELECT count(*) FROM quorum.problems WHERE problem = 'credential_expires'}) == 4 });
+$n4->ctl_is(\@join, 0, qr/\A(?!.*n1 has).*n4 has a password or certificate that expires soon/s,
+	"join names the lesser problems of its own node, and succeeds");
+
+SKIP:
+{
+	skip('a full disk needs mounts, and these root or sudo', 1) unless SmallDisk::can_be_made();
+	my $disk = "$n2->{home}/small";
+	SmallDisk::mount($disk, 20);
+	symlink($disk, "$n2->{data}/pg_tblspc/99999") or die "symlink: $!";
+	SmallDisk::fill_directory($disk);
+	QuorumCluster::wait_until('the full disk',
+		sub { $n1->sql(q{SELECT count(*) FROM quorum.problems WHERE problem = 'cannot_write'}) == 1 });
+	$n4->ctl_is(\@join, 6, qr/n2 cannot write/, 'join does not claim success while a voter cannot serve');
+	unlink("$n2->{data}/pg_tblspc/99999");
+}
 
 done_testing();

@@ -25,6 +25,7 @@
 #include "base/node/log_format.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
+#include "ipc/node_verdict.h"
 #include "ipc/turn.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
@@ -112,6 +113,10 @@ why_unfit(const MemberState *member, int64 began_us, uint64 chosen_index)
 		return pstrdup("The node is copying the tables of another node.");
 	if (node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING)
 		return pstrdup("The node has stopped applying the log.");
+
+	/* With any other problem its vote still adds redundancy, so the caller only gets a warning. */
+	if ((node.report.problems.kinds & PROBLEM_BIT(PROBLEM_CANNOT_WRITE)) != 0)
+		return psprintf("The node %s.", problem_kinds[PROBLEM_CANNOT_WRITE].text);
 	if (member->applied_index < chosen_index || member->lag_ms >= CAUGHT_UP_MS)
 		return psprintf("The node has not caught up: it has applied the log up to index "
 						UINT64_FORMAT " of " UINT64_FORMAT ".",
@@ -146,7 +151,7 @@ require_fit_learners(NodeStatus *status, const MemberChange *change)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("node \"%s\" is not ready to become a voter", member->node_name),
 					 errdetail_internal("%s", why),
-					 errhint("Retry when quorum.nodes shows it as reachable and without lag.")));
+					 errhint("Retry when quorum.nodes shows it as reachable and without lag or trouble.")));
 		pfree(why);
 		wait_for_change(STATUS_INTERVAL_MS, CHANGE_GOES_ON);
 	}
@@ -323,6 +328,25 @@ ask_until_in_force(NodeStatus *status, const MemberChange *change)
 }
 
 static void
+warn_of_verdict(const MemberState *member)
+{
+	KnownNode  *nodes = palloc(QUORUM_MAX_MEMBERS * sizeof(KnownNode));
+	int			count = known_nodes_get(nodes);
+
+	for (int i = 0; i < count; i++)
+	{
+		NodeVerdict verdict = node_verdict(&nodes[i].report);
+
+		if (nodes[i].report.node_id == member->node_id && verdict.rank > 0)
+			ereport(WARNING,
+					(errmsg("node \"%s\" is a voter, but would be a poor leader", member->node_name),
+					 verdict.obstacle != NULL ? errdetail("The node %s.", verdict.obstacle) : 0,
+					 errhint("See quorum.problems and quorum.nodes.")));
+	}
+	pfree(nodes);
+}
+
+static void
 set_voters(const Datum *names, int count, bool as_voter)
 {
 	MemberChange change = {.kind = MEMBER_SET_VOTERS, .as_voter = as_voter, .node_count = count};
@@ -350,6 +374,8 @@ set_voters(const Datum *names, int count, bool as_voter)
 	if (!as_voter)
 		writer_outlive_change();
 	ask_until_in_force(status, &change);
+	for (int i = 0; i < count && as_voter; i++)
+		warn_of_verdict(require_member(status, change.node_ids[i]));
 	if (status->voter_count == 2)
 		ereport(NOTICE,
 				(errmsg("the cluster has two voters, and accepts writes only while both are up"),

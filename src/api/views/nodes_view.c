@@ -252,7 +252,7 @@ find_trouble(const KnownNode *node, const Links *links, int64 lag_ms)
 		return "link down";
 	if (is_fresh && node->report.trouble != TROUBLE_NONE)
 		return trouble_name(node->report.trouble);
-	if (is_fresh && problems_find_obstacle(&node->report.problems) >= 0)
+	if (is_fresh && problems_find_trouble(&node->report.problems) >= 0)
 		return trouble_name(TROUBLE_IMPAIRED);
 	return lag_ms >= LAGGING_MS && join_progress(node) == NULL ? "lagging" : NULL;
 }
@@ -260,7 +260,7 @@ find_trouble(const KnownNode *node, const Links *links, int64 lag_ms)
 static const char *
 last_error_of(const NodeReport *report)
 {
-	int			kind = problems_find_obstacle(&report->problems);
+	int			kind = problems_find_trouble(&report->problems);
 
 	if (report->last_error[0] != '\0' || kind < 0)
 		return report->last_error;

@@ -95,14 +95,20 @@ conninfo_get_address(const char *conninfo, char **host, char **port)
 }
 
 char *
-conninfo_get_user(const char *conninfo)
+conninfo_get_option(const char *conninfo, const char *keyword)
 {
 	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-	char	   *user = NULL;
+	char	   *value = NULL;
 
 	for (PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
-		if (option->val != NULL && strcmp(option->keyword, "user") == 0)
-			user = pstrdup(option->val);
+		if (option->val != NULL && strcmp(option->keyword, keyword) == 0)
+			value = pstrdup(option->val);
 	PQconninfoFree(options);
-	return user;
+	return value;
+}
+
+char *
+conninfo_get_user(const char *conninfo)
+{
+	return conninfo_get_option(conninfo, "user");
 }

@@ -16,6 +16,9 @@ extern char *conninfo_for_display(const char *conninfo);
 /* Host and port, as they would stand in a connection string of keywords; "" and "5432" if it does not say them.  palloc'd. */
 extern void conninfo_get_address(const char *conninfo, char **host, char **port);
 
+/* NULL if it does not set that option.  palloc'd. */
+extern char *conninfo_get_option(const char *conninfo, const char *keyword);
+
 /* The role that it names; NULL: it names none.  palloc'd. */
 extern char *conninfo_get_user(const char *conninfo);
 

@@ -22,6 +22,7 @@
 #include "utils/varlena.h"
 
 #include "base/node/config.h"
+#include "ipc/config_digest.h"
 #include "replica/config/stored_config.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_setting);
@@ -34,13 +35,6 @@ static const char *const library_settings[] = {
 static const char *const file_settings[] = {
 	"hba_file", "ssl_ca_file", "ssl_cert_file", "ssl_crl_file", "ssl_dh_params_file",
 	"ssl_key_file", NULL
-};
-
-#define PER_NODE(pattern) pattern,
-#define TUNING(pattern) pattern,
-static const char *const machine_settings[] = {
-#include "../../../quorumctl/machine_settings.def"
-	NULL
 };
 
 static bool
@@ -166,9 +160,8 @@ why_not_stored(const char *name, const char *value)
 	/* The parser of configuration files accepts less than SET does. */
 	if (fnmatch("[0-9.]*", name, 0) == 0 || fnmatch("*.*.*", name, 0) == 0)
 		return "A configuration file cannot hold that name.";
-	for (const char *const *pattern = machine_settings; *pattern != NULL; pattern++)
-		if (fnmatch(*pattern, name, 0) == 0)
-			return "It belongs to each machine. Use ALTER SYSTEM or quorumctl config.";
+	if (setting_belongs_to_machine(name))
+		return "It belongs to each machine. Use ALTER SYSTEM or quorumctl config.";
 	if ((GetConfigOptionFlags(name, true) & (GUC_DISALLOW_IN_FILE | GUC_DISALLOW_IN_AUTO_FILE)) != 0)
 		return "It cannot be set in a configuration file.";
 	if (value != NULL && strpbrk(value, "\r\n") != NULL)

@@ -50,7 +50,9 @@
 #include "replica/verify/check_worker.h"
 #include "replica/verify/config_check.h"
 #include "replica/verify/index_problems.h"
+#include "replica/verify/link_expiry.h"
 #include "replica/verify/link_problems.h"
+#include "replica/verify/peer_password.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/write_mode.h"
 #include "tables/index_damage.h"
@@ -501,6 +503,8 @@ check_loop(MemoryContext loop_context)
 			all_sent = lost_are_noted && try_to(send_results) && try_to(schedule_check);
 		}
 		all_sent = try_to(write_mode_record) && all_sent;
+		(void) try_to(peer_password_look);
+		(void) try_to(link_expiry_look);
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
 		stored_due_ms = stored_config_apply();
@@ -508,7 +512,7 @@ check_loop(MemoryContext loop_context)
 		config_due_ms = Min(config_due_ms, stored_due_ms);
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))
-			wait_for_latch(Min(time_to_next_ms(all_sent), config_due_ms));
+			wait_for_latch(Min(time_to_next_ms(all_sent), Min(config_due_ms, LINK_EXPIRY_INTERVAL_MS)));
 	}
 }
 

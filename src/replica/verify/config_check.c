@@ -42,15 +42,6 @@ query(const char *sql)
 	return sql_execute(sql, (SqlOptions) {.flags = SQL_READ_ONLY});
 }
 
-static void
-set_or_clear(ProblemKind kind, const char *detail)
-{
-	if (detail != NULL)
-		node_problem_set(kind, detail);
-	else
-		node_problem_clear(kind);
-}
-
 /* ---- restarts ---- */
 
 /*
@@ -78,7 +69,7 @@ check_restart(void)
 		/* A start only warns of an extension's setting, and cannot look into the catalogs. */
 			"         AND (s.pending_restart OR f.name IS NULL OR f.name !~*"
 			"              '[.]|^(default_(text_search_config|table)|temp_tablespaces|transaction_)')) e");
-	set_or_clear(PROBLEM_RESTART_PENDING, sql_text(&found, 0, 0));
+	node_problem_set_or_clear(PROBLEM_RESTART_PENDING, sql_text(&found, 0, 0));
 	files_are_valid = false;
 	if (sql_text(&found, 0, 1) != NULL)
 	{
@@ -89,7 +80,7 @@ check_restart(void)
 	/* A rule that has a type was parsed: its error only says that it cannot match. */
 	found = query("SELECT 'pg_hba.conf line ' || min(line_number) FROM pg_hba_file_rules"
 				  " WHERE error IS NOT NULL AND type IS NULL");
-	set_or_clear(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
+	node_problem_set_or_clear(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
 	files_are_valid = sql_text(&found, 0, 0) == NULL;
 }
 
@@ -169,14 +160,84 @@ static uint32
 checksum_of_setting(const char *name, const SqlResult *sources)
 {
 	int			level = NewGUCNestLevel();
+	const char *value;
 	uint32		checksum;
 
 	for (uint64 i = 0; i < sources->row_count; i++)
 		if (pg_strcasecmp(sql_text(sources, i, 0), name) == 0 && sql_text(sources, i, 1) != NULL)
 			set_for_a_moment(name, sql_text(sources, i, 1));
-	checksum = checksum_of_value(name, GetConfigOption(name, false, false));
+	value = GetConfigOption(name, false, false);
+	checksum = checksum_of_value(name, value != NULL ? value : "");
 	AtEOXact_GUC(true, level);
 	return checksum;
+}
+
+/* The order in which libraries are loaded depends on how a node was set up. */
+static uint32
+checksum_of_libraries(const char *name, const char *value)
+{
+	char	   *state;
+	uint32		checksum = 0;
+
+	for (char *item = strtok_r(pstrdup(value), ", ", &state); item != NULL; item = strtok_r(NULL, ", ", &state))
+		checksum += checksum_of_value(name, item);
+	return checksum;
+}
+
+/* Takes a row of the query in list_other_settings().  Returns false if the setting has its default. */
+static bool
+checksum_of_other(const SqlResult *found, uint64 row, const SqlResult *sources, uint32 *checksum)
+{
+	const char *name = sql_text(found, row, 0);
+	const char *written = sql_text(found, row, 1);
+	const char *boot_value = sql_text(found, row, 2);
+	const char *running = sql_text(found, row, 3);
+
+	/* This process may have loaded an extension's library on one node only, so take the text. */
+	if (boot_value == NULL || (strchr(name, '.') != NULL && strncmp(name, "quorum.", 7) != 0))
+	{
+		*checksum = checksum_of(written != NULL ? written : running);
+		return true;
+	}
+	if (running == NULL)
+		*checksum = checksum_of_setting(name, sources);
+	else if (strstr(name, "_preload_libraries") != NULL)
+		*checksum = checksum_of_libraries(name, running);
+	else
+		*checksum = checksum_of_value(name, running);
+	return *checksum != checksum_of_value(name, boot_value);
+}
+
+static void
+list_other_settings(const SqlResult *sources)
+{
+	SqlResult	found = query(
+		"SELECT name, f.setting, s.boot_val, s.setting"
+		" FROM (SELECT DISTINCT ON (1) lower(name) AS name, setting FROM pg_file_settings"
+		"       WHERE name IS NOT NULL ORDER BY 1, seqno DESC) f"
+		" FULL JOIN (SELECT lower(name) AS name, coalesce(boot_val, '') AS boot_val, CASE WHEN source IN"
+		"            ('configuration file', 'command line') THEN setting END AS setting"
+		"            FROM pg_settings) s USING (name)"
+		" WHERE f.setting IS NOT NULL OR s.setting IS NOT NULL ORDER BY name COLLATE \"C\"");
+	StringInfoData list;
+	StringInfoData rest;
+
+	initStringInfo(&list);
+	initStringInfo(&rest);
+	for (uint64 i = 0; i < found.row_count; i++)
+	{
+		const char *name = sql_text(&found, i, 0);
+		uint32		checksum;
+
+		/* Leave room for this entry, and for that of the rest. */
+		bool		fits = list.len + strlen(name) + 32 < DIGEST_OTHERS_BYTES && strlen(name) < 2 * NAMEDATALEN;
+
+		if (config_digest_is_other(name) && checksum_of_other(&found, i, sources, &checksum))
+			appendStringInfo(fits ? &list : &rest, " %s=%08x", name, checksum);
+	}
+	if (rest.len > 0)
+		appendStringInfo(&list, " " DIGEST_REST "=%08x", checksum_of(rest.data));
+	strlcpy(digest.others, list.data, sizeof(digest.others));
 }
 
 static void
@@ -201,6 +262,7 @@ read_files(void)
 		else if (item->kind == PROBLEM_SETTINGS_DIFFER)
 			digest.values[i] = checksum_of_setting(item->name, &sources);
 	}
+	list_other_settings(&sources);
 	digest.count = digest_item_count;
 	loaded_at = PgReloadTime;
 }
@@ -234,7 +296,7 @@ check_packages(void)
 				  " AND confirmed_flush_lsn IS NOT NULL AND slot_name <> '" ANCHOR_SLOT_NAME "'");
 	for (uint64 i = 0; i < found.row_count && missing == NULL; i++)
 		missing = output_plugin_problem(sql_text(&found, i, 0));
-	set_or_clear(PROBLEM_PACKAGE_MISSING, missing);
+	node_problem_set_or_clear(PROBLEM_PACKAGE_MISSING, missing);
 }
 
 /* A step that fails leaves its last result in place. */

@@ -1,6 +1,6 @@
 /*
  * link_problems.c
- *	  Reports links that could not be made again, and a peer password that expires soon.
+ *	  Reports links that could not be made again.
  *
  * Once a minute, and after each reload of the configuration, this node logs in to every other
  * member.  While one of them fails to log in here, it also logs in to itself.  Otherwise a node that
@@ -11,16 +11,11 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_authid.h"
-#include "utils/builtins.h"
-#include "utils/syscache.h"
 #include "utils/timestamp.h"
 
 #include "base/node/check_job.h"
 #include "base/node/shmem.h"
-#include "base/util/conninfo.h"
 #include "base/util/wait.h"
-#include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
 #include "ipc/node_problems.h"
 #include "replica/verify/link_problems.h"
@@ -30,34 +25,6 @@
 #define INTERVAL_MS 60000
 #define RETRY_MS 5000
 #define DETAIL_PREFIX "to %s: "
-#define EXPIRY_NOTICE_US (7 * USECS_PER_DAY)
-
-static void
-look_at_expiry(const MemberState *self)
-{
-	char	   *name = conninfo_get_user(self->conninfo);
-	HeapTuple	role;
-	TimestampTz valid_until = DT_NOEND;
-
-	worker_begin_transaction();
-	role = name != NULL ? SearchSysCache1(AUTHNAME, CStringGetDatum(name)) : NULL;
-	if (role != NULL)
-	{
-		bool		is_null;
-		Datum		value = SysCacheGetAttr(AUTHNAME, role, Anum_pg_authid_rolvaliduntil, &is_null);
-
-		if (!is_null)
-			valid_until = DatumGetTimestampTz(value);
-		ReleaseSysCache(role);
-	}
-	if (valid_until < GetCurrentTimestamp() + EXPIRY_NOTICE_US)
-		node_problem_set(PROBLEM_CREDENTIAL_EXPIRES,
-						 psprintf("the password of role \"%s\" is valid until %s", name,
-								  timestamptz_to_str(valid_until)));
-	else
-		node_problem_clear(PROBLEM_CREDENTIAL_EXPIRES);
-	worker_commit_transaction();
-}
 
 /* The link to a machine that has vanished stays up for some seconds. */
 static bool
@@ -161,7 +128,6 @@ link_problems_look(void)
 	if (self == NULL || status->member_count == 1 || pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 	{
 		node_problem_clear(PROBLEM_CANNOT_RELINK);
-		node_problem_clear(PROBLEM_CREDENTIAL_EXPIRES);
 		failed_before = false;
 		return;
 	}
@@ -186,5 +152,4 @@ link_problems_look(void)
 	else if (failed_before)
 		node_problem_set(PROBLEM_CANNOT_RELINK, failure);
 	failed_before = failure != NULL;
-	look_at_expiry(self);
 }

@@ -1,6 +1,6 @@
 /*
  * link_problems.h
- *	  Reports links that could not be made again, and a peer password that expires soon.
+ *	  Reports links that could not be made again.
  */
 #ifndef QUORUM_LINK_PROBLEMS_H
 #define QUORUM_LINK_PROBLEMS_H

@@ -9,6 +9,9 @@
  * string names is judged with and without the transaction's changes.  Only a new obstacle is
  * refused, so a role that is disabled already prevents neither its repair nor other work.
  *
+ * An expiry in the past gets only a warning.  Time alone has the same effect, and it is reported as a
+ * problem in both cases (replica/verify/link_expiry.c).
+ *
  * Process: client backend, in any database.  Must never refuse what the log has decided.
  * Locks: ACCESS SHARE on the catalogs.
  */
@@ -44,17 +47,16 @@ typedef enum Obstacle
 {
 	ROLE_IS_MISSING,
 	ROLE_HAS_NO_LOGIN,
-	ROLE_HAS_EXPIRED,
 	ROLE_LIMIT_IS_LOW,
 	ROLE_IS_NO_PEER,
 	ROLE_LACKS_CONNECT,
-	DATABASE_IS_CLOSED
+	DATABASE_IS_CLOSED,
+	ROLE_HAS_EXPIRED			/* only a warning */
 } Obstacle;
 
 static const char *const obstacle_details[] = {
 	[ROLE_IS_MISSING] = "No role would have that name.",
 	[ROLE_HAS_NO_LOGIN] = "The role would not be permitted to log in.",
-	[ROLE_HAS_EXPIRED] = "The role's password would have expired.",
 	[ROLE_LIMIT_IS_LOW] = "The role's connection limit would be too low for the links.",
 	[ROLE_IS_NO_PEER] = "The role would not have the privileges of quorum_peer.",
 	[ROLE_LACKS_CONNECT] = "The role would not have the CONNECT privilege on the database.",
@@ -211,7 +213,13 @@ check_role(const char *name, int links)
 	if (obstacles != 0)
 		obstacles &= ~find_obstacles(name, links, now, &before);
 	UnregisterSnapshot(after);
-	if (obstacles != 0)
+	if (obstacles == 1 << ROLE_HAS_EXPIRED)
+		ereport(WARNING,
+				(errmsg("the password of role \"%s\" has expired, and the nodes of the cluster connect as it",
+						name),
+				 errdetail("The links stay up, but one that needs the password cannot be made again."),
+				 errhint("Extend the role's VALID UNTIL before any node restarts.")));
+	else if (obstacles != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("cannot lock out role \"%s\" because the nodes of the cluster connect as it",

@@ -69,12 +69,14 @@ link_try(const char *conninfo, const char *node_name)
 	char	   *target = psprintf("node \"%s\"", node_name);
 	PeerConnection *peer;
 	ErrorData  *error;
-	LinkTrial	trial;
+	LinkTrial	trial = {0};
 
 	trial.result = peer_try_connect(conninfo, target, TRIAL_TIMEOUT_MS, &peer, &trial.why_not);
 	if (trial.result != LOGIN_WORKS)
 		return trial;
 	error = identity_error(peer, target, node_name);
+	if (error == NULL)
+		trial.password = peer_password(peer);
 	peer_close(peer);
 	if (error != NULL)
 	{

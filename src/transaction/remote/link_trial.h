@@ -13,6 +13,7 @@ typedef struct LinkTrial
 {
 	LoginResult result;
 	char	   *why_not;		/* palloc'd; NULL if it works */
+	char	   *password;		/* that it works with; NULL if it does not, or needs none */
 } LinkTrial;
 
 /* Works if the conninfo leads to that node, as a member of quorum_peer.  Waits a few seconds. */

@@ -130,6 +130,12 @@ peer_user(PeerConnection *peer)
 	return PQuser(peer->conn);
 }
 
+char *
+peer_password(PeerConnection *peer)
+{
+	return PQconnectionUsedPassword(peer->conn) ? pstrdup(PQpass(peer->conn)) : NULL;
+}
+
 static void
 close_at_reset(void *argument)
 {

@@ -72,6 +72,9 @@ extern bool peer_is_in_transaction(PeerConnection *peer);
 /* The role that the connection was made as. */
 extern const char *peer_user(PeerConnection *peer);
 
+/* The password that it logged in with, palloc'd; NULL if the server asked for none. */
+extern char *peer_password(PeerConnection *peer);
+
 extern void peer_close(PeerConnection *peer);
 
 /* Without a wait, and without an error if it cannot be sent. */

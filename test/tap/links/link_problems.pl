@@ -15,7 +15,7 @@ my ($follower, $other) = $cluster->followers;
 sub problems
 {
 	return $leader->sql(q{SELECT string_agg(node_name || ' ' || problem, ', ' ORDER BY node_name) FROM quorum.problems
-		WHERE problem IN ('cannot_relink', 'credential_expires')});
+		WHERE problem IN ('cannot_relink', 'credential_expires', 'credential_expired')});
 }
 
 # A reload makes a node look at once.
@@ -40,6 +40,11 @@ $leader->sql('ALTER SYSTEM SET log_connections = on');
 expires_in('6 days');
 all_report('credential_expires', 'an expiry within a week is announced');
 like($leader->sql(q{SELECT detail FROM quorum.problems WHERE problem = 'credential_expires'}), qr/"quorum_link" is valid until \d/, 'with its date');
+is($leader->sql('SELECT count(trouble) FROM quorum.nodes WHERE last_error ~ $$valid until$$'), 0, 'but is no trouble yet');
+expires_in('-1 day');
+all_report('credential_expired', 'a past one is a problem of its own');
+is($leader->sql(q{SELECT count(*) FROM quorum.nodes WHERE trouble = 'impaired' AND last_error ~ 'has expired.*valid until'}),
+	3, 'which quorum.nodes shows as trouble');
 expires_in('8 days');
 all_report('', 'a later one is not');
 sub logs_in { return scalar(slurp_file($leader->logfile) =~ /authorized: .*pg_quorum ${\ $_[0]->name} admin/); }

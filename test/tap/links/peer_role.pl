@@ -22,7 +22,7 @@ my %mistakes = (
 	'ALTER ROLE quorum_link NOLOGIN' => 'log in',
 	'ALTER ROLE quorum_link CONNECTION LIMIT 0' => 'connection limit',
 	'ALTER ROLE quorum_link CONNECTION LIMIT 1' => 'connection limit',
-	q{ALTER ROLE quorum_link VALID UNTIL '2020-01-01'} => 'expired',
+	q{ALTER ROLE quorum_link NOLOGIN VALID UNTIL '2020-01-01'} => 'log in',
 	'ALTER ROLE quorum_link RENAME TO other' => 'that name',
 	'DROP ROLE quorum_link' => 'that name',
 	'REVOKE quorum_peer FROM quorum_link' => 'quorum_peer',
@@ -45,9 +45,9 @@ is($leader->sqlstate(q{BEGIN; REVOKE quorum_peer FROM quorum_link; CREATE ROLE l
 locks_out($leader, 'DROP ROLE links', 'quorum_peer');
 
 # ---- a role that is disabled already
-$leader->sql(q{DO $$BEGIN EXECUTE format('ALTER ROLE quorum_link VALID UNTIL %L', clock_timestamp() + '2 s'); END$$});
-QuorumCluster::wait_until('the expiry',
-	sub { $leader->sql(q{SELECT rolvaliduntil < now() FROM pg_roles WHERE rolname = 'quorum_link'}) eq 't' });
+my $expiry = $leader->query(q{ALTER ROLE quorum_link VALID UNTIL '2020-01-01'});
+is($expiry->{sqlstate}, '', 'an expiry in the past is accepted');
+like($expiry->{stderr}, qr/WARNING.*the password of role "quorum_link" has expired/, 'with a warning');
 is($leader->sqlstate('CREATE ROLE unrelated'), '', 'an expired password prevents no other work');
 locks_out($leader, 'ALTER ROLE quorum_link NOLOGIN', 'log in');
 is($leader->sqlstate(q{ALTER ROLE quorum_link VALID UNTIL 'infinity'}), '', 'and can be renewed');

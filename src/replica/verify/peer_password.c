@@ -1,0 +1,203 @@
+/*
+ * peer_password.c
+ *	  Lets a node that has missed a change of the peer password take it from its own password file.
+ *
+ * The change travels over the links that it protects, so such a node refuses the links that would
+ * bring it.  Its own links still work, but they must not carry the log back: whoever listens at a
+ * member's address has not authenticated.  So the node gives its peer role the password that its
+ * password file has for its own address, if
+ *	 - a member reports that this node refuses its link,
+ *	 - that member asks this node for a password, and accepts this one, and
+ *	 - the file has changed, and the role's password has not, since the two last agreed.
+ * The last condition keeps an outdated file from bringing back a password that was revoked.
+ *
+ * Process: check worker.  Must never take a password from the network, or give one to a role that has
+ * none.  Locks: SHARE ROW EXCLUSIVE on pg_authid, for the change.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_authid.h"
+#include "libpq-fe.h"
+#include "libpq/crypt.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "base/node/shmem.h"
+#include "base/util/conninfo.h"
+#include "base/util/file_bytes.h"
+#include "base/util/wait.h"
+#include "base/util/worker_step.h"
+#include "ipc/known_nodes.h"
+#include "replica/verify/peer_password.h"
+#include "transaction/remote/leader_request.h"
+#include "transaction/remote/link_trial.h"
+
+/* Holds the CRC32C of the role's stored password, as of the last time that the password file agreed. */
+#define AGREED_PATH QUORUM_DIRECTORY "/agreed_password"
+
+#define TRIAL_INTERVAL_MS 4000
+#define AGREEMENT_INTERVAL_MS 60000
+
+/* NULL if there is no such role, or it has no password. */
+static char *
+stored_password(const char *role)
+{
+	HeapTuple	row = SearchSysCacheCopy1(AUTHNAME, CStringGetDatum(role));
+	bool		is_null = true;
+	Datum		value = row != NULL ? SysCacheGetAttr(AUTHNAME, row, Anum_pg_authid_rolpassword, &is_null) : 0;
+
+	return is_null ? NULL : TextDatumGetCString(value);
+}
+
+/* libpq reads the password file when a connection starts.  This one ends before its login. */
+static char *
+password_in_file(const char *conninfo)
+{
+	PGconn	   *connection = PQconnectStart(conninfo);
+	char	   *password = connection != NULL ? pstrdup(PQpass(connection)) : "";
+
+	PQfinish(connection);
+	return password;
+}
+
+static bool
+agrees(const char *role, const char *stored, const char *password)
+{
+	const char *detail;
+
+	return plain_crypt_verify(role, stored, password, &detail) == STATUS_OK;
+}
+
+static void
+record_agreement(const char *stored)
+{
+	uint8		checksum[4];
+	StringInfoData content = {.data = (char *) checksum, .len = sizeof(checksum)};
+
+	put_uint32(checksum, crc_of(stored, strlen(stored)));
+	file_replace(AGREED_PATH, AGREED_PATH ".tmp", &content);
+}
+
+/* A node without a record, which has just joined or been upgraded, starts from what it has. */
+static bool
+has_changed_since_agreement(const char *stored)
+{
+	StringInfoData content;
+
+	if (file_read(AGREED_PATH, 4, &content))
+		return content.len != 4 || get_uint32((uint8 *) content.data) != crc_of(stored, strlen(stored));
+	record_agreement(stored);
+	return false;
+}
+
+static bool
+is_refused_here(const MemberState *member)
+{
+	KnownNode	node;
+
+	if (!known_nodes_find(member->node_id, &node) || !known_node_is_fresh(&node))
+		return false;
+	for (int i = 0; i < node.report.link_count; i++)
+		if (node.report.links[i].node_id == shmem_node_id())
+			return node.report.links[i].state == LINK_REFUSED;
+	return false;
+}
+
+static bool
+accepts(const MemberState *member, const char *role, const char *password)
+{
+	char	   *its_role = conninfo_get_user(member->conninfo);
+	LinkTrial	trial;
+
+	if (its_role == NULL || strcmp(its_role, role) != 0)
+		return false;
+	trial = link_try(member->conninfo, member->node_name);
+	return trial.password != NULL && strcmp(trial.password, password) == 0;
+}
+
+/* Not by ALTER ROLE: an error would write the statement to the server log. */
+static bool
+replace_password(const char *role, const char *stored, const char *password)
+{
+	int			column = Anum_pg_authid_rolpassword;
+	Datum		value = CStringGetTextDatum(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, role, password));
+	bool		is_null = false;
+	Relation	roles = table_open(AuthIdRelationId, ShareRowExclusiveLock);
+	char	   *current = stored_password(role);
+	bool		is_unchanged = current != NULL && strcmp(current, stored) == 0;
+
+	if (is_unchanged)
+	{
+		HeapTuple	row = SearchSysCacheCopy1(AUTHNAME, CStringGetDatum(role));
+
+		(void) set_config_option("quorum.ddl", "local", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
+								 true, 0, false);
+		row = heap_modify_tuple_by_cols(row, RelationGetDescr(roles), 1, &column, &value, &is_null);
+		CatalogTupleUpdate(roles, &row->t_self, row);
+	}
+	table_close(roles, NoLock);
+	return is_unchanged;
+}
+
+/* Returns the name of the member that has confirmed the new password, or NULL if nothing changed. */
+static const char *
+follow_file(const NodeStatus *status, const MemberState *self, const char *role)
+{
+	static Deadline next_agreement = 0;
+	static Deadline next_trial = 0;
+	char	   *stored = stored_password(role);
+
+	if (stored == NULL)
+		return NULL;
+	if (has_changed_since_agreement(stored))
+	{
+		if (interval_is_due(&next_agreement, AGREEMENT_INTERVAL_MS) &&
+			agrees(role, stored, password_in_file(self->conninfo)))
+			record_agreement(stored);
+		return NULL;
+	}
+	if (!interval_is_due(&next_trial, TRIAL_INTERVAL_MS))
+		return NULL;
+	for (int i = 0; i < status->member_count; i++)
+	{
+		const MemberState *member = &status->members[i];
+		char	   *password;
+
+		if (member == self || !is_refused_here(member))
+			continue;
+		password = password_in_file(self->conninfo);
+		if (password[0] == '\0' || agrees(role, stored, password))
+			return NULL;
+		if (accepts(member, role, password))
+			return replace_password(role, stored, password) ? member->node_name : NULL;
+	}
+	return NULL;
+}
+
+void
+peer_password_look(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const MemberState *self;
+	const char *role;
+	const char *confirmed_by;
+
+	shmem_get_status(status);
+	self = status_member(status, shmem_node_id());
+	if (self == NULL || pg_atomic_read_u32(&QuorumShmem->removed) != 0 ||
+		(role = conninfo_get_user(self->conninfo)) == NULL)
+		return;
+	worker_begin_transaction();
+	confirmed_by = follow_file(status, self, role);
+	worker_commit_transaction();
+	if (confirmed_by != NULL)
+		ereport(LOG,
+				(errmsg("changed the password of role \"%s\" to the one in the password file", role),
+				 errdetail("Node \"%s\" accepts that password, and this node refused its link.",
+						   confirmed_by)));
+}
