@@ -26,8 +26,9 @@
 
 #include "api/cluster/member_notice.h"
 #include "base/catalog/database_state.h"
+#include "base/catalog/home_only.h"
 #include "base/catalog/instance.h"
-#include "base/node/oid_ranges.h"
+#include "base/catalog/oid_ranges.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/pinned_catalog.h"
@@ -72,6 +73,7 @@
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/idle_abort.h"
 #include "transaction/sessions/login_triggers.h"
+#include "transaction/sessions/stale_rows.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
 static ExecutorStart_hook_type others_start = NULL;
@@ -91,6 +93,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	writer_utility,				/* decides whether the transaction may write, so it comes early */
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	state_guard_utility,
+	stale_rows_utility,			/* around the steps that may run CREATE DATABASE */
 	quarantine_utility,			/* rejects a quarantined table before any wait */
 	barrier_utility,			/* the read barrier; the snapshot is taken after it */
 	capture_direct_utility,		/* earlier changes must precede the statement in the log */
@@ -302,6 +305,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		new_table_note_access(access, class_id, object_id, sub_id, argument);
 		return;
 	}
+	home_only_note_function(object_id);
 	owner_rights_note_function(object_id);
 	local_effects_note_function(object_id);
 	notifications_note_function(object_id);

@@ -21,6 +21,7 @@
 #include "base/catalog/database_state.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/oid_ranges.h"
 #include "base/catalog/state_damage.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/acceptor_mark.h"
@@ -28,7 +29,6 @@
 #include "base/node/config.h"
 #include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
-#include "base/node/oid_ranges.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
 #include "base/node/worker_failures.h"
@@ -89,6 +89,7 @@
 #include "transaction/sessions/idle_abort.h"
 #include "transaction/sessions/login_triggers.h"
 #include "transaction/sessions/session_signal.h"
+#include "transaction/sessions/stale_rows.h"
 #include "transaction/sessions/writer.h"
 
 PG_MODULE_MAGIC;
@@ -152,6 +153,7 @@ static const SharedArea *const shared_areas[] = {
 	&lease_clock_area,
 	&known_nodes_area,
 	&session_signal_area,
+	&stale_rows_area,
 };
 
 static Size

@@ -19,11 +19,11 @@
 
 #include "utils/timestamp.h"
 
+#include "base/catalog/oid_ranges.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
-#include "base/node/oid_ranges.h"
 #include "base/node/snapshot_progress.h"
 #include "consensus/holding.h"
 #include "consensus/reports.h"

@@ -10,8 +10,10 @@
  */
 #include "postgres.h"
 
+#include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "lib/stringinfo.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
@@ -178,6 +180,33 @@ leave_witnesses_out(NodeStatus *status)
 	status->member_count = kept;
 }
 
+/* Escapes for a libpq connection string. */
+static char *
+database_as_value(void)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	for (const char *c = get_database_name(MyDatabaseId); *c != '\0'; c++)
+	{
+		if (strchr("\\' \t\n\r\f\v", *c) != NULL)
+			appendStringInfoChar(&text, '\\');
+		appendStringInfoChar(&text, *c);
+	}
+	return text.data;
+}
+
+static char *
+database_in_url(void)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	for (const char *c = get_database_name(MyDatabaseId); *c != '\0'; c++)
+		appendStringInfo(&text, strchr(" #%&+/?", *c) != NULL ? "%%%02X" : "%c", *c);
+	return text.data;
+}
+
 static char *
 libpq_string(const NodeStatus *status)
 {
@@ -197,7 +226,7 @@ libpq_string(const NodeStatus *status)
 	}
 	return psprintf("host=%s port=%s dbname=%s target_session_attrs=read-write connect_timeout=2 "
 					"tcp_user_timeout=2000 keepalives_idle=2 keepalives_interval=1",
-					hosts.data, ports.data, quorum_database);
+					hosts.data, ports.data, database_as_value());
 }
 
 static char *
@@ -215,7 +244,8 @@ jdbc_string(const NodeStatus *status)
 		conninfo_get_address(status->members[i].conninfo, &host, &port);
 		appendStringInfo(&text, strchr(host, ':') != NULL ? "%s[%s]:%s" : "%s%s:%s", i > 0 ? "," : "", host, port);
 	}
-	appendStringInfo(&text, "/%s?targetServerType=primary&hostRecheckSeconds=0&connectTimeout=2", quorum_database);
+	appendStringInfo(&text, "/%s?targetServerType=primary&hostRecheckSeconds=0&connectTimeout=2",
+					 database_in_url());
 	return text.data;
 }
 

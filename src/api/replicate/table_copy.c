@@ -32,6 +32,7 @@
 #include "log/sequences/number_shares.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/certified_keys.h"
 
 #define CHUNK_ROWS 10000
 #define CHUNK_BYTES (1024 * 1024)
@@ -76,7 +77,8 @@ table_copy_send_definition(Relation relation, uint64 table_id, const char *defin
 
 	initStringInfo(&payload);
 	writeset_begin(&payload);
-	writeset_put_certified_key(&payload, certified_name_hash(relation), CERTIFIER_TABLE_EXCLUSIVE, 0);
+	writeset_put_certified_key(&payload, certified_key_in_log(certified_name_hash(relation)),
+							   CERTIFIER_TABLE_EXCLUSIVE, 0);
 	writeset_put_table_create(&payload, table_id, get_namespace_name(RelationGetNamespace(relation)),
 							  RelationGetRelationName(relation), definition);
 	propose_one(&payload, base, 1);

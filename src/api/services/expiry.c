@@ -34,12 +34,12 @@
 #include "api/services/keeper.h"
 #include "api/services/locks.h"
 #include "api/services/names.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/service_tables.h"
 #include "base/util/hook_call.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/worker_step.h"
 #include "ipc/service_changes.h"
-#include "transaction/capture/written_tables.h"
 #include "transaction/reads/read_barrier.h"
 
 /* The pause between two scans is ten times as long as a scan, within these bounds. */
@@ -132,7 +132,7 @@ expiry_utility(UtilityCall *call)
 		strcmp(listen->conditionname, LOCKS_CHANNEL) == 0;
 
 	utility_goes_on(call);
-	if (is_for_locks && in_quorum_database())
+	if (is_for_locks && in_home_database())
 		add_listener();
 }
 

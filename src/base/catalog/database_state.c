@@ -12,6 +12,7 @@
 #include "storage/lmgr.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/identity.h"
 
@@ -54,13 +55,14 @@ database_state_initialize(void)
 	uint32		expected = DATABASE_UNKNOWN;
 
 	/* What a backend has published meanwhile is newer. */
-	(void) pg_atomic_compare_exchange_u32(shared, &expected, read_catalogs());
+	if (in_home_database())
+		(void) pg_atomic_compare_exchange_u32(shared, &expected, read_catalogs());
 }
 
 void
 database_state_publish_at_commit(void)
 {
-	may_have_changed = true;
+	may_have_changed = in_home_database();
 }
 
 /* The locks of the transaction are released after XACT_EVENT_COMMIT. */

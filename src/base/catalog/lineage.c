@@ -12,7 +12,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/lineage.h"
-#include "base/node/oid_ranges.h"
+#include "base/catalog/oid_ranges.h"
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
 

@@ -37,7 +37,7 @@ extern bool lineage_of_database(Lineage *lineage);
 
 /*
  * Apply worker, outside a transaction: brings the table up to date.  Cheap if it is.
- * The first call as a new member also moves the OID counter (base/node/oid_ranges.h).
+ * The first call as a new member also moves the OID counter (oid_ranges.h).
  */
 extern void lineage_record(void);
 

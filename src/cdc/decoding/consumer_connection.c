@@ -26,6 +26,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/util/postmaster_state.h"
 #include "cdc/decoding/consumer_connection.h"
@@ -178,7 +179,8 @@ check_other_slot(void)
 				 errhint("Check that the directory \"%s\" has a link for the plugin, and that the "
 						 "session does not set dynamic_library_path.", PLUGIN_LINK_DIRECTORY)));
 	}
-	if (quorum_cluster_slots && !quorum_local_slot && !plugin_wrapper_is_installed(plugin))
+	if (quorum_cluster_slots && !quorum_local_slot && own_database_tag() == 0 &&
+		!plugin_wrapper_is_installed(plugin))
 		ereport(WARNING,
 				(errmsg("replication slot \"%s\" does not survive a failover", slot),
 				 errdetail("The directory \"%s\" has no link for the output plugin \"%s\".",
@@ -278,6 +280,11 @@ consumer_xact(XactEvent event)
 
 	if (!is_consumer || server_methods != NULL || event != XACT_EVENT_PRE_COMMIT)
 		return;
+	if (!in_quorum_database())
+	{
+		is_consumer = false;
+		return;
+	}
 	server_methods = PqCommMethods;
 	methods = *server_methods;
 	methods.putmessage = put_message;
@@ -290,8 +297,9 @@ consumer_xact(XactEvent event)
 void
 consumer_note_login(const Port *port, int status)
 {
-	if (status != STATUS_OK || !am_db_walsender || strcmp(port->database_name, quorum_database) != 0)
+	if (status != STATUS_OK || !am_db_walsender)
 		return;
-	diversion_check_login();
+	if (strcmp(port->database_name, quorum_database) == 0)
+		diversion_check_login();
 	is_consumer = true;
 }

@@ -1,6 +1,6 @@
 /*
  * plugin_wrapper.c
- *	  Puts this library between logical decoding and the output plugin, in quorum.database only.
+ *	  Puts this library between logical decoding and the output plugin, in replicated databases.
  *
  * Consumers ask for a plugin by name, and the server has no hook around plugins.  So the directory
  * pg_quorum_plugins has a link to this library for each well-known plugin, and a session that is
@@ -24,6 +24,8 @@
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 
+#include "base/catalog/instance.h"
+#include "base/node/shmem.h"
 #include "cdc/decoding/cluster_stream.h"
 #include "cdc/decoding/diversion.h"
 #include "cdc/decoding/local_stream.h"
@@ -31,7 +33,8 @@
 #include "cdc/decoding/slot_creation.h"
 #include "cdc/slots/slot_catalog.h"
 #include "log/markers/markers.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/remote/leader_request.h"
+#include "transaction/remote/peer_query.h"
 
 #define PATH_PREFIX "$libdir/" PLUGIN_LINK_DIRECTORY ":"
 
@@ -132,6 +135,33 @@ look_up_slot(const char *name)
 	return listing;
 }
 
+/* The slots of all databases are listed in the home database, which takes another session to read. */
+static SlotListing
+look_up_slot_at_home(const char *name)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	SlotListing listing = {0};
+	const MemberState *self;
+	PeerConnection *home;
+	PeerResult *result;
+
+	shmem_get_status(status);
+	self = status_member(status, shmem_node_id());
+	if (self == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("cannot read replication slot \"%s\" on a server that is not a running member "
+						"of the cluster", name),
+				 errhint("Retry.")));
+	home = peer_connect(self->conninfo, NULL, "this node", NULL);
+	result = peer_query(home, "SELECT coalesce(min(node_name), '') FROM quorum.slots"
+						" WHERE slot_name = $1 AND kind = 'local' AND node_name <> $2",
+						2, (const char *[]) {name, self->node_name});
+	strlcpy(listing.other_node, result->rows[0][0], sizeof(listing.other_node));
+	peer_close(home);
+	return listing;
+}
+
 /*
  * The slot may have been dropped and created again on another node, for a new initial copy.  If this
  * node's copy is still that of the old slot, its position would repeat what the initial copy has.
@@ -169,8 +199,10 @@ wrap_stream(OutputPluginCallbacks *callbacks)
 				 errhint("Create a slot of your own.")));
 
 	/* The slots of a physical standby are its own, whatever its primary's tables list. */
-	if (!RecoveryInProgress())
+	if (!RecoveryInProgress() && own_database_tag() == 0)
 		listing = look_up_slot(name);
+	else if (!RecoveryInProgress() && !IsTransactionState())
+		listing = look_up_slot_at_home(name);
 
 	/* In old minor releases, a consumer's feedback can move a slot back to a real LSN. */
 	is_cluster_slot = listing.is_cluster_slot || lsn_is_position(MyReplicationSlot->data.confirmed_flush);

@@ -53,8 +53,7 @@ quorum_publication_tables(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("this variant of quorum.publication_tables() cannot be used here"),
-				 errdetail("It is for another version of PostgreSQL, or for the database that "
-						   "quorum.database names."),
+				 errdetail("It is for another version of PostgreSQL, or for a replicated database."),
 				 errhint("Query pg_publication_tables.")));
 	for (;;)
 	{

@@ -15,6 +15,7 @@
 #include "replication/slot.h"
 #include "storage/standby.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "cdc/decoding/decoding_context.h"
 #include "cdc/decoding/diversion.h"
@@ -54,12 +55,28 @@ restart_search(ReplicationSlot *slot)
 	XLogFlush(LogStandbySnapshot());
 }
 
+/* A temporary slot ends with its connection, so its consumer does not expect it after a failover. */
+static void
+check_slot_of_tagged_database(const ReplicationSlot *slot)
+{
+	if (quorum_local_slot || slot->data.persistency == RS_TEMPORARY)
+		return;
+	ereport(quorum_cluster_slots ? ERROR : WARNING,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("replication slot \"%s\" would not survive a failover", NameStr(slot->data.name)),
+			 errdetail("Only database \"%s\" can have cluster slots.", quorum_database),
+			 errhint("To create a slot on this node only, set quorum.local_slot.")));
+}
+
 static void
 creation_startup(LogicalDecodingContext *ctx, OutputPluginOptions *options, bool is_init)
 {
 	/* A copy of a slot has a start position already, and keeps the kind of its source. */
-	is_cluster_slot = quorum_cluster_slots && !quorum_local_slot &&
-		XLogRecPtrIsInvalid(decoding_start_position(ctx));
+	bool		is_new = XLogRecPtrIsInvalid(decoding_start_position(ctx));
+
+	is_cluster_slot = quorum_cluster_slots && !quorum_local_slot && is_new && own_database_tag() == 0;
+	if (is_new && own_database_tag() != 0)
+		check_slot_of_tagged_database(ctx->slot);
 	if (is_cluster_slot)
 	{
 		refuse_failover_option(ctx->slot);

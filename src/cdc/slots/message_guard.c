@@ -11,12 +11,12 @@
 
 #include "access/xlog.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "cdc/slots/message_guard.h"
 #include "cdc/slots/slot_catalog.h"
 #include "transaction/capture/local_effects.h"
-#include "transaction/capture/written_tables.h"
 #include "transaction/reads/read_barrier.h"
 
 static bool
@@ -58,7 +58,7 @@ message_guard_note_function(Oid function)
 	const ClusterSlot *slot;
 
 	if ((function != EMIT_TEXT_MESSAGE && function != EMIT_BINARY_MESSAGE) || quorum_cluster_slots ||
-		am_apply_worker || !in_quorum_database() || RecoveryInProgress())
+		am_apply_worker || !in_home_database() || RecoveryInProgress())
 		return;
 	slot = find_live_slot();
 	if (slot != NULL)

@@ -11,6 +11,7 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/util/compat.h"
 #include "cdc/slots/anchor.h"
 #include "cdc/worker/server_slots.h"
@@ -39,8 +40,8 @@ classify(ServerSlot *slot)
 		slot->kind = NODE_SLOT_LOCAL;
 }
 
-List *
-server_slots_list(void)
+static List *
+list_slots(bool are_own)
 {
 	List	   *slots = NIL;
 
@@ -50,7 +51,7 @@ server_slots_list(void)
 		ReplicationSlot *shared = &ReplicationSlotCtl->replication_slots[i];
 		ServerSlot *slot;
 
-		if (!shared->in_use || shared->data.database != MyDatabaseId)
+		if (!shared->in_use || !SlotIsLogical(shared) || (shared->data.database == MyDatabaseId) != are_own)
 			continue;
 		slot = palloc0(sizeof(ServerSlot));
 		SpinLockAcquire(&shared->mutex);
@@ -59,11 +60,25 @@ server_slots_list(void)
 		SpinLockRelease(&shared->mutex);
 		slot->name = NameStr(slot->data.name);
 		slot->creation = slot_creation_get(shared, slot->name);
-		classify(slot);
+		slot->kind = NODE_SLOT_LOCAL;
+		if (are_own)
+			classify(slot);
 		slots = lappend(slots, slot);
 	}
 	LWLockRelease(ReplicationSlotControlLock);
 	return slots;
+}
+
+List *
+server_slots_list(void)
+{
+	return list_slots(true);
+}
+
+List *
+server_slots_of_other_databases(void)
+{
+	return instance_is_replicated() ? list_slots(false) : NIL;
 }
 
 ServerSlot *

@@ -36,6 +36,9 @@ slot_confirmed_index(const ReplicationSlotPersistentData *slot)
 /* Includes temporary slots, and slots that are being created. */
 extern List *server_slots_list(void);
 
+/* The logical slots of the other databases of a replicated instance.  All of them are local. */
+extern List *server_slots_of_other_databases(void);
+
 /* NULL: there is none. */
 extern ServerSlot *server_slots_find(List *slots, const char *name);
 

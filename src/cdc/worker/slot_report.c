@@ -9,6 +9,7 @@
 #include "utils/builtins.h"
 #include "utils/json.h"
 
+#include "base/catalog/instance.h"
 #include "base/util/compat.h"
 #include "base/util/libraries.h"
 #include "base/util/run_sql.h"
@@ -59,9 +60,13 @@ needed_lsn(const ServerSlot *slot, const ClusterSlot *row)
 void
 slot_report_add_slots(SlotReport *report, const SlotCatalog *catalog)
 {
+	List	   *slots = server_slots_list();
 	ListCell   *cell;
 
-	foreach(cell, server_slots_list())
+	foreach(cell, server_slots_of_other_databases())
+		if (tagged_database_by_oid(((ServerSlot *) lfirst(cell))->data.database) != NULL)
+			slots = lappend(slots, lfirst(cell));
+	foreach(cell, slots)
 	{
 		const ServerSlot *slot = lfirst(cell);
 		XLogRecPtr	lsn = needed_lsn(slot, slot_catalog_find(catalog, slot->name));

@@ -231,6 +231,12 @@ work_with_cluster(void)
 	return worker.has_news;
 }
 
+static bool
+has_slots(void)
+{
+	return worker.has_own_rows || server_slots_list() != NIL || server_slots_of_other_databases() != NIL;
+}
+
 /* Returns how long to sleep. */
 static long
 one_round(void)
@@ -251,7 +257,7 @@ one_round(void)
 	if (!run_step(check_prerequisites, 0))
 		return pause_ms;
 	(void) run_step(quorum_cluster_slots ? keep_anchor : reconcile_drop_all, 0);
-	if (worker.may_work && (worker.has_own_rows || server_slots_list() != NIL) && work_with_cluster())
+	if (worker.may_work && has_slots() && work_with_cluster())
 		return ++worker.follow_ups <= MAX_FOLLOW_UPS ? 0 : pause_ms;
 	worker.follow_ups = 0;
 	return pause_ms;
@@ -260,8 +266,7 @@ one_round(void)
 static bool
 is_needed(void)
 {
-	return (quorum_cluster_slots && !shmem_is_witness()) || worker.has_own_rows ||
-		server_slots_list() != NIL;
+	return (quorum_cluster_slots && !shmem_is_witness()) || has_slots();
 }
 
 static void

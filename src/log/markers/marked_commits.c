@@ -16,6 +16,7 @@
 #include "replication/slot.h"
 #include "storage/spin.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
@@ -70,10 +71,11 @@ const SharedArea marked_commits_area = {
 
 /* ---- writing ---- */
 
+/* A cluster slot decodes only the home database, so it could not start at the marker of another. */
 static bool
 writes_markers(void)
 {
-	return quorum_cluster_slots && !shmem_is_witness();
+	return quorum_cluster_slots && !shmem_is_witness() && own_database_tag() == 0;
 }
 
 static void
@@ -109,10 +111,10 @@ mark_gap(uint64 index)
 void
 mark_entry_end(uint64 index)
 {
-	if (!writes_markers())
-		return;
 	if (am_apply_worker)
 		(void) changes_set_muted(false);
+	if (!writes_markers())
+		return;
 
 	/* Apply skips the rows that a quarantined table lacks, and its other rows may be wrong. */
 	if (index <= shared->unordered_until || pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)

@@ -6,7 +6,8 @@
  * The memory is empty after a start of the server, a copy of the tables or a gap, until the next
  * entry commits.  In an idle cluster, gate_put_fence_of_nothing() provides one.
  *
- * Nothing here has any effect if quorum.cluster_slots is off, except where it says so.
+ * Nothing here has any effect if quorum.cluster_slots is off, or in a tagged database, except where
+ * it says so.
  */
 #ifndef QUORUM_MARKED_COMMITS_H
 #define QUORUM_MARKED_COMMITS_H

@@ -8,10 +8,12 @@
 #include "port/atomics.h"
 #include "storage/spin.h"
 
+#include "base/catalog/instance.h"
 #include "log/sequences/sequence_reserves.h"
 #include "log/sequences/sequences.h"
 
 #define RESERVE_SLOTS 2039		/* a prime, since the OIDs of sequences are often evenly spaced */
+#define DATABASE_STRIDE 613		/* keeps apart the sequences of databases with adjacent OIDs */
 #define MAX_MARKS 1024
 
 typedef struct ReserveSlot
@@ -25,6 +27,7 @@ typedef struct SharedSequences
 	pg_atomic_uint64 generation;
 	slock_t		marks_mutex;
 	int			mark_count;
+	uint32		marks_added;	/* may wrap around */
 	SequenceMark marks[MAX_MARKS];
 	ReserveSlot slots[RESERVE_SLOTS];
 } SharedSequences;
@@ -52,14 +55,14 @@ const SharedArea sequence_reserves_area = {
 static ReserveSlot *
 slot_of(Oid sequence)
 {
-	return &shared->slots[sequence % RESERVE_SLOTS];
+	return &shared->slots[(sequence + (uint64) MyDatabaseId * DATABASE_STRIDE) % RESERVE_SLOTS];
 }
 
 bool
 reserve_keys_equal(const ReserveKey *left, const ReserveKey *right)
 {
-	return left->sequence == right->sequence && left->file == right->file &&
-		left->scope == right->scope && left->term == right->term &&
+	return left->database == right->database && left->sequence == right->sequence &&
+		left->file == right->file && left->scope == right->scope && left->term == right->term &&
 		left->generation == right->generation;
 }
 
@@ -94,7 +97,7 @@ sequence_reserve_drop(Oid sequence)
 	ReserveSlot *slot = slot_of(sequence);
 
 	SpinLockAcquire(&slot->mutex);
-	if (slot->reserve.key.sequence == sequence)
+	if (slot->reserve.key.database == MyDatabaseId && slot->reserve.key.sequence == sequence)
 		slot->reserve.key.sequence = InvalidOid;
 	SpinLockRelease(&slot->mutex);
 }
@@ -114,9 +117,27 @@ sequence_reserves_generation(void)
 
 /* ---- marks ---- */
 
+/* The caller holds the mutex.  Returns MAX_MARKS if there is no room. */
+static int
+place_for_mark(bool may_evict)
+{
+	int			i = 0;
+
+	if (shared->mark_count < MAX_MARKS)
+		return shared->mark_count++;
+	if (!may_evict)
+		return MAX_MARKS;
+
+	/* The marks of a database that no longer commits would otherwise take the room for good. */
+	while (i < MAX_MARKS && shared->marks[i].database == MyDatabaseId)
+		i++;
+	return i;
+}
+
 void
 sequence_mark(Oid relid, bool is_set)
 {
+	bool		may_evict = instance_is_replicated();
 	int			i = 0;
 
 	SpinLockAcquire(&shared->marks_mutex);
@@ -125,28 +146,42 @@ sequence_mark(Oid relid, bool is_set)
 		i++;
 	if (i < shared->mark_count)
 		shared->marks[i].is_set |= is_set;
-	else if (i < MAX_MARKS)
-		shared->marks[shared->mark_count++] = (SequenceMark) {MyDatabaseId, relid, is_set};
+	else if ((i = place_for_mark(may_evict)) < MAX_MARKS)
+	{
+		shared->marks[i] = (SequenceMark) {MyDatabaseId, relid, is_set};
+		shared->marks_added++;
+	}
 	SpinLockRelease(&shared->marks_mutex);
 }
 
 List *
 sequence_marks_take(void)
 {
+	static uint32 seen_added = 0;
 	SequenceMark *marks;
 	List	   *list = NIL;
-	int			count;
+	bool		keeps_others;
+	int			count = 0;
+	int			kept = 0;
 
-	if (*(volatile int *) &shared->mark_count == 0)
+	/* Marks of other databases may stay for long, and must not cost every commit a search. */
+	if (*(volatile int *) &shared->mark_count == 0 ||
+		*(volatile uint32 *) &shared->marks_added == seen_added)
 		return NIL;
+	keeps_others = instance_is_replicated();
 	marks = palloc(sizeof(shared->marks));
 	SpinLockAcquire(&shared->marks_mutex);
-	count = shared->mark_count;
-	memcpy(marks, shared->marks, (Size) count * sizeof(SequenceMark));
-	shared->mark_count = 0;
+	for (int i = 0; i < shared->mark_count; i++)
+	{
+		if (shared->marks[i].database == MyDatabaseId)
+			marks[count++] = shared->marks[i];
+		else if (keeps_others)
+			shared->marks[kept++] = shared->marks[i];
+	}
+	shared->mark_count = kept;
+	seen_added = shared->marks_added;
 	SpinLockRelease(&shared->marks_mutex);
 	for (int i = 0; i < count; i++)
-		if (marks[i].database == MyDatabaseId)
-			list = lappend(list, &marks[i]);
+		list = lappend(list, &marks[i]);
 	return list;
 }

@@ -19,6 +19,7 @@
 /* A reserve counts only while all of these are what they were when it was made. */
 typedef struct ReserveKey
 {
+	Oid			database;		/* copies of a template have the same OIDs and files */
 	Oid			sequence;
 	Oid			file;			/* RESTART and TRUNCATE give the sequence a new one */
 	int			scope;			/* SequenceScope: other nodes may not have had it before */
@@ -35,7 +36,7 @@ typedef struct Reserve
 
 extern const SharedArea sequence_reserves_area;
 
-/* Returns the reserve last published for the sequence; the caller compares its key. */
+/* Returns the reserve last published for this database's sequence; the caller compares its key. */
 extern Reserve sequence_reserve_get(Oid sequence);
 extern bool reserve_keys_equal(const ReserveKey *left, const ReserveKey *right);
 
@@ -55,10 +56,10 @@ typedef struct SequenceMark
 	bool		is_set;			/* the transaction called setval() */
 } SequenceMark;
 
-/* Never fails, so it can be called during an abort.  The mark is dropped if there is no room. */
+/* Never fails, so it can be called during an abort.  If there is no room, some mark is dropped. */
 extern void sequence_mark(Oid relid, bool is_set);
 
-/* Removes all marks and returns those of this database, as a list of SequenceMark. */
+/* Removes the marks of this database, and returns them as a list of SequenceMark. */
 extern List *sequence_marks_take(void);
 
 #endif							/* QUORUM_SEQUENCE_RESERVES_H */

@@ -10,35 +10,42 @@
  * to readers, and a failover rarely finds any: only those that were written on the replica, or that
  * it had when a table became unlogged.
  *
+ * At both moments, the tagged databases are only marked (transaction/sessions/stale_rows.h).
+ *
  * Locks: ACCESS EXCLUSIVE on the tables that are not empty.
  */
 #include "postgres.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <unistd.h>
 
-#include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/pg_class.h"
-#include "storage/bufmgr.h"
+#include "miscadmin.h"
 #include "storage/fd.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "storage/sinvaladt.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
-#include "base/catalog/local_objects.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
 #include "base/util/own_locks.h"
-#include "base/util/run_sql.h"
+#include "base/util/wait.h"
 #include "base/util/worker_step.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/unlogged_tables.h"
 #include "tables/apply_internal.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/sessions/stale_rows.h"
 
 #define MARKER_PATH QUORUM_DIRECTORY "/other_primary"
+#define LOCK_POLL_MS 10
 
 static bool marker_is_known = false;
 static bool marker_exists = false;
@@ -47,48 +54,26 @@ static uint64 own_term = 0;		/* the marker goes once this index is applied; 0: i
 
 /* ---- the tables ---- */
 
-static bool
-is_emptied(Oid relid)
-{
-	return get_rel_relkind(relid) == RELKIND_RELATION &&
-		get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED &&
-		relation_has_replicated_schema(relid) && !table_keeps_rows_local(relid);
-}
-
-static bool
-has_pages(Oid relid)
-{
-	Relation	relation = try_relation_open(relid, AccessShareLock);
-	bool		result = relation != NULL && RelationGetNumberOfBlocks(relation) > 0;
-
-	if (relation != NULL)
-		relation_close(relation, AccessShareLock);
-	return result;
-}
-
 /* Like a crash, this fires no triggers and ignores foreign keys. */
+static void
+empty_table(Oid relid)
+{
+	ereport(LOG,
+			(errmsg("emptying unlogged table %s",
+					quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
+											   get_rel_name(relid))),
+			 errdetail("Another node is or has been the primary.")));
+	table_apply_renew(relid);
+}
+
 static void
 empty_tables(void)
 {
-	SqlResult	tables;
+	ListCell   *cell;
 
-	if (!database_capture_is_complete())
-		return;
-	tables = sql_execute("SELECT oid FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'",
-						 (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
-	for (uint64 i = 0; i < tables.row_count; i++)
-	{
-		Oid			relid = (Oid) sql_number(&tables, i, 0);
-
-		if (!is_emptied(relid) || !has_pages(relid))
-			continue;
-		ereport(LOG,
-				(errmsg("emptying unlogged table %s",
-						quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
-												   get_rel_name(relid))),
-				 errdetail("Another node is or has been the primary.")));
-		table_apply_renew(relid);
-	}
+	stale_rows_mark_databases();
+	foreach(cell, unlogged_tables_with_rows())
+		empty_table(lfirst_oid(cell));
 }
 
 /* ---- the marker ---- */
@@ -195,6 +180,63 @@ unlogged_tables_follow(bool is_about_to_copy)
 	worker_commit_transaction();
 }
 
+/* ---- the worker for a tagged database ---- */
+
+/*
+ * All new transactions of the database wait for this worker, and one of them may hold the lock.  So
+ * clients that hold it are terminated, as they would be by a restart of a single server.
+ */
+static void
+lock_table_by_force(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	while (!ConditionalLockRelationOid(relid, AccessExclusiveLock))
+	{
+		int			count;
+		VirtualTransactionId *holders = GetLockConflicts(&tag, AccessExclusiveLock, &count);
+
+		for (int i = 0; i < count; i++)
+		{
+			const PGPROC *process = BackendIdGetProc(VXID_BACKEND_ID(holders[i]));
+			int			pid = process != NULL ? process->pid : 0;
+			const char *type = pid != 0 ? GetBackgroundWorkerTypeByPid(pid) : NULL;
+
+			/* Another worker of ours may be applying an entry, and ends its transaction soon. */
+			if (pid != 0 && (type == NULL || strncmp(type, "quorum ", strlen("quorum ")) != 0))
+				(void) kill(pid, SIGTERM);
+		}
+		pfree(holders);
+		wait_a_moment(LOCK_POLL_MS, WAIT_TURN);
+	}
+}
+
+void
+quorum_unlogged_worker_main(Datum argument)
+{
+	ListCell   *cell;
+
+	am_apply_worker = true;		/* the change of the catalogs is this node's own */
+	worker_accept_signals();
+	worker_connect();
+	worker_begin_transaction();
+	if (!stale_rows_lock())
+	{
+		worker_commit_transaction();
+		return;
+	}
+	foreach(cell, unlogged_tables_with_rows())
+	{
+		lock_table_by_force(lfirst_oid(cell));
+		empty_table(lfirst_oid(cell));
+	}
+
+	/* The mark must outlast the rows.  A crash in between empties the tables in any case. */
+	worker_commit_transaction();
+	stale_rows_unmark();
+}
+
 /* ---- client backends ---- */
 
 /* A prepared transaction cannot be aborted, so its lock would keep this node from applying. */
@@ -206,7 +248,7 @@ unlogged_tables_xact(XactEvent event)
 	if (event != XACT_EVENT_PRE_PREPARE || !in_quorum_database() || !database_capture_is_complete())
 		return;
 	foreach(cell, own_locks_list(NoLock))
-		if (is_emptied(lfirst_oid(cell)))
+		if (table_is_emptied_at_failover(lfirst_oid(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("cannot PREPARE a transaction that has used unlogged table \"%s\"",

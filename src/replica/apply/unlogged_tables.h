@@ -6,7 +6,7 @@
  * the application has changed or deleted on another node since.  This applies to a database whose
  * capture is complete, in single-primary mode, and not to tables that were declared local.
  *
- * Process: the apply worker, except unlogged_tables_init().
+ * Process: the apply worker, unless stated otherwise.
  */
 #ifndef QUORUM_UNLOGGED_TABLES_H
 #define QUORUM_UNLOGGED_TABLES_H
@@ -22,6 +22,9 @@ extern void unlogged_tables_note_entry(const WriteSetReader *entry, uint64 index
 
 /* Between transactions, before anything else is applied or copied. */
 extern void unlogged_tables_follow(bool is_about_to_copy);
+
+/* The worker that a session starts to empty the tables of a tagged database. */
+extern PGDLLEXPORT void quorum_unlogged_worker_main(Datum argument);
 
 /* Called by hooks.c at the events of each transaction. */
 extern void unlogged_tables_xact(XactEvent event);

@@ -18,6 +18,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -186,7 +187,7 @@ bool
 registry_can_adopt(void)
 {
 	return current_term() > 0 && log_format_in_force() >= LOG_FORMAT_CLUSTER_SUBSCRIPTIONS &&
-		registry_is_installed() && replicated_data_exists();
+		in_home_database() && registry_is_installed() && replicated_data_exists();
 }
 
 void

@@ -14,6 +14,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_subscription.h"
 #include "catalog/pg_subscription_rel.h"
+#include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
@@ -24,6 +25,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "base/catalog/instance.h"
+#include "base/node/config.h"
 #include "base/node/workers.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
@@ -232,7 +235,12 @@ after_statement_on_own(Oid subid, bool is_new, bool has_new_tables)
 {
 	char	   *name = get_subscription_name(subid, false);
 
-	if (!registry_is_installed())
+	if (!in_home_database() && (is_new || has_new_tables))
+		ereport(WARNING,
+				(errmsg("subscription \"%s\" does not follow the leader", name),
+				 errdetail("Only subscriptions in database \"%s\" do. This one writes replicated tables "
+						   "only while this node is the leader.", quorum_database)));
+	if (!in_home_database() || !registry_is_installed())
 		return;
 	if (is_true_of(subid, IS_DUPLICATE))
 		ereport(ERROR,
@@ -404,6 +412,39 @@ run_on_roles(const UtilityCall *call)
 					 get_rolespec_name(((AlterRoleStmt *) statement)->role));
 }
 
+static void
+refuse_if_owner_at_home(const char *role)
+{
+	SqlResult	owned = registry_query("SELECT subname FROM pg_subscription"
+									   " WHERE subdbid = %u AND subowner = %u LIMIT 1",
+									   get_database_oid(quorum_database, true), get_role_oid(role, true));
+
+	if (owned.row_count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("this change of role \"%s\" can be made only in database \"%s\"",
+						role, quorum_database),
+				 errdetail("The role owns subscription \"%s\" of that database.", sql_text(&owned, 0, 0)),
+				 errhint("Connect to that database, and run the statement again.")));
+}
+
+/* A session in a tagged database cannot update the rows that name the owners. */
+static void
+run_on_roles_elsewhere(const UtilityCall *call)
+{
+	Node	   *statement = call->statement->utilityStmt;
+	ListCell   *cell;
+
+	if (IsA(statement, RenameStmt))
+		refuse_if_owner_at_home(((RenameStmt *) statement)->subname);
+	else if (IsA(statement, ReassignOwnedStmt))
+		foreach(cell, ((ReassignOwnedStmt *) statement)->roles)
+			refuse_if_owner_at_home(get_rolespec_name(lfirst(cell)));
+	else
+		refuse_if_owner_at_home(get_rolespec_name(((AlterRoleStmt *) statement)->role));
+	utility_goes_on(call);
+}
+
 static bool
 sets_unlogged(const AlterTableStmt *statement)
 {
@@ -477,6 +518,9 @@ subscriptions_utility(UtilityCall *call)
 		run_on_subscription(call, name);
 	else if (tracker != NULL && is_client_of_cluster() && registry_is_replicated())
 		tracker(call);
+	else if (tracker == run_on_roles && is_client_of_cluster() && !in_home_database() &&
+			 quorum_ddl != DDL_LOCAL)
+		run_on_roles_elsewhere(call);
 	else
 		utility_goes_on(call);
 }

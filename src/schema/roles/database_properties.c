@@ -15,6 +15,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
@@ -190,11 +191,13 @@ restore_acls(const char *with, const char *objects)
 			   restore_acls_query);
 }
 
-static const char shared_acls_query[] =
+static const char database_acl_query[] =
 	"SELECT format('DATABASE %I', datname), '', NULL::oid, coalesce(datacl, acldefault('d', datdba)),"
-	"  NULL::aclitem[] FROM d"
-	" UNION ALL SELECT format('PARAMETER %I', parname), '', " CppAsString2(BOOTSTRAP_SUPERUSERID) ", paracl, NULL"
-	"  FROM pg_parameter_acl";
+	"  NULL::aclitem[] FROM d";
+
+static const char parameter_acls_query[] =
+	"SELECT format('PARAMETER %I', parname), '', " CppAsString2(BOOTSTRAP_SUPERUSERID) "::oid, paracl,"
+	"  NULL::aclitem[] FROM pg_parameter_acl";
 
 /* Before version 16 a membership does not belong to its grantor, who may have been dropped. */
 static const char memberships_query[] =
@@ -212,24 +215,36 @@ static const char attributes_query[] =
 	" WHERE oid NOT IN (TABLE own)"
 	" AND (rolconnlimit <> -1 OR rolvaliduntil IS NOT NULL OR rolpassword IS NOT NULL)";
 
-#define IS_SHARED_OBJECT \
-	"((classoid = 'pg_authid'::regclass AND objoid NOT IN (TABLE own))" \
-	" OR (classoid = 'pg_database'::regclass AND objoid = (SELECT oid FROM d)))"
+#define IS_CLUSTERS_ROLE "classoid = 'pg_authid'::regclass AND objoid NOT IN (TABLE own)"
+#define IS_THIS_DATABASE "classoid = 'pg_database'::regclass AND objoid = (SELECT oid FROM d)"
 
-void
-database_properties_reset(const List *own_roles)
+static void
+reset_roles(const List *own_roles)
 {
 	const char *login = ddl_login_of_peers();
 	char	   *with = psprintf("%s, peer AS (SELECT %s::name)", with_own(own_roles),
 								quote_literal_cstr(login != NULL ? login : ""));
 
 	run_query(with, attributes_query);
-	run_query(with, "DELETE FROM pg_db_role_setting"
-			  " WHERE setrole NOT IN (TABLE own) AND setdatabase IN (0, (SELECT oid FROM d))");
-	run_query(with, "DELETE FROM pg_shdescription WHERE " IS_SHARED_OBJECT);
-	run_query(with, "DELETE FROM pg_shseclabel WHERE " IS_OTHERS_LABEL " AND " IS_SHARED_OBJECT);
+	run_query(with, "DELETE FROM pg_db_role_setting WHERE setrole NOT IN (TABLE own) AND setdatabase = 0");
+	run_query(with, "DELETE FROM pg_shdescription WHERE " IS_CLUSTERS_ROLE);
+	run_query(with, "DELETE FROM pg_shseclabel WHERE " IS_OTHERS_LABEL " AND " IS_CLUSTERS_ROLE);
 	run_result(with, memberships_query);
-	restore_acls(with, shared_acls_query);
+	restore_acls(with, parameter_acls_query);
+}
+
+void
+database_properties_reset(const List *own_roles)
+{
+	char	   *with = with_own(own_roles);
+
+	if (own_database_tag() == 0)
+		reset_roles(own_roles);
+	run_query(with, "DELETE FROM pg_db_role_setting"
+			  " WHERE setrole NOT IN (TABLE own) AND setdatabase = (SELECT oid FROM d)");
+	run_query(with, "DELETE FROM pg_shdescription WHERE " IS_THIS_DATABASE);
+	run_query(with, "DELETE FROM pg_shseclabel WHERE " IS_OTHERS_LABEL " AND " IS_THIS_DATABASE);
+	restore_acls(with, database_acl_query);
 }
 
 #define IS_USERS_SCHEMA \

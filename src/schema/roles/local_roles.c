@@ -24,6 +24,7 @@
 #include "utils/builtins.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/fixed_settings.h"
@@ -208,8 +209,14 @@ local_roles_adapt_statement(DdlStatement *statement)
 #define IS_IN_THIS_DATABASE \
 	"(s.dbid = " THIS_DATABASE \
 	" OR (s.classid, s.objid) = ('pg_database'::regclass, " THIS_DATABASE "))"
+#define REPLICATED_DATABASES \
+	"(SELECT " THIS_DATABASE " UNION ALL SELECT objoid FROM pg_shseclabel" \
+	" WHERE classoid = 'pg_database'::regclass AND provider = '" CLUSTER_LABEL_PROVIDER "')"
+#define IS_IN_REPLICATED_DATABASE \
+	"(s.dbid IN " REPLICATED_DATABASES \
+	" OR (s.classid = 'pg_database'::regclass AND s.objid IN " REPLICATED_DATABASES "))"
 #define IS_ELSEWHERE \
-	"(NOT " IS_IN_THIS_DATABASE \
+	"(NOT " IS_IN_REPLICATED_DATABASE \
 	" AND (s.dbid <> 0 OR s.classid IN ('pg_database'::regclass, 'pg_tablespace'::regclass)))"
 
 /* In hex, because a name may contain a line break. */
@@ -221,7 +228,7 @@ local_roles_adapt_statement(DdlStatement *statement)
 /* Directly or through a group; not through the roles of the extension, which every node has. */
 static const char used_here_query[] =
 	"SELECT 1 FROM pg_shdepend AS s WHERE s.refclassid = 'pg_authid'::regclass"
-	" AND " IS_IN_THIS_DATABASE " AND (s.refobjid = $1 OR s.refobjid IN"
+	" AND " IS_IN_REPLICATED_DATABASE " AND (s.refobjid = $1 OR s.refobjid IN"
 	" (SELECT roleid FROM pg_auth_members WHERE member = $1"
 	"  AND pg_get_userbyid(roleid) !~ '^quorum_')) LIMIT 1";
 
@@ -505,6 +512,48 @@ keep_missing_roles(List *statements)
 	return remaining;
 }
 
+/*
+ * The roles of the cluster come with the home database, and may have changed since a tagged database
+ * was dumped.  So its script only adds the local roles of the other node that its objects need.
+ */
+static List *
+keep_missing_local_roles(List *statements)
+{
+	List	   *remaining = NIL;
+	ListCell   *cell;
+
+	foreach(cell, statements)
+	{
+		Node	   *statement = lfirst_node(RawStmt, cell)->stmt;
+		const char *name = role_described_by(statement);
+		bool		is_of_database = IsA(statement, AlterRoleSetStmt) &&
+			((AlterRoleSetStmt *) statement)->database != NULL;
+
+		if (name[0] == '\0' || is_of_database ||
+			(!OidIsValid(get_role_oid(name, true)) && is_local_in_script(name, statements)))
+			remaining = lappend(remaining, lfirst(cell));
+	}
+	return remaining;
+}
+
+static List *
+adapt_script_of_tagged_database(List *statements, const SchemaRecord *record)
+{
+	List	   *own = NIL;
+	ListCell   *cell;
+
+	if (record->is_complete && !record->was_replicated)
+	{
+		foreach(cell, list_other_roles(statements))
+			if (object_is_local(AuthIdRelationId, lfirst_oid(cell)))
+				own = lappend_oid(own, lfirst_oid(cell));
+		database_properties_reset(own);
+		if (!record->keeps_definitions)
+			database_properties_reset_definitions(own);
+	}
+	return keep_missing_local_roles(statements);
+}
+
 static void
 adopt_role(const char *name)
 {
@@ -522,6 +571,8 @@ local_roles_adapt_script(List *statements, const SchemaRecord *record)
 	List	   *own = NIL;
 	ListCell   *cell;
 
+	if (own_database_tag() != 0)
+		return adapt_script_of_tagged_database(statements, record);
 	if (record->is_complete && !database_capture_is_complete())
 		database_state_lock_commits(ShareLock);
 	if (record->was_replicated)
@@ -564,6 +615,8 @@ local_roles_drop_obsolete(void *script)
 {
 	ListCell   *cell;
 
+	if (own_database_tag() != 0)
+		return;
 	fix_text_settings();
 	foreach(cell, list_other_roles(pg_parse_query(script)))
 	{

@@ -1,9 +1,10 @@
 /*
  * other_databases.c
- *	  Refuses changes to roles, and to the replicated database, that are made from another database.
+ *	  Refuses changes to roles, and to replicated databases, that are made from a local database.
  *
  * These are rows of shared catalogs, which a session in any database can write.  Only sessions in
- * quorum.database have a write set, so the change would be missing after a failover.
+ * replicated databases have a write set, so the change would be missing after a failover.  A tagged
+ * database counts as local until its replication has begun.
  *
  * The rows decide, not the kind of statement: DROP OWNED, an extension's script or an UPDATE of
  * pg_authid change roles too, while most GRANTs concern no other node.  They are looked at after each
@@ -25,11 +26,14 @@
 #include "catalog/pg_shseclabel.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "utils/acl.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
@@ -46,7 +50,8 @@ typedef enum Subject
 {
 	SUBJECT_NONE,
 	SUBJECT_ROLES,
-	SUBJECT_DATABASE
+	SUBJECT_DATABASE,			/* quorum.database */
+	SUBJECT_TAGGED_DATABASE
 } Subject;
 
 /* The others hold tablespaces, subscriptions, replication origins and dependencies. */
@@ -86,7 +91,13 @@ subject_of_object(Oid class_id, Oid object_id)
 {
 	if (class_id != DatabaseRelationId)
 		return class_id == AuthIdRelationId ? SUBJECT_ROLES : SUBJECT_NONE;
-	return object_id == get_database_oid(quorum_database, true) ? SUBJECT_DATABASE : SUBJECT_NONE;
+	if (object_id == get_database_oid(quorum_database, true))
+		return SUBJECT_DATABASE;
+
+	/* The properties of this database will be copied when its replication begins. */
+	if (object_id != MyDatabaseId && instance_is_replicated() && tagged_database_by_oid(object_id) != NULL)
+		return SUBJECT_TAGGED_DATABASE;
+	return SUBJECT_NONE;
 }
 
 static Subject
@@ -163,6 +174,20 @@ wait_for_state(void)
 }
 
 static void
+refuse_in_instance(Subject subject)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 subject == SUBJECT_ROLES ? errmsg("roles can be changed only from a replicated database") :
+			 errmsg("a replicated database can be changed only from a replicated database"),
+			 own_database_tag() != 0 ?
+			 errdetail("The replication of database \"%s\" has not begun yet.", get_database_name(MyDatabaseId)) :
+			 errdetail("Database \"%s\" is local to this node.", get_database_name(MyDatabaseId)),
+			 errhint("Connect to a replicated database, such as \"%s\". To make the change on this node "
+					 "only, set quorum.ddl to \"local\".", quorum_database)));
+}
+
+static void
 report(Subject subject)
 {
 	DatabaseState state = wait_for_state();
@@ -195,11 +220,21 @@ report(Subject subject)
 						 "To make the change on this node only, set quorum.ddl to \"local\".", name)));
 }
 
+/* Our own workers install the extension in a tagged database, and begin its replication. */
+static bool
+changes_are_replicated(void)
+{
+	if (own_database_tag() == 0)
+		return in_home_database();
+	return database_is_replicated() ||
+		(MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0);
+}
+
 static bool
 has_written_elsewhere(void)
 {
 	return OidIsValid(MyDatabaseId) && TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		!IsInParallelMode() && !in_quorum_database();
+		!IsInParallelMode() && !changes_are_replicated();
 }
 
 static void
@@ -209,7 +244,9 @@ check_changes(bool are_permitted)
 
 	CommandCounterIncrement();
 	subject = are_permitted ? SUBJECT_NONE : unchecked_subject();
-	if (subject != SUBJECT_NONE)
+	if (subject != SUBJECT_NONE && instance_is_replicated())
+		refuse_in_instance(subject);
+	else if (subject != SUBJECT_NONE)
 		report(subject);
 	first_unchecked = GetCurrentCommandId(false);
 }

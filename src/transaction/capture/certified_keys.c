@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/util/compat.h"
@@ -664,6 +665,24 @@ drop_duplicates(void)
 	qsort(encoded.keys, encoded.count, sizeof(CertifiedKey), compare_places);
 }
 
+/* These stand for the state of the cluster, or cover the roles, which all databases share. */
+static bool
+is_key_of_instance(uint64 hash)
+{
+	return hash == CERTIFIER_OFFICE_KEY || hash == CERTIFIER_LOG_ORDER_KEY ||
+		hash == CERTIFIER_RESUME_SSI_KEY || hash == CERTIFIER_NAMES_KEY || hash == SCHEMA_KEY;
+}
+
+uint64
+certified_key_in_log(uint64 hash)
+{
+	uint32		tag = own_database_tag();
+
+	if (tag == 0 || is_key_of_instance(hash))
+		return hash;
+	return hash ^ hash_bytes_uint32_extended(tag, 0);
+}
+
 uint32
 certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
 {
@@ -682,7 +701,8 @@ certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
 	for (uint32 i = 0; i < encoded.count; i++)
 		*base = Min(*base, encoded.keys[i].base);
 	for (uint32 i = 0; i < encoded.count; i++)
-		writeset_put_certified_key(payload, encoded.keys[i].hash, encoded.keys[i].mode, encoded.keys[i].base - *base);
+		writeset_put_certified_key(payload, certified_key_in_log(encoded.keys[i].hash),
+								   encoded.keys[i].mode, encoded.keys[i].base - *base);
 	return encoded.count;
 }
 

@@ -61,6 +61,12 @@ extern void certified_keys_forget_reads(void);	/* they need no certification */
 /* A key of no table, of the commit that is being prepared: the office (certifier.h). */
 extern void certified_keys_add_epoch(uint64 hash, CertifierMode mode, uint64 base);
 
+/*
+ * The hash that the log has for a key of this database.  Copies of one template have the same table
+ * ids and rows, so the database's tag is mixed in.
+ */
+extern uint64 certified_key_in_log(uint64 hash);
+
 /* The transaction changes the schema: of two nodes that do so at once the second in the log is rejected. */
 #define SCHEMA_KEY UINT64CONST(0x736368656D613031)	/* of no table, too */
 extern void certified_keys_note_schema_change(void);

@@ -240,7 +240,7 @@ look_at(UsedSequence *used)
 		!sequence_definition(used->relid, &used->definition))
 		return false;
 	used->reserve = shared;
-	used->reserve.key = (ReserveKey) {used->relid, used->state.file, (int) used->scope,
+	used->reserve.key = (ReserveKey) {MyDatabaseId, used->relid, used->state.file, (int) used->scope,
 	writer_term(), generation};
 	used->has_reserve = reserve_keys_equal(&shared.key, &used->reserve.key);
 	return true;

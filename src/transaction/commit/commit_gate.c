@@ -27,6 +27,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
@@ -535,6 +536,18 @@ log_slow_commit(void)
 					   (unsigned long long) gate.log_index, gate.flow.waited_us / 1000.0)));
 }
 
+/* A local copy of a replicated database has its triggers, and its entries would have no tag. */
+static void
+refuse_local_database(void)
+{
+	if (!in_quorum_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot write replicated tables in a database that is not replicated"),
+				 errdetail("This database has the extension pg_quorum, as a copy of a replicated one does."),
+				 errhint("Create a local database from template0, and restore a dump into it.")));
+}
+
 static void
 pre_commit(void)
 {
@@ -565,6 +578,7 @@ pre_commit(void)
 		change_store_close_file();	/* all of it was rolled back */
 		return;
 	}
+	refuse_local_database();
 	in_pieces = send_ahead(&pieces);
 	sequence_commit_lock_names();
 	check_before_proposing();

@@ -19,6 +19,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
@@ -50,7 +51,7 @@ is_server_function(Oid function)
 static bool
 messages_are_replicated(void)
 {
-	if (!quorum_cluster_slots || am_apply_worker || !in_quorum_database() || RecoveryInProgress())
+	if (!quorum_cluster_slots || am_apply_worker || !in_home_database() || RecoveryInProgress())
 		return false;
 
 	/* Right after a start, a member does not know the format yet. */

@@ -17,6 +17,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 
+#include "base/catalog/home_only.h"
 #include "base/node/commit_token.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
@@ -311,6 +312,7 @@ quorum_outcome(PG_FUNCTION_ARGS)
 	require_membership(&identity);
 	if (!commit_token_parse(token_text, &token))
 	{
+		require_home_database("an idempotency key");
 		outcome = fence_client_token(commit_token_hash(token_text), get_after_index(fcinfo), &is_other);
 		if (outcome.is_committed && is_other && !may_ask_for_others())
 			outcome = somebody_elses();

@@ -10,6 +10,7 @@
 
 #include "storage/lmgr.h"
 
+#include "base/catalog/home_only.h"
 #include "base/catalog/service_tables.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
@@ -80,6 +81,7 @@ token_promise_check(void)
 	looked_up_to = 0;
 	if (quorum_token[0] == '\0')
 		return;
+	require_home_database("quorum.token");
 	if (log_format_in_force() >= LOG_FORMAT_PIECES && OidIsValid(service_table_relid(SERVICE_TOKEN)))
 		token_promise_on_use();
 	check_first_attempt();

@@ -15,16 +15,16 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 
-#include "base/node/config.h"
+#include "base/catalog/instance.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "transaction/sessions/login_triggers.h"
+#include "transaction/sessions/writer.h"
 
 static bool
 is_peer(void)
@@ -45,7 +45,6 @@ pg_attribute_hot void
 login_triggers_xact(XactEvent event)
 {
 	static bool is_done = false;
-	const char *database;
 
 	if (is_done || event != XACT_EVENT_PRE_COMMIT)
 		return;
@@ -53,10 +52,8 @@ login_triggers_xact(XactEvent event)
 	if (MyProcPort == NULL)
 		return;
 	fix_settings_at_login();
-	if (!login_triggers_will_fire())
-		return;
-	database = get_database_name(MyDatabaseId);
-	if (database == NULL || strcmp(database, quorum_database) != 0)
+	writer_end_login();
+	if (!login_triggers_will_fire() || !in_quorum_database())
 		return;
 	if (is_peer())
 		skip_login_triggers();

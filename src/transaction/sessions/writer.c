@@ -17,9 +17,9 @@
  * In either write mode, a login also waits while a node that has just started looks for its quorum.
  * Waiting in the first write instead would hold row locks that the node needs to catch up.
  *
- * Peers, administrators, walsenders and sessions in other databases are exempt from these reports
- * and from termination.  They are not exempt from writer_enter_gate(), which applies to every
- * process that writes through the executor.
+ * Peers, administrators, walsenders and sessions in databases that are not replicated are exempt
+ * from these reports and from termination.  They are not exempt from writer_enter_gate(), which
+ * applies to every process that writes through the executor.
  *
  * Invariant: transaction_office identifies the leader term that this node held when the
  * transaction's first statement began, or is OFFICE_NONE.
@@ -30,9 +30,11 @@
 #undef ENABLE_GSS				/* libpq-be.h would need missing headers; Port is the same without */
 
 #include "access/parallel.h"
+#include "access/stratnum.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "executor/executor.h"
 #include "libpq/auth.h"
 #include "libpq/libpq-be.h"
@@ -44,6 +46,7 @@
 #include "storage/proc.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/lsyscache.h"
@@ -51,12 +54,14 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/conninfo.h"
 #include "base/util/hook_call.h"
@@ -66,6 +71,7 @@
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "transaction/sessions/may_write.h"
+#include "transaction/sessions/stale_rows.h"
 #include "transaction/sessions/writer.h"
 
 #define ELECTION_PATIENCE_MS 3000
@@ -78,6 +84,7 @@
 static GucShowHook previous_show_hook = NULL;
 
 static OfficeSession *session = NULL;	/* NULL if this process is exempt */
+static bool awaits_tag = false;	/* exempt only as long as its database has no tag */
 static bool configured_read_only = false;	/* the default before we override it */
 
 static LocalTransactionId seen_transaction = InvalidLocalTransactionId;
@@ -303,12 +310,53 @@ end_if_outdated(void)
 	CHECK_FOR_INTERRUPTS();
 }
 
+static void
+leave_session(int code, Datum argument)
+{
+	pg_atomic_write_u32(&session->may_write, 0);
+	pg_atomic_write_u32(&session->in_gate, 0);
+	pg_atomic_write_u32(&session->pid, 0);
+}
+
+static void
+enter_session(void)
+{
+	wait_for_election();
+	awaits_tag = false;
+	session = &OfficeShmem->sessions[MyBackendId];
+	pg_atomic_write_u32(&session->may_write, 0);
+	pg_atomic_write_u32(&session->in_gate, 0);
+	pg_atomic_write_u32(&session->pid, (uint32) MyProcPid);
+	on_shmem_exit(leave_session, (Datum) 0);
+	configured_read_only = DefaultXactReadOnly;
+	if (!has_one_writer())
+		pg_atomic_write_u32(&session->may_write, 1);
+	else if (read_held_term(true) == OFFICE_NONE)
+		set_default(true);
+}
+
+/*
+ * The database has become replicated since the login, at which the session reported that it could
+ * write.  If it cannot, it ends like a session of a former primary.
+ */
+static void
+enter_open_session(void)
+{
+	enter_session();
+	if (pg_atomic_read_u32(&session->may_write) != 0)
+		return;
+	office_end_session(session, MyProcPid);
+	CHECK_FOR_INTERRUPTS();
+}
+
 /* Called before the first statement of a transaction does anything. */
 static void
 transaction_begins(void)
 {
 	bool		is_reader;
 
+	if (unlikely(awaits_tag) && own_database_tag() != 0)
+		enter_open_session();
 	end_if_outdated();
 	is_reader = session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
 	seen_transaction = LOCAL_XID(MyProc);
@@ -324,6 +372,9 @@ transaction_begins(void)
 	transaction_office = read_held_term(!is_reader);
 	if (is_reader && transaction_office != OFFICE_NONE)
 		begin_to_write();
+
+	/* This follows the look at the term, because rows become stale before a term begins. */
+	stale_rows_remove(ERROR);
 }
 
 /*
@@ -361,29 +412,21 @@ has_role(const char *user, const char *role)
 	return OidIsValid(user_id) && OidIsValid(role_id) && is_member_of_role_nosuper(user_id, role_id);
 }
 
-static void
-leave_session(int code, Datum argument)
+/* During authentication, when the indexes of shared catalogs may not be usable yet. */
+static bool
+database_exists(const char *name)
 {
-	pg_atomic_write_u32(&session->may_write, 0);
-	pg_atomic_write_u32(&session->in_gate, 0);
-	pg_atomic_write_u32(&session->pid, 0);
-}
+	ScanKeyData key;
 
-static void
-enter_session(void)
-{
-	session = &OfficeShmem->sessions[MyBackendId];
-	pg_atomic_write_u32(&session->may_write, 0);
-	pg_atomic_write_u32(&session->in_gate, 0);
-	pg_atomic_write_u32(&session->pid, (uint32) MyProcPid);
-	on_shmem_exit(leave_session, (Datum) 0);
+	ScanKeyInit(&key, Anum_pg_database_datname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(name));
+	return catalog_scan(DatabaseRelationId, InvalidOid, NULL, 1, &key) != NIL;
 }
 
 /* A health check names a database that does not exist, and must be answered without waiting. */
 static void
 refuse_where_none_writes(const char *database)
 {
-	if (strcmp(database, quorum_database) == 0)
+	if (strcmp(database, quorum_database) == 0 || (instance_is_replicated() && database_exists(database)))
 		wait_for_election();
 	if ((has_one_writer() || write_mode_is_unknown()) && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
 		ereport(FATAL,
@@ -399,16 +442,25 @@ writer_note_login(Port *port, int status)
 		return;
 	if ((has_one_writer() || write_mode_is_unknown()) && has_role(port->user_name, WRITER_ROLE))
 		refuse_where_none_writes(port->database_name);
-	if (strcmp(port->database_name, quorum_database) != 0 || has_role(port->user_name, "quorum_peer") ||
-		has_role(port->user_name, "quorum_admin"))
+	if (has_role(port->user_name, "quorum_peer") || has_role(port->user_name, "quorum_admin"))
 		return;
-	wait_for_election();
-	enter_session();
-	configured_read_only = DefaultXactReadOnly;
-	if (!has_one_writer())
-		pg_atomic_write_u32(&session->may_write, 1);
-	else if (read_held_term(true) == OFFICE_NONE)
-		set_default(true);
+	if (strcmp(port->database_name, quorum_database) == 0)
+		enter_session();
+	else
+		awaits_tag = true;
+}
+
+void
+writer_end_login(void)
+{
+	if (own_database_tag() == 0)
+		return;
+	if (awaits_tag)
+		enter_session();
+
+	/* Now, when the session holds no lock that is in the way.  A failure is for the first statement. */
+	if (!am_walsender)
+		stale_rows_remove(DEBUG1);
 }
 
 /* ---- statements ---- */

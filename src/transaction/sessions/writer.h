@@ -49,6 +49,9 @@ extern void writer_give_up(void);
 /* This session's request may change the primary.  Defers its termination until the transaction ends. */
 extern void writer_outlive_change(void);
 
+/* At the end of the session's first transaction, when the tag of its database can be read. */
+extern void writer_end_login(void);
+
 /* At the end of the transaction. */
 extern void writer_leave_gate(void);
 

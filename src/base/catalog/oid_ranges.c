@@ -13,7 +13,6 @@
 #include "access/xlog.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_largeobject.h"
-#include "commands/dbcommands.h"
 #include "common/pg_prng.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -21,8 +20,8 @@
 #include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 
-#include "base/node/config.h"
-#include "base/node/oid_ranges.h"
+#include "base/catalog/instance.h"
+#include "base/catalog/oid_ranges.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -149,13 +148,9 @@ static void
 enter_own_block(void)
 {
 	uint32		place = pg_atomic_read_u32(own_place);
-	const char *database;
 
 	/* A first look needs no lock, since the counter may move on afterwards in any case. */
-	if (place == 0 || distance_to_block(place) == 0)
-		return;
-	database = get_database_name(MyDatabaseId);
-	if (database == NULL || strcmp(database, quorum_database) != 0)
+	if (place == 0 || distance_to_block(place) == 0 || !in_quorum_database())
 		return;
 	LWLockAcquire(OidGenLock, LW_EXCLUSIVE);
 	set_counter(TransamVariables->nextOid + distance_to_block(place));
