@@ -303,6 +303,10 @@ MAINTENANCE = {
     'slots': Kind('', [
         "SELECT pg_create_logical_replication_slot('s{z}', 'test_decoding')",
         "SELECT pg_drop_replication_slot('s{z}')"]),
+    'configuration': Kind('', [
+        "SELECT quorum.set_server_setting('chaos.note', '{r}')",
+        "SELECT quorum.set_login_rule('chaos', 'host all nobody 192.0.2.{z}/32 reject')"],
+        needs_extension=True),
     'verify': Kind('', [
         "SELECT * FROM quorum.verify('{t}', '5 s')",
         'SELECT * FROM quorum.verify_schema()'], needs_extension=True),
