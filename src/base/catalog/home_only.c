@@ -40,6 +40,7 @@ static const HomeFunction home_functions[] = {
 	{"request_address"}, {"request_log_hold"}, {"request_membership"}, {"request_removal"},
 	{"request_transfer"}, {"request_voters"}, {"request_witness"}, {"request_writes"},
 	{"peer_stream"},
+	{"set_server_setting"}, {"set_login_rule"}, {"check_config"}, {"request_config"},
 };
 
 static bool
@@ -55,8 +56,8 @@ require_home_database(const char *feature)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s can be used only in database \"%s\"", feature, quorum_database),
-				 errdetail("Coordination services, idempotency keys, cluster slots and the membership "
-						   "belong to the database that quorum.database names."),
+				 errdetail("Coordination services, idempotency keys, cluster slots, and the membership and "
+						   "configuration of the cluster belong to the database that quorum.database names."),
 				 errhint("Connect to that database.")));
 }
 

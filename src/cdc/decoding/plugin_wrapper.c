@@ -153,7 +153,7 @@ look_up_slot_at_home(const char *name)
 				 errmsg("cannot read replication slot \"%s\" on a server that is not a running member "
 						"of the cluster", name),
 				 errhint("Retry.")));
-	home = peer_connect(self->conninfo, NULL, "this node", NULL);
+	home = peer_connect_to(self->conninfo, NULL, NULL, "this node", NULL);
 	result = peer_query(home, "SELECT coalesce(min(node_name), '') FROM quorum.slots"
 						" WHERE slot_name = $1 AND kind = 'local' AND node_name <> $2",
 						2, (const char *[]) {name, self->node_name});

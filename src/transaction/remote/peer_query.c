@@ -18,6 +18,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include "commands/dbcommands.h"
 #include "libpq-fe.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -28,6 +29,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
@@ -207,11 +209,14 @@ finish_connecting(PeerConnection *peer, int timeout_ms)
  * changes what our queries mean there.
  */
 static PGconn *
-start_connecting(const char *conninfo, const char *user)
+start_connecting(const char *conninfo, const char *user, const char *database)
 {
 	NodeIdentity identity;
-	const char *keywords[6] = {"dbname", "application_name", "client_encoding", "options", user ? "user" : NULL, NULL};
-	const char *values[6] = {conninfo, NULL, GetDatabaseEncodingName(), fixed_settings_of_connection(), user, NULL};
+
+	/* libpq expands only the first dbname, and ignores a keyword whose value is NULL. */
+	const char *keywords[] = {"dbname", "application_name", "client_encoding", "options", "user", "dbname", NULL};
+	const char *values[] = {conninfo, NULL, GetDatabaseEncodingName(), fixed_settings_of_connection(),
+	user, database, NULL};
 
 	shmem_get_identity(&identity);
 	values[1] = psprintf("pg_quorum %s admin", identity.node_id != 0 ? identity.node_name : "-");
@@ -219,7 +224,7 @@ start_connecting(const char *conninfo, const char *user)
 }
 
 static PeerConnection *
-create_connection(const char *conninfo, const char *user, const char *target)
+create_connection(const char *conninfo, const char *user, const char *database, const char *target)
 {
 	PeerConnection *peer = palloc0(sizeof(PeerConnection));
 
@@ -233,7 +238,7 @@ create_connection(const char *conninfo, const char *user, const char *target)
 				 errmsg("could not connect to %s", target),
 				 errdetail("There are too many open files on the local server."),
 				 errhint("Raise the server's max_files_per_process and the operating system's limit.")));
-	peer->conn = start_connecting(conninfo, user);
+	peer->conn = start_connecting(conninfo, user, database);
 	if (peer->conn == NULL)
 	{
 		ReleaseExternalFD();
@@ -248,7 +253,7 @@ LoginResult
 peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 				 PeerConnection **peer, char **why_not)
 {
-	PeerConnection *attempt = create_connection(conninfo, NULL, target);
+	PeerConnection *attempt = create_connection(conninfo, NULL, NULL, target);
 	bool		has_started = PQstatus(attempt->conn) != CONNECTION_BAD;
 	LoginResult result = LOGIN_NO_ANSWER;
 
@@ -282,7 +287,16 @@ peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 PeerConnection *
 peer_connect(const char *conninfo, const char *user, const char *target, char **why_not)
 {
-	PeerConnection *peer = create_connection(conninfo, user, target);
+	const char *database = own_database_tag() != 0 ? get_database_name(MyDatabaseId) : NULL;
+
+	return peer_connect_to(conninfo, user, database, target, why_not);
+}
+
+PeerConnection *
+peer_connect_to(const char *conninfo, const char *user, const char *database, const char *target,
+				char **why_not)
+{
+	PeerConnection *peer = create_connection(conninfo, user, database, target);
 	char	   *reason = finish_connecting(peer, PEER_CONNECT_TIMEOUT_MS);
 
 	if (reason == NULL)

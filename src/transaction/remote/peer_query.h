@@ -25,9 +25,13 @@ typedef struct PeerResult
 /*
  * `user` takes the place of the one in the conninfo, unless it is NULL.  `target` says in messages whom we talk to ("node \"n2\"").  If no connection comes
  * about: ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION (08001), or, when why_not is given, NULL with the reason in *why_not.
- * Interruptible.
+ * Interruptible.  From a tagged database this connects to the same database, and needs a transaction.
  */
 extern PeerConnection *peer_connect(const char *conninfo, const char *user, const char *target, char **why_not);
+
+/* The same with a given database.  NULL is that of the conninfo, which is the node's home database. */
+extern PeerConnection *peer_connect_to(const char *conninfo, const char *user, const char *database,
+									   const char *target, char **why_not);
 
 typedef enum LoginResult
 {
