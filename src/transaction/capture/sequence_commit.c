@@ -73,6 +73,7 @@
 /*
  * A move names the sequence's schema and owner, and would be ignored if a rename of either got into
  * the log before it.  So moves share this log lock, and a rename commits with it held exclusively.
+ * The lock covers all databases, because a role can be renamed from any of them.
  */
 #define ALL_SEQUENCES InvalidOid
 
@@ -211,7 +212,8 @@ lock_log(Oid sequence, LOCKMODE mode, bool may_wait)
 {
 	LOCKTAG		tag;
 
-	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, SequenceRelationId, sequence, 0);
+	SET_LOCKTAG_OBJECT(tag, sequence == ALL_SEQUENCES ? InvalidOid : MyDatabaseId, SequenceRelationId,
+					   sequence, 0);
 	if (LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL)
 	{
 		bool		is_timed;
