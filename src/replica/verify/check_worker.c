@@ -487,7 +487,7 @@ check_loop(MemoryContext loop_context)
 	for (;;)
 	{
 		bool		all_sent = true;
-		long		config_due_ms;
+		long		due_ms;
 		long		stored_due_ms;
 		CheckJob	job;
 
@@ -508,11 +508,12 @@ check_loop(MemoryContext loop_context)
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
 		stored_due_ms = stored_config_apply();
-		config_due_ms = config_check_run();
-		config_due_ms = Min(config_due_ms, stored_due_ms);
+		due_ms = config_check_run();
+		due_ms = Min(due_ms, stored_due_ms);
+		due_ms = Min(due_ms, index_problems_due_ms());
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))
-			wait_for_latch(Min(time_to_next_ms(all_sent), Min(config_due_ms, LINK_EXPIRY_INTERVAL_MS)));
+			wait_for_latch(Min(time_to_next_ms(all_sent), Min(due_ms, LINK_EXPIRY_INTERVAL_MS)));
 	}
 }
 

@@ -44,6 +44,8 @@ typedef struct Findings
 static List *was_unbuilt = NIL;
 static List *was_failed = NIL;
 
+static Deadline next_look = 0;
+
 static bool
 is_replicated(Oid table)
 {
@@ -183,11 +185,15 @@ look(void)
 	report(PROBLEM_INDEX_UNCHECKED, findings.outdated);
 }
 
+long
+index_problems_due_ms(void)
+{
+	return ms_until(next_look);
+}
+
 void
 index_problems_look(void)
 {
-	static Deadline next_look = 0;
-
 	if (!interval_is_due(&next_look, INDEX_PROBLEMS_INTERVAL_MS))
 		return;
 	if (!turn_is_initialised())

@@ -10,4 +10,7 @@
 /* In the check worker, outside of a transaction.  Does nothing until the interval has passed. */
 extern void index_problems_look(void);
 
+/* How long the worker may sleep without delaying the next look. */
+extern long index_problems_due_ms(void);
+
 #endif							/* QUORUM_INDEX_PROBLEMS_H */
