@@ -124,6 +124,8 @@ my @problems = (
 	} ],
 	[ 'credential_expires', 'the password of role "quorum_link" is valid until .*', 'Renew the password',
 		sub { expire_in('2 days') } ],
+	[ 'credential_expired', 'the password of role "quorum_link" is valid until .*', 'Renew it before',
+		sub { expire_in('-1 day') } ],
 	[ 'index_missing', 'public.large_i_idx', 'Wait until that node has built the index', sub {
 		my $report = WaitingSession->new($sick);
 		$report->run('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; TABLE fragile');
@@ -156,7 +158,9 @@ my @problems = (
 	} ],
 );
 
-my @kinds = slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
+# other_settings_differ does not count in a failover; settings_compared.pl tests it.
+my @kinds = grep { $_ ne 'other_settings_differ' }
+  slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
 sub shown_by
