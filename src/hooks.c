@@ -29,6 +29,7 @@
 #include "base/catalog/home_only.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/oid_ranges.h"
+#include "base/node/upkeep_request.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/pinned_catalog.h"
@@ -41,6 +42,9 @@
 #include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/capture/catalog_updates.h"
+#include "schema/databases/database_commands.h"
+#include "schema/databases/database_files.h"
+#include "schema/databases/database_guard.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/extensions/applied_tables.h"
 #include "schema/extensions/extension_members.h"
@@ -94,6 +98,8 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	state_guard_utility,
 	stale_rows_utility,			/* around the steps that may run CREATE DATABASE */
+	database_guard_utility,
+	database_commands_utility,	/* may commit, so the later steps must have finished */
 	quarantine_utility,			/* rejects a quarantined table before any wait */
 	barrier_utility,			/* the read barrier; the snapshot is taken after it */
 	capture_direct_utility,		/* earlier changes must precede the statement in the log */
@@ -278,7 +284,10 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		name_changes_note(class_id, object_id, sub_id);
 	}
 	if (access == OAT_POST_CREATE)
+	{
 		name_changes_note_create(class_id, object_id);
+		database_files_note_create(class_id, object_id);
+	}
 	if (access == OAT_POST_ALTER && object_was_renamed(class_id, object_id, sub_id))
 	{
 		guard_note_rename(class_id, object_id);
@@ -442,6 +451,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	login_triggers_xact,		/* acts only in the transaction of the login */
 	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
 	state_guard_xact,
+	database_guard_xact,
 	peer_role_guard_xact,
 	catalog_updates_xact,		/* may ask for confirmation by a replica */
 	instance_xact,				/* publishes a commit before the step below passes the turn on */
@@ -454,6 +464,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	unlogged_tables_xact,
 	other_databases_xact,
 	database_state_xact,
+	upkeep_request_xact,
 	maintenance_scope_xact,
 	capture_xact,
 	catalog_rows_xact			/* resets the counts of written rows, which the others read */

@@ -31,6 +31,7 @@
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
+#include "base/node/upkeep_request.h"
 #include "base/node/worker_failures.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
@@ -138,6 +139,7 @@ static const SharedArea *const shared_areas[] = {
 	&flow_control_area,
 	&database_state_area,
 	&instance_area,
+	&upkeep_request_area,
 	&state_damage_area,
 	&workers_area,
 	&snapshot_progress_area,

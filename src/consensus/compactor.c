@@ -30,6 +30,7 @@
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/node/upkeep_request.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
@@ -196,6 +197,7 @@ static void
 wait_for_latch(long timeout_ms)
 {
 	workers_remind_postmaster();
+	upkeep_start_if_due();
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, timeout_ms, quorum_wait(WAIT_COMPACTOR_MAIN));
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();

@@ -43,6 +43,7 @@
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/databases/database_changes.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"
@@ -284,6 +285,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
 	anchor_drop_with_cluster_slots();
 	subscriptions_stop();
+	databases_leave_cluster();
 	forget_tables();
 	subscriptions_leave_cluster(departure);
 	if (OidIsValid(service_table_relid(SERVICE_LEASE)))

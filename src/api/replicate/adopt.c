@@ -16,6 +16,7 @@
 #include "storage/lmgr.h"
 #include "tcop/pquery.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
 
 #include "api/replicate/adopt.h"
 #include "api/replicate/adoption_check.h"
@@ -26,6 +27,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/short_locks.h"
+#include "base/util/worker_step.h"
 #include "schema/common/schema_tables.h"
 #include "schema/dump/adoption.h"
 #include "transaction/capture/capture.h"
@@ -115,6 +117,21 @@ refuse_obstacle(void)
 				 errhint("Call quorum.replicate_database(), which blocks writes while it copies the rows.")));
 }
 
+static void
+commit_and_begin(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	if (ActivePortal != NULL)
+	{
+		SPI_commit();
+		return;
+	}
+	worker_commit_transaction();
+	worker_begin_transaction();
+	MemoryContextSwitchTo(context);
+}
+
 /*
  * Commits, also after a failed attempt: CREATE INDEX CONCURRENTLY would wait for our snapshot while
  * we wait for its lock.
@@ -126,7 +143,7 @@ try_and_commit(Backoff *backoff, void (*action) (void *argument), void *argument
 
 	EnsurePortalSnapshotExists();
 	has_succeeded = short_locks_try(backoff, action, argument);
-	SPI_commit();
+	commit_and_begin();
 	if (!has_succeeded)
 		short_locks_back_off(backoff);
 	return has_succeeded;
@@ -185,6 +202,23 @@ create_all_triggers(void)
 		batch.tables = list_delete_first_n(batch.tables, Min(list_length(batch.tables), TABLES_AT_ONCE));
 		batch.tables = list_concat(batch.tables, batch.busy);
 	}
+}
+
+void
+adopt_prepare_tables(void)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum adoption", ALLOCSET_DEFAULT_SIZES);
+
+	worker_begin_transaction();
+	MemoryContextSwitchTo(context);
+	if (find_obstacle() == NULL)
+	{
+		adoption_check_all();
+		commit_and_begin();
+		create_all_triggers();
+	}
+	worker_commit_transaction();
+	MemoryContextDelete(context);
 }
 
 /* Another call may have finished the work. */

@@ -13,4 +13,10 @@
  */
 extern bool adopt_in_this_transaction(void);
 
+/*
+ * In a worker, outside a transaction, before replicate_database(): if the database can be adopted,
+ * creates the triggers a few at a time, as the procedure does.
+ */
+extern void adopt_prepare_tables(void);
+
 #endif							/* QUORUM_ADOPT_H */

@@ -31,10 +31,12 @@
 
 #include "api/replicate/adopt.h"
 #include "api/replicate/replaced_data.h"
+#include "api/replicate/replicate_schema.h"
 #include "api/replicate/schema_check.h"
 #include "api/replicate/table_copy.h"
 #include "base/catalog/adoption_state.h"
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
@@ -430,7 +432,8 @@ begin_replication(char *name, bool may_discard)
 	if (record.is_complete)
 		extensions_check_supported();
 	schema_refuse_single_tables(schema_single_tables(schema));
-	check_members(name);
+	if (own_database_tag() == 0)	/* else the other nodes have just created the database */
+		check_members(name);
 	if (record.is_complete && !may_discard)
 		replaced_data_check(false);
 	(void) lock_tables(schema);
@@ -461,11 +464,17 @@ quorum_replicate_schema(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+void
+replicate_database(bool may_discard)
+{
+	database_state_lock(ShareLock);
+	begin_replication(pstrdup(""), may_discard);
+}
+
 Datum
 quorum_replicate_database(PG_FUNCTION_ARGS)
 {
-	database_state_lock(ShareLock);
-	begin_replication(pstrdup(""), PG_NARGS() > 0 && !PG_ARGISNULL(0) && PG_GETARG_BOOL(0));
+	replicate_database(PG_NARGS() > 0 && !PG_ARGISNULL(0) && PG_GETARG_BOOL(0));
 	PG_RETURN_VOID();
 }
 
@@ -530,6 +539,11 @@ quorum_unreplicate_schema(PG_FUNCTION_ARGS)
 Datum
 quorum_unreplicate_database(PG_FUNCTION_ARGS)
 {
+	if (instance_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot stop replicating one database of a replicated instance"),
+				 errhint("Restore a dump into a database that was created with quorum.ddl set to \"local\".")));
 	schema_check_writer();
 	(void) replicated_schemas_lock(ShareRowExclusiveLock);
 	if (adoption_is_unfinished())

@@ -8,6 +8,7 @@
 
 #include "access/xact.h"
 
+#include "log/entries/writeset_database.h"
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
@@ -18,6 +19,7 @@
 #include "log/sequences/named_sequences.h"
 #include "replica/apply/operations.h"
 #include "replica/verify/check_worker.h"
+#include "schema/databases/database_changes.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/schema_apply.h"
 #include "tables/analyze_queue.h"
@@ -54,6 +56,12 @@ apply_schema(const Operation *op)
 	schema_apply_operation(op->reader, op->kind, op->origin);
 	if (op->kind == WRITESET_SCHEMA)
 		analyze_queue_add_parents();
+}
+
+static void
+apply_database(const Operation *op)
+{
+	database_change_apply(op->reader, op->table_id, op->origin);
 }
 
 static void
@@ -210,6 +218,7 @@ static const OperationKind kinds[128] = {
 	[WRITESET_STREAM] = {apply_stream, stream_operation_skip, STREAMED},
 
 	/* log format 5 */
+	[WRITESET_DATABASE] = {apply_database, NULL, CONTROL},
 	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS},
 };
 

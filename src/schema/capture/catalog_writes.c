@@ -28,6 +28,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
@@ -132,14 +133,22 @@ updates_only(ResultRelInfo *result, EState *state, const AttrNumber *columns)
 	return bms_is_empty(others);
 }
 
-/* Has the query written the current version of this database's row in pg_database? */
+/* Has the query written the current version of a replicated database's row in pg_database? */
 static bool
-has_updated_this_database(EState *state)
+has_updated_replicated_database(EState *state)
 {
-	HeapTuple	row = catalog_scan_object(DatabaseRelationId, MyDatabaseId, SnapshotSelf);
+	ListCell   *cell;
 
-	return row != NULL && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
-		HeapTupleHeaderGetCmin(row->t_data) >= state->es_output_cid;
+	foreach(cell, catalog_scan(DatabaseRelationId, InvalidOid, SnapshotSelf, 0, NULL))
+	{
+		HeapTuple	row = lfirst(cell);
+
+		if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
+			HeapTupleHeaderGetCmin(row->t_data) >= state->es_output_cid &&
+			database_name_is_shared(((Form_pg_database) GETSTRUCT(row))->oid))
+			return true;
+	}
+	return false;
 }
 
 static bool
@@ -150,8 +159,10 @@ changes_database_properties(ResultRelInfo *result, EState *state)
 
 	for (int i = 0; i < lengthof(replicated); i++)
 		if (bms_is_member(replicated[i] - FirstLowInvalidHeapAttributeNumber, ExecGetUpdatedCols(result, state)))
-			return has_updated_this_database(state);
-	return false;
+			return has_updated_replicated_database(state);
+	return instance_is_replicated() &&
+		bms_is_member(Anum_pg_database_datname - FirstLowInvalidHeapAttributeNumber,
+					  ExecGetUpdatedCols(result, state)) && has_updated_replicated_database(state);
 }
 
 /* Each node has its own planner statistics, and its own list of databases. */

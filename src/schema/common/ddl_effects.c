@@ -48,6 +48,7 @@
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "catalog/pg_user_mapping.h"
+#include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
@@ -57,9 +58,11 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -365,6 +368,17 @@ note_drop(Oid class_id, Oid object_id)
 		current->dropped_schemas = lappend(current->dropped_schemas, DatumGetCString(name));
 }
 
+bool
+database_name_is_shared(Oid database)
+{
+	const TaggedDatabase *tagged;
+
+	if (database == MyDatabaseId || !instance_is_replicated())
+		return database == MyDatabaseId;
+	tagged = tagged_database_by_oid(database);
+	return tagged != NULL ? !tagged->is_dropped : database == get_database_oid(quorum_database, false);
+}
+
 /* Is this one of the objects without a schema that are replicated with the whole database? */
 static bool
 is_of_database(Oid class_id, Oid object_id)
@@ -378,7 +392,7 @@ is_of_database(Oid class_id, Oid object_id)
 	};
 
 	if (class_id == DatabaseRelationId || class_id == DbRoleSettingRelationId)
-		return object_id == MyDatabaseId || (class_id == DbRoleSettingRelationId && !OidIsValid(object_id));
+		return database_name_is_shared(object_id) || (class_id == DbRoleSettingRelationId && !OidIsValid(object_id));
 	for (int i = 0; i < lengthof(classes); i++)
 		if (classes[i] == class_id)
 			return true;

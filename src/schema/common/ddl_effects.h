@@ -80,4 +80,7 @@ extern Oid	ddl_schema_of(Oid class_id, Oid object_id);
 /* Also true of a schema that this command has just created. */
 extern bool ddl_schema_is_temporary(Oid schema);
 
+/* Does the name of this database, in a replicated statement, stand for the same one on all nodes? */
+extern bool database_name_is_shared(Oid database);
+
 #endif							/* QUORUM_DDL_EFFECTS_H */

@@ -30,6 +30,7 @@
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
@@ -282,6 +283,11 @@ ddl_check_names(DdlStatement *statement)
 		Oid			schema = find_named(statement->node, lfirst(cell), &address) ?
 			ddl_schema_of(address.classId, address.objectId) : InvalidOid;
 
+		if (address.classId == DatabaseRelationId && instance_is_replicated())
+		{
+			has_replicated |= database_name_is_shared(address.objectId);
+			has_others |= !database_name_is_shared(address.objectId);
+		}
 		has_replicated |= OidIsValid(schema) && schema_is_replicated(schema);
 		has_others |= OidIsValid(schema) && !schema_is_replicated(schema);
 	}

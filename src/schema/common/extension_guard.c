@@ -38,6 +38,7 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/identity.h"
 #include "base/node/log_format.h"
@@ -49,6 +50,7 @@
 #include "schema/common/ddl_effects.h"
 #include "schema/common/extension_guard.h"
 #include "schema/common/schema_tables.h"
+#include "schema/common/security_labels.h"
 
 /* Shared memory has no identity until the consensus worker has read the journal. */
 static bool
@@ -285,6 +287,21 @@ is_skipped_in_restore(Node *statement)
 		OidIsValid(our_extension()) && is_member();
 }
 
+/*
+ * pg_dump --create and pg_dumpall also print our labels on databases, which must not be copied, and
+ * pg_dumpall creates the roles that this server has from the extension.
+ */
+static bool
+is_skipped_silently(Node *statement)
+{
+	if (IsA(statement, SecLabelStmt))
+		return ((SecLabelStmt *) statement)->objtype == OBJECT_DATABASE && !IsBinaryUpgrade &&
+			security_label_is_ours(statement) && session_restores_dump();
+	return IsA(statement, CreateRoleStmt) && is_extension_role(((CreateRoleStmt *) statement)->role) &&
+		((CreateRoleStmt *) statement)->options == NIL && superuser() && !am_apply_worker &&
+		OidIsValid(get_role_oid(((CreateRoleStmt *) statement)->role, true)) && instance_is_replicated();
+}
+
 /* ---- hooks ---- */
 
 static void
@@ -320,6 +337,8 @@ extension_guard_utility(UtilityCall *call)
 					(errmsg("extension \"pg_quorum\" is in use by this cluster, skipping")));
 			return;
 		}
+		if (is_skipped_silently(call->statement->utilityStmt))
+			return;
 		protect_from(call->statement->utilityStmt);
 	}
 	utility_goes_on(call);
@@ -329,6 +348,6 @@ extension_guard_utility(UtilityCall *call)
 void
 extension_guard_note_drop(Oid class_id, Oid object_id)
 {
-	if (class_id == ExtensionRelationId && object_id == our_extension())
+	if (class_id == ExtensionRelationId && object_id == our_extension() && in_quorum_database())
 		refuse_for_member("drop extension", "pg_quorum");
 }

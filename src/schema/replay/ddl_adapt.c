@@ -19,7 +19,9 @@
 #include "utils/acl.h"
 #include "utils/guc.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
@@ -246,27 +248,45 @@ ddl_adapt_roles(DdlStatement *statement)
 
 /* ---- the database ---- */
 
-/* The replicated database may have a different name on this node. */
+/* Tagged databases have the same names on all nodes, but quorum.database may not. */
+static char *
+name_here(char *name)
+{
+	if (!instance_is_replicated())
+		return get_database_name(MyDatabaseId);
+	return tagged_database_by_oid(get_database_oid(name, true)) != NULL ? name : pstrdup(quorum_database);
+}
+
+static void
+adapt_name(Node *name)
+{
+	strVal(name) = name_here(strVal(name));
+}
+
 void
 ddl_adapt_database_name(DdlStatement *statement)
 {
 	Node	   *node = statement->node;
-	char	   *name = get_database_name(MyDatabaseId);
+	char	  **name = NULL;
+	ListCell   *cell;
 
 	if (IsA(node, AlterDatabaseSetStmt))
-		((AlterDatabaseSetStmt *) node)->dbname = name;
+		name = &((AlterDatabaseSetStmt *) node)->dbname;
 	else if (IsA(node, AlterDatabaseStmt))
-		((AlterDatabaseStmt *) node)->dbname = name;
+		name = &((AlterDatabaseStmt *) node)->dbname;
 	else if (IsA(node, AlterRoleSetStmt) && ((AlterRoleSetStmt *) node)->database != NULL)
-		((AlterRoleSetStmt *) node)->database = name;
-	else if (IsA(node, GrantStmt) && ((GrantStmt *) node)->objtype == OBJECT_DATABASE)
-		((GrantStmt *) node)->objects = list_make1(makeString(name));
+		name = &((AlterRoleSetStmt *) node)->database;
 	else if (IsA(node, AlterOwnerStmt) && ((AlterOwnerStmt *) node)->objectType == OBJECT_DATABASE)
-		((AlterOwnerStmt *) node)->object = (Node *) makeString(name);
+		adapt_name(((AlterOwnerStmt *) node)->object);
 	else if (IsA(node, CommentStmt) && ((CommentStmt *) node)->objtype == OBJECT_DATABASE)
-		((CommentStmt *) node)->object = (Node *) makeString(name);
+		adapt_name(((CommentStmt *) node)->object);
 	else if (IsA(node, SecLabelStmt) && ((SecLabelStmt *) node)->objtype == OBJECT_DATABASE)
-		((SecLabelStmt *) node)->object = (Node *) makeString(name);
+		adapt_name(((SecLabelStmt *) node)->object);
+	else if (IsA(node, GrantStmt) && ((GrantStmt *) node)->objtype == OBJECT_DATABASE)
+		foreach(cell, ((GrantStmt *) node)->objects)
+			adapt_name(lfirst(cell));
+	if (name != NULL)
+		*name = name_here(*name);
 }
 
 /* ---- ALTER TABLE ---- */

@@ -20,6 +20,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/util/internal_query.h"
+#include "schema/common/ddl_effects.h"
 #include "schema/common/schema_tables.h"
 #include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
@@ -43,7 +44,9 @@ database_properties_are_altered_by(const AlterDatabaseStmt *statement)
 
 	foreach(cell, statement->options)
 		if (strcmp(lfirst_node(DefElem, cell)->defname, "connection_limit") == 0 ||
-			strcmp(lfirst_node(DefElem, cell)->defname, "is_template") == 0)
+			strcmp(lfirst_node(DefElem, cell)->defname, "is_template") == 0 ||
+			(strcmp(lfirst_node(DefElem, cell)->defname, "allow_connections") == 0 &&
+			 tagged_database_by_oid(get_database_oid(statement->dbname, true)) != NULL))
 			return true;
 	return false;
 }
@@ -52,7 +55,7 @@ bool
 database_properties_replicate(const AlterDatabaseStmt *statement)
 {
 	if (!database_properties_are_altered_by(statement) || !database_is_replicated() ||
-		get_database_oid(statement->dbname, true) != MyDatabaseId)
+		!database_name_is_shared(get_database_oid(statement->dbname, true)))
 		return false;
 	if (!database_capture_is_complete() && quorum_ddl != DDL_LOCAL)
 		report_left_behind("this ALTER DATABASE statement", NULL, "Run the statement on each node.");

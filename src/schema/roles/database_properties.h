@@ -14,7 +14,10 @@
 
 #include "nodes/parsenodes.h"
 
-/* Does it set the connection limit or IS_TEMPLATE?  Its other options are each node's own. */
+/*
+ * Does it set the connection limit, IS_TEMPLATE, or ALLOW_CONNECTIONS of a tagged database?  Its other
+ * options are each node's own.
+ */
 extern bool database_properties_are_altered_by(const AlterDatabaseStmt *statement);
 
 /*

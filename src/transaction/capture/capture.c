@@ -42,6 +42,7 @@
 #include "base/util/hook_call.h"
 #include "base/util/id_set.h"
 #include "ipc/service_changes.h"
+#include "log/entries/writeset_database.h"
 #include "log/entries/piece.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
@@ -287,7 +288,8 @@ capture_add_rows(const char *bytes, Size length)
 {
 	begin_write_set();
 	mark_savepoint();
-	write_set.changes_schema |= bytes[0] == WRITESET_DDL || bytes[0] == WRITESET_SCHEMA;
+	write_set.changes_schema |= bytes[0] == WRITESET_DDL || bytes[0] == WRITESET_SCHEMA ||
+		bytes[0] == WRITESET_DATABASE;
 
 	/* Once objects are no longer replicated, each node may rename them without an entry. */
 	if (bytes[0] == WRITESET_TABLE_FORGET || bytes[0] == WRITESET_SCHEMA)

@@ -1,0 +1,21 @@
+/*
+ * other_copies.h
+ *	  What the other nodes have under the name of a database that is about to be adopted.
+ *
+ * Process: client backend.
+ */
+#ifndef QUORUM_OTHER_COPIES_H
+#define QUORUM_OTHER_COPIES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/*
+ * Returns the IDs (int) of the nodes that may drop their database of that name: with may_discard
+ * all, and otherwise those on which it is empty.  A node that cannot be reached keeps it under
+ * another name.  Raises 55000 if a node has data there that it may not discard.
+ */
+extern List *other_copies_to_discard(const char *name, bool may_discard);
+
+#endif							/* QUORUM_OTHER_COPIES_H */

@@ -1,0 +1,328 @@
+/*
+ * replicate_instance.c
+ *	  quorum.replicate_instance(), which replicates all databases of the server.
+ *
+ * The work takes several transactions in each database, so the caller's backend has workers do it
+ * (schema/databases/database_task.h), and writes nothing itself.  A database is adopted in two
+ * entries.  The first, in quorum.database, gives it a tag, and gives the other nodes an empty copy.
+ * The second, in the database itself, is that of quorum.replicate_database().  If the second does
+ * not follow, a third one undoes the first (instance_upkeep.c).
+ *
+ * Locks: the adoptions lock in the caller; the stage lock and those of replicate_schema.c in workers.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/dbcommands.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "utils/inval.h"
+#include "utils/snapmgr.h"
+
+#include "api/replicate/adopt.h"
+#include "api/replicate/instance_upkeep.h"
+#include "api/replicate/other_copies.h"
+#include "api/replicate/replicate_schema.h"
+#include "api/replicate/schema_check.h"
+#include "base/catalog/adoption_state.h"
+#include "base/catalog/instance.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
+#include "base/node/log_format.h"
+#include "base/node/shmem.h"
+#include "base/node/upkeep_request.h"
+#include "base/util/attempt.h"
+#include "base/util/compat.h"
+#include "base/util/internal_query.h"
+#include "base/util/worker_step.h"
+#include "ipc/turn.h"
+#include "schema/databases/database_changes.h"
+#include "schema/databases/database_extension.h"
+#include "schema/databases/database_stage.h"
+#include "schema/databases/database_task.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+#include "transaction/sessions/writer.h"
+
+#define SLOT_PATIENCE_MS 30000
+
+PG_FUNCTION_INFO_V1(quorum_replicate_instance);
+
+/* What the workers are told. */
+typedef struct Adoption
+{
+	Oid			database;
+	bool		may_discard;
+	int			discarding_count;
+	uint32		discarding_nodes[QUORUM_MAX_MEMBERS];
+} Adoption;
+
+#define TASK ((const Adoption *) database_task_argument)
+
+/* ---- in workers ---- */
+
+static void
+begin_instance(void)
+{
+	adopt_prepare_tables();
+	worker_begin_transaction();
+	if (!database_capture_is_complete())
+		replicate_database(TASK->may_discard);
+	worker_commit_transaction();
+
+	worker_begin_transaction();
+	if (!instance_is_replicated())
+		database_change(&(DatabaseRecord) {.action = DATABASE_INSTANCE});
+	worker_commit_transaction();
+}
+
+static void
+cancel_adoption(void)
+{
+	instance_cancel_adoption(TASK->database);
+	instance_untag_released(TASK->database);
+}
+
+/* The database may have the extension from an earlier cluster, or from its template. */
+static void
+remove_old_state(void)
+{
+	worker_begin_transaction();
+	if (!in_quorum_database())
+		database_set_stage(MyDatabaseId, STAGE_RELEASED);
+	worker_commit_transaction();
+	database_extension_remove();
+}
+
+static void
+begin_adoption(void)
+{
+	DatabaseRecord record = {.action = DATABASE_BEGIN_ADOPTION};
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+
+	worker_begin_transaction();
+	record.tag = instance_new_tag();
+	record.name = get_database_name(TASK->database);
+	if (record.name == NULL)
+		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_DATABASE), errmsg("the database was dropped")));
+	record.options = database_options(TASK->database, true);
+	database_change(&record);
+
+	/* The rows will not be in the log, so no earlier copy of this server can join by the log. */
+	shmem_get_status(status);
+	if (status->member_count == 1)
+		adoption_set_index(turn_applied_index());
+	worker_commit_transaction();
+}
+
+/* DDL that began before the extension was there holds no lock that replicate_database() waits for. */
+static void
+await_open_transactions(void)
+{
+	VirtualTransactionId *transactions;
+	int			count;
+
+	StartTransactionCommand();
+	transactions = GetCurrentVirtualXIDs(InvalidTransactionId, false, false,
+										 PROC_IS_AUTOVACUUM | PROC_IN_VACUUM, &count);
+	for (int i = 0; i < count; i++)
+		(void) VirtualXactLock(transactions[i], true);
+	CommitTransactionCommand();
+}
+
+static void
+end_adoption(void)
+{
+	DatabaseRecord record = {.action = DATABASE_END_ADOPTION};
+
+	database_extension_install();
+	await_open_transactions();
+	adopt_prepare_tables();
+
+	worker_begin_transaction();
+	database_stage_lock(MyDatabaseId);
+	if (database_stage(MyDatabaseId) != STAGE_ADOPTING)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the adoption of the database was canceled")));
+	replicate_database(true);	/* the other nodes' copies are new */
+	record.tag = own_database_tag();
+	for (int i = 0; i < TASK->discarding_count; i++)
+		record.discarding_nodes = lappend_int(record.discarding_nodes, (int) TASK->discarding_nodes[i]);
+	database_change(&record);
+	worker_commit_transaction();
+}
+
+/* ---- in the caller ---- */
+
+static void
+run(Oid database, void (*function) (void), const Adoption *adoption)
+{
+	ErrorData  *error = database_task_run(&(DatabaseTask) {
+		database, function, adoption, sizeof(Adoption), SLOT_PATIENCE_MS
+	});
+
+	AcceptInvalidationMessages();
+	InvalidateCatalogSnapshot();
+	if (error != NULL)
+		ereport(ERROR,
+				(errcode(error->sqlerrcode),
+				 errmsg_internal("%s", error->message),
+				 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+				 error->hint != NULL ? errhint("%s", error->hint) : 0));
+}
+
+static bool
+is_replicated(Oid database)
+{
+	return tagged_database_by_oid(database) != NULL && !database_adoption_is_open(database) &&
+		database_stage(database) != STAGE_RELEASED;
+}
+
+/* Ends what an earlier attempt has left.  That may turn out to have succeeded. */
+static void
+settle(const Adoption *adoption)
+{
+	if (tagged_database_by_oid(adoption->database) != NULL && !is_replicated(adoption->database))
+		run(InvalidOid, cancel_adoption, adoption);
+}
+
+static void
+adopt(Adoption *adoption, const char *name)
+{
+	ListCell   *cell;
+
+	foreach(cell, other_copies_to_discard(name, adoption->may_discard))
+		adoption->discarding_nodes[adoption->discarding_count++] = (uint32) lfirst_int(cell);
+	run(adoption->database, remove_old_state, adoption);
+	run(InvalidOid, begin_adoption, adoption);
+	run(adoption->database, end_adoption, adoption);
+}
+
+/* Returns the error, unless it is one that concerns the whole call. */
+static ErrorData *
+try_to_adopt(Adoption *adoption, const char *name)
+{
+	Attempt		attempt;
+	ErrorData  *volatile error = NULL;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		adopt(adoption, name);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		error = attempt_failed(&attempt);
+	}
+	PG_END_TRY();
+	if (error != NULL && (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
+						  error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION))
+		ReThrowError(error);
+	return error;
+}
+
+static void
+add_row(ReturnSetInfo *result, const char *name, const char *problem)
+{
+	Datum		values[] = {CStringGetTextDatum(name), BoolGetDatum(problem == NULL),
+							problem != NULL ? CStringGetTextDatum(problem) : (Datum) 0};
+	bool		nulls[] = {false, false, problem == NULL};
+
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+/* Returns why the database stays local, or NULL. */
+static const char *
+replicate_one(const char *name, bool may_discard)
+{
+	Adoption	adoption = {.database = get_database_oid(name, true), .may_discard = may_discard};
+	const TaggedDatabase *tagged;
+	ErrorData  *error;
+
+	/* Where this node has only received an empty copy, settle() gives the name back or frees it. */
+	settle(&adoption);
+	adoption.database = get_database_oid(name, true);
+	tagged = tagged_database_by_oid(adoption.database);
+	if (tagged != NULL)
+		return NULL;
+	if (!OidIsValid(adoption.database))
+		return "this node does not have the database";
+	error = try_to_adopt(&adoption, name);
+	if (error != NULL)
+		settle(&adoption);
+	if (is_replicated(adoption.database))
+		return NULL;
+	Assert(error != NULL);
+	ereport(WARNING,
+			(errcode(error->sqlerrcode),
+			 errmsg("database \"%s\" stays local: %s", name, error->message),
+			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+			 error->hint != NULL ? errhint("%s", error->hint) : 0));
+	return error->message;
+}
+
+static void
+check_caller(void)
+{
+	NodeIdentity identity;
+
+	if (!in_home_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("quorum.replicate_instance() can be called only in database \"%s\"", quorum_database)));
+
+	/* The workers would wait for this transaction's locks, and commit whatever becomes of it. */
+	if (IsTransactionBlock() || TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("quorum.replicate_instance() cannot run inside a transaction block")));
+	require_membership(&identity);
+	gate_check_may_write();
+	writer_check();
+	if (writer_is_each_node())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the whole instance can be replicated only in single-primary mode"),
+				 errhint("Call quorum.set_writes('leader') first.")));
+	require_log_format(LOG_FORMAT_NEWEST, "cannot replicate the whole instance");
+}
+
+/* A database that another one is replacing has a name of ours meanwhile. */
+static const char candidates_query[] =
+	"SELECT datname, datallowconn AND datconnlimit <> -2 FROM pg_database"
+	" WHERE datname NOT IN (current_database(), 'template0')"
+	" AND datname !~ '^pg_quorum_(dropped|replaced)_[0-9]+$' ORDER BY 1";
+
+Datum
+quorum_replicate_instance(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	bool		may_discard = !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
+	List	   *candidates;
+
+	check_caller();
+	InitMaterializedSRF(fcinfo, 0);
+	(void) instance_lock_adoptions(true);
+	upkeep_request_at_end();
+	run(InvalidOid, begin_instance, &(Adoption) {.may_discard = may_discard});
+	add_row(result, quorum_database, NULL);
+	candidates = schema_query_texts(candidates_query, InvalidOid);
+	for (int i = 0; i < list_length(candidates); i += 2)
+	{
+		const char *name = list_nth(candidates, i);
+
+		if (((char *) list_nth(candidates, i + 1))[0] == 't' || is_replicated(get_database_oid(name, true)))
+			add_row(result, name, replicate_one(name, may_discard));
+		else
+		{
+			ereport(WARNING, (errmsg("database \"%s\" stays local: it does not accept connections", name)));
+			add_row(result, name, "it does not accept connections");
+		}
+	}
+	return (Datum) 0;
+}

@@ -1,0 +1,23 @@
+/*
+ * database_extension.h
+ *	  Installs, updates and removes pg_quorum in a database other than quorum.database.
+ *
+ * Each node does that by itself, outside the log.  Process: a worker that is connected to the
+ * database, outside a transaction.
+ */
+#ifndef QUORUM_DATABASE_EXTENSION_H
+#define QUORUM_DATABASE_EXTENSION_H
+
+#include "postgres.h"
+
+/*
+ * In a tagged database: installs the extension if it is missing, and updates it if the database's
+ * stage asks for that.  A copy of template0 is replicated from then on.  Cheap if there is nothing
+ * to do.  Call it before applying an entry.
+ */
+extern void database_extension_install(void);
+
+/* In a local database with STAGE_RELEASED: removes all that it has from being replicated. */
+extern void database_extension_remove(void);
+
+#endif							/* QUORUM_DATABASE_EXTENSION_H */

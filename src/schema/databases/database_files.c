@@ -1,0 +1,122 @@
+/*
+ * database_files.c
+ *	  The files of databases whose creation has not committed; see the header.
+ *
+ * Locks: the creator holds a heavyweight lock on a sub-ID of the database until it has ended.
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/htup_details.h"
+#include "access/xlog.h"
+#include "access/xloginsert.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_tablespace.h"
+#include "commands/dbcommands.h"
+#include "commands/dbcommands_xlog.h"
+#include "common/relpath.h"
+#include "storage/bufmgr.h"
+#include "storage/fd.h"
+#include "storage/lmgr.h"
+#include "storage/md.h"
+#include "storage/procsignal.h"
+#include "utils/inval.h"
+
+#include "base/catalog/instance.h"
+#include "base/node/upkeep_request.h"
+#include "base/util/catalog_scan.h"
+#include "schema/databases/database_files.h"
+
+#define CREATION_LOCK 0x5143	/* a sub-ID that PostgreSQL itself never locks */
+
+static char *
+path_of_note(Oid database)
+{
+	return psprintf(UPKEEP_DIRECTORY "/%u", database);
+}
+
+void
+database_files_note_create(Oid class_id, Oid object_id)
+{
+	char	   *path;
+	int			file;
+
+	if (class_id != DatabaseRelationId || !instance_is_replicated())
+		return;
+	LockSharedObject(DatabaseRelationId, object_id, CREATION_LOCK, ExclusiveLock);
+	upkeep_request_at_end();
+	path = path_of_note(object_id);
+	file = OpenTransientFile(path, O_WRONLY | O_CREAT | PG_BINARY);
+	if (file < 0 || CloseTransientFile(file) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not create file \"%s\": %m", path)));
+	fsync_fname(UPKEEP_DIRECTORY, true);
+}
+
+/* The WAL record keeps crash recovery and standbys from bringing the files back. */
+static void
+remove_directory(Oid database, Oid tablespace)
+{
+	char	   *path = GetDatabasePath(database, tablespace);
+	xl_dbase_drop_rec record = {.db_id = database, .ntablespaces = 1};
+
+	if (access(path, F_OK) != 0)
+		return;
+
+	/* No process may write to the files again, or keep them open until the OID is reused. */
+	DropDatabaseBuffers(database);
+	ForgetDatabaseSyncRequests(database);
+	WaitForProcSignalBarrier(EmitProcSignalBarrier(PROCSIGNAL_BARRIER_SMGRRELEASE));
+
+	XLogBeginInsert();
+	XLogRegisterData((char *) &record, MinSizeOfDbaseDropRec);
+	XLogRegisterData((char *) &tablespace, sizeof(tablespace));
+	XLogFlush(XLogInsert(RM_DBASE_ID, XLOG_DBASE_DROP | XLR_SPECIAL_REL_UPDATE));
+	if (!rmtree(path, true))
+		ereport(ERROR,
+				(errcode(ERRCODE_IO_ERROR),
+				 errmsg("could not remove directory \"%s\" of a database that was not created", path)));
+}
+
+static bool
+clean_up_after(Oid database)
+{
+	LOCKTAG		tag;
+	ListCell   *cell;
+
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, database, CREATION_LOCK);
+	if (LockAcquire(&tag, ExclusiveLock, false, true) == LOCKACQUIRE_NOT_AVAIL)
+		return false;
+	AcceptInvalidationMessages();
+
+	/* CREATE DATABASE flushes its commit, so a row that is visible survives a crash. */
+	if (catalog_scan_object(DatabaseRelationId, database, NULL) == NULL)
+		foreach(cell, catalog_scan(TableSpaceRelationId, InvalidOid, NULL, 0, NULL))
+		{
+			Oid			tablespace = ((Form_pg_tablespace) GETSTRUCT((HeapTuple) lfirst(cell)))->oid;
+
+			if (tablespace != GLOBALTABLESPACE_OID)
+				remove_directory(database, tablespace);
+		}
+	(void) durable_unlink(path_of_note(database), ERROR);
+	return true;
+}
+
+bool
+database_files_clean_up(void)
+{
+	DIR		   *directory = AllocateDir(UPKEEP_DIRECTORY);
+	const struct dirent *entry;
+	bool		is_done = true;
+
+	if (directory == NULL && errno == ENOENT)
+		return true;
+	while ((entry = ReadDir(directory, UPKEEP_DIRECTORY)) != NULL)
+		if (strspn(entry->d_name, "0123456789") == strlen(entry->d_name))
+			is_done &= clean_up_after(atooid(entry->d_name));
+	FreeDir(directory);
+	return is_done;
+}

@@ -1,0 +1,147 @@
+/*
+ * database_sessions.c
+ *	  Finds and ends the processes of a database; see the header.
+ *
+ * Locks: the caller's lock on the database keeps new processes out.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "utils/acl.h"
+
+#include "base/util/wait.h"
+#include "ipc/proposal_queue.h"
+#include "ipc/turn.h"
+#include "schema/databases/database_sessions.h"
+#include "transaction/capture/capture.h"
+#include "transaction/sessions/may_write.h"
+
+#define WORKER_PREFIX "quorum "
+#define EXIT_PATIENCE_MS 5000	/* as in PostgreSQL */
+#define FORCED_EXIT_PATIENCE_MS 30000
+#define APPLY_PATIENCE_MS 500
+#define POLL_MS 10
+
+/* Returns PIDs: of our workers, or of all other processes but autovacuum, which PostgreSQL ends. */
+static List *
+list_processes(Oid database, bool wants_workers)
+{
+	List	   *pids = NIL;
+
+	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
+	{
+		const PGPROC *process = &ProcGlobal->allProcs[i];
+		int			pid = process->pid;
+		const char *type;
+
+		/* A free slot keeps the values of its last process. */
+		if (process == MyProc || process->databaseId != database || BackendPidGetProc(pid) != process ||
+			(process->statusFlags & PROC_IS_AUTOVACUUM) != 0)
+			continue;
+		type = GetBackgroundWorkerTypeByPid(pid);
+		if (wants_workers == (type != NULL && strncmp(type, WORKER_PREFIX, strlen(WORKER_PREFIX)) == 0))
+			pids = lappend_int(pids, pid);
+	}
+	return pids;
+}
+
+static void
+terminate(const List *pids)
+{
+	ListCell   *cell;
+
+	foreach(cell, pids)
+		(void) kill(lfirst_int(cell), SIGTERM);
+}
+
+void
+database_end_workers(Oid database)
+{
+	terminate(list_processes(database, true));
+}
+
+void
+database_end_all_sessions(Oid database)
+{
+	terminate(list_processes(database, false));
+	database_end_workers(database);
+}
+
+/* The rule of pg_terminate_backend(). */
+static void
+check_may_terminate(const List *pids)
+{
+	ListCell   *cell;
+
+	foreach(cell, pids)
+	{
+		const PGPROC *process = BackendPidGetProc(lfirst_int(cell));
+		Oid			role = process != NULL ? process->roleId : InvalidOid;
+
+		if (process == NULL || superuser())
+			continue;
+		if (superuser_arg(role) || (!has_privs_of_role(GetUserId(), role) &&
+									!has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					 errmsg("permission denied to terminate process"),
+					 errdetail("That needs the privileges of the process's role or of "
+							   "pg_signal_backend. Only a superuser may terminate a superuser.")));
+	}
+}
+
+void
+database_report_in_use(Oid database, bool is_template, int sessions, int prepared)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_IN_USE),
+			 errmsg("%sdatabase \"%s\" is being accessed by other users",
+					is_template ? "source " : "", get_database_name(database)),
+			 sessions > 0 ?
+			 errdetail_plural("There is %d other session using the database.",
+							  "There are %d other sessions using the database.", sessions, sessions) :
+			 errdetail("Prepared transactions using the database: %d.", prepared)));
+}
+
+bool
+database_vacate(Oid database, LOCKMODE mode, bool force)
+{
+	Deadline	deadline = deadline_in_ms(force ? FORCED_EXIT_PATIENCE_MS : EXIT_PATIENCE_MS);
+	List	   *clients;
+
+	if (force)
+	{
+		clients = list_processes(database, false);
+		check_may_terminate(clients);
+		terminate(clients);
+	}
+	while ((clients = list_processes(database, false)) != NIL)
+		if (!wait_until(deadline, POLL_MS, WAIT_TURN))
+			database_report_in_use(database, mode == ShareLock, list_length(clients), 0);
+
+	/*
+	 * A client that has gone may have left a proposal, which a worker has to apply in that database
+	 * before our own entry.  Entries of one node are chosen in order, so an empty one flushes it.
+	 */
+	if (proposal_held_count() > 0)
+		gate_put_fence_of_nothing();
+	if (!read_wait_until_applied(turn_chosen_index(), APPLY_PATIENCE_MS))
+	{
+		/* The worker may be waiting to connect. */
+		UnlockSharedObject(DatabaseRelationId, database, 0, mode);
+		wait_a_moment(POLL_MS, WAIT_TURN);
+		gate_check_may_write();
+		return false;
+	}
+	database_end_workers(database);
+	return true;
+}
