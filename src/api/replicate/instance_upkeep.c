@@ -36,7 +36,7 @@
 #include "schema/databases/database_files.h"
 #include "schema/databases/database_sessions.h"
 #include "schema/databases/database_stage.h"
-#include "schema/databases/database_task.h"
+#include "schema/databases/database_job.h"
 #include "transaction/capture/capture.h"
 
 #define ADOPTIONS_LOCK 0x5141	/* a sub-ID that PostgreSQL itself never locks */
@@ -145,9 +145,9 @@ drop_files(void *name)
 }
 
 static void
-run_task(Oid database, void (*function) (void))
+run_job(Oid database, void (*function) (void))
 {
-	ErrorData  *error = database_task_run(&(DatabaseTask) {.database = database, .function = function});
+	ErrorData  *error = database_job_run(&(DatabaseJob) {.database = database, .function = function});
 
 	if (error != NULL)
 		ereport(ERROR, (errcode(error->sqlerrcode), errmsg_internal("%s", error->message)));
@@ -178,11 +178,11 @@ tend_database(void)
 	}
 	worker_commit_transaction();
 	if (stage == STAGE_NEEDS_EXTENSION)
-		run_task(database, database_extension_install);
+		run_job(database, database_extension_install);
 	if (stage == STAGE_RELEASED)
 	{
 		instance_untag_released(database);
-		run_task(database, database_extension_remove);
+		run_job(database, database_extension_remove);
 	}
 }
 

@@ -3,7 +3,7 @@
  *	  quorum.replicate_instance(), which replicates all databases of the server.
  *
  * The work takes several transactions in each database, so the caller's backend has workers do it
- * (schema/databases/database_task.h), and writes nothing itself.  A database is adopted in two
+ * (schema/databases/database_job.h), and writes nothing itself.  A database is adopted in two
  * entries.  The first, in quorum.database, gives it a tag, and gives the other nodes an empty copy.
  * The second, in the database itself, is that of quorum.replicate_database().  If the second does
  * not follow, a third one undoes the first (instance_upkeep.c).
@@ -42,7 +42,7 @@
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_extension.h"
 #include "schema/databases/database_stage.h"
-#include "schema/databases/database_task.h"
+#include "schema/databases/database_job.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
@@ -60,7 +60,7 @@ typedef struct Adoption
 	uint32		discarding_nodes[QUORUM_MAX_MEMBERS];
 } Adoption;
 
-#define TASK ((const Adoption *) database_task_argument)
+#define JOB ((const Adoption *) database_job_argument)
 
 /* ---- in workers ---- */
 
@@ -70,7 +70,7 @@ begin_instance(void)
 	adopt_prepare_tables();
 	worker_begin_transaction();
 	if (!database_capture_is_complete())
-		replicate_database(TASK->may_discard);
+		replicate_database(JOB->may_discard);
 	worker_commit_transaction();
 
 	worker_begin_transaction();
@@ -82,8 +82,8 @@ begin_instance(void)
 static void
 cancel_adoption(void)
 {
-	instance_cancel_adoption(TASK->database);
-	instance_untag_released(TASK->database);
+	instance_cancel_adoption(JOB->database);
+	instance_untag_released(JOB->database);
 }
 
 /* The database may have the extension from an earlier cluster, or from its template. */
@@ -105,10 +105,10 @@ begin_adoption(void)
 
 	worker_begin_transaction();
 	record.tag = instance_new_tag();
-	record.name = get_database_name(TASK->database);
+	record.name = get_database_name(JOB->database);
 	if (record.name == NULL)
 		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_DATABASE), errmsg("the database was dropped")));
-	record.options = database_options(TASK->database, true);
+	record.options = database_options(JOB->database, true);
 	database_change(&record);
 
 	/* The rows will not be in the log, so no earlier copy of this server can join by the log. */
@@ -150,8 +150,8 @@ end_adoption(void)
 				 errmsg("the adoption of the database was canceled")));
 	replicate_database(true);	/* the other nodes' copies are new */
 	record.tag = own_database_tag();
-	for (int i = 0; i < TASK->discarding_count; i++)
-		record.discarding_nodes = lappend_int(record.discarding_nodes, (int) TASK->discarding_nodes[i]);
+	for (int i = 0; i < JOB->discarding_count; i++)
+		record.discarding_nodes = lappend_int(record.discarding_nodes, (int) JOB->discarding_nodes[i]);
 	database_change(&record);
 	worker_commit_transaction();
 }
@@ -161,7 +161,7 @@ end_adoption(void)
 static void
 run(Oid database, void (*function) (void), const Adoption *adoption)
 {
-	ErrorData  *error = database_task_run(&(DatabaseTask) {
+	ErrorData  *error = database_job_run(&(DatabaseJob) {
 		database, function, adoption, sizeof(Adoption), SLOT_PATIENCE_MS
 	});
 

@@ -38,7 +38,7 @@
 #include "schema/databases/database_extension.h"
 #include "schema/databases/database_sessions.h"
 #include "schema/databases/database_stage.h"
-#include "schema/databases/database_task.h"
+#include "schema/databases/database_job.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -161,7 +161,7 @@ static void
 await_extension(Oid database)
 {
 	bool		is_local = database_stage(database) == STAGE_RELEASED;
-	ErrorData  *error = database_task_run(&(DatabaseTask) {
+	ErrorData  *error = database_job_run(&(DatabaseJob) {
 		.database = database,
 		.function = is_local ? database_extension_remove : database_extension_install,
 		.slot_patience_ms = AFTER_COMMIT_PATIENCE_MS

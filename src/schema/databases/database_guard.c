@@ -20,7 +20,7 @@
 #include "base/node/workers.h"
 #include "schema/databases/database_guard.h"
 #include "schema/databases/database_stage.h"
-#include "schema/databases/database_task.h"
+#include "schema/databases/database_job.h"
 #include "transaction/capture/capture.h"
 
 static bool
@@ -28,7 +28,7 @@ awaits_replication(void)
 {
 	const TaggedDatabase *database;
 
-	if (own_database_tag() == 0 || am_apply_worker || database_task_argument != NULL ||
+	if (own_database_tag() == 0 || am_apply_worker || database_job_argument != NULL ||
 		MyBackendType == B_AUTOVAC_WORKER || proc_exit_inprogress || database_is_replicated())
 		return false;
 	database = tagged_database_by_oid(MyDatabaseId);

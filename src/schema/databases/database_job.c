@@ -1,6 +1,6 @@
 /*
- * database_task.c
- *	  The worker "quorum database task", and its caller; see the header.
+ * database_job.c
+ *	  The worker "quorum database job", and its caller; see the header.
  *
  * Locks: those of the function.  The deadlock detector does not see the caller's wait, so the caller
  * must hold no lock that the function needs.
@@ -14,12 +14,12 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "schema/databases/database_task.h"
+#include "schema/databases/database_job.h"
 
 #define TEXT_SIZE 1024
 #define SLOT_POLL_MS 50
 
-typedef struct SharedTask
+typedef struct SharedJob
 {
 	void		(*function) (void); /* the library is preloaded, so all processes have it here */
 	bool		has_ended;
@@ -28,9 +28,9 @@ typedef struct SharedTask
 	char		detail[TEXT_SIZE];
 	char		hint[TEXT_SIZE];
 	uint64		argument[FLEXIBLE_ARRAY_MEMBER];
-} SharedTask;
+} SharedJob;
 
-const void *database_task_argument = NULL;
+const void *database_job_argument = NULL;
 
 /* ---- the worker ---- */
 
@@ -45,10 +45,10 @@ copy_text(char *target, const char *text)
 }
 
 void
-quorum_database_task_main(Datum argument)
+quorum_database_job_main(Datum argument)
 {
 	dsm_segment *segment;
-	SharedTask *shared;
+	SharedJob *shared;
 	ErrorData  *error;
 
 	worker_accept_signals();
@@ -56,7 +56,7 @@ quorum_database_task_main(Datum argument)
 	if (segment == NULL)
 		return;					/* the caller has gone */
 	shared = dsm_segment_address(segment);
-	database_task_argument = shared->argument;
+	database_job_argument = shared->argument;
 	worker_connect();
 	error = worker_try(shared->function, 0);
 	if (error != NULL)
@@ -85,14 +85,14 @@ make_error(int sqlerrcode, const char *message, const char *detail, const char *
 
 /* Returns NULL if no slot became free. */
 static BackgroundWorkerHandle *
-start_worker(const DatabaseTask *task, dsm_segment *segment)
+start_worker(const DatabaseJob *job, dsm_segment *segment)
 {
-	Deadline	deadline = deadline_in_ms(task->slot_patience_ms);
+	Deadline	deadline = deadline_in_ms(job->slot_patience_ms);
 	BackgroundWorker worker;
 	BackgroundWorkerHandle *handle;
 
-	worker_describe(&worker, "quorum database task", "quorum_database_task_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, task->database);
+	worker_describe(&worker, "quorum database job", "quorum_database_job_main", BGW_NEVER_RESTART);
+	worker_set_database(&worker, job->database);
 	worker.bgw_main_arg = UInt32GetDatum(dsm_segment_handle(segment));
 	worker.bgw_notify_pid = MyProcPid;
 	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
@@ -118,17 +118,17 @@ wait_for_worker(BackgroundWorkerHandle *handle)
 }
 
 ErrorData *
-database_task_run(const DatabaseTask *task)
+database_job_run(const DatabaseJob *job)
 {
-	dsm_segment *segment = dsm_create(sizeof(SharedTask) + task->argument_size, 0);
-	SharedTask *shared = memset(dsm_segment_address(segment), 0, sizeof(SharedTask));
+	dsm_segment *segment = dsm_create(sizeof(SharedJob) + job->argument_size, 0);
+	SharedJob *shared = memset(dsm_segment_address(segment), 0, sizeof(SharedJob));
 	BackgroundWorkerHandle *handle;
 	ErrorData  *error = NULL;
 
-	shared->function = task->function;
-	if (task->argument_size > 0)
-		memcpy(shared->argument, task->argument, task->argument_size);
-	handle = start_worker(task, segment);
+	shared->function = job->function;
+	if (job->argument_size > 0)
+		memcpy(shared->argument, job->argument, job->argument_size);
+	handle = start_worker(job, segment);
 	if (handle != NULL)
 		wait_for_worker(handle);
 	if (handle == NULL)
