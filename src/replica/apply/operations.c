@@ -218,7 +218,7 @@ static const OperationKind kinds[128] = {
 	[WRITESET_STREAM] = {apply_stream, stream_operation_skip, STREAMED},
 
 	/* log format 5 */
-	[WRITESET_DATABASE] = {apply_database, NULL, CONTROL},
+	[WRITESET_DATABASE_COMMAND] = {apply_database, NULL, CONTROL},
 	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS},
 };
 

@@ -17,7 +17,7 @@
  */
 extern void database_change(const DatabaseRecord *record);
 
-/* Applies a WRITESET_DATABASE. */
+/* Applies a WRITESET_DATABASE_COMMAND. */
 extern void database_change_apply(WriteSetReader *reader, uint64 tag, uint32 origin_node);
 
 /* Raises 55006 if the database has a subscription on this node, as DROP DATABASE does. */

@@ -1,6 +1,6 @@
 /*
  * database_record.c
- *	  Writes and reads the operation WRITESET_DATABASE; see the header.
+ *	  Writes and reads the operation WRITESET_DATABASE_COMMAND; see the header.
  *
  * Locks: none.
  */
@@ -25,7 +25,7 @@ database_record_capture(const DatabaseRecord *record)
 	ListCell   *cell;
 
 	initStringInfo(&bytes);
-	pq_sendbyte(&bytes, WRITESET_DATABASE);
+	pq_sendbyte(&bytes, WRITESET_DATABASE_COMMAND);
 	pq_sendint64(&bytes, record->tag);
 	pq_sendbyte(&bytes, record->action);
 	pq_sendint32(&bytes, record->template_tag);

@@ -2,7 +2,7 @@
  * database_record.h
  *	  The write set operation for a change in the list of databases.
  *
- * WRITESET_DATABASE, with the database's tag in place of a table ID:
+ * WRITESET_DATABASE_COMMAND, with the database's tag in place of a table ID:
  *	u8		action
  *	u32		template_tag
  *	text	name

@@ -289,7 +289,7 @@ capture_add_rows(const char *bytes, Size length)
 	begin_write_set();
 	mark_savepoint();
 	write_set.changes_schema |= bytes[0] == WRITESET_DDL || bytes[0] == WRITESET_SCHEMA ||
-		bytes[0] == WRITESET_DATABASE;
+		bytes[0] == WRITESET_DATABASE_COMMAND;
 
 	/* Once objects are no longer replicated, each node may rename them without an entry. */
 	if (bytes[0] == WRITESET_TABLE_FORGET || bytes[0] == WRITESET_SCHEMA)
