@@ -46,6 +46,7 @@
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
 #include "ipc/config_digest.h"
+#include "ipc/database_turn.h"
 #include "ipc/failover_watch.h"
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
@@ -104,6 +105,8 @@ static const SharedArea *const shared_areas[] = {
 	&proposal_queue_area,
 	&waiting_line_area,
 	&ahead_area,
+	&database_turn_area,
+	&database_positions_area,
 	&open_requests_area,
 	&bulk_flow_area,
 	&read_round_area,

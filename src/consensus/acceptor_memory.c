@@ -29,6 +29,7 @@
 #include "consensus/published_state.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
+#include "ipc/database_positions.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
@@ -135,7 +136,7 @@ memory_check_tables(const IdentityFile *identity)
 	while (!turn_is_initialised())
 		worker_wait_a_moment();
 	paxos_status(worker.core, worker_now_ms(), &status);
-	applied_index = turn_applied_index();
+	applied_index = Max(turn_applied_index(), highest_position_at_start());
 	if (applied_index <= status.accepted_slot)
 		return;
 

@@ -16,6 +16,7 @@
 #include "consensus/transport/transport.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
+#include "ipc/database_positions.h"
 #include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -173,6 +174,8 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	}
 	if (item->verdict != LOG_VERDICT_APPLY || !writeset_peek_header((const char *) value->bytes, value->length, &header))
 		return;
+	if (header.database_tag != 0)
+		note_tagged_index(chosen->slot);
 	if (log_format >= LOG_FORMAT_NONCES && (header.flags & WRITESET_NONCE) != 0)
 		item->nonce = header.token;
 	if (header.piece_count > 0 && worker.last_ddl_index != chosen->slot)

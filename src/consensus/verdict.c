@@ -61,9 +61,15 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 	PieceHead	piece;
 
 	if (log_format >= LOG_FORMAT_PIECES && piece_peek((const char *) bytes, length, &piece))
+	{
+		if (piece.is_tagged &&
+			(log_format < LOG_FORMAT_INSTANCE || piece.kind != PIECE_DATA || length < piece_stream_offset(true)))
+			return reject(verdict, CERTIFIER_MALFORMED, index);
 		return piece_verdict(certifier->pieces, log_format, index, id, &piece, verdict);
+	}
 	if (!writeset_peek_header((const char *) bytes, length, &header) ||
-		(log_format < LOG_FORMAT_PIECES && (header.flags & (WRITESET_PIECES | WRITESET_APART)) != 0))
+		(log_format < LOG_FORMAT_PIECES && (header.flags & (WRITESET_PIECES | WRITESET_APART)) != 0) ||
+		(log_format < LOG_FORMAT_INSTANCE && (header.flags & (WRITESET_DATABASE | WRITESET_ALONE)) != 0))
 		return reject(verdict, CERTIFIER_MALFORMED, index);
 	if (header.piece_count > 0)
 	{

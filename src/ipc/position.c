@@ -28,19 +28,23 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/util/compat.h"
 #include "base/util/table_pages.h"
+#include "ipc/database_positions.h"
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
+#include "log/entries/entry_database.h"
 #include "log/markers/marked_commits.h"
 #include "log/sequences/number_shares.h"
 
 #define APPLIED_INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
+#define MOST_ENTRIES_PASSED 65536	/* bounds the time that one look at the log takes */
 
 static ItemPointerData new_tid;
 static uint64 new_index = 0;
@@ -122,7 +126,13 @@ index_of(Relation relation, HeapTuple tuple)
 
 /* ---- what row and ring say together ---- */
 
-/* The log knows, unless it was trimmed there. */
+static bool
+log_has_several_databases(void)
+{
+	return last_tagged_index() != 0 || own_database_tag() != 0;
+}
+
+/* In this database.  The log knows, unless it was trimmed there. */
 static bool
 takes_no_effect(uint64 index, bool if_trimmed)
 {
@@ -130,7 +140,8 @@ takes_no_effect(uint64 index, bool if_trimmed)
 
 	if (index < chosen_log_first_held() || !chosen_log_try_read_item(index, &item))
 		return if_trimmed;
-	return item.verdict != LOG_VERDICT_APPLY;
+	return item.verdict != LOG_VERDICT_APPLY ||
+		(log_has_several_databases() && entry_database_tag(&item) != own_database_tag());
 }
 
 /*
@@ -179,6 +190,28 @@ position_find(void)
 			turn_found_committed(later);
 	marked_commits_start(index, ring.highest);
 	return index;
+}
+
+void
+position_read(Position *position)
+{
+	Relation	relation = open_position(AccessShareLock);
+	HeapTupleData tuple;
+	Buffer		buffer;
+	uint64		index;
+
+	fetch_row(relation, &tuple, &buffer);
+	index = index_of(relation, &tuple);
+	ReleaseBuffer(buffer);
+	table_close(relation, AccessShareLock);
+	(void) position_ring_find(&position->ring);
+	position->prefix = prefix_of(index, &position->ring, false);
+}
+
+bool
+position_includes(const Position *position, uint64 index)
+{
+	return index <= position->prefix || position_ring_has(&position->ring, index);
 }
 
 /* ---- updates ---- */
@@ -393,6 +426,60 @@ recorded_under_snapshot(Snapshot snapshot, bool *is_newest)
 	return index;
 }
 
+/* The lowest index after the prefix that any row version has and the ring lacks.  Either table will do. */
+static uint64
+first_unseen_version(Oid relid, uint64 prefix, const PositionRing *ring)
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
+	HeapTuple	tuple;
+	uint64		first = PG_UINT64_MAX;
+
+	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		uint64		index = index_of(relation, tuple);
+
+		if (index > prefix && !position_ring_has(ring, index))
+			first = Min(first, index);
+	}
+	table_endscan(scan);
+	table_close(relation, AccessShareLock);
+	return first;
+}
+
+/*
+ * The rows of an idle database stand still while other databases are written.  But each of its
+ * applied entries that a snapshot misses has left a row version, which cannot be pruned while the
+ * snapshot exists.  Without such a version the snapshot has all that is applied.  Otherwise the log
+ * tells which entry is the first that it misses.  Stopping early is safe, since that only
+ * understates the position.
+ */
+static uint64
+pass_other_databases(uint64 prefix, const PositionRing *ring)
+{
+	uint64		applied_index = turn_applied_index();	/* before the rows are read */
+	uint64		unseen;
+	uint64		limit;
+
+	if (prefix >= applied_index)
+		return prefix;
+	unseen = first_unseen_version(position_relid(), prefix, ring);
+	if (OidIsValid(position_ring_relid()))
+	{
+		uint64		in_ring = first_unseen_version(position_ring_relid(), prefix, ring);
+
+		unseen = Min(unseen, in_ring);
+	}
+
+	/* A version of the position row stands for a batch, which in a tagged database is within a round. */
+	if (unseen == PG_UINT64_MAX || (own_database_tag() != 0 && unseen > ROUND_MAX_ENTRIES))
+		prefix = Max(prefix, Min(applied_index, unseen - ROUND_MAX_ENTRIES));
+	limit = Min(applied_index, prefix + MOST_ENTRIES_PASSED);
+	while (prefix < limit && (position_ring_has(ring, prefix + 1) || takes_no_effect(prefix + 1, false)))
+		prefix++;
+	return prefix;
+}
+
 /* *has_gap: it sees more than that. */
 static uint64
 prefix_under_snapshot(Snapshot snapshot, bool *has_gap)
@@ -403,6 +490,8 @@ prefix_under_snapshot(Snapshot snapshot, bool *has_gap)
 
 	position_ring_under_snapshot(snapshot, &ring);
 	index = prefix_of(index, &ring, true);
+	if (log_has_several_databases())
+		index = prefix_of(pass_other_databases(index, &ring), &ring, true);
 	*has_gap = index < ring.highest;
 	return index;
 }

@@ -12,6 +12,18 @@
 
 #include "utils/snapshot.h"
 
+#include "ipc/position_ring.h"
+
+/* What the newest rows say.  In a tagged database they speak only of that database's entries. */
+typedef struct Position
+{
+	uint64		prefix;
+	PositionRing ring;
+} Position;
+
+extern void position_read(Position *position);
+extern bool position_includes(const Position *position, uint64 index);
+
 /* Oid of quorum.position, or InvalidOid while the extension is not there. */
 extern Oid	position_relid(void);
 

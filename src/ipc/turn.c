@@ -11,8 +11,10 @@
 #include "miscadmin.h"
 #include "storage/proc.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "ipc/database_positions.h"
 #include "ipc/proposal_queue_internal.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
@@ -499,6 +501,11 @@ position_get_tid(ItemPointer tid)
 {
 	bool		valid;
 
+	if (own_database_tag() != 0)
+	{
+		*tid = database_position_hint(COMMIT_WINDOW);
+		return ItemPointerIsValid(tid);
+	}
 	SpinLockAcquire(&proposal_queue->mutex);
 	valid = proposal_queue->position_valid;
 	*tid = proposal_queue->position_tid;
@@ -509,6 +516,11 @@ position_get_tid(ItemPointer tid)
 void
 position_set_tid(const ItemPointerData *tid, uint64 index)
 {
+	if (own_database_tag() != 0)
+	{
+		database_position_set_hint(COMMIT_WINDOW, tid);
+		return;
+	}
 	SpinLockAcquire(&proposal_queue->mutex);
 	proposal_queue->position_tid = *tid;
 	proposal_queue->position_valid = true;
@@ -519,6 +531,11 @@ position_set_tid(const ItemPointerData *tid, uint64 index)
 void
 position_get_ring_tid(uint32 place, ItemPointer tid)
 {
+	if (own_database_tag() != 0)
+	{
+		*tid = database_position_hint(place);
+		return;
+	}
 	SpinLockAcquire(&proposal_queue->mutex);
 	*tid = proposal_queue->ring_tids[place];
 	SpinLockRelease(&proposal_queue->mutex);
@@ -527,6 +544,11 @@ position_get_ring_tid(uint32 place, ItemPointer tid)
 void
 position_set_ring_tid(uint32 place, const ItemPointerData *tid)
 {
+	if (own_database_tag() != 0)
+	{
+		database_position_set_hint(place, tid);
+		return;
+	}
 	SpinLockAcquire(&proposal_queue->mutex);
 	proposal_queue->ring_tids[place] = *tid;
 	SpinLockRelease(&proposal_queue->mutex);

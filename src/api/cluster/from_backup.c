@@ -109,6 +109,7 @@ quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 	refuse_new_database();
 	replicated_tables_visit(check_table);
 	writes = choose_write_mode(text_to_cstring(PG_GETARG_TEXT_PP(2)));
+	one_writer_check_mode(writes);
 	create_first_node(node_name, conninfo, first_log_index());
 	if (writes != WRITES_ANY)
 		one_writer_set(writes);

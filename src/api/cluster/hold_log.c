@@ -15,6 +15,7 @@
 
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
+#include "base/catalog/instance.h"
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
 #include "base/util/wait.h"
@@ -90,13 +91,17 @@ carry_out(const MemberChange *change)
 /*
  * A new cluster records its position a moment after its first commit.  A copy from before that joins
  * by comparing rows, which is slower but right, so this gives up without an error.
+ *
+ * In a replicated instance, a copy replays the log from the position of the home database, which
+ * lags while other databases are written.  It must have reached the beginning of the hold.
  */
 static void
 wait_for_position(void)
 {
 	Deadline	deadline = deadline_in_ms(POSITION_PATIENCE_MS);
+	uint64		index = instance_is_replicated() ? turn_applied_index() : Min(turn_highest_committed(), 1);
 
-	while (turn_highest_committed() > 0 && !turn_is_recorded(1) &&
+	while (index > 0 && !turn_is_recorded(index) &&
 		   wait_until(deadline, POSITION_POLL_MS, WAIT_QUORUM))
 		;
 }

@@ -20,6 +20,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/one_writer.h"
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
@@ -65,11 +66,23 @@ writes_mode_name(WritesMode writes)
 	return writes == WRITES_LEADER ? "leader" : "any";
 }
 
+/* Its DDL locks rely on the lock group of the one apply worker, which is in the home database. */
+void
+one_writer_check_mode(WritesMode writes)
+{
+	if (writes == WRITES_ANY && instance_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("multi-primary mode is not supported while the whole instance is replicated"),
+				 errhint("Keep the write mode \"leader\".")));
+}
+
 static void
 request_writes_here(uint32 writes)
 {
 	MemberChange change = {.kind = MEMBER_SET_WRITES, .writes = (WritesMode) writes};
 
+	one_writer_check_mode(change.writes);
 	require_leadership();
 	gate_check_may_write();
 	require_log_format(LOG_FORMAT_ONE_WRITER, "does not support single-primary mode");
@@ -130,6 +143,7 @@ quorum_set_writes(PG_FUNCTION_ARGS)
 	NodeIdentity identity;
 
 	require_membership(&identity);
+	one_writer_check_mode(writes);
 	gate_check_may_write();
 	writer_outlive_change();
 	one_writer_set(writes);

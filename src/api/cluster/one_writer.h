@@ -16,4 +16,7 @@ extern const char *writes_mode_name(WritesMode writes);
 /* Sets the write mode, and returns once it is in effect on this node. */
 extern void one_writer_set(WritesMode writes);
 
+/* Raises an error if this node cannot be in that mode. */
+extern void one_writer_check_mode(WritesMode writes);
+
 #endif							/* QUORUM_ONE_WRITER_H */

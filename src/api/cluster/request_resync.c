@@ -16,6 +16,7 @@
 #include "api/cluster/membership.h"
 #include "base/util/wait.h"
 #include "ipc/resync_state.h"
+#include "replica/resync/instance_limit.h"
 #include "replica/resync/resync.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -67,6 +68,7 @@ quorum_resync(PG_FUNCTION_ARGS)
 	require_workers();
 	if (identity.is_witness)
 		gate_report_witness();
+	refuse_copy_of_instance();
 	shmem_get_status(status);
 	if (!PG_ARGISNULL(0))
 		request.donor_id = find_donor(status, identity.node_id, text_to_cstring(PG_GETARG_TEXT_PP(0)));

@@ -23,6 +23,7 @@
 #include "utils/tuplestore.h"
 
 #include "api/cluster/membership.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
@@ -56,6 +57,7 @@ typedef struct Loss
 	LostRows   *tables;
 	int			count;
 	int64		rows;
+	uint32		database_tag;
 } Loss;
 
 static LostRows *
@@ -104,16 +106,17 @@ read_loss(Loss *loss, const LogItem *item)
 	uint64		table_id;
 
 	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
+	loss->database_tag = reader.header.database_tag;
 	while (writeset_read_operation(&reader, &operation, &table_id))
 		if (!add_change(loss, &reader, operation, table_id))
 			return;
 }
 
-/* Returns NULL if this node does not have the table. */
+/* Returns NULL if this node does not have the table, or it is in another database. */
 static char *
-name_of_table(uint64 table_id)
+name_of_table(const Loss *loss, uint64 table_id)
 {
-	const ReplicatedTable *table = replicated_table_by_id(table_id);
+	const ReplicatedTable *table = loss->database_tag == own_database_tag() ? replicated_table_by_id(table_id) : NULL;
 	char	   *name = table != NULL ? get_rel_name(table->relid) : NULL;
 
 	return name != NULL ? quote_qualified_identifier(get_namespace_name(get_rel_namespace(table->relid)), name) : NULL;
@@ -122,13 +125,16 @@ name_of_table(uint64 table_id)
 static char *
 describe_loss(const Loss *loss)
 {
+	const TaggedDatabase *database = loss->database_tag != 0 ? tagged_database_by_tag(loss->database_tag) : NULL;
 	StringInfoData text;
 
 	initStringInfo(&text);
+	if (database != NULL)
+		appendStringInfo(&text, "In database \"%s\", ", NameStr(database->name));
 	for (int i = 0; i < loss->count; i++)
 	{
 		const LostRows *lost = &loss->tables[i];
-		char	   *name = name_of_table(lost->table_id);
+		char	   *name = name_of_table(loss, lost->table_id);
 
 		appendStringInfo(&text, "%s%s: ", i > 0 ? "; " : "", name != NULL ? name :
 						 psprintf("table number " UINT64_FORMAT, lost->table_id));
@@ -148,7 +154,7 @@ put_result(ReturnSetInfo *result, const Loss *loss)
 	for (int i = 0; i < loss->count; i++)
 	{
 		const LostRows *lost = &loss->tables[i];
-		char	   *name = name_of_table(lost->table_id);
+		char	   *name = name_of_table(loss, lost->table_id);
 		Datum		values[RESULT_COLUMNS];
 		bool		nulls[RESULT_COLUMNS] = {false};
 

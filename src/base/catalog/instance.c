@@ -30,6 +30,7 @@
 #define TAG_PREFIX "tag "
 #define CREATED_SUFFIX " created"
 #define DROPPED_SUFFIX " dropped"
+#define TAG_HINTS 4096
 
 typedef enum Published
 {
@@ -215,11 +216,22 @@ tagged_databases(void)
 TaggedDatabase *
 tagged_database_by_tag(uint32 tag)
 {
+	/* The apply worker asks in each round, so try the database that had this tag last. */
+	static Oid	hints[TAG_HINTS];
+	Oid		   *hint = &hints[tag % TAG_HINTS];
+	TaggedDatabase *database = OidIsValid(*hint) ? tagged_database_by_oid(*hint) : NULL;
 	ListCell   *cell;
 
+	if (database != NULL && database->tag == tag)
+		return database;
 	foreach(cell, tagged_databases())
-		if (((TaggedDatabase *) lfirst(cell))->tag == tag)
-			return lfirst(cell);
+	{
+		database = lfirst(cell);
+		if (database->tag != tag)
+			continue;
+		*hint = database->oid;
+		return database;
+	}
 	return NULL;
 }
 

@@ -57,6 +57,7 @@
 
 /* Extension 1.3 */
 #define LOG_FORMAT_CLUSTER_MARK 5		/* replicas survive CLUSTER ON an invalid index */
+#define LOG_FORMAT_INSTANCE 5			/* entries name their database; database commands */
 #define LOG_FORMAT_NAMES_KEY 5			/* write sets whose rows name objects read one key */
 #define LOG_FORMAT_EXACT_COPY 5			/* scripts and definitions have what pg_dump omits */
 #define LOG_FORMAT_ORIGIN_MARKERS 5		/* in the WAL, where release 1.2 could not read them */

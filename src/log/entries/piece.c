@@ -14,8 +14,10 @@ piece_peek(const char *payload, Size length, PieceHead *head)
 {
 	const uint8 *bytes = (const uint8 *) payload;
 
-	if (length < PIECE_HEAD_BYTES || bytes[0] != PIECE_MARK || bytes[1] > PIECE_ANSWER)
+	if (length < PIECE_HEAD_BYTES || (bytes[0] != PIECE_MARK && bytes[0] != PIECE_TAGGED_MARK) ||
+		bytes[1] > PIECE_ANSWER)
 		return false;
+	head->is_tagged = bytes[0] == PIECE_TAGGED_MARK;
 	head->kind = (PieceKind) bytes[1];
 	head->group = get_uint64(bytes + 2);
 	head->number = get_uint32(bytes + 10);
@@ -28,7 +30,7 @@ piece_encode_head(char *bytes, const PieceHead *head)
 {
 	uint8	   *place = (uint8 *) bytes;
 
-	place[0] = PIECE_MARK;
+	place[0] = head->is_tagged ? PIECE_TAGGED_MARK : PIECE_MARK;
 	place[1] = (uint8) head->kind;
 	put_uint64(place + 2, head->group);
 	put_uint32(place + 10, head->number);

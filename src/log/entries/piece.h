@@ -8,6 +8,9 @@
  *	 u64 log index of the chunk whose number is lower by PIECES_SIDE_BY_SIDE (0 if none),
  *	 and a part of the group's stream.
  *
+ * In a tagged database (base/catalog/instance.h), a chunk of changes begins with 'T' instead, and has
+ * the u32 tag before its part of the stream.
+ *
  * The stream holds the transaction's changes in order, each preceded by its u32 length.  It may be
  * split at any byte.
  *
@@ -23,7 +26,9 @@
 #define LOG_ENTRY_MAX_BYTES (256 * 1024)	/* from log format 3 on */
 #define PIECES_SIDE_BY_SIDE 4		/* most chunks that a group has in flight */
 #define PIECE_MARK 'P'				/* in the place of a write set's version */
+#define PIECE_TAGGED_MARK 'T'		/* from log format 5 on */
 #define PIECE_HEAD_BYTES 22
+#define DATABASE_TAG_BYTES 4
 
 typedef enum PieceKind
 {
@@ -39,10 +44,18 @@ typedef struct PieceHead
 	uint64		group;
 	uint32		number;
 	uint64		earlier_index;
+	bool		is_tagged;
 } PieceHead;
 
 /* Returns true, and fills *head, if the entry is a chunk. */
 extern bool piece_peek(const char *payload, Size length, PieceHead *head);
+
+/* Where the stream begins in a chunk of changes. */
+static inline Size
+piece_stream_offset(bool is_tagged)
+{
+	return PIECE_HEAD_BYTES + (is_tagged ? DATABASE_TAG_BYTES : 0);
+}
 
 /* Writes PIECE_HEAD_BYTES bytes. */
 extern void piece_encode_head(char *bytes, const PieceHead *head);

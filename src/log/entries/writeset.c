@@ -16,12 +16,13 @@
 #include "port/pg_bswap.h"
 #include "utils/memutils.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/log_format.h"
 #include "log/entries/writeset.h"
 
-#define HEADER_LENGTH 26		/* u8 version, u64 base, u8 flags, u64 token, u32 change count, u32 key count */
 #define PIECES_LENGTH (8 + 4 + PIECES_SIDE_BY_SIDE * 8)
-#define KNOWN_FLAGS (WRITESET_FENCE | WRITESET_NONCE | WRITESET_PIECES | WRITESET_APART)
+#define KNOWN_FLAGS (WRITESET_FENCE | WRITESET_NONCE | WRITESET_PIECES | WRITESET_APART | \
+					 WRITESET_DATABASE | WRITESET_ALONE)
 
 /* ---- header ---- */
 
@@ -55,28 +56,45 @@ peek_pieces(const char *bytes, Size length, WriteSetHeader *header)
 	return header->piece_count > 0;
 }
 
+static Size
+keys_offset(uint8 flags)
+{
+	return WRITESET_HEADER_BYTES + ((flags & WRITESET_DATABASE) != 0 ? DATABASE_TAG_BYTES : 0);
+}
+
 bool
 writeset_peek_header(const char *payload, Size length, WriteSetHeader *header)
 {
-	if (length < HEADER_LENGTH || (uint8) payload[0] != WRITESET_VERSION)
+	if (length < WRITESET_HEADER_BYTES || (uint8) payload[0] != WRITESET_VERSION ||
+		length < keys_offset((uint8) payload[WRITESET_FLAGS_OFFSET]))
 		return false;
 	header->base = get_u64(payload + 1);
 	header->flags = (uint8) payload[9];
 	header->token = get_u64(payload + 10);
 	header->change_count = get_u32(payload + 18);
 	header->key_count = get_u32(payload + 22);
-	header->keys = payload + HEADER_LENGTH;
+	header->database_tag = (header->flags & WRITESET_DATABASE) != 0 ? get_u32(payload + WRITESET_HEADER_BYTES) : 0;
+	header->keys = payload + keys_offset(header->flags);
+	length -= keys_offset(header->flags);
 	header->piece_count = 0;
-	if ((header->flags & ~KNOWN_FLAGS) != 0 || header->key_count > (length - HEADER_LENGTH) / CERTIFIER_KEY_BYTES)
+	if ((header->flags & ~KNOWN_FLAGS) != 0 || header->key_count > length / CERTIFIER_KEY_BYTES ||
+		((header->flags & WRITESET_DATABASE) != 0 && header->database_tag == 0))
 		return false;
-	length -= HEADER_LENGTH + header->key_count * CERTIFIER_KEY_BYTES;
+	length -= (Size) header->key_count * CERTIFIER_KEY_BYTES;
 	return (header->flags & WRITESET_PIECES) == 0 || peek_pieces(header->keys + header->key_count * CERTIFIER_KEY_BYTES, length, header);
 }
 
 void
 writeset_begin(StringInfo buffer)
 {
-	appendStringInfoSpaces(buffer, HEADER_LENGTH);
+	uint32		tag = own_database_tag();
+
+	appendStringInfoSpaces(buffer, WRITESET_HEADER_BYTES);
+	buffer->data[WRITESET_FLAGS_OFFSET] = tag != 0 ? WRITESET_DATABASE : 0;
+	if (tag == 0)
+		return;
+	require_log_format(LOG_FORMAT_INSTANCE, "cannot replicate more than one database");
+	pq_sendint32(buffer, tag);
 }
 
 /* An offset that does not fit counts as a lower base, which is safe. */
@@ -108,7 +126,7 @@ writeset_finish(StringInfo buffer, uint64 base, uint8 flags, uint64 token, uint3
 {
 	buffer->data[0] = WRITESET_VERSION;
 	put_u64_at(buffer, 1, base);
-	buffer->data[9] = flags;
+	buffer->data[WRITESET_FLAGS_OFFSET] |= flags;
 	put_u64_at(buffer, 10, token);
 	put_u32_at(buffer, 18, change_count);
 	put_u32_at(buffer, 22, key_count);
@@ -310,7 +328,7 @@ writeset_read_begin(WriteSetReader *reader, const char *payload, Size length)
 	if (length > MaxAllocSize - 1 || !writeset_peek_header(payload, length, &reader->header))
 		writeset_malformed("its header has a wrong length, version or flags");
 	copy_bytes(reader, payload, length);
-	reader->data.cursor = HEADER_LENGTH + reader->header.key_count * CERTIFIER_KEY_BYTES;
+	reader->data.cursor = (int) keys_offset(reader->header.flags) + reader->header.key_count * CERTIFIER_KEY_BYTES;
 	if (reader->header.piece_count > 0)
 		reader->data.cursor += PIECES_LENGTH;
 	reader->header.keys = NULL;

@@ -3,8 +3,8 @@
  *	  The payload of a DATA entry: what one transaction changed in replicated tables, in the order of the changes.
  *
  * Bytes (network order, written with pqformat; see docs/internals/PROTOCOL.md):
- *	 u8 version, u64 base, u8 flags, u64 token, u32 change count, u32 key count, the keys (certifier.h), with WRITESET_PIECES the group of pieces that
- *	 its changes begin in, then the changes: u8 operation and its body.  A payload comes from a peer or from disk: the reader checks every length and raises ERRCODE_DATA_CORRUPTED.  Rows and keys: writeset_row.h.
+ *	 u8 version, u64 base, u8 flags, u64 token, u32 change count, u32 key count, with WRITESET_DATABASE a u32 tag,
+ *	 the keys (certifier.h), with WRITESET_PIECES the group of pieces that its changes begin in, then the changes: u8 operation and its body.  A payload comes from a peer or from disk: the reader checks every length and raises ERRCODE_DATA_CORRUPTED.  Rows and keys: writeset_row.h.
  */
 #ifndef QUORUM_WRITESET_H
 #define QUORUM_WRITESET_H
@@ -19,12 +19,18 @@
 #include "log/entries/piece.h"
 
 #define WRITESET_VERSION 2
+#define WRITESET_FLAGS_OFFSET 9
+#define WRITESET_HEADER_BYTES 26	/* up to the key count */
 #define WRITESET_FENCE 1			/* flag: no table of users is changed; whatever has the token is to take no effect */
 #define WRITESET_NONCE 2			/* flag: its client chose no token, this one is random */
 
 /* From log format 3 on (base/node/log_format.h); before, such an entry is malformed. */
 #define WRITESET_PIECES 4			/* flag: it is the last entry of a group of pieces.  Behind the keys: u64 group, u32 how many, u64 index of each of the newest */
 #define WRITESET_APART 8			/* flag: locks of its node keep it apart from all others of the same start of that (certifier.h: user) */
+
+/* Flags from log format 5 on. */
+#define WRITESET_DATABASE 16		/* it belongs to a tagged database (base/catalog/instance.h) */
+#define WRITESET_ALONE 32			/* it may use shared catalogs, so no entry of another database passes it */
 
 /* Flags of a check. */
 #define WRITESET_CHECK_GENTLY 1
@@ -77,13 +83,14 @@ typedef struct WriteSetHeader
 	uint64		piece_group;
 	uint32		piece_count;	/* 0: it has none */
 	uint64		newest_pieces[PIECES_SIDE_BY_SIDE]; /* of number piece_count - 1 and below; 0: there are not so many */
+	uint32		database_tag;	/* 0: the home database */
 } WriteSetHeader;
 
 /* Only the header; used by the consensus worker for certification.  False: malformed. */
 extern bool writeset_peek_header(const char *payload, Size length, WriteSetHeader *header);
 
 /*
- * Writer.  The caller keeps the StringInfo.  begin reserves the header; then come the keys, each with a base that is not below the one given to
+ * Writer.  The caller keeps the StringInfo.  begin reserves the header, and tags it with this database; then come the keys, each with a base that is not below the one given to
  * finish, then the changes; finish fills the header in.
  */
 extern void writeset_begin(StringInfo buffer);

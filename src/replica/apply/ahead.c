@@ -28,8 +28,10 @@
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
+#include "log/entries/entry_database.h"
 #include "log/entries/piece.h"
 #include "replica/apply/ahead.h"
+#include "replica/apply/rounds.h"
 
 #define WORKER_SLOTS 3					/* a slot has a process only while there is work */
 #define START_TIMEOUT_MS 30000		/* in case the postmaster does not start the process */
@@ -146,15 +148,15 @@ find_slot(const AheadTask *task, int64 now)
 	return found;
 }
 
-/* An idle process is better than a new one.  The caller holds the mutex. */
+/* An idle process is better than a new one, but all are in the home database.  The caller holds the mutex. */
 static WorkerSlot *
-find_unused_slot(void)
+find_unused_slot(const AheadTask *task)
 {
 	WorkerSlot *found = NULL;
 
 	for (int i = 0; i < WORKER_SLOTS; i++)
 	{
-		if (shared->slots[i].state == AHEAD_IDLE)
+		if (shared->slots[i].state == AHEAD_IDLE && task->database_tag == 0)
 			return &shared->slots[i];
 		if (shared->slots[i].state == AHEAD_FREE)
 			found = &shared->slots[i];
@@ -176,7 +178,7 @@ take_slot(const AheadTask *task, uint32 *ticket)
 	SpinLockAcquire(&shared->mutex);
 
 	/* After an error, the apply worker can pass the same chunk again. */
-	taken = find_slot(task, now) == NULL ? find_unused_slot() : NULL;
+	taken = find_slot(task, now) == NULL ? find_unused_slot(task) : NULL;
 	if (taken != NULL)
 	{
 		needs_process = taken->state == AHEAD_FREE;
@@ -198,11 +200,17 @@ start_process(const AheadTask *task)
 {
 	BackgroundWorker worker;
 	uint32		ticket = 0;
-	WorkerSlot *slot = take_slot(task, &ticket);
+	Oid			database = task->database_tag != 0 ? round_find_database(task->database_tag) : InvalidOid;
+	WorkerSlot *slot;
 
+	/* Right after a crash, a tagged database may have the transaction already. */
+	if (task->database_tag != 0 && (!OidIsValid(database) || task->first_index < highest_position_at_start()))
+		return;
+	slot = take_slot(task, &ticket);
 	if (slot == NULL)
 		return;
 	worker_describe(&worker, "quorum ahead", "quorum_ahead_worker_main", BGW_NEVER_RESTART);
+	worker_set_database(&worker, database);
 	worker.bgw_main_arg = UInt32GetDatum(ticket * WORKER_SLOTS + (uint32) (slot - shared->slots));
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 		return;
@@ -226,15 +234,16 @@ ahead_note_piece(const LogItem *item)
 	if (!piece_peek(bytes, sizeof(bytes), &head))
 		return;
 	if (head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
-		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index});
+		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
+									false, entry_database_tag(item)});
 	if (head.kind == PIECE_GIVEN_UP)
 		ahead_cancel(item, head.group); /* it may be in a long statement, not reading the log */
 }
 
 void
-ahead_start(const LogItem *request, uint64 group)
+ahead_start(const LogItem *request, uint64 group, uint32 tag)
 {
-	start_process(&(AheadTask) {request->origin, request->incarnation, group, request->index, true});
+	start_process(&(AheadTask) {request->origin, request->incarnation, group, request->index, true, tag});
 }
 
 bool
@@ -265,6 +274,19 @@ ahead_cancel(const LogItem *request, uint64 group)
 	SpinLockRelease(&shared->mutex);
 	if (pid != 0)
 		(void) kill(pid, SIGINT);
+}
+
+bool
+ahead_free_a_process(void)
+{
+	WorkerSlot	found = {0};
+
+	SpinLockAcquire(&shared->mutex);
+	for (int i = 0; i < WORKER_SLOTS; i++)
+		if (shared->slots[i].state == AHEAD_IDLE || (shared->slots[i].state == AHEAD_WORKING && found.pid == 0))
+			found = shared->slots[i];
+	SpinLockRelease(&shared->mutex);
+	return found.pid != 0 && kill(found.pid, SIGINT) == 0;
 }
 
 void
@@ -450,6 +472,9 @@ ahead_linger(AheadTask *task)
 {
 	Deadline	deadline = deadline_in_ms(LINGER_MS);
 
+	/* It could serve only its own database, and would keep that from being a template. */
+	if (task->database_tag != 0)
+		return false;
 	request_index = 0;
 	SpinLockAcquire(&shared->mutex);
 	own->state = AHEAD_IDLE;

@@ -33,9 +33,12 @@ extern const SharedArea ahead_area;
 extern void ahead_note_piece(const LogItem *item);
 
 /* These are for the transaction of a request for confirmation.  A start may fail for lack of a worker. */
-extern void ahead_start(const LogItem *request, uint64 group);
+extern void ahead_start(const LogItem *request, uint64 group, uint32 tag);
 extern bool ahead_is_started(const LogItem *request, uint64 group);
 extern void ahead_cancel(const LogItem *request, uint64 group);
+
+/* Ends a worker that does not have its final entry, to free its slot.  Returns false if there is none. */
+extern bool ahead_free_a_process(void);
 
 /* Wakes the streaming apply workers after the applied index has advanced. */
 extern void ahead_wake(void);
@@ -69,6 +72,7 @@ typedef struct AheadTask
 	uint64		group;
 	uint64		first_index;	/* of its first chunk, or of the request */
 	bool		is_for_request; /* it was started by a request for confirmation */
+	uint32		database_tag;
 } AheadTask;
 
 /* Attaches this process to its slot until it exits.  Returns false if the task is gone. */

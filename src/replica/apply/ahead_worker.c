@@ -32,6 +32,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
@@ -325,6 +326,21 @@ finish_tentative_changes(uint64 entry_index)
 		replicated_table_set_activated_index(*(uint64 *) lfirst(cell), entry_index);
 }
 
+/* The apply worker knows only the position of the home database. */
+static void
+check_database(const WriteSetHeader *header, uint64 entry_index)
+{
+	Position	position;
+
+	if (header->database_tag != own_database_tag())
+		writeset_malformed("its chunks belong to another database");
+	if (header->database_tag == 0)
+		return;
+	position_read(&position);
+	if (position_includes(&position, entry_index))
+		abandon("the database has the transaction already");
+}
+
 static void
 finish(uint64 entry_index)
 {
@@ -334,6 +350,7 @@ finish(uint64 entry_index)
 	chosen_log_read_item(entry_index, &item);
 	writeset_read_begin(&last, chosen_log_read_payload(&item), item.length);
 	apply_note_entry(entry_index, ahead.task.origin);
+	check_database(&last.header, entry_index);
 	ahead.must_wait = ahead.owes_answer = false;
 	tentative_end();
 	apply_available_chunks(entry_index);
@@ -352,6 +369,8 @@ finish(uint64 entry_index)
 	PopActiveSnapshot();
 	ahead.committing_index = entry_index;
 	CommitTransactionCommand();
+	if (ahead.task.database_tag != 0)
+		(void) turn_is_recorded(entry_index);	/* has the home position follow */
 	service_changes_committed(entry_index);
 	index_builder_note_commit();
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied, 1);

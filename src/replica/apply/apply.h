@@ -12,10 +12,13 @@
 /* Entry point of the background worker (one per instance, connected to quorum.database). */
 extern PGDLLEXPORT void quorum_apply_worker_main(Datum argument);
 
+/* Entry point of a worker that applies the entries of a tagged database (database_worker.c). */
+extern PGDLLEXPORT void quorum_database_worker_main(Datum argument);
+
 /* Entry point of the watcher that frees the apply worker's way (lock_watcher.c); needs no database. */
 extern PGDLLEXPORT void quorum_lock_watcher_main(Datum argument);
 
-/* ---- apply_worker.c, for those that perform ahead of it ---- */
+/* ---- batch.c and apply_worker.c, for those that perform ahead of it ---- */
 
 /* All changes that the reader has, of the entry at that index (0: it is not known yet). */
 extern void apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin);

@@ -7,6 +7,8 @@
 #include "access/parallel.h"
 #include "utils/guc.h"
 
+#include "base/node/config.h"
+#include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
 #include "base/util/worker_cleanup.h"
@@ -15,6 +17,8 @@
 #include "replica/apply/apply_process.h"
 #include "replica/apply/lock_checks.h"
 #include "tables/apply_internal.h"
+
+#define DEADLOCK_BEHIND_GRACE_MS 1000
 
 static void
 fix_setting(const char *name, const char *value)
@@ -72,4 +76,24 @@ apply_process_clean_up(MemoryContext context)
 	worker_clean_up();
 	FlushErrorState();
 	MemoryContextSwitchTo(context);
+}
+
+/*
+ * Who is in the way of the log gives way, not the log.  The server's own look for deadlocks would have this worker give up, and begin to wait anew, before the others' grace
+ * period is over; it remains for those who can't be aborted.
+ */
+void
+apply_let_lock_watcher_come_first(void)
+{
+	char		after[12];
+
+	snprintf(after, sizeof(after), "%d", Min(quorum_lock_grace_period_ms, INT_MAX - DEADLOCK_BEHIND_GRACE_MS) + DEADLOCK_BEHIND_GRACE_MS);
+	SetConfigOption("deadlock_timeout", after, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+void
+apply_withdraw_transaction(void)
+{
+	pg_atomic_write_u32(&QuorumShmem->apply_is_dry_run, 0);
+	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
 }

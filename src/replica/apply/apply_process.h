@@ -21,4 +21,12 @@ extern void apply_process_start(void);
  */
 extern void apply_process_clean_up(MemoryContext context);
 
+/* These two are for the processes that have the turn: the apply worker and the database workers. */
+
+/* Sets deadlock_timeout.  Call again when the configuration has been reloaded. */
+extern void apply_let_lock_watcher_come_first(void);
+
+/* Clears what other processes know of the transaction that has ended. */
+extern void apply_withdraw_transaction(void);
+
 #endif							/* QUORUM_APPLY_PROCESS_H */

@@ -8,6 +8,8 @@
  * Each local transaction performs one entry or, when the worker is behind, several; the position row moves with them.  The order of commits is
  * kept by taking turns: the worker performs index applied + 1 and those that follow as long as no local backend owns them.
  *
+ * Entries of other databases are applied by workers there, before this one passes them (rounds.h).
+ *
  * A witness holds no tables.  There an entry is performed by moving the position row past it, so all that rests on how far this node is goes on as on others.
  *
  * Invariants
@@ -58,22 +60,22 @@
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
-#include "ipc/service_changes.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
+#include "log/entries/entry_database.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/marked_commits.h"
 #include "log/sequences/number_shares.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
+#include "replica/apply/batch.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
-#include "replica/apply/operations.h"
 #include "replica/apply/parallel_apply.h"
-#include "replica/apply/piece_reader.h"
 #include "replica/apply/public_error.h"
+#include "replica/apply/rounds.h"
 #include "replica/apply/skipped_entry.h"
 #include "replica/apply/unlogged_tables.h"
 #include "replica/resync/resync.h"
@@ -84,34 +86,17 @@
 #include "tables/own_indexes.h"
 #include "transaction/capture/xid_floor.h"
 
-#define BATCH_MAX_ENTRIES 256
-#define BATCH_MAX_BYTES (4 * 1024 * 1024)
-#define BATCH_MAX_MS 50			/* progress shows only at a commit, and flow control goes by it */
 #define READY_POLL_MS 1000
 #define RETRY_FIRST_MS 10
 #define RETRY_LONGEST_MS 5000
 #define MOST_FAILURES 2			/* of one entry in a row, before the node stops applying */
 #define MOST_TAKEN_NAMES 8
-#define DEADLOCK_BEHIND_GRACE_MS 1000
-
-/* What the current local transaction performs: entries first_index to last_index. */
-typedef struct Batch
-{
-	uint64		first_index;
-	uint64		last_index;
-	Size		bytes;
-	uint64		applied_entries;
-	uint64		rows_of_workers;	/* changed by parallel workers */
-	int64		began_us;
-} Batch;
 
 typedef struct WorkerState
 {
-	uint32		node_id;
 	uint64		admission_index;
 	bool		is_witness;
 	MemoryContext loop_context; /* reset with each turn of the loop */
-	MemoryContext entry_context;	/* reset after each entry */
 	uint64		goal;			/* chosen when it was woken last: it goes that far before it sleeps */
 	uint64		one_by_one_until;	/* a batch failed: entries up to here are performed singly, to find out which */
 	int			retry_delay_ms; /* 0: the last attempt succeeded */
@@ -126,7 +111,7 @@ typedef struct WorkerState
 } WorkerState;
 
 static WorkerState state;
-static Batch batch;
+static Batch batch;				/* the current transaction: entries first_index to last_index */
 
 /* ---- presence in shared memory ---- */
 
@@ -152,14 +137,6 @@ set_failed(bool failed)
 	state.failed = failed;
 	pg_atomic_write_u32(&QuorumShmem->apply_failed, failed ? 1 : 0);
 	shmem_wake_consensus();		/* it must not lead, nor stay out, for longer than needed */
-}
-
-/* What the other processes know of the current transaction. */
-static void
-withdraw_transaction(void)
-{
-	pg_atomic_write_u32(&QuorumShmem->apply_is_dry_run, 0);
-	QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
 }
 
 /* No timer may find a process that is half gone: an exit takes its time. */
@@ -202,103 +179,21 @@ transaction_callback(XactEvent event, void *argument)
 	batch.first_index = 0;
 }
 
-static void
-perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
-{
-	const Operation op = {reader, operation, table_id, index, origin, origin == state.node_id, is_origin};
-
-	apply_name_was_taken = state.name_was_taken && !state.failed;
-	operation_apply(&op);
-}
-
-/* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */
-void
-apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin)
-{
-	pg_atomic_fetch_add_u64(&QuorumShmem->apply_steps, 1);
-	while (changes->data.cursor < changes->data.len)
-	{
-		WriteSetOperation operation;
-		uint64		table_id;
-
-		CHECK_FOR_INTERRUPTS();
-		(void) writeset_read_operation(changes, &operation, &table_id);
-		perform(changes, operation, table_id, index, origin,
-				operation == WRITESET_TABLE_FORGET && origin == state.node_id);
-	}
-}
-
-/* A large transaction's. */
-static void
-perform_pieces(const WriteSetHeader *header, uint64 index, uint32 origin)
-{
-	PieceReader pieces;
-	WriteSetReader changes;
-
-	piece_reader_begin(&pieces, header);
-	while (piece_reader_next(&pieces, &changes))
-		apply_perform_changes(&changes, index, origin);
-}
-
-/*
- * Performs one entry with verdict APPLY.  False: it begins with a control operation, or is large, and is to have a transaction of its own, because
- * this one has performed others already.  *is_last: no other one is to follow it in this transaction.
- */
-static bool
-perform_entry(uint64 index, const LogItem *item, bool *is_last)
-{
-	MemoryContext old_context = MemoryContextSwitchTo(state.entry_context);
-	WriteSetReader reader;
-	WriteSetOperation operation;
-	uint64		table_id;
-	bool		performed = true;
-
-	apply_note_entry(index, item->origin);
-	*is_last = false;
-	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
-	unlogged_tables_note_entry(&reader, index, item->origin == state.node_id);
-	if (reader.header.piece_count > 0)
-	{
-		*is_last = true;
-		performed = batch.applied_entries == 0;
-		if (performed)
-		{
-			parallel_apply_stop();
-			perform_pieces(&reader.header, index, item->origin);
-		}
-	}
-	while (performed && writeset_read_operation(&reader, &operation, &table_id))
-	{
-		CHECK_FOR_INTERRUPTS();
-		if (operation_has(operation, OPERATION_CONTROL) && reader.changes_read == 1 && batch.applied_entries > 0)
-			performed = false;
-		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
-			perform(&reader, operation, table_id, index, item->origin, item->origin == state.node_id);
-		*is_last |= operation_has(operation, OPERATION_ENDS_BATCH);
-	}
-	row_apply_flush();
-	MemoryContextSwitchTo(old_context);
-	MemoryContextReset(state.entry_context);
-	return performed;
-}
-
 static bool
 batch_has_room(uint64 index)
 {
-	if (batch.applied_entries == 0)
+	if (batch.first_index == 0)
 		return true;
 	if (parallel_apply_is_collecting())
 		return parallel_apply_has_room(index) && !turn_is_owned(index);
 	return index > state.one_by_one_until && batch.first_index > state.one_by_one_until &&
-		index - batch.first_index < BATCH_MAX_ENTRIES && batch.bytes < BATCH_MAX_BYTES &&
-		ms_since(batch.began_us) < BATCH_MAX_MS && !turn_is_owned(index);
+		index - batch.first_index < BATCH_MAX_ENTRIES && !batch_is_full(&batch) && !turn_is_owned(index);
 }
 
 /* The first entry has verdict APPLY and no owner; others follow it as long as there is room. */
 static void
 fill_batch(uint64 first_index, uint64 chosen_index)
 {
-	batch = (Batch) {.began_us = monotonic_us()};
 	for (uint64 index = first_index; index <= chosen_index && batch_has_room(index); index++)
 	{
 		LogItem		item;
@@ -308,11 +203,10 @@ fill_batch(uint64 first_index, uint64 chosen_index)
 		chosen_log_read_item(index, &item);
 		if (item.verdict == LOG_VERDICT_APPLY)
 		{
-			if (!state.is_witness && !perform_entry(index, &item, &is_last))
+			if (state.is_witness || (rounds_are_needed(index) && entry_database_tag(&item) != 0))
+				batch.passed_entries++; /* round_apply() has had it applied */
+			else if (!batch_apply_entry(&batch, &item, &is_last))
 				break;
-			parallel_apply_end_entry(index);
-			batch.applied_entries++;
-			batch.bytes += item.length;
 		}
 		else if (confirm_request_is_due(&item, &request))
 			break;				/* a dry run needs a transaction of its own */
@@ -334,14 +228,6 @@ report_activity(uint64 index)
 	pgstat_report_activity(STATE_RUNNING, text);
 }
 
-static void
-count_batch(void)
-{
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied, batch.applied_entries);
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count() + batch.rows_of_workers);
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
-}
-
 /* Not while an error is being traced to its entry, or an entry is being retried. */
 static bool
 may_be_round(uint64 first_index)
@@ -353,38 +239,32 @@ may_be_round(uint64 first_index)
 static void
 perform_batch(uint64 first_index, uint64 chosen_index)
 {
-	uint64		last_index;
+	bool		has_tagged = !state.is_witness && rounds_are_needed(first_index);
 
 	report_activity(first_index);
-	worker_begin_transaction();
-	parallel_apply_begin(first_index, chosen_index, may_be_round(first_index));
+	if (has_tagged)
+		chosen_index = round_apply(first_index, first_index <= state.one_by_one_until ? first_index : chosen_index,
+								   state.failed ? first_index : 0);
+	lock_checks_start();
+	batch_begin(&batch, first_index, chosen_index, !has_tagged && may_be_round(first_index));
 	fill_batch(first_index, chosen_index);
-	batch.rows_of_workers = parallel_apply_finish(batch.last_index);
-	apply_note_entry(batch.last_index, 0);
-	position_update(batch.last_index);
-	row_apply_close_tables();
-	service_changes_notify();
-	last_index = batch.last_index;
-	worker_commit_transaction();
-	service_changes_committed(last_index);
-	own_indexes_note_commit();
-	index_builder_note_commit();
-	withdraw_transaction();
+	batch_commit(&batch);
 	ahead_wake();
-	count_batch();
-	memset(&batch, 0, sizeof(batch));
-	apply_note_entry(0, 0);
 	(void) pgstat_report_stat(false);
 }
 
 /* It counts as applied, and changes nothing. */
 static void
-skip_entry(uint64 index)
+skip_entry(const LogItem *item)
 {
+	uint64		index = item->index;
+
+	lock_checks_start();
 	worker_begin_transaction();
 	memset(&batch, 0, sizeof(batch));
 	batch.first_index = batch.last_index = index;
-	mark_gap(index);
+	if (entry_database_tag(item) == 0)
+		mark_gap(index);
 	position_update(index);
 	PopActiveSnapshot();
 	ForceSyncCommit();
@@ -426,6 +306,7 @@ apply_next(void)
 		return true;			/* its owner has committed it between the two looks */
 	pg_read_barrier();			/* the item was written before chosen_index */
 	chosen_log_read_item(index, &item);
+	apply_name_was_taken = state.name_was_taken && !state.failed;
 	if (item.verdict != LOG_VERDICT_APPLY)
 	{
 		ConfirmRequest request;
@@ -440,9 +321,8 @@ apply_next(void)
 	}
 	if (!state.is_witness && ahead_finish(&item))
 		return true;
-	lock_checks_start();
 	if (state.failed && skipped_entry_find(index, state.goal))
-		skip_entry(index);
+		skip_entry(&item);
 	else
 		perform_batch(index, state.goal);
 	return true;
@@ -467,10 +347,10 @@ apply_name_is_taken(const ErrorData *error)
  * forget the caches instead of waiting: then a retry fails only if it loses a new race.
  */
 static bool
-deserves_fresh_attempt(const ErrorData *error)
+deserves_fresh_attempt(bool name_was_taken)
 {
 	InvalidateSystemCaches();
-	state.name_was_taken = apply_name_is_taken(error);
+	state.name_was_taken = name_was_taken;
 	return !state.failed && ++state.failures < (state.name_was_taken ? MOST_TAKEN_NAMES : MOST_FAILURES);
 }
 
@@ -481,31 +361,36 @@ schedule_retry(void)
 	state.retry_at = monotonic_us() + (int64) state.retry_delay_ms * 1000;
 }
 
+/* `lent` is the same error as a database worker has met it, in a round up to round_end; or NULL. */
 static void
-handle_error(const ErrorData *error, uint64 first_index)
+handle_error(const ErrorData *error, uint64 first_index, const TaskError *lent, uint64 round_end)
 {
-	bool		is_single = batch.applied_entries == 0 || first_index <= state.one_by_one_until;
+	bool		is_single = first_index <= state.one_by_one_until ||
+		(lent != NULL ? round_end == first_index : batch.applied_entries + batch.passed_entries == 0);
+	const char *text = lent != NULL ? lent->text : describe_error("", error);
 
-	if (own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
+	if (lent != NULL ? lent->is_remedied :
+		own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) || key_compression_try_other(error, first_index))
 		return;
-	if (apply_error_is_retryable(error->sqlerrcode) || (is_single && deserves_fresh_attempt(error)))
+	if (apply_error_is_retryable(error->sqlerrcode) ||
+		(is_single && deserves_fresh_attempt(lent != NULL ? lent->name_was_taken : apply_name_is_taken(error))))
 	{
-		show_error(describe_error("", error));
+		show_error(text);
 		schedule_retry();
 		if (apply_error_is_retryable(error->sqlerrcode))
 			resync_note_failure(first_index, error, true);
 	}
 	else if (!is_single)
-		state.one_by_one_until = first_index + BATCH_MAX_ENTRIES;
+		state.one_by_one_until = lent != NULL ? round_end : first_index + BATCH_MAX_ENTRIES;
 	else
 	{
-		show_error(describe_error("", error));
+		show_error(text);
 		state.retry_delay_ms = RETRY_LONGEST_MS;
 		schedule_retry();
 		if (!state.failed)
 			ereport(LOG,
 					(errmsg("this node has stopped applying the log"),
-					 errdetail_internal("%s", describe_error("", error)),
+					 errdetail_internal("%s", text),
 					 errhint("Fix the cause. Apply is retried every %d seconds.", RETRY_LONGEST_MS / 1000)));
 		set_failed(true);
 		resync_note_failure(first_index, error, false);
@@ -613,6 +498,7 @@ go_on(void)
 {
 	bool		progressed;
 
+	database_turn_reclaim();
 	if (stop_if_damaged())
 		return false;
 	lineage_record();
@@ -627,6 +513,7 @@ go_on(void)
 	number_shares_follow();
 	if (turn_applied_index() >= state.admission_index)
 		number_shares_end_join();
+	rounds_yield_to_index_builder();
 	index_builder_try_again();
 	record_position();
 	progressed = apply_next();
@@ -666,20 +553,22 @@ try_to_go_on(void)
 		ErrorData  *error;
 		uint64		first_index = turn_applied_index() + 1;
 		bool		was_round = parallel_apply_is_round();
+		uint64		round_end = 0;
+		const TaskError *lent = round_take_error(&round_end);
 
 		HOLD_INTERRUPTS();
 		MemoryContextSwitchTo(state.loop_context);
 		error = CopyErrorData();
-		if (!was_round)
+		if (!was_round && lent == NULL)
 			public_error_log(error, state.failed ? turn_applied_index() + 1 : 0);
 		apply_process_clean_up(state.loop_context);
-		MemoryContextReset(state.entry_context);
+		batch_forget();
 		if (state.copies || state.resyncs)
 			handle_failed_copy(error);
 		else if (was_round)
 			parallel_apply_after_error(error);
 		else
-			handle_error(error, first_index);
+			handle_error(error, first_index, lent, round_end);
 		memset(&batch, 0, sizeof(batch));
 		apply_note_entry(0, 0);
 		owner_rights_forget_failed_function();
@@ -694,26 +583,13 @@ try_to_go_on(void)
 
 /* ---- start ---- */
 
-/*
- * Who is in the way of the log gives way, not the log.  The server's own look for deadlocks would have this worker give up, and begin to wait anew, before the others' grace
- * period is over; it remains for those who can't be aborted.
- */
-static void
-let_lock_watcher_come_first(void)
-{
-	char		after[12];
-
-	snprintf(after, sizeof(after), "%d", Min(quorum_lock_grace_period_ms, INT_MAX - DEADLOCK_BEHIND_GRACE_MS) + DEADLOCK_BEHIND_GRACE_MS);
-	SetConfigOption("deadlock_timeout", after, PGC_SUSET, PGC_S_OVERRIDE);
-}
-
 static void
 handle_signals(void)
 {
 	CHECK_FOR_INTERRUPTS();
 	if (!worker_reload_config())
 		return;
-	let_lock_watcher_come_first();
+	apply_let_lock_watcher_come_first();
 	if (state.failed)
 		state.retry_at = monotonic_us();
 }
@@ -752,7 +628,6 @@ wait_until_ready(void)
 		ResetLatch(MyLatch);
 		handle_signals();
 		shmem_get_identity(&identity);
-		state.node_id = identity.node_id;
 		state.admission_index = identity.admission_index;
 		state.is_witness = identity.is_witness;
 		if (identity.node_id != 0 && extension_exists())
@@ -776,6 +651,7 @@ find_position(void)
 	lineage_note_start();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
+	rounds_survey(index);
 	if (index < state.admission_index)
 		number_shares_begin_join();
 	turn_set_applied(index);
@@ -855,13 +731,12 @@ quorum_apply_worker_main(Datum argument)
 	worker_note_started(WORKER_APPLY);
 	memset(&state, 0, sizeof(state));
 	apply_process_start();
-	let_lock_watcher_come_first();
+	apply_let_lock_watcher_come_first();
 	RegisterXactCallback(transaction_callback, NULL);
-	worker_on_cleanup(withdraw_transaction);
+	worker_on_cleanup(apply_withdraw_transaction);
 	before_shmem_exit(withdraw_worker, (Datum) 0);
 	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (schema/locks/held_tables.c) */
 	publish_worker(MyLatch, MyProcPid);
-	state.entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
 	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);
 	set_failed(false);
 	show_error(NULL);			/* an earlier worker's; this one reports it again if it recurs */

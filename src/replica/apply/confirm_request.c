@@ -15,9 +15,11 @@
 
 #include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
+#include "log/entries/entry_database.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/confirm_request.h"
 #include "replica/apply/dry_run.h"
+#include "replica/apply/rounds.h"
 #include "transaction/sessions/writer.h"
 
 /* The result of the latest dry run. */
@@ -49,7 +51,7 @@ confirm_request_is_for_streaming(const ConfirmRequest *request)
 
 /* Returns true if a streaming worker will find the request in the log. */
 static bool
-leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request)
+leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request, uint32 tag)
 {
 	uint64		group = request->pieces.piece_group;
 
@@ -59,7 +61,7 @@ leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request)
 		return false;
 	}
 	if (streamed_group != group)
-		ahead_start(item, group);
+		ahead_start(item, group, tag);
 	streamed_group = group;
 	return ahead_is_started(item, group);
 }
@@ -76,14 +78,27 @@ confirm_send_answer(const ConfirmAnswer *answer)
 	pfree(bytes.data);
 }
 
+/* A request belongs to the database of its chunks. */
+static uint32
+tag_of_request(const ConfirmRequest *request)
+{
+	LogItem		chunk;
+
+	return chosen_log_try_read_item(request->pieces.newest_pieces[0], &chunk) ? entry_database_tag(&chunk) : 0;
+}
+
 void
 confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 {
 	if (last_answer.group != request->pieces.piece_group)
 	{
+		uint32		tag = tag_of_request(request);
 		ConfirmAnswer answer;
 
-		if (leave_to_streaming_worker(item, request) || !dry_run(item, request, &answer))
+		if (leave_to_streaming_worker(item, request, tag))
+			return;
+		if (tag == 0 ? !dry_run(item, request, &answer) :
+			!round_dry_run(tag, item, request->pieces.piece_group, &answer))
 			return;
 		last_answer = answer;
 	}

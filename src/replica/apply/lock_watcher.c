@@ -10,6 +10,8 @@
  * Sessions that lock tables here for another node's statement (schema/locks/held_tables.c) belong to the apply worker's lock group, since it is to run that statement in spite of them.  Each
  * process is looked at by itself all the same: they have more patience than it.
  *
+ * A database worker counts as the apply worker while it has the turn (ipc/database_turn.h).
+ *
  * It also ends deadlocks between those sessions, maintenance and local migrations (schema/locks/remote_waits.h).
  *
  * Must never signal a backend that has proposed: its verdict comes from the log (proposal_doom sees to that).  Locks: the lock
@@ -39,6 +41,7 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "ipc/database_turn.h"
 #include "ipc/doomed.h"
 #include "ipc/open_requests.h"
 #include "ipc/turn.h"
@@ -136,7 +139,7 @@ follow_blockers(int pid, bool only_past_maintenance)
 
 		if (count == 0)
 			break;
-		if (first->pid == QuorumShmem->apply_pid ||
+		if (first->pid == applier_pid() ||
 			(only_past_maintenance && !maintenance_is_under_way(VXID_BACKEND_ID(first->vxid))))
 			return first;
 		seen = lappend_int(seen, pid);
@@ -157,7 +160,7 @@ end_after_grace_period(const Blocker *blocker)
 
 	if (blocker == NULL)
 		return;
-	is_in_apply_group = blocker->pid == QuorumShmem->apply_pid;
+	is_in_apply_group = blocker->pid == applier_pid();
 	vxid = is_in_apply_group ? transaction_of(blocker->member_pid) : blocker->vxid;
 	if (!VirtualTransactionIdIsValid(vxid) || !grace_period_is_over(vxid))
 		return;
@@ -194,7 +197,7 @@ index_builder_give_way(int pid)
 static bool
 dry_run_give_way(int blocker_pid)
 {
-	int			apply_pid = QuorumShmem->apply_pid;
+	int			apply_pid = applier_pid();
 
 	if (apply_pid == 0 || pg_atomic_read_u32(&QuorumShmem->apply_is_dry_run) == 0 ||
 		!proposal_has_left(blocker_pid))
@@ -221,7 +224,7 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 static void
 abort_holder_of_table(int pid, VirtualTransactionId vxid)
 {
-	if (pid != QuorumShmem->apply_pid && !index_builder_give_way(pid) &&
+	if (pid != applier_pid() && !index_builder_give_way(pid) &&
 		(!maintenance_is_under_way(VXID_BACKEND_ID(vxid)) || may_wait_for_other_node(pid)))
 		abort_transaction(pid, vxid, false);
 }
@@ -233,7 +236,7 @@ abort_holder_of_table(int pid, VirtualTransactionId vxid)
 static void
 free_blocker_of_migration(int pid, VirtualTransactionId vxid)
 {
-	if (pid != QuorumShmem->apply_pid)
+	if (pid != applier_pid())
 		end_after_grace_period(follow_blockers(pid, false));
 }
 
@@ -279,7 +282,7 @@ free_performer(int pid)
 	Blocker    *blockers = find_blockers(pid, &count);
 
 	for (int i = 0; i < count; i++)
-		if (blockers[i].pid == QuorumShmem->apply_pid)
+		if (blockers[i].pid == applier_pid())
 		{
 			(void) kill(pid, SIGINT);
 			return;
@@ -363,6 +366,7 @@ quorum_lock_watcher_main(Datum argument)
 		uint32		only_looks;
 		int			builder_pid;
 		int			impatient_pid;
+		int			apply_pid;
 
 		wait_for_call(context);
 		ResetLatch(MyLatch);
@@ -378,16 +382,17 @@ quorum_lock_watcher_main(Datum argument)
 			MemoryContextReset(context);
 			continue;			/* the apply worker may have called too: it does so again in a moment */
 		}
+		apply_pid = applier_pid();
 		only_looks = pg_atomic_exchange_u32(&QuorumShmem->watcher_only_looks, 0);
 		if (only_looks != 0)
 		{
-			if (QuorumShmem->apply_pid != 0)
-				look_at_blockers_of(QuorumShmem->apply_pid, only_looks == WATCHER_LOOKS);
+			if (apply_pid != 0)
+				look_at_blockers_of(apply_pid, only_looks == WATCHER_LOOKS);
 			MemoryContextReset(context);
 			continue;
 		}
-		if (QuorumShmem->apply_pid != 0)
-			abort_blockers_of(QuorumShmem->apply_pid, abort_blocker);
+		if (apply_pid != 0)
+			abort_blockers_of(apply_pid, abort_blocker);
 		for (int place = 0, pid; (pid = ahead_next_in_turn(&place)) != 0;)
 			free_performer(pid);
 		MemoryContextReset(context);

@@ -28,11 +28,12 @@ void
 change_stream_put(ChangeStream *stream, const char *piece, uint32 length)
 {
 	StringInfo	bytes = &stream->bytes;
+	Size		offset = piece_stream_offset(piece[0] == PIECE_TAGGED_MARK);
 
 	bytes->len -= bytes->cursor;
 	memmove(bytes->data, bytes->data + bytes->cursor, bytes->len);
 	bytes->cursor = 0;
-	appendBinaryStringInfo(bytes, piece + PIECE_HEAD_BYTES, (int) (length - PIECE_HEAD_BYTES));
+	appendBinaryStringInfo(bytes, piece + offset, (int) (length - offset));
 }
 
 /* Gets the length of the change at that offset.  Returns false if the change is incomplete. */

@@ -35,6 +35,7 @@
 #include "storage/ipc.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/util/file_bytes.h"
 #include "base/util/internal_query.h"
@@ -198,6 +199,8 @@ record_resync(void)
 static const char *
 find_obstacle(const Peers *peers)
 {
+	if (instance_is_replicated())
+		return "it is not supported while the whole instance is replicated. Fix the cause, or replace the node";
 	if (peers->donors.donor_count == 0)
 		return why_no_donor(peers);
 	if (quorum_resync_after_s == 0)

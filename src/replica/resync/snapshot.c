@@ -54,6 +54,7 @@
 #include "log/rows/table_rows.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/resync/dead_files.h"
+#include "replica/resync/instance_limit.h"
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/resync/snapshot_internal.h"
@@ -205,6 +206,7 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 		/* In this order: from the scripts on, the donor reads its catalogs as of the snapshot. */
 		receiver->schemas = schema_copy_ask(receiver->peer);
 		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
+		refuse_copy_of_peer_instance(receiver->peer);
 	}
 	snapshot_ask(receiver, psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
 									SNAPSHOT_VERSION_PARTS, identity.cluster_id));

@@ -127,6 +127,7 @@ has_ddl(void)
  * A replica confirms against the catalogs that it has at the request.  With this lock no other DDL
  * gets between the request and the final entry, so a replica that applies the entry later finds the
  * same catalogs.  In multi-primary mode, schema/locks/cluster_locks.c keeps other nodes out.
+ * The lock covers all databases, since they share the roles and ipc/open_requests.h.
  */
 void
 confirm_serialize_commits(void)
@@ -136,7 +137,7 @@ confirm_serialize_commits(void)
 	if (!has_ddl())
 		return;
 	is_timed = statement_timeout_resume(GetCurrentTimestamp());
-	LockDatabaseObject(DatabaseRelationId, MyDatabaseId, DDL_COMMIT_LOCK, ExclusiveLock);
+	LockSharedObject(DatabaseRelationId, InvalidOid, DDL_COMMIT_LOCK, ExclusiveLock);
 	statement_timeout_pause(is_timed);
 }
 

@@ -19,8 +19,10 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/util/client_connection.h"
+#include "base/util/file_bytes.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/bulk_flow.h"
@@ -157,14 +159,19 @@ poll_chunks(void)
 static bool
 fill(RingEntry *place, Size size)
 {
-	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index};
+	uint32		tag = own_database_tag();
+	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index, tag != 0};
+	Size		offset = piece_stream_offset(head.is_tagged);
 	Size		length;
 
+	size -= offset - PIECE_HEAD_BYTES;
 	resetStringInfo(&sender.payload);
-	enlargeStringInfo(&sender.payload, (int) (PIECE_HEAD_BYTES + size));
+	enlargeStringInfo(&sender.payload, (int) (offset + size));
 	piece_encode_head(sender.payload.data, &head);
-	length = write_set_read(sender.payload.data + PIECE_HEAD_BYTES, size);
-	sender.payload.len = (int) (PIECE_HEAD_BYTES + length);
+	if (head.is_tagged)
+		put_uint32((uint8 *) sender.payload.data + PIECE_HEAD_BYTES, tag);
+	length = write_set_read(sender.payload.data + offset, size);
+	sender.payload.len = (int) (offset + length);
 	place->is_full = length == size;
 	return length > 0;
 }

@@ -16,6 +16,7 @@
 #include "port/pg_bswap.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
@@ -112,6 +113,14 @@ put_changes(StringInfo payload)
 	return count;
 }
 
+/* DDL may change or use roles and databases, which all databases share. */
+static bool
+orders_databases(void)
+{
+	return capture_changes_schema() && instance_is_replicated() &&
+		log_format_in_force() >= LOG_FORMAT_INSTANCE;
+}
+
 void
 write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
 {
@@ -130,7 +139,7 @@ write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
 		change_count += put_changes(payload);
 	change_count += subscription_progress_put(payload);
 	change_count += xid_floor_put(payload);
-	writeset_finish(payload, base, pieces != NULL ? WRITESET_PIECES : 0,
+	writeset_finish(payload, base, (pieces != NULL ? WRITESET_PIECES : 0) | (orders_databases() ? WRITESET_ALONE : 0),
 					quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,
 					key_count, change_count);
 }

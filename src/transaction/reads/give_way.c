@@ -26,6 +26,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "ipc/database_turn.h"
 #include "transaction/reads/give_way.h"
 #include "transaction/reads/replan.h"
 
@@ -49,7 +50,8 @@ give_way_note_statement(void)
 static bool
 blocks_apply(void)
 {
-	PGPROC	   *apply = QuorumShmem->apply_pid != 0 ? BackendPidGetProc(QuorumShmem->apply_pid) : NULL;
+	int			pid = applier_pid();
+	PGPROC	   *apply = pid != 0 ? BackendPidGetProc(pid) : NULL;
 	LOCK	   *lock = apply != NULL ? *(LOCK *volatile *) &apply->waitLock : NULL;
 	LOCKTAG		tag;
 

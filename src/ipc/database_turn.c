@@ -1,0 +1,371 @@
+/*
+ * database_turn.c
+ *	  The slots of the database workers, and the one task; see database_turn.h.
+ *
+ * Invariants
+ *	 1. At most one worker has the turn.  It gives the turn back only after its transaction has ended,
+ *		also when it exits.  So two processes never apply entries at the same time.
+ *	 2. The task belongs to that worker, and to the apply worker while no other has the turn.
+ *	 3. A worker that is leaving gets no task.  Its database may have a new worker meanwhile.
+ *
+ * Locks: a spinlock of its own.  Latches are set and signals sent after it is released.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/shmem.h"
+#include "storage/spin.h"
+
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/wait.h"
+#include "ipc/database_turn.h"
+
+#define IDLE_MS 60000
+#define POLL_MS 1000			/* the latch is set for all that is waited for */
+#define EXIT_POLL_MS 10
+#define EVICTION_MS 500			/* after this time, someone else has taken the freed slot */
+#define NO_SLOT_ATTEMPTS 2		/* the postmaster frees a slot only a moment after the exit */
+
+typedef struct WorkerSlot
+{
+	Oid			database;		/* InvalidOid: the slot is free */
+	uint32		ticket;			/* identifies the process that was requested for it */
+	int			pid;			/* 0 until that has started */
+	Latch	   *latch;
+	bool		is_leaving;
+	int64		used_at;		/* monotonic_us() */
+} WorkerSlot;
+
+typedef struct DatabaseTurn
+{
+	slock_t		mutex;
+	WorkerSlot *volatile holder;	/* of the turn, or NULL; also read without the mutex */
+	bool		is_returned;	/* the last holder has finished the task */
+	uint32		last_ticket;
+	Deadline	lacks_slots_until;
+	DatabaseTask task;
+	WorkerSlot	slots[FLEXIBLE_ARRAY_MEMBER];
+} DatabaseTurn;
+
+/* One more than there can be workers, so that a request always finds a free one. */
+#define SLOT_COUNT (max_worker_processes + 1)
+#define FOREACH_SLOT(slot) \
+	for (WorkerSlot *slot = shared->slots; slot < shared->slots + SLOT_COUNT; slot++)
+
+static DatabaseTurn *shared = NULL;
+static WorkerSlot *own = NULL;	/* in a database worker */
+
+static Size
+shared_size(void)
+{
+	return add_size(offsetof(DatabaseTurn, slots), mul_size(SLOT_COUNT, sizeof(WorkerSlot)));
+}
+
+static void
+initialize_shared(void)
+{
+	SpinLockInit(&shared->mutex);
+}
+
+const SharedArea database_turn_area = {
+	.name = "pg_quorum database turn",
+	.pointer = &shared,
+	.get_size = shared_size,
+	.initialize = initialize_shared
+};
+
+/* The caller holds the mutex. */
+static void
+free_slot(WorkerSlot *slot)
+{
+	memset(slot, 0, sizeof(*slot));
+	if (shared->holder == slot)
+		shared->holder = NULL;
+}
+
+static void
+wake_lender(void)
+{
+	Latch	   *latch = *(Latch *volatile *) &QuorumShmem->apply_latch;
+
+	if (latch != NULL)
+		SetLatch(latch);
+}
+
+/* ---- ending workers ---- */
+
+/* Tells the slot's worker to exit, if it is one of that database.  Returns its ticket, or 0. */
+static uint32
+dismiss(WorkerSlot *slot, Oid database)
+{
+	WorkerSlot	seen = {0};
+	bool		has_turn;
+
+	SpinLockAcquire(&shared->mutex);
+	has_turn = shared->holder == slot;
+	if (OidIsValid(slot->database) && slot != own && (!OidIsValid(database) || slot->database == database))
+	{
+		seen = *slot;
+		slot->is_leaving = true;
+		if (slot->pid == 0)
+			free_slot(slot);	/* its process will find that it is not wanted */
+	}
+	SpinLockRelease(&shared->mutex);
+	if (seen.pid != 0 && has_turn)
+		(void) kill(seen.pid, SIGTERM);
+	else if (seen.pid != 0)
+		SetLatch(seen.latch);
+	return seen.ticket;
+}
+
+static void
+stop_worker(WorkerSlot *slot, Oid database)
+{
+	uint32		ticket = dismiss(slot, database);
+
+	while (ticket != 0 && *(volatile uint32 *) &slot->ticket == ticket)
+		wait_a_moment(EXIT_POLL_MS, WAIT_TURN);
+}
+
+void
+database_workers_stop(Oid database)
+{
+	FOREACH_SLOT(slot)
+		stop_worker(slot, database);
+}
+
+static void
+note_lack_of_slots(void)
+{
+	Deadline	until = deadline_in_ms(IDLE_MS);
+
+	SpinLockAcquire(&shared->mutex);
+	shared->lacks_slots_until = until;
+	SpinLockRelease(&shared->mutex);
+}
+
+bool
+database_workers_lack_slots(void)
+{
+	Deadline	until;
+
+	SpinLockAcquire(&shared->mutex);
+	until = shared->lacks_slots_until;
+	SpinLockRelease(&shared->mutex);
+	return !deadline_has_passed(until);
+}
+
+bool
+database_workers_evict(void)
+{
+	WorkerSlot *oldest = NULL;
+	Latch	   *latch = NULL;
+
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if (slot->pid != 0 && !slot->is_leaving && slot != shared->holder &&
+			(oldest == NULL || slot->used_at < oldest->used_at))
+			oldest = slot;
+	if (oldest != NULL)
+	{
+		oldest->is_leaving = true;
+		latch = oldest->latch;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (latch == NULL)
+		return false;
+	SetLatch(latch);
+	note_lack_of_slots();
+	return true;
+}
+
+int
+applier_pid(void)
+{
+	const volatile WorkerSlot *holder = shared->holder;
+	int			pid = holder != NULL ? holder->pid : 0;
+
+	return pid != 0 ? pid : QuorumShmem->apply_pid;
+}
+
+/* ---- the apply worker ---- */
+
+void
+database_turn_reclaim(void)
+{
+	WorkerSlot *holder = shared->holder;
+
+	if (holder != NULL)
+		stop_worker(holder, InvalidOid);
+}
+
+DatabaseTask *
+database_turn_new_task(DatabaseTaskKind kind, Oid database, const char *name)
+{
+	DatabaseTask *task = &shared->task;
+
+	database_turn_reclaim();
+	task->kind = kind;
+	task->database = database;
+	strlcpy(NameStr(task->database_name), name, NAMEDATALEN);
+	task->name_was_taken = task->has_answer = false;
+	task->failed_index = task->position = task->last_own_commit = 0;
+	task->count = task->error.sqlerrcode = 0;
+	return task;
+}
+
+/* Gives the turn to the database's slot, or else to a free one.  Returns a copy of the slot. */
+static WorkerSlot
+offer_task(void)
+{
+	int64		now = monotonic_us();
+	WorkerSlot *found = NULL;
+	WorkerSlot	copy = {0};
+
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if ((slot->database == shared->task.database && !slot->is_leaving) ||
+			(found == NULL && !OidIsValid(slot->database)))
+			found = slot;
+	if (found != NULL && !OidIsValid(found->database))
+	{
+		found->database = shared->task.database;
+		shared->last_ticket = shared->last_ticket % PG_INT32_MAX + 1;
+		found->ticket = shared->last_ticket;
+	}
+	if (found != NULL)
+	{
+		found->used_at = now;
+		copy = *found;
+	}
+	shared->holder = found;
+	shared->is_returned = false;
+	SpinLockRelease(&shared->mutex);
+	return copy;
+}
+
+/* Returns NULL if max_worker_processes leaves no room. */
+static BackgroundWorkerHandle *
+start_process(uint32 ticket)
+{
+	BackgroundWorker worker;
+	BackgroundWorkerHandle *handle;
+	Deadline	next_eviction = 0;
+	int			attempts = 0;
+
+	worker_describe(&worker, DATABASE_WORKER_NAME, "quorum_database_worker_main", BGW_NEVER_RESTART);
+	worker_set_database(&worker, shared->task.database);
+	snprintf(worker.bgw_name, BGW_MAXLEN, DATABASE_WORKER_NAME " %s", NameStr(shared->task.database_name));
+	worker.bgw_main_arg = UInt32GetDatum(ticket);
+	worker.bgw_notify_pid = MyProcPid;
+	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
+	{
+		if (interval_is_due(&next_eviction, EVICTION_MS) && !database_workers_evict() &&
+			++attempts == NO_SLOT_ATTEMPTS)
+			return NULL;
+		wait_a_moment(EXIT_POLL_MS, WAIT_APPLY_MAIN);
+	}
+	return handle;
+}
+
+LendOutcome
+database_turn_lend(void)
+{
+	WorkerSlot	slot = offer_task();
+	BackgroundWorkerHandle *handle = NULL;
+	pid_t		pid;
+
+	if (slot.pid != 0)
+		SetLatch(slot.latch);
+	else if (slot.ticket == 0 || (handle = start_process(slot.ticket)) == NULL)
+	{
+		database_turn_reclaim();
+		note_lack_of_slots();
+		return LEND_NO_SLOT;
+	}
+	while (shared->holder != NULL)
+	{
+		/* A process that exits before it has attached leaves its slot behind. */
+		if (handle != NULL && GetBackgroundWorkerPid(handle, &pid) == BGWH_STOPPED)
+			database_turn_reclaim();
+		else
+			wait_a_moment(POLL_MS, WAIT_APPLY_MAIN);
+	}
+	pg_read_barrier();
+	SetLatch(MyLatch);			/* the wait may have consumed a wakeup for the main loop */
+	return shared->is_returned ? LEND_RETURNED : LEND_WORKER_EXITED;
+}
+
+/* ---- database workers ---- */
+
+static void
+detach(int code, Datum argument)
+{
+	SpinLockAcquire(&shared->mutex);
+	free_slot(own);
+	SpinLockRelease(&shared->mutex);
+	own = NULL;
+	wake_lender();
+}
+
+bool
+database_turn_attach(Datum argument)
+{
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if (slot->ticket == DatumGetUInt32(argument))
+		{
+			slot->pid = MyProcPid;
+			slot->latch = MyLatch;
+			own = slot;
+		}
+	SpinLockRelease(&shared->mutex);
+
+	/* This precedes the connection, so it runs after the server has ended the transaction. */
+	if (own != NULL)
+		before_shmem_exit(detach, (Datum) 0);
+	return own != NULL;
+}
+
+DatabaseTask *
+database_turn_await(void)
+{
+	Deadline	deadline = deadline_in_ms(IDLE_MS);
+
+	for (;;)
+	{
+		bool		is_late = deadline_has_passed(deadline);
+		bool		has_turn;
+		bool		is_leaving;
+
+		SpinLockAcquire(&shared->mutex);
+		has_turn = shared->holder == own;
+		own->is_leaving |= is_late && !has_turn;
+		is_leaving = own->is_leaving;
+		SpinLockRelease(&shared->mutex);
+		if (is_leaving)
+			return NULL;
+		if (has_turn)
+			return &shared->task;
+		(void) wait_until(deadline, worker_report_statistics(IDLE_MS), WAIT_APPLY_MAIN);
+	}
+}
+
+void
+database_turn_return(void)
+{
+	SpinLockAcquire(&shared->mutex);
+	own->is_leaving |= shared->task.kind == TASK_SURVEY;
+	shared->is_returned = true;
+	pg_write_barrier();
+	shared->holder = NULL;
+	SpinLockRelease(&shared->mutex);
+	wake_lender();
+}

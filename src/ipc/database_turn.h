@@ -1,0 +1,108 @@
+/*
+ * database_turn.h
+ *	  The apply worker lends its turn to a worker in a tagged database, and waits.
+ *
+ * A process cannot change databases, so each tagged database (base/catalog/instance.h) that has
+ * entries to apply gets a database worker.  It is started on demand, and exits when it has been idle
+ * for a minute, or when its slot of max_worker_processes is needed.  There is one task at a time.
+ * replica/apply/rounds.c makes the tasks, and database_worker.c carries them out.
+ */
+#ifndef QUORUM_DATABASE_TURN_H
+#define QUORUM_DATABASE_TURN_H
+
+#include "postgres.h"
+
+#include "base/util/shared_area.h"
+#include "ipc/database_positions.h"
+#include "log/entries/confirmation.h"
+
+#define DATABASE_WORKER_NAME "quorum database worker"
+#define TASK_TEXT_BYTES 1024
+
+typedef enum DatabaseTaskKind
+{
+	TASK_APPLY,					/* apply those of the entries that the database lacks */
+	TASK_DRY_RUN,				/* the one entry is a request for confirmation */
+	TASK_SURVEY					/* report the position, and exit */
+} DatabaseTaskKind;
+
+/* What the apply worker needs in order to treat an error as one of its own. */
+typedef struct TaskError
+{
+	int			sqlerrcode;		/* 0: the task has succeeded */
+	bool		is_remedied;	/* the worker has changed something, so retry at once */
+	bool		name_was_taken;
+	char		text[TASK_TEXT_BYTES];	/* for last_error */
+
+	/* as in ErrorData */
+	char		message[TASK_TEXT_BYTES];
+	char		hint[TASK_TEXT_BYTES];
+	char		filename[NAMEDATALEN];
+} TaskError;
+
+typedef struct DatabaseTask
+{
+	DatabaseTaskKind kind;
+	Oid			database;
+	NameData	database_name;
+	bool		name_was_taken; /* for apply_name_was_taken */
+	uint64		failed_index;	/* where apply has stopped, or 0 */
+	int			count;
+	uint64		indexes[ROUND_MAX_ENTRIES];
+
+	/* results */
+	TaskError	error;
+	bool		has_answer;
+	ConfirmAnswer answer;
+	uint64		position;		/* the last entry that the database has */
+	uint64		last_own_commit;	/* the last one that a client committed here */
+} DatabaseTask;
+
+typedef enum LendOutcome
+{
+	LEND_RETURNED,				/* the task has its results */
+	LEND_NO_SLOT,
+	LEND_WORKER_EXITED			/* it may have done a part of the task */
+} LendOutcome;
+
+/* ---- the apply worker ---- */
+
+/*
+ * Ends the worker that still has the turn because the wait for it was interrupted, or because an
+ * earlier apply worker has exited.  Call before anything is applied.
+ */
+extern void database_turn_reclaim(void);
+
+/* Returns the task in shared memory, to be filled in.  It keeps its results until the next call. */
+extern DatabaseTask *database_turn_new_task(DatabaseTaskKind kind, Oid database, const char *name);
+extern LendOutcome database_turn_lend(void);
+
+/* ---- database workers ---- */
+
+/* Takes the worker's slot until the process exits.  Returns false if it is no longer wanted. */
+extern bool database_turn_attach(Datum argument);
+
+/* Returns NULL when the worker is to exit. */
+extern DatabaseTask *database_turn_await(void);
+extern void database_turn_return(void);
+
+/* ---- any process ---- */
+
+/* The process that applies the log right now: a database worker, the apply worker, or 0. */
+extern int	applier_pid(void);
+
+/*
+ * Ends the database worker of that database, or with InvalidOid all of them, and waits until they
+ * have released their locks.  A task that is interrupted is retried, by a new worker.
+ */
+extern void database_workers_stop(Oid database);
+
+/* Frees a slot of max_worker_processes, a moment later.  Returns false if no worker is idle. */
+extern bool database_workers_evict(void);
+
+/* Was a worker evicted, or was there no slot for one, within the last minute? */
+extern bool database_workers_lack_slots(void);
+
+extern const SharedArea database_turn_area;
+
+#endif							/* QUORUM_DATABASE_TURN_H */

@@ -1,0 +1,172 @@
+/*
+ * batch.c
+ *	  Applies entries in a local transaction, and commits it with the position row; see batch.h.
+ *
+ * Process: the apply worker and the database workers.  Streaming workers use apply_perform_changes().
+ *
+ * Locks: those of the changes, until the commit.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/memutils.h"
+
+#include "base/catalog/instance.h"
+#include "base/node/shmem.h"
+#include "base/util/monotonic_clock.h"
+#include "base/util/worker_step.h"
+#include "ipc/position.h"
+#include "ipc/service_changes.h"
+#include "replica/apply/apply.h"
+#include "replica/apply/apply_process.h"
+#include "replica/apply/batch.h"
+#include "replica/apply/operations.h"
+#include "replica/apply/parallel_apply.h"
+#include "replica/apply/piece_reader.h"
+#include "replica/apply/unlogged_tables.h"
+#include "tables/apply_internal.h"
+#include "tables/current_entry.h"
+#include "tables/index_builder.h"
+#include "tables/own_indexes.h"
+
+static MemoryContext entry_context = NULL;	/* reset after each entry */
+
+/* ---- one entry ---- */
+
+static void
+perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
+{
+	const Operation op = {reader, operation, table_id, index, origin, origin == QuorumShmem->identity.node_id, is_origin};
+
+	operation_apply(&op);
+}
+
+/* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */
+void
+apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin)
+{
+	pg_atomic_fetch_add_u64(&QuorumShmem->apply_steps, 1);
+	while (changes->data.cursor < changes->data.len)
+	{
+		WriteSetOperation operation;
+		uint64		table_id;
+
+		CHECK_FOR_INTERRUPTS();
+		(void) writeset_read_operation(changes, &operation, &table_id);
+		perform(changes, operation, table_id, index, origin,
+				operation == WRITESET_TABLE_FORGET && origin == QuorumShmem->identity.node_id);
+	}
+}
+
+/* A large transaction's. */
+static void
+perform_pieces(const WriteSetHeader *header, uint64 index, uint32 origin)
+{
+	PieceReader pieces;
+	WriteSetReader changes;
+
+	piece_reader_begin(&pieces, header);
+	while (piece_reader_next(&pieces, &changes))
+		apply_perform_changes(&changes, index, origin);
+}
+
+/* See batch_apply_entry(). */
+static bool
+perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
+{
+	uint64		index = item->index;
+	MemoryContext old_context = MemoryContextSwitchTo(entry_context);
+	WriteSetReader reader;
+	WriteSetOperation operation;
+	uint64		table_id;
+	bool		performed = true;
+
+	apply_note_entry(index, item->origin);
+	*is_last = false;
+	writeset_read_begin(&reader, chosen_log_read_payload(item), item->length);
+	if (reader.header.database_tag != own_database_tag())
+		writeset_malformed("it belongs to another database");
+	unlogged_tables_note_entry(&reader, index, item->origin == QuorumShmem->identity.node_id);
+	if (reader.header.piece_count > 0)
+	{
+		*is_last = true;
+		performed = batch->applied_entries == 0;
+		if (performed)
+		{
+			parallel_apply_stop();
+			perform_pieces(&reader.header, index, item->origin);
+		}
+	}
+	while (performed && writeset_read_operation(&reader, &operation, &table_id))
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (operation_has(operation, OPERATION_CONTROL) && reader.changes_read == 1 && batch->applied_entries > 0)
+			performed = false;
+		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
+			perform(&reader, operation, table_id, index, item->origin, item->origin == QuorumShmem->identity.node_id);
+		*is_last |= operation_has(operation, OPERATION_ENDS_BATCH);
+	}
+	row_apply_flush();
+	MemoryContextSwitchTo(old_context);
+	MemoryContextReset(entry_context);
+	return performed;
+}
+
+/* ---- the transaction ---- */
+
+void
+batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_parallel)
+{
+	if (entry_context == NULL)
+		entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
+	worker_begin_transaction();
+	parallel_apply_begin(first_index, last_index, may_be_parallel);
+	*batch = (Batch) {.began_us = monotonic_us()};
+}
+
+bool
+batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
+{
+	if (!perform_entry(batch, item, is_last))
+		return false;
+	parallel_apply_end_entry(item->index);
+	batch->applied_entries++;
+	batch->bytes += item->length;
+	return true;
+}
+
+bool
+batch_is_full(const Batch *batch)
+{
+	return batch->bytes >= BATCH_MAX_BYTES || ms_since(batch->began_us) >= BATCH_MAX_MS;
+}
+
+void
+batch_commit(Batch *batch)
+{
+	uint64		last_index = batch->last_index;
+	uint64		rows = parallel_apply_finish(last_index);
+
+	apply_note_entry(last_index, 0);
+	position_update(last_index);
+	row_apply_close_tables();
+	service_changes_notify();
+	worker_commit_transaction();
+	service_changes_committed(last_index);
+	own_indexes_note_commit();
+	index_builder_note_commit();
+	apply_withdraw_transaction();
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied,
+							shmem_is_witness() ? batch->passed_entries : batch->applied_entries);
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.rows_applied, row_apply_take_count() + rows);
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
+	memset(batch, 0, sizeof(*batch));
+	apply_note_entry(0, 0);
+}
+
+void
+batch_forget(void)
+{
+	if (entry_context != NULL)
+		MemoryContextReset(entry_context);
+}

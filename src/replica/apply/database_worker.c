@@ -1,0 +1,218 @@
+/*
+ * database_worker.c
+ *	  Applies entries in a tagged database, while the apply worker waits; see rounds.h.
+ *
+ * Process: a background worker for each such database that has had entries lately.
+ *
+ * Must never apply an entry that the database's position rows show, and never advances the applied
+ * index.  It survives errors, because some remedies are the state of a process.  Whether and when an
+ * entry is retried is the apply worker's decision.
+ *
+ * Locks: none between tasks.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "storage/ipc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/node/workers.h"
+#include "base/util/owner_rights.h"
+#include "base/util/worker_cleanup.h"
+#include "base/util/worker_step.h"
+#include "ipc/database_turn.h"
+#include "ipc/position.h"
+#include "replica/apply/apply.h"
+#include "replica/apply/apply_process.h"
+#include "replica/apply/batch.h"
+#include "replica/apply/dry_run.h"
+#include "replica/apply/key_compression.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/apply/public_error.h"
+#include "tables/apply_internal.h"
+#include "tables/current_entry.h"
+#include "tables/own_indexes.h"
+
+static void
+transaction_callback(XactEvent event, void *argument)
+{
+	if (event == XACT_EVENT_ABORT)
+		position_at_abort();
+	if (event == XACT_EVENT_COMMIT)
+		position_at_commit();
+}
+
+/* ---- tasks ---- */
+
+/* One transaction, from that place in the task on.  Returns the place of the first entry that is left. */
+static int
+apply_batch(const DatabaseTask *task, int place)
+{
+	Batch		batch;
+	Position	position;
+	bool		is_last = false;
+
+	batch_begin(&batch, task->indexes[place], task->indexes[place], false);
+	apply_note_entry(task->indexes[place], 0);
+	position_read(&position);
+	for (; place < task->count && !is_last; place++)
+	{
+		LogItem		item;
+
+		if (position_includes(&position, task->indexes[place]))
+			continue;
+		chosen_log_read_item(task->indexes[place], &item);
+		if (!batch_apply_entry(&batch, &item, &is_last))
+			break;
+		batch.last_index = item.index;
+		is_last |= batch_is_full(&batch);
+	}
+	if (batch.last_index != 0)
+		batch_commit(&batch);
+	else
+		worker_commit_transaction();
+	apply_note_entry(0, 0);
+	return place;
+}
+
+static void
+confirm(DatabaseTask *task)
+{
+	LogItem		item;
+	ConfirmRequest request;
+
+	chosen_log_read_item(task->indexes[0], &item);
+	task->has_answer = confirm_request_read(&item, &request) && dry_run(&item, &request, &task->answer);
+}
+
+/* Also does what the apply worker does for the home database when it starts. */
+static void
+survey(DatabaseTask *task)
+{
+	worker_begin_transaction();
+	if (OidIsValid(position_relid()))
+	{
+		Position	position;
+
+		position_read(&position);
+		task->position = Max(position.prefix, position.ring.highest);
+		task->last_own_commit = position.ring.highest;
+		replicated_tables_mend_triggers();
+	}
+	worker_commit_transaction();
+}
+
+static void
+run_task(DatabaseTask *task)
+{
+	apply_name_was_taken = task->name_was_taken;
+	lock_checks_start();
+	if (task->kind == TASK_SURVEY)
+		survey(task);
+	else if (task->kind == TASK_DRY_RUN)
+		confirm(task);
+	else
+		for (int place = 0; place < task->count;)
+			place = apply_batch(task, place);
+}
+
+/* ---- errors ---- */
+
+static void
+error_context(void *argument)
+{
+	apply_add_error_context();
+	errcontext("database \"%s\"", NameStr(((const DatabaseTask *) argument)->database_name));
+}
+
+/* The part of the apply worker's handle_error() that concerns the state of this process. */
+static void
+note_error(DatabaseTask *task, const ErrorData *error)
+{
+	TaskError  *result = &task->error;
+	const char *place = apply_describe_place();
+
+	result->sqlerrcode = error->sqlerrcode;
+	result->name_was_taken = apply_name_is_taken(error);
+	result->is_remedied = own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) ||
+		key_compression_try_other(error, task->indexes[0]);
+	snprintf(result->text, sizeof(result->text), "database \"%s\"%s%s%s", NameStr(task->database_name),
+			 place[0] != '\0' ? ", " : ": ", place, public_error_text(error));
+	strlcpy(result->message, error->message, sizeof(result->message));
+	strlcpy(result->hint, error->hint != NULL ? error->hint : "", sizeof(result->hint));
+	strlcpy(result->filename, error->filename != NULL ? error->filename : "", sizeof(result->filename));
+	InvalidateSystemCaches();
+}
+
+static void
+try_task(DatabaseTask *task, MemoryContext context)
+{
+	ErrorContextCallback callback = {.previous = error_context_stack, .callback = error_context, .arg = task};
+
+	error_context_stack = &callback;
+	PG_TRY();
+	{
+		run_task(task);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error;
+
+		HOLD_INTERRUPTS();
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		public_error_log(error, task->failed_index);
+		apply_process_clean_up(context);
+		batch_forget();
+		note_error(task, error);
+		apply_note_entry(0, 0);
+		owner_rights_forget_failed_function();
+		QueryCancelPending = false;
+		RESUME_INTERRUPTS();
+	}
+	PG_END_TRY();
+	error_context_stack = callback.previous;
+	lock_checks_stop();
+}
+
+/* ---- the process ---- */
+
+/* No timer may find a process that is half gone. */
+static void
+stop_timer(int code, Datum argument)
+{
+	lock_checks_stop();
+}
+
+void
+quorum_database_worker_main(Datum argument)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "quorum database task", ALLOCSET_DEFAULT_SIZES);
+	DatabaseTask *task;
+
+	worker_accept_signals();
+	if (!database_turn_attach(argument))
+		return;
+	apply_process_start();
+	apply_let_lock_watcher_come_first();
+	RegisterXactCallback(transaction_callback, NULL);
+	worker_on_cleanup(apply_withdraw_transaction);
+	before_shmem_exit(stop_timer, (Datum) 0);
+	while ((task = database_turn_await()) != NULL)
+	{
+		MemoryContextSwitchTo(context);
+		if (worker_reload_config())
+			apply_let_lock_watcher_come_first();
+		pgstat_report_activity(STATE_RUNNING, "applying the log");
+		try_task(task, context);
+		database_turn_return();
+		pgstat_report_activity(STATE_IDLE, NULL);
+		worker_assert_holds_nothing();
+		MemoryContextSwitchTo(TopMemoryContext);
+		MemoryContextReset(context);
+	}
+}

@@ -1,0 +1,272 @@
+/*
+ * rounds.c
+ *	  Splits the log into rounds, and these into tasks for the database workers; see rounds.h.
+ *
+ * Must never pass over an entry unless its database has committed it, or is labeled as dropped.
+ *
+ * Locks: none while it waits for a database worker.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "base/catalog/instance.h"
+#include "base/util/wait.h"
+#include "ipc/turn.h"
+#include "log/entries/entry_database.h"
+#include "replica/apply/ahead.h"
+#include "replica/apply/batch.h"
+#include "replica/apply/confirm_request.h"
+#include "replica/apply/lock_checks.h"
+#include "replica/apply/rounds.h"
+#include "tables/apply_internal.h"
+#include "tables/index_builder.h"
+
+#define MOST_EXITS 3			/* of workers in a row, before that counts as the entry's fault */
+
+static uint64 done_until = 0;	/* the tagged databases have their entries up to here */
+static uint64 round_end = 0;
+static int	exits = 0;
+static TaskError error;
+static bool has_error = false;
+
+/* ---- errors ---- */
+
+/* The error takes the way of any other, so that retries and last_error are the same. */
+pg_noreturn static void
+raise_error(void)
+{
+	has_error = true;
+	ThrowErrorData(&(ErrorData) {.elevel = ERROR, .sqlerrcode = error.sqlerrcode, .message = error.message,
+								 .hint = error.hint[0] != '\0' ? error.hint : NULL, .filename = error.filename});
+	pg_unreachable();
+}
+
+/* For an error that no database worker has logged.  One that repeats is logged once. */
+pg_noreturn static void
+fail(int sqlerrcode, const char *text)
+{
+	if (strncmp(text, error.text, sizeof(error.text) - 1) != 0)
+		ereport(LOG, (errcode(sqlerrcode), errmsg("could not apply the log: %s", text)));
+	error = (TaskError) {.sqlerrcode = sqlerrcode};
+	strlcpy(error.text, text, sizeof(error.text));
+	strlcpy(error.message, text, sizeof(error.message));
+	raise_error();
+}
+
+const TaskError *
+round_take_error(uint64 *last_index)
+{
+	if (!has_error)
+		return NULL;
+	has_error = false;
+	*last_index = round_end;
+	return &error;
+}
+
+/* ---- tasks ---- */
+
+static bool
+find_database(uint32 tag, TaggedDatabase *database)
+{
+	MemoryContext context = CurrentMemoryContext;
+	bool		needs_transaction = !IsTransactionState();
+	const TaggedDatabase *found;
+
+	if (needs_transaction)
+		StartTransactionCommand();
+	found = tagged_database_by_tag(tag);
+	if (found != NULL)
+		*database = *found;
+	if (needs_transaction)
+		CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	return found != NULL;
+}
+
+Oid
+round_find_database(uint32 tag)
+{
+	TaggedDatabase database;
+
+	return find_database(tag, &database) && !database.is_dropped ? database.oid : InvalidOid;
+}
+
+/* Returns when the task has succeeded. */
+static void
+lend(const DatabaseTask *task)
+{
+	const char *name = NameStr(task->database_name);
+	LendOutcome outcome;
+
+	lock_checks_stop();			/* the database worker has its own timer */
+	outcome = database_turn_lend();
+
+	/* A streaming worker waits for entries that cannot be applied without its slot. */
+	if (outcome == LEND_NO_SLOT && ahead_free_a_process())
+		outcome = database_turn_lend();
+	if (outcome == LEND_NO_SLOT)
+		fail(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED,
+			 psprintf("database \"%s\": no background worker is free. Raise max_worker_processes, and "
+					  "restart the server.", name));
+	exits = outcome == LEND_WORKER_EXITED ? exits + 1 : 0;
+	if (exits > 0)
+		fail(exits < MOST_EXITS ? ERRCODE_ADMIN_SHUTDOWN : ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+			 psprintf("database \"%s\", entry " UINT64_FORMAT ": its worker has exited. See the server log.",
+					  name, task->indexes[0]));
+	error = task->error;
+	if (error.sqlerrcode != 0)
+		raise_error();
+	error.text[0] = '\0';
+}
+
+bool
+round_dry_run(uint32 tag, const LogItem *item, uint64 group, ConfirmAnswer *answer)
+{
+	TaggedDatabase database;
+	DatabaseTask *task;
+
+	if (!find_database(tag, &database) || database.is_dropped)
+	{
+		answer->group = group;
+		confirm_answer_refuse(answer, ERRCODE_UNDEFINED_DATABASE, "its database does not exist", NULL);
+		return true;
+	}
+	task = database_turn_new_task(TASK_DRY_RUN, database.oid, NameStr(database.name));
+	task->name_was_taken = apply_name_was_taken;
+	task->indexes[task->count++] = round_end = item->index;
+	lend(task);
+	*answer = task->answer;
+	return task->has_answer;
+}
+
+/* ---- rounds ---- */
+
+bool
+rounds_are_needed(uint64 first_index)
+{
+	return last_tagged_index() >= first_index;
+}
+
+/* Stores the tag of each entry that is to be applied, and otherwise 0.  Returns the length. */
+static int
+plan_round(uint64 first_index, uint64 last_index, uint32 *tags)
+{
+	Size		bytes = 0;
+	int			count = 0;
+
+	for (uint64 index = first_index; index <= last_index; index++)
+	{
+		LogItem		item;
+		ConfirmRequest request;
+		bool		is_alone;
+
+		chosen_log_read_item(index, &item);
+		is_alone = entry_orders_databases(&item);
+		if (count > 0 && (is_alone || turn_is_owned(index) || confirm_request_is_due(&item, &request)))
+			break;
+		tags[count++] = item.verdict == LOG_VERDICT_APPLY ? entry_database_tag(&item) : 0;
+		bytes += item.length;
+		if (is_alone || count == ROUND_MAX_ENTRIES || bytes >= BATCH_MAX_BYTES)
+			break;
+	}
+	return count;
+}
+
+/* Applies the entries that have the first one's tag, and clears their tags. */
+static void
+apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_index)
+{
+	uint32		tag = tags[0];
+	TaggedDatabase database;
+	DatabaseTask *task;
+
+	if (!find_database(tag, &database))
+		fail(ERRCODE_UNDEFINED_DATABASE,
+			 psprintf("entry " UINT64_FORMAT ": its database, with tag %u, does not exist on this node",
+					  first_index, tag));
+	task = database_turn_new_task(TASK_APPLY, database.oid, NameStr(database.name));
+	task->name_was_taken = apply_name_was_taken;
+	task->failed_index = failed_index;
+	for (int i = 0; i < count; i++)
+		if (tags[i] == tag)
+		{
+			task->indexes[task->count++] = first_index + i;
+			tags[i] = 0;
+		}
+	if (!database.is_dropped)
+		lend(task);
+}
+
+uint64
+round_apply(uint64 first_index, uint64 last_index, uint64 failed_index)
+{
+	uint32		tags[ROUND_MAX_ENTRIES];
+	int			count;
+
+	/* The home database may need several transactions or attempts for one round. */
+	if (first_index <= done_until)
+		return Min(done_until, last_index);
+	count = plan_round(first_index, last_index, tags);
+	round_end = first_index + count - 1;
+	for (int i = 0; i < count; i++)
+		if (tags[i] != 0)
+			apply_in_database(first_index + i, tags + i, count - i, failed_index);
+	done_until = round_end;
+	return round_end;
+}
+
+void
+rounds_yield_to_index_builder(void)
+{
+	static Deadline next_eviction = 0;
+
+	if (index_builder_lacks_worker() && interval_is_due(&next_eviction, INDEX_BUILDER_RESTART_MS))
+		(void) database_workers_evict();
+}
+
+/* ---- the start ---- */
+
+/*
+ * A database that cannot be asked must not keep the node from voting.  Its first entry will show
+ * the error.
+ */
+static uint64
+survey_database(const TaggedDatabase *database, uint64 applied_index)
+{
+	const DatabaseTask *task = database_turn_new_task(TASK_SURVEY, database->oid, NameStr(database->name));
+
+	if (database_turn_lend() != LEND_RETURNED || task->error.sqlerrcode != 0)
+	{
+		ereport(LOG, (errmsg("could not read the position of database \"%s\"", NameStr(database->name))));
+		return 0;
+	}
+
+	/* It may have committed ahead of an entry that is missing now, so readers must look for a gap. */
+	if (task->last_own_commit > applied_index)
+		turn_found_committed(task->last_own_commit);
+	return task->position;
+}
+
+void
+rounds_survey(uint64 applied_index)
+{
+	MemoryContext context = CurrentMemoryContext;
+	List	   *databases;
+	ListCell   *cell;
+	uint64		highest = 0;
+
+	StartTransactionCommand();
+	MemoryContextSwitchTo(context);
+	databases = instance_is_replicated() ? tagged_databases() : NIL;
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	foreach(cell, databases)
+	{
+		const TaggedDatabase *database = lfirst(cell);
+		uint64		position = database->is_dropped ? 0 : survey_database(database, applied_index);
+
+		highest = Max(highest, position);
+	}
+	set_highest_position_at_start(highest);
+}
