@@ -95,6 +95,17 @@ REVOKE ALL ON FUNCTION quorum.set_server_setting(text, text), quorum.set_login_r
 GRANT EXECUTE ON FUNCTION quorum.check_config(text, text, text), quorum.request_config(text)
 	TO quorum_peer;
 
+/* ---- instance ---- */
+
+CREATE FUNCTION quorum.replicate_instance(discard bool DEFAULT false,
+										  OUT database text, OUT replicated bool, OUT problem text)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_replicate_instance' LANGUAGE C VOLATILE ROWS 10;
+COMMENT ON FUNCTION quorum.replicate_instance(bool)
+	IS 'replicates all databases of the server; with true, also where other nodes lose their own copies by it';
+REVOKE ALL ON FUNCTION quorum.replicate_instance(bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.replicate_instance(bool) TO quorum_admin;
+
 /* ---- links ---- */
 
 CREATE FUNCTION quorum.try_link(node_name text, conninfo text) RETURNS text

@@ -40,6 +40,7 @@
 #include "consensus/consensus_worker.h"
 #include "consensus/log_state_store.h"
 #include "consensus/self_check.h"
+#include "ipc/database_turn.h"
 #include "ipc/lease_clock.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -197,7 +198,8 @@ static void
 wait_for_latch(long timeout_ms)
 {
 	workers_remind_postmaster();
-	upkeep_start_if_due();
+	if (!upkeep_start_if_due())
+		(void) database_workers_evict();
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, timeout_ms, quorum_wait(WAIT_COMPACTOR_MAIN));
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();

@@ -25,7 +25,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'resync', 'notify', 'publication_tables', 'emit_message', 'xact_status',
 	'try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'reserve_names', 'release_names',
 	'use_name', 'use_services', 'may_use_name', 'place', 'place_age', 'keep_sessions', 'sweep_tokens', 'sweep_services',
-	'adopt_database', 'adoption_check', 'keep_rows_local', 'replicate_rows', 'row_hashes', 'node_capture',
+	'adopt_database', 'adoption_check', 'replicate_instance', 'keep_rows_local', 'replicate_rows', 'row_hashes', 'node_capture',
 	'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database', 'hold_schemas', 'schema_scripts', 'hold_tables']);
 
 SELECT function_returns('quorum', 'create_cluster', ARRAY['text', 'text'], 'void');

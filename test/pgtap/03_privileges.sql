@@ -34,7 +34,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 		  'promote_nodes', 'demote_node', 'request_voters', 'check_setting',
 		  'drop_slot', 'advance_slot', 'wal_free_bytes', 'hold_log', 'release_log', 'log_lineage', 'log_state',
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
-		  'adopt_database', 'adoption_check', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
+		  'adopt_database', 'adoption_check', 'replicate_instance', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_admin')$$,
 	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'slots', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'lineage', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'],
 	'quorum_admin reads the log');

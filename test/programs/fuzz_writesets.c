@@ -240,6 +240,14 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 			read_numbers(reader, "1");
 			read_texts(reader, 4);
 			return;
+		case WRITESET_DATABASE_COMMAND:
+			read_numbers(reader, "14");
+			read_texts(reader, 1);
+			for (uint32 count = writeset_read_u32(reader); count > 0; count--)
+				read_texts(reader, 2);
+			for (uint32 count = writeset_read_u32(reader); count > 0; count--)
+				read_numbers(reader, "4");
+			return;
 		case WRITESET_REINDEX:
 			read_numbers(reader, "14");
 			/* FALLTHROUGH */

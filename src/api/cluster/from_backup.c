@@ -26,6 +26,7 @@
 
 #include "api/cluster/membership.h"
 #include "api/cluster/one_writer.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
 #include "transaction/remote/node_check.h"
@@ -110,6 +111,11 @@ quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 	replicated_tables_visit(check_table);
 	writes = choose_write_mode(text_to_cstring(PG_GETARG_TEXT_PP(2)));
 	one_writer_check_mode(writes);
+	if (writes == WRITES_ANY && instance_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a backup of a replicated instance needs single-primary mode"),
+				 errhint("Call the function with writes => 'leader'.")));
 	create_first_node(node_name, conninfo, first_log_index());
 	if (writes != WRITES_ANY)
 		one_writer_set(writes);

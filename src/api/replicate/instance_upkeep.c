@@ -38,6 +38,7 @@
 #include "schema/databases/database_stage.h"
 #include "schema/databases/database_job.h"
 #include "transaction/capture/capture.h"
+#include "transaction/sessions/writer.h"
 
 #define ADOPTIONS_LOCK 0x5141	/* a sub-ID that PostgreSQL itself never locks */
 #define POSITION_PATIENCE_MS 5000
@@ -88,6 +89,8 @@ await_home_position(Oid database)
 static void
 cancel_adoption(Oid database)
 {
+	writer_act_as_client();
+
 	/* The transaction that ends the adoption holds the lock.  It may have left its entry behind. */
 	database_stage_lock(database);
 	gate_put_fence_of_nothing();

@@ -67,6 +67,7 @@ typedef struct Adoption
 static void
 begin_instance(void)
 {
+	writer_act_as_client();
 	adopt_prepare_tables();
 	worker_begin_transaction();
 	if (!database_capture_is_complete())
@@ -103,6 +104,7 @@ begin_adoption(void)
 	DatabaseRecord record = {.action = DATABASE_BEGIN_ADOPTION};
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 
+	writer_act_as_client();
 	worker_begin_transaction();
 	record.tag = instance_new_tag();
 	record.name = get_database_name(JOB->database);
@@ -140,6 +142,7 @@ end_adoption(void)
 
 	database_extension_install();
 	await_open_transactions();
+	writer_act_as_client();
 	adopt_prepare_tables();
 
 	worker_begin_transaction();
@@ -289,7 +292,7 @@ check_caller(void)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the whole instance can be replicated only in single-primary mode"),
 				 errhint("Call quorum.set_writes('leader') first.")));
-	require_log_format(LOG_FORMAT_NEWEST, "cannot replicate the whole instance");
+	require_log_format(LOG_FORMAT_INSTANCE, "cannot replicate the whole instance");
 }
 
 /* A database that another one is replacing has a name of ours meanwhile. */

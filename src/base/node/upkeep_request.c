@@ -77,11 +77,11 @@ upkeep_request(int delay_ms)
 	SpinLockAcquire(&shared->mutex);
 	shared->due = Min(shared->due, due);
 	SpinLockRelease(&shared->mutex);
-	upkeep_start_if_due();
+	(void) upkeep_start_if_due();
 }
 
 /* The request stays until a worker takes it, so a start that fails is repeated. */
-void
+bool
 upkeep_start_if_due(void)
 {
 	BackgroundWorker worker;
@@ -91,10 +91,10 @@ upkeep_start_if_due(void)
 	due = shared->is_running ? NO_DEADLINE : shared->due;
 	SpinLockRelease(&shared->mutex);
 	if (!deadline_has_passed(due))
-		return;
+		return true;
 	worker_describe(&worker, "quorum databases", "quorum_instance_upkeep_main", BGW_NEVER_RESTART);
 	worker_set_database(&worker, InvalidOid);
-	(void) RegisterDynamicBackgroundWorker(&worker, NULL);
+	return RegisterDynamicBackgroundWorker(&worker, NULL);
 }
 
 /* ---- the worker ---- */

@@ -26,8 +26,11 @@ extern void upkeep_request_xact(XactEvent event);
 /* Asks for a pass after that time at the latest.  Raises no error. */
 extern void upkeep_request(int delay_ms);
 
-/* Starts the worker if a pass is due.  The compactor calls this about once a second. */
-extern void upkeep_start_if_due(void);
+/*
+ * Starts the worker if a pass is due.  Returns false if no worker slot is free for that.  The compactor
+ * calls this about once a second.
+ */
+extern bool upkeep_start_if_due(void);
 
 /* For the worker.  The first returns false if another one is running. */
 extern bool upkeep_begin(void);

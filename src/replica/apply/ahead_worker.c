@@ -55,6 +55,7 @@
 #include "replica/apply/operations.h"
 #include "replica/apply/piece_reader.h"
 #include "replica/apply/tentative.h"
+#include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
@@ -482,6 +483,7 @@ quorum_ahead_worker_main(Datum argument)
 	RegisterXactCallback(transaction_callback, NULL);
 	PG_TRY();
 	{
+		database_extension_install();
 		while (run_task(context) && !index_builder_lacks_worker() && ahead_linger(&ahead.task))
 			;
 	}

@@ -33,6 +33,7 @@
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/public_error.h"
+#include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
 #include "tables/own_indexes.h"
@@ -110,6 +111,8 @@ static void
 run_task(DatabaseTask *task)
 {
 	apply_name_was_taken = task->name_was_taken;
+	if (task->kind != TASK_SURVEY)
+		database_extension_install();
 	lock_checks_start();
 	if (task->kind == TASK_SURVEY)
 		survey(task);

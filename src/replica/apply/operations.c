@@ -8,7 +8,6 @@
 
 #include "access/xact.h"
 
-#include "log/entries/writeset_database.h"
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"

@@ -15,6 +15,7 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/workers.h"
 #include "base/util/attempt.h"
 #include "base/util/internal_query.h"
 #include "base/util/worker_step.h"
@@ -83,7 +84,12 @@ install(void *unused)
 void
 database_extension_install(void)
 {
-	run_if(needs_installation, install);
+	static bool is_done = false;
+
+	/* An update has a new process of its own. */
+	if (!is_done && OidIsValid(workers_default_database))
+		run_if(needs_installation, install);
+	is_done = true;
 }
 
 /* ---- removing ---- */

@@ -12,8 +12,8 @@
 
 /*
  * In a tagged database: installs the extension if it is missing, and updates it if the database's
- * stage asks for that.  A copy of template0 is replicated from then on.  Cheap if there is nothing
- * to do.  Call it before applying an entry.
+ * stage asks for that.  A copy of template0 is replicated from then on.  Call it before applying an
+ * entry.  Only the first successful call of a process costs anything.
  */
 extern void database_extension_install(void);
 

@@ -14,6 +14,7 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
+#include "ipc/database_turn.h"
 #include "schema/databases/database_job.h"
 
 #define TEXT_SIZE 1024
@@ -96,8 +97,13 @@ start_worker(const DatabaseJob *job, dsm_segment *segment)
 	worker.bgw_main_arg = UInt32GetDatum(dsm_segment_handle(segment));
 	worker.bgw_notify_pid = MyProcPid;
 	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
+	{
+		/* An evicted worker needs a moment to exit. */
+		if (database_workers_evict())
+			deadline = Max(deadline, deadline_in_ms(2 * SLOT_POLL_MS));
 		if (!wait_until(deadline, SLOT_POLL_MS, WAIT_TURN))
 			return NULL;
+	}
 	return handle;
 }
 

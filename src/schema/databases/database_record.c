@@ -10,7 +10,6 @@
 
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
-#include "log/entries/writeset_database.h"
 #include "schema/common/ddl_wait.h"
 #include "schema/databases/database_record.h"
 #include "schema/locks/cluster_locks.h"

@@ -42,7 +42,6 @@
 #include "base/util/hook_call.h"
 #include "base/util/id_set.h"
 #include "ipc/service_changes.h"
-#include "log/entries/writeset_database.h"
 #include "log/entries/piece.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"

@@ -90,6 +90,7 @@ static bool configured_read_only = false;	/* the default before we override it *
 static LocalTransactionId seen_transaction = InvalidLocalTransactionId;
 static uint64 transaction_office = OFFICE_NONE;
 static bool writes_rows = false;
+static bool acts_as_client = false;
 
 /* ---- the state of the leader term ---- */
 
@@ -384,10 +385,17 @@ transaction_begins(void)
 static bool
 is_own_worker(void)
 {
-	return MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0 &&
+	return MyBgworkerEntry != NULL && !acts_as_client &&
+		strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0 &&
 		strcmp(MyBgworkerEntry->bgw_type, "quorum slots") != 0 &&
 		strcmp(MyBgworkerEntry->bgw_type, "quorum subscriptions") != 0 &&
 		strcmp(MyBgworkerEntry->bgw_type, "quorum keeper") != 0;
+}
+
+void
+writer_act_as_client(void)
+{
+	acts_as_client = true;
 }
 
 pg_attribute_hot static void

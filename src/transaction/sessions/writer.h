@@ -19,6 +19,9 @@ extern void writer_await_start(void);
 /* Is the cluster in single-primary mode, and was this node the primary when the transaction began? */
 extern bool writer_is_one(void);
 
+/* For a worker of ours that is going to propose transactions, as a client does. */
+extern void writer_act_as_client(void);
+
 /* The leader term in which such a transaction began; otherwise 0. */
 extern uint64 writer_term(void);
 
