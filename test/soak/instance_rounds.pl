@@ -7,7 +7,8 @@ use Instance;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = Instance->new(conf => "quorum.election_timeout = 3s\nquorum.lock_grace_period = 200ms");
+my $cluster = Instance->new(conf => "quorum.election_timeout = 3s\nquorum.lock_grace_period = 200ms\n" .
+	"quorum.log_keep_size = 16MB");
 my @databases = qw(postgres a b);
 $cluster->add_database_by_hand($_) foreach qw(a b);
 my $leader = $cluster->wait_for_leader;
@@ -95,8 +96,8 @@ $cluster->all_show_in('a', 'SELECT count(*) FROM event WHERE client = -2', 3, 'a
 
 in($leader, 'a', 'CREATE TABLE checked (n int)');
 $cluster->wait_applied;
-in($follower, 'a', "$local CREATE UNIQUE INDEX ON checked (n)");
-in($leader, 'a', 'INSERT INTO checked VALUES (1), (1)');
+in($follower, 'a', "$local CREATE INDEX ON checked ((1 / n))");
+in($leader, 'a', 'INSERT INTO checked VALUES (1), (0)');
 $cluster->all_show_in('a', 'SELECT count(*) FROM checked', 2, 'a local index does not stop a database worker');
 
 sub stop_follower
@@ -107,12 +108,12 @@ sub stop_follower
 		in($leader, 'a', "INSERT INTO item VALUES ($id, 'lost')");
 		in($leader, 'b', "INSERT INTO event VALUES (-3, $id)");
 	});
-	wait_until('apply to stop', sub { $follower->status('quorum.is_ready()') eq 'f' && $follower->status('last_error') ne '' });
+	wait_until('apply to stop', sub { $follower->status('quorum.is_ready()') eq 'f' && $follower->status('last_error IS NULL') eq 'f' });
 	return $follower->status('last_error');
 }
 
 # Hides the table from the apply workers, as damage to a node would.
-my $change_catalog = "$local SET session_replication_role = replica; UPDATE pg_attribute SET";
+my $change_catalog = "$local SET quorum.read_consistency = 'local'; UPDATE pg_attribute SET";
 my $column = q{WHERE attrelid = 'item'::regclass AND attname = 'v'};
 $cluster->wait_applied;
 in($follower, 'a', "$change_catalog atttypid = 'varbit'::regtype, attcollation = 0 $column");
@@ -148,6 +149,19 @@ $cluster->assert_same_databases('one worker slot serves all databases');
 is(scalar(grep { worker_of($follower, $_) } qw(a b)), 1, 'with one worker at a time');
 $follower->append_conf('postgresql.conf', 'max_worker_processes = 16');
 $follower->restart;
+
+# ---- compaction, while only one database is written ----
+
+in($leader, 'a', 'CREATE TABLE bulk (filler text)');
+my $before = $leader->status('chosen_index');
+wait_until('the log to be compacted', sub {
+	in($leader, 'a', q{TRUNCATE bulk; INSERT INTO bulk SELECT repeat(md5(g::text), 10000) FROM generate_series(1, 40) AS g});
+	return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $before } $cluster->nodes }, 180);
+$follower->kill9(all => 1);
+$follower->start;
+in($leader, $_, "$serializable INSERT INTO event SELECT -5, count(*) FROM item; COMMIT") foreach @databases;
+is(in($follower, 'b', "$serializable SELECT v FROM item WHERE id = 1; COMMIT"), 'b', 'a database whose last entry was compacted is current');
+$cluster->assert_same_databases('a node recovers from a compacted log');
 
 # ---- crashes under load ----
 
@@ -226,6 +240,17 @@ $empty->refuses('a join by rows is refused', "SELECT quorum.join_cluster($argume
 $empty->sql("SELECT quorum.join_as_witness($arguments)", timeout => 120);
 in($cluster->wait_for_leader, 'a', 'INSERT INTO event VALUES (-6, 1)');
 $cluster->wait_applied;
-is($empty->status('last_error'), '', 'a witness passes the entries of all databases');
+is($empty->status('last_error IS NULL'), 't', 'a witness passes the entries of all databases');
+
+# ---- a database that is ahead of the journal ----
+
+$copy->stop;
+my $position = 'UPDATE quorum.position SET applied_index = applied_index + 1000000';
+IPC::Run::run([ 'postgres', '--single', '-D', $copy->data_dir, '-c', 'shared_preload_libraries=', 'b' ], '<', \"$position\n", '>', \my $output, '2>&1')
+  or die 'could not change the position';
+$copy->{outside} = 1;
+$copy->start;
+ok(wait_until('the node to notice', sub { ($copy->status('last_error') // '') =~ /journal has lost entries/ }),
+	'a node takes no part if any database has entries that its journal lacks');
 
 done_testing();

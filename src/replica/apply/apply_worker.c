@@ -320,7 +320,10 @@ apply_next(void)
 		return true;
 	}
 	if (!state.is_witness && ahead_finish(&item))
+	{
+		round_note_streamed(&item);
 		return true;
+	}
 	if (state.failed && skipped_entry_find(index, state.goal))
 		skip_entry(&item);
 	else

@@ -12,6 +12,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/util/wait.h"
+#include "ipc/position.h"
 #include "ipc/turn.h"
 #include "log/entries/entry_database.h"
 #include "replica/apply/ahead.h"
@@ -217,6 +218,16 @@ round_apply(uint64 first_index, uint64 last_index, uint64 failed_index)
 }
 
 void
+round_note_streamed(const LogItem *item)
+{
+	if (!rounds_are_needed(item->index) || entry_database_tag(item) == 0)
+		return;
+	StartTransactionCommand();
+	position_record(item->index);
+	CommitTransactionCommand();
+}
+
+void
 rounds_yield_to_index_builder(void)
 {
 	static Deadline next_eviction = 0;
@@ -242,8 +253,12 @@ survey_database(const TaggedDatabase *database, uint64 applied_index)
 		return 0;
 	}
 
-	/* It may have committed ahead of an entry that is missing now, so readers must look for a gap. */
-	if (task->last_own_commit > applied_index)
+	/*
+	 * A client may have committed ahead of an entry that is missing now, so readers must look for a
+	 * gap.  The very next entry leaves none.  To report it would advance the applied index past the
+	 * home position, for which a base backup has fetched its log snapshot.
+	 */
+	if (task->last_own_commit > applied_index + 1)
 		turn_found_committed(task->last_own_commit);
 	return task->position;
 }

@@ -28,6 +28,9 @@ extern bool rounds_are_needed(uint64 first_index);
  */
 extern uint64 round_apply(uint64 first_index, uint64 last_index, uint64 failed_index);
 
+/* A streaming worker has committed this entry.  If that was in a tagged database, moves the home position. */
+extern void round_note_streamed(const LogItem *item);
+
 /* Like dry_run(), in the tagged database of the request. */
 extern bool round_dry_run(uint32 tag, const LogItem *item, uint64 group, ConfirmAnswer *answer);
 
