@@ -33,6 +33,7 @@
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/wait.h"
+#include "ipc/office.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_commands.h"
 #include "schema/databases/database_extension.h"
@@ -43,6 +44,7 @@
 #include "transaction/sessions/writer.h"
 
 #define AFTER_COMMIT_PATIENCE_MS 10000
+#define TERM_PATIENCE_MS 5000
 #define POLL_MS 10
 
 /* ---- common to all ---- */
@@ -80,6 +82,24 @@ static bool
 is_owned(const FormData_pg_database *database)
 {
 	return has_privs_of_role(GetUserId(), database->datdba);
+}
+
+static bool
+may_create_databases(void)
+{
+	HeapTuple	role = catalog_scan_object(AuthIdRelationId, GetUserId(), NULL);
+
+	return superuser() || (role != NULL && ((Form_pg_authid) GETSTRUCT(role))->rolcreatedb);
+}
+
+/* Like CREATE INDEX CONCURRENTLY, these statements own their transaction. */
+static void
+commit_and_begin(void)
+{
+	if (ActiveSnapshotSet())
+		PopActiveSnapshot();
+	CommitTransactionCommand();
+	StartTransactionCommand();
 }
 
 static void
@@ -145,10 +165,7 @@ needs_replication(const char *name, const char *command)
 static void
 commit_and_await(void (*wait) (Oid database), Oid database)
 {
-	if (ActiveSnapshotSet())
-		PopActiveSnapshot();
-	CommitTransactionCommand();
-	StartTransactionCommand();
+	commit_and_begin();
 	HOLD_CANCEL_INTERRUPTS();
 	wait(database);
 	QueryCancelPending = false;
@@ -187,7 +204,7 @@ prepare_template(const CreatedbStmt *statement, bool is_local)
 
 	while ((template = lock_database(name, ShareLock)) != NULL)
 	{
-		if ((!template->datistemplate && !is_owned(template)) ||
+		if (!may_create_databases() || (!template->datistemplate && !is_owned(template)) ||
 			OidIsValid(get_database_oid(statement->dbname, true)))
 			break;
 		if (strcmp(name, quorum_database) == 0)
@@ -274,7 +291,8 @@ rename_database(const UtilityCall *call, const RenameStmt *statement)
 	do
 		database = lock_database(statement->subname, AccessExclusiveLock);
 	while (needs_replication(statement->subname, "ALTER DATABASE") && database != NULL &&
-		   is_owned(database) && database->oid != MyDatabaseId &&
+		   is_owned(database) && may_create_databases() && database->oid != MyDatabaseId &&
+		   !OidIsValid(get_database_oid(statement->newname, true)) &&
 		   !database_vacate(database->oid, AccessExclusiveLock, false));
 	utility_goes_on(call);
 	CommandCounterIncrement();
@@ -346,6 +364,28 @@ check_may_drop(const FormData_pg_database *database)
 	database_refuse_subscriptions(database->oid);
 }
 
+/*
+ * Terminating a client in its COMMIT ends the leader term (ipc/office.h), and with it this
+ * transaction's right to commit.  Returns false after beginning a transaction in the next term.
+ */
+static bool
+vacate_in_one_term(Oid database, bool force)
+{
+	Deadline	deadline;
+
+	if (!database_vacate(database, AccessExclusiveLock, force))
+		return false;
+	if (pg_atomic_read_u64(&OfficeShmem->held_index) == writer_term())
+		return true;
+	deadline = deadline_in_ms(TERM_PATIENCE_MS);
+	while (pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE &&
+		   wait_until(deadline, POLL_MS, WAIT_WRITER))
+		;
+	commit_and_begin();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	return false;
+}
+
 static void
 drop_database(const UtilityCall *call, const DropdbStmt *statement)
 {
@@ -365,7 +405,7 @@ drop_database(const UtilityCall *call, const DropdbStmt *statement)
 		}
 		if (database != NULL)	/* else it was created just now */
 			check_may_drop(database);
-	} while (database == NULL || !database_vacate(database->oid, AccessExclusiveLock, is_forced(statement)));
+	} while (database == NULL || !vacate_in_one_term(database->oid, is_forced(statement)));
 
 	/* This waits for our workers to exit, and ends autovacuum. */
 	if (CountOtherDBBackends(database->oid, &sessions, &prepared))
