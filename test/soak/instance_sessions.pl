@@ -19,6 +19,7 @@ quorum.cluster_slots = on
 quorum.slot_sync_interval = 1s
 quorum.election_timeout = 10s
 wal_sender_timeout = 0
+wal_retrieve_retry_interval = 500ms
 fsync = off
 CONF
 my $leader = $cluster->wait_for_leader;
@@ -178,6 +179,22 @@ if ($has_cluster_slots)
 	}
 }
 
+# ---- a subscription that stays on its node; the table has no key, so that a repeated row would show
+$third->sql('CREATE TABLE feed AS SELECT 1 AS n; CREATE PUBLICATION p FOR TABLE feed', dbname => 'own');
+in(a => 'CREATE TABLE feed (n int)');
+in(a => $subscribe =~ s/ WITH .*//r);
+
+sub feed_becomes
+{
+	my ($rows, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $query = q{SELECT string_agg(n::text, ' ' ORDER BY n) FROM feed};
+	QuorumCluster::wait_until('the subscription', sub { length(in(a => $query)) >= length($rows) });
+	return $cluster->all_show_in(a => $query, $rows, $name);
+}
+$third->sql('INSERT INTO feed VALUES (2)', dbname => 'own');
+feed_becomes('1 2', 'the rows of a local subscription are replicated');
+
 # ---- a switchover
 my %drawn = map { $_ => in($_ => q{SELECT nextval('s')}) } qw(a b);
 in(a => q{BEGIN; SELECT setval('aborted', 500); ROLLBACK});
@@ -200,15 +217,26 @@ cmp_ok(in($_ => q{SELECT nextval('s')}), '>', $drawn{$_}, "the sequence of $_ go
 cmp_ok(in(a => q{SELECT nextval('aborted')}), '>', 500, 'a commit in another database does not lose an aborted setval()');
 cmp_ok(in(a => 'SELECT pg_current_xact_id()'), '>', $xid, 'transaction IDs go on');
 is($old_leader->sql('SELECT count(*) FROM cache', dbname => 'a'), 0, 'the former leader shows no unlogged rows');
+my $log_offset = -s $old_leader->logfile;
+$third->sql('INSERT INTO feed VALUES (3)', dbname => 'own');
+ok($old_leader->wait_for_log(qr/only the leader takes writes/, $log_offset), 'its subscription fails');
 
 # Nobody has used b there in the meantime, and the mark must outlast a clean restart.
 $old_leader->restart;
 switch_over_to($old_leader);
+feed_becomes('1 2 3', 'the subscription goes on where it stopped');
+in(a => 'DROP SUBSCRIPTION s');
 in(postgres => 'CREATE DATABASE c TEMPLATE b');
 is(in(c => 'SELECT count(*) FROM cache'), 0, 'a copy of a database does not get its stale rows');
 is(in(b => 'SELECT count(*) FROM cache'), 0, 'unlogged rows do not come back after two switchovers');
 in(b => 'INSERT INTO cache VALUES (4)');
 is(in(b => 'SELECT count(*) FROM cache'), 1, 'and new ones stay');
+
+# ---- a local copy has no tag for its entries
+in(postgres => "$LOCAL CREATE DATABASE d TEMPLATE b");
+$leader->query('INSERT INTO t VALUES (99, 0)', dbname => 'd', timeout => 60);
+$cluster->all_show_in($_ => 'SELECT count(*) FROM t WHERE id = 99', 0, "a write in a local copy does not reach $_")
+  foreach qw(b postgres);
 
 # ---- copies of a template have the same table ids, OIDs and files
 %writer = map { $_ => client($leader, $_) } qw(b c);
