@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Iterable, Optional
 
-from . import address, files
+from . import address, cluster, files
 from .address import Address
 from .db import Connection
 from .errors import Refused, UsageError
@@ -122,10 +122,13 @@ def _rules(login: Login, role: str, nodes: Iterable[Address]) -> dict[str, str]:
 
 def store_logins(local: Connection, login: Login, nodes: Iterable[Address], report: Report) -> None:
     """For all data nodes.  The rules name the group, so that they outlast a change of the role."""
+    if not cluster.replicates_database(local):
+        return
     for network, line in _rules(login, "+quorum_peer", nodes).items():
         if not local.value("SELECT true FROM quorum.configuration WHERE kind = 'login rule'"
                            " AND value = %s", line) and report.step(
                                f"store a login rule for {network} in the cluster"):
+            local.run("SET default_transaction_read_only = off")
             local.run("SELECT quorum.set_login_rule(%s, %s)", f"peers {network}", line)
 
 

@@ -62,6 +62,10 @@ def capture_state(node: Connection) -> str:
     return str(node.value("SELECT state FROM quorum.capture_status"))
 
 
+def replicates_database(node: Connection) -> bool:
+    return capture_state(node) in ("complete", "incomplete")
+
+
 def is_joining(node: Connection) -> bool:
     """Asks the node itself, because its reports reach the others later."""
     return any(row.get("joining") for row in node.rows(

@@ -161,7 +161,7 @@ def _wait_for_change(node: Connection, change: int) -> None:
 
 
 def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Optional[Exit]:
-    """None if a node's extension is too old for that."""
+    """None if a node's extension is too old for that, or the database is not replicated as a whole."""
     members = cluster.members()
     nodes = {}
     unreachable = []
@@ -172,6 +172,8 @@ def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Re
             unreachable.append(failure)
     if not all(node.value("SELECT to_regproc('quorum.check_config')") for node in nodes.values()):
         return None
+    if not any(map(clusters.replicates_database, nodes.values())):  # a witness cannot tell
+        return None
 
     entry = cluster.entry
     statement = _statement(entry, name, value)
@@ -181,6 +183,7 @@ def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Re
                  if not node.value("SELECT quorum.check_config('setting', %s, %s)", name, stored)]
     change = 0
     if report.step(f"store the change of {name} in the cluster"):
+        entry.run("SET default_transaction_read_only = off")
         change = entry.value("SELECT quorum.set_server_setting(%s, %s)", name, stored)
     for reason in unreachable:
         report.warn(f"{reason}\nA data node gets the change when it returns. "

@@ -423,8 +423,9 @@ class Join:
 
             # In an old backup, even a subscription that follows the leader by now is an ordinary one.
             # So none may run until _allow_subscriptions() has looked at the copy itself.
-            if clusters.retry(lambda: self.donor.value("SELECT true FROM pg_subscription WHERE subenabled"
-                                                       " UNION SELECT true FROM quorum.subscriptions")):
+            if clusters.retry(lambda: bool(self.donor.value(
+                    "SELECT true FROM pg_subscription WHERE subenabled"
+                    " UNION SELECT true FROM quorum.subscriptions"))):
                 wanted[SUBSCRIPTION_WORKERS] = "0"
         return {**wanted, **self.overrides}
 
@@ -582,7 +583,7 @@ class Join:
         with self.server.connect(self.login.database) as local:
             if SUBSCRIPTION_WORKERS in self.overrides or local.setting(SUBSCRIPTION_WORKERS) != "0":
                 return
-            inherited = clusters.retry(lambda: local.value(OWN_SUBSCRIPTIONS))
+            inherited = clusters.retry(lambda: str(local.value(OWN_SUBSCRIPTIONS) or ""))
         if inherited:
             self.report.warn(f"{SUBSCRIPTION_WORKERS} is 0 here, because the copy has subscriptions "
                              f"of its source that do not follow the leader: {inherited}. No "

@@ -47,10 +47,15 @@ typedef struct Notification
 
 void		(*service_changes_on_locks) (void) = NULL;
 
-static ConditionVariable *locks_changed = NULL;
+static struct
+{
+	ConditionVariable locks_changed;
+	pg_atomic_uint32 config_changes;
+}		   *shared = NULL;
 
-static bool lease_has_changed = false;	/* these three describe the current transaction */
+static bool lease_has_changed = false;	/* these four describe the current transaction */
 static bool keeper_has_changed = false;	/* a keeper row, which renews sessions' locks */
+static bool config_has_changed = false;
 static bool age_counts = false;	/* the lease clock must record this commit */
 static List *notifications = NIL;	/* apply worker; both in TopTransactionContext */
 static HTAB *noted_hashes = NULL;
@@ -58,13 +63,14 @@ static HTAB *noted_hashes = NULL;
 static void
 initialize_shared(void)
 {
-	ConditionVariableInit(locks_changed);
+	ConditionVariableInit(&shared->locks_changed);
+	pg_atomic_init_u32(&shared->config_changes, 0);
 }
 
 const SharedArea service_changes_area = {
 	.name = "pg_quorum locks",
-	.pointer = &locks_changed,
-	.size = sizeof(ConditionVariable),
+	.pointer = &shared,
+	.size = sizeof(*shared),
 	.initialize = initialize_shared
 };
 
@@ -185,6 +191,7 @@ service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot 
 		return;
 	lease_has_changed |= table == SERVICE_LEASE;
 	keeper_has_changed |= table == SERVICE_KEEPER;
+	config_has_changed |= table == SERVICE_CONFIG;
 	if (!age_counts && (table == SERVICE_LEASE || table == SERVICE_KEEPER || table == SERVICE_MESSAGE))
 	{
 		lease_clock_prepare();
@@ -273,7 +280,9 @@ service_changes_committed(uint64 index)
 	if (age_counts)
 		lease_clock_note(index);
 	if (lease_has_changed)
-		ConditionVariableBroadcast(locks_changed);
+		ConditionVariableBroadcast(&shared->locks_changed);
+	if (config_has_changed)
+		(void) pg_atomic_fetch_add_u32(&shared->config_changes, 1);
 	if (lease_has_changed || keeper_has_changed)
 		service_changes_on_locks();
 	service_changes_forget();
@@ -282,9 +291,15 @@ service_changes_committed(uint64 index)
 pg_attribute_hot void
 service_changes_forget(void)
 {
-	lease_has_changed = keeper_has_changed = age_counts = false;
+	lease_has_changed = keeper_has_changed = config_has_changed = age_counts = false;
 	notifications = NIL;
 	noted_hashes = NULL;
+}
+
+uint32
+service_changes_of_config(void)
+{
+	return pg_atomic_read_u32(&shared->config_changes);
 }
 
 /* ---- waiting for a lock ---- */
@@ -292,7 +307,7 @@ service_changes_forget(void)
 void
 service_changes_prepare_to_wait(void)
 {
-	ConditionVariablePrepareToSleep(locks_changed);
+	ConditionVariablePrepareToSleep(&shared->locks_changed);
 }
 
 void
@@ -300,7 +315,7 @@ service_changes_wait(long timeout_ms)
 {
 	/* Another wait since the caller prepared may have consumed the wakeup. */
 	SetLatch(MyLatch);
-	(void) ConditionVariableTimedSleep(locks_changed, timeout_ms, quorum_wait(WAIT_LOCK_SERVICE));
+	(void) ConditionVariableTimedSleep(&shared->locks_changed, timeout_ms, quorum_wait(WAIT_LOCK_SERVICE));
 }
 
 void

@@ -48,6 +48,9 @@ extern void service_changes_notify(void);
 extern void service_changes_committed(uint64 index);
 extern void service_changes_forget(void);
 
+/* Counts the commits that have changed quorum.config_item on this node. */
+extern uint32 service_changes_of_config(void);
+
 /* Called after a commit that took, renewed or released a lock.  _PG_init sets it. */
 extern void (*service_changes_on_locks) (void);
 

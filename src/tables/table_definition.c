@@ -22,6 +22,7 @@
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/user.h"
@@ -39,6 +40,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
@@ -473,6 +475,12 @@ read_definition(TableCreation *creation, const char *definition, char *schema_na
 	creation->table = makeRangeVar(schema_name, table_name, -1);
 	add_statements(&creation->statements, definition, false);
 	creation->owner = owner_of(creation->statements);
+
+	/* The owner of the stored configuration controls the node. */
+	if (table_name != NULL && strcmp(schema_name, "quorum") == 0 &&
+		strcmp(table_name, service_table_names[SERVICE_CONFIG]) == 0 &&
+		!superuser_arg(get_role_oid(creation->owner, true)))
+		creation->owner = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
 }
 
 void

@@ -75,9 +75,10 @@ sub set_on_n3
 	return $n3->sql(qq{SET quorum.read_consistency = local; SET default_transaction_read_only = off;
 		SET quorum.ddl = 'local'; ALTER ROLE quorum_link PASSWORD $_[0]});
 }
-foreach my $password (q{'newer'}, 'NULL')
+foreach my $password (q{'newer'}, 'NULL', q{'unrecorded'})
 {
 	set_on_n3($password);
+	unlink($n3->data_dir . '/pg_quorum/pgsql_tmp_journal/agreed_password') or die "unlink: $!" if $password =~ /unrecorded/;
 	$n3->restart;
 	shows($n1, $links_to_n3, 'refused', "with password $password, n3 refuses the links");
 	sleep(12);
@@ -86,6 +87,14 @@ foreach my $password (q{'newer'}, 'NULL')
 set_on_n3(q{'new'});
 $n3->restart;
 shows($n1, $links_up, 3, 'all links are up');
+
+# ---- the password expires
+my $expired = q{SELECT count(*) FROM quorum.nodes WHERE trouble = 'impaired' AND last_error ~ 'has expired.*valid until'};
+$n1->sql(q{ALTER ROLE quorum_link VALID UNTIL '2020-01-01'});
+shows($n1, $expired, 3, 'an expired password that the links need is trouble');
+is($n1->sql(q{SELECT count(*) FROM quorum.problems WHERE problem = 'credential_expired'}), 3, 'and a problem of its own');
+$n1->sql(q{ALTER ROLE quorum_link VALID UNTIL 'infinity'});
+shows($n1, $expired, 0, 'until it is extended');
 
 # ---- certificates
 sub issue

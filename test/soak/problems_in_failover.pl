@@ -101,6 +101,16 @@ sub expire_in
 	};
 }
 
+sub reject_logins
+{
+	my $rule = "host all quorum_link $sick->{peer_address}/32 reject";
+	my $cure = add_line('pg_hba.conf', $rule, 'reload', $leader, $healthy);
+	QuorumCluster::wait_until('the rule to take effect', sub {
+		$sick->sql(sprintf(q{SELECT quorum.try_link('%s', '%s')}, $healthy->name, $healthy->peer_conninfo)) =~ /rejects/ });
+	$sick->reload;
+	return $cure;
+}
+
 my $define_f = q{UPDATE pg_proc SET prosrc = 'BEGIN RETURN %s; END' WHERE proname = 'f'};
 my $move_library = q{UPDATE pg_proc SET probin = '$libdir/%s' WHERE proname = 'citext_eq'};
 
@@ -114,18 +124,12 @@ my @problems = (
 		kill('STOP', $sick->{_pid});
 		return sub { kill('CONT', $sick->{_pid}) };
 	} ],
-	[ 'cannot_relink', 'to n\d: .*pg_hba.conf rejects.*', 'Correct the password, certificate, address or pg_hba', sub {
-		my $rule = "host all quorum_link $sick->{peer_address}/32 reject";
-		my $cure = add_line('pg_hba.conf', $rule, 'reload', $leader, $healthy);
-		QuorumCluster::wait_until('the rule to take effect', sub {
-			$sick->sql(sprintf(q{SELECT quorum.try_link('%s', '%s')}, $healthy->name, $healthy->peer_conninfo)) =~ /rejects/ });
-		$sick->reload;
-		return $cure;
-	} ],
+	[ 'cannot_relink', 'to n\d: .*pg_hba.conf rejects.*', 'Correct the password, certificate, address or pg_hba',
+		\&reject_logins ],
 	[ 'credential_expires', 'the password of role "quorum_link" is valid until .*', 'Renew the password',
 		sub { expire_in('2 days') } ],
 	[ 'credential_expired', 'the password of role "quorum_link" is valid until .*', 'Renew it before',
-		sub { expire_in('-1 day') } ],
+		sub { my @cures = (reject_logins(), expire_in('-1 day')); return sub { $_->() foreach @cures } } ],
 	[ 'index_missing', 'public.large_i_idx', 'Wait until that node has built the index', sub {
 		my $report = WaitingSession->new($sick);
 		$report->run('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; TABLE fragile');
@@ -207,7 +211,8 @@ foreach (@problems)
 	my $cure = $cause->();
 
 	# While the postmaster of n2 hangs, the others may rightly say that they cannot log in to it.
-	my $query = $rows . ($problem eq 'admits_no_client' ? q{ WHERE problem <> 'cannot_relink'} : '');
+	# An expiry is urgent only while logins fail.
+	my $query = $rows . ($problem =~ /admits_no_client|credential_expired/ ? q{ WHERE problem <> 'cannot_relink'} : '');
 	shown_by([ $leader, $healthy ], $query, $report, "$problem is reported with its remedy, and nothing else");
 
 	my ($successor, $log_start) = ($healthy->name, -s $sick->logfile);

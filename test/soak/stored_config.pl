@@ -6,7 +6,8 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', conf => "quorum.election_timeout = '3s'");
+my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1,
+	conf => "quorum.election_timeout = '3s'\nwal_level = replica");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 $cluster->switch_over($n1);
@@ -57,6 +58,9 @@ $n2->refuses("setting $_->[0]", setting(@$_[ 0, 1 ]), @$_[ 2, 3 ])
   [ 'app.note', "1'\napp.b = '2", '22023', qr/line break/ ], [ 'port', '1', '22023', qr/each machine/ ],
   [ 'role', 'none', '22023', qr/cannot be set/ ], [ 'shared_preload_libraries', 'plpgsql', '22023', qr/must contain/ ],
   [ 'shared_preload_libraries', 'pg_quorum, mistyped', '22023', qr/not installed/ ];
+$n2->refuses("a plugin elsewhere: $_", setting('local_preload_libraries', $_), '22023', qr/must be in directory/)
+  foreach '$libdir/plpgsql', '$libdir/plugins/../plpgsql', $n1->sql(q{SELECT setting || '/plpgsql' FROM pg_config WHERE name = 'PKGLIBDIR'});
+$n2->refuses('too few workers', setting('max_worker_processes', 5), '22023', qr/must be at least 6/);
 $n2->refuses('a rule that does not parse', rule('c', 'host all app 192.0.2.3/32 guess'), '22023', qr/invalid authentication method/);
 $n2->refuses('a rule that is more than a line', rule('c', $_), '22023', qr/not a single line/)
   foreach "local all a reject\nlocal all b trust", 'local all a reject \\', 'local all a,@users trust', 'include x', '# END pg_quorum';
@@ -85,6 +89,49 @@ $n2->refuses('the removal of the only rule for the peers', q{SELECT quorum.set_l
 write_file($hba, $own_rules);
 $n2->sql(q{SELECT quorum.set_login_rule('a', NULL)});
 shows($_, $app_rules, '192.0.2.2', 'a rule is removed, and a deleted block returns') foreach $n1, $n3;
+
+# ---- The file belongs to its administrator too.
+sub has_problem_until
+{
+	my ($name, $cure) = @_;
+	shows($n3, $problem, 'pg_hba.conf', "$name is a problem");
+	unlike(slurp_file($hba), qr/BEGIN pg_quorum/, "$name is not replaced");
+	$cure->();
+	return shows($n3, $problem, '', 'until that is cured');
+}
+write_file($hba, '');
+has_problem_until('an empty file', sub { write_file($hba, $own_rules) });
+write_file($hba, $own_rules);
+chmod(0440, $hba);
+has_problem_until('a read-only file', sub { chmod(0640, $hba) });
+is((stat($hba))[2] & 0777, 0640, 'the file keeps its mode');
+
+my $written = slurp_file($hba);
+my $restored = $written =~ s/(BEGIN pg_quorum) \w+/$1 0123456789abcdef/r;
+write_file($hba, $restored);
+QuorumCluster::wait_until('a new mark', sub { slurp_file($hba) ne $restored });
+is(slurp_file($hba), $written, 'the same rules under another ID are taken over');
+write_file($hba, $restored =~ s/192\.0\.2\.2/192.0.2.9/r);
+shows($n3, $app_rules, '192.0.2.9 192.0.2.2', 'other rules of another cluster stay');
+like(slurp_file($hba), qr/\A\Q$own_rules\E\nhost all app 192.0.2.9/, 'as ordinary lines');
+
+# ---- A change does not wait for a table check in the background.
+$n1->sql('CREATE TABLE large AS SELECT i FROM generate_series(1, 300000) AS i');
+my $checker = $n3->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type ~ 'quorum check'});
+$n1->sql($_) foreach q{ALTER SYSTEM SET quorum.check_interval = '1s'}, 'SELECT pg_reload_conf()';
+QuorumCluster::wait_until('a pause in the check', sub {
+	kill('STOP', $checker);
+	return 1 if $n3->sql(qq{SELECT count(*) FROM pg_stat_activity JOIN pg_locks USING (pid)
+		WHERE pid = $checker AND relation = 'large'::regclass AND wait_event_type = 'Extension'});
+	kill('CONT', $checker);
+	return 0;
+}, 120);
+my $check = $n3->sql(q{SELECT max(check_index) FROM quorum.checks WHERE table_name = 'large'});
+$n1->sql($_) foreach 'ALTER SYSTEM RESET quorum.check_interval', 'SELECT pg_reload_conf()', setting('app.note', 'urgent');
+shows($n3, q{SELECT value FROM quorum.configuration WHERE name = 'app.note'}, 'urgent', 'has the row');
+kill('CONT', $checker);
+shows($n3, "SELECT outcome FROM quorum.checks WHERE check_index = $check AND node_name = 'n3'", 'skipped', 'the check gives way');
+shows($n3, 'SHOW app.note', 'urgent', 'to the change');
 
 # ---- A local value stays, and is reported.
 $n3->sql($_) foreach q{ALTER SYSTEM SET datestyle = 'iso, ymd'}, 'SELECT pg_reload_conf()';
@@ -119,6 +166,17 @@ foreach my $action ('start', 'restart')
 $n2->sql(setting('superuser_reserved_connections', 3));
 shows($n3, $problem, '', 'until the cluster has a good value');
 
+# ---- A node needs room for its slots.
+$n2->sql(setting('wal_level', 'logical'));
+shows($n3, q{SELECT pending_restart FROM pg_settings WHERE name = 'wal_level'}, 't', 'a restart is pending');
+$n3->restart;
+$n3->sql(qq{SELECT pg_create_logical_replication_slot('$_', 'pgoutput')}, dbname => 'template1') foreach 'a', 'b';
+shows($n3, 'SELECT quorum.is_ready()', 't', 'is back');
+$n2->refuses("no room: $_->[0]", $_->[0], '22023', qr/must be at least $_->[1].*node "n3"/s)
+  foreach [ setting('wal_level', 'replica'), 'logical' ], [ q{SELECT quorum.set_server_setting('wal_level', NULL)}, 'logical' ],
+  [ setting('max_replication_slots', 1), 2 ];
+like($n2->sql(q{SELECT quorum.set_server_setting('max_replication_slots', NULL)}), qr/^\d+$/, 'a reset that leaves room');
+
 # ---- The log does not configure a witness, so quorumctl visits it.
 my $witness = $cluster->add_instance('w');
 $witness->sql(sprintf(q{SELECT quorum.join_as_witness('w', '%s', via => '%s', as_voter => false)},
@@ -130,5 +188,41 @@ ok(run_log([ @config, '"$user", Shop' ]), 'quorumctl config');
 is($_->sql('SHOW search_path'), '"$user", "Shop"', $_->name . ' has the list') foreach $n1, $n3, $witness;
 ok(run_log([ @config, '--reset' ]), 'and --reset');
 is($_->sql('SHOW search_path'), '"$user", public', $_->name . ' has the default') foreach $n1, $n3, $witness;
+
+foreach my $entry ($n1, $n2)
+{
+	my @read_only = ('quorumctl', 'config', '-d', $entry->peer_conninfo(user => $n2->sql('SELECT current_user')),
+		'default_transaction_read_only');
+	ok(run_log([ @read_only, $_ ]), $entry->name . ": default_transaction_read_only $_") foreach 'on', '--reset';
+}
+is($n1->sql('SHOW default_transaction_read_only'), 'off', 'the leader writes again');
+$_->stop foreach $n1, $n2, $n3, $n4, $witness;
+
+# ---- With single tables, members do not trust each other that far.
+my ($s1, $s2) = map { $cluster->add_instance($_) } 's1', 's2';
+$s1->sql(sprintf(q{SELECT quorum.create_cluster('s1', '%s')}, $s1->peer_conninfo));
+$cluster->join_node($s2, $s1);
+shows($s1, 'SELECT log_format >= 5 FROM quorum.status', 't', 'has the log format');
+$s1->refuses("single tables: $_", $_, '55000', qr/only while the whole database/)
+  foreach setting('app.a', 1), rule('a', 'local all a trust'), q{SELECT quorum.check_config('setting', 'app.a', '1')};
+ok(run_log([ 'quorumctl', 'config', '-d', $s1->peer_conninfo(user => $s1->sql('SELECT current_user')), 'lock_timeout', '7min' ]),
+	'quorumctl config uses ALTER SYSTEM');
+is($s2->sql('SHOW lock_timeout'), '7min', 'on each node');
+$s1->sql(q{CREATE ROLE only_here SUPERUSER; ALTER TABLE quorum.config_item OWNER TO only_here});
+$s1->sql(q{SELECT quorum.replicate('quorum.config_item')});
+$s1->sql(q{SET allow_system_table_mods = on; INSERT INTO quorum.config_item VALUES ('setting', 'app.planted', 'yes', 1, now())});
+shows($s2, 'SELECT name FROM quorum.configuration', 'app.planted', 'has the row');
+is($s2->sql(q{SELECT rolsuper FROM pg_class JOIN pg_roles r ON r.oid = relowner WHERE relname = 'config_item'}), 't',
+	'the table keeps a superuser as its owner');
+my $planted = q{SELECT current_setting('app.planted', true)};
+sleep(11);    # two rounds of the check worker
+is($_->sql($planted), '', $_->name . ' applies nothing') foreach $s1, $s2;
+$s1->sql('ALTER TABLE quorum.config_item OWNER TO CURRENT_USER; DROP ROLE only_here');
+$s1->sql('SELECT quorum.replicate_database()', timeout => 120);
+shows($s2, $planted, 'yes', 'until the whole database is replicated');
+
+$s1->sql(q{SET quorum.ddl = 'local'; CREATE ROLE ordinary; ALTER TABLE quorum.config_item OWNER TO ordinary});
+$s1->refuses('an ordinary owner', setting('app.a', 1), '42501', qr/does not belong to a superuser/);
+shows($s1, $problem, 'the owner of quorum.config_item', 'is a problem');
 
 done_testing();

@@ -22,8 +22,12 @@
 #include "utils/varlena.h"
 
 #include "base/node/config.h"
+#include "base/node/workers.h"
+#include "base/util/run_sql.h"
 #include "ipc/config_digest.h"
 #include "replica/config/stored_config.h"
+
+#define PLUGINS "$libdir/plugins/"
 
 PG_FUNCTION_INFO_V1(quorum_check_setting);
 
@@ -79,6 +83,15 @@ library_exists(const char *library, const char *search_path)
 	return false;
 }
 
+/* The server loads local_preload_libraries from that one directory only. */
+static bool
+plugin_exists(const char *library)
+{
+	if (strncmp(library, PLUGINS, strlen(PLUGINS)) == 0)
+		library += strlen(PLUGINS);
+	return first_dir_separator(library) == NULL && is_library_at(psprintf(PLUGINS "%s", library));
+}
+
 static void
 check_libraries(const char *name, const char *value)
 {
@@ -91,12 +104,73 @@ check_libraries(const char *name, const char *value)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid list syntax in parameter \"%s\"", name)));
 	foreach(cell, libraries)
-		if (!library_exists(lfirst(cell), is_local ? "$libdir/plugins" : Dynamic_library_path))
+		if (is_local ? !plugin_exists(lfirst(cell)) : !library_exists(lfirst(cell), Dynamic_library_path))
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 					 errmsg("library \"%s\" of %s is not installed", (char *) lfirst(cell), name),
 					 errdetail("The server would not start, or would refuse connections."),
+					 is_local ? errhint("It must be in directory \"%s\" on every node.", PLUGINS) :
 					 errhint("Correct the name, or install the library on every node.")));
+}
+
+static SqlResult
+query(const char *sql)
+{
+	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_READ_ONLY});
+}
+
+/* The value that a built-in setting has without its line in postgresql.auto.conf. */
+static const char *
+value_after_reset(const char *name)
+{
+	SqlResult	found = query(psprintf("SELECT coalesce((SELECT f.setting FROM pg_file_settings AS f"
+									   "   WHERE lower(f.name) = s.name AND f.sourcefile NOT LIKE '%%/"
+									   PG_AUTOCONF_FILENAME "' ORDER BY seqno DESC LIMIT 1), boot_val)"
+									   " FROM pg_settings AS s WHERE name = lower(%s)",
+									   quote_literal_cstr(name)));
+
+	return sql_text(&found, 0, 0);
+}
+
+static void
+refuse_too_low(const char *name, const char *minimum, const char *purpose)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("%s must be at least %s", name, minimum),
+			 errdetail("The node needs that for %s at its next start.", purpose)));
+}
+
+static void
+require_at_least(const char *name, const char *value, int minimum, const char *purpose)
+{
+	int			number;
+
+	if (parse_int(value != NULL ? value : value_after_reset(name), &number, 0, NULL) && number < minimum)
+		refuse_too_low(name, psprintf("%d", minimum), purpose);
+}
+
+/* Does the value leave room for what this node has?  NULL is a reset. */
+static void
+check_room(const char *name, const char *value)
+{
+	if (pg_strcasecmp(name, "wal_level") == 0)
+	{
+		if (query("SELECT FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary").row_count > 0 &&
+			pg_strcasecmp(value != NULL ? value : value_after_reset(name), "logical") != 0)
+			refuse_too_low(name, "logical", "its logical replication slots");
+	}
+	else if (pg_strcasecmp(name, "max_replication_slots") == 0)
+	{
+		/* Before PostgreSQL 18, it also limits the replication origins. */
+		SqlResult	used = query("SELECT greatest((SELECT count(*) FROM pg_replication_slots WHERE NOT temporary),"
+								 " (SELECT count(*) FROM pg_replication_origin_status"
+								 "  WHERE " CppAsString2(PG_MAJORVERSION_NUM) " < 18))");
+
+		require_at_least(name, value, (int) sql_number(&used, 0, 0), "its replication slots or origins");
+	}
+	else if (pg_strcasecmp(name, "max_worker_processes") == 0)	/* PostgreSQL takes one itself */
+		require_at_least(name, value, WORKER_COUNT + 1, "the workers of pg_quorum");
 }
 
 static void
@@ -105,6 +179,7 @@ check_value(const char *name, const char *value)
 	/* As at server start, but without assigning the value. */
 	(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, ERROR,
 							 false);
+	check_room(name, value);
 	if (is_among(name, library_settings))
 		check_libraries(name, value);
 	if (is_among(name, file_settings) && value[0] != '\0' && !is_readable_file(value))
@@ -187,4 +262,6 @@ check_stored_setting(const char *name, const char *value)
 				 errdetail_internal("%s", why_not)));
 	if (value != NULL)
 		check_value(name, value);
+	else
+		check_room(name, NULL);
 }

@@ -20,6 +20,7 @@
 #include "utils/guc.h"
 #include "utils/json.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/service_tables.h"
 #include "base/node/log_format.h"
 #include "base/util/run_sql.h"
@@ -67,18 +68,35 @@ compare_names(const ListCell *a, const ListCell *b)
 }
 
 static void
+require_whole_database(void)
+{
+	if (!database_is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the cluster stores its configuration only while the whole database is replicated"),
+				 errdetail("Stored settings and login rules let each member control the others."),
+				 errhint("Use quorumctl config or ALTER SYSTEM, or call quorum.replicate_database().")));
+}
+
+/* Returns false on a witness, which has nothing to check. */
+static bool
 check_here(const char *kind, const char *name, const char *value)
 {
 	ConfigItem	changed = {name, value};
+	NodeIdentity identity;
 	List	   *rules;
 	ListCell   *cell;
 
 	if (kind == NULL || name == NULL)
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the name must not be null")));
+	shmem_get_identity(&identity);
+	if (identity.is_witness)
+		return false;
+	require_whole_database();
 	if (strcmp(kind, CONFIG_SETTING) == 0)
 	{
 		check_stored_setting(name, value);
-		return;
+		return true;
 	}
 	rules = stored_config_read(CONFIG_LOGIN_RULE);
 	foreach(cell, rules)
@@ -87,6 +105,7 @@ check_here(const char *kind, const char *name, const char *value)
 	rules = lappend(rules, &changed);
 	list_sort(rules, compare_names);
 	login_rules_check(rules);
+	return true;
 }
 
 static void
@@ -124,6 +143,8 @@ check_there(const MemberState *member, const char *const *change)
 static void
 store(const char *request)
 {
+	require_whole_database();
+	stored_config_check_owner();
 	if (!service_table_is_replicated(SERVICE_CONFIG))
 		LockRelationOid(service_table_relid(SERVICE_CONFIG), ShareRowExclusiveLock);
 	if (!service_table_is_replicated(SERVICE_CONFIG))
@@ -185,7 +206,7 @@ change(const char *kind, const char *name, const char *value)
 		refuse_caller();
 	require_membership(&identity);
 	require_log_format(LOG_FORMAT_STORED_CONFIG, "cannot store the configuration");
-	check_here(kind, name, value);
+	(void) check_here(kind, name, value);
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
 		if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness)
@@ -229,13 +250,8 @@ quorum_set_login_rule(PG_FUNCTION_ARGS)
 Datum
 quorum_check_config(PG_FUNCTION_ARGS)
 {
-	NodeIdentity identity;
-
 	require_shared_state();
-	shmem_get_identity(&identity);
-	if (!identity.is_witness)
-		check_here(text_argument(fcinfo, 0), text_argument(fcinfo, 1), text_argument(fcinfo, 2));
-	PG_RETURN_BOOL(!identity.is_witness);
+	PG_RETURN_BOOL(check_here(text_argument(fcinfo, 0), text_argument(fcinfo, 1), text_argument(fcinfo, 2)));
 }
 
 Datum

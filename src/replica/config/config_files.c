@@ -18,6 +18,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/service_tables.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
@@ -25,11 +26,14 @@
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
 #include "ipc/node_problems.h"
+#include "ipc/service_changes.h"
 #include "replica/config/stored_config.h"
+#include "tables/table_definition.h"
 
 #define RECEIVED_SETTING "quorumctl.stored_changes"	/* each change_id, between commas */
 #define INTERVAL_MS 2000
 #define UNUSED_INTERVAL_MS 5000	/* while the cluster stores nothing */
+#define EDITOR_INTERVAL_MS 500	/* while somebody edits pg_hba.conf */
 #define STEP_TIMEOUT_MS 10000
 
 /* The state of one pass, in the worker's memory context for that pass. */
@@ -43,9 +47,22 @@ static struct
 	List	   *valid;			/* settings that have passed the check */
 	StringInfoData received;
 	StringInfoData differing;	/* names for the problem's detail */
-	const char *reason;			/* the first error */
+	ErrorData  *error;			/* the first */
 	bool		needs_reload;
 }			pass;
+
+static uint32 changes_seen = 0;
+
+void
+stored_config_check_owner(void)
+{
+	if (!superuser_arg(owner_of_relation(service_table_relid(SERVICE_CONFIG))))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("table quorum.config_item does not belong to a superuser"),
+				 errdetail("Its owner could take control of every node."),
+				 errhint("Set quorum.ddl to \"local\", and change its owner on this node.")));
+}
 
 List *
 stored_config_read(const char *kind)
@@ -54,8 +71,9 @@ stored_config_read(const char *kind)
 	SqlResult	rows;
 	int			level;
 
-	if (!service_table_is_replicated(SERVICE_CONFIG))
+	if (!service_table_is_replicated(SERVICE_CONFIG) || !database_is_replicated())
 		return NIL;
+	stored_config_check_owner();
 	level = NewGUCNestLevel();
 	(void) set_config_option("quorum.read_consistency", "local", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
@@ -262,8 +280,8 @@ try_step(void (*step) (void))
 	ErrorData  *error = worker_try_in_transaction(step, STEP_TIMEOUT_MS);
 
 	MemoryContextSwitchTo(pass.context);
-	if (pass.reason == NULL && error != NULL)
-		pass.reason = error->message;
+	if (pass.error == NULL)
+		pass.error = error;
 	return error == NULL;
 }
 
@@ -297,6 +315,12 @@ apply_all(void)
 		(void) kill(PostmasterPid, SIGHUP);
 }
 
+bool
+stored_config_has_changed(void)
+{
+	return changes_seen != service_changes_of_config();
+}
+
 long
 stored_config_apply(void)
 {
@@ -305,8 +329,9 @@ stored_config_apply(void)
 	static uint32 logged = 0;
 	uint32		checksum;
 
-	if (reloaded_at == PgReloadTime && !deadline_has_passed(due))
+	if (reloaded_at == PgReloadTime && !deadline_has_passed(due) && !stored_config_has_changed())
 		return ms_until(due);
+	changes_seen = service_changes_of_config();
 	due = deadline_in_ms(INTERVAL_MS);
 	reloaded_at = PgReloadTime;
 	memset(&pass, 0, sizeof(pass));
@@ -315,10 +340,19 @@ stored_config_apply(void)
 	initStringInfo(&pass.received);
 	appendStringInfoChar(&pass.received, ',');
 
-	/* A resync may have locked the table.  The last result then stays. */
 	if (shmem_node_id() != 0 && !try_step(read_items))
-		return INTERVAL_MS;
-	if (pass.settings != NIL || pass.rules != NIL)
+	{
+		/* A resync may have locked the table.  The last result then stays. */
+		if (pass.error->sqlerrcode != ERRCODE_INSUFFICIENT_PRIVILEGE)
+			return INTERVAL_MS;
+		note_difference("the owner of quorum.config_item");
+	}
+	else if (pass.rules != NIL && login_rules_are_being_edited())
+	{
+		changes_seen--;			/* still to be done, also before a long table check */
+		return EDITOR_INTERVAL_MS;
+	}
+	else if (pass.settings != NIL || pass.rules != NIL)
 		apply_all();
 	else
 		due = deadline_in_ms(UNUSED_INTERVAL_MS);
@@ -328,9 +362,9 @@ stored_config_apply(void)
 		node_problem_clear(PROBLEM_STORED_CONFIG_DIFFERS);
 
 	/* The reason may quote a value, so it goes only to the server log, and only once. */
-	checksum = pass.reason == NULL ? 0 : crc_of(pass.reason, strlen(pass.reason));
-	if (pass.reason != NULL && checksum != logged)
-		ereport(LOG, (errmsg("could not apply the stored configuration: %s", pass.reason)));
+	checksum = pass.error == NULL ? 0 : crc_of(pass.error->message, strlen(pass.error->message));
+	if (pass.error != NULL && checksum != logged)
+		ereport(LOG, (errmsg("could not apply the stored configuration: %s", pass.error->message)));
 	logged = checksum;
 	return ms_until(due);
 }

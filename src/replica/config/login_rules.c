@@ -11,11 +11,13 @@
 
 #include <netdb.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "catalog/pg_type.h"
 #include "common/ip.h"
 #include "miscadmin.h"
+#include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -26,8 +28,9 @@
 #include "base/util/run_sql.h"
 #include "replica/config/stored_config.h"
 
-#define BEGIN_MARK "# BEGIN pg_quorum: the cluster's login rules; changes here are overwritten\n"
+#define BEGIN_MARK "# BEGIN pg_quorum"	/* the cluster's ID follows */
 #define END_MARK "# END pg_quorum\n"
+#define QUIET_SECONDS 2
 
 /*
  * Finds a peer whose login would change.  $1 and $2 are the old and the new rules, $3 the members'
@@ -92,31 +95,25 @@ find_line(const char *text, const char *line)
 	return NULL;
 }
 
-/* Returns whether the new text differs from the file. */
-static bool
-compose(List *rules, StringInfo text)
+static char *
+read_hba_file(void)
 {
-	StringInfoData old;
-	const char *begin;
-	const char *end;
+	StringInfoData text;
+
+	if (!file_read(HbaFileName, MaxAllocSize / 4, &text) || text.len == 0 || strlen(text.data) != text.len)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("file \"%s\" is missing, empty, or not text", HbaFileName)));
+	return text.data;
+}
+
+static char *
+lines_of(List *rules)
+{
+	StringInfoData lines;
 	ListCell   *cell;
 
-	if (!file_read(HbaFileName, MaxAllocSize / 4, &old) || strlen(old.data) != old.len)
-		ereport(ERROR,
-				(errcode(ERRCODE_CONFIG_FILE_ERROR),
-				 errmsg("file \"%s\" is missing or is not text", HbaFileName)));
-	begin = find_line(old.data, BEGIN_MARK);
-	end = find_line(old.data, END_MARK);
-	if ((begin == NULL) != (end == NULL) || (begin != NULL && end < begin))
-		ereport(ERROR,
-				(errcode(ERRCODE_CONFIG_FILE_ERROR),
-				 errmsg("the block of pg_quorum in file \"%s\" lacks a mark", HbaFileName),
-				 errhint("Delete the rest of the block.")));
-	initStringInfo(text);
-	appendBinaryStringInfo(text, old.data, begin != NULL ? (int) (begin - old.data) : old.len);
-	if (begin == NULL)
-		appendStringInfoChar(text, '\n');
-	appendStringInfoString(text, BEGIN_MARK);
+	initStringInfo(&lines);
 	foreach(cell, rules)
 	{
 		const ConfigItem *rule = lfirst(cell);
@@ -124,10 +121,51 @@ compose(List *rules, StringInfo text)
 		if (rule->value == NULL)
 			continue;
 		check_text(rule);
-		appendStringInfo(text, "%s\n", rule->value);
+		appendStringInfo(&lines, "%s\n", rule->value);
 	}
-	appendStringInfoString(text, end != NULL ? end : END_MARK);
-	return strcmp(text->data, old.data) != 0;
+	return lines.data;
+}
+
+/* Returns whether the new text differs from the old. */
+static bool
+compose(const char *old, List *rules, StringInfo text)
+{
+	const char *begin = find_line(old, BEGIN_MARK);
+	const char *end = find_line(old, END_MARK);
+	const char *lines = lines_of(rules);
+	NodeIdentity identity;
+	char	   *mark;
+
+	if ((begin == NULL) != (end == NULL) || (begin != NULL && end < begin))
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("the block of pg_quorum in file \"%s\" lacks a mark", HbaFileName),
+				 errhint("Delete the rest of the block.")));
+	shmem_get_identity(&identity);
+	mark = psprintf(BEGIN_MARK " %016llx:", (unsigned long long) identity.cluster_id);
+	initStringInfo(text);
+	if (begin == NULL)
+		appendStringInfo(text, "%s\n", old);
+	else
+	{
+		const char *body = strchr(begin, '\n') + 1;
+		char	   *old_lines = pnstrdup(body, end - body);
+
+		appendBinaryStringInfo(text, old, (int) (begin - old));
+
+		/*
+		 * Another cluster's rules become the node's own.  But a cluster that was restored from a
+		 * backup has a new ID and the same rules, and must still be able to revoke them.
+		 */
+		if (strncmp(begin, mark, strlen(mark)) != 0 && strcmp(old_lines, lines) != 0)
+		{
+			appendStringInfo(text, "%s%s\n", old_lines, end + strlen(END_MARK));
+			end = NULL;
+		}
+	}
+	appendStringInfo(text, "%s the cluster's login rules; changes here are overwritten\n%s%s", mark, lines,
+					 end != NULL ? end : END_MARK);
+	return strcmp(text->data, old) != 0;
 }
 
 /* Column 0 has the rules as JSON, and column 1 the first error. */
@@ -241,27 +279,61 @@ login_rules_check(List *rules)
 {
 	StringInfoData text;
 
-	if (compose(rules, &text))
+	if (compose(read_hba_file(), rules, &text))
 		check_file(&text);
+}
+
+bool
+login_rules_are_being_edited(void)
+{
+	struct stat status;
+
+	return stat(HbaFileName, &status) == 0 && llabs((long long) (time(NULL) - status.st_mtime)) < QUIET_SECONDS;
+}
+
+/* The server may be unable to assign the group.  That matters only if it has more rights than others. */
+static void
+copy_permissions(const char *path, const struct stat *from)
+{
+	bool		group_matters = ((from->st_mode >> 3) & ~from->st_mode & S_IRWXO) != 0;
+
+	if ((chown(path, (uid_t) -1, from->st_gid) != 0 && group_matters) || chmod(path, from->st_mode & 0777) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not keep the group and mode of file \"%s\": %m", HbaFileName)));
+	fsync_fname(path, false);
 }
 
 bool
 login_rules_write(List *rules)
 {
+	char	   *old = read_hba_file();
 	char		path[PATH_MAX];
+	char	   *copy;
 	StringInfoData text;
 	struct stat status;
 
-	if (!compose(rules, &text))
+	if (!compose(old, rules, &text))
 		return false;
-	check_file(&text);
 
 	/* A symbolic link stays one. */
-	if (realpath(HbaFileName, path) == NULL || stat(path, &status) != 0)
+	if (realpath(HbaFileName, path) == NULL || stat(path, &status) != 0 || access(path, W_OK) != 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
-				 errmsg("could not stat file \"%s\": %m", HbaFileName)));
-	file_replace(path, psprintf("%s.quorum", path), &text);
-	(void) chmod(path, status.st_mode & 0777);
+				 errmsg("could not write file \"%s\": %m", HbaFileName)));
+	check_file(&text);
+	copy = psprintf("%s.quorum", path);
+	file_replace(copy, copy, &text);
+	copy_permissions(copy, &status);
+
+	/* Editors take no lock, so look once more, after all that is slow. */
+	if (login_rules_are_being_edited() || strcmp(read_hba_file(), old) != 0)
+	{
+		(void) unlink(copy);
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("file \"%s\" is being edited", HbaFileName)));
+	}
+	(void) durable_rename(copy, path, ERROR);
 	return true;
 }

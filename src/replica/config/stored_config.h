@@ -4,7 +4,8 @@
  *
  * The table is replicated from its first use.  A row is never deleted: a removal sets its value to
  * NULL, so that a node that was down learns of it, and an empty table changes no file.  Rows come
- * from the log, so each node checks them again before it writes them.
+ * from the log, so each node checks them again before it writes them.  They give control of the node,
+ * and so count only while the whole database is replicated: then the members have that anyway.
  *
  * Process: client backends and the check worker, inside a transaction unless noted.
  */
@@ -27,11 +28,17 @@ typedef struct ConfigItem
 
 /* ---- config_files.c ---- */
 
+/* Raises an error unless a superuser owns the table.  Its owner can read it, and add triggers. */
+extern void stored_config_check_owner(void);
+
 /* This node's ConfigItems of one kind, in the order of their names. */
 extern List *stored_config_read(const char *kind);
 
 /* For the check worker, outside a transaction.  Returns the milliseconds until it is due again. */
 extern long stored_config_apply(void);
+
+/* Has a change committed since stored_config_apply() last looked?  Cheap. */
+extern bool stored_config_has_changed(void);
 
 /* ---- check_setting.c ---- */
 
@@ -42,6 +49,9 @@ extern void check_stored_setting(const char *name, const char *value);
 
 /* Raises an error unless pg_hba.conf would parse with these ConfigItems, and still admit the peers. */
 extern void login_rules_check(List *rules);
+
+/* Was pg_hba.conf modified a moment ago, so that it may be incomplete?  Needs no transaction. */
+extern bool login_rules_are_being_edited(void);
 
 /* Checks them and writes them to pg_hba.conf.  Returns false if the file has them already. */
 extern bool login_rules_write(List *rules);

@@ -165,6 +165,10 @@ sum_row(void *context, const TableRow *row)
 	if (++summing->rows % ROWS_PER_LOOK != 0)
 		return true;
 	rest(summing);
+
+	/* A check in the background can take hours, and this worker's other duties cannot wait. */
+	if (summing->gently && (stored_config_has_changed() || peer_password_may_be_outdated()))
+		return false;
 	return !somebody_waits_for(summing->relation);
 }
 

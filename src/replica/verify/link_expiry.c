@@ -3,7 +3,8 @@
  *	  Reports a password or certificate of the links that expires soon, or has expired.
  *
  * Each node looks at its own: the password of its peer role, the certificate of its server, and the
- * client certificates that it presents to the others.
+ * client certificates that it presents to the others.  The links may not need all of them, so an expiry
+ * becomes urgent only when a login fails.
  *
  * Process: check worker.  Locks: none.
  */
@@ -26,6 +27,7 @@
 #include "base/util/worker_step.h"
 #include "ipc/node_problems.h"
 #include "replica/verify/link_expiry.h"
+#include "replica/verify/link_problems.h"
 #include "transaction/remote/leader_request.h"
 
 #define NOTICE_US (7 * USECS_PER_DAY)
@@ -147,12 +149,14 @@ link_expiry_look(void)
 {
 	static TimestampTz loaded_at = DT_NOBEGIN;
 	static TimestampTz server_expiry = DT_NOEND;
+	static TimestampTz tried_for = DT_NOEND;
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	TimestampTz now = GetCurrentTimestamp();
 	Expiry		first = {DT_NOEND, NULL};
 	bool		uses_tls = strcmp(GetConfigOption("ssl", false, false), "on") == 0;
 	const MemberState *self;
 	char	   *detail = NULL;
+	bool		is_urgent;
 
 	/* The server takes a renewed certificate only at a reload. */
 	if (loaded_at != PgReloadTime)
@@ -172,6 +176,8 @@ link_expiry_look(void)
 	}
 	if (first.at < now + NOTICE_US)
 		detail = psprintf("%s is valid until %s", first.what, timestamptz_to_str(first.at));
-	node_problem_set_or_clear(PROBLEM_CREDENTIAL_EXPIRED, first.at <= now ? detail : NULL);
-	node_problem_set_or_clear(PROBLEM_CREDENTIAL_EXPIRES, first.at <= now ? NULL : detail);
+	is_urgent = first.at <= now && link_problems_login_fails(tried_for != first.at);
+	tried_for = first.at <= now ? first.at : DT_NOEND;
+	node_problem_set_or_clear(PROBLEM_CREDENTIAL_EXPIRED, is_urgent ? detail : NULL);
+	node_problem_set_or_clear(PROBLEM_CREDENTIAL_EXPIRES, is_urgent ? NULL : detail);
 }

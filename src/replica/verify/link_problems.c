@@ -26,6 +26,9 @@
 #define RETRY_MS 5000
 #define DETAIL_PREFIX "to %s: "
 
+static Deadline due = 0;
+static bool failed_before = false;	/* in the last round of trials */
+
 /* The link to a machine that has vanished stays up for some seconds. */
 static bool
 is_running(const MemberState *member)
@@ -108,9 +111,7 @@ relink_failure(const MemberState *member)
 void
 link_problems_look(void)
 {
-	static Deadline due = 0;
 	static TimestampTz reloaded_at = 0;
-	static bool failed_before = false;
 	static bool tried_self = false;
 	bool		tries_self = others_fail_here();
 	NodeStatus *status;
@@ -152,4 +153,15 @@ link_problems_look(void)
 	else if (failed_before)
 		node_problem_set(PROBLEM_CANNOT_RELINK, failure);
 	failed_before = failure != NULL;
+}
+
+bool
+link_problems_login_fails(bool tries_now)
+{
+	if (tries_now)
+	{
+		due = 0;
+		link_problems_look();
+	}
+	return failed_before || others_fail_here();
 }

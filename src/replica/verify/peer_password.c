@@ -83,16 +83,14 @@ record_agreement(const char *stored)
 	file_replace(AGREED_PATH, AGREED_PATH ".tmp", &content);
 }
 
-/* A node without a record, which has just joined or been upgraded, starts from what it has. */
+/* Also true without a record: nothing then shows that the file is the newer of the two. */
 static bool
 has_changed_since_agreement(const char *stored)
 {
 	StringInfoData content;
 
-	if (file_read(AGREED_PATH, 4, &content))
-		return content.len != 4 || get_uint32((uint8 *) content.data) != crc_of(stored, strlen(stored));
-	record_agreement(stored);
-	return false;
+	return !file_read(AGREED_PATH, 4, &content) || content.len != 4 ||
+		get_uint32((uint8 *) content.data) != crc_of(stored, strlen(stored));
 }
 
 static bool
@@ -177,6 +175,23 @@ follow_file(const NodeStatus *status, const MemberState *self, const char *role)
 			return replace_password(role, stored, password) ? member->node_name : NULL;
 	}
 	return NULL;
+}
+
+bool
+peer_password_may_be_outdated(void)
+{
+	static Deadline due = 0;
+	NodeStatus *status;
+	bool		is_refused = false;
+
+	if (!interval_is_due(&due, TRIAL_INTERVAL_MS))
+		return false;
+	status = palloc(sizeof(NodeStatus));
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		is_refused |= is_refused_here(&status->members[i]);
+	pfree(status);
+	return is_refused;
 }
 
 void

@@ -10,4 +10,7 @@
 /* Call outside a transaction, every few seconds. */
 extern void peer_password_look(void);
 
+/* Does this node refuse a member's link?  For a busy loop: it looks only every few seconds. */
+extern bool peer_password_may_be_outdated(void);
+
 #endif							/* QUORUM_PEER_PASSWORD_H */

@@ -42,9 +42,10 @@ all_report('credential_expires', 'an expiry within a week is announced');
 like($leader->sql(q{SELECT detail FROM quorum.problems WHERE problem = 'credential_expires'}), qr/"quorum_link" is valid until \d/, 'with its date');
 is($leader->sql('SELECT count(trouble) FROM quorum.nodes WHERE last_error ~ $$valid until$$'), 0, 'but is no trouble yet');
 expires_in('-1 day');
-all_report('credential_expired', 'a past one is a problem of its own');
-is($leader->sql(q{SELECT count(*) FROM quorum.nodes WHERE trouble = 'impaired' AND last_error ~ 'has expired.*valid until'}),
-	3, 'which quorum.nodes shows as trouble');
+QuorumCluster::wait_until('the past date', sub { reload(); $leader->sql(q{SELECT count(*) FROM quorum.problems
+	WHERE substring(detail FROM 'valid until (.*)')::timestamptz < now()}) == 3 });
+is(problems(), join(', ', map { $_->name . ' credential_expires' } $cluster->nodes),
+	'a past one is no worse while the links need no password');
 expires_in('8 days');
 all_report('', 'a later one is not');
 sub logs_in { return scalar(slurp_file($leader->logfile) =~ /authorized: .*pg_quorum ${\ $_[0]->name} admin/); }
