@@ -244,23 +244,21 @@ static const char *
 replicate_one(const char *name, bool may_discard)
 {
 	Adoption	adoption = {.database = get_database_oid(name, true), .may_discard = may_discard};
-	const TaggedDatabase *tagged;
 	ErrorData  *error;
 
 	/* Where this node has only received an empty copy, settle() gives the name back or frees it. */
 	settle(&adoption);
 	adoption.database = get_database_oid(name, true);
-	tagged = tagged_database_by_oid(adoption.database);
-	if (tagged != NULL)
+	if (tagged_database_by_oid(adoption.database) != NULL)
 		return NULL;
 	if (!OidIsValid(adoption.database))
 		return "this node does not have the database";
 	error = try_to_adopt(&adoption, name);
-	if (error != NULL)
-		settle(&adoption);
-	if (is_replicated(adoption.database))
+	if (error == NULL)
 		return NULL;
-	Assert(error != NULL);
+	settle(&adoption);
+	if (is_replicated(adoption.database))
+		return NULL;			/* the error came after the entry was proposed */
 	ereport(WARNING,
 			(errcode(error->sqlerrcode),
 			 errmsg("database \"%s\" stays local: %s", name, error->message),

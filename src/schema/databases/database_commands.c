@@ -191,6 +191,21 @@ await_extension(Oid database)
 				 error->hint != NULL ? errhint("%s", error->hint) : 0));
 }
 
+/* Returns 0 for template0, and refuses any other local database. */
+static uint32
+tag_of_template(Oid template)
+{
+	uint32		tag = settled_tag(template);
+
+	if (tag == 0 && strcmp(get_database_name(template), "template0") != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("template database \"%s\" is not replicated", get_database_name(template)),
+				 errhint("Call quorum.replicate_instance(), or use template0. To create a "
+						 "database on this node only, set quorum.ddl to \"local\".")));
+	return tag;
+}
+
 /*
  * Returns the template with its lock, or InvalidOid if there is none.  If PostgreSQL is about to refuse
  * the statement for another reason, the template's sessions are left alone.
@@ -213,14 +228,10 @@ prepare_template(const CreatedbStmt *statement, bool is_local)
 					 errmsg("source database \"%s\" is being accessed by other users", name),
 					 errdetail("The workers of pg_quorum are always connected to quorum.database."),
 					 errhint("Use another template, or copy the database with pg_dump.")));
-		if (settled_tag(template->oid) == 0 && !is_local && strcmp(name, "template0") != 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("template database \"%s\" is not replicated", name),
-					 errhint("Call quorum.replicate_instance(), or use template0. To create a "
-							 "database on this node only, set quorum.ddl to \"local\".")));
 		if (is_local)
 			database_end_workers(template->oid);
+		else
+			(void) tag_of_template(template->oid);	/* refuses before the copy is made */
 		if (is_local || database_vacate(template->oid, ShareLock, false))
 			break;
 	}
@@ -234,7 +245,7 @@ replicate_creation(const CreatedbStmt *statement, Oid database, Oid template)
 	HeapTuple	row = catalog_scan_object(DatabaseRelationId, database, NULL);
 	Oid			owner = ((Form_pg_database) GETSTRUCT(row))->datdba;
 	DatabaseRecord record = {.action = DATABASE_CREATE, .tag = instance_new_tag(),
-		.template_tag = settled_tag(template), .name = statement->dbname};
+		.template_tag = tag_of_template(template), .name = statement->dbname};
 
 	if (object_is_local(AuthIdRelationId, owner))
 		ereport(ERROR,
