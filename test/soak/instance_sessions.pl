@@ -234,7 +234,7 @@ is(in(b => 'SELECT count(*) FROM cache'), 1, 'and new ones stay');
 
 # ---- a local copy has no tag for its entries
 in(postgres => "$LOCAL CREATE DATABASE d TEMPLATE b");
-$leader->query('INSERT INTO t VALUES (99, 0)', dbname => 'd', timeout => 60);
+in(d => 'INSERT INTO t VALUES (99, 0)');
 $cluster->all_show_in($_ => 'SELECT count(*) FROM t WHERE id = 99', 0, "a write in a local copy does not reach $_")
   foreach qw(b postgres);
 
