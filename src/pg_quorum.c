@@ -22,11 +22,13 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/oid_ranges.h"
+#include "base/catalog/quarantine_count.h"
 #include "base/catalog/state_damage.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/acceptor_mark.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
+#include "base/node/database_visit.h"
 #include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
@@ -74,6 +76,7 @@
 #include "schema/extensions/applied_tables.h"
 #include "schema/roles/other_databases.h"
 #include "schema/types/type_renumber.h"
+#include "tables/builder_queue.h"
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
 #include "transaction/capture/capture.h"
@@ -126,6 +129,8 @@ static const SharedArea *const shared_areas[] = {
 	&maintenance_area,
 	&acceptor_marks_area,
 	&check_job_area,
+	&database_visit_area,
+	&quarantine_count_area,
 	&pinned_table_area,
 	&rows_to_keep_area,
 	&log_holds_area,
@@ -133,6 +138,7 @@ static const SharedArea *const shared_areas[] = {
 	&inbound_area,
 	&compactor_area,
 	&index_builder_area,
+	&builder_queue_area,
 	&number_shares_area,
 	&resync_state_area,
 	&failover_watch_area,

@@ -77,6 +77,11 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"Give the settings the same values on all nodes, unless the difference is intended.",
 		.keeps_rank = true
 	},
+	[PROBLEM_TOO_FEW_WORKERS] = {
+		"too_few_workers", "has too few worker slots for its databases",
+		"Raise max_worker_processes by one for each database that is written, and restart the server.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems

@@ -26,14 +26,13 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/shmem.h"
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
 #include "base/util/worker_cleanup.h"
 #include "tables/analyze_queue.h"
 
-#define QUEUE_DIRECTORY QUORUM_DIRECTORY "/analyze"
 #define BEGUN_SUFFIX ".begun"
 
 /* The builder looks for indexes to build, which are more urgent, after that many tables. */
@@ -78,10 +77,18 @@ analyze_queue_add_parents(void)
 
 /* ---- the files ---- */
 
+static const char *
+queue_directory(void)
+{
+	static char path[MAXPGPATH];
+
+	return own_database_directory(path, "analyze");
+}
+
 static char *
 make_path(char *path, Oid relid, const char *suffix)
 {
-	snprintf(path, MAXPGPATH, QUEUE_DIRECTORY "/%u%s", relid, suffix);
+	snprintf(path, MAXPGPATH, "%s/%u%s", queue_directory(), relid, suffix);
 	return path;
 }
 
@@ -93,7 +100,7 @@ analyze_queue_note_commit(void)
 
 	if (uncommitted == NIL)
 		return false;
-	(void) MakePGDirectory(QUEUE_DIRECTORY);	/* if that fails, so does the next step */
+	(void) MakePGDirectory(queue_directory());	/* if that fails, so does the next step */
 	foreach(cell, uncommitted)
 	{
 		int			file = BasicOpenFile(make_path(path, lfirst_oid(cell), ""), O_WRONLY | O_CREAT);
@@ -115,13 +122,13 @@ analyze_queue_note_commit(void)
 static int
 read_queue(Oid *relids, int most)
 {
-	DIR		   *directory = AllocateDir(QUEUE_DIRECTORY);
+	DIR		   *directory = AllocateDir(queue_directory());
 	struct dirent *file;
 	int			count = 0;
 
 	if (directory == NULL && errno == ENOENT)
 		return 0;
-	while (count < most && (file = ReadDirExtended(directory, QUEUE_DIRECTORY, LOG)) != NULL)
+	while (count < most && (file = ReadDirExtended(directory, queue_directory(), LOG)) != NULL)
 	{
 		char	   *suffix;
 		Oid			relid = (Oid) strtoul(file->d_name, &suffix, 10);

@@ -12,6 +12,10 @@
  * It also repeats the REINDEX of another node (reindex_queue.h).  If that fails, the old index stays
  * in use, and is marked as damaged.
  *
+ * One builder runs at a time, in one database.  Tagged databases wait in builder_queue.h, and take
+ * turns with the home database.  After a failure the postmaster restarts the builder of the home
+ * database, while a tagged one returns to the queue, since it may be dropped meanwhile.
+ *
  * Locks: those of REINDEX CONCURRENTLY, which allow row changes.  If apply needs a stronger lock,
  * this process is terminated and starts over.  The old transactions that it waits for may continue
  * as long as the index is not needed (lock_watcher.c).
@@ -43,7 +47,9 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/invalid_indexes.h"
+#include "base/catalog/own_database.h"
 #include "base/node/config.h"
+#include "base/node/database_visit.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
@@ -55,6 +61,7 @@
 #include "base/util/worker_step.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
+#include "tables/builder_queue.h"
 #include "tables/index_builder.h"
 #include "tables/index_damage.h"
 #include "tables/index_notes.h"
@@ -65,17 +72,18 @@
 #define REBUILDS_AT_ONCE 16		/* then it looks for unbuilt indexes, which are more urgent */
 #define MIN_MEMORY_KB 1024		/* the lowest maintenance_work_mem that all versions accept */
 #define LOCK_PATIENCE "1s"		/* of a plain REINDEX, behind which the table's users queue */
-#define WANTED_WITHOUT_WORKER 2 /* value of wanted if the builder could not be started */
 
 static bool is_wanted = false;	/* by the current transaction */
 static List *refused = NIL;		/* unique indexes that this process could not build */
 
-#define INDEX_BUILDER_RETURNS PG_UINT32_MAX /* as pid: the server is about to restart the builder */
-
 typedef struct BuilderShared
 {
 	pg_atomic_uint32 pid;		/* 0: the builder does not run */
-	pg_atomic_uint32 wanted;	/* 1: there may be more to build than it has seen */
+	pg_atomic_uint32 wanted;	/* 1: the home database may have more than it has seen */
+	pg_atomic_uint32 returns;	/* 1: the server is about to restart that database's builder */
+	pg_atomic_uint32 lacks_worker;	/* 1: the last attempt to start a builder failed */
+	pg_atomic_uint32 was_tagged;	/* 1: the last builder ran in a tagged database */
+	pg_atomic_uint32 database;	/* of the table */
 	pg_atomic_uint32 table;		/* whose index it is building or dropping; or InvalidOid */
 } BuilderShared;
 
@@ -86,6 +94,10 @@ initialize_shared(void)
 {
 	pg_atomic_init_u32(&shared->pid, 0);
 	pg_atomic_init_u32(&shared->wanted, 0);
+	pg_atomic_init_u32(&shared->returns, 0);
+	pg_atomic_init_u32(&shared->lacks_worker, 0);
+	pg_atomic_init_u32(&shared->was_tagged, 0);
+	pg_atomic_init_u32(&shared->database, InvalidOid);
 	pg_atomic_init_u32(&shared->table, InvalidOid);
 }
 
@@ -110,6 +122,7 @@ index_builder_end_if_blocking(void)
 	int			pid = index_builder_pid();
 
 	if (pid <= 0 || lock == NULL || lock->tag.locktag_type != LOCKTAG_RELATION ||
+		lock->tag.locktag_field1 != pg_atomic_read_u32(&shared->database) ||
 		lock->tag.locktag_field2 != pg_atomic_read_u32(&shared->table) ||
 		MyProc->waitLockMode < ShareUpdateExclusiveLock)
 		return false;
@@ -120,6 +133,7 @@ index_builder_end_if_blocking(void)
 static void
 publish_table(Oid relid)
 {
+	pg_atomic_write_u32(&shared->database, MyDatabaseId);
 	pg_atomic_write_u32(&shared->table, relid);
 }
 
@@ -143,25 +157,56 @@ index_builder_want(void)
  * last worker slot.
  */
 static void
-start_worker(void)
+start_next(void)
 {
 	BackgroundWorker worker;
+	Oid			database;
+	bool		is_for_home;
+	bool		lacks_worker = false;
 
-	pg_atomic_write_u32(&shared->wanted, 1);
-	pg_memory_barrier();		/* the builder clears pid, then checks wanted */
-	if (pg_atomic_read_u32(&shared->pid) != 0)
-		return;
-	worker_describe(&worker, "quorum index builder", "quorum_index_builder_main", RETRY_SECONDS);
-	if (RegisterDynamicBackgroundWorker(&worker, NULL))
-		return;
-	pg_atomic_write_u32(&shared->wanted, WANTED_WITHOUT_WORKER);
-	shmem_wake_apply();
+	pg_memory_barrier();		/* the builder clears pid, then checks what is wanted */
+	database = builder_queue_next();
+	is_for_home = pg_atomic_read_u32(&shared->wanted) != 0 && pg_atomic_read_u32(&shared->returns) == 0 &&
+		(!OidIsValid(database) || pg_atomic_read_u32(&shared->was_tagged) != 0);
+	if (index_builder_pid() == 0 && (is_for_home || OidIsValid(database)))
+	{
+		worker_describe(&worker, "quorum index builder", "quorum_index_builder_main",
+						is_for_home ? RETRY_SECONDS : BGW_NEVER_RESTART);
+		database = is_for_home ? InvalidOid : database;
+		worker_set_database(&worker, database);
+		worker.bgw_main_arg = ObjectIdGetDatum(database);
+		lacks_worker = !RegisterDynamicBackgroundWorker(&worker, NULL);
+	}
+	pg_atomic_write_u32(&shared->lacks_worker, lacks_worker ? 1 : 0);
+	if (lacks_worker)
+		shmem_wake_apply();
+}
+
+static void
+start_worker(void)
+{
+	Oid			database = own_tagged_database();
+
+	if (OidIsValid(database))
+		builder_queue_add(database, 0);
+	else
+		pg_atomic_write_u32(&shared->wanted, 1);
+	start_next();
+}
+
+void
+index_builder_start_next(void)
+{
+	static Deadline next_attempt = 0;
+
+	if (interval_is_due(&next_attempt, INDEX_BUILDER_RESTART_MS))
+		start_next();
 }
 
 bool
 index_builder_lacks_worker(void)
 {
-	return pg_atomic_read_u32(&shared->wanted) == WANTED_WITHOUT_WORKER;
+	return pg_atomic_read_u32(&shared->lacks_worker) != 0;
 }
 
 void
@@ -172,7 +217,7 @@ index_builder_try_again(void)
 
 	if (!index_builder_lacks_worker() || !interval_is_due(&next_attempt, INDEX_BUILDER_RESTART_MS))
 		return;
-	start_worker();
+	start_next();
 	failures = index_builder_lacks_worker() ? failures + 1 : 0;
 	if (failures == 2)
 		ereport(WARNING,
@@ -187,6 +232,8 @@ index_builder_note_commit(void)
 {
 	if (analyze_queue_note_commit() || is_wanted)
 		start_worker();
+	if (is_wanted)
+		visit_request(own_tagged_database());
 	is_wanted = false;
 }
 
@@ -296,6 +343,15 @@ index_builder_look(void)
 {
 	report_remains();
 	if (OidIsValid(find_next()) || !retire_stand_ins() || !drop_remains() ||
+		!analyze_queue_is_empty() || !reindex_queue_is_empty())
+		start_worker();
+}
+
+/* Later leftovers may be those of a REINDEX CONCURRENTLY that a client is running. */
+void
+index_builder_visit(bool is_first)
+{
+	if (find_candidates() != NIL || stand_ins_unneeded() != NIL || (is_first && index_remains() != NIL) ||
 		!analyze_queue_is_empty() || !reindex_queue_is_empty())
 		start_worker();
 }
@@ -486,24 +542,42 @@ build(const IndexNote *request, MemoryContext context)
 
 /* ---- the process ---- */
 
-/* Returns false if another builder is running, which will see the wanted flag. */
+/* Returns false if another builder is running, which will see what is wanted when it ends. */
 static bool
 become_builder(void)
 {
 	uint32		nobody = 0;
-	uint32		returning = INDEX_BUILDER_RETURNS;
 
-	return pg_atomic_compare_exchange_u32(&shared->pid, &nobody, (uint32) MyProcPid) ||
-		pg_atomic_compare_exchange_u32(&shared->pid, &returning, (uint32) MyProcPid);
+	if (!pg_atomic_compare_exchange_u32(&shared->pid, &nobody, (uint32) MyProcPid))
+		return false;
+	pg_atomic_write_u32(&shared->lacks_worker, 0);
+	pg_atomic_write_u32(&shared->was_tagged, DatumGetObjectId(MyBgworkerEntry->bgw_main_arg) != InvalidOid ? 1 : 0);
+	return true;
 }
 
-/* After an error, the postmaster restarts the builder. */
 static void
-leave(int code, Datum argument)
+step_down(void)
 {
 	uint32		own_pid = (uint32) MyProcPid;
 
-	(void) pg_atomic_compare_exchange_u32(&shared->pid, &own_pid, code == 0 ? 0 : INDEX_BUILDER_RETURNS);
+	(void) pg_atomic_compare_exchange_u32(&shared->pid, &own_pid, 0);
+}
+
+/* A builder that could not connect is not retried: a visit does that, if the database still exists. */
+static void
+leave(int code, Datum argument)
+{
+	Oid			database = DatumGetObjectId(argument);
+
+	if (code != 0 && !OidIsValid(database))
+		pg_atomic_write_u32(&shared->returns, 1);
+	else if (code != 0 && workers_default_database == database)
+		builder_queue_add(database, RETRY_SECONDS * 1000);
+	else if (code != 0)
+		visit_request(database);
+	step_down();
+	if (OidIsValid(database) || OidIsValid(builder_queue_next()))
+		start_next();
 }
 
 /* Clears the mark, or the next process in this backend slot would be waited for as maintenance. */
@@ -587,18 +661,62 @@ repeat_reindex(IndexNoteKind kind, MemoryContext context)
 	return requests != NIL;
 }
 
+/* Returns false if a table was locked. */
+static bool
+make_pass(MemoryContext context)
+{
+	bool		all_dropped;
+
+	worker_assert_holds_nothing();
+	(void) drop_remains();
+	do
+	{
+		build_all(context);
+		all_dropped = retire_stand_ins();
+	} while (analyze_queue_work() || repeat_reindex(NOTE_REBUILD, context) ||
+			 repeat_reindex(NOTE_REBUILD_LOCKED, context));
+	MemoryContextSwitchTo(context);
+	reindex_queue_refresh_collations();
+	return drop_remains_concurrently(context) && all_dropped;
+}
+
+/* Makes passes while more is wanted, and no other database waits. */
+static bool
+work_in_home_database(MemoryContext context)
+{
+	bool		all_dropped;
+
+	do
+	{
+		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
+		all_dropped = make_pass(context);
+		step_down();
+	} while (pg_atomic_read_u32(&shared->wanted) != 0 && !OidIsValid(builder_queue_next()) &&
+			 become_builder());
+	return all_dropped;
+}
+
 void
 quorum_index_builder_main(Datum argument)
 {
+	Oid			database = DatumGetObjectId(argument);
 	MemoryContext context;
 	bool		all_dropped;
 
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
+	if (!OidIsValid(database) && pg_atomic_read_u32(&shared->returns) != 0)
+	{
+		/* If another database has the builder now, this one must get it afterwards. */
+		pg_atomic_write_u32(&shared->wanted, 1);
+		(void) pg_atomic_exchange_u32(&shared->returns, 0);
+	}
 	if (!become_builder())
 		return;
 	am_apply_worker = true;		/* what it drops is local, and not replicated */
-	before_shmem_exit(leave, (Datum) 0);
+	before_shmem_exit(leave, argument);
+	if (OidIsValid(database) && !builder_queue_remove(database))
+		return;
 	worker_connect();
 	worker_on_cleanup(withdraw_table);
 	owner_rights_watch_process();
@@ -611,23 +729,13 @@ quorum_index_builder_main(Datum argument)
 	context = AllocSetContextCreate(TopMemoryContext, "quorum index builder", ALLOCSET_DEFAULT_SIZES);
 	before_shmem_exit(end_maintenance, (Datum) 0);
 	maintenance_set(true);		/* an abort would make the build start over */
-	do
-	{
-		worker_assert_holds_nothing();
-		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
-		(void) drop_remains();
-		do
-		{
-			build_all(context);
-			all_dropped = retire_stand_ins();
-		} while (analyze_queue_work() || repeat_reindex(NOTE_REBUILD, context) ||
-				 repeat_reindex(NOTE_REBUILD_LOCKED, context));
-		MemoryContextSwitchTo(context);
-		reindex_queue_refresh_collations();
-		all_dropped &= drop_remains_concurrently(context);
-		leave(0, (Datum) 0);
-	} while (pg_atomic_read_u32(&shared->wanted) != 0 && become_builder());
+	all_dropped = OidIsValid(database) ? make_pass(context) : work_in_home_database(context);
 	maintenance_set(false);
-	if ((refused != NIL || !all_dropped) && become_builder())
+	if (refused == NIL && all_dropped)
+		return;
+	if (OidIsValid(database) || become_builder())
 		proc_exit(1);
+
+	/* The builder that has taken over may be in another database. */
+	start_worker();
 }

@@ -20,6 +20,12 @@
 extern void index_builder_look(void);
 extern void index_builder_note_commit(void);
 
+/* For the visitor of a tagged database, in a transaction: has the builder do what is left to do. */
+extern void index_builder_visit(bool is_first);
+
+/* For the check worker of a replicated instance: starts the builder of a database that waits. */
+extern void index_builder_start_next(void);
+
 /* While the builder lacks a worker slot, the apply worker keeps trying to start it. */
 #define INDEX_BUILDER_RESTART_MS 1000
 extern bool index_builder_lacks_worker(void);

@@ -162,8 +162,8 @@ my @problems = (
 	} ],
 );
 
-# other_settings_differ does not count in a failover; settings_compared.pl tests it.
-my @kinds = grep { $_ ne 'other_settings_differ' }
+# These do not count in a failover; settings_compared.pl and instance_duties.pl test them.
+my @kinds = grep { $_ ne 'other_settings_differ' && $_ ne 'too_few_workers' }
   slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 

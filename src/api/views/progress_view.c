@@ -9,6 +9,7 @@
 #include "commands/progress.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "miscadmin.h"
 #include "utils/backend_status.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
@@ -85,6 +86,13 @@ describe_command(LongCommand command, Progress *progress)
 	return false;
 }
 
+/* The catalogs of another database cannot be read. */
+static const char *
+name_of_target(const PgBackendStatus *status)
+{
+	return status->st_databaseid == MyDatabaseId ? get_rel_name(status->st_progress_command_target) : NULL;
+}
+
 /* The index builder runs REINDEX, which reports its own progress. */
 static void
 put_index_build(ReturnSetInfo *result, const PgBackendStatus *status)
@@ -100,7 +108,7 @@ put_index_build(ReturnSetInfo *result, const PgBackendStatus *status)
 		progress.phase = "validating";
 	else
 		progress.phase = "waiting for older transactions";
-	progress.table_name = get_rel_name(status->st_progress_command_target);
+	progress.table_name = name_of_target(status);
 	progress.done = reported[PROGRESS_SCAN_BLOCKS_DONE];
 	progress.total = reported[PROGRESS_SCAN_BLOCKS_TOTAL];
 	progress.started_at = status->st_activity_start_timestamp;
@@ -124,7 +132,7 @@ put_sessions(ReturnSetInfo *result)
 		if (status == NULL || !describe_command((LongCommand) status->st_progress_command, &progress))
 			continue;
 		progress.pid = status->st_procpid;
-		progress.table_name = get_rel_name(status->st_progress_command_target);
+		progress.table_name = name_of_target(status);
 		progress.done = status->st_progress_param[PROGRESS_DONE];
 		progress.total = status->st_progress_param[PROGRESS_TOTAL];
 		progress.started_at = status->st_progress_param[PROGRESS_STARTED];

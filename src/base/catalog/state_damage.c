@@ -13,10 +13,12 @@
 
 #include "base/catalog/adoption_state.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/state_damage.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/database_visit.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
@@ -41,18 +43,24 @@ static const Invariant invariants[] = {
 	" AND NOT EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name = '')"},
 };
 
-static pg_atomic_uint32 *check_is_wanted = NULL;
+typedef struct StateCheck
+{
+	pg_atomic_uint32 is_wanted;
+	char		elsewhere[NAMEDATALEN + 2 * FINDING_BYTES]; /* under QuorumShmem->lock */
+} StateCheck;
+
+static StateCheck *shared = NULL;
 
 static void
 initialize_shared(void)
 {
-	pg_atomic_init_u32(check_is_wanted, 0);
+	pg_atomic_init_u32(&shared->is_wanted, 0);
 }
 
 const SharedArea state_damage_area = {
 	.name = "pg_quorum state check",
-	.pointer = &check_is_wanted,
-	.size = sizeof(pg_atomic_uint32),
+	.pointer = &shared,
+	.size = sizeof(StateCheck),
 	.initialize = initialize_shared
 };
 
@@ -71,8 +79,33 @@ state_allows_idle_triggers(void)
 		(member_count() == 1 || !identity_exists());
 }
 
-char *
-state_damage_find(void)
+void
+state_damage_set_elsewhere(const char *damage)
+{
+	const char *text = damage != NULL ? damage : "";
+
+	/* The caller is the only process that writes it. */
+	if (strncmp(shared->elsewhere, text, sizeof(shared->elsewhere) - 1) == 0)
+		return;
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	strlcpy(shared->elsewhere, text, sizeof(shared->elsewhere));
+	LWLockRelease(QuorumShmem->lock);
+	state_damage_request_check();
+}
+
+static char *
+damage_elsewhere(void)
+{
+	char		text[sizeof(shared->elsewhere)];
+
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	strlcpy(text, shared->elsewhere, sizeof(text));
+	LWLockRelease(QuorumShmem->lock);
+	return text[0] != '\0' ? pstrdup(text) : NULL;
+}
+
+static char *
+damage_here(void)
 {
 	Oid			schema = get_namespace_oid("quorum", false);
 	List	   *unlisted;
@@ -97,10 +130,19 @@ state_damage_find(void)
 					list_length(unlisted), get_rel_name(linitial_oid(unlisted)));
 }
 
+char *
+state_damage_find(void)
+{
+	char	   *damage = damage_here();
+
+	return damage != NULL || OidIsValid(own_tagged_database()) ? damage : damage_elsewhere();
+}
+
 void
 state_damage_request_check(void)
 {
-	pg_atomic_write_u32(check_is_wanted, 1);
+	visit_request(own_tagged_database());
+	pg_atomic_write_u32(&shared->is_wanted, 1);
 	shmem_wake_apply();
 }
 
@@ -108,6 +150,6 @@ state_damage_request_check(void)
 bool
 state_damage_take_request(void)
 {
-	return pg_atomic_read_u32(check_is_wanted) != 0 && member_count() != 0 &&
-		pg_atomic_exchange_u32(check_is_wanted, 0) != 0;
+	return pg_atomic_read_u32(&shared->is_wanted) != 0 && member_count() != 0 &&
+		pg_atomic_exchange_u32(&shared->is_wanted, 0) != 0;
 }

@@ -16,8 +16,12 @@
 
 #include "base/util/shared_area.h"
 
-/* Says what is damaged, or returns NULL.  Needs a transaction, and scans pg_trigger. */
+/*
+ * Says what is damaged, or returns NULL.  Needs a transaction, and scans pg_trigger.  In the home
+ * database it includes what visitors have found in the others, which the check worker passes on.
+ */
 extern char *state_damage_find(void);
+extern void state_damage_set_elsewhere(const char *damage);
 
 /* Can a table have our triggers without being replicated?  Only in the middle of an adoption. */
 extern bool state_allows_idle_triggers(void);

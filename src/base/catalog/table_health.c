@@ -19,9 +19,12 @@
 #include "postgres.h"
 
 #include "catalog/pg_type.h"
+#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "base/catalog/own_database.h"
+#include "base/catalog/quarantine_count.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
@@ -228,12 +231,8 @@ table_health_publish(void)
 				   " ORDER BY quarantined_index) FROM quorum.table_health JOIN quorum.replicated_table USING (table_id) WHERE quarantined_index IS NOT NULL");
 	count = sql_number(&result, 0, 0);
 	text = sql_text(&result, 0, 1);
-	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	QuorumShmem->quarantine[0] = '\0';
-	if (text != NULL)
-		snprintf(QuorumShmem->quarantine, sizeof(QuorumShmem->quarantine), "quarantined %s", text);
-	LWLockRelease(QuorumShmem->lock);
-	pg_atomic_write_u32(&QuorumShmem->quarantined_tables, (uint32) count);
+	if (text != NULL && OidIsValid(own_tagged_database()))
+		text = psprintf("in database \"%s\": %s", get_database_name(MyDatabaseId), text);
+	quarantine_count_set((uint32) count, text);
 	sql_result_free(&result);
-	shmem_wake_consensus();		/* it must not lead, nor stay out, for longer than needed */
 }

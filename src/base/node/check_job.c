@@ -10,15 +10,20 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "utils/timestamp.h"
 
 #include "base/node/check_job.h"
+#include "base/node/database_visit.h"
 #include "base/node/shmem.h"
+#include "base/node/workers.h"
 #include "base/util/wait.h"
 
 #define TAKE_PATIENCE_MS 1000	/* taking a snapshot takes far less; a check worker that is busy with its last report, a little longer */
 #define REQUESTED_PATIENCE_MS 5000	/* for a free check worker to get a processor, if a user waits for the result */
 #define LOOK_INTERVAL_MS 100
+#define VISITOR_START_MS 1000	/* more patience, for a process that has to be started */
+#define VISITOR_LOOK_INTERVAL_MS 10
 #define SKIPPED_CHECKS_KEPT 16
 
 typedef struct SkippedChecks
@@ -44,9 +49,13 @@ typedef struct CheckShared
 } CheckShared;
 
 static CheckShared *shared = NULL;
+static uint64 seen_index = 0;	/* of the job that check_job_get() has returned */
 
 #define job (&shared->job)
 #define session (&shared->session)
+
+/* Only workers offer and take jobs. */
+#define own_database workers_default_database
 
 const SharedArea check_job_area = {
 	.name = "pg_quorum check job",
@@ -98,6 +107,7 @@ offer(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently)
 		job->kind = kind;
 		job->index = index;
 		job->table_id = table_id;
+		job->database = own_database;
 		job->relid = relid;
 		job->gently = gently;
 		job->released = false;
@@ -147,8 +157,33 @@ wait_for_holder(Deadline deadline)
 	return true;
 }
 
+/* Also at an exit: a job that stayed on offer would be taken at a later index. */
+static void
+withdraw_offer(int code, Datum argument)
+{
+	check_job_reset();
+}
+
+static bool
+await_answer(bool gently, void (*summon) (Oid database))
+{
+	bool		needs_visitor = OidIsValid(own_database);
+	Deadline	deadline = deadline_in_ms((gently ? TAKE_PATIENCE_MS : REQUESTED_PATIENCE_MS) +
+										  (needs_visitor ? VISITOR_START_MS : 0));
+	CheckJobState state;
+
+	while ((state = look_at_offer(deadline_has_passed(deadline))) == CHECK_JOB_OFFERED)
+	{
+		if (needs_visitor)
+			summon(own_database);
+		wait_a_moment(needs_visitor ? VISITOR_LOOK_INTERVAL_MS : LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
+	}
+	return state != CHECK_JOB_REFUSED;	/* FREE: the check worker is done with it already */
+}
+
 bool
-check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently)
+check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently,
+					void (*summon) (Oid database))
 {
 	volatile Deadline deadline = deadline_in_ms(TAKE_PATIENCE_MS);
 	volatile bool taken = false;
@@ -156,37 +191,36 @@ check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid,
 	while (!offer(kind, index, table_id, relid, gently))
 		if (!wait_for_holder(deadline))
 			return false;
-	deadline = deadline_in_ms(gently ? TAKE_PATIENCE_MS : REQUESTED_PATIENCE_MS);
-	PG_TRY();
-	{
-		CheckJobState state;
-
-		while ((state = look_at_offer(deadline_has_passed(deadline))) == CHECK_JOB_OFFERED)
-			wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
-		taken = state != CHECK_JOB_REFUSED; /* FREE: the check worker is done with it already */
-	}
-	PG_CATCH();
-	{
-		check_job_reset();
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
+	PG_ENSURE_ERROR_CLEANUP(withdraw_offer, (Datum) 0);
+	taken = await_answer(gently, summon);
+	PG_END_ENSURE_ERROR_CLEANUP(withdraw_offer, (Datum) 0);
 	return taken;
 }
 
-/* More than are kept are not told; whoever waits for them finds this node missing. */
+static void
+remove_skipped(int place)
+{
+	SkippedChecks *skipped = &shared->skipped;
+
+	memmove(&skipped->items[place], &skipped->items[place + 1],
+			(--skipped->count - place) * sizeof(SkippedCheck));
+}
+
+/*
+ * More than are kept are not told; whoever waits for them finds this node missing.  The oldest gives
+ * way, since its database may have been dropped.
+ */
 void
 check_job_note_skipped(uint64 index, uint64 table_id)
 {
 	SkippedChecks *skipped = &shared->skipped;
 
 	enter();
-	if (skipped->count < SKIPPED_CHECKS_KEPT)
-	{
-		skipped->items[skipped->count].index = index;
-		skipped->items[skipped->count++].table_id = table_id;
-	}
+	if (skipped->count == SKIPPED_CHECKS_KEPT)
+		remove_skipped(0);
+	skipped->items[skipped->count++] = (SkippedCheck) {index, table_id, own_database};
 	leave();
+	visit_request(own_database);
 	shmem_wake_checker();
 }
 
@@ -197,10 +231,13 @@ void
 check_worker_publish(Latch *latch)
 {
 	enter();
-	QuorumShmem->checker_latch = latch;
-	if (job->state == CHECK_JOB_TAKEN)
+	if (!OidIsValid(own_database))
+		QuorumShmem->checker_latch = latch;
+	if (job->database == own_database && job->state == CHECK_JOB_TAKEN)
 		job->state = CHECK_JOB_FREE;
-	if (job->state == CHECK_JOB_OFFERED)
+
+	/* An offer in a tagged database stays for the next visitor. */
+	if (!OidIsValid(own_database) && job->database == own_database && job->state == CHECK_JOB_OFFERED)
 		job->state = CHECK_JOB_REFUSED;
 	leave();
 	shmem_wake_apply();
@@ -212,7 +249,19 @@ check_job_get(CheckJob *copy)
 	enter();
 	*copy = *job;
 	leave();
-	return copy->state == CHECK_JOB_OFFERED;
+	seen_index = copy->index;
+	return copy->state == CHECK_JOB_OFFERED && copy->database == own_database;
+}
+
+bool
+check_job_is_offered(void)
+{
+	bool		is_offered;
+
+	enter();
+	is_offered = job->state == CHECK_JOB_OFFERED;
+	leave();
+	return is_offered;
 }
 
 static bool
@@ -221,7 +270,7 @@ answer_offer(CheckJobState state, const char *snapshot_name)
 	bool		in_time;
 
 	enter();
-	in_time = job->state == CHECK_JOB_OFFERED;
+	in_time = job->state == CHECK_JOB_OFFERED && job->index == seen_index;
 	if (in_time)
 	{
 		job->state = state;
@@ -249,7 +298,7 @@ void
 check_job_done(void)
 {
 	enter();
-	if (job->state == CHECK_JOB_TAKEN)
+	if (job->database == own_database && job->state == CHECK_JOB_TAKEN)
 		job->state = CHECK_JOB_FREE;
 	leave();
 }
@@ -269,15 +318,16 @@ bool
 check_job_next_skipped(SkippedCheck *next)
 {
 	SkippedChecks *skipped = &shared->skipped;
-	bool		found;
+	bool		found = false;
 
 	enter();
-	found = skipped->count > 0;
-	if (found)
-	{
-		*next = skipped->items[0];
-		memmove(&skipped->items[0], &skipped->items[1], --skipped->count * sizeof(SkippedCheck));
-	}
+	for (int i = 0; i < skipped->count && !found; i++)
+		if (skipped->items[i].database == own_database)
+		{
+			*next = skipped->items[i];
+			remove_skipped(i);
+			found = true;
+		}
 	leave();
 	return found;
 }

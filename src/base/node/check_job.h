@@ -14,6 +14,9 @@
  *	 TAKEN		the check worker is done with the table -> FREE
  *	 REFUSED	the apply worker has seen it -> FREE
  *
+ * For a table of a tagged database, its database worker takes the part of the apply worker, and a
+ * visitor (database_visit.h) that of the check worker.
+ *
  * All of it is under QuorumShmem->lock.
  */
 #ifndef QUORUM_CHECK_JOB_H
@@ -47,6 +50,7 @@ typedef struct CheckJob
 	CheckJobKind kind;
 	uint64		index;			/* of the entry */
 	uint64		table_id;
+	Oid			database;		/* InvalidOid: the home database */
 	Oid			relid;
 	bool		gently;
 	bool		released;		/* HOLD: who wanted the snapshot has it */
@@ -58,6 +62,7 @@ typedef struct SkippedCheck
 {
 	uint64		index;
 	uint64		table_id;
+	Oid			database;
 } SkippedCheck;
 
 /*
@@ -85,8 +90,12 @@ extern void check_job_forget(void);
 /* Its start: what an earlier one had offered is gone. */
 extern void check_job_reset(void);
 
-/* Waits, for a moment, until the check worker has taken it.  False: it has not; then the log goes on without. */
-extern bool check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently);
+/*
+ * Waits, for a moment, until the check worker has taken it.  False: it has not; then the log goes on
+ * without.  In a tagged database it keeps calling summon() meanwhile, which is to start the visitor.
+ */
+extern bool check_job_hand_over(CheckJobKind kind, uint64 index, uint64 table_id, Oid relid, bool gently,
+								void (*summon) (Oid database));
 
 /* This node has no sum for that check; the check worker is to tell the others. */
 extern void check_job_note_skipped(uint64 index, uint64 table_id);
@@ -101,7 +110,8 @@ extern void compare_session_finish(const char *error_message);	/* NULL: DONE */
 /* ---- check worker ---- */
 
 extern void check_worker_publish(Latch *latch);	/* NULL: it goes */
-extern bool check_job_get(CheckJob *job);		/* is one OFFERED? */
+extern bool check_job_get(CheckJob *job);		/* is one OFFERED, in this database? */
+extern bool check_job_is_offered(void);			/* in any */
 extern bool check_job_take(const char *snapshot_name);	/* false: too late, it was withdrawn */
 extern void check_job_refuse(void);
 extern void check_job_done(void);

@@ -20,6 +20,7 @@
 #include "utils/memutils.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/table_health.h"
 #include "base/node/workers.h"
 #include "base/util/owner_rights.h"
 #include "base/util/worker_cleanup.h"
@@ -102,6 +103,7 @@ survey(DatabaseTask *task)
 		position_read(&position);
 		task->position = Max(position.prefix, position.ring.highest);
 		task->last_own_commit = position.ring.highest;
+		table_health_publish(); /* before this node can be elected */
 		replicated_tables_mend_triggers();
 	}
 	worker_commit_transaction();

@@ -26,6 +26,7 @@
 #include "log/rows/object_names.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/repair_file.h"
+#include "replica/verify/visit_schedule.h"
 #include "tables/apply_internal.h"
 #include "tables/own_indexes.h"
 
@@ -70,7 +71,8 @@ begin_check(WriteSetReader *reader, uint64 table_id, uint64 log_index, uint32 or
 	if (table == NULL)
 		return;
 	if (!is_comparable(table, flags) ||
-		!check_job_hand_over(CHECK_JOB_SUM, log_index, table_id, table->relid, (flags & WRITESET_CHECK_GENTLY) != 0))
+		!check_job_hand_over(CHECK_JOB_SUM, log_index, table_id, table->relid, (flags & WRITESET_CHECK_GENTLY) != 0,
+							 visit_schedule_summon))
 		check_job_note_skipped(log_index, table_id);
 	table_check_note(log_index, table_id, origin_node);
 }
@@ -195,7 +197,7 @@ compare_tables(WriteSetReader *reader, uint64 table_id, uint64 log_index)
 	if (table == NULL)
 		return;
 	if (donor_id == own_node_id() && table->quarantined_index == 0)
-		(void) check_job_hand_over(CHECK_JOB_HOLD, log_index, table_id, table->relid, false);
+		(void) check_job_hand_over(CHECK_JOB_HOLD, log_index, table_id, table->relid, false, visit_schedule_summon);
 	if (node_id != own_node_id())
 		return;
 	row_apply_open_table(table_id);	/* no VACUUM FULL moves rows from here on */

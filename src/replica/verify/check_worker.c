@@ -6,6 +6,8 @@
  * Process: one background worker per instance, connected to quorum.database.  Must never stand in anybody's way: as soon as
  * somebody waits for the table's lock it lets go of it, and the check is skipped on this node.
  *
+ * A visitor (visitor.c) runs the same code for the tables of a tagged database.
+ *
  * Invariants
  *	 1. Lock and snapshot are taken while the apply worker waits in the entry of the check (check_job.h): the snapshot is the log's prefix.
  *	 2. The lock is held for as long as the snapshot is read: TRUNCATE is not MVCC-safe.
@@ -31,6 +33,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
@@ -54,7 +57,9 @@
 #include "replica/verify/link_problems.h"
 #include "replica/verify/peer_password.h"
 #include "replica/verify/verify.h"
+#include "replica/verify/visit_schedule.h"
 #include "replica/verify/write_mode.h"
+#include "tables/index_builder.h"
 #include "tables/index_damage.h"
 #include "transaction/capture/capture.h"
 
@@ -75,13 +80,6 @@ typedef struct PendingResult
 	TableSum	sum;
 } PendingResult;
 
-/* The check in the background that is under way; on the leader. */
-typedef struct BackgroundCheck
-{
-	uint64		index;			/* 0: none */
-	Deadline	deadline;		/* then it is waited for no more */
-} BackgroundCheck;
-
 static PendingResult pending[RESULTS_KEPT];
 static int	pending_count = 0;
 static BackgroundCheck background;
@@ -94,7 +92,10 @@ wait_for_latch(long timeout_ms)
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 	if (worker_reload_config())
+	{
 		config_check_note_reload();
+		visit_schedule_note_reload();
+	}
 }
 
 static void
@@ -167,8 +168,11 @@ sum_row(void *context, const TableRow *row)
 	rest(summing);
 
 	/* A check in the background can take hours, and this worker's other duties cannot wait. */
-	if (summing->gently && (stored_config_has_changed() || peer_password_may_be_outdated()))
+	if (summing->gently && in_home_database() &&
+		(stored_config_has_changed() || peer_password_may_be_outdated()))
 		return false;
+	if (instance_is_replicated())
+		index_builder_start_next();
 	return !somebody_waits_for(summing->relation);
 }
 
@@ -395,12 +399,18 @@ next_due_table(void)
 	return sql_number(&due, 0, 0);
 }
 
+static bool
+begins_checks(void)
+{
+	return quorum_check_interval_s != 0 && leads();
+}
+
 static void
 schedule_check(void)
 {
 	uint64		table_id = 0;
 
-	if (quorum_check_interval_s == 0 || !leads())
+	if (!begins_checks() || visit_schedule_is_checking())
 	{
 		background.index = 0;
 		return;
@@ -484,6 +494,12 @@ forget_earlier_log(bool *lost_are_noted)
 }
 
 static void
+schedule_visits(void)
+{
+	visit_schedule_run(background.index == 0 && may_propose() && begins_checks(), started_at);
+}
+
+static void
 check_loop(MemoryContext loop_context)
 {
 	bool		lost_are_noted = false;
@@ -511,10 +527,12 @@ check_loop(MemoryContext loop_context)
 		(void) try_to(link_expiry_look);
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
+		(void) try_to(schedule_visits);
 		stored_due_ms = stored_config_apply();
 		due_ms = config_check_run();
 		due_ms = Min(due_ms, stored_due_ms);
 		due_ms = Min(due_ms, index_problems_due_ms());
+		due_ms = Min(due_ms, visit_schedule_due_ms());
 		pgstat_report_activity(STATE_IDLE, NULL);
 		if (!check_job_get(&job))
 			wait_for_latch(Min(time_to_next_ms(all_sent), Min(due_ms, LINK_EXPIRY_INTERVAL_MS)));
@@ -522,15 +540,44 @@ check_loop(MemoryContext loop_context)
 }
 
 void
+check_worker_connect(void)
+{
+	worker_connect();
+	SetConfigOption("default_transaction_isolation", "repeatable read", PGC_SUSET, PGC_S_OVERRIDE);
+	owner_rights_watch_process();
+	before_shmem_exit(at_exit, (Datum) 0);
+}
+
+/* Results that are lost with this process are reported as skipped by a later look. */
+bool
+check_worker_visit(DatabaseVisit *visit)
+{
+	CheckJob	job;
+
+	if (check_job_get(&job))
+		try_job(&job);
+	if (visit->wants_look && !try_to(note_lost_checks))
+		return false;
+	collect_skipped();
+	if (!may_propose() || !try_to(send_results))
+		return pending_count == 0;
+	if (visit->may_check)
+	{
+		started_at = visit->checks_since;
+		background = visit->background;
+		(void) try_to(schedule_check);
+		visit->background = background;
+	}
+	return true;
+}
+
+void
 quorum_check_worker_main(Datum argument)
 {
 	worker_accept_signals();
 	worker_note_started(WORKER_CHECK);
-	worker_connect();
-	SetConfigOption("default_transaction_isolation", "repeatable read", PGC_SUSET, PGC_S_OVERRIDE);
-	owner_rights_watch_process();
+	check_worker_connect();
 	started_at = GetCurrentTimestamp();
-	before_shmem_exit(at_exit, (Datum) 0);
 	check_worker_publish(MyLatch);
 	check_loop(AllocSetContextCreate(TopMemoryContext, "quorum check", ALLOCSET_DEFAULT_SIZES));
 }

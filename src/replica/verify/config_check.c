@@ -25,6 +25,7 @@
 #include "ipc/node_problems.h"
 #include "log/markers/markers.h"
 #include "replica/verify/config_check.h"
+#include "replica/verify/findings.h"
 
 #define STEP_TIMEOUT_MS 2000
 
@@ -278,8 +279,8 @@ publish_digest(void)
 
 /* ---- packages ---- */
 
-static void
-check_packages(void)
+void
+config_check_packages(void)
 {
 	const char *missing = NULL;
 	SqlResult	found = query("SELECT DISTINCT p.probin, e.extname FROM pg_extension e"
@@ -296,7 +297,7 @@ check_packages(void)
 				  " AND confirmed_flush_lsn IS NOT NULL AND slot_name <> '" ANCHOR_SLOT_NAME "'");
 	for (uint64 i = 0; i < found.row_count && missing == NULL; i++)
 		missing = output_plugin_problem(sql_text(&found, i, 0));
-	node_problem_set_or_clear(PROBLEM_PACKAGE_MISSING, missing);
+	finding_set(FINDING_PACKAGE_MISSING, missing);
 }
 
 /* A step that fails leaves its last result in place. */
@@ -328,6 +329,6 @@ config_check_run(void)
 		try_step(read_files);
 	if (loaded_at == PgReloadTime)
 		try_step(publish_digest);
-	try_step(check_packages);
+	try_step(config_check_packages);
 	return DIGEST_INTERVAL_MS;
 }

@@ -6,7 +6,7 @@
  * only if the previous look saw it too, so a short build is never reported.  An index that a
  * CONCURRENTLY statement has left invalid on all nodes is no problem of this one.
  *
- * Process: the check worker.  Locks: ACCESS SHARE on invalid indexes, without waiting.
+ * Process: the check worker and visitors.  Locks: ACCESS SHARE on invalid indexes, without waiting.
  */
 #include "postgres.h"
 
@@ -20,13 +20,14 @@
 #include "utils/rel.h"
 
 #include "base/catalog/invalid_indexes.h"
+#include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/node_problems.h"
 #include "ipc/turn.h"
+#include "replica/verify/findings.h"
 #include "replica/verify/index_problems.h"
 #include "tables/index_damage.h"
 #include "tables/index_notes.h"
@@ -111,17 +112,17 @@ lasting(List *indexes, List **previous)
 }
 
 static void
-report(ProblemKind kind, const List *indexes)
+report(Finding kind, const List *indexes)
 {
 	const char *name = indexes != NIL ? get_rel_name(linitial_oid(indexes)) : NULL;
 
 	if (indexes == NIL)
-		node_problem_clear(kind);
+		finding_set(kind, NULL);
 	if (name == NULL)
 		return;					/* the next look tells what is left after a drop */
 	name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(linitial_oid(indexes))), name);
-	node_problem_set(kind, list_length(indexes) == 1 ? name :
-					 psprintf("%s and %d more", name, list_length(indexes) - 1));
+	finding_set(kind, list_length(indexes) == 1 ? name :
+				psprintf("%s and %d more", name, list_length(indexes) - 1));
 }
 
 /*
@@ -150,8 +151,8 @@ given_up_here(void)
 	return indexes;
 }
 
-static void
-look(void)
+void
+index_problems_find(void)
 {
 	Findings	findings = {0};
 	List	   *unbuilt = NIL;
@@ -180,9 +181,16 @@ look(void)
 				 (state == INDEX_MAYBE_FAILED && list_member_oid(given_up, index)))
 			failed = lappend_oid(failed, index);
 	}
-	report(PROBLEM_INDEX_MISSING, lasting(unbuilt, &was_unbuilt));
-	report(PROBLEM_INDEX_INVALID, list_concat(damaged_indexes(), lasting(failed, &was_failed)));
-	report(PROBLEM_INDEX_UNCHECKED, findings.outdated);
+
+	/* A visitor looks only once, so visit_schedule.c decides what lasts. */
+	if (!OidIsValid(own_tagged_database()))
+	{
+		unbuilt = lasting(unbuilt, &was_unbuilt);
+		failed = lasting(failed, &was_failed);
+	}
+	report(FINDING_INDEX_MISSING, unbuilt);
+	report(FINDING_INDEX_INVALID, list_concat(damaged_indexes(), failed));
+	report(FINDING_INDEX_UNCHECKED, findings.outdated);
 }
 
 long
@@ -198,12 +206,12 @@ index_problems_look(void)
 		return;
 	if (!turn_is_initialised())
 	{
-		node_problem_clear(PROBLEM_INDEX_MISSING);
-		node_problem_clear(PROBLEM_INDEX_INVALID);
-		node_problem_clear(PROBLEM_INDEX_UNCHECKED);
+		finding_set(FINDING_INDEX_MISSING, NULL);
+		finding_set(FINDING_INDEX_INVALID, NULL);
+		finding_set(FINDING_INDEX_UNCHECKED, NULL);
 		return;
 	}
 	worker_begin_transaction();
-	look();
+	index_problems_find();
 	worker_commit_transaction();
 }

@@ -10,6 +10,9 @@
 /* In the check worker, outside of a transaction.  Does nothing until the interval has passed. */
 extern void index_problems_look(void);
 
+/* One look, in a transaction. */
+extern void index_problems_find(void);
+
 /* How long the worker may sleep without delaying the next look. */
 extern long index_problems_due_ms(void);
 

@@ -1,0 +1,64 @@
+/*
+ * own_database.c
+ *	  See own_database.h.  Process: any with a database connection.  Locks: those of instance.c.
+ */
+#include "postgres.h"
+
+#include "storage/fd.h"
+#include "utils/snapmgr.h"
+
+#include "base/catalog/instance.h"
+#include "base/catalog/own_database.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+
+#define DIRECTORY_SUFFIX ".db"
+
+Oid
+own_tagged_database(void)
+{
+	/* A worker knows its database from the start, and a session once it has read the tag. */
+	(void) own_database_tag();
+	return in_home_database() ? InvalidOid : workers_default_database;
+}
+
+char *
+own_database_directory(char *path, const char *name)
+{
+	Oid			database = own_tagged_database();
+
+	if (OidIsValid(database))
+		snprintf(path, MAXPGPATH, QUORUM_DIRECTORY "/%s" DIRECTORY_SUFFIX "%u", name, database);
+	else
+		snprintf(path, MAXPGPATH, QUORUM_DIRECTORY "/%s", name);
+	return path;
+}
+
+bool
+database_is_no_longer_replicated(Oid oid)
+{
+	const TaggedDatabase *database;
+
+	InvalidateCatalogSnapshot();	/* it may be newer than this transaction */
+	database = tagged_database_by_oid(oid);
+	return database == NULL || database->is_dropped;
+}
+
+void
+database_directories_prune(void)
+{
+	DIR		   *directory = AllocateDir(QUORUM_DIRECTORY);
+	const struct dirent *entry;
+
+	if (directory == NULL && errno == ENOENT)
+		return;
+	while ((entry = ReadDir(directory, QUORUM_DIRECTORY)) != NULL)
+	{
+		const char *suffix = strstr(entry->d_name, DIRECTORY_SUFFIX);
+		Oid			database = suffix != NULL ? atooid(suffix + strlen(DIRECTORY_SUFFIX)) : InvalidOid;
+
+		if (OidIsValid(database) && database_is_no_longer_replicated(database))
+			(void) rmtree(psprintf(QUORUM_DIRECTORY "/%s", entry->d_name), true);
+	}
+	FreeDir(directory);
+}

@@ -1,0 +1,22 @@
+/*
+ * findings.h
+ *	  Turns what is found in each replicated database into the node's problems (ipc/node_problems.h).
+ */
+#ifndef QUORUM_FINDINGS_H
+#define QUORUM_FINDINGS_H
+
+#include "postgres.h"
+
+#include "base/node/database_visit.h"
+
+/* In the check worker or a visitor: what it has found in its own database.  NULL is nothing. */
+extern void finding_set(Finding finding, const char *detail);
+extern const char *finding_get(Finding finding);
+
+/*
+ * In the check worker: that many tagged databases have the finding.  The name and the detail are
+ * those of the first.
+ */
+extern void finding_set_elsewhere(Finding finding, int count, const char *name, const char *detail);
+
+#endif							/* QUORUM_FINDINGS_H */
