@@ -156,6 +156,17 @@ run_job(Oid database, void (*function) (void))
 		ereport(ERROR, (errcode(error->sqlerrcode), errmsg_internal("%s", error->message)));
 }
 
+/* This node's own database of that name was found empty, and must stay so until it is dropped. */
+static void
+end_sessions_of_replaced(const TaggedDatabase *adopted)
+{
+	Oid			replaced = adopted == NULL ? InvalidOid :
+		get_database_oid(psprintf("pg_quorum_replaced_%u", adopted->tag), true);
+
+	if (OidIsValid(replaced))
+		database_end_all_sessions(replaced);
+}
+
 static void
 tend_database(void)
 {
@@ -174,6 +185,8 @@ tend_database(void)
 	}
 	else if (database_adoption_is_open(database))
 	{
+		end_sessions_of_replaced(tagged);
+
 		/* Until it ends, this node may become the leader. */
 		upkeep_request(RETRY_MS);
 		if (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE && instance_lock_adoptions(false))
