@@ -91,6 +91,7 @@ typedef struct GateState
 	bool		was_sole_voter; /* when it was queued */
 	bool		override_sync;
 	int			saved_synchronous_commit;
+	int			saved_lock_timeout; /* 0: it is not suspended */
 	int64		queued_at;		/* monotonic_us(), as the next ones */
 	int64		began_at;		/* before it waited for a place in the queue */
 	FlowPass	flow;			/* its wait for flow control, before that */
@@ -548,6 +549,17 @@ refuse_local_database(void)
 				 errhint("Create a local database from template0, and restore a dump into it.")));
 }
 
+/*
+ * The rest of the commit may wait for locks, such as that of NOTIFY.  Interrupts are held, so a lock
+ * timeout would not end the wait, but raise its error after the commit.
+ */
+static void
+suspend_lock_timeout(void)
+{
+	gate.saved_lock_timeout = LockTimeout;
+	LockTimeout = 0;
+}
+
 static void
 pre_commit(void)
 {
@@ -594,6 +606,7 @@ pre_commit(void)
 		given_up_note_whole_table(gate.slot);
 	wait_for_verdict(write_set_is_settled, CLIENT_CHECK_INTERVAL_MS);
 	gate.granted = true;
+	suspend_lock_timeout();
 	proposal_poll(gate.slot, &outcome);
 	note_waits(outcome.log_index);
 	position_note_own(outcome.log_index);
@@ -603,8 +616,11 @@ pre_commit(void)
 }
 
 static void
-restore_synchronous_commit(void)
+restore_settings(void)
 {
+	if (gate.saved_lock_timeout != 0)
+		LockTimeout = gate.saved_lock_timeout;
+	gate.saved_lock_timeout = 0;
 	if (gate.override_sync)
 		synchronous_commit = gate.saved_synchronous_commit;
 	gate.override_sync = false;
@@ -613,7 +629,7 @@ restore_synchronous_commit(void)
 static void
 at_commit(void)
 {
-	restore_synchronous_commit();
+	restore_settings();
 	replan_at_transaction_end();
 	sequence_commit_done();
 	if (gate.granted)
@@ -639,7 +655,7 @@ at_commit(void)
 static void
 at_abort(void)
 {
-	restore_synchronous_commit();
+	restore_settings();
 	replan_at_transaction_end();
 	sequence_commit_abort();
 	if (gate.slot != NO_SLOT && !proposal_withdraw(gate.slot))

@@ -121,6 +121,23 @@ foreach my $lock ('SELECT * FROM t WHERE id = 1 FOR UPDATE', 'SELECT * FROM t')
 $leader->sql(q{BEGIN; CREATE TABLE other (id int); PREPARE TRANSACTION 'p'});
 $leader->sql(q{COMMIT PREPARED 'p'});
 
+# ---- lock_timeout_does_not_fail_a_decided_commit ---------------------------------------------------------------------
+
+# Applications meet this with the lock that PostgreSQL takes for NOTIFY, which SQL cannot hold.
+{
+	my ($holder, $writer) = map { WaitingSession->new($leader) } 1 .. 2;
+	$holder->run('BEGIN; LOCK quorum.position_ring IN SHARE MODE');
+	$writer->run('SET lock_timeout = 1');
+	$writer->send('DO $$BEGIN INSERT INTO t VALUES (7001, 7001); COMMIT; PERFORM count(*) FROM local; END$$');
+	QuorumCluster::wait_until('the wait to outlast the timeout', sub {
+		$leader->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'quorum.position_ring'::regclass
+			AND waitstart < clock_timestamp() - interval '50 ms' AND pid = } . $writer->backend_pid) || $writer->is_done });
+	$holder->run('COMMIT');
+	is($writer->outcome, '00000', 'lock_timeout does not fail a transaction that the quorum has committed');
+	is($leader->sql('SELECT count(*) FROM t WHERE id = 7001'), 1, 'and its row is there');
+	$_->finish foreach $holder, $writer;
+}
+
 # ---- what_would_make_the_nodes_differ_is_refused ---------------------------------------------------------------------
 
 foreach my $sql (
