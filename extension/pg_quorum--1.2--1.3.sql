@@ -102,7 +102,7 @@ CREATE FUNCTION quorum.replicate_instance(discard bool DEFAULT false,
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_replicate_instance' LANGUAGE C VOLATILE ROWS 10;
 COMMENT ON FUNCTION quorum.replicate_instance(bool)
-	IS 'replicates all databases of the server; with true, also where other nodes lose their own copies by it';
+	IS 'replicates all databases of the server; with true, even if other nodes lose their own copies';
 REVOKE ALL ON FUNCTION quorum.replicate_instance(bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.replicate_instance(bool) TO quorum_admin;
 
@@ -198,3 +198,133 @@ GRANT EXECUTE ON FUNCTION quorum.xact_status(xid8), quorum.xact_status(bigint) T
 COMMENT ON COLUMN quorum.progress.command
 	IS 'join_cluster, replicate, repair, index build, or copy of the tables (see also quorum.snapshot_progress)';
 COMMENT ON COLUMN quorum.progress.unit IS 'entries, rows, parts, blocks or bytes';
+
+/* ---- comments of older functions ---- */
+
+-- The comments of functions that users do not call begin with "internal: ".
+COMMENT ON FUNCTION quorum.alter_node(text, text) IS
+	'changes the connection string with which the other nodes reach a member; the member may be down';
+COMMENT ON FUNCTION quorum.connection_string(text) IS
+	'the client connection string that finds the primary, without user and password; format is libpq or jdbc';
+COMMENT ON FUNCTION quorum.create_cluster(text, text) IS
+	'makes this server the first node of a new cluster; conninfo is how the other nodes reach it';
+COMMENT ON FUNCTION quorum.create_cluster(text, text, text) IS
+	'makes this server the first node of a new cluster, in the given write mode; see quorum.set_writes()';
+COMMENT ON FUNCTION quorum.create_cluster_from_backup(text, text, text) IS
+	'makes this server, restored from a backup of a node, the first node of a new and separate cluster';
+COMMENT ON FUNCTION quorum.done(text, text, bigint) IS
+	'acknowledges a message when the transaction commits; raises Q0001 if the caller has lost it';
+COMMENT ON FUNCTION quorum.extend(text, text, bigint, interval) IS
+	'extends the time for processing a message; 0 returns it to the queue; raises Q0001 if the caller has '
+	'lost it';
+COMMENT ON FUNCTION quorum.force_new_cluster(bool) IS
+	'after the loss of a majority, makes this node the only voter; commits that it never received are lost';
+COMMENT ON FUNCTION quorum.get(text) IS
+	'the value of a key in the key-value store, or NULL';
+COMMENT ON FUNCTION quorum.is_ready() IS
+	'whether this node is a member that has a quorum and is applying the log; never waits';
+COMMENT ON FUNCTION quorum.is_writer() IS
+	'whether this node accepts writes to replicated tables now; never waits';
+COMMENT ON FUNCTION quorum.join_as_witness(text, text, text) IS
+	'joins this server to the cluster at via as a witness, which votes but holds no tables and never leads';
+COMMENT ON FUNCTION quorum.join_as_witness(text, text, text, bool) IS
+	'joins this server to the cluster at via as a witness; without as_voter, it votes only after '
+	'promote_nodes()';
+COMMENT ON FUNCTION quorum.join_cluster(text, text, text, bool, bool) IS
+	'joins this server to the cluster at via, and waits until it has caught up; keep_rows allows existing '
+	'rows, but deletes all that the cluster does not have';
+COMMENT ON FUNCTION quorum.leave_cluster(bool) IS
+	'makes this node a standalone server that keeps its data; with force, the other nodes are not contacted';
+COMMENT ON FUNCTION quorum.lock(text, interval, jsonb, interval) IS
+	'acquires a cluster-wide lock, waiting if necessary, and returns its fencing token; raises 55P03 on '
+	'timeout';
+COMMENT ON FUNCTION quorum.log_entries(bigint, bigint) IS
+	'the retained log entries between two indexes, inclusive; by default up to the last chosen entry';
+COMMENT ON FUNCTION quorum.outcome(text, bigint) IS
+	'whether the transaction with this idempotency key is committed, rejected or unknown (the key may have '
+	'expired); an undecided transaction is canceled';
+COMMENT ON FUNCTION quorum.receive(text, int, interval) IS
+	'receives ready messages from a queue; the caller loses them unless it calls done() or extend() within ttl';
+COMMENT ON FUNCTION quorum.release_names(text, name) IS
+	'undoes reserve_names(); returns false if there was no such reservation';
+COMMENT ON FUNCTION quorum.remove_node(text) IS
+	'removes a member, which may be down; the remaining voters must have a quorum';
+COMMENT ON FUNCTION quorum.renew(text, bigint, interval) IS
+	'renews a lock for its ttl; raises Q0001 if the caller has lost it';
+COMMENT ON FUNCTION quorum.repair(regclass) IS
+	'replaces the differing rows of a table that is quarantined on this node with those of the majority, and '
+	'checks it again';
+COMMENT ON FUNCTION quorum.replicate_database() IS
+	'replicates this database, including DDL, roles, extensions and settings';
+COMMENT ON FUNCTION quorum.replicate_database(bool) IS
+	'replicates this database; with true, even if other nodes lose large objects or rows of extensions';
+COMMENT ON FUNCTION quorum.replicate_schema(name) IS
+	'replicates all present and future objects of a schema, including DDL and privileges';
+COMMENT ON FUNCTION quorum.require_lock(text, bigint) IS
+	'lets the transaction commit only if the lock is still held with this fencing token; otherwise raises '
+	'Q0001';
+COMMENT ON FUNCTION quorum.reserve_names(text, name) IS
+	'reserves the names of locks, queues and keys with this prefix for a role; the longest matching prefix '
+	'applies';
+COMMENT ON FUNCTION quorum.reset_stats() IS
+	'resets the counters in quorum.stats and quorum.peers on this node';
+COMMENT ON FUNCTION quorum.send(text, jsonb, text, int, interval, int) IS
+	'enqueues a message at commit, once for each id, and returns the id; a dead message with that id becomes '
+	'ready again';
+COMMENT ON FUNCTION quorum.set(text, jsonb, bigint) IS
+	'sets a key in the key-value store at commit, and returns its version; NULL deletes it; raises Q0001 if a '
+	'version is given and differs (0 means that the key must not exist)';
+COMMENT ON FUNCTION quorum.set_writes(text) IS
+	'sets the write mode: leader for single-primary mode, any for multi-primary mode';
+COMMENT ON FUNCTION quorum.skip_entry(bigint, bool) IS
+	'shows the log entry at which apply has stopped; with accept_data_loss, a majority agrees to skip it';
+COMMENT ON FUNCTION quorum.transfer_leadership(text) IS
+	'switches over to the named voter, or to the most up-to-date one, and waits until it is the leader';
+COMMENT ON FUNCTION quorum.try_lock(text, interval, jsonb) IS
+	'acquires a cluster-wide lock and returns its fencing token, or NULL if it is held; with a NULL ttl it '
+	'lasts as long as the session';
+COMMENT ON FUNCTION quorum.unlock(text, bigint) IS
+	'releases a lock at commit; returns false if the caller no longer held it';
+COMMENT ON FUNCTION quorum.unreplicate_database() IS
+	'stops replicating the database; it stays writable on this node, and the copies on other nodes become '
+	'read-only';
+COMMENT ON FUNCTION quorum.unreplicate_schema(name) IS
+	'stops replicating a schema; it stays writable on this node, and the copies on other nodes become '
+	'read-only';
+COMMENT ON FUNCTION quorum.verify(regclass, interval) IS
+	'compares a replicated table across all nodes at one log index; a copy that differs from the majority is '
+	'quarantined';
+COMMENT ON FUNCTION quorum.table_definition(regclass) IS
+	'internal: the statements that create the same table on another node';
+COMMENT ON FUNCTION quorum.table_shape(regclass) IS
+	'internal: the columns and keys of a table, as text that nodes can compare';
+COMMENT ON FUNCTION quorum.bucket_rows(bigint, int, int[]) IS
+	'internal: the encoded rows of some buckets of a table, under the snapshot of the transaction';
+COMMENT ON FUNCTION quorum.bucket_sums(bigint, int) IS
+	'internal: the row count and checksum of each bucket of a table, under the snapshot of the transaction';
+COMMENT ON FUNCTION quorum.compare_taken(bigint, bigint) IS
+	'internal: reports that the other node has imported the snapshot of compare_begin() and now holds it '
+	'itself';
+COMMENT ON FUNCTION quorum.hold_schemas() IS
+	'internal: blocks DDL in replicated schemas until this session has called schema_scripts()';
+COMMENT ON FUNCTION quorum.instance_id() IS
+	'internal: identifies this running server, even among clones, to check where a connection string leads';
+COMMENT ON FUNCTION quorum.log_lineage(bigint) IS
+	'internal: reports whether a physical copy can follow the log of this node';
+COMMENT ON FUNCTION quorum.log_state(bigint) IS
+	'internal: the log snapshot at an index, for an initial sync or resync';
+COMMENT ON FUNCTION quorum.notify(text, text) IS
+	'internal: replaces pg_notify(), so that listeners on all nodes receive the notification';
+COMMENT ON FUNCTION quorum.place() IS
+	'internal: the next position in the log, as far as this node has applied it';
+COMMENT ON FUNCTION quorum.place_age(bigint) IS
+	'internal: how long this node has known the entry at a log position, excluding time without a quorum';
+COMMENT ON FUNCTION quorum.request_transfer(int) IS
+	'internal: asks the leader to switch over to that member, or to any member for 0';
+COMMENT ON FUNCTION quorum.schema_scripts() IS
+	'internal: the statements that create the replicated schemas, for an initial sync or resync';
+COMMENT ON PROCEDURE quorum.send_sums(bigint, int) IS
+	'internal: the row count and checksum of each bucket of a table; follows send_tables(2, ...) in the same '
+	'transaction';
+COMMENT ON FUNCTION quorum.token_samples() IS
+	'internal: the ages of the idempotency keys on this node, for an initial sync or resync';

@@ -1,6 +1,6 @@
 -- Every object of the schema quorum exists, belongs to the extension, and says what it is.
 BEGIN;
-SELECT plan(21);
+SELECT plan(22);
 
 SELECT has_extension('pg_quorum');
 SELECT has_schema('quorum');
@@ -42,6 +42,12 @@ SELECT is_procedure('quorum', 'peer_stream', ARRAY['integer', 'text', 'integer',
 SELECT is_empty(
 	$$SELECT p.oid::regprocedure FROM pg_proc p WHERE p.pronamespace = 'quorum'::regnamespace AND obj_description(p.oid, 'pg_proc') IS NULL$$,
 	'every function has a comment');
+\set reference `cat docs/REFERENCE.md`
+SELECT is_empty(
+	format($$SELECT p.oid::regprocedure FROM pg_proc p
+	  WHERE p.pronamespace = 'quorum'::regnamespace AND obj_description(p.oid, 'pg_proc') NOT LIKE 'internal: %%'
+		AND strpos(%L, '`' || p.proname || '(') = 0$$, :'reference'),
+	'every function is marked internal, or is in the reference');
 SELECT is_empty(
 	$$SELECT c.oid::regclass FROM pg_class c
 	  WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind IN ('r', 'v') AND obj_description(c.oid, 'pg_class') IS NULL$$,
