@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node has a quorum, so writes are refused.
-          description: Restart nodes until a majority is running; see "There is no quorum" in docs/TROUBLESHOOTING.md.
+          description: Restart nodes until a majority is running; see "There is no quorum" in docs/MONITORING.md.
 
       - alert: QuorumNoFailover
         expr: max by (job) (pg_quorum_failover_impossible) == 1
@@ -25,7 +25,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Changes on {{ $labels.instance }} were not replicated, and a failover would lose them.
-          description: See quorum.unreplicated_objects there, and "Data that version 1.1 left behind" in docs/UPGRADE.md.
+          description: See quorum.unreplicated_objects there, and "Upgrading from 1.1" in docs/CHANGELOG.md.
 
       - alert: QuorumCaptureIncomplete
         expr: max by (job) (pg_quorum_capture_incomplete) == 1
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Large objects and the tables of extensions are not replicated.
-          description: Call quorum.replicate_database() again; see "Data that version 1.1 left behind" in docs/UPGRADE.md.
+          description: Call quorum.replicate_database() again; see "Upgrading from 1.1" in docs/CHANGELOG.md.
 
       - alert: QuorumNodeUnreachable
         expr: max by (job, node_name) (pg_quorum_trouble_active{trouble="unreachable"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 1
@@ -130,7 +130,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node can serve slot {{ $labels.slot_name }}.
-          description: See problem in quorum.slots, and "When a consumer loses its stream" in docs/CDC.md.
+          description: See problem in quorum.slots, and "When a consumer loses its stream" in docs/LOGICAL-REPLICATION.md.
 
       # A node that has trouble of its own, or is joining, has been reported already.
       - alert: QuorumSlotNodeCannotServe

@@ -20,7 +20,7 @@ use Test::More;
 my $TIMEOUT = $PostgreSQL::Test::Utils::timeout_default;
 my $released = OlderBuild->released('1.2');
 my $directory = PostgreSQL::Test::Utils::tempdir;
-my $page = Manual->new('docs/CDC.md', 'debezium');
+my $page = Manual->new('docs/LOGICAL-REPLICATION.md', 'debezium');
 my @nodes = my ($n1, $n2, $n3) = map { Machine->new($_) } qw(n1 n2 n3);
 
 # ---- a cluster of release 1.2

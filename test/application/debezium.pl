@@ -1,8 +1,8 @@
-# Debezium, with the settings of docs/CDC.md, misses nothing: it takes its initial snapshot under
-# load, and streams through migrations, 20 failovers and switchovers (FAILOVERS=n), a rolling restart,
-# the replacement of a node, and crashes of its own within a transaction.  Triggers record each change
-# in the table "history", with which its events are compared.  WRITES=any runs it in multi-primary mode.
-# test/run/check-debezium fetches the jars.
+# Debezium, with the settings of docs/LOGICAL-REPLICATION.md, misses nothing: it takes its initial
+# snapshot under load, and streams through migrations, 20 failovers and switchovers (FAILOVERS=n), a rolling
+# restart, the replacement of a node, and crashes of its own within a transaction.  Triggers record each
+# change in the table "history", with which its events are compared.  WRITES=any runs it in multi-primary
+# mode.  test/run/check-debezium fetches the jars.
 use strict;
 use warnings;
 use FindBin;
@@ -22,7 +22,7 @@ my $jars = "$ENV{TESTDIR}/build/debezium";
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $log = "$PostgreSQL::Test::Utils::log_path/debezium_engine.log";
 my $events = "$PostgreSQL::Test::Utils::log_path/debezium_events.log";
-my $page = Manual->new('docs/CDC.md', 'debezium');
+my $page = Manual->new('docs/LOGICAL-REPLICATION.md', 'debezium');
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => $ClusterSlots::conf . "quorum.election_timeout = '2s'\n");
 my $load = ChangeLoad->new($cluster, writes => $ENV{WRITES} // 'leader');

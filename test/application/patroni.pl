@@ -1,5 +1,5 @@
 # A Patroni cluster moves to pg_quorum and back by the commands of docs/MOVING.md, while an application
-# writes.  On the way, the failovers of both are timed for docs/COMPARISON.md.
+# writes.  On the way, the failovers of both are timed for docs/FAILURES.md.
 use strict;
 use warnings;
 use FindBin;
@@ -152,7 +152,7 @@ diag(join("\n", PatroniCluster::versions() . ", $failovers failovers each", @tab
 
 $primary = wait_for_all_voters();
 my @others = grep { $_ != $primary } @machines;
-my $leave = Manual->new('docs/OPERATIONS.md', 'manual_tasks')->block(qr/DROP EXTENSION/);
+my $leave = Manual->new('docs/RUNBOOK.md', 'manual_tasks')->block(qr/DROP EXTENSION/);
 $primary->sql($leave =~ s/'n([23])'/"'" . $others[ $1 - 2 ]->name . "'"/ger, timeout => 120);
 $_->stop foreach @others;
 foreach my $file ('postgresql.conf', 'postgresql.auto.conf')

@@ -3,7 +3,7 @@
 #
 #	bench.pl <folder for data>
 #
-# Prints the Markdown tables of docs/PERFORMANCE.md, which explains the method and lists the
+# Prints the Markdown tables of docs/internals/BENCHMARK.md, which explains the method and lists the
 # BENCH_* variables.  Each single measurement goes to stderr.  Workloads.pm has the workloads.
 #
 # The defaults are chosen to finish within ten minutes on two cores: 150 measurements of 2 s, and

@@ -1,5 +1,5 @@
 # pg_partman, PostGIS, PgQ and pg_cron go on working after a failover, and on a node that joins or
-# resynchronizes.  pg_cron is set up as docs/WHOLE-DATABASE.md says; its jobs run once a minute.
+# resynchronizes.  pg_cron is set up as docs/REPLICATED.md says; its jobs run once a minute.
 use strict;
 use warnings;
 use FindBin;
@@ -9,7 +9,7 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-my $page = Manual->new('docs/WHOLE-DATABASE.md', 'extension_failover');
+my $page = Manual->new('docs/REPLICATED.md', 'extension_failover');
 my $conf = $page->block(qr/^cron\.use_background_workers/m) =~ s/'app'/'postgres'/r . "quorum.election_timeout = '5s'\n";
 my $cluster = QuorumCluster->new(nodes => 3, conf => $conf);
 my $leader = $cluster->wait_for_leader;

@@ -1,5 +1,5 @@
-# The recipes of docs/SCALING.md work as written, and its warnings are true.  Only the addresses and
-# the database's name are replaced.
+# The manual's recipes for read replicas and sharding work as written, and its warnings are true.  Only
+# the addresses and the database's name are replaced.
 use strict;
 use warnings;
 use FindBin;
@@ -11,7 +11,7 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my $page = Manual->new('docs/SCALING.md', 'scaling');
+my ($other_setups, $applications) = map { Manual->new($_, 'scaling') } 'docs/OTHER-SETUPS.md', 'docs/APPLICATIONS.md';
 my %nodes;
 
 sub new_cluster
@@ -31,8 +31,8 @@ sub addresses
 
 sub block
 {
-	my ($pattern) = @_;
-	my $text = $page->block($pattern);
+	my ($pattern, $page) = @_;
+	my $text = ($page // $other_setups)->block($pattern);
 	$text =~ s/host=([\w,]+)/sprintf('host=%s port=%s', addresses($1))/ge;
 	$text =~ s/host '([\w,]+)'/sprintf("host '%s', port '%s'", addresses($1))/ge;
 	$text =~ s/(dbname[= ]'?)app\b/${1}postgres/g;
@@ -54,7 +54,7 @@ $router->wait_for_leader->sql('CREATE TABLE product (id int PRIMARY KEY); CREATE
 	  . 'CREATE ROLE replicator LOGIN REPLICATION; GRANT SELECT ON product TO shop; INSERT INTO product VALUES (1)');
 {
 	local $ENV{PGUSER} = 'shop';
-	my $command = block(qr/prefer-standby/);
+	my $command = block(qr/prefer-standby/, $applications);
 	like(shell($command), qr/^\s+1$/m, 'a read replica sees the last commit');
 	like(shell($command =~ s/-c .*/-c 'SELECT quorum.is_writer()'/r), qr/^ f$/m, 'and is not the leader');
 }
@@ -165,5 +165,5 @@ $client->value('BEGIN; SELECT FROM orders WHERE customer = 7');
 application()->value('UPDATE orders SET total = 21 WHERE customer = 7');
 is($client->query('UPDATE orders SET total = 22 WHERE customer = 7'), '40001 E', 'concurrent updates fail as in REPEATABLE READ');
 
-$page->assert_all_used;
+$_->assert_all_used foreach $other_setups, $applications;
 done_testing();

@@ -96,7 +96,7 @@ connect_to_donor(Comparison *comparison)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare rows with a node that has the columns in another order"),
 				 errdetail_internal("%s", other_order),
-				 errhint("See \"Tables that version 1.1 copied wrongly\" in UPGRADE.md.")));
+				 errhint("See \"Upgrading from 1.1\" in CHANGELOG.md.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("no node with a copy that is known to be right can be reached"),

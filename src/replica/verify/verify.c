@@ -439,7 +439,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 				 errmsg("the nodes have the values of table \"%s\" in different columns", get_rel_name(table.relid)),
 				 errdetail_internal("%s", other_orders),
 				 errhint("Find the node with the right values, and restore the table from a pg_dump of that node. "
-						 "See \"Tables that version 1.1 copied wrongly\" in UPGRADE.md.")));
+						 "See \"Upgrading from 1.1\" in CHANGELOG.md.")));
 	warn_without_majority(checks, count, status->quorum_size);
 	return (Datum) 0;
 }

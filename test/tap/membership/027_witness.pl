@@ -20,7 +20,7 @@ $witness->{outside} = 1;
 # As the manual says, at the addresses of this test.
 sub join_as_witness
 {
-	my $statement = Manual->new('docs/OPERATIONS.md', '027_witness')->block(qr/join_as_witness/);
+	my $statement = Manual->new('docs/RUNBOOK.md', '027_witness')->block(qr/join_as_witness/);
 	$statement =~ s/host=10\.0\.0\.3 [^']*/$witness->peer_conninfo/e or die 'the page has another address';
 	$statement =~ s/host=10\.0\.0\.1 [^']*/$n1->peer_conninfo(user => 'quorum_operator')/e or die 'the page has another address';
 	return $witness->sql($statement, timeout => 60);

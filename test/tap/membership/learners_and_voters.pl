@@ -77,7 +77,7 @@ sub promote_around
 	my $blocker = WaitingSession->new($n1);
 	my $promotion = WaitingSession->new($caller);
 	$blocker->run(q{BEGIN; COMMENT ON SCHEMA quorum IS 'takes the lock of membership changes'});
-	my $statement = Manual->new('docs/OPERATIONS.md', 'learners_and_voters')->block(qr/promote_nodes/);
+	my $statement = Manual->new('docs/RUNBOOK.md', 'learners_and_voters')->block(qr/promote_nodes/);
 	$statement =~ s/;\s*\z//;
 	$promotion->send($statement);
 	QuorumCluster::wait_until('the promotion to wait', sub {

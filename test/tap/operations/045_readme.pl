@@ -1,5 +1,5 @@
 # Both ways to set up a cluster work as written, each on three new machines with the addresses that
-# the manual names: quorumctl in README.md, and SQL in docs/GETTING-STARTED.md.
+# the manual names: quorumctl in README.md, and SQL in docs/TUTORIAL.md.
 use strict;
 use warnings;
 use FindBin;
@@ -12,8 +12,8 @@ use Test::More;
 
 QuorumCluster->skip_all_without_namespaces;
 
-my ($readme, $getting_started, $moving) =
-  map { Manual->new($_, '045_readme') } 'README.md', 'docs/GETTING-STARTED.md', 'docs/MOVING.md';
+my ($readme, $tutorial, $moving) =
+  map { Manual->new($_, '045_readme') } 'README.md', 'docs/TUTORIAL.md', 'docs/MOVING.md';
 
 # PostgreSQL's defaults, which the test framework changes, and patience for a busy machine.
 my $defaults = "wal_level = replica\nmax_wal_senders = 10\nquorum.election_timeout = 10s\n";
@@ -60,11 +60,13 @@ Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
 assert_three_voters($cluster);
 like($first->sql($readme->block(qr/connection_string/)),
 	qr/host=10\.0\.0\.1,10\.0\.0\.2,10\.0\.0\.3 .*target_session_attrs=read-write/, 'a driver finds the primary');
+like($cluster->wait_for_leader->sql($readme->block(qr/CREATE TABLE payment/)), qr/^n\d\|leader\|t$/, 'the first example');
+is($_->sql('SELECT amount FROM payment'), 100, $_->name . ' has its row') foreach @others;
 $cluster->cleanup;
 
 # ---- SQL
 
-$cluster = new_machines(split(/^# pg_hba\.conf.*\n/m, $getting_started->block(qr/^# postgresql\.conf/)), 'sql1', 'sql2', 'sql3');
+$cluster = new_machines(split(/^# pg_hba\.conf.*\n/m, $tutorial->block(qr/^# postgresql\.conf/)), 'sql1', 'sql2', 'sql3');
 ($first, @others) = $cluster->nodes;
 foreach my $passfile (map { $_->basedir . '/.pgpass' } $cluster->nodes)
 {
@@ -72,19 +74,19 @@ foreach my $passfile (map { $_->basedir . '/.pgpass' } $cluster->nodes)
 	chmod(0600, $passfile);
 }
 set_up_first($first);
-$first->sql($getting_started->block(qr/create_cluster/), timeout => 120);
+$first->sql($tutorial->block(qr/create_cluster/), timeout => 120);
 foreach my $number (2, 3)
 {
 	my $node = $others[ $number - 2 ];
-	Shell::run($node, $getting_started->block(qr/^pg_basebackup/) =~ s{/srv/pgdata}{$node->data_dir}ger);
+	Shell::run($node, $tutorial->block(qr/^pg_basebackup/) =~ s{/srv/pgdata}{$node->data_dir}ger);
 	$node->append_conf('postgresql.conf', "unix_socket_directories = '" . $node->host . "'");
 	Shell::as_account_of($node, sub { $node->start });
-	$node->sql($getting_started->block(qr/join_cluster/) =~ s/'n2', 'host=10\.0\.0\.2/'n$number', 'host=10.0.0.$number/r, timeout => 120);
+	$node->sql($tutorial->block(qr/join_cluster/) =~ s/'n2', 'host=10\.0\.0\.2/'n$number', 'host=10.0.0.$number/r, timeout => 120);
 }
 is($first->status('voters'), 1, 'learners do not vote');
 my $promotion;
 QuorumCluster::wait_until('the learners to be ready to vote', sub {
-	$promotion = $first->query($getting_started->block(qr/promote_nodes/), timeout => 120);
+	$promotion = $first->query($tutorial->block(qr/promote_nodes/), timeout => 120);
 	return $promotion->{sqlstate} ne '55000';
 }, 120, sub { $promotion->{stderr} });
 
@@ -92,5 +94,5 @@ QuorumCluster::wait_until('the learners to be ready to vote', sub {
 $_->{_name} =~ s/sql/n/ foreach $cluster->nodes;
 assert_three_voters($cluster);
 
-$_->assert_all_used foreach $readme, $getting_started, $moving;
+$_->assert_all_used foreach $readme, $tutorial, $moving;
 done_testing();

@@ -1,5 +1,5 @@
-# The commands in the manual work as written, page by page, on three machines with the addresses that the README names.  Those of docs/BACKUP.md are followed by
-# 110_backup_and_restore.pl.
+# The SQL in the manual works as written, page by page, on three machines with the addresses that the
+# README names.  Other tests follow the set-up (045_readme.pl) and the backups (110_backup_and_restore.pl).
 use strict;
 use warnings;
 use FindBin;
@@ -12,27 +12,26 @@ use Test::More;
 QuorumCluster->skip_all_without_namespaces;
 
 my $cluster = QuorumCluster->new(nodes => [], namespaces => 1, network => '10.0.0', form => 0);
-my $settings = "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'app'\nlisten_addresses = '*'\nwal_level = replica\nmax_wal_senders = 10\n";
+my $settings = "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'app'\nlisten_addresses = '*'\nwal_level = replica\nmax_wal_senders = 10\n"
+  . "quorum.election_timeout = 3s\n";
 my ($n1, $n2, $n3) = map { Manual::machine($cluster, $_, $settings, "host all all 10.0.0.0/24 trust\n") } 'n1', 'n2', 'n3';
 foreach my $node ($cluster->nodes)
 {
 	Manual::set_up($node);
-	$node->sql('CREATE EXTENSION pg_quorum; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer, quorum_admin; CREATE ROLE app; CREATE ROLE payroll');
+	$node->sql('CREATE EXTENSION pg_quorum; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer, quorum_admin');
 	my $self = "'" . $node->name . "', 'host=$node->{peer_address} dbname=app user=quorum_link'";
 	$node->sql($node == $n1 ? "SELECT quorum.create_cluster($self)" :
 		"SELECT quorum.join_cluster($self, via => 'host=10.0.0.1 dbname=app user=quorum_link')", timeout => 60);
 }
 $cluster->wait_for_leader;
-$n1->sql('CREATE TABLE account (id int PRIMARY KEY, balance numeric, owner text); INSERT INTO account VALUES (1, 100, $$Ada Lovelace$$); CREATE TABLE orders (id int PRIMARY KEY, what text);'
-	. 'CREATE TABLE sent_mail (id int PRIMARY KEY)');
 
-# Where the reader is to run it; else on the first node.
+# Where the reader is to run it.
 sub node_for
 {
 	my ($block) = @_;
 	return $n3 if $block =~ /leave_cluster|quorum\.repair/;
-	return $cluster->wait_for_leader if $block =~ /set_writes|replicate_database|quorum\.ddl/;
-	return $n1;
+	return $n1 if $block =~ /remove_node/;
+	return $cluster->wait_for_leader;
 }
 
 # As a disk does that lies.
@@ -64,13 +63,7 @@ sub prepare
 		QuorumCluster::wait_until('n3 to know that its copy differs', sub { ($n3->status('last_error') || '') =~ /account/ });
 	}
 	$cluster->wait_for_leader->sql('CREATE SCHEMA app; CREATE TABLE app.orders (id int PRIMARY KEY, placed_at timestamptz)') if $block =~ /quorum\.ddl/;
-	if ($block =~ /replicate_database/)
-	{
-		my $leader = $cluster->wait_for_leader;
-		$leader->sql(join('; ', map { "SELECT quorum.unreplicate('$_')" } 'account', 'orders', 'sent_mail'));
-		$cluster->wait_applied;
-		$_->sql('SET default_transaction_read_only = off; DROP TABLE account, orders, sent_mail') foreach grep { $_ != $leader } $cluster->awake_nodes;
-	}
+	$n1->sql(q{SELECT quorum.remove_node('n3')}, timeout => 60) if $block =~ /keep_rows/;
 	return;
 }
 
@@ -89,18 +82,24 @@ sub follow_page
 	return;
 }
 
-follow_page($_) foreach 'README.md', 'docs/GETTING-STARTED.md', 'docs/MONITORING.md';
-is($n2->sql('SELECT balance FROM account'), '90', 'the first UPDATE of the README');
-$n1->sql("SELECT quorum.replicate('orders'); SELECT quorum.replicate('sent_mail')");
-follow_page('docs/COORDINATION.md');
-$cluster->wait_applied;
-follow_page('docs/TROUBLESHOOTING.md');
-$cluster->wait_for_leader;
-is($n3->sql('SELECT balance FROM account'), '80', 'the node that joined anew has the rows');
-follow_page('docs/OPERATIONS.md');
-$n3->{outside} = 1;
-$cluster->wait_for_leader;
+# This page turns the cluster into the recommended set-up, which the other pages assume.
+follow_page('docs/OTHER-SETUPS.md');
+$cluster->wait_for_leader->sql(q{
+	CREATE ROLE app;
+	CREATE ROLE payroll;
+	CREATE TABLE account (id int PRIMARY KEY, balance numeric, owner text);
+	CREATE TABLE orders (id int PRIMARY KEY, what text);
+	CREATE TABLE sent_mail (id int PRIMARY KEY);
+	INSERT INTO account VALUES (1, 100, 'Ada Lovelace')});
+follow_page($_) foreach 'docs/TUTORIAL.md', 'docs/COORDINATION.md';
+is($n2->sql('SELECT balance FROM account'), '90', 'the UPDATE under a lock');
 follow_page('docs/APPLICATIONS.md');
-is($cluster->wait_for_leader->sql('SELECT what FROM orders WHERE id = 4712'), 'a book', 'the transaction with a token');
-follow_page('docs/SCHEMA.md');
+is($n2->sql('SELECT what FROM orders WHERE id = 4712'), 'a book', 'the transaction with a token');
+follow_page('docs/REPLICATED.md');
+$cluster->wait_applied;
+follow_page('docs/MONITORING.md');
+is($n3->sql('SELECT owner FROM account'), 'Ada Lovelace', 'the copy is repaired');
+follow_page('docs/RUNBOOK.md');
+$n3->{outside} = 1;
+is($n3->sql('SELECT balance FROM account'), '90', 'the node that rejoined and left has the rows');
 done_testing();

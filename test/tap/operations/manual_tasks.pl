@@ -12,8 +12,7 @@ use Test::More;
 
 QuorumCluster->skip_all_without_namespaces;
 
-my ($getting_started, $operations, $backup) =
-  map { Manual->new($_, 'manual_tasks') } 'docs/GETTING-STARTED.md', 'docs/OPERATIONS.md', 'docs/BACKUP.md';
+my ($runbook, $backup) = map { Manual->new($_, 'manual_tasks') } 'docs/RUNBOOK.md', 'docs/BACKUP.md';
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $cluster = QuorumCluster->new(nodes => [], namespaces => 1, network => '10.0.0', form => 0);
 
@@ -64,8 +63,8 @@ sub wait_for_links
 }
 
 # ---- three nodes with TLS
-my ($tls_settings, $pg_hba_conf) = split(/^# pg_hba\.conf.*\n/m, $getting_started->block(qr/^ssl = on/m));
-chomp(my $tls_options = $getting_started->block(qr/^sslmode/m) =~ s{/etc/pg_tls}{$directory}r);
+my ($tls_settings, $pg_hba_conf) = split(/^# pg_hba\.conf.*\n/m, $runbook->block(qr/^ssl = on/m));
+chomp(my $tls_options = $runbook->block(qr/^sslmode/m) =~ s{/etc/pg_tls}{$directory}r);
 $ENV{PGPASSFILE} = "$directory/pgpass";
 append_to_file($ENV{PGPASSFILE}, "*:*:*:quorum_link:secret\n");
 chmod(0600, $ENV{PGPASSFILE});
@@ -96,7 +95,7 @@ $cluster->wait_for_leader->sql(
 $cluster->assert_same_digest('account', 'rows are replicated over TLS');
 
 # ---- certificates of a new CA; the second round shows that links no longer need the old one
-my $reconnect = $operations->block(qr/pg_reload_conf/);
+my $reconnect = $runbook->block(qr/pg_reload_conf/);
 foreach my $trusted ([ 'old_ca', 'new_ca' ], ['new_ca'])
 {
 	trust(@$trusted);
@@ -129,7 +128,7 @@ $restored->stop;
 is($_->sql('SELECT sum(balance) FROM account'), '300', $_->name . ' has the restored rows') foreach $cluster->nodes;
 
 # ---- back to a plain server
-follow($n1, $operations->block(qr/DROP EXTENSION/));
+follow($n1, $runbook->block(qr/DROP EXTENSION/));
 $_->stop foreach $n2, $n3;
 $n1->adjust_conf('postgresql.conf', $_, undef) foreach 'shared_preload_libraries', 'quorum.database';
 $n1->restart;
@@ -138,5 +137,5 @@ $n1->sql('ALTER TABLE account ADD COLUMN owner text; INSERT INTO account (balanc
 is($n1->sql('SELECT sum(balance) FROM account'), '301', 'the plain server has the rows and accepts changes');
 is($n1->sql('SELECT count(*) FROM pg_trigger'), '0', 'no capture trigger is left');
 
-$_->assert_all_used foreach $getting_started, $operations, $backup;
+$_->assert_all_used foreach $runbook, $backup;
 done_testing();

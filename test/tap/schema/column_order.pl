@@ -84,7 +84,7 @@ like($result->{stderr}, qr/node "n1" has \(id, own, late\)/, 'and shows the orde
 is(verdict('nested')->{rows}, '0|4|2', 'also inside a composite value');
 is($n1->sql('SELECT own FROM hurt'), 'own', 'the one node with the right values is not quarantined');
 
-# The repair of docs/UPGRADE.md.
+# The repair of "Upgrading from 1.1" in docs/CHANGELOG.md.
 $n1->sql('DROP TABLE nested');
 my $dump = SameDatabase::output_of('pg_dump', '--clean', '--table=hurt', $n1->connstr('postgres'));
 my $output = '';
