@@ -128,7 +128,7 @@ $leader->sql(q{COMMIT PREPARED 'p'});
 	my ($holder, $writer) = map { WaitingSession->new($leader) } 1 .. 2;
 	$holder->run('BEGIN; LOCK quorum.position_ring IN SHARE MODE');
 	$writer->run('SET lock_timeout = 1');
-	$writer->send('DO $$BEGIN INSERT INTO t VALUES (7001, 7001); COMMIT; PERFORM count(*) FROM local; END$$');
+	$writer->send('DO $$BEGIN INSERT INTO t VALUES (7001, 7001); COMMIT; PERFORM 1; END$$');
 	QuorumCluster::wait_until('the wait to outlast the timeout', sub {
 		$leader->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'quorum.position_ring'::regclass
 			AND waitstart < clock_timestamp() - interval '50 ms' AND pid = } . $writer->backend_pid) || $writer->is_done });
