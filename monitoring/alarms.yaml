@@ -89,7 +89,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.node_name }} would be a poor leader.
-          description: "See quorum.problems for the cause and its remedy."
+          description: >-
+            See quorum.problems for the cause and its remedy.
+            {{- with printf "pg_quorum_problems_reported{job=%q,node_name=%q,database!=''} > 0" $labels.job $labels.node_name | query }}
+            It concerns database {{ . | first | label "database" }}.{{ end }}
 
       - alert: QuorumApplyBlocked
         expr: max by (job, node_name) (pg_quorum_trouble_active{trouble="blocked"} and on (job, instance) pg_quorum_status_has_quorum == 1) == 1

@@ -87,10 +87,13 @@ pg_quorum_trouble:
 # This needs extension 1.3.
 pg_quorum_problems:
   query: |
-    SELECT node_name, (SELECT count(*) FROM quorum.problems p WHERE p.node_name = n.node_name AND NOT cannot_serve) AS reported
+    SELECT node_name, (SELECT count(*) FROM quorum.problems p WHERE p.node_name = n.node_name AND NOT cannot_serve) AS reported,
+           (SELECT coalesce(min(substring(detail FROM '^database "(.*?)": ')), '')
+            FROM quorum.problems p WHERE p.node_name = n.node_name) AS database
     FROM quorum.nodes n
   metrics:
     - node_name: {usage: LABEL, description: "name of the member"}
+    - database: {usage: LABEL, description: "in a replicated instance, a database that its problems concern"}
     - reported: {usage: GAUGE, description: "its rows in quorum.problems, without those that show as trouble"}
 
 pg_quorum_stats:

@@ -26,3 +26,18 @@ tests:
       - {series: 'pg_quorum_problems_reported{job="j",instance="b",node_name="n2"}', values: 1+0x20}
     promql_expr_test:
       - {expr: *firing, eval_time: 8m, exp_samples: []}
+
+  - name: the alert names the database, and its five minutes do not begin again when that changes
+    interval: 1m
+    input_series:
+      - {series: 'pg_quorum_status_has_quorum{job="j",instance="a"}', values: 1+0x20}
+      - {series: 'pg_quorum_problems_reported{job="j",instance="a",node_name="n2",database="crm"}', values: 1+0x2 stale}
+      - {series: 'pg_quorum_problems_reported{job="j",instance="a",node_name="n2",database="shop"}', values: _x3 1+0x10}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: QuorumNodeHasProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: j, node_name: n2}
+            exp_annotations:
+              summary: Node n2 would be a poor leader.
+              description: See quorum.problems for the cause and its remedy. It concerns database shop.

@@ -11,12 +11,12 @@ SELECT has_role('quorum_client');
 SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema']);
 SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
-	'log_holds', 'problems', 'slots', 'capture_status', 'unreplicated_objects', 'subscriptions', 'locks', 'messages', 'settings', 'configuration']);
+	'log_holds', 'problems', 'databases', 'slots', 'capture_status', 'unreplicated_objects', 'subscriptions', 'locks', 'messages', 'settings', 'configuration']);
 SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'node_snapshot', 'node_token_memory', 'token_samples', 'instance_id', 'table_shape', 'table_definition',
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
-	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'log_lineage',
+	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',
 	'check_setting', 'file_settings', 'set_server_setting', 'set_login_rule', 'check_config', 'request_config',
 	'wait_for', 'last_commit_index', 'outcome',

@@ -1,6 +1,6 @@
 -- The columns of the views, with their types and order: what scripts of users rely on.
 BEGIN;
-SELECT plan(36);
+SELECT plan(37);
 
 CREATE FUNCTION pg_temp.shape_of(view regclass) RETURNS text LANGUAGE sql AS $$
 	SELECT string_agg(attname || ' ' || format_type(atttypid, atttypmod), ', ' ORDER BY attnum)
@@ -36,7 +36,8 @@ SELECT is(pg_temp.shape_of('quorum.peers'),
 	'stats_reset timestamp with time zone', 'quorum.peers');
 SELECT is(pg_temp.shape_of('quorum.progress'),
 	'pid integer, command text, phase text, table_name text, done bigint, total bigint, unit text, per_second double precision, '
-	'time_left interval, started_at timestamp with time zone', 'quorum.progress');
+	'time_left interval, started_at timestamp with time zone, database text', 'quorum.progress');
+SELECT is(pg_temp.shape_of('quorum.databases'), 'database text, state text, reason text, datid oid', 'quorum.databases');
 SELECT is(pg_temp.shape_of('quorum.token_memory'),
 	'capacity bigint, remembered bigint, forgotten_up_to_index bigint, oldest_age interval, has_room boolean, forgotten_early bigint', 'quorum.token_memory');
 SELECT is(pg_temp.shape_of('quorum.log'),
