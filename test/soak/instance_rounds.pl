@@ -147,6 +147,12 @@ foreach my $n (1 .. 3)
 in($leader, $_, large_insert(-5)) foreach qw(a b);
 $cluster->assert_same_databases('one worker slot serves all databases');
 is(scalar(grep { worker_of($follower, $_) } qw(a b)), 1, 'with one worker at a time');
+
+# A database worker would leave by itself only after a minute.
+$cluster->switch_over($follower);
+in($follower, 'postgres', q{SELECT quorum.try_lock('slot')});
+ok(wait_until('the keeper to start', sub { $follower->worker_pid('keeper') }, 40), 'an idle database worker makes room for another worker');
+$cluster->switch_over($leader);
 $follower->append_conf('postgresql.conf', 'max_worker_processes = 16');
 $follower->restart;
 

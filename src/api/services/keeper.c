@@ -42,6 +42,7 @@
 #include "ipc/lease_clock.h"
 #include "ipc/position.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "log/entries/piece.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/peer_query.h"
@@ -154,7 +155,7 @@ keeper_start(void)
 	/* The postmaster does not restart the worker after a normal exit. */
 	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);
 	worker_set_database(&worker, InvalidOid);
-	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+	if (worker_register_evicting(&worker, NULL))
 		return true;
 	pg_atomic_write_u64(&shared->started_at_ms, 0);
 	return false;

@@ -19,6 +19,7 @@
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
 #include "cdc/slots/slot_requests.h"
+#include "ipc/worker_slots.h"
 
 #define REQUEST_TIMEOUT_MS 30000
 #define COPIES_TIMEOUT_MS 1500	/* below the shortest connect_timeout of libpq */
@@ -92,7 +93,7 @@ wake_worker(void)
 	}
 	worker_describe(&worker, SLOTS_WORKER_NAME, SLOTS_WORKER_FUNCTION, 1);
 	worker_set_database(&worker, InvalidOid);
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
+	return worker_register_evicting(&worker, NULL);
 }
 
 static void

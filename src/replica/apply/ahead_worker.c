@@ -370,8 +370,6 @@ finish(uint64 entry_index)
 	PopActiveSnapshot();
 	ahead.committing_index = entry_index;
 	CommitTransactionCommand();
-	if (ahead.task.database_tag != 0)
-		(void) turn_is_recorded(entry_index);	/* has the home position follow */
 	service_changes_committed(entry_index);
 	index_builder_note_commit();
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied, 1);

@@ -32,6 +32,7 @@
 #include "base/util/worker_step.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
@@ -140,7 +141,7 @@ start_manager(void)
 	worker_describe(&worker, "quorum subscriptions", "quorum_subscriptions_main", 1);
 	worker_set_database(&worker, InvalidOid);
 	context = MemoryContextSwitchTo(TopMemoryContext);
-	has_started = RegisterDynamicBackgroundWorker(&worker, &handle);
+	has_started = worker_register_evicting(&worker, &handle);
 	MemoryContextSwitchTo(context);
 	if (!has_started)
 		schedule(RETRY_MS);

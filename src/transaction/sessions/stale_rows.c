@@ -38,6 +38,7 @@
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/wait.h"
+#include "ipc/worker_slots.h"
 #include "transaction/sessions/stale_rows.h"
 
 #define MARK_DIRECTORY QUORUM_DIRECTORY "/stale_rows"
@@ -214,7 +215,7 @@ try_to_remove(Deadline *next_start)
 	else if (interval_is_due(next_start, START_INTERVAL_MS))
 	{
 		worker_describe(&worker, "quorum unlogged tables", "quorum_unlogged_worker_main", BGW_NEVER_RESTART);
-		(void) RegisterDynamicBackgroundWorker(&worker, NULL);
+		(void) worker_register_evicting(&worker, NULL);
 	}
 	(void) LockRelease(&tag, ExclusiveLock, false);
 }
