@@ -74,10 +74,10 @@ sub all_show_in
 sub contents
 {
 	my ($node) = @_;
-	my $digests = q{SELECT relation::text, (xpath('//d/text()', query_to_xml(format(
-		'SELECT count(*) || '':'' || coalesce(sum(hashtextextended(t::text, 0)), 0) AS d FROM ONLY %s AS t', relation),
-		false, false, '')))[1] FROM quorum.replicated_table ORDER BY 1};
-	return { map { $_ => $node->sql($digests, dbname => $_, timeout => 120) } databases($node) };
+	my $make_query = q{SELECT coalesce(string_agg(format(
+		'SELECT %L, count(*), sum(hashtextextended(t::text, 0)) FROM ONLY %s AS t', relation, relation), ' UNION ALL ') || ' ORDER BY 1',
+		'SELECT 0') FROM quorum.replicated_table};
+	return { map { $_ => $node->sql($node->sql($make_query, dbname => $_), dbname => $_, timeout => 120) } databases($node) };
 }
 
 # One test: all awake nodes have the same replicated databases, tables and rows.
