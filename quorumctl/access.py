@@ -33,6 +33,7 @@ class Login:
     database: str
     password: Optional[str]  # None: a client certificate or an existing rule is enough
     needs_tls: bool
+    all_databases: bool = False
 
 
 # ---- the password ----
@@ -84,7 +85,7 @@ def store_password(server: Server, login: Login, nodes: Iterable[Address], repor
     """Each line names its host: a password for "*" is sent to any server that asks for it."""
     missing = [node for node in dict.fromkeys(nodes) if not node.is_network and any(
         stored_password(server.passfile, login.role, database, node) != login.password
-        for database in (login.database, "replication"))]
+        for database in ("*" if login.all_databases else login.database, "replication"))]
     if login.password is None or not missing:
         return
     if report.step(f'add {", ".join(map(str, missing))} to "{server.passfile}"'):
@@ -115,8 +116,9 @@ def _hba_name(name: str) -> str:
 
 def _rules(login: Login, role: str, nodes: Iterable[Address]) -> dict[str, str]:
     """A line for each network."""
+    database = "all" if login.all_databases else _hba_name(login.database)
     return {network: f"{'hostssl' if login.needs_tls else 'host'}  "
-                     f"{_hba_name(login.database)},replication  {role}  {network}  scram-sha-256"
+                     f"{database},replication  {role}  {network}  scram-sha-256"
             for node in nodes for network in node.networks()}
 
 

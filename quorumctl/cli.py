@@ -74,7 +74,9 @@ def _parser() -> argparse.ArgumentParser:
     sub.add_argument("--writes", choices=("leader", "any"),
                      help="single-primary or multi-primary mode (for a new cluster, leader)")
     flag(sub, "--restart", "restart the server if that is needed to load the library")
-    flag(sub, "--no-adopt", "do not replicate the whole database")
+    scope = sub.add_mutually_exclusive_group()
+    flag(scope, "--all-databases", "replicate every database of the server, also future ones")
+    flag(scope, "--no-adopt", "do not replicate the whole database")
 
     sub = command(join.join, "make this server a member, by cloning one if necessary", True)
     new_node(sub)

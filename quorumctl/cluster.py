@@ -14,6 +14,10 @@ from .report import Report
 PATIENCE_SECONDS = 30
 RETRY_SECONDS = 0.2
 
+# A condition on pg_database.  The server labels the databases of a replicated instance.
+HAS_CLUSTERS_LABEL = ("oid IN (SELECT objoid FROM pg_shseclabel WHERE provider = 'pg_quorum_cluster'"
+                      " AND classoid = 'pg_database'::regclass)")
+
 T = TypeVar("T")
 
 
@@ -64,6 +68,12 @@ def capture_state(node: Connection) -> str:
 
 def replicates_database(node: Connection) -> bool:
     return capture_state(node) in ("complete", "incomplete")
+
+
+def replicates_instance(node: Connection) -> bool:
+    """Reads the catalog, so that a server of any release can answer."""
+    return bool(node.value("SELECT true FROM pg_shseclabel WHERE provider = 'pg_quorum_cluster'"
+                           " AND classoid = 'pg_database'::regclass AND label = 'instance'"))
 
 
 def is_joining(node: Connection) -> bool:

@@ -1,6 +1,7 @@
 """init: makes a running server the first node of a cluster.  allow: lets more machines connect."""
 
 import argparse
+import functools
 import secrets
 import shlex
 from pathlib import Path
@@ -104,6 +105,41 @@ def _adopt(local: Connection, report: Report) -> None:
             report.warn(warning)
 
 
+def _admit_members(server: Server, local: Connection, login: Login, report: Report) -> None:
+    """For a cluster that has more nodes already.  They must all admit each other to all databases."""
+    own = cluster.Cluster(local, {"passfile": str(server.passfile)})
+    members = own.members()
+    if len(members) == 1:
+        return
+    if not cluster.can_store_config(local):
+        raise Refused("a member of the cluster runs a release older than 1.3",
+                      "Upgrade all nodes, and update the extension on them.")
+    nodes = [*map(cluster.address_of, members), *access.expected_peers(local, login.role)]
+    access.store_logins(local, login, nodes, report)
+
+    # The server is about to look into their databases, so wait until the rules are in force.
+    for member in members:
+        if member["reachable"] and member["role"] != "witness" and not report.dry_run:
+            conninfo = {"hostaddr": "", **cluster.conninfo_of(member), "dbname": "template1",
+                        "passfile": str(server.passfile)}
+            connect = functools.partial(Connection, conninfo, f'node "{member["node_name"]}"')
+            cluster.retry(connect).close()
+
+
+def _adopt_instance(server: Server, local: Connection, login: Login, report: Report) -> None:
+    if cluster.replicates_instance(local) and not other_databases.local_in_instance(local):
+        return
+    if not local.value("SELECT quorum.is_writer()"):
+        raise Refused("this node is not the leader", "Run this command on the leader's machine.")
+    _admit_members(server, local, login, report)
+    if report.step("replicate all databases"):
+        local.run("SELECT FROM quorum.replicate_instance()")
+        for warning in local.take_warnings():
+            report.warn(warning)
+        report.result["local_databases"] = other_databases.local_in_instance(local)
+        other_databases.warn_before_joins(server, local, report)
+
+
 def _password(server: Server, local: Connection, node: Address, given: Optional[str],
               role: str, path: Optional[Path], report: Report) -> Optional[str]:
     """An existing role keeps its password, so no other may reach the server's password file."""
@@ -125,6 +161,8 @@ def _password(server: Server, local: Connection, node: Address, given: Optional[
 
 
 def init(arguments: argparse.Namespace, report: Report) -> Exit:
+    if arguments.all_databases and arguments.writes == "any":
+        raise UsageError("--all-databases needs single-primary mode", "Omit --writes.")
     node = own_address(arguments.host)
     peers = address.parse_list(arguments.peers)
     path: Optional[Path] = arguments.password_file
@@ -147,9 +185,11 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     else:
         others = [peer for peer in dict.fromkeys(nodes) if peer != node]
         other_clusters.refuse_members(server, conninfo, others, given, report)
-    other_databases.warn_before_joins(server, local, report)
+    if not arguments.all_databases:
+        other_databases.warn_before_joins(server, local, report)
     password = _password(server, local, node, given, conninfo["user"], path, report)
-    login = Login(conninfo["user"], local.database, password, needs_tls(conninfo))
+    login = Login(conninfo["user"], local.database, password, needs_tls(conninfo),
+                  arguments.all_databases or cluster.replicates_instance(local))
     wanted = _wanted_settings(server, local, node, report)
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
@@ -165,6 +205,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         report.step(f"create a cluster with node {arguments.name}")
         if not arguments.no_adopt:
             report.step(f"replicate database {local.database}")
+        if arguments.all_databases:
+            report.step("replicate all databases")
         return Exit.OK
     access.create_role(local, login, report)
     access.expect_peers(local, login.role, nodes, report)
@@ -182,6 +224,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         local.run("SELECT quorum.set_writes(%s)", arguments.writes)
     if not arguments.no_adopt:
         _adopt(local, report)
+    if arguments.all_databases:
+        _adopt_instance(server, local, login, report)
 
     via = db.format_conninfo({name: value for name, value in conninfo.items()
                               if (name, value) != ("user", access.PEER_ROLE)})
@@ -202,7 +246,7 @@ def allow(arguments: argparse.Namespace, report: Report) -> Exit:
     node, conninfo = cluster.address_of(member), cluster.conninfo_of(member)
     login = Login(conninfo["user"], local.database,
                   access.stored_password(server.passfile, conninfo["user"], local.database, node),
-                  needs_tls(conninfo))
+                  needs_tls(conninfo), cluster.replicates_instance(local))
     peers = [peer.with_default_port(node.port or 5432) for peer in peers]
     access.store_password(server, login, peers, report)
     access.allow_logins(server, login, peers, report)

@@ -113,7 +113,8 @@ class Join:
         self.via = clusters.conninfo_of(donor)
         self.donor = Connection({"hostaddr": "", "port": "5432", **self.via, **credentials},
                                 f'node "{donor["node_name"]}"')
-        self.login = Login(self.donor.user, self.donor.database, password, init.needs_tls(self.via))
+        self.login = Login(self.donor.user, self.donor.database, password, init.needs_tls(self.via),
+                           clusters.replicates_instance(self.donor))
         if self.donor.value("SELECT to_regclass('quorum.log_holds')") is None:
             raise Refused("the cluster's extension is older than version 1.2",
                           "Upgrade the cluster, or call quorum.join_cluster().")
@@ -226,6 +227,8 @@ class Join:
         if needs_format and self.cluster.on_leader(clusters.status_of)["log_format"] < LOG_FORMAT_NEEDED:
             raise Refused("a member of the cluster runs a release older than 1.2",
                           "Upgrade all nodes, or call quorum.join_cluster().")
+        if found != Data.MEMBER and self.login.all_databases:
+            preflight.check_locales(self.donor)
         if found != Data.MEMBER and clusters.capture_state(self.donor) == "adopting":
             raise Refused("the cluster has not finished adopting its database",
                           'Let "quorumctl init" finish, or run it again.')

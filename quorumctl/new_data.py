@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 from typing import Callable, Mapping, Optional
 
-from . import account, db, files, settings, staging
+from . import account, cluster, db, files, settings, staging
 from .db import Connection, Row
 from .errors import Failure, Refused, UsageError
 from .report import Report
@@ -48,7 +48,9 @@ def sizes(server: Server, donor: Connection, tablespaces: Mapping[str, Path],
           is_logical: bool) -> dict[Path, int]:
     """The bytes that the new data will have in each directory, as far as the peer role may know."""
     if is_logical:
-        return {server.data: donor.value("SELECT pg_database_size(current_database())")}
+        return {server.data: donor.value(
+            "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"
+            f" WHERE datname = current_database() OR {cluster.HAS_CLUSTERS_LABEL}")}
     needed = {server.data: 0}
     for location, size in donor.run("SELECT pg_tablespace_location(oid), pg_tablespace_size(oid)"
                                     " FROM pg_tablespace WHERE pg_has_role('pg_read_all_stats', 'USAGE')"):

@@ -35,10 +35,21 @@ def is_unused(server: Server, name: str, allows_connections: bool) -> bool:
 
 
 def names(server: Server, local: Connection, replicated: str) -> list[str]:
+    """With "" for the replicated database, the server is no member, and all databases count."""
     # A connection limit of -2 marks what an interrupted DROP DATABASE has left.
     return [name for name, allows_connections in local.run(
         "SELECT datname, datallowconn FROM pg_database WHERE datname <> %s AND datconnlimit <> -2"
-        " ORDER BY datname", replicated) if not is_unused(server, name, allows_connections)]
+        f" AND NOT (%s AND {clusters.HAS_CLUSTERS_LABEL}) ORDER BY datname",
+        replicated, bool(replicated)) if not is_unused(server, name, allows_connections)]
+
+
+def local_in_instance(node: Connection) -> list[str]:
+    """Empty unless the cluster replicates the whole instance."""
+    if not clusters.replicates_instance(node):
+        return []
+    return [name for name, in node.run(
+        "SELECT datname FROM pg_database WHERE datname <> 'template0' AND datconnlimit <> -2"
+        f" AND NOT {clusters.HAS_CLUSTERS_LABEL} ORDER BY datname")]
 
 
 def warn_before_joins(server: Server, local: Connection, report: Report) -> None:

@@ -9,7 +9,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Iterable, Mapping, Optional
 
-from . import account, settings
+from . import account, cluster, settings
 from .db import Connection
 from .errors import Failure, Refused, UsageError
 from .server import Server
@@ -56,8 +56,9 @@ def check_libraries(server: Server, donor: Connection, overrides: Mapping[str, s
 
 def check_locales(donor: Connection) -> None:
     own = locale.setlocale(locale.LC_COLLATE)
-    for name, in donor.run("SELECT unnest(ARRAY[datcollate, datctype]) FROM pg_database"
-                           " WHERE datname IN (current_database(), 'postgres')"):
+    for name, in donor.run("SELECT DISTINCT unnest(ARRAY[datcollate, datctype]) FROM pg_database"
+                           " WHERE datname IN (current_database(), 'postgres')"
+                           f" OR {cluster.HAS_CLUSTERS_LABEL}"):
         try:
             locale.setlocale(locale.LC_COLLATE, name)
         except locale.Error:

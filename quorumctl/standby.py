@@ -74,7 +74,8 @@ def leave_synchronous_replication(cluster: Cluster, local: Connection, allow_few
 
 def _refuse_other_databases(primary: Connection) -> None:
     others = primary.value("SELECT string_agg(datname, ', ' ORDER BY datname) FROM pg_database"
-                           " WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())")
+                           " WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())"
+                           f" AND NOT {clusters.HAS_CLUSTERS_LABEL}")
     if others:
         raise Refused(f"this synchronous standby also protects databases that pg_quorum does not "
                       f"replicate: {others}", "Move them elsewhere, or use --allow-fewer-copies.")

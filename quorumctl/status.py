@@ -3,7 +3,7 @@
 import argparse
 
 from . import cluster as clusters
-from . import top
+from . import other_databases, top
 from .db import Connection, Row
 from .errors import Exit
 from .report import Report, table
@@ -41,6 +41,10 @@ def status(arguments: argparse.Namespace, report: Report) -> Exit:
             report.say(f"{member['node_name']}: {' '.join(detail.split())}")
     for problem in problems:
         report.say(describe_problem(problem))
+    if local_databases := other_databases.local_in_instance(cluster.entry):
+        report.result["local_databases"] = local_databases
+        report.say(f"These databases are local to {cluster.entry_name}, and do not fail over: "
+                   f"{', '.join(local_databases)}.")
     if own.get("failover_problem"):
         report.say(f"No replica can take over: {own['failover_problem']}.")
 
