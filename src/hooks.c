@@ -40,6 +40,7 @@
 #include "consensus/self_check.h"
 #include "replica/apply/unlogged_tables.h"
 #include "replica/resync/snapshot.h"
+#include "replica/resync/snapshot_send_instance.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/capture/catalog_updates.h"
 #include "schema/databases/database_commands.h"
@@ -94,6 +95,7 @@ static emit_log_hook_type others_message = NULL;
 
 static void (*const utility_steps[]) (UtilityCall *call) = {
 	pinned_catalog_utility,		/* skips LOCK TABLE, which no other step must act on then */
+	send_instance_utility,		/* imports a snapshot, so no step may take one before it */
 	writer_utility,				/* decides whether the transaction may write, so it comes early */
 	idle_abort_utility,			/* a transaction that was aborted while it was idle does nothing more */
 	state_guard_utility,

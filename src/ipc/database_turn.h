@@ -12,6 +12,7 @@
 
 #include "postgres.h"
 
+#include "base/node/shmem.h"
 #include "base/util/shared_area.h"
 #include "ipc/database_positions.h"
 #include "log/entries/confirmation.h"
@@ -23,6 +24,7 @@ typedef enum DatabaseTaskKind
 {
 	TASK_APPLY,					/* apply those of the entries that the database lacks */
 	TASK_DRY_RUN,				/* the one entry is a request for confirmation */
+	TASK_COPY,					/* replace the contents with a donor's, and report the position */
 	TASK_SURVEY					/* report the position, and exit */
 } DatabaseTaskKind;
 
@@ -40,6 +42,16 @@ typedef struct TaskError
 	char		filename[NAMEDATALEN];
 } TaskError;
 
+/* The arguments of TASK_COPY (replica/resync/instance_copy.h). */
+typedef struct CopyOrder
+{
+	char		donor_name[NAMEDATALEN];
+	char		conninfo[QUORUM_MAX_CONNINFO];
+	uint32		snapshot_handle;
+	bool		is_demanded;	/* by a resync, rather than by a lack of log */
+	bool		may_drop_local_objects;
+} CopyOrder;
+
 typedef struct DatabaseTask
 {
 	DatabaseTaskKind kind;
@@ -49,6 +61,7 @@ typedef struct DatabaseTask
 	uint64		failed_index;	/* where apply has stopped, or 0 */
 	int			count;
 	uint64		indexes[ROUND_MAX_ENTRIES];
+	CopyOrder	copy;
 
 	/* results */
 	TaskError	error;

@@ -516,6 +516,17 @@ position_without_log(Snapshot snapshot)
 }
 
 uint64
+position_last_under_snapshot(Snapshot snapshot)
+{
+	PositionRing ring;
+	bool		is_newest;
+	uint64		index = recorded_under_snapshot(snapshot, &is_newest);
+
+	position_ring_under_snapshot(snapshot, &ring);
+	return Max(index, ring.highest);
+}
+
+uint64
 position_of_copy(Snapshot snapshot)
 {
 	bool		has_gap;

@@ -58,6 +58,9 @@ extern uint64 position_without_log(Snapshot snapshot);
 /* The same for a copy of the tables, to which the log is to lead on from there: an error if the snapshot sees more. */
 extern uint64 position_of_copy(Snapshot snapshot);
 
+/* The highest index that this database's own rows show under the snapshot. */
+extern uint64 position_last_under_snapshot(Snapshot snapshot);
+
 /* Does the snapshot see all that took effect up to `index`?  *position: its own log index. */
 extern bool position_is_current(Snapshot snapshot, uint64 index, uint64 *position);
 

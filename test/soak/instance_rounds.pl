@@ -65,7 +65,6 @@ $cluster->all_show_in('b', 'SELECT v FROM item WHERE id = 2', 'old', 'a serializ
 # ---- refusals ----
 
 $leader->refuses('multi-primary mode is refused', q{SELECT quorum.set_writes('any')}, '0A000', qr/whole instance/);
-$follower->refuses('a resync is refused', 'SELECT quorum.resync()', '0A000', qr/whole instance/);
 
 # ---- a worker that is terminated ----
 
@@ -242,7 +241,6 @@ $cluster->all_show_in($_, 'SELECT count(*) - count(DISTINCT (client, n)) FROM ev
 
 my $empty = $cluster->add_instance('empty');
 my $arguments = "'empty', '" . $empty->peer_conninfo . "', via => '" . $leader->peer_conninfo(user => 'quorum_operator') . "'";
-$empty->refuses('a join by rows is refused', "SELECT quorum.join_cluster($arguments)", '0A000', qr/whole instance/);
 $empty->sql("SELECT quorum.join_as_witness($arguments)", timeout => 120);
 in($cluster->wait_for_leader, 'a', 'INSERT INTO event VALUES (-6, 1)');
 $cluster->wait_applied;

@@ -37,7 +37,6 @@
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
-#include "replica/resync/instance_limit.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
 #include "transaction/sessions/writer.h"
@@ -234,8 +233,6 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 	if (start->rows.index == 0 && database_has_remains())
 		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows,
 														 &replays_log);
-	if (!wishes->as_witness && !replays_log)
-		refuse_copy_of_peer_instance(leader);
 	if (!wishes->as_witness)
 		check_types_before_join(leader, replays_log);
 	if (!wishes->as_witness && start->log_state == NULL)

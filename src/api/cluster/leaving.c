@@ -211,6 +211,7 @@ forget_tables(void)
 				 errhint("Drop them, or complete them with quorum.join_cluster(..., keep_rows => true).")));
 		copy_unmark();
 	}
+	instance_mark_copied(0);
 	if (replicated_schemas_exist())
 	{
 		internal_query_run("DELETE FROM quorum.replicated_schema");

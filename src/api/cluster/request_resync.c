@@ -12,11 +12,12 @@
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 
 #include "api/cluster/membership.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/util/wait.h"
 #include "ipc/resync_state.h"
-#include "replica/resync/instance_limit.h"
 #include "replica/resync/resync.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -68,7 +69,6 @@ quorum_resync(PG_FUNCTION_ARGS)
 	require_workers();
 	if (identity.is_witness)
 		gate_report_witness();
-	refuse_copy_of_instance();
 	shmem_get_status(status);
 	if (!PG_ARGISNULL(0))
 		request.donor_id = find_donor(status, identity.node_id, text_to_cstring(PG_GETARG_TEXT_PP(0)));
@@ -87,6 +87,7 @@ quorum_resync(PG_FUNCTION_ARGS)
 	shmem_wake_apply();
 	while (!resync_request_poll(&result))
 		wait_for_change(POLL_INTERVAL_MS, "the resync continues in the background");
+	InvalidateCatalogSnapshot();
 	if (result.sqlerrcode != 0)
 		ereport(ERROR,
 				(errcode(result.sqlerrcode),
@@ -94,6 +95,9 @@ quorum_resync(PG_FUNCTION_ARGS)
 						pg_encoding_verifymbstr(GetDatabaseEncoding(), result.message,
 												(int) strlen(result.message)),
 						result.message),
+				 instance_copy_is_unfinished() ?
+				 errdetail("The copy of the databases has begun. This node serves none of them until it has "
+						   "succeeded, and keeps trying.") :
 				 errdetail("The tables of this node are unchanged.")));
 	PG_RETURN_VOID();
 }

@@ -2,7 +2,8 @@
  * unfinished_copy.c
  *	  The mark on a database whose initial sync is unfinished; see the header.
  *
- * The label is on quorum.position, and each change of it invalidates that relation.
+ * The label is on quorum.position, and each change of it invalidates that relation.  That of the
+ * instance is on the tablespace pg_global, where all databases see it, and invalidates pg_shseclabel.
  *
  * Locks: those on pg_seclabel.
  */
@@ -11,6 +12,8 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_shseclabel.h"
+#include "catalog/pg_tablespace.h"
 #include "commands/seclabel.h"
 #include "port/atomics.h"
 #include "utils/inval.h"
@@ -23,6 +26,7 @@
 #include "base/util/relcache_callbacks.h"
 
 #define UNFINISHED_LABEL "unfinished copy"
+#define COPIED_PREFIX "copied "
 
 /* The transaction that removed the mark, if one has since the server started. */
 typedef struct LastStep
@@ -36,6 +40,9 @@ static LastStep *last_step = NULL;
 static Oid	labeled_relid = InvalidOid;
 static bool is_known = false;
 static bool is_unfinished = false;
+static bool instance_is_unfinished = false;
+
+static const ObjectAddress whole_instance = {TableSpaceRelationId, GLOBALTABLESPACE_OID, 0};
 
 static Oid
 find_relation(void)
@@ -48,7 +55,8 @@ find_relation(void)
 static void
 note_invalidation(Datum argument, Oid relid)
 {
-	if (!OidIsValid(relid) || !OidIsValid(labeled_relid) || relid == labeled_relid)
+	if (!OidIsValid(relid) || !OidIsValid(labeled_relid) || relid == labeled_relid ||
+		relid == SharedSecLabelRelationId)
 		is_known = false;
 }
 
@@ -63,6 +71,7 @@ read_label(void)
 		labeled_relid = find_relation();
 		is_unfinished = OidIsValid(labeled_relid) &&
 			relation_has_cluster_label(labeled_relid, UNFINISHED_LABEL);
+		instance_is_unfinished = instance_copy_is_unfinished();
 	}
 	PG_CATCH();
 	{
@@ -77,7 +86,13 @@ copy_is_unfinished(void)
 {
 	if (!is_known)
 		read_label();
-	return is_unfinished;
+	return is_unfinished || instance_is_unfinished;
+}
+
+bool
+copy_steps_are_unfinished(void)
+{
+	return copy_is_unfinished() && is_unfinished;
 }
 
 static void
@@ -139,6 +154,47 @@ refuse_unfinished_copy(void)
 				 errdetail("The data is from a node whose initial sync had not ended."),
 				 errhint("Use a backup of another node. Or call quorum.leave_cluster(), and then "
 						 "quorum.join_cluster(..., keep_rows => true).")));
+}
+
+/* ---- the whole instance ---- */
+
+uint64
+instance_copied_index(void)
+{
+	const char *label = GetSecurityLabel(&whole_instance, CLUSTER_LABEL_PROVIDER);
+
+	if (label == NULL)
+		return 0;
+	if (strncmp(label, COPIED_PREFIX, strlen(COPIED_PREFIX)) == 0)
+		return strtou64(label + strlen(COPIED_PREFIX), NULL, 10);
+	return PG_UINT64_MAX;
+}
+
+bool
+instance_copy_is_unfinished(void)
+{
+	return instance_copied_index() == PG_UINT64_MAX;
+}
+
+static void
+set_instance_label(const char *label)
+{
+	SetSecurityLabel(&whole_instance, CLUSTER_LABEL_PROVIDER, label);
+	CacheInvalidateRelcacheByRelid(SharedSecLabelRelationId);
+	CommandCounterIncrement();
+}
+
+void
+instance_mark_unfinished(void)
+{
+	set_instance_label(UNFINISHED_LABEL);
+}
+
+void
+instance_mark_copied(uint64 highest_index)
+{
+	if (highest_index != instance_copied_index())
+		set_instance_label(highest_index > 0 ? psprintf(COPIED_PREFIX UINT64_FORMAT, highest_index) : NULL);
 }
 
 static void

@@ -241,20 +241,22 @@ snapshot_was_imported(void)
 	return importing_transaction == LOCAL_XID(MyProc);
 }
 
-static bool
-imports_snapshot(const Node *statement)
+const char *
+snapshot_named_by(const Node *statement)
 {
 	const VariableSetStmt *set = (const VariableSetStmt *) statement;
 
-	return IsA(statement, VariableSetStmt) && set->kind == VAR_SET_MULTI &&
-		strcmp(set->name, "TRANSACTION SNAPSHOT") == 0;
+	if (!IsA(statement, VariableSetStmt) || set->kind != VAR_SET_MULTI ||
+		strcmp(set->name, "TRANSACTION SNAPSHOT") != 0)
+		return NULL;
+	return strVal(&linitial_node(A_Const, set->args)->val);
 }
 
 /* pg_dump locks every table to keep its definition stable.  With pinned catalogs it need not. */
 void
 pinned_catalog_utility(UtilityCall *call)
 {
-	bool		imports = imports_snapshot(call->statement->utilityStmt);
+	bool		imports = snapshot_named_by(call->statement->utilityStmt) != NULL;
 
 	if (catalog_is_pinned() && IsA(call->statement->utilityStmt, LockStmt))
 		return;

@@ -48,6 +48,9 @@ extern Snapshot latest_or_pinned_snapshot(void);
 /* Has this transaction run SET TRANSACTION SNAPSHOT? */
 extern bool snapshot_was_imported(void);
 
+/* The identifier, if the statement is SET TRANSACTION SNAPSHOT; otherwise NULL. */
+extern const char *snapshot_named_by(const Node *statement);
+
 /* Rule 2: does the relation still have the file that the pinned catalogs name? */
 extern bool pinned_file_is_current(Oid relid);
 

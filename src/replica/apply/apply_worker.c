@@ -78,6 +78,7 @@
 #include "replica/apply/rounds.h"
 #include "replica/apply/skipped_entry.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -511,7 +512,7 @@ go_on(void)
 		unlogged_tables_follow(snapshot_is_due());
 	if (snapshot_is_due())
 		return copy_tables();
-	if (resync_is_due())
+	if (resync_is_due() || instance_copy_is_pending())
 		return resync();
 	number_shares_follow();
 	if (turn_applied_index() >= state.admission_index)
@@ -745,12 +746,18 @@ quorum_apply_worker_main(Datum argument)
 	show_error(NULL);			/* an earlier worker's; this one reports it again if it recurs */
 	check_job_reset();
 	snapshot_reset();
+	instance_copy_init(rounds_lend_for_copy);
 	resync_init();
 	xid_floor_load();
 	slots_start_worker();
 
 	note_database_state();
 	wait_until_ready();
+	if (instance_copy_is_pending())
+	{
+		show_error("the resync of all databases is unfinished");
+		set_failed(true);		/* before this node can become the leader */
+	}
 	lineage_record();
 	find_position();
 	mend_triggers();

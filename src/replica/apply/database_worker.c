@@ -34,6 +34,7 @@
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
 #include "replica/apply/public_error.h"
+#include "replica/resync/snapshot.h"
 #include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
@@ -118,6 +119,8 @@ run_task(DatabaseTask *task)
 	lock_checks_start();
 	if (task->kind == TASK_SURVEY)
 		survey(task);
+	else if (task->kind == TASK_COPY)
+		task->position = snapshot_copy_database(&task->copy);
 	else if (task->kind == TASK_DRY_RUN)
 		confirm(task);
 	else
@@ -143,8 +146,14 @@ note_error(DatabaseTask *task, const ErrorData *error)
 
 	result->sqlerrcode = error->sqlerrcode;
 	result->name_was_taken = apply_name_is_taken(error);
-	result->is_remedied = own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) ||
-		key_compression_try_other(error, task->indexes[0]);
+	if (task->kind == TASK_COPY)
+	{
+		result->is_remedied = snapshot_after_database_error(error->sqlerrcode);
+		result->is_remedied |= key_compression_try_other(error, 0);
+	}
+	else
+		result->is_remedied = own_indexes_blame(error, apply_error_is_retryable(error->sqlerrcode)) ||
+			key_compression_try_other(error, task->indexes[0]);
 	snprintf(result->text, sizeof(result->text), "database \"%s\"%s%s%s", NameStr(task->database_name),
 			 place[0] != '\0' ? ", " : ": ", place, public_error_text(error));
 	strlcpy(result->message, error->message, sizeof(result->message));

@@ -11,6 +11,7 @@
 #include "access/xact.h"
 
 #include "base/catalog/instance.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "ipc/turn.h"
@@ -93,11 +94,9 @@ round_find_database(uint32 tag)
 	return find_database(tag, &database) && !database.is_dropped ? database.oid : InvalidOid;
 }
 
-/* Returns when the task has succeeded. */
-static void
-lend(const DatabaseTask *task)
+static LendOutcome
+lend_turn(void)
 {
-	const char *name = NameStr(task->database_name);
 	LendOutcome outcome;
 
 	lock_checks_stop();			/* the database worker has its own timer */
@@ -106,6 +105,25 @@ lend(const DatabaseTask *task)
 	/* A streaming worker waits for entries that cannot be applied without its slot. */
 	if (outcome == LEND_NO_SLOT && ahead_free_a_process())
 		outcome = database_turn_lend();
+	return outcome;
+}
+
+LendOutcome
+rounds_lend_for_copy(void)
+{
+	LendOutcome outcome = lend_turn();
+
+	lock_checks_start();
+	return outcome;
+}
+
+/* Returns when the task has succeeded. */
+static void
+lend(const DatabaseTask *task)
+{
+	const char *name = NameStr(task->database_name);
+	LendOutcome outcome = lend_turn();
+
 	if (outcome == LEND_NO_SLOT)
 		fail(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED,
 			 psprintf("database \"%s\": no background worker is free. Raise max_worker_processes, and "
@@ -270,10 +288,12 @@ rounds_survey(uint64 applied_index)
 	List	   *databases;
 	ListCell   *cell;
 	uint64		highest = 0;
+	uint64		copied_index;
 
 	StartTransactionCommand();
 	MemoryContextSwitchTo(context);
 	databases = instance_is_replicated() ? tagged_databases() : NIL;
+	copied_index = instance_copied_index();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	foreach(cell, databases)
@@ -283,5 +303,5 @@ rounds_survey(uint64 applied_index)
 
 		highest = Max(highest, position);
 	}
-	set_highest_position_at_start(highest);
+	set_highest_position_at_start(highest > copied_index ? highest : 0);
 }

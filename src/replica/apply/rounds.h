@@ -43,6 +43,9 @@ extern const TaskError *round_take_error(uint64 *last_index);
 /* Returns InvalidOid if no database has the tag, or it is dropped.  Needs no transaction. */
 extern Oid	round_find_database(uint32 tag);
 
+/* database_turn_lend() for a copy of the instance, which goes on in this process afterwards. */
+extern LendOutcome rounds_lend_for_copy(void);
+
 /* Evicts an idle database worker now and then, while the index builder finds no slot. */
 extern void rounds_yield_to_index_builder(void);
 

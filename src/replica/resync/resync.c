@@ -15,6 +15,8 @@
  *
  * The first three are checked at each failure of the entry, and the last two by the attempt.  The copy
  * is one transaction, so a failed attempt loses nothing.  The entry is retried between attempts.
+ * That does not hold for a replicated instance once its copy has begun to commit (instance_copy.h):
+ * the apply worker then calls resync_run() until an attempt succeeds.
  *
  * Two nodes must not start at once, and they know of each other only from reports that may be
  * REPORT_FRESH_MS old.  So a node first announces its resync for twice that time.  Then it starts unless
@@ -42,9 +44,12 @@
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
+#include "ipc/position.h"
 #include "ipc/resync_state.h"
+#include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
+#include "schema/databases/database_job.h"
 
 #define ANNOUNCE_MS (2 * REPORT_FRESH_MS)
 #define MOST_DOUBLINGS 6		/* of quorum.resync_after, between failed attempts */
@@ -56,6 +61,7 @@
 /* Without the rows that are here, and then without the definitions. */
 #define MOST_OTHER_WAYS 2
 
+#define SLOT_PATIENCE_MS 5000
 #define MEGABYTE ((int64) 1024 * 1024)
 
 /* The entry at which apply has stopped. */
@@ -199,8 +205,6 @@ record_resync(void)
 static const char *
 find_obstacle(const Peers *peers)
 {
-	if (instance_is_replicated())
-		return "it is not supported while the whole instance is replicated. Fix the cause, or replace the node";
 	if (peers->donors.donor_count == 0)
 		return why_no_donor(peers);
 	if (quorum_resync_after_s == 0)
@@ -334,10 +338,44 @@ check_host(void)
 	MemoryContext context = CurrentMemoryContext;
 
 	worker_begin_transaction();
-	check_tablespaces();
-	check_free_space();
+	if (OidIsValid(position_relid()))
+	{
+		check_tablespaces();
+		check_free_space();
+	}
 	worker_commit_transaction();
 	MemoryContextSwitchTo(context);
+}
+
+/* The databases commit one by one, so each needs room only for its own second copy. */
+static void
+check_host_of_tagged_databases(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+	List	   *databases;
+	ListCell   *cell;
+
+	if (!instance_is_replicated())
+		return;
+	database_workers_stop(InvalidOid);	/* the jobs may need their slots */
+	worker_begin_transaction();
+	MemoryContextSwitchTo(context);
+	databases = tagged_databases();
+	worker_commit_transaction();
+	MemoryContextSwitchTo(context);
+	foreach(cell, databases)
+	{
+		const TaggedDatabase *database = lfirst(cell);
+		DatabaseJob job = {.database = database->oid, .function = check_host, .slot_patience_ms = SLOT_PATIENCE_MS};
+		const ErrorData *error = database->is_dropped ? NULL : database_job_run(&job);
+
+		if (error != NULL)
+			ereport(ERROR,
+					(errcode(error->sqlerrcode),
+					 errmsg_internal("database \"%s\": %s", NameStr(database->name), error->message),
+					 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+					 error->hint != NULL ? errhint("%s", error->hint) : 0));
+	}
 }
 
 bool
@@ -349,9 +387,20 @@ resync_run(void)
 	runs_request = resync_request_is_pending();
 	if (runs_request)
 		request = resync_request_get();
-	else
+	else if (!instance_copy_is_pending())
+	{
 		check_host();
+		check_host_of_tagged_databases();
+	}
 	peers = survey_peers(failure.index, request.donor_id);
+
+	/* After a restart it takes a moment until the other nodes have reported. */
+	if (peers.donors.donor_count == 0 && !runs_request && instance_copy_is_pending())
+	{
+		failure.is_due = false;
+		publish(psprintf("resync is unfinished, and is tried again: %s", why_no_donor(&peers)), true);
+		return false;
+	}
 	if (peers.donors.donor_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -363,7 +412,9 @@ resync_run(void)
 	if (!runs_request && peers.first_in_line != NULL)
 		return false;
 	peers.donors.may_drop_local_objects = request.may_drop_local_objects;
-	peers.donors.before_commit = runs_request ? NULL : record_resync;
+
+	/* One that only finishes an interrupted copy does not count for the limit of one a day. */
+	peers.donors.before_commit = runs_request || failure.index == 0 ? NULL : record_resync;
 	publish(runs_request ? "requested resync is running" : "automatic resync is running", false);
 	return snapshot_copy(&peers.donors);
 }
@@ -396,6 +447,11 @@ resync_after_error(int sqlerrcode, const char *text)
 		publish("", false);
 		resync_request_finish(sqlerrcode, text);
 		runs_request = false;
+		return;
+	}
+	if (instance_copy_is_pending())
+	{
+		publish(psprintf("resync is unfinished, and is tried again: %s", text), true);
 		return;
 	}
 	failure.attempts++;

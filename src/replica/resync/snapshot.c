@@ -20,12 +20,15 @@
  *	 5. A witness takes the log state alone, and moves its position row.
  *	 6. A copy that resync.c demands takes the tables alone.  It commits only when this node's own log has
  *		reached its index, as if the entries up to there had been applied.
+ *	 7. In a replicated instance the roles and the other databases are committed first, under a mark that
+ *		the transaction of invariant 1 removes (instance_copy.h).
  *
  * Locks: those of snapshot_install.c; QuorumShmem->log_state_lock over the commit.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/lwlock.h"
@@ -34,6 +37,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/adoption_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
@@ -54,10 +58,11 @@
 #include "log/rows/table_rows.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/resync/dead_files.h"
-#include "replica/resync/instance_limit.h"
+#include "replica/resync/instance_copy.h"
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/resync/snapshot_internal.h"
+#include "schema/databases/database_extension.h"
 #include "schema/definitions/toast_check.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/schema_copy.h"
@@ -77,6 +82,7 @@ static bool may_compare = false;	/* in the attempt that is under way */
 static bool asks_whole = false; /* the last attempt has shown that tables cannot be compared */
 static bool may_have_failed_on_kept = false;	/* the last attempt */
 static char last_failure[256];	/* its message, if it failed for a reason of its own */
+static bool kept_is_blameless = false;	/* an error now is not due to what this database keeps */
 static bool tries_another_way = false;	/* than the last attempt, which has failed */
 
 /* ---- progress ---- */
@@ -152,9 +158,10 @@ static void
 note_incoming(const IncomingSnapshot *incoming)
 {
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
-	SnapshotShmem->index = incoming->index;
-	SnapshotShmem->tables_total = incoming->table_count;
-	SnapshotShmem->bytes_estimated = incoming->bytes_estimated;
+	if (own_database_tag() == 0)
+		SnapshotShmem->index = incoming->index;
+	SnapshotShmem->tables_total += incoming->table_count;
+	SnapshotShmem->bytes_estimated += incoming->bytes_estimated;
 	LWLockRelease(QuorumShmem->lock);
 }
 
@@ -181,19 +188,20 @@ snapshot_is_due(void)
 	chosen_index = pg_atomic_read_u64(&QuorumShmem->chosen_index);
 	if (needed > applied_index + 1 && applied_index + 1 < chosen_log_first_held())
 		return true;
-	return needed > chosen_index + 1 && applied_index >= chosen_index;
+	return needed > chosen_index + 1 && (applied_index >= chosen_index || instance_copy_is_pending());
 }
 
 /* ---- from whom ---- */
 
+/* `order` is NULL in the home database. */
 static void
-connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
+connect_to_donor(SnapshotReceiver *receiver, const Donor *donor, const CopyOrder *order)
 {
 	NodeIdentity identity;
 
 	shmem_get_identity(&identity);
 	receiver->peer = snapshot_connect(donor->conninfo, donor->node_name);
-	if (receiver->demand != NULL)	/* the donor may lag, and the tables must not go back */
+	if (receiver->demand != NULL && order == NULL)	/* the donor may lag, and the tables must not go back */
 		(void) peer_query(receiver->peer,
 						  psprintf("SELECT quorum.wait_for(" UINT64_FORMAT ")", turn_applied_index()), 0, NULL);
 	may_compare = receiver->may_compare = !asks_whole || identity.is_witness;	/* a witness has no rows */
@@ -201,12 +209,14 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor)
 		receiver->locks = copy_locks_ask(receiver->peer);
 	receiver->has_schemas = !identity.is_witness && schema_copy_hold(receiver->peer);
 	(void) peer_query(receiver->peer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
+	if (order != NULL)
+		(void) peer_query(receiver->peer, psprintf("SET TRANSACTION SNAPSHOT '" SHARED_SNAPSHOT_PREFIX "%u-%u'",
+												   order->snapshot_handle, own_database_tag()), 0, NULL);
 	if (receiver->has_schemas)
 	{
 		/* In this order: from the scripts on, the donor reads its catalogs as of the snapshot. */
 		receiver->schemas = schema_copy_ask(receiver->peer);
 		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
-		refuse_copy_of_peer_instance(receiver->peer);
 	}
 	snapshot_ask(receiver, psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
 									SNAPSHOT_VERSION_PARTS, identity.cluster_id));
@@ -260,50 +270,97 @@ receive_end(SnapshotReceiver *receiver, List *tables, WriteSetReader *sequences)
 	snapshot_check_answer_end(receiver);
 }
 
+/* Invariant 6.  Tables that are ahead of the journal would look like a journal that has lost entries. */
+static void
+await_own_log(const IncomingSnapshot *incoming)
+{
+	Deadline	deadline = deadline_in_ms(OWN_LOG_TIMEOUT_MS);
+
+	while (pg_atomic_read_u64(&QuorumShmem->chosen_index) < incoming->index)
+		if ((instance_copy_is_pending() && snapshot_is_due()) ||
+			!wait_until(deadline, OWN_LOG_POLL_MS, WAIT_OTHER_NODE))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this node has not received the log up to the donor's tables"),
+					 errdetail("The donor's tables are at log index " UINT64_FORMAT ".", incoming->index),
+					 errhint("Check the links to this node in quorum.nodes.")));
+}
+
+/* Invariant 7.  The donor's answer must have been read to its end, since this may take hours. */
+static void
+copy_others(SnapshotReceiver *receiver, const IncomingSnapshot *incoming)
+{
+	kept_is_blameless = true;
+	if (receiver->instance != NULL)
+	{
+		if (receiver->demand != NULL)
+			await_own_log(incoming);
+		instance_copy_others(receiver, receiver->instance);
+		snapshot_enter_phase(SNAPSHOT_TABLES);
+	}
+	else if (instance_copy_is_pending())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the tables of that node are too old to be copied"),
+				 errdetail("The donor does not replicate the whole instance yet.")));
+	kept_is_blameless = false;
+}
+
+static void
+install_tables(SnapshotReceiver *receiver, List *tables, WriteSetReader *sequences, uint64 index)
+{
+	if (snapshot_may_take_steps(receiver, tables))
+		copy_steps_begin(receiver->schemas);
+	else
+		copy_locks_check(&receiver->locks);
+	snapshot_prepare_tables(receiver, tables, shmem_node_id());
+	snapshot_enter_phase(SNAPSHOT_ROWS);
+	if (copy_is_in_steps())
+		snapshot_install_each(receiver, tables, index);
+	else
+		snapshot_install_rows(receiver, tables, index);
+	if (own_database_tag() == 0)
+		xid_floor_apply_from_copy(sequences);
+	named_sequences_apply_all(sequences, copy_step_commit_if_full);
+	if (receiver->schemas != NIL)
+		snapshot_copy_views(receiver);
+	if (database_capture_is_complete())
+		snapshot_copy_large_objects(receiver);
+	toast_check_copy();
+}
+
 /* In the transaction: what the tables are to be. */
 static void
 receive_everything(SnapshotReceiver *receiver, IncomingSnapshot *incoming, StringInfo log_state)
 {
-	NodeIdentity identity;
 	SnapshotFrameKind next;
 	WriteSetReader sequences;
 	List	   *tables;
 
-	shmem_get_identity(&identity);
 	snapshot_receive_begin(receiver, incoming);
 	note_incoming(incoming);
 	snapshot_enter_phase(SNAPSHOT_LOG_STATE);
 	snapshot_receive_log_state(receiver, log_state, &next);
 	check_log_state(incoming, log_state, receiver->demand);
+	if (next == SNAPSHOT_FRAME_INSTANCE)
+	{
+		receiver->instance = instance_copy_receive(receiver);
+		next = snapshot_read_frame(receiver);
+	}
 
 	/* The donor had applied as much as this node, but its index omits the last entries if they had no effect. */
 	if (receiver->demand != NULL)
 		incoming->index = Max(incoming->index, turn_applied_index());
 	anchor_drop();
-	mark_copy_begin(incoming->index);
 	snapshot_enter_phase(SNAPSHOT_TABLES);
 	tables = snapshot_receive_tables(receiver, incoming, next);
 	receive_end(receiver, tables, &sequences);
-	if (!identity.is_witness)
-	{
-		if (snapshot_may_take_steps(receiver, tables))
-			copy_steps_begin(receiver->schemas);
-		else
-			copy_locks_check(&receiver->locks);
-		snapshot_prepare_tables(receiver, tables, identity.node_id);
-		snapshot_enter_phase(SNAPSHOT_ROWS);
-		if (copy_is_in_steps())
-			snapshot_install_each(receiver, tables, incoming->index);
-		else
-			snapshot_install_rows(receiver, tables, incoming->index);
-		xid_floor_apply_from_copy(&sequences);
-		named_sequences_apply_all(&sequences, copy_step_commit_if_full);
-		if (receiver->schemas != NIL)
-			snapshot_copy_views(receiver);
-		if (database_capture_is_complete())
-			snapshot_copy_large_objects(receiver);
-		toast_check_copy();
-	}
+	copy_others(receiver, incoming);
+	mark_copy_begin(incoming->index);
+	if (!shmem_is_witness())
+		install_tables(receiver, tables, &sequences, incoming->index);
+	if (receiver->instance != NULL)
+		instance_copy_unmark(receiver->instance);
 	mark_copy_end(incoming->index);
 	position_record(incoming->index);	/* tables from a backup may be as new already */
 	position_ring_forget(incoming->index);
@@ -319,6 +376,7 @@ snapshot_xact(XactEvent event)
 	{
 		position_at_commit();
 		turn_replace_applied(committing_index);
+		instance_copy_note_commit();
 		committing_index = 0;
 	}
 	else if (event == XACT_EVENT_ABORT)
@@ -336,8 +394,11 @@ commit_tables(const IncomingSnapshot *incoming)
 		copy_unmark();
 		copy_note_last_commit_begins();
 	}
-	slots_note_resync();
-	committing_index = incoming->index;
+	if (own_database_tag() == 0)
+	{
+		slots_note_resync();
+		committing_index = incoming->index;
+	}
 	ForceSyncCommit();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
@@ -346,20 +407,12 @@ commit_tables(const IncomingSnapshot *incoming)
 	copy_steps_end();
 }
 
-/* Invariant 6.  Tables that are ahead of the journal would look like a journal that has lost entries. */
+/* Invariant 6. */
 static void
 commit_with_own_log(const IncomingSnapshot *incoming, const SnapshotDemand *demand)
 {
-	Deadline	deadline = deadline_in_ms(OWN_LOG_TIMEOUT_MS);
-
 	snapshot_enter_phase(SNAPSHOT_COMMITTING);
-	while (pg_atomic_read_u64(&QuorumShmem->chosen_index) < incoming->index)
-		if (!wait_until(deadline, OWN_LOG_POLL_MS, WAIT_OTHER_NODE))
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node has not received the log up to the donor's tables"),
-					 errdetail("The donor's tables are at log index " UINT64_FORMAT ".", incoming->index),
-					 errhint("Check the links to this node in quorum.nodes.")));
+	await_own_log(incoming);
 	if (demand->before_commit != NULL)
 		demand->before_commit();
 	commit_tables(incoming);
@@ -388,6 +441,15 @@ snapshot_bound_lock_waits(bool are_bounded)
 	SetConfigOption("lock_timeout", milliseconds, PGC_SUSET, PGC_S_OVERRIDE);
 }
 
+/* Connections to the donor end with this memory, which outlives the transactions of a copy in steps. */
+static void
+begin_attempt(void)
+{
+	attempt_context = AllocSetContextCreate(TopMemoryContext, "quorum copy attempt", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(attempt_context);
+	copy_transaction_begin();
+}
+
 static void
 copy_from(const Donor *donor, const SnapshotDemand *demand)
 {
@@ -395,12 +457,9 @@ copy_from(const Donor *donor, const SnapshotDemand *demand)
 	SnapshotReceiver receiver = {.donor = donor, .demand = demand};
 	StringInfoData log_state;
 
-	/* Connections to the donor end with this memory, which outlives the transactions of a copy in steps. */
-	attempt_context = AllocSetContextCreate(TopMemoryContext, "quorum copy attempt", ALLOCSET_DEFAULT_SIZES);
-	MemoryContextSwitchTo(attempt_context);
-	copy_transaction_begin();
+	begin_attempt();
 	initStringInfo(&log_state);
-	connect_to_donor(&receiver, donor);
+	connect_to_donor(&receiver, donor, NULL);
 	receive_everything(&receiver, &incoming, &log_state);
 	peer_close(receiver.peer);
 	analyze_queue_add_parents();
@@ -413,6 +472,57 @@ copy_from(const Donor *donor, const SnapshotDemand *demand)
 			 errmsg("this witness resumes the log from node \"%s\" at log index " UINT64_FORMAT, donor->node_name, incoming.index) :
 			 errmsg("copied %u replicated tables from node \"%s\" as of log index " UINT64_FORMAT, incoming.table_count, donor->node_name,
 					incoming.index)));
+}
+
+/*
+ * A member's database never goes back, since the rounds remember which entries it has.  A new node's
+ * rows may be from a backup, and say nothing.
+ */
+static void
+check_own_position(const IncomingSnapshot *incoming)
+{
+	uint64		index = position_last_under_snapshot(GetActiveSnapshot());
+
+	if (index > incoming->index && !rows_to_keep_pending())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the tables of that node are too old to be copied"),
+				 errdetail("The donor's tables are at log index " UINT64_FORMAT ", and those here at "
+						   UINT64_FORMAT ".", incoming->index, index)));
+}
+
+/* The same for a tagged database, which has no log state and does not move the applied index. */
+static uint64
+copy_database_from(const Donor *donor, const SnapshotDemand *demand, const CopyOrder *order)
+{
+	IncomingSnapshot incoming;
+	SnapshotReceiver receiver = {.donor = donor, .demand = demand};
+	WriteSetReader sequences;
+	List	   *tables;
+
+	begin_attempt();
+	connect_to_donor(&receiver, donor, order);
+	snapshot_receive_begin(&receiver, &incoming);
+	note_incoming(&incoming);
+	kept_is_blameless = true;
+	check_own_position(&incoming);
+	kept_is_blameless = false;
+	snapshot_enter_phase(SNAPSHOT_TABLES);
+	tables = snapshot_receive_tables(&receiver, &incoming, snapshot_read_frame(&receiver));
+	receive_end(&receiver, tables, &sequences);
+	mark_copy_begin(incoming.index);
+	install_tables(&receiver, tables, &sequences, incoming.index);
+	peer_close(receiver.peer);
+	analyze_queue_add_parents();
+	position_reset();
+	CommandCounterIncrement();
+	position_record(incoming.index);
+	position_ring_forget(incoming.index);
+	ereport(LOG,
+			(errmsg("copied %u replicated tables of database \"%s\" from node \"%s\"",
+					incoming.table_count, get_database_name(MyDatabaseId), donor->node_name)));
+	commit_tables(&incoming);
+	return incoming.index;
 }
 
 /*
@@ -433,14 +543,19 @@ is_own_failure(const ErrorData *error)
 		(error->filename == NULL || strcmp(error->filename, "peer_query.c") != 0);
 }
 
-static void
-attempt_copy(const Donor *donor, const SnapshotDemand *demand)
+/* With an order, this copies a tagged database and returns its position. */
+static uint64
+attempt_copy(const Donor *donor, const SnapshotDemand *demand, const CopyOrder *order)
 {
 	MemoryContext context = CurrentMemoryContext;
+	volatile uint64 index = 0;
 
 	PG_TRY();
 	{
-		copy_from(donor, demand);
+		if (order != NULL)
+			index = copy_database_from(donor, demand, order);
+		else
+			copy_from(donor, demand);
 	}
 	PG_CATCH();
 	{
@@ -453,7 +568,7 @@ attempt_copy(const Donor *donor, const SnapshotDemand *demand)
 		 * The same error twice was also that of an attempt from nothing.  To try that again would drop
 		 * local objects for nothing, if the real cause is fixed just then.
 		 */
-		if (is_own_failure(error))
+		if (!kept_is_blameless && is_own_failure(error))
 		{
 			may_have_failed_on_kept = demand != NULL ||
 				strncmp(last_failure, error->message, sizeof(last_failure) - 1) != 0;
@@ -464,6 +579,7 @@ attempt_copy(const Donor *donor, const SnapshotDemand *demand)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	return index;
 }
 
 /* Outside of a transaction. */
@@ -477,10 +593,37 @@ end_attempt(void)
 	attempt_context = NULL;
 }
 
+static uint64
+run_attempt(const Donor *donor, const SnapshotDemand *demand, const CopyOrder *order)
+{
+	MemoryContext caller_context = CurrentMemoryContext;
+	uint64		index;
+
+	snapshot_bound_lock_waits(true);
+	dead_files_begin_copy();
+	index = attempt_copy(donor, demand, order);
+	MemoryContextSwitchTo(caller_context);
+	dead_files_end_copy();
+	end_attempt();
+	asks_whole = false;
+	last_failure[0] = '\0';
+	(void) schema_rebuild_end_attempt(false);
+	return index;
+}
+
+/* First give up the rows that are here, and then the definitions too. */
+static void
+end_failed_attempt(int sqlerrcode)
+{
+	end_attempt();
+	asks_whole = may_compare && !kept_is_blameless && says_not_to_compare(sqlerrcode);
+	tries_another_way = schema_rebuild_end_attempt(may_have_failed_on_kept && !asks_whole) || asks_whole;
+	may_have_failed_on_kept = kept_is_blameless = false;
+}
+
 bool
 snapshot_copy(const SnapshotDemand *demand)
 {
-	MemoryContext caller_context = CurrentMemoryContext;
 	Donor	   *donor;
 	char		activity[NAMEDATALEN + 64];
 
@@ -496,17 +639,9 @@ snapshot_copy(const SnapshotDemand *demand)
 			 rows_to_keep_pending() ? errdetail("This node is new, and its existing rows are kept where they match.")
 			 : errdetail("The log is held from index " UINT64_FORMAT " on, the tables here are at " UINT64_FORMAT ".",
 						 pg_atomic_read_u64(&QuorumShmem->snapshot_needed), turn_applied_index())));
-	snapshot_bound_lock_waits(true);
-	dead_files_begin_copy();
-	attempt_copy(donor, demand);
-	MemoryContextSwitchTo(caller_context);
-	dead_files_end_copy();
-	end_attempt();
+	(void) run_attempt(donor, demand, NULL);
 	attempts = 0;
 	snapshot_donor_note_outcome(0);
-	asks_whole = false;
-	last_failure[0] = '\0';
-	(void) schema_rebuild_end_attempt(false);
 	turn_resume();
 	index_builder_note_commit();
 	snapshot_enter_phase(SNAPSHOT_DONE);
@@ -516,20 +651,42 @@ snapshot_copy(const SnapshotDemand *demand)
 void
 snapshot_after_error(int sqlerrcode, bool was_demanded)
 {
-	end_attempt();
+	end_failed_attempt(sqlerrcode);
 	attempts++;
 	snapshot_donor_note_outcome(sqlerrcode);
-	asks_whole = may_compare && says_not_to_compare(sqlerrcode);
-
-	/* First give up the rows that are here, and then the definitions too. */
-	tries_another_way = schema_rebuild_end_attempt(may_have_failed_on_kept && !asks_whole) || asks_whole;
-	may_have_failed_on_kept = false;
 	committing_index = 0;
 	turn_resume();
 	snapshot_note_table("", "");
 
 	/* A demand may never be repeated, because the entry is retried first. */
 	snapshot_enter_phase(was_demanded ? SNAPSHOT_NONE : SNAPSHOT_WAITING);
+}
+
+uint64
+snapshot_copy_database(const CopyOrder *order)
+{
+	MemoryContext context = CurrentMemoryContext;
+	SnapshotDemand demand = {.may_drop_local_objects = order->may_drop_local_objects};
+	Donor	   *donor = palloc0(sizeof(Donor));
+	uint64		index;
+
+	strlcpy(donor->node_name, order->donor_name, sizeof(donor->node_name));
+	strlcpy(donor->conninfo, order->conninfo, sizeof(donor->conninfo));
+	pgstat_report_activity(STATE_RUNNING,
+						   psprintf("copying the replicated tables from node %s", donor->node_name));
+	dead_files_remove();
+	MemoryContextSwitchTo(context);
+	database_extension_install();
+	index = run_attempt(donor, order->is_demanded ? &demand : NULL, order);
+	index_builder_note_commit();
+	return index;
+}
+
+bool
+snapshot_after_database_error(int sqlerrcode)
+{
+	end_failed_attempt(sqlerrcode);
+	return tries_another_way;
 }
 
 bool

@@ -14,6 +14,7 @@
 #include "access/xact.h"
 
 #include "base/node/shmem.h"
+#include "ipc/database_turn.h"
 
 /* A copy that resync.c asks for, although this node has the log. */
 typedef struct SnapshotDemand
@@ -41,6 +42,13 @@ extern void snapshot_after_error(int sqlerrcode, bool was_demanded);
 
 /* After that: will the next attempt keep less of what this node has, and so perhaps succeed? */
 extern bool snapshot_tries_another_way(void);
+
+/*
+ * A database worker's part of a copy of the instance (instance_copy.h).  Returns the database's new
+ * position.  After an error the worker aborts and calls the second, which says whether to retry at once.
+ */
+extern uint64 snapshot_copy_database(const CopyOrder *order);
+extern bool snapshot_after_database_error(int sqlerrcode);
 
 /* At the start of the apply worker: its predecessor may have ended in the middle of a copy. */
 extern void snapshot_reset(void);

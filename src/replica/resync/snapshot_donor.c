@@ -6,6 +6,11 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
+
+#include "base/catalog/instance.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/rows_to_keep.h"
@@ -32,10 +37,29 @@ static const char *const donor_settings[] = {
 	"SET tcp_keepalives_count = 3"
 };
 
+/* NULL in the home database.  A copy in steps connects between its transactions. */
+static const char *
+name_of_tagged_database(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+	bool		needs_transaction = !IsTransactionState();
+	const char *name;
+
+	if (needs_transaction)
+		StartTransactionCommand();
+	MemoryContextSwitchTo(context);
+	name = own_database_tag() != 0 ? get_database_name(MyDatabaseId) : NULL;
+	if (needs_transaction)
+		CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	return name;
+}
+
 PeerConnection *
 snapshot_connect(const char *conninfo, const char *node_name)
 {
-	PeerConnection *peer = peer_connect(conninfo, NULL, psprintf("donor node \"%s\"", node_name), NULL);
+	PeerConnection *peer = peer_connect_to(conninfo, NULL, name_of_tagged_database(),
+										   psprintf("donor node \"%s\"", node_name), NULL);
 
 	for (int i = 0; i < lengthof(donor_settings); i++)
 		(void) peer_query(peer, donor_settings[i], 0, NULL);

@@ -7,6 +7,8 @@
  *	 B	begin: u32 version, u64 cluster id, u32 node id of the donor, u64 log index of the snapshot, text encoding of its database,
  *		u32 number of tables, u64 size of the tables in bytes (an estimate)
  *	 L	a piece of the log state at that index (docs/internals/journal-format.md), to its end; at least one
+ *	 I	only from the home database of a replicated instance, after quorum.hold_schemas(): u32 handle of the snapshot, and for each tagged
+ *		database u32 tag, text name, u32 number of options of CREATE DATABASE, and two texts for each.  A tagged database sends no L.
  *	 T	a table, as many as said: u64 table id, text schema, text name, u8 state, u32 origin node, u64 activated index (0: not known),
  *		u64 row count when it became active (PG_UINT64_MAX: not known), text shape, text definition.  One comes after those it refers to.
  *	 Then, in version 1 only, for each of them, in the same order:
@@ -42,10 +44,14 @@
 #define SNAPSHOT_CRC_BYTES 4
 #define SNAPSHOT_MAX_FRAME_BYTES ((Size) 1023 * 1024 * 1024)	/* one row may be so large */
 
+/* SET TRANSACTION SNAPSHOT in a tagged database takes this, the handle, a hyphen and the database's tag. */
+#define SHARED_SNAPSHOT_PREFIX "pg_quorum-"
+
 typedef enum SnapshotFrameKind
 {
 	SNAPSHOT_FRAME_BEGIN = 'B',
 	SNAPSHOT_FRAME_LOG_STATE = 'L',
+	SNAPSHOT_FRAME_INSTANCE = 'I',
 	SNAPSHOT_FRAME_TABLE = 'T',
 	SNAPSHOT_FRAME_ROWS = 'R',
 	SNAPSHOT_FRAME_TABLE_END = 'E',

@@ -34,6 +34,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
@@ -289,12 +290,13 @@ snapshot_may_take_steps(const SnapshotReceiver *receiver, const List *tables)
 {
 	ListCell   *cell;
 
-	if (copy_is_unfinished())
+	if (copy_steps_are_unfinished())
 		return true;
 
 	/* While that is pending the node takes no part in the consensus, even after a restart. */
-	if (!rows_to_keep_pending() || receiver->demand != NULL || receiver->schemas == NIL ||
-		turn_applied_index() != 0 || replicated_tables_exist())
+	if (own_database_tag() == 0 && (!rows_to_keep_pending() || receiver->demand != NULL || turn_applied_index() != 0))
+		return false;
+	if (receiver->schemas == NIL || replicated_tables_exist())
 		return false;
 	foreach(cell, receiver->schemas)
 	{

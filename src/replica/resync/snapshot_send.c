@@ -40,6 +40,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/unfinished_copy.h"
@@ -52,12 +53,12 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/office.h"
-#include "ipc/position.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/writeset.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
+#include "replica/resync/snapshot_send_instance.h"
 #include "replica/resync/snapshot_send_internal.h"
 #include "transaction/capture/xid_floor.h"
 
@@ -493,14 +494,17 @@ send_everything(Sender *sender)
 	send_check_own_files();
 	send_stream_begin(&sender->stream);
 	send_begin(sender);
-	send_log_state(sender);
+	if (own_database_tag() == 0)
+		send_log_state(sender);
+	send_instance_frame(&sender->stream, sender->index);
 	for (int i = 0; i < sender->table_count; i++)
 		send_table(sender, sender->order[i]);
 	if (sender->version == SNAPSHOT_VERSION_WHOLE)
 		send_tables_whole(sender);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_END);
 	pq_sendint64(&frame, sender->stream.frames);
-	xid_floor_put_in_copy(&frame);
+	if (own_database_tag() == 0)
+		xid_floor_put_in_copy(&frame);
 	named_sequences_put_all(&frame, pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER);
 	send_check_own_files();
 	send_frame(&sender->stream, &frame);
@@ -575,7 +579,7 @@ quorum_send_tables(PG_FUNCTION_ARGS)
 	send_check_request(&identity, "quorum.send_tables()");
 	sender.cluster_id = identity.cluster_id;
 	sender.own_node_id = identity.node_id;
-	sender.index = turn_index_of_position(position_of_copy(pinned_snapshot));
+	sender.index = send_instance_index();
 	send_everything(&sender);
 	PG_RETURN_VOID();
 }

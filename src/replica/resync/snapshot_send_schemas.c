@@ -17,7 +17,7 @@
 #include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "base/util/pinned_catalog.h"
-#include "replica/resync/snapshot_send_internal.h"
+#include "replica/resync/snapshot_send_instance.h"
 #include "schema/dump/schema_dump.h"
 
 PG_FUNCTION_INFO_V1(quorum_hold_schemas);
@@ -27,6 +27,7 @@ PG_FUNCTION_INFO_V1(quorum_schema_scripts);
 Datum
 quorum_hold_schemas(PG_FUNCTION_ARGS)
 {
+	send_instance_prepare();
 	PG_RETURN_VOID();
 }
 

@@ -335,6 +335,12 @@ database_change_apply(WriteSetReader *reader, uint64 tag, uint32 origin_node)
 					   .is_own = origin_node == shmem_node_id()});
 }
 
+void
+database_change_locally(const DatabaseRecord *record)
+{
+	schema_do_own_work(make_change, &(Change) {.record = record, .is_replayed = true});
+}
+
 static void
 release_all(void *unused)
 {

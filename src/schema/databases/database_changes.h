@@ -20,6 +20,9 @@ extern void database_change(const DatabaseRecord *record);
 /* Applies a WRITESET_DATABASE_COMMAND. */
 extern void database_change_apply(WriteSetReader *reader, uint64 tag, uint32 origin_node);
 
+/* For a resync: makes the change as a replica would, without a log entry. */
+extern void database_change_locally(const DatabaseRecord *record);
+
 /* Raises 55006 if the database has a subscription on this node, as DROP DATABASE does. */
 extern void database_refuse_subscriptions(Oid database);
 

@@ -188,6 +188,31 @@ schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_o
 	database_capture_set_complete(schemas != NIL && ((SchemaRecord *) linitial(schemas))->is_complete);
 }
 
+static bool
+is_about_contents(Node *statement, const void *unused)
+{
+	return IsA(statement, SelectStmt) || IsA(statement, CreateSchemaStmt) || IsA(statement, DropStmt) ||
+		IsA(statement, CreateExtensionStmt);
+}
+
+void
+schema_copy_install_roles(const List *schemas)
+{
+	SchemaRecord roles;
+	char	   *head;
+
+	if (schemas == NIL || !((const SchemaRecord *) linitial(schemas))->is_complete)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the donor replicates the whole instance, but not all of quorum.database")));
+	roles = *(const SchemaRecord *) linitial(schemas);
+	head = pnstrdup(roles.script, schema_dump_definitions(roles.script) - roles.script);
+	roles.script = schema_script_without(head, is_about_contents, NULL);
+	roles.keeps_definitions = true;
+	schema_apply_lock();
+	schema_apply_script(&roles);
+}
+
 Oid
 schema_copy_take_table(const char *schema_name, const char *table_name, uint64 table_id, uint32 origin_node)
 {

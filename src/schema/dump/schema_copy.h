@@ -31,6 +31,12 @@ extern List *schema_copy_ask(PeerConnection *peer);
 extern void schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects);
 
 /*
+ * Runs only the part of a complete database's script that concerns the roles and the properties of
+ * the database.  It drops no role.
+ */
+extern void schema_copy_install_roles(const List *schemas);
+
+/*
  * Finds a table that schema_copy_install() has created or kept. If it is not registered yet,
  * empties it and registers it with this ID. Returns InvalidOid if no replicated schema has it.
  */

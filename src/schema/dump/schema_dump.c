@@ -31,6 +31,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
@@ -305,7 +306,8 @@ schema_dump_roles(void)
 {
 	char	   *script = run_command(make_command_for_roles());
 
-	if (catalog_is_pinned())
+	/* A tagged database is dumped long after the snapshot, and its receiver has the roles already. */
+	if (catalog_is_pinned() && own_database_tag() == 0)
 		check_roles_unchanged();
 	return local_roles_leave_out(script);
 }

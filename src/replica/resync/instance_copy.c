@@ -1,0 +1,270 @@
+/*
+ * instance_copy.c
+ *	  Copies the roles and the tagged databases from a donor; see the header.
+ *
+ * Must never drop a local database, nor change the list of databases without logging it.
+ *
+ * Locks: those of the statements on roles and databases; none while a database worker copies.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "base/catalog/instance.h"
+#include "base/catalog/unfinished_copy.h"
+#include "base/util/internal_query.h"
+#include "base/util/worker_step.h"
+#include "replica/resync/dead_files.h"
+#include "replica/resync/instance_copy.h"
+#include "schema/common/schema_tables.h"
+#include "schema/databases/database_changes.h"
+#include "schema/databases/database_stage.h"
+#include "schema/dump/copy_steps.h"
+#include "schema/dump/schema_copy.h"
+
+/* The first attempt, one without the rows that are here, and one without the definitions. */
+#define MOST_ATTEMPTS 3
+
+static bool is_pending = false;
+static LendOutcome (*lend_turn) (void) = NULL;
+
+/* ---- the donor's list ---- */
+
+static const DatabaseRecord *
+find_record(const List *records, uint32 tag)
+{
+	ListCell   *cell;
+
+	foreach(cell, records)
+		if (((const DatabaseRecord *) lfirst(cell))->tag == tag)
+			return lfirst(cell);
+	return NULL;
+}
+
+IncomingInstance *
+instance_copy_receive(SnapshotReceiver *receiver)
+{
+	WriteSetReader *reader = &receiver->reader;
+	IncomingInstance *instance = palloc0(sizeof(IncomingInstance));
+
+	instance->snapshot_handle = writeset_read_u32(reader);
+	while (reader->data.cursor < reader->data.len)
+	{
+		DatabaseRecord *record = palloc0(sizeof(DatabaseRecord));
+
+		record->action = DATABASE_CREATE;
+		record->tag = writeset_read_u32(reader);
+		record->name = writeset_read_text(reader);
+		for (uint64 count = 2 * (uint64) writeset_read_u32(reader); count > 0; count--)
+			record->options = lappend(record->options, writeset_read_text(reader));
+		if (record->tag == 0 || find_record(instance->databases, record->tag) != NULL ||
+			record->name[0] == '\0' || strlen(record->name) >= NAMEDATALEN)
+			snapshot_malformed("A database has an impossible tag or name.");
+		instance->databases = lappend(instance->databases, record);
+	}
+	return instance;
+}
+
+/* ---- step 1 ---- */
+
+static void
+change(DatabaseAction action, uint32 tag, const char *name)
+{
+	database_change_locally(&(DatabaseRecord) {.action = action, .tag = tag, .name = name});
+}
+
+/* Frees the tag of a database that is dropped or released here, because the cluster may use it. */
+static void
+give_other_tag(void *argument)
+{
+	TaggedDatabase *database = argument;
+
+	database->tag = instance_new_tag();
+	database_set_tag(database->oid, database->tag, false);
+	if (database->is_dropped)
+		database_set_dropped(database->oid);
+}
+
+/* Afterwards the database has the donor's name, or a name that no other database will need. */
+static void
+sort_out_database(TaggedDatabase *here, const DatabaseRecord *there)
+{
+	const char *name = NameStr(here->name);
+
+	if (here->is_dropped || database_stage(here->oid) == STAGE_RELEASED)
+	{
+		if (there != NULL)
+			schema_do_own_work(give_other_tag, here);
+		return;
+	}
+
+	/* This node has missed the end of an adoption.  It keeps whatever copy it had before. */
+	if (database_adoption_is_open(here->oid))
+	{
+		ereport(LOG, (errmsg("resync ends the adoption of database \"%s\"", name)));
+		change(there != NULL ? DATABASE_END_ADOPTION : DATABASE_CANCEL_ADOPTION, here->tag, NULL);
+	}
+	else if (there == NULL)
+	{
+		ereport(LOG, (errmsg("resync drops database \"%s\", which the cluster no longer has", name)));
+
+		/* It may come from an interrupted copy of a later state.  The log will then create it again. */
+		schema_do_own_work(give_other_tag, here);
+		change(DATABASE_DROP, here->tag, NULL);
+	}
+	if (there != NULL && strcmp(name, there->name) != 0)
+	{
+		ereport(LOG, (errmsg("resync renames database \"%s\" to \"%s\"", name, there->name)));
+		change(DATABASE_RENAME, here->tag, psprintf("pg_quorum_renamed_%u", here->tag));
+	}
+}
+
+/* The copy runs pg_dump in the database.  The donor's accepts connections, or it would not be sent. */
+static void
+allow_connections(void *database)
+{
+	internal_query_run(psprintf("UPDATE pg_database SET datallowconn = true"
+								" WHERE oid = %u AND NOT datallowconn", *(Oid *) database));
+	CommandCounterIncrement();
+}
+
+static void
+provide_database(const DatabaseRecord *there)
+{
+	TaggedDatabase *here = tagged_database_by_tag(there->tag);
+
+	if (here == NULL)
+	{
+		ereport(LOG, (errmsg("resync creates database \"%s\"", there->name)));
+		database_change_locally(there);
+		return;
+	}
+	if (strcmp(NameStr(here->name), there->name) != 0)
+		change(DATABASE_RENAME, there->tag, there->name);
+	schema_do_own_work(allow_connections, &here->oid);
+}
+
+static void
+install_roles_and_databases(const SnapshotReceiver *receiver, const IncomingInstance *instance)
+{
+	ListCell   *cell;
+
+	instance_mark_unfinished();
+	schema_copy_install_roles(receiver->schemas);
+	change(DATABASE_INSTANCE, 0, NULL);
+	foreach(cell, tagged_databases())
+	{
+		TaggedDatabase *here = lfirst(cell);
+
+		sort_out_database(here, find_record(instance->databases, here->tag));
+	}
+	foreach(cell, instance->databases)
+		provide_database(lfirst(cell));
+	ForceSyncCommit();
+}
+
+/* ---- step 2 ---- */
+
+static Oid
+find_database(uint32 tag)
+{
+	const TaggedDatabase *database;
+
+	copy_transaction_begin();
+	database = tagged_database_by_tag(tag);
+	copy_transaction_commit();
+	if (database == NULL)
+		elog(ERROR, "the database with tag %u has gone while it was copied", tag);
+	return database->oid;
+}
+
+static const DatabaseTask *
+try_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const DatabaseRecord *database)
+{
+	DatabaseTask *task = database_turn_new_task(TASK_COPY, find_database(database->tag), database->name);
+	LendOutcome outcome;
+
+	task->copy = (CopyOrder) {
+		.snapshot_handle = snapshot_handle,
+		.is_demanded = receiver->demand != NULL,
+		.may_drop_local_objects = receiver->demand != NULL && receiver->demand->may_drop_local_objects
+	};
+	strlcpy(task->copy.donor_name, receiver->donor->node_name, sizeof(task->copy.donor_name));
+	strlcpy(task->copy.conninfo, receiver->donor->conninfo, sizeof(task->copy.conninfo));
+	outcome = lend_turn();
+	if (outcome == LEND_NO_SLOT)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("no background worker is free to copy database \"%s\"", database->name),
+				 errhint("Raise max_worker_processes, and restart the server.")));
+	if (outcome != LEND_RETURNED)
+		ereport(ERROR,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("the worker that copies database \"%s\" has exited", database->name),
+				 errhint("See the server log.")));
+	return task;
+}
+
+/* The worker remembers what not to keep, so it retries at once, while it is still running. */
+static uint64
+copy_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const DatabaseRecord *database)
+{
+	for (int attempt = 1;; attempt++)
+	{
+		const DatabaseTask *task = try_database(receiver, snapshot_handle, database);
+
+		if (task->error.sqlerrcode == 0)
+			return task->position;
+		if (!task->error.is_remedied || attempt == MOST_ATTEMPTS)
+			ereport(ERROR,
+					(errcode(task->error.sqlerrcode), errmsg_internal("%s", task->error.text)));
+	}
+}
+
+void
+instance_copy_others(const SnapshotReceiver *receiver, IncomingInstance *instance)
+{
+	ListCell   *cell;
+
+	install_roles_and_databases(receiver, instance);
+	is_pending = true;			/* first, since a commit can raise an error after it has succeeded */
+	copy_transaction_commit();
+	dead_files_end_copy();
+	foreach(cell, instance->databases)
+	{
+		uint64		index = copy_database(receiver, instance->snapshot_handle, lfirst(cell));
+
+		instance->highest_index = Max(instance->highest_index, index);
+	}
+	dead_files_begin_copy();
+	copy_transaction_begin();
+}
+
+/* ---- the mark ---- */
+
+void
+instance_copy_unmark(const IncomingInstance *instance)
+{
+	instance_mark_copied(instance->highest_index);
+}
+
+void
+instance_copy_note_commit(void)
+{
+	is_pending = false;
+}
+
+bool
+instance_copy_is_pending(void)
+{
+	return is_pending;
+}
+
+void
+instance_copy_init(LendOutcome (*lend) (void))
+{
+	lend_turn = lend;
+	worker_begin_transaction();
+	is_pending = instance_copy_is_unfinished();
+	worker_commit_transaction();
+}
