@@ -291,12 +291,17 @@ report_missing_row(OpenTable *table)
 			 errhint("The table differs from the other nodes'.")));
 }
 
-/* Waits for local transactions that hold the row.  An update that changes the key takes the stronger lock itself. */
+/*
+ * Waits for local transactions that hold the row.  An update that changes the key takes the stronger
+ * lock itself.  The server must be given the current primary key, which REINDEX CONCURRENTLY may
+ * have replaced since the table was opened.
+ */
 static bool
 is_there(OpenTable *table)
 {
 	return (OidIsValid(table->primary_key) ?
-			RelationFindReplTupleByIndex(table->relation, table->primary_key, LockTupleNoKeyExclusive, table->key_slot, table->found_slot) :
+			RelationFindReplTupleByIndex(table->relation, primary_key_index(table->relation), LockTupleNoKeyExclusive,
+										 table->key_slot, table->found_slot) :
 			whole_row_find(&table->finder, table->relation, table->key_slot, table->found_slot)) ||
 		whole_row_find_but_names(table->relation, table->key_slot, table->found_slot);
 }

@@ -102,6 +102,25 @@ is($leader->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 't'::regclass A
 $leader->sql('ALTER TABLE t DROP CONSTRAINT t_u_key');
 is($leader->query('INSERT INTO t VALUES (3, 1)')->{stderr}, '', 'and reject no row once the constraint is dropped');
 
+# ---- The follower's REINDEX replaces the primary key while apply has the table open.
+
+$leader->sql('CREATE TABLE swapped (id int PRIMARY KEY); CREATE TABLE gate (id int); INSERT INTO swapped VALUES (1), (2)');
+$cluster->wait_applied;
+my ($old_snapshot, $gate) = map { WaitingSession->new($follower) } 1 .. 2;
+my $key = q{SELECT indexrelid FROM pg_index WHERE indrelid = 'swapped'::regclass AND indisprimary};
+my ($old_key, $log_offset) = ($follower->sql($key), -s $follower->logfile);
+$old_snapshot->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$leader->sql('REINDEX TABLE swapped');
+wait_for($follower, q{pg_stat_progress_create_index WHERE phase = 'waiting for old snapshots' AND current_locker_pid <> 0});
+$gate->run('BEGIN READ WRITE; LOCK gate IN SHARE MODE');
+$leader->sql('BEGIN; DELETE FROM swapped WHERE id = 1; INSERT INTO gate VALUES (1); DELETE FROM swapped; COMMIT');
+wait_for($follower, q{pg_locks WHERE relation = 'gate'::regclass AND NOT granted});
+$old_snapshot->run('COMMIT');
+QuorumCluster::wait_until('the new key', sub { $follower->sql("SET quorum.read_consistency = local; $key") != $old_key });
+$gate->run('COMMIT');
+$cluster->wait_for_index_builder($follower);
+unlike(slurp_file($follower->logfile, $log_offset), qr/is missing from table|TRAP/, 'apply finds its rows after the swap');
+
 # ---- A worker that starts reconciles derived state, and says so only if something was wrong.
 
 # Returns the messages.  The entry is applied after the first passes.
