@@ -59,6 +59,9 @@ static uint64 own_term = 0;		/* the marker goes once this index is applied; 0: i
 static void
 empty_table(Oid relid)
 {
+	LockRelationOid(relid, AccessExclusiveLock);
+	if (!table_is_emptied_at_failover(relid))
+		return;					/* dropped or changed meanwhile */
 	ereport(LOG,
 			(errmsg("emptying unlogged table %s",
 					quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),

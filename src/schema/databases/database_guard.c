@@ -62,6 +62,6 @@ database_guard_xact(XactEvent event)
 	if ((event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE) ||
 		!TransactionIdIsValid(GetTopTransactionIdIfAny()) || in_home_database())
 		return;
-	if (awaits_replication() || (!capture_is_empty() && !in_quorum_database()))
+	if (awaits_replication() || (!capture_is_empty() && !in_quorum_database() && instance_is_replicated()))
 		refuse_write();
 }

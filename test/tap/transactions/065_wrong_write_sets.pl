@@ -17,6 +17,7 @@ my ($node) = $cluster->nodes;
 QuorumCluster::wait_until('updates to leave out unchanged columns', sub { $node->status('log_format') >= 4 });
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build('fuzz_writesets', '-shared', '-fPIC', "-I$sources", '-I' . $node->config_data('--includedir-server'),
+	"$sources/../test/programs/writeset_stubs.c",
 	map { "$sources/$_.c" } 'log/entries/writeset', 'log/rows/writeset_row', 'log/rows/object_names', 'log/rows/type_parts', 'log/rows/domain_checks', 'log/rows/value_doubt', 'log/entries/certifier', 'schema/common/ddl_record', 'schema/definitions/definition_record', 'base/util/fixed_settings', 'base/util/compat');
 $node->sql(<<"SQL");
 CREATE FUNCTION fuzz_writesets(regclass, bigint, int) RETURNS text LANGUAGE c AS '$module';
