@@ -67,7 +67,8 @@ COMMENT ON COLUMN quorum.config_item.changed_at IS 'time of the last change';
 
 CREATE VIEW quorum.configuration WITH (security_invoker) AS
 	SELECT kind, name, value, changed_at FROM quorum.config_item WHERE value IS NOT NULL;
-COMMENT ON VIEW quorum.configuration IS 'the settings and login rules that the cluster gives its data nodes';
+COMMENT ON VIEW quorum.configuration
+	IS 'the settings and login rules that the cluster gives its data nodes; empty outside quorum.database';
 COMMENT ON COLUMN quorum.configuration.kind IS 'setting or login rule';
 COMMENT ON COLUMN quorum.configuration.name IS 'name of the setting or rule; rules apply in this order';
 COMMENT ON COLUMN quorum.configuration.value IS 'the value, or the line of pg_hba.conf';

@@ -22,6 +22,7 @@
 #include "storage/shmem.h"
 #include "storage/spin.h"
 
+#include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
@@ -40,6 +41,7 @@ typedef struct WorkerSlot
 	int			pid;			/* 0 until that has started */
 	Latch	   *latch;
 	bool		is_leaving;
+	bool		is_exit_expected;
 	int64		used_at;		/* monotonic_us() */
 } WorkerSlot;
 
@@ -48,6 +50,8 @@ typedef struct DatabaseTurn
 	slock_t		mutex;
 	WorkerSlot *volatile holder;	/* of the turn, or NULL; also read without the mutex */
 	bool		is_returned;	/* the last holder has finished the task */
+	bool		was_exit_expected;	/* of the last holder */
+	volatile bool has_begun;	/* the holder is connected, and watches its own lock waits */
 	uint32		last_ticket;
 	Deadline	lacks_slots_until;
 	DatabaseTask task;
@@ -85,9 +89,13 @@ const SharedArea database_turn_area = {
 static void
 free_slot(WorkerSlot *slot)
 {
-	memset(slot, 0, sizeof(*slot));
 	if (shared->holder == slot)
+	{
+		shared->was_exit_expected = slot->is_exit_expected;
+		pg_write_barrier();
 		shared->holder = NULL;
+	}
+	memset(slot, 0, sizeof(*slot));
 }
 
 static void
@@ -139,6 +147,15 @@ database_workers_stop(Oid database)
 {
 	FOREACH_SLOT(slot)
 		stop_worker(slot, database);
+}
+
+void
+database_workers_expect_exit(Oid database)
+{
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		slot->is_exit_expected |= slot->database == database;
+	SpinLockRelease(&shared->mutex);
 }
 
 static void
@@ -246,7 +263,7 @@ offer_task(void)
 		copy = *found;
 	}
 	shared->holder = found;
-	shared->is_returned = false;
+	shared->is_returned = shared->has_begun = false;
 	SpinLockRelease(&shared->mutex);
 	return copy;
 }
@@ -280,6 +297,7 @@ database_turn_lend(void)
 {
 	WorkerSlot	slot = offer_task();
 	BackgroundWorkerHandle *handle = NULL;
+	Deadline	grace_end = deadline_in_ms(quorum_lock_grace_period_ms);
 	pid_t		pid;
 
 	if (slot.pid != 0)
@@ -297,10 +315,16 @@ database_turn_lend(void)
 			database_turn_reclaim();
 		else
 			wait_a_moment(POLL_MS, WAIT_APPLY_MAIN);
+
+		/* A new worker may be waiting for the lock on its database, and has no timer yet. */
+		if (handle != NULL && !shared->has_begun && deadline_has_passed(grace_end))
+			shmem_wake_watcher();
 	}
 	pg_read_barrier();
 	SetLatch(MyLatch);			/* the wait may have consumed a wakeup for the main loop */
-	return shared->is_returned ? LEND_RETURNED : LEND_WORKER_EXITED;
+	if (shared->is_returned)
+		return LEND_RETURNED;
+	return shared->was_exit_expected ? LEND_WORKER_ENDED : LEND_WORKER_EXITED;
 }
 
 /* ---- database workers ---- */
@@ -347,6 +371,7 @@ database_turn_await(void)
 
 		SpinLockAcquire(&shared->mutex);
 		has_turn = shared->holder == own;
+		shared->has_begun |= has_turn;
 		own->is_leaving |= is_late && !has_turn;
 		is_leaving = own->is_leaving;
 		SpinLockRelease(&shared->mutex);

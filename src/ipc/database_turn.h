@@ -75,6 +75,7 @@ typedef enum LendOutcome
 {
 	LEND_RETURNED,				/* the task has its results */
 	LEND_NO_SLOT,
+	LEND_WORKER_ENDED,			/* like the next, but we have asked for it */
 	LEND_WORKER_EXITED			/* it may have done a part of the task */
 } LendOutcome;
 
@@ -109,6 +110,9 @@ extern int	applier_pid(void);
  * have released their locks.  A task that is interrupted is retried, by a new worker.
  */
 extern void database_workers_stop(Oid database);
+
+/* The caller is about to terminate that database's worker, which is then no fault of its task. */
+extern void database_workers_expect_exit(Oid database);
 
 /* Frees a slot of max_worker_processes, a moment later.  Returns false if no worker is idle. */
 extern bool database_workers_evict(void);

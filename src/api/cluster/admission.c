@@ -32,6 +32,7 @@
 #include "base/util/compat.h"
 #include "base/util/conninfo.h"
 #include "log/entries/chosen_log.h"
+#include "schema/databases/database_stage.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/same_values.h"
@@ -201,6 +202,7 @@ take_in(FunctionCallInfo fcinfo, bool as_voter, bool is_witness)
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
 	adoption_refuse_join_if_unfinished();
+	databases_refuse_join_while_adopting();
 	lock_membership();
 
 	shmem_get_status(&status);

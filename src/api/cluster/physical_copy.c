@@ -27,6 +27,7 @@
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
 #include "api/cluster/restored_server.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/internal_query.h"
@@ -35,6 +36,7 @@
 #include "ipc/position.h"
 #include "log/entries/log_state_file.h"
 #include "replica/subscriptions/registry.h"
+#include "schema/databases/database_stage.h"
 
 #define START_OVER_HINT \
 	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
@@ -76,6 +78,26 @@ refuse_subscriptions(void)
 						 "max_logical_replication_workers = 0.")));
 }
 
+/* The log expects an empty database, and lacks what was written there until the adoption ended. */
+static void
+refuse_source_of_adoption(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, tagged_databases())
+	{
+		const TaggedDatabase *database = lfirst(cell);
+
+		if (database_stage(database->oid) == STAGE_ADOPTING)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this copy was taken while database \"%s\" was being adopted",
+							NameStr(database->name)),
+					 errdetail("The log cannot bring that database up to date."),
+					 errhint(START_OVER_HINT)));
+	}
+}
+
 static void
 warn_of_prepared_transactions(void)
 {
@@ -98,6 +120,7 @@ physical_copy_check_server(void)
 						 "up. Then call pg_promote() here, and join.")));
 	if (identity_exists() || !database_has_remains())
 		return;
+	refuse_source_of_adoption();
 	refuse_subscriptions();
 	warn_of_prepared_transactions();
 	if (SyncRepStandbyNames[0] == '\0')

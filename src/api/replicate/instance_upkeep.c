@@ -18,11 +18,13 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lock.h"
+#include "storage/procarray.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "api/replicate/instance_upkeep.h"
+#include "api/replicate/other_copies.h"
 #include "base/catalog/instance.h"
 #include "base/node/upkeep_request.h"
 #include "base/node/workers.h"
@@ -156,15 +158,49 @@ run_job(Oid database, void (*function) (void))
 		ereport(ERROR, (errcode(error->sqlerrcode), errmsg_internal("%s", error->message)));
 }
 
-/* This node's own database of that name was found empty, and must stay so until it is dropped. */
-static void
-end_sessions_of_replaced(const TaggedDatabase *adopted)
+/* The database is closed, so it stays as it is once its sessions have gone. */
+static bool
+is_empty(Oid database)
 {
-	Oid			replaced = adopted == NULL ? InvalidOid :
-		get_database_oid(psprintf("pg_quorum_replaced_%u", adopted->tag), true);
+	int			sessions = 0;
+	int			prepared = 0;
+	ErrorData  *error;
 
-	if (OidIsValid(replaced))
-		database_end_all_sessions(replaced);
+	if (CountOtherDBBackends(database, &sessions, &prepared))
+	{
+		if (sessions > 0)
+			database_report_in_use(database, false, sessions, prepared);
+		return false;
+	}
+	error = database_job_run(&(DatabaseJob) {.database = database, .function = other_copy_check_empty});
+	if (error != NULL && error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		ereport(ERROR, (errcode(error->sqlerrcode), errmsg_internal("%s", error->message)));
+	return error == NULL;
+}
+
+/* This node's own database, whose name an adoption takes.  Afterwards it is dropped if it is empty. */
+static void
+tend_replaced(void *argument)
+{
+	Oid			database = *(Oid *) argument;
+	const char *name = get_database_name(database);
+	const TaggedDatabase *adopted;
+	bool		drops;
+
+	if (name == NULL || strncmp(name, REPLACED_PREFIX, strlen(REPLACED_PREFIX)) != 0)
+		return;
+	database_end_all_sessions(database);
+	adopted = tagged_database_by_tag((uint32) strtou64(name + strlen(REPLACED_PREFIX), NULL, 10));
+	if (adopted != NULL && database_adoption_is_open(adopted->oid))
+		return;
+
+	/* The entry that has ended the adoption may have settled this database too. */
+	database_stage_lock(database);
+	if (database_stage(database) != STAGE_REPLACED)
+		return;
+	drops = is_empty(database);
+	database_settle_replaced(database, adopted != NULL && !adopted->is_dropped ?
+							 NameStr(adopted->name) : "replaced", drops);
 }
 
 static void
@@ -183,10 +219,10 @@ tend_database(void)
 		await_home_position(database);
 		schema_do_own_work(drop_files, pstrdup(NameStr(tagged->name)));
 	}
+	else if (stage == STAGE_REPLACED)
+		schema_do_own_work(tend_replaced, &database);
 	else if (database_adoption_is_open(database))
 	{
-		end_sessions_of_replaced(tagged);
-
 		/* Until it ends, this node may become the leader. */
 		upkeep_request(RETRY_MS);
 		if (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE && instance_lock_adoptions(false))

@@ -8,6 +8,8 @@
 
 #include "api/replicate/other_copies.h"
 #include "base/node/shmem.h"
+#include "base/util/internal_query.h"
+#include "base/util/worker_step.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/peer_query.h"
 
@@ -17,7 +19,8 @@ static const char other_data_query[] =
 	" SELECT 'large object ' || oid AS name FROM pg_catalog.pg_largeobject_metadata"
 	" UNION ALL SELECT oid::pg_catalog.regclass::pg_catalog.text FROM pg_catalog.pg_class"
 	" WHERE relkind = 'r' AND oid >= 16384 AND relpersistence <> 't'"
-	" AND relnamespace::pg_catalog.regnamespace::pg_catalog.text <> 'quorum' LIMIT 5) AS found";
+	" AND (relnamespace::pg_catalog.regnamespace::pg_catalog.text <> 'quorum'"
+	" OR NOT EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum')) LIMIT 5) AS found";
 
 static void
 refuse(const MemberState *member, const char *name, const char *problem, const char *detail)
@@ -57,6 +60,17 @@ has_empty_copy(const MemberState *member, const char *name)
 	if (contents != NULL)
 		refuse(member, name, "is not empty", psprintf("Existing objects include: %s.", contents));
 	return true;
+}
+
+void
+other_copy_check_empty(void)
+{
+	worker_begin_transaction();
+	if (internal_query_value(schema_contents_query, TEXT_PARAMETER("")) != NULL ||
+		internal_query_value(other_data_query, 0, NULL, NULL) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("the database is not empty")));
+	worker_commit_transaction();
 }
 
 List *

@@ -2,7 +2,7 @@
  * other_copies.h
  *	  What the other nodes have under the name of a database that is about to be adopted.
  *
- * Process: client backend.
+ * Process: client backend, or a job.
  */
 #ifndef QUORUM_OTHER_COPIES_H
 #define QUORUM_OTHER_COPIES_H
@@ -17,5 +17,8 @@
  * another name.  Raises 55000 if a node has data there that it may not discard.
  */
 extern List *other_copies_to_discard(const char *name, bool may_discard);
+
+/* A job (schema/databases/database_job.h) that raises 55000 unless its database is empty. */
+extern void other_copy_check_empty(void);
 
 #endif							/* QUORUM_OTHER_COPIES_H */

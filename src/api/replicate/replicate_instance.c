@@ -13,10 +13,12 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/inval.h"
@@ -55,7 +57,9 @@ PG_FUNCTION_INFO_V1(quorum_replicate_instance);
 typedef struct Adoption
 {
 	Oid			database;
+	NameData	name;			/* under which the other nodes were examined */
 	bool		may_discard;
+	bool		has_extension;
 	int			discarding_count;
 	uint32		discarding_nodes[QUORUM_MAX_MEMBERS];
 } Adoption;
@@ -106,10 +110,13 @@ begin_adoption(void)
 
 	writer_act_as_client();
 	worker_begin_transaction();
+	adoption_block_joins();
+	LockSharedObject(DatabaseRelationId, JOB->database, 0, AccessShareLock);
 	record.tag = instance_new_tag();
-	record.name = get_database_name(JOB->database);
-	if (record.name == NULL)
-		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_DATABASE), errmsg("the database was dropped")));
+	record.name = NameStr(JOB->name);
+	if (get_database_oid(record.name, true) != JOB->database)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_DATABASE), errmsg("the database was dropped or renamed")));
 	record.options = database_options(JOB->database, true);
 	database_change(&record);
 
@@ -120,7 +127,7 @@ begin_adoption(void)
 	worker_commit_transaction();
 }
 
-/* DDL that began before the extension was there holds no lock that replicate_database() waits for. */
+/* DDL that began before the tag was there holds no lock that replicate_database() waits for. */
 static void
 await_open_transactions(void)
 {
@@ -140,7 +147,6 @@ end_adoption(void)
 {
 	DatabaseRecord record = {.action = DATABASE_END_ADOPTION};
 
-	database_extension_install();
 	await_open_transactions();
 	writer_act_as_client();
 	adopt_prepare_tables();
@@ -153,6 +159,8 @@ end_adoption(void)
 				 errmsg("the adoption of the database was canceled")));
 	replicate_database(true);	/* the other nodes' copies are new */
 	record.tag = own_database_tag();
+	if (JOB->may_discard)
+		record.options = list_make2("discard", "true");
 	for (int i = 0; i < JOB->discarding_count; i++)
 		record.discarding_nodes = lappend_int(record.discarding_nodes, (int) JOB->discarding_nodes[i]);
 	database_change(&record);
@@ -193,14 +201,29 @@ settle(const Adoption *adoption)
 		run(InvalidOid, cancel_adoption, adoption);
 }
 
+/* Has the extension removed, if the adoption has failed before it could set the tag. */
+static void
+release_untagged(void)
+{
+	worker_begin_transaction();
+	LockSharedObject(DatabaseRelationId, JOB->database, 0, AccessShareLock);
+	if (get_database_name(JOB->database) != NULL && tagged_database_by_oid(JOB->database) == NULL &&
+		database_stage(JOB->database) == STAGE_NONE)
+		database_set_stage(JOB->database, STAGE_RELEASED);
+	worker_commit_transaction();
+}
+
 static void
 adopt(Adoption *adoption, const char *name)
 {
 	ListCell   *cell;
 
+	namestrcpy(&adoption->name, name);
 	foreach(cell, other_copies_to_discard(name, adoption->may_discard))
 		adoption->discarding_nodes[adoption->discarding_count++] = (uint32) lfirst_int(cell);
 	run(adoption->database, remove_old_state, adoption);
+	run(adoption->database, database_extension_prepare, adoption);
+	adoption->has_extension = true;
 	run(InvalidOid, begin_adoption, adoption);
 	run(adoption->database, end_adoption, adoption);
 }
@@ -256,6 +279,8 @@ replicate_one(const char *name, bool may_discard)
 	error = try_to_adopt(&adoption, name);
 	if (error == NULL)
 		return NULL;
+	if (adoption.has_extension && tagged_database_by_oid(adoption.database) == NULL)
+		run(InvalidOid, release_untagged, &adoption);
 	settle(&adoption);
 	if (is_replicated(adoption.database))
 		return NULL;			/* the error came after the entry was proposed */

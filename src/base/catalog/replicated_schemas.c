@@ -15,9 +15,11 @@
 #include "access/tableam.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
+#include "commands/extension.h"
 #include "commands/seclabel.h"
 #include "miscadmin.h"
 #include "nodes/pg_list.h"
@@ -30,6 +32,7 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/database_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
@@ -54,7 +57,18 @@ find_relation(void)
 {
 	Oid			schema = get_namespace_oid("quorum", true);
 
-	return OidIsValid(schema) ? get_relname_relid("replicated_schema", schema) : InvalidOid;
+	if (!OidIsValid(schema))
+		return InvalidOid;
+
+	/* In another database, a user may own a schema of that name. */
+	if (!in_home_database())
+	{
+		Oid			extension = getExtensionOfObject(NamespaceRelationId, schema);
+
+		if (!OidIsValid(extension) || extension != get_extension_oid("pg_quorum", true))
+			return InvalidOid;
+	}
+	return get_relname_relid("replicated_schema", schema);
 }
 
 static void

@@ -129,7 +129,7 @@ lend(const DatabaseTask *task)
 			 psprintf("database \"%s\": no background worker is free. Raise max_worker_processes, and "
 					  "restart the server.", name));
 	exits = outcome == LEND_WORKER_EXITED ? exits + 1 : 0;
-	if (exits > 0)
+	if (outcome != LEND_RETURNED)
 		fail(exits < MOST_EXITS ? ERRCODE_ADMIN_SHUTDOWN : ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 			 psprintf("database \"%s\", entry " UINT64_FORMAT ": its worker has exited. See the server log.",
 					  name, task->indexes[0]));

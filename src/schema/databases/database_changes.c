@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_authid.h"
@@ -25,6 +26,7 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/upkeep_request.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "schema/common/schema_tables.h"
@@ -74,7 +76,7 @@ static void
 mark_dropped(Oid database, uint32 tag)
 {
 	database_stage_lock(database);
-	rename_database(database, psprintf("pg_quorum_dropped_%u", tag),
+	rename_database(database, psprintf(DROPPED_PREFIX "%u", tag),
 					", datallowconn = false, datistemplate = false, datacl = NULL,"
 					" datdba = " CppAsString2(BOOTSTRAP_SUPERUSERID));
 	DropSetting(database, InvalidOid);
@@ -215,7 +217,56 @@ create(const Change *change)
 static char *
 name_while_replaced(uint32 tag)
 {
-	return psprintf("pg_quorum_replaced_%u", tag);
+	return psprintf(REPLACED_PREFIX "%u", tag);
+}
+
+static Oid
+find_replaced(uint32 tag)
+{
+	Oid			database = get_database_oid(name_while_replaced(tag), true);
+
+	return tagged_database_by_oid(database) == NULL || database_stage(database) == STAGE_RELEASED ?
+		database : InvalidOid;
+}
+
+/* The stage records that we have closed it.  Without that, it is never taken to be empty. */
+static void
+set_aside(Oid database, uint32 tag)
+{
+	HeapTuple	row = catalog_scan_object(DatabaseRelationId, database, NULL);
+	bool		closes = ((Form_pg_database) GETSTRUCT(row))->datallowconn &&
+		database_stage(database) == STAGE_NONE;
+
+	rename_database(database, name_while_replaced(tag), closes ? ", datallowconn = false" : "");
+	if (closes)
+		database_set_stage(database, STAGE_REPLACED);
+}
+
+static void
+reopen(Oid replaced)
+{
+	if (database_stage(replaced) != STAGE_REPLACED)
+		return;
+	rename_database(replaced, get_database_name(replaced), ", datallowconn = true");
+	database_set_stage(replaced, STAGE_NONE);
+}
+
+void
+database_settle_replaced(Oid replaced, const char *old_name, bool drops)
+{
+	if (drops)
+	{
+		uint32		tag = instance_new_tag();	/* only a tagged database can be marked */
+
+		database_end_all_sessions(replaced);
+		database_set_tag(replaced, tag, false);
+		mark_dropped(replaced, tag);
+	}
+	else
+	{
+		reopen(replaced);
+		keep_as_local(replaced, old_name);
+	}
 }
 
 static void
@@ -228,7 +279,7 @@ begin_adoption(const Change *change)
 	if (!is_source)
 	{
 		if (OidIsValid(database))
-			rename_database(database, name_while_replaced(record->tag), "");
+			set_aside(database, record->tag);
 		copy_template(record);
 		database = get_database_oid(record->name, false);
 	}
@@ -240,20 +291,19 @@ static void
 end_adoption(const DatabaseRecord *record)
 {
 	Oid			database = find_tagged(record->tag);
-	Oid			replaced = get_database_oid(name_while_replaced(record->tag), true);
+	Oid			replaced = find_replaced(record->tag);
+	bool		is_listed = list_member_int(record->discarding_nodes, (int) shmem_node_id());
+	bool		may_discard = record->options != NIL;
 
 	database_set_stage(database, STAGE_NONE);
 	if (!OidIsValid(replaced))
 		return;
-	if (list_member_int(record->discarding_nodes, (int) shmem_node_id()))
-	{
-		uint32		tag = instance_new_tag();	/* only a tagged database can be marked */
 
-		database_set_tag(replaced, tag, false);
-		mark_dropped(replaced, tag);
-	}
+	/* It may have been written between the leader's look and its closing, so a worker looks again. */
+	if (is_listed && !may_discard && database_stage(replaced) == STAGE_REPLACED)
+		upkeep_request_at_end();
 	else
-		keep_as_local(replaced, get_database_name(database));
+		database_settle_replaced(replaced, get_database_name(database), is_listed && may_discard);
 }
 
 /* The source keeps its tag for as long as a restart could replay entries that have it. */
@@ -261,7 +311,7 @@ static void
 cancel_adoption(const DatabaseRecord *record)
 {
 	Oid			database = find_tagged(record->tag);
-	Oid			replaced = get_database_oid(name_while_replaced(record->tag), true);
+	Oid			replaced = find_replaced(record->tag);
 	const char *name = get_database_name(database);
 
 	if (database_stage(database) == STAGE_ADOPTING)
@@ -270,7 +320,10 @@ cancel_adoption(const DatabaseRecord *record)
 	{
 		mark_dropped(database, record->tag);
 		if (OidIsValid(replaced))
+		{
+			reopen(replaced);
 			rename_database(replaced, name, "");
+		}
 	}
 }
 

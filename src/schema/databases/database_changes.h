@@ -23,6 +23,13 @@ extern void database_change_apply(WriteSetReader *reader, uint64 tag, uint32 ori
 /* For a resync: makes the change as a replica would, without a log entry. */
 extern void database_change_locally(const DatabaseRecord *record);
 
+/* Names that begin like this are ours.  A tag follows. */
+#define DROPPED_PREFIX "pg_quorum_dropped_"
+#define REPLACED_PREFIX "pg_quorum_replaced_"
+
+/* For a database that an adoption has replaced: drops it, or keeps it under a name like the old one. */
+extern void database_settle_replaced(Oid replaced, const char *old_name, bool drops);
+
 /* Raises 55006 if the database has a subscription on this node, as DROP DATABASE does. */
 extern void database_refuse_subscriptions(Oid database);
 

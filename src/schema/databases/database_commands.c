@@ -16,8 +16,10 @@
 #include "catalog/objectaccess.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_tablespace.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
+#include "commands/tablespace.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
 #include "storage/lmgr.h"
@@ -32,6 +34,7 @@
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
+#include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "ipc/office.h"
 #include "schema/databases/database_changes.h"
@@ -40,6 +43,7 @@
 #include "schema/databases/database_sessions.h"
 #include "schema/databases/database_stage.h"
 #include "schema/databases/database_job.h"
+#include "schema/replay/ddl_adapt.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -124,15 +128,27 @@ settled_tag(Oid database)
 {
 	const TaggedDatabase *tagged = tagged_database_by_oid(database);
 
-	if (tagged != NULL &&
-		(tagged->is_dropped || database_adoption_is_open(database) ||
-		 database_stage(database) == STAGE_RELEASED))
+	if (database_stage(database) == STAGE_REPLACED ||
+		(tagged != NULL && (tagged->is_dropped || database_adoption_is_open(database) ||
+							database_stage(database) == STAGE_RELEASED)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("database \"%s\" is being %s by pg_quorum", NameStr(tagged->name),
-						tagged->is_dropped ? "removed" : "adopted"),
+				 errmsg("database \"%s\" is being %s by pg_quorum", get_database_name(database),
+						tagged == NULL ? "replaced" : tagged->is_dropped ? "removed" : "adopted"),
 				 errhint("Retry when that has ended.")));
 	return tagged != NULL ? tagged->tag : 0;
+}
+
+static void
+refuse_reserved_name(const char *name)
+{
+	if (strncmp(name, DROPPED_PREFIX, strlen(DROPPED_PREFIX)) == 0 ||
+		strncmp(name, REPLACED_PREFIX, strlen(REPLACED_PREFIX)) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_RESERVED_NAME),
+				 errmsg("database name \"%s\" is reserved", name),
+				 errdetail("pg_quorum uses the prefixes \"%s\" and \"%s\".",
+						   DROPPED_PREFIX, REPLACED_PREFIX)));
 }
 
 /* Before DROP and RENAME.  Returns false if the database is local, or does not exist. */
@@ -272,6 +288,7 @@ create_database(const UtilityCall *call, const CreatedbStmt *statement)
 
 	PreventCommandIfReadOnly("CREATE DATABASE");
 	PreventInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL, "CREATE DATABASE");
+	refuse_reserved_name(statement->dbname);
 	if (!is_local)
 		check_may_replicate("CREATE DATABASE");
 	template = prepare_template(statement, is_local);
@@ -299,6 +316,7 @@ rename_database(const UtilityCall *call, const RenameStmt *statement)
 	Form_pg_database database;
 	uint32		tag;
 
+	refuse_reserved_name(statement->newname);
 	do
 		database = lock_database(statement->subname, AccessExclusiveLock);
 	while (needs_replication(statement->subname, "ALTER DATABASE") && database != NULL &&
@@ -312,15 +330,45 @@ rename_database(const UtilityCall *call, const RenameStmt *statement)
 		database_change(&(DatabaseRecord) {.action = DATABASE_RENAME, .tag = tag, .name = statement->newname});
 }
 
-/* SET TABLESPACE stays on this node, but our workers must not make it fail. */
+/*
+ * SET TABLESPACE stays on this node, but our workers must not make it fail.  They are left alone if
+ * PostgreSQL is about to refuse the statement, or has nothing to do.
+ */
 static void
-prepare_move(const AlterDatabaseStmt *statement)
+prepare_move(const UtilityCall *call, const AlterDatabaseStmt *statement)
 {
-	Form_pg_database database = option_of(statement->options, "tablespace") != NULL ?
-		lock_database(statement->dbname, AccessExclusiveLock) : NULL;
+	Oid			tablespace = get_tablespace_oid(option_of(statement->options, "tablespace"), true);
+	Form_pg_database database;
 
-	if (database != NULL && is_owned(database) && tagged_database_by_oid(database->oid) != NULL)
+	PreventCommandIfReadOnly("ALTER DATABASE");
+	PreventInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL, "ALTER DATABASE SET TABLESPACE");
+	if (list_length(statement->options) > 1 || !OidIsValid(tablespace) ||
+		tablespace == GLOBALTABLESPACE_OID ||
+		internal_query_value(psprintf("SELECT 1 WHERE has_tablespace_privilege(%u::oid, %u::oid, 'CREATE')",
+									  GetUserId(), tablespace), 0, NULL, NULL) == NULL)
+		return;
+	database = lock_database(statement->dbname, AccessExclusiveLock);
+	if (database != NULL && is_owned(database) && database->oid != MyDatabaseId &&
+		database->dattablespace != tablespace && tagged_database_by_oid(database->oid) != NULL)
 		database_end_workers(database->oid);
+}
+
+/*
+ * Replicas find the target of GRANT, ALTER DATABASE ... SET and the like by its name.  So until the
+ * commit it must not be renamed or dropped, or become local through a canceled adoption.
+ */
+static void
+hold_names(const List *names)
+{
+	ListCell   *cell;
+
+	foreach(cell, names)
+	{
+		Form_pg_database database = lock_database(*(char **) lfirst(cell), AccessShareLock);
+
+		if (database != NULL && database->oid != MyDatabaseId)
+			(void) settled_tag(database->oid);
+	}
 }
 
 /* ---- DROP DATABASE ---- */
@@ -452,16 +500,17 @@ is_database_command(const Node *statement)
 	if (IsA(statement, AlterExtensionStmt))
 		return strcmp(((const AlterExtensionStmt *) statement)->extname, "pg_quorum") == 0 &&
 			in_home_database();
-	return IsA(statement, CreatedbStmt) || IsA(statement, DropdbStmt) || IsA(statement, AlterDatabaseStmt);
+	return IsA(statement, CreatedbStmt) || IsA(statement, DropdbStmt);
 }
 
 void
 database_commands_utility(UtilityCall *call)
 {
-	const Node *statement = call->statement->utilityStmt;
+	Node	   *statement = call->statement->utilityStmt;
+	List	   *names = ddl_database_names(statement);
 
-	if (!is_database_command(statement) || am_apply_worker || IsBinaryUpgrade || RecoveryInProgress() ||
-		!instance_is_replicated())
+	if ((names == NIL && !is_database_command(statement)) || am_apply_worker || IsBinaryUpgrade ||
+		RecoveryInProgress() || !instance_is_replicated())
 		utility_goes_on(call);
 	else if (IsA(statement, CreatedbStmt))
 		create_database(call, (const CreatedbStmt *) statement);
@@ -469,9 +518,15 @@ database_commands_utility(UtilityCall *call)
 		drop_database(call, (const DropdbStmt *) statement);
 	else if (IsA(statement, RenameStmt))
 		rename_database(call, (const RenameStmt *) statement);
-	else if (IsA(statement, AlterDatabaseStmt))
+	else if (IsA(statement, AlterDatabaseStmt) &&
+			 option_of(((const AlterDatabaseStmt *) statement)->options, "tablespace") != NULL)
 	{
-		prepare_move((const AlterDatabaseStmt *) statement);
+		prepare_move(call, (const AlterDatabaseStmt *) statement);
+		utility_goes_on(call);
+	}
+	else if (names != NIL)
+	{
+		hold_names(names);
 		utility_goes_on(call);
 	}
 	else

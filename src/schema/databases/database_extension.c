@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -62,6 +63,8 @@ needs_installation(void)
 static void
 install(void *unused)
 {
+	const TaggedDatabase *database = tagged_database_by_oid(MyDatabaseId);
+
 	if (has_extension())
 		internal_query_run("SET LOCAL client_min_messages = warning; ALTER EXTENSION pg_quorum UPDATE");
 	else
@@ -71,7 +74,7 @@ install(void *unused)
 		CommandCounterIncrement();
 
 		/* A copy of template0 is empty on all nodes, and has refused writes until now. */
-		if (tagged_database_by_oid(MyDatabaseId)->is_created)
+		if (database != NULL && database->is_created)
 		{
 			schema_apply_note("", true);
 			database_capture_set_complete(true);
@@ -90,6 +93,24 @@ database_extension_install(void)
 	if (!is_done && OidIsValid(workers_default_database))
 		run_if(needs_installation, install);
 	is_done = true;
+}
+
+static bool
+needs_preparation(void)
+{
+	if (!has_extension() && OidIsValid(get_namespace_oid("quorum", true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_SCHEMA),
+				 errmsg("schema \"quorum\" already exists"),
+				 errdetail("The extension pg_quorum needs that name."),
+				 errhint("Rename the schema.")));
+	return !in_quorum_database();
+}
+
+void
+database_extension_prepare(void)
+{
+	run_if(needs_preparation, install);
 }
 
 /* ---- removing ---- */

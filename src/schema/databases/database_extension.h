@@ -17,6 +17,12 @@
  */
 extern void database_extension_install(void);
 
+/*
+ * In a local database that is about to get a tag.  Our objects are found by name, so a database that
+ * accepts writes must not have a tag while a user could own the schema "quorum".
+ */
+extern void database_extension_prepare(void);
+
 /* In a local database with STAGE_RELEASED: removes all that it has from being replicated. */
 extern void database_extension_remove(void);
 

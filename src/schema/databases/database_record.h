@@ -28,7 +28,7 @@ typedef enum DatabaseAction
 	DATABASE_RENAME = 'r',		/* name */
 	DATABASE_DROP = 'd',
 	DATABASE_BEGIN_ADOPTION = 'b',	/* name, options */
-	DATABASE_END_ADOPTION = 'e',	/* discarding_nodes; follows the database's schema and rows */
+	DATABASE_END_ADOPTION = 'e',	/* discarding_nodes, options; follows the schema and rows */
 	DATABASE_CANCEL_ADOPTION = 'x'
 } DatabaseAction;
 
@@ -39,7 +39,9 @@ typedef struct DatabaseRecord
 	uint32		template_tag;	/* 0: template0 */
 	const char *name;
 	List	   *options;		/* char *: name, value, ... */
-	List	   *discarding_nodes;	/* int: they drop the database that had the name before */
+
+	/* int: they drop the database that had the name, if it is empty or with the option "discard" */
+	List	   *discarding_nodes;
 } DatabaseRecord;
 
 /* Adds the operation to this transaction's write set.  COMMIT then treats it like other DDL. */

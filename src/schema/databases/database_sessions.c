@@ -19,6 +19,7 @@
 #include "utils/acl.h"
 
 #include "base/util/wait.h"
+#include "ipc/database_turn.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "schema/databases/database_sessions.h"
@@ -66,6 +67,7 @@ terminate(const List *pids)
 void
 database_end_workers(Oid database)
 {
+	database_workers_expect_exit(database);
 	terminate(list_processes(database, true));
 }
 

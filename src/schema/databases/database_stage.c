@@ -28,6 +28,7 @@ static const char *const labels[] = {
 	[STAGE_ADOPTING] = "adopting",
 	[STAGE_RECEIVING] = "receiving",
 	[STAGE_RELEASED] = "released",
+	[STAGE_REPLACED] = "replaced",
 	[STAGE_DROPPED] = "dropped"
 };
 
@@ -87,6 +88,24 @@ database_adoption_is_open(Oid database)
 	DatabaseStage stage = database_stage(database);
 
 	return stage == STAGE_ADOPTING || stage == STAGE_RECEIVING;
+}
+
+void
+databases_refuse_join_while_adopting(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, tagged_databases())
+	{
+		const TaggedDatabase *database = lfirst(cell);
+
+		if (database_adoption_is_open(database->oid))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the cluster has not finished adopting database \"%s\"",
+							NameStr(database->name)),
+					 errhint("Retry when quorum.replicate_instance() has ended.")));
+	}
 }
 
 List *

@@ -22,6 +22,7 @@ typedef enum DatabaseStage
 	STAGE_ADOPTING,				/* this node's copy is about to become replicated */
 	STAGE_RECEIVING,			/* it is empty, and waits for another node's copy */
 	STAGE_RELEASED,				/* it is local, but may still have the extension and its triggers */
+	STAGE_REPLACED,				/* it is local, and closed because an adoption takes its name */
 	STAGE_DROPPED				/* its row and its files are to be removed */
 } DatabaseStage;
 
@@ -38,6 +39,9 @@ extern void database_stage_lock(Oid database);
 
 /* Is the stage STAGE_ADOPTING or STAGE_RECEIVING? */
 extern bool database_adoption_is_open(Oid database);
+
+/* For the admission of a node, after adoption_refuse_join_if_unfinished() has taken its lock. */
+extern void databases_refuse_join_while_adopting(void);
 
 /* The OIDs of all databases of the server. */
 extern List *all_databases(void);

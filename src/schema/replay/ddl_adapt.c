@@ -248,7 +248,10 @@ ddl_adapt_roles(DdlStatement *statement)
 
 /* ---- the database ---- */
 
-/* Tagged databases have the same names on all nodes, but quorum.database may not. */
+/*
+ * Tagged databases have the same names on all nodes, but quorum.database may not.  The origin has kept
+ * the name from changing until its commit (schema/databases/database_commands.c).
+ */
 static char *
 name_here(char *name)
 {
@@ -257,36 +260,41 @@ name_here(char *name)
 	return tagged_database_by_oid(get_database_oid(name, true)) != NULL ? name : pstrdup(quorum_database);
 }
 
-static void
-adapt_name(Node *name)
+List *
+ddl_database_names(Node *node)
 {
-	strVal(name) = name_here(strVal(name));
+	List	   *names = NIL;
+	ListCell   *cell;
+
+	if (IsA(node, AlterDatabaseSetStmt))
+		return list_make1(&((AlterDatabaseSetStmt *) node)->dbname);
+	if (IsA(node, AlterDatabaseStmt))
+		return list_make1(&((AlterDatabaseStmt *) node)->dbname);
+	if (IsA(node, AlterRoleSetStmt) && ((AlterRoleSetStmt *) node)->database != NULL)
+		return list_make1(&((AlterRoleSetStmt *) node)->database);
+	if (IsA(node, AlterOwnerStmt) && ((AlterOwnerStmt *) node)->objectType == OBJECT_DATABASE)
+		return list_make1(&strVal(((AlterOwnerStmt *) node)->object));
+	if (IsA(node, CommentStmt) && ((CommentStmt *) node)->objtype == OBJECT_DATABASE)
+		return list_make1(&strVal(((CommentStmt *) node)->object));
+	if (IsA(node, SecLabelStmt) && ((SecLabelStmt *) node)->objtype == OBJECT_DATABASE)
+		return list_make1(&strVal(((SecLabelStmt *) node)->object));
+	if (IsA(node, GrantStmt) && ((GrantStmt *) node)->objtype == OBJECT_DATABASE)
+		foreach(cell, ((GrantStmt *) node)->objects)
+			names = lappend(names, &strVal(lfirst(cell)));
+	return names;
 }
 
 void
 ddl_adapt_database_name(DdlStatement *statement)
 {
-	Node	   *node = statement->node;
-	char	  **name = NULL;
 	ListCell   *cell;
 
-	if (IsA(node, AlterDatabaseSetStmt))
-		name = &((AlterDatabaseSetStmt *) node)->dbname;
-	else if (IsA(node, AlterDatabaseStmt))
-		name = &((AlterDatabaseStmt *) node)->dbname;
-	else if (IsA(node, AlterRoleSetStmt) && ((AlterRoleSetStmt *) node)->database != NULL)
-		name = &((AlterRoleSetStmt *) node)->database;
-	else if (IsA(node, AlterOwnerStmt) && ((AlterOwnerStmt *) node)->objectType == OBJECT_DATABASE)
-		adapt_name(((AlterOwnerStmt *) node)->object);
-	else if (IsA(node, CommentStmt) && ((CommentStmt *) node)->objtype == OBJECT_DATABASE)
-		adapt_name(((CommentStmt *) node)->object);
-	else if (IsA(node, SecLabelStmt) && ((SecLabelStmt *) node)->objtype == OBJECT_DATABASE)
-		adapt_name(((SecLabelStmt *) node)->object);
-	else if (IsA(node, GrantStmt) && ((GrantStmt *) node)->objtype == OBJECT_DATABASE)
-		foreach(cell, ((GrantStmt *) node)->objects)
-			adapt_name(lfirst(cell));
-	if (name != NULL)
+	foreach(cell, ddl_database_names(statement->node))
+	{
+		char	  **name = lfirst(cell);
+
 		*name = name_here(*name);
+	}
 }
 
 /* ---- ALTER TABLE ---- */

@@ -24,4 +24,7 @@ extern void ddl_adapt_drop(DdlStatement *statement);
 extern void ddl_adapt_index(DdlStatement *statement);
 extern void ddl_adapt_refresh(DdlStatement *statement);
 
+/* The places (char **) where a statement names databases whose properties it changes. */
+extern List *ddl_database_names(Node *node);
+
 #endif							/* QUORUM_DDL_ADAPT_H */

@@ -34,6 +34,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
@@ -201,6 +202,30 @@ find_obstacles(const char *name, int links, TimestampTz now, Snapshot snapshot)
 	return found;
 }
 
+/* Copies and checks connect to the other replicated databases too. */
+static bool
+loses_other_database(const char *name, Snapshot before, Snapshot after)
+{
+	HeapTuple	row = role_by_name(name, after);
+	Form_pg_authid role = row != NULL ? (Form_pg_authid) GETSTRUCT(row) : NULL;
+	ListCell   *cell;
+
+	if (role == NULL || role->rolsuper || !instance_is_replicated())
+		return false;
+	foreach(cell, tagged_databases())
+	{
+		Oid			database = ((const TaggedDatabase *) lfirst(cell))->oid;
+		HeapTuple	old_row = catalog_scan_object(DatabaseRelationId, database, before);
+		HeapTuple	new_row = catalog_scan_object(DatabaseRelationId, database, after);
+
+		if (old_row != NULL && new_row != NULL &&
+			may_connect(inherited_roles(role->oid, before), old_row) &&
+			!may_connect(inherited_roles(role->oid, after), new_row))
+			return true;
+	}
+	return false;
+}
+
 static void
 check_role(const char *name, int links)
 {
@@ -212,6 +237,8 @@ check_role(const char *name, int links)
 	before.curcid = FirstCommandId; /* hides all changes of this transaction */
 	if (obstacles != 0)
 		obstacles &= ~find_obstacles(name, links, now, &before);
+	if (loses_other_database(name, &before, after))
+		obstacles |= 1 << ROLE_LACKS_CONNECT;
 	UnregisterSnapshot(after);
 	if (obstacles == 1 << ROLE_HAS_EXPIRED)
 		ereport(WARNING,

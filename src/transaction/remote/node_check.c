@@ -243,7 +243,9 @@ quorum_check_installation(PG_FUNCTION_ARGS)
 	const char *database = get_database_name(MyDatabaseId);
 
 	require_shared_state();
-	if (!in_quorum_database())
+
+	/* A worker installs the extension in a database that is about to be adopted. */
+	if (!in_quorum_database() && !(MyBackendType == B_BG_WORKER && instance_is_replicated()))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pg_quorum can be created only in the database that quorum.database names"),
