@@ -144,14 +144,16 @@ apply_note_row(const ShownKey *key, const TupleTableSlot *row)
 void
 apply_add_error_context(void)
 {
+	const char *action = apply_is_tentative ? "confirming" : "applying";
+
 	if (current.index == 0)
 		return;
 	if (current.has_table)
-		errcontext("applying log index %llu of node %u, table %s.%s",
-				   (unsigned long long) current.index, current.origin,
+		errcontext("%s log index %llu of node %u, table %s.%s",
+				   action, (unsigned long long) current.index, current.origin,
 				   current.schema_name, current.table_name);
 	else
-		errcontext("applying log index %llu of node %u", (unsigned long long) current.index, current.origin);
+		errcontext("%s log index %llu of node %u", action, (unsigned long long) current.index, current.origin);
 }
 
 char *
