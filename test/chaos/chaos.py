@@ -14,6 +14,7 @@ import signal
 import sys
 import time
 import traceback
+from dataclasses import replace
 from pathlib import Path
 
 from cluster import Cluster, Layout
@@ -39,6 +40,7 @@ def parse_options():
     parser.add_argument('--writes', choices=['leader', 'any'], help='the write mode to begin with')
     parser.add_argument('--plain', type=bool, default=False, help='one server without pg_quorum, as a control')
     parser.add_argument('--healthy', type=bool, default=False, help='no faults, and no node may report a problem')
+    parser.add_argument('--instance', type=bool, default=False, help='every seed replicates all databases')
     parser.add_argument('--pairs', help='instead of episodes, the pairs that match this pattern')
     parser.add_argument('--share', default='1/1', help='i/n: every n-th pair, from the i-th on')
     parser.add_argument('--until', help='stop after a seed with a finding that matches this pattern')
@@ -69,12 +71,22 @@ def run_episodes(oracles, rng, options, cleanup):
             return
 
 
-def run_seed(seed, options, can_mount):
-    rng = random.Random(seed)
+def choose_layout(seed, rng, options, can_mount):
+    """What depends on the seed's number leaves the choices of the seeds in `make check` alone."""
     layout = Layout(plain=True) if options.plain else Layout() if options.pairs else Layout.draw(rng)
     layout.writes = options.writes or layout.writes
     layout.subscription &= layout.writes == 'leader'
     layout.own_disks = can_mount and seed % 2 == 1 and not layout.plain
+    if not (options.plain or options.pairs or options.writes == 'any') and (options.instance or seed % 8 in (0, 7)):
+        # Cluster slots and subscriptions exist only in quorum.database.
+        layout = replace(layout, instance=True, writes='leader', slots=False, subscription=False,
+                         few_workers=seed % 3 == 0 and not options.healthy)
+    return layout
+
+
+def run_seed(seed, options, can_mount):
+    rng = random.Random(seed)
+    layout = choose_layout(seed, rng, options, can_mount)
     directory = options.directory.resolve() / str(seed)
     directory.mkdir()
     journal = Journal(directory, seed)

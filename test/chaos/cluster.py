@@ -22,6 +22,8 @@ class Layout:
     own_disks: bool = False         # which can be filled
     parallel_apply: bool = False
     lock_grace_period: str = '2s'
+    instance: bool = False          # all databases are replicated, and the application has its own
+    few_workers: bool = False       # so that the databases take turns
 
     @classmethod
     def draw(cls, rng):
@@ -41,6 +43,8 @@ class Layout:
             lines += ['quorum.min_parallel_apply_backlog = 0', 'quorum.apply_workers = 2']
         if self.slots:
             lines += ['wal_level = logical', 'quorum.cluster_slots = on', 'quorum.slot_sync_interval = 1s']
+        if self.few_workers:
+            lines += ['max_worker_processes = 9']
         return '\n'.join(lines)
 
 
@@ -53,6 +57,7 @@ class Cluster:
                       for name in (['n1'] if layout.plain else ['n1', 'n2', 'n3'])]
         self.data_nodes = self.nodes[:2] if layout.witness else self.nodes
         self.disturbances = {node: Disturbances(node) for node in self.nodes}
+        self.database = 'app' if layout.instance else 'postgres'    # the application's
         self.writes = layout.writes
         self.was_multi_primary = layout.writes == 'any'
         self.may_copy = set(self.nodes)     # the nodes that were told to copy the tables
@@ -62,13 +67,18 @@ class Cluster:
         first = self.nodes[0]
         for node in self.nodes:
             self.install(node)
+        if self.layout.instance:
+            first.sql(f'CREATE DATABASE {self.database}')
         first.sql('CREATE EXTENSION amcheck; CREATE ROLE app LOGIN CREATEROLE; GRANT ALL ON SCHEMA public TO PUBLIC;'
-                  'GRANT ALL ON DATABASE postgres TO app; SET ROLE app;' + schema.create_script())
+                  f'GRANT ALL ON DATABASE {self.database} TO app; SET ROLE app;' + schema.create_script(),
+                  dbname=self.database)
         if self.layout.plain:
             return
         first.sql('GRANT quorum_client TO app')
         first.sql(f"SELECT quorum.create_cluster('n1', '{first.peer_conninfo()}', '{self.writes}')")
         first.sql('SELECT quorum.replicate_database()')
+        if self.layout.instance:
+            first.sql('SELECT quorum.replicate_instance()')
         for node in self.nodes[1:]:
             node.sql(self._join_statement(node, first))
 

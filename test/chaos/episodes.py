@@ -6,10 +6,11 @@ import traceback
 from dataclasses import dataclass, replace
 
 import schema
+from databases import Administrator
 from disturbances import RATES
 from faults import FAULTS, Nemesis
 from servers import PATIENCE
-from statements import DDL, MAINTENANCE, ROWS, STANDALONE
+from statements import DATABASES, DDL, MAINTENANCE, ROWS, STANDALONE
 from workload import Maintainer, Migrator, Reader, Writer
 
 
@@ -24,6 +25,7 @@ class Plan:
     savepoints: bool
     strength: float         # factor for the rates of the disturbances
     sleep_doublings: int
+    databases: list
     is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
@@ -35,7 +37,8 @@ class Plan:
             return chosen or rng.sample(names, least)
 
         def usable(kinds):
-            return [name for name, kind in kinds.items() if not (kind.needs_extension and layout.plain)]
+            return [name for name, kind in kinds.items()
+                    if not (kind.needs_extension and layout.plain or kind.home_only and layout.instance)]
 
         rows = some(usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
         tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()})) or ['kv']
@@ -48,7 +51,8 @@ class Plan:
             tables=rng.sample(tables, min(len(tables), rng.choice([1, 2, 5]))),
             savepoints=rng.random() < 0.6,
             strength=rng.choice([0.3, 1, 2]),
-            sleep_doublings=rng.choice([7, 9, 11]))
+            sleep_doublings=rng.choice([7, 9, 11]),
+            databases=some(DATABASES, 1) if layout.instance else [])
         return replace(plan, faults=[], disturbances=[], is_healthy=True) if options.healthy else plan
 
 
@@ -76,6 +80,7 @@ class Episode:
         self.journal.trace(f'EPISODE {self.journal.place} {self.plan}')
         actors = [Nemesis] + [Writer] * 4 + [Reader] * 2
         actors += [Migrator] * rng.choice([1, 2, 2]) * bool(self.plan.ddl) + [Maintainer] * bool(self.plan.maintenance)
+        actors += [Administrator] * bool(self.plan.databases)
         threads = [threading.Thread(name=f'{actor.__name__.lower()}{number}', daemon=True,
                                     target=self._run_actor, args=(actor(self, rng.random()),))
                    for number, actor in enumerate(actors)]

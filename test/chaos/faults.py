@@ -219,7 +219,7 @@ def switchover(nemesis, node):
         leader.attempt(f"SELECT quorum.transfer_leadership('{node.name}')")
 
 
-@fault(changes_members=True)
+@fault(changes_members=True, fits=lambda layout: not layout.plain and not layout.instance)
 def write_mode(nemesis, node):
     cluster = nemesis.cluster
     if leader := cluster.leader():

@@ -8,6 +8,7 @@ import time
 import psycopg
 
 import schema
+from databases import DatabaseLedger, check_database_ledger, check_leftovers, read_databases
 from servers import BIN, PATIENCE, stack_trace, wait_for
 
 _NO_INDEXES = '-c enable_indexscan=off -c enable_indexonlyscan=off -c enable_bitmapscan=off'
@@ -123,8 +124,8 @@ def read_state(connection, tables=None):
     return {key: [line for line, in connection.execute(query)] for key, query in (state | _CATALOGS).items()}
 
 
-def read_dump(node):
-    dump = subprocess.run([BIN / 'pg_dump', '--schema-only', '-n', 'public', '-n', 'aux', node.conninfo()],
+def read_dump(node, dbname):
+    dump = subprocess.run([BIN / 'pg_dump', '--schema-only', '-n', 'public', '-n', 'aux', node.conninfo(dbname)],
                           capture_output=True, text=True, timeout=PATIENCE)
     if dump.returncode:
         raise psycopg.OperationalError(dump.stderr)
@@ -136,13 +137,15 @@ def read_dump(node):
 class Oracles:
     def __init__(self, cluster, ledger, logs):
         self.cluster, self.journal, self.ledger, self.logs = cluster, cluster.journal, ledger, logs
+        self.database, self.database_ledger = cluster.database, DatabaseLedger()
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name
 
     def judge(self):
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
         steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
-                 self.check_local_objects, self.check_locks, self.check_derived_state, self.check_no_problems]
+                 self.check_databases, self.check_local_objects, self.check_locks, self.check_derived_state,
+                 self.check_no_problems]
         for step in steps:
             if not self.journal.is_fatal:
                 self._repeat_after_errors(step)
@@ -171,7 +174,7 @@ class Oracles:
                 rows = node.attempt('SELECT has_quorum AND voters = 3, last_error FROM quorum.status')
                 states[node.name] = rows[0] if rows else (False, 'no answer')
             return self.journal.is_fatal or all(serves for serves, _ in states.values()) and all(
-                node.attempt('SELECT count(*) FROM ledger', 5) for node in self.cluster.data_nodes)
+                node.attempt('SELECT count(*) FROM ledger', 5, self.database) for node in self.cluster.data_nodes)
 
         def errors():
             return [error for _, error in states.values() if error]
@@ -187,12 +190,15 @@ class Oracles:
         def are_equal():
             states = {}
             for node in self.cluster.data_nodes:
-                with node.connect(options=f'-c statement_timeout={PATIENCE}s') as connection:
-                    states[node.name] = read_state(connection) | {'dump': read_dump(node)}
+                with node.connect(dbname=self.database, options=f'-c statement_timeout={PATIENCE}s') as connection:
+                    states[node.name] = read_state(connection) | {'dump': read_dump(node, self.database)}
+                if self.cluster.layout.instance:
+                    states[node.name] |= read_databases(node)
             found.clear()
             found.update(differences(states))
             if not found and not self.cluster.layout.plain:
-                rows = self.cluster.nodes[0].sql('SELECT * FROM quorum.verify_schema() WHERE object IS NOT NULL')
+                rows = self.cluster.nodes[0].sql('SELECT * FROM quorum.verify_schema() WHERE object IS NOT NULL',
+                                                 dbname=self.database)
                 found.update({'verify_schema()': rows[:5]} if rows else {})
             return not found
 
@@ -202,22 +208,30 @@ class Oracles:
 
     def check_integrity(self):
         for node in self.cluster.data_nodes:
-            with node.connect(options=f'-c statement_timeout={PATIENCE}s {_NO_INDEXES}') as connection:
+            with node.connect(dbname=self.database,
+                              options=f'-c statement_timeout={PATIENCE}s {_NO_INDEXES}') as connection:
                 for name, query in [*_RULES.items(), *connection.execute(_CONSTRAINT_RULES).fetchall()]:
                     if rows := connection.execute(query).fetchall():
                         self.journal.report('integrity', name, (node.name, query, rows[:5]), fatal=True)
 
     def check_ledger(self):
         for node in self.cluster.data_nodes:
-            present = {row for row, in node.sql('SELECT id FROM ledger')}
+            present = {row for row, in node.sql('SELECT id FROM ledger', dbname=self.database)}
             for row, outcome in self.ledger.outcomes.items():
                 if row and outcome != 'unknown' and (row in present) != (outcome == 'acknowledged'):
                     self.journal.report('ledger', f"{outcome}, but {'present' if row in present else 'missing'}",
                                         (node.name, row), fatal=True)
 
+    def check_databases(self):
+        if self.cluster.layout.instance:
+            for node in self.cluster.data_nodes:
+                check_database_ledger(node, self.database_ledger, self.journal)
+                check_leftovers(node, self.journal)
+
     def check_local_objects(self):
         for node in set(self.cluster.data_nodes) - self.cluster.clones:
-            if rows := node.sql(f"SELECT relname FROM pg_class WHERE relname ~ '^local_(?!{node.name})'"):
+            if rows := node.sql(f"SELECT relname FROM pg_class WHERE relname ~ '^local_(?!{node.name})'",
+                                dbname=self.database):
                 self.journal.report('differ', 'a local object has reached another node', (node.name, rows))
 
     def check_locks(self):
@@ -232,10 +246,11 @@ class Oracles:
             return
         node = self.cluster.data_nodes[next(self._turns) % len(self.cluster.data_nodes)]
         # An index builder that had to give way starts again after some seconds.
-        wait_for(lambda: not node.sql("SELECT FROM pg_class WHERE relname ~ '^(?!pg_toast).*_cc(new|old)'"), 20)
+        wait_for(lambda: not node.sql("SELECT FROM pg_class WHERE relname ~ '^(?!pg_toast).*_cc(new|old)'",
+                                      dbname=self.database), 20)
         start = node.log.stat().st_size
         node.sql("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE backend_type = 'quorum apply'")
-        self.cluster.wait_for_leader().sql('INSERT INTO audit DEFAULT VALUES')
+        self.cluster.wait_for_leader().sql('INSERT INTO audit DEFAULT VALUES', dbname=self.database)
         self.check_recovery()
         for line in re.findall(b'reconciliation at startup found.*', node.log.read_bytes()[start:]):
             self.journal.report('derived', line.decode(), node.name)
@@ -243,7 +258,8 @@ class Oracles:
     def _problems(self):
         """The rows of quorum.problems on any node."""
         return {row for node in self.cluster.nodes if not self.cluster.layout.plain
-                for row in node.sql('SELECT node_name, problem, detail FROM quorum.problems')}
+                for row in node.sql('SELECT node_name, problem, detail FROM quorum.problems')
+                if not (row[1] == 'too_few_workers' and self.cluster.layout.few_workers)}
 
     def check_no_problems(self):
         if not wait_for(lambda: not self._problems()):
@@ -274,6 +290,6 @@ class Oracles:
                     for row in node.attempt(f"SET quorum.read_consistency = 'local'; {query}", 5) or []:
                         print(node.name, row, file=file)
             for node in self.cluster.nodes:
-                busy = node.children(r'quorum (apply|ahead|index|copy)|parallel|: (app|postgres) (?!.*idle$)')
+                busy = node.children(r'quorum (apply|ahead|index|copy|database)|parallel|: (app|postgres) (?!.*idle$)')
                 for pid, title in list(busy.items())[:7]:
                     print(f"== {node.name} {pid} {title}\n{stack_trace('-p', pid)}", file=file)

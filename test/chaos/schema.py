@@ -17,9 +17,10 @@ class Subject:
         return (f'DROP TABLE IF EXISTS {tables} CASCADE;' if tables else '') + self.drop
 
 
+LEDGER = 'CREATE TABLE ledger (id bigint PRIMARY KEY);'
+
 # No statement changes the definition of these.
-FIXED = """
-    CREATE TABLE ledger (id bigint PRIMARY KEY);
+FIXED = LEDGER + """
     CREATE TABLE inbox (id bigint PRIMARY KEY, n int, v text);
     CREATE TABLE numbers (id bigserial, n int);
     CREATE TABLE audit (id bigserial PRIMARY KEY, v text);

@@ -73,7 +73,8 @@ class ServerLogs:
             self.journal.report('crash', message['text'], detail)
         elif 'copying the replicated tables' in summary and node not in self.cluster.may_copy:
             self.journal.report('stop', 'a resync that nobody asked for', detail)
-        elif not EXPECTED.match(summary):
+        elif not (EXPECTED.match(summary)
+                  or self.cluster.layout.few_workers and EXPECTED.match(f'few workers {summary}')):
             self.journal.report('log', summary, detail, fatal='is quarantined' in summary)
 
     def _scan_cores(self, node, cores):

@@ -156,8 +156,8 @@ class Server:
 
     # ---- connections
 
-    def conninfo(self):
-        return f'host={self.directory} port={self.host.port} dbname=postgres user=postgres'
+    def conninfo(self, dbname='postgres'):
+        return f'host={self.directory} port={self.host.port} dbname={dbname} user=postgres'
 
     def peer_conninfo(self, user='quorum_link'):
         return f'host={self.host.address} port={self.host.port} dbname=postgres user={user}'
@@ -166,18 +166,18 @@ class Server:
         options = dict(application_name='driver', connect_timeout=15) | options
         return psycopg.connect(self.conninfo(), autocommit=True, prepare_threshold=None, **options)
 
-    def sql(self, text, seconds=PATIENCE, options=''):
+    def sql(self, text, seconds=PATIENCE, dbname='postgres'):
         """The rows of the last statement, or [] if it has none."""
-        with self.connect(options=f'-c statement_timeout={seconds}s {options}') as connection:
+        with self.connect(dbname=dbname, options=f'-c statement_timeout={seconds}s') as connection:
             cursor = connection.execute(text)
             while cursor.nextset():
                 pass
             return cursor.fetchall() if cursor.description else []
 
-    def attempt(self, text, seconds=20):
+    def attempt(self, text, seconds=20, dbname='postgres'):
         """The same, but None after an error."""
         try:
-            return self.sql(text, seconds)
+            return self.sql(text, seconds, dbname)
         except psycopg.Error as error:
             self.journal.trace(f'{self.name} driver: {text} ! {error.sqlstate} {first_line(error)}')
             return None

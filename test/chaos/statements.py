@@ -7,7 +7,7 @@ by " ; " are sent one by one, and belong in one transaction.  The placeholders a
     {k}          a key below 30           {s}          t0 or t1, which may be dropped
     {x}          a number below 4         {z}          0 or 1
     {r}          a number below 10^6      {old} {new}  suffix of an object that should exist, or not
-    {node}       the session's node
+    {node}       the session's node   {d} {e}      a database that should exist, or not
 """
 import re
 from dataclasses import dataclass
@@ -18,6 +18,7 @@ class Kind:
     subjects: str
     statements: list
     needs_extension: bool = False       # so it is left out of the control run on a plain server
+    home_only: bool = False             # it works only in quorum.database
 
 
 ROWS = {
@@ -145,7 +146,7 @@ ROWS = {
     'coordination': Kind('', [
         "SELECT quorum.send('q', '1')",
         "SELECT quorum.done('q', id, token) FROM quorum.receive('q')",
-        "SELECT quorum.set('k{x}', '{r}')"], needs_extension=True),
+        "SELECT quorum.set('k{x}', '{r}')"], needs_extension=True, home_only=True),
 }
 
 DDL = {
@@ -306,7 +307,7 @@ MAINTENANCE = {
     'configuration': Kind('', [
         "SELECT quorum.set_server_setting('chaos.note', '{r}')",
         "SELECT quorum.set_login_rule('chaos', 'host all nobody 192.0.2.{z}/32 reject')"],
-        needs_extension=True),
+        needs_extension=True, home_only=True),
     'verify': Kind('', [
         "SELECT * FROM quorum.verify('{t}', '5 s')",
         'SELECT * FROM quorum.verify_schema()'], needs_extension=True),
@@ -314,6 +315,32 @@ MAINTENANCE = {
         f'SELECT * FROM quorum.{view}' for view in
         'status nodes tables stats peers progress slots conflicts checks subscriptions log_holds '
         'problems unreplicated_objects'.split()], needs_extension=True),
+}
+
+# What a superuser runs in any database of a replicated instance.  databases.py has to understand
+# those that create, rename or drop one.
+DATABASES = {
+    'create-database': Kind('', [
+        'CREATE DATABASE {e} TEMPLATE template0',
+        "CREATE DATABASE {e} TEMPLATE template0 ENCODING 'LATIN1' OWNER o{z}",
+        'CREATE DATABASE {e} TEMPLATE template1',
+        'CREATE DATABASE {e} TEMPLATE template1 STRATEGY file_copy',
+        'CREATE DATABASE {e} TEMPLATE {d}',
+        'CREATE DATABASE {e} TEMPLATE {d} CONNECTION LIMIT 5{x}']),
+    'rename-database': Kind('', ['ALTER DATABASE {d} RENAME TO {e}']),
+    'alter-database': Kind('', [
+        'ALTER DATABASE {d} OWNER TO o{z}',
+        "ALTER DATABASE {d} SET work_mem = '1{a}MB'",
+        'ALTER DATABASE {d} RESET ALL',
+        'ALTER DATABASE {d} CONNECTION LIMIT 5{x}',
+        "COMMENT ON DATABASE {d} IS '{r}'"]),
+    'drop-database': Kind('', ['DROP DATABASE {d}', 'DROP DATABASE {d} WITH (FORCE)']),
+    'database-role': Kind('', [
+        'CREATE ROLE r{new}',
+        'GRANT CREATE ON DATABASE {d} TO r{old}',
+        'REVOKE ALL ON DATABASE {d} FROM r{old}',
+        "ALTER ROLE r{old} IN DATABASE {d} SET work_mem = '1{a}MB'",
+        'DROP ROLE IF EXISTS r{old}']),
 }
 
 READS = [

@@ -65,6 +65,7 @@ class Client:
     def connect(self):
         rng = self.rng
         self.session = Session(rng.choice(self.cluster.data_nodes), self.journal, self.user, rng.choice(PROTOCOLS),
+                               dbname=self.cluster.database,
                                target_session_attrs='read-write' if self.writes else 'any')
         try:
             if self.writes:
@@ -110,7 +111,7 @@ class Client:
 
         session.sql('BEGIN' + rng.choice([''] * 4 + [' ISOLATION LEVEL REPEATABLE READ',
                                                      ' ISOLATION LEVEL SERIALIZABLE']))
-        if row and not self.cluster.layout.plain and rng.random() < 0.1:
+        if row and not self.cluster.layout.plain and not self.cluster.layout.instance and rng.random() < 0.1:
             session.sql(f"SET LOCAL quorum.token = 't{row}'")
         numbers = []
         for group in groups:
