@@ -13,6 +13,7 @@
 #include "miscadmin.h"
 
 #include "api/cluster/member_notice.h"
+#include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
@@ -33,7 +34,8 @@ member_notice_utility(UtilityCall *call)
 	const Node *statement = call->statement->utilityStmt;
 
 	utility_goes_on(call);
-	if (IsA(statement, CreatedbStmt) && quorum_ddl != DDL_LOCAL && is_member())
+	if (IsA(statement, CreatedbStmt) && quorum_ddl != DDL_LOCAL && is_member() &&
+		!instance_is_replicated())
 		ereport(WARNING,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("database \"%s\" is not replicated, and stays on this node",

@@ -15,7 +15,9 @@ my $LIST = q{SELECT string_agg(datname || ':' || datdba::regrole, ' ' ORDER BY d
 is($leader->sql('SELECT * FROM quorum.replicate_instance()', timeout => 180), "postgres|t|\ntemplate1|t|",
 	'all databases are replicated');
 $leader->sql('CREATE ROLE app CREATEDB; CREATE TABLE t AS SELECT 1 AS id', dbname => 'template1', timeout => 120);
-$leader->sql('SET ROLE app; CREATE DATABASE a', timeout => 120);
+my $created = $leader->query('SET ROLE app; CREATE DATABASE a', timeout => 120);
+ok($created->{ok}, 'a role with CREATEDB creates a database') or diag($created->{stderr});
+unlike($created->{stderr}, qr/not replicated/, 'and is not told that it stays on this node');
 $leader->sql('INSERT INTO t VALUES (2)', dbname => 'a');
 $cluster->all_show_in('a', 'SELECT sum(id) FROM t', 3, 'a new database has the rows of its template, and its own');
 $follower->refuses('a follower refuses DROP DATABASE', 'DROP DATABASE a', '25006', qr/read-only/);
