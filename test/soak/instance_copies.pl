@@ -60,9 +60,9 @@ sub wait_for_donors
 
 sub start_resync
 {
-	my ($errors) = @_;
+	my ($errors, $arguments) = @_;
 	wait_for_donors();
-	return IPC::Run::start([ 'psql', '-XAtq', '-d', $replica->connstr('postgres'), '-c', 'SELECT quorum.resync()' ],
+	return IPC::Run::start([ 'psql', '-XAtq', '-d', $replica->connstr('postgres'), '-c', 'SELECT quorum.resync(' . ($arguments // '') . ')' ],
 		'<', '/dev/null', '>', '/dev/null', '2>', $errors, IPC::Run::timeout(180));
 }
 
@@ -166,16 +166,21 @@ like($leader->query(q{BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL
 
 # ---- a requested resync that is interrupted goes on by itself, although the node has the log ----
 
+write_in('late', 'CREATE TABLE doomed (n int)');
+$cluster->wait_applied;
+in($replica, 'late', "$local CREATE VIEW in_the_way AS TABLE doomed");
 block_copy('late');
-$resync = start_resync(\$errors);
+$resync = start_resync(\$errors, 'drop_local_objects => true');
 wait_for_blocked_copy('late');
 $replica->kill9(all => 1);
 $resync->finish;
 write_in('early', 'CREATE ROLE after_crash; INSERT INTO events VALUES (2)');
+write_in('late', 'DROP TABLE doomed');
 $replica->start;
 wait_for_blocked_copy('late');
 unblock_copy('late');
 assert_equal('after an interrupted request');
+is(in($replica, 'late', q{SELECT to_regclass('in_the_way')}), '', 'which may still drop local objects');
 
 # ---- past an entry that fails in another database ----
 

@@ -26,6 +26,7 @@
 #include "base/util/relcache_callbacks.h"
 
 #define UNFINISHED_LABEL "unfinished copy"
+#define MAY_DROP_LABEL UNFINISHED_LABEL " that may drop local objects"
 #define COPIED_PREFIX "copied "
 
 /* The transaction that removed the mark, if one has since the server started. */
@@ -176,6 +177,14 @@ instance_copy_is_unfinished(void)
 	return instance_copied_index() == PG_UINT64_MAX;
 }
 
+bool
+instance_mark_allows_drops(void)
+{
+	const char *label = GetSecurityLabel(&whole_instance, CLUSTER_LABEL_PROVIDER);
+
+	return label != NULL && strcmp(label, MAY_DROP_LABEL) == 0;
+}
+
 static void
 set_instance_label(const char *label)
 {
@@ -185,9 +194,9 @@ set_instance_label(const char *label)
 }
 
 void
-instance_mark_unfinished(void)
+instance_mark_unfinished(bool may_drop_local_objects)
 {
-	set_instance_label(UNFINISHED_LABEL);
+	set_instance_label(may_drop_local_objects ? MAY_DROP_LABEL : UNFINISHED_LABEL);
 }
 
 void

@@ -35,7 +35,10 @@ extern bool copy_is_unfinished_for_snapshot(void);
 extern void refuse_unfinished_copy(void);
 
 extern bool instance_copy_is_unfinished(void);
-extern void instance_mark_unfinished(void);
+
+/* The mark keeps the permission to drop local objects for the attempts that finish the copy. */
+extern void instance_mark_unfinished(bool may_drop_local_objects);
+extern bool instance_mark_allows_drops(void);
 
 /* Replaces that mark with the highest position that the copy has given a database, unless it is 0. */
 extern void instance_mark_copied(uint64 highest_index);

@@ -26,6 +26,7 @@
 #define MOST_ATTEMPTS 3
 
 static bool is_pending = false;
+static bool may_drop_local_objects = false;
 static LendOutcome (*lend_turn) (void) = NULL;
 
 /* ---- the donor's list ---- */
@@ -149,7 +150,7 @@ install_roles_and_databases(const SnapshotReceiver *receiver, const IncomingInst
 {
 	ListCell   *cell;
 
-	instance_mark_unfinished();
+	instance_mark_unfinished(receiver->demand == NULL || receiver->demand->may_drop_local_objects);
 	schema_copy_install_roles(receiver->schemas);
 	change(DATABASE_INSTANCE, 0, NULL);
 	foreach(cell, tagged_databases())
@@ -227,6 +228,7 @@ instance_copy_others(const SnapshotReceiver *receiver, IncomingInstance *instanc
 	ListCell   *cell;
 
 	install_roles_and_databases(receiver, instance);
+	may_drop_local_objects = instance_mark_allows_drops();
 	is_pending = true;			/* first, since a commit can raise an error after it has succeeded */
 	copy_transaction_commit();
 	dead_files_end_copy();
@@ -260,11 +262,18 @@ instance_copy_is_pending(void)
 	return is_pending;
 }
 
+bool
+instance_copy_may_drop_local_objects(void)
+{
+	return is_pending && may_drop_local_objects;
+}
+
 void
 instance_copy_init(LendOutcome (*lend) (void))
 {
 	lend_turn = lend;
 	worker_begin_transaction();
 	is_pending = instance_copy_is_unfinished();
+	may_drop_local_objects = is_pending && instance_mark_allows_drops();
 	worker_commit_transaction();
 }

@@ -44,6 +44,9 @@ extern void instance_copy_note_commit(void);
 /* Does the mark exist?  Cheap, and needs no transaction. */
 extern bool instance_copy_is_pending(void);
 
+/* Does it exist, and was the attempt that set it allowed to drop local objects?  Likewise. */
+extern bool instance_copy_may_drop_local_objects(void);
+
 /* At the start of the apply worker.  `lend` stands for database_turn_lend(). */
 extern void instance_copy_init(LendOutcome (*lend) (void));
 

@@ -411,7 +411,8 @@ resync_run(void)
 	failure.is_due = false;
 	if (!runs_request && peers.first_in_line != NULL)
 		return false;
-	peers.donors.may_drop_local_objects = request.may_drop_local_objects;
+	peers.donors.may_drop_local_objects =
+		runs_request ? request.may_drop_local_objects : instance_copy_may_drop_local_objects();
 
 	/* One that only finishes an interrupted copy does not count for the limit of one a day. */
 	peers.donors.before_commit = runs_request || failure.index == 0 ? NULL : record_resync;
