@@ -22,7 +22,8 @@ is($leader->query('PREPARE bump(int) AS UPDATE t SET u = u WHERE id = $1;' . ' E
 sub wait_for
 {
 	my ($node, $rows) = @_;
-	return QuorumCluster::wait_until($rows, sub { $node->sql("SELECT count(*) FROM $rows") > 0 }, 60);
+	return QuorumCluster::wait_until($rows,
+		sub { $node->sql("SET quorum.read_consistency = local; SELECT count(*) FROM $rows") > 0 }, 60);
 }
 
 sub terminate_apply_worker
