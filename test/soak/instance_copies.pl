@@ -122,8 +122,9 @@ $replica->start;
 wait_for_blocked_copy('late');
 foreach my $moment ('during the copy', 'after a crash')
 {
-	like($replica->query(q{SET quorum.read_consistency = 'local'; SELECT FROM t}, dbname => $_)->{stderr}, qr/25006: cannot use "t"/,
-		"$moment, $_ serves nothing") foreach qw(early x postgres);
+	# A session that has begun before the node knew the write mode is terminated.
+	like($replica->query(q{SET quorum.read_consistency = 'local'; SELECT FROM t}, dbname => $_)->{stderr},
+		qr/25006: cannot use "t"|not the cluster's writer any more/, "$moment, $_ serves nothing") foreach qw(early x postgres);
 	last if $moment ne 'during the copy';
 	$replica->kill9(all => 1);
 	$replica->start;
@@ -163,6 +164,17 @@ assert_equal('after quorum.resync()');
 
 like($leader->query(q{BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL ROLE newcomer; SET TRANSACTION SNAPSHOT 'pg_quorum-2-1'},
 	dbname => 'x')->{stderr}, qr/42501/, 'only a peer may import the snapshot of a copy');
+
+# ---- a donor that does not admit the peer role to one database ----
+
+write_in('postgres', 'ALTER DATABASE late CONNECTION LIMIT 0');
+$cluster->wait_applied;
+start_resync(\$errors)->finish;
+like($errors, qr/too many connections for database "late"/, 'quorum.resync() fails');
+write_in('postgres', 'ALTER DATABASE late CONNECTION LIMIT -1');
+$log_start = -s $replica->logfile;
+assert_equal('after a resync that could not begin');
+unlike(slurp_file($replica->logfile, $log_start), qr/copying the replicated tables/, 'for which the node needs no copy');
 
 # ---- a requested resync that is interrupted goes on by itself, although the node has the log ----
 

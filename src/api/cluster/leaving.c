@@ -211,6 +211,11 @@ forget_tables(void)
 				 errhint("Drop them, or complete them with quorum.join_cluster(..., keep_rows => true).")));
 		copy_unmark();
 	}
+	if (instance_copy_is_unfinished())
+		ereport(WARNING,
+				(errmsg("the replicated databases are incomplete, because their resync had not ended"),
+				 errdetail("They may be empty, partly filled, or from different moments."),
+				 errhint("Drop them, or join the cluster again with a base backup.")));
 	instance_mark_copied(0);
 	if (replicated_schemas_exist())
 	{

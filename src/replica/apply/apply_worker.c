@@ -742,11 +742,11 @@ quorum_apply_worker_main(Datum argument)
 	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (schema/locks/held_tables.c) */
 	publish_worker(MyLatch, MyProcPid);
 	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);
-	set_failed(false);
+	instance_copy_init(rounds_lend_for_copy);
+	set_failed(instance_copy_is_pending()); /* such a node must not become the leader */
 	show_error(NULL);			/* an earlier worker's; this one reports it again if it recurs */
 	check_job_reset();
 	snapshot_reset();
-	instance_copy_init(rounds_lend_for_copy);
 	resync_init();
 	xid_floor_load();
 	slots_start_worker();
@@ -754,10 +754,7 @@ quorum_apply_worker_main(Datum argument)
 	note_database_state();
 	wait_until_ready();
 	if (instance_copy_is_pending())
-	{
 		show_error("the resync of all databases is unfinished");
-		set_failed(true);		/* before this node can become the leader */
-	}
 	lineage_record();
 	find_position();
 	mend_triggers();

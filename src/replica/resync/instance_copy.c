@@ -222,11 +222,24 @@ copy_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const Da
 	}
 }
 
+/* After the first commit, a failure keeps this node out of service.  So find this one before. */
+static void
+check_logins(const SnapshotReceiver *receiver, const IncomingInstance *instance)
+{
+	const char *target = psprintf("donor node \"%s\"", receiver->donor->node_name);
+	ListCell   *cell;
+
+	foreach(cell, instance->databases)
+		peer_close(peer_connect_to(receiver->donor->conninfo, NULL,
+								   ((const DatabaseRecord *) lfirst(cell))->name, target, NULL));
+}
+
 void
 instance_copy_others(const SnapshotReceiver *receiver, IncomingInstance *instance)
 {
 	ListCell   *cell;
 
+	check_logins(receiver, instance);
 	install_roles_and_databases(receiver, instance);
 	may_drop_local_objects = instance_mark_allows_drops();
 	is_pending = true;			/* first, since a commit can raise an error after it has succeeded */
