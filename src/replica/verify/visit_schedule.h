@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
+
 /*
  * Collects the last visit and starts the next.  may_check: this node leads, and no automatic table
  * check is under way in the home database.  checks_since: see DatabaseVisit.
