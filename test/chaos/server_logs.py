@@ -27,7 +27,8 @@ def summary_of(message):
         process = 'peer' if message['application'].startswith('pg_quorum ') else process.split()[0]
     text = ' '.join([message['text'], *re.findall('DETAIL: .*', message[0])[:1]])
     text = re.sub(r'\b[0-9A-F]+/[0-9A-F]+\b|\b\d+(\.\d+)*', 'N', re.sub(r'"[^"]*"', '"_"', text))
-    if message['level'] == 'ERROR' and re.search(r'confirming log index \d', message[0]):
+    # A streaming worker logs an error only when it refuses a transaction.
+    if message['level'] == 'ERROR' and (process == 'quorum ahead' or re.search(r'confirming log index \d', message[0])):
         process = 'confirmation'
     if re.search(r'unique constraint "\w+_ccnew\d*"', message[0]):
         text += ' of REINDEX CONCURRENTLY'
