@@ -448,7 +448,7 @@ first_unseen_version(Oid relid, uint64 prefix, const PositionRing *ring)
 }
 
 /*
- * The rows of an idle database stand still while other databases are written.  But each of its
+ * An idle database's position rows do not advance while others are written.  But each of its
  * applied entries that a snapshot misses has left a row version, which cannot be pruned while the
  * snapshot exists.  Without such a version the snapshot has all that is applied.  Otherwise the log
  * tells which entry is the first that it misses.  Stopping early is safe, since that only

@@ -79,8 +79,9 @@ apply_process_clean_up(MemoryContext context)
 }
 
 /*
- * Who is in the way of the log gives way, not the log.  The server's own look for deadlocks would have this worker give up, and begin to wait anew, before the others' grace
- * period is over; it remains for those who can't be aborted.
+ * A transaction that blocks apply is aborted, not the worker.  The server's deadlock check would
+ * abort and restart the worker before the blocker's grace period ends, so it is delayed until
+ * then.  It still resolves deadlocks with processes that cannot be aborted.
  */
 void
 apply_let_lock_watcher_come_first(void)
