@@ -133,6 +133,7 @@ PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
 
 # quorumctl is a Python package with a launcher, to which the directory of programs has a link.
+# Without Python it cannot run, and gets no manual page.
 .PHONY: install-quorumctl uninstall-quorumctl
 install: install-quorumctl
 install-quorumctl: installdirs
@@ -140,10 +141,12 @@ install-quorumctl: installdirs
 	$(INSTALL_DATA) $(wildcard $(srcdir)/quorumctl/*.py $(srcdir)/quorumctl/*.def) '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
+	$(MKDIR_P) '$(DESTDIR)$(mandir)/man1'
+	! command -v python3 >/dev/null || python3 -I -B $(srcdir)/quorumctl/manual_page.py '$(DESTDIR)$(mandir)/man1/quorumctl.1'
 
 uninstall: uninstall-quorumctl
 uninstall-quorumctl:
-	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
+	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl' '$(DESTDIR)$(mandir)/man1/quorumctl.1'
 
 # Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
 WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
