@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import access, check, config, identifier, init, join, operations, rotate, status, top
+from . import VERSION, access, check, config, identifier, init, join, operations, rotate, status, top
 from .errors import Exit, Failure
 from .report import Report
 
@@ -27,9 +27,10 @@ def _node_name(text: str) -> str:
     return text
 
 
-def _parser() -> argparse.ArgumentParser:
+def create_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="quorumctl", epilog=EXIT_CODES, allow_abbrev=False,
                                      description="Creates and operates pg_quorum clusters.")
+    parser.add_argument("--version", action="version", version=f"quorumctl (pg_quorum) {VERSION}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
 
     def command(function: Command, summary: str, is_local: bool = False) -> argparse.ArgumentParser:
@@ -86,6 +87,8 @@ def _parser() -> argparse.ArgumentParser:
     flag(sub, "--logical", "copy rows instead of files, as for another major version")
     flag(sub, "--replace-data", "DELETE the directory's data, unless it is a standby or backup")
     flag(sub, "--rebuild", "DELETE them in any case, and replace the member of this name")
+    flag(sub, "--abandon-old-cluster", "with --rebuild: even if another cluster may need this node")
+    flag(sub, "--witness", "vote and store the log, but hold no tables")
     vote = sub.add_mutually_exclusive_group()
     flag(vote, "--learner", "remain a read replica")
     flag(vote, "--voter", "vote even as the second node")
@@ -130,7 +133,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def main() -> int:
-    arguments = _parser().parse_args()
+    arguments = create_parser().parse_args()
     report = Report(arguments.json, arguments.dry_run)
     failure = None
     try:

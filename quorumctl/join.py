@@ -5,6 +5,8 @@
      system identifier, and its other databases become read-only.
   3. quorum.join_cluster(), as a learner.
   4. Its links to the voters, and the vote; see links.py and voters.py.
+
+A witness begins as an empty server, like a node that joins with --logical, and copies nothing.
 """
 
 import argparse
@@ -27,6 +29,7 @@ from .report import Report
 
 HOLD_RENEWAL_SECONDS = 600
 STALL_PATIENCE_SECONDS = 60
+EMPTY_SERVER_BYTES = 64 * 2**20
 LOG_FORMAT_NEEDED = 4  # for quorum.hold_log() and quorum.promote_nodes()
 
 SUBSCRIPTION_WORKERS = "max_logical_replication_workers"
@@ -62,6 +65,12 @@ class Join:
         self.arguments = arguments
         self.report = report
         self.name: str = arguments.name
+        if arguments.witness and (arguments.logical or arguments.max_rate or arguments.tablespace_mapping):
+            raise UsageError("a witness copies no data",
+                             "Omit --logical, --max-rate and --tablespace-mapping.")
+        if arguments.abandon_old_cluster and not arguments.rebuild:
+            raise UsageError("--abandon-old-cluster needs --rebuild")
+        arguments.logical |= arguments.witness
         self.node = init.own_address(arguments.host)
         self.overrides = {files.check_setting_name(name): value
                           for name, value in _parse_pairs(arguments.set, "--set").items()}
@@ -202,7 +211,7 @@ class Join:
         arguments, data = self.arguments, self.server.data
         current = None if staging.is_begun(data) else self.server.node_name
         if current is not None and other_clusters.cluster_id(self.donor) != self.server.cluster_id:
-            other_clusters.refuse_live_voter(self.server)
+            other_clusters.refuse_voter(self.server, arguments.abandon_old_cluster)
         if current not in (None, self.name) and any(m["node_name"] == current for m in members):
             raise Refused(f'"{data}" belongs to node "{current}"',
                           f"If it is a copy of that node's files, delete its directory pg_quorum. "
@@ -220,6 +229,11 @@ class Join:
     def _check_cluster(self, found: Data, members: list[Row]) -> None:
         """What the cluster would refuse only after a removal, a clone or a promotion."""
         arguments = self.arguments
+        if found == Data.MEMBER and arguments.witness and any(
+                member["node_name"] == self.name and member["role"] not in ("witness", "stopped", None)
+                for member in members):
+            raise Refused(f'node "{self.name}" is a data node', "--rebuild DELETES its data, and "
+                          "makes it a witness.")
         if found == Data.MEMBER:
             needs_format = not arguments.learner and not self._is_voter(members)
         else:
@@ -299,7 +313,8 @@ class Join:
     def _plan_room(self, members: list[Row], tablespaces: dict[str, Path]) -> tuple[bool, bool]:
         """Returns whether to keep the present data, and the data that an earlier run has set aside."""
         data = self.server.data
-        needed = new_data.sizes(self.server, self.donor, tablespaces, self.arguments.logical)
+        needed = {data: EMPTY_SERVER_BYTES} if self.arguments.witness else new_data.sizes(
+            self.server, self.donor, tablespaces, self.arguments.logical)
         ample = preflight.with_growth(needed, data, self.donor)
         unfinished = [data / staging.NEW, *staging.unfinished_tablespaces(data)]
         present = [*unfinished, *staging.tablespace_directories(data), *staging.old_entries(data)]
@@ -530,9 +545,10 @@ class Join:
                 raise Refused("this copy is older than the cluster", "--rebuild takes a new one.")
             init.check_login(self.server, conninfo)
             self.report.step(f"join the cluster as {self.name}")
+            function = "join_as_witness" if self.arguments.witness else "join_cluster"
             try:
                 local.run_watched(lambda: clusters.show_progress(watcher, self.report),
-                                  "SELECT quorum.join_cluster(%s, %s, %s, as_voter => false)",
+                                  f"SELECT quorum.{function}(%s, %s, %s, as_voter => false)",
                                   self.name, db.format_conninfo(conninfo), db.format_conninfo(self.via))
             except Failure as failure:
                 if self.server.node_name is not None:
@@ -556,7 +572,8 @@ class Join:
         with self.server.connect(self.login.database) as local:
             while True:
                 status = clusters.status_of(local)
-                behind = target - (status["applied_index"] or 0)
+                position = status["chosen_index" if self.arguments.witness else "applied_index"]
+                behind = target - (position or 0)
 
                 # Of two nodes that join at once, the later one must see the other as finished.
                 if status["has_quorum"] and behind <= 0 and not clusters.is_joining(local):
@@ -573,7 +590,7 @@ class Join:
                 if is_copying:
                     clusters.show_progress(local, self.report)
                 else:
-                    self.report.progress(f"catching up, at log index {status['applied_index']}")
+                    self.report.progress(f"catching up, at log index {position}")
                 time.sleep(standby.POLL_SECONDS)
             slots = local.value("SELECT string_agg(slot_name, ', ') FROM pg_replication_slots"
                                 " WHERE NOT active AND slot_name IN (SELECT object"
@@ -704,7 +721,8 @@ class Join:
         members = self.cluster.current_members()
         is_voter = self._is_voter(members)
         report.result.update(node_name=self.name, is_voter=is_voter)
-        report.say(f"{self.name} is a {'voter' if is_voter else 'learner'}"
+        report.say(f"{self.name} is a {'witness and a ' if self.arguments.witness else ''}"
+                   f"{'voter' if is_voter else 'learner'}"
                    + (f" until {condition}." if condition else "."))
         is_unfit = voters.warn_of_problems(self.cluster, members, self.name, report)
         return Exit.DEGRADED if links.warn_of_missing_voters(members, report) or is_unfit else Exit.OK
