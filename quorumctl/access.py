@@ -134,14 +134,17 @@ def store_logins(local: Connection, login: Login, nodes: Iterable[Address], repo
             local.run("SELECT quorum.set_login_rule(%s, %s)", f"peers {network}", line)
 
 
+def missing_rules(server: Server, login: Login, nodes: Iterable[Address]) -> dict[str, str]:
+    text = files.read(Path(server.setting("hba_file")))
+    present = {tuple(line.split()) for line in text.splitlines()}
+    lines = _rules(login, _hba_name(login.role), nodes)
+    return {network: line for network, line in lines.items() if tuple(line.split()) not in present}
+
+
 def allow_logins(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
     """The lines go last, so that they never override a stricter rule.  The caller reloads."""
     path = Path(server.setting("hba_file"))
-    text = files.read(path)
-    present = {tuple(line.split()) for line in text.splitlines()}
-    lines = _rules(login, _hba_name(login.role), nodes)
-    missing = {network: line for network, line in lines.items()
-               if tuple(line.split()) not in present}
+    text, missing = files.read(path), missing_rules(server, login, nodes)
     if missing and report.step(f'allow {login.role} from {", ".join(missing)} in "{path}"'):
         files.write(path, "\n".join([text, "# Nodes of pg_quorum", *missing.values(), ""]))
 

@@ -93,6 +93,8 @@ def create_parser() -> argparse.ArgumentParser:
     flag(vote, "--learner", "remain a read replica")
     flag(vote, "--voter", "vote even as the second node")
     flag(sub, "--allow-fewer-copies", "go on even if commits will have fewer copies than now")
+    sub.add_argument("--waldir", type=_path, metavar="DIR",
+                     help="where new data gets its WAL; by default, where pg_wal leads now")
     sub.add_argument("--max-rate", metavar="RATE", help="as for pg_basebackup")
     sub.add_argument("--tablespace-mapping", action="append", default=[], metavar="OLD=NEW",
                      help="as for pg_basebackup")
@@ -132,9 +134,19 @@ def create_parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _warn_of_unused_options(arguments: argparse.Namespace, report: Report) -> None:
+    """Release 1.2 accepted these, and the result is right without them."""
+    for cause, options in (("cluster", ["bindir", "log"]),
+                           ("logical", ["max_rate", "tablespace_mapping"])):
+        for option in options:
+            if getattr(arguments, cause, None) and getattr(arguments, option, None):
+                report.warn(f"--{option.replace('_', '-')} has no effect with --{cause}")
+
+
 def main() -> int:
     arguments = create_parser().parse_args()
     report = Report(arguments.json, arguments.dry_run)
+    _warn_of_unused_options(arguments, report)
     failure = None
     try:
         code: Exit = arguments.function(arguments, report)

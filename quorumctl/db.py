@@ -16,10 +16,10 @@ DEFAULTS = {"fallback_application_name": "quorumctl", "connect_timeout": "10",
             "keepalives_idle": "10", "keepalives_interval": "2", "keepalives_count": "5"}
 
 # Local reads never wait for a quorum.  With the connection check, the server cancels a long call
-# when this program is killed.
+# when this program is killed.  Only warnings arrive as notices, because their label is translated.
 OPTIONS = ("search_path=pg_catalog", "quorum.read_consistency=local", "statement_timeout=0",
            "lock_timeout=0", "idle_session_timeout=0", "client_connection_check_interval=1000",
-           "default_transaction_isolation=read\\ committed")
+           "default_transaction_isolation=read\\ committed", "client_min_messages=warning")
 
 # Classes of SQLSTATE that a second attempt would get again.
 REFUSALS = ("0A", "22", "2B", "42", "55")
@@ -55,6 +55,9 @@ class Connection:
                                                "options": " ".join(options)})
         except psycopg2.Error as error:
             raise Unreachable(f"could not connect to {label}: {str(error).strip()}") from None
+        except UnicodeDecodeError as error:  # before the login, a server writes in its own encoding
+            raise Unreachable(f"could not connect to {label}: "
+                              + error.object.decode(errors="replace").strip()) from None
         self._driver.autocommit = True
 
     def __enter__(self) -> "Connection":
@@ -133,8 +136,7 @@ class Connection:
             raise failures[0]
 
     def take_warnings(self) -> list[str]:
-        notices = [notice.split(":", 1)[1].strip() for notice in self._driver.notices
-                   if notice.startswith("WARNING:")]
+        notices = [notice.split(":", 1)[-1].strip() for notice in self._driver.notices]
         del self._driver.notices[:]
         return notices
 

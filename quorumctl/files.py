@@ -1,12 +1,13 @@
 """Durable writes, and the format of postgresql.auto.conf."""
 
+import errno
 import os
 import re
 import stat
 from pathlib import Path
 from typing import Mapping, Optional
 
-from .errors import UsageError
+from .errors import Refused, UsageError
 
 AUTO_CONF = "postgresql.auto.conf"
 SETTING_NAME = re.compile(r"[A-Za-z_]\w*(?:\.[A-Za-z_]\w*)*", re.ASCII)
@@ -28,14 +29,25 @@ def sync_directory(path: Path) -> None:
         os.close(descriptor)
 
 
+def not_writable(path: Path) -> Refused:
+    return Refused(f'the server\'s account cannot write "{path}"',
+                   "Give that account the right to create files in its directory.")
+
+
 def write(path: Path, text: str, mode: Optional[int] = None) -> None:
     """Replaces the file atomically.  It keeps its mode by default; a new file is private."""
     path = path.resolve()
     if mode is None:
         mode = stat.S_IMODE(path.stat().st_mode) if path.exists() else 0o600
     temporary = path.with_name(path.name + ".quorumctl")
-    temporary.unlink(missing_ok=True)
-    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+    try:
+        temporary.unlink(missing_ok=True)
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    except OSError as error:
+        if error.errno in (errno.EACCES, errno.EROFS) and os.geteuid() != 0:
+            raise not_writable(path) from None
+        raise
+    with open(descriptor, "wb") as file:
         file.write(text.encode(errors="surrogateescape"))
         file.flush()
         os.fchmod(file.fileno(), mode)

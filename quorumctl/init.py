@@ -7,9 +7,9 @@ import shlex
 from pathlib import Path
 from typing import Optional
 
-from . import access, account, address, check, cluster, db, files, other_clusters, other_databases
+from . import access, account, address, check, cluster, db, files, loopback, other_clusters
+from . import other_databases, preflight, settings
 from . import server as servers
-from . import settings
 from .access import Login
 from .address import Address
 from .db import Connection, Conninfo
@@ -61,11 +61,28 @@ def _refuse_other_node(server: Server, arguments: argparse.Namespace) -> None:
         raise Refused(f'this node replicates database "{database}"')
 
 
-def _wanted_settings(server: Server, local: Connection, node: Address,
+def _refuse_other_link(member: db.Row, node: Address, arguments: argparse.Namespace) -> None:
+    """init does not change how an existing node is reached."""
+    present, known = cluster.conninfo_of(member), cluster.address_of(member)
+    if node != known:
+        raise Refused(f"this node has the address {known}, and --host cannot change that",
+                      "Give that address, or change it with quorum.alter_node().")
+    if arguments.peer_role not in (access.PEER_ROLE, present.get("user"),
+                                   access.other_role(present.get("user", ""))):
+        raise Refused(f'the nodes connect as role "{present.get("user")}", and --peer-role cannot '
+                      "change that", "Omit the option.")
+    for name, value in db.parse_conninfo(arguments.tls or "").items():
+        if present.get(name) != value:
+            raise Refused(f"this node's links do not have {name}={value}, and init cannot change that",
+                          'Use "quorumctl tls".')
+
+
+def _wanted_settings(server: Server, local: Connection, node: Address, aliases: list[Address],
                      report: Report) -> settings.Settings:
     if server.node_name is not None:
         return {}
     wanted = settings.for_node(server, local.database, node)
+    settings.listen_at(wanted, aliases)
     if local.setting("synchronous_standby_names") or local.value(
             "SELECT true FROM pg_stat_replication UNION SELECT true FROM pg_replication_slots"
             " WHERE slot_type = 'physical'"):
@@ -82,6 +99,7 @@ def _load_library(server: Server, local: Connection, wanted: settings.Settings, 
     pending = settings.need_restart(local, wanted)
     if not pending:
         return local
+    preflight.check_tls(server, {}, is_needed=False)
     if not may_restart and not report.dry_run:
         raise RestartNeeded(f"the server must restart to change {', '.join(pending)}",
                             "Restart it and run this command again, or add --restart.")
@@ -115,6 +133,7 @@ def _admit_members(server: Server, local: Connection, login: Login, report: Repo
         raise Refused("a member of the cluster runs a release older than 1.3",
                       "Upgrade all nodes, and update the extension on them.")
     nodes = [*map(cluster.address_of, members), *access.expected_peers(local, login.role)]
+    nodes += loopback.aliases(cluster.address_of(own.member(own.entry_name)), nodes)
     access.store_logins(local, login, nodes, report)
 
     # The server is about to look into their databases, so wait until the rules are in force.
@@ -179,9 +198,15 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     port = int(local.setting("port"))
     node = node.with_default_port(port)
     nodes = [node, *(peer.with_default_port(node.port or port) for peer in peers)]
+    aliases = loopback.aliases(node, nodes)
+    if loopback.is_hidden(node) and not peers and server.node_name is None:
+        report.warn(f'"{node.host}" is a loopback address on this machine. Without --peers, its real '
+                    "address is not known; add that to listen_addresses before other machines join.")
     conninfo = _link_conninfo(local, node, arguments)
     if server.node_name is not None:
-        conninfo = cluster.conninfo_of(cluster.Cluster(local, {}).member(arguments.name))
+        member = cluster.Cluster(local, {}).member(arguments.name)
+        _refuse_other_link(member, node, arguments)
+        conninfo = cluster.conninfo_of(member)
     else:
         others = [peer for peer in dict.fromkeys(nodes) if peer != node]
         other_clusters.refuse_members(server, conninfo, others, given, report)
@@ -190,10 +215,10 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     password = _password(server, local, node, given, conninfo["user"], path, report)
     login = Login(conninfo["user"], local.database, password, needs_tls(conninfo),
                   arguments.all_databases or cluster.replicates_instance(local))
-    wanted = _wanted_settings(server, local, node, report)
+    wanted = _wanted_settings(server, local, node, aliases, report)
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
-    access.allow_logins(server, login, nodes, report)
+    access.allow_logins(server, login, nodes + aliases, report)
     if not report.dry_run:
         access.reload(local)
     local = _load_library(server, local, wanted, arguments.restart, report)

@@ -17,11 +17,13 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Optional
 
-from . import access, check, db, files, identifier, init, links, new_data, old_data, other_clusters
-from . import other_databases, preflight, server_settings, settings, staging, standby, voters
+from . import access, check, db, files, identifier, init, links, loopback, new_data, old_data
+from . import other_clusters, other_databases, preflight, server_settings, settings, staging
+from . import standby, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
+from .address import Address
 from .cluster import Cluster
 from .db import Connection, Row
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
@@ -146,7 +148,7 @@ class Join:
         data = self.server.data
         if staging.is_ready(data):
             return Data.STAGED
-        if not staging.old_entries(data):
+        if staging.is_empty(data):
             return Data.NOTHING
         if staging.is_begun(data) or not (data / "PG_VERSION").exists():
             return Data.OTHER
@@ -224,7 +226,26 @@ class Join:
             raise Refused(f'"{data}" is neither empty nor {wanted}',
                           "--replace-data DELETES what it contains.")
         if found == Data.OTHER and not (staging.is_begun(data) or (data / "PG_VERSION").exists()):
-            raise Refused(f'"{data}" is not empty, and is not a data directory')
+            raise Refused(f'"{data}" is not empty, and is not a data directory',
+                          "Name another directory, or empty this one and its pg_wal yourself.")
+
+    def _check_options(self, found: Data, members: list[Row]) -> None:
+        """An option that cannot take effect is an error, unless the result is as it asks anyway."""
+        arguments, server = self.arguments, self.server
+        if (found in (Data.USABLE, Data.MEMBER) and arguments.waldir
+                and arguments.waldir.resolve() != (server.data / "pg_wal").resolve()):
+            raise Refused("--waldir cannot take effect, because this server keeps its data",
+                          "Stop it, move pg_wal there and leave a link. Or use --rebuild.")
+        if found != Data.MEMBER:
+            return
+        if arguments.learner and self._is_voter(members):
+            raise Refused(f'--learner cannot take effect, because node "{self.name}" is a voter',
+                          "Omit the option, or call quorum.demote_node().")
+        written = files.read(server.auto_conf).splitlines(keepends=True)
+        for name, value in self.overrides.items():
+            if files.setting_line(name, value) not in written and server.setting(name) != value:
+                raise Refused(f"--set cannot change {name}, because this server has joined already",
+                              'Use ALTER SYSTEM or "quorumctl config".')
 
     def _check_cluster(self, found: Data, members: list[Row]) -> None:
         """What the cluster would refuse only after a removal, a clone or a promotion."""
@@ -304,20 +325,32 @@ class Join:
         preflight.check_settings(server, self.overrides)
         preflight.check_libraries(server, self.donor, self.overrides, settings.LIBRARY_LISTS)
         preflight.check_locales(self.donor)
-        preflight.check_writable([server.auto_conf, server.config_file, *tablespaces,
+        for entry in staging.old_entries(server.data):
+            if staging.is_mount_point(entry):
+                raise Refused(f'"{entry}" is a mount point, so it cannot be replaced',
+                              "Stop the server, and move that volume's files into the data directory.")
+        if server.config_file.exists():
+            preflight.check_own_configuration(server, self.overrides, self.login.needs_tls)
+            if access.missing_rules(server, self.login, [self.node, *self._peers(members)]):
+                preflight.check_writable([Path(server.setting("hba_file"))])
+        preflight.check_writable([server.auto_conf, *tablespaces,
                                   *([server.passfile] if self.login.password else [])])
-        for node in [self.node, *map(clusters.address_of, members),
-                     *access.expected_peers(self.donor, self.login.role)]:
+        for node in [self.node, *self._peers(members)]:
             node.networks()  # for pg_hba.conf
 
-    def _plan_room(self, members: list[Row], tablespaces: dict[str, Path]) -> tuple[bool, bool]:
+    def _peers(self, members: list[Row]) -> list[Address]:
+        return [*map(clusters.address_of, members), *access.expected_peers(self.donor, self.login.role)]
+
+    def _plan_room(self, members: list[Row], tablespaces: dict[str, Path],
+                   wal: Optional[Path]) -> tuple[bool, bool]:
         """Returns whether to keep the present data, and the data that an earlier run has set aside."""
         data = self.server.data
         needed = {data: EMPTY_SERVER_BYTES} if self.arguments.witness else new_data.sizes(
             self.server, self.donor, tablespaces, self.arguments.logical)
-        ample = preflight.with_growth(needed, data, self.donor)
+        ample = preflight.with_growth(needed, data, wal or data, self.donor)
         unfinished = [data / staging.NEW, *staging.unfinished_tablespaces(data)]
-        present = [*unfinished, *staging.tablespace_directories(data), *staging.old_entries(data)]
+        present = [*unfinished, *staging.tablespace_directories(data), *staging.old_entries(data),
+                   *staging.wal_entries(data)]
         aside = staging.set_aside(data)
         if missing := preflight.missing_bytes(needed, present + aside):
             raise Refused(f"the disk lacks {missing // 2**20 + 1} MB for the new data, even without "
@@ -349,8 +382,8 @@ class Join:
             report.step(f'delete the data in "{data}"')
         if not keeps_aside:
             self._delete_set_aside()
-        if (data / "pg_wal").is_symlink():
-            report.warn(f'"{(data / "pg_wal").resolve()}" is no longer used for pg_wal')
+        for entry in filter(Path.is_symlink, staging.old_entries(data)):
+            report.warn(f'"{entry.resolve()}" is no longer used for {entry.name}')
 
     def _delete_set_aside(self) -> None:
         data = self.server.data
@@ -370,11 +403,12 @@ class Join:
                               "this server another major version", "Use --logical.")
             new_data.check_replication_login(self.donor)
             tablespaces = new_data.tablespace_directories(server, self.donor, self.mapping)
+        wal = new_data.wal_directory(server, self.arguments.waldir)
         self._check_may_remove(members)
         keeps_present = keeps_aside = False
         if found == Data.OTHER:
             self._check_new_server(members, list(tablespaces.values()))
-            keeps_present, keeps_aside = self._plan_room(members, tablespaces)
+            keeps_present, keeps_aside = self._plan_room(members, tablespaces, wal)
             self._name_losses(members)
 
         slot = self._retire_standby(members)
@@ -394,8 +428,9 @@ class Join:
         if not report.step("create an empty server" if is_logical else
                            f"clone {self.cluster.entry_name} with pg_basebackup"):
             return
+        elsewhere = [*tablespaces.values(), *([wal] if wal else [])]
         try:
-            self._fill(staging.begin(server.data, tablespaces.values(), keeps_present), tablespaces)
+            self._fill(staging.begin(server.data, elsewhere, keeps_present), tablespaces, wal)
         except (Failure, OSError, KeyboardInterrupt):
             if keeps_present:
                 staging.abandon(server.data)
@@ -403,12 +438,13 @@ class Join:
             raise
         staging.complete(server.data)
 
-    def _fill(self, copy: Path, tablespaces: dict[str, Path]) -> None:
+    def _fill(self, copy: Path, tablespaces: dict[str, Path], wal: Optional[Path]) -> None:
         server, is_logical = self.server, self.arguments.logical
+        options = [f"--waldir={wal}"] if wal else []
         if is_logical:
-            new_data.initdb(server, self.donor, copy)
+            new_data.initdb(server, self.donor, copy, options)
         else:
-            options = [new_data.mapping_option(*pair) for pair in tablespaces.items()]
+            options += [new_data.mapping_option(*pair) for pair in tablespaces.items()]
             options += [f"--max-rate={self.arguments.max_rate}"] if self.arguments.max_rate else []
             new_data.base_backup(server, self.donor, copy, options, self.report, self._hold_log)
             identifier.replace(copy)
@@ -451,12 +487,16 @@ class Join:
         server = self.server
         new_data.complete_configuration(server, self.donor)
         wanted = self._wanted_settings()
+        peers = self._peers(members)
+        aliases = loopback.aliases(self.node, peers)
+        if "listen_addresses" not in self.overrides:
+            settings.listen_at(wanted, aliases)
         settings.write(server, wanted, self.report)
+        preflight.check_tls(server, {}, self.login.needs_tls)
         self.node = self.node.with_default_port(int(server.setting("port")))
-        expected = access.expected_peers(self.donor, self.login.role)
-        nodes = [self.node, *map(clusters.address_of, members), *expected]
+        nodes = [self.node, *peers]
         access.store_password(server, self.login, nodes, self.report)
-        access.allow_logins(server, self.login, nodes, self.report)
+        access.allow_logins(server, self.login, nodes + aliases, self.report)
         return wanted
 
     def _start(self, members: list[Row]) -> None:
@@ -686,7 +726,10 @@ class Join:
         server, report = self.server, self.report
         members = self.cluster.current_members()
         found = self._classify(members)
+        self._check_options(found, members)
         self._check_cluster(found, members)
+        if found != Data.MEMBER:
+            loopback.aliases(self.node, self._peers(members))  # refuses before any step
         if found in (Data.NOTHING, Data.OTHER):
             self._create_data(found, members)
         elif found == Data.STAGED:

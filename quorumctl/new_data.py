@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 from typing import Callable, Mapping, Optional
 
-from . import account, cluster, db, files, settings, staging
+from . import account, cluster, db, files, preflight, settings, staging
 from .db import Connection, Row
 from .errors import Failure, Refused, UsageError
 from .report import Report
@@ -13,6 +13,7 @@ from .server import Server
 
 PROGRESS = re.compile(r"\s*([0-9]+)/([0-9]+) kB")
 INCLUDE = re.compile(r"\s*include(?:_dir)?\b\s*=?\s*(?:'([^']+)'|([^\s#']+))", re.IGNORECASE)
+LOCALE = re.compile(r"\s*(lc_\w+)\s*=?\s*'?([^\s#'=]+)", re.IGNORECASE)
 
 # Settings that would make a copy use the files of the server that it was made from.
 LOCATIONS = ("data_directory", "hba_file", "ident_file", "external_pid_file")
@@ -42,6 +43,25 @@ def tablespace_directories(server: Server, donor: Connection,
                           "Empty it, or use --tablespace-mapping.")
         directories[location] = parent / staging.NEW
     return directories
+
+
+def wal_directory(server: Server, wanted: Optional[Path]) -> Optional[Path]:
+    """The directory in which the new WAL is staged, unless that is the data directory."""
+    data, present = server.data, staging.wal_directory(server.data)
+    wal = wanted.resolve() if wanted else present
+    if wal is None:
+        return None
+    if wal != present:
+        if present == data / "pg_wal":
+            raise Refused(f'"{present}" is a mount point', "Unmount it, or omit --waldir.")
+        if wal.is_relative_to(data) or data.is_relative_to(wal):
+            raise UsageError("--waldir and the data directory must not contain each other")
+        ours = [wal / "lost+found", *staging.set_aside(data), *staging.unfinished_tablespaces(data)]
+        if wal.exists() and any(entry not in ours for entry in wal.iterdir()):
+            raise Refused(f'WAL directory "{wal}" is not empty',
+                          "If no server uses it, empty it. Otherwise, choose another --waldir.")
+    preflight.check_writable([wal / staging.NEW])
+    return wal / staging.NEW
 
 
 def sizes(server: Server, donor: Connection, tablespaces: Mapping[str, Path],
@@ -99,12 +119,12 @@ def locale_of(donor: Connection) -> Row:
     return {name: value for name, value in options.items() if value}
 
 
-def initdb(server: Server, donor: Connection, target: Path) -> None:
+def initdb(server: Server, donor: Connection, target: Path, more: list[str]) -> None:
     options = [f"--{name.replace('_', '-')}={value}" for name, value in locale_of(donor).items()]
     if donor.setting("data_checksums") == "on":
         options.append("--data-checksums")
     command = [server.program("initdb"), "--pgdata", target, "--username", server.superuser,
-               "--auth-local=peer", "--auth-host=scram-sha-256", *options]
+               "--auth-local=peer", "--auth-host=scram-sha-256", *options, *more]
     with account.supervised(command, server.environment, server.lock_descriptor) as process:
         output, _ = process.communicate()
         if process.returncode != 0:
@@ -119,6 +139,17 @@ def _missing_include(line: str, server: Server, copy: Path) -> Optional[str]:
     target = os.path.normpath(match[1] or match[2])
     base = server.data if target.startswith("../") else copy
     return None if os.path.exists(base / target) else target
+
+
+def _without_missing_locales(lines: list[str], report: Report) -> list[str]:
+    """With the donor's language for messages, say, the server would not start here."""
+    kept = []
+    for line in lines:
+        if (match := LOCALE.match(line)) and not preflight.has_locale(match[2]):
+            report.warn(f'this machine lacks locale "{match[2]}", so {match[1]} is not taken over')
+        else:
+            kept.append(line)
+    return kept
 
 
 def adapt_configuration(server: Server, copy: Path, name: str, report: Report) -> None:
@@ -139,9 +170,10 @@ def adapt_configuration(server: Server, copy: Path, name: str, report: Report) -
                         "shared_buffers, are not taken over.")
         files.write(copy / "postgresql.conf", "".join(
             "#" + line if files.name_in_line(line) in LOCATIONS or line in missing else line
-            for line in lines))
+            for line in _without_missing_locales(lines, report)))
         inherited += [files.setting_line("cluster_name", name),
                       files.setting_line("quorum.leader_priority", "0")]
+    inherited = _without_missing_locales(inherited, report)
 
     # Of several lines for one setting the last counts, but pg_file_settings would list them all.
     last = {files.name_in_line(line): line.rstrip("\n") + "\n" for line in inherited + own}

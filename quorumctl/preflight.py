@@ -9,7 +9,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Iterable, Mapping, Optional
 
-from . import account, cluster, settings
+from . import account, cluster, files, settings
 from .db import Connection
 from .errors import Failure, Refused, UsageError
 from .server import Server
@@ -36,7 +36,46 @@ def check_settings(server: Server, overrides: Mapping[str, str]) -> None:
                 raise UsageError(str(failure)) from None
             if (name.startswith("ssl_") and name.endswith("_file") and os.path.isabs(value)
                     and not os.access(value, os.R_OK, effective_ids=True)):
-                raise Refused(f'the server cannot read "{value}", its {name}')
+                raise _unreadable(value, name)
+
+
+def _unreadable(path: object, name: str) -> Refused:
+    return Refused(f'the server cannot read "{path}", its {name}',
+                   "Put the file there for the server's account, or change the setting (join: --set).")
+
+
+def check_tls(server: Server, overrides: Mapping[str, str], is_needed: bool,
+              gets_clone: bool = False) -> None:
+    """Whether the next start would succeed, and admit the nodes.  A clone may bring files along."""
+    def setting(name: str) -> str:
+        return overrides[name] if name in overrides else server.setting(name)
+
+    if not re.fullmatch("on|t.*|y.*|1", setting("ssl"), re.IGNORECASE):
+        if is_needed:
+            raise Refused("the cluster's links need TLS, and this server has ssl = off",
+                          "Give it a certificate, and add --set ssl=on.")
+        return
+    for name in ("ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file"):
+        value = setting(name)
+        path = server.data / value
+        if not value or gets_clone and not os.path.isabs(value) and not path.exists():
+            continue
+        if not os.access(path, os.R_OK, effective_ids=True):
+            raise _unreadable(path, name)
+        status = path.stat()
+        forbidden = {0: 0o037, server.owner.uid: 0o077}.get(status.st_uid, 0o777)
+        if name == "ssl_key_file" and status.st_mode & forbidden:
+            raise Refused(f'the server would reject its key "{path}", which others can access',
+                          "Give it to the server's account with mode 0600, or to root with 0640.")
+
+
+def check_own_configuration(server: Server, overrides: Mapping[str, str], needs_tls: bool) -> None:
+    """It stays when the data is replaced, and so would its faults."""
+    try:
+        server.setting("port")
+    except Failure as failure:
+        raise Refused(str(failure), f'Correct "{server.config_file}" or "{server.auto_conf}".') from None
+    check_tls(server, overrides, needs_tls, gets_clone=True)
 
 
 def check_libraries(server: Server, donor: Connection, overrides: Mapping[str, str],
@@ -51,27 +90,34 @@ def check_libraries(server: Server, donor: Connection, overrides: Mapping[str, s
         for library in settings.split(overrides.get(name, donor.setting(name))):
             path = home / library.strip('"').replace("$libdir", directory)
             if not path.exists() and not Path(f"{path}.so").exists():
-                raise Refused(f"library {library} of {name} is not installed on this machine")
+                raise Refused(f"library {library} of {name} is not installed on this machine",
+                              "Install its package, or change the list with --set.")
+
+
+def has_locale(name: str) -> bool:
+    own = locale.setlocale(locale.LC_COLLATE)
+    try:
+        return bool(locale.setlocale(locale.LC_COLLATE, name))
+    except locale.Error:
+        return False
+    finally:
+        locale.setlocale(locale.LC_COLLATE, own)
 
 
 def check_locales(donor: Connection) -> None:
-    own = locale.setlocale(locale.LC_COLLATE)
     for name, in donor.run("SELECT DISTINCT unnest(ARRAY[datcollate, datctype]) FROM pg_database"
                            " WHERE datname IN (current_database(), 'postgres')"
                            f" OR {cluster.HAS_CLUSTERS_LABEL}"):
-        try:
-            locale.setlocale(locale.LC_COLLATE, name)
-        except locale.Error:
-            raise Refused(f'locale "{name}" of {donor.label} is not installed on this machine') from None
-        finally:
-            locale.setlocale(locale.LC_COLLATE, own)
+        if not has_locale(name):
+            raise Refused(f'locale "{name}" of {donor.label} is not installed on this machine',
+                          "Install it; on Debian, with dpkg-reconfigure locales.")
 
 
 def check_writable(paths: Iterable[Path]) -> None:
     """These are created, or replaced by renaming another file."""
     for path in paths:
         if not os.access(_existing(path.resolve().parent), os.W_OK, effective_ids=True):
-            raise Refused(f'the server\'s account cannot write "{path}"')
+            raise files.not_writable(path)
 
 
 # ---- disk space ----
@@ -105,7 +151,7 @@ def missing_bytes(needed: Mapping[Path, int], deleted: Iterable[Path]) -> int:
     return sum(max(-size, 0) for size in spare.values())
 
 
-def with_growth(needed: Mapping[Path, int], data: Path, donor: Connection) -> dict[Path, int]:
-    wal_bytes = int(donor.setting("max_wal_size")) * 2**20
-    return {path: size + int(size * GROWTH) + (min(wal_bytes, size) if path == data else 0)
-            for path, size in needed.items()}
+def with_growth(needed: Mapping[Path, int], data: Path, wal: Path, donor: Connection) -> dict[Path, int]:
+    ample = {path: size + int(size * GROWTH) for path, size in needed.items()}
+    ample[wal] = ample.get(wal, 0) + min(int(donor.setting("max_wal_size")) * 2**20, needed[data])
+    return ample

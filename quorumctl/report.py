@@ -1,7 +1,9 @@
 """Output: text as things happen, or one JSON object at the end.  Progress goes to stderr."""
 
+import io
 import json
 import sys
+import threading
 import time
 from typing import Any, Optional, Sequence
 
@@ -9,6 +11,7 @@ from .errors import Exit, Failure
 
 BAR_WIDTH = 30
 SECONDS_BETWEEN_PROGRESS_LINES = 10
+SECONDS_OF_SILENCE = 2
 
 
 def printable(line: str) -> str:
@@ -30,9 +33,13 @@ class Report:
         self._steps: list[str] = []
         self._warnings: list[str] = []
         self._bar_is_shown = False
-        self._progress_shown_at = time.monotonic()
+        self._progress_shown_at = self._progress_at = time.monotonic()
+        self._timer: Optional[tuple[threading.Thread, threading.Event]] = None
+        if isinstance(sys.stdout, io.TextIOWrapper):
+            sys.stdout.reconfigure(errors="backslashreplace")  # the locale may lack a character
 
     def say(self, *lines: str) -> None:
+        self._stop_timer()
         self._clear_bar()
         if not self.as_json:
             for line in lines:
@@ -42,7 +49,25 @@ class Report:
         """Announces an action, and returns whether to carry it out."""
         self._steps.append(action)
         self.say(f"would {action}" if self.dry_run else action)
+        if not self.dry_run:
+            ended = threading.Event()
+            self._timer = threading.Thread(target=self._show_time, args=(action, ended), daemon=True), ended
+            self._timer[0].start()
         return not self.dry_run
+
+    def _show_time(self, action: str, ended: threading.Event) -> None:
+        """The progress of a step that reports none itself, such as a start with a long recovery."""
+        began = self._progress_shown_at = time.monotonic()
+        while not ended.wait(1):
+            if time.monotonic() - max(began, self._progress_at) >= SECONDS_OF_SILENCE:
+                self._draw(f"{time.monotonic() - began:.0f} s: {action}")
+
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            thread, ended = self._timer
+            ended.set()
+            thread.join()
+            self._timer = None
 
     def warn(self, text: str) -> None:
         self._warnings.append(text)
@@ -53,6 +78,10 @@ class Report:
         if fraction is not None:
             fraction = min(fraction, 1)
             text = f"[{'#' * int(fraction * BAR_WIDTH):<{BAR_WIDTH}}] {fraction:4.0%} {text}"
+        self._progress_at = time.monotonic()
+        self._draw(text)
+
+    def _draw(self, text: str) -> None:
         if sys.stderr.isatty():
             print(f"\r{printable(text)[:79]}\033[K", end="", file=sys.stderr, flush=True)
             self._bar_is_shown = True
@@ -61,6 +90,7 @@ class Report:
             self._progress_shown_at = time.monotonic()
 
     def finish(self, code: Exit, failure: Optional[Failure] = None) -> None:
+        self._stop_timer()
         self._clear_bar()
         if failure is not None:
             self._complain("error", str(failure))

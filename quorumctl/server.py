@@ -30,6 +30,8 @@ PID, PORT, SOCKET_DIRECTORY, LISTEN_ADDRESS, STATUS = 0, 3, 4, 5, 7
 SHORT_OPTIONS = {"-h": "listen_addresses", "-k": "unix_socket_directories", "-p": "port",
                  "-B": "shared_buffers", "-N": "max_connections"}
 
+DATA_DIRECTORY = re.compile(r"^\s*data_directory\s*=?\s*'(/(?:[^'\n]|'')*)'", re.MULTILINE | re.IGNORECASE)
+
 
 class Server:
     """A plain data directory, which pg_ctl controls."""
@@ -38,13 +40,19 @@ class Server:
         self.data = data
         self.owner = owner
         self._dropped: set[str] = set()
-        self.config_file = data / self.command_line().get("config_file", "postgresql.conf")
+
+        # What the server gets as -D.  That may be a directory which has only the configuration.
+        self._directory: Path = arguments.pgdata.resolve() if arguments.pgdata else data
+        if self._directory == data and (last := self._last_directory()) and data_of(last) == data:
+            self._directory = last
+        self.config_file = data / self.command_line().get("config_file",
+                                                          self._directory / "postgresql.conf")
         self.superuser: str = arguments.username or owner.name
         self.lock_descriptor = -1
         self._bindir: Optional[Path] = arguments.bindir
         self._log: Path = arguments.log or self._current_log() or data / "log" / "server.log"
         self.environment = self._current_environment() or owner.environment()
-        for path in (data, self._log, self._bindir):
+        for path in (data, self._directory, self._log, self._bindir):
             # pg_ctl passes these to a shell, in double quotes.
             if re.search(r'["$`\\\n]', str(path)):
                 raise UsageError(f'pg_ctl cannot use the path "{path}"',
@@ -105,6 +113,10 @@ class Server:
         assert self._bindir is not None
         return self._bindir / name
 
+    def _last_directory(self) -> Optional[Path]:
+        match = re.search(r' "-D(?:" ")?(/.*?)"(?= "|$)', files.read(self.data / "postmaster.opts"))
+        return Path(match[1]).resolve() if match else None
+
     def _last_options(self) -> list[tuple[str, str, list[str]]]:
         """Each option of its last start: the setting that it changes, the value, and its words."""
         line = files.read(self.data / "postmaster.opts").strip()
@@ -121,7 +133,7 @@ class Server:
                 name, _, value = value.partition("=")
             if flag != "-D":
                 options.append((name.replace("-", "_").lower(), value, spelling))
-            elif os.path.isabs(value) and Path(value).resolve() != self.data:
+            elif os.path.isabs(value) and Path(value).resolve() not in (self.data, self._directory):
                 return []  # the file was copied from another server
         return options
 
@@ -141,22 +153,25 @@ class Server:
 
     def setting(self, name: str) -> str:
         """The value, in its base unit, that the next start would use."""
-        command = [self.program("postgres"), "-C", name, "-D", self.data, *self.options()]
+        command = [self.program("postgres"), "-C", name, "-D", self._directory, *self.options()]
         try:
             return account.run(command, self.environment).rstrip("\n")
-        except Failure as failure:
-            # postgres -C loads no library, so it knows their settings only if a file has them.
-            if "." in name and f'"{name}"' in str(failure):
-                return ""
-            raise
+        except Failure:
+            if "." not in name:
+                raise
+
+        # postgres -C loads no library, so it knows their settings only if a file has them.  Its
+        # message may be in any language; another setting shows whether the files are at fault.
+        self.setting("port")
+        return ""
 
     def check_setting(self, name: str, value: str) -> None:
         """With an invalid value in its configuration, the server would not start again."""
         if "." in name:
             return  # postgres -C accepts any value, and ps would show one that is a secret
         try:
-            account.run([self.program("postgres"), "-C", "port", "-D", self.data, *self.options(),
-                         "-c", f"{name}={value}"], self.environment)
+            account.run([self.program("postgres"), "-C", "port", "-D", self._directory,
+                         *self.options(), "-c", f"{name}={value}"], self.environment)
         except Failure as failure:
             raise UsageError(str(failure)) from None
 
@@ -218,8 +233,8 @@ class Server:
         self._log.parent.mkdir(mode=0o700, exist_ok=True)
         try:
             account.run([self.program("pg_ctl"), action, *PG_CTL_WAIT, "--mode=fast", "--pgdata",
-                         self.data, "--log", self._log, "--options", shlex.join(self.options())],
-                        self.environment)
+                         self._directory, "--log", self._log,
+                         "--options", shlex.join(self.options())], self.environment)
         except Failure as failure:
             raise Failure("\n".join([str(failure), *last_lines(self._log)]),
                           f'See "{self._log}".') from None
@@ -298,6 +313,17 @@ class DebianServer(Server):
                     as_caller=True)
 
 
+def data_of(directory: Path) -> Path:
+    """The data directory of a server that is started with this directory as -D."""
+    try:
+        named = DATA_DIRECTORY.findall(files.read(directory / "postgresql.conf"))
+    except OSError:
+        return directory
+    if not named or (directory / "PG_VERSION").exists():
+        return directory
+    return Path(named[-1].replace("''", "'")).resolve()
+
+
 def system_identifier(data: Path) -> Optional[int]:
     try:
         with open(data / "global" / "pg_control", "rb") as control:
@@ -325,13 +351,14 @@ def find(arguments: argparse.Namespace, may_be_new: bool = False) -> Server:
     if arguments.cluster:
         server = DebianServer(arguments)
     elif arguments.pgdata:
-        data: Path = arguments.pgdata.resolve()
+        data = data_of(arguments.pgdata.resolve())
         if data.exists():
             uid = data.stat().st_uid
         else:
             uid = os.getuid() or pwd.getpwnam("postgres").pw_uid
         server = Server(data, Account(uid), arguments)
-        if any("config_file=/etc/postgresql/" in word for word in server.options()):
+        if server.config_file.is_relative_to("/etc/postgresql") and (
+                server.config_file.with_name("start.conf").exists()):
             raise UsageError(f'"{data}" belongs to a cluster of Debian',
                              "Name it with --cluster; pg_lsclusters lists the clusters.")
     else:

@@ -83,6 +83,11 @@ def _with_listener(value: str, node: Address) -> str:
     return ",".join([*listeners, node.host])
 
 
+def listen_at(wanted: Settings, aliases: Iterable[Address]) -> None:
+    for alias in aliases:
+        wanted["listen_addresses"] = _with_listener(wanted["listen_addresses"], alias)
+
+
 def for_node(server: Server, database: str, node: Address, libraries: Iterable[str] = ()) -> Settings:
     wanted = {"shared_preload_libraries": _with_libraries(server.setting("shared_preload_libraries"),
                                                           [*libraries, "pg_quorum"]),

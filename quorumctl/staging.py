@@ -8,7 +8,9 @@ The directory itself stays, because it may be a mount point.  The new data is cr
   quorumctl.old/      the old data, from then until the node has joined
   quorumctl.joining   a file that marks the data as that of a node whose join is not finished
 
-The directory of a tablespace has a quorumctl.new and a quorumctl.old of its own.
+The directory of a tablespace has a quorumctl.new and a quorumctl.old of its own, and so has a
+pg_wal that is a link or a mount point.  Only the files that PostgreSQL writes count as data.  All
+others stay where they are, because the server's configuration may refer to them.
 
 The mark has the node's "name", "is_logical" for the kind of join, the "slot" that a standby leaves
 on its primary, the system "identifier" once that is its own, and "is_new" while the data
@@ -16,6 +18,7 @@ is quorumctl's own work and not known to be unusable.
 """
 
 import json
+import re
 import shutil
 from pathlib import Path
 from typing import Any, Iterable, Optional
@@ -25,18 +28,50 @@ from . import files
 NEW, READY, MARK = "quorumctl.new", "quorumctl.ready", "quorumctl.joining"
 KEEP, OLD = "quorumctl.keep", "quorumctl.old"
 
+# postmaster.opts is not among them: it has the server's command line.
+DATA = re.compile(
+    r"PG_VERSION|base|global|postmaster\.pid|current_logfiles|(standby|recovery)\.signal|promote"
+    r"|(backup_label|tablespace_map)(\.old)?|backup_manifest|quorumctl\.(joining|identifier)"
+    r"|pg_(commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp"
+    r"|subtrans|tblspc|twophase|wal|xact|clog|xlog|quorum|quorum_plugins)")
+WAL = re.compile(r"[0-9A-F]{8}\.history|[0-9A-F]{24}.*|archive_status|summaries|xlogtemp\..*|RECOVERY.*")
 
-def is_kept(entry: Path) -> bool:
-    """A server keeps its own configuration, certificates and logs."""
-    return (entry.name in ("conf.d", "log", "lost+found")
-            or entry.suffix in (".conf", ".crt", ".key", ".pem", ".crl", ".log"))
+
+def _entries(directory: Optional[Path]) -> list[Path]:
+    return list(directory.iterdir()) if directory and directory.exists() else []
+
+
+def is_mount_point(path: Path) -> bool:
+    """Path.is_mount() misses a bind mount from the same file system."""
+    escaped = re.sub(r"[ \t\n\\]", lambda match: f"\\{ord(match[0]):03o}", str(path))
+    return path.is_mount() or any(line.split(" ")[4:5] == [escaped]
+                                  for line in files.read(Path("/proc/self/mountinfo")).split("\n"))
+
+
+def wal_directory(data: Path) -> Optional[Path]:
+    """None if pg_wal is an ordinary directory."""
+    path = data / "pg_wal"
+    return path.resolve() if path.is_symlink() or is_mount_point(path) else None
+
+
+def wal_entries(data: Path) -> list[Path]:
+    return [entry for entry in _entries(wal_directory(data)) if WAL.fullmatch(entry.name)]
 
 
 def old_entries(data: Path) -> list[Path]:
-    if not data.exists():
-        return []
-    return [entry for entry in data.iterdir()
-            if not is_kept(entry) and entry.name not in (NEW, READY, KEEP, OLD)]
+    """Without a pg_wal that has a place of its own, which outlasts the data."""
+    return [entry for entry in _entries(data) if DATA.fullmatch(entry.name)
+            and not (entry.name == "pg_wal" and wal_directory(data))]
+
+
+def is_empty(data: Path) -> bool:
+    """Whether it has no data, and does not look like a directory with another purpose."""
+    if old_entries(data) or wal_entries(data):
+        return False
+    names = {entry.name for entry in _entries(data)
+             if entry.suffix not in (".crt", ".key", ".pem", ".crl", ".log")}
+    return bool(names & {NEW, "postgresql.conf", "postmaster.opts"}) or all(
+        name.endswith(".conf") for name in names - {"conf.d", "log", "lost+found", "pg_wal", KEEP, OLD})
 
 
 def tablespace_directories(data: Path) -> list[Path]:
@@ -49,7 +84,8 @@ def set_aside(data: Path) -> list[Path]:
     """The directories with the data from before the join, the one that links to the others last."""
     if not (data / OLD).exists():
         return []
-    return [*(path.resolve() for path in data.glob(f"{OLD}/pg_tblspc/*/{OLD}")), data / OLD]
+    return [*(path.resolve() for place in ("pg_tblspc/*", "pg_wal")
+              for path in data.glob(f"{OLD}/{place}/{OLD}")), data / OLD]
 
 
 def has_data_aside(data: Path) -> bool:
@@ -89,7 +125,7 @@ def unfinished_tablespaces(data: Path) -> list[Path]:
 def begin(data: Path, tablespaces: Iterable[Path], keeps_old: bool) -> Path:
     """Returns the place for the new data.  Deletes the old data first, unless that is kept.
 
-    The tablespace directories are those that the new data will create outside of this directory.
+    The tablespaces are the directories that the new data will create elsewhere, also for its WAL.
     """
     if keeps_old:
         files.write(data / KEEP, "")
@@ -99,7 +135,7 @@ def begin(data: Path, tablespaces: Iterable[Path], keeps_old: bool) -> Path:
     # Without KEEP, what is left of the old data is from here on never mistaken for a server.
     (data / NEW).mkdir(mode=0o700, exist_ok=True)
     files.sync_directory(data)
-    old = [] if keeps_old else [*tablespace_directories(data), *old_entries(data)]
+    old = [] if keeps_old else [*tablespace_directories(data), *old_entries(data), *wal_entries(data)]
     for path in [*unfinished_tablespaces(data), data / NEW / "data", *old]:
         _delete(path)
     files.write(data / NEW / "tablespaces", json.dumps([str(path) for path in tablespaces]))
@@ -117,7 +153,7 @@ def complete(data: Path) -> None:
     copy = data / NEW / "data"
     for name in (NEW, READY, KEEP, OLD):  # a base backup brings those of the donor
         _delete(copy / name)
-    for link in copy.glob("pg_tblspc/*"):
+    for link in [*copy.glob("pg_tblspc/*"), copy / "pg_wal"]:
         if link.is_symlink() and (target := link.readlink()).name == NEW:
             link.unlink()
             link.symlink_to(target.parent)
@@ -139,6 +175,14 @@ def _move_old_aside(data: Path) -> None:
     # Without PG_VERSION, no server starts on the files that an interruption leaves behind.
     for entry in sorted(old_entries(data), key=lambda entry: entry.name != "PG_VERSION"):
         entry.rename(data / OLD / entry.name)
+    if (wal := wal_directory(data)) and wal.exists():
+        if not (data / OLD / "pg_wal").is_symlink():
+            (data / OLD / "pg_wal").symlink_to(wal)
+        (wal / OLD).mkdir(mode=0o700, exist_ok=True)
+        for entry in wal_entries(data):
+            entry.rename(wal / OLD / entry.name)
+        files.sync_directory(wal / OLD)
+        files.sync_directory(wal)
     files.sync_directory(data / OLD)
     files.sync_directory(data)
     (data / KEEP).unlink()
@@ -158,6 +202,8 @@ def install(data: Path) -> None:
             files.sync_directory(staged.parent)
     source = data / READY / "data"
     for entry in list(source.iterdir()) if source.exists() else []:
+        if entry.name == "pg_wal" and (data / entry.name).is_symlink():
+            (data / entry.name).unlink()
         if entry.name == files.AUTO_CONF or not (data / entry.name).exists():
             entry.rename(data / entry.name)
     files.sync_directory(data)

@@ -72,7 +72,8 @@ sub as_node
 sub join_through
 {
 	my ($self, $member) = @_;
-	return ('join', $self->as_node, '--via', "host=127.0.0.1 port=$member->{port} dbname=app $tls", '--log', $self->{log},
+	return ('join', $self->as_node, '--via', "host=127.0.0.1 port=$member->{port} dbname=app $tls",
+		$self->{debian} ? () : ('--log', $self->{log}),
 		map { ('--set', $_) } "unix_socket_directories=$self->{home}", 'ssl=on', "ssl_cert_file=$root/server.crt", "ssl_key_file=$root/server.key");
 }
 
