@@ -18,7 +18,8 @@ C<find_leader> keeps that of pg_quorum. All settings are the same for all: Postg
 C<shared_buffers=1GB max_wal_size=8GB>. Servers that still run when the
 program ends are stopped at once. C<delay_links($ms)>: what the servers of systems that are made from then on send each other is under way for so long. It begins with
 BENCH_DELAY_MS (0). C<drop_system> stops the servers of a system and removes their data.
-The system C<slots> is a second cluster of pg_quorum, with quorum.cluster_slots.
+The system C<slots> is a second cluster of pg_quorum, with quorum.cluster_slots. The system C<instance> is one that
+replicates all databases; the clients' database, postgres, is not its quorum.database.
 After C<use_tls>, new servers connect to each other with TLS and verify the certificate.
 
 =cut
@@ -35,14 +36,15 @@ use IPC::Open2;
 use POSIX qw(sysconf _SC_CLK_TCK);
 use Time::HiRes qw(time usleep);
 
-our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader wait_caught_up
+our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader find_leader_of wait_caught_up
   wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return
-  selection load_tables is_cluster ratio_within_rounds);
+  selection select_workloads write_script pgbench_command load_tables is_cluster replicate_all ratio_within_rounds);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
-our %members = (plain => ['plain'], sync => [qw(sync1 sync2 sync3)], quorum => [qw(n1 n2 n3)], slots => [qw(s1 s2 s3)]);
-our %head = (plain => 'plain', sync => 'sync1', quorum => 'n1', slots => 's1');
+our %members = (plain => ['plain'], sync => [qw(sync1 sync2 sync3)], quorum => [qw(n1 n2 n3)], slots => [qw(s1 s2 s3)],
+	instance => [qw(i1 i2 i3)]);
+our %head = (plain => 'plain', sync => 'sync1', quorum => 'n1', slots => 's1', instance => 'i1');
 
 my $ticks = sysconf(_SC_CLK_TCK);
 my $delay_ms = $ENV{BENCH_DELAY_MS} || 0;
@@ -94,7 +96,7 @@ sub new_instance
 {
 	my ($name) = @_;
 	my ($port) = `$FindBin::Bin/../../tools/free-port` =~ /(\d+)/;
-	$instances{$name} = { name => $name, port => $port, data => "$folder/$name", log => "$folder/$name.log" };
+	$instances{$name} = { name => $name, port => $port, data => "$folder/$name", log => "$folder/$name.log", home => 'postgres' };
 	return $instances{$name};
 }
 
@@ -120,15 +122,20 @@ sub start
 
 sub make_instance
 {
-	my ($name, $lines) = @_;
+	my ($name, $lines, $home) = @_;
 	my $instance = new_instance($name);
 	run_or_die("initdb --auth=trust --username=postgres --encoding=UTF8 --locale=C -D $instance->{data}");
+	if ($home && $home ne 'postgres')
+	{
+		run_or_die("echo 'CREATE DATABASE $home' | postgres --single -D $instance->{data} postgres");
+		$instance->{home} = $home;
+	}
 	configure($instance, $lines);
 	start($instance);
 	return $instance;
 }
 
-sub is_cluster { my ($system) = @_; return $system eq 'quorum' || $system eq 'slots'; }
+sub is_cluster { my ($system) = @_; return $system ne 'plain' && $system ne 'sync'; }
 
 sub make_system
 {
@@ -153,19 +160,33 @@ sub make_system
 	else
 	{
 		my ($first, @others) = @{ $members{$system} };
+		my $home = $system eq 'instance' ? 'home' : 'postgres';
 		my $settings = $system eq 'slots' ? "wal_level = logical\nquorum.cluster_slots = on\n" : '';
 		foreach my $name ($first, @others)
 		{
-			make_instance($name, "shared_preload_libraries = 'pg_quorum'\n$settings");
-			sql($name, 'CREATE EXTENSION pg_quorum');
+			make_instance($name, "shared_preload_libraries = 'pg_quorum'\nquorum.database = '$home'\n$settings", $home);
+			sql($name, 'CREATE EXTENSION pg_quorum', $home);
 			sql($name, 'CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer');
 		}
-		sql($first, "SELECT quorum.create_cluster('$first', '" . peer_conninfo($first, 'quorum_link') . "')");
+		sql($first, "SELECT quorum.create_cluster('$first', '" . peer_conninfo($first, 'quorum_link') . "')", $home);
 		wait_until('a leader', sub { find_leader_of($system) });
-		sql($_, "SELECT quorum.join_cluster('$_', '" . peer_conninfo($_, 'quorum_link') . "', '" . peer_conninfo($first, 'postgres') . "')")
+		sql($_, "SELECT quorum.join_cluster('$_', '" . peer_conninfo($_, 'quorum_link') . "', '" . peer_conninfo($first, 'postgres') . "')", $home)
 		  foreach @others;
 		wait_until('a leader', sub { find_leader_of($system) });
 	}
+	return;
+}
+
+# Single-primary mode, and the whole database or server.
+sub replicate_all
+{
+	my ($system) = @_;
+	my $home = $instances{ $head{$system} }{home};
+	sql($head{$system}, "SELECT quorum.set_writes('leader')", $home);
+	sql($head{$system}, 'SELECT quorum.replicate_database()', $home);
+	return if $system ne 'instance';
+	my $problems = sql($head{$system}, 'SELECT problem FROM quorum.replicate_instance(discard => true) WHERE NOT replicated', $home);
+	die "bench: $problems\n" if $problems;
 	return;
 }
 
@@ -207,14 +228,14 @@ sub peer_conninfo
 {
 	my ($name, $user) = @_;
 	my $instance = $instances{$name};
-	return 'host=127.0.0.1 port=' . peer_port($instance) . " dbname=postgres user=$user$tls_options";
+	return 'host=127.0.0.1 port=' . peer_port($instance) . " dbname=$instance->{home} user=$user$tls_options";
 }
 
 sub sql_or_undef
 {
-	my ($name, $statement) = @_;
+	my ($name, $statement, $database) = @_;
 	my $instance = $instances{$name};
-	open(my $psql, '-|', qw(psql -XqAt -v ON_ERROR_STOP=1 -h), $folder, '-p', $instance->{port}, qw(-U postgres -d postgres -c), $statement)
+	open(my $psql, '-|', qw(psql -XqAt -v ON_ERROR_STOP=1 -h), $folder, '-p', $instance->{port}, qw(-U postgres -d), $database // 'postgres', '-c', $statement)
 	  or die "psql: $!";
 	my $output = join('', <$psql>);
 	close($psql) or return;
@@ -224,8 +245,8 @@ sub sql_or_undef
 
 sub sql
 {
-	my ($name, $statement) = @_;
-	my $output = sql_or_undef($name, $statement);
+	my ($name, $statement, $database) = @_;
+	my $output = sql_or_undef($name, $statement, $database);
 	die "bench: $name: failed: $statement\n" unless defined $output;
 	return $output;
 }
@@ -239,7 +260,7 @@ sub observe
 	if (!$instance->{observer})
 	{
 		my $pid = open2(my $from, my $to, qw(psql -XqAt -v ON_ERROR_STOP=1 -h), $folder,
-			'-p', $instance->{port}, qw(-U postgres -d postgres));
+			'-p', $instance->{port}, qw(-U postgres -d), $instance->{home});
 		$instance->{observer} = { pid => $pid, from => $from, to => $to };
 		my $backend = observe($name, 'SELECT pg_backend_pid()') // return;
 		$instance->{observer}{backend} = $backend;
@@ -336,6 +357,40 @@ sub selection
 	return @words ? @words : @known;
 }
 
+# Those of the workloads that BENCH_WORKLOADS names, and whose extension is installed.
+sub select_workloads
+{
+	my (@all) = @_;
+	my %by_name = map { $_->{name} => $_ } @all;
+	my $extensions = run_or_die('pg_config --sharedir') =~ s/\n/\/extension/r;
+	my @selected;
+	foreach my $workload (@by_name{ selection('BENCH_WORKLOADS', map { $_->{name} } @all) })
+	{
+		my $extension = $workload->{extension};
+		if (!$extension || -f "$extensions/$extension.control") { push @selected, $workload; }
+		else { print "`$workload->{name}` is left out: the extension `$extension` is not installed.\n\n"; }
+	}
+	return @selected;
+}
+
+sub write_script
+{
+	my ($text) = @_;
+	open(my $file, '>', "$folder/script.sql") or die "script.sql: $!";
+	print $file $text;
+	close($file);
+	return;
+}
+
+# Runs the script of write_script on that server.  The options say for how long.
+sub pgbench_command
+{
+	my ($name, $clients, $options, $database) = @_;
+	return join(' ',
+		'pgbench -n -M', $ENV{BENCH_PROTOCOL} || 'prepared', "-c $clients -D clients=$clients -j", $clients > 1 ? 2 : 1,
+		"$options -f $folder/script.sql -h $folder -p $instances{$name}{port} -U postgres", $database // 'postgres');
+}
+
 sub load_tables
 {
 	my ($system, $workload) = @_;
@@ -344,7 +399,9 @@ sub load_tables
 	# full-page images, which synchronous replication has to send and pg_quorum does not.
 	wait_caught_up($system);
 	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
-	sql($head{$system}, $_) foreach 'CREATE SCHEMA bench', @{ $workload->{tables} };
+	sql($head{$system}, 'CREATE SCHEMA bench');
+	sql($head{$system}, "CREATE EXTENSION $workload->{extension}") if $workload->{extension};
+	sql($head{$system}, $_) foreach @{ $workload->{tables} };
 	wait_caught_up($system);
 
 	# Each node of pg_quorum vacuums for itself.  Empty tables are left alone: once they are known

@@ -5,14 +5,17 @@ Failover - kills the leader of BenchServers' cluster, and times the next write
 
 =head1 SYNOPSIS
 
-  Failover::prepare();    # once, in a replicated database
-  my $seconds = Failover::measure(before => sub { ... }, after => sub { ... });
+  Failover::prepare('quorum');    # once, in a replicated database
+  my $seconds = Failover::measure('quorum', before => sub { ... }, after => sub { ... });
+  my $seconds = Failover::under_load('quorum', sub { @commands }, sub { sleep(10) });
 
 =head1 DESCRIPTION
 
 C<measure> kills all processes of the leader, and returns the time until a client has an INSERT
 acknowledged. The client is connected to each of the other nodes and tries every 5 ms. The optional
 C<before> runs just before the kill, and C<after> before the old leader is started again.
+
+C<under_load> first starts the commands, and kills the leader when its last argument returns.
 
 =cut
 
@@ -29,19 +32,20 @@ use Time::HiRes qw(time usleep);
 
 sub prepare
 {
-	sql($head{quorum}, 'CREATE TABLE public.bench_failover (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), value int)');
+	my ($system) = @_;
+	sql($head{$system}, 'CREATE TABLE public.bench_failover (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), value int)');
 	return;
 }
 
 sub measure
 {
-	my (%hooks) = @_;
-	wait_caught_up('quorum');
-	wait_until('all three to be reachable', sub { sql($head{quorum}, 'SELECT voters_reachable FROM quorum.status') == 3 });
-	my $old = $instances{ $head{quorum} };
-	my %client = map { $_ => open_client($_) } grep { $_ ne $old->{name} } @{ $members{quorum} };
+	my ($system, %hooks) = @_;
+	wait_caught_up($system);
+	wait_until('all three to be reachable', sub { sql($head{$system}, 'SELECT voters_reachable FROM quorum.status') == 3 });
+	my $old = $instances{ $head{$system} };
+	my %client = map { $_ => open_client($_) } grep { $_ ne $old->{name} } @{ $members{$system} };
 	$hooks{before}->() if $hooks{before};
-	find_leader($old->{name}) or die "bench: the leader changed before it was killed\n";
+	find_leader_of($system, $old->{name}) or die "bench: the leader changed before it was killed\n";
 
 	my @processes = ($old->{pid}, children_of($old->{pid}));
 	my $killed = time();
@@ -53,6 +57,27 @@ sub measure
 	wait_until('the killed processes to end', sub { waitpid($_, WNOHANG) foreach @processes; !grep { -d "/proc/$_" } @processes });
 	start($old);
 	return $seconds;
+}
+
+sub under_load
+{
+	my ($system, $commands, $wait, %hooks) = @_;
+	my @pids;
+	return measure($system,
+		before => sub {
+			foreach my $command ($commands->())
+			{
+				push @pids, fork() // die "fork: $!";
+				exec("exec $command >>$folder/load.log 2>&1") or POSIX::_exit(1) unless $pids[-1];
+			}
+			$wait->();
+			die 'bench: the load ended early: ' . `tail -n 5 $folder/load.log` if grep { waitpid($_, WNOHANG) } @pids;
+		},
+		after => sub {
+			kill('TERM', @pids);
+			waitpid($_, 0) foreach @pids;
+			$hooks{after}->() if $hooks{after};
+		});
 }
 
 sub open_client

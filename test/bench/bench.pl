@@ -6,7 +6,7 @@
 # Prints the Markdown tables of docs/internals/BENCHMARK.md, which explains the method and lists the
 # BENCH_* variables.  Each single measurement goes to stderr.  Workloads.pm has the workloads.
 #
-# The defaults are chosen to finish within ten minutes on two cores: 150 measurements of 2 s, and
+# The defaults are chosen to finish within 15 minutes on two cores: 250 measurements of 2 s, and
 # as much time again for loading tables, waiting for replicas and timing failovers.
 use strict;
 use warnings;
@@ -14,7 +14,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
 use Failover;
-use List::Util qw(max min sum0);
+use List::Util qw(max sum0);
 use POSIX qw(ceil);
 use Time::HiRes qw(time);
 use Workloads;
@@ -29,8 +29,9 @@ my @links = split ' ', $ENV{BENCH_LINKS} // '0 1';
 my $tls = $ENV{BENCH_TLS} // 1;
 my $failovers = $ENV{BENCH_FAILOVERS} // 5;
 my $protocol = $ENV{BENCH_PROTOCOL} || 'prepared';
-my %name_of = (plain => 'plain', sync => 'synchronous', quorum => 'pg_quorum', slots => 'cluster slots');
-my @systems = $ENV{BENCH_SYSTEMS} ? selection('BENCH_SYSTEMS', qw(plain sync quorum slots)) : qw(plain sync quorum);
+my %name_of = (plain => 'plain', sync => 'synchronous', quorum => 'pg_quorum', slots => 'cluster slots',
+	instance => 'all databases');
+my @systems = $ENV{BENCH_SYSTEMS} ? selection('BENCH_SYSTEMS', qw(plain sync quorum slots instance)) : qw(plain sync quorum);
 my @workloads = selected_workloads();
 
 my $began = time();
@@ -44,11 +45,7 @@ foreach my $delay (@links)
 	my $has_quorum = grep { $_ eq 'quorum' } @measured;
 	delay_links($delay);
 	make_system($_) foreach @measured;
-	foreach my $system (grep { is_cluster($_) } @measured)
-	{
-		sql($head{$system}, "SELECT quorum.set_writes('leader')");
-		sql($head{$system}, 'SELECT quorum.replicate_database()');
-	}
+	replicate_all($_) foreach grep { is_cluster($_) } @measured;
 	my @results = map { measure_workload($_, @measured) } @workloads;
 	print $delay ? "### Links with a delay of $delay ms each way\n\n" : "### Loopback\n\n";
 	print_throughput(\@results, @measured);
@@ -63,11 +60,9 @@ exit 0;
 
 sub selected_workloads
 {
-	my @all = Workloads::all(scale => $scale, seconds => $seconds);
-	my %by_name = map { $_->{name} => $_ } @all;
 	my @clients = split ' ', $ENV{BENCH_CLIENTS} // '';
 	my @selected;
-	foreach my $workload (@by_name{ selection('BENCH_WORKLOADS', map { $_->{name} } @all) })
+	foreach my $workload (select_workloads(Workloads::all(scale => $scale, seconds => $seconds)))
 	{
 		my @counts = @clients && $workload->{clients} > 1 ? @clients : $workload->{clients};
 		push @selected, { %$workload, clients => $_ } foreach @counts;
@@ -82,10 +77,7 @@ sub measure_workload
 {
 	my ($workload, @measured) = @_;
 	my $result = { %$workload, runs => {}, notes => [] };
-	open(my $file, '>', "$folder/script.sql") or die "script.sql: $!";
-	print $file $workload->{script};
-	close($file);
-
+	write_script($workload->{script});
 	load_tables($_, $workload) foreach @measured;
 	foreach my $round (1 .. $repeat)
 	{
@@ -129,12 +121,10 @@ sub run_once
 	wait_caught_up($system);
 	my $primary = $head{$system};
 	my @replicas = grep { $_ ne $primary } @{ $members{$system} };
-	my $clients = $workload->{clients};
-	my $command = join(' ',
-		"pgbench -n -M $protocol -c $clients -D clients=$clients -j", min($clients, 2),
-		$workload->{rows} ? '-t 1' : "-T $seconds",
-		"-f $folder/script.sql -l --log-prefix=$folder/latency",
-		"-h $folder -p $instances{$primary}{port} -U postgres postgres");
+	my $transactions = $workload->{rows} ? 1 : $workload->{after_checkpoint};
+	my $command = pgbench_command($primary, $workload->{clients},
+		($transactions ? "-t $transactions" : "-T $seconds") . " -l --log-prefix=$folder/latency");
+	sql($_, 'CHECKPOINT') foreach $workload->{after_checkpoint} ? ($primary, @replicas) : ();
 	unlink(glob("$folder/latency.*"));
 
 	my $sent_before = bytes_sent($primary);
@@ -200,7 +190,7 @@ sub print_throughput
 	my @names = @name_of{@measured};
 	my ($baseline) = grep { $results->[0]{runs}{$_} } qw(sync plain);
 	my @ratios = grep { $results->[0]{runs}{ $_->[0] } && $results->[0]{runs}{ $_->[1] } }
-	  ($baseline ? [ 'quorum', $baseline ] : ()), [qw(slots quorum)];
+	  ($baseline ? [ 'quorum', $baseline ] : ()), [qw(slots quorum)], [qw(instance quorum)];
 	print "Transactions per second, and p99 latency in ms:\n\n";
 	print_header(@names, (map { join(' / ', @name_of{@$_}) } @ratios),
 		'p99: ' . join(' / ', @names), 'failed', 'stolen');
@@ -296,10 +286,10 @@ sub ratio
 sub measure_failover
 {
 	my @times;
-	Failover::prepare();
+	Failover::prepare('quorum');
 	foreach my $round (1 .. $failovers)
 	{
-		push @times, Failover::measure();
+		push @times, Failover::measure('quorum');
 		printf STDERR "failover %2d: next acknowledged write after %.3f s\n", $round, $times[-1];
 	}
 	my @sorted = sort { $a <=> $b } @times;

@@ -16,7 +16,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
 use Failover;
-use List::Util qw(max min);
+use List::Util qw(max);
 use Time::HiRes qw(sleep);
 use Workloads;
 
@@ -25,19 +25,16 @@ my $seconds = $ENV{BENCH_SECONDS} || 60;
 my $repeat = $ENV{BENCH_REPEAT} // 20;
 my $cost_repeat = $ENV{BENCH_COST_REPEAT} // 3;
 my $cost_seconds = $ENV{BENCH_COST_SECONDS} || 10;
-my @all = grep { $_->{name} !~ /^(?:read|ddl|one-client)/ }
-  Workloads::all(scale => $ENV{BENCH_SCALE} || 1, seconds => 1);
-my %by_name = map { $_->{name} => $_ } @all;
-my @workloads = @by_name{ selection('BENCH_WORKLOADS', map { $_->{name} } @all) };
+my @workloads = select_workloads(grep { $_->{name} !~ /^(?:read|ddl|one-client|checkpoint)/ }
+	  Workloads::all(scale => $ENV{BENCH_SCALE} || 1, seconds => 1));
 
 run_or_die("cc -O2 -shared -fPIC -o $folder/slow_reads.so $FindBin::Bin/slow_reads.c -ldl");
 $ENV{LD_PRELOAD} = "$folder/slow_reads.so";
 $ENV{BENCH_SETTINGS} = 'shared_buffers=4MB ' . ($ENV{BENCH_SETTINGS} // '');
 $ENV{PGOPTIONS} .= ' -c search_path=bench,public';
 make_system('quorum');
-sql($head{quorum}, "SELECT quorum.set_writes('leader')");
-sql($head{quorum}, 'SELECT quorum.replicate_database()');
-Failover::prepare();
+replicate_all('quorum');
+Failover::prepare('quorum');
 
 print "bench_lag: $repeat kills after $seconds s of load; $ENV{BENCH_SETTINGS}\n\n",
   "| workload | commits/s | with one slow replica | with one frozen replica "
@@ -57,14 +54,6 @@ sub set_slow
 	return;
 }
 
-sub pgbench_command
-{
-	my ($workload, $duration) = @_;
-	my $clients = $workload->{clients};
-	return "pgbench -n -M prepared -c $clients -D clients=$clients -j " . min($clients, 2)
-	  . " -T $duration -f $folder/script.sql -h $folder -p $instances{ $head{quorum} }{port} -U postgres postgres";
-}
-
 sub throughput
 {
 	my ($workload, $fault) = @_;
@@ -74,7 +63,7 @@ sub throughput
 	  : sql($victim, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum apply'});
 	set_slow($victim) if $fault eq 'slow';
 	kill('STOP', @frozen);
-	my $output = eval { run_or_die(pgbench_command($workload, $cost_seconds)) };
+	my $output = eval { run_or_die(pgbench_command($head{quorum}, $workload->{clients}, "-T $cost_seconds")) };
 	kill('CONT', @frozen);
 	set_slow();
 	return parse_pgbench($output // die $@)->{tps};
@@ -85,11 +74,13 @@ sub kill_under_load
 {
 	my ($workload) = @_;
 	my $committed = 'SELECT transactions_committed FROM quorum.stats';
-	my ($load, $rate, $backlog);
-	my $time = Failover::measure(
-		before => sub {
+	my ($rate, $backlog);
+	my $time = Failover::under_load('quorum',
+		sub {
 			set_slow(replicas());
-			open($load, '-|', pgbench_command($workload, $seconds + 60) . ' 2>&1') or die "pgbench: $!";
+			return pgbench_command($head{quorum}, $workload->{clients}, '-T 3600');
+		},
+		sub {
 			sleep($seconds / 2);
 			my $halfway = sql($head{quorum}, $committed);
 			sleep($seconds / 2);
@@ -98,20 +89,14 @@ sub kill_under_load
 			$backlog = sql($head{quorum}, 'SELECT extract(epoch FROM min(coalesce(apply_backlog, lag_time)))
 				FROM quorum.nodes WHERE NOT is_leader');
 		},
-		after => sub {
-			set_slow();
-			() = <$load>;    # pgbench ends when it loses its connections
-			close($load);
-		});
+		after => \&set_slow);
 	return ($rate, $backlog, $time);
 }
 
 sub measure_workload
 {
 	my ($workload) = @_;
-	open(my $file, '>', "$folder/script.sql") or die "script.sql: $!";
-	print $file $workload->{reset} ? "$workload->{reset};\n" : '', $workload->{script};
-	close($file);
+	write_script(join(";\n", $workload->{reset} // (), $workload->{script}));
 	load_tables('quorum', $workload);
 
 	my (%tps, @rates, @backlogs, @times);
