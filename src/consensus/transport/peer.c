@@ -42,6 +42,9 @@
 #define REFUSED_RETRY_US (30 * INT64CONST(1000000))
 #define STARTING_RETRY_US (500 * INT64CONST(1000))
 
+/* Meanwhile, how often the peer's name is resolved. */
+#define REFUSED_LOOKUP_US (1 * INT64CONST(1000000))
+
 #define BACKOFF_FIRST_US (20 * INT64CONST(1000))
 #define BACKOFF_LONGEST_US (1 * INT64CONST(1000000))
 
@@ -197,13 +200,24 @@ peer_lose(Peer *peer, const char *why, int64 now_us)
 	peer->failures++;
 }
 
+/*
+ * A stale name may have led to another server, as when containers swap their addresses.  So the name
+ * is still resolved during the wait, and a new address is tried at once.
+ */
+static void
+wait_after_refusal(Peer *peer, int64 until_us, int64 now_us)
+{
+	peer->refused_until_us = until_us;
+	peer->timer_us = peer->resolver.host[0] != '\0' ? Min(until_us, now_us + REFUSED_LOOKUP_US) : until_us;
+}
+
 /* The other server, or the node there, does not let this one in.  Each attempt is a line in its log, so they are few; see peer_hurry, too. */
 static void
 be_refused(Peer *peer, const char *why, int64 now_us)
 {
 	report_state(peer, LINK_REFUSED, why);
 	peer_lose(peer, NULL, now_us);
-	peer->timer_us = now_us + REFUSED_RETRY_US;
+	wait_after_refusal(peer, now_us + REFUSED_RETRY_US, now_us);
 }
 
 /* The other end lives, and has refused only how it was asked. */
@@ -220,6 +234,7 @@ ask_otherwise(Peer *peer, LinkKind kind, int version, int64 now_us)
 void
 peer_hurry(Peer *peer, int64 now_us)
 {
+	peer->refused_until_us = 0;
 	if (peer->state == PEER_BACKOFF)
 		peer->timer_us = now_us;
 }
@@ -266,6 +281,13 @@ begin_attempt(Peer *peer, const TransportIdentity *self, int64 now_us)
 		peer->timer_us = now_us + RESOLVER_LOOK_US;
 		return;
 	}
+	if (now_us < peer->refused_until_us && !peer->resolver.has_moved)
+	{
+		wait_after_refusal(peer, peer->refused_until_us, now_us);
+		return;
+	}
+	peer->refused_until_us = 0;
+	peer->resolver.has_moved = false;
 	peer->state = PEER_CONNECTING;
 	peer->timer_us = now_us + CONNECT_TIMEOUT_US;
 	peer->is_taken = false;
@@ -488,7 +510,7 @@ refused_handshake(Peer *peer, const PGresult *result, int64 now_us)
 		peer_lose(peer, message[0] != '\0' ? message : "the other node did not open the stream", now_us);
 	note_stopped_node(peer, result);
 	if (peer->says_removed || has_sqlstate(result, TRANSPORT_SQLSTATE_OTHER_GENERATION))
-		peer->timer_us = now_us + REMOVED_RETRY_US;
+		wait_after_refusal(peer, now_us + REMOVED_RETRY_US, now_us);
 }
 
 /* Else the kernel would hold megabytes for a slow link.  Where there is no such option urgent frames wait longer. */
@@ -686,6 +708,6 @@ peer_update_member(Peer *peer, const TransportPeer *member, int64 now_us)
 		resolver_set_conninfo(&peer->resolver, member->conninfo);
 		peer_lose(peer, "its connection string has changed", now_us);
 		peer->failures = 0;
-		peer->timer_us = now_us;
+		peer_hurry(peer, now_us);
 	}
 }

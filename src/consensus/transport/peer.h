@@ -37,6 +37,7 @@ typedef struct Peer
 	PeerState	state;
 	PGconn	   *connection;		/* NULL in PEER_BACKOFF */
 	int64		timer_us;		/* BACKOFF: time of the next attempt; CONNECTING, HANDSHAKE: when to give it up; else none */
+	int64		refused_until_us;	/* BACKOFF: no attempt before then, unless its name gets a new address */
 	bool		is_taken;		/* CONNECTING: the other host has taken the connection */
 	int			failures;		/* in a row; the exponent of the backoff */
 	int64		streaming_since_us;

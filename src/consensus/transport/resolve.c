@@ -113,13 +113,19 @@ find_known(const char *host)
 
 /* ---- the addresses of one peer ---- */
 
-static void
-add_address(Resolver *resolver, const char *address)
+static bool
+has_address(const Resolver *resolver, const char *address)
 {
 	for (uint32 i = 0; i < resolver->address_count; i++)
 		if (strcmp(resolver->addresses[i], address) == 0)
-			return;
-	if (resolver->address_count < RESOLVED_ADDRESSES)
+			return true;
+	return false;
+}
+
+static void
+add_address(Resolver *resolver, const char *address)
+{
+	if (!has_address(resolver, address) && resolver->address_count < RESOLVED_ADDRESSES)
 		strlcpy(resolver->addresses[resolver->address_count++], address, RESOLVED_ADDRESS_BYTES);
 }
 
@@ -243,11 +249,14 @@ static void
 take_addresses(Resolver *resolver, const struct addrinfo *found)
 {
 	char		address[RESOLVED_ADDRESS_BYTES];
+	Resolver	before = *resolver;
 
 	resolver->address_count = 0;
 	for (; found != NULL; found = found->ai_next)
 		if (getnameinfo(found->ai_addr, found->ai_addrlen, address, sizeof(address), NULL, 0, NI_NUMERICHOST) == 0)
 			add_address(resolver, address);
+	for (uint32 i = 0; i < resolver->address_count; i++)
+		resolver->has_moved |= !has_address(&before, resolver->addresses[i]);
 	prefer_known(resolver);
 }
 

@@ -21,6 +21,7 @@ typedef struct Resolver
 	char		addresses[RESOLVED_ADDRESSES][RESOLVED_ADDRESS_BYTES];
 	uint32		address_count;
 	uint32		failures;		/* consecutive; rotates the first address to try */
+	bool		has_moved;		/* a lookup found a new address; the user resets it */
 	struct Resolution *under_way;	/* the pending lookup, or NULL */
 
 	/*

@@ -38,6 +38,21 @@ IPC::Run::run([ $first->in_namespace, 'ip', 'address', 'add', '10.213.0.41/24', 
 $names->set(n1 => [ '10.213.0.77', '10.213.0.41' ]);
 cmp_ok(seconds_without_links(), '<', 10, 'a peer that has moved is found at the second address of its name');
 
+# ---- wrong_node: the name leads to another member, which refuses the link, and is then corrected
+my (undef, $second, $third) = $cluster->nodes;
+my $redirect = sprintf("table ip moved {\nchain arriving {\ntype nat hook prerouting priority -100;\n"
+	  . "tcp dport %d redirect to :%d\n}\n}\n", $first->port, $second->port);
+IPC::Run::run([ $second->in_namespace, 'nft', '-f', '-' ], '<', \$redirect) or die 'nft failed';
+my $link = q{SELECT link_state FROM quorum.nodes WHERE node_name = 'n1'};
+my $logged = -s $third->logfile;
+$names->set(n1 => [ $second->{peer_address} ]);
+$first->sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE client_addr = '$third->{peer_address}'");
+$third->wait_for_log(qr/link to node "n1": .* has reached node/, $logged);
+$names->set(n1 => ['10.213.0.41']);
+my $corrected = quiet_time();
+QuorumCluster::wait_until('the link', sub { $third->sql($link) eq 'up' });
+cmp_ok(quiet_time() - $corrected, '<', 20, 'a refused link does not wait its 30 s once the name has a new address');
+
 # ---- no_answer: one node is started anew
 $names->silence;
 my $restarted = $cluster->wait_for_leader;
