@@ -141,8 +141,8 @@ best_index(bool has_waited)
 }
 
 /* Gives up like flow_control_wait(), but only while no replica makes progress. */
-static void
-wait_for_index(FlowPass *pass, uint64 index)
+void
+flow_control_wait_for_index(FlowPass *pass, uint64 index)
 {
 	int64		began_us = monotonic_us();
 	uint64		reached = best_index(false);
@@ -168,7 +168,7 @@ flow_control_wait_for_pieces(FlowPass *pass, uint64 last_piece_index, int64 bega
 {
 	if (!shared->streams_wait || is_exempt)
 		return;
-	wait_for_index(pass, last_piece_index);
+	flow_control_wait_for_index(pass, last_piece_index);
 
 	/* Waiting costs a report interval, too much for a series that the replicas can follow. */
 	if (monotonic_us() - began_us < quorum_max_apply_lag_ms * INT64CONST(1000) || quorum_max_apply_lag_ms == 0)

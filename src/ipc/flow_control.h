@@ -67,6 +67,9 @@ extern FlowPass flow_control_wait(uint64 change_bytes);
  */
 extern void flow_control_wait_for_pieces(FlowPass *pass, uint64 last_piece_index, int64 began_us);
 
+/* The same wait, however the replicas have fared lately.  It costs up to a report interval. */
+extern void flow_control_wait_for_index(FlowPass *pass, uint64 index);
+
 /* Charges for the rest of its log entry, such as the keys, once that has been encoded. */
 extern void flow_control_note_entry(const FlowPass *pass, uint64 entry_bytes, bool holds_changes);
 

@@ -72,6 +72,8 @@ static WorkerSlot *own = NULL;	/* in a streaming apply worker */
 /* The log index of the confirmation request for this worker's transaction, or 0. */
 static volatile uint64 request_index = 0;
 
+static volatile bool insists = false;
+
 static void
 initialize_shared(void)
 {
@@ -499,6 +501,18 @@ bool
 ahead_is_confirming(void)
 {
 	return request_index != 0 && ahead_is_before_turn();
+}
+
+void
+ahead_set_insisting(bool is_insisting)
+{
+	insists = is_insisting;
+}
+
+bool
+ahead_is_insisting(void)
+{
+	return (insists || request_index != 0) && ahead_is_before_turn();
 }
 
 /* A transaction from an earlier leader term cannot commit, and a lost primary may never cancel it. */

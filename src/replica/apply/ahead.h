@@ -84,11 +84,15 @@ extern bool ahead_linger(AheadTask *task);
 /* Records that the transaction is being confirmed, for the request at that index. */
 extern void ahead_note_request(uint64 index);
 
+/* While this is set, sessions that block the worker get only the grace period, as in a confirmation. */
+extern void ahead_set_insisting(bool is_insisting);
+
 /*
- * These two are safe in a signal handler.  A transaction is outdated if its primary is lost or has
+ * These three are safe in a signal handler.  A transaction is outdated if its primary is lost or has
  * been replaced.
  */
 extern bool ahead_is_confirming(void);
+extern bool ahead_is_insisting(void);
 extern bool ahead_is_outdated(void);
 
 /* Returns the index of the final entry, or 0 if it has not been handed over yet. */

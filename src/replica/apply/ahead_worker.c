@@ -4,14 +4,14 @@
  *	  chunks arrive.  See ahead.h.
  *
  * A chunk is applied once all earlier log entries have been applied here, which includes everything
- * its transaction has seen.  A change that locks out other transactions (TRUNCATE, the end of
+ * its transaction has seen.  A change that locks out other transactions (DDL, the end of
  * quorum.replicate()) waits until the final entry is next in commit order, and so do all changes
- * after it.
+ * after it.  TRUNCATE waits only in multi-primary mode: a single primary holds the same locks, so
+ * no entry before the final one needs them.
  *
- * A request for confirmation lifts that restriction: the primary holds the same locks, so no entry
- * before the final one needs them.  The worker applies the whole transaction, answers, and waits.
- * If it exits before answering, it either refuses the transaction or has the primary ask again for
- * a dry run.
+ * For the same reason, a request for confirmation lifts that restriction for all changes.  The
+ * worker applies the whole transaction, answers, and waits.  If it exits before answering, it
+ * either refuses the transaction or has the primary ask again for a dry run.
  *
  * Must never commit out of commit order, or commit anything but the entry's own changes.
  *
@@ -41,6 +41,7 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
+#include "ipc/office.h"
 #include "ipc/open_requests.h"
 #include "ipc/position.h"
 #include "ipc/service_changes.h"
@@ -60,6 +61,7 @@
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
 #include "tables/own_indexes.h"
+#include "transaction/sessions/writer.h"
 
 /*
  * Limits the wait for a chunk or a lock.  The sender may be gone, and other transactions may be
@@ -75,6 +77,7 @@ typedef struct Ahead
 	uint64	   *indexes;		/* log index by chunk number; 0 if not yet seen */
 	uint32		capacity;
 	uint32		performed;		/* number of chunks added to the stream */
+	uint32		performed_ahead;	/* of these, how many were applied before the final entry */
 	bool		must_wait;		/* the next change waits for the final entry */
 	ChangeStream stream;
 	MemoryContext context;		/* reset after each chunk */
@@ -143,6 +146,15 @@ apply_tentatively(WriteSetReader *change)
 	apply_perform_changes(change, 0, ahead.task.origin);
 }
 
+/* The load that follows would otherwise be applied after COMMIT, while all reads here wait for it. */
+static void
+apply_truncate(WriteSetReader *change)
+{
+	ahead_set_insisting(true);
+	apply_perform_changes(change, 0, ahead.task.origin);
+	ahead_set_insisting(false);
+}
+
 /*
  * Applies the buffered changes.  Before the final entry (entry_index 0), stops at one that must
  * wait.
@@ -158,6 +170,8 @@ apply_buffered_changes(uint64 entry_index)
 			apply_perform_changes(&changes, entry_index, ahead.task.origin);
 		else if (ahead.is_confirming)
 			apply_tentatively(&changes);
+		else if (changes.data.data[0] == WRITESET_TRUNCATE && !writer_is_each_node())
+			apply_truncate(&changes);
 		else
 		{
 			change_stream_put_back(&ahead.stream, &changes);
@@ -179,6 +193,8 @@ apply_chunk(uint64 index, uint64 entry_index)
 	MemoryContextReset(ahead.context);
 	ahead.performed++;
 	apply_buffered_changes(entry_index);
+	if (!ahead.must_wait && entry_index == 0)
+		ahead.performed_ahead++;
 	if (!ahead.must_wait && !ahead.is_confirming)
 		ahead_note_performed(index);
 }
@@ -292,9 +308,13 @@ confirm(void)
 static void
 examine_entry(uint64 index)
 {
+	uint64		term_index = pg_atomic_read_u64(&OfficeShmem->opened_index);
 	LogItem		item;
 	PieceHead	head;
 
+	/* The former primary may never cancel it, and the new one's clients need its locks. */
+	if (ahead.task.first_index < term_index && term_index <= index)
+		abandon("a new leader term has begun");
 	chosen_log_read_item(index, &item);
 	if (item.origin != ahead.task.origin)
 		return;
@@ -378,7 +398,9 @@ finish(uint64 entry_index)
 	ereport(quorum_log_level,
 			(errmsg("streaming apply of a %s from node %u finished at log index %llu",
 					kind_of_transaction(), ahead.task.origin,
-					(unsigned long long) entry_index)));
+					(unsigned long long) entry_index),
+			 errdetail("Chunks that were left at the final entry: %u of %u.",
+					   ahead.performed - ahead.performed_ahead, ahead.performed)));
 }
 
 static void

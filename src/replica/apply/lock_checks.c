@@ -49,7 +49,7 @@ cancel_statement(void)
 	SetLatch(MyLatch);
 }
 
-/* The log is not waiting for a worker that confirms DDL, so clients that block it get the grace period. */
+/* The log is not waiting for a streaming worker, so clients that block its DDL or TRUNCATE get the grace period. */
 static void
 insist_after_grace_period(int checks)
 {
@@ -99,7 +99,7 @@ check_for_blocked_wait(void)
 		return;
 	if (ahead_is_confirming() && checks == WAKE_AFTER_CHECKS)
 		have_blocker_published();
-	if (ahead_is_confirming() && !index_builder_end_if_blocking())
+	if (ahead_is_insisting() && !index_builder_end_if_blocking())
 		insist_after_grace_period(checks);
 	if (ahead_is_before_turn()) /* until then it waits like any client */
 		return;

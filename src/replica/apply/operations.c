@@ -218,7 +218,7 @@ static const OperationKind kinds[128] = {
 
 	/* log format 5 */
 	[WRITESET_DATABASE_COMMAND] = {apply_database, NULL, CONTROL},
-	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS},
+	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS | STREAMED},
 };
 
 const OperationKind *

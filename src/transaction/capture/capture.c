@@ -96,6 +96,7 @@ typedef struct WriteSet
 	RowCounts	skew;			/* counted, and not to be captured: taken back; before replicate() or after unreplicate() */
 	bool		changes_schema;
 	bool		order_is_lost;
+	bool		truncates;		/* the TRUNCATE may have been rolled back */
 	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
 	bool		fills_table;	/* see capture_note_filled_table() */
 	bool		sequences_go_last;	/* a TRUNCATE restarts identity, or a table is made here; either may have been rolled back */
@@ -171,6 +172,12 @@ pg_attribute_hot bool
 capture_changes_schema(void)
 {
 	return write_set.changes_schema;
+}
+
+bool
+capture_truncates(void)
+{
+	return write_set.truncates;
 }
 
 /* ---- savepoints ---- */
@@ -541,6 +548,7 @@ capture_truncate(Relation relation)
 	mark_savepoint();
 	writeset_put_truncate(change_store_begin_change(), table_id, flags);
 	write_set.sequences_go_last |= truncate_restarts_identity;
+	write_set.truncates = true;
 	end_change(0);
 
 	/* A subscription truncates without a statement, so run_truncate() will not correct the counts. */

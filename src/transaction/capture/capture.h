@@ -23,6 +23,7 @@ extern bool capture_is_empty(void);
 
 /* Does the write set have DDL, or begin or end the replication of a schema? */
 extern bool capture_changes_schema(void);
+extern bool capture_truncates(void);
 
 /* Adds a control operation of a table (already encoded: operation byte and body) at the end; the caller holds a strong lock of the table. */
 extern void capture_add_control(const char *bytes, Size length, uint64 table_id, Oid relid);

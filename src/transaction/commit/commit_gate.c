@@ -484,6 +484,18 @@ relax_local_commit(void)
 	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
 }
 
+/*
+ * A streaming worker may have to wait for the locks of a TRUNCATE.  The reads on its node would then
+ * wait for the whole load, unless the final entry does.
+ */
+static void
+wait_for_replicas(const WriteSetHeader *pieces, int64 began_us)
+{
+	if (capture_truncates() && pieces->piece_count > PIECES_SIDE_BY_SIDE && writer_is_one())
+		flow_control_wait_for_index(&gate.flow, pieces->newest_pieces[0]);
+	flow_control_wait_for_pieces(&gate.flow, pieces->newest_pieces[0], began_us);
+}
+
 /* What is too much for one entry, or needs confirmation, goes ahead in pieces; returns whether it did. */
 static bool
 send_ahead(WriteSetHeader *pieces)
@@ -498,7 +510,7 @@ send_ahead(WriteSetHeader *pieces)
 		gate_check_may_write();
 		pieces_send(pieces);
 		if (!capture_changes_schema())
-			flow_control_wait_for_pieces(&gate.flow, pieces->newest_pieces[0], began_us);
+			wait_for_replicas(pieces, began_us);
 	}
 	change_store_close_file();
 	if (needs_confirmation)
