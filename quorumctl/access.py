@@ -119,7 +119,7 @@ def _rules(login: Login, role: str, nodes: Iterable[Address]) -> dict[str, str]:
     database = "all" if login.all_databases else _hba_name(login.database)
     return {network: f"{'hostssl' if login.needs_tls else 'host'}  "
                      f"{database},replication  {role}  {network}  scram-sha-256"
-            for node in nodes for network in node.networks()}
+            for network in address.networks_of(nodes)}
 
 
 def store_logins(local: Connection, login: Login, nodes: Iterable[Address], report: Report) -> None:

@@ -18,8 +18,12 @@ class Account:
         if os.getuid() not in (0, uid):
             raise Refused("the data directory belongs to another account",
                           "Run quorumctl as that account or as root.")
-        entry = pwd.getpwuid(uid)
-        self.uid, self.gid, self.name, self.home = uid, entry.pw_gid, entry.pw_name, entry.pw_dir
+        try:
+            entry = pwd.getpwuid(uid)
+            self.gid, self.name, self.home = entry.pw_gid, entry.pw_name, entry.pw_dir
+        except KeyError:  # a container may run under any uid
+            self.gid, self.name, self.home = os.getgid() or uid, "postgres", os.environ.get("HOME", "/")
+        self.uid = uid
 
     def assume(self, home: Path) -> None:
         """From now on, files and peer authentication see this account.
@@ -41,6 +45,16 @@ class Account:
             kept.pop("PGPASSFILE", None)
             kept.update(HOME=self.home, USER=self.name, LOGNAME=self.name)
         return kept
+
+
+def give_up_root() -> None:
+    """Makes assume() final, for a process that becomes the server."""
+    uid, gid = os.geteuid(), os.getegid()
+    if os.getuid() != uid:
+        os.seteuid(0)
+        os.setresgid(gid, gid, gid)
+        os.setresuid(uid, uid, uid)
+        os.environ.pop("PGPASSFILE", None)  # as environment() does
 
 
 @contextlib.contextmanager

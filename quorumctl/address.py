@@ -4,7 +4,7 @@ import ipaddress
 import re
 import socket
 from dataclasses import dataclass
-from typing import Optional
+from typing import Iterable, Optional
 
 from .errors import Refused, UsageError
 
@@ -53,6 +53,21 @@ class Address:
         except (socket.gaierror, UnicodeError) as error:
             raise Refused(f'could not resolve host name "{self.host}": {error}') from error
         return sorted({str(ipaddress.ip_network(entry[4][0])) for entry in found})
+
+
+def networks_of(nodes: Iterable[Address]) -> list[str]:
+    """Beside a network, a name needs no rule if its address is in it, or if it has none yet."""
+    nodes = list(nodes)
+    given = [ipaddress.ip_network(node.host) for node in nodes if node.is_network]
+    found = []
+    for node in nodes:
+        try:
+            found += [network for network in node.networks() if node.is_network or not any(
+                ipaddress.ip_network(network)[0] in other for other in given)]
+        except Refused:
+            if not given:
+                raise
+    return list(dict.fromkeys(found))
 
 
 def parse_list(text: str) -> list[Address]:

@@ -6,7 +6,8 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import VERSION, access, check, config, identifier, init, join, operations, rotate, status, top
+from . import VERSION, access, check, config, identifier, init, join, operations, probe, rotate, run
+from . import status, top
 from .errors import Exit, Failure
 from .report import Report
 
@@ -98,6 +99,31 @@ def create_parser() -> argparse.ArgumentParser:
     sub.add_argument("--max-rate", metavar="RATE", help="as for pg_basebackup")
     sub.add_argument("--tablespace-mapping", action="append", default=[], metavar="OLD=NEW",
                      help="as for pg_basebackup")
+
+    sub = command(run.run, "start, join or create, as the peers' answers require, and become the server",
+                  True)
+    sub.set_defaults(parse=parser.parse_args)
+    sub.add_argument("--name", required=True, type=_node_name, help="this node's name")
+    sub.add_argument("--host", required=True, metavar="HOST[:PORT]", help="this node's entry in --peers")
+    sub.add_argument("--peers", required=True, metavar="HOST[:PORT],...",
+                     help="all nodes, in the same order on each; the first creates the cluster")
+    sub.add_argument("--password-file", required=True, type=_path, metavar="FILE",
+                     help="the peer role's password")
+    sub.add_argument("-d", "--dbname", default="postgres", help="quorum.database (%(default)s)")
+    sub.add_argument("--allow", default="", metavar="NETWORK|HOST,...",
+                     help="the networks of nodes whose addresses change, and the names of future nodes")
+    sub.add_argument("--tls", metavar="OPTIONS", help="libpq's options for the links")
+    sub.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
+                     help="a setting for this server")
+    sub.add_argument("--login-rule", action="append", default=[], metavar="LINE",
+                     help="a line of pg_hba.conf for clients, added when the node has joined")
+    sub.add_argument("--initdb", type=_path, metavar="PROGRAM",
+                     help="creates the cluster's first data directory, in $PGDATA, in place of initdb")
+    flag(sub, "--one-database", "replicate only the database of -d")
+
+    sub = command(probe.probe, "exit with 0 if this node is alive, ready or the writer, or else with 1",
+                  True)
+    sub.add_argument("question", choices=probe.QUESTIONS)
 
     sub = command(init.allow, "let more machines connect to this node as peers", True)
     sub.add_argument("hosts", nargs="+", metavar="HOST[:PORT]")

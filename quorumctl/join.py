@@ -23,7 +23,7 @@ from . import standby, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
-from .address import Address
+from .address import Address, networks_of
 from .cluster import Cluster
 from .db import Connection, Row
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
@@ -335,8 +335,7 @@ class Join:
                 preflight.check_writable([Path(server.setting("hba_file"))])
         preflight.check_writable([server.auto_conf, *tablespaces,
                                   *([server.passfile] if self.login.password else [])])
-        for node in [self.node, *self._peers(members)]:
-            node.networks()  # for pg_hba.conf
+        networks_of([self.node, *self._peers(members)])  # for pg_hba.conf
 
     def _peers(self, members: list[Row]) -> list[Address]:
         return [*map(clusters.address_of, members), *access.expected_peers(self.donor, self.login.role)]

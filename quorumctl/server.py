@@ -32,6 +32,9 @@ SHORT_OPTIONS = {"-h": "listen_addresses", "-k": "unix_socket_directories", "-p"
 
 DATA_DIRECTORY = re.compile(r"^\s*data_directory\s*=?\s*'(/(?:[^'\n]|'')*)'", re.MULTILINE | re.IGNORECASE)
 
+# By data directory, so that one command can call another.
+_lock_descriptors: dict[Path, int] = {}
+
 
 class Server:
     """A plain data directory, which pg_ctl controls."""
@@ -180,7 +183,9 @@ class Server:
 
     def lock(self) -> None:
         """Keeps out a second quorumctl, and waits for the children of one that was killed."""
-        self.lock_descriptor = os.open(self.data, os.O_RDONLY)
+        if self.data not in _lock_descriptors:
+            _lock_descriptors[self.data] = os.open(self.data, os.O_RDONLY)
+        self.lock_descriptor = _lock_descriptors[self.data]
         deadline = time.monotonic() + LOCK_PATIENCE_SECONDS
         while True:
             try:
@@ -222,6 +227,11 @@ class Server:
         except (IndexError, OSError):
             return None
         return log if log.is_absolute() and log.is_file() else None
+
+    def state(self) -> Optional[str]:
+        """As postmaster.pid has it, such as "starting" or "ready".  None if it is not running."""
+        lines = self._pid_file()
+        return lines[STATUS] or "starting" if lines else None
 
     def is_running(self) -> bool:
         """Waits for the end of a shutdown that is in progress."""

@@ -45,7 +45,7 @@ def split(value: str) -> list[str]:
     return [item.strip() for item in value.split(",") if item.strip()]
 
 
-def _with_libraries(value: str, libraries: Iterable[str]) -> str:
+def with_libraries(value: str, libraries: Iterable[str]) -> str:
     def stem(library: str) -> str:
         return library.strip('"').rpartition("/")[2].removesuffix(".so")
 
@@ -58,7 +58,7 @@ def _with_libraries(value: str, libraries: Iterable[str]) -> str:
 def check_change(name: str, value: Optional[str], database: str) -> None:
     """Refuses what would take a node out of its cluster at the next start.  None is a reset."""
     if name == "shared_preload_libraries" and (value is None
-                                               or _with_libraries(value, ["pg_quorum"]) != value):
+                                               or with_libraries(value, ["pg_quorum"]) != value):
         raise Refused("shared_preload_libraries must contain pg_quorum")
     if name == "quorum.database" and value != database:
         raise Refused(f'quorum.database must remain "{database}"')
@@ -89,8 +89,8 @@ def listen_at(wanted: Settings, aliases: Iterable[Address]) -> None:
 
 
 def for_node(server: Server, database: str, node: Address, libraries: Iterable[str] = ()) -> Settings:
-    wanted = {"shared_preload_libraries": _with_libraries(server.setting("shared_preload_libraries"),
-                                                          [*libraries, "pg_quorum"]),
+    wanted = {"shared_preload_libraries": with_libraries(server.setting("shared_preload_libraries"),
+                                                         [*libraries, "pg_quorum"]),
               "quorum.database": database,
               "listen_addresses": _with_listener(server.setting("listen_addresses"), node)}
     for name, minimum in MINIMUM.items():

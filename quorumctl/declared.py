@@ -1,0 +1,41 @@
+"""The settings and login rules of the command line of "run", which it writes before each start.
+
+What an earlier start has written, and the command line no longer has, is removed.
+"""
+
+from pathlib import Path
+from typing import Mapping
+
+from . import files, settings
+from .report import Report
+from .server import Server
+
+NAMES = "quorumctl.declared_settings"
+RULE_SUFFIX = "  # quorumctl run"
+
+
+def write_settings(server: Server, given: Mapping[str, str], report: Report) -> None:
+    obsolete = [name for name in settings.split(server.setting(NAMES)) if name not in given]
+    if obsolete:
+        if not report.step(f'reset {", ".join(obsolete)} in "{server.auto_conf}"'):
+            return
+        files.change_settings(server.auto_conf, dict.fromkeys(obsolete))
+
+    # A reset must not take away what every node needs.
+    wanted = {name: str(max(int(server.setting(name)), minimum))
+              for name, minimum in settings.MINIMUM.items() if name in obsolete}
+    if "shared_preload_libraries" in obsolete:
+        wanted["shared_preload_libraries"] = settings.with_libraries(
+            server.setting("shared_preload_libraries"), ["pg_quorum"])
+    settings.write(server, {**wanted, **given, NAMES: ",".join(given)}, report)
+
+
+def write_login_rules(server: Server, rules: list[str], report: Report) -> None:
+    """They keep their place in the file, which at first is its end."""
+    path = Path(server.setting("hba_file"))
+    old = files.read(path).splitlines()
+    new = [line for line in old if not line.endswith(RULE_SUFFIX)]
+    place = next((index for index, line in enumerate(old) if line.endswith(RULE_SUFFIX)), len(new))
+    new[place:place] = [rule + RULE_SUFFIX for rule in rules]
+    if new != old and report.step(f'write the rules of --login-rule to "{path}"'):
+        files.write(path, "\n".join(new) + "\n")

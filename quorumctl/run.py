@@ -1,0 +1,366 @@
+"""run: the command of a container or a service.  It makes this server a member, and becomes it.
+
+  the data directory has   the peers answer                 run
+  a member                 anything, or nothing             starts it
+  a removed member         its cluster has a quorum         clones, if the cluster has all its data
+  nothing                  a member has a quorum            clones it, in place of the old member
+  nothing, or a server     all say that they have no data   creates the cluster, on the first peer
+  a standby or backup      a member has a quorum            joins with it
+  anything else            anything else                    waits, and says for what
+
+During the set-up, pg_ctl runs the server, and the setting UNFINISHED records how far it has come.
+Clients get their login rules only afterwards, so that no commit depends on a single volume.
+"""
+
+import argparse
+import contextlib
+import gc
+import os
+import signal
+import sys
+import time
+from typing import Optional
+
+from . import access, account, address, db, declared, files, init, old_data, other_databases
+from . import roll_call, settings, staging
+from . import cluster as clusters
+from . import server as servers
+from .access import Login
+from .errors import Exit, Failure, Refused, Unreachable, UsageError
+from .report import Report
+from .roll_call import CREATING, UNFINISHED, Answer
+from .server import Server
+
+# The other values of UNFINISHED: the founder waits for voters; the data is a clone that run has
+# made, and may make again; the data was there before, and must be kept.
+FORMING, CLONING, JOINING = "form", "clone", "join"
+
+# In the environment of a server, it says that a killed run has left that server behind.
+SET_UP_VARIABLE = "QUORUMCTL_SET_UP"
+
+VOTERS_FOR_FAILOVER = 3
+POLL_SECONDS = 1
+LONGEST_PAUSE_SECONDS = 30
+SECONDS_FOR_ANSWERS = 15
+SECONDS_BEFORE_START = 2  # for which silent peers may delay the start of a member
+
+
+class Run:
+    def __init__(self, arguments: argparse.Namespace, report: Report) -> None:
+        self.arguments = arguments
+        self.report = report
+        if arguments.cluster:
+            raise UsageError("a cluster of Debian has its own service", "Use -D, or init and join.")
+        self.node = init.own_address(arguments.host).with_default_port(5432)
+        port = self.node.port or 5432
+        self.peers = [peer.with_default_port(port) for peer in address.parse_list(arguments.peers)]
+        self.allowed = [peer.with_default_port(port) for peer in address.parse_list(arguments.allow)]
+        if self.peers.count(self.node) != 1 or any(peer.is_network for peer in self.peers):
+            raise UsageError(f"--peers must list each node once, including {self.node}",
+                             "Give all nodes the same list. Name networks with --allow.")
+        if not all(rule.isprintable() for rule in arguments.login_rule):
+            raise UsageError("--login-rule takes one line of pg_hba.conf")
+        self.options = {**db.parse_conninfo(arguments.tls or ""), "dbname": arguments.dbname}
+        self.settings = self._given_settings()
+        self.password = access.read_password_file(arguments.password_file)
+        self.server: Server = servers.find(arguments, may_be_new=True)
+        self._said = ""
+
+    def _given_settings(self) -> dict[str, str]:
+        given = {"listen_addresses": "*"}
+        for text in self.arguments.set:
+            name, has_value, value = text.partition("=")
+            if not has_value:
+                raise UsageError("--set takes a name and a value, with an equals sign between them")
+            name = files.check_setting_name(name)
+            if name == "shared_preload_libraries":
+                value = settings.with_libraries(value, ["pg_quorum"])
+            settings.check_change(name, value, self.arguments.dbname)
+            given[name] = value
+        if given.setdefault("port", str(self.node.port)) != str(self.node.port):
+            raise UsageError("the setting port differs from the port of --host")
+        return given
+
+    # ---- what is there ----
+
+    def _is_empty(self) -> bool:
+        data = self.server.data
+        return staging.is_begun(data) or staging.is_empty(data)
+
+    def _is_member(self) -> bool:
+        return not self._is_empty() and self.server.node_name is not None
+
+    def _stage(self) -> str:
+        if self._is_empty():
+            return ""
+        mark = staging.read_mark(self.server.data)
+        if mark and mark.get("is_new"):
+            return CLONING  # it may still have its donor's value
+        stage = self.server.setting(UNFINISHED)
+        return JOINING if mark and stage != CLONING else stage
+
+    def _set_stage(self, stage: Optional[str]) -> None:
+        files.change_settings(self.server.auto_conf, {UNFINISHED: stage})
+        if self.server.is_running():
+            with self.server.connect("postgres") as local:
+                access.reload(local)
+
+    def _ask(self, seconds: float = SECONDS_FOR_ANSWERS) -> list[Answer]:
+        return roll_call.ask(self.node, self.peers, self.options, self.password, seconds)
+
+    def _wait(self, reason: str) -> None:
+        if reason != self._said:
+            self.report.say(f"waiting for {reason}")
+            self._said = reason
+        time.sleep(POLL_SECONDS)
+
+    # ---- the steps ----
+
+    def _call(self, command: str, *options: str) -> None:
+        """Another command, for this node.  It finds the password in the server's password file."""
+        arguments = self.arguments.parse([
+            command, f"--pgdata={self.server.data}", f"--name={self.arguments.name}",
+            f"--host={self.node}", *options])
+        for name in ("bindir", "log", "username"):
+            setattr(arguments, name, getattr(self.arguments, name))
+        arguments.function(arguments, self.report)
+
+    def _store_password(self, role: str) -> None:
+        """A member keeps its own password, which rotate-password may have changed."""
+        server, database = self.server, self.arguments.dbname
+        nodes, passwords = [*self.peers, *self.allowed], {role: self.password}
+        if self._is_member():
+            stored = {each: password for each in (role, access.other_role(role)) if (
+                password := access.stored_password(server.passfile, each, database, self.node))}
+            passwords = stored or dict.fromkeys((role, access.other_role(role)), self.password)
+        for each, password in passwords.items():
+            access.store_password(server, Login(each, database, password, False, True), nodes,
+                                  self.report)
+
+    def _start(self) -> None:
+        if not self.server.is_running():
+            self._store_password(access.PEER_ROLE)
+            declared.write_settings(self.server, self.settings, self.report)
+            self.report.step("start the server for its set-up")
+            self.server.start()
+
+    def _create_data(self) -> None:
+        server, arguments = self.server, self.arguments
+        self.report.step("create a data directory")
+        copy = staging.begin(server.data, [], keeps_old=False)
+        environment = {**server.environment, "PGDATA": str(copy)}
+        command = [arguments.initdb] if arguments.initdb else [
+            server.program("initdb"), f"--username={server.superuser}", "--auth-local=peer",
+            "--auth-host=scram-sha-256", "--data-checksums", "--no-instructions"]
+        with account.supervised(command, environment, server.lock_descriptor) as process:
+            for line in process.stdout or []:
+                self.report.say(line.rstrip())
+            if process.wait() != 0 or not (copy / "PG_VERSION").exists():
+                raise Refused(f"{command[0]} did not create a data directory",
+                              "Correct the cause. The next run starts again from nothing.")
+        (copy / "postmaster.opts").unlink(missing_ok=True)  # with the options of the scripts' server
+        files.change_settings(copy / files.AUTO_CONF, {UNFINISHED: CREATING})
+        staging.complete(server.data)
+        staging.install(server.data)
+
+    def _create_cluster(self) -> None:
+        server, arguments = self.server, self.arguments
+        if self._is_empty():
+            self._create_data()
+            return  # the scripts may have taken long, so the peers are asked again
+        self._set_stage(CREATING)
+        self._start()
+        with server.connect_to_change("postgres") as local:
+            if not local.value("SELECT true FROM pg_database WHERE datname = %s", arguments.dbname):
+                self.report.step(f"create database {arguments.dbname}")
+                local.run(f"CREATE DATABASE {local.identifier(arguments.dbname)}")
+        peers = [*self.peers, *(each for each in self.allowed if each.is_network)]
+        self._call("init", f"--dbname={arguments.dbname}", f"--peers={','.join(map(str, peers))}",
+                   f"--tls={arguments.tls or ''}", "--writes=leader", "--restart",
+                   *([] if arguments.one_database else ["--all-databases"]))
+        self._set_stage(FORMING)
+
+    def _join(self, donor: Answer, may_delete: bool) -> None:
+        self._store_password(donor.via["user"])
+        stage = self._stage()
+        given = {**self.settings, UNFINISHED: CLONING if may_delete else stage or JOINING}
+        if not (stage and self._is_member()):
+            # What the copy inherits from the donor's command line is then reset at the next start.
+            given[declared.NAMES] = ",".join(dict.fromkeys([*self.settings, *donor.declared_settings]))
+        self._call("join", f"--via={db.format_conninfo(donor.via)}",
+                   *(["--rebuild"] if may_delete else []),
+                   *(f"--set={name}={value}" for name, value in given.items()))
+
+    def _is_formed(self, stage: str) -> bool:
+        """The first learner gets its vote from the join of the second, and must stay up for it."""
+        if staging.read_mark(self.server.data) or stage == CREATING:
+            return False
+        with self.server.connect(self.arguments.dbname) as local:
+            voters = [name for name, in local.run("SELECT node_name FROM quorum.nodes WHERE is_voter")]
+        if len(self.peers) < VOTERS_FOR_FAILOVER:
+            return True
+        return len(voters) >= VOTERS_FOR_FAILOVER if stage == FORMING else self.arguments.name in voters
+
+    def _only_here(self, answer: Answer) -> list[str]:
+        """What this removed node may have, and the cluster of that peer does not."""
+        server, database = self.server, self.arguments.dbname
+        with server.connect(database) as local:
+            if clusters.retry(lambda: self._own_lineage(local)) != answer.lineage:
+                return ["commits from before the cluster was recovered or created again"]
+            found = [f"database {name}" for name in other_databases.names(server, local, database)]
+            replicated = local.run("SELECT datname FROM pg_database WHERE datname = current_database()"
+                                   f" OR {clusters.HAS_CLUSTERS_LABEL} AND datconnlimit <> -2")
+        for name, in replicated:
+            with server.connect(name) as local:
+                found += [line for line, in local.run(old_data.UNREPLICATED)]
+        return found
+
+    @staticmethod
+    def _own_lineage(local: db.Connection) -> tuple[int, ...]:
+        if None in (lineage := roll_call.lineage_of(local)):
+            raise Failure("this node has not read its journal")
+        return lineage
+
+    def _rebuild_if_removed(self) -> None:
+        answers = [answer for answer in self._ask(SECONDS_BEFORE_START) if answer.via]
+        if not answers or any(self.arguments.name in answer.members for answer in answers):
+            return
+        if not self.report.step("check whether the cluster has all data of this removed node"):
+            return
+        self._start()
+        try:
+            found = self._only_here(answers[0])
+        except Failure as failure:
+            found = [f"anything, because {failure}"]
+        if found:
+            self.report.warn("\n".join([
+                "this node is no longer a member, and keeps its data because only it may have:",
+                *(f"    {line}" for line in found),
+                "Save what you need, and empty its data directory. It then joins again."]))
+        else:
+            self._join(answers[0], may_delete=True)
+
+    # ---- all of it ----
+
+    def _wait_for_peers(self, stage: str) -> Optional[Answer]:
+        """Returns the member to join through, or None if this node is to create the cluster."""
+        may_create = self.node == self.peers[0] and stage in ("", CREATING)
+        while True:
+            answers = self._ask()
+            if donors := [answer for answer in answers if answer.via]:
+                return donors[0]
+            if may_create and all(answer.is_empty for answer in answers):
+                return None
+            reason = "its peers: " + "; ".join(f"{each.peer} {each.text}" for each in answers)
+            if self.report.dry_run:
+                raise Unreachable(f"this node would wait for {reason}")
+            self._wait(reason)
+
+    def _enter_cluster(self, stage: str) -> None:
+        is_empty = self._is_empty()
+        with contextlib.ExitStack() as stack:
+            if is_empty and not self.report.dry_run:
+                stack.enter_context(roll_call.answering_as_empty(self.node, self.peers))
+                while not roll_call.leads_here(self.node, self.peers):
+                    self._wait(f"the address {self.node} to lead to this node")
+            donor = self._wait_for_peers(stage)
+        if donor is None:
+            if self.report.step("create the cluster, since no peer has data"):
+                self._create_cluster()
+        elif self.report.step(f"join through {donor.peer}"):
+            # A clone that is a member and has no mark has joined, and only lacks its vote.
+            has_joined = self._is_member() and not staging.read_mark(self.server.data)
+            self._join(donor, may_delete=is_empty or stage == CLONING and not has_joined)
+
+    def _advance(self) -> bool:
+        """Takes one step.  Returns whether the set-up is finished."""
+        server = self.server
+        if staging.is_ready(server.data) and not staging.old_data_is_in_place(server.data):
+            if not self.report.step("move the new data into place"):
+                return True
+            staging.install(server.data)
+        stage = self._stage()
+        if self._is_member():
+            if server.node_name != self.arguments.name:
+                raise UsageError(f'"{server.data}" belongs to node "{server.node_name}"')
+            if not stage:
+                self._rebuild_if_removed()
+                return not self._stage()
+            if self.report.dry_run:
+                return not self.report.step("finish the set-up")
+
+            # The others may need its vote before they can let it finish.
+            self._start()
+            if self._is_formed(stage):
+                return True
+            if stage == CREATING:
+                self._create_cluster()
+                return False
+            self._wait("the cluster to have three voters" if stage == FORMING else "its vote")
+            if stage == FORMING or self._is_formed(stage):
+                return False
+        self._enter_cluster(stage)
+        return self.report.dry_run
+
+    def _set_up(self) -> None:
+        """Peers restart and names change meanwhile, so a failed step is repeated."""
+        pause = POLL_SECONDS
+        while True:
+            try:
+                if self._advance():
+                    return
+                continue
+            except Failure as failure:
+                # The cluster's refusals pass too, for example when a third voter returns.
+                if (self.report.dry_run or isinstance(failure, UsageError)
+                        or isinstance(failure, Refused) and not failure.sqlstate):
+                    raise
+                self.report.warn(f"{failure}\n{failure.hint}".strip() + f"\nTrying again in {pause} s.")
+            gc.collect()  # closes the connections of the failed step, which may hold a lock
+            time.sleep(pause)
+            pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
+
+    def run(self) -> Exit:
+        server, report = self.server, self.report
+        if server.data.exists():
+            server.lock()
+        if server.is_running() and SET_UP_VARIABLE not in server.environment:
+            raise Refused(f'the server in "{server.data}" is already running', "Stop it first.")
+        os.environ[SET_UP_VARIABLE] = server.environment[SET_UP_VARIABLE] = "yes"
+        try:
+            self._set_up()
+        finally:
+            if not report.dry_run and server.is_running():
+                server.stop()
+        if self._is_member():
+            self._store_password(access.PEER_ROLE)
+            declared.write_settings(server, self.settings, report)
+            declared.write_login_rules(server, self.arguments.login_rule, report)
+        if report.step("run the server"):
+            if self._stage():
+                self._set_stage(None)
+            self._become_server()
+        return Exit.OK
+
+    def _become_server(self) -> None:
+        program = self.server.program("postgres")
+        self.report.finish(Exit.OK)
+        sys.stdout.flush()
+
+        # As process 1, this one has inherited the servers of pg_ctl.
+        with contextlib.suppress(ChildProcessError):
+            while os.waitpid(-1, os.WNOHANG)[0]:
+                pass
+        del os.environ[SET_UP_VARIABLE]
+        os.execv(program, [str(program), "-D", str(self.arguments.pgdata)])
+
+
+def run(arguments: argparse.Namespace, report: Report) -> Exit:
+    # Process 1 has no default handlers.  A service manager sends SIGHUP for a reload.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGHUP, lambda *_: None)
+    os.chdir("/")
+    node = Run(arguments, report)
+    account.give_up_root()
+    return node.run()
