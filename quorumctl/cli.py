@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import VERSION, access, check, config, identifier, init, join, operations, probe, rotate, run
-from . import status, top
+from . import VERSION, access, check, config, identifier, init, join, leave, operations, probe
+from . import recover, restart, rotate, run, status, tls, top
 from .errors import Exit, Failure
 from .report import Report
 
@@ -131,6 +131,31 @@ def create_parser() -> argparse.ArgumentParser:
     sub = command(rotate.rotate_password, "change the nodes' password; run it on each machine", True)
     sub.add_argument("--password-file", required=True, type=_path, metavar="FILE",
                      help="the new password")
+
+    sub = command(tls.tls, "turn on or change TLS for this node; run it on each machine", True)
+    sub.add_argument("--cert", type=_path, metavar="FILE",
+                     help="this server's certificate (default: its present one)")
+    sub.add_argument("--key", type=_path, metavar="FILE", help="the certificate's private key")
+    sub.add_argument("--ca", type=_path, metavar="FILE",
+                     help="the CA by which the nodes verify it, under this path on every machine")
+    sub.add_argument("--options", metavar="OPTIONS",
+                     help="more of libpq's options for the links, such as channel_binding=require")
+
+    sub = command(restart.restart, "restart this node in its turn; run it on each machine", True)
+    flag(sub, "--if-pending", "only if a changed setting needs a restart")
+    flag(sub, "--allow-outage", "even if the other nodes could not take over")
+
+    sub = command(recover.recover, "continue after the loss of a majority; run it on each survivor", True)
+    sub.set_defaults(parse=parser.parse_args)
+    flag(sub, "--accept-data-loss", "go on, although committed transactions may be lost")
+    flag(sub, "--rebuild", "if another node continues, DELETE this server's data and join again")
+    sub.add_argument("--survivor", metavar="NODE", help="the node to continue (default: the most advanced)")
+
+    sub = command(leave.leave, "make this node a plain server, which keeps its data", True)
+    flag(sub, "--restart", "restart the server to unload the library")
+    flag(sub, "--writable", "accept writes, although the cluster goes on elsewhere")
+    flag(sub, "--discard-queues", "on the last node: DELETE the queues and the key-value store")
+    flag(sub, "--force", "leave without telling the other members")
 
     command(identifier.new_identifier, "give a physical copy its own system identifier", True)
 

@@ -76,6 +76,15 @@ def replicates_instance(node: Connection) -> bool:
                            " AND classoid = 'pg_database'::regclass AND label = 'instance'"))
 
 
+def is_witness(node: Connection) -> bool:
+    """The role shows that only of a voter.  check_config() is false on a witness alone."""
+    try:
+        return bool(status_of(node)["role"] == "witness"
+                    or not node.value("SELECT quorum.check_config('setting', 'lock_timeout', '0')"))
+    except Refused:
+        return False
+
+
 def is_joining(node: Connection) -> bool:
     """Asks the node itself, because its reports reach the others later."""
     return any(row.get("joining") for row in node.rows(

@@ -250,11 +250,11 @@ class Join:
     def _check_cluster(self, found: Data, members: list[Row]) -> None:
         """What the cluster would refuse only after a removal, a clone or a promotion."""
         arguments = self.arguments
-        if found == Data.MEMBER and arguments.witness and any(
-                member["node_name"] == self.name and member["role"] not in ("witness", "stopped", None)
-                for member in members):
-            raise Refused(f'node "{self.name}" is a data node', "--rebuild DELETES its data, and "
-                          "makes it a witness.")
+        if found == Data.MEMBER and arguments.witness and self.server.is_running():
+            with self.server.connect(self.login.database) as local:
+                if not clusters.is_witness(local):
+                    raise Refused(f'node "{self.name}" is a data node',
+                                  "--rebuild DELETES its data, and makes it a witness.")
         if found == Data.MEMBER:
             needs_format = not arguments.learner and not self._is_voter(members)
         else:

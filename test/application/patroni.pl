@@ -148,12 +148,12 @@ time_pg_quorum('pg_quorum, default settings', sub { $_[0]->kill9(all => 1) });
 time_pg_quorum('pg_quorum, default settings, primary frozen instead of killed', sub { $_[0]->sigstop });
 diag(join("\n", PatroniCluster::versions() . ", $failovers failovers each", @table));
 
-# ---- Back to a plain server.  The page calls the leader n1.
+# ---- Back to a plain server.
 
 $primary = wait_for_all_voters();
 my @others = grep { $_ != $primary } @machines;
-my $leave = Manual->new('docs/RUNBOOK.md', 'manual_tasks')->block(qr/DROP EXTENSION/);
-$primary->sql($leave =~ s/'n([23])'/"'" . $others[ $1 - 2 ]->name . "'"/ger, timeout => 120);
+$primary->sql($_, timeout => 120)
+  foreach (map { "SELECT quorum.remove_node('" . $_->name . "')" } @others), 'SELECT quorum.leave_cluster()', 'DROP EXTENSION pg_quorum';
 $_->stop foreach @others;
 foreach my $file ('postgresql.conf', 'postgresql.auto.conf')
 {

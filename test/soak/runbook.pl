@@ -1,6 +1,6 @@
 # A new user follows the tutorial, and then the runbook's tasks on the cluster that it has built: a second
-# application, a setting, TLS, a login rule, a new password, a dropped table, a resync, a dead node, and
-# the loss of two nodes.
+# application, a setting, TLS, a login rule, a new password, a restart, a dropped table, a resync, a dead
+# node, the loss of two nodes, and the way back to a plain server.
 use strict;
 use warnings;
 use FindBin;
@@ -106,31 +106,13 @@ sub create_certificate
 	return;
 }
 
-my $tls = Manual->new('docs/RUNBOOK.md', 'manual_tasks');
-my ($tls_settings) = split(/^# pg_hba\.conf/m, $tls->block(qr/^ssl = on/m));
-chomp(my $tls_options = $tls->block(qr/^sslmode/m) =~ s{/etc/pg_tls}{$directory}r);
 create_certificate('ca', 'ca');
 foreach my $node ($cluster->nodes)
 {
 	my $name = $node->name;
 	create_certificate($name, $node->{peer_address}, '-CA', "$directory/ca.crt", '-CAkey', "$directory/ca.key");
-	$node->append_conf('postgresql.conf', $tls_settings =~ s{/etc/pg_tls/server}{$directory/$name}gr);
-	$node->reload;
-}
-all_show('SHOW ssl', 'on', 'the servers offer TLS');
-foreach my $name ('n1', 'n2', 'n3')
-{
-	$n1->sql("SELECT quorum.alter_node(node_name, conninfo || ' $tls_options') FROM quorum.nodes WHERE node_name = '$name'",
-		timeout => 120);
+	operate($node, $runbook->block(qr/quorumctl tls/) =~ s{/etc/pg_tls/server}{$directory/$name}gr =~ s{/etc/pg_tls}{$directory}r);
 	assert_healthy("after the change of $name");
-}
-foreach my $node ($cluster->nodes)
-{
-	my $path = $node->data_dir . '/pg_hba.conf';
-	my $rules = slurp_file($path) =~ s/^host(?=\s.*quorum_)/hostssl/mgr;
-	unlink($path);
-	append_to_file($path, $rules);
-	$node->reload;
 }
 all_show(q{SELECT count(*) FROM pg_stat_activity JOIN pg_stat_ssl USING (pid) WHERE query LIKE 'peer stream from %' AND ssl},
 	2, 'the links use TLS');
@@ -150,6 +132,11 @@ operate($_, $rotate) foreach @machines;
 all_show(q{SELECT rolcanlogin FROM pg_roles WHERE rolname = 'quorum_link'}, 'f', 'the old password is refused');
 Shell::run($n1, 'mv new.pw peer.pw');
 assert_healthy('after the rotation');
+
+# ---- a restart
+
+Shell::run($_, $runbook->block(qr/quorumctl restart/)) foreach $cluster->followers, $cluster->wait_for_leader;
+assert_healthy('after the restart');
 
 # ---- a dropped table
 
@@ -175,8 +162,8 @@ assert_healthy('after the resync');
 $n3->stop('immediate');
 system_or_bail('rm', '-r', $n3->data_dir);
 Manual::install($n3);
-$n3->append_conf('postgresql.conf', $tls_settings =~ s{/etc/pg_tls/server}{$directory/n3}gr);
-Shell::run($n3, $runbook->block(qr/--rebuild/) =~ s/dbname=app/dbname=app $tls_options/r);
+$n3->append_conf('postgresql.conf', "ssl = on\nssl_cert_file = '$directory/n3.crt'\nssl_key_file = '$directory/n3.key'\n");
+Shell::run($n3, $runbook->block(qr/quorumctl join/));
 assert_healthy('after the replacement');
 all_show('SELECT balance FROM account', 80, 'the new node has the row');
 
@@ -184,12 +171,18 @@ all_show('SELECT balance FROM account', 80, 'the new node has the row');
 
 $_->stop('immediate') foreach $n1, $n2;
 QuorumCluster::wait_until('the loss of the quorum', sub { $n3->sql('SELECT has_quorum FROM quorum.status') eq 'f' });
-my ($report, $force) = split(/\n/, $runbook->block(qr/force_new_cluster/));
-note($n3->query($report, timeout => 120)->{stderr});
-is($n3->status('voters'), 3, 'the first call changes nothing');
-$n3->sql($force, timeout => 120);
+my ($report, $force) = split(/\n/, $runbook->block(qr/quorumctl recover/));
+like(Shell::run($n3, $report), qr/that only n1, n2 received/, 'the first command names the loss');
+is($n3->status('voters'), 3, 'and changes nothing');
+Shell::run($n3, $force);
 QuorumCluster::wait_until('a writer', sub { $n3->sql('SELECT quorum.is_writer()') eq 't' });
 like(Shell::run($n3, $application . $tutorial->block(qr/UPDATE/)), qr/70 \| 10\.0\.0\.3/, 'the survivor accepts writes');
+
+# ---- a plain server again
+
+Shell::run($n3, $runbook->block(qr/quorumctl leave/));
+is($n3->sql('SHOW shared_preload_libraries'), '', 'the library is no longer loaded');
+like(Shell::run($n3, $application . $tutorial->block(qr/UPDATE/)), qr/60 \| 10\.0\.0\.3/, 'the application still logs in and writes');
 
 $_->assert_all_used foreach $tutorial, $runbook, $backup;
 done_testing();

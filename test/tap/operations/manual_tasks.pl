@@ -1,4 +1,4 @@
-# Four tasks of the manual work as written: set up three nodes with TLS, rotate their certificates,
+# Four tasks work in SQL, without quorumctl: set up three nodes with TLS, rotate their certificates,
 # restore one table, and go back to a plain server.
 use strict;
 use warnings;
@@ -12,7 +12,7 @@ use Test::More;
 
 QuorumCluster->skip_all_without_namespaces;
 
-my ($runbook, $backup) = map { Manual->new($_, 'manual_tasks') } 'docs/RUNBOOK.md', 'docs/BACKUP.md';
+my $backup = Manual->new('docs/BACKUP.md', 'manual_tasks');
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $cluster = QuorumCluster->new(nodes => [], namespaces => 1, network => '10.0.0', form => 0);
 
@@ -63,8 +63,8 @@ sub wait_for_links
 }
 
 # ---- three nodes with TLS
-my ($tls_settings, $pg_hba_conf) = split(/^# pg_hba\.conf.*\n/m, $runbook->block(qr/^ssl = on/m));
-chomp(my $tls_options = $runbook->block(qr/^sslmode/m) =~ s{/etc/pg_tls}{$directory}r);
+my $pg_hba_conf = "hostssl app,replication quorum_link 10.0.0.0/24 scram-sha-256\n";
+my $tls_options = "sslmode=verify-full sslrootcert=$directory/ca.crt";
 $ENV{PGPASSFILE} = "$directory/pgpass";
 append_to_file($ENV{PGPASSFILE}, "*:*:*:quorum_link:secret\n");
 chmod(0600, $ENV{PGPASSFILE});
@@ -74,7 +74,7 @@ trust('old_ca');
 my $settings = "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'app'\nlisten_addresses = '*'\n"
   . "wal_level = replica\nmax_wal_senders = 10\n";
 my ($n1, $n2, $n3) = map {
-	Manual::machine($cluster, $_, $settings . $tls_settings =~ s{/etc/pg_tls/server}{$directory/$_}gr, $pg_hba_conf)
+	Manual::machine($cluster, $_, "${settings}ssl = on\nssl_cert_file = '$directory/$_.crt'\nssl_key_file = '$directory/$_.key'\n", $pg_hba_conf)
 } 'n1', 'n2', 'n3';
 foreach my $node ($cluster->nodes)
 {
@@ -95,7 +95,7 @@ $cluster->wait_for_leader->sql(
 $cluster->assert_same_digest('account', 'rows are replicated over TLS');
 
 # ---- certificates of a new CA; the second round shows that links no longer need the old one
-my $reconnect = $runbook->block(qr/pg_reload_conf/);
+my $reconnect = "SELECT pg_reload_conf();\nSELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'quorum_link';\n";
 foreach my $trusted ([ 'old_ca', 'new_ca' ], ['new_ca'])
 {
 	trust(@$trusted);
@@ -128,7 +128,7 @@ $restored->stop;
 is($_->sql('SELECT sum(balance) FROM account'), '300', $_->name . ' has the restored rows') foreach $cluster->nodes;
 
 # ---- back to a plain server
-follow($n1, $runbook->block(qr/DROP EXTENSION/));
+follow($n1, "SELECT quorum.remove_node('n3');\nSELECT quorum.remove_node('n2');\nSELECT quorum.leave_cluster();\nDROP EXTENSION pg_quorum;\n");
 $_->stop foreach $n2, $n3;
 $n1->adjust_conf('postgresql.conf', $_, undef) foreach 'shared_preload_libraries', 'quorum.database';
 $n1->restart;
@@ -137,5 +137,5 @@ $n1->sql('ALTER TABLE account ADD COLUMN owner text; INSERT INTO account (balanc
 is($n1->sql('SELECT sum(balance) FROM account'), '301', 'the plain server has the rows and accepts changes');
 is($n1->sql('SELECT count(*) FROM pg_trigger'), '0', 'no capture trigger is left');
 
-$_->assert_all_used foreach $runbook, $backup;
+$backup->assert_all_used;
 done_testing();

@@ -1,0 +1,249 @@
+"""recover: continues a cluster that has lost the majority of its voters.
+
+The same command runs on each survivor, in any order or on all at once.  The first one compares the
+survivors, and makes the most advanced one the only voter of a new generation of the cluster.  That
+leaves the others behind, and each of them then joins again by "join --rebuild".
+"""
+
+import argparse
+import json
+import re
+import socket
+from typing import NamedTuple, Optional
+
+from . import cluster as clusters
+from . import db, files, join, old_data, other_clusters, turns, voters
+from . import server as servers
+from .cluster import Cluster
+from .db import Connection, Row
+from .errors import Exit, Failure, Refused, Unreachable
+from .report import Report
+
+# The options of a join that has begun, and has perhaps deleted the node's identity.  A join takes
+# a directory with only such files for an empty one.
+PLAN = "quorumctl.rejoin.conf"
+
+NOT_CONFIRMED = "was not confirmed"  # see src/api/cluster/force_new_cluster.c
+SETTLING_SECONDS = 10
+
+
+class Survivor(NamedTuple):
+    name: str
+    node: Connection
+    status: Row
+    member: Row  # as it describes itself
+    has_tables: bool
+
+    @property
+    def chosen(self) -> int:
+        return int(self.status["chosen_index"] or 0)
+
+    @property
+    def accepted(self) -> int:
+        return max(int(self.member.get("accepted_index") or 0), self.chosen)
+
+    def __str__(self) -> str:
+        return (f"{self.name}{'' if self.has_tables else ' (witness)'} has the log up to index "
+                f"{self.accepted}, and knows it to be chosen up to {self.chosen}")
+
+
+class NotLost(Failure):
+    """A majority is running.  It may elect a leader in a moment."""
+
+    code = Exit.REFUSED
+
+
+def _is_listening(member: Row) -> bool:
+    address = clusters.address_of(member)
+    try:
+        socket.create_connection((address.host, address.port or 5432), timeout=3).close()
+        return True
+    except OSError:
+        return False
+
+
+def most_advanced(candidates: list[Survivor]) -> Survivor:
+    """The longest log is not enough: the end of a former leader's may have been replaced since."""
+    best = max(candidates, key=lambda each: (each.accepted, each.chosen, not each.status["last_error"],
+                                             bool(each.member.get("is_voter")), each.name))
+    if any(each.chosen > best.chosen for each in candidates):
+        raise Refused("no survivor is ahead of all others",
+                      "Name one with --survivor. The one with the highest chosen index has every "
+                      "transaction that is known to be committed.")
+    return best
+
+
+class Recovery:
+    def __init__(self, arguments: argparse.Namespace, report: Report) -> None:
+        self.arguments = arguments
+        self.report = report
+        self.server = servers.find(arguments, may_be_new=True)
+        self.server.lock()
+        self.plan = self.server.data / PLAN
+
+    def _survey(self, cluster: Cluster, nodes: turns.Members) -> list[Survivor]:
+        survivors = []
+        for name, node in nodes.answering.items():
+            status = clusters.status_of(node)
+            if name == cluster.entry_name or (status["node_name"] == name and
+                                              other_clusters.cluster_id(node) in (None, self.server.cluster_id)):
+                own = [row for row in cluster.members(node) if row["node_name"] == name]
+                survivors.append(Survivor(name, node, status, own[0] if own else {},
+                                          not clusters.is_witness(node)))
+        return survivors
+
+    def _check_is_lost(self, cluster: Cluster, nodes: turns.Members, survivors: list[Survivor]) -> None:
+        members = cluster.members()
+        for member in members:
+            if member["node_name"] in nodes.silent and _is_listening(member):
+                raise Refused(f'node "{member["node_name"]}" may be running, but cannot be asked\n'
+                              f'{nodes.silent[member["node_name"]]}',
+                              "Let it admit this node, or shut it down for good.")
+        voting = {member["node_name"] for member in members if member["is_voter"]}
+        running = sorted(voting & {each.name for each in survivors if each.status["role"] != "stopped"})
+        if len(running) >= voters.majority(len(voting)):
+            raise NotLost(f"a majority of the voters is running: {', '.join(running)}",
+                          'See "quorumctl status", and check the network between them. If a data node '
+                          "and a witness elect no leader, shut the witness down for good.")
+
+    def _choose(self, survivors: list[Survivor]) -> Survivor:
+        report, wanted = self.report, self.arguments.survivor
+        report.say(*map(str, survivors))
+        report.result["survivors"] = [{"node_name": each.name, "accepted_index": each.accepted,
+                                       "chosen_index": each.chosen} for each in survivors]
+        candidates = [each for each in survivors if each.has_tables and wanted in (None, each.name)]
+        if not candidates:
+            raise Refused(f'node "{wanted}" is not a surviving data node' if wanted else
+                          "no data node has survived", "Start one, or restore a backup.")
+        return most_advanced(candidates)
+
+    def _name_losses(self, best: Survivor, survivors: list[Survivor], lost: list[str]) -> None:
+        try:
+            best.node.run("SELECT quorum.force_new_cluster()")
+        except Refused as refusal:
+            if NOT_CONFIRMED not in str(refusal):
+                refusal.hint += " --survivor names another node."
+                raise
+        losses = [f"transactions after log index {best.accepted} that only {', '.join(lost)} received"
+                  ] if lost else []
+        losses += [f"the log up to index {each.accepted}, which {each.name} has"
+                   for each in survivors if each.accepted > best.accepted or each.chosen > best.chosen]
+        if best.accepted > best.chosen:
+            losses.append(f"the true outcome of {best.accepted - best.chosen} undecided log entries, "
+                          "which become final")
+        if best.node.value("SELECT to_regclass('quorum.subscriptions')"):
+            losses += [line for line, in best.node.run(
+                "SELECT DISTINCT 'the position of slot ' || slot_name FROM quorum.slots"
+                " WHERE kind = 'cluster' UNION SELECT 'the position of subscription ' || name"
+                " || ', which is disabled' FROM quorum.subscriptions")]
+        losses.append("whatever the other nodes acknowledge from now on, if they are only cut off")
+        self.report.result["may_be_lost"] = losses
+        self.report.warn("\n".join([f"if {best.name} continues, this may be lost:",
+                                    *(f"    {line}" for line in losses)]))
+
+    def _find_or_force(self, cluster: Cluster) -> tuple[Optional[Row], int]:
+        """Returns a data node of the cluster that goes on, unless that includes this node."""
+        with turns.take(cluster, self.report) as nodes:
+            survivors = self._survey(cluster, nodes)
+            own, = (each for each in survivors if each.name == cluster.entry_name)
+            going_on = [each for each in survivors if each.status["has_quorum"]]
+            if own in going_on:
+                return None, 0
+            for each in going_on:
+                members = cluster.members(each.node)
+                if own.status["role"] != "removed" and any(m["node_name"] == own.name for m in members):
+                    raise NotLost(f"{each.name} has a quorum, and {own.name} is still a member",
+                                  'Check the links of this node with "quorumctl status".')
+                for member in members:
+                    if member["is_leader"]:
+                        return member, int(re.split("[^0-9]", member["server_version"] or "0")[0])
+            if going_on or own.status["role"] == "removed":
+                raise NotLost("the cluster has gone on without this node, and its leader does not answer",
+                              'Run this command on a member, or "quorumctl join --rebuild" here.')
+
+            survivors = [each for each in survivors if each.status["role"] != "removed"]
+            self._check_is_lost(cluster, nodes, survivors)
+            best = self._choose(survivors)
+            self._name_losses(best, survivors, sorted(
+                {*nodes.answering, *nodes.silent} - {each.name for each in survivors}))
+            if not self.arguments.accept_data_loss and not self.report.dry_run:
+                raise Refused("a recovery can lose committed transactions",
+                              "Bring a majority back if you can. Otherwise make sure that the lost "
+                              "nodes cannot start, and add --accept-data-loss.")
+            self.report.result["survivor"] = best.name
+            if self.report.step(f"make {best.name} the only voter"):
+                best.node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
+                others = [each.name for each in survivors if each is not best]
+                self.report.say(f"{best.name} accepts writes, and has the only copy. " + (
+                    f"Run this command with --rebuild on {', '.join(others)}." if others else
+                    'Add nodes with "quorumctl join".'))
+            return (None, 0) if best is own else (best.member, best.node.major_version)
+
+    def _join_options(self, local: Connection, leader: Row, major: int) -> list[str]:
+        own = {"conninfo": self.server.identity("conninfo")}
+        with_name = local.rows("SELECT * FROM quorum.nodes WHERE node_name = %s", self.server.node_name)
+        options = [f"--name={self.server.node_name}", "--rebuild",
+                   f"--host={clusters.address_of(with_name[0] if with_name else own)}",
+                   f"--via={db.format_conninfo(clusters.conninfo_of(leader))}"]
+        if clusters.is_witness(local):
+            options.append("--witness")
+        elif major != local.major_version:
+            options.append("--logical")
+        if local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) == "off":
+            options.append("--learner")
+        return options
+
+    def _join(self, options: list[str]) -> Exit:
+        given = self.arguments
+        options = options + [f"--{name}={getattr(given, name)}" for name in
+                             ("cluster", "pgdata", "bindir", "log", "username") if getattr(given, name)]
+        code = join.join(given.parse(["join", *options, *(["--dry-run"] if given.dry_run else [])]),
+                         self.report)
+        if not given.dry_run:
+            self.plan.unlink()
+        return code
+
+    def run(self) -> Exit:
+        server, report = self.server, self.report
+        if self.plan.exists() and self.arguments.rebuild:
+            return self._join(json.loads(files.read(self.plan)))
+        if server.node_name is None:
+            raise Refused(f'"{server.data}" is not a member of a cluster',
+                          "Add --rebuild to finish its join." if self.plan.exists() else "")
+        if not server.is_running():
+            if not report.step("start the server"):
+                return Exit.OK
+            server.start()
+        database = server.setting("quorum.database") or "postgres"
+
+        def attempt() -> tuple[Optional[Row], int]:
+            with server.connect(database) as local:
+                try:
+                    return self._find_or_force(Cluster(local, {"passfile": str(server.passfile)}))
+                except (NotLost, Unreachable, Refused):
+                    raise
+                except Failure as failure:
+                    raise Refused(str(failure), failure.hint) from None
+
+        leader, major = clusters.retry(attempt, SETTLING_SECONDS)
+        if leader is None:
+            if "survivor" not in report.result:
+                report.say(f"{server.node_name} is a member of a cluster that has a quorum.")
+            return Exit.OK
+        if not self.arguments.rebuild:
+            old_data.name_losses(server, database, report)
+            report.warn(f"the cluster goes on without {server.node_name}. Save what only this server "
+                        "has, and run this command with --rebuild, which DELETES its data and joins again.")
+            return Exit.OK if report.dry_run else Exit.DEGRADED
+        if report.dry_run:
+            old_data.name_losses(server, database, report)
+            report.step(f"replace this server's data, and join {leader['node_name']}")
+            return Exit.OK
+        with server.connect(database) as local:
+            options = self._join_options(local, leader, major)
+        files.write(self.plan, json.dumps(options))
+        return self._join(options)
+
+
+def recover(arguments: argparse.Namespace, report: Report) -> Exit:
+    return Recovery(arguments, report).run()
