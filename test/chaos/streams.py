@@ -105,6 +105,9 @@ class Publisher(threading.Thread):
                     count = self.rng.choice([1, 1, 1, 2, 50])
                     connection.execute(f'INSERT INTO inbox (n) SELECT generate_series(1, {count});'
                                        f'UPDATE inbox SET n = n + 1 WHERE id = {self.rng.randrange(100)}')
+                    if count == 2:      # a burst, which the subscription commits in groups
+                        connection.execute('DO $$ BEGIN FOR i IN 1..30 LOOP'
+                                           ' INSERT INTO inbox (n) VALUES (i); COMMIT; END LOOP; END $$')
                 time.sleep(self.rng.random() * 0.2)
 
     def wait_until_received(self, node):

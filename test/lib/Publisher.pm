@@ -90,7 +90,7 @@ sub assert_received
 	return is($node->sql($summary), $self->sql($summary), $what);
 }
 
-# Every 50th transaction is large enough to be streamed.
+# Transactions come five at a time, so that they form groups.  Every 50th is large enough to be streamed.
 sub start_load
 {
 	my ($self, @tables) = @_;
@@ -104,7 +104,7 @@ sub start_load
 				size := CASE WHEN turn % 50 = 0 THEN 1000 ELSE 1 + turn % 3 END;
 				$inserts
 				COMMIT;
-				PERFORM pg_sleep(0.01);
+				PERFORM pg_sleep(0.05) WHERE turn % 5 = 0;
 			END LOOP;
 		END \$\$} ], '<', '/dev/null');
 	return;

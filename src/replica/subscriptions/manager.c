@@ -19,6 +19,7 @@
 #include "postmaster/bgworker.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "storage/spin.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -43,11 +44,22 @@
 #define ELECTION_PATIENCE_MS 2000
 #define RETRY_MS 500			/* after a conflict or a change of the term */
 #define RECHECK_MS 5000			/* of what an administrator has to change first */
+#define MAX_FAILED_GROUPS 64	/* a group that is forgotten only fails once more */
+
+typedef struct FailedGroup
+{
+	Oid			subscription;
+	Oid			table;
+	XLogRecPtr	lsn;
+} FailedGroup;
 
 typedef struct ManagerShared
 {
 	pg_atomic_uint64 due;		/* a Deadline for the next round */
 	pg_atomic_uint32 adoptions;
+	slock_t		mutex;			/* for the rest */
+	uint32		failure_count;
+	FailedGroup failures[MAX_FAILED_GROUPS];	/* a ring */
 } ManagerShared;
 
 static ManagerShared *shared = NULL;
@@ -57,6 +69,7 @@ initialize_shared(void)
 {
 	pg_atomic_init_u64(&shared->due, NO_DEADLINE);
 	pg_atomic_init_u32(&shared->adoptions, 0);
+	SpinLockInit(&shared->mutex);
 }
 
 const SharedArea subscriptions_area = {
@@ -76,6 +89,27 @@ uint32
 subscriptions_adoption_count(void)
 {
 	return pg_atomic_read_u32(&shared->adoptions);
+}
+
+void
+subscriptions_note_failed_group(Oid subscription, Oid table, XLogRecPtr lsn)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->failures[shared->failure_count++ % MAX_FAILED_GROUPS] = (FailedGroup) {subscription, table, lsn};
+	SpinLockRelease(&shared->mutex);
+}
+
+XLogRecPtr
+subscriptions_failed_group_lsn(Oid subscription, Oid table)
+{
+	XLogRecPtr	lsn = InvalidXLogRecPtr;
+
+	SpinLockAcquire(&shared->mutex);
+	for (int i = 0; i < MAX_FAILED_GROUPS; i++)
+		if (shared->failures[i].subscription == subscription && shared->failures[i].table == table)
+			lsn = Max(lsn, shared->failures[i].lsn);
+	SpinLockRelease(&shared->mutex);
+	return lsn;
 }
 
 static void

@@ -4,7 +4,7 @@
  *
  * They have no hooks.  But each commits a transaction before it connects, so a PRE_COMMIT callback
  * sees both its start and its progress.  And each talks to the publisher through the table
- * WalReceiverFunctions, which this process replaces by a copy with four functions wrapped.
+ * WalReceiverFunctions, which this process replaces by a copy with five functions wrapped.
  *
  * Process: apply, parallel apply and table sync workers of subscriptions in the quorum database.
  *
@@ -27,6 +27,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "replica/subscriptions/commit_groups.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
@@ -321,7 +322,7 @@ receive(WalReceiverConn *connection, char **buffer, pgsocket *wait_socket)
 	if (role_may_have_changed() && !IsTransactionOrTransactionBlock())
 		run_empty_transaction();
 	exit_if_term_has_ended();
-	return (server_functions.walrcv_receive) (connection, buffer, wait_socket);
+	return commit_groups_receive(connection, buffer, wait_socket, worker.id != NULL && !syncs_table());
 }
 
 /* Of table syncs that ended, but whose workers did not get to drop them. */
@@ -396,7 +397,9 @@ static void
 wrap_connection(void)
 {
 	server_functions = wrapped_functions = *WalReceiverFunctions;
+	commit_groups_start(&server_functions);
 	wrapped_functions.walrcv_receive = receive;
+	wrapped_functions.walrcv_send = commit_groups_send;
 	wrapped_functions.walrcv_startstreaming = start_streaming;
 	wrapped_functions.walrcv_endstreaming = end_streaming;
 	wrapped_functions.walrcv_exec = execute;
@@ -414,6 +417,7 @@ wrap_connection(void)
 void
 subscriptions_filter_message(ErrorData *error)
 {
+	commit_groups_filter_message(error);
 	if (!worker.has_started || error->elevel != WARNING || error->message == NULL ||
 		strncmp(error->message, OPEN_RELATION_WARNING, strlen(OPEN_RELATION_WARNING)) != 0)
 		return;
@@ -441,6 +445,8 @@ subscription_workers_xact(XactEvent event)
 {
 	if (MySubscription == NULL || proc_exit_inprogress)
 		return;
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+		commit_groups_end(event == XACT_EVENT_COMMIT);
 	if (event != XACT_EVENT_PRE_COMMIT)
 		worker.seen_lsn = replorigin_session_origin_lsn;
 	else if (worker.has_started)
