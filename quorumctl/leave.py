@@ -1,7 +1,7 @@
 """leave: makes this machine's node a plain server, which keeps its data.
 
- 1. The cluster removes the node.  If others go on, the server becomes read-only, because clients
-    that still have it in their host list would otherwise write to it.
+ 1. The cluster removes the node.  If others go on, the replicated databases become read-only,
+    because clients that still have this server in their host list would otherwise write to it.
  2. quorum.leave_cluster(), and DROP EXTENSION in each database.
  3. A restart without the library.
  4. What is left: security labels, roles, login rules, passwords and files.
@@ -16,16 +16,20 @@ import shutil
 from pathlib import Path
 from typing import Iterator, Optional
 
-from . import access, check, files, other_databases, peer_rules, restart, settings, staging, standby
+from . import access, check, files, peer_rules, restart, settings, staging, standby
 from . import cluster as clusters
 from . import server as servers
 from .address import Address
 from .db import Connection, Row
 from .errors import Exit, Failure, Refused, RestartNeeded
+from .other_databases import READ_ONLY
 from .report import Report
 
 # What the server no longer knows after step 2; see _write_note().
 NOTE = "quorumctl.leaving"
+
+# Beside READ_ONLY in a database's settings, it tells that this command has set that.
+HAS_LEFT = "quorumctl.has_left"
 
 GROUPS = ("quorum_peer", "quorum_admin", "quorum_client", "quorum_writer", "quorum_nobody")
 OWN_SETTINGS = ("quorum.", "quorumctl.")
@@ -43,12 +47,12 @@ DEPENDENTS = """
     WHERE (d.classid, d.objid) NOT IN (TABLE own)
       AND (d.classid, d.objid) NOT IN (SELECT tableoid, oid FROM pg_trigger WHERE tgisinternal)"""
 
-ROLE_SETTINGS = """
+ROLE_SETTINGS = f"""
     SELECT format('ALTER ROLE %s%s RESET %s', coalesce(quote_ident(rolname), 'ALL'),
                   ' IN DATABASE ' || quote_ident(datname), split_part(entry, '=', 1))
     FROM pg_db_role_setting LEFT JOIN pg_roles AS r ON r.oid = setrole
     LEFT JOIN pg_database AS d ON d.oid = setdatabase, unnest(setconfig) AS entry
-    WHERE entry ~ '^quorum(ctl)?[.][a-z_]+='"""
+    WHERE entry ~ '^quorum(ctl)?[.][a-z_]+=' AND entry <> '{HAS_LEFT}=on'"""
 
 
 def _is_library(item: str) -> bool:
@@ -158,17 +162,34 @@ class Departure:
             clusters.retry(attempt)
 
     def _make_read_only(self) -> None:
-        def check_loaded() -> None:
-            with self.server.connect(self.database) as local:
-                if not local.value("SELECT current_setting(%s, true)", other_databases.IS_TEMPORARY):
-                    local.run("SELECT pg_reload_conf()")
-                    raise Failure("this server has not reloaded its configuration")
+        """Local databases stay as they are, because they may be in use."""
+        with self._connect(self.database) as local:
+            local.run("SET quorum.ddl = 'local'")
+            names = [name for name, in local.run(
+                "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2"
+                f" AND (datname = current_database() OR {clusters.HAS_CLUSTERS_LABEL}) ORDER BY datname")]
+            if not self.report.step(f"make {', '.join(names)} read-only"):
+                return
+            for name in map(local.identifier, names):
+                local.run(f"ALTER DATABASE {name} SET {READ_ONLY} = on;"
+                          f" ALTER DATABASE {name} SET {HAS_LEFT} = on")
 
-        if self.report.step("make the server read-only"):
-            # The second setting lets a later join undo this.
-            files.change_settings(self.server.auto_conf, {other_databases.READ_ONLY: "on",
-                                                          other_databases.IS_TEMPORARY: "on"})
-            clusters.retry(check_loaded)
+            # Older sessions do not have that setting.
+            local.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = ANY (%s)"
+                      " AND backend_type = 'client backend' AND pid <> pg_backend_pid()", names)
+
+    def _read_only_databases(self) -> list[str]:
+        """Returns those that are still read-only after --writable has had its effect."""
+        with self._connect(self.database) as local:
+            names = [name for name, in local.run(
+                "SELECT datname FROM pg_db_role_setting JOIN pg_database AS d ON d.oid = setdatabase"
+                " WHERE %s = ANY (setconfig) ORDER BY datname", f"{HAS_LEFT}=on")]
+            if not (names and self.arguments.writable
+                    and self.report.step(f"make {', '.join(names)} writable")):
+                return names
+            for name in map(local.identifier, names):
+                local.run(f"ALTER DATABASE {name} RESET {READ_ONLY}; ALTER DATABASE {name} RESET {HAS_LEFT}")
+            return []
 
     def _end_membership(self) -> None:
         with self.server.connect(self.database) as local:
@@ -178,6 +199,9 @@ class Departure:
             is_last = not is_removed and [m["node_name"] for m in members] == [cluster.entry_name]
             if is_last:
                 self._check_last_copies(local)
+                if local.value("SELECT to_regclass('quorum.slots')"):
+                    for slot, in local.run("SELECT slot_name FROM quorum.slots WHERE kind = 'cluster'"):
+                        self.report.warn(f"slot {slot} ends with the cluster, so its consumer must start over")
             elif not is_removed and not self.arguments.force:
                 self._remove(cluster, members)
             elif not is_removed:
@@ -224,7 +248,7 @@ class Departure:
         libraries = settings.split(server.setting("shared_preload_libraries"))
         changes: dict[str, Optional[str]] = {
             name: None for name in map(files.name_in_line, files.read(server.auto_conf).splitlines())
-            if name.startswith(OWN_SETTINGS) and name != other_databases.IS_TEMPORARY}
+            if name.startswith(OWN_SETTINGS)}
         if any(map(_is_library, libraries)):
             changes["shared_preload_libraries"] = ", ".join(
                 library for library in libraries if not _is_library(library))
@@ -338,17 +362,15 @@ class Departure:
             kept = self._drop_roles()
             self._remove_logins([role for role in self.note["roles"] if role not in kept])
             self._delete_files()
-        is_read_only = other_databases.IS_TEMPORARY in files.read(server.auto_conf)
-        if is_read_only and self.arguments.writable and report.step("make the server writable"):
-            other_databases.open_server(server)
-            is_read_only = False
+        read_only = self._read_only_databases()
         if not report.dry_run:
             staging.remove_mark(server.data)
             (server.data / NOTE).unlink(missing_ok=True)
-            report.result["is_read_only"] = is_read_only
-            report.say("This is a plain server." + (
-                " It is read-only. Once no application has it in its host list, you can run this "
-                "command again with --writable." if is_read_only else ""))
+            report.result["read_only_databases"] = read_only
+            report.say("This is a plain server.")
+            if read_only:
+                report.say(f"These databases are read-only: {', '.join(read_only)}. Once no application "
+                           "has this server in its host list, --writable ends that.")
         return Exit.OK
 
 

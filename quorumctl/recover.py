@@ -12,7 +12,7 @@ import socket
 from typing import NamedTuple, Optional
 
 from . import cluster as clusters
-from . import db, files, join, old_data, other_clusters, turns, voters
+from . import db, files, join, old_data, other_clusters, staging, turns, voters
 from . import server as servers
 from .cluster import Cluster
 from .db import Connection, Row
@@ -205,8 +205,12 @@ class Recovery:
 
     def run(self) -> Exit:
         server, report = self.server, self.report
-        if self.plan.exists() and self.arguments.rebuild:
+        is_joining = (server.node_name is None or staging.is_begun(server.data)
+                      or staging.is_ready(server.data) or staging.read_mark(server.data) is not None)
+        if self.plan.exists() and is_joining and self.arguments.rebuild:
             return self._join(json.loads(files.read(self.plan)))
+        if not is_joining and not report.dry_run:
+            self.plan.unlink(missing_ok=True)  # the join was finished in another way
         if server.node_name is None:
             raise Refused(f'"{server.data}" is not a member of a cluster',
                           "Add --rebuild to finish its join." if self.plan.exists() else "")

@@ -8,7 +8,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-sub leave { my ($machine, @more) = @_; return [ 'leave', $machine->server, '--log', $machine->{log}, @more ]; }
+sub leave { my ($machine, @more) = @_; return [ 'leave', $machine->server, $machine->{debian} ? () : ('--log', $machine->{log}), @more ]; }
 
 sub assert_plain
 {
@@ -17,7 +17,7 @@ sub assert_plain
 	my $rules = $machine->sql('SELECT pg_read_file(current_setting($$hba_file$$))');
 	my @lines = (split(/\n/, "$dump\n$rules\n" . slurp_file("$machine->{data}/postgresql.auto.conf")),
 		$machine->sql('SHOW shared_preload_libraries'), map { s{.*/}{}r } glob("$machine->{data}/*"));
-	is(join("\n", grep { /quorum/ && !/read_only_is_temporary|^cluster_name|^# ALTER SYSTEM/ } @lines), '', 'nothing is left on ' . $machine->name);
+	is(join("\n", grep { /quorum/ && !/has_left|^cluster_name|^# ALTER SYSTEM/ } @lines), '', 'nothing is left on ' . $machine->name);
 	is($machine->sql('SELECT count(*) FROM pg_trigger', $_), 0, "no trigger in $_") foreach qw(app shop);
 	return;
 }
@@ -47,22 +47,36 @@ foreach my $is_instance (0, 1)
 	Lifecycle::interrupt($n1, leave($n1), $_) foreach qr/remove n1/, qr/ordinary ones/;
 	$n1->ctl_is(leave($n1), 4, qr/must restart/, 'the leader leaves, up to the restart');
 	Lifecycle::interrupt($n1, leave($n1, '--restart'), qr/drop role/);
-	$n1->ctl_is(leave($n1, '--restart'), 0, qr/plain server\. It is read-only/, 'and is a plain server after it');
-	is_deeply($n1->ctl_is(leave($n1, '--json'), 0, qr/"is_read_only": true/, 'again')->{steps}, [], 'has nothing to do');
+	$n1->ctl_is(leave($n1, '--restart'), 0, qr/plain server\.\nThese databases are read-only: app/, 'and is a plain server after it');
+	is_deeply($n1->ctl_is(leave($n1, '--json'), 0, qr/"read_only_databases": \[\s*"app"/, 'again')->{steps}, [], 'has nothing to do');
 	assert_plain($n1);
 	is($n1->sql("SELECT count(*) >= $rows, (TABLE notes) FROM ledger", $database), 't|1', 'it has its data');
+	is($n1->sql('SHOW default_transaction_read_only', 'shop'), $is_instance ? 'on' : 'off', 'only replicated databases are read-only');
 
 	$n3->ctl_is(leave($n3, '--restart'), 0, qr/plain server/, 'n3 leaves');
 	Lifecycle::assert_nothing_lost($writes, 'as the only node', $n2);
 	$n2->ctl_is(leave($n2, '--restart'), 3, qr/\A[^\n]*1 keys/, 'the last copy of the key-value store is not dropped unasked');
-	$n2->ctl_is(leave($n2, '--restart', '--discard-queues'), 0, qr/plain server\.$/m, 'the last node leaves');
+	$n2->ctl_is(leave($n2, '--restart', '--discard-queues'), 0, qr/plain server\.\n(?!These)/, 'the last node leaves');
 	Lifecycle::assert_nothing_lost($writes, 'as a plain server', $n2);
 	$writes->stop;
 	assert_plain($n2);
 	unlike(slurp_file("$n2->{home}/.pgpass"), qr/quorum/, 'nor in its password file');
 
-	$n1->ctl_is(leave($n1, '--writable'), 0, qr/make the server writable/, 'n1 becomes writable on request');
+	$n1->ctl_is(leave($n1, '--writable'), 0, qr/make app.* writable/, 'n1 becomes writable on request');
 	is($n1->sql('INSERT INTO ledger VALUES (1) RETURNING id', $database), 1, 'and accepts a write');
 	$_->kill9 foreach @machines;
 }
+
+# ---- A node that was removed before, and one whose cluster has no quorum
+
+my ($m1, $m2, $m3) = map { Machine->new($_) } qw(m1 m2 m3);
+Lifecycle::init($m1, [ $m2, $m3 ], '--tls', $Machine::tls);
+$_->ctl_is([ $_->join_through($m1) ], 0, qr/m\d is a/, $_->name . ' joins') foreach $m2, $m3;
+$m1->ctl_is([ 'remove', $m1->server, 'm3' ], 0, qr/remove m3/, 'm3 is removed');
+$m3->ctl_is(leave($m3, '--restart'), 0, qr/read-only: app/, 'and leaves afterwards');
+assert_plain($m3);
+$m1->kill9;
+QuorumCluster::wait_until('the loss of the quorum', sub { $m2->run($m2->psql('SELECT has_quorum FROM quorum.status'))->{out} eq "f\n" });
+$m2->ctl_is(leave($m2, '--restart'), 3, qr/no quorum.*--force/s, 'without a quorum, a node does not leave');
+$m2->ctl_is(leave($m2, '--restart', '--force'), 0, qr/read-only: app.*may have commits that no other node has/s, 'unless forced, and keeps its journal');
 done_testing();

@@ -16,6 +16,19 @@ sub wait_for_loss
 	return;
 }
 
+# A former leader may have a longer log, whose end the next leader has replaced.
+is(Machine->new('operator')->run_or_die('/usr/bin/python3', '-B', '-c', <<'PYTHON'), "b\nno survivor is ahead of all others", 'the choice of a survivor');
+from quorumctl import errors, recover
+def choose(**logs):
+    return recover.most_advanced([recover.Survivor(name, None, {"chosen_index": chosen, "last_error": None}, {"accepted_index": accepted}, True)
+                                  for name, (chosen, accepted) in logs.items()]).name
+print(choose(a=(100, 100), b=(100, 101), c=(90, 101)))
+try:
+    print(choose(a=(100, 110), b=(105, 105)))
+except errors.Refused as refusal:
+    print(refusal)
+PYTHON
+
 # The first site has the voters n1 and n2.  The second has the voter n3 and the read replica n4.
 my ($n1, $n2, $n3, $n4, $w) = map { Machine->new($_) } qw(n1 n2 n3 n4 w);
 Lifecycle::init($n1, [ $n2, $n3, $n4, $w ], '--tls', $Machine::tls, '--all-databases');

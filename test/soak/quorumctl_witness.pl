@@ -36,6 +36,14 @@ foreach my $is_instance (0, 1)
 	is_deeply($w->ctl_is([ @witness, '--json' ], 0, qr/"is_voter": true/, 'the join again')->{steps}, [], 'has nothing to do');
 	is($w->sql(q{SELECT role, to_regclass('public.ledger') FROM quorum.status}), 'witness|', 'the witness has no tables');
 
+	unless ($is_instance)
+	{
+		$w->ctl_is([ 'tls', $w->server, '--options', 'channel_binding=require' ], 0, qr/connect to w/, 'its links get another option');
+		is(join(' ', map { $_->{exit_code} } Lifecycle::at_once(map { [ $_, 'restart', $_->server ] } @machines)), '0 0 0',
+			'all three restart in turn');
+		$n1->ctl_is([ 'switchover', $n1->server, 'n1' ], 0, qr/n1 is the leader/, 'and n1 leads again');
+	}
+
 	$n1->kill9;
 	Lifecycle::assert_nothing_lost($writes, 'after the loss of the first node', $n2);
 	$writes->stop;
