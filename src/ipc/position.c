@@ -34,6 +34,7 @@
 #include "ipc/database_positions.h"
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
+#include "ipc/position_versions.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
@@ -392,24 +393,6 @@ newest_is_visible(Relation relation, Snapshot snapshot, uint64 *index)
 	return visible;
 }
 
-/* What the snapshot sees can't be pruned while it is registered or active. */
-static bool
-any_is_visible(Relation relation, Snapshot snapshot, uint64 *index)
-{
-	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
-	HeapTuple	tuple;
-	bool		visible = false;
-
-	while (!visible && (tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
-	{
-		visible = is_visible(tuple, snapshot, ((HeapScanDesc) scan)->rs_cbuf);
-		if (visible)
-			*index = index_of(relation, tuple);
-	}
-	table_endscan(scan);
-	return visible;
-}
-
 static uint64
 recorded_under_snapshot(Snapshot snapshot, bool *is_newest)
 {
@@ -417,34 +400,13 @@ recorded_under_snapshot(Snapshot snapshot, bool *is_newest)
 	uint64		index = 0;
 
 	*is_newest = newest_is_visible(relation, snapshot, &index);
-	if (!*is_newest && !any_is_visible(relation, snapshot, &index))
+	if (!*is_newest && !position_versions_read(RelationGetRelid(relation), 1, snapshot, &index))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("no row of quorum.position is visible under a snapshot"),
 				 errhint("Remove this node from the cluster and join it again as a new node. Never write to quorum.position.")));
 	table_close(relation, AccessShareLock);
 	return index;
-}
-
-/* The lowest index after the prefix that any row version has and the ring lacks.  Either table will do. */
-static uint64
-first_unseen_version(Oid relid, uint64 prefix, const PositionRing *ring)
-{
-	Relation	relation = table_open(relid, AccessShareLock);
-	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
-	HeapTuple	tuple;
-	uint64		first = PG_UINT64_MAX;
-
-	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
-	{
-		uint64		index = index_of(relation, tuple);
-
-		if (index > prefix && !position_ring_has(ring, index))
-			first = Min(first, index);
-	}
-	table_endscan(scan);
-	table_close(relation, AccessShareLock);
-	return first;
 }
 
 /*
@@ -455,7 +417,7 @@ first_unseen_version(Oid relid, uint64 prefix, const PositionRing *ring)
  * understates the position.
  */
 static uint64
-pass_other_databases(uint64 prefix, const PositionRing *ring)
+pass_other_databases(Snapshot snapshot, uint64 prefix, const PositionRing *ring)
 {
 	uint64		applied_index = turn_applied_index();	/* before the rows are read */
 	uint64		unseen;
@@ -463,10 +425,11 @@ pass_other_databases(uint64 prefix, const PositionRing *ring)
 
 	if (prefix >= applied_index)
 		return prefix;
-	unseen = first_unseen_version(position_relid(), prefix, ring);
+	unseen = position_versions_first_unseen(position_relid(), 1, snapshot, prefix);
 	if (OidIsValid(position_ring_relid()))
 	{
-		uint64		in_ring = first_unseen_version(position_ring_relid(), prefix, ring);
+		uint64		in_ring = position_versions_first_unseen(position_ring_relid(), COMMIT_WINDOW,
+															 snapshot, prefix);
 
 		unseen = Min(unseen, in_ring);
 	}
@@ -491,7 +454,7 @@ prefix_under_snapshot(Snapshot snapshot, bool *has_gap)
 	position_ring_under_snapshot(snapshot, &ring);
 	index = prefix_of(index, &ring, true);
 	if (log_has_several_databases())
-		index = prefix_of(pass_other_databases(index, &ring), &ring, true);
+		index = prefix_of(pass_other_databases(snapshot, index, &ring), &ring, true);
 	*has_gap = index < ring.highest;
 	return index;
 }
@@ -502,6 +465,15 @@ position_under_snapshot(Snapshot snapshot)
 	bool		has_gap;
 
 	return prefix_under_snapshot(snapshot, &has_gap);
+}
+
+bool
+position_snapshot_includes(Snapshot snapshot, uint64 index)
+{
+	bool		is_newest;
+
+	return recorded_under_snapshot(snapshot, &is_newest) >= index ||
+		position_under_snapshot(snapshot) >= index;
 }
 
 uint64

@@ -52,7 +52,10 @@ extern uint64 position_find(void);
  */
 extern uint64 position_under_snapshot(Snapshot snapshot);
 
-/* The same on a physical copy, which has no log.  The ring may list later entries too. */
+/* Is that index at least `index`?  Cheaper, since the position row alone mostly shows it. */
+extern bool position_snapshot_includes(Snapshot snapshot, uint64 index);
+
+/* Like position_under_snapshot(), on a physical copy, which has no log.  The ring may list later entries too. */
 extern uint64 position_without_log(Snapshot snapshot);
 
 /* The same for a copy of the tables, to which the log is to lead on from there: an error if the snapshot sees more. */

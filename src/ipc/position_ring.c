@@ -32,6 +32,7 @@
 #include "base/util/relcache_callbacks.h"
 #include "base/util/table_pages.h"
 #include "ipc/position_ring.h"
+#include "ipc/position_versions.h"
 
 #define PLACE_ATTRIBUTE 1
 #define INDEX_ATTRIBUTE 2
@@ -236,18 +237,29 @@ position_ring_has(const PositionRing *ring, uint64 index)
 	return ring->indexes[index % COMMIT_WINDOW] == index;
 }
 
-bool
-position_ring_find(PositionRing *ring)
+/* Returns false if a row is not at its recorded TID. */
+static bool
+read_known(Relation relation, PositionRing *ring)
 {
-	Relation	relation;
-	TableScanDesc scan;
+	for (uint32 place = 0; place < COMMIT_WINDOW; place++)
+	{
+		HeapTupleData tuple;
+		Buffer		buffer;
+
+		if (!fetch_known(relation, place, &tuple, &buffer))
+			return false;
+		note_index(ring, value_of(relation, &tuple, INDEX_ATTRIBUTE));
+		ReleaseBuffer(buffer);
+	}
+	return true;
+}
+
+static void
+read_by_scan(Relation relation, PositionRing *ring)
+{
+	TableScanDesc scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
 	HeapTuple	found;
 
-	memset(ring, 0, sizeof(*ring));
-	if (!OidIsValid(position_ring_relid()))
-		return false;
-	relation = table_open(position_ring_relid(), AccessShareLock);
-	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
 	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
 	{
 		uint64		place = value_of(relation, found, PLACE_ATTRIBUTE);
@@ -257,6 +269,19 @@ position_ring_find(PositionRing *ring)
 			position_set_ring_tid((uint32) place, &found->t_self);
 	}
 	table_endscan(scan);
+}
+
+bool
+position_ring_find(PositionRing *ring)
+{
+	Relation	relation;
+
+	memset(ring, 0, sizeof(*ring));
+	if (!OidIsValid(position_ring_relid()))
+		return false;
+	relation = table_open(position_ring_relid(), AccessShareLock);
+	if (!read_known(relation, ring))
+		read_by_scan(relation, ring);
 	table_close(relation, AccessShareLock);
 	return true;
 }
@@ -264,27 +289,14 @@ position_ring_find(PositionRing *ring)
 void
 position_ring_under_snapshot(Snapshot snapshot, PositionRing *ring)
 {
-	Relation	relation;
-	TableScanDesc scan;
-	HeapTuple	found;
+	uint64		indexes[COMMIT_WINDOW];
 
 	memset(ring, 0, sizeof(*ring));
 	if (!OidIsValid(position_ring_relid()))
 		return;
-	relation = table_open(position_ring_relid(), AccessShareLock);
-	scan = table_beginscan(relation, SnapshotAny, 0, NULL);
-	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
-	{
-		Buffer		buffer = ((HeapScanDesc) scan)->rs_cbuf;
-		bool		is_visible;
 
-		/* Test visibility by hand: a scan with the snapshot would take predicate locks. */
-		LockBuffer(buffer, BUFFER_LOCK_SHARE);
-		is_visible = HeapTupleSatisfiesVisibility(found, snapshot, buffer);
-		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
-		if (is_visible)
-			note_index(ring, value_of(relation, found, INDEX_ATTRIBUTE));
-	}
-	table_endscan(scan);
-	table_close(relation, AccessShareLock);
+	/* A snapshot from before the extension was updated sees no rows. */
+	(void) position_versions_read(position_ring_relid(), COMMIT_WINDOW, snapshot, indexes);
+	for (int place = 0; place < COMMIT_WINDOW; place++)
+		note_index(ring, indexes[place]);
 }

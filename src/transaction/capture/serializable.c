@@ -92,7 +92,7 @@ request_is_older_than(uint64 age_ms)
 static bool
 snapshot_includes(uint64 index)
 {
-	return position_under_snapshot(GetTransactionSnapshot()) >= index;
+	return position_snapshot_includes(GetTransactionSnapshot(), index);
 }
 
 /* ---- readers ---- */
