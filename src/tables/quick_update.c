@@ -20,6 +20,7 @@
 #include "access/htup_details.h"
 #include "access/relscan.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "common/hashfn.h"
 #include "pgstat.h"
 #include "storage/bufmgr.h"
@@ -35,6 +36,7 @@
 
 /* A page that a reader has pinned cannot be pruned, so pruning is tried one update early. */
 #define VERSIONS_OF_ROOM 2
+#define NO_PRUNING 0			/* as wanted_room */
 
 #define CACHED_TIDS (128 * 1024)	/* 1 MB */
 
@@ -76,7 +78,7 @@ fetch_version(Relation relation, ItemPointerData tid, Size wanted_room, TupleTab
 	bool		is_found = search_chain(relation, buffer, tid, tuple, all_are_dead);
 
 	/* The new row may lack its unchanged columns so far, so the old one tells how large it is. */
-	if (is_found)
+	if (is_found && wanted_room != NO_PRUNING)
 		wanted_room = Max(wanted_room, VERSIONS_OF_ROOM * (sizeof(ItemIdData) + MAXALIGN(tuple->t_len)));
 	if (PageGetHeapFreeSpace(BufferGetPage(buffer)) < wanted_room)	/* a hint, so without a lock */
 	{
@@ -200,4 +202,27 @@ quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, Tuple
 	if (*concerned == INDEXES_ALL)
 		ItemPointerSetInvalid(&known->tid);	/* so that the next index scan marks the old entry dead */
 	return true;
+}
+
+/* ---- the deletion ---- */
+
+bool
+quick_delete(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointer next,
+			 TupleTableSlot *found)
+{
+	TM_FailureData failure;
+
+	if (relation->rd_tableam != GetHeapamTableAmRoutine())
+		return false;
+
+	/* The index leads to the first row of each page, so the page is offered for pruning then. */
+	if (!find_at(relation, primary_key, key, *next, NO_PRUNING, found) &&
+		!find_by_index(relation, primary_key, key, next, room_for(key), found))
+		return false;
+	ItemPointerSetOffsetNumber(next, OffsetNumberNext(ItemPointerGetOffsetNumber(next)));
+	if (table_tuple_delete(relation, &found->tts_tid, GetCurrentCommandId(true), InvalidSnapshot,
+						   InvalidSnapshot, true, &failure, false) == TM_Ok)
+		return true;
+	ExecClearTuple(found);
+	return false;
 }

@@ -1,7 +1,7 @@
 /*
  * quick_update.h
- *	  The fast path for applying an update: the primary key finds the row, and no local transaction
- *	  changes it concurrently.  Runs in the apply worker.
+ *	  The fast path for applying an update or a deletion: the primary key finds the row, and no local
+ *	  transaction changes it concurrently.  Runs in the apply worker.
  */
 #ifndef QUORUM_QUICK_UPDATE_H
 #define QUORUM_QUICK_UPDATE_H
@@ -21,5 +21,12 @@
  */
 extern bool quick_update(Relation relation, Relation primary_key, TupleTableSlot *key, TupleTableSlot *row,
 						 const Bitmapset *unchanged, TupleTableSlot *found, ConcernedIndexes *concerned);
+
+/*
+ * Deletes the row in the same way.  *next is the TID to try before the index, or invalid.  It is
+ * set to the one after this row's, since a statement mostly deletes in the order of the table.
+ */
+extern bool quick_delete(Relation relation, Relation primary_key, TupleTableSlot *key,
+						 ItemPointer next, TupleTableSlot *found);
 
 #endif							/* QUORUM_QUICK_UPDATE_H */

@@ -62,7 +62,9 @@ typedef struct OpenTable
 	TupleTableSlot *key_slot;	/* from the log: only the key's columns */
 	TupleTableSlot *found_slot; /* the row with that key */
 	TupleTableSlot *new_slot;	/* from the log */
+	TupleDesc	run_descriptor; /* for the rows of an InsertRun; NULL until the first */
 	ShownKey   *shown_key;
+	ItemPointerData next_deleted;	/* see quick_delete() */
 	WholeRowFinder finder;		/* without a primary key */
 } OpenTable;
 
@@ -360,10 +362,15 @@ static void
 delete_row(OpenTable *table, WriteSetReader *reader)
 {
 	read_key(table, reader);
-	if (!find_row(table))
-		return;
+	if (table->primary_index == NULL ||
+		!quick_delete(table->relation, table->primary_index, table->key_slot, &table->next_deleted,
+					  table->found_slot))
+	{
+		if (!find_row(table))
+			return;
+		simple_table_tuple_delete(table->relation, &table->found_slot->tts_tid, table->estate->es_snapshot);
+	}
 	service_changes_note(table->relation, table->found_slot, NULL, true);
-	simple_table_tuple_delete(table->relation, &table->found_slot->tts_tid, table->estate->es_snapshot);
 	ExecClearTuple(table->found_slot);
 }
 
@@ -436,11 +443,28 @@ row_apply_flush(void)
 	run.table = NULL;
 }
 
+/*
+ * The table's own descriptor is reference-counted, and the resource owner is slow to keep track of
+ * hundreds of references to one object.  A copy is not counted.
+ */
+static TupleDesc
+descriptor_of_run(OpenTable *table)
+{
+	if (table->run_descriptor == NULL)
+	{
+		MemoryContext old_context = MemoryContextSwitchTo(table->estate->es_query_cxt);
+
+		table->run_descriptor = CreateTupleDescCopyConstr(RelationGetDescr(table->relation));
+		MemoryContextSwitchTo(old_context);
+	}
+	return table->run_descriptor;
+}
+
 static void
 add_pending_row(OpenTable *table, WriteSetReader *reader)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
-	TupleTableSlot *row = MakeSingleTupleTableSlot(RelationGetDescr(table->relation), &TTSOpsVirtual);
+	TupleTableSlot *row = MakeSingleTupleTableSlot(descriptor_of_run(table), &TTSOpsVirtual);
 	int			start = reader->data.cursor;
 	OwnerRights saved;
 

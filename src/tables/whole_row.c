@@ -9,8 +9,9 @@
  * was stored, and an array may keep a null bitmap that it no longer needs.  So if no row has the same bytes,
  * a second search compares the rows in the encoding in which they are replicated.
  *
- * The search uses an index on plain columns if the table has one and the row has values for all of
- * its columns.  Otherwise it scans the table.
+ * The search uses the indexes on plain columns for all of which the row has values, or else scans
+ * the table.  Nothing tells which index is selective for this row, so they take turns.  That costs
+ * at most the number of indexes times what the best one would.
  *
  * One statement can change all rows in a single scan on the origin, while either search here may pass
  * most of the table for each row.  So once the searches have cost as much as hashing the table would,
@@ -48,6 +49,8 @@
 #define ROWS_PER_PAGE 64
 #define SCANS_PER_LOCATOR 4
 #define MIN_LOCATOR_COST 10000
+
+#define ENTRIES_PER_TURN 8		/* of an index scan */
 
 typedef struct Search
 {
@@ -134,48 +137,104 @@ whole_row_make_keys(Relation index, TupleTableSlot *wanted, ScanKeyData *keys)
 	return true;
 }
 
-/* Opens an index that can find the row, or returns NULL.  The caller closes it. */
-static Relation
-open_leading_index(Relation relation, TupleTableSlot *wanted, ScanKeyData *keys)
+typedef enum Outcome
 {
-	List	   *indexes = RelationGetIndexList(relation);
-	Relation	found = NULL;
-	ListCell   *cell;
+	ROW_FOUND,
+	ROW_MISSING,
+	ROW_UNDECIDED
+} Outcome;
 
-	foreach(cell, indexes)
+/* Returns NULL if this index cannot find the row. */
+static IndexScanDesc
+begin_scan(const Search *search, Oid index_oid, Snapshot snapshot)
+{
+	Relation	index = index_open(index_oid, RowExclusiveLock);
+	int			key_count = IndexRelationGetNumberOfKeyAttributes(index);
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	IndexScanDesc scan;
+
+	if (!whole_row_make_keys(index, search->wanted, keys))
 	{
-		Relation	index = index_open(lfirst_oid(cell), RowExclusiveLock);
-
-		if (whole_row_make_keys(index, wanted, keys))
-		{
-			found = index;
-			break;
-		}
 		index_close(index, NoLock);
+		return NULL;
 	}
-	list_free(indexes);
-	return found;
+	scan = begin_index_scan(search->relation, index, snapshot, key_count);
+	index_rescan(scan, keys, key_count, NULL, 0);
+	return scan;
 }
 
-static bool
-find_by_index(const Search *search, Relation index, ScanKeyData *keys, Snapshot snapshot, TupleTableSlot *found)
+static void
+end_scan(IndexScanDesc scan)
 {
-	int			key_count = IndexRelationGetNumberOfKeyAttributes(index);
-	IndexScanDesc scan = begin_index_scan(search->relation, index, snapshot, key_count);
-	bool		is_found = false;
+	Relation	index = scan->indexRelation;
 
-	index_rescan(scan, keys, key_count, NULL, 0);
-	while (!is_found && index_getnext_tid(scan, ForwardScanDirection) != NULL)
-	{
-		/* Entries of rows that this transaction has deleted take time too. */
-		CHECK_FOR_INTERRUPTS();
-		is_found = index_fetch_heap(scan, found) && is_same(search, found);
-		*search->wasted += !is_found;
-	}
-	if (is_found)
-		ExecMaterializeSlot(found);
 	index_endscan(scan);
-	return is_found;
+	index_close(index, NoLock);
+}
+
+static Outcome
+take_turn(const Search *search, IndexScanDesc scan, TupleTableSlot *found)
+{
+	CHECK_FOR_INTERRUPTS();
+	for (int i = 0; i < ENTRIES_PER_TURN; i++)
+	{
+		if (index_getnext_tid(scan, ForwardScanDirection) == NULL)
+			return ROW_MISSING;
+		if (index_fetch_heap(scan, found) && is_same(search, found))
+		{
+			ExecMaterializeSlot(found);
+			return ROW_FOUND;
+		}
+
+		/* Entries of rows that this transaction has deleted take time too. */
+		(*search->wasted)++;
+	}
+	return ROW_UNDECIDED;
+}
+
+/* The outcome is undecided if no index can find the row. */
+static Outcome
+find_by_indexes(const Search *search, Snapshot snapshot, TupleTableSlot *found)
+{
+	List	   *indexes = RelationGetIndexList(search->relation);
+	int			begun = 0;
+	List	   *waiting = NIL;	/* scans, in the order of their next turn */
+	IndexScanDesc first = NULL;
+	Outcome		outcome = ROW_UNDECIDED;
+	ListCell   *cell;
+
+	while (outcome == ROW_UNDECIDED && (begun < list_length(indexes) || waiting != NIL))
+	{
+		IndexScanDesc scan;
+
+		/* A scan begins only at its first turn, so a selective first index costs nothing extra. */
+		if (begun < list_length(indexes))
+			scan = begin_scan(search, list_nth_oid(indexes, begun++), snapshot);
+		else
+		{
+			scan = linitial(waiting);
+			waiting = list_delete_first(waiting);
+		}
+		if (scan == NULL)
+			continue;
+		if (first == NULL)
+			first = scan;
+		outcome = take_turn(search, scan, found);
+
+		/* A missing row stops apply, so that must not depend on the health of every index. */
+		if (outcome == ROW_MISSING && scan != first)
+		{
+			end_scan(scan);
+			outcome = ROW_UNDECIDED;
+		}
+		else
+			waiting = lappend(waiting, scan);
+	}
+	foreach(cell, waiting)
+		end_scan(lfirst(cell));
+	list_free(waiting);
+	list_free(indexes);
+	return outcome;
 }
 
 /* ---- by a sequential scan ---- */
@@ -263,22 +322,18 @@ whole_row_end(WholeRowFinder *finder)
 static bool
 find(const Search *search, TupleTableSlot *found)
 {
-	ScanKeyData keys[INDEX_MAX_KEYS];
-	Relation	index = search->but_names || search->locator != NULL ? NULL :
-		open_leading_index(search->relation, search->wanted, keys);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	bool		is_found;
 
 	if (search->locator != NULL)
 		is_found = row_locator_take(search->locator, search->wanted, is_wanted_row,
 									&(Candidate) {search, snapshot, found});
-	else if (index != NULL)
-	{
-		is_found = find_by_index(search, index, keys, snapshot, found);
-		index_close(index, NoLock);
-	}
 	else
-		is_found = find_by_scan(search, snapshot, found);
+	{
+		Outcome		outcome = search->but_names ? ROW_UNDECIDED : find_by_indexes(search, snapshot, found);
+
+		is_found = outcome == ROW_UNDECIDED ? find_by_scan(search, snapshot, found) : outcome == ROW_FOUND;
+	}
 	UnregisterSnapshot(snapshot);
 	return is_found;
 }
