@@ -213,7 +213,7 @@ follow_tables(DdlStatement *statement)
 			register_table(statement, object->objectId);
 	}
 	schema_tables_forget_unfit(statement->effects.touched);
-	schema_tables_follow(statement->node);
+	schema_tables_follow(statement->node, &statement->effects);
 	capture_sequences_of(list_union_oid(schema_tables_share_numbers(statement->effects.touched), statement->filled));
 }
 

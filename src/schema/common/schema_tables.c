@@ -266,29 +266,63 @@ schema_tables_share_numbers(const List *objects)
 	" WHERE c.oid = r.relation AND (r.schema_name <> n.nspname OR r.table_name <> c.relname)"
 
 static void
-follow_rename(const RenameStmt *statement)
+follow_schema(const RenameStmt *statement)
 {
-	if (statement->renameType == OBJECT_SCHEMA)
-	{
-		schema_do_own_work(run_query,
-						   psprintf("UPDATE quorum.replicated_schema SET schema_name = %s"
-									" WHERE schema_name = %s",
-									quote_literal_cstr(statement->newname),
-									quote_literal_cstr(statement->subname)));
-		replicated_schemas_invalidate();
-	}
+	schema_do_own_work(run_query,
+					   psprintf("UPDATE quorum.replicated_schema SET schema_name = %s"
+								" WHERE schema_name = %s",
+								quote_literal_cstr(statement->newname),
+								quote_literal_cstr(statement->subname)));
+	replicated_schemas_invalidate();
+	schema_do_own_work(run_query, FOLLOW_NAMES);
+}
 
-	/* ALTER INDEX ... RENAME also accepts a table. */
-	if (statement->renameType == OBJECT_SCHEMA || statement->renameType == OBJECT_TABLE ||
-		statement->renameType == OBJECT_INDEX)
+static void
+follow_table(Oid relid)
+{
+	const ReplicatedTable *table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
+
+	if (table != NULL)
+		schema_do_own_work(run_query, psprintf(FOLLOW_NAMES " AND r.table_id = " INT64_FORMAT " AND c.oid = %u",
+											   (int64) table->table_id, relid));
+}
+
+/* Without effects, any table may have been renamed. */
+static void
+follow_touched(const DdlEffects *effects)
+{
+	ListCell   *cell;
+
+	if (effects == NULL)
 		schema_do_own_work(run_query, FOLLOW_NAMES);
+	else
+		foreach(cell, effects->touched)
+			if (((ObjectAddress *) lfirst(cell))->classId == RelationRelationId)
+				follow_table(((ObjectAddress *) lfirst(cell))->objectId);
+}
+
+static void
+follow_move(const AlterObjectSchemaStmt *statement)
+{
+	/* The new schema may be local, and then the effects do not list the table. */
+	if (statement->relation != NULL)
+		follow_table(get_relname_relid(statement->relation->relname,
+									   get_namespace_oid(statement->newschema, true)));
+	else if (statement->objectType == OBJECT_EXTENSION)
+		follow_touched(NULL);
 }
 
 void
-schema_tables_follow(Node *statement)
+schema_tables_follow(Node *statement, const DdlEffects *effects)
 {
-	if (IsA(statement, RenameStmt))
-		follow_rename((RenameStmt *) statement);
-	else if (IsA(statement, AlterObjectSchemaStmt))
-		schema_do_own_work(run_query, FOLLOW_NAMES);
+	const RenameStmt *rename = (RenameStmt *) statement;
+
+	if (IsA(statement, AlterObjectSchemaStmt))
+		follow_move((AlterObjectSchemaStmt *) statement);
+	else if (!IsA(statement, RenameStmt))
+		return;
+	else if (rename->renameType == OBJECT_SCHEMA)
+		follow_schema(rename);
+	else if (rename->renameType == OBJECT_TABLE || rename->renameType == OBJECT_INDEX)
+		follow_touched(effects);	/* ALTER INDEX ... RENAME also accepts a table */
 }

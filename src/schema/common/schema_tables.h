@@ -15,6 +15,7 @@
 #include "nodes/nodes.h"
 #include "nodes/pg_list.h"
 
+#include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_record.h"
 
 /*
@@ -49,8 +50,11 @@ extern void schema_tables_forget_unfit(const List *objects);
  */
 extern List *schema_tables_share_numbers(const List *objects);
 
-/* After any statement: updates our catalog tables for renamed or moved tables and schemas. */
-extern void schema_tables_follow(Node *statement);
+/*
+ * After any statement: updates our catalog tables for renamed or moved tables and schemas.
+ * `effects` is NULL if they are not known.
+ */
+extern void schema_tables_follow(Node *statement, const DdlEffects *effects);
 
 /*
  * schema_do_own_work() runs internal statements, which are not captured and do not fire users'

@@ -240,7 +240,7 @@ run_part_of_script(UtilityCall *call)
 
 	utility_goes_on(call);
 	CommandCounterIncrement();
-	schema_tables_follow(statement);
+	schema_tables_follow(statement, NULL);
 }
 
 void

@@ -173,7 +173,7 @@ ddl_replay_record(DdlRecord *record, uint32 origin_node)
 	schema_tables_forget(effects->dropped_tables, effects->dropped_schemas);
 	register_tables(record, origin_node);
 	schema_tables_forget_unfit(effects->touched);
-	schema_tables_follow(statement.node);
+	schema_tables_follow(statement.node, effects);
 	(void) schema_tables_share_numbers(effects->touched);
 	(void) ddl_run_actions(kind->last, &statement);
 }

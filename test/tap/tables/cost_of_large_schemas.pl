@@ -24,6 +24,9 @@ $leader->sql(q{
 	CREATE TABLE equal_rows AS SELECT i % 2 AS i FROM generate_series(1, 4000) i;
 	CREATE TABLE poor_index AS SELECT i, 0 AS n FROM generate_series(1, 4000) i;
 	CREATE INDEX ON poor_index (n);
+	CREATE TABLE two_indexes AS SELECT i, 0 AS n FROM generate_series(1, 4000) i;
+	CREATE INDEX ON two_indexes (n);
+	CREATE INDEX ON two_indexes (i);
 	CREATE TABLE old_form AS SELECT i, (i, i)::pair AS p FROM generate_series(1, 4000) i;
 	CREATE TABLE lost_name AS SELECT i, 'dropped'::regclass AS r FROM generate_series(1, 4000) i;
 	CREATE TABLE growing AS SELECT i FROM generate_series(1, 300) i}, timeout => 120);
@@ -60,6 +63,10 @@ check_reads(
 	'rows that one transaction updates twice and deletes');
 check_reads('equal_rows', 2000, 'DELETE FROM equal_rows WHERE i = 1', 'many equal rows');
 check_reads('poor_index', 2000, 'DELETE FROM poor_index WHERE i > 2000', 'an index with one value');
+check_reads(
+	'two_indexes', 60,
+	'DO $$ BEGIN FOR k IN 3941 .. 4000 LOOP DELETE FROM two_indexes WHERE i = k; COMMIT; END LOOP; END $$',
+	'small transactions, where only the second index is selective');
 check_reads('old_form', 2000, 'DELETE FROM old_form WHERE i > 2000', 'composites of an altered type');
 check_reads('lost_name', 2000, 'DELETE FROM lost_name WHERE i > 2000', 'names of a dropped table');
 $leader->sql('DROP TABLE lost_name');    # its values print as each node's own OID, so it cannot be compared
@@ -69,6 +76,20 @@ check_reads(
 	  . 'DELETE FROM growing WHERE i > 4000',
 	'a table that grows within the transaction');
 is($follower->sql('SELECT count(*) FROM pg_ls_tmpdir()'), 0, 'no temporary file is left');
+
+# ---- a large DELETE, of rows in and out of the order of the table, some of which have moved
+$leader->sql(q{
+	CREATE TABLE keyed (i int PRIMARY KEY, n int) WITH (fillfactor = 90);
+	INSERT INTO keyed SELECT generate_series(1, 4000), 0;
+	UPDATE keyed SET n = 1 WHERE i % 100 = 0;
+	UPDATE keyed SET i = -i WHERE i % 100 = 50});
+check_reads(
+	'keyed', 3080,
+	'BEGIN; DELETE FROM keyed WHERE i BETWEEN 1 AND 3000; INSERT INTO keyed VALUES (1, 2), (2, 2);'
+	  . 'DELETE FROM keyed WHERE i IN (2, 3500); DELETE FROM keyed WHERE i % 20 = 7; COMMIT',
+	'a table with a key');
+cmp_ok($follower->sql(q{SELECT idx_scan FROM pg_stat_user_tables WHERE relname = 'keyed'}),
+	'<', ROWS / 8, 'most rows are found without the index');
 
 # ---- many tables
 $leader->sql(q{
@@ -81,6 +102,19 @@ my $listed = q{SELECT pg_stat_get_xact_tuples_returned(t) + pg_stat_get_xact_tup
 	FROM CAST('quorum.replicated_table' AS regclass) t};
 cmp_ok($leader->sql("BEGIN; UPDATE tick SET n = 0; $listed; COMMIT"),
 	'<', 30, 'the first write of a session does not read the list of all tables');
+
+$leader->sql('CREATE SCHEMA elsewhere');
+foreach my $step (
+	[ 'ALTER TABLE part_0 RENAME TO renamed', 'public.renamed' ],
+	[ 'ALTER INDEX renamed RENAME TO again', 'public.again' ],
+	[ 'ALTER TABLE again SET SCHEMA elsewhere', 'elsewhere.again' ])
+{
+	my ($statement, $name) = @$step;
+	cmp_ok($leader->sql("BEGIN; $statement; $listed; COMMIT"), '<', 30, "nor does $statement");
+	$cluster->all_show(
+		"SELECT schema_name || '.' || table_name FROM quorum.replicated_table WHERE relation = '$name'::regclass",
+		$name, 'the list has the new name');
+}
 
 # More tables than are kept in lists, and more rows than an entry has keys.
 $leader->sql('INSERT INTO parts SELECT i, 0 FROM generate_series(1, 26000) i', timeout => 120);
