@@ -168,6 +168,12 @@ local_schemas(void)
 }
 
 List *
+local_relations(void)
+{
+	return list_labeled(RelationRelationId, LOCAL_OBJECT_PROVIDER);
+}
+
+List *
 tables_with_local_rows(void)
 {
 	List	   *relids = list_labeled(RelationRelationId, CLUSTER_LABEL_PROVIDER);

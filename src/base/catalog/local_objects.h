@@ -38,6 +38,7 @@ extern bool relation_has_cluster_label(Oid relid, const char *label);
 
 /* These return palloc'd lists of OIDs. */
 extern List *local_schemas(void);
+extern List *local_relations(void);
 extern List *tables_with_local_rows(void);
 
 #endif							/* QUORUM_LOCAL_OBJECTS_H */

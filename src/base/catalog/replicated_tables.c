@@ -19,6 +19,7 @@
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/tableam.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/index.h"
@@ -31,6 +32,7 @@
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lock.h"
+#include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
@@ -50,12 +52,17 @@
 
 #define TABLE_ID_ATTRIBUTE 1
 #define RELATION_ATTRIBUTE 2
+#define SCHEMA_NAME_ATTRIBUTE 3
+#define TABLE_NAME_ATTRIBUTE 4
 #define STATE_ATTRIBUTE 5
 #define ORIGIN_NODE_ATTRIBUTE 6
+#define ACTIVATED_INDEX_ATTRIBUTE 7
 #define ROW_COUNT_ATTRIBUTE 8
+#define ATTRIBUTE_COUNT 8
 #define HEALTH_TABLE_ID_ATTRIBUTE 1
 #define HEALTH_QUARANTINED_INDEX_ATTRIBUTE 4
 
+#define TABLE_ID_INDEX "replicated_table_pkey"
 #define RELATION_INDEX "replicated_table_relation_idx"
 #define QUARANTINE_INDEX "table_health_quarantined_idx"
 #define LOOKUPS_PER_PAGE 4		/* so many index lookups cost as much as loading one page */
@@ -207,7 +214,7 @@ find_by_id(uint64 table_id)
 
 	if (table != NULL)
 		return table;
-	load_one("replicated_table_pkey", TABLE_ID_ATTRIBUTE, F_INT8EQ, Int64GetDatum((int64) table_id));
+	load_one(TABLE_ID_INDEX, TABLE_ID_ATTRIBUTE, F_INT8EQ, Int64GetDatum((int64) table_id));
 	return hash_search(tables_by_id, &table_id, HASH_FIND, NULL);
 }
 
@@ -365,12 +372,12 @@ replicated_table_is_locked_here(void)
 
 /*
  * Whoever is allowed to call quorum.replicate() need not own the table or the catalog.  Nor does it matter what his transaction sees, which under REPEATABLE READ is
- * older than what the apply worker has noted meanwhile.  Returns the number of rows that the statement touched.
+ * older than what the apply worker has noted meanwhile.
  */
-static uint64
+static void
 run_as_superuser(const char *sql)
 {
-	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT}).processed;
+	(void) sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
 }
 
 static char *
@@ -414,16 +421,105 @@ replicated_table_draw_id(uint32 own_node_id)
 	return table_id;
 }
 
+/* Each CREATE and DROP TABLE changes the list, so that is done like a catalog's change, without SQL. */
+static Relation
+open_for_change(const char *command)
+{
+	Relation	catalog;
+
+	PreventCommandIfReadOnly(command);
+	catalog = table_open(find_catalog(), RowExclusiveLock);
+	if (RelationGetDescr(catalog)->natts != ATTRIBUTE_COUNT)
+		elog(ERROR, "table quorum.replicated_table has %d columns", RelationGetDescr(catalog)->natts);
+	return catalog;
+}
+
+/* A copy of the newest row with that table_id, or NULL.  The table is scanned without an index. */
+static HeapTuple
+find_row(Relation relation, const char *index_name, uint64 table_id)
+{
+	Oid			index = index_name != NULL ? find_table_of_ours(index_name) : InvalidOid;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, get_attnum(RelationGetRelid(relation), "table_id"), BTEqualStrategyNumber,
+				F_INT8EQ, Int64GetDatum((int64) table_id));
+	scan = systable_beginscan(relation, index, OidIsValid(index), NULL, 1, &key);
+	tuple = heap_copytuple(systable_getnext(scan));
+	systable_endscan(scan);
+	return tuple;
+}
+
+static bool
+has_row(const char *table_name, const char *index_name, uint64 table_id)
+{
+	Relation	relation = table_open(find_table_of_ours(table_name), RowExclusiveLock);
+	bool		is_found = find_row(relation, index_name, table_id) != NULL;
+
+	table_close(relation, NoLock);
+	return is_found;
+}
+
 void
 replicated_table_note_copying(Oid relid, uint64 table_id, uint32 origin_node, bool was_here)
 {
-	char	   *schema_name = quote_literal_cstr(get_namespace_name(get_rel_namespace(relid)));
-	char	   *table_name = quote_literal_cstr(get_rel_name(relid));
+	Relation	catalog = open_for_change("INSERT");
+	NameData	schema_name;
+	NameData	table_name;
+	Datum		values[ATTRIBUTE_COUNT] = {
+		[TABLE_ID_ATTRIBUTE - 1] = Int64GetDatum((int64) table_id),
+		[RELATION_ATTRIBUTE - 1] = ObjectIdGetDatum(relid),
+		[SCHEMA_NAME_ATTRIBUTE - 1] = PointerGetDatum(&schema_name),
+		[TABLE_NAME_ATTRIBUTE - 1] = PointerGetDatum(&table_name),
+		[STATE_ATTRIBUTE - 1] = CharGetDatum(REPLICATED_TABLE_COPYING),
+		[ORIGIN_NODE_ATTRIBUTE - 1] = Int32GetDatum((int32) origin_node),
+		[ROW_COUNT_ATTRIBUTE - 1] = Int64GetDatum(0)
+	};
+	bool		nulls[ATTRIBUTE_COUNT] = {
+		[ACTIVATED_INDEX_ATTRIBUTE - 1] = true,
+		[ROW_COUNT_ATTRIBUTE - 1] = !was_here
+	};
 
-	run_as_superuser(psprintf("INSERT INTO quorum.replicated_table (table_id, relation, schema_name, table_name, state, origin_node, row_count)"
-							  " VALUES (%lld, %u::oid::regclass, %s, %s, 'c', %u, %s)",
-							  (long long) table_id, relid, schema_name, table_name, origin_node, was_here ? "0" : "NULL"));
+	namestrcpy(&schema_name, get_namespace_name(get_rel_namespace(relid)));
+	namestrcpy(&table_name, get_rel_name(relid));
+	CatalogTupleInsert(catalog, heap_form_tuple(RelationGetDescr(catalog), values, nulls));
+	table_close(catalog, NoLock);
 	replicated_tables_invalidate();
+}
+
+/* Returns false if the table is not listed.  The caller's lock on it keeps other changes out. */
+static bool
+mark_active(uint64 table_id, int64 row_count)
+{
+	Relation	catalog = open_for_change("UPDATE");
+	HeapTuple	row = find_row(catalog, TABLE_ID_INDEX, table_id);
+	int			columns[] = {STATE_ATTRIBUTE, ROW_COUNT_ATTRIBUTE};
+	Datum		values[] = {CharGetDatum(REPLICATED_TABLE_ACTIVE), Int64GetDatum(row_count)};
+	bool		nulls[] = {false, false};
+
+	if (row != NULL)
+		CatalogTupleUpdate(catalog, &row->t_self,
+						   heap_modify_tuple_by_cols(row, RelationGetDescr(catalog), lengthof(columns),
+													 columns, values, nulls));
+	table_close(catalog, NoLock);
+	return row != NULL;
+}
+
+static void
+delete_row(uint64 table_id)
+{
+	Relation	catalog = open_for_change("DELETE");
+	TM_FailureData failure;
+	HeapTuple	row;
+
+	/* A rename of the schema updates the row without locking the table.  Then look again. */
+	CommandCounterIncrement();
+	while ((row = find_row(catalog, TABLE_ID_INDEX, table_id)) != NULL &&
+		   table_tuple_delete(catalog, &row->t_self, GetCurrentCommandId(true), InvalidSnapshot,
+							  InvalidSnapshot, true, &failure, false) != TM_Ok)
+		CHECK_FOR_INTERRUPTS();
+	table_close(catalog, NoLock);
 }
 
 static void
@@ -567,8 +663,7 @@ replicated_table_activate_locally(Oid relid, uint64 table_id, int64 row_count)
 {
 	replicated_table_create_triggers(relid);
 	replicated_table_bury_invalid_indexes(relid);
-	if (run_as_superuser(psprintf("UPDATE quorum.replicated_table SET state = 'a', row_count = %lld WHERE table_id = %lld",
-								  (long long) row_count, (long long) table_id)) != 1)
+	if (!mark_active(table_id, row_count))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not being replicated under the number %llu",
@@ -594,10 +689,12 @@ replicated_table_forget_locally(uint64 table_id)
 		return;
 	relid = table->relid;
 	/* The row first: the guard lets our triggers be dropped only from a table that is not replicated any more. */
-	run_as_superuser(psprintf("DELETE FROM quorum.replicated_table WHERE table_id = %lld", (long long) table_id));
-	run_as_superuser(psprintf("DELETE FROM quorum.table_health WHERE table_id = %lld", (long long) table_id));
-	run_as_superuser(psprintf("WITH gone AS (DELETE FROM quorum.table_check WHERE table_id = %lld RETURNING check_index)"
-							  " DELETE FROM quorum.check_result r USING gone WHERE r.check_index = gone.check_index", (long long) table_id));
+	delete_row(table_id);
+	if (has_row("table_health", "table_health_pkey", table_id))
+		run_as_superuser(psprintf("DELETE FROM quorum.table_health WHERE table_id = %lld", (long long) table_id));
+	if (has_row("table_check", NULL, table_id))
+		run_as_superuser(psprintf("WITH gone AS (DELETE FROM quorum.table_check WHERE table_id = %lld RETURNING check_index)"
+								  " DELETE FROM quorum.check_result r USING gone WHERE r.check_index = gone.check_index", (long long) table_id));
 	replicated_tables_invalidate();
 	if (get_rel_name(relid) != NULL)	/* else it was dropped without being asked */
 		replicated_table_drop_triggers(relid);

@@ -26,7 +26,6 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
-#include "base/util/internal_query.h"
 #include "schema/common/ddl_local.h"
 #include "schema/common/schema_tables.h"
 
@@ -140,22 +139,19 @@ rename_relation(void *argument)
 	CommandCounterIncrement();
 }
 
-static const char named_locals_query[] =
-	"SELECT c.oid FROM pg_catalog.pg_seclabel AS l JOIN pg_catalog.pg_class AS c ON c.oid = l.objoid"
-	" WHERE l.classoid = 'pg_catalog.pg_class'::pg_catalog.regclass"
-	" AND l.provider = '" LOCAL_OBJECT_PROVIDER "' AND c.relname = $1";
-
 void
 ddl_set_local_aside(const char *name)
 {
-	char	   *found;
+	ListCell   *cell;
 
-	/* The name has no schema, so several relations may match. Each pass renames one. */
-	while ((found = internal_query_value(named_locals_query, TEXT_PARAMETER(name))) != NULL)
+	/* The name has no schema, so several relations may match. */
+	foreach(cell, local_relations())
 	{
-		Oid			relid = (Oid) strtoul(found, NULL, 10);
+		Oid			relid = lfirst_oid(cell);
+		const char *own_name = get_rel_name(relid);
 
-		schema_do_own_work(rename_relation, &relid);
+		if (own_name != NULL && strcmp(own_name, name) == 0)
+			schema_do_own_work(rename_relation, &relid);
 	}
 }
 

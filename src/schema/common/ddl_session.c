@@ -238,6 +238,9 @@ assume_setting(const DdlRecord *record, const char *name, const char *value, Oid
 {
 	GucContext	context = record->role_is_superuser ? PGC_SUSET : PGC_USERSET;
 
+	/* Each assignment of this setting parses a file. */
+	if (strcmp(name, "timezone_abbreviations") == 0 && strcmp(GetConfigOption(name, false, false), value) == 0)
+		return;
 	if (strchr(name, '.') == NULL)
 		assume(name, value, context);
 	else if (OidIsValid(role))
