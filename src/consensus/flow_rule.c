@@ -14,6 +14,8 @@
 #define LOWEST_FACTOR 0.1
 #define LONG_BACKLOG_S 2.0		/* beyond the target; from there on the factor falls again */
 #define FADING_MS 1000.0
+#define LONG_BATCH_MS 1000		/* shorter ones soon give samples of the usual kind */
+#define GROWTH 1.25				/* of a speed that may be too low by now, for each report */
 
 /* ---- the log ---- */
 
@@ -118,17 +120,43 @@ note_calm(FlowReplica *replica, const FlowReport *report)
 	replica->grace_ends_ms = report->said_ms + FLOW_STANDSTILL_MS;
 	if (replica->speed == 0 || ++replica->calm_reports >= CALM_REPORTS)
 		forget_speed(replica);
-	replica->speed *= replica->calm_reports <= 2 ? 1.25 : 2;
+	replica->speed *= replica->calm_reports <= 2 ? GROWTH : 2;
+}
+
+/* Measures the average speed since the batch began, or last waited for a lock. */
+static void
+note_batch(BatchSpeed *batch, const FlowReport *report, bool is_same_batch)
+{
+	int64_t		elapsed_ms = report->said_ms - batch->since_ms;
+
+	/* The speed outlasts its batch, or all waiting commits would pass between two long ones. */
+	if (!is_same_batch)
+		batch->speed *= GROWTH;
+	if (!is_same_batch || report->is_blocked || report->batch_work == 0)
+	{
+		batch->since_ms = report->said_ms;
+		batch->first_work = report->batch_work;
+	}
+	else if (report->batch_work > batch->most_work && (elapsed_ms >= LONG_BATCH_MS || batch->speed != 0))
+	{
+		batch->speed = (double) (report->batch_work - batch->first_work) * 1000 / (double) elapsed_ms;
+		batch->entry_bytes = report->entry_bytes;
+		batch->measured_ms = report->said_ms;
+	}
+	if (!is_same_batch || report->batch_work > batch->most_work)
+		batch->most_work = report->batch_work;
+	if (report->said_ms - batch->measured_ms >= FLOW_STANDSTILL_MS)
+		batch->speed = 0;
 }
 
 static double
-estimate_backlog(const FlowReplica *replica, const FlowLog *log)
+estimate_backlog(const FlowReplica *replica, const FlowLog *log, double speed, uint64_t work_done)
 {
 	double		seconds;
 
-	if (replica->speed == 0)
+	if (speed == 0)
 		return -1;
-	seconds = (log->cost - cost_at(log, replica->last.applied_index)) / replica->speed;
+	seconds = (log->cost - cost_at(log, replica->last.applied_index) - (double) work_done) / speed;
 
 	/* What is still on its way to a distant replica, or whose report is, is no backlog. */
 	seconds -= (double) replica->last.round_trip_ms / 1000;
@@ -146,11 +174,13 @@ flow_replica_note(FlowReplica *replica, const FlowLog *log, const FlowReport *re
 	{
 		*replica = (FlowReplica) {.is_known = true, .last = *report, .moved_ms = report->said_ms,
 		.backlog_s = -1};
+		note_batch(&replica->batch, report, false);
 		return;
 	}
 	if (interval_ms < SHORTEST_INTERVAL_MS)
 		return;
 
+	note_batch(&replica->batch, report, is_behind && !has_moved);
 	replica->was_blocked |= report->is_blocked;
 	if (!is_behind)
 		note_calm(replica, report);
@@ -167,7 +197,8 @@ flow_replica_note(FlowReplica *replica, const FlowLog *log, const FlowReport *re
 		replica->was_blocked = report->is_blocked;
 	}
 	replica->last = *report;
-	replica->backlog_s = replica->speed == 0 && !is_behind ? 0 : estimate_backlog(replica, log);
+	replica->backlog_s = replica->speed == 0 && !is_behind ? 0 :
+		estimate_backlog(replica, log, replica->speed, 0);
 }
 
 /* ---- the limit ---- */
@@ -196,34 +227,43 @@ speed_factor(double excess_s)
 	return factor > LOWEST_FACTOR ? factor : LOWEST_FACTOR;
 }
 
-double
-flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count, int max_lag_ms,
-			   int *limiting)
+static FlowLimit
+limit_of(const FlowReplica *replica, const FlowLog *log, double target_s)
+{
+	const BatchSpeed *batch = &replica->batch;
+	double		backlog_s;
+
+	if (replica->speed != 0)
+		return (FlowLimit) {replica->speed * speed_factor(replica->backlog_s - target_s), 0};
+	backlog_s = estimate_backlog(replica, log, batch->speed, batch->most_work);
+	return (FlowLimit) {batch->speed * speed_factor(backlog_s - target_s), batch->entry_bytes / 2};
+}
+
+FlowLimit
+flow_rule_limit(const FlowLog *log, const FlowReplica *const *replicas, int count, int max_lag_ms,
+				int *limiting)
 {
 	double		half_s = max_lag_ms / 2000.0;
 	double		target_s = half_s > LOWEST_TARGET_S ? half_s : LOWEST_TARGET_S;
-	double		best = 0;
+	FlowLimit	best = {0};
 
 	if (max_lag_ms == 0)
-		return 0;
+		return best;
 	for (int i = 0; i < count; i++)
 	{
-		const FlowReplica *replica = replicas[i];
-		double		allowed = replica->speed * speed_factor(replica->backlog_s - target_s);
+		FlowLimit	allowed = limit_of(replicas[i], log, target_s);
 
 		/* One that kept up a moment ago lifts the limit.  One that returns far behind does not. */
-		if (replica->speed == 0 && replica->last.said_ms < replica->grace_ends_ms)
-			return 0;
-		if (allowed > best)
+		if (allowed.rate == 0 && replicas[i]->last.said_ms < replicas[i]->grace_ends_ms)
+			return (FlowLimit) {0};
+		if (allowed.rate > best.rate)
 		{
 			best = allowed;
 			*limiting = i;
 		}
 	}
-	if (best == 0)
-		return 0;
-	best *= own_share(log, count);
-	return best > FLOW_LOWEST_RATE ? best : FLOW_LOWEST_RATE;
+	best.rate *= own_share(log, count);
+	return best;
 }
 
 bool

@@ -8,8 +8,12 @@
  * quorum.max_apply_lag, and less, down to a tenth, while it is over.  The replica that allows most
  * sets the limit, so one slow replica slows nobody.
  *
- * A replica that does not move at all sets no rate.  It waits for a lock, runs long DDL or applies
- * one huge transaction, and slower writes would not help it.
+ * A replica that needs seconds for one batch shows no speed in this way, so it also reports its work
+ * within the batch.  That only tells what entries like the current one cost, so much smaller commits
+ * are exempt from the resulting limit: one costly statement must not stop all others.
+ *
+ * A replica that does not move at all sets no rate.  It waits for a lock, runs long DDL or retries
+ * an entry, and slower writes would not help it.
  *
  * Amounts of log are costs, as in ipc/flow_queue.h.
  *
@@ -24,7 +28,6 @@
 #define FLOW_MARKS 1024
 #define FLOW_SAMPLES 5
 #define FLOW_STANDSTILL_MS 3000
-#define FLOW_LOWEST_RATE 4096	/* a dozen small commits a second */
 
 typedef struct FlowMark
 {
@@ -57,7 +60,20 @@ typedef struct FlowReport
 	int64_t		lag_ms;			/* age of the oldest entry that it lacks, less the round trip */
 	int64_t		round_trip_ms;
 	bool		is_blocked;		/* apply waits for a lock or runs DDL: no measure of its speed */
+	uint64_t	batch_work;		/* these two: BatchProgress in ipc/flow_control.h */
+	uint64_t	entry_bytes;
 } FlowReport;
+
+/* What a replica's work within long batches shows. */
+typedef struct BatchSpeed
+{
+	int64_t		since_ms;		/* the first report from the current batch */
+	uint64_t	first_work;		/* in that report */
+	uint64_t	most_work;		/* a retry is no progress until it gets further */
+	int64_t		measured_ms;
+	double		speed;			/* cost per second; 0: not known */
+	uint64_t	entry_bytes;	/* when it was measured */
+} BatchSpeed;
 
 /* All zero at the beginning, and after the replica has failed or restarted. */
 typedef struct FlowReplica
@@ -72,17 +88,24 @@ typedef struct FlowReplica
 	double		samples[FLOW_SAMPLES];	/* a ring */
 	double		speed;			/* cost per second; 0: not known */
 	double		backlog_s;		/* negative: not known */
+	BatchSpeed	batch;
 } FlowReplica;
 
 /* The latest report, whether it is new or not. */
 extern void flow_replica_note(FlowReplica *replica, const FlowLog *log, const FlowReport *report);
 
+typedef struct FlowLimit
+{
+	double		rate;			/* cost per second; 0: no limit */
+	uint64_t	least_bytes;	/* a commit with fewer bytes of changes is exempt */
+} FlowLimit;
+
 /*
- * The rate at which this node may write; 0: no limit.  "replicas" are those that could take over,
- * and *limiting is set to the position of the one that sets the limit.
+ * How fast this node may write.  "replicas" are those that could take over, and *limiting is set to
+ * the position of the one that sets the limit.
  */
-extern double flow_rule_rate(const FlowLog *log, const FlowReplica *const *replicas, int count,
-							 int max_lag_ms, int *limiting);
+extern FlowLimit flow_rule_limit(const FlowLog *log, const FlowReplica *const *replicas, int count,
+								 int max_lag_ms, int *limiting);
 
 /*
  * Do all replicas lag because of the streamed transaction that committed at that index?  A series of

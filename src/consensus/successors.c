@@ -109,7 +109,9 @@ follow_other(MemberFlow *flow, const MemberConfigItem *member)
 		.streamed_index = node.report.streamed_index,
 		.lag_ms = reports_lag_of(&node),
 		.round_trip_ms = reports_round_trip_ms(member->node_id),
-		.is_blocked = node.report.blocked_by != 0
+		.is_blocked = node.report.blocked_by != 0,
+		.batch_work = node.report.batch.work,
+		.entry_bytes = node.report.batch.entry_bytes
 	};
 	note_report(flow, member->node_id, node.report.incarnation, &report);
 	return could_lead(member) && !node.report.has_quarantine;
@@ -165,8 +167,8 @@ log_throttling(void)
 			(errmsg("flow control is delaying commits because no replica keeps up"),
 			 rate == 0 ?
 			 errdetail("Large transactions wait for the fastest replica, node \"%s\".", node_name) :
-			 errdetail("The fastest replica, node \"%s\", allows %.0f kB of log per second.",
-					   node_name, rate / 1024),
+			 errdetail("The fastest replica, node \"%s\", allows %.0f bytes of log per second.",
+					   node_name, rate),
 			 errhint("See apply_backlog in quorum.nodes, and quorum.max_apply_lag.")));
 }
 
@@ -191,6 +193,7 @@ successors_control_flow(const PaxosStatus *status)
 	uint32		replica_ids[QUORUM_MAX_MEMBERS] = {0};
 	int			count = 0;
 	int			limiting = 0;
+	FlowLimit	limit;
 	FlowState	state = {.node_count = worker.config.member_count};
 
 	flow_log_mark(&flow_log, delivery_last(), (int64) worker_now_ms());
@@ -217,7 +220,9 @@ successors_control_flow(const PaxosStatus *status)
 			replica->is_known && replica->backlog_s >= 0 ? (int64) (replica->backlog_s * 1e6) : -1;
 	}
 	state.best_index = flow_rule_best_index(replicas, count, quorum_max_apply_lag_ms, &limiting);
-	state.rate = flow_rule_rate(&flow_log, replicas, count, quorum_max_apply_lag_ms, &limiting);
+	limit = flow_rule_limit(&flow_log, replicas, count, quorum_max_apply_lag_ms, &limiting);
+	state.rate = limit.rate;
+	state.least_bytes = limit.least_bytes;
 	state.limiting_node_id = replica_ids[limiting];
 	state.streams_lag = bulk_flow_is_stalling() ||
 		flow_rule_streams_lag(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);

@@ -10,6 +10,7 @@
 #include "base/util/wait.h"
 #include "ipc/doomed.h"
 #include "ipc/flow_control.h"
+#include "ipc/turn.h"
 
 #define POLL_MS 100				/* the rate may rise, or be lifted */
 #define ACTIVE_MS 2000			/* flow control is shown for this long after a commit has waited */
@@ -22,6 +23,11 @@ typedef struct FlowControl
 	FlowQueue	queue;
 	FlowState	state;
 	Deadline	active_until;
+
+	/* BatchProgress, and the applied index that it goes beyond.  These need no lock. */
+	pg_atomic_uint64 work_after_index;
+	pg_atomic_uint64 work;
+	pg_atomic_uint32 entry_bytes;
 } FlowControl;
 
 static FlowControl *shared = NULL;
@@ -31,6 +37,9 @@ static void
 initialize_shared(void)
 {
 	SpinLockInit(&shared->mutex);
+	pg_atomic_init_u64(&shared->work_after_index, 0);
+	pg_atomic_init_u64(&shared->work, 0);
+	pg_atomic_init_u32(&shared->entry_bytes, 0);
 }
 
 const SharedArea flow_control_area = {
@@ -52,6 +61,44 @@ flow_control_publish(const FlowState *state)
 	SpinLockRelease(&shared->mutex);
 	if (state->streams_lag)
 		shared->streams_wait = true;
+}
+
+/* ---- apply ---- */
+
+void
+flow_control_begin_entry(uint32 change_bytes)
+{
+	uint64		applied_index = turn_applied_index();
+
+	if (pg_atomic_read_u64(&shared->work_after_index) != applied_index)
+	{
+		flow_control_forget_work();
+		pg_write_barrier();		/* the old work must not be reported with the new index */
+		pg_atomic_write_u64(&shared->work_after_index, applied_index);
+	}
+	pg_atomic_write_u32(&shared->entry_bytes, change_bytes);
+	flow_control_count_work(FLOW_ENTRY_COST);
+}
+
+void
+flow_control_forget_work(void)
+{
+	pg_atomic_write_u64(&shared->work, 0);
+}
+
+void
+flow_control_count_work(uint32 bytes)
+{
+	pg_atomic_fetch_add_u64(&shared->work, bytes);
+}
+
+BatchProgress
+flow_control_batch_progress(uint64 applied_index)
+{
+	if (pg_atomic_read_u64(&shared->work_after_index) != applied_index)
+		return (BatchProgress) {0};
+	pg_read_barrier();
+	return (BatchProgress) {pg_atomic_read_u64(&shared->work), pg_atomic_read_u32(&shared->entry_bytes)};
 }
 
 /* ---- a committing backend ---- */
@@ -95,37 +142,6 @@ count_wait(FlowPass *pass, int64 began_us)
 	pass->waited_us += waited_us;
 }
 
-FlowPass
-flow_control_wait(uint64 change_bytes)
-{
-	FlowPass	pass = {.change_bytes = change_bytes};
-	int64		began_us;
-	int64		wait_us;
-	Deadline	deadline;
-
-	if (!shared->is_limited || is_exempt)
-		return pass;
-	began_us = monotonic_us();
-	SpinLockAcquire(&shared->mutex);
-	pass.ticket = flow_queue_enter(&shared->queue, began_us, (double) change_bytes + FLOW_ENTRY_COST);
-	SpinLockRelease(&shared->mutex);
-	pass.has_ticket = true;
-	if ((wait_us = remaining_wait_us(pass.ticket)) == 0)
-		return pass;
-
-	/*
-	 * The transaction holds its locks meanwhile.  If one of them blocks apply, it is marked for
-	 * abort and must go on to find that out.  When the time runs out it goes on as well: its commit
-	 * is as safe as any other, and an error would turn a slow replica into an outage.
-	 */
-	deadline = deadline_in_ms(longest_wait_ms());
-	while (wait_us > 0 && !proposal_own_doom(NULL) &&
-		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))
-		wait_us = remaining_wait_us(pass.ticket);
-	count_wait(&pass, began_us);
-	return pass;
-}
-
 static uint64
 best_index(bool has_waited)
 {
@@ -140,7 +156,58 @@ best_index(bool has_waited)
 	return index;
 }
 
-/* Gives up like flow_control_wait(), but only while no replica makes progress. */
+/* Postpones the deadline if the best replica has got beyond *reached. */
+static void
+note_progress(uint64 *reached, Deadline *deadline)
+{
+	uint64		now_reached = best_index(true);
+
+	if (now_reached <= *reached)
+		return;
+	*reached = now_reached;
+	*deadline = deadline_in_ms(longest_wait_ms());
+}
+
+FlowPass
+flow_control_wait(uint64 change_bytes)
+{
+	FlowPass	pass = {.change_bytes = change_bytes};
+	int64		began_us;
+	int64		wait_us;
+	uint64		reached;
+	Deadline	deadline;
+
+	if (!shared->is_limited || is_exempt)
+		return pass;
+	began_us = monotonic_us();
+	SpinLockAcquire(&shared->mutex);
+	pass.has_ticket = change_bytes >= shared->state.least_bytes;
+	if (pass.has_ticket)
+		pass.ticket = flow_queue_enter(&shared->queue, began_us, (double) change_bytes + FLOW_ENTRY_COST);
+	reached = shared->state.best_index;
+	SpinLockRelease(&shared->mutex);
+	if (!pass.has_ticket || (wait_us = remaining_wait_us(pass.ticket)) == 0)
+		return pass;
+
+	/*
+	 * The transaction holds its locks meanwhile.  If one of them blocks apply, it is marked for
+	 * abort and must go on to find that out.  When the time runs out it goes on as well: its commit
+	 * is as safe as any other, and an error would turn a slow replica into an outage.
+	 */
+	deadline = deadline_in_ms(longest_wait_ms());
+	while (wait_us > 0 && !proposal_own_doom(NULL) &&
+		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))
+	{
+		/* A few clients whose commits take seconds to apply would outrun any fixed wait. */
+		if (pass.ticket.lane == FLOW_LARGE_LANE)
+			note_progress(&reached, &deadline);
+		wait_us = remaining_wait_us(pass.ticket);
+	}
+	count_wait(&pass, began_us);
+	return pass;
+}
+
+/* Gives up like flow_control_wait() does for a large commit. */
 void
 flow_control_wait_for_index(FlowPass *pass, uint64 index)
 {
@@ -151,15 +218,7 @@ flow_control_wait_for_index(FlowPass *pass, uint64 index)
 	if (reached >= index)
 		return;
 	while (reached < index && !proposal_own_doom(NULL) && wait_until(deadline, POLL_MS, WAIT_FLOW_CONTROL))
-	{
-		uint64		now_reached = best_index(true);
-
-		if (now_reached > reached)
-		{
-			reached = now_reached;
-			deadline = deadline_in_ms(longest_wait_ms());
-		}
-	}
+		note_progress(&reached, &deadline);
 	count_wait(pass, began_us);
 }
 

@@ -26,6 +26,7 @@ typedef struct NodeBacklog
 typedef struct FlowState
 {
 	double		rate;			/* cost per second; 0: no limit */
+	uint64		least_bytes;	/* a commit with fewer bytes of changes is exempt from it */
 	uint32		limiting_node_id;
 	bool		streams_lag;	/* see flow_rule_streams_lag() and bulk_flow_is_stalling() */
 	uint64		best_index;		/* see flow_rule_best_index() */
@@ -39,6 +40,27 @@ extern const SharedArea flow_control_area;
 /* ---- consensus worker ---- */
 
 extern void flow_control_publish(const FlowState *state);
+
+/* ---- apply ---- */
+
+/*
+ * How far apply has got beyond the applied index, which moves only at a commit.  Nodes report this,
+ * so that a costly batch can be told from a stuck one.
+ */
+typedef struct BatchProgress
+{
+	uint64		work;			/* a cost, as in flow_queue.h */
+	uint32		entry_bytes;	/* of the changes in the current entry */
+} BatchProgress;
+
+/* Called by the one process that applies the log, before each entry, and after a rollback. */
+extern void flow_control_begin_entry(uint32 change_bytes);
+extern void flow_control_forget_work(void);
+
+/* A change of that size has been applied.  Parallel workers call this too. */
+extern void flow_control_count_work(uint32 bytes);
+
+extern BatchProgress flow_control_batch_progress(uint64 applied_index);
 
 /* ---- a committing backend ---- */
 

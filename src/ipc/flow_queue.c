@@ -5,6 +5,7 @@
 #include "ipc/flow_queue.h"
 
 #define LARGE_SECONDS 0.1		/* a commit is large if it uses up the rate for longer */
+#define LARGE_COST 2000			/* and costs more than this, however low the rate is */
 #define SAVED_SECONDS 0.05		/* an idle lane saves up this much, so that short bursts pass */
 
 static double
@@ -29,7 +30,7 @@ static void
 serve(FlowQueue *queue, int64_t now_us)
 {
 	FlowLane   *small = &queue->lanes[0];
-	FlowLane   *large = &queue->lanes[1];
+	FlowLane   *large = &queue->lanes[FLOW_LARGE_LANE];
 	double		budget;
 	double		for_small;
 
@@ -65,7 +66,8 @@ void
 flow_queue_charge(FlowQueue *queue, FlowTicket ticket, double cost)
 {
 	FlowLane   *lane = &queue->lanes[ticket.lane];
-	double		full = lane->served + queue->rate * FLOW_LONGEST_WAIT_MS / 1000;
+	double		start = ticket.lane == FLOW_LARGE_LANE ? ticket.place : lane->served;
+	double		full = start + queue->rate * FLOW_LONGEST_WAIT_MS / 1000;
 
 	/* Neither a huge transaction nor a crowd that gave up waiting may leave an endless debt. */
 	lane->charged = most(lane->charged, least(lane->charged + cost, full));
@@ -77,7 +79,7 @@ flow_queue_enter(FlowQueue *queue, int64_t now_us, double cost)
 	FlowTicket	ticket;
 
 	serve(queue, now_us);
-	ticket.lane = cost > queue->rate * LARGE_SECONDS ? 1 : 0;
+	ticket.lane = cost > most(queue->rate * LARGE_SECONDS, LARGE_COST) ? FLOW_LARGE_LANE : 0;
 	ticket.place = queue->lanes[ticket.lane].charged;
 	flow_queue_charge(queue, ticket, cost);
 	return ticket;

@@ -19,7 +19,7 @@
 /* A rate that is not set again for this long is lifted: the process that sets it may be gone. */
 #define FLOW_RATE_LIFETIME_US INT64_C(1000000)
 
-/* A lane holds at most this much time of the rate. */
+/* A commit is charged at most this much time of the rate, and so are all small ones together. */
 #define FLOW_LONGEST_WAIT_MS 10000
 
 typedef struct FlowLane
@@ -36,6 +36,8 @@ typedef struct FlowQueue
 	int64_t		served_us;
 	FlowLane	lanes[2];		/* small commits, large ones */
 } FlowQueue;
+
+#define FLOW_LARGE_LANE 1
 
 typedef struct FlowTicket
 {

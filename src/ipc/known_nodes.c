@@ -281,6 +281,7 @@ make_own_report(NodeReport *report)
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
 	pg_read_barrier();			/* streaming apply begins before the applied index passes its chunks */
 	report->streamed_index = pg_atomic_read_u64(&QuorumShmem->performed_ahead);
+	report->batch = flow_control_batch_progress(report->applied_index);
 	report->awaited_index = known_nodes_awaited_index();
 	report->has_quarantine = pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0;
 	report->blocked_by = (uint32) QuorumShmem->apply_blocked_by;

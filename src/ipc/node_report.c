@@ -202,8 +202,11 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->is_in_initial_sync ? 1 : 0, 1);
 	put(cursor, report->has_cluster_slots ? 1 : 0, 1);
 	put(cursor, report->streamed_index, 8);
-	if (report->checks_itself)	/* a relayed report may be from an older node */
-		put_health(cursor, report);
+	if (!report->checks_itself) /* a relayed report may be from an older node */
+		return;
+	put_health(cursor, report);
+	put(cursor, report->batch.work, 8);
+	put(cursor, report->batch.entry_bytes, 4);
 }
 
 static void
@@ -243,8 +246,11 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	report->is_in_initial_sync = get(cursor, 1) != 0;
 	report->has_cluster_slots = get(cursor, 1) != 0;
 	report->streamed_index = get(cursor, 8) & PG_INT64_MAX;
-	if (cursor->at != cursor->end)	/* release 1.2 ends here */
-		get_health(cursor, report);
+	if (cursor->at == cursor->end)	/* release 1.2 ends here */
+		return;
+	get_health(cursor, report);
+	report->batch.work = get(cursor, 8);
+	report->batch.entry_bytes = (uint32) get(cursor, 4);
 }
 
 /* ---- frames ---- */

@@ -18,6 +18,7 @@
 #include "base/node/link_report.h"
 #include "base/node/shmem.h"
 #include "ipc/config_digest.h"
+#include "ipc/flow_control.h"
 #include "ipc/node_problems.h"
 
 /* Sizes include the terminating zero.  Longer texts are truncated. */
@@ -99,6 +100,7 @@ typedef struct NodeReport
 	NodeProblems problems;
 	ConfigDigest digest;
 	SwitchoverWish wish;
+	BatchProgress batch;
 } NodeReport;
 
 static inline bool

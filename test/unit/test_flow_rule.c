@@ -29,6 +29,8 @@ typedef struct Replica
 	double		speed;			/* entries a second */
 	bool		is_down;
 	bool		is_blocked;
+	bool		retries;		/* it fails in the middle of an entry, again and again */
+	int			batch_entries;	/* it commits so many at a time, while it is behind */
 	double		applied;
 	FlowReplica seen;
 } Replica;
@@ -44,6 +46,7 @@ typedef struct World
 	FlowLog		log;
 	FlowQueue	queue;
 	int			limiting;
+	FlowLimit	limit;
 	Client		clients[CLIENTS];
 	Replica		replicas[REPLICAS];
 } World;
@@ -59,6 +62,7 @@ typedef struct Figures
 
 static World world;
 static int32_t chosen_ms[1 << 20];	/* by index */
+static int32_t chosen_bytes[1 << 20];
 
 static void
 set_clients(int count, int bytes)
@@ -81,6 +85,7 @@ static void
 choose(int bytes, bool is_own)
 {
 	chosen_ms[++world.chosen] = (int32_t) world.now_ms;
+	chosen_bytes[world.chosen] = bytes;
 	flow_log_add(&world.log, bytes, is_own);
 }
 
@@ -91,7 +96,8 @@ commits(Client *client)
 		return false;
 	if (!client->waits)
 	{
-		client->ticket = flow_queue_enter(&world.queue, world.now_ms * 1000, client->bytes + FLOW_ENTRY_COST);
+		client->ticket = (uint64_t) client->bytes < world.limit.least_bytes ? (FlowTicket) {0} :
+			flow_queue_enter(&world.queue, world.now_ms * 1000, client->bytes + FLOW_ENTRY_COST);
 		client->since_ms = world.now_ms;
 	}
 	client->waits = flow_queue_wait_us(&world.queue, world.now_ms * 1000, client->ticket) > 0;
@@ -100,6 +106,21 @@ commits(Client *client)
 	choose(client->bytes, true);
 	client->next_ms = world.now_ms + COMMIT_MS;
 	return true;
+}
+
+static void
+report_batch(const Replica *replica, FlowReport *report)
+{
+	uint64_t	current = (uint64_t) replica->applied + 1;
+	double		part = replica->retries ? (double) (world.now_ms % 2000) / 4000 :
+		replica->applied - (double) (current - 1);
+
+	if (replica->batch_entries > 0)
+		report->applied_index -= report->applied_index % replica->batch_entries;
+	for (uint64_t index = report->applied_index + 1; index < current; index++)
+		report->batch_work += chosen_bytes[index] + FLOW_ENTRY_COST;
+	report->batch_work += FLOW_ENTRY_COST + (uint64_t) (part * chosen_bytes[current]);
+	report->entry_bytes = chosen_bytes[current];
 }
 
 /* The replica runs one round trip late, which is how the writer sees it. */
@@ -115,12 +136,14 @@ apply_and_report(Replica *replica)
 		memset(&replica->seen, 0, sizeof(replica->seen));
 		return;
 	}
-	replica->applied += replica->is_blocked ? 0 : replica->speed / 1000;
+	replica->applied += replica->is_blocked || replica->retries ? 0 : replica->speed / 1000;
 	if (replica->applied > (double) has)
 		replica->applied = (double) has;
 	if (world.now_ms % 200 != 0)
 		return;
 	report.applied_index = (uint64_t) replica->applied;
+	if (report.applied_index < has)
+		report_batch(replica, &report);
 	report.lag_ms = report.applied_index < has ? then_ms - chosen_ms[report.applied_index + 1] : 0;
 	report.is_blocked = replica->is_blocked;
 	flow_replica_note(&replica->seen, &world.log, &report);
@@ -134,8 +157,8 @@ control(void)
 	flow_log_mark(&world.log, world.chosen, world.now_ms);
 	for (int i = 0; i < REPLICAS; i++)
 		seen[i] = &world.replicas[i].seen;
-	flow_queue_set_rate(&world.queue, world.now_ms * 1000,
-						flow_rule_rate(&world.log, seen, REPLICAS, world.max_lag_ms, &world.limiting));
+	world.limit = flow_rule_limit(&world.log, seen, REPLICAS, world.max_lag_ms, &world.limiting);
+	flow_queue_set_rate(&world.queue, world.now_ms * 1000, world.limit.rate);
 }
 
 static double
@@ -346,10 +369,71 @@ test_ordinary_work(void)
 	begin(FAST, FAST);
 	world.round_trip_ms = 800;
 	ok(runs_freely(20), "distance is not mistaken for lag");
+}
 
-	begin(1, 1);
+/* Returns the commits of that time. */
+static uint64_t
+run_and_count(int seconds, Figures *figures)
+{
+	uint64_t	before = world.chosen;
+
+	*figures = run(seconds);
+	return world.chosen - before;
+}
+
+/* The clients' first burst is left out: test_sudden_burst() has that. */
+static void
+settle(double speed, int clients, int bytes)
+{
+	begin(speed, speed);
+	set_clients(0, 0);
+	run(1);
+	for (int i = 0; i < 20; i++)
+		choose(bytes, true);
 	run(3);
-	ok(run(10).lowest_rate >= 12, "however slow the replicas are, some commits pass");
+	set_clients(clients, bytes);
+	run(200);
+}
+
+static void
+test_costly_changes(void)
+{
+	Figures		figures;
+
+	settle(4, 1, 30);
+	ok(run_and_count(100, &figures) >= 360 && figures.most_work_s < 1.5,
+	   "one client is held to four small commits a second");
+	settle(4, CLIENTS, 30);
+	ok(run_and_count(100, &figures) >= 360 && figures.most_work_s < 1.5, "and so are many together");
+	set_speeds(FAST);
+	run(4);
+	ok(runs_freely(5), "cheap commits afterwards are not delayed");
+
+	settle(4, CLIENTS, 30);
+	set_speeds(0);
+	run(4);
+	ok(runs_freely(5), "replicas that get stuck at such a low limit lift it");
+
+	settle(1, 4, 30);
+	ok(run_and_count(100, &figures) >= 70 && figures.most_work_s < 3, "one commit a second is paced too");
+
+	settle(0.2, CLIENTS, 50000);
+	ok(run_and_count(200, &figures) >= 20 && figures.most_work_s < 11,
+	   "entries of 5 s do not pile up, because the work within them counts");
+
+	begin(100, 100);
+	world.replicas[0].batch_entries = world.replicas[1].batch_entries = 1024;
+	run(3);
+	ok(run(5).highest_rate <= 100, "so does the work within a batch of 10 s");
+
+	begin(0.05, 0.05);
+	choose(5000, true);
+	ok(runs_freely(15) && world.limit.rate > 0, "one costly statement does not delay small commits");
+
+	begin(FAST, FAST);
+	world.replicas[0].retries = world.replicas[1].retries = true;
+	run(6);
+	ok(runs_freely(20), "an entry that is retried is no progress");
 }
 
 static void
@@ -374,7 +458,7 @@ test_queue(void)
 
 	flow_queue_set_rate(&queue, 0, 1000);
 	first = flow_queue_enter(&queue, 0, 1e9);
-	second = flow_queue_enter(&queue, 0, 500);
+	second = flow_queue_enter(&queue, 0, 5000);
 	small = flow_queue_enter(&queue, 0, 50);
 	ok(flow_queue_wait_us(&queue, 0, first) == 0, "a lone commit does not wait, however large");
 	ok(flow_queue_wait_us(&queue, 0, second) / 1000 == FLOW_LONGEST_WAIT_MS, "its debt is bounded");
@@ -382,6 +466,8 @@ test_queue(void)
 	small = flow_queue_enter(&queue, 0, 50);
 	ok(flow_queue_wait_us(&queue, 99000, small) > 0 && flow_queue_wait_us(&queue, 101000, small) == 0,
 	   "and gets half of the rate");
+	ok(flow_queue_wait_us(&queue, 101000, flow_queue_enter(&queue, 101000, 5000)) / 1000 > FLOW_LONGEST_WAIT_MS,
+	   "the debts of large commits add up");
 	ok(flow_queue_wait_us(&queue, FLOW_RATE_LIFETIME_US + 1, second) == 0,
 	   "a limit that is not renewed ends");
 }
@@ -394,6 +480,7 @@ main(void)
 	test_streamed_transactions();
 	test_one_good_replica();
 	test_ordinary_work();
+	test_costly_changes();
 	test_several_writers();
 	test_queue();
 	return tap_done();

@@ -15,6 +15,7 @@
 #include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/worker_step.h"
+#include "ipc/flow_control.h"
 #include "ipc/position.h"
 #include "ipc/service_changes.h"
 #include "replica/apply/apply.h"
@@ -87,6 +88,7 @@ perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
 	if (reader.header.database_tag != own_database_tag())
 		writeset_malformed("it belongs to another database");
 	unlogged_tables_note_entry(&reader, index, item->origin == QuorumShmem->identity.node_id);
+	flow_control_begin_entry(reader.data.len - reader.data.cursor);
 	if (reader.header.piece_count > 0)
 	{
 		*is_last = true;
@@ -99,11 +101,16 @@ perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
 	}
 	while (performed && writeset_read_operation(&reader, &operation, &table_id))
 	{
+		int			start = reader.data.cursor;
+
 		CHECK_FOR_INTERRUPTS();
 		if (operation_has(operation, OPERATION_CONTROL) && reader.changes_read == 1 && batch->applied_entries > 0)
 			performed = false;
 		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
+		{
 			perform(&reader, operation, table_id, index, item->origin, item->origin == QuorumShmem->identity.node_id);
+			flow_control_count_work(reader.data.cursor - start);
+		}
 		*is_last |= operation_has(operation, OPERATION_ENDS_BATCH);
 	}
 	row_apply_flush();
@@ -118,7 +125,10 @@ void
 batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_parallel)
 {
 	if (entry_context == NULL)
+	{
 		entry_context = AllocSetContextCreate(TopMemoryContext, "quorum apply entry", ALLOCSET_DEFAULT_SIZES);
+		flow_control_forget_work(); /* an earlier worker may have exited in this batch */
+	}
 	worker_begin_transaction();
 	parallel_apply_begin(first_index, last_index, may_be_parallel);
 	*batch = (Batch) {.began_us = monotonic_us()};
@@ -167,6 +177,7 @@ batch_commit(Batch *batch)
 void
 batch_forget(void)
 {
+	flow_control_forget_work();
 	if (entry_context != NULL)
 		MemoryContextReset(entry_context);
 }

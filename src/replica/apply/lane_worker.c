@@ -24,6 +24,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"
+#include "ipc/flow_control.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/apply_process.h"
 #include "replica/apply/lane_worker.h"
@@ -59,8 +60,12 @@ take_lanes(ChangeAction action)
 		reader.data.len = (int) lane->length;
 		while (writeset_read_operation(&reader, &operation, &table_id))
 		{
+			int			start = reader.data.cursor;
+
 			CHECK_FOR_INTERRUPTS();
 			action(&reader, operation, table_id);
+			if (!shared->only_prefetch)
+				flow_control_count_work(reader.data.cursor - start);
 			MemoryContextReset(context);
 		}
 		pg_atomic_fetch_add_u32(&shared->finished_lanes, 1);

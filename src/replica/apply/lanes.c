@@ -25,6 +25,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
 #include "base/util/owner_rights.h"
+#include "ipc/flow_control.h"
 #include "log/markers/marked_commits.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/lane_rules.h"
@@ -221,6 +222,7 @@ lanes_run_serially(void)
 			row_apply_flush();
 		apply_note_entry(change->index, change->origin);
 		row_apply_change(&reader, operation, table_id);
+		flow_control_count_work(change->length);
 	}
 	mark_ended_entries(current->change_count);
 	row_apply_close_tables();

@@ -25,7 +25,6 @@
 	(PG_MAJORVERSION_NUM == 15 || PG_MAJORVERSION_NUM == 17 || PG_MAJORVERSION_NUM == 18)
 
 #define ROUND_MS 200			/* progress shows only at a commit, and flow control goes by it */
-#define MIN_ROUND_CHANGES 64
 #define MAX_ROUND_CHANGES 32768
 #define MAX_ROUND_ENTRIES 32768
 #define ROUNDS_PER_SERIAL_BATCH 16	/* which measures serial apply again */
@@ -135,7 +134,7 @@ changes_per_round(void)
 
 	if (is_forced() || changes > MAX_ROUND_CHANGES)
 		return MAX_ROUND_CHANGES;
-	return (uint64) Max(changes, MIN_ROUND_CHANGES);
+	return (uint64) Max(changes, batch.workers);
 }
 
 void

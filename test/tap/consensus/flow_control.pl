@@ -53,9 +53,10 @@ sub is_delayed
 	return throttled() > $before;
 }
 
-# ---- Both replicas get five minutes of work.
+# ---- Both replicas get five minutes of work.  The rows are wide, so that the limit leaves room for
+# several small commits a second.
 $slow->without_apply(sub { $other->without_apply(sub {
-	$leader->sql('DO $$ BEGIN FOR i IN 1..600 LOOP INSERT INTO t SELECT FROM generate_series(1, 5); COMMIT; END LOOP; END $$',
+	$leader->sql('DO $$ BEGIN FOR i IN 1..600 LOOP INSERT INTO t (v) SELECT lpad(g::text, 1900) FROM generate_series(1, 5) g; COMMIT; END LOOP; END $$',
 		timeout => 180);
 	configure($_, 'test.row_delay', '0.1') foreach $slow, $other;
 }) });
