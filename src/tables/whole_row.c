@@ -41,7 +41,6 @@
 #include "base/util/compat.h"
 #include "log/rows/object_names.h"
 #include "log/rows/writeset_row.h"
-#include "tables/current_entry.h"
 #include "tables/row_locator.h"
 #include "tables/whole_row.h"
 
@@ -49,6 +48,7 @@
 #define ROWS_PER_PAGE 64
 #define SCANS_PER_LOCATOR 4
 #define MIN_LOCATOR_COST 10000
+#define LONG_SEARCH_COST 1000
 
 #define ENTRIES_PER_TURN 8		/* of an index scan */
 
@@ -63,6 +63,8 @@ typedef struct Search
 	RowLocator *locator;		/* if set, nothing else is searched */
 	uint64	   *wasted;
 } Search;
+
+static bool had_long_search = false;
 
 static bool
 counts(const Search *search, int i)
@@ -379,15 +381,14 @@ bool
 whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted, TupleTableSlot *found)
 {
 	Search		search = {.relation = relation, .wanted = wanted, .wasted = &finder->wasted};
+	uint64		wasted_before = finder->wasted;
+	bool		is_found;
 
-	/* A batch of small entries would end before a locator had paid off. */
-	if (finder->entry_index != apply_noted_index())
-	{
-		finder->entry_index = apply_noted_index();
-		finder->wasted = 0;
-	}
 	if (finder->locator == NULL && locator_pays_off(finder, relation))
+	{
 		finder->locator = row_locator_build(relation, finder->context);
+		had_long_search = true;
+	}
 	if (finder->locator != NULL)
 	{
 		Search		located = search;
@@ -402,7 +403,18 @@ whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted
 
 		/* The locator lacks rows that other processes have stored since it was built. */
 	}
-	return find_and_lock(&search, found) || find_by_encoding(search, found);
+	is_found = find_and_lock(&search, found) || find_by_encoding(search, found);
+	had_long_search |= finder->wasted - wasted_before >= LONG_SEARCH_COST;
+	return is_found;
+}
+
+bool
+whole_row_take_long_search(void)
+{
+	bool		result = had_long_search;
+
+	had_long_search = false;
+	return result;
 }
 
 bool

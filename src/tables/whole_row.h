@@ -16,8 +16,7 @@
 typedef struct WholeRowFinder
 {
 	MemoryContext context;
-	uint64		entry_index;
-	uint64		wasted;			/* rough number of other rows scanned for that entry */
+	uint64		wasted;			/* rough number of other rows scanned */
 	struct RowLocator *locator; /* NULL until it pays off */
 } WholeRowFinder;
 
@@ -31,6 +30,9 @@ extern void whole_row_end(WholeRowFinder *finder);
  */
 extern bool whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted,
 						   TupleTableSlot *found);
+
+/* Has a search passed many rows since the last call?  A few more, and a locator will take over. */
+extern bool whole_row_take_long_search(void);
 
 /*
  * A fallback for a row that was found neither this way nor by its primary key.  One of its values

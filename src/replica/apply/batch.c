@@ -29,6 +29,7 @@
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
 #include "tables/own_indexes.h"
+#include "tables/whole_row.h"
 
 static MemoryContext entry_context = NULL;	/* reset after each entry */
 
@@ -132,6 +133,7 @@ batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_par
 	worker_begin_transaction();
 	parallel_apply_begin(first_index, last_index, may_be_parallel);
 	*batch = (Batch) {.began_us = monotonic_us()};
+	batch->counts_from_us = batch->began_us;
 }
 
 bool
@@ -142,13 +144,20 @@ batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
 	parallel_apply_end_entry(item->index);
 	batch->applied_entries++;
 	batch->bytes += item->length;
+
+	/*
+	 * After a few long searches in a table without a key, a locator makes the others cheap until the
+	 * commit.  A batch that ended on time would never get that far.
+	 */
+	if (whole_row_take_long_search())
+		batch->counts_from_us = Min(monotonic_us(), batch->began_us + BATCH_MAX_SEARCH_MS * INT64CONST(1000));
 	return true;
 }
 
 bool
 batch_is_full(const Batch *batch)
 {
-	return batch->bytes >= BATCH_MAX_BYTES || ms_since(batch->began_us) >= BATCH_MAX_MS;
+	return batch->bytes >= BATCH_MAX_BYTES || ms_since(batch->counts_from_us) >= BATCH_MAX_MS;
 }
 
 void

@@ -13,6 +13,7 @@
 #define BATCH_MAX_ENTRIES 256
 #define BATCH_MAX_BYTES (4 * 1024 * 1024)
 #define BATCH_MAX_MS 50			/* progress shows only at a commit, and flow control goes by it */
+#define BATCH_MAX_SEARCH_MS 1000
 
 typedef struct Batch
 {
@@ -22,6 +23,7 @@ typedef struct Batch
 	uint64		applied_entries;
 	uint64		passed_entries; /* of other databases; on a witness, all */
 	int64		began_us;
+	int64		counts_from_us; /* towards BATCH_MAX_MS */
 } Batch;
 
 /* Starts the transaction.  Parallel apply, if it is allowed, may look as far as last_index. */

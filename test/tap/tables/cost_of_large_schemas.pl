@@ -21,6 +21,7 @@ $leader->sql(q{
 	CREATE TYPE pair AS (a int, b int);
 	CREATE TABLE dropped ();
 	CREATE TABLE distinct_rows AS SELECT i, 0 AS n FROM generate_series(1, 4000) i;
+	CREATE TABLE one_by_one AS SELECT i FROM generate_series(1, 4000) i;
 	CREATE TABLE equal_rows AS SELECT i % 2 AS i FROM generate_series(1, 4000) i;
 	CREATE TABLE poor_index AS SELECT i, 0 AS n FROM generate_series(1, 4000) i;
 	CREATE INDEX ON poor_index (n);
@@ -61,6 +62,10 @@ check_reads(
 	'UPDATE distinct_rows SET n = 1 WHERE i > 2000; UPDATE distinct_rows SET i = -i WHERE n = 1;'
 	  . 'DELETE FROM distinct_rows WHERE i < 0',
 	'rows that one transaction updates twice and deletes');
+$follower->without_apply(sub {
+	$leader->sql('DO $$ BEGIN FOR k IN 3901..4000 LOOP DELETE FROM one_by_one WHERE i = k; COMMIT; END LOOP; END $$',
+		timeout => 120) });
+check_reads('one_by_one', 100, 'SELECT', 'a backlog of transactions that delete one row each');
 check_reads('equal_rows', 2000, 'DELETE FROM equal_rows WHERE i = 1', 'many equal rows');
 check_reads('poor_index', 2000, 'DELETE FROM poor_index WHERE i > 2000', 'an index with one value');
 check_reads(
