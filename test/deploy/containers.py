@@ -1,0 +1,162 @@
+"""The services of deploy/compose.yaml as containers, under a writing client.  See test/run/check-containers.
+
+There is no Docker engine, so docker-compose only reads the file, and podman runs what it describes.
+"""
+
+import gzip
+import json
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+from podman_lab import IMAGE, WORK, Container, Network, Writer, check, query, run, wait_until
+
+LOGIN = {"dbname": "app", "user": "owner", "password": "it's: a $ecret"}
+PEER_PASSWORD = "peers:\\ secret"
+
+services = json.loads(run("env", "POSTGRES_PASSWORD=unused", "QUORUM_PASSWORD=unused", "docker-compose",
+                          "--file=deploy/compose.yaml", "config", "--format=json"))["services"]
+health_check = json.loads(run("podman", "image", "inspect", IMAGE))[0]["Healthcheck"]["Test"][1:]
+network = Network()
+
+# As Docker's secrets may be, these are readable only by root.
+secrets = WORK / "secrets"
+secrets.mkdir(mode=0o700)
+(secrets / "superuser").write_text(LOGIN["password"] + "\n")
+(secrets / "peers").write_text(PEER_PASSWORD + "\n")
+
+scripts = WORK / "scripts"
+scripts.mkdir()
+(scripts / "1.sql").write_text("CREATE TABLE written (n int PRIMARY KEY); CREATE TABLE scripts (name text)")
+(scripts / "2.sql.gz").write_bytes(gzip.compress(b"INSERT INTO scripts VALUES ('compressed')"))
+(scripts / "3.sh").write_text("docker_process_sql -c \"INSERT INTO scripts VALUES ('sourced')\"")
+(scripts / "4.sh").write_text("#!/bin/sh\ncreatedb --username \"$POSTGRES_USER\" second")
+(scripts / "4.sh").chmod(0o755)
+
+
+class Node:
+    def __init__(self, name):
+        self.name, self.service = name, services[name]
+        self.volume = WORK / self.service["volumes"][0]["source"]
+        self.address = self.container = self._space = None
+
+    def start(self, address=None, publish=True, **variables):
+        self.volume.mkdir(exist_ok=True)
+        self._space, self.address = network.plug(address)
+        environment = {**self.service["environment"], "POSTGRES_USER": LOGIN["user"],
+                       "POSTGRES_PASSWORD": "", "POSTGRES_PASSWORD_FILE": "/run/secrets/superuser",
+                       "QUORUM_PASSWORD": "", "QUORUM_PASSWORD_FILE": "/run/secrets/peers", **variables}
+        self.container = Container(self.name, [
+            *network.options(self._space), f"--hostname={self.service['hostname']}",
+            f"--volume={self.volume}:{self.service['volumes'][0]['target']}",
+            f"--volume={secrets}:/run/secrets:ro", f"--volume={scripts}:/docker-entrypoint-initdb.d:ro"],
+            environment, ["-c", "shared_buffers=32MB", "--quorum.election-timeout=3s"])
+        if publish:
+            network.publish(**{self.name: self.address})
+
+    def end(self, kill=False, withdraw=True):
+        code = self.container.kill() if kill else self.container.stop()
+        network.unplug(self._space)
+        if withdraw:
+            network.publish(**{self.name: None})
+        return code
+
+    def is_healthy(self):
+        assert self.container.process.poll() is None, f"{self.name} has ended:\n{self.container.output()}"
+        return "run the server" in self.container.output() and (
+            self.container.execute(*health_check).returncode == 0)
+
+    def sql(self, statement, **changes):
+        return query({**LOGIN, **changes}, self.address, statement)
+
+
+def on_all(action):
+    with ThreadPoolExecutor() as pool:
+        return list(pool.map(action, nodes))
+
+
+def settle(when):
+    for node in nodes:
+        wait_until(f"{node.name} to be healthy {when}", node.is_healthy)
+    writer.check(when, [node.address for node in nodes])
+    check(f"{when}: three voters", n1.sql("SELECT count(*) FROM quorum.nodes WHERE is_voter"), [3])
+    ids.update(node.sql("SELECT cluster_id FROM quorum.log_lineage(0)")[0] for node in nodes)
+    check(f"{when}: there has been only one cluster", len(ids), 1)
+
+
+n1, n2, n3 = nodes = [Node(name) for name in sorted(services)]
+ids = set()
+writer = Writer(LOGIN, lambda: [node.address for node in nodes if node.address])
+
+# ---- wrong variables ----
+
+n1.start(POSTGRES_PASSWORD="another")
+n1.container.wait_for_output("set POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE, but not both")
+check("a variable beside its file is refused", n1.end(), 2)
+
+# ---- the first start, with the founder last, and with a name that resolves late ----
+
+n3.start(publish=False)
+n3.container.wait_for_output("to lead to this node")
+network.publish(n3=n3.address)
+n2.start()
+n2.container.wait_for_output("n3:5432 has no data")
+check("a waiting node is alive",
+      n2.container.execute("pg-quorum-entrypoint", "quorumctl", "probe", "alive").returncode, 0)
+check("and not healthy", n2.container.execute(*health_check).returncode, 1)
+
+(scripts / "5.sql").write_text("SELECT 1 / 0")
+n1.start()
+n1.container.wait_for_output("did not create a data directory")
+n1.container.process.wait()
+check("a failing script ends the container", n1.end(), 3)
+(scripts / "5.sql").unlink()
+n1.start()
+settle("after the first start")
+check("each script has run once", n3.sql("TABLE scripts"), ["compressed", "sourced"])
+check("on one node", ["running /docker-entrypoint" in node.container.output() for node in nodes],
+      [True, False, False])
+check("the server's options count", n2.sql("SHOW shared_buffers"), ["32MB"])
+check("the server is process 1, and not root's",
+      n2.container.execute("sh", "-c", "stat --format=%U /proc/1; cat /proc/1/comm").stdout.split(),
+      ["postgres", "postgres"])
+differences = n2.container.execute("pg-quorum-entrypoint", "quorumctl", "config")
+check("quorumctl reaches the other nodes from a container", (differences.returncode, differences.stderr), (0, ""))
+leader, = (node for node in nodes
+           if node.container.execute("pg-quorum-entrypoint", "quorumctl", "probe", "writer").returncode == 0)
+leader.sql("CREATE TABLE other AS SELECT 7", dbname="second")
+
+# ---- a restart of all, with new addresses ----
+
+check("the image's signal shuts the servers down cleanly", on_all(Node.end), [0, 0, 0])
+on_all(Node.start)
+settle("after a restart with new addresses")
+
+# ---- a crash of all, after which each has another's address, and the names are stale for a while ----
+
+addresses = [node.address for node in nodes]
+on_all(lambda node: node.end(kill=True, withdraw=False))
+for node, address in zip(nodes, addresses[1:] + addresses[:1]):
+    node.start(address, publish=False)
+for node in nodes:
+    node.container.wait_for_output("has reached node")
+network.publish(**{node.name: node.address for node in nodes})
+settle("after a crash with swapped addresses")
+
+# ---- the first node loses its volume ----
+
+n1.end(kill=True)
+shutil.rmtree(n1.volume)
+n1.start()
+settle("after the loss of the first volume")
+
+on_all(lambda node: node.end(kill=True))
+shutil.rmtree(n1.volume)
+n1.start()
+n1.container.wait_for_output("n3:5432 does not answer")
+n3.start()
+n1.container.wait_for_output("n3:5432 has data, but has no quorum")
+check("without a quorum of the others, it creates nothing", list(n1.volume.glob("**/PG_VERSION")), [])
+n2.start()
+settle("after that loss while the others were down")
+check("no script has run again", "running /docker-entrypoint" in n1.container.output(), False)
+check("the other database has survived too", n1.sql("TABLE other", dbname="second"), [7])
