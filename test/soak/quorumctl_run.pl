@@ -139,7 +139,8 @@ halt('INT', @nodes);
 rmtree([ $n1->{data}, "$n1->{home}/.pgpass" ]);
 launch($n1);
 says($n1, qr/does not answer.*does not answer/, 'silence is no reason to create a cluster');
-launch($n2, '--set', 'work_mem=5MB');
+launch($n2, '--set', 'work_mem=5MB', '--json');
+says($n2, qr/"run the server"\s*\],.*^\}.*starting PostgreSQL/ms, '--json prints its object before the server starts');
 says($n1, qr/has data, but has no quorum/, 'nor is a member without a quorum');
 launch($n3);
 wait_ready(@nodes);
@@ -165,6 +166,20 @@ launch($n3);
 says($n3, qr/only it may have:.*mine.*^run the server.*ready to accept/ms, 'one with a local table is not rebuilt');
 is($n3->sql('TABLE mine', 'shop'), 7, 'and keeps it');
 is(probe($n3, 'ready'), 1, 'but is not ready');
+
+halt('INT', $n2, $n3);
+QuorumCluster::wait_until('the loss of the quorum', sub { $n1->sql('SELECT voters_reachable FROM quorum.status') == 1 });
+$n1->sql('SELECT quorum.force_new_cluster(accept_data_loss => true)');
+wait_ready($n1);
+launch($n2);
+says($n2, qr/only it may have:\s+commits from before.*^run the server/ms, 'nor is one that a recovery has left behind');
+
+# ---- a server that is no member ----
+
+rmtree($n3->{data});
+$n3->create_server;
+$n3->run_or_die(qw(pg_ctl -s -w stop -D), $n3->{data});
+$n3->ctl_is([ command($n3) ], 3, qr/neither empty nor a copy of a member/, 'other data is not replaced');
 
 halt('INT', @nodes);
 done_testing();
