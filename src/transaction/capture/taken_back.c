@@ -26,15 +26,18 @@ has_on_conflict(const Plan *plan)
 }
 
 static bool
-can_take_back(const PlannedStmt *statement)
+can_take_back(const QueryCall *call)
 {
+	const PlannedStmt *statement = call->query->plannedstmt;
 	ListCell   *cell;
 
 	if (statement->hasModifyingCTE)
 		foreach(cell, statement->subplans)
 			if (has_on_conflict(lfirst(cell)))
 				return true;
-	return has_on_conflict(statement->planTree);
+
+	/* ExecutorFinish, which has no direction, runs only those subplans. */
+	return !ScanDirectionIsNoMovement(call->direction) && has_on_conflict(statement->planTree);
 }
 
 /* By table, in the current subtransaction: a query ends in the one in which it began. */
@@ -99,7 +102,7 @@ run_and_count_taken_back(const QueryCall *call)
 	int64		count = 0;
 	ListCell   *cell;
 
-	if (!can_take_back(call->query->plannedstmt))
+	if (!can_take_back(call))
 	{
 		query_goes_on(call);
 		return 0;

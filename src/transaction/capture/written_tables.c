@@ -24,6 +24,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/util/compat.h"
+#include "base/util/relcache_callbacks.h"
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "transaction/capture/capture.h"
@@ -101,6 +102,44 @@ is_replicated(Oid relid)
 }
 
 /*
+ * Each nested statement sums the counts of all written tables, which may be thousands of partitions.
+ * Their list is mostly the same as the last time, so the lookups are cached by their place in it.
+ */
+#define CACHED_LOOKUPS 8192
+
+typedef struct CachedLookup
+{
+	uint64		generation;
+	Oid			relid;
+	bool		is_replicated;
+} CachedLookup;
+
+static CachedLookup lookups[CACHED_LOOKUPS];
+static uint64 generation = 0;	/* 0: the callback is not registered yet */
+
+/* Each change of the list of replicated tables sends an invalidation. */
+static void
+forget_lookups(Datum argument, Oid relid)
+{
+	generation++;
+}
+
+static bool
+is_replicated_at(uint32 place, Oid relid)
+{
+	CachedLookup *lookup = &lookups[place % CACHED_LOOKUPS];
+	uint64		before = generation;	/* the lookup itself may process invalidations */
+
+	if (lookup->generation != generation || lookup->relid != relid)
+	{
+		bool		result = is_replicated(relid);
+
+		*lookup = (CachedLookup) {before, relid, result};
+	}
+	return lookup->is_replicated;
+}
+
+/*
  * Adds all levels of a table when its innermost one is visited.  TRUNCATE resets the counts of its
  * own subtransaction at once, and those further out when it is released.  Leaving the latter out
  * from the start keeps RELEASE from changing the sum.
@@ -122,9 +161,15 @@ RowCounts
 written_row_counts(void)
 {
 	RowCounts	counts = {0, 0, 0};
+	uint32		place = 0;
 
+	if (generation == 0)
+	{
+		relcache_callback_add(forget_lookups);
+		generation++;
+	}
 	FOREACH_WRITTEN(written)
-		if (is_replicated(written_relid(written)))
+		if (is_replicated_at(place++, written_relid(written)))
 			add_rows(&counts, written);
 	return counts;
 }
