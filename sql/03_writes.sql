@@ -168,7 +168,7 @@ PREPARE TRANSACTION 'never';
 ROLLBACK PREPARED 'never';
 SELECT count(*) FROM account WHERE id = 100002;
 SET quorum.max_transaction_size = '64kB';
-INSERT INTO account (id, owner) VALUES (100020, repeat('much ', 20000));
+INSERT INTO account (id, owner) VALUES (100020, (SELECT string_agg(md5(i::text), '') FROM generate_series(1, 3125) AS i));
 RESET quorum.max_transaction_size;
 SELECT count(*) FROM account WHERE id = 100020;
 

@@ -74,11 +74,13 @@
 #include "replica/subscriptions/subscriptions.h"
 #include "replica/verify/check_worker.h"
 #include "schema/extensions/applied_tables.h"
+#include "schema/relations/view_changes.h"
 #include "schema/roles/other_databases.h"
 #include "schema/types/type_renumber.h"
 #include "tables/builder_queue.h"
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
+#include "tables/pending_lists.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/complete.h"
@@ -139,6 +141,8 @@ static const SharedArea *const shared_areas[] = {
 	&compactor_area,
 	&index_builder_area,
 	&builder_queue_area,
+	&pending_lists_area,
+	&view_changes_area,
 	&number_shares_area,
 	&resync_state_area,
 	&failover_watch_area,

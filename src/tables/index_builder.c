@@ -65,6 +65,7 @@
 #include "tables/index_builder.h"
 #include "tables/index_damage.h"
 #include "tables/index_notes.h"
+#include "tables/pending_lists.h"
 #include "tables/reindex_queue.h"
 #include "tables/stand_in_indexes.h"
 
@@ -182,8 +183,8 @@ start_next(void)
 		shmem_wake_apply();
 }
 
-static void
-start_worker(void)
+void
+index_builder_start(void)
 {
 	Oid			database = own_tagged_database();
 
@@ -231,7 +232,7 @@ void
 index_builder_note_commit(void)
 {
 	if (analyze_queue_note_commit() || is_wanted)
-		start_worker();
+		index_builder_start();
 	if (is_wanted)
 		visit_request(own_tagged_database());
 	is_wanted = false;
@@ -344,7 +345,7 @@ index_builder_look(void)
 	report_remains();
 	if (OidIsValid(find_next()) || !retire_stand_ins() || !drop_remains() ||
 		!analyze_queue_is_empty() || !reindex_queue_is_empty())
-		start_worker();
+		index_builder_start();
 }
 
 /* Later leftovers may be those of a REINDEX CONCURRENTLY that a client is running. */
@@ -353,7 +354,7 @@ index_builder_visit(bool is_first)
 {
 	if (find_candidates() != NIL || stand_ins_unneeded() != NIL || (is_first && index_remains() != NIL) ||
 		!analyze_queue_is_empty() || !reindex_queue_is_empty())
-		start_worker();
+		index_builder_start();
 }
 
 /* Like DROP INDEX CONCURRENTLY, this commits several times.  Returns false if the table is locked. */
@@ -661,6 +662,56 @@ repeat_reindex(IndexNoteKind kind, MemoryContext context)
 	return requests != NIL;
 }
 
+static void
+merge_pending_list(Oid index)
+{
+	Oid			table;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	pgstat_report_activity(STATE_RUNNING, psprintf("merging the pending list of the index with OID %u", index));
+	table = IndexGetRelation(index, true);
+	publish_table(table);
+	if (OidIsValid(table))
+		pending_list_merge(table, index);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	publish_table(InvalidOid);
+}
+
+/* A corrupt index must not keep the builder from its other work, which may be to rebuild it. */
+static void
+merge_or_log(Oid index, MemoryContext context)
+{
+	PG_TRY();
+	{
+		merge_pending_list(index);
+	}
+	PG_CATCH();
+	{
+		errcontext("merging the pending list of the index with OID %u", index);
+		EmitErrorReport();
+		(void) worker_recover(context);
+		pending_list_note_failure(index);
+	}
+	PG_END_TRY();
+	pgstat_report_activity(STATE_IDLE, NULL);
+}
+
+static void
+merge_pending_lists(MemoryContext context)
+{
+	List	   *indexes;
+	ListCell   *cell;
+
+	MemoryContextSwitchTo(context);
+	indexes = pending_lists_take_requests();
+	foreach(cell, indexes)
+		merge_or_log(lfirst_oid(cell), context);
+	MemoryContextReset(context);
+}
+
 /* Returns false if a table was locked. */
 static bool
 make_pass(MemoryContext context)
@@ -671,6 +722,7 @@ make_pass(MemoryContext context)
 	(void) drop_remains();
 	do
 	{
+		merge_pending_lists(context);
 		build_all(context);
 		all_dropped = retire_stand_ins();
 	} while (analyze_queue_work() || repeat_reindex(NOTE_REBUILD, context) ||
@@ -737,5 +789,5 @@ quorum_index_builder_main(Datum argument)
 		proc_exit(1);
 
 	/* The builder that has taken over may be in another database. */
-	start_worker();
+	index_builder_start();
 }

@@ -1,8 +1,8 @@
 /*
  * index_builder.h
  *	  Builds the indexes of large tables in the background, as REINDEX CONCURRENTLY does; the apply
- *	  worker only creates their definitions.  It also works off analyze_queue.h and
- *	  reindex_queue.h.
+ *	  worker only creates their definitions.  It also works off analyze_queue.h,
+ *	  reindex_queue.h and pending_lists.h.
  *
  * Process: a background worker of its own, which ends when there is nothing left to build.
  */
@@ -19,6 +19,9 @@
  */
 extern void index_builder_look(void);
 extern void index_builder_note_commit(void);
+
+/* For work that need not wait for a commit. */
+extern void index_builder_start(void);
 
 /* For the visitor of a tagged database, in a transaction: has the builder do what is left to do. */
 extern void index_builder_visit(bool is_first);

@@ -23,6 +23,7 @@
 #include "catalog/index.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_am.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
@@ -40,6 +41,7 @@
 #include "tables/apply_internal.h"
 #include "tables/index_notes.h"
 #include "tables/own_indexes.h"
+#include "tables/pending_lists.h"
 
 /* The name is kept because the next attempt may rerun ALTER TABLE, which creates a new index OID. */
 typedef struct FailedIndex
@@ -243,6 +245,24 @@ own_indexes_defer_unique_checks(DeferredCheck callback)
 	defer_check = callback;
 }
 
+static void
+insert_into_gin(ResultRelInfo *table, TupleTableSlot *row, EState *estate, bool is_update,
+				ConcernedIndexes concerned)
+{
+	Relation	index = table->ri_IndexRelationDescs[0];
+	PendingListOptions saved = pending_list_begin_insert(table->ri_RelationDesc, index);
+
+	PG_TRY();
+	{
+		insert_index_entries(table, row, estate, is_update, concerned, NULL);
+	}
+	PG_FINALLY();
+	{
+		pending_list_end_insert(index, saved);
+	}
+	PG_END_TRY();
+}
+
 /* PostgreSQL's function processes all indexes of the table, so show it one at a time. */
 void
 own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *row, EState *estate,
@@ -263,7 +283,10 @@ own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *ro
 		table->ri_IndexRelationDescs = &indexes[i];
 		table->ri_IndexRelationInfo = &infos[i];
 		work_on(indexes[i], are_own[i]);
-		insert_index_entries(table, row, estate, is_update, concerned, defers ? &may_be_duplicate : NULL);
+		if (indexes[i]->rd_rel->relam == GIN_AM_OID)
+			insert_into_gin(table, row, estate, is_update, concerned);
+		else
+			insert_index_entries(table, row, estate, is_update, concerned, defers ? &may_be_duplicate : NULL);
 		if (may_be_duplicate)
 			defer_check(indexes[i], &row->tts_tid);
 	}

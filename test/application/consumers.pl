@@ -62,7 +62,7 @@ my $VERSIONS = q{SELECT log_format, extversion FROM quorum.status, pg_extension 
 is(join(' ', map { $_->sql($VERSIONS) } @nodes), '4|1.2 4|1.2 4|1.2', 'all nodes run release 1.2');
 
 # Some transactions are long, and some have a row that is longer than the range of an entry.
-my $TABLE = 'CREATE TABLE event (key text PRIMARY KEY, payload text)';
+my $TABLE = 'CREATE TABLE event (key text PRIMARY KEY, payload text); ALTER TABLE event ALTER payload SET STORAGE EXTERNAL';
 $n1->sql("$TABLE; CREATE ROLE shop LOGIN;" . $page->block(qr/CREATE PUBLICATION/) . q{
 	CREATE FUNCTION emit(id bigint) RETURNS void LANGUAGE sql SECURITY DEFINER AS $$
 		INSERT INTO event SELECT format('<%s,%s>', id, line), repeat('x', CASE WHEN id % 29 = line THEN 150000 ELSE 10 END)

@@ -81,7 +81,12 @@ ROWS = {
         "ON CONFLICT (id) DO UPDATE SET n = excluded.n, v = excluded.v || 'y'",
         'UPDATE big SET n = n + 1 WHERE id = {x} * 300 + {a}',
         'DELETE FROM big WHERE id / 300 = {x}',
-        'UPDATE doc SET v = repeat(noise(1), 12000) WHERE id = {k}']),
+        'UPDATE doc SET v = noise(12000) WHERE id = {k}']),
+    'values': Kind('doc keyless', [
+        'UPDATE doc SET v = repeat(noise({k} + 1), 3000) WHERE id = {k}',
+        'SET LOCAL default_toast_compression = lz4 ; UPDATE keyless SET v = repeat(noise(2), 500) WHERE id = {k}',
+        'UPDATE doc SET tags = ARRAY(SELECT generate_series({a}, 30000)) WHERE id = {k}',
+        'UPDATE keyless SET n = {x} WHERE id = {k} ; REFRESH MATERIALIZED VIEW CONCURRENTLY summary']),
     'wide': Kind('wide', [
         'UPDATE wide SET n = {r} WHERE id = {a}',
         'INSERT INTO wide (id, n) VALUES ({a}, {b}) ON CONFLICT DO NOTHING',

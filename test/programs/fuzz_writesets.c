@@ -78,7 +78,7 @@ put_row_operations(StringInfo buffer, Relation relation, TupleTableSlot *slot, u
 		if (operations[i] != WRITESET_INSERT)
 			writeset_put_key(buffer, relation, slot);
 		if (operations[i] == WRITESET_INSERT)
-			writeset_put_row(buffer, relation, slot);
+			writeset_put_new_row(buffer, relation, slot, NULL);
 		if (operations[i] == WRITESET_UPDATE)
 			put_updated_row(buffer, relation, slot);
 		(*changes)++;
@@ -147,6 +147,8 @@ make_wrong(char *bytes, int *length)
 	if (below(10) == 0)
 		bytes[below(*length)] = WRITESET_COLUMN_SAME;
 	if (below(10) == 0)
+		bytes[below(*length)] = WRITESET_COLUMN_COMPRESSED;
+	if (below(10) == 0)
 		*length = below(*length);
 }
 
@@ -204,6 +206,7 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 	DdlRecord	statement;
 	SchemaRecord schema;
 	DefinitionRecord definitions;
+	uint8		flags;
 
 	switch (operation)
 	{
@@ -229,8 +232,14 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 			read_texts(reader, 3);
 			return;
 		case WRITESET_VIEW_ROWS:
-			read_numbers(reader, "1");
+			flags = writeset_read_u8(reader);
 			read_texts(reader, 2);
+			if ((flags & 5) == 5)	/* the first operation of a concurrent refresh's changes */
+			{
+				read_numbers(reader, "888");
+				for (uint32 count = writeset_read_u32(reader); count > 0; count--)
+					read_numbers(reader, "88");
+			}
 			/* FALLTHROUGH */
 		case WRITESET_TABLE_ROWS:
 			for (uint32 count = writeset_read_u32(reader); count > 0; count--)

@@ -10,6 +10,7 @@ use lib "$FindBin::Bin/../lib";
 use List::Util qw(max sum0);
 use POSIX qw(_exit);
 use PostgreSQL::Test::Utils;
+use Filler;
 use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time sleep);
@@ -153,7 +154,8 @@ foreach my $kind (sort keys %most_memory_kb)
 # ---- nothing_is_left_over
 $cluster->assert_same_digest("(SELECT count(*), sum(n), sum(hashtext(v)::bigint) FROM item)", 'all nodes are equal');
 QuorumCluster::wait_until('the journals to shrink', sub {
-	$cluster->write_until_ok(q{INSERT INTO item VALUES (0, 1, 'more') ON CONFLICT (id) DO UPDATE SET v = repeat(md5(random()::text), 3000)});
+	$cluster->write_until_ok(q{INSERT INTO item VALUES (0, 1, 'more') ON CONFLICT (id) DO UPDATE SET v = }
+		  . Filler::uncompressed(q{repeat(md5(random()::text), 3000)}));
 	return !grep { journal_mb($_) > 150 } $cluster->nodes;
 }, 300, sub { join(', ', map { $_->name . ': ' . journal_mb($_) . ' MB' } $cluster->nodes) });
 pass('the journals are as short as before');

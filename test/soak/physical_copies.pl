@@ -35,7 +35,8 @@ sub new_cluster
 	my $cluster = QuorumCluster->new(nodes => \@names, conf => $short_log);
 	$cluster->wait_for_leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 	$cluster->wait_for_leader->sql(q{SELECT quorum.replicate_database();
-		CREATE TABLE filler (id int PRIMARY KEY, body text); INSERT INTO filler VALUES (1, '')}, timeout => 120);
+		CREATE TABLE filler (id int PRIMARY KEY, body text); ALTER TABLE filler ALTER body SET STORAGE EXTERNAL;
+		INSERT INTO filler VALUES (1, '')}, timeout => 120);
 	return ($cluster, $cluster->wait_for_leader);
 }
 
@@ -54,7 +55,7 @@ subtest 'rebuilds under load' => sub {
 	$leader->sql(q{
 		CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL DEFAULT 0);
 		CREATE TABLE history (id bigserial, account int);
-		CREATE TABLE bulk (id int, body text);
+		CREATE TABLE bulk (id int, body text); ALTER TABLE bulk ALTER body SET STORAGE EXTERNAL;
 		INSERT INTO account SELECT generate_series(1, 1000)});
 	my %scripts = (
 		small => "\\set id random(1, 1000)\nBEGIN; UPDATE account SET balance = balance + 1 WHERE id = :id;"

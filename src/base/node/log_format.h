@@ -57,12 +57,14 @@
 
 /* Extension 1.3 */
 #define LOG_FORMAT_CLUSTER_MARK 5		/* replicas survive CLUSTER ON an invalid index */
+#define LOG_FORMAT_COMPRESSED_VALUES 5	/* are sent as they are stored */
 #define LOG_FORMAT_INSTANCE 5			/* entries name their database; database commands */
 #define LOG_FORMAT_NAMES_KEY 5			/* write sets whose rows name objects read one key */
 #define LOG_FORMAT_EXACT_COPY 5			/* scripts and definitions have what pg_dump omits */
 #define LOG_FORMAT_ORIGIN_MARKERS 5		/* in the WAL, where release 1.2 could not read them */
 #define LOG_FORMAT_REINDEX 5			/* replicas repeat it */
 #define LOG_FORMAT_STORED_CONFIG 5		/* members apply the rows of quorum.config_item */
+#define LOG_FORMAT_VIEW_CHANGES 5		/* a concurrent refresh sends the rows that changed */
 #define LOG_FORMAT_WIDE_POSITIONS 5		/* of cluster slots; the configuration says from where on */
 
 #ifndef LOG_FORMAT_NEWEST				/* a test builds a library that knows one more */

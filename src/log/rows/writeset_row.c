@@ -38,14 +38,22 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/relation_cache.h"
 #include "log/rows/catalog_values.h"
+#include "log/rows/compressed_value.h"
 #include "log/rows/domain_checks.h"
 #include "log/rows/name_reader.h"
 #include "log/rows/object_names.h"
+#include "log/rows/stored_jsonb.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/value_doubt.h"
 #include "log/rows/writeset_row.h"
 
 #define NO_GUC_LEVEL 0
+
+/*
+ * Checksums and copies need a row's plain form.  So only this much of a row is sent compressed, and
+ * a row that is too large for them is still refused when it is written.
+ */
+#define MOST_COMPRESSED_BYTES (MaxAllocSize / 2)
 
 typedef struct ColumnCodec
 {
@@ -53,6 +61,7 @@ typedef struct ColumnCodec
 	Oid			type;			/* below any domains */
 	bool		as_text;
 	bool		is_array;
+	bool		sends_compressed;
 	bool		needs_settings; /* its text depends on settings of the session */
 	FmgrInfo	write;			/* send, or output function */
 	FmgrInfo	read;			/* receive, or input function */
@@ -186,6 +195,7 @@ build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext con
 	column->type = getBaseType(attribute->atttypid);
 	column->as_text = writeset_type_travels_as_text(column->type);
 	column->is_array = type_is_array(column->type);
+	column->sends_compressed = type_may_be_compressed(column->type);
 	column->needs_settings = column->as_text && get_typtype(column->type) != TYPTYPE_ENUM;
 	if (column->as_text)
 	{
@@ -242,7 +252,12 @@ build_key(RelationCodec *codec, Relation relation)
 	codec->key_count = IndexRelationGetNumberOfKeyAttributes(index);
 	codec->key_columns = MemoryContextAlloc(codec->context, codec->key_count * sizeof(ColumnCodec *));
 	for (int i = 0; i < codec->key_count; i++)
+	{
 		codec->key_columns[i] = find_column(codec, index->rd_index->indkey.values[i]);
+
+		/* writeset_skip_change() needs equal keys to have equal bytes. */
+		codec->key_columns[i]->sends_compressed = false;
+	}
 	RelationClose(index);
 }
 
@@ -439,6 +454,44 @@ check_column(StringInfo buffer, int start, Relation relation, ColumnCodec *colum
 		check_readable(relation, column, buffer->data + value, buffer->len - value);
 }
 
+/*
+ * Sends the value as it is stored, if that is compressed and the other nodes will accept it.
+ * *plain_bytes is how much of the row has been sent in that way.
+ */
+static bool
+put_compressed(StringInfo buffer, Relation relation, ColumnCodec *column, TupleTableSlot *slot,
+			   uint64 *plain_bytes)
+{
+	int			i = column->attribute - 1;
+	struct varlena *compressed;
+	struct varlena *plain;
+	uint64		length;
+	bool		is_sent = true;
+
+	if (!column->sends_compressed || slot->tts_isnull[i] ||
+		log_format_in_force() < LOG_FORMAT_COMPRESSED_VALUES ||
+		(compressed = compressed_value_fetch(slot->tts_values[i])) == NULL)
+		return false;
+
+	/* Whatever the reader will check is checked here first, or it would stop all other nodes. */
+	plain = compressed_value_expand(compressed);
+	length = VARSIZE(plain) - VARHDRSZ;
+	if (column->type == JSONBOID)
+		is_sent = stored_jsonb_is_valid(plain, &length);
+	else if (value_may_be_refused(column->doubt, VARDATA(plain), (uint32) length))
+		check_readable(relation, column, VARDATA(plain), (uint32) length);
+	is_sent &= *plain_bytes + length <= MOST_COMPRESSED_BYTES;
+	if (is_sent)
+	{
+		*plain_bytes += length;
+		pq_sendbyte(buffer, WRITESET_COLUMN_COMPRESSED);
+		compressed_value_put(buffer, compressed);
+	}
+	pfree(plain);
+	pfree(compressed);
+	return is_sent;
+}
+
 /* Compares bytes, not by an operator: 1.0 and 1.00 are equal, but an UPDATE can change one to the other. */
 static bool
 is_unchanged(int i, TupleTableSlot *slot, TupleTableSlot *old_slot)
@@ -468,6 +521,7 @@ put_row(StringInfo buffer, Relation relation, RelationCodec *codec, TupleTableSl
 		TupleTableSlot *old_slot)
 {
 	bool		needs_settings = false;
+	uint64		plain_bytes = 0;
 	int			level;
 
 	slot_getallattrs(slot);
@@ -486,6 +540,8 @@ put_row(StringInfo buffer, Relation relation, RelationCodec *codec, TupleTableSl
 			pq_sendbyte(buffer, WRITESET_COLUMN_SAME);
 			continue;
 		}
+		if (is_new && put_compressed(buffer, relation, &codec->columns[i], slot, &plain_bytes))
+			continue;
 		put_column(buffer, &codec->columns[i], slot);
 		if (is_new)
 			check_column(buffer, start, relation, &codec->columns[i]);
@@ -546,6 +602,7 @@ put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot, bool is_for_
 {
 	RelationCodec *codec = get_codec(relation);
 	bool		needs_settings = false;
+	uint64		plain_bytes = 0;
 	int			level;
 
 	slot_getallattrs(slot);
@@ -559,6 +616,8 @@ put_key(StringInfo buffer, Relation relation, TupleTableSlot *slot, bool is_for_
 		int			start = buffer->len;
 		bool		has_names = is_for_log && column->names_objects;
 
+		if (is_for_log && put_compressed(buffer, relation, column, slot, &plain_bytes))
+			continue;
 		if (has_names)
 			announce_name(column, slot, NULL);
 		put_column(buffer, column, slot);
@@ -591,7 +650,8 @@ read_format(WriteSetReader *reader, bool may_be_same)
 	uint8		format = writeset_read_u8(reader);
 
 	if (format != WRITESET_COLUMN_NULL && format != WRITESET_COLUMN_BINARY &&
-		format != WRITESET_COLUMN_TEXT && format != WRITESET_COLUMN_SAME)
+		format != WRITESET_COLUMN_TEXT && format != WRITESET_COLUMN_SAME &&
+		format != WRITESET_COLUMN_COMPRESSED)
 		writeset_malformed("unknown format of a column");
 	if (format == WRITESET_COLUMN_SAME && !may_be_same)
 		writeset_malformed("a column is marked as unchanged outside the new row of an update");
@@ -742,10 +802,32 @@ check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 lengt
 	error_context_stack = on_error.previous;
 }
 
+/* A key is only compared, perhaps with many rows, so it is returned in its plain form. */
+static Datum
+read_compressed(WriteSetReader *reader, Relation relation, ColumnCodec *column, bool is_key)
+{
+	uint32		length = writeset_read_u32(reader);
+	struct varlena *compressed;
+	struct varlena *plain;
+	uint64		text_length;
+
+	if (!type_may_be_compressed(column->type))
+		report_mismatch(relation, column->attribute, "The column's type is not replicated in compressed form.");
+	plain = compressed_value_read(writeset_take(reader, length), length, &compressed);
+	if (column->type != JSONBOID)
+		pfree(DatumGetPointer(read_value(relation, column, VARDATA(plain), VARSIZE(plain) - VARHDRSZ)));
+	else if (!stored_jsonb_is_valid(plain, &text_length))
+		writeset_malformed("invalid compressed jsonb value");
+	if (compressed == NULL || is_key)
+		return PointerGetDatum(plain);
+	pfree(plain);
+	return PointerGetDatum(compressed);
+}
+
 /* Adds a column that was left out to *unchanged.  If that pointer is NULL, none may be left out. */
 static void
 read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, TupleTableSlot *slot,
-			Bitmapset **unchanged)
+			bool is_key, Bitmapset **unchanged)
 {
 	int			i = column->attribute - 1;
 	uint8		format = read_format(reader, unchanged != NULL);
@@ -756,6 +838,12 @@ read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, Tupl
 	if (format == WRITESET_COLUMN_SAME)
 	{
 		*unchanged = bms_add_member(*unchanged, i);
+		return;
+	}
+	if (format == WRITESET_COLUMN_COMPRESSED)
+	{
+		slot->tts_values[i] = read_compressed(reader, relation, column, is_key);
+		slot->tts_isnull[i] = false;
 		return;
 	}
 	if ((format == WRITESET_COLUMN_TEXT) != column->as_text)
@@ -799,7 +887,7 @@ read_row(WriteSetReader *reader, Relation relation, TupleTableSlot *slot, Bitmap
 	clear_slot(slot);
 	check_column_count(reader, relation, codec->column_count, "row");
 	for (int i = 0; i < codec->column_count; i++)
-		read_column(reader, relation, &codec->columns[i], slot, unchanged);
+		read_column(reader, relation, &codec->columns[i], slot, false, unchanged);
 	ExecStoreVirtualTuple(slot);
 	put_codec(codec);
 }
@@ -913,7 +1001,7 @@ writeset_read_key(WriteSetReader *reader, Relation relation, TupleTableSlot *slo
 	clear_slot(slot);
 	check_column_count(reader, relation, codec->key_count, "primary key");
 	for (int i = 0; i < codec->key_count; i++)
-		read_column(reader, relation, codec->key_columns[i], slot, NULL);
+		read_column(reader, relation, codec->key_columns[i], slot, true, NULL);
 	ExecStoreVirtualTuple(slot);
 	put_codec(codec);
 }

@@ -8,6 +8,9 @@
  * composites, arrays of them, reg* types), and types without send/receive, are sent as text with
  * fixed DateStyle, IntervalStyle, extra_float_digits and search_path.
  *
+ * In the log, a value that is stored compressed may be sent as it is (compressed_value.h), unless it
+ * is part of the primary key.  The functions whose bytes are hashed or compared never do that.
+ *
  * A key is a row with only the primary key's columns, in index order.  In a table without a primary
  * key, it is the whole row.
  *
@@ -34,6 +37,7 @@ typedef enum WriteSetColumnFormat
 	WRITESET_COLUMN_NULL = 'n',
 	WRITESET_COLUMN_SAME = 's', /* without length and bytes; only in the new row of an UPDATE */
 	WRITESET_COLUMN_BINARY = 'b',
+	WRITESET_COLUMN_COMPRESSED = 'z',
 	WRITESET_COLUMN_TEXT = 't'
 } WriteSetColumnFormat;
 

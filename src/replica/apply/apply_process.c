@@ -36,13 +36,6 @@ fix_settings(void)
 	fix_setting("default_tablespace", "");
 	fix_setting("default_toast_compression", "pglz");
 	fix_setting("default_table_access_method", "heap");
-
-	/*
-	 * The insertion that fills a GIN index's pending list merges all of it into the index.  On the
-	 * writer that delays one session.  Here it stops the whole log, on all replicas at about the same
-	 * entry, and with the default of 4 MB and a slow disk for many seconds.  So use the shortest list.
-	 */
-	fix_setting("gin_pending_list_limit", "64kB");
 }
 
 static void

@@ -4,7 +4,8 @@
  *
  * An index stores long values compressed: with pglz, or with lz4 if the session's
  * default_toast_compression or the source table says so.  Each method makes some values fit that
- * the other does not.  The log contains the uncompressed value.
+ * the other does not.  The log contains a primary key, and any value that its table does not
+ * store compressed, in its plain form.
  *
  * Must never retry the same entry repeatedly without a pause.  The method is still switched for the
  * attempt after the pause, because two consecutive entries may each need a different one.  Locks:

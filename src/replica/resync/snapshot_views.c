@@ -13,6 +13,7 @@
 #include "base/catalog/local_objects.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/dump/copy_steps.h"
+#include "schema/relations/view_changes.h"
 #include "schema/relations/view_rows.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
@@ -43,6 +44,16 @@ copy_view(SnapshotReceiver *receiver, Oid relid, Oid donor_relid)
 	analyze_queue_add(relid);
 }
 
+/* The donor has read some views after its snapshot, but none after this point in the log. */
+static void
+note_donors_position(SnapshotReceiver *receiver)
+{
+	PeerResult *answer = peer_query(receiver->peer, "SELECT chosen_index FROM quorum.status", 0, NULL);
+
+	if (answer->row_count == 1 && answer->rows[0][0] != NULL)
+		view_changes_note_copy(strtou64(answer->rows[0][0], NULL, 10));
+}
+
 void
 snapshot_copy_views(SnapshotReceiver *receiver)
 {
@@ -70,6 +81,8 @@ snapshot_copy_views(SnapshotReceiver *receiver)
 					 errhint("Run REFRESH MATERIALIZED VIEW without CONCURRENTLY on a writable node.")));
 		copy_step_commit();
 	}
+	if (views->row_count > 0)
+		note_donors_position(receiver);
 	snapshot_note_table("", "");
 	apply_note_table(NULL, NULL);
 }

@@ -5,8 +5,8 @@
  * Process: the client backend that creates or refreshes a view, and the apply workers.  The other
  * nodes never run the view's query: its result may depend on the node, and apply would wait for it.
  *
- * Each refresh sends all rows, also with CONCURRENTLY.  So its result does not depend on what a node
- * had before, which release 1.1 computed there, or a resync took from a later point in the log.
+ * A refresh sends all rows, so that its result does not depend on what a node had before.  With
+ * CONCURRENTLY it sends only the changes if it can (view_changes.c).
  *
  * Locks: those of REFRESH, that is ACCESS EXCLUSIVE on the view, or EXCLUSIVE with CONCURRENTLY.
  */
@@ -30,12 +30,14 @@
 #include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
 #include "schema/common/ddl_text.h"
+#include "schema/relations/view_changes.h"
 #include "schema/relations/view_rows.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/capture.h"
 
 #define IS_FIRST 1
 #define IS_CONCURRENT 2
+#define HAS_CHANGES 4
 
 #define BYTES_PER_OPERATION (32 * 1024)
 
@@ -68,6 +70,7 @@ typedef struct ViewCapture
 {
 	Relation	view;
 	uint8		flags;			/* of the next operation */
+	StringInfoData removals;	/* empty if all rows are sent */
 	StringInfoData rows;
 	uint32		count;
 } ViewCapture;
@@ -80,9 +83,11 @@ add_operation(ViewCapture *capture)
 	initStringInfo(&change);
 	pq_sendbyte(&change, WRITESET_VIEW_ROWS);
 	pq_sendint64(&change, 0);	/* a view has no table id */
-	pq_sendbyte(&change, capture->flags);
+	pq_sendbyte(&change, capture->flags | (capture->removals.len > 0 ? HAS_CHANGES : 0));
 	writeset_put_text(&change, get_namespace_name(RelationGetNamespace(capture->view)));
 	writeset_put_text(&change, RelationGetRelationName(capture->view));
+	if ((capture->flags & IS_FIRST) != 0)
+		appendBinaryStringInfo(&change, capture->removals.data, capture->removals.len);
 	pq_sendint32(&change, capture->count);
 	appendBinaryStringInfo(&change, capture->rows.data, capture->rows.len);
 	capture_add_rows(change.data, change.len);
@@ -127,8 +132,10 @@ view_rows_capture(Oid relid, bool is_concurrent)
 	{
 		lock_composite_types(capture.view);
 		initStringInfo(&capture.rows);
-		(void) table_slots_visit(capture.view, InvalidSnapshot, add_row, &capture);
+		initStringInfo(&capture.removals);
+		view_changes_capture(capture.view, is_concurrent, &capture.removals, add_row, &capture);
 		add_operation(&capture);
+		pfree(capture.removals.data);
 		pfree(capture.rows.data);
 	}
 	table_close(capture.view, NoLock);
@@ -176,6 +183,33 @@ delete_rows(Oid relid)
 	mark_populated(relid, true);
 }
 
+/* The operations of one refresh follow each other, and the first decides for all of them. */
+static void
+apply_changes(WriteSetReader *reader, Oid relid, bool is_first)
+{
+	static bool takes_changes = false;
+
+	if (is_first)
+		takes_changes = view_changes_remove_rows(reader, relid);
+	if (takes_changes)
+		row_apply_view_rows(reader, relid, 0);
+	else
+		for (uint32 count = writeset_read_u32(reader); count > 0; count--)
+			writeset_skip_row(reader);
+}
+
+static void
+apply_all_rows(WriteSetReader *reader, Oid relid, bool is_first, bool is_concurrent)
+{
+	if (is_first && is_concurrent)
+		delete_rows(relid);
+	else if (is_first)
+		view_rows_renew(relid, true);
+
+	/* As in REFRESH, rows in a new file are frozen: an older snapshot must not find the view empty. */
+	row_apply_view_rows(reader, relid, is_concurrent ? 0 : TABLE_INSERT_FROZEN);
+}
+
 void
 view_rows_apply(WriteSetReader *reader)
 {
@@ -185,21 +219,18 @@ view_rows_apply(WriteSetReader *reader)
 	bool		is_concurrent = (flags & IS_CONCURRENT) != 0;
 	Oid			relid;
 
-	if ((flags & ~(IS_FIRST | IS_CONCURRENT)) != 0 || strlen(schema_name) >= NAMEDATALEN ||
-		strlen(view_name) >= NAMEDATALEN)
+	if ((flags & ~(IS_FIRST | IS_CONCURRENT | (is_concurrent ? HAS_CHANGES : 0))) != 0 ||
+		strlen(schema_name) >= NAMEDATALEN || strlen(view_name) >= NAMEDATALEN)
 		writeset_malformed("invalid flags or name of a materialized view");
 	relid = view_rows_find(schema_name, view_name, is_concurrent ? ExclusiveLock : AccessExclusiveLock);
 	if (!OidIsValid(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("log entry fills unknown materialized view \"%s.%s\"", schema_name, view_name)));
-	if ((flags & IS_FIRST) != 0 && is_concurrent)
-		delete_rows(relid);
-	else if ((flags & IS_FIRST) != 0)
-		view_rows_renew(relid, true);
-
-	/* As in REFRESH, rows in a new file are frozen: an older snapshot must not find the view empty. */
-	row_apply_view_rows(reader, relid, is_concurrent ? 0 : TABLE_INSERT_FROZEN);
+	if ((flags & HAS_CHANGES) != 0)
+		apply_changes(reader, relid, (flags & IS_FIRST) != 0);
+	else
+		apply_all_rows(reader, relid, (flags & IS_FIRST) != 0, is_concurrent);
 	pfree(schema_name);
 	pfree(view_name);
 }

@@ -4,6 +4,8 @@
  *
  * WRITESET_VIEW_ROWS is u8 flags, text schema, text name, u32 count and that many rows.  Flag 1: the
  * view's earlier rows are removed first.  Flag 2: readers are not blocked, as with CONCURRENTLY.
+ * Flag 4, only with flag 2: the rows are added to those that stay.  Flag 1 then removes only the rows
+ * that are listed before the count (view_changes.h).
  */
 #ifndef QUORUM_VIEW_ROWS_H
 #define QUORUM_VIEW_ROWS_H
@@ -19,7 +21,7 @@
 /* On the origin, after the statement: notes the view whose rows must follow it, if any. */
 extern void view_rows_note(DdlStatement *statement);
 
-/* Adds all rows of the view to the write set, unless the view is not populated. */
+/* Adds the rows of the view, or their changes, to the write set, unless it is not populated. */
 extern void view_rows_capture(Oid relid, bool is_concurrent);
 
 /* In the apply worker: the body of the operation is read from the reader. */

@@ -6,6 +6,7 @@ use lib "$FindBin::Bin/../../lib";
 use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuietTime;
+use Filler;
 use QuorumCluster;
 use SlowLinks;
 use Test::More;
@@ -19,7 +20,7 @@ my $leader = $cluster->wait_for_leader;
 my ($writer, $reader) = $cluster->followers;
 $leader->sql('CREATE TABLE bulk (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), v text); CREATE TABLE small (id int PRIMARY KEY)');
 $leader->sql("SELECT quorum.replicate('bulk'); SELECT quorum.replicate('small')");
-append_to_file("$PostgreSQL::Test::Utils::tmp_check/bulk.sql", "INSERT INTO bulk (v) SELECT repeat('x', 200000);\n");
+append_to_file("$PostgreSQL::Test::Utils::tmp_check/bulk.sql", "INSERT INTO bulk (v) SELECT " . Filler::uncompressed(q{repeat('x', 200000)}) . ";\n");
 my $session = $reader->session;
 
 sub elections

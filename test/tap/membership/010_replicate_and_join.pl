@@ -147,7 +147,8 @@ $cluster->wait_applied($first, $second);
 is($follower->digest('large'), $leader->digest('large'), 'both nodes have the same rows');
 
 # A copy that is cancelled is taken back on all nodes.
-$leader->sql(q{CREATE TABLE twice (id int PRIMARY KEY, a text); INSERT INTO twice SELECT i, repeat(md5(i::text), 100) FROM generate_series(1, 20000) AS i});
+$leader->sql(q{CREATE TABLE twice (id int PRIMARY KEY, a text); ALTER TABLE twice ALTER a SET STORAGE EXTERNAL;
+	INSERT INTO twice SELECT i, repeat(md5(i::text), 100) FROM generate_series(1, 20000) AS i});
 my $interrupted = $leader->query(q{SET statement_timeout = '400ms'; SELECT quorum.replicate('twice')}, timeout => 120);
 note('interrupted: ' . ($interrupted->{sqlstate} || 'it was fast enough to end'));
 SKIP:

@@ -21,7 +21,7 @@ $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 $n1->sql(q{
 	CREATE TABLE t (id serial PRIMARY KEY, v int NOT NULL DEFAULT 0);
 	CREATE TABLE events (what text);
-	CREATE TABLE filler (id int PRIMARY KEY, body text);
+	CREATE TABLE filler (id int PRIMARY KEY, body text); ALTER TABLE filler ALTER body SET STORAGE EXTERNAL;
 	CREATE UNLOGGED TABLE cache (id int);
 	CREATE TYPE mood AS ENUM ('good');
 	CREATE TYPE pair AS (a int);

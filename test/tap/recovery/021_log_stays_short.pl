@@ -8,6 +8,7 @@ use File::Copy qw(copy);
 use File::Path qw(make_path remove_tree);
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Filler;
 use QuorumCluster;
 use WaitingSession;
 use Test::More;
@@ -65,7 +66,7 @@ sub fill
 {
 	my ($megabytes, %params) = @_;
 	my $node = $params{on} || $cluster->wait_for_leader;
-	pgbench($node, "\\set id random(1, 200)\nUPDATE big SET v = repeat(md5(random()::text), 1250) WHERE id = :id;\n", 4, $megabytes * 25);
+	pgbench($node, "\\set id random(1, 200)\nUPDATE big SET v = " . Filler::uncompressed(q{repeat(md5(random()::text), 1250)}) . " WHERE id = :id;\n", 4, $megabytes * 25);
 	return;
 }
 

@@ -6,6 +6,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Filler;
 use QuorumCluster;
 use FaultLoad;
 use FaultRounds;
@@ -26,7 +27,7 @@ $cluster->wait_for_leader->replicate('big');
 
 my $script = "$PostgreSQL::Test::Utils::tmp_check/big.$$.sql";
 open(my $handle, '>', $script) or die "$script: $!";
-print $handle "\\set id random(1, 50)\nUPDATE big SET v = repeat(md5(random()::text), 2500) WHERE id = :id;\n";
+print $handle "\\set id random(1, 50)\nUPDATE big SET v = " . Filler::uncompressed(q{repeat(md5(random()::text), 2500)}) . " WHERE id = :id;\n";
 close($handle);
 
 # Clients whose node may die under them: what they are told is not looked at, other clients count what was acknowledged.

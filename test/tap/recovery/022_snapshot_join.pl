@@ -6,6 +6,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Filler;
 use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(usleep);
@@ -117,7 +118,7 @@ sub trim_beyond
 				'-f', $file, $node->connstr('postgres') ], '>', \$output, '2>', \$errors, IPC::Run::timeout(120)) or die "pgbench: $errors";
 	}
 	QuorumCluster::wait_until("the log to be trimmed beyond $index", sub {
-		$node->sql(q{UPDATE wide SET v = repeat(md5(random()::text), 3000) WHERE id <= 40}, timeout => 30);
+		$node->sql(q{UPDATE wide SET v = } . Filler::uncompressed(q{repeat(md5(random()::text), 3000)}) . q{ WHERE id <= 40}, timeout => 30);
 		return $node->sql('SELECT first_held_index FROM quorum.stats') > $index + 1;
 	}, 120);
 	return;

@@ -97,7 +97,8 @@ my ($away) = grep { $_ != $leader && $_ != $n3 } $cluster->followers;
 my $applied = $away->status('applied_index');
 $away->stop('fast');
 $leader->sql(q{ALTER TABLE app.work RENAME note TO text; DROP TABLE app.of_migrator; CREATE TYPE app.mood AS ENUM ('a'); CREATE TABLE app.later (m app.mood); INSERT INTO app.later VALUES ('a');
-	CREATE TABLE app.big (id int PRIMARY KEY, v text); INSERT INTO app.big SELECT i, '' FROM generate_series(1, 1000) i});
+	CREATE TABLE app.big (id int PRIMARY KEY, v text); ALTER TABLE app.big ALTER v SET STORAGE EXTERNAL;
+	INSERT INTO app.big SELECT i, '' FROM generate_series(1, 1000) i});
 # What a leader has in memory would do, too: 4096 entries.
 {
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/many.sql";

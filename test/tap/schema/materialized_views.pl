@@ -4,10 +4,11 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use PowerLoss;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2);
+my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '10s'");
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 
@@ -75,12 +76,91 @@ is($origin->query(q{SET lock_timeout = '100ms'; ALTER TYPE pair ADD ATTRIBUTE c 
 	'a change of a composite type waits for a refresh that has its values');
 $refresher->query_safe('COMMIT');
 
+# ---- a concurrent refresh sends the rows that it has changed
+$cluster->wait_for_newest_log_format;
+my $refresh = 'REFRESH MATERIALIZED VIEW CONCURRENTLY big';
+sub change { return "UPDATE item SET n = n + 1 WHERE id <= $_[0]; $refresh"; }
+
+sub sends
+{
+	my ($what, $statement, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $proposed = 'SELECT bytes_proposed FROM quorum.stats';
+	my $bytes = -$origin->sql($proposed);
+	$origin->sql($statement);
+	$bytes += $origin->sql($proposed);
+	is($bytes < 10_000 ? 'changes' : $bytes > 200_000 ? 'all rows' : "$bytes bytes", $what, "$name: sends $what");
+	has_origins_rows($replica, 'big', 4002, "$name: the rows");
+	return;
+}
+
+# Two rows have no key, and are equal.
+$origin->sql(q{CREATE TABLE item AS SELECT i AS id, 0 AS n FROM generate_series(1, 4000) AS i; ALTER TABLE item ADD PRIMARY KEY (id);
+	CREATE MATERIALIZED VIEW big AS SELECT id, n, md5(id::text) FROM item UNION ALL VALUES (NULL::int, 0, ''), (NULL, 0, '');
+	CREATE UNIQUE INDEX ON big (id)});
+my $versions = q{SELECT count(*) FROM big WHERE xmin = (SELECT xmin FROM big WHERE id = 1)};
+sends('changes', change(10), 'ten rows');
+is($replica->sql($versions), 12, 'the replica writes only those, and the ones without a key');
+is($replica->sql('SET enable_seqscan = off; SELECT n FROM big WHERE id = 2'), 1, 'its index finds a new row');
+sends('changes', $refresh, 'no row');
+sends('changes', join('; ', 'BEGIN', change(3), change(5), 'COMMIT'), 'twice in a transaction');
+$origin->sql('VACUUM FULL big');
+sends('changes', change(3), 'after a rewrite');
+sends('all rows', join('; ', 'BEGIN; SAVEPOINT s', change(3), 'ROLLBACK TO s', change(5), 'COMMIT'), 'after a rollback');
+$origin->sql(change(2000));
+has_origins_rows($replica, 'big', 4002, 'changes for several operations');
+
+$origin->sql(qq{CREATE FUNCTION again() RETURNS event_trigger LANGUAGE plpgsql AS \$\$ BEGIN
+		IF current_setting('test.again', true) = 'on' THEN SET test.again = off; @{[ change(7) ]}; END IF; END \$\$;
+	CREATE EVENT TRIGGER again ON ddl_command_end WHEN TAG IN ('REFRESH MATERIALIZED VIEW') EXECUTE FUNCTION again()});
+$origin->sql('SET test.again = on; ' . change(3));
+has_origins_rows($replica, 'big', 4002, 'a refresh within a refresh');
+$origin->sql('DROP FUNCTION again CASCADE');
+
+my $module = PowerLoss::build('delete_row', '-shared', '-fPIC', '-I' . $origin->config_data('--includedir-server'));
+
+# Stands for a copy that C code has written, or that release 1.1 has computed.
+sub spoil
+{
+	my ($node) = @_;
+	$cluster->wait_applied;
+	$node->sql(qq{CREATE FUNCTION pg_temp.delete_row(regclass, tid) RETURNS void LANGUAGE c AS '$module';
+		SELECT pg_temp.delete_row('big', (SELECT ctid FROM big WHERE id = 4000))});
+	return;
+}
+
+spoil($replica);
+$origin->refuses('changes for a copy that differs', $refresh, 'XX001', qr/has other rows.*Repeat the refresh/s);
+sends('all rows', $refresh, 'the next refresh');
+spoil($origin);
+sends('all rows', $refresh, 'if the origin\'s copy differs');
+
 # ---- copies
 $origin->sql(q{CREATE ROLE app; SELECT set_config('search_path', '$user,My-Schema;,"a "" b"', false);
 	ALTER ROLE app IN DATABASE postgres SET search_path FROM CURRENT});
 $origin->sql(q{SET quorum.ddl = 'local'; CREATE MATERIALIZED VIEW mine AS SELECT 1});
-my $new = $cluster->add_instance('n3');
-$cluster->join_node($new, $origin);
+
+# The lock stops the new node after the donor's snapshot.  The rewrite then makes the donor send rows
+# that already have the changes which follow the snapshot in the log.
+my $new = $cluster->add_instance('n3', conf => "quorum.lock_grace_period = '1h'\nquorum.copy_lock_timeout = '2h'\n");
+my $brake = $new->session(timeout => 600);
+$brake->query_safe('BEGIN; LOCK pg_rewrite IN SHARE MODE');
+my $join = $new->session(timeout => 600);
+$join->query_until(qr/joining/, sprintf("\\echo joining\nSELECT quorum.join_cluster('n3', '%s', via => '%s');\n",
+		$new->peer_conninfo, $origin->peer_conninfo(user => 'quorum_operator')));
+QuorumCluster::wait_until('the copy to stop',
+	sub { $brake->query_safe(q{SELECT count(*) FROM pg_locks WHERE relation = 'pg_rewrite'::regclass AND NOT granted}) eq '1' }, 120);
+$origin->sql($_) foreach change(2000), change(5);
+QuorumCluster::wait_until('the donor to have them', sub { $replica->sql(rows_of('big')) eq $origin->sql(rows_of('big')) });
+$_->sql('VACUUM FULL big') foreach $origin, $replica;
+$brake->quit;
+$join->query('SELECT 1');
+unlike($join->{stderr}, qr/ERROR/, 'the node joins');
+$join->quit;
+has_origins_rows($new, 'big', 4002, 'a copy that is ahead of the log');
+is($new->sql('SELECT count(DISTINCT xmin::text) FROM big'), 1, 'has skipped the changes that it had');
+sends('changes', change(3), 'after a join');
+has_origins_rows($new, 'big', 4002, 'and applies later ones');
 has_origins_rows($new, 'v', 5, 'a new node gets the rows');
 is($new->sql('SET enable_seqscan = off; SELECT u FROM v WHERE i = 2'),
 	$origin->sql('SELECT u FROM v WHERE i = 2'), 'and its index finds them');

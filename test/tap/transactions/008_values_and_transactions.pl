@@ -413,7 +413,8 @@ is($leader->sql($both), '1|901,903', 'its parts stay together');
 is($leader->query(q{BEGIN; INSERT INTO local VALUES (4); INSERT INTO item VALUES (904, 5, 1, 904); PREPARE TRANSACTION 'p'})->{sqlstate}, '0A000',
 	'PREPARE TRANSACTION is refused');
 my $too_large = $leader->query(q{
-	SET quorum.max_transaction_size = '64kB'; BEGIN; INSERT INTO local VALUES (5); INSERT INTO item VALUES (905, 5, 1, 905, repeat('x', 100000)); COMMIT});
+	SET quorum.max_transaction_size = '64kB'; BEGIN; INSERT INTO local VALUES (5); INSERT INTO item VALUES (905, 5, 1, 905,
+		(SELECT string_agg(md5(i::text), '') FROM generate_series(1, 3125) AS i)); COMMIT});
 is($too_large->{sqlstate}, '54000', 'a transaction over quorum.max_transaction_size is refused') or diag($too_large->{stderr});
 $_->sql('CREATE TABLE local (id int PRIMARY KEY)') foreach @followers;
 $cluster->wait_applied;

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use Filler;
 use QuorumCluster;
 use WaitingSession;
 use Test::More;
@@ -129,7 +130,7 @@ $follower->sql(q{INSERT INTO serial_item (v) VALUES ('next')});
 is($leader->sql(q{SELECT id > 3000 FROM serial_item WHERE v = 'next'}), 't', 'the sequence goes on behind it on another node');
 
 # ---- rows_of_megabytes
-$follower->sql(q{INSERT INTO note (item, v) SELECT i, repeat(md5(i::text), 100000) FROM generate_series(1, 3) AS i}, timeout => 120);
+$follower->sql(q{INSERT INTO note (item, v) SELECT i, } . Filler::uncompressed('repeat(md5(i::text), 100000)') . q{ FROM generate_series(1, 3) AS i}, timeout => 120);
 $cluster->assert_same_digest('note', 'rows of 3 MB');
 
 # ---- a_limit_that_was_set_holds

@@ -3,6 +3,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use Filler;
 use QuorumCluster;
 use WaitingSession;
 use Test::More;
@@ -113,7 +114,8 @@ sub journal_megabytes
 	return $bytes / 1024 / 1024;
 }
 QuorumCluster::wait_until('the journals to shrink', sub {
-	$cluster->write_until_ok(q{INSERT INTO item VALUES (-2, 'more') ON CONFLICT (id) DO UPDATE SET v = repeat(md5(random()::text), 3000)});
+	$cluster->write_until_ok(q{INSERT INTO item VALUES (-2, 'more') ON CONFLICT (id) DO UPDATE SET v = }
+		  . Filler::uncompressed(q{repeat(md5(random()::text), 3000)}));
 	return !grep { journal_megabytes($_) > 100 } $cluster->nodes;
 }, 120, sub { join(', ', map { $_->name . ': ' . int(journal_megabytes($_)) . ' MB' } $cluster->nodes) });
 pass('the journals are as short as before');

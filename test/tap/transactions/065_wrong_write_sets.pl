@@ -14,11 +14,12 @@ diag("FUZZ_SEED=$seed");
 
 my $cluster = QuorumCluster->new(nodes => 1);
 my ($node) = $cluster->nodes;
-QuorumCluster::wait_until('updates to leave out unchanged columns', sub { $node->status('log_format') >= 4 });
+$cluster->wait_for_newest_log_format;
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build('fuzz_writesets', '-shared', '-fPIC', "-I$sources", '-I' . $node->config_data('--includedir-server'),
 	"$sources/../test/programs/writeset_stubs.c",
-	map { "$sources/$_.c" } 'log/entries/writeset', 'log/rows/writeset_row', 'log/rows/object_names', 'log/rows/type_parts', 'log/rows/domain_checks', 'log/rows/value_doubt', 'log/entries/certifier', 'schema/common/ddl_record', 'schema/definitions/definition_record', 'base/util/fixed_settings', 'base/util/compat');
+	map { "$sources/$_.c" } 'log/entries/writeset', 'log/rows/writeset_row', 'log/rows/object_names', 'log/rows/type_parts', 'log/rows/domain_checks', 'log/rows/value_doubt',
+	'log/rows/compressed_value', 'log/rows/lz4_block', 'log/rows/stored_jsonb', 'log/entries/certifier', 'schema/common/ddl_record', 'schema/definitions/definition_record', 'base/util/fixed_settings', 'base/util/compat');
 $node->sql(<<"SQL");
 CREATE FUNCTION fuzz_writesets(regclass, bigint, int) RETURNS text LANGUAGE c AS '$module';
 CREATE TYPE mood AS ENUM ('sad', 'glad');
@@ -32,6 +33,8 @@ INSERT INTO t VALUES (1, 'sad', true, -12345.678, 1.5, 'Zürich', '\\x0001ff', '
 	'{1,NULL,3}', '{{a,b},{c,NULL}}', '{sad,glad}', 5, '(1,x,"{1,2}")', '{"(1,x,{3})"}', 'pg_class', '1 2', '<a/>', 'name', '10:20:10,14,15');
 INSERT INTO t (id, m, txt) VALUES (2, 'glad', '');
 INSERT INTO t (id, m, txt, n, tq, tv, ai, r, mr, po) VALUES (3, 'glad', 'empty', 'NaN', '', '', '{}', 'empty', '{}', NULL);
+INSERT INTO t (id, m, txt, j, js, by) SELECT 4, 'sad', 'compressed', d, d::text::json, d::text::bytea
+	FROM (SELECT jsonb_agg('{"a": [1.5, null], "bü": "c"}'::jsonb) FROM generate_series(1, 200)) AS s (d);
 SQL
 my $result = $node->query("SELECT fuzz_writesets('t', $seed, $seconds)", timeout => $seconds + 180);
 ok($result->{ok}, 'each is read to its end or refused') or diag($result->{stderr});
