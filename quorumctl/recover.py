@@ -148,6 +148,11 @@ class Recovery:
             own, = (each for each in survivors if each.name == cluster.entry_name)
             going_on = [each for each in survivors if each.status["has_quorum"]]
             if own in going_on:
+                # For an election timeout after the loss, a node still reports a quorum.
+                voting = {member["node_name"] for member in cluster.members() if member["is_voter"]}
+                if len(voting & nodes.answering.keys()) < voters.majority(len(voting)):
+                    raise NotLost(f"{own.name} reports a quorum, but no majority of the voters answers",
+                                  "Run this command again when quorum.election_timeout has passed.")
                 return None, 0
             for each in going_on:
                 members = cluster.members(each.node)
@@ -172,7 +177,9 @@ class Recovery:
                               "nodes cannot start, and add --accept-data-loss.")
             self.report.result["survivor"] = best.name
             if self.report.step(f"make {best.name} the only voter"):
-                best.node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
+                # A new primary ends the sessions that hold advisory locks, such as that of the turn.
+                with best.node.another() as node:
+                    node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
                 others = [each.name for each in survivors if each is not best]
                 self.report.say(f"{best.name} accepts writes, and has the only copy. " + (
                     f"Run this command with --rebuild on {', '.join(others)}." if others else
