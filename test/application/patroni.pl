@@ -152,17 +152,13 @@ diag(join("\n", PatroniCluster::versions() . ", $failovers failovers each", @tab
 
 $primary = wait_for_all_voters();
 my @others = grep { $_ != $primary } @machines;
-$primary->sql($_, timeout => 120)
-  foreach (map { "SELECT quorum.remove_node('" . $_->name . "')" } @others), 'SELECT quorum.leave_cluster()', 'DROP EXTENSION pg_quorum';
-$_->stop foreach @others;
-foreach my $file ('postgresql.conf', 'postgresql.auto.conf')
+my $leave = Manual->new('docs/RUNBOOK.md', 'runbook')->block(qr/quorumctl leave/);
+foreach my $node (@others)
 {
-	my $path = $primary->data_dir . "/$file";
-	my $text = slurp_file($path) =~ s/^(?:shared_preload_libraries|quorum\.).*\n//mgr;
-	unlink($path);
-	append_to_file($path, $text);
+	Shell::run($node, $leave);
+	$node->stop;
 }
-$primary->restart;
+Shell::run($primary, $leave);
 is($primary->sql('SHOW shared_preload_libraries'), '', 'the library is no longer loaded');
 assert_nothing_lost('as a plain server', $primary);
 

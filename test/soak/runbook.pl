@@ -29,6 +29,14 @@ sub operate
 	return Shell::run($node, $commands =~ s{--cluster 15/main}{'-D ' . $node->data_dir}ger);
 }
 
+# Without a terminal, createuser reads the password from its input.
+sub create_application
+{
+	my ($node, $commands) = @_;
+	return Shell::run($node, 'export PGHOST=' . $node->host . "\n" . $commands =~ s/sudo -u postgres/setsid -w/gr,
+		input => "secret\nsecret\n");
+}
+
 # Waits until the query returns the expected text on all nodes.
 sub all_show
 {
@@ -61,9 +69,7 @@ sub assert_rule
 Manual::install($_) foreach $cluster->nodes;
 start($n1);
 
-# Without a terminal, createuser reads the password from its input.
-Shell::run($n1, 'export PGHOST=' . $n1->host . "\n" . $tutorial->block(qr/createuser/) =~ s/sudo -u postgres/setsid -w/gr,
-	input => "secret\nsecret\n");
+create_application($n1, $tutorial->block(qr/createuser/));
 my %command_on = Shell::by_machine(Manual->new('README.md', '045_readme')->block(qr/quorumctl init/));
 Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
 assert_healthy('after the set-up');
@@ -87,10 +93,12 @@ assert_healthy('after the failover');
 
 # ---- a second application, and a setting
 
-$cluster->wait_for_leader->sql($runbook->block(qr/CREATE ROLE wiki/));
+create_application($cluster->wait_for_leader, $runbook->block(qr/createuser/));
 assert_rule('host wiki');
-Shell::run($n1, $application =~ s/user=app/user=wiki/r . q{psql "$APP" -c 'CREATE TABLE page AS SELECT 1 AS id'});
-all_show('SELECT id FROM wiki.page', 1, 'the second application writes to its schema');
+my $wiki = $application =~ s/=app\b/=wiki/gr;
+Shell::run($n1, $wiki . q{psql "$APP" -c 'CREATE TABLE page AS SELECT 1 AS id'});
+is($_->sql('SELECT id FROM page', dbname => 'wiki'), 1, $_->name . ' has the row of the second application')
+  foreach $cluster->nodes;
 
 operate($n2, $runbook->block(qr/quorumctl config/));
 all_show('SHOW statement_timeout', '5min', 'the setting');
@@ -183,6 +191,7 @@ like(Shell::run($n3, $application . $tutorial->block(qr/UPDATE/)), qr/70 \| 10\.
 Shell::run($n3, $runbook->block(qr/quorumctl leave/));
 is($n3->sql('SHOW shared_preload_libraries'), '', 'the library is no longer loaded');
 like(Shell::run($n3, $application . $tutorial->block(qr/UPDATE/)), qr/60 \| 10\.0\.0\.3/, 'the application still logs in and writes');
+like(Shell::run($n3, $wiki . q{psql "$APP" -At -c 'UPDATE page SET id = id + 1 RETURNING id'}), qr/^2$/m, 'so does the second');
 
 $_->assert_all_used foreach $tutorial, $runbook, $backup;
 done_testing();

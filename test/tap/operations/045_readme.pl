@@ -39,7 +39,10 @@ sub assert_three_voters
 	my ($cluster) = @_;
 	my $leader = $cluster->wait_for_leader;
 	$leader->sql('ALTER TABLE account ADD COLUMN owner text; GRANT ALL ON account TO shop; UPDATE account SET balance = balance - 10');
+	$leader->sql('CREATE TABLE page AS SELECT 1 AS id', dbname => 'postgres');
 	$cluster->wait_applied;
+	is($_->sql('SELECT id FROM page', dbname => 'postgres'), 1, $_->name . ' replicates other databases too')
+	  foreach $cluster->followers;
 	unlike(slurp_file($_->logfile), qr/copying the replicated tables/, $_->name . ' has joined from the log alone') foreach $cluster->followers;
 	is($_->sql(q{SELECT voters, writes, balance, owner, has_table_privilege('shop', 'account', 'INSERT') FROM account, quorum.status}),
 		'3|leader|90||t', $_->name . ' is one of three voters, with the rows and a later migration') foreach $cluster->nodes;
