@@ -59,6 +59,7 @@
 #include "log/sequences/named_sequences.h"
 #include "replica/resync/dead_files.h"
 #include "replica/resync/instance_copy.h"
+#include "replica/resync/leftovers.h"
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/resync/snapshot_internal.h"
@@ -193,6 +194,14 @@ snapshot_is_due(void)
 
 /* ---- from whom ---- */
 
+/* The donor replicates its roles, and has log format 5. */
+static bool
+promises_exact_roles(const SnapshotReceiver *receiver)
+{
+	return receiver->schemas != NIL && ((const SchemaRecord *) linitial(receiver->schemas))->is_complete &&
+		receiver->definitions != NULL && definitions_have_details(receiver->definitions);
+}
+
 /* `order` is NULL in the home database. */
 static void
 connect_to_donor(SnapshotReceiver *receiver, const Donor *donor, const CopyOrder *order)
@@ -217,6 +226,8 @@ connect_to_donor(SnapshotReceiver *receiver, const Donor *donor, const CopyOrder
 		/* In this order: from the scripts on, the donor reads its catalogs as of the snapshot. */
 		receiver->schemas = schema_copy_ask(receiver->peer);
 		receiver->definitions = definitions_ask(receiver->peer, "", "", 0);
+		if (order == NULL && promises_exact_roles(receiver))
+			receiver->shared_items = leftovers_ask(receiver->peer);
 	}
 	snapshot_ask(receiver, psprintf("CALL quorum.send_tables(%d, '" UINT64_FORMAT "')",
 									SNAPSHOT_VERSION_PARTS, identity.cluster_id));
@@ -314,6 +325,10 @@ install_tables(SnapshotReceiver *receiver, List *tables, WriteSetReader *sequenc
 	else
 		copy_locks_check(&receiver->locks);
 	snapshot_prepare_tables(receiver, tables, shmem_node_id());
+	kept_is_blameless = true;
+	if (receiver->shared_items != NULL)
+		leftovers_check(receiver->shared_items);
+	kept_is_blameless = false;
 	snapshot_enter_phase(SNAPSHOT_ROWS);
 	if (copy_is_in_steps())
 		snapshot_install_each(receiver, tables, index);

@@ -79,6 +79,7 @@ typedef struct SnapshotReceiver
 	bool		has_schemas;	/* the donor knows of replicated schemas (schema/dump/schema_copy.h) */
 	List	   *schemas;
 	NodeDefinitions *definitions;	/* of those schemas; NULL if the donor is too old to report them */
+	char	   *shared_items;	/* for leftovers_check(); NULL if there is nothing to check */
 	struct IncomingInstance *instance;	/* NULL unless this is the home database of a replicated instance */
 	CopyLocks	locks;			/* that the copy takes if it is one transaction */
 	WriteSetReader reader;		/* over the frame that was read last; valid until the next is read */

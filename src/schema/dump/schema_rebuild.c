@@ -41,6 +41,7 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/util/attempt.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
@@ -487,7 +488,9 @@ drop_unless_kept(const Rebuild *rebuild, List *found)
 				is_local(&object, rebuild->record->schema_name))
 				continue;
 			add_exact_object_address(&object, objects);
-			if (!copy_step_is_full())
+
+			/* The first commit must include the script's roles, and the labels on this node's own. */
+			if (!copy_step_is_full() || !copy_steps_are_unfinished())
 				continue;
 			drop_objects(objects);
 			copy_step_commit();

@@ -37,6 +37,17 @@
 #include "schema/roles/local_roles.h"
 #include "tables/large_object_apply.h"
 
+/*
+ * Is each role without a label one of the cluster's?  That holds from the first commit that brings the
+ * cluster's roles, or a later attempt of a copy would take them for this node's own.  A copy in steps
+ * completes capture with that commit (copy_steps.c), and a copy of the instance labels the instance.
+ */
+static bool
+own_roles_have_labels(void)
+{
+	return database_capture_is_complete() || instance_is_replicated();
+}
+
 /* ---- freeing a name ---- */
 
 /* Under another name pg_dump or the other nodes could not log in, or the library not find it. */
@@ -72,7 +83,7 @@ rename_local_role(const char *name, const List *statements)
 		new_name = makeObjectName(name, NULL, psprintf("local%d", i));
 	(void) RenameRole(name, new_name);
 	CommandCounterIncrement();
-	if (database_capture_is_complete())
+	if (own_roles_have_labels())
 		object_make_local(AuthIdRelationId, get_role_oid(new_name, false));
 	ereport(WARNING,
 			(errmsg("local role \"%s\" was renamed to \"%s\"", name, new_name),
@@ -386,7 +397,7 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 {
 	Oid			role = get_role_oid(name, false);
 	bool		is_superuser_only_here = !ddl_role_fits(name, record->ordinary_roles);
-	bool		has_labels = record->is_complete && database_capture_is_complete();
+	bool		has_labels = record->is_complete && own_roles_have_labels();
 	List	   *comment;
 	ListCell   *cell;
 
@@ -476,7 +487,7 @@ label_other_role(Oid role)
 }
 
 /*
- * Until capture is complete on this node, a role that the cluster lacks may be a local one without
+ * Until own_roles_have_labels(), a role that the cluster lacks may be a local one without
  * a label.  It gets its label now, and so is never dropped by mistake.
  */
 static List *
@@ -489,7 +500,7 @@ list_own_roles(const List *statements)
 	{
 		Oid			role = lfirst_oid(cell);
 
-		if (!database_capture_is_complete() || must_keep_name(GetUserNameFromId(role, false)))
+		if (!own_roles_have_labels() || must_keep_name(GetUserNameFromId(role, false)))
 			label_other_role(role);
 		if (object_is_local(AuthIdRelationId, role))
 			own = lappend_oid(own, role);
@@ -607,6 +618,24 @@ local_roles_adapt_script(List *statements, const SchemaRecord *record)
 			database_properties_reset_definitions(own);
 	}
 	return remaining;
+}
+
+List *
+local_roles_may_differ(void)
+{
+	List	   *roles = internal_query_oids("SELECT r.oid" ROLES_USED_ELSEWHERE);
+	ListCell   *cell;
+
+	foreach(cell, list_other_roles(NIL))
+	{
+		Oid			role = lfirst_oid(cell);
+		const char *name = GetUserNameFromId(role, false);
+
+		if (object_is_local(AuthIdRelationId, role) || ddl_is_login_of_peers(name) ||
+			(superuser_arg(role) && must_keep_name(name)))
+			roles = lappend_oid(roles, role);
+	}
+	return roles;
 }
 
 /* A role that other databases or local objects need cannot be dropped, but it must not log in. */

@@ -31,6 +31,9 @@ extern List *local_roles_adapt_script(List *statements, const SchemaRecord *reco
 /* For schema_do_own_work(), after a complete script: drops the roles that it lacks, unless local. */
 extern void local_roles_drop_obsolete(void *script);
 
+/* The roles (Oid) of which a complete script may have left something as it was. */
+extern List *local_roles_may_differ(void);
+
 /* For schema_dump(): pg_dumpall's script without the local roles that this database does not use. */
 extern char *local_roles_leave_out(const char *script);
 

@@ -208,6 +208,7 @@ report(Subject subject)
 						   "of the cluster."),
 				 errhint("createuser and dropuser cannot choose the database. Use SQL instead, as in: "
 						 "psql -d \"%s\" -c \"CREATE USER name\" (or \"DROP USER name\"). "
+						 "Or replicate all databases with quorum.replicate_instance(). "
 						 "To change a role on this node only, set quorum.ddl to \"local\".", name)));
 	else
 		ereport(is_refused ? ERROR : WARNING,
@@ -288,10 +289,17 @@ label_local_role(const char *name)
 	DatabaseState state = database_state();
 
 	CommandCounterIncrement();
-	if (state == DATABASE_COMPLETE || state == DATABASE_UNKNOWN)
+	if (state == DATABASE_COMPLETE || state == DATABASE_UNKNOWN || instance_is_replicated())
 		object_make_local(AuthIdRelationId, get_role_oid(name, false));
 	else if (!in_quorum_database())
 		relies_on_state = true;
+}
+
+/* A new node gets the roles of an instance first, and captures nothing here until its copy has ended. */
+static bool
+awaits_copy_of_home(void)
+{
+	return !am_apply_worker && in_home_database() && !database_is_replicated() && instance_is_replicated();
 }
 
 void
@@ -304,7 +312,7 @@ other_databases_utility(UtilityCall *call)
 	const char *new_role = IsA(statement, CreateRoleStmt) ? ((const CreateRoleStmt *) statement)->role : NULL;
 
 	utility_goes_on(call);
-	if (is_local && new_role != NULL)
+	if (new_role != NULL && (is_local || awaits_copy_of_home()))
 		label_local_role(new_role);
 	if (!controls_transaction && has_written_elsewhere() && may_have_written())
 		check_changes(is_permitted);
