@@ -67,6 +67,7 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "base/util/pinned_catalog.h"
 #include "schema/common/ddl_effects.h"
 
 #define TEMPORARY_PREFIX "pg_temp_"
@@ -123,7 +124,10 @@ ddl_object_column(Oid class_id, Oid object_id, AttrNumber column, Datum *value)
 		   TupleDescAttr(RelationGetDescr(catalog), column - 1)->atttypid == NAMEOID);
 
 	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
-	scan = systable_beginscan(catalog, oid_index_of(class_id), true, SnapshotSelf, 1, &key);
+
+	/* A donor describes objects as of its snapshot, also those that have been dropped or moved since. */
+	scan = systable_beginscan(catalog, oid_index_of(class_id), true,
+							  catalog_is_pinned() ? pinned_snapshot : SnapshotSelf, 1, &key);
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
 	{
