@@ -22,8 +22,10 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/service_tables.h"
+#include "base/catalog/unfinished_copy.h"
 #include "base/node/log_format.h"
 #include "base/util/run_sql.h"
+#include "ipc/rows_to_keep.h"
 #include "replica/config/stored_config.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
@@ -251,6 +253,10 @@ Datum
 quorum_check_config(PG_FUNCTION_ARGS)
 {
 	require_shared_state();
+
+	/* Like a node that is down, one that still waits for its copy checks the change when it gets it. */
+	if (shmem_node_id() == 0 || rows_to_keep_pending() || copy_is_unfinished())
+		PG_RETURN_BOOL(false);
 	PG_RETURN_BOOL(check_here(text_argument(fcinfo, 0), text_argument(fcinfo, 1), text_argument(fcinfo, 2)));
 }
 
