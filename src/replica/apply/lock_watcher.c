@@ -206,6 +206,21 @@ dry_run_give_way(int blocker_pid)
 	return true;
 }
 
+/*
+ * CONCURRENTLY waits for transactions while it holds its locks, so it may wait for the apply worker
+ * that it blocks.  Apply then rolls back and retries, which loses less.  Each such wait is for one
+ * transaction, so the maintenance makes progress.
+ */
+static void
+apply_give_way(int maintenance_pid)
+{
+	const Blocker *blocker = follow_blockers(maintenance_pid, true);
+
+	if (blocker != NULL && blocker->pid != 0 && blocker->pid == applier_pid() &&
+		GetBackgroundWorkerTypeByPid(blocker->member_pid) != NULL)
+		(void) kill(blocker->pid, SIGINT);
+}
+
 static void
 abort_blocker(int pid, VirtualTransactionId vxid)
 {
@@ -214,6 +229,7 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
 	{
 		QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = pid;
+		apply_give_way(pid);
 		free_maintenance(pid);
 		return;
 	}

@@ -1,0 +1,64 @@
+# Apply waits for a client's REINDEX CONCURRENTLY, and that waits for apply in turn.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 2, database => 1, writes => 'any', conf => <<'CONF');
+fsync = off
+quorum.election_timeout = 10s
+quorum.lock_grace_period = 100ms
+log_lock_waits = on
+CONF
+my $writer = $cluster->wait_for_leader;
+my ($node) = $cluster->followers;
+$writer->sql(q{CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE DEFERRABLE); INSERT INTO t VALUES (1, 1), (2, 2)});
+$cluster->wait_for_index_builder($node);
+
+my $frozen;
+END { kill('CONT', $frozen) if $frozen; }
+
+# REINDEX is frozen before it swaps the indexes.  Its new index is maintained by then, and rejects a row
+# of the statement.  So apply waits for the lock on that index.  Returns the outcome of REINDEX.
+sub reindex_against
+{
+	my ($index, $statement, $deadlock_timeout, $when_apply_waits) = @_;
+	my ($snapshot, $reindex) = map { WaitingSession->new($node) } 1 .. 2;
+	$snapshot->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$reindex->run("SET deadlock_timeout = '$deadlock_timeout'");
+	$reindex->send("REINDEX INDEX CONCURRENTLY $index");
+	QuorumCluster::wait_until('REINDEX to wait', sub {
+		$node->sql(q{SELECT count(*) FROM pg_stat_progress_create_index JOIN pg_stat_activity USING (pid)
+			WHERE phase = 'waiting for old snapshots' AND wait_event = 'virtualxid' AND current_locker_pid = } . $snapshot->backend_pid);
+	}, 120);
+
+	# Older minor releases, such as 15.18, build the copy of a deferrable index as an immediate one.
+	$node->sql("SET quorum.ddl = 'local'; UPDATE pg_index SET indimmediate = true WHERE indexrelid = '${index}_ccnew'::regclass");
+	kill('STOP', $frozen = $reindex->backend_pid);
+	$snapshot->run('COMMIT');
+	$writer->sql($statement, timeout => 120);
+	QuorumCluster::wait_until('apply to wait', sub {
+		$node->sql(q{SET quorum.read_consistency = local; SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND NOT granted});
+	}, 120);
+	$when_apply_waits->();
+	kill('CONT', $frozen);
+	undef $frozen;
+	my $outcome = $reindex->outcome;
+	$_->finish foreach $snapshot, $reindex;
+	$cluster->wait_applied;
+	return $outcome;
+}
+
+sub state_of { return $node->sql("SELECT indisvalid, indisready, indislive FROM pg_index WHERE indexrelid = '$_[0]'::regclass"); }
+
+# The server looks for a deadlock only once, so it finds none that forms later.
+sub wait_for_check { return QuorumCluster::wait_until('the check', sub { slurp_file($node->logfile) =~ /still waiting for AccessExcl/ }); }
+is(reindex_against('t_u_key', 'UPDATE t SET u = 3 - u', '1h', \&wait_for_check), '00000', 'apply gives way, and REINDEX finishes');
+is($node->sql('SELECT u FROM t ORDER BY id'), "2\n1", 'the entry is applied');
+is(state_of('t_u_key'), 't|t|t', 'the index is valid');
+
+done_testing();
