@@ -250,14 +250,33 @@ in($cluster->wait_for_leader, 'a', 'INSERT INTO event VALUES (-6, 1)');
 $cluster->wait_applied;
 is($empty->status('last_error IS NULL'), 't', 'a witness passes the entries of all databases');
 
-# ---- a database that is ahead of the journal ----
+# ---- what its owner may do to a database does not keep its position from being read ----
 
+in($cluster->wait_for_leader, 'postgres', q{ALTER DATABASE a ALLOW_CONNECTIONS false CONNECTION LIMIT 0;
+	ALTER DATABASE a SET statement_timeout = 1; ALTER DATABASE a SET default_transaction_isolation = 'serializable';
+	ALTER DATABASE a SET default_transaction_read_only = on; ALTER DATABASE a SET role = 'pg_monitor'});
+$cluster->wait_applied;
+my $log_start = -s $copy->logfile;
+$copy->restart;
+in($cluster->wait_for_leader, 'b', 'INSERT INTO event VALUES (-6, 2)');
+$cluster->wait_applied;
+unlike(slurp_file($copy->logfile, $log_start), qr/could not read the position/, 'a node starts with a closed database');
+in($cluster->wait_for_leader, 'postgres', 'ALTER DATABASE a ALLOW_CONNECTIONS true CONNECTION LIMIT -1; ALTER DATABASE a RESET ALL');
+$cluster->wait_applied;
+
+# ---- a database that is ahead of the journal, and cannot be opened at first ----
+
+my $version_file = $copy->data_dir . '/base/' . $copy->sql(q{SELECT oid FROM pg_database WHERE datname = 'b'}) . '/PG_VERSION';
 $copy->stop;
 my $position = 'UPDATE quorum.position SET applied_index = applied_index + 1000000';
 IPC::Run::run([ 'postgres', '--single', '-D', $copy->data_dir, '-c', 'shared_preload_libraries=', 'b' ], '<', \"$position\n", '>', \my $output, '2>&1')
   or die 'could not change the position';
 $copy->{outside} = 1;
+rename($version_file, "$version_file.away") or die "$version_file: $!";
 $copy->start;
+ok(eval { wait_until('the node to report it', sub { ($copy->status('last_error') // '') =~ /could not read the position of database "b"/ }, 30) },
+	'a node reports a database whose position it cannot read');
+rename("$version_file.away", $version_file) or die "$version_file: $!";
 ok(wait_until('the node to notice', sub { ($copy->status('last_error') // '') =~ /journal has lost entries/ }),
 	'a node takes no part if any database has entries that its journal lacks');
 

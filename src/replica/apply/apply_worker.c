@@ -52,6 +52,7 @@
 #include "base/util/attempt.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/owner_rights.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
@@ -640,6 +641,36 @@ wait_until_ready(void)
 	}
 }
 
+/*
+ * Any database may show that the journal has lost entries (P8).  So the node neither votes nor applies
+ * until it has read the positions of all.
+ */
+static void
+survey_databases(uint64 applied_index)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(state.loop_context);
+	const char *name;
+
+	while ((name = rounds_survey(applied_index)) != NULL)
+	{
+		if (state.retry_delay_ms == 0)
+			ereport(LOG,
+					(errmsg("could not read the position of database \"%s\"", name),
+					 errdetail("This node takes no part in the consensus until a retry succeeds.")));
+		show_error(psprintf("could not read the position of database \"%s\": this node takes no part in "
+							"the consensus. See the server log, and check that max_worker_processes "
+							"leaves a slot free.", name));
+		schedule_retry();
+		while (wait_until(state.retry_at, RETRY_LONGEST_MS, WAIT_APPLY_MAIN))
+			handle_signals();
+		MemoryContextReset(state.loop_context);
+	}
+	if (state.retry_delay_ms > 0)
+		show_error(NULL);
+	state.retry_delay_ms = 0;
+	MemoryContextSwitchTo(old_context);
+}
+
 /* If only this worker was restarted, the turn and the place of the row are in shared memory, and backends may be about to move them. */
 static void
 find_position(void)
@@ -655,7 +686,7 @@ find_position(void)
 	lineage_note_start();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
-	rounds_survey(index);
+	survey_databases(index);
 	if (index < state.admission_index)
 		number_shares_begin_join();
 	turn_set_applied(index);

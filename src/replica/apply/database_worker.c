@@ -104,9 +104,11 @@ survey(DatabaseTask *task)
 		position_read(&position);
 		task->position = Max(position.prefix, position.ring.highest);
 		task->last_own_commit = position.ring.highest;
+		task->has_answer = true;	/* also if one of the next steps fails */
 		table_health_publish(); /* before this node can be elected */
 		replicated_tables_mend_triggers();
 	}
+	task->has_answer = true;
 	worker_commit_transaction();
 }
 

@@ -256,20 +256,14 @@ rounds_yield_to_index_builder(void)
 
 /* ---- the start ---- */
 
-/*
- * A database that cannot be asked must not keep the node from voting.  Its first entry will show
- * the error.
- */
-static uint64
-survey_database(const TaggedDatabase *database, uint64 applied_index)
+/* Returns false if the position could not be read.  The worker has logged the reason, if it ran. */
+static bool
+survey_database(const TaggedDatabase *database, uint64 applied_index, uint64 *highest)
 {
 	const DatabaseTask *task = database_turn_new_task(TASK_SURVEY, database->oid, NameStr(database->name));
 
-	if (database_turn_lend() != LEND_RETURNED || task->error.sqlerrcode != 0)
-	{
-		ereport(LOG, (errmsg("could not read the position of database \"%s\"", NameStr(database->name))));
-		return 0;
-	}
+	if (database_turn_lend() != LEND_RETURNED || !task->has_answer)
+		return false;
 
 	/*
 	 * A client may have committed ahead of an entry that is missing now, so readers must look for a
@@ -278,30 +272,41 @@ survey_database(const TaggedDatabase *database, uint64 applied_index)
 	 */
 	if (task->last_own_commit > applied_index + 1)
 		turn_found_committed(task->last_own_commit);
-	return task->position;
+	*highest = Max(*highest, task->position);
+	return true;
 }
 
-void
+const char *
 rounds_survey(uint64 applied_index)
 {
+	static Oid	last_surveyed = InvalidOid;
+	static uint64 highest = 0;
 	MemoryContext context = CurrentMemoryContext;
 	List	   *databases;
 	ListCell   *cell;
-	uint64		highest = 0;
 	uint64		copied_index;
+	bool		is_unfinished;
 
+	/* The list is in the order of OIDs.  It is read again, since a database may have been removed. */
 	StartTransactionCommand();
 	MemoryContextSwitchTo(context);
 	databases = instance_is_replicated() ? tagged_databases() : NIL;
 	copied_index = instance_copied_index();
+	is_unfinished = instance_copy_is_unfinished();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	foreach(cell, databases)
 	{
 		const TaggedDatabase *database = lfirst(cell);
-		uint64		position = database->is_dropped ? 0 : survey_database(database, applied_index);
 
-		highest = Max(highest, position);
+		if (database->is_dropped || database->oid <= last_surveyed)
+			continue;
+
+		/* The positions that an unfinished copy has left say nothing about the journal. */
+		if (!survey_database(database, applied_index, &highest) && !is_unfinished)
+			return NameStr(database->name);
+		last_surveyed = database->oid;
 	}
 	set_highest_position_at_start(highest > copied_index ? highest : 0);
+	return NULL;
 }

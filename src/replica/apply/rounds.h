@@ -49,7 +49,10 @@ extern LendOutcome rounds_lend_for_copy(void);
 /* Evicts an idle database worker now and then, while the index builder finds no slot. */
 extern void rounds_yield_to_index_builder(void);
 
-/* At the server's start, before the applied index is set: finds out how far the databases are. */
-extern void rounds_survey(uint64 applied_index);
+/*
+ * At the server's start, before the applied index is set: finds out how far the databases are.
+ * Returns NULL, or the name of a database that could not be asked.  The next call goes on with that.
+ */
+extern const char *rounds_survey(uint64 applied_index);
 
 #endif							/* QUORUM_ROUNDS_H */
