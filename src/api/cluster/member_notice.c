@@ -42,7 +42,8 @@ member_notice_utility(UtilityCall *call)
 						((const CreatedbStmt *) statement)->dbname),
 				 errdetail("pg_quorum replicates only database \"%s\". Clients that fail over to "
 						   "another node will not find the new database there.", quorum_database),
-				 errhint("Use a schema in the replicated database instead. To create a database on "
+				 errhint("Replicate all databases with quorum.replicate_instance(), or use a schema in "
+						 "the replicated database instead. To create a database on "
 						 "this node without this warning, set quorum.ddl to \"local\".")));
 }
 

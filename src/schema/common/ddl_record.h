@@ -68,7 +68,8 @@ typedef enum DdlConstants
 	CONSTANTS_TYPE_OIDS = 1 << 2,	/* type_oids.c; the key is not a valid name of a setting */
 	CONSTANTS_PROVIDER = 1 << 3,	/* security_labels.c */
 	CONSTANTS_GRANTED = 1 << 4, /* ddl_sets.c */
-	CONSTANTS_LIKE = 1 << 5		/* ddl_models.c and like_copies.c */
+	CONSTANTS_LIKE = 1 << 5,	/* ddl_models.c and like_copies.c */
+	CONSTANTS_DATABASES = 1 << 6	/* ddl_adapt.c; the key is not a valid name of a setting */
 } DdlConstants;
 
 typedef struct DdlRecord

@@ -248,16 +248,36 @@ ddl_adapt_roles(DdlStatement *statement)
 
 /* ---- the database ---- */
 
+#define TAGGED_DATABASE_CONSTANT "tagged database"
+
+static bool
+is_tagged(const char *name)
+{
+	return instance_is_replicated() && tagged_database_by_oid(get_database_oid(name, true)) != NULL;
+}
+
 /*
- * Tagged databases have the same names on all nodes, but quorum.database may not.  The origin has kept
- * the name from changing until its commit (schema/databases/database_commands.c).
+ * Tagged databases have the same names on all nodes, but quorum.database may not.  So the record lists
+ * the tagged ones.  The origin has kept the names from changing until its commit
+ * (schema/databases/database_commands.c).
  */
 static char *
-name_here(char *name)
+name_here(char *name, const DdlRecord *record)
 {
-	if (!instance_is_replicated())
+	ListCell   *cell;
+
+	/* A script has no record of a statement, and names only the database that it describes. */
+	if (record->statement == NULL)
 		return get_database_name(MyDatabaseId);
-	return tagged_database_by_oid(get_database_oid(name, true)) != NULL ? name : pstrdup(quorum_database);
+	if (is_tagged(name))
+		return name;
+	foreach(cell, ddl_record_constants(record, CONSTANTS_DATABASES, TAGGED_DATABASE_CONSTANT))
+		if (strcmp(lfirst(cell), name) == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_DATABASE),
+					 errmsg("replicated database \"%s\" does not exist on this node", name),
+					 errhint("Call quorum.resync() on that node.")));
+	return instance_is_replicated() ? pstrdup(quorum_database) : get_database_name(MyDatabaseId);
 }
 
 List *
@@ -285,6 +305,20 @@ ddl_database_names(Node *node)
 }
 
 void
+ddl_note_database_names(DdlStatement *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, ddl_database_names(statement->node))
+	{
+		char	   *name = *(char **) lfirst(cell);
+
+		if (is_tagged(name))
+			ddl_record_add_constant(&statement->record, CONSTANTS_DATABASES, TAGGED_DATABASE_CONSTANT, name);
+	}
+}
+
+void
 ddl_adapt_database_name(DdlStatement *statement)
 {
 	ListCell   *cell;
@@ -293,7 +327,7 @@ ddl_adapt_database_name(DdlStatement *statement)
 	{
 		char	  **name = lfirst(cell);
 
-		*name = name_here(*name);
+		*name = name_here(*name, &statement->record);
 	}
 }
 

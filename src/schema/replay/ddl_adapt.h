@@ -27,4 +27,7 @@ extern void ddl_adapt_refresh(DdlStatement *statement);
 /* The places (char **) where a statement names databases whose properties it changes. */
 extern List *ddl_database_names(Node *node);
 
+/* On the origin: tells ddl_adapt_database_name() which of them are tagged. */
+extern void ddl_note_database_names(DdlStatement *statement);
+
 #endif							/* QUORUM_DDL_ADAPT_H */

@@ -11,6 +11,11 @@ my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 my $LIST = q{SELECT string_agg(datname || ':' || datdba::regrole, ' ' ORDER BY datname) FROM pg_database
 	WHERE datname !~ '^(template|postgres|pg_quorum_)'};
+my $local = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';};
+
+like($leader->query($_, dbname => 'template1', timeout => 120)->{stderr}, qr/HINT: .*quorum\.replicate_instance\(\)/,
+	"$_ points to the replication of all databases") foreach 'CREATE ROLE refused', 'CREATE DATABASE stays';
+$leader->sql('DROP DATABASE stays', timeout => 120);
 
 is($leader->sql('SELECT * FROM quorum.replicate_instance()', timeout => 180), "postgres|t|\ntemplate1|t|",
 	'all databases are replicated');
@@ -21,6 +26,14 @@ unlike($created->{stderr}, qr/not replicated/, 'and is not told that it stays on
 $leader->sql('INSERT INTO t VALUES (2)', dbname => 'a');
 $cluster->all_show_in('a', 'SELECT sum(id) FROM t', 3, 'a new database has the rows of its template, and its own');
 $follower->refuses('a follower refuses DROP DATABASE', 'DROP DATABASE a', '25006', qr/read-only/);
+
+$follower->sql("$local UPDATE pg_database SET datname = 'lost' WHERE datname = 'a'");
+like($leader->query($_, timeout => 120)->{stderr}, qr/replicated database "a" does not exist on this node/,
+	"a replica that lacks the database refuses $_")
+  foreach q{ALTER DATABASE a SET work_mem = '5MB'}, q{ALTER ROLE app IN DATABASE a SET work_mem = '5MB'},
+  'GRANT CREATE ON DATABASE postgres, a TO app', q{COMMENT ON DATABASE a IS 'a'};
+$follower->sql("$local UPDATE pg_database SET datname = 'a' WHERE datname = 'lost'");
+$cluster->all_show_in('postgres', 'SELECT count(*) FROM pg_db_role_setting', 0, 'and changes no other database instead');
 
 $leader->sql('SET ROLE app; ALTER DATABASE a RENAME TO b', timeout => 120);
 $cluster->all_show_in('postgres', $LIST, 'b:app', 'its owner renames it');
