@@ -5,7 +5,7 @@ import re
 import schema
 from servers import PATIENCE, wait_for
 from sessions import Failure, Session
-from statements import DATABASES, draw_values, fill
+from statements import DATABASES, MAINTENANCE, draw_values, fill
 from workload import Client, Ledger
 
 SHORT_LIVED = ['d0', 'd1', 'd2']
@@ -57,6 +57,8 @@ class Administrator(Client):
         rng, expected = self.rng, self.ledger.expected
         present = [name for name in SHORT_LIVED if expected.get(name, ()) is not None]
         absent = [name for name in SHORT_LIVED if expected.get(name) is None]
+        if self.plan.configures and rng.random() < 0.2:
+            return self.configure()
         if rng.random() < 0.5:
             return self.insert_row(rng.choice(['postgres', 'template1', *present, *present]))
         values = draw_values(rng, ['']) | dict(d=rng.choice(present or SHORT_LIVED), e=rng.choice(absent or SHORT_LIVED))
@@ -88,6 +90,13 @@ class Administrator(Client):
         for name, rows in effect.items():
             self.note(name, rows, existed=rows is None)
         self.journal.counts['database commands'] += 1
+
+    def configure(self):
+        """That works only in quorum.database, to which no other client connects."""
+        statement, = fill(self.rng.choice(MAINTENANCE['configuration'].statements), draw_values(self.rng, ['']))
+        with self.on_leader('postgres') as session:
+            session.sql(statement.text)
+        self.journal.counts['configuration changes'] += 1
 
     def insert_row(self, database):
         row = self.ledger.begin()

@@ -26,6 +26,7 @@ class Plan:
     strength: float         # factor for the rates of the disturbances
     sleep_doublings: int
     databases: list
+    configures: bool            # the administrator changes the stored configuration
     is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
@@ -52,7 +53,8 @@ class Plan:
             savepoints=rng.random() < 0.6,
             strength=rng.choice([0.3, 1, 2]),
             sleep_doublings=rng.choice([7, 9, 11]),
-            databases=some(DATABASES, 1) if layout.instance else [])
+            databases=some(DATABASES, 1) if layout.instance else [],
+            configures=layout.instance and bool(some(['configuration'], 0.3)))
         return replace(plan, faults=[], disturbances=[], is_healthy=True) if options.healthy else plan
 
 
