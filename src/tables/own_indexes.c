@@ -126,7 +126,13 @@ give_up_valid(const FailedIndex *failed, Relation table)
 static void
 stop_filling(Oid index, Relation table)
 {
+	const char *name;
+
+	/* During this wait the builder may drop the index, or put it in the place of the original. */
 	LockRelationOid(index, AccessExclusiveLock);
+	name = get_rel_name(index);
+	if (name == NULL || (get_index_isvalid(index) && !is_name_of_remains(name)))
+		return;
 	index_set_state_flags(index, INDEX_DROP_CLEAR_VALID);
 	CommandCounterIncrement();
 	index_set_state_flags(index, INDEX_DROP_SET_DEAD);

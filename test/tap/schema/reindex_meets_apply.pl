@@ -16,9 +16,15 @@ log_lock_waits = on
 CONF
 my $writer = $cluster->wait_for_leader;
 my ($node) = $cluster->followers;
-$writer->sql(q{CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE DEFERRABLE); INSERT INTO t VALUES (1, 1), (2, 2)});
+$writer->sql(q{CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE DEFERRABLE); INSERT INTO t VALUES (1, 1), (2, 2);
+	CREATE FUNCTION picky(i int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
+		IF (pg_stat_file('picky', true)).size = 0 AND current_setting('test.called', true) = 'yes' THEN RAISE 'no'; END IF;
+		PERFORM set_config('test.called', 'yes', true);
+		RETURN i; END $$;
+	CREATE TABLE p (i int PRIMARY KEY); CREATE INDEX of_picky ON p (picky(i))});
 $cluster->wait_for_index_builder($node);
 
+my $picky = $node->data_dir . '/picky';
 my $frozen;
 END { kill('CONT', $frozen) if $frozen; }
 
@@ -60,5 +66,14 @@ sub wait_for_check { return QuorumCluster::wait_until('the check', sub { slurp_f
 is(reindex_against('t_u_key', 'UPDATE t SET u = 3 - u', '1h', \&wait_for_check), '00000', 'apply gives way, and REINDEX finishes');
 is($node->sql('SELECT u FROM t ORDER BY id'), "2\n1", 'the entry is applied');
 is(state_of('t_u_key'), 't|t|t', 'the index is valid');
+
+# Within the grace period the client finds the deadlock, after the swap.  Only the new index rejects the row, and only once.
+$node->sql(q{ALTER SYSTEM SET quorum.lock_grace_period = '10min'});
+$node->restart;
+$cluster->wait_for_leader;
+$cluster->wait_applied;
+append_to_file($picky, '');
+is(reindex_against('of_picky', 'INSERT INTO p VALUES (1)', '10ms', sub { unlink $picky }), '40P01', 'REINDEX fails');
+is(state_of('of_picky'), 't|t|t', 'apply does not take the index that was swapped in for a leftover');
 
 done_testing();
