@@ -71,6 +71,7 @@
 #include "transaction/capture/state_guard.h"
 #include "transaction/capture/stream_truncates.h"
 #include "transaction/capture/xid_floor.h"
+#include "transaction/commit/early_chunks.h"
 #include "transaction/commit/logical_messages.h"
 #include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
@@ -136,6 +137,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	locks_utility,
 	oid_ranges_utility,
 	type_oids_utility,			/* renumbers a new type before anything else looks at it */
+	early_chunks_utility,
 	capture_utility				/* counts what the server does, and nothing else */
 };
 
@@ -178,6 +180,7 @@ static void (*const run_steps[]) (QueryCall *call) = {
 	idle_abort_run,				/* installs an error callback around all other steps */
 	barrier_run,				/* may run the query again, with a newer snapshot */
 	drawn_run,					/* this and later steps run only for queries that may write */
+	early_chunks_run,			/* before the next step counts the statement as running */
 	capture_run
 };
 #define RUN_STEPS_OF_READS 2

@@ -16,6 +16,7 @@
 #include "consensus/transport/transport.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
+#include "ipc/bulk_flow.h"
 #include "ipc/database_positions.h"
 #include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
@@ -228,6 +229,7 @@ delivery_chosen(const PaxosChosen *chosen, size_t count)
 		done += batch;
 	}
 	open_requests_wake_writer();
+	bulk_flow_note_log_place(get_certifier()->pieces->place);
 }
 
 /* The peer needs what this node does not hold either: it has to copy the tables. */

@@ -29,6 +29,9 @@ piece_verdict(PieceGroups *pieces, int log_format, uint64 index, PaxosProposalId
 {
 	PieceGroupId group = {id.origin, id.incarnation, head->group};
 
+	if ((head->is_early || head->kind == PIECE_COMMITTING) && log_format < LOG_FORMAT_EARLY_CHUNKS)
+		return reject(verdict, CERTIFIER_MALFORMED, index);
+
 	/* Release 1.1 takes these for malformed write sets, and all nodes must agree. */
 	if (head->kind == PIECE_REQUEST || head->kind == PIECE_ANSWER)
 	{
@@ -39,7 +42,7 @@ piece_verdict(PieceGroups *pieces, int log_format, uint64 index, PaxosProposalId
 	}
 	else if (head->kind == PIECE_GIVEN_UP)
 		piece_groups_give_up(pieces, group);
-	else if (!piece_groups_add(pieces, group, index))
+	else if (head->kind == PIECE_DATA && !piece_groups_add(pieces, group, index))
 		return reject(verdict, CERTIFIER_NO_PIECES, index);
 	return LOG_VERDICT_PIECE;
 }

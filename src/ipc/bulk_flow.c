@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "port/atomics.h"
 #include "storage/latch.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
@@ -39,6 +40,8 @@ typedef struct BulkFlow
 	int64		quickest_us;	/* recent minimum; rises a little with each slower chunk */
 	uint64		performed_index;	/* see bulk_flow_note_performed() */
 	int64		performed_since_us; /* when performed_index last changed */
+	pg_atomic_uint64 log_place;
+	pg_atomic_flag has_early_sender;
 	int			latch_count;
 	Latch	   *latches[FLEXIBLE_ARRAY_MEMBER];	/* of the backends to wake, by backend ID */
 } BulkFlow;
@@ -58,6 +61,8 @@ initialize_shared(void)
 {
 	SpinLockInit(&flow->mutex);
 	flow->piece_bytes = FIRST_BYTES;
+	pg_atomic_init_u64(&flow->log_place, 0);
+	pg_atomic_init_flag(&flow->has_early_sender);
 }
 
 const SharedArea bulk_flow_area = {
@@ -178,6 +183,32 @@ bulk_flow_is_stalling(void)
 {
 	/* Only the caller writes these fields. */
 	return flow->performed_index != 0 && monotonic_us() - flow->performed_since_us > STANDSTILL_US / 2;
+}
+
+/* ---- chunks before COMMIT ---- */
+
+uint64
+bulk_flow_log_place(void)
+{
+	return pg_atomic_read_u64(&flow->log_place);
+}
+
+void
+bulk_flow_note_log_place(uint64 place)
+{
+	pg_atomic_write_u64(&flow->log_place, place);
+}
+
+bool
+bulk_flow_begin_early(void)
+{
+	return pg_atomic_test_set_flag(&flow->has_early_sender);
+}
+
+void
+bulk_flow_end_early(void)
+{
+	pg_atomic_clear_flag(&flow->has_early_sender);
 }
 
 /* ---- chunk size ---- */

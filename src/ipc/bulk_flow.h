@@ -45,6 +45,17 @@ extern void bulk_flow_note_performed(uint64 index);
  */
 extern bool bulk_flow_is_stalling(void);
 
+/* How far the log has got, by the measure that ends groups of chunks (log/entries/piece_groups.h). */
+extern uint64 bulk_flow_log_place(void);
+extern void bulk_flow_note_log_place(uint64 place);
+
+/*
+ * One transaction of a node at a time may send chunks before its COMMIT, since each occupies a worker
+ * on the replicas and holds back log compaction.  The first returns false if another one does.
+ */
+extern bool bulk_flow_begin_early(void);
+extern void bulk_flow_end_early(void);
+
 /*
  * Releases a place.  took_us is the time from proposal to choice, or 0 if the chunk was abandoned.
  */

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 
@@ -71,4 +72,21 @@ find_blockers(int pid, int *count)
 			}
 	}
 	return blockers;
+}
+
+/* A process that begins or ends its wait meanwhile may be missed. */
+bool
+is_blocking_others(void)
+{
+	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
+	{
+		const volatile PGPROC *process = &ProcGlobal->allProcs[i];
+		int			count = 0;
+		Blocker    *blockers = process->waitLock != NULL ? find_blockers(process->pid, &count) : NULL;
+
+		for (int j = 0; j < count; j++)
+			if (blockers[j].pid == MyProcPid)
+				return true;
+	}
+	return false;
 }

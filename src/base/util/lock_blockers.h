@@ -25,4 +25,7 @@ extern VirtualTransactionId transaction_of(int pid);
  */
 extern Blocker *find_blockers(int pid, int *count);
 
+/* Does any process wait for a lock that this one holds? */
+extern bool is_blocking_others(void);
+
 #endif							/* QUORUM_LOCK_BLOCKERS_H */

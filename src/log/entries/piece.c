@@ -9,16 +9,19 @@
 #include "base/util/file_bytes.h"
 #include "log/entries/piece.h"
 
+#define EARLY_DATA 5			/* the kind byte of an early chunk */
+
 bool
 piece_peek(const char *payload, Size length, PieceHead *head)
 {
 	const uint8 *bytes = (const uint8 *) payload;
 
 	if (length < PIECE_HEAD_BYTES || (bytes[0] != PIECE_MARK && bytes[0] != PIECE_TAGGED_MARK) ||
-		bytes[1] > PIECE_ANSWER)
+		bytes[1] > EARLY_DATA)
 		return false;
 	head->is_tagged = bytes[0] == PIECE_TAGGED_MARK;
-	head->kind = (PieceKind) bytes[1];
+	head->is_early = bytes[1] == EARLY_DATA;
+	head->kind = head->is_early ? PIECE_DATA : (PieceKind) bytes[1];
 	head->group = get_uint64(bytes + 2);
 	head->number = get_uint32(bytes + 10);
 	head->earlier_index = get_uint64(bytes + 14);
@@ -31,7 +34,7 @@ piece_encode_head(char *bytes, const PieceHead *head)
 	uint8	   *place = (uint8 *) bytes;
 
 	place[0] = head->is_tagged ? PIECE_TAGGED_MARK : PIECE_MARK;
-	place[1] = (uint8) head->kind;
+	place[1] = head->is_early ? EARLY_DATA : (uint8) head->kind;
 	put_uint64(place + 2, head->group);
 	put_uint32(place + 10, head->number);
 	put_uint64(place + 14, head->earlier_index);

@@ -14,6 +14,9 @@
  * The stream holds the transaction's changes in order, each preceded by its u32 length.  It may be
  * split at any byte.
  *
+ * A chunk of changes that is sent before COMMIT is "early" (transaction/commit/early_chunks.h).  It
+ * has another kind byte, but counts like any other.
+ *
  * The final entry lists the newest chunks, and each chunk points to an earlier one whose index its
  * sender already knew.  So all chunks can be found, however many there are.  piece_groups.h tracks
  * the open groups.
@@ -28,6 +31,7 @@
 #define PIECE_MARK 'P'				/* in the place of a write set's version */
 #define PIECE_TAGGED_MARK 'T'		/* from log format 5 on */
 #define PIECE_HEAD_BYTES 22
+#define LOG_FORMAT_EARLY_CHUNKS 5
 #define DATABASE_TAG_BYTES 4
 
 typedef enum PieceKind
@@ -35,7 +39,10 @@ typedef enum PieceKind
 	PIECE_DATA = 0,
 	PIECE_GIVEN_UP,				/* no more chunks and no final entry follow */
 	PIECE_REQUEST,				/* confirmation.h; these two from log format 4 on */
-	PIECE_ANSWER
+	PIECE_ANSWER,
+
+	/* From log format 5 on: COMMIT has begun after early chunks.  earlier_index is that of chunk 0. */
+	PIECE_COMMITTING
 } PieceKind;
 
 typedef struct PieceHead
@@ -45,6 +52,7 @@ typedef struct PieceHead
 	uint32		number;
 	uint64		earlier_index;
 	bool		is_tagged;
+	bool		is_early;		/* only for PIECE_DATA, from log format 5 on */
 } PieceHead;
 
 /* Returns true, and fills *head, if the entry is a chunk. */

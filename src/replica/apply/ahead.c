@@ -223,12 +223,16 @@ start_process(const AheadTask *task)
 	SpinLockRelease(&shared->mutex);
 }
 
-/* Starts a worker at the first chunk that refers to an earlier one, namely the transaction's first. */
+/*
+ * Starts a worker at the first chunk that refers to an earlier one, namely the transaction's first.
+ * If that was before COMMIT, the worker may be gone when COMMIT begins, and another one starts over.
+ */
 void
 ahead_note_piece(const LogItem *item)
 {
 	char		bytes[PIECE_HEAD_BYTES];
 	PieceHead	head;
+	LogItem		first;
 
 	if (item->origin == QuorumShmem->identity.node_id || item->verdict != LOG_VERDICT_PIECE)
 		return;
@@ -237,7 +241,11 @@ ahead_note_piece(const LogItem *item)
 		return;
 	if (head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
 		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
-									false, entry_database_tag(item)});
+									false, entry_database_tag(item), head.is_early});
+	if (head.kind == PIECE_COMMITTING && head.earlier_index > 0 && head.earlier_index < item->index &&
+		chosen_log_try_read_item(head.earlier_index, &first))
+		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
+									false, entry_database_tag(&first)});
 	if (head.kind == PIECE_GIVEN_UP)
 		ahead_cancel(item, head.group); /* it may be in a long statement, not reading the log */
 }

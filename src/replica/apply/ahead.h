@@ -73,6 +73,7 @@ typedef struct AheadTask
 	uint64		first_index;	/* of its first chunk, or of the request */
 	bool		is_for_request; /* it was started by a request for confirmation */
 	uint32		database_tag;
+	bool		is_early;		/* it was started before the transaction's COMMIT */
 } AheadTask;
 
 /* Attaches this process to its slot until it exits.  Returns false if the task is gone. */

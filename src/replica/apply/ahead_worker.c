@@ -13,6 +13,9 @@
  * worker applies the whole transaction, answers, and waits.  If it exits before answering, it
  * either refuses the transaction or has the primary ask again for a dry run.
  *
+ * A transaction that has not begun its COMMIT may stay open for any time.  Until then the worker
+ * exits if another process waits for it.
+ *
  * Must never commit out of commit order, or commit anything but the entry's own changes.
  *
  * Locks: those on the rows and tables that it changes, until its transaction ends.
@@ -27,6 +30,7 @@
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -38,6 +42,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/file_bytes.h"
+#include "base/util/lock_blockers.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
@@ -70,6 +75,10 @@
 #define PATIENCE_MS 30000
 #define INITIAL_PIECES 64
 
+/* Before COMMIT: how often to look for processes that wait for this one, and how long to wait for a lock. */
+#define YIELD_CHECK_MS 200
+#define EARLY_LOCK_TIMEOUT_MS 1000
+
 typedef struct Ahead
 {
 	AheadTask	task;
@@ -79,6 +88,9 @@ typedef struct Ahead
 	uint32		performed;		/* number of chunks added to the stream */
 	uint32		performed_ahead;	/* of these, how many were applied before the final entry */
 	bool		must_wait;		/* the next change waits for the final entry */
+	bool		is_running;		/* as of next_index, the transaction has not begun its COMMIT */
+	bool		is_overtaken;	/* its next chunks may depend on entries that others have applied */
+	Deadline	next_yield_check;
 	ChangeStream stream;
 	MemoryContext context;		/* reset after each chunk */
 	Deadline	next_piece_due;
@@ -118,6 +130,26 @@ abandon(const char *why)
 			(errmsg("streaming apply of a %s from node %u was abandoned: %s", kind_of_transaction(),
 					ahead.task.origin, why)));
 	proc_exit(0);				/* its transaction is rolled back */
+}
+
+static bool
+must_yield(void)
+{
+	return ahead.task.is_early && ahead.is_running;
+}
+
+static void
+yield_if_in_the_way(void)
+{
+	MemoryContext old_context;
+
+	if (!must_yield() || !interval_is_due(&ahead.next_yield_check, YIELD_CHECK_MS))
+		return;
+	old_context = MemoryContextSwitchTo(ahead.context);
+	if (is_blocking_others())
+		abandon("another process waits for its locks; it starts over at COMMIT");
+	MemoryContextSwitchTo(old_context);
+	MemoryContextReset(ahead.context);
 }
 
 /* ---- applying changes ---- */
@@ -199,14 +231,33 @@ apply_chunk(uint64 index, uint64 entry_index)
 		ahead_note_performed(index);
 }
 
+static bool
+has_next_chunk(void)
+{
+	return !ahead.must_wait && ahead.performed < ahead.capacity && ahead.indexes[ahead.performed] != 0;
+}
+
+/* A running transaction sees later commits, which the caches and the row locators of open tables lack. */
+static void
+forget_outdated_state(void)
+{
+	if (!ahead.is_overtaken)
+		return;
+	row_apply_close_tables();
+	AcceptInvalidationMessages();
+	ahead.is_overtaken = false;
+}
+
 static void
 apply_available_chunks(uint64 entry_index)
 {
 	PushActiveSnapshot(GetTransactionSnapshot());
 	apply_buffered_changes(entry_index);
-	while (!ahead.must_wait && ahead.performed < ahead.capacity && ahead.indexes[ahead.performed] != 0)
+	while (has_next_chunk())
 	{
 		CHECK_FOR_INTERRUPTS();
+		yield_if_in_the_way();
+		forget_outdated_state();
 		apply_chunk(ahead.indexes[ahead.performed], entry_index);
 		if (entry_index == 0)
 			entry_index = ahead_entry_index();
@@ -251,6 +302,15 @@ set_lock_timeout(int timeout_ms)
 
 	snprintf(value, sizeof(value), "%d", timeout_ms);
 	SetConfigOption("lock_timeout", value, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+static void
+note_running(bool is_running)
+{
+	if (ahead.is_running == is_running)
+		return;
+	ahead.is_running = is_running;
+	set_lock_timeout(must_yield() ? EARLY_LOCK_TIMEOUT_MS : PATIENCE_MS);
 }
 
 /* A worker that was started by the request has not seen the chunks yet. */
@@ -315,11 +375,15 @@ examine_entry(uint64 index)
 	/* The former primary may never cancel it, and the new one's clients need its locks. */
 	if (ahead.task.first_index < term_index && term_index <= index)
 		abandon("a new leader term has begun");
+	CHECK_FOR_INTERRUPTS();
 	chosen_log_read_item(index, &item);
+	ahead.is_overtaken |= ahead.is_running && item.verdict == LOG_VERDICT_APPLY;
 	if (item.origin != ahead.task.origin)
 		return;
 	if (item.incarnation > ahead.task.incarnation)
 		abandon("the origin node has restarted");
+	if (ahead.is_running && item.verdict != LOG_VERDICT_PIECE)
+		return;					/* the final entry follows at least one chunk that is not early */
 	if (item.verdict == LOG_VERDICT_REJECTED && is_own_last_entry(&item))
 		abandon("the transaction was rejected");
 	if (item.verdict == LOG_VERDICT_APPLY && is_own_last_entry(&item))
@@ -328,6 +392,9 @@ examine_entry(uint64 index)
 		return;
 	if (head.kind == PIECE_GIVEN_UP)
 		abandon("the origin node canceled the transaction");
+	note_running(head.is_early);
+	if (head.kind == PIECE_COMMITTING)
+		ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
 	if (head.kind == PIECE_DATA)
 		note_piece(head.number, index);
 	if (head.kind == PIECE_REQUEST)
@@ -418,14 +485,15 @@ run(void)
 			examine_entry(ahead.next_index++);
 		if (deadline_has_passed(ahead.next_piece_due))
 			abandon("no further chunks arrived");
+		yield_if_in_the_way();
 		apply_available_chunks(0);
 		if (ahead.owes_answer && ahead.is_confirming)
 			confirm();
 		if (!ahead.must_wait && !ahead.is_confirming)
 			ahead_note_performed(ahead.next_index - 1);	/* everything received so far */
 		if (ahead.next_index > turn_applied_index() && ahead_entry_index() == 0)
-			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, PATIENCE_MS,
-							 quorum_wait(WAIT_APPLY_MAIN));
+			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+							 must_yield() ? YIELD_CHECK_MS : PATIENCE_MS, quorum_wait(WAIT_APPLY_MAIN));
 	}
 	while (ahead.next_index < entry_index)
 		examine_entry(ahead.next_index++);

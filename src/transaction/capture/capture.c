@@ -96,6 +96,7 @@ typedef struct WriteSet
 	RowCounts	skew;			/* counted, and not to be captured: taken back; before replicate() or after unreplicate() */
 	bool		changes_schema;
 	bool		order_is_lost;
+	bool		is_mixed;		/* it has had a change other than a row or message, or a nested one */
 	bool		truncates;		/* the TRUNCATE may have been rolled back */
 	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
 	bool		fills_table;	/* see capture_note_filled_table() */
@@ -283,6 +284,7 @@ end_change(uint32 places_before)
 	bool		joins = changing_statements <= 1 && !write_set.has_gaps;
 	bool		in_pieces = log_format_in_force() >= LOG_FORMAT_PIECES;
 
+	write_set.is_mixed |= !joins;
 	change_store_end_change(joins ? 0 : places_before, joins);
 	check_size(in_pieces);
 	if (in_pieces && change_store_length() > MOST_BYTES_IN_MEMORY)
@@ -294,6 +296,7 @@ capture_add_rows(const char *bytes, Size length)
 {
 	begin_write_set();
 	mark_savepoint();
+	write_set.is_mixed = true;
 	write_set.changes_schema |= bytes[0] == WRITESET_DDL || bytes[0] == WRITESET_SCHEMA ||
 		bytes[0] == WRITESET_DATABASE_COMMAND;
 
@@ -548,7 +551,7 @@ capture_truncate(Relation relation)
 	mark_savepoint();
 	writeset_put_truncate(change_store_begin_change(), table_id, flags);
 	write_set.sequences_go_last |= truncate_restarts_identity;
-	write_set.truncates = true;
+	write_set.truncates = write_set.is_mixed = true;
 	end_change(0);
 
 	/* A subscription truncates without a statement, so run_truncate() will not correct the counts. */
@@ -850,6 +853,14 @@ capture_check_completeness(void)
 				 errdetail("A concurrent insertion disturbed the order within a statement that runs "
 						   "nested data changes."),
 				 errhint("Retry the transaction.")));
+}
+
+uint64
+capture_settled_length(void)
+{
+	if (!write_set.begun || write_set.is_mixed || changing_statements > 0)
+		return 0;
+	return write_set.mark_count > 0 ? write_set.marks[0].place.length : change_store_length();
 }
 
 static uint32

@@ -80,6 +80,12 @@ extern void capture_note_filled_table(uint64 table_id);
 /* The rows of a table that begins to be replicated follow. */
 extern void capture_begin_table(void);
 
+/*
+ * How many bytes at the start of change_store.h no savepoint can take back.  0 while a changing statement runs, and once the write set has
+ * more than the rows and messages of statements that are not nested.
+ */
+extern uint64 capture_settled_length(void);
+
 /* For write_set.c.  Raises unless all changes were captured, and their order is known. */
 extern void capture_check_completeness(void);
 extern uint32 *capture_order(void); /* of the runs of change_store.h, palloc'd; NULL: as they were put in */

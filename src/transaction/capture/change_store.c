@@ -284,6 +284,17 @@ change_store_read_begin(const uint32 *order)
 	reader.order = order;
 }
 
+bool
+change_store_read_on(const uint32 *order)
+{
+	Assert(reader.order == NULL && reader.run < store.run_count);
+	for (uint32 i = 0; order != NULL && i <= reader.run; i++)
+		if (order[i] != i)
+			return false;
+	reader.order = order;
+	return true;
+}
+
 static void
 read_part(char *buffer, uint64 offset, Size size)
 {
@@ -293,8 +304,9 @@ read_part(char *buffer, uint64 offset, Size size)
 		return;
 	}
 	check_file();
-	store.must_seek = true;
+	store.must_seek = store.is_writing = true;	/* a seek writes out the buffer */
 	seek(offset);
+	store.is_writing = false;
 	if (BufFileRead(store.file, buffer, size) != size)
 		ereport(ERROR,
 				(errcode_for_file_access(),

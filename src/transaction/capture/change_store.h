@@ -74,6 +74,12 @@ extern uint32 change_store_put_all(StringInfo payload, const uint32 *order);
 extern void change_store_read_begin(const uint32 *order);
 extern Size change_store_read(char *buffer, Size size);
 
+/*
+ * Goes on in the given order, after a part was read in capture order.  Returns false if that order
+ * does not begin with this part.
+ */
+extern bool change_store_read_on(const uint32 *order);
+
 /* Call before commit, which warns about open files.  An abort closes the file automatically. */
 extern void change_store_close_file(void);
 

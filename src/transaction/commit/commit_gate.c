@@ -485,13 +485,14 @@ relax_local_commit(void)
 }
 
 /*
- * A streaming worker may have to wait for the locks of a TRUNCATE.  The reads on its node would then
- * wait for the whole load, unless the final entry does.
+ * A streaming worker may have to wait for the locks of a TRUNCATE, or start over after it gave up on
+ * early chunks.  The reads on its node would then wait for the whole load, unless the final entry does.
  */
 static void
 wait_for_replicas(const WriteSetHeader *pieces, int64 began_us)
 {
-	if (capture_truncates() && pieces->piece_count > PIECES_SIDE_BY_SIDE && writer_is_one())
+	if (pieces_began_long_ago() ||
+		(capture_truncates() && pieces->piece_count > PIECES_SIDE_BY_SIDE && writer_is_one()))
 		flow_control_wait_for_index(&gate.flow, pieces->newest_pieces[0]);
 	flow_control_wait_for_pieces(&gate.flow, pieces->newest_pieces[0], began_us);
 }

@@ -46,6 +46,12 @@ piece_pace_begin(void)
 }
 
 void
+piece_pace_resume(void)
+{
+	pace.shrunk_us = monotonic_us();	/* so the earlier chunks cannot shrink the window */
+}
+
+void
 piece_pace_note_chosen(uint32 number, uint64 log_index)
 {
 	sent_piece(number)->log_index = log_index;

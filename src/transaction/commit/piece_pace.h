@@ -16,6 +16,9 @@
 
 extern void piece_pace_begin(void);
 
+/* Call when sending goes on after a pause, in which nobody saw how soon chunks were applied. */
+extern void piece_pace_resume(void);
+
 /*
  * May this chunk be sent now?  Ask for chunks in order, starting at 0.  If the result is false, the
  * latch will be set when it is time to ask again.

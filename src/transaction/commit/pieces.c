@@ -1,13 +1,14 @@
 /*
  * pieces.c
  *	  Sends the chunks of a large transaction.  See pieces.h and log/entries/piece.h.  Runs in a
- *	  client backend, before its pre-commit wait.
+ *	  client backend, before its pre-commit wait, and for early chunks between statements.
  *
  * A few chunks are in flight at a time (ipc/bulk_flow.h), each in one entry of a small ring.  An
  * entry is free again once its chunk is chosen.  The chunk's log index is then known, and the next
  * chunk sent from that entry refers to it.
  *
- * Must never resend a chunk whose outcome is unknown, or the log could contain it twice.
+ * Must never resend a chunk whose outcome is unknown, or the log could contain it twice.  Must never
+ * return to the client with a chunk in flight: an idle session would keep its place from others.
  *
  * Locks: only the transaction's own are held while waiting.  Interrupts are not held off, so the
  * lock watcher can abort the transaction.
@@ -21,6 +22,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
+#include "base/node/shmem.h"
 #include "base/util/client_connection.h"
 #include "base/util/file_bytes.h"
 #include "base/util/wait.h"
@@ -28,7 +30,9 @@
 #include "ipc/bulk_flow.h"
 #include "ipc/doomed.h"
 #include "ipc/proposal_queue.h"
+#include "log/entries/piece_groups.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/change_store.h"
 #include "transaction/commit/conflict_report.h"
 #include "transaction/commit/piece_pace.h"
 #include "transaction/commit/pieces.h"
@@ -37,6 +41,11 @@
 
 #define CLIENT_CHECK_INTERVAL_MS 1000
 #define NO_SLOT (-1)
+
+/* What fits into the chunks that can be in flight.  Less would cost extra round trips. */
+#define ROUND_BYTES (PIECES_SIDE_BY_SIDE * (LOG_ENTRY_MAX_BYTES - PIECE_HEAD_BYTES - DATABASE_TAG_BYTES))
+
+#define FEW_CHUNKS 16			/* too little work for COMMIT to wait for a replica's report */
 
 typedef struct RingEntry
 {
@@ -57,9 +66,21 @@ typedef struct Sender
 	int			request_slot;	/* NO_SLOT: no request is under way */
 	StringInfoData payload;
 	Deadline	next_client_check;
+
+	/* early chunks */
+	bool		is_early;		/* COMMIT has not begun; see bulk_flow_begin_early() */
+	bool		has_failed;		/* where COMMIT would raise an error */
+	uint64		early_bytes;	/* of the stream, sent */
+	uint64		early_end;		/* ... and to be sent for now */
+	uint64		first_index;	/* of chunk 0 */
+	uint64		first_place;	/* bulk_flow_log_place() before that */
+	int64		began_us;
 } Sender;
 
 static Sender sender;
+
+/* This transaction has begun its COMMIT, or has canceled its early chunks. */
+static bool is_past_early = false;
 
 static void
 begin_group(void)
@@ -73,8 +94,8 @@ begin_group(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
 					 errmsg("could not generate a random number for the transaction")));
-	initStringInfo(&sender.payload);
 	sender.next_client_check = deadline_in_ms(CLIENT_CHECK_INTERVAL_MS);
+	piece_pace_begin();
 }
 
 /* ---- outcomes of the chunks in flight ---- */
@@ -114,16 +135,25 @@ static uint64
 chosen_index_of(int slot, int64 took_us)
 {
 	ProposalOutcome outcome;
+	bool		is_refused;
+	bool		is_lost;
 
 	proposal_poll(slot, &outcome);
+	is_refused = outcome.state == PROPOSAL_REFUSED ||
+		(outcome.state != PROPOSAL_CHOSEN && quorum_commit_timeout_ms > 0 &&
+		 took_us > (int64) quorum_commit_timeout_ms * 1000);
+	is_lost = outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 &&
+							   outcome.incarnation != sender.incarnation);
+	if (sender.is_early && (outcome.state == PROPOSAL_REJECTED || is_refused || is_lost))
+	{
+		sender.has_failed = true;
+		return 0;
+	}
 	if (outcome.state == PROPOSAL_REJECTED)
 		report_rejected(&outcome);
-	if (outcome.state == PROPOSAL_REFUSED ||
-		(outcome.state != PROPOSAL_CHOSEN && quorum_commit_timeout_ms > 0 &&
-		 took_us > (int64) quorum_commit_timeout_ms * 1000))
+	if (is_refused)
 		gate_report_no_writes();
-	if (outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 &&
-						 outcome.incarnation != sender.incarnation))
+	if (is_lost)
 		report_restarted();
 	if (outcome.state != PROPOSAL_CHOSEN)
 		return 0;
@@ -140,6 +170,8 @@ poll_chunk(RingEntry *place)
 	if (log_index == 0)
 		return;
 	place->log_index = log_index;
+	if (place->number == 0)
+		sender.first_index = log_index;
 	piece_pace_note_chosen(place->number, log_index);
 	proposal_release(place->slot);
 	free_place(place, place->is_full ? took_us : 0);
@@ -155,12 +187,21 @@ poll_chunks(void)
 
 /* ---- sending ---- */
 
+static Size
+read_early(char *buffer, Size size)
+{
+	Size		length = change_store_read(buffer, (Size) Min(size, sender.early_end - sender.early_bytes));
+
+	sender.early_bytes += length;
+	return length;
+}
+
 /* Builds the next chunk.  Returns false at the end of the stream. */
 static bool
 fill(RingEntry *place, Size size)
 {
 	uint32		tag = own_database_tag();
-	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index, tag != 0};
+	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index, tag != 0, sender.is_early};
 	Size		offset = piece_stream_offset(head.is_tagged);
 	Size		length;
 
@@ -170,7 +211,7 @@ fill(RingEntry *place, Size size)
 	piece_encode_head(sender.payload.data, &head);
 	if (head.is_tagged)
 		put_uint32((uint8 *) sender.payload.data + PIECE_HEAD_BYTES, tag);
-	length = write_set_read(sender.payload.data + offset, size);
+	length = (sender.is_early ? read_early : write_set_read) (sender.payload.data + offset, size);
 	sender.payload.len = (int) (offset + length);
 	place->is_full = length == size;
 	return length > 0;
@@ -182,9 +223,11 @@ submit(const char *payload, Size length)
 	uint64		sequence;
 	int			slot = proposal_submit(PROPOSAL_PIECE, payload, length, &sequence);
 
-	if (slot == NO_SLOT && proposal_own_doom(NULL))
+	if (slot == NO_SLOT && sender.is_early)
+		sender.has_failed = true;
+	else if (slot == NO_SLOT && proposal_own_doom(NULL))
 		conflict_report_in_the_way();
-	if (slot == NO_SLOT)
+	else if (slot == NO_SLOT)
 		gate_report_no_writes();
 	return slot;
 }
@@ -204,7 +247,8 @@ send_next(bool *at_end)
 	RingEntry *place = &sender.ring[sender.piece_count % PIECES_SIDE_BY_SIDE];
 	Size		size;
 
-	if (place->slot != NO_SLOT || !piece_pace_allows(sender.piece_count))
+	*at_end = sender.is_early && sender.early_bytes == sender.early_end;
+	if (*at_end || sender.has_failed || place->slot != NO_SLOT || !piece_pace_allows(sender.piece_count))
 		return false;
 	size = bulk_flow_take(sender.in_flight);
 	if (size == 0)
@@ -240,14 +284,14 @@ name_pieces(WriteSetHeader *last)
 		last->newest_pieces[i] = sender.ring[(sender.piece_count - 1 - i) % PIECES_SIDE_BY_SIDE].log_index;
 }
 
-void
-pieces_send(WriteSetHeader *last)
+/* Returns when all chunks are chosen, or an early one has failed. */
+static void
+send_chunks(void)
 {
 	bool		at_end = false;
 
-	write_set_read_begin();
-	begin_group();
-	piece_pace_begin();
+	initStringInfo(&sender.payload);
+	piece_pace_resume();
 	for (;;)
 	{
 		ResetLatch(MyLatch);
@@ -256,14 +300,152 @@ pieces_send(WriteSetHeader *last)
 		poll_chunks();
 		while (!at_end && send_next(&at_end))
 			;
-		if (at_end && sender.in_flight == 0)
+		if (sender.has_failed || (at_end && sender.in_flight == 0))
 			break;
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 						 CLIENT_CHECK_INTERVAL_MS, quorum_wait(WAIT_QUORUM));
 	}
 	bulk_flow_stop_waiting();
 	pfree(sender.payload.data);
+}
+
+/* Nobody waits for it, and it may be lost. */
+static void
+send_note(PieceKind kind, uint64 index)
+{
+	char		bytes[PIECE_HEAD_BYTES];
+
+	piece_encode_head(bytes, &(PieceHead) {.kind = kind, .group = sender.group, .earlier_index = index});
+	proposal_submit_note(bytes, sizeof(bytes));
+}
+
+static void
+end_early(void)
+{
+	if (sender.is_early)
+		bulk_flow_end_early();
+	sender.is_early = false;
+	is_past_early = true;
+}
+
+/* Safe during an abort. */
+static void
+cancel_group(void)
+{
+	end_early();
+	if (sender.group == 0)
+		return;
+	bulk_flow_stop_waiting();
+	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	{
+		RingEntry *place = &sender.ring[i];
+
+		if (place->slot == NO_SLOT)
+			continue;
+		if (!proposal_withdraw(place->slot))
+			proposal_abandon(place->slot);
+		free_place(place, 0);
+	}
+	if (sender.request_slot != NO_SLOT && !proposal_withdraw(sender.request_slot))
+		proposal_abandon(sender.request_slot);
+	while (sender.in_flight > 0)	/* an error came between reserving and sending */
+	{
+		sender.in_flight--;
+		bulk_flow_give_back(0);
+	}
+	if (sender.piece_count > 0)
+		send_note(PIECE_GIVEN_UP, 0);
+	sender.group = 0;
+}
+
+/* ---- before COMMIT ---- */
+
+/*
+ * The log ends a group at a restart of its node, or if too much follows its newest chunk, and is
+ * not compacted past its first one.  So count from the first, and leave a margin.
+ */
+static bool
+group_is_too_old(void)
+{
+	uint64		limit = Min(PIECE_GROUPS_DISTANCE, (uint64) quorum_log_retention_size_mb * 1024 * 1024) / 2;
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	return identity.incarnation != sender.incarnation ||
+		bulk_flow_log_place() > sender.first_place + sender.early_bytes + limit;
+}
+
+bool
+pieces_are_due(uint64 settled_bytes)
+{
+	return !is_past_early && settled_bytes > (sender.is_early ? sender.early_bytes : 0) + ROUND_BYTES;
+}
+
+static bool
+begin_early(void)
+{
+	begin_group();
+	sender.is_early = bulk_flow_begin_early();
+	if (!sender.is_early)
+		sender.group = 0;
+	sender.first_place = bulk_flow_log_place();
+	sender.began_us = monotonic_us();
+	change_store_read_begin(NULL);
+	return sender.is_early;
+}
+
+void
+pieces_send_early(uint64 settled_bytes)
+{
+	Assert(pieces_are_due(settled_bytes));
+	if (sender.is_early && group_is_too_old())
+	{
+		cancel_group();
+		return;
+	}
+	if (!sender.is_early && !begin_early())
+		return;
+
+	/* At least a byte is left, so the reader never passes a run that may still grow. */
+	sender.early_end = (settled_bytes - 1) / ROUND_BYTES * ROUND_BYTES;
+	PG_TRY();
+	{
+		send_chunks();
+	}
+	PG_CATCH();
+	{
+		cancel_group();			/* a savepoint may let the transaction go on */
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	if (sender.has_failed)
+		cancel_group();
+}
+
+/* ---- COMMIT ---- */
+
+void
+pieces_send(WriteSetHeader *last)
+{
+	if (write_set_read_begin(sender.is_early && !group_is_too_old()))
+	{
+		end_early();
+		send_note(PIECE_COMMITTING, sender.first_index);
+	}
+	else
+	{
+		cancel_group();
+		begin_group();
+	}
+	send_chunks();
 	name_pieces(last);
+}
+
+bool
+pieces_began_long_ago(void)
+{
+	return sender.early_bytes > (uint64) FEW_CHUNKS * LOG_ENTRY_MAX_BYTES &&
+		ms_since(sender.began_us) > quorum_max_apply_lag_ms;
 }
 
 void
@@ -286,43 +468,14 @@ pieces_send_request(const char *payload, Size length)
 pg_attribute_hot void
 pieces_committed(void)
 {
+	Assert(!sender.is_early);
 	sender.group = 0;
-}
-
-static void
-send_cancellation(void)
-{
-	PieceHead	head = {.kind = PIECE_GIVEN_UP, .group = sender.group};
-	char		bytes[PIECE_HEAD_BYTES];
-
-	piece_encode_head(bytes, &head);
-	proposal_submit_note(bytes, sizeof(bytes));
+	is_past_early = false;
 }
 
 void
 pieces_give_up(void)
 {
-	if (sender.group == 0)
-		return;
-	bulk_flow_stop_waiting();
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
-	{
-		RingEntry *place = &sender.ring[i];
-
-		if (place->slot == NO_SLOT)
-			continue;
-		if (!proposal_withdraw(place->slot))
-			proposal_abandon(place->slot);
-		free_place(place, 0);
-	}
-	if (sender.request_slot != NO_SLOT && !proposal_withdraw(sender.request_slot))
-		proposal_abandon(sender.request_slot);
-	while (sender.in_flight > 0)	/* an error came between reserving and sending */
-	{
-		sender.in_flight--;
-		bulk_flow_give_back(0);
-	}
-	if (sender.piece_count > 0)
-		send_cancellation();
-	sender.group = 0;
+	cancel_group();
+	is_past_early = false;
 }

@@ -11,9 +11,20 @@
 #include "log/entries/writeset.h"
 
 /*
- * Sends the whole stream of write_set_read(), waits until all chunks are chosen, and fills *last
- * with the references that the final entry needs.  Can be interrupted: nothing is decided yet, so
- * any error means that the transaction did not commit.
+ * Before COMMIT: sends chunks of the first `settled_bytes` of change_store.h, if enough of them are
+ * unsent, and waits until they are chosen.  Trouble with the log is no error here: the chunks are
+ * canceled, and left to pieces_send().
+ */
+extern bool pieces_are_due(uint64 settled_bytes);
+extern void pieces_send_early(uint64 settled_bytes);
+
+/* After pieces_send(): were many chunks sent so long ago that replicas may have to apply them again? */
+extern bool pieces_began_long_ago(void);
+
+/*
+ * Sends the rest of the stream of write_set_read(), waits until all chunks are chosen, and fills
+ * *last with the references that the final entry needs.  Can be interrupted: nothing is decided yet,
+ * so any error means that the transaction did not commit.
  */
 extern void pieces_send(WriteSetHeader *last);
 

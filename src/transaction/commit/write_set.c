@@ -6,7 +6,8 @@
  * For the order of the changes, see change_order.h.  Sequence positions normally precede the rows,
  * so that nextval() is already past the rows' values when they are applied.  They come last after a
  * TRUNCATE that restarts sequences, which would undo them, and after the definition of a newly
- * replicated table, whose sequences do not exist until then.
+ * replicated table, whose sequences do not exist until then.  They also follow rows that were sent
+ * before COMMIT.  Only a single primary does that, so no other node draws values meanwhile.
  *
  * Must never send a write set without checking that it contains all changes.  Locks: none.
  */
@@ -36,6 +37,7 @@
 
 /* The sequence positions, encoded as one more change of the stream. */
 static StringInfoData sequences;
+static bool sequences_go_last;
 
 /*
  * The rows of a newly replicated table are always sent in chunks, where each change carries its
@@ -54,13 +56,11 @@ write_set_needs_pieces(void)
 
 /* ---- in chunks ---- */
 
-void
-write_set_read_begin(void)
+static void
+encode_sequences(void)
 {
 	uint32		prefix = 0;
 
-	capture_check_completeness();
-	change_store_read_begin(capture_order());
 	initStringInfo(&sequences);
 	appendBinaryStringInfo(&sequences, (char *) &prefix, sizeof(prefix));
 	if (capture_put_sequences(&sequences) == 0)
@@ -70,6 +70,21 @@ write_set_read_begin(void)
 	}
 	prefix = pg_hton32((uint32) (sequences.len - sizeof(prefix)));
 	memcpy(sequences.data, &prefix, sizeof(prefix));
+}
+
+bool
+write_set_read_begin(bool continues)
+{
+	uint32	   *order;
+
+	capture_check_completeness();
+	order = capture_order();
+	continues = continues && change_store_read_on(order);
+	if (!continues)
+		change_store_read_begin(order);
+	sequences_go_last = continues || capture_sequences_go_last();
+	encode_sequences();
+	return continues;
 }
 
 static Size
@@ -87,10 +102,10 @@ write_set_read(char *buffer, Size size)
 {
 	Size		done = 0;
 
-	if (!capture_sequences_go_last())
+	if (!sequences_go_last)
 		done = read_sequences(buffer, size);
 	done += change_store_read(buffer + done, size - done);
-	if (capture_sequences_go_last())
+	if (sequences_go_last)
 		done += read_sequences(buffer + done, size - done);
 	return done;
 }

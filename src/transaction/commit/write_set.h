@@ -18,8 +18,11 @@ extern bool write_set_needs_pieces(void);
 /*
  * Read the stream that is sent in chunks (log/entries/piece.h).  Each call returns up to `size`
  * bytes, and 0 at the end.
+ *
+ * With `continues`, the first changes have been read from change_store.h already.  The result is
+ * true if the stream goes on after these, and false if it is read from its start.
  */
-extern void write_set_read_begin(void);
+extern bool write_set_read_begin(bool continues);
 extern Size write_set_read(char *buffer, Size size);
 
 /*

@@ -1,5 +1,5 @@
 # In single-primary mode, replicas do the work of a large transaction before its final entry, so
-# that reads and failovers do not wait for it afterwards.
+# that reads and failovers do not wait for it afterwards.  test/soak/early_chunks.pl adds faults.
 use strict;
 use warnings;
 use FindBin;
@@ -73,5 +73,72 @@ is_applied_ahead(
 	},
 	'and the load is still applied before its final entry');
 $cluster->assert_same_digest('item', 'all nodes have the same rows');
+
+# ---- rows that leave before COMMIT
+
+my $writer = WaitingSession->new($leader);
+my $working = q{SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+	WHERE backend_type = 'quorum ahead' AND relation = 'item'::regclass};
+
+sub workers_become
+{
+	my ($count, @nodes) = @_;
+	QuorumCluster::wait_until("$count streaming workers", sub { !grep { $_->sql($working) != $count } @nodes });
+	return;
+}
+
+sub chunk_count { return $leader->sql(q{SELECT count(*) FROM quorum.log WHERE verdict = 'piece'}); }
+
+# Leaves the writer idle in a transaction, of whose rows the replicas have applied some.
+sub begin_load
+{
+	$leader->sql('TRUNCATE item RESTART IDENTITY');
+	$cluster->wait_applied;
+	$writer->run($_) foreach 'BEGIN', load(3000), load(1);
+	workers_become(1, @followers);
+	return;
+}
+
+sub commit_gives
+{
+	my ($rows, $name) = @_;
+	$writer->run('COMMIT');
+	is($leader->sql('SELECT count(*) FROM item'), $rows, $name);
+	$cluster->assert_same_digest('item', 'and the replicas have the same rows');
+	return;
+}
+
+begin_load();
+is($follower->sql('SELECT count(*) FROM item'), 0, 'a follower reads the table, and sees none of the rows');
+$leader->sql(transaction(q{INSERT INTO item VALUES (-1, 'other')}, 'CREATE TABLE other (id int PRIMARY KEY)'));
+$writer->run(q{UPDATE item SET v = 'seen' WHERE id IN (-1, 1); INSERT INTO other VALUES (1)});
+$writer->run('SAVEPOINT s; DELETE FROM item; ' . load(3000) . '; ' . load(1) . '; ROLLBACK TO s');
+my $offset = -s $follower->logfile;
+commit_gives(3002, 'other commits and a savepoint may come between the statements');
+unlike(slurp_file($follower->logfile, $offset), qr/was abandoned/, 'without costing the replica its work');
+is($follower->sql('SELECT last_value >= 6002 FROM item_id_seq'), 't', 'the sequence has moved on');
+
+begin_load();
+$writer->run('ALTER TABLE item ADD n int DEFAULT 7; ' . load(1));
+commit_gives(3002, 'DDL may follow the rows');
+
+begin_load();
+$writer->run('TRUNCATE item; ' . load(3000) . '; ' . load(1));
+is($follower->sql('SELECT count(*) FROM item'), 0, 'a TRUNCATE does not leave before COMMIT');
+commit_gives(3001, 'and commits');
+
+begin_load();
+$writer->run('ROLLBACK');
+workers_become(0, @followers);
+$cluster->all_show('SELECT count(*) FROM item', 0, 'a rollback ends the workers, and leaves nothing');
+
+# The lock timeout is shorter than a worker's patience with an idle transaction.
+begin_load();
+$follower->sql(q{SET lock_timeout = '20s'; VACUUM FULL item});
+is($follower->sql($working), 0, 'a worker gives way to maintenance on its node');
+my $before = chunk_count();
+$writer->run('COMMIT');
+cmp_ok(chunk_count() - $before, '<', 8, 'COMMIT sends only the rest');
+$cluster->assert_same_digest('item', 'and that node applies all of it');
 
 done_testing();

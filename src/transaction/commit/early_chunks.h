@@ -1,0 +1,25 @@
+/*
+ * early_chunks.h
+ *	  Sends the rows of a large transaction while it runs, so that the replicas apply them while the
+ *	  primary executes the next statements.  Runs in client backends.
+ *
+ * Nothing depends on it.  If the early chunks turn out not to be the start of the write set, or the
+ * log may have dropped them, they are canceled and COMMIT sends everything (pieces.c).  A replica
+ * drops its work on them as soon as that is in anybody's way, and starts over when COMMIT begins
+ * (replica/apply/ahead_worker.c).
+ *
+ * Only rows leave early, and only those before the first open savepoint.  So a transaction that is
+ * idle holds no lock on a replica that a reader needs.
+ */
+#ifndef QUORUM_EARLY_CHUNKS_H
+#define QUORUM_EARLY_CHUNKS_H
+
+#include "postgres.h"
+
+#include "base/util/hook_call.h"
+
+/* Steps of the hooks, before a statement that may change rows. */
+extern void early_chunks_run(QueryCall *call);
+extern void early_chunks_utility(UtilityCall *call);
+
+#endif							/* QUORUM_EARLY_CHUNKS_H */
