@@ -42,6 +42,7 @@
 #include "ipc/bulk_flow.h"
 #include "ipc/given_up.h"
 #include "ipc/lease_clock.h"
+#include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_round.h"
 #include "ipc/rows_to_keep.h"
@@ -102,8 +103,11 @@ append_record(const PaxosRecord *record)
 		delivery_note_place(record->slot, place);
 		pg_atomic_write_u64(&QuorumShmem->accepted_index, Max(pg_atomic_read_u64(&QuorumShmem->accepted_index), record->slot));
 		if (record->value != NULL && record->value->kind == PAXOS_VALUE_DATA && record->value->id.origin != worker.journal_identity.node_id)
+		{
 			pg_atomic_write_u64(&QuorumShmem->foreign_accepted_index,
 								Max(pg_atomic_read_u64(&QuorumShmem->foreign_accepted_index), record->slot));
+			open_requests_note_accepted(record->value->id.origin, (const char *) record->value->bytes, record->value->length);
+		}
 	}
 	if (record->type != PAXOS_RECORD_CHOSEN)
 		worker.must_sync = true;

@@ -20,6 +20,7 @@
 #include "consensus/worker_internal.h"
 #include "ipc/failover_watch.h"
 #include "ipc/known_nodes.h"
+#include "ipc/open_requests.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "log/entries/index_times.h"
@@ -134,6 +135,21 @@ ask_for_progress(uint64 now_ms)
 	}
 }
 
+/* The leader's client waits until DDL is applied here.  A question that comes too soon costs it a round trip. */
+static void
+tell_of_applied_ddl(void)
+{
+	static uint64 told_index = 0;
+	uint64		index = open_requests_last_commit_index();
+	uint32		leader_id = QuorumShmem->status.leader_id;	/* only this process writes it */
+
+	if (index == told_index || !turn_is_initialised() || turn_applied_index() < index)
+		return;
+	told_index = index;
+	if (leader_id != 0 && leader_id != worker.journal_identity.node_id && reports_round_trip_ms(leader_id) > 0)
+		send_report(leader_id);
+}
+
 uint64
 reports_deadline_ms(void)
 {
@@ -146,6 +162,7 @@ reports_exchange(void)
 	uint64		now_ms = worker_now_ms();
 
 	ask_for_progress(now_ms);
+	tell_of_applied_ddl();
 	if (now_ms < next_round_ms)
 		return;
 	next_round_ms = now_ms + REPORT_INTERVAL_MS * Max(1, worker.config.member_count / FEW_MEMBERS);

@@ -13,6 +13,7 @@
 #include "base/node/shmem.h"
 #include "base/util/lock_blockers.h"
 #include "ipc/open_requests.h"
+#include "log/entries/confirmation.h"
 #include "log/entries/writeset.h"
 
 typedef struct OpenRequest
@@ -32,6 +33,9 @@ typedef struct OpenRequests
 	pg_atomic_uint32 confirming_pid;	/* the streaming worker of the latest request, or 0 */
 	pg_atomic_uint32 blocker_pid;	/* the process that it waits for, or 0 */
 	OpenRequest requests[QUORUM_MAX_MEMBERS];
+
+	/* Each node's latest confirmation: the group, which is random, xor the node's ID. */
+	pg_atomic_uint64 confirmations[QUORUM_MAX_MEMBERS];
 } OpenRequests;
 
 static OpenRequests *shared = NULL;
@@ -44,7 +48,10 @@ initialize_shared(void)
 	pg_atomic_init_u32(&shared->confirming_pid, 0);
 	pg_atomic_init_u32(&shared->blocker_pid, 0);
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
 		pg_atomic_init_u64(&shared->requests[i].group, 0);
+		pg_atomic_init_u64(&shared->confirmations[i], 0);
+	}
 }
 
 const SharedArea open_requests_area = {
@@ -111,6 +118,26 @@ open_requests_wake_writer(void)
 	has_noted_answer = false;
 	if (latch != NULL)
 		SetLatch(latch);
+}
+
+void
+open_requests_note_accepted(uint32 origin, const char *payload, Size length)
+{
+	Latch	   *latch = shared->writer_latch;
+	PieceHead	head;
+
+	if (length != PIECE_HEAD_BYTES || !piece_peek(payload, length, &head) || head.is_tagged ||
+		head.kind != PIECE_ANSWER || head.number != CONFIRM_APPLIED)
+		return;
+	pg_atomic_write_u64(&shared->confirmations[origin % QUORUM_MAX_MEMBERS], head.group ^ origin);
+	if (latch != NULL)
+		SetLatch(latch);
+}
+
+bool
+open_requests_has_confirmed(uint32 node_id, uint64 group)
+{
+	return pg_atomic_read_u64(&shared->confirmations[node_id % QUORUM_MAX_MEMBERS]) == (group ^ node_id);
 }
 
 bool

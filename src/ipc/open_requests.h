@@ -31,6 +31,13 @@ extern bool open_requests_note_entry(uint64 index, const LogItem *item, const ch
 /* The consensus worker calls this after it has published the entries that it has noted. */
 extern void open_requests_wake_writer(void);
 
+/*
+ * A confirmation is true whether or not its entry gets chosen, which takes another round trip.  So
+ * the consensus worker passes each data entry here when it accepts it, and the writer may look.
+ */
+extern void open_requests_note_accepted(uint32 origin, const char *payload, Size length);
+extern bool open_requests_has_confirmed(uint32 node_id, uint64 group);
+
 /* Safe in a signal handler. */
 extern bool open_requests_contain(uint32 origin, uint64 group);
 

@@ -38,6 +38,12 @@ chosen_log_read_payload(const LogItem *item)
 	return memcpy(palloc(item->length), entry.data, item->length);
 }
 
+bool
+chosen_log_try_read_item(uint64 index, LogItem *item)
+{
+	return false;
+}
+
 static int
 below(int end)
 {

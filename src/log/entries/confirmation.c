@@ -13,6 +13,7 @@
 #include "log/entries/confirmation.h"
 
 #define SQLSTATE_BYTES 5
+#define MAX_PIECE_DISTANCE 4096	/* in log entries, before a request that does not name it */
 #define NODE_COUNT_OFFSET (PIECE_HEAD_BYTES + PIECES_SIDE_BY_SIDE * 8)
 
 static void
@@ -69,6 +70,23 @@ decode_request(const LogItem *item, const uint8 *bytes, ConfirmRequest *request)
 	return true;
 }
 
+/* Returns 0 if it is not there.  The writer then repeats the request, with the index. */
+static uint64
+find_only_piece(const LogItem *request, uint64 group)
+{
+	for (uint64 index = request->index - 1; index > 0 && request->index - index <= MAX_PIECE_DISTANCE; index--)
+	{
+		LogItem		item;
+		PieceHead	head;
+
+		if (!chosen_log_try_read_item(index, &item))
+			break;
+		if (item.origin == request->origin && read_head(&item, PIECE_DATA, &head) && head.group == group)
+			return index;
+	}
+	return 0;
+}
+
 bool
 confirm_request_read(const LogItem *item, ConfirmRequest *request)
 {
@@ -84,7 +102,9 @@ confirm_request_read(const LogItem *item, ConfirmRequest *request)
 	payload = chosen_log_read_payload(item);
 	is_valid = decode_request(item, (const uint8 *) payload, request);
 	pfree(payload);
-	return is_valid;
+	if (is_valid && head.number == 1 && request->pieces.newest_pieces[0] == 0)
+		request->pieces.newest_pieces[0] = find_only_piece(item, head.group);
+	return is_valid && request->pieces.newest_pieces[0] != 0;
 }
 
 bool

@@ -10,7 +10,8 @@
  *
  *	 request	number: how many pieces of changes there are.  PIECES_SIDE_BY_SIDE times u64, the
  *				indexes of the newest of them, as in a final entry; u8 count; count times u32, the
- *				nodes that are asked.
+ *				nodes that are asked.  From log format 5 on, the index of an only piece may be 0:
+ *				the request was sent right behind it.
  *	 answer		number: a ConfirmOutcome.  For CONFIRM_REFUSED, five bytes of SQLSTATE, and the
  *				message and the hint, each as u32 length and text.
  *
@@ -58,7 +59,7 @@ typedef struct ConfirmAnswer
 extern void confirm_request_encode(StringInfo buffer, const ConfirmRequest *request);
 extern void confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer);
 
-/* Returns false if the entry is not a request, or is malformed. */
+/* Returns false if the entry is not a request, or is malformed.  Finds a piece whose index is 0. */
 extern bool confirm_request_read(const LogItem *item, ConfirmRequest *request);
 extern bool confirm_request_names(const ConfirmRequest *request, uint32 node_id);
 

@@ -457,6 +457,8 @@ finish(uint64 entry_index)
 	PopActiveSnapshot();
 	ahead.committing_index = entry_index;
 	CommitTransactionCommand();
+	if (ahead.is_confirming)
+		shmem_wake_consensus(); /* it tells the primary, whose client is waiting */
 	service_changes_committed(entry_index);
 	index_builder_note_commit();
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.entries_applied, 1);

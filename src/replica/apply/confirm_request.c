@@ -84,8 +84,6 @@ tag_of_request(const ConfirmRequest *request)
 {
 	LogItem		chunk;
 
-	if (request->pieces.newest_pieces[0] == 0)
-		return 0;
 	return chosen_log_try_read_item(request->pieces.newest_pieces[0], &chunk) ? entry_database_tag(&chunk) : 0;
 }
 

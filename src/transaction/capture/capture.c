@@ -70,7 +70,7 @@ PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 #define INITIAL_MARKS 8
 #define NOT_REPLICATED 0		/* no table has this number */
 #define STATEMENT_OPEN PG_UINT32_MAX	/* places_before of a change whose statement has not ended */
-#define MOST_BYTES_IN_MEMORY (128 * 1024)	/* from log format 3 on */
+#define MOST_BYTES_IN_MEMORY LOG_ENTRY_MAX_BYTES	/* from log format 3 on */
 #define RELEASED_LIMIT_KB (16 * 1024)	/* of a transaction, by default, as long as it is one entry of the log */
 #define RELEASED_MOST_KB (64 * 1024)	/* … and at most */
 

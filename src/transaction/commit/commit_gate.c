@@ -509,7 +509,7 @@ send_ahead(WriteSetHeader *pieces)
 		int64		began_us = monotonic_us();
 
 		gate_check_may_write();
-		pieces_send(pieces);
+		pieces_send(pieces, needs_confirmation && capture_changes_schema());
 		if (!capture_changes_schema())
 			wait_for_replicas(pieces, began_us);
 	}

@@ -311,6 +311,7 @@ static void
 read_answers(Confirmation *confirmation)
 {
 	uint64		last_index = turn_chosen_index();
+	ListCell   *cell;
 
 	for (; confirmation->next_index <= last_index; confirmation->next_index++)
 	{
@@ -328,6 +329,10 @@ read_answers(Confirmation *confirmation)
 		else
 			confirmation->next_request = 0;
 	}
+	foreach(cell, confirmation->asked)
+		if (is_unanswered(confirmation, (uint32) lfirst_int(cell)) &&
+			open_requests_has_confirmed((uint32) lfirst_int(cell), confirmation->pieces->piece_group))
+			note_confirmation(confirmation, (uint32) lfirst_int(cell));
 }
 
 /* ---- waiting ---- */
@@ -464,20 +469,24 @@ advance(Confirmation *confirmation)
 }
 
 void
-confirm_wait(const WriteSetHeader *pieces)
+confirm_wait(WriteSetHeader *pieces)
 {
 	Confirmation *confirmation = palloc0(sizeof(Confirmation));
 	bool		is_timed = statement_timeout_resume(GetCurrentTimestamp());
+	bool		is_confirmed;
 
 	confirmation->pieces = pieces;
 	confirmation->next_index = turn_chosen_index() + 1;
 	confirmation->began_us = monotonic_us();
 	confirmation->replica_due = NO_DEADLINE;
 	open_requests_await_answers();
-	while (!advance(confirmation))
+	is_confirmed = advance(confirmation);	/* sends the first request */
+	pieces_await(pieces);
+	while (!is_confirmed)
 	{
 		wait_a_moment(POLL_MS, WAIT_CONFIRMATION);
 		pieces_check_client();
+		is_confirmed = advance(confirmation);
 	}
 	statement_timeout_pause(is_timed);
 	pfree(confirmation);

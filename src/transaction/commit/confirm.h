@@ -28,8 +28,9 @@ extern bool confirm_is_needed(void);
 
 /*
  * Asks replicas to apply the pieces that pieces_send() has sent, and returns when they have.
+ * Completes *pieces as pieces_await() does.
  * Nothing is decided yet, so a refusal or a cancel is an ordinary error that commits nothing.
  */
-extern void confirm_wait(const WriteSetHeader *pieces);
+extern void confirm_wait(WriteSetHeader *pieces);
 
 #endif							/* QUORUM_CONFIRM_H */

@@ -22,6 +22,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
 #include "base/util/file_bytes.h"
@@ -284,9 +285,9 @@ name_pieces(WriteSetHeader *last)
 		last->newest_pieces[i] = sender.ring[(sender.piece_count - 1 - i) % PIECES_SIDE_BY_SIDE].log_index;
 }
 
-/* Returns when all chunks are chosen, or an early one has failed. */
+/* Returns when all chunks are chosen, or an early one has failed.  See pieces_send() for the argument. */
 static void
-send_chunks(void)
+send_chunks(bool request_follows)
 {
 	bool		at_end = false;
 
@@ -300,7 +301,7 @@ send_chunks(void)
 		poll_chunks();
 		while (!at_end && send_next(&at_end))
 			;
-		if (sender.has_failed || (at_end && sender.in_flight == 0))
+		if (sender.has_failed || (at_end && (sender.in_flight == 0 || (request_follows && sender.piece_count == 1))))
 			break;
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 						 CLIENT_CHECK_INTERVAL_MS, quorum_wait(WAIT_QUORUM));
@@ -410,7 +411,7 @@ pieces_send_early(uint64 settled_bytes)
 	sender.early_end = (settled_bytes - 1) / ROUND_BYTES * ROUND_BYTES;
 	PG_TRY();
 	{
-		send_chunks();
+		send_chunks(false);
 	}
 	PG_CATCH();
 	{
@@ -425,7 +426,7 @@ pieces_send_early(uint64 settled_bytes)
 /* ---- COMMIT ---- */
 
 void
-pieces_send(WriteSetHeader *last)
+pieces_send(WriteSetHeader *last, bool request_follows)
 {
 	if (write_set_read_begin(sender.is_early && !group_is_too_old()))
 	{
@@ -437,7 +438,18 @@ pieces_send(WriteSetHeader *last)
 		cancel_group();
 		begin_group();
 	}
-	send_chunks();
+	send_chunks(request_follows && log_format_in_force() >= LOG_FORMAT_EARLY_CHUNKS);
+	name_pieces(last);
+}
+
+void
+pieces_await(WriteSetHeader *last)
+{
+	for (poll_chunks(); sender.in_flight > 0; poll_chunks())
+	{
+		wait_a_moment(CLIENT_CHECK_INTERVAL_MS, WAIT_QUORUM);
+		pieces_check_client();
+	}
 	name_pieces(last);
 }
 

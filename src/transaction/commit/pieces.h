@@ -25,8 +25,12 @@ extern bool pieces_began_long_ago(void);
  * Sends the rest of the stream of write_set_read(), waits until all chunks are chosen, and fills
  * *last with the references that the final entry needs.  Can be interrupted: nothing is decided yet,
  * so any error means that the transaction did not commit.
+ *
+ * If a request is to follow, an only chunk may be left in flight, with 0 for its index.  The caller
+ * sends the request behind it, and then calls pieces_await().
  */
-extern void pieces_send(WriteSetHeader *last);
+extern void pieces_send(WriteSetHeader *last, bool request_follows);
+extern void pieces_await(WriteSetHeader *last);
 
 /* After pieces_send(): sends a request for confirmation, and waits in the same way. */
 extern void pieces_send_request(const char *payload, Size length);

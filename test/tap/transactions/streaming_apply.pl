@@ -89,6 +89,10 @@ sub workers_become
 
 sub chunk_count { return $leader->sql(q{SELECT count(*) FROM quorum.log WHERE verdict = 'piece'}); }
 
+my $chunks = chunk_count();
+$leader->sql(load(200));
+is(chunk_count(), $chunks, 'a transaction of 200 kB is one entry, and so takes one round trip');
+
 # Leaves the writer idle in a transaction, of whose rows the replicas have applied some.
 sub begin_load
 {
