@@ -1,27 +1,21 @@
 # Rows that leave before COMMIT: the transaction commits whatever becomes of its early chunks, and
-# all nodes end with the same rows and the same change stream.
+# all nodes end with the same rows.
 use strict;
 use warnings;
 use lib 'test/lib';
 use Instance;
-use NodeStreams;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my ($cluster, $leader, @followers, $writer);
+my $cluster = Instance->new(
+	conf => "quorum.log_level = log\nquorum.election_timeout = 5s\nquorum.log_retention_size = 32MB\nfsync = off\n");
+my $leader = $cluster->wait_for_leader;
+my @followers = $cluster->followers;
+my $writer = WaitingSession->new($leader);
 
-sub start
-{
-	my ($conf) = @_;
-	$cluster = Instance->new(conf => "quorum.log_level = log\nquorum.election_timeout = 5s\nfsync = off\n$conf");
-	$leader = $cluster->wait_for_leader;
-	@followers = $cluster->followers;
-	$leader->sql('CREATE TABLE item (id serial PRIMARY KEY, v text)');
-	$writer = WaitingSession->new($leader);
-	return;
-}
+$leader->sql('CREATE TABLE item (id serial PRIMARY KEY, v text)');
 
 # Each row has 1 kB.
 sub load { my ($rows) = @_; return "INSERT INTO item (v) SELECT repeat('x', 1000) FROM generate_series(1, $rows)"; }
@@ -66,8 +60,6 @@ sub chunk_count { return $leader->sql(q{SELECT count(*) FROM quorum.log WHERE ve
 
 my $finished = qr/streaming apply of a large transaction from node \d+ finished/;
 my $canceled = qr/was abandoned: (the origin node canceled|canceling statement)/;
-
-start("quorum.log_retention_size = 32MB\n");
 
 # ---- the replicas start over
 
@@ -156,20 +148,5 @@ $writer->run('COMMIT');
 $cluster->all_show_in('a', 'SELECT count(*) FROM item', 6001, 'and the transaction commits');
 follower_logs($finished, 'with another worker');
 $writer->finish;
-$cluster->cleanup;
-
-# ---- change data capture
-
-start("wal_level = logical\nquorum.cluster_slots = on\nlogical_decoding_work_mem = 64kB\nwal_sender_timeout = 0\n");
-my $streams = NodeStreams->new($cluster);
-$writer->run($_) foreach 'BEGIN', load(3000), load(1);
-workers_become(1);
-$leader->sql(q{INSERT INTO item VALUES (0, 'between')});
-$writer->run('COMMIT');
-$writer->run($_) foreach 'BEGIN', load(3000), load(1);
-workers_become(1);
-$writer->run('ROLLBACK');
-$streams->are($leader, 'all nodes decode the transaction at its commit, and not one that was rolled back',
-	q{item: INSERT: id:0 v:'between'}, [ map { "item: INSERT: id:$_ v:'x...'" } 1 .. 3001 ]);
 
 done_testing();

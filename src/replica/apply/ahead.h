@@ -14,6 +14,8 @@
  * apply the whole transaction, answer, and keep it open, so the DDL runs only once and the log
  * continues meanwhile.  Migrations come in series, so such a worker waits a while for the next one.
  *
+ * Chunks may also arrive while the transaction still runs (transaction/commit/early_chunks.h).
+ *
  * Shared memory: a few worker slots, protected by a spinlock.
  */
 #ifndef QUORUM_AHEAD_H
@@ -101,7 +103,7 @@ extern uint64 ahead_entry_index(void);
 
 /*
  * Reports that chunks up to that index are applied. 0 means that this worker will not continue
- * before the final entry, so the sender must not wait for it.
+ * before the final entry or the next early chunk, so no sender must wait for it.
  */
 extern void ahead_note_performed(uint64 index);
 

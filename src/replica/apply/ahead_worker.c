@@ -488,10 +488,14 @@ run(void)
 		if (deadline_has_passed(ahead.next_piece_due))
 			abandon("no further chunks arrived");
 		yield_if_in_the_way();
+		if (ahead.task.is_early && !ahead.is_confirming && has_next_chunk())
+			ahead_note_performed(ahead.indexes[ahead.performed] - 1);
 		apply_available_chunks(0);
 		if (ahead.owes_answer && ahead.is_confirming)
 			confirm();
-		if (!ahead.must_wait && !ahead.is_confirming)
+		if (must_yield())
+			ahead_note_performed(0);	/* or an idle transaction would look like a stalled replica */
+		else if (!ahead.must_wait && !ahead.is_confirming)
 			ahead_note_performed(ahead.next_index - 1);	/* everything received so far */
 		if (ahead.next_index > turn_applied_index() && ahead_entry_index() == 0)
 			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
