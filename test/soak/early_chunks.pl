@@ -28,14 +28,15 @@ sub workers_become
 	return;
 }
 
-my $offset;
+my ($offset, %offsets);
 
 sub begin_load
 {
 	my ($rows) = @_;
 	$writer->run('TRUNCATE item RESTART IDENTITY');
 	$cluster->wait_applied;
-	$offset = -s $followers[0]->logfile;
+	%offsets = map { $_->name => -s $_->logfile } @followers;
+	$offset = $offsets{ $followers[0]->name };
 	$writer->run($_) foreach 'BEGIN', load($rows // 3000), load(1);
 	workers_become(1);
 	return;
@@ -58,15 +59,22 @@ sub commit_gives
 
 sub chunk_count { return $leader->sql(q{SELECT count(*) FROM quorum.log WHERE verdict = 'piece'}); }
 
-my $finished = qr/streaming apply of a large transaction from node \d+ finished/;
+# COMMIT waits for the first replica only, so the other's new worker may come too late.
+sub worker_finishes
+{
+	my $has_finished = sub { slurp_file($_[0]->logfile, $offsets{ $_[0]->name }) =~ /large transaction from node \d+ finished/ };
+	return ok(QuorumCluster::wait_until('a worker to finish', sub { grep { $has_finished->($_) } @followers }), 'with another worker');
+}
+
 my $canceled = qr/was abandoned: (the origin node canceled|canceling statement)/;
 
 # ---- the replicas start over
 
 begin_load(6000);
 follower_logs(qr/abandoned: no further chunks arrived/, 'a worker does not wait for an idle transaction for ever');
+workers_become(0);
 commit_gives(6001, 'which still commits');
-follower_logs($finished, 'with another worker');
+worker_finishes();
 
 begin_load(6000);
 $followers[0]->restart;
@@ -142,11 +150,11 @@ $leader = $cluster->wait_for_leader;
 $writer = WaitingSession->new($leader, dbname => 'a');
 $writer->run('CREATE TABLE item (id serial PRIMARY KEY, v text)');
 begin_load(6000);
-$followers[0]->sql('VACUUM FULL item', dbname => 'a');
+$_->sql('VACUUM FULL item', dbname => 'a') foreach @followers;
 follower_logs(qr/abandoned: another process waits/, 'in a tagged database too, a worker gives way');
-$writer->run('COMMIT');
+$writer->run('SELECT pg_sleep(1); COMMIT');    # after quorum.max_apply_lag, COMMIT waits for a replica
 $cluster->all_show_in('a', 'SELECT count(*) FROM item', 6001, 'and the transaction commits');
-follower_logs($finished, 'with another worker');
+worker_finishes();
 $writer->finish;
 
 done_testing();
