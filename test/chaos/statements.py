@@ -87,6 +87,13 @@ ROWS = {
         'SET LOCAL default_toast_compression = lz4 ; UPDATE keyless SET v = repeat(noise(2), 500) WHERE id = {k}',
         'UPDATE doc SET tags = ARRAY(SELECT generate_series({a}, 30000)) WHERE id = {k}',
         'UPDATE keyless SET n = {x} WHERE id = {k} ; REFRESH MATERIALIZED VIEW CONCURRENTLY summary']),
+    'load': Kind('big', [
+        "INSERT INTO big (id, n, v) SELECT g, {r}, repeat('x', 1500) FROM generate_series(0, 1599) g "
+        'ON CONFLICT (id) DO UPDATE SET n = excluded.n, v = excluded.v || excluded.n ; '
+        'UPDATE big SET n = n + 1 WHERE id = {a} ; ' + rest
+        for rest in ('DELETE FROM big WHERE id >= 40', 'SELECT pg_sleep(0.{x})', 'TRUNCATE big',
+                     "COMMENT ON TABLE big IS '{r}'")] + [
+        "TRUNCATE big ; INSERT INTO big (id, n, v) SELECT g, {r}, repeat('x', 1500) FROM generate_series(0, 1199) g"]),
     'wide': Kind('wide', [
         'UPDATE wide SET n = {r} WHERE id = {a}',
         'INSERT INTO wide (id, n) VALUES ({a}, {b}) ON CONFLICT DO NOTHING',

@@ -58,6 +58,7 @@
 /* Extension 1.3 */
 #define LOG_FORMAT_CLUSTER_MARK 5		/* replicas survive CLUSTER ON an invalid index */
 #define LOG_FORMAT_COMPRESSED_VALUES 5	/* are sent as they are stored */
+#define LOG_FORMAT_EARLY_CHUNKS 5		/* chunks before COMMIT; a request right behind its chunk */
 #define LOG_FORMAT_INSTANCE 5			/* entries name their database; database commands */
 #define LOG_FORMAT_NAMES_KEY 5			/* write sets whose rows name objects read one key */
 #define LOG_FORMAT_EXACT_COPY 5			/* scripts and definitions have what pg_dump omits */

@@ -31,7 +31,6 @@
 #define PIECE_MARK 'P'				/* in the place of a write set's version */
 #define PIECE_TAGGED_MARK 'T'		/* from log format 5 on */
 #define PIECE_HEAD_BYTES 22
-#define LOG_FORMAT_EARLY_CHUNKS 5
 #define DATABASE_TAG_BYTES 4
 
 typedef enum PieceKind

@@ -15,7 +15,6 @@
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
-#include "log/entries/piece.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/early_chunks.h"
 #include "transaction/commit/pieces.h"
