@@ -88,7 +88,6 @@ def create_parser() -> argparse.ArgumentParser:
     flag(sub, "--logical", "copy rows instead of files, as for another major version")
     flag(sub, "--replace-data", "DELETE the directory's data, unless it is a standby or backup")
     flag(sub, "--rebuild", "DELETE them in any case, and replace the member of this name")
-    flag(sub, "--abandon-old-cluster", "with --rebuild: even if another cluster may need this node")
     flag(sub, "--witness", "vote and store the log, but hold no tables")
     vote = sub.add_mutually_exclusive_group()
     flag(vote, "--learner", "remain a read replica")

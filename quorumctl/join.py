@@ -70,8 +70,6 @@ class Join:
         if arguments.witness and (arguments.logical or arguments.max_rate or arguments.tablespace_mapping):
             raise UsageError("a witness copies no data",
                              "Omit --logical, --max-rate and --tablespace-mapping.")
-        if arguments.abandon_old_cluster and not arguments.rebuild:
-            raise UsageError("--abandon-old-cluster needs --rebuild")
         arguments.logical |= arguments.witness
         self.node = init.own_address(arguments.host)
         self.overrides = {files.check_setting_name(name): value
@@ -213,7 +211,10 @@ class Join:
         arguments, data = self.arguments, self.server.data
         current = None if staging.is_begun(data) else self.server.node_name
         if current is not None and other_clusters.cluster_id(self.donor) != self.server.cluster_id:
-            other_clusters.refuse_voter(self.server, arguments.abandon_old_cluster)
+            other_clusters.refuse_live_voter(self.server)
+            if arguments.rebuild:
+                self.report.warn(f'"{data}" belongs to node "{current}" of another cluster; '
+                                 "if that cluster has lost its quorum, it may need this node")
         if current not in (None, self.name) and any(m["node_name"] == current for m in members):
             raise Refused(f'"{data}" belongs to node "{current}"',
                           f"If it is a copy of that node's files, delete its directory pg_quorum. "

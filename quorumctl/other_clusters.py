@@ -70,7 +70,7 @@ def cluster_id(node: Connection) -> Optional[int]:
     return None if value is None else int(value) % 2**64
 
 
-def _own_members(server: Server, is_abandoned: bool) -> Iterator[Connection]:
+def _own_members(server: Server) -> Iterator[Connection]:
     """This node, and the other members of its cluster that answer.  Refuses if none is known."""
     conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
     own = Address(conninfo.get("host") or conninfo.get("hostaddr") or "",
@@ -82,7 +82,7 @@ def _own_members(server: Server, is_abandoned: bool) -> Iterator[Connection]:
             peers += map(clusters.address_of, local.rows("SELECT conninfo FROM quorum.nodes"))
             has_answered = True
             yield local
-    if not has_answered and not is_abandoned and all(peer == own for peer in peers):
+    if not has_answered and all(peer == own for peer in peers):
         raise Refused(f'"{server.data}" belongs to node "{server.node_name}" of another cluster, '
                       "which may have a quorum: the server does not answer, and its password file "
                       "names no other member",
@@ -94,31 +94,19 @@ def _own_members(server: Server, is_abandoned: bool) -> Iterator[Connection]:
                 yield node
 
 
-def refuse_voter(server: Server, is_abandoned: bool) -> None:
-    """For a data directory of another cluster than the one to join.
-
-    Silence is no permission: a cluster that has no quorum needs each of its voters most.
-    """
-    is_released = False
-    for node in _own_members(server, is_abandoned):
+def refuse_live_voter(server: Server) -> None:
+    """For a data directory of another cluster than the one to join."""
+    for node in _own_members(server):
         try:
-            status = clusters.status_of(node)
-            is_voter = node.value("SELECT is_voter FROM quorum.nodes WHERE node_name = %s",
-                                  server.node_name)
+            # During an election, no node has a quorum although a majority is running.
+            is_needed = node.value(
+                "SELECT true FROM quorum.status AS s, quorum.nodes AS n"
+                " WHERE (s.has_quorum OR s.voters_reachable >= s.quorum_size)"
+                " AND s.role <> 'removed' AND n.is_voter AND n.node_name = %s", server.node_name)
         except Unreachable:
             continue
-        if status["role"] == "removed":
-            is_released |= status["node_name"] == server.node_name
-        elif not is_voter:
-            is_released |= bool(status["has_quorum"])
-        # During an election, no node has a quorum although a majority is running.
-        elif status["has_quorum"] or status["voters_reachable"] >= status["quorum_size"]:
+        if is_needed:
             raise Refused(f'"{server.data}" belongs to voter "{server.node_name}" of another cluster, '
                           "which has a quorum",
                           'Check --via. "quorumctl status" on a member shows each cluster. If --via '
                           "leads to a reinstalled machine, that machine must join this node's cluster.")
-    if not is_released and not is_abandoned:
-        raise Refused(f'"{server.data}" belongs to node "{server.node_name}" of another cluster, '
-                      "which has no quorum or does not answer, and may need it as a voter",
-                      "Check --via. Start that cluster and remove the node from it. If that cluster "
-                      "is given up for good, as after a restore, add --abandon-old-cluster.")

@@ -71,10 +71,8 @@ is($n2->sql('SELECT count(*) FROM orders'), 100, 'its rows are there');
 
 # A cluster that was given up, as after a point-in-time recovery.
 $_->run_or_die(qw(pg_ctl -s -w stop -D), $_->{data}) foreach $n2, $n3;
-$n2->ctl_is([ $n2->join_through($again), '--rebuild' ], 3, qr/\A[^\n]*may need it as a voter/,
-	'a stopped voter is spared although its cluster is silent');
-$n2->ctl_is([ $n2->join_through($again), '--rebuild', '--abandon-old-cluster' ], 0,
-	qr/discard the old data.*n2 is a learner.*^ +database app\n +database wiki\n +database crm\n +replication slot reports$/ms,
-	'a node of an abandoned cluster is rebuilt, and its databases are named although it is stopped');
+$n2->ctl_is([ $n2->join_through($again), '--rebuild' ], 0,
+	qr/discard the old data.*n2 is a learner.*may need this node.*^ +database app\n +database wiki\n +database crm\n +replication slot reports$/ms,
+	'a node of a cluster without a quorum is rebuilt, and its databases are named although it is stopped');
 is(join(' ', glob("$n2->{data}/quorumctl.*")), '', 'nothing is left over');
 done_testing();
