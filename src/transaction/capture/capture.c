@@ -235,6 +235,8 @@ capture_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
+	if (event == SUBXACT_EVENT_COMMIT_SUB || event == SUBXACT_EVENT_ABORT_SUB)
+		direct_writes_end_level(nest_level);
 	if (event == SUBXACT_EVENT_ABORT_SUB)
 	{
 		direct_writes_roll_back(id);
@@ -648,7 +650,8 @@ capture_direct_writes(void)
 	RowCounts	uncaptured;
 
 	if (changing_statements > 0 || expects_script || am_apply_worker ||
-		!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !in_quorum_database())
+		!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !in_quorum_database() ||
+		!direct_writes_are_possible())
 		return;
 	uncaptured = uncaptured_rows();
 

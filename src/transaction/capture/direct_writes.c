@@ -34,6 +34,9 @@
 
 #define MAX_TABLE_BYTES (64 * 1024 * 1024)
 
+/* Asking whether a table belongs to an extension costs as much as counting its rows this often. */
+#define STATEMENTS_WITHOUT_FILTER 100
+
 /* The first command whose changes to the table may be uncaptured. */
 typedef struct TableMark
 {
@@ -72,6 +75,12 @@ static RelationCache marks = {"pg_quorum captured commands", sizeof(TableMark), 
 static uint64 transaction_number = 1;
 static TableMark mark_of_all;
 static SavedMark *saved_marks = NULL;	/* the latest first, in TopTransactionContext */
+
+static uint64 statement_count = 0;
+static bool has_written_member = false;
+
+/* By nesting level: the newest of the server's counts that was examined.  In TopTransactionContext. */
+static List *examined = NIL;
 
 /* ---- marks ---- */
 
@@ -141,6 +150,54 @@ direct_writes_reset(void)
 {
 	transaction_number++;
 	saved_marks = NULL;
+	statement_count = 0;
+	has_written_member = false;
+	examined = NIL;
+}
+
+/* ---- is a search needed? ---- */
+
+static bool
+is_member(Oid relid)
+{
+	return OidIsValid(getExtensionOfObject(RelationRelationId, relid));
+}
+
+/* While a level exists, the server only adds to its list, at the front. */
+static void
+examine_new_tables(const PgStat_SubXactStatus *level)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
+	PgStat_TableXactStatus *newest = level->first;
+	ListCell   *known;
+
+	while (list_length(examined) < level->nest_level)
+		examined = lappend(examined, NULL);
+	MemoryContextSwitchTo(old_context);
+	known = list_nth_cell(examined, level->nest_level - 1);
+
+	/* A table with counts at an outer level too is examined there. */
+	for (const PgStat_TableXactStatus *written = newest; written != lfirst(known); written = written->next)
+		if (written->upper == NULL && is_member(written_relid(written)))
+			has_written_member = true;
+	lfirst(known) = newest;
+}
+
+bool
+direct_writes_are_possible(void)
+{
+	if (has_written_member || ++statement_count <= STATEMENTS_WITHOUT_FILTER)
+		return true;
+	for (const PgStat_SubXactStatus *level = pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel());
+		 level != NULL; level = level->prev)
+		examine_new_tables(level);
+	return has_written_member;
+}
+
+void
+direct_writes_end_level(int nest_level)
+{
+	examined = list_truncate(examined, nest_level - 1);
 }
 
 /* ---- the search ---- */
@@ -214,7 +271,7 @@ open_written_extension_tables(void)
 		Relation	relation;
 
 		if (replicated_table_by_relid(relid) == NULL || !relation_has_replicated_schema(relid) ||
-			!OidIsValid(getExtensionOfObject(RelationRelationId, relid)))
+			!is_member(relid))
 			continue;
 		relation = table_open(relid, AccessShareLock);
 		if (relation->rd_tableam == GetHeapamTableAmRoutine() &&

@@ -113,6 +113,26 @@ is($origin->query(q{BEGIN; SELECT bypass_insert('toy.pair', 7);
 	'a statement before which one change is captured can make another');
 is($replica->sql('SELECT id FROM toy.pair'), 7, 'and all three are replicated');
 
+# A long transaction looks for such changes only once it has written a table of an extension.  Each
+# INSERT below would hide the deletion before it, if that were not captured in time.
+my $many = 'CREATE TEMP TABLE scratch (i int); FOR i IN 1 .. 300 LOOP INSERT INTO scratch VALUES (i); END LOOP;';
+my $replace = q{PERFORM bypass_delete('toy.pair', 7); INSERT INTO toy.pair VALUES (7, 1);};
+my $block = 'BEGIN %s EXCEPTION WHEN raise_exception THEN END;';
+my $unrelated = 'INSERT INTO own VALUES (20); DELETE FROM own WHERE id = 20;';
+my %ways = (
+	'at the top level' => $replace,
+	'in a subtransaction' => sprintf($block, $replace),
+	'after a rollback' => sprintf($block, "$unrelated RAISE 'undo';") . sprintf($block, $replace),
+	'in a subtransaction that has ended' =>
+	  sprintf($block, "$unrelated PERFORM bypass_delete('toy.pair', 7);") . 'INSERT INTO toy.pair VALUES (7, 1);',
+	'before a subtransaction' =>
+	  q{PERFORM bypass_delete('toy.pair', 7);} . sprintf($block, 'INSERT INTO toy.pair VALUES (7, 1);'));
+is($origin->sqlstate("DO \$\$ BEGIN $many $ways{$_} END \$\$"), '', "a change late in a long transaction, $_")
+  foreach sort keys %ways;
+is($replica->sql('TABLE toy.pair'), '7|1', 'they are replicated');
+cmp_ok($origin->sql("BEGIN; DO \$\$ BEGIN $many END \$\$; SELECT pg_stat_get_xact_numscans('pg_depend_depender_index'::regclass); COMMIT"),
+	'<', 100, 'a table is not looked up again for each statement');
+
 # ---- ALTER EXTENSION UPDATE
 $origin->sql('CREATE TABLE history (id serial PRIMARY KEY, what text)');
 $origin->sql(q{BEGIN; INSERT INTO history (what) VALUES ('before'); DELETE FROM toy.item WHERE id = 1;
