@@ -161,7 +161,7 @@ $follower->restart;
 
 # ---- compaction, while only one database is written ----
 
-in($leader, 'a', 'CREATE TABLE bulk (filler text)');
+in($leader, 'a', 'CREATE TABLE bulk (filler text); ALTER TABLE bulk ALTER filler SET STORAGE EXTERNAL');
 my $before = $leader->status('chosen_index');
 wait_until('the log to be compacted', sub {
 	in($leader, 'a', q{TRUNCATE bulk; INSERT INTO bulk SELECT repeat(md5(g::text), 10000) FROM generate_series(1, 40) AS g});
