@@ -183,7 +183,7 @@ class Run:
     def _join(self, donor: Answer, may_delete: bool) -> None:
         self._store_password(donor.via["user"])
         stage = self._stage()
-        given = {**self.settings, UNFINISHED: CLONING if may_delete else stage or JOINING}
+        given = {**self.settings, UNFINISHED: CLONING if may_delete or stage == CLONING else JOINING}
         if not (stage and self._is_member()):
             # What the copy inherits from the donor's command line is then reset at the next start.
             given[declared.NAMES] = ",".join(dict.fromkeys([*self.settings, *donor.declared_settings]))

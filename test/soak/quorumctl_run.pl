@@ -168,8 +168,8 @@ is($n3->sql('TABLE mine', 'shop'), 7, 'and keeps it');
 is(probe($n3, 'ready'), 1, 'but is not ready');
 
 halt('INT', $n2, $n3);
-QuorumCluster::wait_until('the loss of the quorum', sub { $n1->sql('SELECT voters_reachable FROM quorum.status') == 1 });
-$n1->sql('SELECT quorum.force_new_cluster(accept_data_loss => true)');
+QuorumCluster::wait_until('the recovery',    # which is refused until n1 has noticed that it is alone
+	sub { $n1->run($n1->psql('SELECT quorum.force_new_cluster(accept_data_loss => true)'))->{status} == 0 });
 wait_ready($n1);
 launch($n2);
 says($n2, qr/only it may have:\s+commits from before.*^run the server/ms, 'nor is one that a recovery has left behind');
