@@ -141,13 +141,24 @@ end_marked_writers(void)
 	}
 }
 
-static bool
-is_reader(int pid)
+/* A session whose own call makes this node the primary is spared until its transaction ends. */
+static void
+end_if_reader(int pid)
 {
 	for (int i = 0; i <= MaxBackends; i++)
-		if ((int) pg_atomic_read_u32(&OfficeShmem->sessions[i].pid) == pid)
-			return pg_atomic_read_u32(&OfficeShmem->sessions[i].may_write) == 0;
-	return false;
+	{
+		OfficeSession *session = &OfficeShmem->sessions[i];
+
+		if ((int) pg_atomic_read_u32(&session->pid) != pid || pg_atomic_read_u32(&session->may_write) != 0)
+			continue;
+		if (pg_atomic_read_u32(&session->in_gate) == 0)
+			(void) kill(pid, SIGTERM);
+		else
+		{
+			pg_atomic_write_u32(&session->outdated_pid, (uint32) pid);
+			has_marked = true;
+		}
+	}
 }
 
 /*
@@ -163,8 +174,8 @@ end_readers_with_locks(void)
 	{
 		const LockInstanceData *lock = &locks->locks[i];
 
-		if (lock->locktag.locktag_type == LOCKTAG_ADVISORY && is_reader(lock->pid))
-			(void) kill(lock->pid, SIGTERM);
+		if (lock->locktag.locktag_type == LOCKTAG_ADVISORY && lock->pid != 0)
+			end_if_reader(lock->pid);
 	}
 }
 

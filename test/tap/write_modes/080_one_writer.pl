@@ -141,6 +141,21 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	$_->finish foreach $writer, $reader, $holder;
 }
 
+# ---- a session with an advisory lock that makes its own node the leader gets its answer first
+{
+	my ($new) = $cluster->followers;
+	my ($caller, $holder) = map { WaitingSession->new($new) } 1, 2;
+	$caller->run('BEGIN; SELECT pg_advisory_lock(7)');
+	$holder->run('SELECT pg_advisory_lock(8)');
+
+	# The statement lasts until the node, as the new primary, ends the other session.
+	$caller->send("SELECT quorum.transfer_leadership('" . $new->name . "'), pg_advisory_lock(8)");
+	is($caller->outcome, '00000', 'the call that changes the leader returns');
+	$caller->send('COMMIT; SELECT 1');
+	like($caller->outcome, qr/^(?:57P01|lost)$/, 'and then its session is ended too');
+	$_->finish foreach $caller, $holder;
+}
+
 # ---- kill -9 of the leader, under a client that knows nothing but its connection string
 {
 	my $table = 'work';
