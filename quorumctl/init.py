@@ -112,6 +112,12 @@ def _load_library(server: Server, local: Connection, wanted: settings.Settings, 
     return server.connect_to_change(local.conninfo["dbname"])
 
 
+def _findings(local: Connection, all_databases: bool) -> list[db.Row]:
+    """With all_databases, the other databases are not going to stay local."""
+    return [finding for finding in check.database_findings(local)
+            if not (all_databases and finding["problem"] == "database: another database")]
+
+
 def _adopt(local: Connection, report: Report) -> None:
     if cluster.capture_state(local) == "complete":
         return
@@ -236,7 +242,7 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     access.create_role(local, login, report)
     access.expect_peers(local, login.role, nodes, report)
     if server.node_name is None:
-        if not arguments.no_adopt and check.show(check.database_findings(local), report):
+        if not arguments.no_adopt and check.show(_findings(local, arguments.all_databases), report):
             raise Refused("this database cannot be replicated",
                           "Correct the errors above, and run this command again.")
         check_login(server, conninfo)

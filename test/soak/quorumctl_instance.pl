@@ -21,7 +21,7 @@ my @init = (create_first($n1, $n2, $n3), '--all-databases');
 $n1->ctl_is([ @init, '--no-adopt' ], 2, qr/not allowed with/, 'the option excludes --no-adopt');
 $n1->ctl_is([ @init, '--writes', 'any' ], 2, qr/needs single-primary mode/, 'and multi-primary mode');
 $n1->ctl_is([ @init, '--dry-run' ], 0, qr/would replicate all databases/, 'a dry run');
-$n1->ctl_is(\@init, 0, qr/\A(?!.*not replicated).*replicate all databases/s, 'init --all-databases');
+$n1->ctl_is(\@init, 0, qr/\A(?!.*(?:not replicated|^local:)).*replicate all databases/ms, 'init --all-databases');
 is_deeply($n1->ctl_is([ @init, '--json' ], 0, qr/via/, 'init again')->{steps}, [], 'has nothing to do');
 
 $n1->run_or_die($n1->psql(q{SET quorum.ddl = 'local'}), '-c', 'CREATE DATABASE scratch TEMPLATE template0');
