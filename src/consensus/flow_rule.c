@@ -15,6 +15,7 @@
 #define LONG_BACKLOG_S 2.0		/* beyond the target; from there on the factor falls again */
 #define FADING_MS 1000.0
 #define LONG_BATCH_MS 1000		/* shorter ones soon give samples of the usual kind */
+#define ORDINARY_BYTES 4000		/* most commits are smaller */
 #define GROWTH 1.25				/* of a speed that may be too low by now, for each report */
 
 /* ---- the log ---- */
@@ -131,7 +132,10 @@ note_batch(BatchSpeed *batch, const FlowReport *report, bool is_same_batch)
 
 	/* The speed outlasts its batch, or all waiting commits would pass between two long ones. */
 	if (!is_same_batch)
+	{
 		batch->speed *= GROWTH;
+		batch->follows_long_one = batch->speed != 0;
+	}
 	if (!is_same_batch || report->is_blocked || report->batch_work == 0)
 	{
 		batch->since_ms = report->said_ms;
@@ -139,7 +143,10 @@ note_batch(BatchSpeed *batch, const FlowReport *report, bool is_same_batch)
 	}
 	else if (report->batch_work > batch->most_work && (elapsed_ms >= LONG_BATCH_MS || batch->speed != 0))
 	{
-		batch->speed = (double) (report->batch_work - batch->first_work) * 1000 / (double) elapsed_ms;
+		uint64_t	work = report->batch_work - batch->first_work;
+
+		batch->speed = (double) work * 1000 / (double) elapsed_ms;
+		batch->is_from_one_entry = !batch->follows_long_one && work <= report->entry_bytes;
 		batch->entry_bytes = report->entry_bytes;
 		batch->measured_ms = report->said_ms;
 	}
@@ -235,6 +242,10 @@ limit_of(const FlowReplica *replica, const FlowLog *log, double target_s)
 
 	if (replica->speed != 0)
 		return (FlowLimit) {replica->speed * speed_factor(replica->backlog_s - target_s), 0};
+
+	/* A limit on commits of that size would stop ordinary work, and one entry is no evidence for it. */
+	if (batch->is_from_one_entry && batch->entry_bytes < ORDINARY_BYTES)
+		return (FlowLimit) {0};
 	backlog_s = estimate_backlog(replica, log, batch->speed, batch->most_work);
 	return (FlowLimit) {batch->speed * speed_factor(backlog_s - target_s), batch->entry_bytes / 2};
 }

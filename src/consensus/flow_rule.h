@@ -73,6 +73,8 @@ typedef struct BatchSpeed
 	int64_t		measured_ms;
 	double		speed;			/* cost per second; 0: not known */
 	uint64_t	entry_bytes;	/* when it was measured */
+	bool		follows_long_one;	/* the speed was known when the current batch began */
+	bool		is_from_one_entry;	/* only one entry has shown that speed */
 } BatchSpeed;
 
 /* All zero at the beginning, and after the replica has failed or restarted. */

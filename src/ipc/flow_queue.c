@@ -7,6 +7,7 @@
 #define LARGE_SECONDS 0.1		/* a commit is large if it uses up the rate for longer */
 #define LARGE_COST 2000			/* and costs more than this, however low the rate is */
 #define SAVED_SECONDS 0.05		/* an idle lane saves up this much, so that short bursts pass */
+#define LARGE_STALL_US (2000 * (int64_t) FLOW_LONGEST_WAIT_MS)	/* the largest debt, at half the rate */
 
 static double
 least(double a, double b)
@@ -81,6 +82,8 @@ flow_queue_enter(FlowQueue *queue, int64_t now_us, double cost)
 	serve(queue, now_us);
 	ticket.lane = cost > most(queue->rate * LARGE_SECONDS, LARGE_COST) ? FLOW_LARGE_LANE : 0;
 	ticket.place = queue->lanes[ticket.lane].charged;
+	if (ticket.lane == FLOW_LARGE_LANE && ticket.place <= queue->lanes[ticket.lane].served)
+		queue->large_passed_us = queue->served_us;
 	flow_queue_charge(queue, ticket, cost);
 	return ticket;
 }
@@ -88,9 +91,18 @@ flow_queue_enter(FlowQueue *queue, int64_t now_us, double cost)
 int64_t
 flow_queue_wait_us(FlowQueue *queue, int64_t now_us, FlowTicket ticket)
 {
+	FlowLane   *lane = &queue->lanes[ticket.lane];
 	double		ahead;
 
 	serve(queue, now_us);
-	ahead = ticket.place - queue->lanes[ticket.lane].served;
+	if (ticket.lane == FLOW_LARGE_LANE)
+	{
+		/* If none has passed for so long, the debt is from canceled commits or from a higher rate. */
+		if (queue->served_us - queue->large_passed_us > LARGE_STALL_US)
+			lane->served = most(lane->served, ticket.place);
+		if (ticket.place <= lane->served)
+			queue->large_passed_us = queue->served_us;
+	}
+	ahead = ticket.place - lane->served;
 	return ahead > 0 ? (int64_t) (ahead / queue->rate * 1e6) + 1 : 0;
 }

@@ -34,6 +34,7 @@ typedef struct FlowQueue
 	double		rate;			/* cost per second; 0: no limit */
 	int64_t		rate_set_us;
 	int64_t		served_us;
+	int64_t		large_passed_us;	/* when the last large commit passed */
 	FlowLane	lanes[2];		/* small commits, large ones */
 } FlowQueue;
 

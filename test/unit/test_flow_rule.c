@@ -430,6 +430,16 @@ test_costly_changes(void)
 	choose(5000, true);
 	ok(runs_freely(15) && world.limit.rate > 0, "one costly statement does not delay small commits");
 
+	begin(0.25, 0.25);
+	set_clients(0, 0);
+	choose(300, true);
+	run(3);
+	ok(world.limit.rate == 0, "one slow entry of an ordinary size sets no limit");
+	choose(300, true);
+	choose(300, true);
+	run(4);
+	ok(world.limit.rate > 0, "a second one does");
+
 	begin(FAST, FAST);
 	world.replicas[0].retries = world.replicas[1].retries = true;
 	run(6);
@@ -472,6 +482,34 @@ test_queue(void)
 	   "a limit that is not renewed ends");
 }
 
+/* Returns after how many seconds a large commit passes, while the rate is renewed. */
+static int
+seconds_to_pass(FlowQueue *queue, double rate)
+{
+	FlowTicket	ticket = flow_queue_enter(queue, 0, 2e6);
+	int			seconds = 0;
+
+	while (seconds < 1000 && flow_queue_wait_us(queue, seconds * INT64_C(1000000), ticket) > 0)
+		flow_queue_set_rate(queue, seconds++ * INT64_C(1000000), rate);
+	return seconds;
+}
+
+static void
+test_stale_debts(void)
+{
+	FlowQueue	queue = {0};
+
+	flow_queue_set_rate(&queue, 0, 1e7);
+	(void) flow_queue_enter(&queue, 0, 5e7);
+	ok(seconds_to_pass(&queue, 1e4) <= 21, "a debt from a much higher rate does not stop large commits");
+
+	queue = (FlowQueue) {0};
+	flow_queue_set_rate(&queue, 0, 1e4);
+	for (int i = 0; i < 50; i++)
+		(void) flow_queue_enter(&queue, 0, 1e6);
+	ok(seconds_to_pass(&queue, 1e4) <= 21, "nor do the debts of commits that were canceled");
+}
+
 int
 main(void)
 {
@@ -483,5 +521,6 @@ main(void)
 	test_costly_changes();
 	test_several_writers();
 	test_queue();
+	test_stale_debts();
 	return tap_done();
 }
