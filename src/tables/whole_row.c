@@ -64,7 +64,7 @@ typedef struct Search
 	uint64	   *wasted;
 } Search;
 
-static bool had_long_search = false;
+static SearchEffort greatest_effort = SEARCH_WAS_SHORT;
 
 static bool
 counts(const Search *search, int i)
@@ -387,7 +387,7 @@ whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted
 	if (finder->locator == NULL && locator_pays_off(finder, relation))
 	{
 		finder->locator = row_locator_build(relation, finder->context);
-		had_long_search = true;
+		greatest_effort = SEARCH_BUILT_LOCATOR;
 	}
 	if (finder->locator != NULL)
 	{
@@ -404,16 +404,17 @@ whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted
 		/* The locator lacks rows that other processes have stored since it was built. */
 	}
 	is_found = find_and_lock(&search, found) || find_by_encoding(search, found);
-	had_long_search |= finder->wasted - wasted_before >= LONG_SEARCH_COST;
+	if (finder->wasted - wasted_before >= LONG_SEARCH_COST)
+		greatest_effort = Max(greatest_effort, SEARCH_WAS_LONG);
 	return is_found;
 }
 
-bool
-whole_row_take_long_search(void)
+SearchEffort
+whole_row_take_effort(void)
 {
-	bool		result = had_long_search;
+	SearchEffort result = greatest_effort;
 
-	had_long_search = false;
+	greatest_effort = SEARCH_WAS_SHORT;
 	return result;
 }
 

@@ -31,8 +31,15 @@ extern void whole_row_end(WholeRowFinder *finder);
 extern bool whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted,
 						   TupleTableSlot *found);
 
-/* Has a search passed many rows since the last call?  A few more, and a locator will take over. */
-extern bool whole_row_take_long_search(void);
+typedef enum SearchEffort
+{
+	SEARCH_WAS_SHORT,
+	SEARCH_WAS_LONG,			/* a few more, and a locator will take over */
+	SEARCH_BUILT_LOCATOR
+} SearchEffort;
+
+/* Returns the greatest effort of the searches since the last call. */
+extern SearchEffort whole_row_take_effort(void);
 
 /*
  * A fallback for a row that was found neither this way nor by its primary key.  One of its values

@@ -139,6 +139,8 @@ batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_par
 bool
 batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
 {
+	SearchEffort effort;
+
 	if (!perform_entry(batch, item, is_last))
 		return false;
 	parallel_apply_end_entry(item->index);
@@ -147,10 +149,15 @@ batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
 
 	/*
 	 * After a few long searches in a table without a key, a locator makes the others cheap until the
-	 * commit.  A batch that ended on time would never get that far.
+	 * commit.  A batch that ended on time would never get that far, nor use the locator.
 	 */
-	if (whole_row_take_long_search())
-		batch->counts_from_us = Min(monotonic_us(), batch->began_us + BATCH_MAX_SEARCH_MS * INT64CONST(1000));
+	effort = whole_row_take_effort();
+	if (effort == SEARCH_WAS_SHORT || batch->has_locator)
+		return true;
+	batch->has_locator = effort == SEARCH_BUILT_LOCATOR;
+	batch->counts_from_us = monotonic_us();
+	if (!batch->has_locator)
+		batch->counts_from_us = Min(batch->counts_from_us, batch->began_us + BATCH_MAX_SEARCH_MS * INT64CONST(1000));
 	return true;
 }
 

@@ -24,6 +24,7 @@ typedef struct Batch
 	uint64		passed_entries; /* of other databases; on a witness, all */
 	int64		began_us;
 	int64		counts_from_us; /* towards BATCH_MAX_MS */
+	bool		has_locator;	/* of a table without a key */
 } Batch;
 
 /* Starts the transaction.  Parallel apply, if it is allowed, may look as far as last_index. */
