@@ -22,6 +22,7 @@
 #include "commands/tablecmds.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -142,17 +143,24 @@ rename_relation(void *argument)
 void
 ddl_set_local_aside(const char *name)
 {
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "quorum local names",
+												  ALLOCSET_SMALL_SIZES);
+	MemoryContext old_context = MemoryContextSwitchTo(context);
+	List	   *matches = NIL;
 	ListCell   *cell;
 
 	/* The name has no schema, so several relations may match. */
 	foreach(cell, local_relations())
 	{
-		Oid			relid = lfirst_oid(cell);
-		const char *own_name = get_rel_name(relid);
+		const char *own_name = get_rel_name(lfirst_oid(cell));
 
 		if (own_name != NULL && strcmp(own_name, name) == 0)
-			schema_do_own_work(rename_relation, &relid);
+			matches = lappend_oid(matches, lfirst_oid(cell));
 	}
+	MemoryContextSwitchTo(old_context);
+	foreach(cell, matches)
+		schema_do_own_work(rename_relation, &lfirst_oid(cell));
+	MemoryContextDelete(context);
 }
 
 void

@@ -122,6 +122,10 @@ direct_writes_exclude(Oid relid)
 {
 	/* Marking the command as used makes sure that the next one has a higher ID. */
 	advance_mark(relid, GetCurrentCommandId(true) + 1);
+
+	/* That follows DDL, which may have added a table to an extension. */
+	if (!OidIsValid(relid))
+		examined = NIL;
 }
 
 static CommandId
