@@ -659,7 +659,7 @@ survey_databases(uint64 applied_index)
 					 errdetail("This node takes no part in the consensus until a retry succeeds.")));
 		show_error(psprintf("could not read the position of database \"%s\": this node takes no part in "
 							"the consensus. See the server log, and check that max_worker_processes "
-							"leaves a slot free.", name));
+							"leaves a slot free. If the database is damaged, rebuild the node.", name));
 		schedule_retry();
 		while (wait_until(state.retry_at, RETRY_LONGEST_MS, WAIT_APPLY_MAIN))
 			handle_signals();
