@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 use lib 'test/lib';
+use Filler;
 use Instance;
 use IPC::Run;
 use PostgreSQL::Test::Utils;
@@ -113,7 +114,7 @@ write_in('born', q{ALTER DATABASE born SET work_mem = '5MB'; SELECT lo_from_byte
 write_in('x', 'DELETE FROM t WHERE id = 7');
 system_or_bail('pgbench', '-n', '-c', 16, '-t', 320, '-f', $script, $leader->connstr('x'));
 QuorumCluster::wait_until('the log to be compacted', sub {
-	write_in('y', 'UPDATE t SET v = repeat(md5(random()::text), 3000) WHERE id <= 40');
+	write_in('y', 'UPDATE t SET v = ' . Filler::uncompressed('repeat(md5(random()::text), 3000)') . ' WHERE id <= 40');
 	return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $stopped_at + 1 } $leader, $other;
 }, 120);
 
