@@ -23,6 +23,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/pg_type.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "storage/spin.h"
@@ -38,6 +39,7 @@
 #include "base/util/file_bytes.h"
 #include "ipc/turn.h"
 #include "log/rows/object_names.h"
+#include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
 #include "schema/relations/view_changes.h"
 #include "tables/apply_internal.h"
@@ -214,6 +216,25 @@ put_removals(Comparison *comparison, const SentView *sent, StringInfo removals)
 	pfree(comparison->removed.data);
 }
 
+static bool
+is_xml(Oid type, void *context)
+{
+	return type == XMLOID;
+}
+
+/*
+ * Does a row have the same hash on all nodes, and does that identify it?  The hash leaves out columns
+ * that name objects, and xml is sent as text, from which its output function drops a leading newline.
+ */
+static bool
+has_reliable_hashes(TupleDesc descriptor)
+{
+	for (int i = 0; i < descriptor->natts; i++)
+		if (type_contains(TupleDescAttr(descriptor, i)->atttypid, is_xml, NULL))
+			return false;
+	return !row_names_objects(descriptor);
+}
+
 void
 view_changes_capture(Relation view, bool is_concurrent, StringInfo removals,
 					 TableSlotVisitor visitor, void *context)
@@ -221,8 +242,7 @@ view_changes_capture(Relation view, bool is_concurrent, StringInfo removals,
 	Comparison	comparison = {.view = view, .visitor = visitor, .context = context};
 	SentView	sent;
 
-	/* A row's hash leaves out the columns that name objects, so it would not identify the row. */
-	if (log_format_in_force() < LOG_FORMAT_VIEW_CHANGES || row_names_objects(RelationGetDescr(view)))
+	if (log_format_in_force() < LOG_FORMAT_VIEW_CHANGES || !has_reliable_hashes(RelationGetDescr(view)))
 	{
 		(void) table_slots_visit(view, InvalidSnapshot, visitor, context);
 		return;
