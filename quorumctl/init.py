@@ -241,18 +241,24 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         return Exit.OK
     access.create_role(local, login, report)
     access.expect_peers(local, login.role, nodes, report)
+
+    # create_cluster() sets the mode last, so a run that was interrupted may have left another one.
+    unfinished = server.data / "quorumctl.creating"
+    writes = arguments.writes or ("leader" if server.node_name is None or unfinished.exists() else None)
     if server.node_name is None:
         if not arguments.no_adopt and check.show(_findings(local, arguments.all_databases), report):
             raise Refused("this database cannot be replicated",
                           "Correct the errors above, and run this command again.")
         check_login(server, conninfo)
         report.step(f"create a cluster with node {arguments.name}")
+        files.write(unfinished, "")
         local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
-                  db.format_conninfo(conninfo), arguments.writes or "leader")
+                  db.format_conninfo(conninfo), writes)
     cluster.retry(lambda: cluster.check_quorum(local))
-    if (arguments.writes not in (None, cluster.status_of(local)["writes"])
-            and report.step(f"set writes to {arguments.writes}")):
-        local.run("SELECT quorum.set_writes(%s)", arguments.writes)
+    if writes not in (None, cluster.status_of(local)["writes"]) and report.step(f"set writes to {writes}"):
+        local.run("SELECT quorum.set_writes(%s)", writes)
+    if not report.dry_run:
+        unfinished.unlink(missing_ok=True)
     if not arguments.no_adopt:
         _adopt(local, report)
     if arguments.all_databases:

@@ -122,7 +122,8 @@ foreach my $victim (split(' ', $ENV{VICTIMS} // 'tool node donor'))
 	$victim eq 'donor'
 	  ? $n1->ctl_is(\@init, 0, qr/n1 is ready/, 'init has no donor')
 	  : survives($victim, $n1, \@init, 'init', [ '(?:re)?start', 'create extension', 'create a cluster', 'replicate' ]);
-	is($n1->sql('SELECT state FROM quorum.capture_status'), 'complete', 'the database is replicated');
+	is($n1->sql('SELECT writes, state FROM quorum.status, quorum.capture_status'), 'leader|complete',
+		'the database is replicated, in single-primary mode');
 
 	# The data that is replaced is that of another server.  If an earlier step kills it, it is not stopped.
 	$n2->create_server;
