@@ -187,3 +187,35 @@ groups:
         annotations:
           summary: A subscription does not run on the leader, and its publisher retains WAL.
           description: "See last_error in quorum.subscriptions."
+
+      # The nodes whose archive has the recent commits.  One that is cut off or does not apply has
+      # nothing waiting for its archiver, but does not count.
+      - record: node:quorum_archive:current
+        expr: >-
+          (pg_quorum_archive_enabled == 1 and pg_quorum_archive_delay_seconds < 300
+           and on (job, instance) pg_quorum_status_has_quorum == 1)
+          unless on (job, instance, node_name) pg_quorum_node_lag_seconds > 300
+
+      # This also fires if archiving was never set up.  Delete it if you back up in another way.
+      - alert: QuorumNotArchiving
+        expr: >-
+          count by (job) (pg_quorum_archive_enabled and on (job, instance) pg_quorum_status_has_quorum == 1)
+          unless on (job) node:quorum_archive:current
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No node has archived the recent commits, so a restore would lack them.
+          description: See archive_mode and pg_stat_archiver on each node, and docs/BACKUP.md.
+
+      # A node need not archive while two others do, but a failing archiver fills its disk.
+      - alert: QuorumNodeNotArchiving
+        expr: >-
+          max by (job, node_name) (
+            (pg_quorum_archive_enabled == 1 and pg_quorum_archive_delay_seconds >= 300
+             and on (job) node:quorum_archive:current)
+            or (pg_quorum_archive_enabled == 0 and on (job) count by (job) (node:quorum_archive:current) == 1))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node_name }} does not archive its WAL.
+          description: See archive_mode and pg_stat_archiver there. After a rebuild, follow docs/BACKUP.md.

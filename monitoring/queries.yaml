@@ -169,6 +169,22 @@ pg_quorum_wal:
     - free_bytes: {usage: GAUGE, description: "free space on the file system of its WAL"}
     - limit_bytes: {usage: GAUGE, description: "max_slot_wal_keep_size; -1 if there is no limit"}
 
+# Needs extension 1.2.  An idle server archives nothing, so the age of the last archived file counts
+# only without archive_timeout.  A witness or a joining node has no rows worth archiving.
+pg_quorum_archive:
+  query: |
+    SELECT node_name, (current_setting('archive_mode') <> 'off')::int AS enabled,
+           greatest(0, extract(epoch FROM clock_timestamp() - least(
+               (SELECT min(modification) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'),
+               (SELECT coalesce(last_archived_time, pg_postmaster_start_time()) FROM pg_stat_archiver
+                WHERE current_setting('archive_timeout') = '0'))))::float8 AS delay_seconds
+    FROM quorum.nodes
+    WHERE node_name = (SELECT node_name FROM quorum.status) AND role <> 'witness' AND NOT joining
+  metrics:
+    - node_name: {usage: LABEL, description: "name of the node that was asked"}
+    - enabled: {usage: GAUGE, description: "1 if its archive_mode is on"}
+    - delay_seconds: {usage: GAUGE, description: "for how long its WAL has waited to be archived"}
+
 # Needs extension 1.2.  The view reads replicated tables, and a scrape must not wait for a quorum or a resync.
 pg_quorum_subscriptions:
   query: |

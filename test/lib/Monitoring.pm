@@ -80,11 +80,12 @@ sub _query
 	return $answer ? @{ decode_json($answer)->{data}{result} } : ();
 }
 
-# The alarms that fire, by name, each once.
+# The alarms that fire, by name, each once.  These clusters have no WAL archive, so the alert about
+# that would depend on how long a test takes; test/monitoring/archive_alerts.yaml covers it.
 sub firing
 {
 	my ($self) = @_;
-	my %names = map { $_->{metric}{alertname} => 1 } $self->_query('ALERTS{alertstate="firing"}');
+	my %names = map { $_->{metric}{alertname} => 1 } $self->_query('ALERTS{alertstate="firing",alertname!="QuorumNotArchiving"}');
 	return join(', ', sort keys %names);
 }
 
