@@ -144,6 +144,8 @@ class Recovery:
     def _find_or_force(self, cluster: Cluster) -> tuple[Optional[Row], int]:
         """Returns a data node of the cluster that goes on, unless that includes this node."""
         with turns.take(cluster, self.report) as nodes:
+            if cluster.entry_name in nodes.silent:
+                raise nodes.silent[cluster.entry_name]
             survivors = self._survey(cluster, nodes)
             own, = (each for each in survivors if each.name == cluster.entry_name)
             going_on = [each for each in survivors if each.status["has_quorum"]]
@@ -236,7 +238,11 @@ class Recovery:
                 except Failure as failure:
                     raise Refused(str(failure), failure.hint) from None
 
-        leader, major = clusters.retry(attempt, SETTLING_SECONDS)
+        try:
+            leader, major = clusters.retry(attempt, SETTLING_SECONDS)
+        except Unreachable:
+            # A primary without a quorum ends its sessions, which may take longer than that.
+            leader, major = clusters.retry(attempt, SETTLING_SECONDS)
         if leader is None:
             if "survivor" not in report.result:
                 report.say(f"{server.node_name} is a member of a cluster that has a quorum.")
