@@ -179,11 +179,12 @@ static void (*const start_steps[]) (QueryCall *call) = {
 static void (*const run_steps[]) (QueryCall *call) = {
 	idle_abort_run,				/* installs an error callback around all other steps */
 	barrier_run,				/* may run the query again, with a newer snapshot */
+	early_chunks_check_age,
 	drawn_run,					/* this and later steps run only for queries that may write */
 	early_chunks_run,			/* before the next step counts the statement as running */
 	capture_run
 };
-#define RUN_STEPS_OF_READS 2
+#define RUN_STEPS_OF_READS 3
 
 /* These run only for queries that may write; other queries have nothing to finish. */
 static void (*const finish_steps[]) (QueryCall *call) = {

@@ -31,8 +31,8 @@ extern void bulk_flow_stop_waiting(void);	/* safe during abort, and when not wai
 
 /*
  * Returns the log index up to which the replica that sets the pace has applied chunks, or
- * BULK_FLOW_NOBODY_PERFORMS if there is none or it has stalled.  With wake_me, the latch is set
- * when the index changes.
+ * BULK_FLOW_NOBODY_PERFORMS if there is none, it has stalled, or bulk_flow_is_in_other_load().
+ * With wake_me, the latch is set when the index changes.
  */
 #define BULK_FLOW_NOBODY_PERFORMS PG_UINT64_MAX
 extern uint64 bulk_flow_performed_index(bool wake_me);
@@ -55,6 +55,16 @@ extern void bulk_flow_note_log_place(uint64 place);
  */
 extern bool bulk_flow_begin_early(void);
 extern void bulk_flow_end_early(void);
+
+/*
+ * When such a transaction begins its COMMIT, a replica may start over on its early chunks, which lie
+ * between these log indexes.  A node reports only its slowest worker.  So until the transaction ends,
+ * a report in that range says nothing about the chunks of others, and they must not wait for it.
+ * One load is noted at a time.
+ */
+extern void bulk_flow_note_load(uint64 first_index, uint64 last_index);
+extern void bulk_flow_forget_load(void);	/* safe during abort, and if none was noted */
+extern bool bulk_flow_is_in_other_load(uint64 reported_index);
 
 /*
  * Releases a place.  took_us is the time from proposal to choice, or 0 if the chunk was abandoned.

@@ -9,6 +9,7 @@
 #include "base/node/config.h"
 #include "base/util/wait.h"
 #include "ipc/doomed.h"
+#include "ipc/bulk_flow.h"
 #include "ipc/flow_control.h"
 #include "ipc/turn.h"
 
@@ -215,7 +216,7 @@ flow_control_wait_for_index(FlowPass *pass, uint64 index)
 	uint64		reached = best_index(false);
 	Deadline	deadline = deadline_in_ms(longest_wait_ms());
 
-	if (reached >= index)
+	if (reached >= index || bulk_flow_is_in_other_load(reached))
 		return;
 	while (reached < index && !proposal_own_doom(NULL) && wait_until(deadline, POLL_MS, WAIT_FLOW_CONTROL))
 		note_progress(&reached, &deadline);

@@ -57,7 +57,7 @@ sub commit_gives
 	return;
 }
 
-sub chunk_count { return $leader->sql(q{SELECT count(*) FROM quorum.log WHERE verdict = 'piece'}); }
+sub newest_chunk { return $leader->sql(q{SELECT max(log_index) FROM quorum.log WHERE verdict = 'piece'}); }
 
 # COMMIT waits for the first replica only, so the other's new worker may come too late.
 sub worker_finishes
@@ -81,13 +81,42 @@ $followers[0]->restart;
 $writer->run(load(3000) . '; ' . load(1));
 commit_gives(9002, 'a replica may restart in the middle');
 
+# On the replicas, a row of this table takes 3 ms once test.is_slow is set, and all of them over 30 s.
+$leader->sql(q{CREATE FUNCTION slowly(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+	$$ BEGIN IF current_setting('test.is_slow', true) = 'on' THEN PERFORM pg_sleep(0.003); END IF; RETURN n; END $$});
+$leader->sql('CREATE TABLE slow (id int PRIMARY KEY, v text); CREATE UNIQUE INDEX ON slow (slowly(id))');
+$cluster->wait_applied;
+$writer->run(q{BEGIN; INSERT INTO slow SELECT g, repeat('x', 1000) FROM generate_series(1, 11000) AS g; } . load(1));
+workers_become(1);
+foreach my $node (@followers)
+{
+	$node->sql('VACUUM FULL slow');
+	$node->append_conf('postgresql.conf', 'test.is_slow = on');
+	$node->reload;
+	QuorumCluster::wait_until('the reload', sub { $node->sql(q{SELECT current_setting('test.is_slow', true)}) eq 'on' });
+}
+workers_become(0);
+%offsets = map { $_->name => -s $_->logfile } @followers;
+$writer->send('SELECT pg_sleep(1); COMMIT');    # after quorum.max_apply_lag, COMMIT waits for a replica
+workers_become(1);
+$leader->sql(load(6000), timeout => 120);
+$cluster->all_show('SELECT count(*) FROM item', 15002, 'another large transaction commits');
+is($leader->sql('SELECT count(*) FROM slow'), 0, 'while the replicas start over');
+is($writer->outcome(180), '00000', 'the load commits too');
+$cluster->wait_applied;
+unlike(slurp_file($_->logfile, $offsets{ $_->name }), qr/no further chunks arrived/, 'a long backlog is not taken for silence')
+  foreach @followers;
+$cluster->assert_same_digest('slow', 'and the rows are equal');
+$leader->sql('DROP TABLE slow');
+
 # ---- the primary starts over
 
 begin_load();
 $leader->sql('CREATE TABLE other (v text)');
 $leader->sql(q{INSERT INTO other SELECT repeat('y', 1000) FROM generate_series(1, 18000)}, timeout => 120);
+$writer->run('SELECT 1');
+follower_logs($canceled, 'any statement cancels chunks that would hold back too much of the log');
 $writer->run(load(3000) . '; ' . load(1));
-follower_logs($canceled, 'a transaction that would hold back too much of the log cancels its chunks');
 commit_gives(6002, 'and sends them again');
 
 begin_load();
@@ -107,7 +136,9 @@ commit_gives(6001, 'and the transaction goes on from its savepoint');
 
 $leader->sql(q{CREATE TABLE keyless AS SELECT g AS n, repeat('z', 1000) AS v FROM generate_series(1, 4000) AS g});
 begin_load();
+my $before = newest_chunk();
 $writer->run('DELETE FROM keyless WHERE n > 1000; ' . load(1));
+is(newest_chunk(), $before, 'deletions from a table without a key wait for COMMIT');
 $leader->sql(q{INSERT INTO keyless VALUES (0, 'new')});
 $writer->run('DELETE FROM keyless WHERE n = 0; ' . load(3000) . '; ALTER TABLE keyless ADD m int');
 commit_gives(6002, 'a transaction deletes a row without a key that was committed after its first chunks');
@@ -117,9 +148,9 @@ unlike(slurp_file($followers[0]->logfile, $offset), qr/was abandoned/, 'and the 
 
 begin_load();
 my $second = WaitingSession->new($leader);
-my $before = chunk_count();
+$before = newest_chunk();
 $second->run('BEGIN; ' . load(3000) . '; ' . load(1));
-is(chunk_count(), $before, 'only one transaction at a time sends early chunks');
+is(newest_chunk(), $before, 'only one transaction at a time sends early chunks');
 $second->run('COMMIT');
 $second->finish;
 commit_gives(6002, 'an idle one does not hold up another');

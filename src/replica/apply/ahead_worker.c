@@ -225,6 +225,7 @@ apply_chunk(uint64 index, uint64 entry_index)
 	MemoryContextReset(ahead.context);
 	ahead.performed++;
 	apply_buffered_changes(entry_index);
+	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS); /* time spent on a backlog is not waiting */
 	if (!ahead.must_wait && entry_index == 0)
 		ahead.performed_ahead++;
 	if (!ahead.must_wait && !ahead.is_confirming)

@@ -97,6 +97,7 @@ typedef struct WriteSet
 	bool		changes_schema;
 	bool		order_is_lost;
 	bool		is_mixed;		/* it has had a change other than a row or message, or a nested one */
+	bool		changes_keyless;	/* it has updated or deleted a row of a table without a key */
 	bool		truncates;		/* the TRUNCATE may have been rolled back */
 	bool		makes_table;	/* it has the definition of a table that begins to be replicated, and its rows */
 	bool		fills_table;	/* see capture_note_filled_table() */
@@ -480,7 +481,12 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	truncated_tables_check(relation);
 	certified_keys_note_table(RelationGetRelid(relation));	/* who writes without a plan, as logical replication does */
 	if (old_row != NULL)
+	{
 		key_check_old_row(relation, old_row);
+
+		/* Before COMMIT, a replica would lose its row locator whenever another transaction commits. */
+		write_set.changes_keyless |= !OidIsValid(primary_key_index(relation));
+	}
 	data = change_store_begin_change();
 	if (old_row == NULL)
 	{
@@ -861,7 +867,7 @@ capture_check_completeness(void)
 uint64
 capture_settled_length(void)
 {
-	if (!write_set.begun || write_set.is_mixed || changing_statements > 0)
+	if (!write_set.begun || write_set.is_mixed || write_set.changes_keyless || changing_statements > 0)
 		return 0;
 	return write_set.mark_count > 0 ? write_set.marks[0].place.length : change_store_length();
 }

@@ -82,7 +82,7 @@ extern void capture_begin_table(void);
 
 /*
  * How many bytes at the start of change_store.h no savepoint can take back.  0 while a changing statement runs, and once the write set has
- * more than the rows and messages of statements that are not nested.
+ * more than the rows and messages of statements that are not nested, or an update or deletion in a table without a key.
  */
 extern uint64 capture_settled_length(void);
 

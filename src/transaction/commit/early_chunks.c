@@ -51,6 +51,13 @@ send_if_due(void)
 		send_untimed(settled_bytes);
 }
 
+pg_attribute_hot void
+early_chunks_check_age(QueryCall *call)
+{
+	pieces_cancel_if_too_old();
+	query_goes_on(call);
+}
+
 void
 early_chunks_run(QueryCall *call)
 {
@@ -63,6 +70,7 @@ early_chunks_utility(UtilityCall *call)
 {
 	const Node *statement = call->statement->utilityStmt;
 
+	pieces_cancel_if_too_old();
 	if (IsA(statement, CopyStmt) && ((const CopyStmt *) statement)->is_from)
 		send_if_due();
 	utility_goes_on(call);

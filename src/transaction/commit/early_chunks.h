@@ -18,7 +18,8 @@
 
 #include "base/util/hook_call.h"
 
-/* Steps of the hooks, before a statement that may change rows. */
+/* Steps of the hooks.  Any statement may cancel the chunks; one that may change rows sends more. */
+extern void early_chunks_check_age(QueryCall *call);
 extern void early_chunks_run(QueryCall *call);
 extern void early_chunks_utility(UtilityCall *call);
 

@@ -336,6 +336,7 @@ cancel_group(void)
 	end_early();
 	if (sender.group == 0)
 		return;
+	bulk_flow_forget_load();
 	bulk_flow_stop_waiting();
 	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
 	{
@@ -376,6 +377,13 @@ group_is_too_old(void)
 		bulk_flow_log_place() > sender.first_place + sender.early_bytes + limit;
 }
 
+pg_attribute_hot void
+pieces_cancel_if_too_old(void)
+{
+	if (sender.is_early && group_is_too_old())
+		cancel_group();
+}
+
 bool
 pieces_are_due(uint64 settled_bytes)
 {
@@ -399,11 +407,6 @@ void
 pieces_send_early(uint64 settled_bytes)
 {
 	Assert(pieces_are_due(settled_bytes));
-	if (sender.is_early && group_is_too_old())
-	{
-		cancel_group();
-		return;
-	}
 	if (!sender.is_early && !begin_early())
 		return;
 
@@ -428,9 +431,13 @@ pieces_send_early(uint64 settled_bytes)
 void
 pieces_send(WriteSetHeader *last, bool request_follows)
 {
-	if (write_set_read_begin(sender.is_early && !group_is_too_old()))
+	bool		may_continue = sender.is_early && !group_is_too_old();
+
+	end_early();
+	if (write_set_read_begin(may_continue))
 	{
-		end_early();
+		name_pieces(last);
+		bulk_flow_note_load(sender.first_index, last->newest_pieces[0]);
 		send_note(PIECE_COMMITTING, sender.first_index);
 	}
 	else
@@ -481,6 +488,8 @@ pg_attribute_hot void
 pieces_committed(void)
 {
 	Assert(!sender.is_early);
+	if (sender.group != 0)
+		bulk_flow_forget_load();
 	sender.group = 0;
 	is_past_early = false;
 }

@@ -18,6 +18,9 @@
 extern bool pieces_are_due(uint64 settled_bytes);
 extern void pieces_send_early(uint64 settled_bytes);
 
+/* Call before each statement.  Cancels early chunks that hold back too much of the log. */
+extern void pieces_cancel_if_too_old(void);
+
 /* After pieces_send(): were many chunks sent so long ago that replicas may have to apply them again? */
 extern bool pieces_began_long_ago(void);
 

@@ -87,11 +87,16 @@ sub workers_become
 	return;
 }
 
-sub chunk_count { return $leader->sql(q{SELECT count(*) FROM quorum.log WHERE verdict = 'piece'}); }
+# Counts bytes, since a slow disk makes chunks smaller, and only new entries, since old ones may be compacted.
+sub chunk_bytes_of
+{
+	my ($action) = @_;
+	my $index = $leader->sql('SELECT max(log_index) FROM quorum.log');
+	$action->();
+	return $leader->sql(qq{SELECT coalesce(sum(bytes), 0) FROM quorum.log_entries($index + 1) WHERE verdict = 'piece'});
+}
 
-my $chunks = chunk_count();
-$leader->sql(load(200));
-is(chunk_count(), $chunks, 'a transaction of 200 kB is one entry, and so takes one round trip');
+is(chunk_bytes_of(sub { $leader->sql(load(200)) }), 0, 'a transaction of 200 kB is one entry, and so takes one round trip');
 
 # Leaves the writer idle in a transaction, of whose rows the replicas have applied some.
 sub begin_load
@@ -119,7 +124,7 @@ $writer->run(q{UPDATE item SET v = 'seen' WHERE id IN (-1, 1); INSERT INTO other
 $writer->run('SAVEPOINT s; DELETE FROM item; ' . load(3000) . '; ' . load(1) . '; ROLLBACK TO s');
 my $offset = -s $follower->logfile;
 commit_gives(3002, 'other commits and a savepoint may come between the statements');
-unlike(slurp_file($follower->logfile, $offset), qr/was abandoned/, 'without costing the replica its work');
+unlike(slurp_file($follower->logfile, $offset), qr/large transaction from node \d+ was abandoned/, 'without costing the replica its work');
 is($follower->sql('SELECT last_value >= 6002 FROM item_id_seq'), 't', 'the sequence has moved on');
 
 begin_load();
@@ -140,9 +145,7 @@ $cluster->all_show('SELECT count(*) FROM item', 0, 'a rollback ends the workers,
 begin_load();
 $follower->sql(q{SET lock_timeout = '20s'; VACUUM FULL item});
 is($follower->sql($working), 0, 'a worker gives way to maintenance on its node');
-my $before = chunk_count();
-$writer->run('COMMIT');
-cmp_ok(chunk_count() - $before, '<', 8, 'COMMIT sends only the rest');
+cmp_ok(chunk_bytes_of(sub { $writer->run('COMMIT') }), '<', 1_500_000, 'COMMIT sends only the rest of the 3 MB');
 $cluster->assert_same_digest('item', 'and that node applies all of it');
 
 done_testing();
