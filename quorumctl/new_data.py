@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 from pathlib import Path
 from typing import Callable, Mapping, Optional
 
@@ -62,6 +63,18 @@ def wal_directory(server: Server, wanted: Optional[Path]) -> Optional[Path]:
                           "If no server uses it, empty it. Otherwise, choose another --waldir.")
     preflight.check_writable([wal / staging.NEW])
     return wal / staging.NEW
+
+
+def move_wal(copy: Path, wal: Path) -> None:
+    """Has the effect of --waldir, for data from a program that does not take that option."""
+    link = copy / "pg_wal"
+    if link.is_symlink():
+        raise Refused(f'the new data has its WAL in "{link.resolve()}", but pg_wal is "{wal.parent}"',
+                      "Omit initdb's --waldir.")
+    shutil.move(link, wal)
+    for path in [*wal.rglob("*"), wal, wal.parent]:
+        files.sync_directory(path)  # serves for a file too
+    link.symlink_to(wal)
 
 
 def sizes(server: Server, donor: Connection, tablespaces: Mapping[str, Path],

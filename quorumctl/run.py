@@ -21,8 +21,8 @@ import sys
 import time
 from typing import Optional
 
-from . import access, account, address, db, declared, files, init, old_data, other_databases
-from . import roll_call, settings, staging
+from . import access, account, address, db, declared, files, init, new_data, old_data
+from . import other_databases, roll_call, settings, staging
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -73,6 +73,10 @@ class Run:
             if not has_value:
                 raise UsageError("--set takes a name and a value, with an equals sign between them")
             name = files.check_setting_name(name)
+            if name in ("config_file", "data_directory"):
+                raise UsageError(f"run cannot set {name}",
+                                 "Name the directory with -D, or PGDATA in the image. Give the settings "
+                                 "one by one, or include your file in postgresql.conf.")
             if name == "shared_preload_libraries":
                 value = settings.with_libraries(value, ["pg_quorum"])
             settings.check_change(name, value, self.arguments.dbname)
@@ -146,8 +150,9 @@ class Run:
 
     def _create_data(self) -> None:
         server, arguments = self.server, self.arguments
+        wal = new_data.wal_directory(server, None)
         self.report.step("create a data directory")
-        copy = staging.begin(server.data, [], keeps_old=False)
+        copy = staging.begin(server.data, [wal] if wal else [], keeps_old=False)
         environment = {**server.environment, "PGDATA": str(copy)}
         command = [arguments.initdb] if arguments.initdb else [
             server.program("initdb"), f"--username={server.superuser}", "--auth-local=peer",
@@ -159,6 +164,10 @@ class Run:
                 raise Refused(f"{command[0]} did not create a data directory",
                               "Correct the cause. The next run starts again from nothing.")
         (copy / "postmaster.opts").unlink(missing_ok=True)  # with the options of the scripts' server
+        if wal:
+            new_data.move_wal(copy, wal)
+        files.write(copy / files.AUTO_CONF,
+                    "\n".join(files.read(each / files.AUTO_CONF) for each in (copy, server.data)))
         files.change_settings(copy / files.AUTO_CONF, {UNFINISHED: CREATING})
         staging.complete(server.data)
         staging.install(server.data)
@@ -184,7 +193,10 @@ class Run:
         self._store_password(donor.via["user"])
         stage = self._stage()
         given = {**self.settings, UNFINISHED: CLONING if may_delete or stage == CLONING else JOINING}
-        if not (stage and self._is_member()):
+        if stage and self._is_member():
+            # join changes no setting of a member, and one that was begun by hand lacks this one.
+            self._set_stage(given[UNFINISHED])
+        else:
             # What the copy inherits from the donor's command line is then reset at the next start.
             given[declared.NAMES] = ",".join(dict.fromkeys([*self.settings, *donor.declared_settings]))
         self._call("join", f"--via={db.format_conninfo(donor.via)}",

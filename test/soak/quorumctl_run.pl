@@ -4,6 +4,7 @@ use strict;
 use warnings;
 use lib 'test/lib';
 use File::Path qw(rmtree);
+use Lifecycle;
 use Machine;
 use POSIX qw(WNOHANG);
 use PostgreSQL::Test::Utils;
@@ -89,6 +90,8 @@ sub cluster_id { my ($node) = @_; return $node->sql('SELECT cluster_id FROM quor
 # ---- before there is a cluster ----
 
 $n1->ctl_is([ command($n1, '--peers', $n2->address) ], 2, qr/must list each node once/, 'a list without this node');
+$n1->ctl_is([ command($n1, '--set', "$_=/elsewhere") ], 2, qr/cannot set $_/, "$_ would have no effect")
+  foreach qw(config_file data_directory);
 $n1->ctl_is([ command($n1, '--dry-run') ], 5, qr/would wait for its peers/, 'a dry run does not wait');
 is(probe($n1, 'alive'), 1, 'nothing is alive');
 ok(!-e $n1->{data}, 'and neither has created the directory');
@@ -109,6 +112,10 @@ like($n1->ctl_is([ command($n1, '--dry-run', '--json') ], 0, qr/steps/, 'a dry r
 
 # ---- kills during the set-up ----
 
+my $wal = "$n1->{home}/wal";
+mkdir($_, 0700) foreach $n1->{data}, $wal;
+symlink($wal, "$n1->{data}/pg_wal") or die "symlink: $!";
+append_to_file("$n1->{data}/postgresql.auto.conf", "lock_timeout = '7min'\n");
 foreach my $step ('create a data directory', 'start the server for its set-up', 'create a cluster with node')
 {
 	launch($n1);
@@ -128,6 +135,8 @@ wait_ready(@nodes);
 is($n1->voters, 'n1 n2 n3', 'three voters, each in the process that was started');
 is_deeply([ map { $_->sql($rules) } @nodes ], [ 1, 1, 1 ], 'now each node has it');
 $n1->ctl_is([ command($n1) ], 3, qr/is already running/, 'a second run leaves the server alone');
+ok(readlink("$n1->{data}/pg_wal") eq $wal && -d "$wal/archive_status", 'the first node has its WAL where the link led');
+is($n1->sql('SHOW lock_timeout'), '7min', 'and the setting that was prepared');
 my $id = cluster_id($n1);
 my $writer = writer();
 $writer->sql('CREATE DATABASE shop');
@@ -157,6 +166,16 @@ launch($n2);
 wait_ready($n2);
 is($n2->voters, 'n1 n2 n3', 'a removed node that has nothing of its own joins again');
 is($n2->sql('SHOW work_mem'), '4MB', 'a setting that is no longer given is reset');
+
+halt('INT', $n2);
+Lifecycle::interrupt($n2, [ 'join', $n2->as_node, '--via', "host=127.0.0.1 port=$n1->{port} dbname=app", '--rebuild',
+	'--log', $n2->{log} ], qr/^make n2 .*voter/m);
+Lifecycle::stop($n2);
+append_to_file("$n2->{data}/quorumctl.joining", '{"name": "n2", "is_logical": false, "is_new": true}')
+  unless -e "$n2->{data}/quorumctl.joining";    # if the kill came too late
+launch($n2);
+wait_ready($n2);
+is($n2->voters, 'n1 n2 n3', 'run finishes a join that was begun by hand');
 
 $n3->run_or_die($n3->psql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'}, 'shop'),
 	'-c', 'CREATE TABLE mine AS SELECT 7');
