@@ -16,6 +16,10 @@ def is_for_peers(line: str, roles: Iterable[str]) -> bool:
 
 
 def with_tls(line: str) -> str:
+    """A rule that rejects must go on rejecting connections without TLS."""
+    fields = [field.strip('"') for field in re.findall(rf"{FIELD}|#.*", line)]
+    if "reject" in fields[4:6]:  # the address may have a separate mask
+        return line
     return re.sub(r"^(\s*host)(?=\s)", r"\1ssl", line)
 
 

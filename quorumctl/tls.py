@@ -10,13 +10,14 @@ data node also changes the login rules that the cluster stores.
 
 import argparse
 import contextlib
+import ipaddress
 import os
 import re
 import socket
 import ssl
 import struct
 from pathlib import Path
-from typing import Optional
+from typing import Any, Optional
 
 from . import access, db, files, init, peer_rules, settings, turns
 from . import cluster as clusters
@@ -31,7 +32,7 @@ LOCKS_OUT = "55006"
 
 
 def _client(authority: Optional[str]) -> ssl.SSLContext:
-    """libpq judges the host name later, by rules of its own."""
+    """Python's rules for the host name are not libpq's; see _names_host()."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     if authority:
@@ -41,7 +42,23 @@ def _client(authority: Optional[str]) -> ssl.SSLContext:
     return context
 
 
-def _check_files(certificate: Path, key: Path, authority: Optional[str]) -> bytes:
+def _names_host(certificate: dict[str, Any], host: str) -> bool:
+    """As libpq judges: the common name counts unless an alternative name is of the host's kind."""
+    try:
+        kind, address = "IP Address", ipaddress.ip_address(host)
+    except ValueError:
+        kind, address = "DNS", None
+    alternatives = certificate.get("subjectAltName", ())
+    names = [name for each, name in alternatives if each == "DNS"]
+    if all(each != kind for each, _ in alternatives):
+        names += [name for part in certificate["subject"] for each, name in part if each == "commonName"]
+    host = host.lower()
+    return any(name.lower() in (host, "*." + host.partition(".")[2]) for name in names) or any(
+        each == "IP Address" and ipaddress.ip_address(name.strip()) == address
+        for each, name in alternatives)
+
+
+def _check_files(certificate: Path, key: Path, authority: Optional[str], host: Optional[str]) -> bytes:
     """Returns the certificate.  A server that has ignored a bad one at a reload would not restart."""
     try:
         for path in (certificate, key, Path(authority or key)):
@@ -63,6 +80,11 @@ def _check_files(certificate: Path, key: Path, authority: Optional[str]) -> byte
             for end in ends * 3:
                 with contextlib.suppress(ssl.SSLWantReadError):
                     end.do_handshake()
+
+            # A certificate that has replaced the old one's file could not be taken back.
+            if host and (verified := ends[0].getpeercert()) and not _names_host(verified, host):
+                raise Refused(f'"{certificate}" does not match host name "{host}"',
+                              "With sslmode=verify-full, the certificate must name this node's host.")
         return ssl.PEM_cert_to_DER_cert(first[0])
     except (OSError, ValueError) as error:
         raise Refused(f'cannot use the certificate "{certificate}": {error}',
@@ -118,7 +140,8 @@ class Tls:
         self.certificate = _check_files(
             server.data / (arguments.cert or server.setting("ssl_cert_file")),
             server.data / (arguments.key or server.setting("ssl_key_file")),
-            None if authority == "system" else str(server.data / authority))
+            None if authority == "system" else str(server.data / authority),
+            self.conninfo.get("host") if self.conninfo["sslmode"] == "verify-full" else None)
 
     def _serves_certificate(self) -> bool:
         return _served_certificate(clusters.address_of(self.own)) == self.certificate

@@ -61,11 +61,15 @@ create_certificate('new', '127.0.0.1', 'new_ca');
 create_certificate('misnamed', 'elsewhere', 'old_ca');
 $n2->ctl_is(tls($n2, 'old', 'new_ca'), 3, qr/\A[^\n]*verify failed/, 'a certificate of another CA is refused before any step');
 $n2->ctl_is(tls($n2, 'old', 'old_ca', '--key', "$directory/new.key"), 3, qr/\A[^\n]*mismatch/, 'so is the wrong key');
-$n2->ctl_is(tls($n2, 'misnamed', 'old_ca'), 3, qr/go back.*does not match host name/s, 'a certificate for another host is taken back');
+$n2->ctl_is(tls($n2, 'misnamed', 'old_ca'), 3, qr/\A[^\n]*does not match host name/, 'and a certificate for another host');
+$n2->ctl_is(tls($n2, 'old', 'old_ca', '--options', 'ssl_min_protocol_version=TLSv1 ssl_max_protocol_version=TLSv1.1'),
+	3, qr/go back.*cannot log in/s, 'a change that would lock the peers out is taken back');
 $n2->ctl_is(tls($n2, 'old', 'old_ca', '--dry-run'), 0, qr/would load.*would connect to n2.*would admit/s, 'a dry run');
 is($n2->sql('SHOW ssl'), 'off', 'TLS is still off');
 ok(admits_plain_peer($n2), 'and peers log in without it');
 
+my $rejection = "host all quorum_link 10.9.9.9 255.255.255.255 reject\n";
+append_to_file("$n2->{data}/pg_hba.conf", $rejection);
 my $failures = grep { @{ $_->{errors} } } $writes->acknowledged;
 Lifecycle::interrupt($n2, tls($n2, 'old', 'old_ca'), qr/connect to n2/);
 foreach my $ca (qw(old new))
@@ -76,6 +80,9 @@ foreach my $ca (qw(old new))
 }
 QuorumCluster::wait_until($_->name . ' to demand TLS', sub { !admits_plain_peer($_) }) foreach @machines;
 is_deeply($_->ctl_is(tls($_, 'new', 'new_ca', '--json'), 0, qr/"without_tls": \[\]/, 'again')->{steps}, [], 'has nothing to do') foreach $n1, $n3;
+like(slurp_file("$n2->{data}/pg_hba.conf"), qr/^\Q$rejection/m, 'a rule that rejects is left alone');
+create_certificate('new', 'elsewhere', 'new_ca');
+$n1->ctl_is([ 'tls', $n1->server ], 3, qr/\A[^\n]*does not match host name/, 'a renewal for another host is not loaded');
 create_certificate('new', '127.0.0.1', 'new_ca');
 $n1->ctl_is([ 'tls', $n1->server ], 0, qr/\Aload the certificate\nThe links/, 'a renewed certificate is loaded');
 Lifecycle::assert_nothing_lost($writes, 'after the changes of TLS', @machines);
