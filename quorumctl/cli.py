@@ -153,7 +153,7 @@ def create_parser() -> argparse.ArgumentParser:
     sub = command(leave.leave, "make this node a plain server, which keeps its data", True)
     flag(sub, "--restart", "restart the server to unload the library")
     flag(sub, "--writable", "accept writes, although the cluster goes on elsewhere")
-    flag(sub, "--discard-queues", "on the last node: DELETE the queues and the key-value store")
+    flag(sub, "--discard-queues", "on the last node, or with --force: DELETE the queues and keys")
     flag(sub, "--force", "leave without telling the other members")
 
     command(identifier.new_identifier, "give a physical copy its own system identifier", True)

@@ -405,6 +405,8 @@ class Join:
             tablespaces = new_data.tablespace_directories(server, self.donor, self.mapping)
         wal = new_data.wal_directory(server, self.arguments.waldir)
         self._check_may_remove(members)
+        if server.is_running():
+            server.check_may_stop("Stop the container, empty its volume, and start it again.")
         keeps_present = keeps_aside = False
         if found == Data.OTHER:
             self._check_new_server(members, list(tablespaces.values()))

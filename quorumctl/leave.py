@@ -91,6 +91,9 @@ class Departure:
     def _check(self, local: Connection) -> None:
         if standby.in_recovery(local):
             raise Refused("this server is a standby", "Promote it first.")
+        if self.arguments.restart and check.library_is_loaded(local):
+            self.server.check_may_stop("Stop the container, and run this command in a new one that "
+                                       "has its volume.")
         restart.check_would_start(self.server, local)
         if closed := local.value("SELECT string_agg(datname, ', ') FROM pg_database WHERE NOT datallowconn"
                                  f" AND NOT datname ^@ 'pg_quorum_dropped_' AND {clusters.HAS_CLUSTERS_LABEL}"):
@@ -205,6 +208,7 @@ class Departure:
             elif not is_removed and not self.arguments.force:
                 self._remove(cluster, members)
             elif not is_removed:
+                self._check_last_copies(local)  # the others may be lost
                 self.report.warn(f'the other members must still run "quorumctl remove {cluster.entry_name}"')
         with self.server.connect(self.database) as local:
             if not self.note or is_last:

@@ -12,7 +12,7 @@ import socket
 from typing import NamedTuple, Optional
 
 from . import cluster as clusters
-from . import db, files, join, old_data, other_clusters, staging, turns, voters
+from . import db, files, join, old_data, other_clusters, roll_call, staging, turns, voters
 from . import server as servers
 from .cluster import Cluster
 from .db import Connection, Row
@@ -53,11 +53,11 @@ class NotLost(Failure):
     code = Exit.REFUSED
 
 
-def _is_listening(member: Row) -> bool:
+def may_be_running(member: Row) -> bool:
     address = clusters.address_of(member)
     try:
         socket.create_connection((address.host, address.port or 5432), timeout=3).close()
-        return True
+        return not roll_call.has_no_data(address)
     except OSError:
         return False
 
@@ -95,7 +95,7 @@ class Recovery:
     def _check_is_lost(self, cluster: Cluster, nodes: turns.Members, survivors: list[Survivor]) -> None:
         members = cluster.members()
         for member in members:
-            if member["node_name"] in nodes.silent and _is_listening(member):
+            if member["node_name"] in nodes.silent and may_be_running(member):
                 raise Refused(f'node "{member["node_name"]}" may be running, but cannot be asked\n'
                               f'{nodes.silent[member["node_name"]]}',
                               "Let it admit this node, or shut it down for good.")
@@ -227,6 +227,9 @@ class Recovery:
             if not report.step("start the server"):
                 return Exit.OK
             server.start()
+        if self.arguments.rebuild:
+            server.check_may_stop("Omit --rebuild. If the cluster then goes on without this node, stop "
+                                  "the container, empty its volume, and start it again.")
         database = server.setting("quorum.database") or "postgres"
 
         def attempt() -> tuple[Optional[Row], int]:

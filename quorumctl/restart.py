@@ -10,7 +10,7 @@ import time
 from typing import Optional
 
 from . import cluster as clusters
-from . import db, files, preflight, turns
+from . import db, preflight, turns
 from . import server as servers
 from .cluster import Cluster
 from .db import Connection, Row
@@ -83,8 +83,7 @@ class Restart:
         if self.server.node_name is None:
             raise Refused(f'"{self.server.data}" is not a member of a cluster')
         self.name: str = self.server.node_name
-        if files.read(self.server.data / "postmaster.pid").startswith("1\n"):
-            raise Refused("the server is the main process of a container", "Restart the container.")
+        self.server.check_may_stop("Restart the container.")
 
         # Not from the configuration, which may have errors.
         self.database = (db.parse_conninfo(self.server.identity("conninfo") or "", allow_password=True)

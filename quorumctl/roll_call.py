@@ -171,6 +171,14 @@ def ask(node: Address, peers: list[Address], options: Conninfo, password: str,
     return list(answers.values())
 
 
+def has_no_data(peer: Address) -> bool:
+    """Whether what listens there is a "run" that waits for data, and so no server."""
+    try:
+        return _greeting(peer).startswith(NOTICE.partition("{")[0])
+    except (OSError, UnicodeError):
+        return False
+
+
 def leads_here(node: Address, peers: list[Address]) -> bool:
     """While this node answers as empty.  A new container's name may not be in the DNS yet."""
     try:

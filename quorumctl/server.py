@@ -239,6 +239,11 @@ class Server:
             time.sleep(POLL_SECONDS)
         return bool(lines)
 
+    def check_may_stop(self, hint: str) -> None:
+        """A container ends with its process 1, and so would this command."""
+        if files.read(self.data / "postmaster.pid").startswith("1\n"):
+            raise Refused("the server is the main process of a container", hint)
+
     def _control(self, action: str) -> None:
         self._log.parent.mkdir(mode=0o700, exist_ok=True)
         try:

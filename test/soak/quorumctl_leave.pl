@@ -75,8 +75,11 @@ $_->ctl_is([ $_->join_through($m1) ], 0, qr/m\d is a/, $_->name . ' joins') fore
 $m1->ctl_is([ 'remove', $m1->server, 'm3' ], 0, qr/remove m3/, 'm3 is removed');
 $m3->ctl_is(leave($m3, '--restart'), 0, qr/read-only: app/, 'and leaves afterwards');
 assert_plain($m3);
+QuorumCluster::wait_until('a key', sub { $m1->run($m1->psql(q{SELECT quorum.set('color', '"red"')}))->{status} == 0 });
+QuorumCluster::wait_until('m2 to have it', sub { $m2->sql('SELECT count(*) FROM quorum.setting') == 1 });
 $m1->kill9;
 QuorumCluster::wait_until('the loss of the quorum', sub { $m2->run($m2->psql('SELECT has_quorum FROM quorum.status'))->{out} eq "f\n" });
 $m2->ctl_is(leave($m2, '--restart'), 3, qr/no quorum.*--force/s, 'without a quorum, a node does not leave');
-$m2->ctl_is(leave($m2, '--restart', '--force'), 0, qr/read-only: app.*may have commits that no other node has/s, 'unless forced, and keeps its journal');
+$m2->ctl_is(leave($m2, '--restart', '--force'), 3, qr/\A[^\n]*1 keys/, '--force does not drop what may be the last copy of a key');
+$m2->ctl_is(leave($m2, '--restart', '--force', '--discard-queues'), 0, qr/read-only: app.*may have commits that no other node has/s, 'unless forced, and keeps its journal');
 done_testing();

@@ -29,6 +29,18 @@ except errors.Refused as refusal:
     print(refusal)
 PYTHON
 
+my $empty = Machine->new('empty');
+is($empty->run_or_die('/usr/bin/python3', '-B', '-c', <<'PYTHON', $empty->port), "False\nTrue", 'a run that waits for data is no running node, unlike a silent listener');
+import socket, sys
+from quorumctl import address, recover, roll_call
+node = address.Address("127.0.0.1", int(sys.argv[1]))
+member = {"conninfo": f"host={node.host} port={node.port}"}
+with roll_call.answering_as_empty(node, [node]):
+    print(recover.may_be_running(member))
+with socket.create_server((node.host, node.port)):
+    print(recover.may_be_running(member))
+PYTHON
+
 # The first site has the voters n1 and n2.  The second has the voter n3 and the read replica n4.
 my ($n1, $n2, $n3, $n4, $w) = map { Machine->new($_) } qw(n1 n2 n3 n4 w);
 Lifecycle::init($n1, [ $n2, $n3, $n4, $w ], '--tls', $Machine::tls, '--all-databases');
