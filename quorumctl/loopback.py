@@ -40,8 +40,8 @@ def aliases(node: Address, peers: Iterable[Address]) -> list[Address]:
         return []
     remote = [peer for peer in peers if _addresses(peer) and not _is_loopback(peer)]
     if not is_hidden(node):
-        if remote:
-            raise Refused(f"{remote[0].host} cannot reach this node at the loopback address {node.host}",
+        if hosts := [peer.host for peer in remote if not peer.is_network]:
+            raise Refused(f"{hosts[0]} cannot reach this node at the loopback address {node.host}",
                           "Give --host an address or a name that the other machines can reach.")
         return []
     sources = set()

@@ -5,6 +5,7 @@ import contextlib
 import time
 
 from . import cluster as clusters
+from . import restart
 from .errors import Exit, Failure, Refused, Unreachable
 from .report import Report
 
@@ -71,13 +72,21 @@ def remove(arguments: argparse.Namespace, report: Report) -> Exit:
     members = cluster.members()
     is_member = any(member["node_name"] == name for member in members)
     if is_member:
-        if sum(member["is_voter"] for member in members if member["node_name"] != name) == 2:
+        staying = [member for member in members if member["is_voter"] and member["node_name"] != name]
+        if len(staying) == 2:
             report.warn("two voters remain, which tolerate no failure")
+
+        # A removal that the cluster is going to refuse needs no switchover.
+        running = [member["role"] for member in staying if member["reachable"]]
+        if (clusters.status_of(cluster.entry)["leader_name"] == name
+                and len(running) > len(staying) // 2 and set(running) != {"witness"}):
+            restart.switch_over(cluster.entry, name, report)
+            cluster.entry = cluster.entry.another()
         if report.step(f"remove {name} from the cluster"):
             try:
                 cluster.entry.run("SELECT quorum.remove_node(%s)", name)
             except Unreachable:
-                # A primary that is removed switches over first, which closes its connections.
+                # A former primary closes its connections.
                 cluster.entry = cluster.entry.another()
                 if clusters.status_of(cluster.entry)["role"] != "removed":
                     cluster.entry.run("SELECT quorum.remove_node(%s)", name)

@@ -40,6 +40,7 @@ sub rows { my ($machine) = @_; return $machine->sql('SELECT count(*) FROM t'); }
 	$n1->ctl_is([ @init, '--name', q{n'1} ], 2, qr/lower-case letters/, 'the name of a node is checked first');
 	$n1->ctl_is([ @init, '--tls', 'host=elsewhere' ], 2, qr/only libpq's options for encryption/, '--tls takes nothing else');
 	$n1->ctl_is([ @init, '--log', "$n1->{home}/\$(id)" ], 2, qr/pg_ctl cannot use the path/, "no path reaches pg_ctl's shell");
+	$n1->ctl_is([ @init, '--peers', '0.0.0.0/0', '--dry-run' ], 0, qr/would create a cluster/, 'a node at a loopback address may admit a network');
 	$n1->ctl_is([ @init, '--no-adopt' ], 0, qr/n1 is ready/, 'init with unusual names');
 	is($n1->sql('SELECT writes, state FROM quorum.status, quorum.capture_status'), 'any|off', '--writes, --no-adopt');
 	is((stat $Machine::password_file)[2] & 0777, 0600, 'the new password file is private');
@@ -276,6 +277,6 @@ is($n1->run('monitoring/quorum-top', '--once', "host=$n5->{home} port=$n5->{port
 
 wait_for_health($n1);
 $n1->ctl_is([ 'switchover', $n1->server, 'n2' ], 0, qr/n2 is the leader/, 'a switchover through another node');
-$n2->ctl_is([ 'remove', $n2->server, 'n2' ], 0, qr/^remove n2/m, 'the leader removes itself');
+$n2->ctl_is([ 'remove', $n2->server, 'n2' ], 0, qr/^switch over from n2.*^remove n2/ms, 'the leader switches over, and removes itself');
 QuorumCluster::wait_until('the others to know', sub { $n1->voters eq 'n1 n3' });
 done_testing();
