@@ -157,9 +157,15 @@
           {{ [] if pg_quorum_node.is_member else
              ['--rebuild'] if pg_quorum_node.name in members | map(attribute='node_name') else
              ['--replace-data'] }}
-        join: >-
-          {{ [quorumctl, 'join', '--via', donors[0].conninfo] + as_node + replace
-             + pg_quorum_join_options | default([]) }}
+
+        # A member gets only the options that say which role it is to end up with.
+        is_voter: "{{ pg_quorum_node.name in members | selectattr('is_voter') | map(attribute='node_name') }}"
+        role_options: >-
+          {{ ['--witness', '--voter', '--allow-fewer-copies'] + ([] if is_voter | bool else ['--learner']) }}
+        options: >-
+          {{ pg_quorum_join_options | default([]) | select('in', role_options) | list
+             if pg_quorum_node.is_member else pg_quorum_join_options | default([]) }}
+        join: "{{ [quorumctl, 'join', '--via', donors[0].conninfo] + as_node + replace + options }}"
       when: donors != [] or pg_quorum_node.name not in members | selectattr('reachable') | map(attribute='node_name')
       block:
         - name: Check that no data would be lost (pg_quorum_replace_data allows that)
