@@ -308,7 +308,8 @@ office_run(const PaxosStatus *status)
 	uint64		held = pg_atomic_read_u64(&OfficeShmem->held_index);
 	uint64		opened = pg_atomic_read_u64(&OfficeShmem->opened_index);
 	bool		has_one_writer = worker.config.writes == WRITES_LEADER;
-	bool		leads = has_one_writer && status->role == PAXOS_LEADER;
+	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
+	bool		leads = has_one_writer && status->role == PAXOS_LEADER && !is_removed;
 	bool		was_overdue = held != OFFICE_NONE && now_ms > pg_atomic_read_u64(&OfficeShmem->valid_until_ms);
 	bool		is_lost;
 
@@ -320,10 +321,10 @@ office_run(const PaxosStatus *status)
 
 	/*
 	 * An abandoned commit ends the term but keeps the sessions for the next one.  Without a quorum
-	 * no next term comes, so the timeout applies to them too.
+	 * no next term comes, so the timeout applies to them too.  A removed node never sees the next term.
 	 */
 	is_lost = (held != OFFICE_NONE && opened != held) ||
-		(has_sessions && (!has_one_writer || now_ms - led_until_ms > longest_absence_ms()));
+		(has_sessions && (!has_one_writer || is_removed || now_ms - led_until_ms > longest_absence_ms()));
 	if (is_lost)
 	{
 		lose_office(has_one_writer);

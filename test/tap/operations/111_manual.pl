@@ -63,7 +63,19 @@ sub prepare
 		QuorumCluster::wait_until('n3 to know that its copy differs', sub { ($n3->status('last_error') || '') =~ /account/ });
 	}
 	$cluster->wait_for_leader->sql('CREATE SCHEMA app; CREATE TABLE app.orders (id int PRIMARY KEY, placed_at timestamptz)') if $block =~ /quorum\.ddl/;
-	$n1->sql(q{SELECT quorum.remove_node('n3')}, timeout => 60) if $block =~ /keep_rows/;
+	if ($block =~ /keep_rows/)
+	{
+		# A removed leader ends the sessions that it has, but must not end those that come later.
+		QuorumCluster::wait_until('n3 to be the primary', sub {
+			$n1->query(q{SELECT quorum.transfer_leadership('n3')}, timeout => 60);
+			return ($n3->query('SELECT quorum.is_writer()')->{rows} // '') eq 't';
+		});
+		my $log_start = -s $n3->logfile;
+		QuorumCluster::wait_until('n3 to be removed', sub { $n1->query(q{SELECT quorum.remove_node('n3')}, timeout => 60)->{ok} });
+		QuorumCluster::wait_until('n3 to end its sessions', sub { slurp_file($n3->logfile, $log_start) =~ /no longer the primary/ });
+		unlike(slurp_file($n3->logfile, $log_start), qr/was removed from the cluster.*lost the link.*no longer the primary/s,
+			'a removed leader gives its role up at once');
+	}
 	return;
 }
 
