@@ -91,7 +91,7 @@ ROWS = {
         "INSERT INTO big (id, n, v) SELECT g, {r}, repeat('x', 1500) FROM generate_series(0, 1599) g "
         'ON CONFLICT (id) DO UPDATE SET n = excluded.n, v = excluded.v || excluded.n ; '
         'UPDATE big SET n = n + 1 WHERE id = {a} ; ' + rest
-        for rest in ('DELETE FROM big WHERE id >= 40', 'SELECT pg_sleep(0.{x})', 'TRUNCATE big',
+        for rest in ('DELETE FROM big WHERE id >= 40', 'SELECT pg_sleep({x} / 10.0)', 'TRUNCATE big',
                      "COMMENT ON TABLE big IS '{r}'")] + [
         "TRUNCATE big ; INSERT INTO big (id, n, v) SELECT g, {r}, repeat('x', 1500) FROM generate_series(0, 1199) g"]),
     'wide': Kind('wide', [
