@@ -94,11 +94,15 @@ sub sends
 	return;
 }
 
-$origin->sql(q{CREATE MATERIALIZED VIEW page AS SELECT 1 AS id, E'<?xml version="1.0"?>\n\n<a/>'::xml AS body;
-	CREATE UNIQUE INDEX ON page (id)});
-is($origin->query('REFRESH MATERIALIZED VIEW CONCURRENTLY page')->{sqlstate} || '00000', '00000',
-	'a view with a value that its text form changes can be refreshed');
-$origin->sql('DROP MATERIALIZED VIEW page');
+SKIP:
+{
+	skip('this server has no XML support', 1) unless $origin->query(q{SELECT '<a/>'::xml})->{ok};
+	$origin->sql(q{CREATE MATERIALIZED VIEW page AS SELECT 1 AS id, E'<?xml version="1.0"?>\n\n<a/>'::xml AS body;
+		CREATE UNIQUE INDEX ON page (id)});
+	is($origin->query('REFRESH MATERIALIZED VIEW CONCURRENTLY page')->{sqlstate} || '00000', '00000',
+		'a view with a value that its text form changes can be refreshed');
+	$origin->sql('DROP MATERIALIZED VIEW page');
+}
 
 # Two rows have no key, and are equal.
 $origin->sql(q{CREATE TABLE item AS SELECT i AS id, 0 AS n FROM generate_series(1, 4000) AS i; ALTER TABLE item ADD PRIMARY KEY (id);
