@@ -14,7 +14,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
 use Failover;
-use List::Util qw(max sum0);
+use List::Util qw(max min sum0);
 use POSIX qw(ceil);
 use Time::HiRes qw(time);
 use Workloads;
