@@ -72,7 +72,7 @@ foreach my $database ('postgres', 'a')
 	# ---- The replicas get stuck with that backlog.
 	$replicas[0]->without_apply(sub { $replicas[1]->without_apply(sub {
 		QuorumCluster::wait_until('commits to pass', sub { !is_delayed($database, 1) }, 120);
-		pass("$database: replicas that stand still set no limit");
+		pass("$database: replicas that make no progress set no limit");
 	}) });
 	set_delay_ms($database, 0);
 	$cluster->wait_applied;
