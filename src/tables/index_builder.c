@@ -310,6 +310,7 @@ drop_remains(void)
 	return all_dropped;
 }
 
+/* An index that a running REINDEX or DROP INDEX has locked is no leftover. */
 static void
 report_remains(void)
 {
@@ -318,9 +319,17 @@ report_remains(void)
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach(cell, index_remains())
-		ereport(LOG,
-				(errmsg("reconciliation at startup found leftover index \"%s\"",
-						NameStr(((InvalidIndex *) lfirst(cell))->name))));
+	{
+		const InvalidIndex *remains = lfirst(cell);
+
+		if (!ConditionalLockRelationOid(remains->index, ShareUpdateExclusiveLock))
+			continue;
+		if (index_state(remains->index) == INDEX_REMAINS)
+			ereport(LOG,
+					(errmsg("reconciliation at startup found leftover index \"%s\"",
+							NameStr(remains->name))));
+		UnlockRelationOid(remains->index, ShareUpdateExclusiveLock);
+	}
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 }

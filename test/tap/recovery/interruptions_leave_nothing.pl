@@ -138,6 +138,14 @@ sub reconciled_at_start
 $leader->sql('CREATE TABLE numbered (id serial)');
 $cluster->wait_applied;
 is_deeply(reconciled_at_start(4), [], 'nothing is to be done on an idle cluster');
+
+$old_snapshot->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$leader->sql('REINDEX TABLE swapped');
+wait_for($follower, q{pg_stat_progress_create_index WHERE phase = 'waiting for old snapshots' AND current_locker_pid <> 0});
+is_deeply(reconciled_at_start(6), [], 'an index that is being rebuilt is no leftover');
+$old_snapshot->run('COMMIT');
+$cluster->wait_for_index_builder($follower);
+
 $follower->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
 	CREATE INDEX t_pkey_ccnew ON t (id);
 	UPDATE pg_index SET indisvalid = false WHERE indexrelid = 't_pkey_ccnew'::regclass;
