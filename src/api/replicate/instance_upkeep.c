@@ -261,7 +261,8 @@ note_result(const ErrorData *error)
 		error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION ||
 		ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK;
 	ereport(is_expected ? LOG : WARNING,
-			(errmsg("upkeep of databases is postponed: %s", error->message),
+			(errcode(error->sqlerrcode),
+			 errmsg("upkeep of databases is postponed: %s", error->message),
 			 OidIsValid(current_database) ? errdetail("The database has OID %u.", current_database) : 0));
 	upkeep_request(is_expected ? RETRY_MS : RETRY_AFTER_FAILURE_MS);
 }

@@ -282,7 +282,8 @@ parallel_apply_after_error(const ErrorData *error)
 	serial_until = batch.last_index;
 	pause_rounds();
 	ereport(LOG,
-			(errmsg("parallel apply of log indexes %llu to %llu failed, so they are applied serially",
+			(errcode(error->sqlerrcode),
+			 errmsg("parallel apply of log indexes %llu to %llu failed, so they are applied serially",
 					(unsigned long long) batch.first_index, (unsigned long long) batch.last_index),
 			 errdetail_internal("%s", error->message),
 			 errhidecontext(true)));

@@ -364,7 +364,9 @@ stored_config_apply(void)
 	/* The reason may quote a value, so it goes only to the server log, and only once. */
 	checksum = pass.error == NULL ? 0 : crc_of(pass.error->message, strlen(pass.error->message));
 	if (pass.error != NULL && checksum != logged)
-		ereport(LOG, (errmsg("could not apply the stored configuration: %s", pass.error->message)));
+		ereport(LOG,
+				(errcode(pass.error->sqlerrcode),
+				 errmsg("could not apply the stored configuration: %s", pass.error->message)));
 	logged = checksum;
 	return ms_until(due);
 }

@@ -435,7 +435,8 @@ resync_after_error(int sqlerrcode, const char *text)
 	if (snapshot_tries_another_way() && other_ways++ < MOST_OTHER_WAYS)
 	{
 		ereport(LOG,
-				(errmsg("resync failed, and is tried again without what it kept on this node"),
+				(errcode(sqlerrcode),
+				 errmsg("resync failed, and is tried again without what it kept on this node"),
 				 errdetail_internal("%s", text)));
 		failure.is_due = !runs_request;
 		return;

@@ -202,7 +202,8 @@ await_extension(Oid database)
 
 	if (error != NULL)
 		ereport(WARNING,
-				(errmsg("the new database does not accept writes yet: %s", error->message),
+				(errcode(error->sqlerrcode),
+				 errmsg("the new database does not accept writes yet: %s", error->message),
 				 errdetail("pg_quorum keeps trying to prepare the database in the background."),
 				 error->hint != NULL ? errhint("%s", error->hint) : 0));
 }
