@@ -93,7 +93,7 @@ has_same_encoding(const Search *search, TupleTableSlot *found)
 
 	initStringInfo(&row);
 	writeset_put_row(&row, search->relation, found);
-	is_equal = row.len == search->encoded->len && memcmp(row.data, search->encoded->data, row.len) == 0;
+	is_equal = writeset_rows_are_equal(search->relation, &row, search->encoded);
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(search->row_context);
 	return is_equal;

@@ -147,7 +147,7 @@ make_wrong(char *bytes, int *length)
 	if (below(10) == 0)
 		bytes[below(*length)] = WRITESET_COLUMN_SAME;
 	if (below(10) == 0)
-		bytes[below(*length)] = WRITESET_COLUMN_COMPRESSED;
+		bytes[below(*length)] = below(2) ? WRITESET_COLUMN_COMPRESSED : WRITESET_COLUMN_STORED_XML;
 	if (below(10) == 0)
 		*length = below(*length);
 }

@@ -65,6 +65,7 @@
 #define LOG_FORMAT_ORIGIN_MARKERS 5		/* in the WAL, where release 1.2 could not read them */
 #define LOG_FORMAT_REINDEX 5			/* replicas repeat it */
 #define LOG_FORMAT_STORED_CONFIG 5		/* members apply the rows of quorum.config_item */
+#define LOG_FORMAT_STORED_XML 5			/* xml keeps what its output function drops */
 #define LOG_FORMAT_VIEW_CHANGES 5		/* a concurrent refresh sends the rows that changed */
 #define LOG_FORMAT_WIDE_POSITIONS 5		/* of cluster slots; the configuration says from where on */
 

@@ -76,6 +76,7 @@ typedef struct RelationCodec
 	CachedRelation cached;
 	int			users;			/* calls that use it right now */
 	bool		names_objects;	/* in some column */
+	bool		has_xml;		/* a column of that type */
 	MemoryContext context;		/* of all that follows */
 	List	   *composites;		/* OIDs of the relations that define the columns' composite types */
 	int			column_count;
@@ -288,12 +289,14 @@ build_codec(RelationCodec *codec, Relation relation)
 	watch_composites(codec, descriptor);
 	codec->column_count = 0;
 	codec->names_objects = false;
+	codec->has_xml = false;
 	codec->columns = MemoryContextAllocZero(codec->context, Max(descriptor->natts, 1) * sizeof(ColumnCodec));
 	for (int i = 0; i < descriptor->natts; i++)
 		if (!TupleDescAttr(descriptor, i)->attisdropped)
 		{
 			build_column(&codec->columns[codec->column_count++], TupleDescAttr(descriptor, i), codec->context);
 			codec->names_objects |= codec->columns[codec->column_count - 1].names_objects;
+			codec->has_xml |= codec->columns[codec->column_count - 1].type == XMLOID;
 		}
 	build_key(codec, relation);
 }
@@ -415,6 +418,27 @@ clear_stale_null_flag(bytea *sent, Datum array)
 		memset(flags, 0, sizeof(int32));
 }
 
+/* xml_out() drops a default declaration and a leading newline, but xml_in() stores what it is given. */
+static void
+put_text(StringInfo buffer, ColumnCodec *column, Datum value)
+{
+	char	   *sent = OutputFunctionCall(&column->write, value);
+	uint8		format = WRITESET_COLUMN_TEXT;
+
+	if (column->type == XMLOID && log_format_in_force() >= LOG_FORMAT_STORED_XML)
+	{
+		char	   *stored = TextDatumGetCString(value);
+
+		if (strcmp(stored, sent) != 0)
+		{
+			sent = stored;
+			format = WRITESET_COLUMN_STORED_XML;
+		}
+	}
+	pq_sendbyte(buffer, format);
+	put_bytes(buffer, sent, strlen(sent));
+}
+
 static void
 put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
 {
@@ -425,14 +449,13 @@ put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
 		pq_sendbyte(buffer, WRITESET_COLUMN_NULL);
 		return;
 	}
-	pq_sendbyte(buffer, column->as_text ? WRITESET_COLUMN_TEXT : WRITESET_COLUMN_BINARY);
 	if (column->as_text)
 	{
-		char	   *text = OutputFunctionCall(&column->write, slot->tts_values[i]);
-
-		put_bytes(buffer, text, strlen(text));
+		put_text(buffer, column, slot->tts_values[i]);
+		return;
 	}
-	else if (!put_common_type(buffer, column->type, slot->tts_values[i]))
+	pq_sendbyte(buffer, WRITESET_COLUMN_BINARY);
+	if (!put_common_type(buffer, column->type, slot->tts_values[i]))
 	{
 		bytea	   *bytes = SendFunctionCall(&column->write, slot->tts_values[i]);
 
@@ -651,7 +674,7 @@ read_format(WriteSetReader *reader, bool may_be_same)
 
 	if (format != WRITESET_COLUMN_NULL && format != WRITESET_COLUMN_BINARY &&
 		format != WRITESET_COLUMN_TEXT && format != WRITESET_COLUMN_SAME &&
-		format != WRITESET_COLUMN_COMPRESSED)
+		format != WRITESET_COLUMN_COMPRESSED && format != WRITESET_COLUMN_STORED_XML)
 		writeset_malformed("unknown format of a column");
 	if (format == WRITESET_COLUMN_SAME && !may_be_same)
 		writeset_malformed("a column is marked as unchanged outside the new row of an update");
@@ -669,35 +692,51 @@ skip_column(WriteSetReader *reader, bool may_be_same)
 	return format;
 }
 
-/* Of what names objects it is kept only whether it is NULL. */
+/*
+ * Unless with_names, of what names objects it is kept only whether it is NULL.  xml is compared in its
+ * output form, which is all that a replica has of a value from before log format 5.
+ */
 static void
-take_comparable(StringInfo result, WriteSetReader *reader, const ColumnCodec *column)
+take_comparable(StringInfo result, WriteSetReader *reader, const ColumnCodec *column, bool with_names)
 {
 	int			start = reader->data.cursor;
 	uint8		format = skip_column(reader, false);
 
-	if (column->names_objects)
+	if (column->names_objects && !with_names)
 		pq_sendbyte(result, format);
+	else if (format == WRITESET_COLUMN_STORED_XML)
+	{
+		int			value = start + 1 + (int) sizeof(uint32);
+		text	   *stored = cstring_to_text_with_len(reader->data.data + value, reader->data.cursor - value);
+		char	   *printed = DatumGetCString(DirectFunctionCall1(xml_out, PointerGetDatum(stored)));
+
+		pq_sendbyte(result, WRITESET_COLUMN_TEXT);
+		put_bytes(result, printed, strlen(printed));
+		pfree(printed);
+		pfree(stored);
+	}
 	else
 		appendBinaryStringInfo(result, reader->data.data + start, reader->data.cursor - start);
 }
 
 static const char *
-comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_key)
+comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_key, bool with_names)
 {
 	RelationCodec *codec = get_codec(relation);
 	int			count = is_key ? codec->key_count : codec->column_count;
 	WriteSetReader reader;
 	StringInfoData result;
 
-	if (codec->names_objects)
+	if (codec->has_xml || (codec->names_objects && !with_names))
 	{
 		initStringInfo(&result);
 		writeset_read_rows_begin(&reader, bytes, *length);
 		if (writeset_read_u16(&reader) != count)
 			writeset_malformed("a row to compare has another number of columns");
+		if (!codec->names_objects)	/* other releases hash such a row whole */
+			pq_sendint16(&result, count);
 		for (int i = 0; i < count; i++)
-			take_comparable(&result, &reader, is_key ? codec->key_columns[i] : &codec->columns[i]);
+			take_comparable(&result, &reader, is_key ? codec->key_columns[i] : &codec->columns[i], with_names);
 		pfree(reader.data.data);
 		bytes = result.data;
 		*length = (uint32) result.len;
@@ -709,15 +748,26 @@ comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_k
 RowHash
 writeset_hash_row(Relation relation, const char *bytes, uint32 length)
 {
-	const char *comparable = comparable_bytes(relation, bytes, &length, false);
+	const char *comparable = comparable_bytes(relation, bytes, &length, false, false);
 
 	return row_hash(comparable, length);
+}
+
+bool
+writeset_rows_are_equal(Relation relation, const StringInfoData *a, const StringInfoData *b)
+{
+	uint32		a_length = (uint32) a->len;
+	uint32		b_length = (uint32) b->len;
+	const char *a_bytes = comparable_bytes(relation, a->data, &a_length, false, true);
+	const char *b_bytes = comparable_bytes(relation, b->data, &b_length, false, true);
+
+	return a_length == b_length && memcmp(a_bytes, b_bytes, a_length) == 0;
 }
 
 uint32
 writeset_bucket(Relation relation, const char *key, uint32 length, uint32 bucket_count)
 {
-	const char *comparable = comparable_bytes(relation, key, &length, true);
+	const char *comparable = comparable_bytes(relation, key, &length, true, false);
 
 	return row_bucket(comparable, length, bucket_count);
 }
@@ -846,7 +896,8 @@ read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, Tupl
 		slot->tts_isnull[i] = false;
 		return;
 	}
-	if ((format == WRITESET_COLUMN_TEXT) != column->as_text)
+	if (format == WRITESET_COLUMN_STORED_XML ? column->type != XMLOID :
+		(format == WRITESET_COLUMN_TEXT) != column->as_text)
 		report_mismatch(relation, column->attribute, "The column's type has a different transfer format on this node.");
 	length = writeset_read_u32(reader);
 	if (domains_are_trusted && column->domains != NIL)

@@ -38,7 +38,8 @@ typedef enum WriteSetColumnFormat
 	WRITESET_COLUMN_SAME = 's', /* without length and bytes; only in the new row of an UPDATE */
 	WRITESET_COLUMN_BINARY = 'b',
 	WRITESET_COLUMN_COMPRESSED = 'z',
-	WRITESET_COLUMN_TEXT = 't'
+	WRITESET_COLUMN_TEXT = 't',
+	WRITESET_COLUMN_STORED_XML = 'x'	/* if its output form differs */
 } WriteSetColumnFormat;
 
 /* Is the type's binary form meaningful only on this node? */
@@ -65,6 +66,9 @@ extern void writeset_set_name_callback(void (*callback) (void));
  */
 extern RowHash writeset_hash_row(Relation relation, const char *bytes, uint32 length);
 extern uint32 writeset_bucket(Relation relation, const char *key, uint32 length, uint32 bucket_count);
+
+/* Compares two results of writeset_put_row(), including the columns that name objects. */
+extern bool writeset_rows_are_equal(Relation relation, const StringInfoData *a, const StringInfoData *b);
 
 /*
  * Declares that this process reads only rows that the cluster has accepted, so domains within

@@ -224,7 +224,7 @@ is_xml(Oid type, void *context)
 
 /*
  * Does a row have the same hash on all nodes, and does that identify it?  The hash leaves out columns
- * that name objects, and xml is sent as text, from which its output function drops a leading newline.
+ * that name objects, and has xml in its output form, which lacks a declaration and a newline.
  */
 static bool
 has_reliable_hashes(TupleDesc descriptor)
