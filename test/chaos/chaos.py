@@ -84,7 +84,7 @@ def choose_layout(seed, rng, options, can_mount):
     return layout
 
 
-def run_seed(seed, options, can_mount):
+def run_seed(seed, options, can_mount, pairs):
     rng = random.Random(seed)
     layout = choose_layout(seed, rng, options, can_mount)
     directory = options.directory.resolve() / str(seed)
@@ -99,7 +99,7 @@ def run_seed(seed, options, can_mount):
             cluster.create()
             oracles.check_recovery()
             if options.pairs:
-                Pairs(oracles).run(select_pairs(options.pairs, [int(part) for part in options.share.split('/')]))
+                Pairs(oracles).run(pairs)
             else:
                 run_episodes(oracles, rng, options, cleanup)
         except Exception as error:
@@ -122,11 +122,12 @@ def run_seed(seed, options, can_mount):
 def main():
     options = parse_options()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))       # so that the servers are ended
-    seeds = options.seed or ([0] if options.pairs else itertools.count(int(time.time()) % 10 ** 7 * 100))
+    seeds = options.seed or itertools.count(0 if options.pairs else int(time.time()) % 10 ** 7 * 100)
+    pairs = options.pairs and select_pairs(options.pairs, [int(part) for part in options.share.split('/')])
     counts, failed = collections.Counter(), []
     can_mount = leave_mount_namespace()
     for seed in seeds:
-        journal = run_seed(seed, options, can_mount)
+        journal = run_seed(seed, options, can_mount, pairs)
         counts += journal.counts
         failed += [seed] * bool(journal.findings)
         print(f"{'not ok' if journal.findings else 'ok'} - seed {seed}: {journal.counts['commits']} commits, "
@@ -135,8 +136,11 @@ def main():
             break
         if not options.seed and counts['seconds of load'] >= 60 * options.minutes:
             break
+        if options.pairs and (not pairs or journal.place == 'set-up'):
+            break
     print('chaos:', ', '.join(f'{name} {count}' for name, count in sorted(counts.items())))
-    print(f"chaos: repeat with SEED='{' '.join(map(str, failed))}'" if failed else 'chaos: nothing found')
+    repeat = 'the PAIRS of each finding' if options.pairs else f"SEED='{' '.join(map(str, failed))}'"
+    print(f'chaos: repeat with {repeat}' if failed else 'chaos: nothing found')
     return 1 if failed else 0
 
 

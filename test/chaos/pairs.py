@@ -1,8 +1,10 @@
 """The deterministic mode: every ordered pair of statements, in one transaction and interleaved in two.
 
 A pair starts from freshly created subjects, and both statements aim at the same table and row.  So
-it needs no luck, and a failure is reproduced by running that pair alone.
+it needs no luck, and a failure is reproduced by running that pair alone.  A new cluster takes over
+after a failure, so that one run lists them all.
 """
+import collections
 import re
 import threading
 from dataclasses import dataclass
@@ -16,6 +18,7 @@ from sessions import Failure, Session
 from statements import DDL, ROWS, STANDALONE, fill
 
 JUDGE_EVERY = 200       # pairs; in between, only the logs and the pair's own subjects are checked
+PAIRS_PER_CLUSTER = 1000    # its catalogs and caches grow, which slows it down
 
 
 @dataclass
@@ -37,7 +40,7 @@ def select_pairs(pattern, share):
     everything = entries()
     pairs = [(first, second) for first in everything for second in everything
              if re.fullmatch(pattern, f'{first.name},{second.name}')]
-    return pairs[share[0] - 1::share[1]]
+    return collections.deque(pairs[share[0] - 1::share[1]])
 
 
 class Pair:
@@ -55,6 +58,7 @@ class Pair:
         if '{t}' in text:
             tables = schema.tables_of(subjects)
             self.table = next((table for table in tables if re.search(rf'\b{table}\b', text)), 't0')
+            self.table = 'part' if self.table == 'part1' else self.table    # a partition takes no new column
             subjects += ['scratch'] * (self.table == 't0')
         self.subjects = [name for name in schema.SUBJECTS if name in subjects]
 
@@ -80,7 +84,9 @@ class Pairs:
         self.sessions, self.observers = [], {}
 
     def run(self, pairs):
-        for number, (first, second) in enumerate(pairs, 1):
+        """Takes pairs from the queue while the cluster is of use."""
+        for number in range(1, min(len(pairs), PAIRS_PER_CLUSTER) + 1):
+            first, second = pairs.popleft()
             pair = Pair(first, second)
             for way in self.in_one_transaction, self.interleaved:
                 self.journal.place = f'PAIRS={first.name},{second.name} ({way.__name__.replace("_", " ")})'
