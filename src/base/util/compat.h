@@ -43,6 +43,7 @@ struct xl_seq_rec;
 #define pgstat_get_local_beentry_by_index pgstat_fetch_stat_local_beentry
 #define RelationMapFilenumberToOid RelationMapFilenodeToOid
 #define rd_locator rd_node
+#define rd_firstRelfilelocatorSubid rd_firstRelfilenodeSubid
 #else
 #include "varatt.h"
 #endif

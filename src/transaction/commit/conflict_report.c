@@ -71,7 +71,11 @@ describe_key(const CertifiedKey *key)
 		return NULL;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	row = table_slot_create(relation, NULL);
-	if (table_tuple_fetch_row_version(relation, &tid, SnapshotAny, row))
+
+	/* After a TRUNCATE or a rewrite, another row may be in that place, or the page may not exist. */
+	if (relation->rd_firstRelfilelocatorSubid == InvalidSubTransactionId &&
+		relation->rd_createSubid == InvalidSubTransactionId &&
+		table_tuple_fetch_row_version(relation, &tid, SnapshotAny, row))
 		text = describe_row_key(relation, key, row);
 	ExecDropSingleTupleTableSlot(row);
 	PopActiveSnapshot();

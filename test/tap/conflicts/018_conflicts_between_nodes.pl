@@ -119,6 +119,8 @@ check('the same row', 'UPDATE t SET v = 1 WHERE id = 3', 'UPDATE t SET v = 2 WHE
 check('different rows', 'UPDATE t SET v = 1 WHERE id = 3', 'UPDATE t SET v = 2 WHERE id = 4', 'both');
 check('deleted and updated', 'DELETE FROM t WHERE id = 3', 'UPDATE t SET v = 2 WHERE id = 3', '\(id\)=\(3\)');
 check('updated and deleted', 'UPDATE t SET v = 1 WHERE id = 3', 'DELETE FROM t WHERE id = 3', '\(id\)=\(3\)');
+check('updated, and the table truncated afterwards', 'UPDATE t SET v = 1 WHERE id = 3',
+	'UPDATE t SET v = 2 WHERE id = 3; TRUNCATE t', '(?i)table "t" was changed');
 check('deleted twice', 'DELETE FROM t WHERE id = 3', 'DELETE FROM t WHERE id = 3', '\((?:id|u)\)=\(3\)');
 check('a changed key and an update', 'UPDATE t SET id = 33 WHERE id = 3', 'UPDATE t SET v = 2 WHERE id = 3', '\(id\)=\(3\)');
 check('two keys changed to the same', 'UPDATE t SET id = 33 WHERE id = 3', 'UPDATE t SET id = 33 WHERE id = 4', '\(id\)=\(33\)');
