@@ -32,6 +32,8 @@ def summary_of(message):
         process = 'confirmation'
     if re.search(r'unique constraint "\w+_ccnew\d*"', message[0]):
         text += ' of REINDEX CONCURRENTLY'
+    if message['sqlstate'] == 'XX000':
+        text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
     return f"<{process}> {message['level']} {message['sqlstate']} {text}"
 
 
