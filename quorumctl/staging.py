@@ -6,7 +6,8 @@ The directory itself stays, because it may be a mount point.  The new data is cr
   quorumctl.ready/    is complete; its entries are being moved up
   quorumctl.keep      a file that says that the old data is to be kept, and is still in its place
   quorumctl.old/      the old data, from then until the node has joined
-  quorumctl.joining   a file that marks the data as that of a node whose join is not finished
+  quorumctl.joining   a file that marks the data as that of a node whose join is not finished;
+                      until it is a member, its server refuses linearizable reads
 
 The directory of a tablespace has a quorumctl.new and a quorumctl.old of its own, and so has a
 pg_wal that is a link or a mount point.  Only the files that PostgreSQL writes count as data.  All

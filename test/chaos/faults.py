@@ -250,6 +250,7 @@ def rejoin_from_backup(nemesis, node):
         if source.attempt(f"SELECT quorum.hold_log('{node.name}')") is None or not node.clone(source):
             return False
         nemesis.cluster.clones.add(node)
+        (node.data / 'quorumctl.joining').touch()       # as quorumctl does, so that no client reads stale rows
         node.start()
         return True
 

@@ -36,6 +36,7 @@
 #include "base/util/file_bytes.h"
 
 #define IDENTITY_PATH QUORUM_DIRECTORY "/identity"
+#define JOIN_MARK_PATH "quorumctl.joining"	/* see quorumctl/staging.py */
 #define IDENTITY_TEMPORARY_PATH QUORUM_DIRECTORY "/identity.tmp"
 #define IDENTITY_FIRST_LINE "pg_quorum identity 1"
 #define IDENTITY_MAX_BYTES (1024 * 1024)
@@ -60,6 +61,14 @@ identity_exists(void)
 				(errcode_for_file_access(),
 				 errmsg("could not stat file \"%s\": %m", IDENTITY_PATH)));
 	return false;
+}
+
+bool
+identity_is_awaited(void)
+{
+	struct stat status;
+
+	return stat(JOIN_MARK_PATH, &status) == 0;
 }
 
 /* ---- writing ---- */

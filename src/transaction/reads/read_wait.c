@@ -90,12 +90,13 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 
 	/*
 	 * A restored backup is in no cluster, so its tables are all there is.  The file is looked at
-	 * because a member that has just started has not published its identity yet.
+	 * because a member that has just started has not published its identity yet.  But a clone that
+	 * is about to join may be in the clients' host lists, and lacks the latest commits.
 	 */
 	if (QuorumShmem->identity.node_id == 0 && !identity_exists())
 	{
 		*read_index = 0;
-		return true;
+		return !identity_is_awaited();
 	}
 	started = monotonic_us();
 	if (is_hopeless(READER_IDLE, 0, 0))

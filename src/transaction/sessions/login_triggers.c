@@ -38,7 +38,7 @@ static bool
 has_no_quorum(void)
 {
 	/* Check the identity file, since the first logins may precede the consensus worker's start. */
-	return pg_atomic_read_u32(&QuorumShmem->may_write) == 0 && identity_exists();
+	return pg_atomic_read_u32(&QuorumShmem->may_write) == 0 && (identity_exists() || identity_is_awaited());
 }
 
 pg_attribute_hot void

@@ -54,6 +54,14 @@ is($copy->query(q{SELECT quorum.get('greeting')})->{rows}, '1', 'and of the key-
 is($copy->query('INSERT INTO t VALUES (2)')->{sqlstate}, '25006', 'but takes no writes');
 isnt($copy->query(q{SELECT quorum.try_lock('job', '1 min')})->{sqlstate}, '', 'and grants no locks');
 
+# A node that quorumctl rebuilds is in the applications' host lists, and has started before it joins.
+my $mark = $copy->data_dir . '/quorumctl.joining';
+PostgreSQL::Test::Utils::append_to_file($mark, '{}');
+is($copy->query("BEGIN ISOLATION LEVEL $_; SELECT id FROM t")->{sqlstate}, '25006',
+	"a copy that is about to join refuses a read in $_") foreach 'READ COMMITTED', 'REPEATABLE READ';
+is($copy->sql('SET quorum.read_consistency = local; SELECT id FROM t'), '1', 'unless the read may be stale');
+unlink($mark);
+
 $copy->sql('ALTER EXTENSION pg_quorum UPDATE');
 my ($writes, $messages) = create_cluster($copy, '');
 is($writes, 'any', 'a backup of extension 1.1 has no write mode');
