@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "common/string.h"
 #include "lib/stringinfo.h"
 
 #include "base/util/owner_rights.h"
@@ -144,8 +145,11 @@ char *
 public_error_text(const ErrorData *error)
 {
 	const char *remedy = public_error_remedy(error);
+	char	   *message = public_error_message(error);
 
-	return psprintf("%s%s%s", public_error_message(error), remedy != NULL ? ". " : "", remedy != NULL ? remedy : "");
+	if (remedy == NULL)
+		return message;
+	return psprintf("%s%s %s", message, pg_str_endswith(message, ".") ? "" : ".", remedy);
 }
 
 void
