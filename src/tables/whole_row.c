@@ -393,9 +393,12 @@ whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted
 	{
 		Search		located = search;
 
-		/* Rows with the same bytes have the same encoding, so one pass finds both kinds. */
+		/*
+		 * Rows with the same bytes have the same encoding, so one pass finds both kinds.  But of two
+		 * xml values that count as equal, it must be the one with the same bytes.
+		 */
 		located.locator = finder->locator;
-		if (find_by_encoding(located, found))
+		if ((writeset_has_xml(relation) && find_and_lock(&located, found)) || find_by_encoding(located, found))
 			return true;
 		located.but_names = true;
 		if (row_names_objects(RelationGetDescr(relation)) && find_and_lock(&located, found))

@@ -39,10 +39,17 @@ sub write_and_compare
 }
 
 write_and_compare('beside release 1.2');
+
+# Each output of this value drops one more newline.
+$n1->sql(q{CREATE TABLE spaced AS SELECT 0 AS n, E'<?xml version="1.0"?>\n\n<a/>'::xml AS body});
 $released->remove($n2);
 $cluster->wait_for_newest_log_format;
 $cluster->switch_over($n1) if $cluster->wait_for_leader != $n1;
 write_and_compare('after the upgrade');
+
+$n1->sql('UPDATE spaced SET n = 1');
+is($n2->sql('SELECT n FROM spaced'), 1, 'the replica finds an earlier row that it has stored with fewer newlines');
+$n1->sql('DROP TABLE spaced');
 
 my $declared = q{SELECT n FROM page WHERE body::text ~ '^<\?xml' ORDER BY n};
 is($n2->sql($declared), 1, 'the replica has the declaration only in the new row');

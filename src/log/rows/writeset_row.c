@@ -693,41 +693,46 @@ skip_column(WriteSetReader *reader, bool may_be_same)
 }
 
 /*
- * Unless with_names, of what names objects it is kept only whether it is NULL.  xml is compared in its
- * output form, which is all that a replica has of a value from before log format 5.
+ * xml is compared in its output form, which is all that a replica has of a value from before log
+ * format 5.  That form may begin with a newline, which the next output would drop, so a search ignores
+ * all of them.  Checksums cannot, because they must be those of earlier releases.
  */
 static void
-take_comparable(StringInfo result, WriteSetReader *reader, const ColumnCodec *column, bool with_names)
+put_comparable_xml(StringInfo result, uint8 format, const char *bytes, int length, bool is_search)
+{
+	char	   *printed = format == WRITESET_COLUMN_TEXT ? pnstrdup(bytes, length) :
+		DatumGetCString(DirectFunctionCall1(xml_out, PointerGetDatum(cstring_to_text_with_len(bytes, length))));
+	const char *start = is_search ? printed + strspn(printed, "\n") : printed;
+
+	pq_sendbyte(result, WRITESET_COLUMN_TEXT);
+	put_bytes(result, start, strlen(start));
+}
+
+/* Of what names objects, a hash keeps only whether it is NULL. */
+static void
+take_comparable(StringInfo result, WriteSetReader *reader, const ColumnCodec *column, bool is_search)
 {
 	int			start = reader->data.cursor;
+	int			value = start + 1 + (int) sizeof(uint32);
 	uint8		format = skip_column(reader, false);
 
-	if (column->names_objects && !with_names)
+	if (column->names_objects && !is_search)
 		pq_sendbyte(result, format);
-	else if (format == WRITESET_COLUMN_STORED_XML)
-	{
-		int			value = start + 1 + (int) sizeof(uint32);
-		text	   *stored = cstring_to_text_with_len(reader->data.data + value, reader->data.cursor - value);
-		char	   *printed = DatumGetCString(DirectFunctionCall1(xml_out, PointerGetDatum(stored)));
-
-		pq_sendbyte(result, WRITESET_COLUMN_TEXT);
-		put_bytes(result, printed, strlen(printed));
-		pfree(printed);
-		pfree(stored);
-	}
+	else if (column->type == XMLOID && format != WRITESET_COLUMN_NULL)
+		put_comparable_xml(result, format, reader->data.data + value, reader->data.cursor - value, is_search);
 	else
 		appendBinaryStringInfo(result, reader->data.data + start, reader->data.cursor - start);
 }
 
 static const char *
-comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_key, bool with_names)
+comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_key, bool is_search)
 {
 	RelationCodec *codec = get_codec(relation);
 	int			count = is_key ? codec->key_count : codec->column_count;
 	WriteSetReader reader;
 	StringInfoData result;
 
-	if (codec->has_xml || (codec->names_objects && !with_names))
+	if (codec->has_xml || (codec->names_objects && !is_search))
 	{
 		initStringInfo(&result);
 		writeset_read_rows_begin(&reader, bytes, *length);
@@ -736,7 +741,7 @@ comparable_bytes(Relation relation, const char *bytes, uint32 *length, bool is_k
 		if (!codec->names_objects)	/* other releases hash such a row whole */
 			pq_sendint16(&result, count);
 		for (int i = 0; i < count; i++)
-			take_comparable(&result, &reader, is_key ? codec->key_columns[i] : &codec->columns[i], with_names);
+			take_comparable(&result, &reader, is_key ? codec->key_columns[i] : &codec->columns[i], is_search);
 		pfree(reader.data.data);
 		bytes = result.data;
 		*length = (uint32) result.len;
@@ -762,6 +767,16 @@ writeset_rows_are_equal(Relation relation, const StringInfoData *a, const String
 	const char *b_bytes = comparable_bytes(relation, b->data, &b_length, false, true);
 
 	return a_length == b_length && memcmp(a_bytes, b_bytes, a_length) == 0;
+}
+
+bool
+writeset_has_xml(Relation relation)
+{
+	RelationCodec *codec = get_codec(relation);
+	bool		has_xml = codec->has_xml;
+
+	put_codec(codec);
+	return has_xml;
 }
 
 uint32

@@ -70,6 +70,9 @@ extern uint32 writeset_bucket(Relation relation, const char *key, uint32 length,
 /* Compares two results of writeset_put_row(), including the columns that name objects. */
 extern bool writeset_rows_are_equal(Relation relation, const StringInfoData *a, const StringInfoData *b);
 
+/* If so, rows that differ in a declaration or a newline count as equal, and have the same hash. */
+extern bool writeset_has_xml(Relation relation);
+
 /*
  * Declares that this process reads only rows that the cluster has accepted, so domains within
  * arrays, rows and ranges are not checked.  The origin has checked them, possibly against different

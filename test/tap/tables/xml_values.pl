@@ -22,6 +22,12 @@ $leader->sql(q{
 	UPDATE keyless SET n = length(body::text);
 	DELETE FROM keyless WHERE body::text = '<?xml version="1.0"?><a/>'});
 
+# After so many deletions, a replica finds rows by their hashes, which are the same for the last two.
+$leader->sql(q{
+	INSERT INTO keyless SELECT g, '<filler/>' FROM generate_series(1000, 4000) AS g;
+	INSERT INTO keyless VALUES (0, '<b/>'), (0, '<?xml version="1.0"?><b/>');
+	DELETE FROM keyless WHERE n >= 1000 OR body::text = '<b/>'});
+
 my $stored = q{SELECT id, body::text, copy::text FROM t ORDER BY 1; SELECT n, body::text FROM keyless ORDER BY 1};
 my $expected = $leader->sql($stored);
 like($expected, qr/encoding="UTF-8"\?>\n\n<a>/, 'the leader has stored the declaration and the newlines');
