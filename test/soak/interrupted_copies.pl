@@ -48,6 +48,7 @@ foreach my $layout ('one database', 'all databases')
 		GRANT SET ON PARAMETER log_statement TO leaver, stayer});
 	if ($is_instance)
 	{
+		$write->("$local CREATE ROLE local_owner; CREATE DATABASE adopted OWNER local_owner");
 		$write->($_) foreach 'SELECT quorum.replicate_instance()', 'CREATE DATABASE gone OWNER leaver',
 		  'CREATE DATABASE early', 'CREATE DATABASE late', 'CREATE DATABASE last';
 		$write->("$local CREATE TABLE scratch (toasted text)", 'last');

@@ -321,12 +321,16 @@ concerns_one_of(Node *statement, const void *names)
 	return false;
 }
 
-/* Privileges on the database itself do not count: the script leaves out those of local roles. */
+/*
+ * Privileges on the database itself do not count: the script leaves out those of local roles.  The
+ * owner of a tagged database does, because it must exist before that database's own script can run.
+ */
 static const char unused_local_roles_query[] =
 	"SELECT pg_get_userbyid(objoid) FROM pg_shseclabel"
 	" WHERE classoid = 'pg_authid'::regclass AND provider = '" LOCAL_OBJECT_PROVIDER "'"
 	" AND NOT EXISTS (SELECT FROM pg_shdepend AS s WHERE (s.refclassid, s.refobjid) = (classoid, objoid)"
-	"  AND (s.dbid = " THIS_DATABASE " OR (s.deptype = 'o' AND " IS_IN_THIS_DATABASE ")))";
+	"  AND (s.dbid = " THIS_DATABASE " OR (s.deptype = 'o'"
+	"   AND s.classid = 'pg_database'::regclass AND s.objid IN " REPLICATED_DATABASES ")))";
 
 char *
 local_roles_leave_out(const char *script)
