@@ -5,6 +5,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use Instance;
 use Test::More;
+use WaitingSession;
 
 my $cluster = Instance->new(nodes => 2, conf => "fsync = off\nquorum.election_timeout = 20s");
 my $leader = $cluster->wait_for_leader;
@@ -130,6 +131,15 @@ $mover->finish;
 wake($follower, $reader);
 like(PostgreSQL::Test::Utils::slurp_file($follower->logfile, $log_start), qr/its transaction stood in the way/,
 	'a session that keeps a database worker from connecting gives way');
+
+# ---- a follower's session, whose database gives its name to another one ----
+
+my $pooled = WaitingSession->new($follower, dbname => 'app');
+$pooled->run('SET quorum.read_consistency = local');
+run('ALTER DATABASE app RENAME TO retired; CREATE DATABASE app', 'postgres');
+$cluster->switch_over($follower);
+$pooled->send('INSERT INTO t VALUES (4)');
+is($pooled->outcome, '57P01', 'after a switchover, it does not write to the former database');
 $cluster->assert_same_databases;
 
 done_testing();

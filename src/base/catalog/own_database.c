@@ -3,8 +3,14 @@
  *	  See own_database.h.  Process: any with a database connection.  Locks: those of instance.c.
  */
 #include "postgres.h"
+#undef ENABLE_GSS				/* libpq-be.h would need missing headers; Port is the same without */
 
+#include "access/xact.h"
+#include "commands/dbcommands.h"
+#include "libpq/libpq-be.h"
+#include "miscadmin.h"
 #include "storage/fd.h"
+#include "utils/inval.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/instance.h"
@@ -20,6 +26,27 @@ own_tagged_database(void)
 	/* A worker knows its database from the start, and a session once it has read the tag. */
 	(void) own_database_tag();
 	return in_home_database() ? InvalidOid : workers_default_database;
+}
+
+void
+own_database_check_name(void)
+{
+	char	   *name;
+
+	if (!IsTransactionState() || own_database_tag() == 0)
+		return;
+	AcceptInvalidationMessages();
+
+	/* A drop renames the database too.  But a background worker may have connected by OID. */
+	name = get_database_name(MyDatabaseId);
+	if (name == NULL || (MyProcPort != NULL ? strcmp(name, MyProcPort->database_name) != 0 :
+						 database_is_no_longer_replicated(MyDatabaseId)))
+		ereport(FATAL,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("terminating connection because its database has been renamed or dropped"),
+				 errdetail("The command ran on the leader, at a time when this node was a follower."),
+				 errhint("Connect again.")));
+	pfree(name);
 }
 
 char *

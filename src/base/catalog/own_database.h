@@ -1,6 +1,6 @@
 /*
  * own_database.h
- *	  Keeps apart what a node stores for each replicated database outside of that database.
+ *	  The replicated database of this process, and what a node stores for it outside of it.
  */
 #ifndef QUORUM_OWN_DATABASE_H
 #define QUORUM_OWN_DATABASE_H
@@ -9,6 +9,12 @@
 
 /* The OID of this database if it is tagged (instance.h), otherwise InvalidOid.  Needs no transaction. */
 extern Oid	own_tagged_database(void);
+
+/*
+ * Ends the session if its tagged database has been renamed or dropped since it connected.  The leader
+ * refuses that while it has sessions there, but a follower applies it in any case.
+ */
+extern void own_database_check_name(void);
 
 /*
  * The path of this database's directory of that name, in a buffer of MAXPGPATH bytes.  It is in

@@ -58,7 +58,7 @@ find_tagged(uint32 tag)
 	return database->oid;
 }
 
-/* ALTER DATABASE would refuse while sessions are connected, which a standby does not mind either. */
+/* ALTER DATABASE would refuse while sessions are connected.  They end in own_database_check_name(). */
 static void
 rename_database(Oid database, const char *name, const char *more_assignments)
 {

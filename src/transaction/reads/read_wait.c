@@ -12,6 +12,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 
+#include "base/catalog/own_database.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
@@ -72,6 +73,15 @@ index_under_lease(ReadExtent extent, uint64 *index)
 	return true;
 }
 
+/* What the reader has waited for may have given the name of its database to another one. */
+pg_attribute_hot static void
+begin_read(void)
+{
+	pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
+	own_database_check_name();
+	read_wait_before_snapshot();
+}
+
 /* On the leader its lease gives the index, and the tables are mostly there already; else a round is asked for one. */
 pg_attribute_hot bool
 read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
@@ -83,8 +93,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 
 	if (has_index && turn_applied_index() >= *read_index)
 	{
-		pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
-		read_wait_before_snapshot();
+		begin_read();
 		return true;
 	}
 
@@ -116,8 +125,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		has_waited = true;
 	}
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
-	read_wait_before_snapshot();
+	begin_read();
 	return true;
 }
 

@@ -55,6 +55,7 @@
 #include "utils/timestamp.h"
 
 #include "base/catalog/instance.h"
+#include "base/catalog/own_database.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
@@ -371,6 +372,8 @@ transaction_begins(void)
 	if (session != NULL && !is_reader && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
 		wait_for_election();	/* this node may be starting a new term */
 	transaction_office = read_held_term(!is_reader);
+	if (transaction_office != OFFICE_NONE)
+		own_database_check_name();	/* the session may be from the time when this node was a follower */
 	if (is_reader && transaction_office != OFFICE_NONE)
 		begin_to_write();
 

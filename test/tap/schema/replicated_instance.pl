@@ -5,6 +5,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use Instance;
 use Test::More;
+use WaitingSession;
 
 my $cluster = Instance->new(nodes => 2, conf => "fsync = off\nquorum.election_timeout = 10s");
 my $leader = $cluster->wait_for_leader;
@@ -35,7 +36,10 @@ like($leader->query($_, timeout => 120)->{stderr}, qr/replicated database "a" do
 $follower->sql("$local UPDATE pg_database SET datname = 'a' WHERE datname = 'lost'");
 $cluster->all_show_in('postgres', 'SELECT count(*) FROM pg_db_role_setting', 0, 'and changes no other database instead');
 
+my $reader = WaitingSession->new($follower, dbname => 'a');
 $leader->sql('SET ROLE app; ALTER DATABASE a RENAME TO b', timeout => 120);
+$reader->send('TABLE t');
+is($reader->outcome, '57P01', 'a session on a follower does not go on reading a database that has lost its name');
 $cluster->all_show_in('postgres', $LIST, 'b:app', 'its owner renames it');
 $leader->sql('SET ROLE app; DROP DATABASE b; RESET ROLE; DROP ROLE app', timeout => 120);
 $cluster->all_show_in('postgres', $LIST, '', 'and drops it');
