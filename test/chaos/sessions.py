@@ -102,12 +102,14 @@ class Session:
 
     def _receive(self):
         """Reads all results, so that the connection is ready again, and raises the first error."""
-        rows, failure = [], None
+        rows, failure, result = [], None, True
         while self.is_open():
-            result = self.libpq.get_result()
+            previous, result = result, self.libpq.get_result()
             if result is None:
                 if not self.libpq.pipeline_status:
                     break
+                if previous is None:    # after a crash, libpq can forget the pipeline and still call itself open
+                    self.close()
             elif result.status == pq.ExecStatus.PIPELINE_SYNC:
                 self.libpq.exit_pipeline_mode()
                 break
