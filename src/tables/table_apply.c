@@ -514,12 +514,27 @@ truncate_tables(WriteSetReader *reader, uint64 first_table_id)
 		stream_log_truncate(relids, restarts_identity ? STREAM_TRUNCATE_RESTARTS_IDENTITY : 0);
 }
 
+static List *
+indexes_left_invalid(Relation relation)
+{
+	List	   *indexes = RelationGetIndexList(relation);
+	ListCell   *cell;
+
+	foreach(cell, indexes)
+		if (!index_is_left_invalid(lfirst_oid(cell)))
+			indexes = foreach_delete_current(indexes, cell);
+	return indexes;
+}
+
+/* The rebuild marks indexes valid, but only an entry of its own may do that (index_validity.c). */
 void
 table_apply_renew(Oid relid)
 {
 	Relation	relation = table_open(relid, AccessExclusiveLock);
 	Oid			toast_relid = relation->rd_rel->reltoastrelid;
 	List	   *remains = index_remains_of(relid);
+	List	   *invalid = indexes_left_invalid(relation);
+	ListCell   *cell;
 
 	RelationSetNewRelfilenumber(relation, relation->rd_rel->relpersistence);
 	if (OidIsValid(toast_relid))
@@ -534,6 +549,8 @@ table_apply_renew(Oid relid)
 	table_close(relation, NoLock);
 	CommandCounterIncrement();
 	index_remains_drop_rebuilt(remains);
+	foreach(cell, invalid)
+		index_leave_invalid(lfirst_oid(cell), false);
 }
 
 void

@@ -7,6 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;
@@ -175,12 +176,19 @@ is(rows_of('cache'), 'BEFORE,BOTH,LEADER / ', 'unless it is told to');
 # ---- the way back
 
 on_replica(q{INSERT INTO cache (v) VALUES ('replica')});
+$leader->sql('CREATE INDEX unfinished ON cache (v)');
+my $user = WaitingSession->new($leader);
+$user->run('BEGIN; LOCK cache IN ACCESS SHARE MODE');
+is($leader->sqlstate("SET lock_timeout = '1s'; DROP INDEX CONCURRENTLY unfinished"), '55P03', 'a drop is interrupted');
+$user->finish;
 $leader->sql(q{INSERT INTO cache (v) SELECT 'gone' FROM generate_series(1, 100); DELETE FROM cache WHERE v = 'gone';
 	INSERT INTO cache (v) VALUES ('LAST'); SELECT quorum.replicate_rows('cache'), quorum.replicate_rows('events');
 	INSERT INTO events (v) VALUES ('a')});
 is(rows_of('cache'), join(' / ', ('BEFORE,BOTH,LAST,LEADER') x 2), "replicate_rows() replaces the other nodes' rows");
 is(rows_of('events'), 'a,a,b / a,a,b', 'also in partitions, and later changes are replicated');
 is($replica->sql('SELECT last_value >= (SELECT max(id) FROM cache) FROM cache_id_seq'), 't', 'the sequence has followed');
+is(on_each(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'unfinished'::regclass}), 'f / f',
+	'and an invalid index has stayed so');
 
 # ---- multi-primary mode
 
