@@ -32,7 +32,7 @@ def summary_of(message):
         process = 'confirmation'
     if re.search(r'unique constraint "\w+_(ccnew|i)\d*"', message[0]):
         text += ' that may be invalid'
-    if message['sqlstate'] == 'XX000':
+    if message['sqlstate'] in ('XX000', '58P01'):
         text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
     return f"<{process}> {message['level']} {message['sqlstate']} {text}"
 
