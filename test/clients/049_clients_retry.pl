@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use IPC::Run;
+use Manual;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -35,6 +36,14 @@ foreach my $client (@clients)
 	is($leader->sql("SELECT string_agg(v::text, ' ' ORDER BY id) FROM accounts WHERE id BETWEEN $row AND $row + 2"), '101 101 101',
 		"$name: and both changes are there, once");
 }
+
+my $loop = Manual->new('docs/APPLICATIONS.md', '049_clients_retry')->block(qr/^def run/);
+my $output = '';
+IPC::Run::run([ '/usr/bin/python3', "$FindBin::Bin/retry_loop.py", $loop, map { $_->connstr('postgres') } $node, $leader ],
+	'<', '/dev/null', '>&', \$output, IPC::Run::timeout(120));
+is($output, "conflict 2 101\nread_only 10 25006\nduplicate 1 23505\n",
+	"the manual's loop retries a conflict, gives up after ten attempts, and passes other errors on");
+
 unlike(substr(slurp_file($node->logfile), $log_start), qr/FATAL/, 'no session was lost');
 $cluster->assert_same_digest('accounts', 'all nodes are the same');
 

@@ -33,9 +33,10 @@ sub new
 	my ($class, $path, $test) = @_;
 	my @blocks;
 	my $text = PostgreSQL::Test::Utils::slurp_file("$ENV{TESTDIR}/$path");
-	while ($text =~ /^```\w+ test=(\w+)\n(.*?)^```$/msg)
+	while ($text =~ /^( *)```\w+ test=(\w+)\n(.*?)^\1```$/msg)
 	{
-		push @blocks, { text => $2, used => 0 } if $1 eq $test;
+		my ($indent, $name, $code) = ($1, $2, $3);
+		push @blocks, { text => $code =~ s/^$indent//mgr, used => 0 } if $name eq $test;
 	}
 	@blocks or die "$path has no blocks of $test";
 	return bless { path => $path, blocks => \@blocks }, $class;

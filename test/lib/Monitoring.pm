@@ -21,6 +21,7 @@ use warnings;
 use HTTP::Tiny;
 use IPC::Run;
 use JSON::PP;
+use Manual;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -31,27 +32,27 @@ sub new
 	my ($class, $cluster) = @_;
 	my $folder = $ENV{QUORUM_MONITORING} or return;
 	my $self = bless { folder => $folder, runs => [], log => "$PostgreSQL::Test::Utils::tmp_check/log" }, $class;
+	my $page = Manual->new('docs/MONITORING.md', 'Monitoring');
+	my $exporter = $page->block(qr/DATA_SOURCE_NAME/) =~ s/(?=prometheus-)/exec $folder\//r =~ s/(?=queries\.yaml)/$folder\//r;
 	my @targets;
 	foreach my $node ($cluster->nodes)
 	{
 		my $address = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
-		local $ENV{DATA_SOURCE_NAME} = 'host=' . $node->host . ' port=' . $node->port . ' dbname=postgres user=watcher sslmode=disable';
-		$self->_start('exporter_' . $node->name, "$folder/prometheus-postgres-exporter", '--disable-default-metrics', '--disable-settings-metrics',
-			'--no-collector.database', '--no-collector.bgwriter', "--extend.query-path=$folder/queries.yaml", "--web.listen-address=$address");
+		my $server = 'host=' . $node->host . ' port=' . $node->port . ' dbname=postgres';
+
+		# The exporter's own metrics would cost too much at one scrape a second.
+		$self->_start('exporter_' . $node->name, 'bash', '-c', $exporter =~ s/host=\S+ dbname=app/$server/r =~ s/\n\z/ "\$@"/r, 'bash',
+			'--disable-default-metrics', '--disable-settings-metrics', '--no-collector.database', '--no-collector.bgwriter',
+			"--web.listen-address=$address");
 		push @targets, $address;
 	}
 	$self->{targets} = \@targets;
 	$self->{address} = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
 	my $data = "$PostgreSQL::Test::Utils::tmp_check/prometheus_$$";    # tests that run together have one folder
 	my $config = "$data.yaml";
-	PostgreSQL::Test::Utils::append_to_file($config, <<"CONFIG");
-global: {scrape_interval: 1s, evaluation_interval: 1s}
-rule_files: ['$folder/alarms.yaml']
-scrape_configs:
-  - job_name: test
-    static_configs:
-      - targets: [@{[ join(', ', map { "'$_'" } @targets) ]}]
-CONFIG
+	my $job = $page->block(qr/scrape_configs/) =~ s/(?=alarms\.yaml)/$folder\//r;
+	$job =~ s/targets: \K.*/encode_json(\@targets)/e or die 'the example has no targets';
+	PostgreSQL::Test::Utils::append_to_file($config, "global: {scrape_interval: 1s, evaluation_interval: 1s}\n$job");
 	$self->_start('prometheus', "$folder/prometheus", "--config.file=$config", "--storage.tsdb.path=$data",
 		"--web.listen-address=$self->{address}");
 	QuorumCluster::wait_until('Prometheus to hear of all nodes', sub { my @up = $self->_query('pg_quorum_status_voters'); return @up == @targets }, 60);

@@ -1,6 +1,6 @@
 # A new user follows the tutorial, and then the runbook's tasks on the cluster that it has built: a second
-# application, a setting, TLS, a login rule, a new password, a restart, a dropped table, a resync, a dead
-# node, the loss of two nodes, and the way back to a plain server.
+# application, a setting, a fourth node, another address, TLS, a login rule, a new password, a restart, a
+# dropped table, a resync, a dead node, the loss of two nodes, and the way back to a plain server.
 use strict;
 use warnings;
 use FindBin;
@@ -103,6 +103,30 @@ is($_->sql('SELECT id FROM page', dbname => 'wiki'), 1, $_->name . ' has the row
 operate($n2, $runbook->block(qr/quorumctl config/));
 all_show('SHOW statement_timeout', '5min', 'the setting');
 
+# ---- a fourth node, which is removed again, and another address
+
+my $n4 = do { local $cluster->{nodes} = [ $cluster->nodes ]; Manual::machine($cluster, 'n4', $defaults, '') };
+Manual::install($n4);
+my ($allow, $join) = split(/\n\n/, $runbook->block(qr/quorumctl allow/));
+operate($_, $allow) foreach $cluster->nodes;
+Shell::run($n4, $join);
+all_show(q{SELECT count(*) FROM quorum.nodes WHERE is_voter AND trouble IS NULL}, 4, 'four healthy voters');
+is($n4->sql('SELECT id FROM page', dbname => 'wiki'), 1, 'the new node has all databases');
+operate($n1, 'quorumctl remove --cluster 15/main n4');
+$n4->stop;
+
+system_or_bail($n3->in_namespace, qw(ip address add 10.0.0.13/24 dev eth0));
+operate($_, $allow =~ s/10\.0\.0\.4/10.0.0.13/r) foreach $cluster->nodes;
+$n3->sql(q{ALTER SYSTEM SET listen_addresses = '*'});
+Shell::run($n3, $runbook->block(qr/quorumctl restart/));
+my $move = $runbook->block(qr/alter_node/);
+foreach my $address ('10.0.0.13', '10.0.0.3')
+{
+	$n1->sql($move =~ s/10\.0\.0\.13/$address/r, timeout => 120);
+	all_show(q{SELECT substring(conninfo FROM 'host=\S+') FROM quorum.nodes WHERE node_name = 'n3'}, "host=$address", "n3 is at $address");
+	assert_healthy("with n3 at $address");
+}
+
 # ---- TLS on the running cluster, and a login rule that needs it
 
 sub create_certificate
@@ -149,7 +173,8 @@ assert_healthy('after the restart');
 # ---- a dropped table
 
 $leader = $cluster->wait_for_leader;
-my $restored = do { local $cluster->{nodes} = [ $cluster->nodes ]; Manual::machine($cluster, 'n4', '', '') };
+my $restored = $n4;
+system_or_bail('rm', '-r', $restored->data_dir);
 system_or_bail('pg_basebackup', '--checkpoint=fast', '--no-sync', '-d', $leader->connstr('app'), '-D', $restored->data_dir);
 $leader->sql('DROP TABLE account');
 $restored->append_conf('postgresql.auto.conf', "listen_addresses = '10.0.0.4'\nunix_socket_directories = '" . $restored->host . "'");
@@ -171,7 +196,7 @@ $n3->stop('immediate');
 system_or_bail('rm', '-r', $n3->data_dir);
 Manual::install($n3);
 $n3->append_conf('postgresql.conf', "ssl = on\nssl_cert_file = '$directory/n3.crt'\nssl_key_file = '$directory/n3.key'\n");
-Shell::run($n3, $runbook->block(qr/quorumctl join/));
+Shell::run($n3, $runbook->block(qr/quorumctl join.*--rebuild/s));
 assert_healthy('after the replacement');
 all_show('SELECT balance FROM account', 80, 'the new node has the row');
 

@@ -63,7 +63,9 @@ sub prepare
 		QuorumCluster::wait_until('n3 to know that its copy differs', sub { ($n3->status('last_error') || '') =~ /account/ });
 	}
 	$cluster->wait_for_leader->sql('CREATE SCHEMA app; CREATE TABLE app.orders (id int PRIMARY KEY, placed_at timestamptz)') if $block =~ /quorum\.ddl/;
-	if ($block =~ /keep_rows/)
+	$cluster->wait_for_leader->sql('CREATE SCHEMA cron; CREATE TABLE cron.job_run_details AS SELECT 1 AS runid')
+	  if $block =~ /keep_rows_local/;
+	if ($block =~ /keep_rows =>/)
 	{
 		# A removed leader ends the sessions that it has, but must not end those that come later.
 		QuorumCluster::wait_until('n3 to be the primary', sub {
@@ -108,6 +110,7 @@ is($n2->sql('SELECT balance FROM account'), '90', 'the UPDATE under a lock');
 follow_page('docs/APPLICATIONS.md');
 is($n2->sql('SELECT what FROM orders WHERE id = 4712'), 'a book', 'the transaction with a token');
 follow_page('docs/REPLICATED.md');
+is($n2->sql('TABLE cron.job_run_details'), '1', 'rows that were local are replicated again');
 $cluster->wait_applied;
 follow_page('docs/MONITORING.md');
 is($n3->sql('SELECT owner FROM account'), 'Ada Lovelace', 'the copy is repaired');
