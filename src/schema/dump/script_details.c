@@ -114,6 +114,19 @@ static const Correction corrections[] = {
 		"UPDATE pg_constraint SET convalidated = true"
 	" WHERE conrelid = to_regclass(format('%%I.%%I', %L, %L)) AND conname = %L"},
 
+#if PG_VERSION_NUM >= 180000
+	/* pg_dump omits the default name, but a restore numbers it if LIKE has given it to another table. */
+	{"default name of not null",
+		"SELECT nspname, relname, conname FROM pg_constraint AS k"
+		" JOIN pg_attribute ON attrelid = conrelid AND attnum = conkey[1]" IN_SCRIPT("conrelid")
+		" AND contype = 'n' AND conname = concat(relname, '_', attname, '_not_null')"
+		" AND EXISTS (SELECT FROM pg_constraint AS other WHERE other.oid <> k.oid"
+		"  AND (other.conname, other.connamespace) = (k.conname, k.connamespace))",
+		"UPDATE pg_constraint SET conname = %3$L FROM pg_attribute"
+		" WHERE conrelid = to_regclass(format('%%I.%%I', %1$L, %2$L)) AND contype = 'n'"
+	" AND attrelid = conrelid AND attnum = conkey[1] AND concat(%2$L, '_', attname, '_not_null') = %3$L"},
+#endif
+
 	/* DROP INDEX leaves this, and no statement sets it. */
 	{"replica identity without index",
 		"SELECT nspname, relname, '' FROM pg_class AS c" OBJECT_IN_SCRIPT("c.relnamespace")

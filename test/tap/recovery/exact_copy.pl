@@ -65,6 +65,7 @@ END $$;
 -- What migrations and restores leave behind.
 CREATE TABLE person (id int NOT NULL, name varchar(20) DEFAULT NULL); ALTER TABLE person ALTER name TYPE varchar;
 CREATE UNIQUE INDEX old_key ON person (id); ALTER TABLE person REPLICA IDENTITY USING INDEX old_key; DROP INDEX old_key;
+CREATE TABLE archive (LIKE person);
 SQL
 my $columns = q{(id int, state varchar(9), other varchar(9), CONSTRAINT known CHECK (state IN ('new', 'a])::b')),
 	CONSTRAINT small CHECK (id BETWEEN 0 AND 99 AND state <> ''),
@@ -98,6 +99,7 @@ UNION ALL SELECT concat_ws(' ', tgrelid::regclass, tgfoid::regproc, tgisinternal
 	WHERE tgname !~ '^!'
 UNION ALL SELECT concat_ws(' ', seqrelid::regclass, seqtypid::regtype, seqmin, seqmax) FROM pg_sequence
 UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'event'::regclass
+UNION ALL SELECT conname FROM pg_constraint WHERE conrelid = 'person'::regclass
 UNION ALL SELECT concat_ws(' ', attrelid::regclass, attname, atthasdef, attnotnull) FROM pg_attribute
 	WHERE attrelid::regclass::text IN ('task_1', 'dog', 'puppy', 'person') AND attnum > 0
 UNION ALL SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE indrelid = 'event'::regclass
