@@ -172,7 +172,7 @@ class Server:
             cursor = connection.execute(text)
             while cursor.nextset():
                 pass
-            return cursor.fetchall() if cursor.description else []
+            return cursor.fetchall() if cursor.description is not None else []
 
     def attempt(self, text, seconds=20, dbname='postgres'):
         """The same, but None after an error."""
