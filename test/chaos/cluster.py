@@ -24,6 +24,8 @@ class Layout:
     lock_grace_period: str = '2s'
     instance: bool = False          # all databases are replicated, and the application has its own
     few_workers: bool = False       # so that the databases take turns
+    function_index: bool = False    # on the ledger, so that apply runs a user's function for most entries
+    open_cursors: bool = False      # readers keep a table open while they are idle
 
     @classmethod
     def draw(cls, rng):
@@ -72,6 +74,8 @@ class Cluster:
         first.sql('CREATE EXTENSION amcheck; CREATE ROLE app LOGIN CREATEROLE; GRANT ALL ON SCHEMA public TO PUBLIC;'
                   f'GRANT ALL ON DATABASE {self.database} TO app; SET ROLE app;' + schema.create_script(),
                   dbname=self.database)
+        if self.layout.function_index:
+            first.sql('CREATE INDEX ON ledger (twice(id::int))', dbname=self.database)
         if self.layout.plain:
             return
         first.sql('GRANT quorum_client TO app')

@@ -204,7 +204,10 @@ class Reader(Client):
             self.journal.report('read', 'a wrong total', (session.label, total, count, level, is_local))
 
         session.run(*self.draw(READS))
-        if rng.random() < 0.05:
+        if self.cluster.layout.open_cursors and rng.random() < 0.2:
+            session.sql(f'DECLARE idle CURSOR FOR TABLE {rng.choice(self.plan.tables)}; FETCH idle')
+            time.sleep(3 * rng.random())
+        elif rng.random() < 0.05:
             time.sleep(rng.random())
         session.sql('COMMIT')
         self.journal.counts['reads'] += 1
