@@ -503,6 +503,8 @@ go_on(void)
 {
 	bool		progressed;
 
+	/* Not only entries wait for locks, and whoever holds one may be waiting for this worker. */
+	lock_checks_start();
 	database_turn_reclaim();
 	if (stop_if_damaged())
 		return false;
@@ -782,8 +784,11 @@ quorum_apply_worker_main(Datum argument)
 	xid_floor_load();
 	slots_start_worker();
 
+	lock_checks_start();		/* as in go_on() */
 	note_database_state();
+	lock_checks_stop();
 	wait_until_ready();
+	lock_checks_start();
 	if (instance_copy_is_pending())
 		show_error("the resync of all databases is unfinished");
 	lineage_record();

@@ -158,4 +158,17 @@ is($follower->sql($step), $leader->sql($step), 'the sequence is corrected');
 # If the table was in use, the index builder drops it.
 QuorumCluster::wait_until('the leftover to be dropped', sub { $follower->sql(q{SELECT to_regclass('t_pkey_ccnew')}) eq '' }, 60);
 
+# ---- A worker that starts does not wait for ever behind maintenance whose blocker may be waiting for it.
+
+$follower->append_conf('postgresql.conf', 'quorum.lock_grace_period = 200ms');
+$follower->reload;
+my ($holder, $vacuum, $killer) = map { WaitingSession->new($follower) } 1 .. 3;
+my $apply_pid = $follower->worker_pid('apply');
+$holder->run('BEGIN; SELECT FROM quorum.replicated_table');
+$killer->run('SELECT FROM pg_locks');    # loads what it will need while that is not locked
+$vacuum->send('SET default_transaction_read_only = off; VACUUM FULL quorum.replicated_table');
+QuorumCluster::wait_until('VACUUM to wait', sub { $killer->run('SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 }, 60);
+$killer->run("SELECT pg_terminate_backend($apply_pid)");
+is($vacuum->outcome, '00000', 'the transaction that keeps a starting worker waiting is aborted');
+
 done_testing();
