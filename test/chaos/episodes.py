@@ -41,6 +41,13 @@ class Plan:
             return [name for name, kind in kinds.items()
                     if not (kind.needs_extension and layout.plain or kind.home_only and layout.instance)]
 
+        def related(names, chosen, others):
+            """The kinds that are not chosen yet, and have the same subjects as one of the others."""
+            kinds = ROWS | DDL | STANDALONE
+            subjects = {kinds[name].subjects for name in others} - {''}
+            return [name for name in names if name not in chosen and kinds[name].subjects in subjects
+                    and not re.fullmatch(options.without, name)]
+
         rows = some(usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
         tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()})) or ['kv']
         plan = cls(
@@ -55,6 +62,9 @@ class Plan:
             sleep_doublings=rng.choice([7, 9, 11]),
             databases=some(DATABASES, 1) if layout.instance else [],
             configures=layout.instance and bool(some(['configuration'], 0.3)))
+        if layout.related_kinds:
+            plan.rows, plan.ddl = (plan.rows + related(usable(ROWS), plan.rows, plan.ddl),
+                                   plan.ddl + related(usable(DDL), plan.ddl, plan.rows))
         return replace(plan, faults=[], disturbances=[], is_healthy=True) if options.healthy else plan
 
 

@@ -252,6 +252,7 @@ def rejoin_from_backup(nemesis, node):
         nemesis.cluster.clones.add(node)
         (node.data / 'quorumctl.joining').touch()       # as quorumctl does, so that no client reads stale rows
         node.start()
+        nemesis.episode.ended.wait(5)       # the cluster's schema moves on
         return True
 
     if node in nemesis.cluster.data_nodes:

@@ -21,7 +21,7 @@ _LOCAL = 'local_n|_id_n_idx'
 
 _REPLICATED_TABLES = f"""
     SELECT oid::regclass::text FROM pg_class
-    WHERE relnamespace::regnamespace::text IN ('public', 'aux') AND relkind IN ('r', 'm')
+    WHERE relnamespace IN ('public'::regnamespace, 'aux'::regnamespace) AND relkind IN ('r', 'm')
       AND relpersistence = 'p' AND relname !~ '{_LOCAL}'
       AND oid NOT IN (SELECT objoid FROM pg_seclabel WHERE label = 'local rows')"""
 
@@ -40,7 +40,7 @@ _CATALOGS = {
     'indexes': f"""
         SELECT concat_ws(' ', pg_get_indexdef(indexrelid), indisvalid, indisclustered, indisreplident)
         FROM pg_index JOIN pg_class ON oid = indexrelid
-        WHERE relnamespace::regnamespace::text IN ('public', 'aux')
+        WHERE relnamespace IN ('public'::regnamespace, 'aux'::regnamespace)
           AND relname !~ '{_LOCAL}' AND (indisvalid OR relname !~ '_cc(new|old)')""",
 }
 
@@ -121,7 +121,9 @@ def read_state(connection, tables=None):
     for table, in connection.execute(_REPLICATED_TABLES).fetchall():
         if tables is None or re.sub(r'\d$', '', table) in tables or table in tables:
             state[f'rows of {table}'] = f'SELECT left(t::text, 60) || md5(t::text) FROM ONLY {table} t'
-    return {key: [line for line, in connection.execute(query)] for key, query in (state | _CATALOGS).items()}
+    state |= _CATALOGS
+    arrays = connection.execute('SELECT ' + ', '.join(f'ARRAY({query})' for query in state.values())).fetchone()
+    return dict(zip(state, arrays))
 
 
 def read_dump(node, dbname):

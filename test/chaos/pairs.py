@@ -54,6 +54,7 @@ class Pair:
                     if any(table in entry.template for table in schema.tables_of([subject]))] or entry.subjects
 
         subjects = named(first) + named(second) + ['scratch'] * ('{s}' in text) + ['kv'] * (' kv' in text)
+        subjects += ['scratch', 'copies'] * bool(re.search(r'\bn{(old|new)}', text))
         self.table = None
         if '{t}' in text:
             tables = schema.tables_of(subjects)
@@ -64,7 +65,8 @@ class Pair:
 
     def reset_script(self):
         subjects = [schema.SUBJECTS[name] for name in self.subjects]
-        script = ''.join(subject.drop_script() for subject in subjects)
+        script = 'SET LOCAL quorum.confirm_ddl = off; SET LOCAL ROLE app; DROP VIEW IF EXISTS v1;'
+        script += ''.join(subject.drop_script() for subject in subjects)
         script += ''.join(subject.create for subject in subjects)
         if '{old}' in self.first.template + self.second.template and (self.table or 'scratch' in self.subjects):
             script += schema.PRECONDITIONS.format(t=self.table or 't0')
@@ -88,7 +90,7 @@ class Pairs:
         for number in range(1, min(len(pairs), PAIRS_PER_CLUSTER) + 1):
             first, second = pairs.popleft()
             pair = Pair(first, second)
-            for way in self.in_one_transaction, self.interleaved:
+            for way in [self.in_one_transaction] + [self.interleaved] * (first.kind not in STANDALONE):
                 self.journal.place = f'PAIRS={first.name},{second.name} ({way.__name__.replace("_", " ")})'
                 self.journal.trace(f'PAIR {self.journal.place}')
                 self._run_watched(pair, way)
@@ -112,7 +114,7 @@ class Pairs:
         for attempts_left in range(2, -1, -1):
             try:
                 self._connect()
-                self.sessions[0].sql(f'{pair.reset_script()}; DROP VIEW IF EXISTS v1')
+                self.observers[self.sessions[0].server].execute(pair.reset_script())
                 way(pair)
                 return self._compare(pair)
             except (Failure, psycopg.Error) as error:
@@ -170,8 +172,6 @@ class Pairs:
 
     def interleaved(self, pair):
         """The first stays open until the second has committed, or waits for a lock."""
-        if pair.first.kind in STANDALONE:
-            return
         first, second = pair.statements()
         session, failures = self.sessions[1], []
 

@@ -96,14 +96,13 @@ SUBJECTS = {
         CREATE DOMAIN small AS int CHECK (VALUE >= 0) CONSTRAINT c0 CHECK (VALUE < 1000);
         CREATE TABLE typed (id int PRIMARY KEY, n int, v text, m mood, p pair, d small);
         INSERT INTO typed VALUES (0, 0, '', 'a', ROW (1, 'b', 2), 1);""",
-        'DROP TYPE IF EXISTS mood, pair, small;'),
+        'DROP TYPE IF EXISTS mood, pair, small CASCADE;'),
     'scratch': Subject('t0 t1', """
         CREATE TABLE t0 (id int PRIMARY KEY, n int, v text);
         CREATE TABLE t1 (id int PRIMARY KEY, n int, v text);
-        CREATE TABLE n0 (LIKE t0);
-        CREATE TABLE aux.n0 (LIKE t0);
-        INSERT INTO t0 SELECT g, g FROM generate_series(0, 9) g;""",
-        'DROP TABLE IF EXISTS n0, n1, aux.n0, aux.n1 CASCADE;'),
+        INSERT INTO t0 SELECT g, g FROM generate_series(0, 9) g;"""),
+    'copies': Subject('', 'CREATE TABLE n0 (LIKE t0); CREATE TABLE aux.n0 (LIKE t0);',
+                      'DROP TABLE IF EXISTS n0, n1, aux.n0, aux.n1 CASCADE;'),
     'names': Subject('refs', """
         CREATE SEQUENCE q0; CREATE SEQUENCE q1;
         CREATE TABLE refs (id int PRIMARY KEY, n int, v text, c regclass, o regrole);""",
