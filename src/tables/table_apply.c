@@ -46,6 +46,7 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "log/markers/marked_commits.h"
 #include "log/markers/stream_operations.h"
@@ -205,7 +206,7 @@ try_to_drop(Oid relid)
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
-		run_sql(psprintf("DROP TABLE %s", quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid))));
+		run_sql(psprintf("DROP TABLE %s", qualified_name_of(relid)));
 		attempt_keep(&attempt);
 	}
 	PG_CATCH();

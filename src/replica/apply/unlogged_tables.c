@@ -36,6 +36,7 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
+#include "base/util/relation_name.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
 #include "ipc/office.h"
@@ -64,8 +65,7 @@ empty_table(Oid relid)
 		return;					/* dropped or changed meanwhile */
 	ereport(LOG,
 			(errmsg("emptying unlogged table %s",
-					quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
-											   get_rel_name(relid))),
+					qualified_name_of(relid)),
 			 errdetail("Another node is or has been the primary.")));
 	table_apply_renew(relid);
 }

@@ -42,6 +42,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
@@ -100,12 +101,6 @@ is_name_wanted(List *tables, Oid relid)
 			return true;
 	}
 	return false;
-}
-
-static char *
-qualified_name_of(Oid relid)
-{
-	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
 }
 
 static bool

@@ -18,6 +18,7 @@
 #include "schema/extensions/ddl_extensions.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
+#include "schema/indexes/index_choices.h"
 #include "schema/indexes/obsolete_indexes.h"
 #include "schema/indexes/repeated_reindex.h"
 #include "schema/locks/ddl_locks.h"
@@ -116,11 +117,12 @@ static const StatementKind container = {STATEMENT_CONTAINER};
 
 static const StatementKind *const kinds[] = {
 	/* Tables, views, sequences and indexes */
-	REPLICATED(CreateStmt, .only_if = is_not_temporary, .constants = CONSTANTS_LIKE,
+	REPLICATED(CreateStmt, .only_if = is_not_temporary, .constants = CONSTANTS_LIKE | CONSTANTS_INDEXES,
 			   .names_replicated = ddl_creates_replicated, .locks = ddl_locks_of_create_table,
 			   .before = {expect_table}, .after = {ddl_check_parents},
-			   .describe = {ddl_text_of_new_table, ddl_resolve_text, ddl_models_note, like_copies_note},
-			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, like_copies_adapt}),
+			   .describe = {ddl_text_of_new_table, ddl_resolve_text, ddl_models_note, like_copies_note,
+			   index_choices_note},
+			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, index_choices_follow, like_copies_adapt}),
 
 	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
 	REPLICATED(CreateForeignTableStmt, .even_as_subcommand = true, .constants = CONSTANTS_LIKE,
@@ -134,16 +136,19 @@ static const StatementKind *const kinds[] = {
 	/* A replica strips the EXPLAIN, and follows the previous row. */
 	REPLICATED(ExplainStmt, .only_if = creates_by_query,
 			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
-	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation), .constants = CONSTANTS_DEFAULTS,
+	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation),
+			   .constants = CONSTANTS_DEFAULTS | CONSTANTS_INDEXES,
 			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
 			   .before = {ddl_note_new_owners, ddl_rows_before, obsolete_indexes_before},
 			   .targets = {ddl_target_relation},
-			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after}, .describe = {ddl_resolve_text},
+			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after},
+			   .describe = {ddl_resolve_text, index_choices_note},
 			   .adapt = {ddl_adapt_alter_table}, .prepare = {concurrent_replay_step, ddl_checked_begin},
-			   .finish = {ddl_checked_end}, .last = {settle_sequence}),
-	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation),
+			   .finish = {ddl_checked_end, index_choices_follow}, .last = {settle_sequence}),
+	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation), .constants = CONSTANTS_INDEXES,
 			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement,
-			   .before = {obsolete_indexes_before}, .adapt = {ddl_adapt_index}, .prepare = {concurrent_replay_step}),
+			   .before = {obsolete_indexes_before}, .describe = {index_choices_note},
+			   .adapt = {ddl_adapt_index}, .prepare = {concurrent_replay_step}, .finish = {index_choices_follow}),
 	REPLICATED(ViewStmt, .names_replicated = ddl_creates_replicated),
 	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation),
 			   .targets = {ddl_target_relation}, .describe = {view_rows_note},
@@ -209,10 +214,11 @@ static const StatementKind *const kinds[] = {
 			   .adapt = {ddl_adapt_database_name, security_labels_adapt}),
 
 	/* Schemas, extensions and the database */
-	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE, .names_replicated = ddl_creates_replicated,
-			   .before = {ddl_note_new_owners}, .describe = {ddl_resolve_text, ddl_models_note, like_copies_note},
+	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE | CONSTANTS_INDEXES,
+			   .names_replicated = ddl_creates_replicated, .before = {ddl_note_new_owners},
+			   .describe = {ddl_resolve_text, ddl_models_note, like_copies_note, index_choices_note},
 			   .adapt = {ddl_adapt_schema},
-			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, like_copies_adapt}),
+			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, index_choices_follow, like_copies_adapt}),
 	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
 			   .names_replicated = ddl_creates_replicated, .runs_script = true,
 			   .describe = {ddl_extensions_note, type_oids_note, ddl_extensions_note_required}),

@@ -24,7 +24,7 @@ typedef enum StatementClass
 } StatementClass;
 
 /* Functions that are called in order.  Unused places are NULL. */
-#define MAX_DDL_ACTIONS 4
+#define MAX_DDL_ACTIONS 5
 typedef void (*DdlActions[MAX_DDL_ACTIONS]) (DdlStatement *statement);
 
 /* Every field but the class is optional, and applies to STATEMENT_REPLICATED only. */

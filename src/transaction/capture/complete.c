@@ -35,6 +35,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
+#include "base/util/relation_name.h"
 #include "transaction/capture/complete.h"
 #include "transaction/capture/written_tables.h"
 
@@ -128,8 +129,7 @@ table_may_be_written(Oid relid)
 static void
 report_table(Oid relid)
 {
-	char	   *name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
-												  get_rel_name(relid));
+	char	   *name = qualified_name_of(relid);
 
 	report_left_behind(psprintf("a change of table %s", name),
 					   "The table is neither replicated nor declared local.",

@@ -29,6 +29,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
+#include "base/util/relation_name.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/reads/read_barrier.h"
@@ -72,7 +73,7 @@ refuse_if_quarantined(Oid relid)
 	table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
 	if (table == NULL || table->quarantined_index == 0)
 		return;
-	name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
+	name = qualified_name_of(relid);
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("table %s is quarantined on this node: its rows differ from those of a majority of the nodes", name),
