@@ -12,7 +12,6 @@ import re
 import shutil
 import signal
 import sys
-import time
 import traceback
 from dataclasses import replace
 from pathlib import Path
@@ -124,7 +123,7 @@ def run_seed(seed, options, can_mount, pairs):
 def main():
     options = parse_options()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))       # so that the servers are ended
-    seeds = options.seed or itertools.count(0 if options.pairs else int(time.time()) % 10 ** 7 * 100)
+    seeds = options.seed or itertools.count(0 if options.pairs else random.randrange(10 ** 7) * 100)
     pairs = options.pairs and select_pairs(options.pairs, [int(part) for part in options.share.split('/')])
     counts, failed = collections.Counter(), []
     can_mount = leave_mount_namespace()
