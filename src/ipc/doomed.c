@@ -99,18 +99,31 @@ proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed)
 	return must_signal;
 }
 
-bool
-proposal_has_left(int pid)
+static ProposalState
+state_of_backend(int pid)
 {
 	int			slot;
-	bool		has_left;
+	ProposalState state;
 
 	SpinLockAcquire(&proposal_queue->mutex);
 	slot = slot_of_backend(pid);
-	has_left = slot != NO_SLOT && (proposal_queue->slots[slot].state == PROPOSAL_PROPOSED ||
-								   proposal_queue->slots[slot].state == PROPOSAL_CHOSEN);
+	state = slot != NO_SLOT ? proposal_queue->slots[slot].state : PROPOSAL_FREE;
 	SpinLockRelease(&proposal_queue->mutex);
-	return has_left;
+	return state;
+}
+
+bool
+proposal_has_left(int pid)
+{
+	ProposalState state = state_of_backend(pid);
+
+	return state == PROPOSAL_PROPOSED || state == PROPOSAL_CHOSEN;
+}
+
+bool
+proposal_is_granted(int pid)
+{
+	return state_of_backend(pid) == PROPOSAL_GRANTED;
 }
 
 /* ---- client backends ---- */

@@ -54,6 +54,9 @@ extern bool proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doom
 /* Is the backend waiting for an entry that may have left this node? */
 extern bool proposal_has_left(int pid);
 
+/* Has it been given its turn to commit? */
+extern bool proposal_is_granted(int pid);
+
 /* ---- client backends ---- */
 
 /* Is the current transaction marked for abort?  If so, fills *doomed, unless that is NULL. */

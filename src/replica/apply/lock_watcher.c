@@ -21,6 +21,7 @@
 
 #include <signal.h>
 
+#include "access/transam.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -35,6 +36,7 @@
 #include "base/node/config.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
+#include "base/node/worker_type.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/lock_blockers.h"
@@ -54,7 +56,7 @@
 #include "transaction/sessions/session_signal.h"
 
 #define SILENT_CLIENT_MS 500
-#define MIGRATION_CHECK_MS 2000
+#define POLL_MS 2000
 #define CONFIRMATION_CHECK_MS 50
 
 /* If the apply worker has not said what it is at, that is the next entry, or one of those after it that are applied together with it. */
@@ -337,9 +339,36 @@ look_at_blockers_of(int apply_pid, bool notes)
 		QuorumShmem->apply_blocked_by = count > 0 ? blockers[0].pid : 0;
 }
 
+/* One of our workers, or a parallel worker of one.  It may still be connecting, and so have no timer. */
+static bool
+is_worker_blocked_on_catalog(const PGPROC *process, const LOCK *lock)
+{
+	const PGPROC *leader = *(PGPROC *const volatile *) &process->lockGroupLeader;
+
+	return lock->tag.locktag_type == LOCKTAG_RELATION && lock->tag.locktag_field2 < FirstNormalObjectId &&
+		GetBackgroundWorkerTypeByPid(process->pid) != NULL && is_our_worker(leader != NULL ? leader->pid : process->pid);
+}
+
 /*
- * Waits for the latch.  Neither a blocked migration nor the end of a confirming worker's wait sets
- * it, so poll for those meanwhile.
+ * The log can wait for these processes, which do not call for help.  The one that blocks them may in turn
+ * wait for the log, which the deadlock detector does not see.  waitLock always points into the lock table.
+ */
+static void
+free_silent_waiters(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const PGPROC *process = &ProcGlobal->allProcs[i];
+		const LOCK *lock = *(LOCK *const volatile *) &process->waitLock;
+
+		if (lock != NULL && (is_worker_blocked_on_catalog(process, lock) || proposal_is_granted(process->pid)))
+			end_after_grace_period(follow_blockers(process->pid, true));
+	}
+}
+
+/*
+ * Waits for the latch.  Neither a blocked migration, a silent waiter nor the end of a confirming worker's
+ * wait sets it, so poll for those meanwhile.
  */
 static void
 wait_for_call(MemoryContext context)
@@ -350,9 +379,12 @@ wait_for_call(MemoryContext context)
 
 	do
 	{
-		if (interval_is_due(&next_check, MIGRATION_CHECK_MS))
+		if (interval_is_due(&next_check, POLL_MS))
+		{
 			foreach(cell, remote_waits_announced())
 				abort_blockers_of(lfirst_int(cell), free_blocker_of_migration);
+			free_silent_waiters();
+		}
 		sleep_ms = open_requests_look_for_blocker() ? CONFIRMATION_CHECK_MS : ms_until(next_check);
 		MemoryContextReset(context);
 	} while ((WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, sleep_ms,

@@ -33,6 +33,7 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/shmem.h"
+#include "base/node/worker_type.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
@@ -205,10 +206,9 @@ lock_table_by_force(Oid relid)
 		{
 			const PGPROC *process = BackendIdGetProc(VXID_BACKEND_ID(holders[i]));
 			int			pid = process != NULL ? process->pid : 0;
-			const char *type = pid != 0 ? GetBackgroundWorkerTypeByPid(pid) : NULL;
 
 			/* Another worker of ours may be applying an entry, and ends its transaction soon. */
-			if (pid != 0 && (type == NULL || strncmp(type, "quorum ", strlen("quorum ")) != 0))
+			if (pid != 0 && !is_our_worker(pid))
 				(void) kill(pid, SIGTERM);
 		}
 		pfree(holders);

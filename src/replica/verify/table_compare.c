@@ -20,8 +20,10 @@
 #include "access/relation.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -183,7 +185,15 @@ comparison_begin(Comparison *comparison, const ReplicatedTable *table, uint64 no
 	(void) peer_query(comparison->donor, "SET quorum.read_consistency = 'local'", 0, NULL);
 	comparison->index = propose_comparison(table->table_id, donor_id, nonce);
 	await_turn(comparison->index);
-	comparison->relation = relation_open(table->relid, AccessShareLock);
+
+	/* Apply has locked the table and waits for us.  So whoever has queued behind it would never be done. */
+	if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("could not compare table \"%s\"", get_rel_name(table->relid)),
+				 errdetail("Another session is waiting for an exclusive lock on it."),
+				 errhint("Try again when that session's command has ended.")));
+	comparison->relation = relation_open(table->relid, NoLock);
 	comparison->snapshot = RegisterSnapshot(GetLatestSnapshot());
 	import_donor_snapshot(comparison);
 }

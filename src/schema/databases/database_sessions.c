@@ -12,12 +12,12 @@
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
 
+#include "base/node/worker_type.h"
 #include "base/util/wait.h"
 #include "ipc/database_turn.h"
 #include "ipc/proposal_queue.h"
@@ -26,7 +26,6 @@
 #include "transaction/capture/capture.h"
 #include "transaction/sessions/may_write.h"
 
-#define WORKER_PREFIX "quorum "
 #define EXIT_PATIENCE_MS 5000	/* as in PostgreSQL */
 #define FORCED_EXIT_PATIENCE_MS 30000
 #define APPLY_PATIENCE_MS 500
@@ -42,14 +41,12 @@ list_processes(Oid database, bool wants_workers)
 	{
 		const PGPROC *process = &ProcGlobal->allProcs[i];
 		int			pid = process->pid;
-		const char *type;
 
 		/* A free slot keeps the values of its last process. */
 		if (process == MyProc || process->databaseId != database || BackendPidGetProc(pid) != process ||
 			(process->statusFlags & PROC_IS_AUTOVACUUM) != 0)
 			continue;
-		type = GetBackgroundWorkerTypeByPid(pid);
-		if (wants_workers == (type != NULL && strncmp(type, WORKER_PREFIX, strlen(WORKER_PREFIX)) == 0))
+		if (wants_workers == is_our_worker(pid))
 			pids = lappend_int(pids, pid);
 	}
 	return pids;

@@ -212,6 +212,26 @@ is($healthy->query(q{SELECT quorum.repair('account')})->{sqlstate}, '55000', 'an
 	is(state_on($broken, 'account'), 'quarantined', 'the quarantine stays');
 }
 
+# ---- A comparison does not queue behind a VACUUM FULL that waits for apply, which waits for the comparison.
+{
+	my $apply = $broken->worker_pid('apply');
+	my ($session, $vacuum) = map { WaitingSession->new($broken) } 1 .. 2;
+	my $locks = 'SET quorum.read_consistency = local; SELECT count(*) FROM pg_locks WHERE relation = '
+	  . $broken->sql(q{SELECT 'account'::regclass::oid}) . ' AND';
+	my $chosen = $broken->status('chosen_index');
+	kill('STOP', $apply);
+	$session->send(q{SELECT quorum.diverging_keys('account')});
+	QuorumCluster::wait_until('the comparison to be chosen', sub { $broken->status('chosen_index') > $chosen }, 30);
+	kill('STOP', $session->backend_pid);
+	kill('CONT', $apply);
+	QuorumCluster::wait_until('apply to lock the table', sub { $broken->sql("$locks pid = $apply") > 0 }, 30);
+	$vacuum->send('VACUUM FULL account');
+	QuorumCluster::wait_until('VACUUM to wait', sub { $vacuum->is_done || $broken->sql("$locks NOT granted") > 0 }, 30);
+	kill('CONT', $session->backend_pid);
+	is($session->outcome, '55P03', 'a comparison gives way to VACUUM FULL') or diag($session->error);
+	is($vacuum->outcome, '00000', 'which then runs');
+}
+
 # ---- repaired_it_rejoins
 like($broken->sql(q{SELECT removed_rows, copied_rows FROM quorum.repair('account')}, timeout => 120), qr/^1\|1$/, 'repair copies the one row that differs');
 is(state_on($broken, 'account'), 'active', 'the check after it ends the quarantine');

@@ -1,0 +1,43 @@
+# The log can depend on a process that waits for a lock without a timer.  A session in its way must not
+# stop the node for ever, least of all one that is itself waiting for the log.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', database => 1,
+	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 200ms\n");
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+$leader->sql('CREATE TABLE t (id int PRIMARY KEY)');
+$cluster->wait_applied;
+
+# Every process reads this catalog when it connects.
+{
+	my ($holder, $vacuum, $observer) = map { WaitingSession->new($follower) } 1 .. 3;
+	my $apply_pid = $follower->worker_pid('apply');
+	$holder->run('BEGIN; SELECT FROM pg_db_role_setting');
+	$vacuum->send('SET default_transaction_read_only = off; VACUUM FULL pg_db_role_setting');
+	QuorumCluster::wait_until('VACUUM to wait',
+		sub { $vacuum->is_done || $observer->run('SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 }, 60);
+	$observer->run("SELECT pg_terminate_backend($apply_pid)");
+	is($vacuum->outcome, '00000', 'the transaction that keeps a worker from connecting is aborted');
+	$holder->send('COMMIT');
+	is($holder->outcome, '40001', 'with a serialization failure');
+}
+
+# A commit records its position after it has been given its turn.
+{
+	my $holder = WaitingSession->new($leader);
+	$holder->run('BEGIN; LOCK quorum.position, quorum.position_ring IN SHARE MODE');
+	is($leader->query('INSERT INTO t VALUES (1)')->{stderr}, '', 'a commit gets past a lock on the position');
+	$holder->send('COMMIT');
+	is($holder->outcome, '40001', 'whose holder is aborted');
+}
+
+is($follower->sql('SELECT id FROM t'), 1, 'the follower applies');
+
+done_testing();
