@@ -85,7 +85,8 @@ describe_tables(const List *tables, bool only_waits)
 
 /*
  * Calls quorum.hold_tables() on a member. Returns NULL if the node or the connection was lost, or
- * if its extension is too old to have the function. Sets *why_not if connecting failed.
+ * if its database lacks the function: the extension is too old, or the node is still creating or
+ * copying the database. Sets *why_not if connecting failed.
  */
 static PeerResult *
 call_hold_tables(const MemberState *member, const char *tables, int timeout_ms, char **why_not)
@@ -112,7 +113,7 @@ call_hold_tables(const MemberState *member, const char *tables, int timeout_ms, 
 	{
 		/* A missing node does no harm, but a lock timeout or a cancel must fail the statement. */
 		if (geterrcode() != ERRCODE_CONNECTION_FAILURE && geterrcode() != ERRCODE_ADMIN_SHUTDOWN &&
-			geterrcode() != ERRCODE_UNDEFINED_FUNCTION)
+			geterrcode() != ERRCODE_UNDEFINED_FUNCTION && geterrcode() != ERRCODE_UNDEFINED_SCHEMA)
 			PG_RE_THROW();
 		MemoryContextSwitchTo(context);
 		FlushErrorState();

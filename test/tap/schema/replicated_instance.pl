@@ -33,6 +33,12 @@ like($leader->query($_, timeout => 120)->{stderr}, qr/replicated database "a" do
 	"a replica that lacks the database refuses $_")
   foreach q{ALTER DATABASE a SET work_mem = '5MB'}, q{ALTER ROLE app IN DATABASE a SET work_mem = '5MB'},
   'GRANT CREATE ON DATABASE postgres, a TO app', q{COMMENT ON DATABASE a IS 'a'};
+
+# While a node copies a database, that is there without the extension.
+$follower->sql("$local CREATE DATABASE a TEMPLATE template0", timeout => 120);
+is($leader->query('CREATE INDEX i ON t (id); DROP INDEX CONCURRENTLY i', dbname => 'a', timeout => 120)->{stderr}, '',
+	'a migration does not need the extension in the database of a replica');
+$follower->sql("$local DROP DATABASE a WITH (FORCE)", timeout => 120);
 $follower->sql("$local UPDATE pg_database SET datname = 'a' WHERE datname = 'lost'");
 $cluster->all_show_in('postgres', 'SELECT count(*) FROM pg_db_role_setting', 0, 'and changes no other database instead');
 
