@@ -595,3 +595,21 @@ ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text
 			effects->names = foreach_delete_current(effects->names, cell);
 	return list_length(effects->names) < count;
 }
+
+
+void
+ddl_effects_rename(DdlEffects *effects, const char *name, const char *new_name)
+{
+	ListCell   *cell;
+
+	foreach(cell, effects->names)
+	{
+		const char *line = lfirst(cell);
+
+		if (line[0] == '+' && strcmp(line + 1, name) == 0)
+		{
+			lfirst(cell) = psprintf("+%s", new_name);
+			return;
+		}
+	}
+}

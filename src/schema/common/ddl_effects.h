@@ -58,6 +58,9 @@ extern bool ddl_effects_match(const DdlEffects *effects, const char *origin_text
 /* If the origin did not create this new relation, removes it from the names and returns true. */
 extern bool ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text);
 
+/* One new relation or constraint has been renamed, to what the origin calls it. */
+extern void ddl_effects_rename(DdlEffects *effects, const char *name, const char *new_name);
+
 /*
  * Does the constraint's existence or name depend on the major version?  NOT NULL is a constraint for
  * domains from PostgreSQL 17 on, and for tables from 18 on.  18 also has other names for the foreign

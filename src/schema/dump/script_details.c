@@ -32,6 +32,7 @@
 #define TRIGGER_MARK "internal trigger"
 #define CONSTRAINT_MARK "constraint trigger"
 #define SEQUENCE_MARK "identity sequence"
+#define FOREIGN_KEY_MARK "foreign key of partition"
 
 /* The relation or other object c, if it is in the script of schema $1. */
 #define IN_SCRIPT(relid) " JOIN pg_class AS c ON c.oid = " relid OBJECT_IN_SCRIPT("c.relnamespace")
@@ -61,6 +62,15 @@
 	" FROM pg_trigger AS t" IN_SCRIPT("t.tgrelid") " AND tgisinternal AND tgconstraint <> 0" \
 	" AND NOT EXISTS (SELECT FROM pg_seclabel WHERE provider = '" LOCAL_OBJECT_PROVIDER "'" \
 	"  AND classoid = c.tableoid AND objoid = tgconstrrelid)"
+
+/* A partition keeps the name of a foreign key that it had before it was attached.  pg_dump has only the root's. */
+#define FOREIGN_KEYS_OF_PARTITIONS \
+	"WITH RECURSIVE family (oid, root, referenced) AS (SELECT oid, conname, confrelid FROM pg_constraint" \
+	"   WHERE contype = 'f' AND conparentid = 0" \
+	"  UNION ALL SELECT k.oid, root, referenced FROM family" \
+	"   JOIN pg_constraint AS k ON (conparentid, confrelid) = (family.oid, referenced))" \
+	" SELECT k.oid, conrelid, nspname::text, relname::text, root::text, conname::text" \
+	" FROM family JOIN pg_constraint AS k USING (oid)" IN_SCRIPT("conrelid") " AND conparentid <> 0"
 
 /* Each row of a catalog that belongs to a child table, with each ancestor's row of the same name. */
 #define INHERITED(catalog, relid, name) \
@@ -143,6 +153,8 @@ static const char details_query[] =
 	"  CASE WHEN tgparentid = 0 THEN pg_get_triggerdef(oid) ELSE '' END) FROM here WHERE NOT is_tied"
 	" UNION ALL SELECT format('SELECT ''" CONSTRAINT_MARK "'', %L, %L, %L, %L;', nspname, relname, key, tgenabled)"
 	" FROM (" CONSTRAINT_TRIGGERS " AND tgenabled <> 'O') AS t"
+	" UNION ALL SELECT format('SELECT ''" FOREIGN_KEY_MARK "'', %L, %L, %L, %L;', nspname, relname, root, conname)"
+	" FROM (" FOREIGN_KEYS_OF_PARTITIONS ") AS k WHERE conname <> root"
 	" UNION ALL SELECT format('SELECT ''" SEQUENCE_MARK "'', %L, %L, %L;', nspname, relname, t.typname)"
 	" FROM pg_sequence AS s JOIN pg_type AS t ON t.oid = s.seqtypid"
 	" JOIN pg_depend AS d ON d.classid = 'pg_class'::regclass AND d.objid = s.seqrelid AND d.deptype = 'i'"
@@ -418,6 +430,11 @@ static const char sequence_types_query[] =
 	"SELECT format('ALTER SEQUENCE %s AS %I', seqrelid::regclass, m[3]) FROM " MARKS
 	" JOIN pg_sequence ON seqrelid = to_regclass(format('%I.%I', m[1], m[2])) WHERE seqtypid <> to_regtype(m[3])";
 
+static const char foreign_key_names_query[] =
+	"SELECT format('UPDATE pg_constraint SET conname = %L WHERE oid = %s', m[4], k.oid)"
+	" FROM (" FOREIGN_KEYS_OF_PARTITIONS ") AS k JOIN " MARKS " ON (m[1], m[2], m[3]) = (nspname, relname, root)"
+	" WHERE NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = k.conrelid AND conname = m[4])";
+
 /* A text array of two dimensions. */
 static Datum
 table_of(const List *rows, int width)
@@ -504,6 +521,7 @@ script_details_finish(const ScriptDetails *details)
 	run_results_of(details, hide_triggers_query, TRIGGER_MARK, 5);
 	run_results_of(details, constraint_states_query, CONSTRAINT_MARK, 4);
 	run_results_of(details, sequence_types_query, SEQUENCE_MARK, 3);
+	run_results_of(details, foreign_key_names_query, FOREIGN_KEY_MARK, 4);
 	for (int i = 0; i < lengthof(corrections); i++)
 		correct(details, &corrections[i]);
 }

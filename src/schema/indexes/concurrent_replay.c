@@ -48,6 +48,7 @@
 #include "schema/common/ddl_session.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
+#include "schema/indexes/referenced_indexes.h"
 #include "tables/apply_internal.h"
 #include "tables/stand_in_indexes.h"
 #include "tables/table_definition.h"
@@ -125,6 +126,7 @@ retire_index(Oid index)
 {
 	MemoryContext old_context;
 
+	referenced_indexes_release(index);
 	if (get_index_ref_constraints(index) != NIL)
 	{
 		drop_index(index);		/* with the local foreign keys that need it */

@@ -3,7 +3,7 @@
  *	  Repeats the origin's choice of names and parents for indexes; see the header.
  *
  * Each index takes four of the record's constants, in the order of IndexChoice.  Older nodes ignore them.
- * A difference that no exchange removes is left to the comparison of effects and definitions.
+ * Any other difference is left to the comparison of effects and definitions.
  *
  * Process: the client backend that ran the statement, and the worker that replays it.
  *
@@ -34,10 +34,11 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "base/util/fixed_settings.h"
-#include "base/util/internal_query.h"
-#include "base/util/relation_name.h"
 #include "schema/common/schema_tables.h"
+#include "schema/definitions/definition_text.h"
 #include "schema/indexes/index_choices.h"
+#include "schema/indexes/referenced_indexes.h"
+#include "schema/relations/like_copies.h"
 
 /* No column or table has this name, so it is no key of another group of constants. */
 #define CHOICES_KEY ""
@@ -58,8 +59,14 @@ definition_without_name(Oid index)
 	char	   *definition = TextDatumGetCString(DirectFunctionCall1(pg_get_indexdef, ObjectIdGetDatum(index)));
 	const char *name = quote_identifier(get_rel_name(index));
 	char	   *start = strstr(definition, "INDEX ") + strlen("INDEX ");
+	Oid			constraint = get_index_constraint(index);
 
-	return psprintf("%.*s%s", (int) (start - definition), definition, start + strlen(name));
+	definition = psprintf("%.*s%s", (int) (start - definition), definition, start + strlen(name));
+	if (OidIsValid(constraint))
+		definition = psprintf("%s %s", definition,
+							  TextDatumGetCString(DirectFunctionCall1(pg_get_constraintdef,
+																	  ObjectIdGetDatum(constraint))));
+	return definition_plain_sql(definition);
 }
 
 static Oid
@@ -86,30 +93,14 @@ new_indexes(const DdlEffects *effects)
 
 /* ---- the origin ---- */
 
-/* PostgreSQL appends a number to a generated name that is taken. */
-static bool
-names_may_have_collided(const List *indexes)
-{
-	ListCell   *cell;
-
-	foreach(cell, indexes)
-	{
-		const char *name = get_rel_name(lfirst_oid(cell));
-
-		if (isdigit((unsigned char) name[strlen(name) - 1]))
-			return list_length(indexes) > 1;
-	}
-	return false;
-}
-
-static Datum
-columns_of(Oid index)
+static Form_pg_index
+index_row(Oid index)
 {
 	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
 
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for index %u", index);
-	return PointerGetDatum(&((Form_pg_index) GETSTRUCT(tuple))->indkey);
+	return (Form_pg_index) GETSTRUCT(tuple);
 }
 
 /* The indexes of a table that share their columns with another one.  Only those can match the same parent. */
@@ -117,31 +108,41 @@ static List *
 twins_of(Oid relid)
 {
 	Relation	table = relation_open(relid, NoLock);
-	List	   *indexes = RelationGetIndexList(table);
+	List	   *rows = NIL;
 	List	   *twins = NIL;
 	ListCell   *one;
 	ListCell   *other;
 
+	foreach(one, RelationGetIndexList(table))
+		rows = lappend(rows, index_row(lfirst_oid(one)));
 	relation_close(table, NoLock);
-	foreach(one, indexes)
-		foreach(other, indexes)
-			if (one != other && datumIsEqual(columns_of(lfirst_oid(one)), columns_of(lfirst_oid(other)), false, -1))
-				twins = list_append_unique_oid(twins, lfirst_oid(one));
+	foreach(one, rows)
+	{
+		Form_pg_index row = lfirst(one);
+
+		foreach(other, rows)
+			if (one != other && datumIsEqual(PointerGetDatum(&row->indkey),
+											 PointerGetDatum(&((Form_pg_index) lfirst(other))->indkey), false, -1))
+				twins = list_append_unique_oid(twins, row->indexrelid);
+	}
 	return twins;
 }
 
-/* The tables whose indexes the statement may have attached. */
+/* The tables whose indexes the statement may have attached.  It has locked them. */
 static List *
 affected_partitions(Node *statement, const List *indexes)
 {
 	List	   *tables = NIL;
 	ListCell   *cell;
+	ListCell   *child;
 
 	foreach(cell, indexes)
-		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_PARTITIONED_INDEX)
-			tables = list_concat(tables, find_inheritance_children(IndexGetRelation(lfirst_oid(cell), false), NoLock));
-		else if (get_rel_relispartition(lfirst_oid(cell)))
+	{
+		if (get_rel_relispartition(lfirst_oid(cell)))
 			tables = lappend_oid(tables, IndexGetRelation(lfirst_oid(cell), false));
+		foreach(child, find_inheritance_children(lfirst_oid(cell), NoLock))
+			tables = lappend_oid(tables, IndexGetRelation(lfirst_oid(child), false));
+	}
 	if (IsA(statement, AlterTableStmt))
 		foreach(cell, ((AlterTableStmt *) statement)->cmds)
 		{
@@ -161,10 +162,14 @@ void
 index_choices_note(DdlStatement *statement)
 {
 	List	   *made = new_indexes(&statement->effects);
-	List	   *indexes = names_may_have_collided(made) ? list_copy(made) : NIL;
+	bool		has_like = like_clauses(statement->node) != NIL;
+	List	   *indexes = NIL;
 	int			level;
 	ListCell   *cell;
 
+	foreach(cell, made)
+		if (has_like || get_rel_relispartition(lfirst_oid(cell)))
+			indexes = lappend_oid(indexes, lfirst_oid(cell));
 	foreach(cell, affected_partitions(statement->node, made))
 		indexes = list_concat(indexes, twins_of(lfirst_oid(cell)));
 	if (indexes == NIL)
@@ -208,13 +213,11 @@ read_choices(const DdlRecord *record)
 	return choices;
 }
 
-/* The index that has the name on this node, if any. */
+/* What has the name on this node, if anything. */
 static Oid
-index_named(const IndexChoice *choice)
+relation_named(const IndexChoice *choice)
 {
-	Oid			relid = get_relname_relid(choice->name, get_namespace_oid(choice->schema_name, true));
-
-	return OidIsValid(relid) && OidIsValid(IndexGetRelation(relid, true)) ? relid : InvalidOid;
+	return get_relname_relid(choice->name, get_namespace_oid(choice->schema_name, true));
 }
 
 /* A constraint follows its index. */
@@ -225,129 +228,199 @@ rename_index(Oid index, const char *name)
 	CommandCounterIncrement();
 }
 
+/* If another new index has the name, it gets this one's. */
 static void
-exchange_names(Oid one, Oid other)
+give_name(DdlEffects *effects, Oid index, const char *name, Oid holder)
 {
-	char	   *name = get_rel_name(one);
-	char	   *other_name = get_rel_name(other);
+	char	   *old_name = get_rel_name(index);
 
-	rename_index(one, ChooseRelationName(name, NULL, "swap", get_rel_namespace(one), true));
-	rename_index(other, name);
-	rename_index(one, other_name);
+	if (OidIsValid(holder))
+		rename_index(holder, ChooseRelationName(name, NULL, "swap", get_rel_namespace(holder), true));
+	rename_index(index, name);
+	if (OidIsValid(holder))
+	{
+		rename_index(holder, old_name);
+		return;
+	}
+	ddl_effects_rename(effects, old_name, name);
+	if (OidIsValid(get_index_constraint(index)))
+		ddl_effects_rename(effects, old_name, name);
 }
 
-/* Only among the new indexes, so the names that the statement has created stay the same as a whole. */
-static void
-follow_names(const List *choices, List *unsettled)
+typedef struct NewIndex
 {
+	Oid			oid;
+	char	   *definition;
+} NewIndex;
+
+/* Removes an index with the chosen definition from the list, and returns it.  `only` may be InvalidOid. */
+static Oid
+take_index(List **unsettled, const IndexChoice *choice, Oid only)
+{
+	ListCell   *cell;
+
+	foreach(cell, *unsettled)
+	{
+		const NewIndex *index = lfirst(cell);
+
+		if ((!OidIsValid(only) || index->oid == only) && strcmp(index->definition, choice->definition) == 0)
+		{
+			*unsettled = list_delete_cell(*unsettled, cell);
+			return index->oid;
+		}
+	}
+	return InvalidOid;
+}
+
+/* Changes only the indexes that the statement has created. */
+static void
+follow_names(const List *choices, DdlEffects *effects)
+{
+	List	   *made = new_indexes(effects);
+	List	   *unsettled = NIL;
 	List	   *wrong = NIL;
 	ListCell   *cell;
 
+	foreach(cell, made)
+	{
+		NewIndex   *index = palloc(sizeof(NewIndex));
+
+		*index = (NewIndex) {lfirst_oid(cell), definition_without_name(lfirst_oid(cell))};
+		unsettled = lappend(unsettled, index);
+	}
 	foreach(cell, choices)
 	{
-		const IndexChoice *choice = lfirst(cell);
-		Oid			holder = index_named(choice);
+		Oid			holder = relation_named(lfirst(cell));
 
-		if (!list_member_oid(unsettled, holder))
-			continue;
-		if (strcmp(definition_without_name(holder), choice->definition) == 0)
-			unsettled = list_delete_oid(unsettled, holder);
-		else
+		if (!OidIsValid(holder) || !OidIsValid(take_index(&unsettled, lfirst(cell), holder)))
 			wrong = lappend(wrong, lfirst(cell));
 	}
 	foreach(cell, wrong)
 	{
 		const IndexChoice *choice = lfirst(cell);
-		Oid			holder = index_named(choice);
-		ListCell   *candidate;
+		Oid			holder = relation_named(choice);
+		Oid			index;
 
-		foreach(candidate, unsettled)
-		{
-			Oid			index = lfirst_oid(candidate);
-
-			if (get_rel_namespace(index) != get_rel_namespace(holder) ||
-				strcmp(definition_without_name(index), choice->definition) != 0)
-				continue;
-			if (index != holder)
-				exchange_names(index, holder);
-			unsettled = list_delete_cell(unsettled, candidate);
-			break;
-		}
+		if (OidIsValid(holder) && !list_member_oid(made, holder))
+			continue;
+		index = take_index(&unsettled, choice, InvalidOid);
+		if (OidIsValid(index) && index != holder)
+			give_name(effects, index, choice->name, holder);
 	}
 }
 
 /* ---- a replica: parents ---- */
 
-/* As DETACH PARTITION does it; there is no statement for one index. */
+/* As ATTACH and DETACH PARTITION do it.  The index is either attached or detached. */
 static void
-detach_index(Oid index)
+set_parent(Oid index, Oid parent)
 {
 	Relation	relation = index_open(index, AccessExclusiveLock);
-	Oid			constraint = get_relation_idx_constraint_oid(relation->rd_index->indrelid, index);
-	Oid			parent = parent_of(index);
+	Oid			constraint = get_index_constraint(index);
+	Oid			parent_constraint = get_index_constraint(OidIsValid(parent) ? parent : parent_of(index));
 
-	IndexSetParentIndex(relation, InvalidOid);
-	if (OidIsValid(constraint) && OidIsValid(get_index_constraint(parent)))
-		ConstraintSetParentConstraint(constraint, InvalidOid, InvalidOid);
+	IndexSetParentIndex(relation, parent);
+	if (OidIsValid(constraint) && OidIsValid(parent_constraint))
+		ConstraintSetParentConstraint(constraint, OidIsValid(parent) ? parent_constraint : InvalidOid,
+									  relation->rd_index->indrelid);
 	index_close(relation, NoLock);
 	CommandCounterIncrement();
 }
 
-static Oid
-chosen_parent(const IndexChoice *choice, Oid index)
+typedef struct Move
 {
-	Oid			parent_table = parent_of(IndexGetRelation(index, false));
+	Oid			table;
+	Oid			index;
+	Oid			source;			/* its parent here, or InvalidOid */
+	Oid			target;			/* and on the origin */
+} Move;
 
-	return OidIsValid(parent_table) ?
-		get_relname_relid(choice->parent_name, get_rel_namespace(parent_table)) : InvalidOid;
-}
-
-/* Does nothing unless the same parents have a child afterwards, as often as before. */
-static void
-follow_parents(const List *choices)
+static List *
+list_moves(const List *choices)
 {
-	List	   *indexes = NIL;
-	List	   *parents = NIL;
-	List	   *before = NIL;
-	List	   *after = NIL;
+	List	   *moves = NIL;
 	ListCell   *cell;
-	ListCell   *parent;
 
 	foreach(cell, choices)
 	{
-		Oid			index = index_named(lfirst(cell));
-		Oid			chosen = OidIsValid(index) ? chosen_parent(lfirst(cell), index) : InvalidOid;
+		const IndexChoice *choice = lfirst(cell);
+		Move	   *move = palloc(sizeof(Move));
 
-		if (!OidIsValid(index) || chosen == parent_of(index) || index_state(index) != INDEX_VALID)
+		move->index = relation_named(choice);
+		move->table = IndexGetRelation(move->index, true);
+		if (!OidIsValid(move->table) || !get_rel_relispartition(move->table))
 			continue;
-		indexes = lappend_oid(indexes, index);
-		parents = lappend_oid(parents, chosen);
-		before = lappend_oid(before, parent_of(index));
+		move->source = parent_of(move->index);
+		move->target = get_relname_relid(choice->parent_name, get_rel_namespace(parent_of(move->table)));
+		if (move->source != move->target && index_state(move->index) == INDEX_VALID)
+			moves = lappend(moves, move);
 	}
-	after = list_copy(parents);
-	list_sort(before, list_oid_cmp);
-	list_sort(after, list_oid_cmp);
-	if (!equal(before, after))
+	return moves;
+}
+
+/* Does nothing unless each parent has a child on this table before and after. */
+static void
+exchange_parents(const List *moves)
+{
+	List	   *sources = NIL;
+	List	   *targets = NIL;
+	ListCell   *cell;
+
+	foreach(cell, moves)
+	{
+		sources = lappend_oid(sources, ((Move *) lfirst(cell))->source);
+		targets = lappend_oid(targets, ((Move *) lfirst(cell))->target);
+	}
+	list_sort(sources, list_oid_cmp);
+	list_sort(targets, list_oid_cmp);
+	if (!equal(sources, targets))
 		return;
 
-	foreach(cell, indexes)
-		if (get_rel_relispartition(lfirst_oid(cell)))
-			detach_index(lfirst_oid(cell));
-	forboth(cell, indexes, parent, parents)
-		if (OidIsValid(lfirst_oid(parent)))
-			internal_query_run(psprintf("ALTER INDEX %s ATTACH PARTITION %s",
-										qualified_name_of(lfirst_oid(parent)), qualified_name_of(lfirst_oid(cell))));
+	foreach(cell, moves)
+		if (OidIsValid(((Move *) lfirst(cell))->source))
+			set_parent(((Move *) lfirst(cell))->index, InvalidOid);
+	foreach(cell, moves)
+	{
+		const Move *move = lfirst(cell);
+
+		if (!OidIsValid(move->target))
+			continue;
+		set_parent(move->index, move->target);
+		if (index_row(move->index)->indisunique)
+			referenced_indexes_follow_parent(move->index);
+	}
+}
+
+static void
+follow_parents(const List *choices)
+{
+	List	   *moves = list_moves(choices);
+	ListCell   *cell;
+
+	while (moves != NIL)
+	{
+		Oid			table = ((Move *) linitial(moves))->table;
+		List	   *of_table = NIL;
+
+		foreach(cell, moves)
+			if (((Move *) lfirst(cell))->table == table)
+			{
+				of_table = lappend(of_table, lfirst(cell));
+				moves = foreach_delete_current(moves, cell);
+			}
+		exchange_parents(of_table);
+	}
 }
 
 static void
 follow_choices(void *argument)
 {
-	const DdlStatement *statement = argument;
+	DdlStatement *statement = argument;
 	List	   *choices = read_choices(&statement->record);
 	int			level = NewGUCNestLevel();
 
 	fix_text_settings();
-	follow_names(choices, new_indexes(&statement->effects));
+	follow_names(choices, &statement->effects);
 	follow_parents(choices);
 	AtEOXact_GUC(true, level);
 }

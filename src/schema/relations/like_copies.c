@@ -9,15 +9,19 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_statistic_ext.h"
 #include "commands/comment.h"
 #include "nodes/parsenodes.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/relcache.h"
 
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
@@ -27,6 +31,8 @@
 #define HAS_STATISTICS_LIST "listed statistics"
 #define STATISTICS_FORMAT	"statistics %s"
 #define COMMENT_FORMAT		"comment on %s %s"
+#define INDEX_LIST			"listed indexes"	/* schema, name and definition of each */
+#define INDEX_FIELDS		3
 
 List *
 like_clauses(Node *statement)
@@ -109,12 +115,57 @@ comment_targets(const DdlStatement *statement)
 
 /* ---- the origin ---- */
 
+/* LIKE copies invalid indexes too, but a node that has copied the schema since their failure lacks them. */
+static bool
+copies_invalid_index(Node *statement)
+{
+	ListCell   *cell;
+	ListCell   *index;
+	bool		found = false;
+
+	foreach(cell, like_clauses(statement))
+	{
+		const TableLikeClause *like = lfirst_node(TableLikeClause, cell);
+		Relation	source = (like->options & CREATE_TABLE_LIKE_INDEXES) == 0 ? NULL :
+			relation_openrv_extended(like->relation, AccessShareLock, true);
+
+		if (source == NULL)
+			continue;
+		foreach(index, RelationGetIndexList(source))
+			found |= !get_index_isvalid(lfirst_oid(index));
+		relation_close(source, NoLock);
+	}
+	return found;
+}
+
+/* The definitions are printed with the session's settings, which replicas assume. */
+static void
+list_indexes(DdlStatement *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->effects.made)
+	{
+		Oid			index = ((ObjectAddress *) lfirst(cell))->objectId;
+
+		if (!is_index(lfirst(cell)) || OidIsValid(get_index_constraint(index)))
+			continue;
+		ddl_record_add_constant(&statement->record, CONSTANTS_LIKE, INDEX_LIST,
+								get_namespace_name(get_rel_namespace(index)));
+		ddl_record_add_constant(&statement->record, CONSTANTS_LIKE, INDEX_LIST, get_rel_name(index));
+		ddl_record_add_constant(&statement->record, CONSTANTS_LIKE, INDEX_LIST,
+								TextDatumGetCString(DirectFunctionCall1(pg_get_indexdef, ObjectIdGetDatum(index))));
+	}
+}
+
 void
 like_copies_note(DdlStatement *statement)
 {
 	DdlRecord  *record = &statement->record;
 	ListCell   *cell;
 
+	if (copies_invalid_index(statement->node))
+		list_indexes(statement);
 	if (includes(statement->node, CREATE_TABLE_LIKE_STATISTICS))
 	{
 		ddl_record_add_constant(record, CONSTANTS_LIKE, HAS_STATISTICS_LIST, "");
@@ -132,6 +183,18 @@ like_copies_note(DdlStatement *statement)
 }
 
 /* ---- a replica ---- */
+
+List *
+like_copies_missing_indexes(const DdlRecord *record)
+{
+	List	   *fields = ddl_record_constants(record, CONSTANTS_LIKE, INDEX_LIST);
+	List	   *statements = NIL;
+
+	for (int i = 0; i + INDEX_FIELDS <= list_length(fields); i += INDEX_FIELDS)
+		if (!OidIsValid(get_relname_relid(list_nth(fields, i + 1), get_namespace_oid(list_nth(fields, i), true))))
+			statements = lappend(statements, list_nth(fields, i + 2));
+	return statements;
+}
 
 static bool
 is_extra_statistics(const ObjectAddress *object, const DdlRecord *record)

@@ -5,7 +5,7 @@
  * LIKE holds only ACCESS SHARE on its source, so other transactions can add these before the
  * statement commits, which is when a replica runs it.  A replica may also have local indexes.  A
  * stronger lock would make LIKE wait for VACUUM and for index builds, so the replica corrects its
- * result instead.  A copy that is missing or different there is refused, like any other difference.
+ * result instead.  Otherwise a copy that is missing or different there is refused.
  */
 #ifndef QUORUM_LIKE_COPIES_H
 #define QUORUM_LIKE_COPIES_H
@@ -20,6 +20,9 @@ extern List *like_clauses(Node *statement);
 
 /* On the origin, after the statement: lists the new statistics and comments in the record. */
 extern void like_copies_note(DdlStatement *statement);
+
+/* On a replica, after the statement: CREATE INDEX (char *) for each copy of an invalid index that it lacks. */
+extern List *like_copies_missing_indexes(const DdlRecord *record);
 
 /* On a replica, after the statement: drops the extra copies, and sets the origin's comments. */
 extern void like_copies_adapt(DdlStatement *statement);

@@ -22,6 +22,7 @@
 #include "base/catalog/invalid_indexes.h"
 #include "schema/common/ddl_session.h"
 #include "schema/indexes/obsolete_indexes.h"
+#include "schema/indexes/referenced_indexes.h"
 #include "schema/replay/ddl_needed_indexes.h"
 #include "tables/apply_internal.h"
 
@@ -196,6 +197,7 @@ ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 	ddl_session_assume(record, InvalidOid);
 	ddl_session_name_user(record);
 	obsolete_indexes_drop(statement);
+	referenced_indexes_before_statement(statement, record->effects);
 	indexes = needed_by(statement);
 	AtEOXact_GUC(true, level);
 	foreach(cell, indexes)

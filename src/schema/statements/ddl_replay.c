@@ -27,6 +27,7 @@
 #include "schema/common/ddl_secrets.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/schema_tables.h"
+#include "schema/relations/like_copies.h"
 #include "schema/replay/ddl_run.h"
 #include "schema/statements/ddl_replay.h"
 #include "schema/statements/statement_kinds.h"
@@ -143,6 +144,28 @@ ddl_replay_fill_view(DdlStatement *statement)
 	refresh.statement = psprintf("REFRESH MATERIALIZED VIEW %s",
 								 quote_qualified_identifier(view->schemaname, view->relname));
 	(void) ddl_run_record(&refresh, parse_one(&refresh), &effects);
+}
+
+void
+ddl_replay_missing_copies(DdlStatement *statement)
+{
+	DdlEffects *all = &statement->effects;
+	ListCell   *cell;
+
+	foreach(cell, like_copies_missing_indexes(&statement->record))
+	{
+		DdlRecord	create = statement->record;
+		DdlEffects	effects;
+		RawStmt    *parsed;
+
+		create.statement = lfirst(cell);
+		parsed = parse_one(&create);
+		if (!IsA(parsed->stmt, IndexStmt) || ((IndexStmt *) parsed->stmt)->concurrent)
+			writeset_malformed("not the definition of an index");
+		(void) ddl_run_record(&create, parsed, &effects);
+		all->names = list_concat(all->names, effects.names);
+		all->touched = list_concat(all->touched, effects.touched);
+	}
 }
 
 void

@@ -17,4 +17,7 @@ extern void ddl_replay_record(DdlRecord *record, uint32 origin_node);
 extern void ddl_replay_without_data(DdlStatement *statement);
 extern void ddl_replay_fill_view(DdlStatement *statement);
 
+/* The same, after LIKE: creates the indexes that only the origin could copy. */
+extern void ddl_replay_missing_copies(DdlStatement *statement);
+
 #endif							/* QUORUM_DDL_REPLAY_H */

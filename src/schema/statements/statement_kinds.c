@@ -122,7 +122,8 @@ static const StatementKind *const kinds[] = {
 			   .before = {expect_table}, .after = {ddl_check_parents},
 			   .describe = {ddl_text_of_new_table, ddl_resolve_text, ddl_models_note, like_copies_note,
 			   index_choices_note},
-			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, index_choices_follow, like_copies_adapt}),
+			   .prepare = {ddl_models_create},
+			   .finish = {ddl_models_drop, index_choices_follow, ddl_replay_missing_copies, like_copies_adapt}),
 
 	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
 	REPLICATED(CreateForeignTableStmt, .even_as_subcommand = true, .constants = CONSTANTS_LIKE,
@@ -218,7 +219,8 @@ static const StatementKind *const kinds[] = {
 			   .names_replicated = ddl_creates_replicated, .before = {ddl_note_new_owners},
 			   .describe = {ddl_resolve_text, ddl_models_note, like_copies_note, index_choices_note},
 			   .adapt = {ddl_adapt_schema},
-			   .prepare = {ddl_models_create}, .finish = {ddl_models_drop, index_choices_follow, like_copies_adapt}),
+			   .prepare = {ddl_models_create},
+			   .finish = {ddl_models_drop, index_choices_follow, ddl_replay_missing_copies, like_copies_adapt}),
 	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
 			   .names_replicated = ddl_creates_replicated, .runs_script = true,
 			   .describe = {ddl_extensions_note, type_oids_note, ddl_extensions_note_required}),

@@ -1,5 +1,5 @@
 # PostgreSQL goes through the indexes of a table in the order of their OIDs, which differs between nodes.
-# Statements that generate index names or adopt indexes must still have the same result everywhere.
+# Statements that name, adopt or drop indexes must still have the same result everywhere.
 use strict;
 use warnings;
 use FindBin;
@@ -31,7 +31,31 @@ $leader->sql(q{
 	CREATE TABLE q (n int) PARTITION BY LIST (n);
 	CREATE TABLE q1 PARTITION OF q FOR VALUES IN (1);
 	CREATE INDEX q1_z ON q1 (n);
-	CREATE INDEX q1_y ON q1 (n)});
+	CREATE INDEX q1_y ON q1 (n);
+
+	CREATE TABLE renamed (id int, a int UNIQUE, v varchar(9)) PARTITION BY LIST (a);
+	CREATE INDEX ON renamed (a) WHERE v IN ('x', 'y');
+	ALTER TABLE renamed RENAME a TO b;
+
+	CREATE TABLE u (e text, f text, g text, h text, i text);
+	CREATE UNIQUE INDEX u_ez ON u (e); CREATE UNIQUE INDEX u_fz ON u (f);
+	CREATE UNIQUE INDEX u_gz ON u (g); CREATE UNIQUE INDEX u_hz ON u (h); CREATE UNIQUE INDEX u_iz ON u (i);
+	CREATE TABLE r (e text REFERENCES u (e), f text REFERENCES u (f), g text REFERENCES u (g),
+		h text REFERENCES u (h), i text REFERENCES u (i));
+	CREATE UNIQUE INDEX u_ea ON u (e); CREATE UNIQUE INDEX u_fa ON u (f); ALTER TABLE u ADD UNIQUE (g);
+	CREATE UNIQUE INDEX u_ha ON u (h); CREATE UNIQUE INDEX u_ia ON u (i);
+	CREATE TABLE to_p (id int, n int, FOREIGN KEY (id, n) REFERENCES p (id, n));
+	CREATE TABLE w (n int CONSTRAINT w_z UNIQUE) PARTITION BY LIST (n);
+	CREATE TABLE w1 PARTITION OF w DEFAULT;
+	CREATE TABLE to_w (n int REFERENCES w (n)) PARTITION BY LIST (n);
+	CREATE TABLE old (n int REFERENCES w (n));
+	ALTER TABLE to_w ATTACH PARTITION old DEFAULT;
+	ALTER TABLE w ADD CONSTRAINT w_a UNIQUE (n)});
+
+# The join leaves out the invalid index.
+$leader->sql('CREATE TABLE failed (n int); INSERT INTO failed VALUES (1), (1)');
+is($leader->query('CREATE UNIQUE INDEX CONCURRENTLY failed_z ON failed (n)')->{sqlstate}, '23505', 'a build fails');
+$leader->sql(q{CREATE INDEX failed_y ON failed (n); COMMENT ON INDEX failed_z IS 'invalid'});
 my $follower = $cluster->add_instance('n2');
 $cluster->join_node($follower, $leader);
 $cluster->wait_applied;
@@ -42,9 +66,12 @@ sub indexes_of
 	return $node->sql(q{
 		SELECT concat_ws(' ', pg_get_indexdef(indexrelid), inhparent::regclass, obj_description(indexrelid),
 			(SELECT c.conname || ' of ' || coalesce(p.conname, 'none')
-			FROM pg_constraint c LEFT JOIN pg_constraint p ON p.oid = c.conparentid WHERE c.conindid = indexrelid))
+			FROM pg_constraint c LEFT JOIN pg_constraint p ON p.oid = c.conparentid WHERE c.conindid = indexrelid
+				AND c.contype <> 'f'))
 		FROM pg_index JOIN pg_class ON oid = indexrelid LEFT JOIN pg_inherits ON inhrelid = indexrelid
-		WHERE relnamespace::regnamespace::text IN ('public', 's') ORDER BY 1});
+		WHERE indisvalid AND relnamespace::regnamespace::text IN ('public', 's')
+		UNION ALL SELECT concat_ws(' ', conrelid::regclass, confrelid::regclass, conkey) FROM pg_constraint
+		WHERE contype = 'f' ORDER BY 1});
 }
 
 my $order = q{SELECT string_agg(indexrelid::regclass::text, ' ' ORDER BY indexrelid) FROM pg_index
@@ -60,13 +87,23 @@ foreach my $statement (
 	'ALTER TABLE p DETACH PARTITION p2; ALTER TABLE p ATTACH PARTITION p2 FOR VALUES FROM (10) TO (20)',
 	'CREATE TABLE copy (LIKE t INCLUDING ALL)',
 	'CREATE SCHEMA s CREATE TABLE copy (LIKE public.p INCLUDING INDEXES)',
+	'CREATE TABLE succeeded (LIKE failed INCLUDING ALL)',
 	'CREATE INDEX q_n ON q (n)',
 	'DROP INDEX q_n, p_x',
+	'CREATE INDEX ON ONLY q (n)',
+	'CREATE TABLE renamed1 PARTITION OF renamed DEFAULT; CREATE TABLE renamed2 (LIKE renamed INCLUDING ALL)',
+	'DROP INDEX CONCURRENTLY u_ea',
+	'DROP INDEX u_fa',
+	'ALTER TABLE u DROP CONSTRAINT u_g_key',
+	'DROP INDEX u_hz CASCADE',
+	'DROP INDEX u_ia CASCADE',
+	'ALTER TABLE w DROP CONSTRAINT w_a',
+	'ALTER TABLE to_w DETACH PARTITION old; ALTER TABLE old DROP CONSTRAINT old_n_fkey',
 	'ALTER TABLE p ALTER n TYPE bigint')
 {
-	is($leader->query($statement)->{stderr}, '', $statement);
+	is($leader->query("SET client_min_messages = warning; $statement")->{stderr}, '', $statement);
 	$cluster->wait_applied;
-	is(indexes_of($follower), indexes_of($leader), 'gives the same indexes');
+	is(indexes_of($follower), indexes_of($leader), 'gives the same indexes and foreign keys');
 }
 
 done_testing();
