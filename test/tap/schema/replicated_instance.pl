@@ -36,7 +36,9 @@ like($leader->query($_, timeout => 120)->{stderr}, qr/replicated database "a" do
 
 # While a node copies a database, that is there without the extension.
 $follower->sql("$local CREATE DATABASE a TEMPLATE template0", timeout => 120);
-is($leader->query('CREATE INDEX i ON t (id); DROP INDEX CONCURRENTLY i', dbname => 'a', timeout => 120)->{stderr}, '',
+$leader->sql('CREATE TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)',
+	dbname => 'a', timeout => 120);
+is($leader->query('ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY', dbname => 'a', timeout => 120)->{stderr}, '',
 	'a migration does not need the extension in the database of a replica');
 $follower->sql("$local DROP DATABASE a WITH (FORCE)", timeout => 120);
 $follower->sql("$local UPDATE pg_database SET datname = 'a' WHERE datname = 'lost'");
