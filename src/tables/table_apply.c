@@ -457,7 +457,7 @@ static void
 truncate_files(List *relations, List *relids, bool restarts_identity)
 {
 	List	   *decoded = NIL;	/* that logical decoding is to show */
-	List	   *remains = index_remains();
+	List	   *remains;
 	ListCell   *cell;
 
 	foreach(cell, relations)
@@ -468,6 +468,7 @@ truncate_files(List *relations, List *relids, bool restarts_identity)
 		if (RelationIsLogicallyLogged(relation))
 			decoded = lappend_oid(decoded, RelationGetRelid(relation));
 	}
+	remains = index_remains();
 	truncate_relations(relations, relids, decoded, restarts_identity);
 	index_remains_drop_rebuilt(remains);
 }

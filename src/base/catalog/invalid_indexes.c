@@ -190,17 +190,29 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
 	return found;
 }
 
-List *
-invalid_indexes_before(CommandId command)
+static List *
+list_invalid_before(CommandId command, bool only_remains)
 {
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	List	   *found;
 
 	/* This includes what others committed while the statement waited for its locks. */
 	snapshot->curcid = command;
-	found = list_invalid(NULL, snapshot, false);
+	found = list_invalid(NULL, snapshot, only_remains);
 	UnregisterSnapshot(snapshot);
 	return found;
+}
+
+List *
+invalid_indexes_before(CommandId command)
+{
+	return list_invalid_before(command, false);
+}
+
+List *
+index_remains_before(CommandId command)
+{
+	return list_invalid_before(command, true);
 }
 
 List *

@@ -80,6 +80,7 @@ extern bool index_is_replaced(Relation table, Relation index);
  * Includes what REINDEX CONCURRENTLY works on, and plain indexes that have failed on this node alone.
  */
 extern List *invalid_indexes_before(CommandId command);
+extern List *index_remains_before(CommandId command);
 
 /* The remains in the database, and those of one table. */
 extern List *index_remains(void);
@@ -96,7 +97,7 @@ extern void index_remains_drop(Oid index);
 /*
  * A command that rewrites a table rebuilds its remains too, and marks them valid.  A unique one would
  * then reject committed rows after the index that it duplicates is dropped.  So list the remains
- * before a rewrite, and pass them here afterwards: this drops those that have become valid.
+ * as of the time when a rewrite had its lock, and pass them here: this drops those that have become valid.
  */
 extern void index_remains_drop_rebuilt(List *remains);
 

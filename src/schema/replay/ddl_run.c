@@ -316,10 +316,12 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 	bool		is_here = ddl_role_fits(record->role, record->role_is_superuser ? NIL : list_make1(record->role));
 	Run			run = {record, statement, effects,
 		is_here ? get_role_oid(record->role, false) : role_of_nobody(), NULL};
-	List	   *remains = IsA(statement->stmt, AlterTableStmt) ? index_remains() : NIL;
+	CommandId	first_command;
 	ErrorData  *error;
 
 	ddl_finish_needed_indexes(record, statement->stmt);
+	CommandCounterIncrement();
+	first_command = GetCurrentCommandId(false);
 
 	/* Leave a long index build to the background builder if possible, so that apply continues. */
 	if (is_for_builder(&run) && try_to(&run, make_unbuilt_index) == NULL)
@@ -343,7 +345,8 @@ ddl_run_record(const DdlRecord *record, RawStmt *statement, DdlEffects *effects)
 	}
 	if (error == NULL)
 	{
-		index_remains_drop_rebuilt(remains);
+		if (IsA(statement->stmt, AlterTableStmt))
+			index_remains_drop_rebuilt(index_remains_before(first_command));
 		return true;
 	}
 	if (!can_be_done_without(statement->stmt, error) || error_is_transient(error->sqlerrcode))

@@ -103,6 +103,25 @@ is($leader->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 't'::regclass A
 $leader->sql('ALTER TABLE t DROP CONSTRAINT t_u_key');
 is($leader->query('INSERT INTO t VALUES (3, 1)')->{stderr}, '', 'and reject no row once the constraint is dropped');
 
+# ---- Nor does a replicated rewrite, if the leftover has appeared while apply was waiting for the table.
+
+$leader->sql('CREATE TABLE rewritten (id int PRIMARY KEY)');
+$cluster->wait_applied;
+{
+	my $holder = WaitingSession->new($follower);
+	$holder->run(q{BEGIN READ WRITE; SET LOCAL quorum.ddl = 'local'; SET LOCAL allow_system_table_mods = on;
+		CREATE INDEX rewritten_pkey_ccnew ON rewritten (id);
+		UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'rewritten_pkey_ccnew'::regclass;
+		DELETE FROM pg_seclabel WHERE objoid = 'rewritten_pkey_ccnew'::regclass});
+	my $rewriter = WaitingSession->new($leader);
+	$rewriter->send('ALTER TABLE rewritten SET UNLOGGED');
+	wait_for($follower, q{pg_locks WHERE relation = 'rewritten'::regclass AND NOT granted});
+	$holder->run('COMMIT');
+	is($rewriter->outcome, '00000', 'a table is rewritten');
+	$cluster->all_show(q{SELECT count(*) FROM pg_index WHERE indrelid = 'rewritten'::regclass AND indisvalid}, 1,
+		'without making the leftover valid');
+}
+
 # ---- The follower's REINDEX replaces the primary key while apply has the table open.
 
 $leader->sql('CREATE TABLE swapped (id int PRIMARY KEY); CREATE TABLE gate (id int); INSERT INTO swapped VALUES (1), (2)');
@@ -163,7 +182,7 @@ QuorumCluster::wait_until('the leftover to be dropped', sub { $follower->sql(q{S
 $follower->append_conf('postgresql.conf', 'quorum.lock_grace_period = 200ms');
 $follower->reload;
 my ($holder, $vacuum, $killer) = map { WaitingSession->new($follower) } 1 .. 3;
-my $apply_pid = $follower->worker_pid('apply');
+$apply_pid = $follower->worker_pid('apply');
 $holder->run('BEGIN; SELECT FROM quorum.replicated_table');
 $killer->run('SELECT FROM pg_locks');    # loads what it will need while that is not locked
 $vacuum->send('SET default_transaction_read_only = off; VACUUM FULL quorum.replicated_table');
