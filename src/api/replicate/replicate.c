@@ -20,6 +20,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
@@ -41,6 +42,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "ipc/known_nodes.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
 #include "log/entries/piece.h"
@@ -200,14 +202,27 @@ check_member(const MemberState *member, Relation relation, const char *shape, co
 				 errhint(TYPES_HINT)));
 }
 
+/* It cannot answer soon.  That must not hold up the first use of one of our own tables. */
+static bool
+is_not_applying(const MemberState *member)
+{
+	KnownNode	node;
+
+	return known_nodes_find(member->node_id, &node) &&
+		(node.report.is_in_initial_sync || node.report.copy_state != COPY_NONE ||
+		 node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING);
+}
+
 static void
 check_members(Relation relation, uint32 own_node_id, const char *shape, const char *definition)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
+	bool		is_ours = RelationGetNamespace(relation) == get_namespace_oid("quorum", false);
 
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != own_node_id && !status->members[i].is_witness)
+		if (status->members[i].node_id != own_node_id && !status->members[i].is_witness &&
+			!(is_ours && is_not_applying(&status->members[i])))
 			check_member(&status->members[i], relation, shape, definition);
 	pfree(status);
 }

@@ -305,12 +305,16 @@ command_of(const DumpedStatement *statement)
 	return IsA(node, AlterTableStmt) ? linitial_node(AlterTableCmd, ((AlterTableStmt *) node)->cmds) : NULL;
 }
 
-/* ATTACH PARTITION would create the partition's copy of a kept index, and the script creates it too. */
+/*
+ * ATTACH PARTITION would create the partition's copy of a kept index, and the script creates it too.  It
+ * would demand a copy of a kept NOT VALID constraint, which the script adds only later.
+ */
 static void
-add_indexes_of_growing_parents(const Rebuild *rebuild, StringInfo changed)
+add_parts_of_growing_parents(const Rebuild *rebuild, StringInfo changed)
 {
 	ListCell   *cell;
 	ListCell   *index;
+	ListCell   *constraint;
 
 	foreach(cell, rebuild->theirs->sorted)
 	{
@@ -329,6 +333,9 @@ add_indexes_of_growing_parents(const Rebuild *rebuild, StringInfo changed)
 		foreach(index, RelationGetIndexList(parent))
 			append_key(changed, RelationRelationId, lfirst_oid(index));
 		table_close(parent, AccessShareLock);
+		foreach(constraint, internal_query_texts("SELECT oid FROM pg_constraint WHERE conrelid = $1 AND NOT convalidated",
+												 OID_PARAMETER(relid)))
+			append_key(changed, ConstraintRelationId, atooid(lfirst(constraint)));
 	}
 }
 
@@ -354,7 +361,7 @@ add_other_changes(const Rebuild *rebuild, StringInfo changed)
 	foreach(cell, toast_check_damaged(rebuild->record->schema_name))
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
 	if (copy_is_in_steps())
-		add_indexes_of_growing_parents(rebuild, changed);
+		add_parts_of_growing_parents(rebuild, changed);
 	if (rebuild->record->schema_name[0] == '\0')
 		foreach(cell, internal_query_texts(updated_extensions_query,
 										   TEXT_PARAMETER(pnstrdup(script, schema_dump_definitions(script) - script))))

@@ -23,6 +23,8 @@ $donor->sql(join ';', map { "CREATE TABLE $_ (id serial PRIMARY KEY, v int);
 $donor->sql(q{
 	CREATE TABLE parts (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
 	CREATE TABLE part_1 PARTITION OF parts FOR VALUES FROM (0) TO (100); INSERT INTO parts VALUES (1, 1);
+	CREATE TABLE part_3 PARTITION OF parts FOR VALUES FROM (200) TO (300);
+	ALTER TABLE parts ADD CHECK (v > 0) NOT VALID; ALTER TABLE parts DETACH PARTITION part_3;
 	CREATE TYPE mood AS ENUM ('sad', 'fine');
 	CREATE VIEW of_same AS TABLE same;
 	CREATE FUNCTION gate(i int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
@@ -61,6 +63,8 @@ is(locally($new, q{SELECT count(*) FROM pg_locks WHERE relation = 'filler_1'::re
 	0, 'a migration leaves no lock that the copy would wait for');
 wait_for("the migration's session has ended", q{SELECT count(*) = 0 FROM pg_stat_activity WHERE query LIKE 'SELECT quorum.wait_for%'});
 
+ok($donor->query(q{SELECT quorum.set('first', '1')}, timeout => 120)->{ok}, 'the services start without the new node');
+
 # ---- a half-copied node serves nothing ----
 
 like(locally($new, $_)->{stderr}, qr/before this node's initial sync has ended/, "refused: $_")
@@ -93,6 +97,7 @@ $donor->sql($_) foreach
 	'CREATE INDEX ON indexed (v)', 'ALTER TABLE altered ADD COLUMN w int DEFAULT 5', 'TRUNCATE emptied',
 	'DELETE FROM constrained WHERE id > 100', 'ALTER TABLE constrained ADD UNIQUE (v)', 'DROP TABLE dropped',
 	'CREATE TABLE part_2 PARTITION OF parts FOR VALUES FROM (100) TO (200)', 'INSERT INTO parts VALUES (101, 1)',
+	'ALTER TABLE parts ATTACH PARTITION part_3 FOR VALUES FROM (200) TO (300)',
 	"ALTER TYPE mood ADD VALUE 'happy'", 'GRANT SELECT ON same TO PUBLIC';
 $new->start;
 like(locally($new, 'TABLE same')->{stderr}, qr/initial sync/, 'queries are refused after the restart too');
