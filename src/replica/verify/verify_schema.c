@@ -18,6 +18,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/attempt.h"
 #include "base/util/pinned_catalog.h"
@@ -93,6 +94,7 @@ read_definitions(const char *schema_name, const char *relation_name, uint64 afte
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the node has not applied log index " UINT64_FORMAT " in time", after_index),
 				 errhint("See applied_index and last_error in quorum.status.")));
+	own_database_check_name();	/* the wait may have applied a rename */
 	if (!replicated_schemas_exist())
 		return NIL;
 

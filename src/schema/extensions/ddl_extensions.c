@@ -60,11 +60,13 @@ static const char packages_query[] =
 	" SELECT pg_catalog.string_agg(CASE extname WHEN $1 THEN extname || ' ' || extversion ELSE extname END, E'\\n')"
 	" FROM needed JOIN pg_catalog.pg_extension ON oid = extension";
 
+/* In the member's home database, because it may not have this one yet. */
 static void
 check_member(const MemberState *member, const char *packages)
 {
 	char	   *why_not = NULL;
-	PeerConnection *peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
+	PeerConnection *peer = peer_connect_to(member->conninfo, NULL, NULL, psprintf("node \"%s\"", member->node_name),
+										   &why_not);
 	PeerResult *answer;
 
 	if (peer == NULL)

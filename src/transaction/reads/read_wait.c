@@ -235,6 +235,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 			wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		}
 	}
+	own_database_check_name();	/* the log may have renamed it */
 	PG_RETURN_VOID();
 }
 
