@@ -77,7 +77,7 @@ def choose_layout(seed, rng, options, can_mount):
     layout.subscription &= layout.writes == 'leader'
     layout.own_disks = can_mount and seed % 2 == 1 and not layout.plain
     layout.function_index = seed % 3 == 0 and not options.pairs
-    layout.open_cursors = layout.related_kinds = seed % 2 == 1
+    layout.open_cursors = layout.related_kinds = layout.repeats = seed % 2 == 1
     if not (options.plain or options.pairs or options.writes == 'any') and (options.instance or seed % 8 in (0, 7)):
         # Cluster slots and subscriptions exist only in quorum.database.
         layout = replace(layout, instance=True, writes='leader', slots=False, subscription=False,

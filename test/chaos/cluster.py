@@ -27,6 +27,7 @@ class Layout:
     function_index: bool = False    # on the ledger, so that apply runs a user's function for most entries
     open_cursors: bool = False      # readers keep a table open while they are idle
     related_kinds: bool = False     # an episode with rows of a subject has its DDL too, and the other way round
+    repeats: bool = False           # a transaction may run the same statement twice
 
     @classmethod
     def draw(cls, rng):

@@ -158,7 +158,10 @@ class Client:
 
 class Writer(Client):
     def step(self):
-        self.transaction([self.draw_rows() for _ in range(self.rng.choice([1, 1, 2, 3]))])
+        groups = [self.draw_rows() for _ in range(self.rng.choice([1, 1, 2, 3]))]
+        if self.cluster.layout.repeats and self.rng.random() < 0.2:
+            groups.append(groups[-1])
+        self.transaction(groups)
 
 
 class Migrator(Client):
