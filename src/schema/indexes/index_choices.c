@@ -33,7 +33,9 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/invalid_indexes.h"
+#include "base/catalog/local_objects.h"
 #include "base/util/fixed_settings.h"
+#include "schema/common/ddl_local.h"
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
 #include "schema/indexes/index_choices.h"
@@ -114,7 +116,8 @@ twins_of(Oid relid)
 	ListCell   *other;
 
 	foreach(one, RelationGetIndexList(table))
-		rows = lappend(rows, index_row(lfirst_oid(one)));
+		if (!object_is_local(RelationRelationId, lfirst_oid(one)) && !is_name_of_remains(get_rel_name(lfirst_oid(one))))
+			rows = lappend(rows, index_row(lfirst_oid(one)));
 	relation_close(table, NoLock);
 	foreach(one, rows)
 	{
@@ -272,7 +275,7 @@ take_index(List **unsettled, const IndexChoice *choice, Oid only)
 	return InvalidOid;
 }
 
-/* Changes only the indexes that the statement has created. */
+/* Changes only the indexes that the statement has created, which may include copies of local ones. */
 static void
 follow_names(const List *choices, DdlEffects *effects)
 {
@@ -299,13 +302,17 @@ follow_names(const List *choices, DdlEffects *effects)
 	{
 		const IndexChoice *choice = lfirst(cell);
 		Oid			holder = relation_named(choice);
+		bool		is_local = OidIsValid(holder) && object_is_local(RelationRelationId, holder);
 		Oid			index;
 
-		if (OidIsValid(holder) && !list_member_oid(made, holder))
+		if (OidIsValid(holder) && !is_local && !list_member_oid(made, holder))
 			continue;
 		index = take_index(&unsettled, choice, InvalidOid);
-		if (OidIsValid(index) && index != holder)
-			give_name(effects, index, choice->name, holder);
+		if (!OidIsValid(index) || index == holder)
+			continue;
+		if (is_local)
+			ddl_set_local_aside(choice->name);
+		give_name(effects, index, choice->name, is_local ? InvalidOid : holder);
 	}
 }
 

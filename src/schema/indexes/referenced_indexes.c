@@ -58,13 +58,18 @@ referenced_indexes_follow_parent(Oid index)
 
 /* ---- before a drop ---- */
 
-/* $1 has the indexes that go, and $2 the effects.  The conditions on `other` are those of a new foreign key. */
+/*
+ * $1 has the indexes that go, and $2 the effects.  Those have only names, so a key stays where it is if its
+ * name may mean another constraint.  The conditions on `other` are those of a new foreign key.
+ */
 static const char misplaced_keys_query[] =
 	"SELECT k.oid, min(other.indexrelid) FROM pg_constraint AS k JOIN pg_index AS other ON indrelid = confrelid,"
 	" LATERAL (SELECT strpos(E'\\n' || $2, E'\\n-' || conname || E'\\n') > 0) AS origin (has_dropped)"
 	" WHERE contype = 'f' AND conparentid = 0"
 	" AND confrelid IN (SELECT indrelid FROM pg_index WHERE indexrelid = ANY ($1))"
 	" AND (conindid = ANY ($1)) <> has_dropped AND (other.indexrelid = ANY ($1)) = has_dropped"
+	" AND NOT (has_dropped AND EXISTS (SELECT FROM pg_constraint AS namesake WHERE conname = k.conname"
+	"  AND oid <> k.oid AND conparentid = 0 AND k.confrelid IN (conrelid, confrelid)))"
 	" AND indisunique AND indimmediate AND indisvalid AND indpred IS NULL"
 	" AND indnkeyatts = cardinality(confkey) AND (indkey::int2[])[0:indnkeyatts - 1] @> confkey"
 	" AND NOT EXISTS (SELECT FROM pg_seclabel WHERE provider = '" LOCAL_OBJECT_PROVIDER "'"

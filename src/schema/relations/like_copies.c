@@ -115,7 +115,7 @@ comment_targets(const DdlStatement *statement)
 
 /* ---- the origin ---- */
 
-/* LIKE copies invalid indexes too, but a node that has copied the schema since their failure lacks them. */
+/* LIKE copies an invalid index unless it is dead, as a unique one is on a node that has since copied the table. */
 static bool
 copies_invalid_index(Node *statement)
 {

@@ -21,7 +21,7 @@ extern List *like_clauses(Node *statement);
 /* On the origin, after the statement: lists the new statistics and comments in the record. */
 extern void like_copies_note(DdlStatement *statement);
 
-/* On a replica, after the statement: CREATE INDEX (char *) for each copy of an invalid index that it lacks. */
+/* On a replica, after the statement: CREATE INDEX (char *) for each index that only the origin has copied. */
 extern List *like_copies_missing_indexes(const DdlRecord *record);
 
 /* On a replica, after the statement: drops the extra copies, and sets the origin's comments. */

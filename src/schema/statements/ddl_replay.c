@@ -15,6 +15,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/index.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "tcop/tcopprot.h"
@@ -55,6 +56,7 @@ empty_tables(const DdlRecord *record)
 /*
  * The index of a partitioned table adopts matching indexes of its partitions.  On the origin that
  * can be one which a failed CREATE INDEX CONCURRENTLY left there, so this node may create more.
+ * The origin also leaves out an invalid index that the statement has created again.
  */
 static void
 forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
@@ -65,7 +67,7 @@ forget_more_indexes(const DdlRecord *record, DdlEffects *effects)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_INDEX)
+		if (object->classId == RelationRelationId && OidIsValid(IndexGetRelation(object->objectId, true)))
 			(void) ddl_effects_forget_extra(effects, object->objectId, record->effects);
 	}
 }

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "schema/relations/pending_detach.h"
 
 #include "log/sequences/number_shares.h"
 #include "schema/common/ddl_session.h"
@@ -142,13 +143,13 @@ static const StatementKind *const kinds[] = {
 			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
 			   .before = {ddl_note_new_owners, ddl_rows_before, obsolete_indexes_before},
 			   .targets = {ddl_target_relation},
-			   .after = {ddl_check_new_parents}, .rows = {ddl_rows_after},
+			   .after = {ddl_check_new_parents}, .admit = {pending_detach_check}, .rows = {ddl_rows_after},
 			   .describe = {ddl_resolve_text, index_choices_note},
 			   .adapt = {ddl_adapt_alter_table}, .prepare = {concurrent_replay_step, ddl_checked_begin},
 			   .finish = {ddl_checked_end, index_choices_follow}, .last = {settle_sequence}),
 	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation), .constants = CONSTANTS_INDEXES,
 			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement,
-			   .before = {obsolete_indexes_before}, .describe = {index_choices_note},
+			   .before = {obsolete_indexes_before}, .admit = {pending_detach_check}, .describe = {index_choices_note},
 			   .adapt = {ddl_adapt_index}, .prepare = {concurrent_replay_step}, .finish = {index_choices_follow}),
 	REPLICATED(ViewStmt, .names_replicated = ddl_creates_replicated),
 	REPLICATED(RefreshMatViewStmt, .relation = offsetof(RefreshMatViewStmt, relation),
@@ -198,7 +199,7 @@ static const StatementKind *const kinds[] = {
 			   .adapt = {ddl_adapt_drop}, .prepare = {concurrent_replay_step}),
 	REPLICATED(RenameStmt, .only_if = renames_shared_definition,
 			   .relation = offsetof(RenameStmt, relation), .lock_mode = AccessExclusiveLock,
-			   .prepare = {local_roles_adapt_statement}),
+			   .admit = {pending_detach_check}, .prepare = {local_roles_adapt_statement}),
 	REPLICATED(AlterObjectSchemaStmt,
 			   .relation = offsetof(AlterObjectSchemaStmt, relation), .lock_mode = AccessExclusiveLock,
 			   .check = {ddl_check_move}),

@@ -210,6 +210,8 @@ $_->finish foreach @readers;
 # ---- a failover in the middle, and a node that joins afterwards
 create_tables();
 cancel(held_up($leader, 'BEGIN; SELECT FROM p', 'ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY'));
+like($leader->query($_)->{stderr}, qr/55000: .* while its partition "p1" is pending detach/, "no dump could reproduce $_")
+  foreach 'ALTER TABLE p ADD added int', 'ALTER TABLE p RENAME k TO renamed', 'CREATE INDEX ON p (k)';
 ($old, $migration) = held_up($leader, $snapshot, 'CREATE UNIQUE INDEX CONCURRENTLY u ON t (a)');
 my $former = $leader;
 $former->kill9(all => 1);

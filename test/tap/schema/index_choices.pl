@@ -52,7 +52,7 @@ $leader->sql(q{
 	ALTER TABLE to_w ATTACH PARTITION old DEFAULT;
 	ALTER TABLE w ADD CONSTRAINT w_a UNIQUE (n)});
 
-# The join leaves out the invalid index.
+# On the node that joins, this index is dead as well as invalid.
 $leader->sql('CREATE TABLE failed (n int); INSERT INTO failed VALUES (1), (1)');
 is($leader->query('CREATE UNIQUE INDEX CONCURRENTLY failed_z ON failed (n)')->{sqlstate}, '23505', 'a build fails');
 $leader->sql(q{CREATE INDEX failed_y ON failed (n); COMMENT ON INDEX failed_z IS 'invalid'});
@@ -92,6 +92,8 @@ foreach my $statement (
 	'DROP INDEX q_n, p_x',
 	'CREATE INDEX ON ONLY q (n)',
 	'CREATE TABLE renamed1 PARTITION OF renamed DEFAULT; CREATE TABLE renamed2 (LIKE renamed INCLUDING ALL)',
+	'CREATE INDEX ON ONLY renamed (id); ALTER TABLE renamed ALTER id TYPE bigint',
+	'ALTER TABLE u ADD CONSTRAINT r_e_fkey UNIQUE (e); ALTER TABLE u DROP CONSTRAINT r_e_fkey',
 	'DROP INDEX CONCURRENTLY u_ea',
 	'DROP INDEX u_fa',
 	'ALTER TABLE u DROP CONSTRAINT u_g_key',
@@ -105,5 +107,17 @@ foreach my $statement (
 	$cluster->wait_applied;
 	is(indexes_of($follower), indexes_of($leader), 'gives the same indexes and foreign keys');
 }
+
+# The copy of a local index takes the generated name first.
+foreach my $node ($leader, $follower)
+{
+	my $table = 'on_' . $node->name;
+	$leader->sql("CREATE TABLE $table (n int) PARTITION BY LIST (n)");
+	$cluster->wait_applied;
+	$node->sql("SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE INDEX ${table}_l ON $table (n)");
+	is($leader->query("CREATE INDEX ON $table (n); CREATE TABLE ${table}_1 PARTITION OF $table DEFAULT")->{stderr}, '',
+		'a partition is created beside a local index on ' . $node->name);
+}
+is($follower->sql('SELECT DISTINCT outcome FROM quorum.verify_schema()'), 'equal', 'the definitions are equal');
 
 done_testing();
