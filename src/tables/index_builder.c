@@ -415,56 +415,67 @@ drop_remains_concurrently(MemoryContext context)
 
 /* ---- building ---- */
 
-/* Returns false if the index is no longer in that state. */
+/* A request of the kind NOTE_MEMORY is for an unbuilt index, and the others are for a valid one. */
 static bool
-find_name(Oid index, IndexState state, MemoryContext context, RangeVar **name, Oid *table)
+is_still_wanted(const IndexNote *request)
 {
-	bool		is_there;
-
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	is_there = index_state(index) == state;
-	if (is_there)
-	{
-		char	   *schema_name = get_namespace_name(get_rel_namespace(index));
-		char	   *index_name = get_rel_name(index);
-
-		*table = IndexGetRelation(index, true);
-		MemoryContextSwitchTo(context);
-		*name = makeRangeVar(pstrdup(schema_name), pstrdup(index_name), -1);
-	}
-	PopActiveSnapshot();
-	CommitTransactionCommand();
-	return is_there;
+	return index_state(request->object) == (request->kind == NOTE_MEMORY ? INDEX_UNBUILT : INDEX_VALID);
 }
 
-/* Runs REINDEX, which commits several times if it is concurrent. */
-static void
-rebuild(RangeVar *name, const IndexNote *request)
+/* Returns the index's name, or NULL if the request is obsolete.  Apply may change both until the table is locked. */
+static RangeVar *
+lock_table_of(const IndexNote *request, LOCKMODE mode, MemoryContext context)
+{
+	Oid			index = request->object;
+	Oid			table = is_still_wanted(request) ? IndexGetRelation(index, true) : InvalidOid;
+	MemoryContext old_context;
+	RangeVar   *name;
+
+	if (!OidIsValid(table))
+		return NULL;
+	publish_table(table);
+	LockRelationOid(table, mode);
+	if (!is_still_wanted(request))
+		return NULL;
+	old_context = MemoryContextSwitchTo(context);
+	name = makeRangeVar(get_namespace_name(get_rel_namespace(index)), get_rel_name(index), -1);
+	MemoryContextSwitchTo(old_context);
+	return name;
+}
+
+/* Runs REINDEX, which commits several times if it is concurrent.  Returns the index's name, or NULL as above. */
+static RangeVar *
+rebuild(const IndexNote *request, MemoryContext context)
 {
 	ReindexStmt *statement = makeNode(ReindexStmt);
 	bool		is_concurrent = request->kind != NOTE_REBUILD_LOCKED;
 	uint32		memory_kb = Min(Max(request->number, MIN_MEMORY_KB), MAX_KILOBYTES);
+	RangeVar   *name;
 
 	statement->kind = REINDEX_OBJECT_INDEX;
-	statement->relation = name;
 	statement->params = is_concurrent ? list_make1(makeDefElem("concurrently", NULL, -1)) : NIL;
 	SetConfigOption("maintenance_work_mem", request->number != 0 ? psprintf("%u", memory_kb) : NULL,
 					PGC_SUSET, PGC_S_SESSION);
 	SetCurrentStatementStartTimestamp();
-	pgstat_report_activity(STATE_RUNNING,
-						   psprintf("building index %s",
-									quote_qualified_identifier(name->schemaname, name->relname)));
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; CONCURRENTLY pops it */
 	if (!is_concurrent)
 		(void) set_config_option("lock_timeout", LOCK_PATIENCE, PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_LOCAL, true, 0, false);
-	ExecReindex(make_parsestate(NULL), statement, true);
+	name = lock_table_of(request, is_concurrent ? ShareUpdateExclusiveLock : ShareLock, context);
+	if (name != NULL)
+	{
+		pgstat_report_activity(STATE_RUNNING,
+							   psprintf("building index %s",
+										quote_qualified_identifier(name->schemaname, name->relname)));
+		statement->relation = name;
+		ExecReindex(make_parsestate(NULL), statement, true);
+	}
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
 	CommitTransactionCommand();
 	pgstat_report_activity(STATE_IDLE, NULL);
+	return name;
 }
 
 static void
@@ -500,16 +511,15 @@ is_transient(int sqlerrcode)
 		sqlerrcode == ERRCODE_UNDEFINED_TABLE;
 }
 
-/* Returns whether the index was built. */
-static bool
-rebuild_or_give_up(const IndexNote *request, RangeVar *name, MemoryContext context)
+/* Returns the index's name if it was built. */
+static RangeVar *
+rebuild_or_give_up(const IndexNote *request, MemoryContext context)
 {
-	volatile bool is_built = false;
+	RangeVar   *volatile name = NULL;
 
 	PG_TRY();
 	{
-		rebuild(name, request);
-		is_built = true;
+		name = rebuild(request, context);
 	}
 	PG_CATCH();
 	{
@@ -525,25 +535,18 @@ rebuild_or_give_up(const IndexNote *request, RangeVar *name, MemoryContext conte
 			mark_damaged(request->object);
 	}
 	PG_END_TRY();
-	return is_built;
+	return name;
 }
 
-/* A request of the kind NOTE_MEMORY is for an unbuilt index, and the others are for a valid one. */
 static void
 build(const IndexNote *request, MemoryContext context)
 {
 	RangeVar   *name;
-	Oid			table;
-	bool		is_built;
 
-	if (!find_name(request->object, request->kind == NOTE_MEMORY ? INDEX_UNBUILT : INDEX_VALID,
-				   context, &name, &table))
-		return;
 	MemoryContextSwitchTo(context);
-	publish_table(table);
-	is_built = rebuild_or_give_up(request, name, context);
+	name = rebuild_or_give_up(request, context);
 	publish_table(InvalidOid);
-	if (is_built && request->kind != NOTE_MEMORY)
+	if (name != NULL && request->kind != NOTE_MEMORY)
 	{
 		XLogFlush(XactLastCommitEnd);
 		reindex_queue_note_rebuilt(name);

@@ -181,7 +181,7 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
 		InvalidIndex *invalid = index->indisvalid ? NULL : describe(index, snapshot);
 
 		if (invalid != NULL &&
-			(only_remains ? is_name_of_remains(NameStr(invalid->name)) : !awaits_rebuild(index)) &&
+			(is_name_of_remains(NameStr(invalid->name)) || (!only_remains && !awaits_rebuild(index))) &&
 			relation_has_replicated_schema(index->indrelid))
 			found = lappend(found, invalid);
 	}

@@ -213,9 +213,15 @@ find_index(const char *schema_name, const char *name, Oid *table)
 	Oid			schema = schema_name != NULL ? get_namespace_oid(schema_name, true) : InvalidOid;
 	Oid			index = get_relname_relid(name, schema);
 
-	*table = OidIsValid(index) ? IndexGetRelation(index, true) : InvalidOid;
-	if (!OidIsValid(*table))
-		return InvalidOid;
+	while (!OidIsValid(*table = IndexGetRelation(index, true)))
+	{
+		Oid			replaced = index;
+
+		AcceptInvalidationMessages();
+		index = get_relname_relid(name, schema);
+		if (index == replaced)
+			return InvalidOid;
+	}
 	LockRelationOid(*table, ShareUpdateExclusiveLock);
 	index = get_relname_relid(name, schema);
 	return relation_has_replicated_schema(index) ? index : InvalidOid;

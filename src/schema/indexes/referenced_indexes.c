@@ -2,16 +2,20 @@
  * referenced_indexes.c
  *	  Changes which index a foreign key depends on; see the header.
  *
- * Locks: none beyond the statement's.  REINDEX CONCURRENTLY changes the same columns in the same way.
+ * Locks: those that the statement is about to take on the referenced table.  Like REINDEX CONCURRENTLY,
+ * this changes a foreign key without a lock on the referencing one.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "nodes/parsenodes.h"
+#include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/lsyscache.h"
 
@@ -111,8 +115,8 @@ index_of_constraint(const RangeVar *table, const char *name)
 	return OidIsValid(relid) ? get_constraint_index(get_relation_constraint_oid(relid, name, true)) : InvalidOid;
 }
 
-void
-referenced_indexes_before_statement(Node *statement, const char *effects)
+static List *
+indexes_dropped_by(Node *statement)
 {
 	List	   *indexes = NIL;
 	ListCell   *cell;
@@ -125,5 +129,25 @@ referenced_indexes_before_statement(Node *statement, const char *effects)
 			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_DropConstraint)
 				indexes = lappend_oid(indexes, index_of_constraint(((AlterTableStmt *) statement)->relation,
 																   lfirst_node(AlterTableCmd, cell)->name));
-	before_dropping(indexes, effects);
+	return indexes;
+}
+
+void
+referenced_indexes_before_statement(Node *statement, const char *effects)
+{
+	ListCell   *cell;
+
+	foreach(cell, indexes_dropped_by(statement))
+	{
+		Oid			table = IndexGetRelation(lfirst_oid(cell), true);
+
+		if (!OidIsValid(table))
+			continue;
+		LockRelationOid(table, AccessExclusiveLock);
+		if (get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE)
+			(void) find_all_inheritors(table, AccessExclusiveLock, NULL);
+	}
+
+	/* Until now, REINDEX CONCURRENTLY could give the indexes other OIDs. */
+	before_dropping(indexes_dropped_by(statement), effects);
 }

@@ -122,6 +122,16 @@ $cluster->wait_applied;
 		'without making the leftover valid');
 }
 
+# ---- A builder that was ended after its swap leaves the old index with the flags of an unbuilt one.
+
+$follower->sql(q{BEGIN READ WRITE; SET LOCAL quorum.ddl = 'local'; SET LOCAL allow_system_table_mods = on;
+	CREATE INDEX t_pkey_ccold ON t (id);
+	UPDATE pg_index SET indisvalid = false, indisready = false, indcheckxmin = true WHERE indexrelid = 't_pkey_ccold'::regclass;
+	DELETE FROM pg_seclabel WHERE objoid = 't_pkey_ccold'::regclass; COMMIT;
+	SET default_transaction_read_only = off; VACUUM FULL t});
+is($follower->sql(q{SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('t_pkey_ccold') AND indisvalid}), 0,
+	'VACUUM FULL does not make it valid');
+
 # ---- The follower's REINDEX replaces the primary key while apply has the table open.
 
 $leader->sql('CREATE TABLE swapped (id int PRIMARY KEY); CREATE TABLE gate (id int); INSERT INTO swapped VALUES (1), (2)');
