@@ -93,6 +93,8 @@ class ServerLogs:
                 time.sleep(1)
             trace = stack_trace(kept)
             kept.unlink()
+            if 'signal SIGQUIT' in trace:
+                continue        # after a crash the postmaster sends that to a backend's children too, such as pg_dump
             frames = [name for name in re.findall(r'^#\d+\s+(\w+)', trace, re.MULTILINE)
                       if not re.match('_|abort|raise|Exceptional', name)]
             if node in self.may_dump_core and (len(frames) < 2 or 'errfinish' in frames):

@@ -189,4 +189,5 @@ def stack_trace(*target):
         return '(gdb is not installed)'
     output = subprocess.run(['gdb', '-q', '-batch', '-nx', '-iex', 'set debuginfod enabled off', '-ex', 'bt 100',
                              BIN / 'postgres', *map(str, target)], capture_output=True, text=True).stdout
-    return '\n'.join(re.sub(r'0x\w+ in | \(.*\)', '', line) for line in output.splitlines() if line.startswith('#'))
+    return '\n'.join(re.sub(r'0x\w+ in | \(.*\)', '', line) for line in output.splitlines()
+                     if line.startswith(('#', 'Core was', 'Program terminated')))

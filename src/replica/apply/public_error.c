@@ -44,6 +44,12 @@ lacks(const ErrorData *error, const char *kind)
 	return error->message_id != NULL && strcmp(error->message_id, psprintf("%s \"%%s\" does not exist", kind)) == 0;
 }
 
+static bool
+names_relation_file(const char *message)
+{
+	return strstr(message, "\"base/") != NULL || strstr(message, "\"pg_tblspc/") != NULL;
+}
+
 const char *
 public_error_remedy(const ErrorData *error)
 {
@@ -54,6 +60,8 @@ public_error_remedy(const ErrorData *error)
 	if (lacks(error, "role"))
 		return "Run CREATE ROLE. Roles are replicated only with the whole database, and only if "
 			   "they are created there.";
+	if (error->sqlerrcode == ERRCODE_UNDEFINED_FILE && names_relation_file(error->message))
+		return NULL;			/* a donor has replaced it since its snapshot */
 	for (int i = 0; i < lengthof(remedies); i++)
 		if (remedies[i].sqlerrcode == error->sqlerrcode)
 			return remedies[i].text;
@@ -147,7 +155,8 @@ public_error_text(const ErrorData *error)
 	const char *remedy = public_error_remedy(error);
 	char	   *message = public_error_message(error);
 
-	if (remedy == NULL)
+	/* The message may be such a text of a database worker. */
+	if (remedy == NULL || pg_str_endswith(message, remedy))
 		return message;
 	return psprintf("%s%s %s", message, pg_str_endswith(message, ".") ? "" : ".", remedy);
 }
