@@ -13,6 +13,12 @@ from servers import PATIENCE
 from statements import DATABASES, DDL, MAINTENANCE, ROWS, STANDALONE
 from workload import Maintainer, Migrator, Reader, Writer
 
+# PostgreSQL does not detect that VACUUM waits for the pin of a cursor whose session queues behind it for a lock.
+_END_PIN_DEADLOCK = """
+    SELECT pg_cancel_backend(pid) FROM pg_stat_activity
+    WHERE wait_event = 'BufferPin' AND query ^@ 'VACUUM'
+      AND pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity WHERE application_name = 'chaos')"""
+
 
 @dataclass
 class Plan:
@@ -124,6 +130,9 @@ class Episode:
             while thread.is_alive() and not self.is_overdue():
                 self._calm()
                 thread.join(2)
+                if time.monotonic() > self.ended_at + PATIENCE / 3:
+                    for node in self.cluster.data_nodes:
+                        node.attempt(_END_PIN_DEADLOCK, 5)
                 self.logs.scan()
         self._calm()
         if stuck := [thread.name for thread in threads if thread.is_alive()]:
