@@ -153,6 +153,7 @@ ROWS = {
     'names': Kind('names', [
         "INSERT INTO refs (id, c, o) VALUES ({k}, 'q{z}', 'o{z}') "
         'ON CONFLICT (id) DO UPDATE SET c = excluded.c, o = excluded.o',
+        "INSERT INTO refs (id, c) VALUES ({r}, 'q{z}') ON CONFLICT DO NOTHING",     # no later write hides a wrong one
         'DELETE FROM refs WHERE id = {k}',
         "SELECT nextval('q{z}')"]),
     'coordination': Kind('', [
