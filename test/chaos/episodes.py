@@ -10,8 +10,10 @@ from databases import Administrator
 from disturbances import RATES
 from faults import FAULTS, Nemesis
 from servers import PATIENCE
-from statements import DATABASES, DDL, MAINTENANCE, ROWS, STANDALONE
+from statements import DATABASES, DDL, KINDS, MAINTENANCE, ROWS, STANDALONE
 from workload import Maintainer, Migrator, Reader, Writer
+
+FOCUS_SECONDS = 3
 
 # PostgreSQL does not detect that VACUUM waits for the pin of a cursor whose session queues behind it for a lock.
 _END_PIN_DEADLOCK = """
@@ -49,9 +51,8 @@ class Plan:
 
         def related(names, chosen, others):
             """The kinds that are not chosen yet, and have the same subjects as one of the others."""
-            kinds = ROWS | DDL | STANDALONE
-            subjects = {kinds[name].subjects for name in others} - {''}
-            return [name for name in names if name not in chosen and kinds[name].subjects in subjects
+            subjects = {KINDS[name].subjects for name in others} - {''}
+            return [name for name in names if name not in chosen and KINDS[name].subjects in subjects
                     and not re.fullmatch(options.without, name)]
 
         rows = some(usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
@@ -84,6 +85,14 @@ class Episode:
     @property
     def is_running(self):
         return not self.ended.is_set()
+
+    def focus(self):
+        """Subjects that have both rows and DDL in this episode, or None.  They take turns."""
+        shared = sorted({KINDS[name].subjects for name in self.plan.rows}
+                        & {KINDS[name].subjects for name in self.plan.ddl} - {''})
+        if not shared or not self.cluster.layout.related_kinds:
+            return None
+        return shared[int(time.monotonic() / FOCUS_SECONDS) % len(shared)]
 
     def is_overdue(self):
         """Faults and disturbances have ended, and whatever still runs has had its time."""

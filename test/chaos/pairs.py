@@ -15,7 +15,7 @@ import schema
 from oracles import differences, read_state
 from servers import PATIENCE, wait_for
 from sessions import Failure, Session
-from statements import DDL, ROWS, STANDALONE, fill
+from statements import KINDS, STANDALONE, fill
 
 JUDGE_EVERY = 200       # pairs; in between, only the logs and the pair's own subjects are checked
 PAIRS_PER_CLUSTER = 1000    # its catalogs and caches grow, which slows it down
@@ -31,7 +31,7 @@ class Entry:
 
 def entries():
     return [Entry(f'{name}.{number}', name, template, kind.subjects.split())
-            for name, kind in (ROWS | DDL | STANDALONE).items()
+            for name, kind in KINDS.items()
             for number, template in enumerate(kind.statements, 1)]
 
 

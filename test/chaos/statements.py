@@ -296,6 +296,8 @@ STANDALONE = {
     'procedure': Kind('kv', ['CALL steps({a})', 'DISCARD ALL']),
 }
 
+KINDS = ROWS | DDL | STANDALONE
+
 _LOCAL = "SET LOCAL quorum.ddl = 'local'; "
 
 # What a superuser runs on any node.

@@ -6,7 +6,7 @@ import time
 
 import schema
 from sessions import PROTOCOLS, Failure, Session
-from statements import DDL, MAINTENANCE, READS, ROWS, STANDALONE, draw_values, fill, literal
+from statements import DDL, KINDS, MAINTENANCE, READS, ROWS, STANDALONE, draw_values, fill, literal
 
 _NOT_IN_PIPELINE = re.compile('COPY|LOCK|DECLARE|SET LOCAL|UPDATE acct')
 
@@ -95,8 +95,14 @@ class Client:
         values = draw_values(self.rng, self.plan.tables, self.session.server.name)
         return fill(self.rng.choice(templates), values)
 
+    def choose_kind(self, names):
+        """Half of the time, all clients work on the same subjects."""
+        focus = self.episode.focus()
+        focused = [name for name in names if KINDS[name].subjects == focus]
+        return self.rng.choice(focused if focused and self.rng.random() < 0.5 else names)
+
     def draw_rows(self):
-        return self.draw(ROWS[self.rng.choice(self.plan.rows)].statements)
+        return self.draw(ROWS[self.choose_kind(self.plan.rows)].statements)
 
     def transaction(self, groups):
         """Runs groups of statements.  A savepoint may undo a group, but never a part of one."""
@@ -169,7 +175,7 @@ class Migrator(Client):
 
     def step(self):
         rng = self.rng
-        kind = rng.choice(self.plan.ddl)
+        kind = self.choose_kind(self.plan.ddl)
         if kind in STANDALONE:
             self.session.run(*self.draw(STANDALONE[kind].statements))
         else:
