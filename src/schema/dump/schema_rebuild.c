@@ -360,6 +360,10 @@ add_other_changes(const Rebuild *rebuild, StringInfo changed)
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
 	foreach(cell, toast_check_damaged(rebuild->record->schema_name))
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
+
+	/* The script could not even set the owner of these. */
+	foreach(cell, internal_query_oids("SELECT inhrelid FROM pg_inherits WHERE inhdetachpending"))
+		append_key(changed, RelationRelationId, lfirst_oid(cell));
 	if (copy_is_in_steps())
 		add_parts_of_growing_parents(rebuild, changed);
 	if (rebuild->record->schema_name[0] == '\0')

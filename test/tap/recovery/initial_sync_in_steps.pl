@@ -6,6 +6,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $conf = "max_worker_processes = 16\nautovacuum = off\n";
 my $cluster = QuorumCluster->new(nodes => 1, database => 0, conf => $conf);
@@ -34,6 +35,18 @@ $donor->sql(q{
 	CREATE INDEX ON gated (gate(v))});
 $donor->sql(join ';', map { "CREATE TABLE filler_$_ (id int PRIMARY KEY, m mood)" } 1 .. 25);
 $donor->sql('SELECT quorum.replicate_database()', timeout => 180);
+
+$donor->sql('CREATE TABLE leaving (id int) PARTITION BY LIST (id); CREATE TABLE pending PARTITION OF leaving FOR VALUES IN (1)');
+{
+	my ($reader, $detach) = map { WaitingSession->new($donor) } 1 .. 2;
+	$reader->run('BEGIN; TABLE leaving');
+	$detach->send('ALTER TABLE leaving DETACH PARTITION pending CONCURRENTLY');
+	QuorumCluster::wait_until('the detach to be pending',
+		sub { $detach->is_done || $donor->sql('SELECT bool_or(inhdetachpending) FROM pg_inherits') eq 't' });
+	$donor->sql('SELECT pg_cancel_backend(' . $detach->backend_pid . ')');
+	is($detach->outcome, '57014', 'a partition stays pending detach');
+	$_->finish foreach $reader, $detach;
+}
 
 sub locally { my ($node, $sql) = @_; return $node->query("SET quorum.read_consistency = 'local'; $sql"); }
 sub wait_for { my ($what, $sql) = @_; QuorumCluster::wait_until($what, sub { (locally($new, $sql)->{rows} // '') eq 't' }); return; }
