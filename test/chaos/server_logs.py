@@ -45,6 +45,7 @@ class ServerLogs:
         self.out_of_space = set()   # processes that abort, as PostgreSQL's do when they cannot write WAL
         self.may_dump_core = set()  # their nodes
         self.failed_checkpoints = set()     # nodes whose checkpointer has found no space
+        self.failed_starts = set()  # nodes on which a database worker has found none to start
 
     def scan(self):
         with self.lock:
@@ -75,12 +76,15 @@ class ServerLogs:
             self.may_dump_core.add(node)
         if node.disk and re.match(r'<checkpointer> \w+ 53100', summary):
             self.failed_checkpoints.add(node)
+        if node.disk and summary.startswith('<quorum database worker> FATAL XX000 could not write init file'):
+            self.failed_starts.add(node)
         if re.search('terminated by signal (?!9:|15:)', message['text']):
             self.journal.report('crash', message['text'], detail)
         elif 'copying the replicated tables' in summary and node not in self.cluster.may_copy:
             self.journal.report('stop', 'a resync that nobody asked for', detail)
         elif not (EXPECTED.match(summary)
                   or node in self.failed_checkpoints and EXPECTED.match(f'failed checkpoint {summary}')
+                  or node in self.failed_starts and EXPECTED.match(f'failed start {summary}')
                   or self.cluster.layout.few_workers and EXPECTED.match(f'few workers {summary}')):
             self.journal.report('log', summary, detail, fatal='is quarantined' in summary)
 

@@ -27,6 +27,7 @@
 #include "base/catalog/instance.h"
 #include "base/node/upkeep_request.h"
 #include "base/util/catalog_scan.h"
+#include "base/util/wal_flush.h"
 #include "schema/databases/database_files.h"
 
 #define CREATION_LOCK 0x5143	/* a sub-ID that PostgreSQL itself never locks */
@@ -101,6 +102,9 @@ clean_up_after(Oid database)
 			if (tablespace != GLOBALTABLESPACE_OID)
 				remove_directory(database, tablespace);
 		}
+
+	/* A command that failed has removed its own directory, but has not flushed the record of that. */
+	(void) wal_flush_all();
 	(void) durable_unlink(path_of_note(database), ERROR);
 	return true;
 }
