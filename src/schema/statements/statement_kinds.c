@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "schema/relations/index_choices.h"
 #include "schema/relations/pending_detach.h"
 
 #include "log/sequences/number_shares.h"
@@ -19,7 +20,6 @@
 #include "schema/extensions/ddl_extensions.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
-#include "schema/indexes/index_choices.h"
 #include "schema/indexes/obsolete_indexes.h"
 #include "schema/indexes/repeated_reindex.h"
 #include "schema/locks/ddl_locks.h"

@@ -38,8 +38,8 @@
 #include "schema/common/ddl_local.h"
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
-#include "schema/indexes/index_choices.h"
 #include "schema/indexes/referenced_indexes.h"
+#include "schema/relations/index_choices.h"
 #include "schema/relations/like_copies.h"
 
 /* No column or table has this name, so it is no key of another group of constants. */
