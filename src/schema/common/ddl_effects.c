@@ -582,13 +582,19 @@ ddl_effects_match(const DdlEffects *effects, const char *origin_text)
 }
 
 bool
+ddl_effects_text_creates(const char *text, const char *name)
+{
+	return strstr(text, psprintf("+%s\n", name)) != NULL;
+}
+
+bool
 ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text)
 {
 	const char *name = psprintf("+%s", get_rel_name(relid));
 	int			count = list_length(effects->names);
 	ListCell   *cell;
 
-	if (strstr(origin_text, psprintf("%s\n", name)) != NULL)
+	if (ddl_effects_text_creates(origin_text, get_rel_name(relid)))
 		return false;
 	foreach(cell, effects->names)
 		if (strcmp(lfirst(cell), name) == 0)

@@ -55,6 +55,9 @@ extern char *ddl_effects_text(const DdlEffects *effects);
 /* Did the statement do here what ddl_effects_text() reported on its origin? */
 extern bool ddl_effects_match(const DdlEffects *effects, const char *origin_text);
 
+/* According to that text, was something created under this name?  An event trigger may have renamed it since. */
+extern bool ddl_effects_text_creates(const char *text, const char *name);
+
 /* If the origin did not create this new relation, removes it from the names and returns true. */
 extern bool ddl_effects_forget_extra(DdlEffects *effects, Oid relid, const char *origin_text);
 

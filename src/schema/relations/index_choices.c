@@ -277,7 +277,7 @@ take_index(List **unsettled, const IndexChoice *choice, Oid only)
 
 /* Changes only the indexes that the statement has created, which may include copies of local ones. */
 static void
-follow_names(const List *choices, DdlEffects *effects)
+follow_names(const List *choices, DdlEffects *effects, const char *origin_effects)
 {
 	List	   *made = new_indexes(effects);
 	List	   *unsettled = NIL;
@@ -305,7 +305,8 @@ follow_names(const List *choices, DdlEffects *effects)
 		bool		is_local = OidIsValid(holder) && object_is_local(RelationRelationId, holder);
 		Oid			index;
 
-		if (OidIsValid(holder) && !is_local && !list_member_oid(made, holder))
+		if (!ddl_effects_text_creates(origin_effects, choice->name) ||
+			(OidIsValid(holder) && !is_local && !list_member_oid(made, holder)))
 			continue;
 		index = take_index(&unsettled, choice, InvalidOid);
 		if (!OidIsValid(index) || index == holder)
@@ -427,7 +428,7 @@ follow_choices(void *argument)
 	int			level = NewGUCNestLevel();
 
 	fix_text_settings();
-	follow_names(choices, &statement->effects);
+	follow_names(choices, &statement->effects, statement->record.effects);
 	follow_parents(choices);
 	AtEOXact_GUC(true, level);
 }

@@ -191,7 +191,8 @@ like_copies_missing_indexes(const DdlRecord *record)
 	List	   *statements = NIL;
 
 	for (int i = 0; i + INDEX_FIELDS <= list_length(fields); i += INDEX_FIELDS)
-		if (!OidIsValid(get_relname_relid(list_nth(fields, i + 1), get_namespace_oid(list_nth(fields, i), true))))
+		if (ddl_effects_text_creates(record->effects, list_nth(fields, i + 1)) &&
+			!OidIsValid(get_relname_relid(list_nth(fields, i + 1), get_namespace_oid(list_nth(fields, i), true))))
 			statements = lappend(statements, list_nth(fields, i + 2));
 	return statements;
 }
