@@ -186,7 +186,7 @@ comparison_begin(Comparison *comparison, const ReplicatedTable *table, uint64 no
 	comparison->index = propose_comparison(table->table_id, donor_id, nonce);
 	await_turn(comparison->index);
 
-	/* Apply has locked the table and waits for us.  So whoever has queued behind it would never be done. */
+	/* Apply holds a lock on the table and waits for us, so waiting behind a queued VACUUM FULL would deadlock. */
 	if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),

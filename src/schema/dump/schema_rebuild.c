@@ -361,7 +361,7 @@ add_other_changes(const Rebuild *rebuild, StringInfo changed)
 	foreach(cell, toast_check_damaged(rebuild->record->schema_name))
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
 
-	/* The script could not even set the owner of these. */
+	/* PostgreSQL refuses any ALTER TABLE of a partition that is pending detach, even the script's OWNER TO. */
 	foreach(cell, internal_query_oids("SELECT inhrelid FROM pg_inherits WHERE inhdetachpending"))
 		append_key(changed, RelationRelationId, lfirst_oid(cell));
 	if (copy_is_in_steps())

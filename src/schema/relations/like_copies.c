@@ -115,7 +115,10 @@ comment_targets(const DdlStatement *statement)
 
 /* ---- the origin ---- */
 
-/* LIKE copies an invalid index unless it is dead, as a unique one is on a node that has since copied the table. */
+/*
+ * LIKE copies invalid indexes too, unless indislive is false.  A join or a resync clears that flag of an
+ * invalid unique index (replicated_table_bury_invalid_indexes()), so such a node makes fewer copies.
+ */
 static bool
 copies_invalid_index(Node *statement)
 {
