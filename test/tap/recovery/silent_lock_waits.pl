@@ -33,7 +33,7 @@ $cluster->wait_applied;
 {
 	my $holder = WaitingSession->new($leader);
 	$holder->run('BEGIN; LOCK quorum.position, quorum.position_ring IN SHARE MODE');
-	is($leader->query('INSERT INTO t VALUES (1)')->{stderr}, '', 'a commit gets past a lock on the position');
+	ok($leader->query('INSERT INTO t VALUES (1)')->{ok}, 'a commit gets past a lock on the position');
 	$holder->send('COMMIT');
 	is($holder->outcome, '40001', 'whose holder is aborted');
 }

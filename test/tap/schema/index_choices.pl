@@ -60,6 +60,14 @@ my $follower = $cluster->add_instance('n2');
 $cluster->join_node($follower, $leader);
 $cluster->wait_applied;
 
+sub succeeds
+{
+	my ($sql, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $result = $leader->query($sql, timeout => 120);
+	return ok($result->{ok} && $result->{stderr} eq '', $name) || diag($result->{stderr});
+}
+
 sub indexes_of
 {
 	my ($node) = @_;
@@ -103,7 +111,7 @@ foreach my $statement (
 	'ALTER TABLE to_w DETACH PARTITION old; ALTER TABLE old DROP CONSTRAINT old_n_fkey',
 	'ALTER TABLE p ALTER n TYPE bigint')
 {
-	is($leader->query("SET client_min_messages = warning; $statement")->{stderr}, '', $statement);
+	succeeds("SET client_min_messages = warning; $statement", $statement);
 	$cluster->wait_applied;
 	is(indexes_of($follower), indexes_of($leader), 'gives the same indexes and foreign keys');
 }
@@ -115,7 +123,7 @@ foreach my $node ($leader, $follower)
 	$leader->sql("CREATE TABLE $table (n int) PARTITION BY LIST (n)");
 	$cluster->wait_applied;
 	$node->sql("SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE INDEX ${table}_l ON $table (n)");
-	is($leader->query("CREATE INDEX ON $table (n); CREATE TABLE ${table}_1 PARTITION OF $table DEFAULT")->{stderr}, '',
+	succeeds("CREATE INDEX ON $table (n); CREATE TABLE ${table}_1 PARTITION OF $table DEFAULT",
 		'a partition is created beside a local index on ' . $node->name);
 }
 is($follower->sql('SELECT DISTINCT outcome FROM quorum.verify_schema()'), 'equal', 'the definitions are equal');

@@ -38,8 +38,9 @@ like($leader->query($_, timeout => 120)->{stderr}, qr/replicated database "a" do
 $follower->sql("$local CREATE DATABASE a TEMPLATE template0", timeout => 120);
 $leader->sql('CREATE TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)',
 	dbname => 'a', timeout => 120);
-is($leader->query('ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY', dbname => 'a', timeout => 120)->{stderr}, '',
-	'a migration does not need the extension in the database of a replica');
+my $detached = $leader->query('ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY', dbname => 'a', timeout => 120);
+ok($detached->{ok} && $detached->{stderr} eq '', 'a migration does not need the extension in the database of a replica')
+  or diag($detached->{stderr});
 $follower->sql("$local DROP DATABASE a WITH (FORCE)", timeout => 120);
 $follower->sql("$local UPDATE pg_database SET datname = 'a' WHERE datname = 'lost'");
 $cluster->all_show_in('postgres', 'SELECT count(*) FROM pg_db_role_setting', 0, 'and changes no other database instead');
