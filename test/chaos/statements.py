@@ -272,6 +272,20 @@ DDL = {
         'CREATE SEQUENCE IF NOT EXISTS s{new}',
         "SELECT nextval('s{old}')",
         'DROP SEQUENCE IF EXISTS s{old}']),
+    # PostgreSQL chooses among equal indexes and constraints by OID, whose order differs on a joined node.
+    'twins': Kind('family part kv', [
+        'CREATE UNIQUE INDEX IF NOT EXISTS parent_i{new} ON parent (id)',
+        'ALTER TABLE parent DROP CONSTRAINT parent_pkey CASCADE ; ALTER TABLE parent ADD PRIMARY KEY (id) ; '
+        'ALTER TABLE child DROP CONSTRAINT IF EXISTS child_parent_fkey, '
+        'ADD FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE',
+        'DROP INDEX IF EXISTS parent_i{old} CASCADE',
+        'ALTER TABLE part1 ADD CONSTRAINT c{new} FOREIGN KEY (k) REFERENCES kv ON DELETE CASCADE',
+        'ALTER TABLE part ADD CONSTRAINT c{new} FOREIGN KEY (k) REFERENCES kv ON DELETE CASCADE',
+        'ALTER TABLE part DROP CONSTRAINT IF EXISTS c{old} ; ALTER TABLE part1 DROP CONSTRAINT IF EXISTS c{old}']),
+    'indexed-column': Kind('', [
+        'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int ; CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (x{new})',
+        'ALTER TABLE {t} RENAME n TO m ; CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (m) ; '
+        'ALTER TABLE {t} RENAME m TO n']),
 }
 
 # Statements that cannot run in a transaction block.
@@ -308,6 +322,8 @@ MAINTENANCE = {
     'catalog-vacuum': Kind('', [
         'VACUUM FULL pg_largeobject', 'VACUUM pg_class', 'VACUUM (FREEZE) pg_attribute',
         'VACUUM FULL quorum.replicated_table', 'VACUUM'], needs_extension=True),
+    'shared-catalog-vacuum': Kind('', [
+        f'VACUUM FULL {name}' for name in 'pg_db_role_setting pg_authid pg_shseclabel pg_shdepend'.split()]),
     # The name of a local object says where it was made.
     'local-objects': Kind('', [
         _LOCAL + 'CREATE INDEX IF NOT EXISTS local_{node}_{t} ON {t} (id, n)',
