@@ -41,6 +41,7 @@
 #include "schema/common/ddl_wait.h"
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_check.h"
+#include "schema/definitions/used_names.h"
 #include "schema/extensions/extension_tables.h"
 #include "schema/extensions/repack.h"
 #include "schema/indexes/concurrently.h"
@@ -154,6 +155,7 @@ begin_statement(CapturedDdl *ddl, const UtilityCall *call)
 	ddl_session_note(&statement->record);
 	statement->record.constant_groups = kind->constants;
 	statement->record.statement = ddl_text(call->statement, call->query, &statement->location);
+	used_names_note(statement->record.statement);
 	(void) ddl_run_actions(kind->before, statement);
 	ddl->uncaptured = capture_uncaptured();
 	ddl->runs_script = kind->runs_script && database_capture_is_complete();

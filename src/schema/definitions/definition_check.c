@@ -17,6 +17,7 @@
 #include "base/node/log_format.h"
 #include "schema/definitions/dangling.h"
 #include "schema/definitions/definition_check.h"
+#include "schema/definitions/used_names.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
@@ -63,6 +64,7 @@ definition_check_xact(XactEvent event)
 
 	/* No other DDL may commit from here on, or replicas could see other names than these. */
 	confirm_serialize_commits();
+	used_names_check();
 	dangling_check(objects, dropped);
 	if (objects == NIL || log_format_in_force() < LOG_FORMAT_DEFINITIONS)
 		return;
