@@ -56,6 +56,7 @@
 #include "replica/verify/link_expiry.h"
 #include "replica/verify/link_problems.h"
 #include "replica/verify/peer_password.h"
+#include "replica/verify/type_stability.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/visit_schedule.h"
 #include "replica/verify/write_mode.h"
@@ -185,7 +186,8 @@ sum_up(const CheckJob *job, Relation relation)
 
 	if (!check_job_take(""))
 		return;					/* too late; the apply worker has noted it as skipped */
-	complete = table_rows_visit(relation, GetActiveSnapshot(), 0, sum_row, &summing);
+	complete = table_rows_visit(relation, GetActiveSnapshot(), 0, sum_row, &summing) &&
+		column_types_are_stable(relation, GetActiveSnapshot());
 	add_result(job->index, job->table_id, complete ? CHECK_DONE : CHECK_SKIPPED, &summing.sum);
 	if (complete && job->gently)
 		index_damage_search(relation);

@@ -30,6 +30,7 @@
 #include "base/util/wait.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/table_compare.h"
+#include "replica/verify/type_stability.h"
 #include "replica/verify/verify.h"
 #include "transaction/remote/node_check.h"
 
@@ -122,6 +123,7 @@ quorum_bucket_sums(PG_FUNCTION_ARGS)
 	require_shared_state();
 	relation = open_donated(PG_GETARG_INT64(0));
 	sums = bucket_sums(relation, GetActiveSnapshot(), bucket_count);
+	column_types_require_stable(relation, GetActiveSnapshot());
 	pq_begintypsend(&bytes);
 	bucket_sums_put(&bytes, sums, bucket_count);
 	relation_close(relation, NoLock);
@@ -190,6 +192,7 @@ quorum_bucket_rows(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
 	if (collector.any_is_wanted)	/* asked for none: merely for the lock */
 		(void) table_rows_visit(relation, GetActiveSnapshot(), bucket_count, collect_row, &collector);
+	column_types_require_stable(relation, GetActiveSnapshot());
 	relation_close(relation, NoLock);
 	return (Datum) 0;
 }

@@ -37,6 +37,7 @@
 #include "log/rows/table_rows.h"
 #include "replica/verify/table_compare.h"
 #include "replica/verify/table_diff.h"
+#include "replica/verify/type_stability.h"
 #include "replica/verify/verify.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/peer_query.h"
@@ -339,5 +340,6 @@ comparison_run(Comparison *comparison, const DifferenceSink *sink)
 	run.next_report = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	(void) table_diff_run(&diff, comparison->relation, comparison->snapshot, match_donor_rows,
 						  report_extra_row, &run);
+	column_types_require_stable(comparison->relation, comparison->snapshot);
 	progress_end();
 }
