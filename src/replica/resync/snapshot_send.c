@@ -487,6 +487,7 @@ send_everything(Sender *sender)
 {
 	StringInfoData frame;
 
+	send_check_own_files();		/* reading a replaced file could fail as if it were damaged */
 	list_tables(sender);
 	for (int i = 0; i < sender->table_count; i++)
 		check_table(sender, &sender->tables[i]);

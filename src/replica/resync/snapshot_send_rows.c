@@ -49,6 +49,8 @@ find_sent_table(int64 table_id, bool has_snapshot_of_copy)
 {
 	const ReplicatedTable *table = replicated_table_by_id((uint64) table_id);
 
+	if (table == NULL && has_snapshot_of_copy)
+		send_check_own_files(); /* the list of tables reads as empty once it has been rewritten */
 	if (table == NULL || !has_snapshot_of_copy)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -109,6 +109,18 @@ like(scripts_after('CREATE ROLE passing', 'DROP ROLE passing'), qr/A role was ch
 like(scripts_after('VACUUM FULL pg_trigger'), qr/Catalog "pg_trigger" was rewritten/,
 	'a rewritten catalog is not taken for an empty one');
 
+my $cluster_id = sprintf('%u', $leader->sql('SELECT cluster_id FROM quorum.lineage'));
+my $items_id = $leader->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 'items'::regclass});
+foreach my $call ("send_tables(2, '$cluster_id')", "send_sums($items_id, 256)")
+{
+	my $session = $leader->session(timeout => 180);
+	$session->query("$begin; SELECT count(*) FROM quorum.schema_scripts()");
+	migrate('VACUUM FULL quorum.replicated_table');
+	$session->query("CALL quorum.$call");
+	like($session->{stderr}, qr/Table "quorum.replicated_table" was/, 'nor is a rewritten list of tables, in ' . ($call =~ s/\(.*//r));
+	$session->quit;
+}
+
 # ---- a materialized view that gets another file without a REFRESH ----
 
 migrate(q{CREATE TYPE hue AS ENUM ('crimson')},
