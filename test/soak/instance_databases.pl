@@ -194,6 +194,20 @@ is($other->sql('SELECT sum(id) FROM t', dbname => $_->[0]), $_->[1], "$_->[0] wa
 
 # ---- crashes ----
 
+# A failed CREATE DATABASE removes its directory, but does not flush the WAL record of that.
+my $unreadable = $leader->data_dir . '/' . run(q{SELECT pg_relation_filepath('t')}, 'g');
+run('CHECKPOINT');
+$leader->stop_walwriter;
+chmod(0, $unreadable) or die "chmod: $!";
+$leader->refuses('a template that cannot be read', 'CREATE DATABASE x TEMPLATE g', '42501', qr/could not open file/);
+chmod(0600, $unreadable) or die "chmod: $!";
+QuorumCluster::wait_until('the upkeep', sub { !(() = glob($leader->data_dir . '/pg_quorum/databases/*')) });
+my $crashed = $leader;
+$crashed->kill9(all => 1);
+$crashed->start;
+find_roles();
+assert_equal('after a failed CREATE DATABASE and a crash');
+
 my $seed = $ENV{SEED} // int(rand(1e9));
 note("SEED=$seed");
 srand($seed);

@@ -121,6 +121,16 @@ in($follower, 'a', "$change_catalog atttypid = 'text'::regtype, attcollation = 1
 $follower->reload;
 $cluster->all_show_in('a', 'SELECT v FROM item WHERE id = 10', 'lost', 'the node goes on when the cause is fixed');
 
+my $file = in($follower, 'a', q{SELECT pg_relation_filenode('item')});
+my $set_file = "$local SET quorum.read_consistency = 'local'; UPDATE pg_class SET relfilenode = %d WHERE oid = 'item'::regclass";
+in($follower, 'a', sprintf($set_file, 999_999_999));
+my $reason = stop_follower(9);
+like($reason, qr/could not open file "base/, 'last_error names the missing file of a table');
+unlike($reason, qr/package/, 'and does not advise a package for it');
+in($follower, 'a', sprintf($set_file, $file));
+$follower->reload;
+$cluster->all_show_in('a', 'SELECT v FROM item WHERE id = 9', 'lost', 'the node goes on when the file is back');
+
 in($follower, 'a', "$change_catalog atttypid = 'varbit'::regtype, attcollation = 0 $column");
 stop_follower(11);
 my $index;
@@ -129,7 +139,7 @@ wait_until('the node to stop at the entry', sub {
 	return $follower->query("SELECT quorum.skip_entry($index)")->{stderr} =~ /In database "a", .*1 rows inserted/ });
 $follower->sql("SELECT quorum.skip_entry($index, accept_data_loss => true)", timeout => 90);
 in($follower, 'a', "$change_catalog atttypid = 'text'::regtype, attcollation = 100 $column");
-$cluster->all_show_in('b', 'SELECT count(*) FROM event WHERE client = -3', 4, 'the other entries of a round that failed are applied once');
+$cluster->all_show_in('b', 'SELECT count(*) FROM event WHERE client = -3', 6, 'the other entries of a round that failed are applied once');
 is(in($follower, 'a', 'SELECT count(*) FROM item WHERE id = 11'), 0, 'quorum.skip_entry() has skipped the entry');
 in($leader, 'a', 'TRUNCATE item');
 
@@ -227,9 +237,12 @@ my $copy = QuorumNode->new('copy');
 $copy->init_from_backup($leader, 'base');
 $copy->{peer_address} = '127.0.0.1';
 $copy->append_conf('postgresql.conf', q{listen_addresses = '127.0.0.1'});
+my $unfinished = $copy->data_dir . '/base/4000000001';    # as if CREATE DATABASE had begun during the backup
+mkdir($unfinished) or die "mkdir: $!";
 $copy->start;
 push @{ $cluster->{nodes} }, $copy;
 $cluster->join_node($copy, $leader);
+ok(wait_until('the upkeep of the copy', sub { !-e $unfinished }), 'a base backup does not keep the files of an unfinished database');
 
 PostgreSQL::Test::Utils::append_to_file("$directory/stop", '');
 is_deeply([ map { waitpid($_, 0); $? } splice(@clients) ], [ (0) x 6 ], 'the clients have ended');

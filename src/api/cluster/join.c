@@ -37,6 +37,7 @@
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "log/sequences/number_shares.h"
+#include "schema/databases/database_files.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
 #include "transaction/sessions/writer.h"
@@ -460,6 +461,8 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 	strlcpy(identity.conninfo, conninfo, sizeof(identity.conninfo));
 	be_taken_in(via, wishes, &identity, &start);
 	is_unguarded = start.has_lineage && start.rows.index == 0 && physical_copy_warn_if_unguarded();
+	if (start.has_lineage)
+		database_files_note_unlisted();
 	rows_to_keep_write(&identity, &start.rows);
 	physical_copy_install_log_state(start.log_state);
 	adopt_identity(&identity);

@@ -17,6 +17,7 @@
 #include "commands/dbcommands.h"
 #include "commands/dbcommands_xlog.h"
 #include "common/relpath.h"
+#include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
 #include "storage/lmgr.h"
@@ -38,23 +39,67 @@ path_of_note(Oid database)
 	return psprintf(UPKEEP_DIRECTORY "/%u", database);
 }
 
-void
-database_files_note_create(Oid class_id, Oid object_id)
+static bool
+is_oid(const char *name)
 {
-	char	   *path;
+	return strspn(name, "0123456789") == strlen(name);
+}
+
+static List *
+tablespaces_of_databases(void)
+{
+	List	   *tablespaces = NIL;
+	ListCell   *cell;
+
+	foreach(cell, catalog_scan(TableSpaceRelationId, InvalidOid, NULL, 0, NULL))
+		tablespaces = lappend_oid(tablespaces, ((Form_pg_tablespace) GETSTRUCT((HeapTuple) lfirst(cell)))->oid);
+	return list_delete_oid(tablespaces, GLOBALTABLESPACE_OID);
+}
+
+static void
+write_note(Oid database)
+{
+	char	   *path = path_of_note(database);
 	int			file;
 
-	if (class_id != DatabaseRelationId || !instance_is_replicated())
-		return;
-	LockSharedObject(DatabaseRelationId, object_id, CREATION_LOCK, ExclusiveLock);
 	upkeep_request_at_end();
-	path = path_of_note(object_id);
 	file = OpenTransientFile(path, O_WRONLY | O_CREAT | PG_BINARY);
 	if (file < 0 || CloseTransientFile(file) != 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
 				 errmsg("could not create file \"%s\": %m", path)));
 	fsync_fname(UPKEEP_DIRECTORY, true);
+}
+
+void
+database_files_note_create(Oid class_id, Oid object_id)
+{
+	if (class_id != DatabaseRelationId || !instance_is_replicated())
+		return;
+	LockSharedObject(DatabaseRelationId, object_id, CREATION_LOCK, ExclusiveLock);
+	write_note(object_id);
+}
+
+void
+database_files_note_unlisted(void)
+{
+	ListCell   *cell;
+
+	if (!instance_is_replicated())
+		return;
+	foreach(cell, tablespaces_of_databases())
+	{
+		char	   *path = GetDatabasePath(MyDatabaseId, lfirst_oid(cell));
+		DIR		   *directory;
+		const struct dirent *entry;
+
+		get_parent_directory(path);
+		directory = AllocateDir(path);
+		while ((entry = ReadDirExtended(directory, path, LOG)) != NULL)
+			if (is_oid(entry->d_name) && catalog_scan_object(DatabaseRelationId, atooid(entry->d_name), NULL) == NULL)
+				write_note(atooid(entry->d_name));
+		FreeDir(directory);
+	}
 }
 
 /* The WAL record keeps crash recovery and standbys from bringing the files back. */
@@ -95,13 +140,8 @@ clean_up_after(Oid database)
 
 	/* CREATE DATABASE flushes its commit, so a row that is visible survives a crash. */
 	if (catalog_scan_object(DatabaseRelationId, database, NULL) == NULL)
-		foreach(cell, catalog_scan(TableSpaceRelationId, InvalidOid, NULL, 0, NULL))
-		{
-			Oid			tablespace = ((Form_pg_tablespace) GETSTRUCT((HeapTuple) lfirst(cell)))->oid;
-
-			if (tablespace != GLOBALTABLESPACE_OID)
-				remove_directory(database, tablespace);
-		}
+		foreach(cell, tablespaces_of_databases())
+			remove_directory(database, lfirst_oid(cell));
 
 	/* A command that failed has removed its own directory, but has not flushed the record of that. */
 	(void) wal_flush_all();
@@ -119,7 +159,7 @@ database_files_clean_up(void)
 	if (directory == NULL && errno == ENOENT)
 		return true;
 	while ((entry = ReadDir(directory, UPKEEP_DIRECTORY)) != NULL)
-		if (strspn(entry->d_name, "0123456789") == strlen(entry->d_name))
+		if (is_oid(entry->d_name))
 			is_done &= clean_up_after(atooid(entry->d_name));
 	FreeDir(directory);
 	return is_done;

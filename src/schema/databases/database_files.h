@@ -15,6 +15,12 @@
 /* From the object access hook, which PostgreSQL calls before it copies the template. */
 extern void database_files_note_create(Oid class_id, Oid object_id);
 
+/*
+ * For a physical copy that joins.  The notes are not in the WAL, so a base backup may have the
+ * directory of an unfinished creation without its note.  The copy's source keeps what it has.
+ */
+extern void database_files_note_unlisted(void);
+
 /* Worker "quorum databases", in a transaction.  Returns false if a creation has not ended yet. */
 extern bool database_files_clean_up(void);
 
