@@ -38,6 +38,26 @@ typedef struct UsedName
 static HTAB *used = NULL;
 static LocalTransactionId used_by = InvalidLocalTransactionId;
 
+/* A dropped object is left to dangling.c, and the transaction's own rename is replayed in its place. */
+static void
+check_name(const UsedName *entry)
+{
+	bool		is_role = entry->object.classId == AuthIdRelationId;
+	HeapTuple	row = catalog_scan_object(entry->object.classId, entry->object.objectId, NULL);
+	const NameData *name;
+
+	if (row == NULL || TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)))
+		return;
+	name = is_role ? &((Form_pg_authid) GETSTRUCT(row))->rolname : &((Form_pg_namespace) GETSTRUCT(row))->nspname;
+	if (strcmp(NameStr(*name), NameStr(entry->name)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to concurrent DDL"),
+				 errdetail("%s \"%s\" was renamed to \"%s\" after this transaction had used its name.",
+						   is_role ? "Role" : "Schema", NameStr(entry->name), NameStr(*name)),
+				 errhint("Retry the transaction.")));
+}
+
 static void
 note_object(Oid catalog, Oid object_id, const char *name)
 {
@@ -50,6 +70,8 @@ note_object(Oid catalog, Oid object_id, const char *name)
 	entry = hash_search(used, &object, HASH_ENTER, &is_known);
 	if (!is_known)
 		namestrcpy(&entry->name, name);
+	else if (strcmp(NameStr(entry->name), name) != 0)
+		check_name(entry);		/* before this statement makes the row its own */
 }
 
 static void
@@ -107,26 +129,6 @@ used_names_note(const char *statement)
 	}
 	note_session();
 	note_words(statement);
-}
-
-/* A dropped object is left to dangling.c, and the transaction's own rename is replayed in its place. */
-static void
-check_name(const UsedName *entry)
-{
-	bool		is_role = entry->object.classId == AuthIdRelationId;
-	HeapTuple	row = catalog_scan_object(entry->object.classId, entry->object.objectId, NULL);
-	const NameData *name;
-
-	if (row == NULL || TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)))
-		return;
-	name = is_role ? &((Form_pg_authid) GETSTRUCT(row))->rolname : &((Form_pg_namespace) GETSTRUCT(row))->nspname;
-	if (strcmp(NameStr(*name), NameStr(entry->name)) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access due to concurrent DDL"),
-				 errdetail("%s \"%s\" was renamed to \"%s\" after this transaction had used its name.",
-						   is_role ? "Role" : "Schema", NameStr(entry->name), NameStr(*name)),
-				 errhint("Retry the transaction.")));
 }
 
 void

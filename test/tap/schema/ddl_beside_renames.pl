@@ -44,6 +44,11 @@ foreach my $case (
 	$leader->sql($change);
 }
 
+$migration->query('BEGIN; GRANT crew TO a');
+$leader->sql('ALTER ROLE a RENAME TO retired; CREATE ROLE a');
+is($migration->query('ALTER ROLE retired NOLOGIN'), '40001 E', 'a later change of the renamed role does not hide the rename');
+$migration->query('ROLLBACK');
+
 $migration->query(q{BEGIN; GRANT crew TO a; COMMENT ON ROLE a IS 'bystander'; ALTER ROLE a RENAME TO own});
 $leader->sql('ALTER ROLE bystander RENAME TO other; ALTER SCHEMA green RENAME TO red');
 is($migration->query('COMMIT'), '00000 I', 'its own renames, and those of other objects, do not count');
