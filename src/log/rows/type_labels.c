@@ -5,7 +5,7 @@
  * Must never fail because a node already has the label, as it does when a migration is run on each
  * node.
  *
- * Locks: those of ALTER TYPE.
+ * Locks: those of ALTER TYPE; for a rename, SHARE on the replicated tables that store the type.
  */
 #include "postgres.h"
 
@@ -17,6 +17,7 @@
 #include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
 #include "libpq/pqformat.h"
+#include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -180,6 +181,15 @@ has_label(Oid type, const char *label)
 }
 
 void
+type_label_lock_users(Oid type)
+{
+	ListCell   *cell;
+
+	foreach(cell, tables_that_use_type(type))
+		LockRelationOid(lfirst_oid(cell), ShareLock);
+}
+
+void
 type_label_apply(WriteSetReader *reader)
 {
 	uint8		flags = writeset_read_u8(reader);
@@ -194,5 +204,8 @@ type_label_apply(WriteSetReader *reader)
 	if ((flags & IS_RENAMED) == 0)
 		AddEnumLabel(type, label, has_label(type, other) ? other : NULL, (flags & IS_AFTER) != 0, true);
 	else if (has_label(type, other))
+	{
+		type_label_lock_users(type);
 		RenameEnumLabel(type, other, label);
+	}
 }

@@ -25,6 +25,9 @@ extern Oid	table_that_uses_type(Oid type);
 extern Oid	table_that_uses_types_of(Oid schema);
 extern List *tables_that_use_type(Oid type);	/* the OIDs of all of them */
 
+/* Before a label is renamed: open transactions here that have written it must not commit afterwards. */
+extern void type_label_lock_users(Oid type);
+
 /* Appends a WRITESET_TYPE_LABEL operation for a statement that has run on this node. */
 extern void type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement);
 

@@ -155,16 +155,13 @@ refuse_other_names(Node *node)
 	}
 }
 
-/* Open transactions here have written the old label, and must not commit after the change. */
 static void
 lock_users_of_renamed_label(const AlterEnumStmt *statement)
 {
 	Oid			type = statement->oldVal != NULL ? type_of_names(statement->typeName) : InvalidOid;
-	ListCell   *cell;
 
 	if (OidIsValid(type) && owns_type(GetUserId(), type))
-		foreach(cell, tables_that_use_type(type))
-			LockRelationOid(lfirst_oid(cell), ShareLock);
+		type_label_lock_users(type);
 }
 
 void
