@@ -128,6 +128,23 @@ read_local_schemas(void)
 }
 
 static void
+load_list(void)
+{
+	listed_relid = find_relation();
+	if (!OidIsValid(listed_relid))
+		return;
+	read_list();
+	has_database |= is_assumed;
+	if (has_database)
+		read_local_schemas();
+	if (is_assumed || relation_has_cluster_label(listed_relid, COMPLETE_LABEL))
+	{
+		has_complete_capture = has_database;
+		has_lost_database = !has_database;
+	}
+}
+
+static void
 ensure_listed(void)
 {
 	static bool is_registered = false;
@@ -145,20 +162,9 @@ ensure_listed(void)
 	schemas = local_schema_oids = NIL;
 	has_database = has_complete_capture = has_lost_database = false;
 	are_listed = true;			/* an invalidation during the load resets it */
-	listed_relid = find_relation();
-	if (!OidIsValid(listed_relid))
-		return;
 	PG_TRY();
 	{
-		read_list();
-		has_database |= is_assumed;
-		if (has_database)
-			read_local_schemas();
-		if (is_assumed || relation_has_cluster_label(listed_relid, COMPLETE_LABEL))
-		{
-			has_complete_capture = has_database;
-			has_lost_database = !has_database;
-		}
+		load_list();
 	}
 	PG_CATCH();
 	{

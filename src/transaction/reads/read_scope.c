@@ -143,17 +143,26 @@ static void
 load_trusted_functions(void)
 {
 	static bool registered = false;
-	Oid			extension;
 
 	if (!registered)
 		CacheRegisterSyscacheCallback(PROCOID, note_function_change, (Datum) 0);
 	registered = true;
 	trusted.count = 0;
 	trusted.is_valid = true;	/* a change meanwhile makes it invalid again */
-	extension = get_extension_oid("pg_quorum", true);
-	if (OidIsValid(extension))
-		trust_functions_of_extension(extension);
-	trust_functions_of_server();
+	PG_TRY();
+	{
+		Oid			extension = get_extension_oid("pg_quorum", true);
+
+		if (OidIsValid(extension))
+			trust_functions_of_extension(extension);
+		trust_functions_of_server();
+	}
+	PG_CATCH();
+	{
+		trusted.is_valid = false;
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 }
 
 static bool

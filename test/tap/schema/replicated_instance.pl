@@ -26,6 +26,19 @@ ok($created->{ok}, 'a role with CREATEDB creates a database') or diag($created->
 unlike($created->{stderr}, qr/not replicated/, 'and is not told that it stays on this node');
 $leader->sql('INSERT INTO t VALUES (2)', dbname => 'a');
 $cluster->all_show_in('a', 'SELECT sum(id) FROM t', 3, 'a new database has the rows of its template, and its own');
+
+# A new schema makes a session read the list of replicated ones again, which needs pg_depend.
+my ($migration, $blocker) = map { WaitingSession->new($leader, dbname => 'a') } 1, 2;
+$migration->run(q{SET lock_timeout = '50ms'; CREATE TEMP SEQUENCE s});
+$blocker->run('CREATE SCHEMA other');
+$blocker->run('BEGIN; LOCK pg_depend');
+$migration->send('CREATE FUNCTION f() RETURNS int RETURN 1');
+is($migration->outcome, '55P03', 'a session fails while it reads that list');
+$blocker->run('ROLLBACK');
+$migration->run('RESET lock_timeout; CREATE FUNCTION f() RETURNS int RETURN 1');
+$cluster->all_show_in('a', q{SELECT to_regproc('f')}, 'f', 'its next statement is replicated all the same');
+$_->finish foreach $migration, $blocker;
+
 $follower->refuses('a follower refuses DROP DATABASE', 'DROP DATABASE a', '25006', qr/read-only/);
 
 $follower->sql("$local UPDATE pg_database SET datname = 'lost' WHERE datname = 'a'");
