@@ -89,11 +89,11 @@ maintenance_utility(UtilityCall *call)
 	}
 	PG_FINALLY();
 	{
-		statement_depth--;
+		/* Also after an error, which a savepoint may survive. */
+		if (--statement_depth == 0 && (call->context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()))
+			mark(false);
 	}
 	PG_END_TRY();
-	if (statement_depth == 0 && (call->context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()))
-		mark(false);
 }
 
 /* After the locks' release would be better still, but no callback is: whoever waits for them is about to get them. */

@@ -61,6 +61,14 @@ sub reindex_against
 
 sub state_of { return $node->sql("SELECT indisvalid, indisready, indislive FROM pg_index WHERE indexrelid = '$_[0]'::regclass"); }
 
+# Apply waits for maintenance, but not for a transaction that has gone on after a failed one.
+my $client = WaitingSession->new($node);
+$client->run(q{BEGIN; DO 'BEGIN CREATE INDEX ON missing (i); EXCEPTION WHEN undefined_table THEN END';
+	SELECT FROM t WHERE id = 1 FOR UPDATE});
+$writer->sql('UPDATE t SET u = u WHERE id = 1');
+ok($node->query('SELECT FROM t', timeout => 30)->{ok}, 'a failed CREATE INDEX does not protect its transaction');
+$client->finish;
+
 # The server looks for a deadlock only once, so it finds none that forms later.
 sub wait_for_check { return QuorumCluster::wait_until('the check', sub { slurp_file($node->logfile) =~ /still waiting for AccessExcl/ }); }
 is(reindex_against('t_u_key', 'UPDATE t SET u = 3 - u', '1h', \&wait_for_check), '00000', 'apply gives way, and REINDEX finishes');
