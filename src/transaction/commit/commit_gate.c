@@ -640,6 +640,18 @@ restore_settings(void)
 }
 
 static void
+forget_transaction(void)
+{
+	service_changes_forget();
+	lock_guard_forget();
+	capture_reset();
+	writer_leave_gate();
+	notifications_forget();
+	local_effects_forget();
+	foreign_tables_forget();
+}
+
+static void
 at_commit(void)
 {
 	restore_settings();
@@ -655,13 +667,7 @@ at_commit(void)
 		service_changes_committed(position_last_committed());
 	}
 	pieces_committed();
-	service_changes_forget();
-	lock_guard_forget();
-	capture_reset();
-	writer_leave_gate();
-	notifications_forget();
-	local_effects_forget();
-	foreign_tables_forget();
+	forget_transaction();
 }
 
 /* The error has reset the count of held interrupts already, so none is resumed here. */
@@ -677,13 +683,7 @@ at_abort(void)
 	waiting_line_leave();		/* a session that was terminated while it waited for a slot */
 	pieces_give_up();
 	position_at_abort();
-	service_changes_forget();
-	lock_guard_forget();
-	capture_reset();
-	writer_leave_gate();
-	notifications_forget();
-	local_effects_forget();
-	foreign_tables_forget();
+	forget_transaction();
 }
 
 /* A prepared transaction cannot be aborted, so none may hold what the apply worker could have to wait for: locks of rows, or of tables. */
@@ -729,8 +729,7 @@ commit_gate_xact(XactEvent event)
 			break;
 		case XACT_EVENT_PREPARE:
 			if (!am_apply_worker)
-				capture_reset();	/* savepoints that were rolled back may have left something */
-			local_effects_forget();
+				forget_transaction();	/* savepoints that were rolled back may have left something */
 			break;
 		case XACT_EVENT_ABORT:
 			if (!am_apply_worker)
