@@ -67,6 +67,7 @@
 #include "transaction/capture/certified_keys.h"
 #include "transaction/capture/foreign_tables.h"
 #include "transaction/capture/large_objects.h"
+#include "transaction/capture/local_effects.h"
 #include "transaction/capture/notifications.h"
 #include "transaction/capture/state_guard.h"
 #include "transaction/capture/stream_truncates.h"
@@ -484,6 +485,7 @@ static void (*const subxact_steps[]) (SubXactEvent event, SubTransactionId id,
 	active_snapshot_subxact,
 	foreign_tables_subxact,
 	notifications_subxact,
+	local_effects_subxact,
 	certified_keys_subxact,
 	capture_subxact,
 	catalog_rows_subxact

@@ -46,6 +46,14 @@ local_effects_forget(void)
 	sequence_calls = 0;
 }
 
+/* A setval() that fails keeps its lock too. */
+void
+local_effects_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
+{
+	if (event == SUBXACT_EVENT_ABORT_SUB && (sequence_calls & SEQUENCE_CALL_SETVAL) != 0)
+		sequence_calls |= SEQUENCE_CALL_INSPECT;
+}
+
 /* Called whenever an expression that uses the function is initialized. */
 pg_attribute_hot void
 local_effects_note_function(Oid function)

@@ -12,6 +12,8 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 /* OIDs of pg_logical_emit_message(), whose macro names differ between PostgreSQL releases. */
 #define EMIT_TEXT_MESSAGE 3577
 #define EMIT_BINARY_MESSAGE 3578
@@ -23,7 +25,7 @@ extern bool local_effects_need_flushed_commit(void);
 #define SEQUENCE_CALL_NEXTVAL 1
 #define SEQUENCE_CALL_SETVAL 2
 #define SEQUENCE_CALL_ALTER 4
-#define SEQUENCE_CALL_INSPECT 8 /* pg_sequence_last_value() */
+#define SEQUENCE_CALL_INSPECT 8 /* may lock it without moving it, as pg_sequence_last_value() does */
 #define SEQUENCE_CALL_UNKNOWN 16	/* a function that is not built in */
 extern int	local_effects_sequence_calls(void);
 
@@ -32,5 +34,8 @@ extern bool local_effects_change_names(void);
 
 /* At the end of each transaction. */
 extern void local_effects_forget(void);
+
+/* Called by hooks.c. */
+extern void local_effects_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 #endif							/* QUORUM_LOCAL_EFFECTS_H */

@@ -143,9 +143,9 @@ make_used(Oid relid, bool is_set)
 
 /* It is not known which of them setval() was called for.  Setting one too many is harmless. */
 static List *
-own_sequences(const List *locked, int calls)
+own_sequences(const List *locked, int calls, bool has_entry)
 {
-	List	   *carried = capture_carried_sequences();
+	List	   *carried = has_entry ? capture_carried_sequences() : NIL;	/* all rows may be rolled back */
 	List	   *sequences = NIL;
 	ListCell   *cell;
 
@@ -457,7 +457,7 @@ sequence_commit_prepare(void)
 		CommandCounterIncrement();	/* the last statement may have changed a definition */
 	if ((calls & (SEQUENCE_CALL_SETVAL | SEQUENCE_CALL_ALTER)) != 0)
 		settle_shares(locked);
-	sequences = locked != NIL ? own_sequences(locked, calls) : NIL;
+	sequences = locked != NIL ? own_sequences(locked, calls, has_entry) : NIL;
 	if (has_entry && writer_is_one())
 		sequences = add_marked(sequences);
 	if (sequences != NIL)

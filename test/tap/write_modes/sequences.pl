@@ -200,6 +200,17 @@ is(next_on($follower, 'ring'), 6, 'followers wrap around with a cycling sequence
 	my @next = map { next_on($_, 'orders_id_seq') } $leader, $follower;
 	ok($next[0] != $next[1] && !grep({ $_ <= 100 || $_ > 112 } @next), "an interleaved one stays interleaved: @next");
 
+	$session->value('BEGIN; SAVEPOINT s; INSERT INTO archive DEFAULT VALUES; ROLLBACK TO s');
+	$value = draw('archive_id_seq', 500);
+	$session->value('COMMIT');
+	cmp_ok(next_on($follower, 'archive_id_seq'), '>', $value, 'an INSERT that was rolled back does not stand for later values');
+
+	$follower->sql('INSERT INTO archive SELECT FROM generate_series(1, 100)');
+	$value = $follower->sql('INSERT INTO archive DEFAULT VALUES RETURNING id') foreach 1 .. 5;
+	$cluster->wait_applied;
+	$session->value(q{DO $$ BEGIN PERFORM setval('archive_id_seq', -1); EXCEPTION WHEN OTHERS THEN END $$});
+	cmp_ok(next_on($follower, 'archive_id_seq'), '>', $value, 'a setval() that has failed moves no node back');
+
 	$value = $follower->sql(q{SELECT max(nextval('orders_id_seq')) FROM generate_series(1, 500)});
 	$leader->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 	$leader = SequenceLoad::writer($cluster);
