@@ -369,6 +369,7 @@ rebuild_or_give_up(Oid index, Relation table)
 		if (error_is_transient(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
 			PG_RE_THROW();
 		error = attempt_failed(&attempt);
+		owner_rights_forget_failed_function();
 		failed = palloc0(sizeof(FailedIndex));
 		failed->index = index;
 		strlcpy(failed->reason, error->message, sizeof(failed->reason));
