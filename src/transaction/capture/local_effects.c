@@ -19,6 +19,7 @@
 static bool sends_messages = false;
 static bool changes_names = false;
 static int	sequence_calls = 0;
+static int	setval_level = 0;	/* of the subtransaction that has the latest call */
 
 bool
 local_effects_need_flushed_commit(void)
@@ -43,15 +44,21 @@ pg_attribute_hot void
 local_effects_forget(void)
 {
 	sends_messages = changes_names = false;
-	sequence_calls = 0;
+	sequence_calls = setval_level = 0;
 }
 
 /* A setval() that fails keeps its lock too. */
 void
 local_effects_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
-	if (event == SUBXACT_EVENT_ABORT_SUB && (sequence_calls & SEQUENCE_CALL_SETVAL) != 0)
+	int			level = GetCurrentTransactionNestLevel();
+
+	if (setval_level < level)
+		return;
+	if (event == SUBXACT_EVENT_ABORT_SUB)
 		sequence_calls |= SEQUENCE_CALL_INSPECT;
+	else if (event == SUBXACT_EVENT_COMMIT_SUB)
+		setval_level = level - 1;
 }
 
 /* Called whenever an expression that uses the function is initialized. */
@@ -66,6 +73,7 @@ local_effects_note_function(Oid function)
 			case F_SETVAL_REGCLASS_INT8:
 			case F_SETVAL_REGCLASS_INT8_BOOL:
 				sequence_calls |= SEQUENCE_CALL_SETVAL;
+				setval_level = GetCurrentTransactionNestLevel();
 				break;
 			case F_NEXTVAL:
 				sequence_calls |= SEQUENCE_CALL_NEXTVAL;

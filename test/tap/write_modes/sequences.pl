@@ -195,6 +195,8 @@ is(next_on($follower, 'ring'), 6, 'followers wrap around with a cycling sequence
 	cmp_ok(next_on($follower, 'free'), '>', $value, 'another node continues after the values of a free sequence');
 	$session->value(q{SELECT setval('free', 3)});
 	is(next_on($follower, 'free'), 4, 'setval() moves it back on all nodes');
+	$session->value(q{BEGIN; SAVEPOINT s; SELECT setval('free', 1); RELEASE s; SAVEPOINT s; ROLLBACK TO s; COMMIT});
+	is(next_on($follower, 'free'), 2, 'also if other work is rolled back to a savepoint');
 	draw('orders_id_seq', 500);
 	$session->value(q{SELECT setval('orders_id_seq', 100)});
 	my @next = map { next_on($_, 'orders_id_seq') } $leader, $follower;
