@@ -241,7 +241,7 @@ check_rules_and_triggers(Relation relation)
 static void
 check_foreign_keys(Relation relation)
 {
-	List	   *foreign_keys = RelationGetFKeyList(relation);
+	List	   *foreign_keys = copyObject(RelationGetFKeyList(relation));	/* a query may free the original */
 	ListCell   *cell;
 	Oid			types[1] = {OIDOID};
 	Datum		values[1];

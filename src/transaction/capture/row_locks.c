@@ -146,16 +146,18 @@ note_index_read(Relation relation, Relation index, const ScanKeyData *keys, int 
 {
 	const ReplicatedTable *table = active_table(RelationGetRelid(relation));
 	Datum		values[INDEX_MAX_KEYS];
+	uint64		table_id;
 	uint64		hash;
 
 	if (table == NULL)
 		return;
+	table_id = table->table_id; /* the entry does not outlast a catalog lookup */
 	if (is_point(keys, key_count, IndexRelationGetNumberOfKeyAttributes(index), values) &&
 		compares_as_index(keys, key_count, index) &&
-		row_keys_primary_hash(relation, table->table_id, RelationGetRelid(index), values, &hash))
-		certified_keys_add_read(hash, table->table_id, RelationGetRelid(relation), RelationGetRelid(index));
+		row_keys_primary_hash(relation, table_id, RelationGetRelid(index), values, &hash))
+		certified_keys_add_read(hash, table_id, RelationGetRelid(relation), RelationGetRelid(index));
 	else
-		certified_keys_add_table_read(table->table_id, RelationGetRelid(relation));
+		certified_keys_add_table_read(table_id, RelationGetRelid(relation));
 }
 
 static TupleTableSlot *

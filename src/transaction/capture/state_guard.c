@@ -144,9 +144,10 @@ state_guard_check_unlisted(Relation relation)
 	{
 		/* A trigger that came with a dump of release 1.0 is not internal. */
 		if (!triggers->triggers[i].tgisinternal ||
-			strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER_NAME) != 0 ||
-			state_allows_idle_triggers())
+			strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER_NAME) != 0)
 			continue;
+		if (state_allows_idle_triggers())
+			return;				/* its catalog lookups may have freed the triggers */
 
 		/* Just after a start, an unfinished adoption cannot be told from damage. */
 		gate_check_may_write();

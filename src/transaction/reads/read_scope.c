@@ -276,12 +276,15 @@ static bool
 fires_reading_trigger(Oid relid, CmdType command)
 {
 	Relation	relation = table_open(relid, NoLock);
-	TriggerDesc *triggers = relation->trigdesc;
 	bool		found = false;
 
-	for (int i = 0; triggers != NULL && i < triggers->numtriggers && !found; i++)
-		found = (command != CMD_INSERT || TRIGGER_FOR_INSERT(triggers->triggers[i].tgtype)) &&
-			trigger_may_read(&triggers->triggers[i]);
+	/* Any catalog lookup can rebuild the relation's cache entry, which frees its trigdesc. */
+	for (int i = 0; relation->trigdesc != NULL && i < relation->trigdesc->numtriggers && !found; i++)
+	{
+		const Trigger *trigger = &relation->trigdesc->triggers[i];
+
+		found = (command != CMD_INSERT || TRIGGER_FOR_INSERT(trigger->tgtype)) && trigger_may_read(trigger);
+	}
 	table_close(relation, NoLock);
 	return found;
 }
