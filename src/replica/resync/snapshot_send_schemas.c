@@ -31,6 +31,25 @@ quorum_hold_schemas(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/*
+ * VACUUM clears these flags in place once the last such object is dropped, so our snapshot sees that
+ * too.  pg_dump trusts them, and has then left out an object that the snapshot still has.
+ */
+static void
+check_table_flags(void)
+{
+	const char *table = internal_query_value(
+		"SELECT relname FROM pg_catalog.pg_class AS c WHERE relpersistence <> 't' AND ("
+		" NOT relhasindex AND c.oid IN"
+		"  (SELECT indrelid FROM pg_catalog.pg_index AS i WHERE indisvalid AND i.xmax <> '0')"
+		" OR NOT relhastriggers AND c.oid IN (SELECT tgrelid FROM pg_catalog.pg_trigger AS t WHERE t.xmax <> '0')"
+		" OR NOT relhasrules AND c.oid IN (SELECT ev_class FROM pg_catalog.pg_rewrite AS r WHERE r.xmax <> '0'))"
+		" LIMIT 1", 0, NULL, NULL);
+
+	if (table != NULL)
+		pinned_catalog_report_change(psprintf("Table \"%s\" has lost its last index, trigger or rule.", table));
+}
+
 Datum
 quorum_schema_scripts(PG_FUNCTION_ARGS)
 {
@@ -50,5 +69,6 @@ quorum_schema_scripts(PG_FUNCTION_ARGS)
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	}
 	send_check_own_files();
+	check_table_flags();
 	return (Datum) 0;
 }

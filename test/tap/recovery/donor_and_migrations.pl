@@ -108,6 +108,9 @@ like(
 like(scripts_after('CREATE ROLE passing', 'DROP ROLE passing'), qr/A role was changed/, 'roles must not be newer');
 like(scripts_after('VACUUM FULL pg_trigger'), qr/Catalog "pg_trigger" was rewritten/,
 	'a rewritten catalog is not taken for an empty one');
+migrate('CREATE TABLE keyed (id int PRIMARY KEY)');
+like(scripts_after('ALTER TABLE keyed DROP CONSTRAINT keyed_pkey', 'VACUUM keyed'), qr/Table "keyed" has lost its last index/,
+	'a script does not lack an index of the snapshot');
 
 my $cluster_id = sprintf('%u', $leader->sql('SELECT cluster_id FROM quorum.lineage'));
 my $items_id = $leader->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 'items'::regclass});
