@@ -47,7 +47,7 @@ local_effects_forget(void)
 	sequence_calls = setval_level = 0;
 }
 
-/* A setval() that fails keeps its lock too. */
+/* A setval() that has failed keeps its lock, and must not be taken for one that has moved the sequence. */
 void
 local_effects_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {

@@ -111,6 +111,16 @@ like(scripts_after('VACUUM FULL pg_trigger'), qr/Catalog "pg_trigger" was rewrit
 migrate('CREATE TABLE keyed (id int PRIMARY KEY)');
 like(scripts_after('ALTER TABLE keyed DROP CONSTRAINT keyed_pkey', 'VACUUM keyed'), qr/Table "keyed" has lost its last index/,
 	'a script does not lack an index of the snapshot');
+foreach my $case (
+	[ TRIGGER => 'BEFORE UPDATE ON keyed FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()' ],
+	[ RULE => 'AS ON DELETE TO keyed DO ALSO NOTHING' ])
+{
+	my ($kind, $definition) = @$case;
+
+	# A replicated table always has the capture triggers, and so keeps that flag.
+	migrate('DROP TABLE keyed; CREATE UNLOGGED TABLE keyed (id int)', "CREATE $kind last $definition");
+	like(scripts_after("DROP $kind last ON keyed", 'VACUUM keyed'), qr/Table "keyed" has lost its last/, "nor a $kind");
+}
 
 my $cluster_id = sprintf('%u', $leader->sql('SELECT cluster_id FROM quorum.lineage'));
 my $items_id = $leader->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 'items'::regclass});
@@ -120,7 +130,7 @@ foreach my $call ("send_tables(2, '$cluster_id')", "send_sums($items_id, 256)")
 	$session->query("$begin; SELECT count(*) FROM quorum.schema_scripts()");
 	migrate('VACUUM FULL quorum.replicated_table');
 	$session->query("CALL quorum.$call");
-	like($session->{stderr}, qr/Table "quorum.replicated_table" was/, 'nor is a rewritten list of tables, in ' . ($call =~ s/\(.*//r));
+	like($session->{stderr}, qr/Table "quorum.replicated_table" was/, 'a rewritten list of tables is reported as such by ' . ($call =~ s/\(.*//r));
 	$session->quit;
 }
 

@@ -118,8 +118,8 @@ commits($_) foreach
   q{GRANT CREATE ON TABLESPACE pg_default TO quorum_admin; COMMENT ON TABLESPACE pg_default IS 'x'},
   q{ALTER COLLATION "C" REFRESH VERSION; UPDATE pg_class SET reltuples = 5 WHERE relname = 't'},
   q{BEGIN; SELECT pg_replication_origin_create('prepared'); PREPARE TRANSACTION 'later'; COMMIT PREPARED 'later'};
-is($leader->query(q{BEGIN; SAVEPOINT a; NOTIFY undone; ROLLBACK TO a; PREPARE TRANSACTION 'later';
-	NOTIFY sent; COMMIT PREPARED 'later'})->{sqlstate}, '', 'a prepared transaction leaves no notification to the next one');
+ok($leader->query(q{BEGIN; SAVEPOINT a; NOTIFY undone; ROLLBACK TO a; PREPARE TRANSACTION 'later';
+	NOTIFY sent; COMMIT PREPARED 'later'})->{ok}, 'a prepared transaction leaves no notification to the next one');
 commits(q{SELECT pg_restore_relation_stats('schemaname', 'public', 'relname', 't', 'relpages', 9)})
   if $leader->sql('SHOW server_version_num') >= 180000;
 is($replica->query(q{SET default_transaction_read_only = off; CREATE TEMP TABLE scratch AS TABLE t; VACUUM FULL t; ANALYZE t})->{stderr},
