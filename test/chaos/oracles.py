@@ -21,7 +21,7 @@ _LOCAL = 'local_n|_id_n_idx'
 
 _REPLICATED_TABLES = f"""
     SELECT oid::regclass::text FROM pg_class
-    WHERE relnamespace IN ('public'::regnamespace, 'aux'::regnamespace) AND relkind IN ('r', 'm')
+    WHERE relnamespace::regnamespace::text IN ('public', 'aux', 'spare') AND relkind IN ('r', 'm')
       AND relpersistence = 'p' AND relname !~ '{_LOCAL}'
       AND oid NOT IN (SELECT objoid FROM pg_seclabel WHERE label = 'local rows')"""
 
@@ -40,7 +40,7 @@ _CATALOGS = {
     'indexes': f"""
         SELECT concat_ws(' ', pg_get_indexdef(indexrelid), indisvalid, indisclustered, indisreplident)
         FROM pg_index JOIN pg_class ON oid = indexrelid
-        WHERE relnamespace IN ('public'::regnamespace, 'aux'::regnamespace)
+        WHERE relnamespace::regnamespace::text IN ('public', 'aux', 'spare')
           AND relname !~ '{_LOCAL}' AND (indisvalid OR relname !~ '_cc(new|old)')""",
 }
 
@@ -127,7 +127,7 @@ def read_state(connection, tables=None):
 
 
 def read_dump(node, dbname):
-    dump = subprocess.run([BIN / 'pg_dump', '--schema-only', '-n', 'public', '-n', 'aux', node.conninfo(dbname)],
+    dump = subprocess.run([BIN / 'pg_dump', '--schema-only', '-n', '(public|aux|spare)', node.conninfo(dbname)],
                           capture_output=True, text=True, timeout=PATIENCE)
     if dump.returncode:
         raise psycopg.OperationalError(dump.stderr)

@@ -26,7 +26,7 @@ FIXED = LEDGER + """
     CREATE TABLE audit (id bigserial PRIMARY KEY, v text);
     CREATE UNLOGGED TABLE unlogged (id int PRIMARY KEY, n int);
     CREATE ROLE o0; CREATE ROLE o1; GRANT o0, o1 TO app;
-    CREATE SCHEMA aux; GRANT ALL ON SCHEMA aux TO PUBLIC;
+    CREATE SCHEMA aux; CREATE SCHEMA spare; GRANT ALL ON SCHEMA aux, spare TO PUBLIC;
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
         $$BEGIN INSERT INTO public.audit (v) VALUES (TG_OP); RETURN NULL; END$$;
     CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN $1 * 2; END$$;

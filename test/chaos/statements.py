@@ -286,6 +286,8 @@ DDL = {
         'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int ; CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (x{new})',
         'ALTER TABLE {t} RENAME n TO m ; CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (m) ; '
         'ALTER TABLE {t} RENAME m TO n']),
+    'rename-schema': Kind('scratch', [
+        'ALTER SCHEMA aux RENAME TO auxx ; ALTER SCHEMA spare RENAME TO aux ; ALTER SCHEMA auxx RENAME TO spare']),
 }
 
 # Statements that cannot run in a transaction block.
