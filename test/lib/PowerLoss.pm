@@ -46,6 +46,14 @@ sub build
 	return $built{$name} = $target;
 }
 
+# A library for the server to load.  The headers of a server from conda-forge need both directories.
+sub build_module
+{
+	my ($name, @options) = @_;
+	my ($directories) = PostgreSQL::Test::Utils::run_command([qw(pg_config --includedir-server --includedir)]);
+	return build($name, '-shared', '-fPIC', (map { ('-isystem', $_) } split(/\n/, $directories)), @options);
+}
+
 # PowerLoss->new(data_dir => the directory, which is there; log_dir => where its record goes, outside of it; megabytes => 128)
 sub new
 {

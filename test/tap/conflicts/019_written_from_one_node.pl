@@ -59,7 +59,7 @@ sub follows_closely
 {
 	my ($name, $first_sql, $follower_sql, $expected_rows) = @_;
 	return unless is_chosen($name);
-	my $module = PowerLoss::build('slow_commit', '-shared', '-fPIC', '-I' . $node->config_data('--includedir-server'));
+	my $module = PowerLoss::build_module('slow_commit');
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/commits_stand_still";
 	my ($keeper, $first, $follower) = map { WaitingSession->new($node) } 1 .. 3;
 	reset_tables();

@@ -15,8 +15,7 @@ my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', conf => $conf);
 my ($n1, $n2) = ($cluster->wait_for_leader, $cluster->followers);
 
 # Only client sessions have the provider.
-my $load = q{LOAD '}
-  . PowerLoss::build('label_provider', '-shared', '-fPIC', '-isystem', $n1->config_data('--includedir-server')) . q{';};
+my $load = q{LOAD '} . PowerLoss::build_module('label_provider') . q{';};
 
 sub assert_same
 {

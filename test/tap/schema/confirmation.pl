@@ -196,8 +196,8 @@ is($writer->query('SET ROLE everywhere; SET quorum.confirm_ddl = off')->{sqlstat
 
 # ---- wrong bytes in requests and answers
 my $sources = "$FindBin::Bin/../../../src";
-my $module = PowerLoss::build('fuzz_confirmations', '-shared', '-fPIC', '-Wl,-Bsymbolic', "-I$sources",
-	(map { '-I' . $writer->config_data($_) } '--includedir-server', '--includedir'), map { "$sources/log/entries/$_.c" } 'confirmation', 'piece');
+my $module = PowerLoss::build_module('fuzz_confirmations', '-Wl,-Bsymbolic', "-I$sources",
+	map { "$sources/log/entries/$_.c" } 'confirmation', 'piece');
 my $seed = $ENV{FUZZ_SEED} || 1 + int(rand(1_000_000_000));
 like($writer->sql("CREATE FUNCTION fuzz_confirmations(bigint) RETURNS text LANGUAGE c AS '$module'; SELECT fuzz_confirmations($seed)"),
 	qr/^[1-9]\d* [1-9]\d* [1-9]\d*$/, "damaged requests and answers are read within their bounds, or rejected (FUZZ_SEED=$seed)");

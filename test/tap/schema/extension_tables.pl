@@ -92,7 +92,7 @@ is($origin->sql(q{SELECT count(*) FROM quorum.verify('toy.kind') WHERE matches},
 	'verify() compares them');
 
 # ---- an extension writes its table from C
-my $module = PowerLoss::build('bypass_triggers', '-shared', '-fPIC', '-isystem', $origin->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('bypass_triggers');
 $origin->sql("CREATE FUNCTION bypass_$_(regclass, int) RETURNS void AS '$module' LANGUAGE c") foreach 'insert', 'delete';
 $origin->sql(q{CREATE TABLE own (LIKE toy.pair); SELECT bypass_insert('toy.pair', i) FROM generate_series(1, 4) AS i;
 	BEGIN; SELECT bypass_delete('toy.pair', 1); INSERT INTO toy.pair VALUES (1, -1);

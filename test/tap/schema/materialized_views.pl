@@ -127,7 +127,7 @@ $origin->sql('SET test.again = on; ' . change(3));
 has_origins_rows($replica, 'big', 4002, 'a refresh within a refresh');
 $origin->sql('DROP FUNCTION again CASCADE');
 
-my $module = PowerLoss::build('delete_row', '-shared', '-fPIC', '-I' . $origin->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('delete_row');
 
 # Stands for a copy that C code has written, or that release 1.1 has computed.
 sub spoil

@@ -139,7 +139,7 @@ is(join('', map { $_->sql(q{SELECT coalesce(last_error, '') FROM quorum.status})
 is($second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction'}), '0', 'and nobody has left a transaction behind');
 
 # ---- others_hear_late of what a session has committed: the server tells them of changed catalogs at the very end of COMMIT, when the next entry may be under way
-my $module = PowerLoss::build('slow_commit', '-shared', '-fPIC', '-I' . $first->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('slow_commit');
 my $file = "$PostgreSQL::Test::Utils::tmp_check/slow";
 $first->sql("ALTER SYSTEM SET shared_preload_libraries = '$module', 'pg_quorum'");    # the first to be loaded is the last to be called
 $first->restart;

@@ -89,9 +89,8 @@ is($leader->sql(q{SELECT count(*), count(DISTINCT checksum) FROM quorum.verify('
 
 # ---- the parts by themselves
 my $sources = "$FindBin::Bin/../../../src";
-my $module = PowerLoss::build('compressed_values', '-shared', '-fPIC', '-Wl,-Bsymbolic', '-DSERVER_HAS_LZ4=false',
-	"-I$sources", '-I' . $leader->config_data('--includedir-server'),
-	map { "$sources/log/rows/$_.c" } qw(compressed_value lz4_block stored_jsonb));
+my $module = PowerLoss::build_module('compressed_values', '-Wl,-Bsymbolic', '-DSERVER_HAS_LZ4=false',
+	"-I$sources", map { "$sources/log/rows/$_.c" } qw(compressed_value lz4_block stored_jsonb));
 
 sub with_module
 {

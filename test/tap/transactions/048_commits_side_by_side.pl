@@ -255,7 +255,7 @@ is($first->outcome, '00000', 'which is committed') or diag($first->error);
 $_->finish foreach $first, $administrator;
 
 # The later one is at the very end of its COMMIT.  Nobody was told, but who changes the same row finds it.
-my $module = PowerLoss::build('slow_commit', '-shared', '-fPIC', '-I' . $node->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('slow_commit');
 my $finder;
 ($first, $second, $finder) = map { WaitingSession->new($node) } 1 .. 3;
 $finder->run('SET enable_seqscan = off; SET enable_bitmapscan = off');

@@ -16,7 +16,7 @@ my $cluster = QuorumCluster->new(nodes => 1);
 my ($node) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 my $sources = "$FindBin::Bin/../../../src";
-my $module = PowerLoss::build('fuzz_writesets', '-shared', '-fPIC', "-I$sources", '-I' . $node->config_data('--includedir-server'),
+my $module = PowerLoss::build_module('fuzz_writesets', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",
 	map { "$sources/$_.c" } 'log/entries/writeset', 'log/rows/writeset_row', 'log/rows/object_names', 'log/rows/type_parts', 'log/rows/domain_checks', 'log/rows/value_doubt',
 	'log/rows/compressed_value', 'log/rows/lz4_block', 'log/rows/stored_jsonb', 'log/entries/certifier', 'schema/common/ddl_record', 'schema/definitions/definition_record', 'base/util/fixed_settings', 'base/util/compat');

@@ -13,7 +13,7 @@ use WaitingSession;
 my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.check_interval = 0\n");
 my ($first, $second) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
-my $module = PowerLoss::build('slow_commit', '-shared', '-fPIC', '-I' . $first->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('slow_commit');
 my $file = "$PostgreSQL::Test::Utils::tmp_check/slow";
 END { unlink($file) if $file; }
 

@@ -131,7 +131,7 @@ $_->close foreach map { @$_{qw(holder waiter)} } @cases;
 
 # ---- A row lock is free before its holder has finished its COMMIT.
 
-my $module = PowerLoss::build('slow_commit', '-shared', '-fPIC', '-I' . $leader->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('slow_commit');
 my $file = "$PostgreSQL::Test::Utils::tmp_check/holder_is_frozen";
 my ($holder, $waiter) = holder_and_waiter('by_skip_locked', 20);
 $holder->value("LOAD '$module'; SET slow_commit.file = '$file'");

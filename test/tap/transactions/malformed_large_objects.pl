@@ -10,8 +10,8 @@ use WireClient;
 
 my ($node) = QuorumCluster->new(nodes => 1, form => 0)->nodes;
 my $sources = "$FindBin::Bin/../../../src";
-my $module = PowerLoss::build('apply_large_object', '-shared', '-fPIC', '-Wl,-Bsymbolic', "-I$sources",
-	'-I' . $node->config_data('--includedir-server'), "$sources/../test/programs/writeset_stubs.c",
+my $module = PowerLoss::build_module('apply_large_object', '-Wl,-Bsymbolic', "-I$sources",
+	"$sources/../test/programs/writeset_stubs.c",
 	map { "$sources/$_.c" } qw(tables/large_object_apply log/rows/large_object_changes log/entries/writeset
 		log/entries/certifier base/util/compat));
 my $client = WireClient->new($node);

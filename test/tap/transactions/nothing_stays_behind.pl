@@ -14,7 +14,7 @@ my $cluster = QuorumCluster->new(nodes => 2,
 	conf => "quorum.election_timeout = '20s'\nmax_prepared_transactions = 1\nwal_level = logical");
 my $leader = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
-my $module = PowerLoss::build('bypass_triggers', '-shared', '-fPIC', '-isystem', $leader->config_data('--includedir-server'));
+my $module = PowerLoss::build_module('bypass_triggers');
 $leader->sql('SELECT quorum.replicate_database()', timeout => 120);
 $leader->sql(join(';', map { "CREATE FUNCTION bypass_$_ RETURNS void AS '$module' LANGUAGE c" }
 	  'insert(regclass, int)', 'delete(regclass, int)', 'truncate(regclass)', 'comment(regclass, text)',
