@@ -34,6 +34,8 @@ def summary_of(message):
         text += ' that may be invalid'
     if message['sqlstate'] in ('XX000', '58P01'):
         text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
+    if re.search(r"STATEMENT:  SELECT nextval\('s\d'\)", message[0]):
+        text += ' for a sequence that may be dropped'
     return f"<{process}> {message['level']} {message['sqlstate']} {text}"
 
 
