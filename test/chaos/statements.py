@@ -333,6 +333,7 @@ MAINTENANCE = {
         _LOCAL + 'CREATE VIEW local_{node}_v{new} AS SELECT * FROM {t}',
         _LOCAL + 'DROP VIEW IF EXISTS local_{node}_v{old}',
         _LOCAL + 'CREATE TABLE IF NOT EXISTS local_{node}_t{new} AS SELECT id, v FROM {t}',
+        _LOCAL + 'ALTER TABLE IF EXISTS local_{node}_t{old} ALTER id TYPE bigint USING id + 1',
         _LOCAL + 'DROP TABLE IF EXISTS local_{node}_t{old}'], needs_extension=True),
     'slots': Kind('', [
         "SELECT pg_create_logical_replication_slot('s{z}', 'test_decoding')",

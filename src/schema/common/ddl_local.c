@@ -43,15 +43,27 @@ ddl_is_local(const RangeVar *relation)
 /* ---- after ---- */
 
 static bool
-is_made(const DdlEffects *effects, Oid class_id, Oid object_id)
+is_among(const List *addresses, Oid class_id, Oid object_id)
 {
 	ListCell   *cell;
 
-	foreach(cell, effects->made)
+	foreach(cell, addresses)
 		if (((ObjectAddress *) lfirst(cell))->classId == class_id &&
 			((ObjectAddress *) lfirst(cell))->objectId == object_id)
 			return true;
 	return false;
+}
+
+static bool
+is_made(const DdlEffects *effects, Oid class_id, Oid object_id)
+{
+	return is_among(effects->made, class_id, object_id);
+}
+
+static bool
+is_dropped(const DdlEffects *effects, const ObjectAddress *object)
+{
+	return is_among(effects->dropped_objects, object->classId, object->objectId);
 }
 
 /* Is this a unique index of a replicated table?  Rows from other nodes could violate it. */
@@ -85,30 +97,48 @@ may_stay(const DdlEffects *effects, const ObjectAddress *object)
 		!constrains_replicated_rows(effects, relation);
 }
 
+/* What the statement has both created and dropped does not count, such as the transient table of a rewrite. */
+static void
+refuse_replicated_effects(const DdlEffects *effects)
+{
+	int			transient = 0;
+	ListCell   *cell;
+
+	foreach(cell, effects->touched)
+	{
+		const ObjectAddress *object = lfirst(cell);
+
+		if (is_dropped(effects, object))
+			transient += is_made(effects, object->classId, object->objectId);
+		else if (!may_stay(effects, object))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be local to this node", getObjectDescription(object, false)),
+					 errdetail("The schema is replicated. Only tables, views, sequences and plain indexes "
+							   "can be local there, and replicated objects cannot be changed locally."),
+					 errhint("Run the statement with quorum.ddl set to \"replicated\".")));
+	}
+	if (effects->dropped > transient)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot drop a replicated object while quorum.ddl is \"local\""),
+				 errhint("Set quorum.ddl to \"replicated\" to drop the object on all nodes.")));
+}
+
 void
 ddl_keep_local(const DdlEffects *effects, bool is_harmless)
 {
 	bool		has_schema = false;
 	ListCell   *cell;
 
-	foreach(cell, effects->touched)
-		if (!is_harmless && !may_stay(effects, lfirst(cell)))
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("%s cannot be local to this node", getObjectDescription(lfirst(cell), false)),
-					 errdetail("The schema is replicated. Only tables, views, sequences and plain indexes "
-							   "can be local there, and replicated objects cannot be changed locally."),
-					 errhint("Run the statement with quorum.ddl set to \"replicated\".")));
-	if (!is_harmless && effects->dropped > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot drop a replicated object while quorum.ddl is \"local\""),
-				 errhint("Set quorum.ddl to \"replicated\" to drop the object on all nodes.")));
+	if (!is_harmless)
+		refuse_replicated_effects(effects);
 	foreach(cell, effects->made)
 	{
 		const ObjectAddress *object = lfirst(cell);
 
-		if (object->classId != RelationRelationId && object->classId != NamespaceRelationId)
+		if ((object->classId != RelationRelationId && object->classId != NamespaceRelationId) ||
+			is_dropped(effects, object))
 			continue;
 		object_make_local(object->classId, object->objectId);
 		has_schema |= object->classId == NamespaceRelationId;
