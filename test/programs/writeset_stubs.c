@@ -1,12 +1,16 @@
 /*
  * writeset_stubs.c
- *	  What log/entries/writeset.c needs in a test module.  From PostgreSQL 16 on, pg_quorum.so does
- *	  not export its functions.
+ *	  What the code of write sets needs in a test module.  From PostgreSQL 16 on, pg_quorum.so does
+ *	  not export its symbols.
  */
 #include "postgres.h"
 
 #include "base/catalog/instance.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
 #include "base/node/log_format.h"
+
+bool		quorum_cluster_slots = false;
 
 int
 log_format_in_force(void)
@@ -25,4 +29,30 @@ uint32
 own_database_tag(void)
 {
 	return 0;
+}
+
+bool
+database_is_replicated(void)
+{
+	return false;
+}
+
+bool
+replicated_schemas_exist(void)
+{
+	return false;
+}
+
+bool
+schema_is_replicated(Oid schema)
+{
+	(void) schema;
+	return false;
+}
+
+bool
+relation_has_replicated_schema(Oid relid)
+{
+	(void) relid;
+	return false;
 }
