@@ -340,6 +340,14 @@ change_owner_of_object(Oid class_id, Oid object_id, Oid owner)
 }
 
 void
+replace_role_in_initial_privileges(const ObjectAddress *object, Oid old_role, Oid new_role)
+{
+#if PG_VERSION_NUM >= 170000
+	ReplaceRoleInInitPriv(old_role, new_role, object->classId, object->objectId, object->objectSubId);
+#endif
+}
+
+void
 refresh_materialized_view(RefreshMatViewStmt *statement, const char *query)
 {
 #if PG_VERSION_NUM < 180000

@@ -24,6 +24,7 @@
 
 struct EState;
 struct LOCKTAG;
+struct ObjectAddress;
 struct PROCLOCK;
 struct QueryDesc;
 struct ResultRelInfo;
@@ -179,6 +180,9 @@ extern void refresh_materialized_view(struct RefreshMatViewStmt *statement, cons
 
 /* For objects other than relations and types. */
 extern void change_owner_of_object(Oid class_id, Oid object_id, Oid owner);
+
+/* In pg_init_privs.  Does nothing before 17, which records no dependencies for that catalog. */
+extern void replace_role_in_initial_privileges(const struct ObjectAddress *object, Oid old_role, Oid new_role);
 
 extern void rebuild_indexes(Oid relid, int flags);	/* REINDEX_REL_... */
 extern void rebuild_index(Oid index);

@@ -149,6 +149,28 @@ static const char change_owners_query[] =
 	"   AND s.dbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
 	"   AND s.deptype = 'o' AND s.refobjid = $2";
 
+/* ALTER ... OWNER leaves the old owner in pg_init_privs, where REASSIGN OWNED would find it. */
+static void
+take_initial_privileges_from(Oid extension, Oid role)
+{
+	const char *query = "SELECT classid, objid, s.objsubid"
+		" FROM pg_depend AS m JOIN pg_shdepend AS s USING (classid, objid)"
+		" WHERE m.refclassid = 'pg_extension'::regclass AND m.refobjid = $1 AND m.deptype = 'e'"
+		"   AND s.dbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
+		"   AND s.deptype = 'i' AND s.refobjid = $2";
+	List	   *cells = internal_query_texts(query, 2, (Oid[]) {OIDOID, OIDOID},
+											 (Datum[]) {ObjectIdGetDatum(extension), ObjectIdGetDatum(role)});
+
+	for (int i = 0; i < list_length(cells); i += 3)
+	{
+		ObjectAddress object;
+
+		ObjectAddressSubSet(object, atooid(list_nth(cells, i)), atooid(list_nth(cells, i + 1)),
+							pg_strtoint32(list_nth(cells, i + 2)));
+		replace_role_in_initial_privileges(&object, role, BOOTSTRAP_SUPERUSERID);
+	}
+}
+
 static void
 run_script(void *script)
 {
@@ -172,6 +194,7 @@ take_extension_from(Oid extension, Oid role)
 	LockDatabaseObject(ExtensionRelationId, extension, 0, ExclusiveLock);
 	if (script != NULL)
 		schema_do_own_work(run_script, script);
+	take_initial_privileges_from(extension, role);
 	if (role_owns(role, ExtensionRelationId, extension))
 	{
 		internal_identity_assume(&saved);
