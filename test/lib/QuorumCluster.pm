@@ -257,6 +257,29 @@ sub lose_unsynced
 	return $done;
 }
 
+# $node->damage_table($table, { $text => $wrong_text, ... }, dbname => ...): replaces these bytes in the table's file, as
+# a faulty disk would, and leaves the node stopped.  Data checksums, the default from PostgreSQL 18 on, are turned off.
+sub damage_table
+{
+	my ($self, $table, $changes, %params) = @_;
+	my $path = $self->data_dir . '/' . $self->sql("SELECT pg_relation_filepath('$table')", %params);
+	my $has_checksums = $self->sql('SHOW data_checksums') eq 'on';
+	$self->stop('fast');
+	PostgreSQL::Test::Utils::system_or_bail('pg_checksums', '--disable', '--no-sync', $self->data_dir) if $has_checksums;
+
+	open(my $file, '+<:raw', $path) or die "$path: $!";
+	my $bytes = do { local $/; <$file> };
+	foreach my $text (sort keys %$changes)
+	{
+		die 'the lengths differ' unless length($text) == length($changes->{$text});
+		$bytes =~ s/\Q$text\E/$changes->{$text}/g or die unpack('H*', $text) . " is not in $path";
+	}
+	seek($file, 0, 0);
+	print $file $bytes;
+	close($file) or die "$path: $!";
+	return;
+}
+
 # Waits until all processes of a killed instance are gone, and reaps those that the test has adopted.
 sub wait_for_remains
 {

@@ -44,14 +44,7 @@ sub damage
 {
 	my ($database, $table, $from, $to) = @_;
 	$cluster->wait_applied;
-	my $path = $follower->data_dir . '/' . in($follower, $database, "SELECT pg_relation_filepath('$table')");
-	$follower->stop('fast');
-	open(my $file, '+<:raw', $path) or die "$path: $!";
-	my $bytes = do { local $/; <$file> };
-	$bytes =~ s/\Q$from\E/$to/g or die "$from is not in $path";
-	seek($file, 0, 0);
-	print $file $bytes;
-	close($file) or die "$path: $!";
+	$follower->damage_table($table, { $from => $to }, dbname => $database);
 	$follower->start;
 	return;
 }

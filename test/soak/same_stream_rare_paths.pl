@@ -58,12 +58,7 @@ $streams->are($leader, '... and decoded once, from the apply worker', [ 'message
 # ---- a damaged table ----
 
 $streams->close($other);
-my $path = $other->data_dir . '/' . $other->sql(q{SELECT pg_relation_filepath('t')});
-$other->stop;
-command_ok([ 'pg_checksums', '--disable', $other->data_dir ], 'checksums are off') if QuorumCluster::server_version() >= 18;
-my $bytes = slurp_file($path) =~ s/original/damaged!/r;
-unlink($path);
-append_to_file($path, $bytes);
+$other->damage_table('t', { 'original' => 'damaged!' });
 $other->start;
 $cluster->wait_applied;
 QuorumCluster::wait_until('the quarantine', sub {

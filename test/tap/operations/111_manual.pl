@@ -38,14 +38,7 @@ sub node_for
 sub change_on_disk
 {
 	my ($node, $table, $from, $to) = @_;
-	$node->sql('CHECKPOINT');
-	my $path = $node->data_dir . '/' . $node->sql("SELECT pg_relation_filepath('$table')");
-	$node->stop;
-	my $bytes = slurp_file($path);
-	$bytes =~ s/$from/$to/g or die "$from is not in $path";
-	open(my $file, '+<:raw', $path) or die "$path: $!";
-	print $file $bytes;
-	close($file) or die "$path: $!";
+	$node->damage_table($table, { $from => $to });
 	$node->start;
 	$cluster->wait_for_leader;
 	QuorumCluster::wait_until('the leader to reach it', sub { ($cluster->wait_for_leader->status('voters_reachable') // '') eq '3' });

@@ -195,15 +195,7 @@ all_is_well('long transaction');
 # ---- a_row_is_damaged on the disk of one node, and the next comparison finds that
 $first->sql(q{INSERT INTO t VALUES (-1, 'sad', 'a sound row')});
 $cluster->wait_applied;
-$third->sql('CHECKPOINT');
-my $path = $third->data_dir . '/' . $third->sql(q{SELECT pg_relation_filepath('t')});
-$third->stop;
-open(my $table, '+<:raw', $path) or die "$path: $!";
-my $place = index(do { local $/; <$table> }, 'a sound row');
-cmp_ok($place, '>', 0, 'damaged row: it is in the file');
-seek($table, $place, 0);
-print $table 'a wrong row';
-close($table);
+$third->damage_table('t', { 'a sound row' => 'a wrong row' });
 start_third();
 all_is_well('damaged row, which nobody has noticed');
 $first->sql(q{SELECT quorum.verify('t', '60s')}, timeout => 90);

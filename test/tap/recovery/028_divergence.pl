@@ -53,24 +53,7 @@ sub all_reachable
 sub damage
 {
 	my ($node, $table, %changes) = @_;
-	$node->sql('CHECKPOINT');
-	my $path = $node->data_dir . '/' . $node->sql("SELECT pg_relation_filepath('$table')");
-	$node->stop('fast');
-	open(my $file, '+<:raw', $path) or die "$path: $!";
-	my $bytes = do { local $/; <$file> };
-	foreach my $from (keys %changes)
-	{
-		my $count = 0;
-		die 'not of the same length' unless length($from) == length($changes{$from});
-		while ($bytes =~ /\Q$from\E/g)
-		{
-			$count++;
-			seek($file, $-[0], 0);
-			print $file $changes{$from};
-		}
-		die unpack('H*', $from) . " is not in $path" unless $count;
-	}
-	close($file) or die "$path: $!";
+	$node->damage_table($table, \%changes);
 	$node->start;
 	$cluster->wait_for_leader;
 	all_reachable();

@@ -23,7 +23,9 @@ $leader->sql('CALL quorum.adopt_database()', timeout => 120);
 sub small_node
 {
 	my ($name) = @_;
-	my $node = $cluster->add_instance($name, conf => $conf . "max_connections = 10\nmax_wal_senders = 5\nautovacuum_max_workers = 1\n");
+	my $small = "max_connections = 10\nmax_wal_senders = 5\nautovacuum_max_workers = 1\n";
+	$small .= "autovacuum_worker_slots = 1\n" if QuorumCluster::server_version() >= 18;
+	my $node = $cluster->add_instance($name, conf => $conf . $small);
 	$node->{outside} = 1;
 	return $node;
 }

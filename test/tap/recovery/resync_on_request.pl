@@ -37,13 +37,7 @@ like($refused->{stderr}, qr/55000: could not resynchronize this node: no healthy
 $other->start;
 QuorumCluster::wait_until('writes', sub { $cluster->writer($replica)->query(q{INSERT INTO t (v) VALUES ('after a refusal')})->{ok} });
 
-$replica->sql('CHECKPOINT');
-my $path = $replica->data_dir . '/' . $replica->sql(q{SELECT pg_relation_filepath('t')});
-$replica->stop;
-open(my $table, '+<:raw', $path) or die "$path: $!";
-seek($table, index(do { local $/; <$table> }, 'a sound row'), 0);
-print $table 'a wrong row';
-close($table);
+$replica->damage_table('t', { 'a sound row' => 'a wrong row' });
 $replica->start;
 $cluster->wait_applied;
 is($replica->sql('SELECT v FROM t ORDER BY id LIMIT 1'), 'a wrong row', 'a row is damaged on the replica');

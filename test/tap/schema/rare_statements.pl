@@ -72,9 +72,9 @@ on_both(q{BEGIN; SELECT setval('rewound', 3); ALTER SEQUENCE rewound AS smallint
 on_both(q{BEGIN; SELECT setval('numbered_id_seq', 3); ALTER TABLE numbered ALTER id TYPE smallint; COMMIT},
 	position_of('numbered_id_seq'), '3|t');
 
-# ---- GRANT takes no lock on the table
+# ---- GRANT takes no lock on the table, or ACCESS SHARE from PostgreSQL 18 on
 my $holder = $origin->session;
-$holder->query_safe('BEGIN; LOCK TABLE numbered');
+$holder->query_safe('BEGIN; LOCK TABLE numbered' . (QuorumCluster::server_version() >= 18 ? ' IN EXCLUSIVE MODE' : ''));
 on_both(q{SET lock_timeout = '5s'; GRANT SELECT ON numbered TO PUBLIC},
 	q{SELECT has_table_privilege('public', 'numbered', 'SELECT')}, 't');
 $holder->quit;

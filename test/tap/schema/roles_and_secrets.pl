@@ -15,7 +15,7 @@ my ($n1, $n2) = $cluster->nodes;
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 ($n1, $n2) = ($cluster->wait_for_leader, $cluster->followers);
 $n1->sql('SELECT quorum.replicate_database()', timeout => 120);
-$n1->sql('CREATE ROLE hr CREATEROLE; CREATE EXTENSION pg_stat_statements');
+$n1->sql('CREATE ROLE hr CREATEROLE; GRANT pg_monitor TO hr WITH ADMIN OPTION; CREATE EXTENSION pg_stat_statements');
 
 sub locally { my ($node, $sql) = @_; return $node->sql("SET quorum.ddl = 'local'; $sql", dbname => 'template1'); }
 

@@ -63,12 +63,14 @@ goes_everywhere('a domain that is narrower on another node', 'sizes', q{INSERT I
 # ---- functions_without_schema in indexes
 $_->sql(<<'SQL') foreach $cluster->nodes;
 CREATE FUNCTION strip(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT btrim($1)';
-CREATE FUNCTION key(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN strip($1); END';
-CREATE FUNCTION sql_key(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT strip($1)';
+CREATE FUNCTION key(text) RETURNS text IMMUTABLE LANGUAGE plpgsql SET search_path = public AS 'BEGIN RETURN strip($1); END';
+CREATE FUNCTION sql_key(text) RETURNS text IMMUTABLE LANGUAGE sql SET search_path = public AS 'SELECT strip($1)';
 SQL
 $first->sql(q{CREATE TABLE city (id int PRIMARY KEY, name text); INSERT INTO city VALUES (1, ' Zwolle '); CREATE INDEX city_key ON city (key(name));
 	CREATE TABLE empty_city (id int PRIMARY KEY, name text); CREATE INDEX ON empty_city (sql_key(name));
 	CREATE TABLE unique_city (id int PRIMARY KEY, name text); CREATE UNIQUE INDEX unique_key ON unique_city (key(name))});
+# Only now, because from PostgreSQL 17 on CREATE INDEX has a restricted search path itself.
+$_->sql('ALTER FUNCTION key RESET search_path; ALTER FUNCTION sql_key RESET search_path') foreach $cluster->nodes;
 $first->refuses('an index whose function does not say where to search', q{SELECT quorum.replicate('city')}, '42883', qr/function strip\(text\) does not exist.*ALTER FUNCTION.*key\(text\).*computing index "city_key"/s);
 $first->refuses('on an empty table', q{SELECT quorum.replicate('empty_city')}, '42883', qr/strip\(text\) does not exist.*computing index/s);
 $first->sql(q{SELECT quorum.replicate('unique_city')});
