@@ -348,6 +348,9 @@ sub is_running { my ($self) = @_; return defined $self->{_pid}; }
 # Does it run, and not stand still?
 sub is_awake { my ($self) = @_; return defined $self->{_pid} && !$self->{stopped_by_signal}; }
 
+# conda-forge builds PostgreSQL 16 without ICU.
+sub has_icu { my ($self) = @_; return $self->sql(q{SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'}) > 0; }
+
 sub in_namespace
 {
 	my ($self) = @_;

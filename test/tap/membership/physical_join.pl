@@ -257,10 +257,10 @@ $m1->sql($_, timeout => 60)
   foreach "$grade; CREATE TYPE size AS ENUM ('s'); CREATE SCHEMA app; CREATE TABLE exam (g grade PRIMARY KEY)",
   q{SELECT quorum.replicate('exam')}, q{SELECT quorum.replicate_schema('app')}, q{SELECT quorum.hold_log('m2')};
 my $m2 = copy_of($cluster, $m1, 'm2');
+my $collation = $m1->has_icu ? q{provider = icu, locale = 'und-u-ks-level2', deterministic = false} : q{locale = 'C'};
 $m1->sql($_, timeout => 60)
   foreach q{ALTER TYPE grade ADD VALUE 'b'}, q{ALTER TYPE size ADD VALUE 'm'},
-  q{CREATE TYPE app.color AS ENUM ('red'); CREATE COLLATION app.any_case
-		(provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+  qq{CREATE TYPE app.color AS ENUM ('red'); CREATE COLLATION app.any_case ($collation);
 	CREATE TABLE app.words (word text COLLATE app.any_case PRIMARY KEY)},
   'CREATE TABLE shirt (s size PRIMARY KEY, c app.color); CREATE TABLE sale (s size PRIMARY KEY REFERENCES shirt)',
   q{SELECT quorum.replicate('shirt')}, q{SELECT quorum.replicate('sale')},

@@ -36,11 +36,15 @@ foreach my $case (
 	(my $drop = $here) =~ s/^CREATE (\w+ \w+).*/DROP $1/;
 	$_->sql($drop) foreach $cluster->nodes;
 }
-my $any_case = q{CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2'%s)};
-$first->sql(sprintf($any_case, ''));
-$_->sql(sprintf($any_case, ', deterministic = false')) foreach $second, $third;
-$first->sql('CREATE TABLE words (w text COLLATE any_case PRIMARY KEY)');
-$first->refuses('a collation that takes more for equal on another node', q{SELECT quorum.replicate('words')}, '55000', qr/Collation public\.any_case of a key takes for equal/);
+SKIP:
+{
+	skip('the server is built without ICU', 1) unless $first->has_icu;
+	my $any_case = q{CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2'%s)};
+	$first->sql(sprintf($any_case, ''));
+	$_->sql(sprintf($any_case, ', deterministic = false')) foreach $second, $third;
+	$first->sql('CREATE TABLE words (w text COLLATE any_case PRIMARY KEY)');
+	$first->refuses('a collation that takes more for equal on another node', q{SELECT quorum.replicate('words')}, '55000', qr/Collation public\.any_case of a key takes for equal/);
+}
 
 # ---- the_row_type_of_a_table
 $_->sql('CREATE TABLE address (street text, town text)') foreach $cluster->nodes;
