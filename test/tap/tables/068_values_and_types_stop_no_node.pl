@@ -98,7 +98,7 @@ my $back = qr/CONTEXT:.*reading column "\w+" of replicated table "computed" as t
 sub nested { my ($column, $first_value, $type, $next, $levels) = @_;
 	return "DO \$\$ DECLARE v $type := '$first_value'; BEGIN FOR i IN 1..$levels LOOP v := $next; END LOOP; INSERT INTO computed (id, $column) VALUES ($levels, v); END \$\$"; }
 $first->refuses('XML of too many levels', nested('x', '<a/>', 'xml', 'xmlelement(name b, v)', 300), '2200N', $back);
-$first->refuses('JSON of too many levels', nested('j', '1', 'json', 'json_build_array(v)', 20_000), '54001', $back);
+$first->refuses('JSON of too many levels', nested('j', '1', 'json', 'to_json(ARRAY[[[[v]]]])', 10_000), '54001', $back);
 goes_everywhere('XML and JSON of many levels', 'computed', nested('x', '<a/>', 'xml', 'xmlelement(name b, v)', 100), nested('j', '1', 'json', 'json_build_array(v)', 1000),
 	nested('b', '1', 'jsonb', 'jsonb_build_array(v)', 1001));
 $first->sql(q{CREATE DATABASE latin ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0});

@@ -115,9 +115,12 @@ on_all_nodes(q{
 		END LOOP;
 		RETURN done;
 	END $$});
-$leader->sql(q{
+# PostgreSQL fails an assertion of heap_update(), also without pg_quorum, if a BEFORE UPDATE trigger has changed its own
+# row in a subtransaction that was rolled back.
+my $events = $leader->sql('SHOW debug_assertions') eq 'on' ? 'INSERT' : 'INSERT OR UPDATE';
+$leader->sql(qq{
 	CREATE TABLE nested (id int PRIMARY KEY, u int UNIQUE, v int);
-	CREATE TRIGGER before_it BEFORE INSERT OR UPDATE ON nested FOR EACH ROW EXECUTE FUNCTION anything();
+	CREATE TRIGGER before_it BEFORE $events ON nested FOR EACH ROW EXECUTE FUNCTION anything();
 	CREATE TRIGGER after_it AFTER INSERT OR UPDATE ON nested FOR EACH ROW EXECUTE FUNCTION anything();
 	SELECT quorum.replicate('nested')});
 my $done = 0;

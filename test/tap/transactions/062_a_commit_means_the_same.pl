@@ -108,6 +108,10 @@ $publisher->start;
 $publisher->safe_psql('postgres', 'CREATE TABLE feed (id int PRIMARY KEY, v text); CREATE PUBLICATION news FOR TABLE feed');
 $first->sql(q{CREATE TABLE feed (id int PRIMARY KEY, v text); SELECT quorum.replicate('feed')});
 $first->sql(q{CREATE SUBSCRIPTION news CONNECTION '} . 'host=' . $publisher->host . ' port=' . $publisher->port . q{ dbname=postgres' PUBLICATION news});
+
+# PostgreSQL drops the slot of a table's first copy before it has flushed the copy's end, and is stuck after a crash in between.
+QuorumCluster::wait_until('the first copy', sub { $first->sql('SELECT srsubstate FROM pg_subscription_rel') eq 'r' });
+$first->sql('CHECKPOINT');
 my $writes = $publisher->background_psql('postgres');
 foreach my $round (1 .. 3)
 {
