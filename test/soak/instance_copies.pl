@@ -177,6 +177,18 @@ $log_start = -s $replica->logfile;
 assert_equal('after a resync that could not begin');
 unlike(slurp_file($replica->logfile, $log_start), qr/copying the replicated tables/, 'for which the node needs no copy');
 
+# ---- an error in the copy of another database ----
+
+my $set_lock_timeout = sub { $replica->sql("ALTER SYSTEM SET quorum.copy_lock_timeout = '$_[0]'; SELECT pg_reload_conf()") };
+$set_lock_timeout->('1s');
+block_copy('late');
+start_resync(\$errors)->finish;
+is(scalar(() = $errors =~ /See pg_locks/g), 1, 'the advice for an error in another database is given once') or diag($errors);
+unblock_copy('late');
+$set_lock_timeout->('2min');
+write_in('late', 'INSERT INTO events VALUES (3)');    # the node applies this only after its next attempt
+assert_equal('after the cause of the error has gone');
+
 # ---- a requested resync that is interrupted goes on by itself, although the node has the log ----
 
 write_in('late', 'CREATE TABLE doomed (n int)');

@@ -33,4 +33,28 @@ foreach my $name (sort keys %changes)
 	is($leader->sql("SELECT count(*) FROM quorum.verify('$name') WHERE matches"), 3, 'the next check finds equal copies');
 }
 
+# ---- the comparison of a damaged copy with a donor's
+
+my ($replica) = $cluster->followers;
+$leader->sql(q{ALTER TABLE label ADD v text; UPDATE label SET v = 'a sound row'});
+$cluster->wait_applied;
+$replica->damage_table('label', { 'a sound row' => 'a wrong row' });
+$replica->start;
+QuorumCluster::wait_until('the quarantine', sub {
+	$leader->sql(q{SELECT quorum.verify('label')});
+	return $replica->sql(q{SELECT state FROM quorum.tables WHERE table_name = 'label'}) eq 'quarantined';
+});
+
+my ($blocker, $comparison) = map { WaitingSession->new($replica) } 1, 2;
+$blocker->run('BEGIN READ WRITE; LOCK label_pair');
+$comparison->send(q{SELECT quorum.diverging_keys('label')});
+$replica->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_locks WHERE relation = 'label_pair'::regclass AND NOT granted})
+  or die 'the comparison does not wait';
+$leader->sql(q{ALTER TYPE label_mood RENAME VALUE 'happy' TO 'merry'});
+$cluster->wait_applied;
+$blocker->run('ROLLBACK');
+is($comparison->outcome, '40001', 'quorum.diverging_keys() fails if a label is renamed while it runs');
+$replica->sql(q{SELECT quorum.repair('label')}, timeout => 60);
+is($replica->sql('SELECT v FROM label'), 'a sound row', 'the table can be repaired afterwards');
+
 done_testing();

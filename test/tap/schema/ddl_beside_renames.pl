@@ -56,6 +56,15 @@ is($migration->query('COMMIT'), '00000 I', 'its own renames, and those of other 
 my $long = 'x' x 70;
 is(scalar(() = $leader->query("CREATE TABLE $long ()")->{stderr} =~ /will be truncated/g), 1, 'no notice is repeated');
 
+# ---- in multi-primary mode a rename on another node waits
+
+$cluster->set_writes('any');
+my ($other) = $cluster->followers;
+$migration = WireClient->new($leader);
+is($migration->query('BEGIN; GRANT crew TO retired'), '00000 T', 'a GRANT in multi-primary mode');
+is($other->sqlstate(q{SET lock_timeout = '200ms'; ALTER ROLE retired RENAME TO gone}), '55P03', 'keeps another node from renaming');
+is($migration->query('COMMIT'), '00000 I', 'and commits');
+
 $cluster->wait_applied;
 SameDatabase::assert_same_schemas('after the renames', $cluster->nodes);
 
