@@ -43,17 +43,26 @@ sub put_together
 	return;
 }
 
+# In single-primary mode a node terminates its sessions once, when it learns that it has lost the leadership.
+sub ask
+{
+	my ($node, $sql) = @_;
+	my $result = $node->query($sql);
+	return $result->{ok} ? $result->{rows} : $node->sql($sql);
+}
+
 sub rows_with
 {
 	my ($node, $id) = @_;
-	return $node->sql("SET quorum.read_consistency = 'local'; SELECT count(*) FROM t WHERE id = $id");
+	return ask($node, "SET quorum.read_consistency = 'local'; SELECT count(*) FROM t WHERE id = $id");
 }
 
 # It is in the leader's own journal, and nobody knows of a majority: what a crash or a new leader may find.
 sub wait_until_proposed
 {
-	my ($leader, $name) = @_;
-	my $proposed = eval {
+	my ($leader, $session) = @_;
+	return eval {
+		$session->wait_until_waiting;
 		QuorumCluster::wait_until(
 			'the proposal to be in the journal',
 			sub {
@@ -62,8 +71,6 @@ sub wait_until_proposed
 			},
 			5);
 	};
-	ok($proposed, "$name: COMMIT has proposed") or diag($@);
-	return;
 }
 
 # Each: what the waiting session sets first, what happens to it, and the SQLSTATEs that it may get, if it gets one.
@@ -72,13 +79,13 @@ my @events = (
 		name => 'pg_cancel_backend',
 		one_way_too => 1,
 		set => "SET quorum.commit_timeout = 0",
-		happens => sub { my ($leader, $session) = @_; $leader->sql('SELECT pg_cancel_backend(' . $session->backend_pid . ')'); },
+		happens => sub { my ($leader, $session) = @_; ask($leader, 'SELECT pg_cancel_backend(' . $session->backend_pid . ')'); },
 		answers => qr/^08007$/
 	},
 	{
 		name => 'pg_terminate_backend',
 		set => "SET quorum.commit_timeout = 0",
-		happens => sub { my ($leader, $session) = @_; $leader->sql('SELECT pg_terminate_backend(' . $session->backend_pid . ')'); },
+		happens => sub { my ($leader, $session) = @_; ask($leader, 'SELECT pg_terminate_backend(' . $session->backend_pid . ')'); },
 		answers => qr/^08007$/
 	},
 	{
@@ -150,9 +157,20 @@ sub assert_honest
 	return;
 }
 
+# Writes work again by themselves.
+sub end_case
+{
+	my ($session, $id, $sqlstate, $name) = @_;
+	$session->finish;
+	$cluster->write_until_ok("INSERT INTO t VALUES (100000 + $id, 'again') ON CONFLICT DO NOTHING");
+	$cluster->wait_applied;
+	assert_honest($id, $sqlstate, $name);
+	return;
+}
+
 sub undecided_commit_is_never_seen
 {
-	my ($parting, $event) = @_;
+	my ($parting, $event, $is_repeated) = @_;
 	my $name = "$parting, $event->{name}";
 	my $id = $next_id++;
 	my $leader = $cluster->wait_for_leader;
@@ -161,8 +179,16 @@ sub undecided_commit_is_never_seen
 	$session->run("$event->{set}; BEGIN; INSERT INTO t VALUES ($id, '$event->{name}')");
 	$part{$parting}->($leader, @others);
 	$session->send('COMMIT');
-	$session->wait_until_waiting;
-	wait_until_proposed($leader, $name);
+	my $is_proposed = wait_until_proposed($leader, $session);
+
+	# On a busy machine, cutting the links can take so long that the leader steps down before the COMMIT.
+	if (!$is_proposed && !$is_repeated)
+	{
+		put_together();
+		end_case($session, $id, $session->outcome, "$name, too late");
+		return undecided_commit_is_never_seen($parting, $event, 1);
+	}
+	ok($is_proposed, "$name: COMMIT has proposed") or diag($@);
 	is(rows_with($leader, $id), '0', "$name: not seen on the leader while it waits");
 
 	my $sqlstate = 'lost';
@@ -183,12 +209,7 @@ sub undecided_commit_is_never_seen
 		$sqlstate = $session->outcome;
 		like($sqlstate, $event->{answers}, "$name: the client is told the truth ($sqlstate)");
 	}
-	$session->finish;
-
-	# ---- writes_work_again_by_themselves
-	$cluster->write_until_ok("INSERT INTO t VALUES (100000 + $id, 'again') ON CONFLICT DO NOTHING");
-	$cluster->wait_applied;
-	assert_honest($id, $sqlstate, $name);
+	end_case($session, $id, $sqlstate, $name);
 	return;
 }
 

@@ -151,11 +151,15 @@ $raw->read_data;
 my %within;
 while (my ($kind, $at, $data) = $raw->read_any)
 {
-	$within{$at} = 1 if $kind eq 'k';
+	$within{ SlotReader::lsn_number($at) } = 1 if $kind eq 'k';
 	last if $kind eq 'w' && $data =~ /^COMMIT/;
 }
 $raw->close;
-is(join(' ', keys %within), $expected[2]{end}, 'a keepalive within a transaction has the position before it');
+
+# Entries without changes, such as a slot's record, may lie between the two transactions.
+my ($before, $own) = map { SlotReader::lsn_number($_->{end}) } @expected[ 2, 3 ];
+is(join(' ', map { $_ >= $before && $_ < $own ? 'before' : "$_ not in [$before, $own)" } keys %within), 'before',
+	'a keepalive within a transaction has a position before it');
 $position = $expected[-1]{end};
 
 # ---- keepalives, and tables that are not replicated
