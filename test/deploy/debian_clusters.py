@@ -56,8 +56,11 @@ class Machine:
                           input=statement, check=check)
 
     def wait_for(self, statement, expected, database="app"):
-        wait_until(f"{expected} from {statement} on {self.name}",
-                   lambda: self.sql(statement, database, check=False) == expected)
+        try:
+            wait_until(f"{expected!r} from {statement} on {self.name}",
+                       lambda: self.sql(statement, database, check=False) == expected)
+        except AssertionError as error:
+            raise AssertionError(f"{error}: got {self.sql(statement, database, check=False)!r}") from None
 
 
 class Writer(threading.Thread):
@@ -145,7 +148,8 @@ def test_setting_that_prevents_a_start(writer):
     check("the node does not start", victim.run("pg_ctlcluster 15 main restart", check=False).returncode != 0)
     victim.shell(block("docs/RUNBOOK.md", "debian_clusters", "tee") + "pg_ctlcluster 15 main start")
     victim.wait_for("SELECT has_quorum FROM quorum.status", "t")
-    victim.shell("pg_ctlcluster 15 main restart")
+    victim.wait_for("SELECT count(*) > 0 FROM quorum.problems WHERE problem = 'other_settings_differ'", "t")
+    victim.shell("rm /etc/postgresql/15/main/conf.d/reserved.conf; pg_ctlcluster 15 main restart")
     check("it starts with the new value, and keeps it", victim.sql("SHOW max_connections"), "100")
     leader().sql("SELECT quorum.set_server_setting('max_connections', NULL)")
     writer.check("after the setting was reset")
