@@ -72,6 +72,7 @@ if ($n2->sql(q{SELECT current_setting('output_plugin_libraries', true) IS NOT NU
 	$n2->reload;
 	reported('detail', 'n2 output plugin "pgoutput" is not in output_plugin_libraries', 'a refused plugin');
 	$n2->sql(q{SELECT pg_drop_replication_slot('feed')});
+	$n2->sql('ALTER SYSTEM RESET output_plugin_libraries');
 }
 $n2->reload;
 reported('problem', '', 'all is cured');
