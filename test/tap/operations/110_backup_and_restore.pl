@@ -12,7 +12,7 @@ use Test::More;
 
 QuorumCluster->skip_all_without_namespaces;
 plan(skip_all => 'needs pgBackRest') if system('command -v pgbackrest >/dev/null') != 0;
-my ($major) = `pg_config --version` =~ /(\d+)/;
+my $major = QuorumCluster::server_version();
 plan(skip_all => "Debian's pgBackRest is for Debian's version of PostgreSQL") unless -d "/usr/lib/postgresql/$major";
 
 my $page = Manual->new('docs/BACKUP.md', '110_backup_and_restore');

@@ -115,8 +115,7 @@ on_all_nodes(q{
 		END LOOP;
 		RETURN done;
 	END $$});
-# PostgreSQL fails an assertion of heap_update(), also without pg_quorum, if a BEFORE UPDATE trigger has changed its own
-# row in a subtransaction that was rolled back.
+# With the BEFORE UPDATE trigger, these statements fail an assertion of heap_update() on a plain PostgreSQL 15 too.
 my $events = $leader->sql('SHOW debug_assertions') eq 'on' ? 'INSERT' : 'INSERT OR UPDATE';
 $leader->sql(qq{
 	CREATE TABLE nested (id int PRIMARY KEY, u int UNIQUE, v int);
