@@ -72,7 +72,8 @@ def run_episodes(oracles, rng, options, cleanup):
 
 def choose_layout(seed, rng, options, can_mount):
     """What depends on the seed's number leaves the choices of the seeds in `make check` alone."""
-    layout = Layout(plain=True) if options.plain else Layout() if options.pairs else Layout.draw(rng)
+    # For pairs, a second replica would only repeat the work of the first.
+    layout = Layout(plain=True) if options.plain else Layout(witness=True) if options.pairs else Layout.draw(rng)
     layout.writes = options.writes or layout.writes
     layout.subscription &= layout.writes == 'leader'
     layout.own_disks = can_mount and seed % 2 == 1 and not layout.plain

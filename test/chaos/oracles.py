@@ -19,10 +19,13 @@ _INDEX_BUILD_SECONDS = 30
 # The names of local objects, and those that PostgreSQL gives to a local index on the partitions.
 _LOCAL = 'local_n|_id_n_idx'
 
+_SHARED_RELATIONS = f"""
+    SELECT * FROM pg_class WHERE oid >= 16384 AND relname !~ '{_LOCAL}'
+      AND relnamespace = ANY (ARRAY(SELECT oid FROM pg_namespace WHERE nspname IN ('public', 'aux', 'spare')))"""
+
 _REPLICATED_TABLES = f"""
-    SELECT oid::regclass::text FROM pg_class
-    WHERE relnamespace::regnamespace::text IN ('public', 'aux', 'spare') AND relkind IN ('r', 'm')
-      AND relpersistence = 'p' AND relname !~ '{_LOCAL}'
+    SELECT oid::regclass::text FROM ({_SHARED_RELATIONS}) c
+    WHERE relkind IN ('r', 'm') AND relpersistence = 'p'
       AND oid NOT IN (SELECT objoid FROM pg_seclabel WHERE label = 'local rows')"""
 
 # What a dump does not show.  Each query returns lines of text.
@@ -39,9 +42,8 @@ _CATALOGS = {
     # A failed REINDEX CONCURRENTLY leaves its invalid index on the node that ran it.
     'indexes': f"""
         SELECT concat_ws(' ', pg_get_indexdef(indexrelid), indisvalid, indisclustered, indisreplident)
-        FROM pg_index JOIN pg_class ON oid = indexrelid
-        WHERE relnamespace::regnamespace::text IN ('public', 'aux', 'spare')
-          AND relname !~ '{_LOCAL}' AND (indisvalid OR relname !~ '_cc(new|old)')""",
+        FROM pg_index JOIN ({_SHARED_RELATIONS}) c ON oid = indexrelid
+        WHERE indisvalid OR relname !~ '_cc(new|old)' """,
 }
 
 # Each returns the rows that break a rule.
@@ -120,7 +122,8 @@ def read_state(connection, tables=None):
     state = {}
     for table, in connection.execute(_REPLICATED_TABLES).fetchall():
         if tables is None or re.sub(r'\d$', '', table) in tables or table in tables:
-            state[f'rows of {table}'] = f'SELECT left(t::text, 60) || md5(t::text) FROM ONLY {table} t'
+            state[f'rows of {table}'] = ('SELECT left(line, 60) || md5(line) '
+                                         f'FROM (SELECT t::text AS line FROM ONLY {table} t OFFSET 0) lines')
     state |= _CATALOGS
     arrays = connection.execute('SELECT ' + ', '.join(f'ARRAY({query})' for query in state.values())).fetchone()
     return dict(zip(state, arrays))
