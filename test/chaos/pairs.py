@@ -19,6 +19,7 @@ from statements import KINDS, STANDALONE, fill
 
 JUDGE_EVERY = 200       # pairs; in between, only the logs and the pair's own subjects are checked
 PAIRS_PER_CLUSTER = 1000    # its catalogs and caches grow, which slows it down
+PAIRS_PER_SESSION = 20      # likewise, as PostgreSQL's type cache keeps every dropped table
 
 
 @dataclass
@@ -97,6 +98,8 @@ class Pairs:
                 if self.journal.is_fatal:
                     return
             self.journal.counts['pairs'] += 1
+            if number % PAIRS_PER_SESSION == 0:
+                self._disconnect()
             if number % JUDGE_EVERY == 0 and not self.oracles.judge():
                 return
         self.oracles.judge()
