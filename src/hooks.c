@@ -29,6 +29,7 @@
 #include "base/catalog/home_only.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/oid_ranges.h"
+#include "base/catalog/table_health.h"
 #include "base/node/upkeep_request.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
@@ -454,7 +455,8 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	snapshot_xact,				/* publishes the index of a resync */
 	subscription_workers_xact,	/* these two add the progress of subscriptions to the write set */
 	subscription_statements_xact,
-	applied_tables_xact,		/* in the apply worker only */
+	applied_tables_xact,		/* these two in the apply worker only */
+	table_health_xact,
 	login_triggers_xact,		/* acts only in the transaction of the login */
 	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
 	state_guard_xact,

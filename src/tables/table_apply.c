@@ -585,7 +585,7 @@ table_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint6
 			break;
 		case WRITESET_TABLE_FORGET:
 			table_apply_forget(table_id, !is_origin);
-			table_health_publish();
+			table_health_publish_at_commit();	/* on the origin, a session may have forgotten it */
 			break;
 		case WRITESET_TRUNCATE:
 			truncate_tables(reader, table_id);

@@ -45,6 +45,8 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/table_health.h"
+#include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
 #include "base/util/relcache_callbacks.h"
@@ -688,6 +690,8 @@ replicated_table_forget_locally(uint64 table_id)
 	if (table == NULL)
 		return;
 	relid = table->relid;
+	if (table->quarantined_index != 0 && am_apply_worker)
+		table_health_publish_at_commit();
 	/* The row first: the guard lets our triggers be dropped only from a table that is not replicated any more. */
 	delete_row(table_id);
 	if (has_row("table_health", "table_health_pkey", table_id))

@@ -11,7 +11,7 @@
  *
  * Invariants
  *	 1. A check says something about this copy only if it is newer than the last one that found it equal, and than the last repair.
- *	 2. Only a check ends a quarantine.
+ *	 2. Only a check ends the quarantine of a table that stays replicated.
  *	 3. The state is written in the transaction of the log entry that it follows from: after a crash it follows from it again.
  *
  * Locks: those of the statements.
@@ -22,6 +22,7 @@
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 
 #include "base/catalog/own_database.h"
 #include "base/catalog/quarantine_count.h"
@@ -31,6 +32,8 @@
 #include "base/util/run_sql.h"
 
 #define CHECKS_KEPT 8			/* per table */
+
+static bool must_publish = false;
 
 /* ---- statements, as the bootstrap superuser ---- */
 
@@ -185,7 +188,7 @@ acquit(uint64 index, uint64 table_id)
 					 (long long) table_id, (long long) index)) == 0 || !was_quarantined)
 		return;
 	replicated_tables_invalidate();
-	table_health_publish();
+	table_health_publish_at_commit();
 	ereport(LOG,
 			(errmsg("a replicated table is not quarantined any more: the check at log index %llu found its rows equal",
 					(unsigned long long) index)));
@@ -235,4 +238,22 @@ table_health_publish(void)
 		text = psprintf("in database \"%s\": %s", get_database_name(MyDatabaseId), text);
 	quarantine_count_set((uint32) count, text);
 	sql_result_free(&result);
+}
+
+void
+table_health_publish_at_commit(void)
+{
+	must_publish = true;
+}
+
+pg_attribute_hot void
+table_health_xact(XactEvent event)
+{
+	if (must_publish && event == XACT_EVENT_PRE_COMMIT)
+	{
+		PushActiveSnapshot(GetTransactionSnapshot());
+		table_health_publish();
+		PopActiveSnapshot();
+	}
+	must_publish = false;
 }

@@ -11,6 +11,8 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "base/catalog/table_checksum.h"
 
 /* ---- apply worker, inside its transaction ---- */
@@ -31,6 +33,10 @@ extern void table_health_note_repaired(uint64 index, uint64 table_id);
 
 /* Shared memory says what quorum.table_health does: at the start of the worker, and after a change. */
 extern void table_health_publish(void);
+
+/* For a change that may end a quarantine.  A dry run or an error must leave that in force. */
+extern void table_health_publish_at_commit(void);
+extern void table_health_xact(XactEvent event);
 
 /* ---- any process with a database connection ---- */
 

@@ -18,7 +18,6 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "base/catalog/table_health.h"
 #include "base/util/owner_rights.h"
 #include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
@@ -145,22 +144,9 @@ attempt_with_retries(const LogItem *item, const ConfirmRequest *request)
 	}
 }
 
-/* Unreplicating a quarantined table lifts the quarantine in shared memory, rollback or not. */
-static void
-restore_quarantine(void)
-{
-	MemoryContext context = CurrentMemoryContext;
-
-	worker_begin_transaction();
-	table_health_publish();
-	worker_commit_transaction();
-	MemoryContextSwitchTo(context);
-}
-
 bool
 dry_run(const LogItem *item, const ConfirmRequest *request, ConfirmAnswer *answer)
 {
-	uint32		quarantined = pg_atomic_read_u32(&QuorumShmem->quarantined_tables);
 	ErrorData  *error;
 	bool		has_answer;
 
@@ -178,7 +164,5 @@ dry_run(const LogItem *item, const ConfirmRequest *request, ConfirmAnswer *answe
 	/* The transaction may never commit, and then no index has to be given up for its rows. */
 	own_indexes_forget_blame();
 	owner_rights_forget_failed_function();
-	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != quarantined)
-		restore_quarantine();
 	return has_answer;
 }
