@@ -14,6 +14,7 @@ extern const SharedArea maintenance_area;
 
 /* Of this backend; takes no lock.  What it is set before is seen by whoever finds a lock that was taken after it. */
 extern void maintenance_set(bool is_maintenance);
+extern void maintenance_expire_in(int ms);
 
 extern bool maintenance_is_under_way(BackendId backend_id);
 

@@ -8,6 +8,7 @@
  *	 1. The mark is set before the statement takes its first lock, and stays until its last is gone: that is after the statement, at the end of its
  *		transaction.
  *	 2. In a transaction block, a function or a list of statements it ends with the statement: what follows could take as long as it likes.
+ *		A pipeline shows only later whether a commit or another statement follows, so the mark also expires.
  *	 3. VACUUM FULL, and what is done CONCURRENTLY, commit within the statement and stay marked, until they have something for the log.
  */
 #include "postgres.h"
@@ -21,6 +22,9 @@
 #include "base/util/hook_call.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "transaction/capture/capture.h"
+
+/* From the end of a statement to its commit. */
+#define COMMIT_MS 2000
 
 static int	statement_depth = 0;
 static bool is_marked = false;
@@ -61,7 +65,7 @@ is_maintenance(Node *statement)
 static void
 mark(bool on)
 {
-	if (is_marked == on)
+	if (!is_marked && !on)
 		return;
 	is_marked = on;
 	maintenance_set(on);
@@ -92,6 +96,8 @@ maintenance_utility(UtilityCall *call)
 		/* Also after an error, which a savepoint may survive. */
 		if (--statement_depth == 0 && (call->context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()))
 			mark(false);
+		else if (statement_depth == 0 && is_marked)
+			maintenance_expire_in(COMMIT_MS);
 	}
 	PG_END_TRY();
 }

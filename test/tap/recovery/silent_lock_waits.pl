@@ -7,6 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
+use WireClient;
 
 my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', database => 1,
 	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 200ms\n");
@@ -39,5 +40,18 @@ $cluster->wait_applied;
 }
 
 is($follower->sql('SELECT id FROM t'), 1, 'the follower applies');
+
+# Apply waits for maintenance.  In a pipeline the locks stay until Sync, after any number of statements.
+foreach my $next (undef, 'SELECT count(*) FROM t')
+{
+	my $client = WireClient->new($follower);
+	$client->query('SET default_transaction_read_only = off');
+	$client->parse('REINDEX TABLE t')->bind->execute->flush->wait_for('C');
+	$leader->sql('INSERT INTO t SELECT max(id) + 1 FROM t');
+	$client->parse($next)->bind->execute->flush if $next;
+	$cluster->wait_applied;
+	is($client->sync, '40001 I', 'a pipeline that ' . ($next ? 'goes on' : 'is silent') . ' after REINDEX is aborted');
+	$client->close;
+}
 
 done_testing();
