@@ -53,6 +53,7 @@ def run_episodes(oracles, rng, options, cleanup):
     for number in range(1, options.episodes + 1):
         journal.place = f'episode {number}'
         cluster.may_copy.clear()
+        cluster.damaged.clear()
         episode_rng = random.Random(rng.random())
         Episode(oracles, Plan.draw(episode_rng, cluster.layout, options)).run(episode_rng, options.seconds)
         with publisher.writing if publisher else contextlib.nullcontext():

@@ -10,6 +10,8 @@ from network import Network
 from servers import Server, wait_for
 from sessions import first_line
 
+PEER_ROLES = ['quorum_link', 'quorum_link_alt']
+
 
 @dataclass
 class Layout:
@@ -65,6 +67,7 @@ class Cluster:
         self.writes = layout.writes
         self.was_multi_primary = layout.writes == 'any'
         self.may_copy = set(self.nodes)     # the nodes that were told to copy the tables
+        self.damaged = set()                # the nodes from which the test has taken a row
         self.clones = set()                 # they have inherited the local objects of another node
 
     def create(self):
@@ -81,6 +84,7 @@ class Cluster:
         if self.layout.plain:
             return
         first.sql('GRANT quorum_client TO app')
+        first.sql("CREATE FUNCTION lose_row(regclass, tid) RETURNS void LANGUAGE c AS 'pg_quorum'", dbname=self.database)
         first.sql(f"SELECT quorum.create_cluster('n1', '{first.peer_conninfo()}', '{self.writes}')")
         first.sql('SELECT quorum.replicate_database()')
         if self.layout.instance:
@@ -93,7 +97,8 @@ class Cluster:
         node.initdb()
         node.start()
         if not self.layout.plain:
-            node.sql('CREATE EXTENSION pg_quorum; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer')
+            node.sql('CREATE EXTENSION pg_quorum;' + ''.join(
+                f'CREATE ROLE {role} LOGIN REPLICATION IN ROLE quorum_peer;' for role in PEER_ROLES))
 
     def _join_statement(self, node, via):
         function = 'join_cluster' if node in self.data_nodes else 'join_as_witness'

@@ -11,7 +11,7 @@
  * cancel or a termination arrives, it is killed, or its queue of cache invalidations overflows.
  *
  * Process: all.  disturbances.py sets the rates, in the file that CHAOS_CONTROL names.  There are
- * no locks: a lost update only changes the odds.
+ * no locks: a lost update only changes the odds.  lose_row() serves the fault of that name.
  */
 #include "postgres.h"
 
@@ -21,8 +21,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "access/heapam.h"
+#include "access/xloginsert.h"
+#include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
+#include "storage/bufmgr.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 
@@ -202,4 +206,31 @@ void
 __cyg_profile_func_exit(void *function, void *caller)
 {
 	pass(__builtin_return_address(0));
+}
+
+PG_FUNCTION_INFO_V1(lose_row);
+
+/* Gives the row the hint bit of an aborted insertion.  heap_force_kill() overruns an array on a full page. */
+Datum
+lose_row(PG_FUNCTION_ARGS)
+{
+	Relation	table = table_open(PG_GETARG_OID(0), AccessShareLock);
+	ItemPointer place = (ItemPointer) PG_GETARG_POINTER(1);
+	Buffer		buffer = ReadBuffer(table, ItemPointerGetBlockNumber(place));
+	Page		page = BufferGetPage(buffer);
+	HeapTupleHeader row;
+
+	LockBuffer(buffer, BUFFER_LOCK_EXCLUSIVE);
+	row = (HeapTupleHeader) PageGetItem(page, PageGetItemId(page, ItemPointerGetOffsetNumber(place)));
+	if (!PageIsAllVisible(page) && !HeapTupleHeaderIsHeapOnly(row) && (row->t_infomask & HEAP_XMAX_INVALID) != 0)
+	{
+		START_CRIT_SECTION();
+		row->t_infomask = (row->t_infomask & ~HEAP_XMIN_COMMITTED) | HEAP_XMIN_INVALID;
+		MarkBufferDirty(buffer);
+		log_newpage_buffer(buffer, true);	/* or a crash would bring it back after the repair */
+		END_CRIT_SECTION();
+	}
+	UnlockReleaseBuffer(buffer);
+	table_close(table, AccessShareLock);
+	PG_RETURN_VOID();
 }

@@ -9,8 +9,10 @@ import time
 from dataclasses import dataclass
 from typing import Callable
 
+from cluster import PEER_ROLES
 from network import CAN_PARTITION
 from servers import send_signal, wait_for
+from statements import KINDS, READS, STANDALONE, draw_values, fill
 
 
 @dataclass
@@ -22,6 +24,9 @@ class Fault:
 
 
 FAULTS = {}
+
+# They need more than an id, may be renamed, or have local rows.
+_MUST_KEEP_ROWS = {'acct', 'part', 'part1', 't0', 't1', 'own'}
 
 
 def fault(interval=8, fits=lambda layout: not layout.plain, changes_members=False):
@@ -35,24 +40,32 @@ class Nemesis:
     def __init__(self, episode, seed):
         self.episode, self.cluster, self.journal = episode, episode.cluster, episode.journal
         self.rng = random.Random(seed)
-        self.joiner = None
+        self.job = None         # a join or a repair, which goes on beside other faults
 
     def run(self):
         while self.episode.plan.faults:
             name = self.rng.choice(self.episode.plan.faults)
             if self.episode.ended.wait(self.rng.random() * FAULTS[name].interval):
                 break
-            if FAULTS[name].changes_members and self.is_joining():
+            if FAULTS[name].changes_members and self.job and self.job.is_alive():
                 continue
             node = self.rng.choice(self.cluster.nodes)
             self.journal.trace(f'FAULT {name} {node.name}')
             self.journal.counts[name] += 1
             FAULTS[name].strike(self, node)
-        if self.joiner:
-            self.joiner.join()
+        if self.job:
+            self.job.join()
 
-    def is_joining(self):
-        return self.joiner and self.joiner.is_alive()
+    def start_job(self, function, *arguments):
+        self.job = threading.Thread(name=function.__name__.strip('_'), target=function, args=arguments, daemon=True)
+        self.job.start()
+
+    def insist(self, step):
+        """Disturbances may defeat any number of attempts, so the time counts from the episode's end."""
+        while not wait_for(step, 1):
+            if self.episode.is_overdue():
+                return False
+        return True
 
     def pause(self, *seconds):
         time.sleep(self.rng.choice(seconds))
@@ -94,8 +107,7 @@ class Nemesis:
         self.cluster.may_copy.add(node)
         node.kill()
         self.episode.logs.scan()
-        self.joiner = threading.Thread(name='joiner', target=self._join, args=(node, make_server), daemon=True)
-        self.joiner.start()
+        self.start_job(self._join, node, make_server)
 
     def _was_removed(self, node):
         """After an error, only a removal that is repeated until it ends leaves no doubt."""
@@ -115,12 +127,8 @@ class Nemesis:
             errors.append(self.cluster.try_join(node, rng.choice(others)))
             return errors[-1] is None
 
-        # Disturbances may defeat any number of attempts, so the time counts from the episode's end.
-        for step in lambda: make_server(rng.choice(others)), has_joined:
-            while not wait_for(step, 1):
-                if self.episode.is_overdue():
-                    self.journal.report('hang', f'a node cannot join: {errors[-1:]}', errors, fatal=True)
-                    return
+        if not (self.insist(lambda: make_server(rng.choice(others))) and self.insist(has_joined)):
+            self.journal.report('hang', f'a node cannot join: {errors[-1:]}', errors, fatal=True)
 
 
 @fault(interval=1.5, fits=lambda layout: True)
@@ -257,3 +265,66 @@ def rejoin_from_backup(nemesis, node):
 
     if node in nemesis.cluster.data_nodes:
         nemesis.replace_node(node, make_server)
+
+
+@fault()
+def peer_role(nemesis, node):
+    """What quorumctl rotate-password does in SQL: a new password, and new links with that role."""
+    role = nemesis.rng.choice(PEER_ROLES)
+    if leader := nemesis.cluster.leader():
+        leader.attempt(f"ALTER ROLE {role} PASSWORD '{nemesis.rng.random()}'")
+        leader.attempt(f"SELECT quorum.alter_node('{node.name}', '{node.peer_conninfo(role)}')")
+
+
+@fault(interval=1.5, changes_members=True)      # a base backup would inherit the transaction
+def two_phase_commit(nemesis, node):
+    """Refused unless it is local.  If not, it holds locks that nobody can take away, and then commits."""
+    rng, plan, database = nemesis.rng, nemesis.episode.plan, nemesis.cluster.database
+    if node not in nemesis.cluster.data_nodes:
+        return
+    kinds = [KINDS[name].statements for name in plan.rows + plan.ddl if name not in STANDALONE]
+    kinds = rng.choice([[*kinds, READS], [KINDS['local-rows'].statements]])
+    template = rng.choice([each for each in rng.choice(kinds) if not each.startswith('COPY')])
+    work = '; '.join(statement.text for statement in fill(template, draw_values(rng, plan.tables)))
+    if node.attempt(f"BEGIN READ WRITE; SET LOCAL ROLE app; {work}; PREPARE TRANSACTION 'p'", 2, database) is not None:
+        nemesis.journal.counts['prepared transactions'] += 1
+        nemesis.pause(0.1, 1, 4)
+
+    def has_ended():
+        prepared = node.attempt("SET quorum.read_consistency = 'local'; TABLE pg_prepared_xacts", 5, database)
+        if prepared:
+            node.attempt("COMMIT PREPARED 'p'", 5, database)
+        return prepared == []
+
+    if not wait_for(has_ended):
+        nemesis.episode.oracles.hang('a prepared transaction cannot be ended', node.name)
+
+
+@fault(changes_members=True, fits=lambda layout: not layout.plain and not layout.witness)
+def lose_row(nemesis, node):
+    """A follower silently loses a row that few statements touch.  A check finds that, and it is repaired."""
+    cluster, leader = nemesis.cluster, nemesis.leader_other_than(node)
+    tables = [table for table in nemesis.episode.plan.tables if table not in _MUST_KEEP_ROWS] or ['kv']
+    table, key = nemesis.rng.choice(tables), nemesis.rng.randrange(10 ** 8, 10 ** 9)
+    if not leader or not nemesis.may_lose_data(node):
+        return
+    if leader.attempt(f'INSERT INTO {table} (id) VALUES ({key})', 5, cluster.database) is None:
+        return
+    cluster.may_copy.add(node)
+    cluster.damaged.add(node)
+    node.attempt(f'SELECT lose_row(tableoid, ctid) FROM {table} WHERE id = {key}', 5, cluster.database)
+
+    def is_repaired():
+        results = leader.attempt(f"SELECT matches FROM quorum.verify('{table}', '10 s')", 20, cluster.database)
+        if results == [(True,)] * 3:
+            return True
+        if results and (False,) in results:
+            nemesis.journal.counts['repairs'] += bool(
+                node.attempt(f"SELECT quorum.repair('{table}')", 60, cluster.database))
+        return False
+
+    def repair():
+        if not nemesis.insist(is_repaired):
+            nemesis.episode.oracles.hang('a table cannot be repaired', (node.name, table))
+
+    nemesis.start_job(repair)

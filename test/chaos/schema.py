@@ -73,6 +73,10 @@ SUBJECTS = {
         INSERT INTO keyless SELECT g % 20, g % 3 FROM generate_series(0, 59) g;
         CREATE MATERIALIZED VIEW summary AS SELECT id, n FROM keyless GROUP BY 1, 2;
         CREATE UNIQUE INDEX ON summary (id, n);"""),
+    # No key, and types without an equality operator.
+    'markup': Subject('markup', """
+        CREATE TABLE markup (id int, n int, v text, x xml, xs xml[], j json, p point);
+        INSERT INTO markup (id, x) SELECT g % 10, '<a/>' FROM generate_series(0, 19) g;"""),
     'doc': Subject('doc', """
         CREATE TABLE doc (id int PRIMARY KEY, n int, v text, tags int[]);
         CREATE INDEX ON doc USING gin (tags);

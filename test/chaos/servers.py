@@ -20,6 +20,7 @@ PROGRAMS = Path(os.environ['CHAOS_PROGRAMS'])
 SETTINGS = """
 shared_buffers = 32MB
 max_connections = 60
+max_prepared_transactions = 1
 max_worker_processes = 24
 max_wal_size = 128MB
 jit = off

@@ -160,6 +160,11 @@ ROWS = {
         "SELECT quorum.send('q', '1')",
         "SELECT quorum.done('q', id, token) FROM quorum.receive('q')",
         "SELECT quorum.set('k{x}', '{r}')"], needs_extension=True, home_only=True),
+    'markup': Kind('markup', [
+        'INSERT INTO markup (id, x, xs, j) SELECT {k}, x, ARRAY[x], json_build_array({a}) '
+        '''FROM CAST('<?xml version="1.0"?> <a/>' AS xml) x''',
+        'UPDATE markup SET x = xmlelement(NAME b, noise({a} * 3)), p = point({x}, 0) WHERE id = {k}',
+        'DELETE FROM markup WHERE id = {k}']),
 }
 
 DDL = {
@@ -288,6 +293,13 @@ DDL = {
         'ALTER TABLE {t} RENAME m TO n']),
     'rename-schema': Kind('scratch', [
         'ALTER SCHEMA aux RENAME TO auxx ; ALTER SCHEMA spare RENAME TO aux ; ALTER SCHEMA auxx RENAME TO spare']),
+    # Pairs have no other savepoints.
+    'undone': Kind('sequences', [
+        f'DO $$BEGIN {work}; RAISE division_by_zero; EXCEPTION WHEN data_exception THEN END$$' for work in (
+            "PERFORM setval('loose', -1)",
+            'ALTER TABLE {t} ADD IF NOT EXISTS y serial; UPDATE {t} SET n = {r} WHERE id = {a}',
+            'TRUNCATE {t} CASCADE',
+            'DROP TABLE {t} CASCADE')]),
 }
 
 # Statements that cannot run in a transaction block.
