@@ -98,8 +98,8 @@ set_first_position(ReplicationSlot *slot)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("could not determine the log index at which slot \"%s\" begins",
 						NameStr(slot->data.name)),
-				 errdetail("This node has copied its tables, or too many transactions have committed, "
-						   "while the slot was being created."),
+				 errdetail("While the slot was being created, this node copied its tables or had a "
+						   "quarantined one, or too many transactions committed."),
 				 errhint("Retry.")));
 	SpinLockAcquire(&slot->mutex);
 	slot->data.confirmed_flush = position_of_index(index);
