@@ -44,6 +44,7 @@
 #include "schema/dump/adoption.h"
 #include "schema/dump/column_order.h"
 #include "schema/dump/copy_steps.h"
+#include "schema/dump/derived_keys.h"
 #include "schema/dump/schema_apply.h"
 #include "schema/dump/schema_dump.h"
 #include "schema/dump/script_versions.h"
@@ -153,6 +154,7 @@ run_statement(RawStmt *statement, const char *script, Oid grantor)
 	Oid			relid = IsA(statement->stmt, AlterTableStmt) ?
 		RangeVarGetRelid(((AlterTableStmt *) statement->stmt)->relation, NoLock, true) : InvalidOid;
 	Oid			owner = OidIsValid(relid) ? owner_of_relation(relid) : InvalidOid;
+	Oid			tree = derived_keys_before(statement->stmt);
 
 	if (OidIsValid(grantor) && IsA(statement->stmt, GrantStmt))
 		run_as(grantor, statement, script);
@@ -160,6 +162,7 @@ run_statement(RawStmt *statement, const char *script, Oid grantor)
 		owner_rights_watch(owner, run_watched, &run);
 	else
 		ddl_run_parsed(statement, script);
+	derived_keys_after(tree);
 }
 
 /* A script that is being run.  A copy in steps (copy_steps.h) commits between its parts. */

@@ -63,13 +63,16 @@
 	" AND NOT EXISTS (SELECT FROM pg_seclabel WHERE provider = '" LOCAL_OBJECT_PROVIDER "'" \
 	"  AND classoid = c.tableoid AND objoid = tgconstrrelid)"
 
-/* A partition keeps the name of a foreign key that it had before it was attached.  pg_dump has only the root's. */
-#define FOREIGN_KEYS_OF_PARTITIONS \
-	"WITH RECURSIVE family (oid, root, referenced) AS (SELECT oid, conname, confrelid FROM pg_constraint" \
+/*
+ * The foreign keys that are derived for the partitions of either table.  Their names depend on the order in
+ * which keys and partitions were added, and later statements use or avoid them.
+ */
+#define DERIVED_KEYS \
+	"WITH RECURSIVE family (oid, root_table, root) AS (SELECT oid, conrelid, conname FROM pg_constraint" \
 	"   WHERE contype = 'f' AND conparentid = 0" \
-	"  UNION ALL SELECT k.oid, root, referenced FROM family" \
-	"   JOIN pg_constraint AS k ON (conparentid, confrelid) = (family.oid, referenced))" \
-	" SELECT k.oid, conrelid, nspname::text, relname::text, root::text, conname::text" \
+	"  UNION ALL SELECT k.oid, root_table, root FROM family JOIN pg_constraint AS k ON conparentid = family.oid)" \
+	" SELECT k.oid, conrelid, nspname::text, relname::text, root::text, conname::text," \
+	"  format('%s %I %s', root_table::regclass, root, confrelid::regclass) AS key" \
 	" FROM family JOIN pg_constraint AS k USING (oid)" IN_SCRIPT("conrelid") " AND conparentid <> 0"
 
 /* Each row of a catalog that belongs to a child table, with each ancestor's row of the same name. */
@@ -153,8 +156,8 @@ static const char details_query[] =
 	"  CASE WHEN tgparentid = 0 THEN pg_get_triggerdef(oid) ELSE '' END) FROM here WHERE NOT is_tied"
 	" UNION ALL SELECT format('SELECT ''" CONSTRAINT_MARK "'', %L, %L, %L, %L;', nspname, relname, key, tgenabled)"
 	" FROM (" CONSTRAINT_TRIGGERS " AND tgenabled <> 'O') AS t"
-	" UNION ALL SELECT format('SELECT ''" FOREIGN_KEY_MARK "'', %L, %L, %L, %L;', nspname, relname, root, conname)"
-	" FROM (" FOREIGN_KEYS_OF_PARTITIONS ") AS k WHERE conname <> root"
+	" UNION ALL SELECT format('SELECT ''" FOREIGN_KEY_MARK "'', %L, %L, %L, %L;', nspname, relname, key, conname)"
+	" FROM (" DERIVED_KEYS ") AS k WHERE conname <> root"
 	" UNION ALL SELECT format('SELECT ''" SEQUENCE_MARK "'', %L, %L, %L;', nspname, relname, t.typname)"
 	" FROM pg_sequence AS s JOIN pg_type AS t ON t.oid = s.seqtypid"
 	" JOIN pg_depend AS d ON d.classid = 'pg_class'::regclass AND d.objid = s.seqrelid AND d.deptype = 'i'"
@@ -395,7 +398,9 @@ script_details_adapt(ScriptDetails *details, RawStmt *statement)
 /* ---- after the script ---- */
 
 /* Each of these queries returns statements.  $2 has a row m for each marked statement. */
-#define MARKS "(SELECT ARRAY(SELECT unnest($2[i:i])) FROM generate_subscripts($2, 1) AS i) AS marks (m)"
+#define MARKS \
+	"(SELECT array_agg(string ORDER BY i) FROM unnest($2) WITH ORDINALITY AS strings (string, i)" \
+	" GROUP BY (i - 1) / array_length($2, 2)) AS marks (m)"
 
 #define SET_STATE \
 	"format('ALTER TABLE ONLY %s %s TRIGGER %I', tgrelid::regclass, CASE m[4] WHEN 'D' THEN 'DISABLE'" \
@@ -430,10 +435,19 @@ static const char sequence_types_query[] =
 	"SELECT format('ALTER SEQUENCE %s AS %I', seqrelid::regclass, m[3]) FROM " MARKS
 	" JOIN pg_sequence ON seqrelid = to_regclass(format('%I.%I', m[1], m[2])) WHERE seqtypid <> to_regtype(m[3])";
 
-static const char foreign_key_names_query[] =
-	"SELECT format('UPDATE pg_constraint SET conname = %L WHERE oid = %s', m[4], k.oid)"
-	" FROM (" FOREIGN_KEYS_OF_PARTITIONS ") AS k JOIN " MARKS " ON (m[1], m[2], m[3]) = (nspname, relname, root)"
-	" WHERE NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = k.conrelid AND conname = m[4])";
+/* Without a mark, a key has the name of its root. */
+#define MISNAMED_KEYS \
+	" FROM (" DERIVED_KEYS ") AS k LEFT JOIN " MARKS " ON (m[1], m[2], m[3]) = (nspname, relname, key)," \
+	" coalesce(m[4], root) AS wanted WHERE conname <> wanted AND NOT EXISTS (SELECT FROM pg_constraint" \
+	"  WHERE conrelid = k.conrelid AND conname = wanted::name AND conparentid = 0)"
+
+/* In two steps, because keys may have to swap their names. */
+static const char free_key_names_query[] =
+	"SELECT format('UPDATE pg_constraint SET conname = ''derived_%s'' WHERE oid = %1$s', k.oid)" MISNAMED_KEYS;
+
+static const char key_names_query[] =
+	"SELECT format('UPDATE pg_constraint SET conname = %L WHERE oid = %s AND NOT EXISTS (SELECT FROM pg_constraint"
+	" WHERE conrelid = %s AND conname = %1$L)', wanted, k.oid, conrelid)" MISNAMED_KEYS;
 
 /* A text array of two dimensions. */
 static Datum
@@ -521,7 +535,8 @@ script_details_finish(const ScriptDetails *details)
 	run_results_of(details, hide_triggers_query, TRIGGER_MARK, 5);
 	run_results_of(details, constraint_states_query, CONSTRAINT_MARK, 4);
 	run_results_of(details, sequence_types_query, SEQUENCE_MARK, 3);
-	run_results_of(details, foreign_key_names_query, FOREIGN_KEY_MARK, 4);
+	run_results_of(details, free_key_names_query, FOREIGN_KEY_MARK, 4);
+	run_results_of(details, key_names_query, FOREIGN_KEY_MARK, 4);
 	for (int i = 0; i < lengthof(corrections); i++)
 		correct(details, &corrections[i]);
 }

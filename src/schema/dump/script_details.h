@@ -11,6 +11,7 @@
  *		SELECT 'internal trigger', schema, table, name, state, definition;
  *		SELECT 'constraint trigger', schema, table, key, state;		if it is not enabled as usual
  *		SELECT 'identity sequence', schema, name, type;				if that is not its column's type
+ *		SELECT 'foreign key of partition', schema, table, key, name;	if its root has another name
  *		SELECT correction, schema, name, part;						see corrections[] in script_details.c
  *
  * Process: the backend that makes the script, and the apply worker.
