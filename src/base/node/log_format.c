@@ -14,6 +14,14 @@ log_format_in_force(void)
 	return *(volatile int *) &QuorumShmem->status.log_format;
 }
 
+bool
+log_format_is_known_before(int format)
+{
+	int			in_force = log_format_in_force();
+
+	return in_force != 0 && in_force < format;
+}
+
 void
 require_log_format(int format, const char *lack)
 {

@@ -80,6 +80,12 @@
  */
 extern int	log_format_in_force(void);
 
+/*
+ * Is the format known, and older than this one?  Ask this where an older format leaves a change local: a node
+ * that is not running yet must refuse the change instead.
+ */
+extern bool log_format_is_known_before(int format);
+
 /* Raises 55000 before that format: "a member of the cluster runs a release that <lack>". */
 extern void require_log_format(int format, const char *lack);
 

@@ -131,7 +131,7 @@ ddl_target_operator_family(DdlStatement *statement)
 	List	   *name = lcons(makeString(alter->amname), list_copy(alter->opfamilyname));
 	ObjectAddress address;
 
-	if (log_format_in_force() >= LOG_FORMAT_FAMILIES_AND_DEPENDS &&
+	if (!log_format_is_known_before(LOG_FORMAT_FAMILIES_AND_DEPENDS) &&
 		find_object(OBJECT_OPFAMILY, (Node *) name, &address))
 		note_own_or_builtin(&address);
 }
@@ -144,7 +144,7 @@ ddl_target_dependent(DdlStatement *statement)
 	Relation	relation = NULL;
 	ObjectAddress address;
 
-	if (log_format_in_force() < LOG_FORMAT_FAMILIES_AND_DEPENDS)
+	if (log_format_is_known_before(LOG_FORMAT_FAMILIES_AND_DEPENDS))
 		return;
 	address = get_object_address_rv(alter->objectType, alter->relation, copyObject((List *) alter->object),
 									&relation, AccessShareLock, false);

@@ -172,7 +172,7 @@ clustered_index_utility(UtilityCall *call)
 	if (!IsA(statement, ClusterStmt) || statement->indexname == NULL || am_apply_worker ||
 		creating_extension || quorum_ddl == DDL_LOCAL || !IsTransactionState() ||
 		!in_quorum_database() || !replicated_schemas_exist() ||
-		log_format_in_force() < LOG_FORMAT_CLUSTER_MARK)
+		log_format_is_known_before(LOG_FORMAT_CLUSTER_MARK))
 	{
 		utility_goes_on(call);
 		return;

@@ -38,6 +38,7 @@
 #include "tables/index_builder.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
+#include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
 typedef struct Watch
@@ -58,6 +59,7 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 	StringInfoData bytes;
 
 	writer_check();
+	gate_check_format(LOG_FORMAT_DDL_STEPS);
 	(void) replicated_schemas_lock(RowExclusiveLock);
 	maintenance_scope_end();	/* it is about to wait for apply */
 
@@ -175,7 +177,7 @@ validity_utility(UtilityCall *call)
 
 	if (!can_make_valid(call->statement->utilityStmt) || call->context == PROCESS_UTILITY_SUBCOMMAND ||
 		!IsTransactionState() || !in_quorum_database() || !replicated_schemas_exist() ||
-		log_format_in_force() < LOG_FORMAT_DDL_STEPS)
+		log_format_is_known_before(LOG_FORMAT_DDL_STEPS))
 	{
 		utility_goes_on(call);
 		return;

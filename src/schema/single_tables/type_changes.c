@@ -39,6 +39,7 @@
 #include "schema/common/ddl_text.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
+#include "transaction/sessions/may_write.h"
 
 /* Conflicts with quorum.replicate() of a table that needs the type (api/replicate/table_needs.h). */
 static void
@@ -67,6 +68,7 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 	StringInfoData bytes;
 	char	   *name = format_type_be_qualified(type);
 
+	gate_check_format(LOG_FORMAT_ENUM_LABELS);
 	initStringInfo(&bytes);
 	type_label_put(&bytes, type, statement);
 	capture_add_entry(bytes.data, bytes.len,
@@ -180,7 +182,7 @@ type_utility(UtilityCall *call)
 		lock_users_of_renamed_label((AlterEnumStmt *) node);
 	if (is_concerned)
 		refuse_other_names(node);
-	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_in_force() < LOG_FORMAT_ENUM_LABELS)
+	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_is_known_before(LOG_FORMAT_ENUM_LABELS))
 	{
 		utility_goes_on(call);
 		return;

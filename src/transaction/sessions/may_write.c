@@ -8,6 +8,7 @@
  */
 #include "postgres.h"
 
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "ipc/failover_watch.h"
 #include "transaction/sessions/may_write.h"
@@ -108,4 +109,12 @@ gate_check_may_write(void)
 	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
 		report_quarantine();
 	failover_warn_writer();
+}
+
+void
+gate_check_format(int format)
+{
+	if (log_format_in_force() == 0)
+		gate_check_may_write();
+	require_log_format(format, "does not replicate this statement");
 }

@@ -13,6 +13,9 @@
 /* Raises the error, which says why, unless this node may take writes now. */
 extern void gate_check_may_write(void);
 
+/* Before a change that needs this format is logged, if the statement may have begun while the format was unknown. */
+extern void gate_check_format(int format);
+
 /* Raises that error for a write that was refused. */
 pg_noreturn extern void gate_report_no_writes(void);
 pg_noreturn extern void gate_report_witness(void);	/* for table access on a witness */
