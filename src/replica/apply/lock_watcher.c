@@ -374,6 +374,7 @@ static void
 wait_for_call(MemoryContext context)
 {
 	static Deadline next_check = 0;
+	int64		began_us = monotonic_us();
 	ListCell   *cell;
 	long		sleep_ms;
 
@@ -384,6 +385,13 @@ wait_for_call(MemoryContext context)
 			foreach(cell, remote_waits_announced())
 				abort_blockers_of(lfirst_int(cell), free_blocker_of_migration);
 			free_silent_waiters();
+
+			/*
+			 * Apply withdraws these at the end of its transaction, but we may have set them just after that.
+			 * While it is blocked, it calls at least twice a second.
+			 */
+			if (ms_since(began_us) >= POLL_MS)
+				QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = 0;
 		}
 		sleep_ms = open_requests_look_for_blocker() ? CONFIRMATION_CHECK_MS : ms_until(next_check);
 		MemoryContextReset(context);

@@ -54,4 +54,25 @@ foreach my $next (undef, 'SELECT count(*) FROM t')
 	$client->close;
 }
 
+# The report of a blocker must end with the wait, even if apply finishes no transaction afterwards.
+{
+	my $maintenance = WaitingSession->new($follower);
+	my $last_error = sub { $follower->sql('SELECT last_error FROM quorum.status') };
+	$leader->sql(q{CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN PERFORM pg_sleep(current_setting(''test.seconds'', true)::int); RETURN $1; END';
+		CREATE INDEX t_slow ON t (slow(id))});
+	$cluster->wait_applied;
+	$maintenance->run('SET default_transaction_read_only = off; SET test.seconds = 600');
+	$maintenance->send('REINDEX INDEX t_slow');
+	my $sleeper = q{FROM pg_stat_activity WHERE wait_event = 'PgSleep'};
+	QuorumCluster::wait_until('REINDEX to run', sub { $follower->sql("SELECT count(*) $sleeper") });
+	$leader->sql('INSERT INTO t SELECT max(id) + 1 FROM t');
+	QuorumCluster::wait_until('the report', sub { $last_error->() =~ /rebuilds a table or an index/ });
+	$follower->without_apply(sub {
+		$follower->sql("SELECT pg_cancel_backend(pid) $sleeper");
+		QuorumCluster::wait_until('the report to end', sub { $last_error->() eq '' }, 30);
+	});
+	is($maintenance->outcome, '57014', 'last_error does not name maintenance that has ended');
+}
+
 done_testing();
