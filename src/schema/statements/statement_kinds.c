@@ -29,6 +29,7 @@
 #include "schema/relations/view_rows.h"
 #include "schema/replay/ddl_adapt.h"
 #include "schema/replay/ddl_checked.h"
+#include "schema/replay/local_dependents.h"
 #include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
 #include "schema/roles/ddl_sets.h"
@@ -145,7 +146,8 @@ static const StatementKind *const kinds[] = {
 			   .targets = {ddl_target_relation},
 			   .after = {ddl_check_new_parents}, .admit = {pending_detach_check}, .rows = {ddl_rows_after},
 			   .describe = {ddl_resolve_text, index_choices_note},
-			   .adapt = {ddl_adapt_alter_table}, .prepare = {concurrent_replay_step, ddl_checked_begin},
+			   .adapt = {ddl_adapt_alter_table},
+			   .prepare = {concurrent_replay_step, local_dependents_drop, ddl_checked_begin},
 			   .finish = {ddl_checked_end, index_choices_follow}, .last = {settle_sequence}),
 	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation), .constants = CONSTANTS_INDEXES,
 			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement,
