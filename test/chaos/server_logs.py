@@ -46,7 +46,7 @@ class ServerLogs:
         self.lock = threading.Lock()
         self.out_of_space = set()   # processes that abort, as PostgreSQL's do when they cannot write WAL
         self.may_dump_core = set()  # their nodes
-        self.failed_checkpoints = set()     # nodes whose checkpointer has found no space
+        self.failed_checkpoints = set()     # nodes whose checkpointer or recovery has found no space
         self.failed_starts = set()  # nodes on which a database worker has found none to start
 
     def scan(self):
@@ -76,7 +76,7 @@ class ServerLogs:
         if node.disk and (message['level'], message['sqlstate']) == ('PANIC', '53100'):
             self.out_of_space.add(message['pid'])
             self.may_dump_core.add(node)
-        if node.disk and re.match(r'<checkpointer> \w+ 53100', summary):
+        if node.disk and re.match(r'<(checkpointer|startup)> \w+ 53100', summary):
             self.failed_checkpoints.add(node)
         if node.disk and summary.startswith('<quorum database worker> FATAL XX000 could not write init file'):
             self.failed_starts.add(node)
