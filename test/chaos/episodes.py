@@ -3,7 +3,7 @@ import re
 import threading
 import time
 import traceback
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 import schema
 from databases import Administrator
@@ -35,6 +35,7 @@ class Plan:
     sleep_doublings: int
     databases: list
     configures: bool            # the administrator changes the stored configuration
+    all_ddl: list = field(repr=False)       # the kinds that it could have drawn
     is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
@@ -68,7 +69,8 @@ class Plan:
             strength=rng.choice([0.3, 1, 2]),
             sleep_doublings=rng.choice([7, 9, 11]),
             databases=some(DATABASES, 1) if layout.instance else [],
-            configures=layout.instance and bool(some(['configuration'], 0.3)))
+            configures=layout.instance and bool(some(['configuration'], 0.3)),
+            all_ddl=[name for name in usable(DDL) if not re.fullmatch(options.without, name)])
         if layout.related_kinds:
             plan.rows, plan.ddl = (plan.rows + related(usable(ROWS), plan.rows, plan.ddl),
                                    plan.ddl + related(usable(DDL), plan.ddl, plan.rows))

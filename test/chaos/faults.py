@@ -13,6 +13,7 @@ from cluster import PEER_ROLES
 from network import CAN_PARTITION
 from servers import send_signal, wait_for
 from statements import KINDS, READS, STANDALONE, draw_values, fill
+from workload import Release
 
 
 @dataclass
@@ -174,6 +175,14 @@ def kill(nemesis, node):
     node.start()
 
 
+@fault(changes_members=True)
+def miss_release(nemesis, node):
+    """The node confirms none of these migrations, and must apply them all."""
+    node.kill()
+    Release(nemesis.episode, nemesis.rng.random()).run()
+    node.start()
+
+
 @fault(changes_members=True, fits=lambda layout: layout.power_cuts)
 def power_cut(nemesis, node):
     nodes = nemesis.rng.choice([[node], nemesis.cluster.nodes])
@@ -260,7 +269,7 @@ def rejoin_from_backup(nemesis, node):
         nemesis.cluster.clones.add(node)
         (node.data / 'quorumctl.joining').touch()       # as quorumctl does, so that no client reads stale rows
         node.start()
-        nemesis.episode.ended.wait(5)       # the cluster's schema moves on
+        Release(nemesis.episode, nemesis.rng.random()).run()
         return True
 
     if node in nemesis.cluster.data_nodes:

@@ -187,6 +187,24 @@ class Migrator(Client):
         self.journal.counts['migrations'] += 1
 
 
+class Release(Client):
+    """One statement of each kind of DDL, whatever the episode has drawn.  It is for a node that is away."""
+
+    def run(self):
+        for kind in self.rng.sample(self.plan.all_ddl, len(self.plan.all_ddl)):
+            if self.episode.is_overdue():
+                break
+            try:
+                if not self.session or not self.session.is_open():
+                    self.connect()
+                self.transaction([self.draw(DDL[kind].statements)])
+                self.journal.counts['migrations'] += 1
+            except Failure as failure:
+                self.recover(failure)
+        if self.session:
+            self.session.close()
+
+
 class Maintainer(Client):
     user, writes, think_time = 'postgres', False, 1
 
