@@ -225,6 +225,8 @@ schema_tables_forget_unfit(const List *objects)
 			unfit = lappend_oid(unfit, object->objectId);
 	}
 	schema_tables_forget(unfit, NIL);
+	foreach(cell, unfit)
+		number_shares_end(lfirst_oid(cell));
 }
 
 static bool

@@ -41,7 +41,10 @@ extern void schema_table_register(Oid relid, uint64 table_id, uint32 origin_node
 /* After a statement that has dropped these relations and schemas (names). */
 extern void schema_tables_forget(List *relids, List *schema_names);
 
-/* Unregisters those altered tables (ObjectAddress *) whose rows are no longer replicated. */
+/*
+ * Unregisters those altered tables (ObjectAddress *) whose rows are no longer replicated, and ends the
+ * interleaving of their sequences.
+ */
 extern void schema_tables_forget_unfit(const List *objects);
 
 /*

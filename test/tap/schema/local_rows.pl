@@ -196,9 +196,14 @@ $leader->sql(q{SELECT quorum.set_writes('any')}, timeout => 60);
 QuorumCluster::wait_until('writes', sub { $replica->sql('SELECT quorum.is_writer()') eq 't' });
 $replica->sql(q{SELECT quorum.keep_rows_local('cache'); DELETE FROM cache; INSERT INTO cache (v) VALUES ('one')});
 is(rows_of('cache'), 'BEFORE,BOTH,LAST,LEADER / one', 'any node can declare rows local in multi-primary mode');
+my $step = q{SELECT increment_by FROM pg_sequences WHERE sequencename = 'cache_id_seq'};
+is(on_each($step), '1 / 1', 'which ends the interleaving of its sequence');
 $replica->sql(q{SELECT quorum.replicate_rows('cache')});
 $leader->sql(q{INSERT INTO cache (v) VALUES ('two')});
 is(rows_of('cache'), 'one,two / one,two', 'and replicate its own again');
+is(on_each($step), '2 / 2', 'with an interleaved sequence');
+$leader->sql('ALTER TABLE cache SET UNLOGGED');
+is(on_each($step), '1 / 1', 'SET UNLOGGED ends that too');
 is(on_each('SELECT last_error FROM quorum.status'), ' / ', 'no node has stopped');
 
 done_testing();
