@@ -68,6 +68,7 @@ typedef struct Start
 	RowsToKeep	rows;
 	bool		has_lineage;	/* a physical copy from the cluster's current generation */
 	bytea	   *log_state;		/* for a physical copy; NULL: none */
+	bool		has_advanced_sequences; /* an earlier try has done that */
 } Start;
 
 /*
@@ -238,6 +239,11 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 		check_types_before_join(leader, replays_log);
 	if (!wishes->as_witness && start->log_state == NULL)
 		check_locks_for_copy(leader, &start->rows);
+	if (replays_log && !start->has_advanced_sequences)
+	{
+		physical_copy_advance_sequences();
+		start->has_advanced_sequences = true;
+	}
 	ask_for_membership(leader, identity, wishes, start);
 	refuse_new_adoption(leader, adoption_index);
 	peer_close(leader);

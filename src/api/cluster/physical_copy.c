@@ -30,13 +30,18 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "log/entries/log_state_file.h"
+#include "log/sequences/sequence_reserves.h"
 #include "replica/subscriptions/registry.h"
+#include "schema/databases/database_job.h"
 #include "schema/databases/database_stage.h"
+
+#define SLOT_PATIENCE_MS 10000
 
 #define START_OVER_HINT \
 	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
@@ -253,6 +258,40 @@ physical_copy_check_definitions(void)
 					   sql_text(&outcomes, 0, 1)) :
 			 errdetail("No other voter could be asked for its definitions."),
 			 errhint("See quorum.verify_schema(). Save what only this node has, and call quorum.resync().")));
+}
+
+/* ---- sequences ---- */
+
+static void
+advance_sequences_in(Oid database, const char *name)
+{
+	ErrorData  *error = database_job_run(&(DatabaseJob) {
+		.database = database,
+		.function = sequence_reserves_skip,
+		.slot_patience_ms = SLOT_PATIENCE_MS
+	});
+
+	if (error != NULL)
+		ereport(ERROR,
+				(errcode(error->sqlerrcode),
+				 errmsg("could not advance the sequences of database \"%s\": %s", name, error->message),
+				 errdetail("This server has not joined the cluster."),
+				 errhint("%s", error->hint != NULL ? error->hint : "Retry the call.")));
+}
+
+void
+physical_copy_advance_sequences(void)
+{
+	ListCell   *cell;
+
+	advance_sequences_in(InvalidOid, quorum_database);
+	foreach(cell, instance_is_replicated() ? tagged_databases() : NIL)
+	{
+		const TaggedDatabase *database = lfirst(cell);
+
+		if (!database->is_dropped)
+			advance_sequences_in(database->oid, NameStr(database->name));
+	}
 }
 
 /* ---- the log snapshot ---- */

@@ -12,6 +12,8 @@
 #ifndef QUORUM_LOG_FORMAT_H
 #define QUORUM_LOG_FORMAT_H
 
+#include <stdbool.h>
+
 /* Extension 1.0 */
 #define LOG_FORMAT_RELEASED 2
 

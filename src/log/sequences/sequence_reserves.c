@@ -1,20 +1,34 @@
 /*
  * sequence_reserves.c
- *	  The shared memory of sequence_reserves.h.
+ *	  The shared memory of sequence_reserves.h, and the size of a reserve.
  */
 #include "postgres.h"
 
+#include <math.h>
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "common/int.h"
 #include "miscadmin.h"
 #include "port/atomics.h"
+#include "storage/lmgr.h"
 #include "storage/spin.h"
 
 #include "base/catalog/instance.h"
+#include "base/util/internal_query.h"
+#include "base/util/worker_step.h"
+#include "log/sequences/number_shares.h"
+#include "log/sequences/sequence_place.h"
 #include "log/sequences/sequence_reserves.h"
 #include "log/sequences/sequences.h"
 
 #define RESERVE_SLOTS 2039		/* a prime, since the OIDs of sequences are often evenly spaced */
 #define DATABASE_STRIDE 613		/* keeps apart the sequences of databases with adjacent OIDs */
 #define MAX_MARKS 1024
+
+#define RESERVED_STEPS 32
+#define MAX_EXTRA_STEPS 1000
+#define MAX_EXTRA_FRACTION 0.01 /* of the values that are left: a failover skips the reserve */
 
 typedef struct ReserveSlot
 {
@@ -184,4 +198,62 @@ sequence_marks_take(void)
 	for (int i = 0; i < count; i++)
 		list = lappend(list, &marks[i]);
 	return list;
+}
+
+/* ---- the size of a reserve ---- */
+
+int64
+sequence_reserve_steps(const FormData_pg_sequence *definition, int64 value, int extra_steps)
+{
+	int64		last = definition->seqincrement > 0 ? definition->seqmax : definition->seqmin;
+	double		steps_left = ((double) last - (double) value) / (double) definition->seqincrement;
+
+	return RESERVED_STEPS + (int64) Max(0, Min(Min(extra_steps, MAX_EXTRA_STEPS), steps_left * MAX_EXTRA_FRACTION));
+}
+
+/* A reserve that began at an earlier value ends no later than one that begins at this one. */
+static bool
+skip_reserve(SequencePlace *place, void *context)
+{
+	const FormData_pg_sequence *definition = context;
+	int64		increment = definition->seqincrement;
+	double		all_steps = ((double) definition->seqmax - (double) definition->seqmin) / fabs((double) increment);
+	int64		end;
+
+	if (!place->is_called || all_steps < RESERVED_STEPS)
+		return false;
+	if (pg_mul_s64_overflow(increment, sequence_reserve_steps(definition, place->value, MAX_EXTRA_STEPS), &end) ||
+		pg_add_s64_overflow(place->value, end, &end))
+		end = increment > 0 ? PG_INT64_MAX : PG_INT64_MIN;
+	place->value = Max(definition->seqmin, Min(definition->seqmax, end));
+	return true;
+}
+
+/* An interleaved sequence is left alone, because the new member gets a share of its own. */
+void
+sequence_reserves_skip(void)
+{
+	ListCell   *cell;
+
+	worker_begin_transaction();
+	foreach(cell, internal_query_oids("SELECT seqrelid FROM pg_sequence"))
+	{
+		Oid			sequence = lfirst_oid(cell);
+		SequenceScope scope = sequence_scope(sequence);
+		FormData_pg_sequence definition;
+
+		if (scope == SEQUENCE_LOCAL || scope == SEQUENCE_OF_LOCAL_TABLE)
+			continue;
+		LockRelationOid(sequence, RowExclusiveLock);
+		if (sequence_definition(sequence, &definition) && !number_share_is_part(&definition))
+		{
+			(void) sequence_place_change(sequence, skip_reserve, &definition);
+			UnlockRelationOid(sequence, RowExclusiveLock);
+		}
+		UnlockRelationOid(sequence, RowExclusiveLock);	/* there may be more than the lock table holds */
+	}
+
+	/* A rollback does not undo this, and a commit might wait for a synchronous standby of the copy's source. */
+	XLogFlush(XactLastRecEnd);
+	AbortCurrentTransaction();
 }

@@ -12,6 +12,7 @@
 
 #include "postgres.h"
 
+#include "catalog/pg_sequence.h"
 #include "nodes/pg_list.h"
 
 #include "base/util/shared_area.h"
@@ -35,6 +36,15 @@ typedef struct Reserve
 } Reserve;
 
 extern const SharedArea sequence_reserves_area;
+
+/* The size of a reserve that begins at that value, with as many of the extra steps as are allowed. */
+extern int64 sequence_reserve_steps(const FormData_pg_sequence *definition, int64 value, int extra_steps);
+
+/*
+ * On a physical copy that is about to join, in a worker outside a transaction: moves each sequence of the
+ * database past any reserve that the copy's source may have had.
+ */
+extern void sequence_reserves_skip(void);
 
 /* Returns the reserve last published for this database's sequence; the caller compares its key. */
 extern Reserve sequence_reserve_get(Oid sequence);

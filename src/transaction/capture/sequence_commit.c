@@ -21,7 +21,8 @@
  * record survives, so does the sequence's earlier WAL record; otherwise the entry is applied again.
  * So by 2, this node starts past P as well.
  *
- * An entry reserves some values beyond P, so that most transactions need no entry for rule 1.
+ * An entry reserves some values beyond P, so that most transactions need no entry for rule 1.  A physical
+ * copy of this node does not apply the earlier entries either, so it skips the largest reserve when it joins.
  *
  * Moves backward
  * --------------
@@ -77,12 +78,8 @@
  */
 #define ALL_SEQUENCES InvalidOid
 
-#define RESERVED_STEPS 32
-
 /* Others keep drawing while a reserve is being committed, so it grows with their number. */
 #define STEPS_PER_COMMITTER 8
-#define MAX_EXTRA_STEPS 1000
-#define MAX_EXTRA_FRACTION 0.01 /* of the values that are left: a failover skips the reserve */
 
 /*
  * Half of what an interleaved sequence may lag behind the others.  With more, two nodes would push
@@ -270,9 +267,7 @@ reserve_end(const UsedSequence *used)
 	int64		value = used->state.place.value;
 	int64		increment = used->definition.seqincrement;
 	int64		last = increment > 0 ? used->definition.seqmax : used->definition.seqmin;
-	double		steps_left = ((double) last - (double) value) / (double) increment;
-	double		extra = Min(proposal_held_count() * STEPS_PER_COMMITTER, MAX_EXTRA_STEPS);
-	int64		steps = RESERVED_STEPS + (int64) Max(0, Min(extra, steps_left * MAX_EXTRA_FRACTION));
+	int64		steps = sequence_reserve_steps(&used->definition, value, proposal_held_count() * STEPS_PER_COMMITTER);
 	int64		end;
 
 	if (!writer_is_one())

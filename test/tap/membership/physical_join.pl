@@ -198,7 +198,7 @@ cmp_ok($n3->sql($id_query), '>', $old_id, 'it votes under its old name, as a new
 is($n3->status('voters'), 3, 'in place of the old one');
 $cluster->switch_over($n3);
 $cluster->write_until_ok('INSERT INTO t (v) VALUES (5)');
-is($n3->sql('SELECT v FROM t WHERE id < 1000 ORDER BY id DESC LIMIT 1'), 5, 'its sequence goes on after all others');
+is($n3->sql('SELECT v FROM t WHERE id <> 1000 ORDER BY id DESC LIMIT 1'), 5, 'its sequence goes on after all others');
 $cluster->assert_same_digest('t');
 
 # ---- Copies of another history
