@@ -243,12 +243,21 @@ my $RESERVED_STEPS = 64;
 # donor may be behind, and 33 more when it takes its share.
 my $JOIN_STEPS = 66;
 
+# A physical copy skips the largest possible reserve when it joins, and so does a copy of that copy.
+my $COPY_STEPS = 1032;
+
+sub count_physical_copies
+{
+	my @nodes = @_;
+	return scalar grep { rows_of($_, q{SELECT 1 WHERE (pg_stat_file('backup_label.old', true)).size > 0}) } @nodes;
+}
+
 sub different_sequences
 {
-	my ($ours, $theirs) = @_;
+	my ($ours, $theirs, $copies) = @_;
 	return map { "sequence $_: $ours->{$_}[0] and $theirs->{$_}[0]" } grep {
 		my ($value, $step, $cache) = @{ $ours->{$_} };
-		my $steps = $RESERVED_STEPS + $cache;
+		my $steps = $RESERVED_STEPS + $cache + $copies * $COPY_STEPS;
 		$steps += $JOIN_STEPS if $step > 1 && $theirs->{$_} && $theirs->{$_}[0] > $value;
 		$theirs->{$_} && abs($value - $theirs->{$_}[0]) > abs($step) * $steps;
 	} sort keys %$ours;
@@ -272,13 +281,14 @@ sub differences
 		append_to_file($files[-1], definitions_of($node, $local) . contents_of($node, @tables));
 		push @sequences, sequences_of($node, $local);
 	}
+	my $copies = count_physical_copies(@nodes);
 	foreach my $i (1 .. $#nodes)
 	{
 		my ($difference, $name) = ('', $nodes[$i]->name);
 		IPC::Run::run([ 'diff', '-a', '--unchanged-line-format=', "--old-line-format=$name lacks %L",
 			"--new-line-format=$name has %L", $files[0], $files[$i] ], '>', \$difference);
 		die "diff has failed\n" if $? >> 8 > 1;
-		push @lines, split(/\n/, $difference), map { "$name $_" } different_sequences(@sequences[ 0, $i ]);
+		push @lines, split(/\n/, $difference), map { "$name $_" } different_sequences(@sequences[ 0, $i ], $copies);
 	}
 	return @lines;
 }
