@@ -22,9 +22,15 @@ foreach my $database (@databases)
 	$leader->sql($draw, dbname => $database);
 }
 
+$leader->sql(q{CREATE SEQUENCE narrowed; CREATE SEQUENCE lowered; SELECT nextval('narrowed'), setval('lowered', 50)});
+
 $leader->sql(q{SELECT quorum.hold_log('n2')});
 my $copy = copy_of($cluster, $leader, 'n2');
 is($leader->sql($draw, dbname => $_), '2|-6|2', "the leader draws in $_ after the backup") foreach @databases;
+
+# The copy applies these after it has skipped the reserve, which takes it past the new maximum.
+$leader->sql('ALTER SEQUENCE narrowed MAXVALUE 500');
+$leader->sql(q{SELECT setval('lowered', 7)});
 $copy->start;
 my $join = try_join($copy, $leader);
 ok($join->{ok} && !compared_rows($copy), 'the copy joins from the log') or diag($join->{stderr});
@@ -38,5 +44,6 @@ foreach my $database (@databases)
 	is($copy->sql(q{SELECT nextval('tiny'), nextval('unused')}, dbname => $database), '3|1',
 		'and sequences without a reserve skip none');
 }
+is($copy->sql(q{SELECT nextval('narrowed'), nextval('lowered')}), '2|8', 'a later ALTER SEQUENCE or setval() counts');
 
 done_testing();
