@@ -3,6 +3,7 @@ import collections
 import itertools
 import re
 import subprocess
+import threading
 import time
 
 import psycopg
@@ -145,6 +146,7 @@ class Oracles:
         self.database, self.database_ledger = cluster.database, DatabaseLedger()
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name
+        self._describing_hang = threading.Lock()
 
     def judge(self):
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
@@ -285,10 +287,16 @@ class Oracles:
                 self.journal.report('problem', f'a healthy cluster reports {problem}', (name, detail))
 
     def hang(self, what, detail=''):
-        """Reports it, and writes what the servers are doing to hang.txt."""
-        if self.journal.is_fatal:
-            return
-        self.journal.report('hang', what, detail, fatal=True)
+        """Writes what the servers are doing to hang.txt first, because the report makes the main thread stop them."""
+        with self._describing_hang:
+            if self.journal.is_fatal:
+                return
+            try:
+                self._describe_servers()
+            finally:
+                self.journal.report('hang', what, detail, fatal=True)
+
+    def _describe_servers(self):
         with open(self.cluster.directory / 'hang.txt', 'w') as file:
             for node in self.cluster.nodes:
                 for query in _EVIDENCE:
