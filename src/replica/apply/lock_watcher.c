@@ -126,6 +126,16 @@ grace_period_is_over(VirtualTransactionId vxid)
 }
 
 /*
+ * Takes a Blocker's pid.  That of a session that holds locks for another node is the apply worker's, also
+ * while a database worker has the turn.
+ */
+static bool
+belongs_to_apply(int pid)
+{
+	return pid == applier_pid() || pid == QuorumShmem->apply_pid;
+}
+
+/*
  * Follows each process's first blocker up to the apply worker's lock group, or, if only_past_maintenance,
  * up to any that is not maintenance.  Returns NULL if the chain ends before.
  */
@@ -141,7 +151,7 @@ follow_blockers(int pid, bool only_past_maintenance)
 
 		if (count == 0)
 			break;
-		if (first->pid == applier_pid() ||
+		if (belongs_to_apply(first->pid) ||
 			(only_past_maintenance && !maintenance_is_under_way(VXID_BACKEND_ID(first->vxid))))
 			return first;
 		seen = lappend_int(seen, pid);
@@ -162,7 +172,7 @@ end_after_grace_period(const Blocker *blocker)
 
 	if (blocker == NULL)
 		return;
-	is_in_apply_group = blocker->pid == applier_pid();
+	is_in_apply_group = belongs_to_apply(blocker->pid);
 	vxid = is_in_apply_group ? transaction_of(blocker->member_pid) : blocker->vxid;
 	if (!VirtualTransactionIdIsValid(vxid) || !grace_period_is_over(vxid))
 		return;
@@ -242,7 +252,7 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 static void
 abort_holder_of_table(int pid, VirtualTransactionId vxid)
 {
-	if (pid != applier_pid() && !index_builder_give_way(pid) &&
+	if (!belongs_to_apply(pid) && !index_builder_give_way(pid) &&
 		(!maintenance_is_under_way(VXID_BACKEND_ID(vxid)) || may_wait_for_other_node(pid)))
 		abort_transaction(pid, vxid, false);
 }
@@ -254,7 +264,7 @@ abort_holder_of_table(int pid, VirtualTransactionId vxid)
 static void
 free_blocker_of_migration(int pid, VirtualTransactionId vxid)
 {
-	if (pid != applier_pid())
+	if (!belongs_to_apply(pid))
 		end_after_grace_period(follow_blockers(pid, false));
 }
 
@@ -300,7 +310,7 @@ free_performer(int pid)
 	Blocker    *blockers = find_blockers(pid, &count);
 
 	for (int i = 0; i < count; i++)
-		if (blockers[i].pid == applier_pid())
+		if (belongs_to_apply(blockers[i].pid))
 		{
 			(void) kill(pid, SIGINT);
 			return;
