@@ -23,8 +23,19 @@ log_format_is_known_before(int format)
 }
 
 void
+report_node_not_started(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node has not started its part in the cluster yet"),
+			 errhint("Try again in a moment; if it persists, see last_error in quorum.status and the server log.")));
+}
+
+void
 require_log_format(int format, const char *lack)
 {
+	if (log_format_in_force() == 0)
+		report_node_not_started();
 	if (log_format_in_force() < format)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

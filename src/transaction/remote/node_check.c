@@ -21,6 +21,7 @@
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
 #include "base/node/identity.h"
+#include "base/node/log_format.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -46,10 +47,7 @@ require_membership(NodeIdentity *identity)
 	if (identity->node_id != 0)
 		return;
 	if (identity_exists())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node has not started its part in the cluster yet"),
-				 errhint("Try again in a moment; if it persists, see last_error in quorum.status and the server log.")));
+		report_node_not_started();
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("this node is not a member of a cluster"),

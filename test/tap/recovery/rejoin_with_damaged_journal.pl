@@ -25,6 +25,7 @@ sub corrupt
 my %damages = (
 	'corrupted journal' => sub { corrupt($_) foreach glob("$directory/segment_*") },
 	'corrupted identity' => sub { corrupt("$directory/identity") },
+	'emptied journal' => sub { unlink(grep { !/identity$/ } glob("$directory/*")) },
 	'missing journal' => sub { unlink(glob("$directory/segment_*")) or die 'there is no journal' });
 foreach my $damage (sort keys %damages)
 {
@@ -36,6 +37,8 @@ foreach my $damage (sort keys %damages)
 	QuorumCluster::wait_until('the node to report it', sub { ($node->status('last_error IS NOT NULL') // '') eq 't' });
 	note($node->status('last_error'));
 	$cluster->write_until_ok("INSERT INTO t VALUES ('after $damage') ON CONFLICT DO NOTHING");
+	like($node->query(q{SELECT quorum.set_server_setting('work_mem', '5MB')}, timeout => 90)->{stderr},
+		qr/55000: this node has not started its part/, "$damage: an unknown log format is not blamed on an older member");
 	like($node->query('SELECT quorum.leave_cluster()')->{sqlstate}, qr/^(55000|25006)$/, "$damage: leaving needs force");
 
 	$other->sql("SELECT quorum.remove_node('$name')", timeout => 90);
