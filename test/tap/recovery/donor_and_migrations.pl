@@ -166,7 +166,8 @@ foreach my $node ($leader, $follower, $new)
 		$shown = $node->sql(q{SELECT joining, reachable, trouble, journal_sync_time, join_progress FROM quorum.nodes WHERE node_name = 'n3'});
 		return $shown =~ /preparing tables: \d+ of \d+ tables/;
 	}, 120);
-	like($shown, qr/^t\|t\|\|\|preparing tables: 0 of \d+ tables/, $node->name . ' shows a joining node without trouble');
+	# The lock above shows as 'blocked' once the copy has waited for a while.
+	like($shown, qr/^t\|t\|(blocked)?\|\|preparing tables: 0 of \d+ tables/, $node->name . ' shows a joining node without other trouble');
 }
 
 migrate(
