@@ -9,7 +9,6 @@
  */
 #include "postgres.h"
 
-#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -21,7 +20,6 @@
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/relcache.h"
 
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
@@ -116,32 +114,10 @@ comment_targets(const DdlStatement *statement)
 /* ---- the origin ---- */
 
 /*
- * LIKE copies invalid indexes too, unless indislive is false.  A join or a resync clears that flag of an
- * invalid unique index (replicated_table_bury_invalid_indexes()), so such a node makes fewer copies.
+ * A replica makes fewer copies if an index of the source is local to the origin, or is not live there: a
+ * join or a resync clears indislive of an invalid unique index (replicated_table_bury_invalid_indexes()).
+ * The definitions are printed with the session's settings, which replicas assume.
  */
-static bool
-copies_invalid_index(Node *statement)
-{
-	ListCell   *cell;
-	ListCell   *index;
-	bool		found = false;
-
-	foreach(cell, like_clauses(statement))
-	{
-		const TableLikeClause *like = lfirst_node(TableLikeClause, cell);
-		Relation	source = (like->options & CREATE_TABLE_LIKE_INDEXES) == 0 ? NULL :
-			relation_openrv_extended(like->relation, AccessShareLock, true);
-
-		if (source == NULL)
-			continue;
-		foreach(index, RelationGetIndexList(source))
-			found |= !get_index_isvalid(lfirst_oid(index));
-		relation_close(source, NoLock);
-	}
-	return found;
-}
-
-/* The definitions are printed with the session's settings, which replicas assume. */
 static void
 list_indexes(DdlStatement *statement)
 {
@@ -167,7 +143,7 @@ like_copies_note(DdlStatement *statement)
 	DdlRecord  *record = &statement->record;
 	ListCell   *cell;
 
-	if (copies_invalid_index(statement->node))
+	if (includes(statement->node, CREATE_TABLE_LIKE_INDEXES))
 		list_indexes(statement);
 	if (includes(statement->node, CREATE_TABLE_LIKE_STATISTICS))
 	{

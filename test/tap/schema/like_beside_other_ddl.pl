@@ -109,9 +109,15 @@ $leader->sql($plain_copy);
 $cluster->wait_applied;
 is($replica->sql($indexes), 'copy_a_idx', 'a local index of a replica is not copied');
 
-create_source();
-$leader->sql($local_index);
-is($leader->query($plain_copy)->{sqlstate}, '42710', 'copying a local index of the origin is refused');
+foreach my $confirm ('on', 'off')
+{
+	create_source();
+	$leader->sql($local_index);
+	$leader->sql("SET quorum.confirm_ddl = $confirm; $plain_copy");
+	$cluster->wait_applied;
+	is($_->sql("$indexes ORDER BY 1"), "copy_a_idx\ncopy_id_idx",
+		"confirm_ddl = $confirm: " . $_->name . " has the copy of the origin's local index") foreach $cluster->nodes;
+}
 
 create_source();
 $leader->sql(<<'SQL');
