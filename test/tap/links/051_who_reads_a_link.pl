@@ -155,7 +155,7 @@ $link = open_link();
 my $unread = $probe x 100;
 my $sent = 0;
 $link->{socket}->blocking(0);
-for (my $silent = 0; $sent < UNREAD_PROBES * length($probe) && $silent < 20;)
+for (my $silent = 0; $sent < UNREAD_PROBES * length($probe) && $silent < 3000;)
 {
 	my $taken = syswrite($link->{socket}, substr($unread, $sent % length($probe)));
 	$sent += $taken // 0;
