@@ -47,6 +47,8 @@ is_deeply($m1->ctl_is([ @init, '--all-databases', '--json' ], 0, qr/is not empty
 $m2->run_or_die($m2->psql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'}), '-c', 'DROP DATABASE shop');
 is_deeply($m1->ctl_is([ @init, '--all-databases', '--json' ], 0, qr/replicate all databases/, 'once that copy is dropped')->{local_databases},
 	[], 'all databases are replicated');
+
+# A follower shows the database as empty until it has applied the copy.
 $m2->sql('SELECT quorum.wait_for(' . $m1->sql('SELECT applied_index FROM quorum.status') . ')');
 is($m2->sql('SELECT count(*) FROM t', 'shop'), 1, 'and the other node has the rows');
 

@@ -126,8 +126,8 @@ grace_period_is_over(VirtualTransactionId vxid)
 }
 
 /*
- * Takes a Blocker's pid.  That of a session that holds locks for another node is the apply worker's, also
- * while a database worker has the turn.
+ * A Blocker names its lock group's leader.  For a session that holds locks for another node, that is the
+ * apply worker, even while applier_pid() is a database worker.
  */
 static bool
 belongs_to_apply(int pid)

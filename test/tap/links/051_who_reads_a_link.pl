@@ -155,6 +155,8 @@ $link = open_link();
 my $unread = $probe x 100;
 my $sent = 0;
 $link->{socket}->blocking(0);
+
+# Gives up after 30 seconds without progress.
 for (my $silent = 0; $sent < UNREAD_PROBES * length($probe) && $silent < 3000;)
 {
 	my $taken = syswrite($link->{socket}, substr($unread, $sent % length($probe)));

@@ -117,7 +117,25 @@ foreach my $confirm ('on', 'off')
 	$cluster->wait_applied;
 	is($_->sql("$indexes ORDER BY 1"), "copy_a_idx\ncopy_id_idx",
 		"confirm_ddl = $confirm: " . $_->name . " has the copy of the origin's local index") foreach $cluster->nodes;
+	is($leader->sql(q{SELECT count(*) FROM pg_seclabel WHERE objoid = 'copy_id_idx'::regclass}), 0, 'that copy is not local');
 }
+
+# No replica confirms these, so the origin alone must keep them from stopping apply.
+my $unconfirmed = 'SET quorum.confirm_ddl = off';
+create_source();
+$leader->sql(q{SET quorum.ddl = 'local'; CREATE SCHEMA own; CREATE FUNCTION own.f(int) RETURNS int IMMUTABLE RETURN $1;
+	CREATE INDEX ON source (own.f(id))});
+is($leader->query("$unconfirmed; $plain_copy")->{sqlstate}, '0A000', 'an index on a local function is not copied');
+
+$leader->sql('CREATE TABLE parent (id int) PARTITION BY LIST (id)');
+$leader->sql(q{SET quorum.ddl = 'local'; CREATE INDEX ON parent (id)});
+$leader->sql("$unconfirmed; $_") foreach 'CREATE TABLE child PARTITION OF parent FOR VALUES IN (1)',
+	'CREATE TABLE twin (LIKE parent INCLUDING ALL) PARTITION BY LIST (id)';
+$cluster->wait_applied;
+is($replica->sql(q{SELECT indexname FROM pg_indexes WHERE tablename IN ('parent', 'child', 'twin')}), 'twin_id_idx',
+	"a new partition's index stays local like its parent's, and the copy by LIKE does not");
+$leader->sql('DROP TABLE parent, twin, source');
+$leader->sql(q{SET quorum.ddl = 'local'; DROP SCHEMA own CASCADE});
 
 create_source();
 $leader->sql(<<'SQL');
