@@ -29,6 +29,14 @@ FAULTS = {}
 # They need more than an id, may be renamed, or have local rows.
 _MUST_KEEP_ROWS = {'acct', 'part', 'part1', 't0', 't1', 'own'}
 
+_END_LOCK_HOLDER = """
+    SET quorum.read_consistency = 'local';
+    SELECT pg_terminate_backend(pid)
+    FROM (SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid)
+          WHERE granted AND (database, relation) IN (SELECT database, relation FROM pg_locks WHERE NOT granted)
+            AND (backend_type ^@ 'quorum ' OR application_name ^@ 'pg_quorum ')
+          ORDER BY random() LIMIT 1) one"""
+
 
 def fault(interval=8, fits=lambda layout: not layout.plain, changes_members=False):
     def register(function):
@@ -156,6 +164,12 @@ def freeze_node(nemesis, node):
 def end_worker(nemesis, node):
     send_signal(nemesis.one_process(node, ': quorum [a-z]|parallel worker|logical replication (apply )?worker'),
                 signal.SIGTERM)
+
+
+@fault(interval=1.5)
+def end_lock_holder(nemesis, node):
+    """Ends a process of pg_quorum that has a lock on a contended table.  Chance alone seldom hits that moment."""
+    wait_for(lambda: node.attempt(_END_LOCK_HOLDER, 5), 2)
 
 
 @fault(changes_members=True)

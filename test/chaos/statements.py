@@ -165,6 +165,10 @@ ROWS = {
         '''FROM CAST('<?xml version="1.0"?> <a/>' AS xml) x''',
         'UPDATE markup SET x = xmlelement(NAME b, noise({a} * 3)), p = point({x}, 0) WHERE id = {k}',
         'DELETE FROM markup WHERE id = {k}']),
+    # The kind truncate mostly meets tables that are empty already.
+    'renew': Kind('keyless', [
+        f'{empty} ; INSERT INTO keyless (id, n) SELECT g % 20, {{x}} FROM generate_series(0, 59) g'
+        for empty in ('TRUNCATE keyless', 'TRUNCATE keyless ; TRUNCATE keyless, audit')]),
 }
 
 DDL = {
@@ -328,11 +332,14 @@ KINDS = ROWS | DDL | STANDALONE
 
 _LOCAL = "SET LOCAL quorum.ddl = 'local'; "
 
-# What a superuser runs on any node.
+# What a superuser runs on any node.  As in a script, each part commits alone, and runs after a failed one too.
 MAINTENANCE = {
     'node-vacuum': Kind('', [
         'VACUUM FULL {t}', 'REINDEX TABLE {t}', 'REINDEX TABLE CONCURRENTLY {t}', 'VACUUM {t}',
         'ANALYZE {t}', 'CHECKPOINT']),
+    'second-try': Kind('', [
+        'SET statement_timeout = 1{k} ; REINDEX TABLE CONCURRENTLY {t} ; RESET statement_timeout ; ' + rebuild
+        for rebuild in ('REINDEX TABLE CONCURRENTLY {t}', 'REINDEX TABLE {t}', 'VACUUM FULL {t}')]),
     'catalog-vacuum': Kind('', [
         'VACUUM FULL pg_largeobject', 'VACUUM pg_class', 'VACUUM (FREEZE) pg_attribute',
         'VACUUM FULL quorum.replicated_table', 'VACUUM'], needs_extension=True),

@@ -210,7 +210,13 @@ class Maintainer(Client):
 
     def step(self):
         self.session.sql('SET default_transaction_read_only = off')
-        self.session.run(*self.draw(MAINTENANCE[self.rng.choice(self.plan.maintenance)].statements))
+        for statement in self.draw(MAINTENANCE[self.rng.choice(self.plan.maintenance)].statements):
+            try:
+                self.session.run(statement)
+            except Failure as failure:
+                self.recover(failure)
+                if not self.session.is_open():
+                    return
 
 
 class Reader(Client):
