@@ -30,7 +30,7 @@ def summary_of(message):
     # A streaming worker logs an error only when it refuses a transaction.
     if message['level'] == 'ERROR' and (process == 'quorum ahead' or re.search(r'confirming log index \d', message[0])):
         process = 'confirmation'
-    if re.search(r'unique constraint "\w+_(ccnew|i)\d*"', message[0]):
+    if re.search(r'unique constraint "\w+_(ccnew|ccold|i)\d*"', message[0]):
         text += ' that may be invalid'
     if message['sqlstate'] in ('XX000', '58P01'):
         text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
