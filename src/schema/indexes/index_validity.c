@@ -6,7 +6,7 @@
  * gives the table new files.  A unique index that is valid on one node only would reject rows that the
  * others accept.  So after each transaction of such a statement we look at what it has done.  The origin
  * logs each index that it has made valid, and the other nodes build it.  Where nothing is logged, the
- * index is marked invalid again.
+ * index is marked invalid again, unless it is the repair of a plain index on one node.
  *
  * For REINDEX of a valid index, see repeated_reindex.c.  The index builder removes what it leaves
  * after a failure.
@@ -18,6 +18,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_class.h"
 #include "nodes/parsenodes.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -25,6 +26,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/invalid_indexes.h"
+#include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
@@ -36,6 +38,7 @@
 #include "schema/indexes/maintenance_scope.h"
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
+#include "tables/index_notes.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
 #include "transaction/sessions/may_write.h"
@@ -45,6 +48,7 @@ typedef struct Watch
 {
 	NodeTag		statement;
 	CommandId	first_command;	/* of the statement, in the current transaction */
+	bool		names_index;	/* it is REINDEX INDEX */
 } Watch;
 
 static Watch *current = NULL;
@@ -76,6 +80,21 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 		ddl_wait_at_commit();
 }
 
+/*
+ * The catalog does not show whether a plain index has failed on this node alone, and older releases
+ * kept no note of that.  So a user who names the index is believed.
+ */
+static bool
+is_local_repair(const Watch *watch, Oid index)
+{
+	ListCell   *cell;
+
+	foreach(cell, index_notes(NOTE_GIVEN_UP))
+		if (((IndexNote *) lfirst(cell))->object == index)
+			return true;
+	return watch->names_index || quorum_ddl == DDL_LOCAL || object_is_local(RelationRelationId, index);
+}
+
 static void
 handle_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 {
@@ -91,8 +110,16 @@ handle_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 		index_leave_invalid(index, true);
 	else if (before->is_unique || watch->statement != T_ReindexStmt || is_for_all)
 		log_valid(watch, before, index);
-
-	/* Otherwise it is the repair of a plain index on a follower, which no other node depends on. */
+	else if (!is_local_repair(watch, index))
+	{
+		/* A partitioned index adopts only valid ones, so the nodes would disagree on what ATTACH creates. */
+		index_leave_invalid(index, true);
+		ereport(WARNING,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("index \"%s\" stays invalid, because this node is not the leader", get_rel_name(index)),
+				 errhint("Run REINDEX on the leader. If the index is invalid on this node alone, "
+						 "run REINDEX INDEX here.")));
+	}
 }
 
 static void
@@ -184,6 +211,8 @@ validity_utility(UtilityCall *call)
 	}
 	CommandCounterIncrement();
 	watch.first_command = GetCurrentCommandId(false);
+	watch.names_index = watch.statement == T_ReindexStmt &&
+		((ReindexStmt *) call->statement->utilityStmt)->kind == REINDEX_OBJECT_INDEX;
 	current = &watch;
 	PG_TRY();
 	{

@@ -1,0 +1,47 @@
+# REINDEX on a follower repairs the indexes that are invalid there alone.  One that an interrupted CREATE INDEX
+# CONCURRENTLY has left on all nodes must stay invalid, because a partitioned index adopts only valid ones.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', database => 1,
+	conf => "quorum.election_timeout = 10s\n");
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+my $local = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';};
+
+# Without the copies that a follower builds while it repeats the leader's REINDEX.
+my $invalid = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_index JOIN pg_class ON oid = indexrelid
+	WHERE NOT indisvalid AND relname !~ '_cc'};
+
+$leader->sql(sprintf(q{CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0);
+	CREATE FUNCTION fragile(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN RETURN 1 / ($1 - current_setting(''port'')::int); END';
+	CREATE INDEX failed ON t (fragile(id)); INSERT INTO t VALUES (%1$d, 1); DELETE FROM t WHERE id = %1$d}, $follower->port));
+$leader->query('CREATE INDEX CONCURRENTLY shared ON t ((1 / n))');
+$cluster->wait_applied;
+$follower->query("$local CREATE INDEX CONCURRENTLY own ON t ((2 / n))");
+$leader->sql('UPDATE t SET n = 1');
+$cluster->wait_applied;
+is($follower->sql($invalid), 'failed own shared', 'a follower has three invalid indexes, for different reasons');
+
+foreach my $statement ('REINDEX TABLE t', 'REINDEX SCHEMA public', 'REINDEX DATABASE postgres')
+{
+	like($follower->query($statement)->{stderr}, qr/WARNING: .*index "shared" stays invalid/, "$statement warns");
+	$cluster->all_show($invalid, 'shared', 'and repairs only the others');
+}
+
+$leader->sql('CREATE TABLE p (id int, n int) PARTITION BY LIST (id); CREATE INDEX ON p ((1 / n))');
+is($leader->query('ALTER TABLE p ATTACH PARTITION t DEFAULT')->{stderr}, '', 'the table can become a partition');
+$cluster->wait_applied;
+is($leader->sql('SELECT outcome FROM quorum.verify_schema()'), 'equal', 'and gets the same index on both nodes');
+
+is($follower->query('REINDEX INDEX shared')->{stderr} . $follower->sql($invalid), '', 'an index that is named becomes valid');
+is($leader->query('REINDEX TABLE t')->{stderr}, '', 'the leader can still repair it');
+$cluster->all_show($invalid, '', 'for all nodes');
+
+$cluster->cleanup;
+done_testing();
