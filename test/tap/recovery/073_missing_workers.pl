@@ -45,7 +45,12 @@ $monitoring->stop if $monitoring;
 	my ($mode) = map { $_ & 07777 } (stat($folder))[2];
 	chmod(0500, $folder);
 	$n2->restart;
-	my $told = eval { QuorumCluster::wait_until('the shortage to be told', sub { last_error($n1) =~ /no other node can link.*shared memory/ }, 30) };
+
+	# Without a majority, a primary holds statements and then ends their sessions.  So a query may fail.
+	my $told = eval {
+		QuorumCluster::wait_until('the shortage to be told',
+			sub { $n1->query('SELECT last_error FROM quorum.status')->{rows} =~ /no other node can link.*shared memory/ }, 30);
+	};
 	chmod($mode, $folder);
 	ok($told, 'a node that has no memory for links says so') or diag(last_error($n1));
 	$cluster->wait_for_leader;
