@@ -82,7 +82,7 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 
 /*
  * The catalog does not show whether a plain index has failed on this node alone, and older releases
- * kept no note of that.  So a user who names the index is believed.
+ * kept no note of that.  So REINDEX INDEX always counts as a repair.
  */
 static bool
 is_local_repair(const Watch *watch, Oid index)

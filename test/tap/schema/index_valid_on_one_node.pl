@@ -34,6 +34,13 @@ foreach my $statement ('REINDEX TABLE t', 'REINDEX SCHEMA public', 'REINDEX DATA
 	$cluster->all_show($invalid, 'shared', 'and repairs only the others');
 }
 
+# The follower has built the index and maintains it, so it can reject a row that the leader accepts.
+my $is_ready = q{SELECT indisready FROM pg_index WHERE indexrelid = 'shared'::regclass};
+is($leader->sql($is_ready) . $follower->sql($is_ready), 'ft', 'only the follower maintains the invalid index');
+$leader->sql($_) foreach 'INSERT INTO t VALUES (2, 0)', 'UPDATE t SET n = 1';
+$cluster->all_show('SELECT sum(n) FROM t', 2, 'a row that it rejects does not stop apply');
+$follower->sql('REINDEX INDEX own');	# it has rejected that row too
+
 $leader->sql('CREATE TABLE p (id int, n int) PARTITION BY LIST (id); CREATE INDEX ON p ((1 / n))');
 is($leader->query('ALTER TABLE p ATTACH PARTITION t DEFAULT')->{stderr}, '', 'the table can become a partition');
 $cluster->wait_applied;
@@ -42,6 +49,13 @@ is($leader->sql('SELECT outcome FROM quorum.verify_schema()'), 'equal', 'and get
 is($follower->query('REINDEX INDEX shared')->{stderr} . $follower->sql($invalid), '', 'an index that is named becomes valid');
 is($leader->query('REINDEX TABLE t')->{stderr}, '', 'the leader can still repair it');
 $cluster->all_show($invalid, '', 'for all nodes');
+
+$leader->sql('CREATE TABLE u (n int); INSERT INTO u VALUES (0)');
+$leader->query('CREATE INDEX CONCURRENTLY u_n ON u ((1 / n))');
+$leader->sql('DELETE FROM u');
+$cluster->all_show($invalid, 'u_n', 'another build has failed');
+$follower->sql("$local REINDEX TABLE u");
+is_deeply([ map { $_->sql($invalid) } $leader, $follower ], [ 'u_n', '' ], 'local DDL repairs it on its own node');
 
 $cluster->cleanup;
 done_testing();
