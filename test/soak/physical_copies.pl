@@ -85,6 +85,9 @@ subtest 'rebuilds under load' => sub {
 			$leader->sql('SELECT first_held_index FROM quorum.stats') > $index + 1 or write_megabytes($leader, 16) }, 300)
 		  if $round == 1;
 		$leader->sql("SELECT quorum.hold_log('" . $node->name . "')");
+
+		# The source may have joined in the last round, and still be applying what the leader has compacted.
+		$cluster->wait_applied($source);
 		rebuild($node, $source);
 		write_megabytes($leader, 20 * ($round % 3)) if $round % 3;
 		$node->start;
