@@ -194,8 +194,14 @@ sub place
 			1;
 		};
 		ok($is_told, "$name: quorum.stats tells the journal's size");
-		cmp_ok(stat_of($node, 'log_state_index'), '>=', stat_of($node, 'first_held_index') - 1, "$name: nothing is dropped that the log state does not cover");
-		is($node->sql('SELECT min(log_index) = (SELECT first_held_index FROM quorum.stats) FROM quorum.log'), 't', "$name: quorum.log shows what is held");
+
+		# Compaction can advance the beginning of the log between any two of these reads.
+		my $held_before = stat_of($node, 'first_held_index');
+		my $first_shown = $node->sql('SELECT min(log_index) FROM quorum.log');
+		my $held_after = stat_of($node, 'first_held_index');
+		cmp_ok(stat_of($node, 'log_state_index'), '>=', $held_after - 1, "$name: nothing is dropped that the log state does not cover");
+		ok($held_before <= $first_shown && $first_shown <= $held_after, "$name: quorum.log shows what is held")
+		  or diag("it begins at $first_shown, and first_held_index went from $held_before to $held_after");
 		foreach my $worker (@workers)
 		{
 			my $growth = memory_of($node, $worker) - $memory_before{"$name $worker"};

@@ -150,6 +150,15 @@ sub wait_caught_up
 	return;
 }
 
+# After a copy the consensus worker restarts, and the node refuses linearizable reads until it is back.
+sub wait_for_end_of_copy
+{
+	my ($node) = @_;
+	QuorumCluster::wait_until('the copy to have ended', sub { phase($node) eq 'done' }, 60);
+	QuorumCluster::wait_until('the node to serve reads', sub { $node->query('SELECT FROM mixed LIMIT 1')->{ok} }, 60);
+	return;
+}
+
 sub is_same_everywhere
 {
 	my ($name) = @_;
@@ -171,7 +180,7 @@ ok($join->{ok}, sprintf('a node joins a cluster whose log is trimmed, under load
 delete $n4->{outside};
 note($join->{stderr});
 # The log that follows may be trimmed before it arrives; then it begins anew.
-QuorumCluster::wait_until('the copy to have ended', sub { phase($n4) eq 'done' }, 60);
+wait_for_end_of_copy($n4);
 pass('by a copy of the tables');
 my ($donor, $rows, $done, $total) = split /\|/, $n4->sql('SELECT donor_name, rows_copied, tables_done, tables_total FROM quorum.snapshot_progress');
 note("the donor is $donor, the leader " . $cluster->wait_for_leader->name);
@@ -219,7 +228,7 @@ $leader->sql('DELETE FROM child WHERE id > 100; DELETE FROM parent WHERE id > 40
 trim_beyond($applied);
 $away->start;
 wait_caught_up($away, 'the node that was away');
-QuorumCluster::wait_until('the copy to have ended', sub { phase($away) eq 'done' }, 60);    # its rows are there a moment before
+wait_for_end_of_copy($away);
 pass('a node that was away for too long copies the tables');
 my $log = PostgreSQL::Test::Utils::slurp_file($away->logfile);
 like($log, qr/table public\.mixed: 501 rows kept, 0 copied, 0 deleted/, 'but for the rows that it has');
