@@ -72,7 +72,10 @@ sub follow
 		$statement .= "$code\n";
 		next unless $code =~ /;$/;
 		$statement =~ s/\b(\d+)\b/$numbers->{$1} \/\/ $1/ge;
-		my $output = $session->query($statement);
+
+		# query() adds a semicolon.  A second one would send an empty statement, which fails if this
+		# statement ends its own session, as a switchover does.
+		my $output = $session->query($statement =~ s/;$//r);
 		is($session->{stderr} =~ /(ERROR.*)/s ? $1 : '', '', $statement);
 		$session->{stderr} = '';
 		note_numbers($shown, $output, $numbers) if defined $shown && $shown =~ /^\d+$|\w \| \d/;
