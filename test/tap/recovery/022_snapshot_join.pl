@@ -147,15 +147,23 @@ sub wait_caught_up
 		my $applied = $node->status('applied_index');
 		return $there eq 't' && defined $applied && $applied >= $chosen;
 	}, 180, sub { return "to index $chosen, where its status is " . join(', ', $node->status('role', 'chosen_index', 'applied_index', q{coalesce(last_error, '')})); });
+	wait_for_reads($node);
 	return;
 }
 
 # After a copy the consensus worker restarts, and the node refuses linearizable reads until it is back.
+sub wait_for_reads
+{
+	my ($node) = @_;
+	QuorumCluster::wait_until('the node to serve reads', sub { $node->query('SELECT FROM mixed LIMIT 1')->{ok} }, 60);
+	return;
+}
+
 sub wait_for_end_of_copy
 {
 	my ($node) = @_;
 	QuorumCluster::wait_until('the copy to have ended', sub { phase($node) eq 'done' }, 60);
-	QuorumCluster::wait_until('the node to serve reads', sub { $node->query('SELECT FROM mixed LIMIT 1')->{ok} }, 60);
+	wait_for_reads($node);
 	return;
 }
 
