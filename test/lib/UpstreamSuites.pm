@@ -50,12 +50,16 @@ sub scheduled_scripts
 	return map { split(' ') } slurp_file($schedule) =~ /^test:(.*)$/gm;
 }
 
-# The words of a makefile's variable.  The one computed value is pgcrypto's test for a server with zlib.
+# The words of a makefile's variable, as make computes them.  The sources are not configured, so the
+# included files are left out, and $(top_srcdir) is empty.
 sub make_variable
 {
 	my ($directory, $name) = @_;
-	my $text = slurp_file("$directory/Makefile") =~ s/\\\n/ /gr =~ s/\$\(CF_PGP_TESTS\)/pgp-compression/r;
-	return map { split(' ') } $text =~ /^$name\s*\+?=(.*)$/gm;
+	my $makefile = slurp_file("$directory/Makefile") =~ s/^include .*//gmr . "\nshow-variable: ; \@echo \$($name)\n";
+	delete local @ENV{qw(MAKEFLAGS MAKELEVEL)};
+	IPC::Run::run([qw(make -f - with_zlib=yes show-variable)], \$makefile, \my $value)
+	  or die "could not read $name from $directory/Makefile\n";
+	return split(' ', $value);
 }
 
 sub contrib_suites
@@ -69,7 +73,7 @@ sub contrib_suites
 		my ($variable, $suffix, $driver, $database) = @$kind;
 		my @scripts = make_variable($directory, $variable) or next;
 		my $options = join(' ', make_variable($directory, "${variable}_OPTS"));
-		my ($conf) = $options =~ /--temp-config[ =]\$\(top_srcdir\)(\S+)/;
+		my ($conf) = $options =~ /--temp-config[ =](\S+)/;
 		push @suites, {
 			name => "contrib/$module$suffix",
 			directory => $directory,
