@@ -42,6 +42,14 @@ my $new = $cluster->add_instance('n3');
 $cluster->join_node($new, $leader);
 update_and_compare('after a join');
 
+SKIP:
+{
+	my $options = q{SELECT attoptions FROM pg_attribute WHERE attrelid = 'pair'::regclass AND attname = 'c'};
+	my $version = $leader->sql($options);
+	skip('this server keeps no type versions in attoptions', 1) unless $version =~ /pg_attver/;
+	isnt($new->sql($options), $version, 'the new node has another version of the type');
+}
+
 $new->sql('SELECT quorum.resync()', timeout => 120);
 QuorumCluster::wait_until('the node to serve reads', sub { $new->query('TABLE keyed')->{ok} });
 update_and_compare('after a resync');
