@@ -6,6 +6,6 @@
 #ifndef QUORUM_VERSION_H
 #define QUORUM_VERSION_H
 
-#define QUORUM_VERSION "1.3"
+#define QUORUM_VERSION "1.4"
 
 #endif							/* QUORUM_VERSION_H */
