@@ -1,4 +1,4 @@
-# For "promtool test rules": the alerts on WAL archiving.  test/soak/backups_after_loss.pl tests their query.
+# For "promtool test rules": the alerts on WAL archiving.  test/tap/operations/backups_after_loss.pl tests their query.
 rule_files: [../../monitoring/alarms.yaml]
 evaluation_interval: 1m
 tests:

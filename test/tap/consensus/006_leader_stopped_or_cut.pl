@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # The leader stands still, or is cut off in one direction or both, under load: the others elect and take writes, the old leader comes
 # back as a follower and catches up, and no two leaders acknowledge what excludes each other.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra; starts early
 # One node's journal has no more room, or is damaged: the others go on, the node says why it does not, and comes back by itself once the
 # cause is gone.  What a crash can leave at a journal's end is cut, anything else is refused.
 use strict;

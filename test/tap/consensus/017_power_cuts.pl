@@ -1,3 +1,4 @@
+# Tier: extra; starts early
 # Power cuts under load, one node or all of them: what was not synced is really lost, and what was acknowledged is there.  The same with
 # disks that lie about their syncs shows what these cuts would find.
 use strict;

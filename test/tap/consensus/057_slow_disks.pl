@@ -1,3 +1,4 @@
+# Tier: extra
 # A disk that takes half a second for each sync deposes no leader: whoever waits for it answers others meanwhile.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: extra; also monitoring
 # While no replica keeps up, commits are delayed and the views say why.  The rates themselves are
 # tested on simulated time, in test/unit/test_flow_rule.c.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # idle_replication_slot_timeout spares a cluster slot on all nodes while its consumer is connected to one.
 use strict;
 use warnings;

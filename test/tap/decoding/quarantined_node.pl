@@ -1,3 +1,4 @@
+# Tier: extra
 # A node with a quarantined table may have wrong rows, so it serves no cluster slot and says why.
 use strict;
 use warnings;

@@ -1,6 +1,6 @@
 # Every node decodes an entry alike, whether it wrote the entry or applied it, in both write modes.
 # The expected changes are those that PostgreSQL alone would show.
-# test/soak/same_stream_rare_paths.pl adds repairs, extensions, subscriptions and abandoned commits.
+# test/tap/decoding/same_stream_rare_paths.pl adds repairs, extensions, subscriptions and abandoned commits.
 use strict;
 use warnings;
 use FindBin;

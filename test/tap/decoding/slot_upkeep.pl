@@ -1,5 +1,6 @@
+# Tier: check; also monitoring
 # Cluster slots are copied to all nodes, follow their consumers, and are dropped everywhere.  Each way to
-# lose the stream gives the consumer an error that says what to do.  See also test/soak/slot_lifecycle.pl.
+# lose the stream gives the consumer an error that says what to do.  See also test/tap/decoding/slot_lifecycle.pl.
 use strict;
 use warnings;
 use FindBin;

@@ -1,3 +1,4 @@
+# Tier: long
 # Applications that take all connection slots, and logins that never end, don't keep the nodes apart: when all links have broken, and one node was started anew,
 # there is a leader with a quorum within five seconds, and it stays.
 use strict;

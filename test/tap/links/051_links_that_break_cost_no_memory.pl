@@ -1,3 +1,4 @@
+# Tier: long
 # What a node has allocated for the frames of a link it gives back when the link breaks.
 use strict;
 use warnings;

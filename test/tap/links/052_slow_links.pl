@@ -1,3 +1,4 @@
+# Tier: extra
 # Values that keep slow links busy depose no leader, and hold up nobody who only reads.
 use strict;
 use warnings;

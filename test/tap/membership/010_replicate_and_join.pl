@@ -1,3 +1,4 @@
+# Tier: extra; starts early
 # What can be asked of a cluster that does not make sense gets a clear error and leaves nothing behind; what makes sense works with tables
 # that have rows: on other nodes, and on one that joins late.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: long
 # A node dies in the middle of quorum.replicate() or quorum.join_cluster(): what is left is the same on all nodes, says what to do, and can be
 # brought to its end.
 use strict;

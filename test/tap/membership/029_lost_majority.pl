@@ -1,3 +1,4 @@
+# Tier: long
 # Two of three nodes are lost: quorum.force_new_cluster() on the third goes on with what it has.  The two, when they return, are a majority among
 # themselves, and stop as soon as they hear of it, for good.
 use strict;

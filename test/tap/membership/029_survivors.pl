@@ -1,3 +1,4 @@
+# Tier: extra
 # After quorum.force_new_cluster(): what was acknowledged with the survivor's vote is kept; a node that was left behind hears of it from members that it does
 # not know; and two survivors that were both forced stay two clusters.
 use strict;

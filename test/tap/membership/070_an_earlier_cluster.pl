@@ -1,3 +1,4 @@
+# Tier: long
 # Nothing of an earlier cluster survives quorum.leave_cluster(): a machine that was in a trial cluster joins a healthy one, and stops nobody there.
 use strict;
 use warnings;

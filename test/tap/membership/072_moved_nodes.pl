@@ -1,3 +1,4 @@
+# Tier: long
 # quorum.alter_node(): a member is reached at another address from now on, whether it runs or not; after a move of all nodes the cluster starts again, and is one.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: check; starts early
 # A cluster of the first release is upgraded node by node while clients write.  Until the last node is, it works as the release does; then the log gets
 # its newer format, once, and nobody who would not understand that takes part any more.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # Defaults of the server or the database that are meant for applications reach neither the workers,
 # nor links and other connections to peers, nor pg_dump.
 use strict;

@@ -1,6 +1,6 @@
 # Release 1.1 leaves large objects and the rows of extensions on the node that wrote them.  After the
 # upgrade such changes draw a warning, until replicate_database() is called again and sends them.
-# test/soak/upgrade_whole_database.pl does the same with real extensions, under load and with joins.
+# test/tap/operations/upgrade_whole_database.pl does the same with real extensions, under load and with joins.
 use strict;
 use warnings;
 use FindBin;

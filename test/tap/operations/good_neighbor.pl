@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # The extension shares its server: it leaves callback slots free, holds no transaction while idle,
 # and reports a worker that dies.
 use strict;

@@ -1,5 +1,6 @@
+# Tier: check; also monitoring
 # A node reports what would make it a poor leader, and is then passed over.  The problems that take
-# long to show are in test/soak/node_problems.pl.
+# long to show are in test/tap/operations/node_problems_over_time.pl.
 use strict;
 use warnings;
 

@@ -1,5 +1,6 @@
+# Tier: extra; starts early
 # Every command of quorumctl, on the way from a server with TLS and a synchronous standby to three voters.
-# test/soak/quorumctl_options.pl has the other options, and quorumctl_kills.pl interrupts the commands.
+# test/tap/operations/quorumctl_options.pl has the other options, and quorumctl_kills.pl interrupts the commands.
 use strict;
 use warnings;
 use lib 'test/lib';

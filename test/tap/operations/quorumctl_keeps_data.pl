@@ -1,5 +1,6 @@
+# Tier: long
 # quorumctl deletes nothing unnamed, other databases do not fork, and a clone is a server of its own.
-# test/soak/quorumctl_replace.pl has tablespaces, full disks and the identifier of existing nodes.
+# test/tap/operations/quorumctl_replace.pl has tablespaces, full disks and the identifier of existing nodes.
 use strict;
 use warnings;
 use lib 'test/lib';

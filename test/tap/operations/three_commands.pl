@@ -1,3 +1,4 @@
+# Tier: check; starts early
 # A server with a synchronous standby, TLS, steady writes and migrations becomes three voters by the
 # three commands of docs/MOVING.md.  test/bench/bench_move.pl times the same at full size.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Followers drop the part of the log that every member has, by the leader's word: a link that is down between two of them does not make them keep the log up to
 # the retention limit, and what a member lacks that only the leader knows of is kept by all.
 use strict;

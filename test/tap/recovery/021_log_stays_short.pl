@@ -1,3 +1,4 @@
+# Tier: long
 # The log is trimmed behind what its members have: journal and chosen log stay short while writes go on, a restart begins at the log state and
 # decides everything as before, a crash in the middle of trimming leaves a node that starts, and one that lost the state takes no part.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra; starts early
 # A node that needs what the log no longer holds gets its tables from another node: one that joins, and one that was away for too long.  Killed at any
 # moment, on either side, it ends whole, without a hand; what it has is what the others have.
 use strict;

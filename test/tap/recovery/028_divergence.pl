@@ -1,3 +1,4 @@
+# Tier: extra; starts early
 # A node whose rows differ from those of a majority finds out, says so, steps aside, and is repaired: P9, "A broken node says so and steps aside".
 use strict;
 use warnings;

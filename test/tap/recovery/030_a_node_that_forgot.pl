@@ -1,3 +1,4 @@
+# Tier: extra; starts early
 # P8: a node whose journal lost what it had promised is refused by the others before its first vote, says why, and votes no more: an old backup, a
 # journal that was made anew, a disk that lied, a copy that runs beside its original.  What only a mark can tell is tried: in each case the
 # node itself finds everything in order.

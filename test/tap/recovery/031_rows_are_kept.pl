@@ -1,3 +1,4 @@
+# Tier: extra
 # A node that comes with rows keeps those that are the same in the cluster, and only what differs is copied or deleted: one that has forgotten what it
 # had promised and joins as new, by the very statements that it is told; one that was away for too long.  Killed in the middle it ends whole; and
 # nobody's rows are deleted unasked.

@@ -1,3 +1,4 @@
+# Tier: extra
 # A node that joins with rows and can't get on with its copy takes nobody hostage: not the cluster, not its donor's dead rows, not its own operator.
 use strict;
 use warnings;

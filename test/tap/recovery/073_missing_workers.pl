@@ -1,3 +1,4 @@
+# Tier: check; also monitoring
 # A node that lacks some of its workers, or the memory for links, says what is missing and what to set.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: check; also monitoring; starts early
 # A replica that cannot apply an entry which another node has applied resynchronizes by itself, or says
 # why it does not.  While no replica can take over, the leader says so.
 use strict;

@@ -1,5 +1,6 @@
+# Tier: extra
 # P17: a node that joins or resynchronizes has its donor's catalogs, also where a dump shows nothing.
-# test/soak/extension_copies.pl does this with real extensions.
+# test/tap/recovery/extension_copies.pl does this with real extensions.
 use strict;
 use warnings;
 use FindBin;

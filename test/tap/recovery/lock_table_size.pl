@@ -1,3 +1,4 @@
+# Tier: extra
 # A copy in one transaction is refused before it begins if the lock table is too small, and the value
 # that the hint names is enough.  A copy in steps needs no larger lock table.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # A resync keeps a node's local objects unless a definition that they depend on has changed, and
 # logs the ones that it drops.
 use strict;

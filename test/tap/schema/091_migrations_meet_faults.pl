@@ -1,3 +1,4 @@
+# Tier: extra; also pg18
 # A migration happened on all nodes, or on none: kill -9 of the leader in its middle.  Nodes that are new, or were away for too long, get the schema; one that lacks a role goes on.
 use strict;
 use warnings;

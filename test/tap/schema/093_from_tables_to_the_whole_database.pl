@@ -1,3 +1,4 @@
+# Tier: extra; also pg18; starts early
 # A cluster whose tables were replicated one by one first, and then with the whole database.  Servers that come later, after two of three nodes were lost too, get what there is now:
 # whoever calls join_cluster() for an empty server, or for one that has the rows, is told that it is a member.
 use strict;

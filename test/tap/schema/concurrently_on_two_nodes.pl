@@ -1,3 +1,4 @@
+# Tier: extra
 # In multi-primary mode a CONCURRENTLY statement waits for transactions on other nodes, which may be
 # waiting for it in turn.  No server sees the whole cycle, but it must end.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # P14: DDL commits only after a replica has applied it.  What a replica cannot apply is refused with
 # that replica's name and error, commits nothing and stops no node.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra; also pg18
 # While a COMMIT waits for replicas to confirm its DDL, other work goes on, and a cancel, a failover
 # or the loss of a worker either ends it without a trace or lets it commit everywhere.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # While a cluster is upgraded to a new major version of PostgreSQL, DDL from a node of either version
 # is applied on the other.  `make check-pg18` runs this.
 use strict;

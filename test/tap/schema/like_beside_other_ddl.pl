@@ -1,3 +1,4 @@
+# Tier: extra
 # CREATE TABLE (LIKE source) gives the same table on all nodes, also when the source has other
 # indexes, statistics or comments by the time that a replica runs the statement.
 # No definition commits with a reference to an object that a concurrent transaction has dropped.

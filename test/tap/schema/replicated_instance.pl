@@ -1,4 +1,4 @@
-# quorum.replicate_instance(), and the life of one database.  test/soak/instance_databases.pl has the rest.
+# quorum.replicate_instance(), and the life of one database.  test/tap/schema/instance_databases.pl has the rest.
 use strict;
 use warnings;
 use FindBin;

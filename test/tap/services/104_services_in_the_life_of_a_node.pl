@@ -1,3 +1,4 @@
+# Tier: long
 # The tables of locks, queues and settings go along with whatever happens to a node: it joins, is away, leaves, comes back, is restarted, or has its extension updated later than the others.
 use strict;
 use warnings;

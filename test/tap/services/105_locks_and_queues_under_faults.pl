@@ -1,3 +1,4 @@
+# Tier: extra
 # Locks and queues under kills and standstills, a short form of test/soak/services.pl: never a commit under a lock that another has, no message lost or done twice.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Dumps, columns that are added, indexes of large tables, reference data that is renewed all the time: what everybody does with tables loses nothing and holds up
 # nobody else.
 use strict;

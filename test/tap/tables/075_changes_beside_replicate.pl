@@ -1,3 +1,4 @@
+# Tier: extra
 # What changes a table, or what the table needs, while quorum.replicate() is under way for it: it waits, here and on the other nodes, and is then judged as if it came
 # afterwards.  No node stops, and no definition differs (P10).
 use strict;

@@ -1,3 +1,4 @@
+# Tier: long
 # What is written on the leader is the same on all nodes: every built-in type, large values, and every way in which a transaction can
 # change rows: savepoints, triggers, conflicts, changed keys, deferred constraints, COPY, local tables beside replicated ones.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # A token takes effect once, and what became of it is told, long after certification has forgotten it: a table of the extension has it.  Nor does an attempt take effect that
 # was under way meanwhile.
 use strict;

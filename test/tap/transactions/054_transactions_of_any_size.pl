@@ -1,3 +1,4 @@
+# Tier: long
 # A transaction may change any number of rows: what does not fit into one entry of the log travels in pieces, and nothing is different for anybody.  All nodes end
 # equal whatever the transaction did on its way: savepoints, cascades, triggers, TRUNCATE, rows of megabytes.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: long
 # Whatever dies, fills up or starts anew while a large transaction travels: it is on all nodes or on none, its client is told the truth, and nothing is left over.
 use strict;
 use warnings;

@@ -1,5 +1,5 @@
 # In single-primary mode, replicas do the work of a large transaction before its final entry, so
-# that reads and failovers do not wait for it afterwards.  test/soak/early_chunks.pl adds faults.
+# that reads and failovers do not wait for it afterwards.  test/tap/transactions/early_chunks.pl adds faults.
 use strict;
 use warnings;
 use FindBin;

@@ -1,3 +1,4 @@
+# Tier: check; also pg18; starts early
 # One writer: clients find it by their list of hosts, the log rejects what an earlier one's sessions still send, and a change of leader looks like a server that starts anew.
 use strict;
 use warnings;

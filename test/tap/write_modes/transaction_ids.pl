@@ -1,5 +1,5 @@
 # Transaction IDs do not go back on the primary of a replicated database, and skipping them is safe for
-# crash recovery and for a hot standby.  Wraparound limits are in test/soak/transaction_id_limits.pl.
+# crash recovery and for a hot standby.  Wraparound limits are in test/tap/write_modes/transaction_id_limits.pl.
 use strict;
 use warnings;
 use FindBin;
