@@ -28,10 +28,12 @@ SELECT json_build_object(
     'waits', (SELECT json_agg(w) FROM (
         SELECT wait_event_type || ':' || wait_event AS event, count(*) AS sessions
         FROM pg_stat_activity
-        WHERE backend_type = 'client backend' AND state = 'active' AND wait_event IS NOT NULL AND pid <> pg_backend_pid()
+        WHERE backend_type = 'client backend' AND state = 'active' AND wait_event IS NOT NULL
+          AND pid <> pg_backend_pid()
         GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 6) w),
     'blocked', (SELECT json_agg(b) FROM (
-        SELECT a.pid, a.backend_type, blocker.pid AS blocked_by, blocker.state, left(regexp_replace(blocker.query, '\\s+', ' ', 'g'), 80) AS query,
+        SELECT a.pid, a.backend_type, blocker.pid AS blocked_by, blocker.state,
+               left(regexp_replace(blocker.query, '\\s+', ' ', 'g'), 80) AS query,
                extract(epoch FROM clock_timestamp() - blocker.xact_start) AS seconds
         FROM pg_stat_activity a
              CROSS JOIN LATERAL unnest(pg_blocking_pids(a.pid)) AS by_pid
@@ -89,16 +91,20 @@ def status_line(status: dict[str, Any]) -> str:
     if status["node_name"] is None:
         return "This instance is in no cluster."
     quorum = "quorum" if status["has_quorum"] else f"NO QUORUM since {status['no_quorum_since']}"
-    return (f"{status['node_name']} ({status['role']})   {quorum}, {status['voters_reachable']} of {status['voters']} voters reachable   "
-            f"leader {status['leader_name'] or '?'}   writes {status['writes'] or '?'}   log index {status['chosen_index']}")
+    return (f"{status['node_name']} ({status['role']})   {quorum}, "
+            f"{status['voters_reachable']} of {status['voters']} voters reachable   "
+            f"leader {status['leader_name'] or '?'}   writes {status['writes'] or '?'}   "
+            f"log index {status['chosen_index']}")
 
 
 def node_lines(nodes: list[dict[str, Any]]) -> list[str]:
     """A line per member, which fits into 80 columns, and a second one for what is wrong with it."""
-    lines = [f"{'NODE':<11}{'ROLE':<10}{'TROUBLE':<13}{'LAG':>8}{'ENTRIES':>8}{'SYNC':>8}{'NETWORK':>8}  {'LINK':<8}VER"]
+    lines = [f"{'NODE':<11}{'ROLE':<10}{'TROUBLE':<13}"
+             f"{'LAG':>8}{'ENTRIES':>8}{'SYNC':>8}{'NETWORK':>8}  {'LINK':<8}VER"]
     for node in nodes:
-        lines.append(f"{node['node_name'][:10]:<11}{node['role'] or '?':<10}{node['trouble'] or '':<13}{seconds_text(node['lag_seconds']):>8}"
-                     f"{number_text(node['lag_entries']):>8}{number_text(node['sync_ms'], ' ms'):>8}{number_text(node['round_trip_ms'], ' ms'):>8}  "
+        lines.append(f"{node['node_name'][:10]:<11}{node['role'] or '?':<10}{node['trouble'] or '':<13}"
+                     f"{seconds_text(node['lag_seconds']):>8}{number_text(node['lag_entries']):>8}"
+                     f"{number_text(node['sync_ms'], ' ms'):>8}{number_text(node['round_trip_ms'], ' ms'):>8}  "
                      f"{(node['link_state'] or '-')[:7]:<8}{node['version'] or '?'}")
         why = node["last_error"] or (node["link_error"] if node["trouble"] else None)
         if node["blocked_by"]:
@@ -129,8 +135,8 @@ def wait_lines(answer: dict[str, Any]) -> list[str]:
     if answer["waits"]:
         lines.append("waiting      " + "   ".join(f"{wait['event']} {wait['sessions']}" for wait in answer["waits"]))
     for blocked in answer["blocked"] or []:
-        lines.append(f"process {blocked['pid']} ({blocked['backend_type']}) waits for {blocked['blocked_by']}, {blocked['state']} "
-                     f"for {seconds_text(blocked['seconds'])}: {blocked['query']}")
+        lines.append(f"process {blocked['pid']} ({blocked['backend_type']}) waits for {blocked['blocked_by']}, "
+                     f"{blocked['state']} for {seconds_text(blocked['seconds'])}: {blocked['query']}")
     return lines
 
 
@@ -156,7 +162,8 @@ def run_in_terminal(window: "curses.window", node: Connection, interval: float) 
         except Failure as error:
             lines = [printable(line) for line in str(error).splitlines()]
         height, width = window.getmaxyx()
-        lines = [part for line in lines for part in textwrap.wrap(line, max(width, 20), subsequent_indent="    ") or [""]]
+        lines = [part for line in lines
+                 for part in textwrap.wrap(line, max(width, 20), subsequent_indent="    ") or [""]]
         window.erase()
         for row, line in enumerate(lines[:height - 1]):
             window.addnstr(row, 0, line, width, curses.A_REVERSE if line.startswith("NODE ") else curses.A_NORMAL)

@@ -1,5 +1,6 @@
-"""Files issues at servers of Redmine, one after the other at each of them, until its input ends.  Each one goes on with the last one of another server: it becomes a part of it,
-and that one gets a note.  Prints each failure, which ends it for that server, and at last how many were filed at each.
+"""Files issues at servers of Redmine, one after the other at each of them, until its input ends.  Each one goes
+on with the last one of another server: it becomes a part of it, and that one gets a note.  Prints each failure,
+which ends it for that server, and at last how many were filed at each.
 
 usage: issues.py API_KEY PROJECT URL...
 """

@@ -2,8 +2,9 @@
 
 usage: visitors.py URL PASSWORD COUNT SECONDS
 
-Each one clicks as a browser does, with cookies and the forms that the pages have.  Prints a line for each form that it sends and for each page that fails:
-began, ended, what ("question", "vote" or "page"), its name, "done" or what went wrong.  The times are those of the machine's monotonic clock.
+Each one clicks as a browser does, with cookies and the forms that the pages have.  Prints a line for each form
+that it sends and for each page that fails: began, ended, what ("question", "vote" or "page"), its name, "done"
+or what went wrong.  The times are those of the machine's monotonic clock.
 """
 import http.cookiejar
 import re
@@ -62,7 +63,8 @@ class Visitor:
         try:
             page, address = self.open(target, form)
             accepted = address != url + target
-            self.report(began, what, name, "done" if accepted else "refused: " + " ".join(re.findall(r'errornote">\s*([^<]*)', page)))
+            self.report(began, what, name,
+                        "done" if accepted else "refused: " + " ".join(re.findall(r'errornote">\s*([^<]*)', page)))
         except PageFailed as error:
             self.report(began, what, name, error)
 

@@ -84,7 +84,8 @@ class Cluster:
         if self.layout.plain:
             return
         first.sql('GRANT quorum_client TO app')
-        first.sql("CREATE FUNCTION lose_row(regclass, tid) RETURNS void LANGUAGE c AS 'pg_quorum'", dbname=self.database)
+        first.sql("CREATE FUNCTION lose_row(regclass, tid) RETURNS void LANGUAGE c AS 'pg_quorum'",
+                  dbname=self.database)
         first.sql(f"SELECT quorum.create_cluster('n1', '{first.peer_conninfo()}', '{self.writes}')")
         first.sql('SELECT quorum.replicate_database()')
         if self.layout.instance:

@@ -61,7 +61,8 @@ class Administrator(Client):
             return self.configure()
         if rng.random() < 0.5:
             return self.insert_row(rng.choice(['postgres', 'template1', *present, *present]))
-        values = draw_values(rng, ['']) | dict(d=rng.choice(present or SHORT_LIVED), e=rng.choice(absent or SHORT_LIVED))
+        values = draw_values(rng, ['']) | dict(d=rng.choice(present or SHORT_LIVED),
+                                               e=rng.choice(absent or SHORT_LIVED))
         statement, = fill(rng.choice(DATABASES[rng.choice(self.plan.databases)].statements), values)
         with contextlib.ExitStack() as sessions:
             if rng.random() < 0.15:     # a session in the way, on any node
@@ -143,7 +144,9 @@ def check_database_ledger(node, ledger, journal):
 def check_leftovers(node, journal):
     def leftovers():
         directories = {path.name for path in (node.data / 'base').glob('[0-9]*')}
-        return node.sql(_UNFINISHED) + sorted(directories - {oid for oid, in node.sql('SELECT oid::text FROM pg_database')})
+        unfinished = node.sql(_UNFINISHED)
+        databases = {oid for oid, in node.sql('SELECT oid::text FROM pg_database')}
+        return unfinished + sorted(directories - databases)
 
     if not wait_for(lambda: not leftovers()):
         journal.report('leftover', 'a database or its directory stays behind', (node.name, leftovers()))

@@ -37,7 +37,8 @@ class Disk:
     def shrink(self, free_bytes):
         while True:
             try:
-                return _mount(self.directory, _MS_REMOUNT, f'size={shutil.disk_usage(self.directory).used + free_bytes}')
+                size = shutil.disk_usage(self.directory).used + free_bytes
+                return _mount(self.directory, _MS_REMOUNT, f'size={size}')
             except OSError as error:
                 if error.errno != errno.EINVAL:     # which says that the files have grown meanwhile
                     raise

@@ -99,8 +99,8 @@ SUBJECTS = {
         CREATE TYPE pair AS (a int, b text, x0 int);
         CREATE DOMAIN small AS int CHECK (VALUE >= 0) CONSTRAINT c0 CHECK (VALUE < 1000);
         CREATE TABLE typed (id int PRIMARY KEY, n int, v text, m mood, p pair, d small);
-        INSERT INTO typed VALUES (0, 0, '', 'a', ROW (1, 'b', 2), 1);""",
-        'DROP TYPE IF EXISTS mood, pair, small CASCADE;'),
+        INSERT INTO typed VALUES (0, 0, '', 'a', ROW (1, 'b', 2), 1);""", """
+        DROP TYPE IF EXISTS mood, pair, small CASCADE;"""),
     'scratch': Subject('t0 t1', """
         CREATE TABLE t0 (id int PRIMARY KEY, n int, v text);
         CREATE TABLE t1 (id int PRIMARY KEY, n int, v text);
@@ -109,16 +109,16 @@ SUBJECTS = {
                       'DROP TABLE IF EXISTS n0, n1, aux.n0, aux.n1 CASCADE;'),
     'names': Subject('refs', """
         CREATE SEQUENCE q0; CREATE SEQUENCE q1;
-        CREATE TABLE refs (id int PRIMARY KEY, n int, v text, c regclass, o regrole);""",
-        'DROP SEQUENCE IF EXISTS q0, q1;'),
+        CREATE TABLE refs (id int PRIMARY KEY, n int, v text, c regclass, o regrole);""", """
+        DROP SEQUENCE IF EXISTS q0, q1;"""),
     'own': Subject('own', 'CREATE TABLE own (id serial PRIMARY KEY, n int, v text);'),
     'sequences': Subject('', 'CREATE SEQUENCE loose; CREATE SEQUENCE s0;',
                          'DROP SEQUENCE IF EXISTS loose, s0, s1;'),
     'large-objects': Subject('', """
         CREATE TABLE lobs (id int PRIMARY KEY, o oid);
         INSERT INTO lobs VALUES (0, lo_from_bytea(0, noise(90)::bytea));
-        SELECT lo_from_bytea(900000, noise(90)::bytea);""",
-        'DROP TABLE IF EXISTS lobs; SELECT lo_unlink(oid) FROM pg_largeobject_metadata;'),
+        SELECT lo_from_bytea(900000, noise(90)::bytea);""", """
+        DROP TABLE IF EXISTS lobs; SELECT lo_unlink(oid) FROM pg_largeobject_metadata;"""),
     'roles': Subject('', 'CREATE ROLE r0;', """
         DO $$DECLARE r name; BEGIN
             FOR r IN SELECT rolname FROM pg_roles WHERE rolname ~ '^r[0-9]$' LOOP

@@ -2,7 +2,8 @@
 
 usage: retry.py CONNINFO OTHER_CONNINFO
 
-Prints a line for each place at which the conflict hits: its name, the number of attempts, and whether the connection is the same as before.
+Prints a line for each place at which the conflict hits: its name, the number of attempts, and whether the
+connection is the same as before.
 """
 import sys
 import threading

@@ -1,4 +1,4 @@
-"""Locks, queues, settings and tokens with psycopg2, which opens a transaction by itself, for 053_services_behind_a_pooler.pl.
+"""Locks, queues, settings and tokens with psycopg2, which opens a transaction by itself.
 
 usage: services.py CONNINFO
 """
@@ -80,7 +80,7 @@ def token_of_transaction(one):
 
 
 def lock_numbers(connection):
-    """Asks again and again: who waits in quorum.lock() keeps a session of the pooler, which the lock's holder may need."""
+    """Polls: a client that waits in quorum.lock() keeps a pooled session, which the lock's holder may need."""
     while True:
         token = value(connection, "SELECT quorum.try_lock('numbers of python', '1 min')")
         connection.commit()

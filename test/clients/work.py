@@ -2,8 +2,9 @@
 
 usage: work.py KIND CONNINFO
 
-Each kind goes on until it is ended, connects again whatever goes wrong, and repeats what was not acknowledged.  A transaction whose outcome is not known is left as it is, except where
-its key tells.  The listener prints the rows that it has heard of.
+Each kind goes on until it is ended, connects again whatever goes wrong, and repeats what was not acknowledged.
+A transaction whose outcome is not known is left as it is, except where its key tells.  The listener prints the
+rows that it has heard of.
 """
 import select
 import sys
@@ -77,7 +78,8 @@ while True:
             while True:
                 kinds[kind](connection, cursor)
     except psycopg2.Error as error:
-        print(f"{time.monotonic():.3f} {kind} {error.pgcode} {' '.join(str(error).split())}", file=sys.stderr, flush=True)
+        print(f"{time.monotonic():.3f} {kind} {error.pgcode} {' '.join(str(error).split())}",
+              file=sys.stderr, flush=True)
         time.sleep(0.05)
     finally:
         if connection is not None:

@@ -2,8 +2,9 @@
 
 usage: write.py CONNINFO [NAME]
 
-Prints a line for each row that it was told to be there, and for each error: the time by the machine's monotonic clock, and the row's number or what went wrong.
-The other clients in this folder that begin with "write" do the same.
+Prints a line for each row that it was told to be there, and for each error: the time by the machine's monotonic
+clock, and the row's number or what went wrong.  The other clients in this folder that begin with "write" do the
+same.
 """
 import sys
 import time

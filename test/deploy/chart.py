@@ -90,7 +90,8 @@ check("the exporter has the cluster's metrics", [
 check("the token is good for the chart's pods alone", [
     api.status_of(f"{PATH}/{path}", token=pod.token) for path in ("pods/db-0", "pods/other", "pods", "secrets/db")],
     [200, 403, 403, 403])
-check("the server has no token", pod.containers["postgres"].execute("ls", "/var/run/secrets/kubernetes.io").returncode, 2)
+check("the server has no token",
+      pod.containers["postgres"].execute("ls", "/var/run/secrets/kubernetes.io").returncode, 2)
 
 # ---- a rolling update ----
 

@@ -6,7 +6,8 @@ from shop.models import Customer
 
 def customers(request):
     """Reads what every version of the models has."""
-    return HttpResponse("\n".join(Customer.objects.order_by("id").values_list("name", flat=True)[:100]), content_type="text/plain")
+    names = Customer.objects.order_by("id").values_list("name", flat=True)[:100]
+    return HttpResponse("\n".join(names), content_type="text/plain")
 
 
 urlpatterns = [path("", customers)]

@@ -22,5 +22,6 @@ class Migration(migrations.Migration):
         BtreeGistExtension(),
         migrations.RunPython(give_levels, migrations.RunPython.noop),
         migrations.RunSQL("SET CONSTRAINTS ALL IMMEDIATE", migrations.RunSQL.noop),
-        migrations.AlterField("customer", "level", models.CharField(max_length=10, default="new", unique=False, null=True)),
+        migrations.AlterField("customer", "level",
+                              models.CharField(max_length=10, default="new", unique=False, null=True)),
     ]
