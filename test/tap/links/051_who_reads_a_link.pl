@@ -8,6 +8,7 @@ use PeerLink;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use Time::HiRes ();
 
 use constant { STRANGER => 9, LONGEST_FRAME => 80 * 1024 * 1024, UNREAD_PROBES => 200_000 };
 
@@ -162,7 +163,7 @@ for (my $silent = 0; $sent < UNREAD_PROBES * length($probe) && $silent < 3000;)
 	my $taken = syswrite($link->{socket}, substr($unread, $sent % length($probe)));
 	$sent += $taken // 0;
 	$silent = $taken ? 0 : $silent + 1;
-	select(undef, undef, undef, 0.01) unless $taken;
+	Time::HiRes::sleep(0.01) unless $taken;
 }
 cmp_ok($sent, '>=', UNREAD_PROBES * length($probe), 'who reads no answers is listened to all the same');
 write_row();

@@ -114,7 +114,7 @@ $cluster->switch_over($n2);
 
 # ---- there is free space, but no file can be created
 my $files = 0;
-$files++ while open(my $file, '>', "$disks/n2/file$files");
+$files++ while open(my $file, '>', "$disks/n2/file$files");    ## no critic (ProhibitUnusedVariables)
 is($n2->sqlstate('CREATE TABLE t (id int) TABLESPACE small'), '53100', 'a client fails');
 shows($n3, q{SELECT leader_name <> 'n2' FROM quorum.status}, 't', 'a trial write confirms it, and the leader switches over');
 unlink(glob("$disks/n2/file*"));

@@ -11,6 +11,7 @@ use POSIX qw(_exit);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use Time::HiRes ();
 
 my $longest_outage_s = $ENV{LONGEST_OUTAGE} || 3;
 
@@ -110,7 +111,7 @@ sub start_bulk_load
 		my $node = ($first, $second, $third)[ $portion % 3 ];
 		my $result = eval { $node->query("INSERT INTO bulk SELECT $portion, i, repeat('x', 300) FROM generate_series(1, $portion_rows) AS i", timeout => 60) };
 		append_to_file($portions_file, "$portion\n") if $result && $result->{ok};
-		select(undef, undef, undef, 0.1);
+		Time::HiRes::sleep(0.1);
 	}
 	_exit(0);
 }

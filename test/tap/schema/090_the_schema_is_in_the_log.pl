@@ -8,6 +8,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use SchemaCases;
 use Test::More;
+use Time::HiRes ();
 use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader');
@@ -104,7 +105,7 @@ sub applied_everywhere
 				push @errors, $skipped->{stderr} if !$skipped->{ok};
 				$waits = 0;
 			}
-			select(undef, undef, undef, 0.05);
+			Time::HiRes::sleep(0.05);
 		}
 		push @errors, $node->name . ' is late' if $waits >= 600;
 	}

@@ -6,6 +6,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use Instance;
 use Test::More;
+use Time::HiRes ();
 
 my $cluster = Instance->new(database => 0, conf => "fsync = off\nquorum.election_timeout = 3s");
 my $leader = $cluster->wait_for_leader;
@@ -26,6 +27,7 @@ sub find_roles
 {
 	$leader = $cluster->wait_for_leader;
 	($follower, $other) = $cluster->followers;
+	return;
 }
 
 # No database is half done, and each directory belongs to one.
@@ -40,6 +42,7 @@ sub wait_for_upkeep
 	{
 		QuorumCluster::wait_until('the upkeep of ' . $node->name, sub { $node->sql($left) eq '' }, 90, sub { $node->sql($left) });
 	}
+	return;
 }
 
 sub assert_equal
@@ -50,6 +53,7 @@ sub assert_equal
 	wait_for_upkeep($cluster->awake_nodes);
 	$cluster->all_show_in('postgres', $PROPERTIES, run($PROPERTIES), "$name: all nodes list the same databases");
 	$cluster->assert_same_databases("$name: with the same rows");
+	return;
 }
 
 sub in_background
@@ -63,6 +67,7 @@ sub await_true
 {
 	my ($node, $query) = @_;
 	$node->poll_query_until('postgres', $query) or die "timed out waiting for: $query";
+	return;
 }
 
 # A session that stays until it is terminated.
@@ -220,7 +225,7 @@ foreach my $round (1 .. 6)
 	} 1 .. 5;
 	my $client = in_background($leader, $round % 3 ? 'postgres' : 'g', \@commands);
 	my $victim = $round % 2 ? $leader : $follower;
-	select(undef, undef, undef, rand(3));    # chooses the moment of the crash
+	Time::HiRes::sleep(rand(3));    # chooses the moment of the crash
 	$victim->kill9(all => 1);
 	$victim->start;
 	$client->finish;

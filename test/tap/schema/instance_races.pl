@@ -19,6 +19,7 @@ sub await_true
 {
 	my ($node, $query) = @_;
 	$node->poll_query_until('postgres', $query) or die "timed out waiting for: $query";
+	return;
 }
 
 sub in_background
@@ -42,12 +43,14 @@ sub wake
 	my ($node, $process) = @_;
 	$node->sql(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'});
 	$process->finish;
+	return;
 }
 
 sub await_wait
 {
 	my ($event) = @_;
 	await_true($leader, "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = '$event'");
+	return;
 }
 
 # ---- adoption ----

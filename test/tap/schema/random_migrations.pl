@@ -122,7 +122,12 @@ sub start_client
 	POSIX::_exit(eval { serve($role, $work, sub { -e "$files.stop$round" || getppid() != $parent }); 1 } ? 0 : 1);
 }
 
-sub diaries { my ($round) = @_; return sort map { split(/\n/, slurp_file($_)) } glob("${files}_${round}_*.log"); }
+sub diaries
+{
+	my ($round) = @_;
+	my @lines = sort map { split(/\n/, slurp_file($_)) } glob("${files}_${round}_*.log");
+	return @lines;
+}
 sub committed { my (@lines) = @_; return map { /^\S+ \S+ 00000 I: COMMIT \/\* version (\w+)/ } @lines; }
 
 # ---- rounds
@@ -185,8 +190,11 @@ foreach my $round (1 .. $rounds)
 	append_to_file("$files.stop$round", '');
 	is(join(' ', grep { waitpid($clients[ $_ - 1 ], 0); $? } 1 .. @clients), '', "$name: all clients were served");
 
-	is(join("\n", accidents()), '', "$name: no node has stopped or crashed")
-	  or diag(join("\n", map { $_->status('last_error') } @nodes)), last;
+	if (!is(join("\n", accidents()), '', "$name: no node has stopped or crashed"))
+	{
+		diag(join("\n", map { $_->status('last_error') } @nodes));
+		last;
+	}
 	$cluster->wait_applied;
 
 	# Replicas build some indexes in the background, and pg_dump leaves out those that are not valid yet.

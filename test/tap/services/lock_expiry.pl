@@ -22,7 +22,7 @@ sub listener
 }
 
 # The payloads that arrive before $last, which is waited for.  The client sends nothing meanwhile.
-sub heard_before
+sub heard_before    ## no critic (RequireFinalReturn)
 {
 	my ($client, $last) = @_;
 	my @names;

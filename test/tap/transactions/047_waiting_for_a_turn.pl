@@ -71,7 +71,7 @@ kill('CONT', $watcher);
 is($holder->answer, '40001 I', 'who waits and stands in the way is aborted');
 is($_->answer, '00000 I', 'who had a slot commits') foreach @first;
 is($patient->answer, '00000 I', 'who waited has his turn');
-is($node->sql('SELECT sum(v) FROM t WHERE v >= 1000') . ' ' . $node->sql('SELECT count(*) FROM t WHERE v < 0'), 1000 + 2000 * $slots + 3000 . ' 0',
+is($node->sql('SELECT sum(v) FROM t WHERE v >= 1000') . ' ' . $node->sql('SELECT count(*) FROM t WHERE v < 0'), (1000 + 2000 * $slots + 3000) . ' 0',
 	'what was acknowledged is there, and nothing else');
 
 is($node->sql('UPDATE t SET v = 0 WHERE id <= 100 RETURNING 1') =~ tr/1//, 100, 'the queue is as before');
