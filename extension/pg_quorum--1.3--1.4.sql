@@ -14,3 +14,69 @@
  * There is one section per subject, in alphabetical order, with its objects, comments and privileges.
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.4'" to load this file. \quit
+
+/* ---- key-value store ---- */
+
+/* The row of quorum.setting with the empty key holds an offset for new versions; see key_versions.c. */
+
+CREATE FUNCTION quorum.next_key_version() RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_next_key_version' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.next_key_version() IS 'internal: a version above that of every deleted key';
+REVOKE ALL ON FUNCTION quorum.next_key_version() FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION quorum.set(key text, value jsonb, version bigint DEFAULT NULL) RETURNS bigint
+	LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+	AS $$
+DECLARE
+	next bigint;
+	new_version bigint;
+BEGIN
+	key := quorum.use_name(key, 'setting');
+	next := quorum.next_key_version();
+	IF value IS NULL THEN
+		DELETE FROM quorum.setting AS s WHERE s.key = set.key AND s.version = coalesce(set.version, s.version)
+			RETURNING s.version + 1 INTO new_version;
+		IF NOT FOUND AND coalesce(version, 0) = 0 AND NOT EXISTS (SELECT FROM quorum.setting AS s WHERE s.key = set.key) THEN
+			new_version := next;
+		END IF;
+	ELSIF version <> 0 THEN
+		UPDATE quorum.setting AS s SET value = set.value, version = greatest(next, s.version + 1)
+			WHERE s.key = set.key AND s.version = set.version RETURNING s.version INTO new_version;
+	ELSIF version = 0 THEN
+		INSERT INTO quorum.setting AS s VALUES (key, value, next) ON CONFLICT DO NOTHING RETURNING s.version INTO new_version;
+	ELSE
+		INSERT INTO quorum.setting AS s VALUES (key, value, next)
+			ON CONFLICT ON CONSTRAINT setting_pkey DO UPDATE SET value = excluded.value, version = greatest(excluded.version, s.version + 1)
+			RETURNING s.version INTO new_version;
+	END IF;
+	IF new_version IS NULL THEN
+		RAISE EXCEPTION 'setting "%" does not have version % any more', key, version
+			USING ERRCODE = 'Q0001', HINT = 'Another transaction has changed the key. Read it again before you retry.';
+	END IF;
+
+	/* Until this transaction held the key, others could create, change and delete it. */
+	next := quorum.next_key_version();
+	IF value IS NOT NULL AND new_version < next THEN
+		UPDATE quorum.setting AS s SET version = next WHERE s.key = set.key;
+	ELSIF value IS NULL AND new_version > next THEN
+		INSERT INTO quorum.setting AS s VALUES ('', 'null', new_version - next)
+			ON CONFLICT ON CONSTRAINT setting_pkey DO UPDATE SET version = s.version + excluded.version;
+	END IF;
+	RETURN greatest(new_version, next);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION quorum.get(key text) RETURNS jsonb
+	LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+	AS $$
+BEGIN
+	IF NOT quorum.may_use_name(key) THEN
+		RAISE EXCEPTION 'permission denied for setting "%"', key USING ERRCODE = 'insufficient_privilege';
+	END IF;
+	RETURN (SELECT s.value FROM quorum.setting AS s WHERE s.key = get.key AND s.key <> '');
+END
+$$;
+
+CREATE OR REPLACE VIEW quorum.settings WITH (security_barrier) AS
+	SELECT key, value, version FROM quorum.setting WHERE key <> '' AND quorum.may_use_name(key);
+COMMENT ON COLUMN quorum.setting.version IS 'grows with each change; for the empty key, the offset of new versions';

@@ -111,7 +111,7 @@ class Departure:
         if not local.value("SELECT to_regclass('quorum.message')"):
             return
         (messages, keys), = local.run("SELECT (SELECT count(*) FROM quorum.message WHERE state <> 'done'),"
-                                      " (SELECT count(*) FROM quorum.setting)")
+                                      " (SELECT count(*) FROM quorum.setting WHERE key <> '')")
         if (messages or keys) and not self.arguments.discard_queues:
             raise Refused(f"the extension holds {messages} messages and {keys} keys of applications",
                           "Save quorum.messages and quorum.settings, and add --discard-queues.")

@@ -24,7 +24,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'resync', 'notify', 'publication_tables', 'emit_message', 'xact_status',
 	'try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'reserve_names', 'release_names',
-	'use_name', 'use_services', 'may_use_name', 'place', 'place_age', 'keep_sessions', 'sweep_tokens', 'sweep_services',
+	'use_name', 'use_services', 'may_use_name', 'place', 'place_age', 'next_key_version', 'keep_sessions', 'sweep_tokens', 'sweep_services',
 	'adopt_database', 'adoption_check', 'replicate_instance', 'keep_rows_local', 'replicate_rows', 'row_hashes', 'node_capture',
 	'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database', 'hold_schemas', 'schema_scripts', 'hold_tables']);
 

@@ -90,6 +90,7 @@ typedef enum RuleColumn
 } RuleColumn;
 
 #define SETTING_KEY 1
+#define SETTING_VERSION 3
 
 typedef enum TokenColumn
 {

@@ -29,6 +29,41 @@ $n1->sql(q{SELECT quorum.set('feature/cart', NULL)});
 is($n2->sql(q{SELECT quorum.get('feature/cart')}), '', 'NULL deletes it');
 cmp_ok($n2->sql(q{SELECT quorum.set('feature/cart', '1', 0)}), '>', $next, 'the version grows over a deletion, too');
 
+# ---- a key whose version is ahead of the log is deleted
+{
+	my $many_changes = q{SELECT max(quorum.set('busy', to_jsonb(i))) FROM generate_series(1, 500) AS i};
+	my $old = $n1->sql($many_changes);
+	my $deleted = $n2->sql(q{SELECT quorum.set('busy', NULL)});
+	cmp_ok($deleted, '>', $old, 'a deletion has a higher version than 500 changes in one transaction');
+	cmp_ok($n3->sql(q{SELECT quorum.set('busy', '1', 0)}), '>', $deleted, 'and the key that is created again has a higher one still');
+	is($n3->sql(q{SELECT string_agg(key, ' ' ORDER BY key), quorum.get('') IS NULL FROM quorum.settings}),
+		'busy feature/cart|t', 'users see only their own keys');
+
+	my ($first, undef, $again) = split /\n/,
+	  $n1->sql(q{BEGIN; SELECT quorum.set('brief', '1'); SELECT quorum.set('brief', NULL); SELECT quorum.set('brief', '2'); COMMIT});
+	cmp_ok($again, '>', $first, 'the version grows across a deletion within one transaction');
+
+	my $late = WaitingSession->new($n1);
+	$n1->sql(q{SELECT quorum.set('busy', NULL)});
+	$late->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$old = $n1->sql($many_changes);
+	$n1->sql(q{SELECT quorum.set('busy', NULL)});
+	cmp_ok($late->run(q{SELECT quorum.set('busy', '1')}), '>', $old, 'and across one that the snapshot does not see');
+	$late->run('COMMIT');
+
+	# The second session has chosen its version when it begins to wait for the key.
+	my $waiting = WaitingSession->new($n1);
+	$late->run(q{BEGIN; SELECT quorum.set('busy', '2')});
+	$waiting->send(q{SELECT quorum.set('busy', '3')});
+	QuorumCluster::wait_until('the second session to wait',
+		sub { $n1->sql('SELECT cardinality(pg_blocking_pids(' . $waiting->backend_pid . '))') eq '1' });
+	$old = $late->run($many_changes);
+	$late->run(q{SELECT quorum.set('busy', NULL); COMMIT});
+	is($waiting->outcome, '00000', 'a session waits for a key that is then deleted');
+	cmp_ok($n2->sql(q{SELECT version FROM quorum.settings WHERE key = 'busy'}), '>', $old, 'and gives it a higher version');
+	$_->finish foreach $late, $waiting;
+}
+
 # ---- each counts one up, on three nodes: nothing gets lost
 {
 	$n1->sql(q{SELECT quorum.set('count', '0')});
