@@ -11,6 +11,7 @@
  *	 3. Once PROPOSED the only ways out are the grant, a rejection from the log, and giving up with 08007.
  *	 4. An error while the slot is held, whoever raises it, gives it up: the apply worker performs the entry.  Such an error says
  *		08007, never what class it had: the client must not take it for "not committed".
+ *	 5. While there is a quorum, nothing that the client asks for abandons a proposed write set at once (must_await_verdict()).
  *
  * Locks: none held while waiting but those of the transaction.
  */
@@ -23,6 +24,7 @@
 #include "replication/syncrep.h"
 #include "storage/predicate.h"
 #include "storage/proc.h"
+#include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
@@ -75,6 +77,8 @@
 #include "transaction/sessions/writer.h"
 
 #define CLIENT_CHECK_INTERVAL_MS 1000
+#define VERDICT_GRACE_MS 5000	/* for how long a cancel or termination is put off */
+#define QUORUM_CHECK_INTERVAL_MS 50	/* meanwhile; the loss of the quorum sets no latch */
 #define RANDOM_NUMBERS_AT_ONCE 256
 #define RELEASED_ENTRY_MAX_BYTES ((Size) 65 * 1024 * 1024)	/* before log format 3 a transaction of up to 64 MB is one entry */
 
@@ -83,6 +87,7 @@
 typedef struct GateState
 {
 	int			slot;			/* NO_SLOT outside the gate */
+	ProposalKind kind;
 	uint64		sequence;
 	uint64		after_index;	/* chosen before it was queued, so not its own */
 	uint64		nonce;			/* of a write set without a token */
@@ -99,6 +104,8 @@ typedef struct GateState
 	int64		granted_at;
 	uint64		log_index;		/* once granted */
 	int64		waits_since;	/* what quorum.commit_timeout counts from */
+	int64		interrupted_at; /* first cancel, termination or loss of the client; 0 if none */
+	bool		client_is_gone;
 	uint64		seen_progress;	/* of this node with the log, when that was last looked at */
 	ErrorContextCallback error_context;	/* on the stack while the slot is held */
 } GateState;
@@ -172,8 +179,12 @@ forget_slot(void)
 static void
 abandon(void)
 {
-	writer_give_up();
-	serializable_note_abandoned();
+	/* Only the transaction's own entry relies on the locks that it is about to lose. */
+	if (gate.kind == PROPOSAL_WRITE_SET)
+	{
+		writer_give_up();
+		serializable_note_abandoned();
+	}
 	proposal_abandon(gate.slot);
 	forget_slot();
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_abandoned, 1);
@@ -213,6 +224,38 @@ leave(void)
 		RESUME_INTERRUPTS();
 }
 
+/*
+ * Abandoning a proposed write set harms other sessions.  In single-primary mode it ends the leader
+ * term, which aborts every open write transaction of the server (ipc/office.h).  While there is a
+ * quorum the verdict is usually milliseconds away, so a session that wants to stop waits for it, for
+ * a bounded time after "since".
+ */
+static bool
+must_await_verdict(int64 since)
+{
+	return gate.kind == PROPOSAL_WRITE_SET && pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
+		ms_since(since) < VERDICT_GRACE_MS;
+}
+
+static bool
+defer_interrupt(void)
+{
+	if (gate.interrupted_at == 0)
+		gate.interrupted_at = monotonic_us();
+	return must_await_verdict(gate.interrupted_at);
+}
+
+/*
+ * A cancel that was put off has come too late, and must not make a committed transaction look
+ * failed.  But a statement that commits and goes on, such as a procedure, still has to stop.
+ */
+static void
+forget_deferred_cancel(void)
+{
+	if (gate.interrupted_at != 0 && ActivePortal == NULL && MyBackendType == B_BACKEND)
+		QueryCancelPending = false;
+}
+
 /* Cancel and terminate while nothing has left this instance are plain ones: the caller's CHECK_FOR_INTERRUPTS raises them. */
 static void
 check_interrupts(void)
@@ -225,6 +268,8 @@ check_interrupts(void)
 		CHECK_FOR_INTERRUPTS();
 		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
 	}
+	if (defer_interrupt())
+		return;
 	if (ProcDiePending)
 		report_unknown_outcome(FATAL, "the session was terminated while it waited for the quorum");
 	report_unknown_outcome(ERROR, "the statement was cancelled while it waited for the quorum");
@@ -233,10 +278,12 @@ check_interrupts(void)
 static void
 check_client(int64 *last_check)
 {
-	if (ms_since(*last_check) < CLIENT_CHECK_INTERVAL_MS)
-		return;
-	*last_check = monotonic_us();
-	if (client_is_connected())
+	if (!gate.client_is_gone && ms_since(*last_check) >= CLIENT_CHECK_INTERVAL_MS)
+	{
+		*last_check = monotonic_us();
+		gate.client_is_gone = !client_is_connected();
+	}
+	if (!gate.client_is_gone)
 		return;
 	if (proposal_withdraw(gate.slot))
 	{
@@ -245,6 +292,8 @@ check_client(int64 *last_check)
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg("client disconnected before its transaction was proposed")));
 	}
+	if (defer_interrupt())
+		return;
 	report_unknown_outcome(FATAL, "the client disconnected while its transaction waited for the quorum");
 }
 
@@ -273,6 +322,10 @@ check_timeout(void)
 		forget_slot();
 		gate_report_no_writes();
 	}
+
+	/* Any role can set a short timeout, which must not end the term of all others. */
+	if (writer_is_one() && must_await_verdict(gate.waits_since))
+		return;
 	report_unknown_outcome(ERROR, "quorum.commit_timeout has passed");
 }
 
@@ -283,10 +336,12 @@ wait_timeout_ms(void)
 {
 	long		left_ms;
 
+	if (gate.interrupted_at != 0)
+		return QUORUM_CHECK_INTERVAL_MS;
 	if (quorum_commit_timeout_ms == 0)
 		return CLIENT_CHECK_INTERVAL_MS;
 	left_ms = quorum_commit_timeout_ms - ms_since(gate.waits_since);
-	return Max(1, Min(left_ms + 1, CLIENT_CHECK_INTERVAL_MS));
+	return left_ms < 0 ? QUORUM_CHECK_INTERVAL_MS : Min(left_ms + 1, CLIENT_CHECK_INTERVAL_MS);
 }
 
 static bool
@@ -307,14 +362,13 @@ detached_is_settled(void)
 
 /* Returns once `is_settled`; raises every other end. */
 static void
-wait_for_verdict(bool (*is_settled) (void), long longest_wait_ms)
+wait_for_verdict(bool (*is_settled) (void))
 {
 	int64		last_client_check = gate.queued_at;
 
 	for (;;)
 	{
 		ProposalOutcome outcome;
-		long		timeout_ms = Min(wait_timeout_ms(), longest_wait_ms);
 		uint32		wait_event;
 
 		ResetLatch(MyLatch);
@@ -342,7 +396,7 @@ wait_for_verdict(bool (*is_settled) (void), long longest_wait_ms)
 		check_timeout();
 		wait_event = quorum_wait(outcome.state == PROPOSAL_CHOSEN ? WAIT_TURN : WAIT_QUORUM);
 		polling_wait_for_latch(wait_event);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, wait_event);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, wait_timeout_ms(), wait_event);
 	}
 }
 
@@ -424,6 +478,9 @@ enter(ProposalKind kind, char *payload, Size length)
 	if (gate.slot == NO_SLOT)
 		gate_report_no_writes();
 	gate.queued_at = gate.waits_since = monotonic_us();
+	gate.kind = kind;
+	gate.interrupted_at = 0;
+	gate.client_is_gone = false;
 	gate.seen_progress = 0;
 	gate.granted = false;
 	gate.interrupts_held = true;
@@ -617,7 +674,7 @@ pre_commit(void)
 	pfree(payload.data);
 	if (certified_keys_have_whole_table())
 		given_up_note_whole_table(gate.slot);
-	wait_for_verdict(write_set_is_settled, CLIENT_CHECK_INTERVAL_MS);
+	wait_for_verdict(write_set_is_settled);
 	gate.granted = true;
 	suspend_lock_timeout();
 	proposal_poll(gate.slot, &outcome);
@@ -662,6 +719,7 @@ at_commit(void)
 		position_at_commit();
 		proposal_finish(gate.slot);
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_committed, 1);
+		forget_deferred_cancel();
 		leave();
 		log_slow_commit();
 		service_changes_committed(position_last_committed());
@@ -750,7 +808,7 @@ submit_and_wait(ProposalKind kind, char *payload, Size length, bool (*is_settled
 	if (pg_atomic_read_u32(&QuorumShmem->may_write) == 0)
 		gate_report_no_writes();
 	enter(kind, payload, length);
-	wait_for_verdict(is_settled, CLIENT_CHECK_INTERVAL_MS);
+	wait_for_verdict(is_settled);
 	proposal_poll(gate.slot, &outcome);
 	proposal_release(gate.slot);
 	leave();

@@ -114,20 +114,10 @@ kill('CONT', @followers);
 is(answer(), '00000', 'until the verdict wakes it');
 
 # ---- a cancel
-my $reader = WaitingSession->new($leader);
 hold_a_commit();
 $leader->sql("SELECT pg_cancel_backend($backend)");
-is(answer(), '08007', 'a session that polls is cancelled');
-$session->{stderr} = '';
 kill('CONT', @followers);
-
-# A single primary now starts a new term, and statements wait for that.  Its proposal is batched by the clock.
-if ($cluster->has_recommended_setup)
-{
-	$reader->send('SELECT count(*) FROM t');
-	QuorumCluster::wait_until('a new term', sub { set_clock($now_us += 500); $reader->is_done });
-}
-$reader->finish;
+is(answer(), '00000', 'a session that polls and is cancelled still hears the verdict');
 
 # ---- the setting
 $leader->sql('ALTER SYSTEM SET quorum.poll_for_commits = off');

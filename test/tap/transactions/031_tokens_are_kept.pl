@@ -67,11 +67,11 @@ sub attempt
 }
 $cluster->cut_one_way($follower, [ $leader, $other ]);
 my $cancelled = attempt('overtaken', 4);
+my $waiting = attempt('overtaken as well', 5);
 $follower->sql('SELECT pg_cancel_backend(' . $cancelled->backend_pid . ')');
 is($cancelled->outcome, '08007', 'the client of an attempt that is under way is told that nobody knows');
 my ($hint) = $cancelled->error =~ /(quorum\.outcome\('overtaken', \d+\))/;
 ok($hint, 'and how to ask') or diag($cancelled->error);
-my $waiting = attempt('overtaken as well', 5);
 $leader->sql(TokenLoad::transaction('overtaken', 6, 'x'));
 $leader->sql(TokenLoad::transaction('overtaken as well', 7, 'x'));
 ok(TokenLoad::put($leader, 1101, 2200)->{ok}, 'other attempts come first, and are forgotten by certification');

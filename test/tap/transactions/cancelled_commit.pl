@@ -1,0 +1,120 @@
+# A client that stops waiting for its COMMIT harms no other transaction.  The client is an ordinary
+# role in a second database, and a bystander has an open write transaction in the first.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use Instance;
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+# The leader keeps its quorum while the followers' consensus workers are stopped.
+my $cluster = Instance->new(conf => "quorum.election_timeout = 10s\n");
+my $leader = $cluster->wait_for_leader;
+$leader->sql('SELECT quorum.replicate_instance()', timeout => 120);
+$leader->sql($_, timeout => 120) foreach 'CREATE ROLE web IN ROLE quorum_client', 'CREATE DATABASE shop OWNER web';
+$leader->sql(q{CREATE TABLE invoice (n int); GRANT INSERT ON invoice TO web; SELECT quorum.try_lock('first use')});
+$leader->sql(q{SET ROLE web; CREATE TABLE hit (n int);
+	CREATE PROCEDURE endless() LANGUAGE plpgsql AS 'BEGIN LOOP INSERT INTO hit VALUES (0); COMMIT; END LOOP; END'},
+	dbname => 'shop');
+
+my $bystander = WaitingSession->new($leader);
+my @workers = map { $_->worker_pid('consensus') } $cluster->followers;
+END { kill('CONT', @workers); }
+
+# Returns a session whose statement has been proposed, and gets no verdict until the workers continue.
+sub propose
+{
+	my ($preparation, $statement, $database) = @_;
+	my $client = WaitingSession->new($leader, dbname => $database // 'shop');
+	$bystander->run('BEGIN; INSERT INTO invoice VALUES (1)');
+	$client->run("SET ROLE web; $preparation");
+	$cluster->wait_applied;
+	kill('STOP', @workers);
+	my $accepted = 'SELECT n.accepted_index FROM quorum.nodes AS n JOIN quorum.status USING (node_name)';
+	my $before = $leader->sql($accepted);
+	$client->send($statement);
+	QuorumCluster::wait_until('the proposal', sub { $leader->sql($accepted) > $before });
+	return $client;
+}
+
+# Nothing shows that a backend has put a request off, so it gets this time to react wrongly.
+sub still_waits
+{
+	my ($client, $seconds, $name) = @_;
+	my $pid = $client->backend_pid;
+	is($leader->sql("SELECT pg_sleep($seconds); SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid") =~ s/^\n//r,
+		'Extension', "$name: the session still waits for the verdict");
+	kill('CONT', @workers);
+	return;
+}
+
+sub bystander_gets
+{
+	my ($sqlstate, $name) = @_;
+	$bystander->send('COMMIT');
+	return is($bystander->outcome, $sqlstate, $name);
+}
+
+sub signal
+{
+	my ($function, $client) = @_;
+	return $leader->sql("SELECT $function(" . $client->backend_pid . ')');
+}
+
+sub is_gone
+{
+	my ($client) = @_;
+	return QuorumCluster::wait_until('the backend to exit', sub { !QuorumNode::process_state($client->backend_pid) });
+}
+
+# Writing a log message heeds a pending cancel, so the duration is logged after the commit.
+$leader->sql('ALTER DATABASE shop SET log_min_duration_statement = 0');
+my $client = propose('BEGIN; INSERT INTO hit VALUES (1)', 'COMMIT');
+signal('pg_cancel_backend', $client);
+still_waits($client, 0.2, 'cancel');
+is($client->outcome . $client->error, '00000', 'cancel: the COMMIT succeeds, and no error follows');
+bystander_gets('00000', 'cancel: the bystander commits');
+$leader->sql('ALTER DATABASE shop RESET log_min_duration_statement');
+
+$client = propose('BEGIN; INSERT INTO hit VALUES (2)', 'COMMIT');
+signal('pg_terminate_backend', $client);
+still_waits($client, 0.2, 'termination');
+is_gone($client);
+bystander_gets('00000', 'termination: the bystander commits');
+
+# A backend looks for its client once a second.
+$client = propose('BEGIN; INSERT INTO hit VALUES (3)', 'COMMIT');
+$client->kill;
+still_waits($client, 1.5, 'lost client');
+is_gone($client);
+bystander_gets('00000', 'lost client: the bystander commits');
+
+$client = propose(q{SET quorum.commit_timeout = '500ms'; BEGIN; INSERT INTO hit VALUES (4)}, 'COMMIT');
+still_waits($client, 0.7, 'short timeout');
+is($client->outcome, '00000', 'short timeout: the COMMIT succeeds');
+bystander_gets('00000', 'short timeout: the bystander commits');
+
+$client = propose('SELECT 1', 'CALL endless()');
+signal('pg_cancel_backend', $client);
+still_waits($client, 0.2, 'procedure');
+is($client->outcome, '57014', 'procedure: the cancel stops it after the commit');
+bystander_gets('00000', 'procedure: the bystander commits');
+
+# This call has a log entry of its own, which does not depend on the transaction's locks.
+$client = propose('BEGIN; INSERT INTO invoice VALUES (2)', q{SELECT quorum.try_lock('job')}, 'postgres');
+signal('pg_cancel_backend', $client);
+is($client->outcome, '08007', 'try_lock() is cancelled without a wait');
+kill('CONT', @workers);
+bystander_gets('00000', 'try_lock(): the bystander commits');
+
+$client = propose('SET quorum.commit_timeout = 0; BEGIN; INSERT INTO hit VALUES (5)', 'COMMIT');
+signal('pg_cancel_backend', $client);
+is($client->outcome, '08007', 'without a verdict, the wait is bounded');
+kill('CONT', @workers);
+bystander_gets('40001', 'and the term then ends');
+
+$cluster->all_show_in('shop', q{SELECT string_agg(n::text, ' ' ORDER BY n) FROM hit}, '0 1 2 3 4 5',
+	'every proposed transaction took effect once');
+done_testing();
