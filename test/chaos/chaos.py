@@ -19,6 +19,7 @@ from pathlib import Path
 from cluster import Cluster, Layout
 from disks import leave_mount_namespace
 from episodes import Episode, Plan
+from fixed_plans import FIXED_PLANS
 from journal import Journal
 from oracles import Oracles
 from pairs import Pairs, select_pairs
@@ -31,6 +32,7 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('directory', type=Path, help='for the servers; the logs of a failure stay there')
     parser.add_argument('--seed', type=int, nargs='+', help='these seeds, instead of fresh ones')
+    parser.add_argument('--fixed', type=bool, default=False, help='use fixed_plans.py, unless options change plans')
     parser.add_argument('--minutes', type=float, default=10, help='of load on fresh seeds')
     parser.add_argument('--episodes', type=int, default=4, help='for each seed')
     parser.add_argument('--seconds', type=int, default=25, help='of load in an episode')
@@ -43,7 +45,11 @@ def parse_options():
     parser.add_argument('--pairs', help='instead of episodes, the pairs that match this pattern')
     parser.add_argument('--share', default='1/1', help='i/n: every n-th pair, from the i-th on')
     parser.add_argument('--until', help='stop after a seed with a finding that matches this pattern')
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.fixed:
+        options.seed = options.seed or list(FIXED_PLANS)
+        options.fixed = not (options.always or options.without or options.plain or options.healthy or options.instance)
+    return options
 
 
 def run_episodes(oracles, rng, options, cleanup):
@@ -54,8 +60,8 @@ def run_episodes(oracles, rng, options, cleanup):
         journal.place = f'episode {number}'
         cluster.may_copy.clear()
         cluster.damaged.clear()
-        episode_rng = random.Random(rng.random())
-        Episode(oracles, Plan.draw(episode_rng, cluster.layout, options)).run(episode_rng, options.seconds)
+        plan = options.fixed and FIXED_PLANS.get(journal.seed) or Plan.draw(rng.random(), cluster.layout, options)
+        Episode(oracles, plan).run(random.Random(rng.random()), options.seconds)
         with publisher.writing if publisher else contextlib.nullcontext():
             if publisher and not journal.is_fatal:
                 if cluster.writes == 'any':     # there, a subscription does not leave a node that was replaced
@@ -143,6 +149,7 @@ def main():
             break
     print('chaos:', ', '.join(f'{name} {count}' for name, count in sorted(counts.items())))
     repeat = 'the PAIRS of each finding' if options.pairs else f"SEED='{' '.join(map(str, failed))}'"
+    repeat += ' in `make check-chaos`' * options.fixed
     print(f'chaos: repeat with {repeat}' if failed else 'chaos: nothing found')
     return 1 if failed else 0
 

@@ -1,4 +1,5 @@
 """The random mode: each episode draws a few kinds of statements and faults, and runs them together."""
+import random
 import re
 import threading
 import time
@@ -39,12 +40,19 @@ class Plan:
     is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
-    def draw(cls, rng, layout, options):
+    def draw(cls, seed, layout, options):
         """Small subsets collide more often than everything together."""
-        def some(names, share, least=0):
-            names = [name for name in names if not re.fullmatch(options.without, name)]
-            chosen = [name for name in names if rng.random() < share or re.fullmatch(options.always, name)]
-            return chosen or rng.sample(names, least)
+        # Each name has a generator of its own, so that a new name does not shift the numbers of the others.
+        # The common generator must be used equally often, whatever the tables contain.
+        rng = random.Random(seed)
+
+        def number(name):
+            return random.Random(f'{seed} {name}').random()
+
+        def some(group, names, share, least=0):
+            numbers = {name: number(f'{group} {name}') for name in names if not re.fullmatch(options.without, name)}
+            chosen = [name for name in numbers if numbers[name] < share or re.fullmatch(options.always, name)]
+            return chosen or sorted(numbers, key=numbers.get)[:least]
 
         def usable(kinds):
             return [name for name, kind in kinds.items()
@@ -56,20 +64,22 @@ class Plan:
             return [name for name in names if name not in chosen and KINDS[name].subjects in subjects
                     and not re.fullmatch(options.without, name)]
 
-        rows = some(usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
+        rows = some('rows', usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
         tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()})) or ['kv']
         plan = cls(
             rows=rows,
-            ddl=some(usable(DDL | STANDALONE), rng.choice([0.1, 0.2, 0.3, 0.7])),
-            maintenance=some(usable(MAINTENANCE), 0.3),
-            faults=some([name for name, fault in FAULTS.items() if fault.fits(layout)], rng.choice([0, 0.15, 0.4])),
-            disturbances=some(['sleep'], 0.85) + some([name for name in RATES if name not in ('sleep', 'crash')], 0.25),
-            tables=rng.sample(tables, min(len(tables), rng.choice([1, 2, 5]))),
+            ddl=some('ddl', usable(DDL | STANDALONE), rng.choice([0.1, 0.2, 0.3, 0.7])),
+            maintenance=some('maintenance', usable(MAINTENANCE), 0.3),
+            faults=some('faults', [name for name, fault in FAULTS.items() if fault.fits(layout)],
+                        rng.choice([0, 0.15, 0.4])),
+            disturbances=(some('disturbances', ['sleep'], 0.85)
+                          + some('disturbances', [name for name in RATES if name not in ('sleep', 'crash')], 0.25)),
+            tables=sorted(tables, key=number)[:rng.choice([1, 2, 5])],
             savepoints=rng.random() < 0.6,
             strength=rng.choice([0.3, 1, 2]),
             sleep_doublings=rng.choice([7, 9, 11]),
-            databases=some(DATABASES, 1) if layout.instance else [],
-            configures=layout.instance and bool(some(['configuration'], 0.3)),
+            databases=some('databases', DATABASES, 1) if layout.instance else [],
+            configures=layout.instance and bool(some('administrator', ['configuration'], 0.3)),
             all_ddl=[name for name in usable(DDL) if not re.fullmatch(options.without, name)])
         if layout.related_kinds:
             plan.rows, plan.ddl = (plan.rows + related(usable(ROWS), plan.rows, plan.ddl),

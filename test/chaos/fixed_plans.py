@@ -1,0 +1,33 @@
+"""The seeds of `make check`.  Their plans are written out, so that no new entry of a table is added to them."""
+from episodes import Plan
+
+
+def _plan(rows, ddl, maintenance, faults, disturbances, tables, **rest):
+    return Plan(rows.split(), ddl.split(), maintenance.split(), faults.split(), disturbances.split(), tables.split(),
+                databases=[], configures=False, all_ddl=[], **rest)
+
+
+FIXED_PLANS = {
+    # A witness, a cluster slot and a subscription.
+    2: _plan(rows='bank merge swap cascade toast large wide sequence message prepared names coordination',
+             ddl='owner rename alter-sequence concurrently',
+             maintenance='slots monitor',
+             faults='terminate end-worker kill switchover write-mode resync',
+             disturbances='sleep',
+             tables='kv wide', savepoints=True, strength=1, sleep_doublings=9),
+    # Power cuts.
+    4: _plan(rows='bank swap move',
+             ddl='unique partition rename',
+             maintenance='',
+             faults='cancel kill power-cut switchover',
+             disturbances='sleep cancel-worker',
+             tables='uq ud acct part1 part', savepoints=False, strength=2, sleep_doublings=7),
+    # Multi-primary mode.
+    10: _plan(rows='bank upsert swap cascade keyless large wide copy large-object sequence truncate local-rows '
+                   'message cursor prepared',
+              ddl='type view owner alter-sequence concurrently reindex-concurrently vacuum',
+              maintenance='node-vacuum catalog-vacuum local-objects',
+              faults='',
+              disturbances='sleep',
+              tables='part1 own ud t1 wide', savepoints=True, strength=1, sleep_doublings=7),
+}
