@@ -84,8 +84,8 @@ sub at_once
 	return map { decode_json($_) } @outputs;
 }
 
-# Kills the command as soon as it has announced a step that matches.
-sub interrupt
+# Kills the command as soon as its output matches, and returns that output.
+sub kill_at
 {
 	my ($machine, $arguments, $step) = @_;
 	local %ENV = $machine->environment;
@@ -94,7 +94,14 @@ sub interrupt
 	$process->pump while $output !~ $step && $process->pumpable;
 	$process->signal('KILL');
 	$process->finish;
-	like($output, $step, "$arguments->[0] is killed at $step");
+	return $output;
+}
+
+# One test: the command announces a step that matches, and is killed there.
+sub interrupt
+{
+	my ($machine, $arguments, $step) = @_;
+	like(kill_at($machine, $arguments, $step), $step, "$arguments->[0] is killed at $step");
 	return;
 }
 

@@ -210,6 +210,19 @@ sub kill9
 	return;
 }
 
+# Copies the data directory as a volume snapshot would: the server is suspended meanwhile.
+sub take_snapshot
+{
+	my ($self, $directory) = @_;
+	my $node = bless { _pid => scalar $self->postmaster, _name => $self->name }, 'QuorumNode';
+	$node->sigstop;
+	my $result = $self->run('cp', '-a', $self->{data}, $directory);
+	$node->sigcont;
+	die "cp: $result->{err}" if $result->{status} != 0;
+	unlink("$directory/postmaster.pid");
+	return;
+}
+
 END
 {
 	local $?;

@@ -13,8 +13,8 @@ SteadyWrites - an application that keeps writing, and remembers what was acknowl
 =head1 DESCRIPTION
 
 The client is test/programs/steady_writes.py.  It logs in to C<database> (default C<app>) as the role C<shop>, and
-finds the writable node through libpq's host list.  It sleeps C<pause> seconds between writes.  No two
-attempts of a test have the same id.
+finds the writable node through libpq's host list.  It sleeps C<pause> seconds between writes, and with
+C<reconnect> it opens a new connection for each.  No two attempts of a test have the same id.
 
 C<acknowledged> returns { id, began, ended, result, waited, errors } for each write that succeeded.  C<waited>
 includes the failed attempts before it, whose messages are in C<errors>.
@@ -46,7 +46,8 @@ sub start
 	$self->{file} = "$PostgreSQL::Test::Utils::log_path/writes_${$}_$number.log";
 	$self->{process} = IPC::Run::start(
 		[ '/usr/bin/python3', "$ENV{TESTDIR}/test/programs/steady_writes.py",
-			$conninfo, $options{statement}, $options{pause} // 0.01, $number * $IDS_PER_CLIENT ],
+			$conninfo, $options{statement}, $options{pause} // 0.01, $number * $IDS_PER_CLIENT,
+			$options{reconnect} ? 'reconnect' : () ],
 		'<', '/dev/null', '>', $self->{file});
 	return $self;
 }

@@ -1,7 +1,7 @@
-"""steady_writes.py CONNINFO STATEMENT PAUSE FIRST_ID: a client that writes until it gets SIGTERM.
+"""steady_writes.py CONNINFO STATEMENT PAUSE FIRST_ID [reconnect]: a client that writes until it gets SIGTERM.
 
 Each attempt runs STATEMENT with a new number in place of {id}, and prints a line.  After an error it
-connects again.  See test/lib/SteadyWrites.pm.
+connects again; with "reconnect", after every attempt.  See test/lib/SteadyWrites.pm.
 """
 
 import itertools
@@ -14,7 +14,7 @@ import psycopg2
 
 RETRY_PAUSE = 0.02
 
-conninfo, statement, pause, first_id = sys.argv[1:]
+conninfo, statement, pause, first_id, *options = sys.argv[1:]
 signals = []
 signal.signal(signal.SIGTERM, lambda number, frame: signals.append(number))
 
@@ -32,8 +32,8 @@ for number in itertools.count(int(first_id)):
             attempt["result"] = cursor.fetchone()[0] if cursor.description else None
     except psycopg2.Error as error:
         attempt["error"] = f"{error.pgcode or '08006'} {error}"
-        if connection is not None:
-            connection.close()
+    if connection is not None and ("error" in attempt or "reconnect" in options):
+        connection.close()
         connection = None
     attempt["ended"] = time.time()
     print(json.dumps(attempt), flush=True)

@@ -1,0 +1,508 @@
+
+=head1 NAME
+
+Procedures - the tasks of docs/RUNBOOK.md and docs/BACKUP.md, as steps that can follow each other in any order
+
+=head1 SYNOPSIS
+
+  my @steps = Procedures::draw($seed, 20);     # such as 'tls:n2', 'rebuild:n1:kill=4' and 'rotate:n3:twice'
+  Procedures::run($cluster, $_) foreach @steps;
+
+=head1 DESCRIPTION
+
+A step names a procedure and the machine that it works on, or begins with.  With C<kill=4>, each of its quorumctl
+commands is killed after its fourth line of output, and run again.  With C<twice>, each is repeated after it has
+succeeded.  A rejoin, which is an SQL call, is canceled after four times 200 ms, or repeated.
+
+Every procedure begins and ends with three healthy voters of an OperatedCluster, of which one may be a witness.  It
+does what the manual says and no more; anything else is the workaround of a known fault.
+
+=cut
+
+package Procedures;
+
+use strict;
+use warnings;
+
+use Carp qw(croak);
+use Digest::SHA qw(sha256);
+use File::Path qw(remove_tree);
+use KnownFaults;
+use Lifecycle;
+use List::Util qw(reduce);
+use Machine;
+use OperatedCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+# lines: about how many its longest command prints.  needs_data: in place of a witness, it takes a data node.
+my %procedures = (
+	'switchover' => { run => \&switch_over, lines => 1, needs_data => 1 },
+	'restart' => { run => \&restart, lines => 2 },
+	'restart-all' => { run => \&restart_all },
+	'crash' => { run => \&crash, lines => 1 },
+	'setting' => { run => \&change_setting, lines => 4, needs_data => 1 },
+	'limit' => { run => \&change_limit, lines => 4, needs_data => 1 },
+	'rule' => { run => \&change_login_rule, needs_data => 1 },
+	'tls' => { run => \&renew_certificates, lines => 4 },
+	'new-ca' => { run => \&change_authority, lines => 4 },
+	'rotate' => { run => \&rotate_password, lines => 5 },
+	'witness' => { run => \&add_or_retire_witness, lines => 12 },
+	'replace' => { run => \&replace, lines => 12 },
+	'rebuild' => { run => \&rebuild, lines => 12 },
+	'resync' => { run => \&resync, lines => 1, needs_data => 1 },
+	'rejoin' => { run => \&rejoin, lines => 8, needs_data => 1 },
+	'leave' => { run => \&leave_and_return, lines => 10 },
+	'backup' => { run => \&back_up, needs_data => 1 },
+	'rollback' => { run => \&roll_back_disk, lines => 12 },
+	'restore' => { run => \&restore, lines => 12, needs_data => 1 },
+	'recover' => { run => \&recover, lines => 14, needs_data => 1 });
+
+# ---- steps
+
+sub _number { my (@key) = @_; return unpack('N', sha256("@key")); }
+
+# Each choice is a hash of the seed and the position, and the procedure with the highest hash wins.  So a new procedure
+# changes only the steps that it wins, and a longer run begins with the steps of a shorter one.
+sub _draw_step
+{
+	my (@key) = @_;
+	my $name = reduce { _number(@key, $a) > _number(@key, $b) ? $a : $b } sort keys %procedures;
+	my $step = "$name:n" . (1 + _number(@key, 'machine') % 3);
+	my $lines = $procedures{$name}{lines} or return $step;
+	my @variants = (':kill=' . (1 + _number(@key, 'line') % $lines)) x 2;
+	return $step . (@variants, ':twice', ('') x 3)[ _number(@key, 'variant') % 6 ];
+}
+
+sub draw { my ($seed, $count) = @_; return map { _draw_step($seed, $_) } 1 .. $count; }
+
+sub parse
+{
+	my ($step) = @_;
+	my ($name, $machine, $lines, $twice) = $step =~ /\A([a-z-]+):(n[123])(?::kill=([1-9]\d*)|:(twice))?\z/;
+	croak("\"$step\" is not PROCEDURE:MACHINE[:kill=N|:twice]; the procedures are " . join(', ', sort keys %procedures))
+	  unless $name && $procedures{$name};
+	return ($procedures{$name}, $machine, $lines, $twice);
+}
+
+sub run
+{
+	my ($cluster, $step) = @_;
+	my ($procedure, $name, @variant) = parse($step);
+	my $machine = $cluster->machine($name);
+	($machine) = $cluster->data_nodes if $procedure->{needs_data} && $cluster->is_witness($machine);
+	local @$cluster{qw(kill_after twice)} = @variant;
+	$cluster->start_client($machine);
+	$cluster->wait_for_write;
+	$procedure->{run}->($cluster, $machine);
+	return;
+}
+
+# ---- switchovers and restarts
+
+sub switch_over
+{
+	my ($cluster, $machine) = @_;
+	return $cluster->ctl($machine, [ 'switchover', $machine->name ]);
+}
+
+sub _switch_away_from
+{
+	my ($cluster, $machine) = @_;
+	return if $cluster->leader != $machine;
+	my ($successor) = grep { $_ != $machine } $cluster->data_nodes;
+	return switch_over($cluster, $successor);
+}
+
+sub restart { my ($cluster, $machine) = @_; return $cluster->ctl($machine, ['restart']); }
+
+sub restart_all
+{
+	my ($cluster) = @_;
+	my @results = Lifecycle::at_once(map { [ $_, OperatedCluster::command_line($_, 'restart') ] } $cluster->machines);
+	die "quorumctl restart exits with $_->{exit_code}: $_->{error}{message}\n" foreach grep { $_->{exit_code} } @results;
+	return;
+}
+
+sub crash
+{
+	my ($cluster, $machine) = @_;
+	$machine->kill9;
+	$cluster->wait_for_write;
+	return restart($cluster, $machine);
+}
+
+# ---- settings and login rules
+
+# An undefined value resets the setting.  Returns whether the nodes must restart.
+sub _configure
+{
+	my ($cluster, $machine, $name, $value) = @_;
+	my ($status, $output) = $cluster->try_ctl($machine, [ 'config', $name, $value // '--reset' ]);
+	if ($cluster->{witness} && $output =~ /may not change $name on node "$cluster->{witness}{name}"/)
+	{
+		KnownFaults::report('config-with-witness', $output);
+		$cluster->{witness}->sql($_)
+		  foreach 'ALTER SYSTEM ' . (defined $value ? "SET $name = '$value'" : "RESET $name"), 'SELECT pg_reload_conf()';
+	}
+	elsif ($status != 0 && $status != 4)
+	{
+		die "quorumctl config exits with $status:\n$output";
+	}
+	return $status == 4;
+}
+
+# Sets it, changes it and resets it, in turn.
+sub change_setting
+{
+	my ($cluster, $machine) = @_;
+	my $value = { 0 => '5min', '5min' => '7min' }->{ $cluster->{settings}{statement_timeout} };
+	_configure($cluster, $machine, 'statement_timeout', $value);
+	$cluster->{settings}{statement_timeout} = $value // 0;
+	return;
+}
+
+sub _set_limit
+{
+	my ($cluster, $machine, $value) = @_;
+	ok(_configure($cluster, $machine, 'max_connections', $value), 'quorumctl config asks for a restart');
+	my $leader = $cluster->leader;
+	$cluster->ctl($_, [ 'restart', '--if-pending' ]) foreach $cluster->others($leader), $leader;
+	$cluster->{settings}{max_connections} = $value;
+	return;
+}
+
+# Raises and lowers a setting that needs a restart.
+sub change_limit
+{
+	my ($cluster, $machine) = @_;
+	return _set_limit($cluster, $machine, $cluster->{settings}{max_connections} == 120 ? 80 : 120);
+}
+
+# A server that joins keeps a limit that is higher than the cluster's, which "quorumctl config" then lists.
+sub _lower_limits
+{
+	my ($cluster) = @_;
+	my $limit = $cluster->{settings}{max_connections};
+	return unless grep { $_->sql('SHOW max_connections') > $limit } $cluster->machines;
+	return _set_limit($cluster, $cluster->leader, $limit);
+}
+
+# Adds the rule, or removes it.
+sub change_login_rule
+{
+	my ($cluster, $machine) = @_;
+	$cluster->{has_guest} = !$cluster->{has_guest};
+	my $rule = $cluster->{has_guest} ? q{'host shop guest 127.0.0.0/8 scram-sha-256'} : 'NULL';
+	return $machine->sql("SELECT quorum.set_login_rule('50 guest', $rule)");
+}
+
+# ---- certificates and passwords
+
+sub _create_certificate
+{
+	my ($machine, $path, $subject, @options) = @_;
+	$machine->run_or_die(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30),
+		'-subj', "/CN=$subject", '-keyout', "$path.key", '-out', "$path.crt", @options);
+	chmod(0600, "$path.key");
+	return;
+}
+
+sub _certificate_settings
+{
+	my ($machine) = @_;
+	return ("ssl_cert_file='$machine->{home}/server.crt'", "ssl_key_file='$machine->{home}/server.key'");
+}
+
+# The first time, this turns on the verification of certificates.
+sub renew_certificates
+{
+	my ($cluster, $first) = @_;
+	my $authority = $cluster->{authority} or return change_authority($cluster, $first);
+	foreach my $machine ($first, $cluster->others($first))
+	{
+		my $path = "$machine->{home}/server";
+		_create_certificate($machine, $path, $machine->host, '-CA', "$authority.crt", '-CAkey', "$authority.key");
+		$cluster->ctl($machine, [ 'tls', '--cert', "$path.crt", '--key', "$path.key", '--ca', "$authority.crt" ]);
+	}
+	return;
+}
+
+sub change_authority
+{
+	my ($cluster, $first) = @_;
+	$cluster->{authority} = PostgreSQL::Test::Utils::tempdir_short() . '/ca';
+	_create_certificate($first, $cluster->{authority}, 'authority ' . ++$cluster->{authorities});
+	return renew_certificates($cluster, $first);
+}
+
+sub _write_file
+{
+	my ($path, $text) = @_;
+	unlink($path);
+	append_to_file($path, $text);
+	chmod(0600, $path);
+	return;
+}
+
+sub rotate_password
+{
+	my ($cluster) = @_;
+	my $leader = $cluster->leader;
+	my @unfinished = ($leader, $cluster->others($leader));
+	my $command = [ 'rotate-password', '--password-file', $Machine::password_file ];
+	_write_file($Machine::password_file, 'password ' . ++$cluster->{passwords} . "\n");
+
+	# The first round distributes the password, and the second retires the old one on the leader and on a witness.
+	# Whichever of these two came first learns of the other in a third.
+	foreach my $accepted ([6], [6], [])
+	{
+		@unfinished = grep { $cluster->ctl($_, $command, @$accepted) } @unfinished;
+	}
+	return;
+}
+
+# ---- new and rebuilt nodes
+
+# Runs a command that joins the machine to the cluster.
+sub _join_by
+{
+	my ($cluster, $machine, @command) = @_;
+	my ($status, $output) = $cluster->try_ctl($machine, \@command);
+	return if $status == 0;
+	die "quorumctl $command[0] on $machine->{name} exits with $status:\n$output" if $output !~ /certificate verify failed/;
+	KnownFaults::report('join-ignores-certificate', $output);
+	append_to_file("$machine->{data}/postgresql.auto.conf", "$_\n") foreach _certificate_settings($machine);
+	return $cluster->ctl($machine, \@command);
+}
+
+sub _join
+{
+	my ($cluster, $machine, $option) = @_;
+	return _join_by($cluster, $machine, $cluster->join_command($machine), $option);
+}
+
+# The new machine has the address and the certificate files of the old one, and a server as a package leaves it.
+sub replace
+{
+	my ($cluster, $machine) = @_;
+	$machine->kill9;
+	remove_tree($machine->{data}, map { "$machine->{home}/$_" } '.pgpass', 'snapshot');
+	$cluster->wait_for_write;
+	$machine->create_server;
+	_join($cluster, $machine, '--rebuild');
+	return _lower_limits($cluster);
+}
+
+sub rebuild
+{
+	my ($cluster, $machine) = @_;
+	_switch_away_from($cluster, $machine);
+	return _join($cluster, $machine, '--rebuild');
+}
+
+# Rebuilds a data node as a witness or, if there is one, the witness as a data node.
+sub add_or_retire_witness
+{
+	my ($cluster, $machine) = @_;
+	$machine = $cluster->{witness} // $machine;
+	_switch_away_from($cluster, $machine);
+	$cluster->{witness} = $cluster->{witness} ? undef : $machine;
+	$cluster->start_client($machine);
+	return _join($cluster, $machine, '--rebuild');
+}
+
+sub resync
+{
+	my ($cluster, $machine) = @_;
+	_switch_away_from($cluster, $machine);
+	return $cluster->ctl($machine, [ 'resync', $machine->name ]);
+}
+
+sub _databases
+{
+	my ($machine) = @_;
+	return split(/\n/, $machine->sql(q{SELECT datname FROM pg_database WHERE datname !~ '^pg_quorum_'}));
+}
+
+sub _rejoin_in_one_call
+{
+	my ($cluster, $machine, $arguments) = @_;
+	my $call = "CALL quorum.rejoin_cluster($arguments)";
+	if ($cluster->{kill_after})
+	{
+		my $timeout_ms = 200 * $cluster->{kill_after};
+		my $result = $machine->run($machine->psql("SET statement_timeout = $timeout_ms"), '-c', $call);
+		note("the first call: $result->{err}");
+		$cluster->check_passed_over($machine, 'after an interrupted rejoin');
+	}
+	$machine->sql($call) foreach 1 .. ($cluster->{twice} ? 2 : 1);
+	return;
+}
+
+# As in the runbook of release 1.3.
+sub _rejoin_in_steps
+{
+	my ($cluster, $machine, $arguments) = @_;
+	$cluster->ctl($cluster->leader, [ 'remove', $machine->name ]);
+	$cluster->check_passed_over($machine, 'after its removal');
+	$machine->sql('SELECT quorum.leave_cluster(force => true)');
+	$cluster->check_passed_over($machine, 'after leave_cluster()');
+	return $machine->sql("SELECT quorum.join_cluster($arguments, keep_rows => true)");
+}
+
+sub rejoin
+{
+	my ($cluster, $machine) = @_;
+	_switch_away_from($cluster, $machine);
+	my $leader = $cluster->leader;
+	my ($own, $via) = map { $cluster->conninfo_of($_) } $machine, $leader;
+	my $has_procedure = $machine->sql(q{SELECT to_regproc('quorum.rejoin_cluster')});
+	my $method = $has_procedure ? \&_rejoin_in_one_call : \&_rejoin_in_steps;
+	$method->($cluster, $machine, "'$machine->{name}', '$own', via => '$via'");
+
+	my %is_replicated = map { $_ => 1 } _databases($leader);
+	my @duplicates = grep { !$is_replicated{$_} } _databases($machine) or return;
+	KnownFaults::report('rejoin-duplicates-databases', "$machine->{name} has @duplicates");
+	$machine->run_or_die($machine->psql(q{SET quorum.ddl = 'local'; SET default_transaction_read_only = off}),
+		'-v', 'ON_ERROR_STOP=1',
+		map { ('-c', qq{ALTER DATABASE "$_" IS_TEMPLATE false}, '-c', qq{DROP DATABASE "$_" WITH (FORCE)}) } @duplicates);
+	return;
+}
+
+sub leave_and_return
+{
+	my ($cluster, $machine) = @_;
+	$cluster->ctl($machine, [ 'leave', '--restart' ]);
+	$cluster->check_passed_over($machine, 'as a plain server');
+	return _join($cluster, $machine, '--replace-data');
+}
+
+# ---- backups and disasters
+
+# A rolled-back node learns that it is refused only if it can log in, and is still the same member.
+sub _identity
+{
+	my ($cluster, $machine) = @_;
+	return join("\n", slurp_file("$machine->{data}/pg_quorum/pgsql_tmp_journal/identity"),
+		slurp_file($Machine::password_file), $cluster->{authority} // '');
+}
+
+sub _take_snapshot
+{
+	my ($cluster, $machine) = @_;
+	remove_tree("$machine->{home}/snapshot");
+	$machine->take_snapshot("$machine->{home}/snapshot");
+	$machine->{snapshot_identity} = _identity($cluster, $machine);
+	return;
+}
+
+# The nightly job: a base backup of one node, and a snapshot of every disk.
+sub back_up
+{
+	my ($cluster, $machine) = @_;
+	my $directory = $cluster->{backup}{directory} // PostgreSQL::Test::Utils::tempdir_short() . '/backup';
+	$cluster->{backup} = {
+		directory => $directory, rows => [ $cluster->acknowledged ], settings => { %{ $cluster->{settings} } },
+		has_guest => $cluster->{has_guest}, password => slurp_file($Machine::password_file),
+		passfile => slurp_file("$machine->{home}/.pgpass"), role => $cluster->conninfo_of($machine) =~ /user=(\w+)/ };
+
+	# A backup has the commits that its node has applied, and a read waits for those.
+	$machine->sql('SELECT count(*) FROM ledger', 'shop');
+	remove_tree($directory);
+	$machine->run_or_die(qw(pg_basebackup --no-sync --checkpoint=fast -D), $directory,
+		'-h', $machine->{home}, '-p', $machine->port);
+	_take_snapshot($cluster, $_) foreach $cluster->machines;
+	return;
+}
+
+sub _replace_data
+{
+	my ($machine, $directory) = @_;
+	remove_tree($machine->{data});
+	return $machine->run_or_die('cp', '-a', $directory, $machine->{data});
+}
+
+sub roll_back_disk
+{
+	my ($cluster, $machine) = @_;
+	_take_snapshot($cluster, $machine) unless -d "$machine->{home}/snapshot";
+	my $is_same_member = $machine->{snapshot_identity} eq _identity($cluster, $machine);
+
+	# The others remember that the node has started, so the snapshot is out of date however recent it is.
+	restart($cluster, $machine);
+	$machine->kill9;
+	_replace_data($machine, "$machine->{home}/snapshot");
+	$machine->start;
+	$cluster->check_passed_over($machine, 'on an old disk');
+	if ($is_same_member)
+	{
+		OperatedCluster::await('the refusal of the old disk', sub {
+			grep { !/lost durable state/ } OperatedCluster::answer($machine, 'SELECT last_error FROM quorum.status');
+		});
+		my $leader = $cluster->leader;
+		my $shown = $leader->ctl('status', $leader->server)->{out};
+		KnownFaults::report('rolled-back-node-unreachable', $shown) if $shown !~ /durable state/;
+	}
+	_join($cluster, $machine, '--rebuild');
+	return _lower_limits($cluster);
+}
+
+sub _create_cluster_from_backup
+{
+	my ($cluster, $machine, $conninfo) = @_;
+	my $backup = $cluster->{backup};
+	my $call = "SELECT quorum.create_cluster_from_backup('$machine->{name}', '$conninfo')";
+	my $error = OperatedCluster::answer($machine, $call) or return;
+	die "$call: $error\n" if $backup->{password} eq slurp_file($Machine::password_file);
+	KnownFaults::report('restore-after-rotation', $error);
+	_write_file($Machine::password_file, $backup->{password});
+	_write_file("$machine->{home}/.pgpass", $backup->{passfile});
+	return $machine->sql($call =~ s/user=\w+/user=$backup->{role}/r);
+}
+
+# The whole cluster returns to the last backup, on the same machines.
+sub restore
+{
+	my ($cluster, $machine) = @_;
+	my $backup = $cluster->{backup};
+	my $conninfo = $cluster->conninfo_of($machine);
+	$cluster->stop_client;
+	Lifecycle::stop($_) foreach $cluster->machines;
+	$cluster->require_only(@{ $backup->{rows} });
+	$cluster->{settings} = { %{ $backup->{settings} } };
+	$cluster->{has_guest} = $backup->{has_guest};
+
+	_replace_data($machine, $backup->{directory});
+	append_to_file("$machine->{data}/postgresql.auto.conf",
+		join("\n", $machine->settings, $cluster->{authority} ? _certificate_settings($machine) : (), ''));
+	$machine->start;
+	_create_cluster_from_backup($cluster, $machine, $conninfo);
+	$cluster->start_client($machine);
+	foreach my $other ($cluster->others($machine))
+	{
+		remove_tree("$other->{data}/pg_quorum");
+		_join($cluster, $other, '--replace-data');
+	}
+	return _lower_limits($cluster);
+}
+
+# The two other nodes are lost, and return after the recovery.
+sub recover
+{
+	my ($cluster, $survivor) = @_;
+	my @lost = $cluster->others($survivor);
+
+	# The survivor may lack the last commits, but none that a read on it has seen.
+	my @seen = split(/\n/, $survivor->sql('SELECT id FROM ledger', 'shop'));
+	$_->kill9 foreach @lost;
+	$cluster->stop_client;
+	$cluster->require_only(@seen);
+	$cluster->start_client($lost[0]);
+	OperatedCluster::await('the loss of the quorum',
+		sub { grep { $_ ne 'f' } OperatedCluster::answer($survivor, 'SELECT has_quorum FROM quorum.status') });
+	_join_by($cluster, $_, 'recover', '--accept-data-loss', '--rebuild') foreach $survivor, @lost;
+	return;
+}
+
+1;
