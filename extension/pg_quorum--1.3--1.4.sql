@@ -15,6 +15,12 @@
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.4'" to load this file. \quit
 
+/* ---- configuration ---- */
+
+ALTER FUNCTION quorum.check_setting(text, text) CALLED ON NULL INPUT;
+COMMENT ON FUNCTION quorum.check_setting(text, text)
+	IS 'internal: raises an error if this server would not start or admit logins with the value; NULL is a reset';
+
 /* ---- key-value store ---- */
 
 /* The row of quorum.setting with the empty key holds an offset for new versions; see key_versions.c. */

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Iterable, Optional
 
-from . import address, cluster, files
+from . import address, cluster, files, peer_rules
 from .address import Address
 from .db import Connection
 from .errors import Refused, UsageError
@@ -132,21 +132,41 @@ def store_logins(local: Connection, login: Login, nodes: Iterable[Address], repo
                                f"store a login rule for {network} in the cluster"):
             local.run("SET default_transaction_read_only = off")
             local.run("SELECT quorum.set_login_rule(%s, %s)", f"peers {network}", line)
+            for warning in local.take_warnings():
+                report.warn(warning)
+
+
+def _split_rules(server: Server, login: Login) -> tuple[list[str], list[str]]:
+    """The lines of pg_hba.conf before and after the place for the peers."""
+    lines = peer_rules.lines_of(peer_rules.read(Path(server.setting("hba_file"))))
+    place = peer_rules.place_for_peers(lines, (login.role, other_role(login.role)))
+    return lines[:place], lines[place:]
 
 
 def missing_rules(server: Server, login: Login, nodes: Iterable[Address]) -> dict[str, str]:
-    text = files.read(Path(server.setting("hba_file")))
-    present = {tuple(line.split()) for line in text.splitlines()}
+    """A line that comes too late in the file is missing too."""
+    present = [line.split() for line in _split_rules(server, login)[0]]
     lines = _rules(login, _hba_name(login.role), nodes)
-    return {network: line for network, line in lines.items() if tuple(line.split()) not in present}
+    return {network: line for network, line in lines.items() if line.split() not in present}
 
 
-def allow_logins(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
-    """The lines go last, so that they never override a stricter rule.  The caller reloads."""
+def allow_logins(server: Server, login: Login, nodes: list[Address], report: Report) -> None:
+    """The caller reloads."""
     path = Path(server.setting("hba_file"))
-    text, missing = files.read(path), missing_rules(server, login, nodes)
+    before, after = _split_rules(server, login)
+    missing = missing_rules(server, login, nodes)
     if missing and report.step(f'allow {login.role} from {", ".join(missing)} in "{path}"'):
-        files.write(path, "\n".join([text, "# Nodes of pg_quorum", *missing.values(), ""]))
+        added = [line.split() for line in missing.values()]
+        rest = "".join(line for line in after if line.split() not in added)
+        peer_rules.write(path, "\n".join(["".join(before), peer_rules.HEADING, *missing.values(), rest]))
+
+    # The method md5 uses SCRAM for a role that has such a secret.
+    text = peer_rules.read(path)
+    for network, line in _rules(login, _hba_name(login.role), nodes).items():
+        number, method = peer_rules.first_match(text, line.split()[0], login.database, login.role, network)
+        if method not in (None, "scram-sha-256", "md5") and not report.dry_run:
+            report.warn(f'the rule for {login.role} from {network} has no effect, because line {number} '
+                        f'of "{path}" matches first, with method {method}')
 
 
 def copy_login_rules(server: Server, old: str, new: str, report: Report) -> None:
@@ -154,7 +174,7 @@ def copy_login_rules(server: Server, old: str, new: str, report: Report) -> None
     path = Path(server.setting("hba_file"))
     field = r'(?:"[^"\n]*"|[^\s"#])+'
     rule = re.compile(rf"^([ \t]*(?:local|host\w*)[ \t]+{field}[ \t]+)({field})((?:\\\n|.)*)", re.MULTILINE)
-    text = files.read(path)
+    text = peer_rules.read(path)
 
     def words(line: str) -> list[str]:
         return line.replace('"', "").split()
@@ -169,7 +189,7 @@ def copy_login_rules(server: Server, old: str, new: str, report: Report) -> None
 
     changed = rule.sub(with_copy, text)
     if changed != text and report.step(f'copy the rules of {old} for {new} in "{path}"'):
-        files.write(path, changed)
+        peer_rules.write(path, changed)
 
 
 def reload(local: Connection) -> None:

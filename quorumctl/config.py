@@ -85,11 +85,12 @@ def _as_in_file(node: Connection, name: str, value: str) -> str:
     return ", ".join(node.value("SELECT quote_ident(%s)", item) for item in _items(name, value))
 
 
-def _check_value(node: Connection, name: str, value: str) -> None:
+def _check_value(node: Connection, name: str, value: Optional[str]) -> None:
+    """Before version 1.4 of the extension, the function accepts every reset."""
     if node.value("SELECT has_function_privilege(to_regprocedure('quorum.check_setting(text, text)'),"
                   " 'EXECUTE')"):
-        node.run("SELECT quorum.check_setting(%s, %s)", name, _as_in_file(node, name, value))
-    elif name in settings.LIBRARY_LISTS and not (
+        node.run("SELECT quorum.check_setting(%s, %s)", name, value and _as_in_file(node, name, value))
+    elif value is not None and name in settings.LIBRARY_LISTS and not (
             set(settings.split(value)) <= {"pg_quorum", *settings.split(node.setting(name))}):
         raise Refused(f"could not check that the libraries are installed on {node.label}",
                       "That needs version 1.3 of the extension there, and a member of quorum_admin. "
@@ -114,8 +115,7 @@ def _check_alter_system(node: Connection, name: str, value: Optional[str]) -> No
         raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
                       "Connect with -d as a superuser, or on the leader run: "
                       f"GRANT ALTER SYSTEM ON PARAMETER {name} TO {node.identifier(node.user)}")
-    if value is not None:
-        _check_value(node, name, value)
+    _check_value(node, name, value)
 
 
 def _finish(nodes: dict[str, Connection], name: str, is_complete: bool, report: Report) -> Exit:
@@ -139,12 +139,23 @@ def _action(name: str, value: Optional[str], key: str) -> str:
     return f"{'reset' if value is None else 'set'} {name} on {key}"
 
 
+def _pass_on_warnings(nodes: dict[str, Connection], report: Report) -> None:
+    for key, node in nodes.items():
+        for warning in node.take_warnings():
+            report.warn(f"on {key}, {warning}")
+
+
 def _change_each(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
     # Nothing changes unless all nodes can be reached, permit it, and accept the value.
-    nodes = {member["node_name"]: cluster.connect(member) for member in cluster.members()}
+    members = cluster.members()
+    nodes = {member["node_name"]: cluster.connect(member) for member in members}
     statements = {key: _statement(node, name, value) for key, node in nodes.items()}
     for node in nodes.values():
         _check_alter_system(node, name, value)
+    if name == "listen_addresses" and value is not None:
+        for member in members:
+            settings.check_listeners(nodes[member["node_name"]], clusters.address_of(member), value)
+    _pass_on_warnings(nodes, report)
     for key, node in nodes.items():
         if report.step(_action(name, value, key)):
             node.run(statements[key])
@@ -181,6 +192,7 @@ def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Re
     stored = value and _as_in_file(entry, name, value)
     witnesses = [key for key, node in nodes.items()
                  if not node.value("SELECT quorum.check_config('setting', %s, %s)", name, stored)]
+    _pass_on_warnings(nodes, report)
     change = 0
     if report.step(f"store the change of {name} in the cluster"):
         entry.run("SET default_transaction_read_only = off")

@@ -6,12 +6,11 @@ What an earlier start has written, and the command line no longer has, is remove
 from pathlib import Path
 from typing import Mapping
 
-from . import files, settings
+from . import files, peer_rules, settings
 from .report import Report
 from .server import Server
 
 NAMES = "quorumctl.declared_settings"
-RULE_SUFFIX = "  # quorumctl run"
 
 
 def write_settings(server: Server, given: Mapping[str, str], report: Report) -> None:
@@ -31,11 +30,16 @@ def write_settings(server: Server, given: Mapping[str, str], report: Report) -> 
 
 
 def write_login_rules(server: Server, rules: list[str], report: Report) -> None:
-    """They keep their place in the file, which at first is its end."""
+    """They keep their place in the file, which at first is its end.
+
+    The server puts the stored rules before a rule for all clients, and so possibly between these.
+    """
     path = Path(server.setting("hba_file"))
-    old = files.read(path).splitlines()
-    new = [line for line in old if not line.endswith(RULE_SUFFIX)]
-    place = next((index for index, line in enumerate(old) if line.endswith(RULE_SUFFIX)), len(new))
-    new[place:place] = [rule + RULE_SUFFIX for rule in rules]
-    if new != old and report.step(f'write the rules of --login-rule to "{path}"'):
-        files.write(path, "\n".join(new) + "\n")
+    lines = [line.removesuffix("\n") for line in peer_rules.lines_of(peer_rules.read(path))]
+    places = [index for index, line in enumerate(lines) if peer_rules.is_of_run(line)]
+    wanted = [rule + peer_rules.RUN_SUFFIX for rule in rules]
+    if [lines[index].rstrip() for index in places] != wanted and report.step(
+            f'write the rules of --login-rule to "{path}"'):
+        place = places[0] if places else len(lines)
+        lines[place:] = wanted + [line for line in lines[place:] if not peer_rules.is_of_run(line)]
+        peer_rules.write(path, "\n".join(lines) + "\n")

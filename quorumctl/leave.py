@@ -318,14 +318,14 @@ class Departure:
     def _remove_logins(self, roles: list[str]) -> None:
         server, report = self.server, self.report
         path = Path(server.setting("hba_file"))
-        text = files.read(path)
+        text = peer_rules.read(path)
 
         # The stored rules become the server's own, because applications need them.
-        marks = (peer_rules.BEGIN_MARK, peer_rules.END_MARK, "# Nodes of pg_quorum")
-        changed = "".join(line for line in text.splitlines(keepends=True) if not line.startswith(marks))
+        marks = (peer_rules.BEGIN_MARK, peer_rules.END_MARK, peer_rules.HEADING)
+        changed = "".join(line for line in peer_rules.lines_of(text) if not line.lstrip().startswith(marks))
         changed = peer_rules.change(changed, roles, lambda line: "")
         if changed != text and report.step(f'remove the peers from "{path}"'):
-            files.write(path, changed)
+            peer_rules.write(path, changed)
             with server.connect(self.database) as local:
                 access.reload(local)
         if self.note["shares_machine"]:

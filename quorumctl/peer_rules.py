@@ -1,13 +1,45 @@
-"""Changes the lines of pg_hba.conf that admit the peers, and nobody else."""
+"""Reads and writes pg_hba.conf, and changes the lines that admit the peers and nobody else."""
 
+import ipaddress
 import re
-from typing import Callable, Iterable
+from pathlib import Path
+from typing import Callable, Iterable, Optional
+
+from . import files
 
 FIELD = r'(?:"[^"\n]*"|[^\s"#])+'
 RULE = re.compile(rf"[ \t]*host\w*[ \t]+{FIELD}[ \t]+({FIELD})[ \t].*(?<!\\)\n?")
 
-# The server writes the cluster's stored rules between these; see src/replica/config/login_rules.c.
+# The server writes the cluster's stored rules between these; see src/replica/config/hba_block.c.
 BEGIN_MARK, END_MARK = "# BEGIN pg_quorum", "# END pg_quorum"
+HEADING = "# Nodes of pg_quorum"
+RUN_SUFFIX = "  # quorumctl run"
+
+EVERYWHERE = ("all", "0.0.0.0/0", "::/0")
+
+
+def read(path: Path) -> str:
+    """With line feeds in place of CRLF, which PostgreSQL reads in the same way."""
+    return files.read(path).replace("\r\n", "\n")
+
+
+def write(path: Path, text: str) -> None:
+    """The file keeps its kind of line ending."""
+    files.write(path, text.replace("\n", "\r\n") if "\r\n" in files.read(path) else text)
+
+
+def lines_of(text: str) -> list[str]:
+    """Each with its line feed, and with the lines that continue it."""
+    return [line for line in re.findall(r"(?:\\\n|.)*\n?", text) if line]
+
+
+def _fields(line: str) -> list[str]:
+    found = re.findall(rf"{FIELD}|#.*", line.replace("\\\n", ""))
+    return [field.replace('"', "") for field in found if not field.startswith("#")]
+
+
+def is_of_run(line: str) -> bool:
+    return line.rstrip().endswith(RUN_SUFFIX)
 
 
 def is_for_peers(line: str, roles: Iterable[str]) -> bool:
@@ -17,8 +49,7 @@ def is_for_peers(line: str, roles: Iterable[str]) -> bool:
 
 def with_tls(line: str) -> str:
     """A rule that rejects must go on rejecting connections without TLS."""
-    fields = [field.strip('"') for field in re.findall(rf"{FIELD}|#.*", line)]
-    if "reject" in fields[4:6]:  # the address may have a separate mask
+    if "reject" in _fields(line)[4:6]:  # the address may have a separate mask
         return line
     return re.sub(r"^(\s*host)(?=\s)", r"\1ssl", line)
 
@@ -26,7 +57,55 @@ def with_tls(line: str) -> str:
 def change(text: str, roles: Iterable[str], edit: Callable[[str], str]) -> str:
     """Leaves the stored rules alone."""
     lines, is_stored = [], False
-    for line in re.findall(r"(?:\\\n|.)*\n?", text):
-        is_stored = line.startswith(BEGIN_MARK) or is_stored and not line.startswith(END_MARK)
+    for line in lines_of(text):
+        mark = line.lstrip()
+        is_stored = mark.startswith(BEGIN_MARK) or is_stored and not mark.startswith(END_MARK)
         lines.append(edit(line) if not is_stored and is_for_peers(line, roles) else line)
     return "".join(lines)
+
+
+def place_for_peers(lines: list[str], roles: Iterable[str]) -> int:
+    """After the server's own rules, so that the peers' lines never override a stricter one.
+
+    But they precede the stored rules, and the defaults for all other clients with which a file ends.
+    """
+    place, is_stored = len(lines), False
+    for index, line in reversed(list(enumerate(lines))):
+        fields, mark = _fields(line), line.lstrip()
+        is_default = (fields[:3] in (["host", "all", "all"], ["host", "replication", "all"])
+                      and len(fields) == 5 and fields[3] in EVERYWHERE and fields[4] == "reject"
+                      or fields[1:4] == ["all", "all", "all"] and is_of_run(line))
+        if mark.startswith((BEGIN_MARK, END_MARK)):
+            place, is_stored = index, mark.startswith(END_MARK)
+        elif is_default and not is_stored:
+            place = index
+        elif fields and not is_stored and not is_for_peers(line, roles):
+            break
+    return place
+
+
+def _method_for(network: str, fields: list[str]) -> Optional[str]:
+    """The method of a rule whose addresses include that whole network.  Host names count as no match."""
+    if fields[3] == "all":
+        return fields[4]
+    has_mask = "/" not in fields[3]
+    try:
+        wanted = ipaddress.ip_network(network)
+        own = ipaddress.ip_network("/".join(fields[3:4 + has_mask]), strict=False)
+        return fields[4 + has_mask] if wanted[0] in own and wanted[-1] in own else None
+    except (ValueError, IndexError):
+        return None
+
+
+def first_match(text: str, kind: str, database: str, role: str, network: str) -> tuple[int, Optional[str]]:
+    """The number and the method of the first line that a peer's login certainly matches."""
+    number = 1
+    for line in lines_of(text):
+        fields = _fields(line)
+        if (len(fields) >= 5 and fields[0] in ("host", "hostssl" if kind == "hostssl" else "hostnossl")
+                and {"all", database} & set(fields[1].split(","))
+                and {"all", "+quorum_peer", role} & set(fields[2].split(","))
+                and (method := _method_for(network, fields))):
+            return number, method
+        number += line.count("\n")
+    return number, None

@@ -83,6 +83,14 @@ def _with_listener(value: str, node: Address) -> str:
     return ",".join([*listeners, node.host])
 
 
+def check_listeners(connection: Connection, node: Address, value: str) -> None:
+    """A node that does not listen at its own address now is behind NAT, and cannot be judged."""
+    current = connection.setting("listen_addresses")
+    if _with_listener(current, node) == current and _with_listener(value, node) != value:
+        raise Refused(f"{connection.label} would no longer listen at its address {node.host}",
+                      "Use ALTER SYSTEM on one node at a time.")
+
+
 def listen_at(wanted: Settings, aliases: Iterable[Address]) -> None:
     for alias in aliases:
         wanted["listen_addresses"] = _with_listener(wanted["listen_addresses"], alias)

@@ -194,10 +194,10 @@ class Tls:
 
     def _require_in_file(self) -> None:
         path = Path(self.server.setting("hba_file"))
-        text = files.read(path)
+        text = peer_rules.read(path)
         changed = peer_rules.change(text, self.roles, peer_rules.with_tls)
         if changed != text and self.report.step(f'admit peers only with TLS in "{path}"'):
-            files.write(path, changed)
+            peer_rules.write(path, changed)
         if not self.report.dry_run:
             access.reload(self.local)
 

@@ -61,11 +61,11 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_RESTART_WOULD_FAIL] = {
 		"restart_would_fail", "would not start again",
-		"Correct the errors that pg_file_settings and pg_hba_file_rules show on that node."
+		"Correct the errors that pg_file_settings, pg_hba_file_rules or the server log show on that node."
 	},
 	[PROBLEM_STORED_CONFIG_DIFFERS] = {
 		"stored_config_differs", "does not use a setting or login rule that the cluster stores",
-		"Remove that node's own value, or store the setting again. Its server log has any error."
+		"Remove that node's own value or line, or store the setting again. Its server log has any error."
 	},
 	[PROBLEM_CREDENTIAL_EXPIRED] = {
 		"credential_expired", "has a password or certificate that has expired",

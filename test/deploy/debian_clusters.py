@@ -139,12 +139,12 @@ def test_crash(writer):
 
 
 def test_setting_that_prevents_a_start(writer):
-    """The checks accept the value, and this machine has a local setting with which it is too low."""
+    """The checks accept the value, and this machine then gets a local setting with which it is too low."""
     victim = followers()[0]
-    victim.shell("echo 'superuser_reserved_connections = 60' >/etc/postgresql/15/main/conf.d/reserved.conf")
     leader().sql("SELECT quorum.set_server_setting('max_connections', '50')")
     settings = victim.root / "var/lib/postgresql/15/main/postgresql.auto.conf"
     wait_until("the stored value to arrive", lambda: "max_connections = '50'" in settings.read_text())
+    victim.shell("echo 'superuser_reserved_connections = 60' >/etc/postgresql/15/main/conf.d/reserved.conf")
     check("the node does not start", victim.run("pg_ctlcluster 15 main restart", check=False).returncode != 0)
     victim.shell(block("docs/RUNBOOK.md", "debian_clusters", "tee") + "pg_ctlcluster 15 main start")
     victim.wait_for("SELECT has_quorum FROM quorum.status", "t")

@@ -27,6 +27,7 @@
 #include "base/util/run_sql.h"
 #include "ipc/rows_to_keep.h"
 #include "replica/config/stored_config.h"
+#include "transaction/reads/read_barrier.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -63,12 +64,6 @@ hash_of(const char *request)
 					  " FROM encode(sha256(convert_to($1, getdatabaseencoding())), 'hex') AS h", request);
 }
 
-static int
-compare_names(const ListCell *a, const ListCell *b)
-{
-	return strcmp(((ConfigItem *) lfirst(a))->name, ((ConfigItem *) lfirst(b))->name);
-}
-
 static void
 require_whole_database(void)
 {
@@ -86,8 +81,7 @@ check_here(const char *kind, const char *name, const char *value)
 {
 	ConfigItem	changed = {name, value};
 	NodeIdentity identity;
-	List	   *rules;
-	ListCell   *cell;
+	uint64		read_index;
 
 	if (kind == NULL || name == NULL)
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the name must not be null")));
@@ -95,18 +89,22 @@ check_here(const char *kind, const char *name, const char *value)
 	if (identity.is_witness)
 		return false;
 	require_whole_database();
-	if (strcmp(kind, CONFIG_SETTING) == 0)
+	if (strcmp(kind, CONFIG_SETTING) != 0)
 	{
-		check_stored_setting(name, value);
+		login_rules_check(&changed);
 		return true;
 	}
-	rules = stored_config_read(CONFIG_LOGIN_RULE);
-	foreach(cell, rules)
-		if (strcmp(((ConfigItem *) lfirst(cell))->name, name) == 0)
-			rules = foreach_delete_current(rules, cell);
-	rules = lappend(rules, &changed);
-	list_sort(rules, compare_names);
-	login_rules_check(rules);
+	check_stored_setting(&changed);
+
+	/*
+	 * The value may depend on a change that was stored a moment ago, so catch up before refusing it.
+	 * Waiting in every case would let a node whose apply has stopped block the change that cures it.
+	 */
+	if (!check_next_start(&changed, stored_config_unwritten(), DEBUG1))
+	{
+		(void) read_wait_for_quorum(READ_ACKNOWLEDGED, &read_index);
+		(void) check_next_start(&changed, stored_config_unwritten(), ERROR);
+	}
 	return true;
 }
 

@@ -27,6 +27,7 @@
 #include "base/util/worker_step.h"
 #include "ipc/node_problems.h"
 #include "ipc/service_changes.h"
+#include "replica/config/next_start.h"
 #include "replica/config/stored_config.h"
 #include "tables/table_definition.h"
 
@@ -43,7 +44,7 @@ static struct
 	List	   *settings;
 	List	   *rules;
 	List	   *lines;			/* ConfigVariables of postgresql.auto.conf */
-	const ConfigItem *item;		/* the setting that is being checked */
+	ConfigItem *item;			/* the setting that is being checked */
 	List	   *valid;			/* settings that have passed the check */
 	StringInfoData received;
 	StringInfoData differing;	/* names for the problem's detail */
@@ -147,24 +148,34 @@ write_lines(void)
 	{
 		const ConfigVariable *line = lfirst(cell);
 
-		appendStringInfo(&text, "%s = '", line->name);
-		for (const char *c = line->value; *c != '\0'; c++)
-		{
-			if (*c == '\'' || *c == '\\' || *c == '\n')
-				appendStringInfoChar(&text, *c == '\'' ? '\'' : '\\');
-			appendStringInfoChar(&text, *c == '\n' ? 'n' : *c);
-		}
-		appendStringInfoString(&text, "'\n");
+		append_setting_line(&text, line->name, line->value);
 	}
 	file_replace(PG_AUTOCONF_FILENAME, PG_AUTOCONF_FILENAME ".tmp", &text);
 }
 
 static bool
+is_listed(const ConfigItem *item, const char *received)
+{
+	return received != NULL && strstr(received, psprintf(",%s,", item->change_id)) != NULL;
+}
+
+static bool
 was_received(const ConfigItem *item)
 {
-	const char *received = value_in_file(RECEIVED_SETTING);
+	return is_listed(item, value_in_file(RECEIVED_SETTING));
+}
 
-	return received != NULL && strstr(received, psprintf(",%s,", item->change_id)) != NULL;
+List *
+stored_config_unwritten(void)
+{
+	const char *received = next_start_value(next_start_settings(NIL), RECEIVED_SETTING);
+	List	   *items = NIL;
+	ListCell   *cell;
+
+	foreach(cell, stored_config_read(CONFIG_SETTING))
+		if (!is_listed(lfirst(cell), received) && setting_can_be_stored(lfirst(cell)))
+			items = lappend(items, lfirst(cell));
+	return items;
 }
 
 static bool
@@ -201,20 +212,55 @@ apply_rules(void)
 		appendStringInfo(&pass.received, "%s,", ((ConfigItem *) lfirst(cell))->change_id);
 }
 
+/* The search compares all pairs of rules, so it is repeated only after a reload. */
+static void
+find_hidden_rule(void)
+{
+	static TimestampTz searched_at = 0;
+	static char hidden[PROBLEM_DETAIL_BYTES];
+
+	if (searched_at != PgReloadTime)
+	{
+		const char *found = login_rules_find_hidden(pass.rules);
+
+		strlcpy(hidden, found != NULL ? found : "", sizeof(hidden));
+		searched_at = PgReloadTime;
+	}
+	if (hidden[0] != '\0')
+		note_difference(hidden);
+}
+
 /*
+ * A cluster that stores no rules changes no file.  If it comes from a backup that is older than its
+ * first rule, the block in the file admits clients that quorum.configuration does not show.
+ */
+static void
+find_foreign_rules(void)
+{
+	if (database_is_replicated() && login_rules_are_foreign())
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("pg_hba.conf has a block of login rules that the restored cluster does not store")));
+}
+
+/*
+ * A value that needs another one, which comes later in the order of names, fails in this pass and
+ * succeeds in the next.  So the file never has a combination with which the server does not start.
+ *
  * After ALTER SYSTEM RESET the stored value returns.  But not one that is read at the start: its line
  * may have been deleted because the server did not start with it.
  */
 static void
 check_item(void)
 {
-	const ConfigItem *item = pass.item;
+	ConfigItem *item = pass.item;
 
 	MemoryContextSwitchTo(pass.context);
 	if (was_received(item) && needs_restart(item->name))
 		return;
-	check_stored_setting(item->name, item->value);
-	pass.valid = lappend(pass.valid, (void *) item);
+	check_stored_setting(item);
+	(void) check_next_start(item, pass.valid, ERROR);
+	pass.valid = lappend(pass.valid, item);
 }
 
 static bool
@@ -293,6 +339,8 @@ apply_all(void)
 
 	if (pass.rules != NIL && !try_step(apply_rules))
 		note_difference("pg_hba.conf");
+	else if (pass.rules != NIL && !pass.needs_reload)
+		(void) try_step(find_hidden_rule);
 	(void) try_step(read_lines);
 	foreach(cell, pass.settings)
 	{
@@ -328,6 +376,7 @@ stored_config_apply(void)
 	static Deadline due = 0;
 	static uint32 logged = 0;
 	uint32		checksum;
+	NodeIdentity identity;
 
 	if (reloaded_at == PgReloadTime && !deadline_has_passed(due) && !stored_config_has_changed())
 		return ms_until(due);
@@ -356,6 +405,10 @@ stored_config_apply(void)
 		apply_all();
 	else
 		due = deadline_in_ms(UNUSED_INTERVAL_MS);
+	shmem_get_identity(&identity);
+	if (pass.rules == NIL && identity.generation.number > 0 && !identity.is_witness &&
+		!try_step(find_foreign_rules))
+		note_difference("pg_hba.conf");
 	if (pass.differing.len > 0)
 		node_problem_set(PROBLEM_STORED_CONFIG_DIFFERS, pass.differing.data);
 	else
@@ -366,7 +419,8 @@ stored_config_apply(void)
 	if (pass.error != NULL && checksum != logged)
 		ereport(LOG,
 				(errcode(pass.error->sqlerrcode),
-				 errmsg("could not apply the stored configuration: %s", pass.error->message)));
+				 errmsg("could not apply the stored configuration: %s", pass.error->message),
+				 pass.error->detail != NULL ? errdetail_internal("%s", pass.error->detail) : 0));
 	logged = checksum;
 	return ms_until(due);
 }

@@ -1,8 +1,7 @@
 /*
  * login_rules.c
- *	  The marked block of pg_hba.conf that holds the cluster's login rules; see stored_config.h.
+ *	  Checks the cluster's login rules, and writes them to pg_hba.conf; see stored_config.h.
  *
- * The block is added at the end, so a node's own rules come first, and stays wherever it is moved.
  * The server's own parser reads a copy of the new file before that replaces the old one.
  *
  * Process: client backends, which only check, and the check worker.  Locks: those of its queries.
@@ -14,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "common/ip.h"
 #include "miscadmin.h"
@@ -26,17 +26,17 @@
 #include "base/util/conninfo.h"
 #include "base/util/file_bytes.h"
 #include "base/util/run_sql.h"
+#include "replica/config/hba_block.h"
 #include "replica/config/stored_config.h"
 
-#define BEGIN_MARK "# BEGIN pg_quorum"	/* the cluster's ID follows */
-#define END_MARK "# END pg_quorum\n"
 #define QUIET_SECONDS 2
 
 /*
  * Finds a peer whose login would change.  $1 and $2 are the old and the new rules, $3 the members'
  * addresses, and $4 and $5 the role and the connection string by which they log in here.  "matches"
  * is NULL for a rule that is not evaluated, such as one with a host name: any rule up to the first
- * certain match may then decide.
+ * certain match may then decide.  The superuser on the socket, whom quorumctl and pg_dump need, is
+ * the login without an OID.  Its method may change, as long as it is admitted.
  */
 static const char lockout_query[] =
 	"WITH peer AS (SELECT oid, rolname::text FROM pg_roles WHERE rolname = $4 OR rolcanlogin AND oid IN"
@@ -45,8 +45,10 @@ static const char lockout_query[] =
 	"     current_setting('ssl')::bool AND $5 !~ 'sslmode\\W+(disable|allow)' AS ssl"
 	"   FROM peer, unnest(string_to_array(trim($3), ' ')) AS a"
 	"   UNION SELECT peer.*, client_addr, ssl FROM peer JOIN pg_stat_activity ON usesysid = peer.oid"
-	"     JOIN pg_stat_ssl USING (pid) WHERE client_addr IS NOT NULL),"
-	" rule AS (SELECT login, is_new, ordinality, auth_method || coalesce(options, '{}')::text AS method,"
+	"     JOIN pg_stat_ssl USING (pid) WHERE client_addr IS NOT NULL"
+	"   UNION SELECT NULL, pg_get_userbyid(" CppAsString2(BOOTSTRAP_SUPERUSERID) "), NULL, false),"
+	" rule AS (SELECT login, is_new, ordinality, CASE WHEN login.oid IS NULL AND auth_method <> 'reject'"
+	"     THEN 'trust{}' ELSE auth_method || coalesce(options, '{}')::text END AS method,"
 	"     type = ANY (CASE WHEN client IS NULL THEN '{local}' WHEN ssl THEN '{host,hostssl,hostnogssenc}'"
 	"                 ELSE '{host,hostnossl,hostnogssenc}'::text[] END)"
 	"     AND (database && ARRAY['all', current_database()::text]"
@@ -69,125 +71,99 @@ static const char lockout_query[] =
 	"   OR NOT array_agg(method) FILTER (WHERE is_new) <@"
 	"     (array_agg(method) FILTER (WHERE NOT is_new) || 'trust{}'::text))";
 
-/* A rule must stay one line of the block, and must not make the server read another file. */
-static void
-check_text(const ConfigItem *rule)
-{
-	const char *text = rule->value;
-	bool		is_valid = strncmp(text, "host", 4) == 0 || strncmp(text, "local", 5) == 0;
+/* Does rule a match every connection that rule b matches, as far as this one field goes? */
+#define HAS_TYPE(a, b) "(" #a ".type = " #b ".type OR " #a ".type = 'host' AND " #b ".type <> 'local')"
+#define HAS_ROLES(a, b) "('all' = ANY (" #a ".roles) OR " #b ".user_name <@ " #a ".roles)"
+#define HAS_DATABASES(a, b) \
+	"(" #b ".database <@ " #a ".database OR 'all' = ANY (" #a ".database) AND " #b ".database <> '{replication}')"
+#define HAS_ADDRESSES(a, b) \
+	"(CASE WHEN " #a ".type = 'local' OR " #a ".address = 'all' THEN true" \
+	"      WHEN " #b ".address = 'all' THEN host(" #a ".mask) = '0.0.0.0'" \
+	"      WHEN family(" #a ".mask) = family(" #b ".mask)" \
+	"        THEN " #b ".mask & " #a ".mask = " #a ".mask AND " #b ".network & " #a ".mask = " #a ".network" \
+	"      ELSE " #a ".address = " #b ".address END IS TRUE)"
+#define EITHER(has) "(" has(e, s) " OR " has(s, e) ")"
 
-	for (const char *c = text; is_valid && *c != '\0'; c++)
-		is_valid = ((unsigned char) *c >= ' ' || *c == '\t') && !(*c == '\\' && c[1] == '\0') &&
-			!(*c == '@' && strchr(" \t,", c[-1]) != NULL);
-	if (!is_valid)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("login rule \"%s\" is not a single line of pg_hba.conf", rule->name),
-				 errdetail("A rule begins with its connection type, and includes no file with @.")));
-}
-
-static const char *
-find_line(const char *text, const char *line)
-{
-	for (const char *found = text; (found = strstr(found, line)) != NULL; found++)
-		if (found == text || found[-1] == '\n')
-			return found;
-	return NULL;
-}
+/*
+ * Finds each stored rule s that an earlier line e with another method hides.  $1 has all rules, and
+ * the stored ones are on lines $2 to $3.  A line hides a rule wholly if it matches all of the rule's
+ * connections.  It hides a rule in part if it admits more roles, and matches some of the connections;
+ * a line for fewer roles is a deliberate exception.  Host names and regular expressions are compared
+ * only as text.
+ *
+ * Most files admit all roles from the machine itself.  So a part counts always if a remote client
+ * escapes a rule that rejects.  If the client is remote or the rule rejects, it counts only with $4.
+ */
+static const char hidden_query[] =
+	"WITH rule AS MATERIALIZED (SELECT ordinality, line_number, type, database, user_name, address,"
+	"     netmask::inet AS mask, CASE WHEN netmask IS NOT NULL THEN address::inet & netmask::inet END AS network,"
+	"     auth_method || coalesce(options, '{}')::text AS method,"
+	"     address ~ '^(127[.].*|::1|localhost|samehost)$' OR type = 'local' AS is_local,"
+	"     line_number BETWEEN $2 AND $3 AND NOT (fields->>'is_included')::bool AS is_stored,"
+	"     user_name || ARRAY(SELECT unnest(ARRAY[r.rolname::text, '+' || r.rolname])"
+	"       FROM unnest(user_name) AS name JOIN pg_roles AS g ON name = '+' || g.rolname, pg_roles AS r"
+	"       WHERE NOT r.rolsuper AND pg_has_role(r.oid, g.oid, 'member')) AS roles"
+	"   FROM json_array_elements($1::json) WITH ORDINALITY AS j(fields),"
+	"     json_populate_record(NULL::pg_hba_file_rules, fields) WHERE type IS NOT NULL),"
+	" hiding AS (SELECT DISTINCT ON (s.ordinality) s.line_number, e.line_number AS earlier, is_whole, differs"
+	"   FROM rule AS s, rule AS e, LATERAL (SELECT"
+	"       " HAS_TYPE(e, s) " AND " HAS_DATABASES(e, s) " AND " HAS_ADDRESSES(e, s) " AS is_whole,"
+	/* The method md5 uses SCRAM for every role that could pass scram-sha-256. */
+	"       e.method <> s.method AND (e.method, s.method) <> ('md5{}', 'scram-sha-256{}') AS differs) AS l"
+	"   WHERE s.is_stored AND e.ordinality < s.ordinality AND " HAS_ROLES(e, s) " AND (is_whole OR"
+	"     differs AND e.method <> 'reject{}' AND NOT " HAS_ROLES(s, e) " AND " EITHER(HAS_TYPE)
+	"     AND (" EITHER(HAS_DATABASES) " OR e.database && s.database) AND " EITHER(HAS_ADDRESSES)
+	"     AND (s.method = 'reject{}')::int + (NOT e.is_local)::int + $4::int >= 2)"
+	"   ORDER BY s.ordinality, e.ordinality)"
+	" SELECT line_number, earlier, is_whole FROM hiding WHERE differs ORDER BY line_number";
 
 static char *
-read_hba_file(void)
+read_text(const char *path)
 {
 	StringInfoData text;
 
-	if (!file_read(HbaFileName, MaxAllocSize / 4, &text) || text.len == 0 || strlen(text.data) != text.len)
+	if (!file_read(path, MaxAllocSize / 4, &text) || text.len == 0 || strlen(text.data) != text.len)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
-				 errmsg("file \"%s\" is missing, empty, or not text", HbaFileName)));
+				 errmsg("file \"%s\" is missing, empty, or not text", path)));
 	return text.data;
 }
 
-static char *
-lines_of(List *rules)
+static void
+write_text(const char *path, const char *text)
 {
-	StringInfoData lines;
-	ListCell   *cell;
+	StringInfoData content;
 
-	initStringInfo(&lines);
-	foreach(cell, rules)
-	{
-		const ConfigItem *rule = lfirst(cell);
-
-		if (rule->value == NULL)
-			continue;
-		check_text(rule);
-		appendStringInfo(&lines, "%s\n", rule->value);
-	}
-	return lines.data;
-}
-
-/* Returns whether the new text differs from the old. */
-static bool
-compose(const char *old, List *rules, StringInfo text)
-{
-	const char *begin = find_line(old, BEGIN_MARK);
-	const char *end = find_line(old, END_MARK);
-	const char *lines = lines_of(rules);
-	NodeIdentity identity;
-	char	   *mark;
-
-	if ((begin == NULL) != (end == NULL) || (begin != NULL && end < begin))
-		ereport(ERROR,
-				(errcode(ERRCODE_CONFIG_FILE_ERROR),
-				 errmsg("the block of pg_quorum in file \"%s\" lacks a mark", HbaFileName),
-				 errhint("Delete the rest of the block.")));
-	shmem_get_identity(&identity);
-	mark = psprintf(BEGIN_MARK " %016llx:", (unsigned long long) identity.cluster_id);
-	initStringInfo(text);
-	if (begin == NULL)
-		appendStringInfo(text, "%s\n", old);
-	else
-	{
-		const char *body = strchr(begin, '\n') + 1;
-		char	   *old_lines = pnstrdup(body, end - body);
-
-		appendBinaryStringInfo(text, old, (int) (begin - old));
-
-		/*
-		 * Another cluster's rules become the node's own.  But a cluster that was restored from a
-		 * backup has a new ID and the same rules, and must still be able to revoke them.
-		 */
-		if (strncmp(begin, mark, strlen(mark)) != 0 && strcmp(old_lines, lines) != 0)
-		{
-			appendStringInfo(text, "%s%s\n", old_lines, end + strlen(END_MARK));
-			end = NULL;
-		}
-	}
-	appendStringInfo(text, "%s the cluster's login rules; changes here are overwritten\n%s%s", mark, lines,
-					 end != NULL ? end : END_MARK);
-	return strcmp(text->data, old) != 0;
+	initStringInfo(&content);
+	appendStringInfoString(&content, text);
+	file_replace(path, path, &content);
 }
 
 /* Column 0 has the rules as JSON, and column 1 the first error. */
 static SqlResult
 parse_hba_file(void)
 {
-	/* A rule that has a type was parsed: its error only says that it cannot match. */
+	/*
+	 * A rule that has a type was parsed: its error only says that it cannot match.  The column
+	 * file_name came with PostgreSQL 16, as did the inclusion of other files.
+	 */
 	return sql_execute("SELECT coalesce(json_agg(r), '[]'), min(format('Line %s: %s.', line_number,"
 					   "   coalesce(error, 'invalid rule'))) FILTER (WHERE type IS NULL)"
-					   " FROM pg_hba_file_rules AS r",
+					   " FROM (SELECT *, to_json(h)->>'file_name' <> current_setting('hba_file') IS TRUE"
+					   "       AS is_included FROM pg_hba_file_rules AS h) AS r",
 					   (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_READ_ONLY});
 }
 
-static void
-parse_text(const StringInfoData *text, SqlResult *rules)
+static SqlResult
+parse_text(const char *text)
 {
 	char	   *real_name = HbaFileName;
 	char	   *copy = psprintf("%s.quorum%d", real_name, MyProcPid);	/* relative includes work */
+	SqlResult  *rules = palloc(sizeof(SqlResult));
 
 	PG_TRY();
 	{
-		file_replace(copy, copy, text);
+		write_text(copy, text);
 		HbaFileName = copy;
 		*rules = parse_hba_file();
 	}
@@ -197,6 +173,7 @@ parse_text(const StringInfoData *text, SqlResult *rules)
 		(void) unlink(copy);
 	}
 	PG_END_TRY();
+	return *rules;
 }
 
 static void
@@ -255,32 +232,141 @@ check_peers(const char *old_rules, const char *new_rules)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("the login rules could lock out role \"%s\" from %s",
 						sql_text(&found, 0, 0), sql_text(&found, 0, 1)),
-				 errdetail("Another node logs in that way, and would meet another method or no rule."),
-				 errhint("Keep a rule for +quorum_peer before the other rules.")));
+				 errdetail("A node or its administrator logs in that way, and would meet another method or no rule."),
+				 errhint("Keep the rules for +quorum_peer and the local superuser before the other rules.")));
 }
 
-static void
-check_file(const StringInfoData *text)
+/* Returns the rules of the text, as JSON. */
+static const char *
+check_text(const char *text)
 {
 	SqlResult	old_rules = parse_hba_file();
-	SqlResult	new_rules;
+	SqlResult	new_rules = parse_text(text);
 
-	parse_text(text, &new_rules);
 	if (sql_text(&new_rules, 0, 1) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("pg_hba.conf would not be valid with the login rules"),
 				 errdetail_internal("%s", sql_text(&new_rules, 0, 1))));
 	check_peers(sql_text(&old_rules, 0, 0), sql_text(&new_rules, 0, 0));
+	return sql_text(&new_rules, 0, 0);
+}
+
+/* Each row has the line of a stored rule, the line that hides it, and whether it does so wholly. */
+static SqlResult
+find_hidden(const HbaText *file, const char *parsed_rules, bool wants_all)
+{
+	Oid			types[] = {TEXTOID, INT4OID, INT4OID, BOOLOID};
+	Datum		values[] = {CStringGetTextDatum(parsed_rules), Int32GetDatum(file->first_line),
+	Int32GetDatum(file->first_line + list_length(file->rules) - 1), BoolGetDatum(wants_all)};
+
+	return sql_execute(hidden_query, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_READ_ONLY,
+					   .parameters = {lengthof(types), types, values}});
+}
+
+/* NULL if the line is outside the block. */
+static const ConfigItem *
+rule_on_line(const HbaText *file, int line)
+{
+	int			index = line - file->first_line;
+
+	return index >= 0 && index < list_length(file->rules) ? list_nth(file->rules, index) : NULL;
+}
+
+static void
+warn_if_hidden(const HbaText *file, const char *parsed_rules, const ConfigItem *change)
+{
+	SqlResult	hidden = find_hidden(file, parsed_rules, true);
+
+	for (uint64 i = 0; i < hidden.row_count; i++)
+	{
+		int			earlier_line = (int) sql_number(&hidden, i, 1);
+		const ConfigItem *rule = rule_on_line(file, (int) sql_number(&hidden, i, 0));
+		const ConfigItem *earlier = rule_on_line(file, earlier_line);
+
+		if (rule == change || earlier == change)
+			ereport(WARNING,
+					(errcode(ERRCODE_WARNING),
+					 sql_text(&hidden, i, 2)[0] == 't' ?
+					 errmsg("login rule \"%s\" has no effect", rule->name) :
+					 errmsg("login rule \"%s\" has no effect on some connections", rule->name),
+					 earlier != NULL ?
+					 errdetail("Login rule \"%s\" matches first.", earlier->name) :
+					 errdetail("Line %d of this node's pg_hba.conf matches first.", earlier_line),
+					 earlier != NULL ?
+					 errhint("Rules apply in the order of their names.") :
+					 errhint("On each node, remove that line, or move it below the block of pg_quorum.")));
+	}
+}
+
+/* A copy outside the block outlives the rule.  Release 1.3 left such copies after a restore. */
+static void
+warn_if_copied(const HbaText *file, const ConfigItem *old_rule)
+{
+	ListCell   *cell;
+
+	foreach(cell, file->own_lines)
+		if (strcmp(lfirst(cell), old_rule->value) == 0)
+		{
+			ereport(WARNING,
+					(errcode(ERRCODE_WARNING),
+					 errmsg("this node's pg_hba.conf has a copy of the former login rule \"%s\"", old_rule->name),
+					 errdetail("The copy is outside the block of pg_quorum, and stays in effect."),
+					 errhint("Remove that line on each node, and reload the configuration.")));
+			return;
+		}
+}
+
+static int
+compare_names(const ListCell *a, const ListCell *b)
+{
+	return strcmp(((ConfigItem *) lfirst(a))->name, ((ConfigItem *) lfirst(b))->name);
 }
 
 void
-login_rules_check(List *rules)
+login_rules_check(ConfigItem *change)
 {
-	StringInfoData text;
+	List	   *rules = list_make1(change);
+	const ConfigItem *old_rule = NULL;
+	HbaText		file;
+	ListCell   *cell;
 
-	if (compose(read_hba_file(), rules, &text))
-		check_file(&text);
+	foreach(cell, stored_config_read(CONFIG_LOGIN_RULE))
+		if (strcmp(((ConfigItem *) lfirst(cell))->name, change->name) == 0)
+			old_rule = lfirst(cell);
+		else
+			rules = lappend(rules, lfirst(cell));
+	list_sort(rules, compare_names);
+	file = hba_block_compose(read_text(HbaFileName), rules);
+	if (file.is_changed)
+		warn_if_hidden(&file, check_text(file.text), change);
+	if (old_rule != NULL && old_rule->value != NULL &&
+		(change->value == NULL || strcmp(change->value, old_rule->value) != 0))
+		warn_if_copied(&file, old_rule);
+}
+
+void
+login_rules_check_file(const char *path)
+{
+	(void) check_text(read_text(path));
+}
+
+char *
+login_rules_find_hidden(List *rules)
+{
+	HbaText		file = hba_block_compose(read_text(HbaFileName), rules);
+	SqlResult	parsed = parse_hba_file();
+	SqlResult	hidden = find_hidden(&file, sql_text(&parsed, 0, 0), false);
+
+	if (file.is_changed || hidden.row_count == 0)
+		return NULL;
+	return psprintf("pg_hba.conf line %s (hidden by line %s)", sql_text(&hidden, 0, 0), sql_text(&hidden, 0, 1));
+}
+
+bool
+login_rules_are_foreign(void)
+{
+	return hba_block_is_foreign(read_text(HbaFileName));
 }
 
 bool
@@ -307,13 +393,13 @@ copy_permissions(const char *path, const struct stat *from)
 bool
 login_rules_write(List *rules)
 {
-	char	   *old = read_hba_file();
+	char	   *old = read_text(HbaFileName);
+	HbaText		file = hba_block_compose(old, rules);
 	char		path[PATH_MAX];
 	char	   *copy;
-	StringInfoData text;
 	struct stat status;
 
-	if (!compose(old, rules, &text))
+	if (!file.is_changed)
 		return false;
 
 	/* A symbolic link stays one. */
@@ -321,13 +407,13 @@ login_rules_write(List *rules)
 		ereport(ERROR,
 				(errcode_for_file_access(),
 				 errmsg("could not write file \"%s\": %m", HbaFileName)));
-	check_file(&text);
+	(void) check_text(file.text);
 	copy = psprintf("%s.quorum", path);
-	file_replace(copy, copy, &text);
+	write_text(copy, file.text);
 	copy_permissions(copy, &status);
 
 	/* Editors take no lock, so look once more, after all that is slow. */
-	if (login_rules_are_being_edited() || strcmp(read_hba_file(), old) != 0)
+	if (login_rules_are_being_edited() || strcmp(read_text(HbaFileName), old) != 0)
 	{
 		(void) unlink(copy);
 		ereport(ERROR,

@@ -34,6 +34,9 @@ extern void stored_config_check_owner(void);
 /* This node's ConfigItems of one kind, in the order of their names. */
 extern List *stored_config_read(const char *kind);
 
+/* The stored settings that this node has yet to write to its file. */
+extern List *stored_config_unwritten(void);
+
 /* For the check worker, outside a transaction.  Returns the milliseconds until it is due again. */
 extern long stored_config_apply(void);
 
@@ -42,13 +45,34 @@ extern bool stored_config_has_changed(void);
 
 /* ---- check_setting.c ---- */
 
-/* Raises an error unless this node could take the value from the cluster.  NULL is a reset. */
-extern void check_stored_setting(const char *name, const char *value);
+/* Raises an error unless this node could take the value from the cluster.  A NULL value is a reset. */
+extern void check_stored_setting(const ConfigItem *change);
+
+/* Could a configuration file hold this change, and does the setting belong to the cluster? */
+extern bool setting_can_be_stored(const ConfigItem *change);
+
+/*
+ * Would the node still start and work if that change followed the earlier ones, which are not in its
+ * files yet?  If not, reports why at elevel.  The change must have passed check_stored_setting().
+ */
+extern bool check_next_start(ConfigItem *change, List *earlier, int elevel);
 
 /* ---- login_rules.c ---- */
 
-/* Raises an error unless pg_hba.conf would parse with these ConfigItems, and still admit the peers. */
-extern void login_rules_check(List *rules);
+/*
+ * Raises an error unless pg_hba.conf would parse after this change, and still admit the peers and the
+ * local superuser.  Warns if another line would defeat the change.
+ */
+extern void login_rules_check(ConfigItem *change);
+
+/* Raises the same errors for a file that is to replace pg_hba.conf. */
+extern void login_rules_check_file(const char *path);
+
+/* Names the first of these written rules that an earlier line hides, or returns NULL. */
+extern char *login_rules_find_hidden(List *rules);
+
+/* Does pg_hba.conf have a block with the rules of another cluster? */
+extern bool login_rules_are_foreign(void);
 
 /* Was pg_hba.conf modified a moment ago, so that it may be incomplete?  Needs no transaction. */
 extern bool login_rules_are_being_edited(void);

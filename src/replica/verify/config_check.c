@@ -24,6 +24,7 @@
 #include "ipc/config_digest.h"
 #include "ipc/node_problems.h"
 #include "log/markers/markers.h"
+#include "replica/config/next_start.h"
 #include "replica/verify/config_check.h"
 #include "replica/verify/findings.h"
 
@@ -44,6 +45,22 @@ query(const char *sql)
 }
 
 /* ---- restarts ---- */
+
+/* Values that are valid by themselves may not go together.  The reason is logged once. */
+static bool
+trial_start_fails(void)
+{
+	static bool has_failed = false;
+	const char *why = next_start_try(next_start_settings(NIL));
+
+	if (why != NULL && !has_failed)
+		ereport(LOG,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("the server would not start with its changed settings"),
+				 errdetail("A trial start failed: %s.", why)));
+	has_failed = why != NULL;
+	return has_failed;
+}
 
 /*
  * pg_file_settings has the same error for an invalid value as for one that needs a restart, but
@@ -75,6 +92,11 @@ check_restart(void)
 	if (sql_text(&found, 0, 1) != NULL)
 	{
 		node_problem_set(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 1));
+		return;
+	}
+	if (sql_text(&found, 0, 0) != NULL && trial_start_fails())
+	{
+		node_problem_set(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
 		return;
 	}
 

@@ -100,7 +100,11 @@ $files = files_of_n1();
 $n1->ctl_is([ 'config', $n1->server, 'shared_preload_libraries', 'pg_quorum, pg_stat_statments' ], 3,
 	qr/library "pg_stat_statments" .* is not installed/, 'a mistyped library is refused');
 $n1->ctl_is([ 'config', $n1->server, 'shared_preload_libraries', '$libdir/plpgsql, pg_quorum', '--dry-run' ], 0, qr/would set/, 'installed libraries are accepted');
-append_to_file("$_->{data}/new.key", '') foreach $n1, $n2;
+foreach my $node ($n1, $n2)
+{
+	append_to_file("$node->{data}/new.key", slurp_file($node->sql('SHOW ssl_key_file')));
+	chmod(0600, "$node->{data}/new.key");
+}
 $n1->ctl_is([ 'config', $n1->server, 'ssl_key_file', 'new.key' ], 3, qr/node "n3": .*cannot read file "new.key"/, 'a file that the last node lacks is refused');
 is(files_of_n1(), $files, 'the first node has written nothing');
 $n1->ctl_is([ 'config', $n1->server, 'work_mem', '5MB' ], 3, qr/may not change work_mem on node "n2"/, 'a change needs the privilege on all nodes');

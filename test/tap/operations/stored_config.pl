@@ -153,9 +153,10 @@ unlike(files(), qr/nonsense|^include = /m, 'and no file has it');
 $n2->sql($_) foreach q{SELECT quorum.set_server_setting('include', NULL)}, q{SELECT quorum.set_login_rule('z', NULL)};
 shows($n3, $problem, '', 'its removal cures that');
 
-# ---- A value that is valid by itself keeps a node from starting.
-$n2->sql(setting('superuser_reserved_connections', 5000));
+# ---- A value is accepted, but the node's own file then gets one that does not go with it.
+$n2->sql(setting('superuser_reserved_connections', 15));
 shows($n3, q{SELECT pending_restart FROM pg_settings WHERE name = 'superuser_reserved_connections'}, 't', 'a restart is pending');
+$n3->append_conf('postgresql.conf', 'max_connections = 15');
 $n3->stop;
 ok(!run_log([ 'pg_ctl', '-D', $n3->data_dir, '-l', $n3->logfile, '-w', 'start' ]), 'the node does not start');
 append_to_file(file_of($n3, 'postgresql.auto.conf'), "superuser_reserved_connections = 3\n");
