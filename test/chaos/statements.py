@@ -387,6 +387,9 @@ DATABASES = {
         'ALTER DATABASE {d} RESET ALL',
         'ALTER DATABASE {d} CONNECTION LIMIT 5{x}',
         "COMMENT ON DATABASE {d} IS '{r}'"]),
+    'update-pg-database': Kind('', [
+        "UPDATE pg_database SET datconnlimit = 5{x} WHERE datname = '{d}'",
+        "UPDATE pg_database SET datallowconn = true, datistemplate = false WHERE datname = '{d}'"]),
     'drop-database': Kind('', ['DROP DATABASE {d}', 'DROP DATABASE {d} WITH (FORCE)']),
     'database-role': Kind('', [
         'CREATE ROLE r{new}',

@@ -108,6 +108,7 @@ extern void drawn_run(QueryCall *call);
 extern void capture_run(QueryCall *call);
 
 extern void barrier_finish(QueryCall *call);
+extern void other_databases_finish(QueryCall *call);
 extern void catalog_writes_finish(QueryCall *call);
 extern void foreign_finish(QueryCall *call);
 extern void capture_finish(QueryCall *call);

@@ -10,7 +10,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/sysattr.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
@@ -26,16 +25,15 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/rel.h"
-#include "utils/snapmgr.h"
 
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
-#include "base/util/catalog_scan.h"
 #include "base/util/hook_call.h"
 #include "schema/capture/catalog_updates.h"
 #include "schema/capture/catalog_writes.h"
+#include "schema/capture/database_updates.h"
 #include "schema/common/schema_tables.h"
 #include "transaction/capture/complete.h"
 #include "transaction/capture/written_tables.h"
@@ -133,39 +131,7 @@ updates_only(ResultRelInfo *result, EState *state, const AttrNumber *columns)
 	return bms_is_empty(others);
 }
 
-/* Has the query written the current version of a replicated database's row in pg_database? */
-static bool
-has_updated_replicated_database(EState *state)
-{
-	ListCell   *cell;
-
-	foreach(cell, catalog_scan(DatabaseRelationId, InvalidOid, SnapshotSelf, 0, NULL))
-	{
-		HeapTuple	row = lfirst(cell);
-
-		if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
-			HeapTupleHeaderGetCmin(row->t_data) >= state->es_output_cid &&
-			database_name_is_shared(((Form_pg_database) GETSTRUCT(row))->oid))
-			return true;
-	}
-	return false;
-}
-
-static bool
-changes_database_properties(ResultRelInfo *result, EState *state)
-{
-	static const AttrNumber replicated[] = {Anum_pg_database_datdba, Anum_pg_database_datistemplate,
-											Anum_pg_database_datconnlimit, Anum_pg_database_datacl};
-
-	for (int i = 0; i < lengthof(replicated); i++)
-		if (bms_is_member(replicated[i] - FirstLowInvalidHeapAttributeNumber, ExecGetUpdatedCols(result, state)))
-			return has_updated_replicated_database(state);
-	return instance_is_replicated() &&
-		bms_is_member(Anum_pg_database_datname - FirstLowInvalidHeapAttributeNumber,
-					  ExecGetUpdatedCols(result, state)) && has_updated_replicated_database(state);
-}
-
-/* Each node has its own planner statistics, and its own list of databases. */
+/* Each node has its own planner statistics. */
 static bool
 changes_definitions(ResultRelInfo *result, EState *state)
 {
@@ -180,8 +146,6 @@ changes_definitions(ResultRelInfo *result, EState *state)
 	/* Rails checks its fixtures by marking each foreign key as not valid, and validating it again. */
 	if (relid == ConstraintRelationId)
 		return !updates_only(result, state, validity);
-	if (relid == DatabaseRelationId)
-		return changes_database_properties(result, state);
 	return relid != StatisticRelationId && relid != StatisticExtDataRelationId;
 }
 
@@ -206,16 +170,14 @@ forces_extension_version(ResultRelInfo *result, EState *state)
 
 /*
  * An UPDATE is judged at COMMIT, since the transaction may undo it.  Returns false if the query has
- * written other rows too.  Those would not show inside a bracket, and pg_database has rows and
- * columns that belong to this node.
+ * written other rows too.  Those would not show inside a bracket.
  */
 static bool
 leave_to_commit(ResultRelInfo *result, EState *state)
 {
 	Oid			catalog = RelationGetRelid(result->ri_RelationDesc);
 
-	if (bms_is_empty(ExecGetUpdatedCols(result, state)) || catalog_bracket_is_open() ||
-		catalog == DatabaseRelationId)
+	if (bms_is_empty(ExecGetUpdatedCols(result, state)) || catalog_bracket_is_open())
 		return false;
 	catalog_rows_explain(catalog, catalog_updates_note(result->ri_RelationDesc, state));
 	return !list_member_oid(catalogs_unexplained(), catalog);
@@ -228,7 +190,12 @@ check_target(ResultRelInfo *result, EState *state)
 
 	if (!IsCatalogRelation(catalog) || forces_extension_version(result, state))
 		return;
-	if (changes_definitions(result, state) && !is_permitted() && !leave_to_commit(result, state))
+	if (RelationGetRelid(catalog) == DatabaseRelationId)
+	{
+		if (!is_permitted())
+			database_updates_replicate(result, state);
+	}
+	else if (changes_definitions(result, state) && !is_permitted() && !leave_to_commit(result, state))
 		catalog_updates_report(RelationGetRelid(catalog), NULL);
 	catalog_rows_explain_all(RelationGetRelid(catalog));
 }

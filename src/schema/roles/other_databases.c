@@ -8,7 +8,8 @@
  *
  * The rows decide, not the kind of statement: DROP OWNED, an extension's script or an UPDATE of
  * pg_authid change roles too, while most GRANTs concern no other node.  They are looked at after each
- * utility statement, and at COMMIT, if the transaction's counters show a write to such a catalog.
+ * utility statement, after each query that writes a shared catalog, and at COMMIT, if the transaction's
+ * counters show a write to such a catalog.
  *
  * Process: client backend.  Locks: ACCESS SHARE on the catalogs; those of database_state.h.
  */
@@ -17,17 +18,20 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_parameter_acl.h"
+#include "catalog/pg_shdepend.h"
 #include "catalog/pg_shdescription.h"
 #include "catalog/pg_shseclabel.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "utils/acl.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/database_state.h"
@@ -54,7 +58,10 @@ typedef enum Subject
 	SUBJECT_TAGGED_DATABASE
 } Subject;
 
-/* The others hold tablespaces, subscriptions, replication origins and dependencies. */
+/*
+ * The others hold tablespaces, subscriptions and replication origins, which are each node's own, and
+ * dependencies.  Most DDL writes pg_shdepend, so that is searched only after a direct change.
+ */
 static const Oid catalogs[] = {
 	AuthIdRelationId, AuthMemRelationId, ParameterAclRelationId, DbRoleSettingRelationId,
 	DatabaseRelationId, SharedDescriptionRelationId, SharedSecLabelRelationId
@@ -115,6 +122,11 @@ subject_of_row(Oid catalog, TupleTableSlot *row)
 		case SharedSecLabelRelationId:
 			return subject_of_object(oid_in(row, Anum_pg_shseclabel_classoid),
 									 oid_in(row, Anum_pg_shseclabel_objoid));
+		case SharedDependRelationId:
+			if (OidIsValid(oid_in(row, Anum_pg_shdepend_dbid)))
+				return subject_of_object(DatabaseRelationId, oid_in(row, Anum_pg_shdepend_dbid));
+			return subject_of_object(oid_in(row, Anum_pg_shdepend_classid),
+									 oid_in(row, Anum_pg_shdepend_objid));
 		default:
 			return SUBJECT_ROLES;
 	}
@@ -139,17 +151,22 @@ subject_in_catalog(Oid catalog, Snapshot before, Snapshot after)
 	return subject;
 }
 
+/* Looks at what the commands from `first` to just before `end` have written. */
 static Subject
-unchecked_subject(void)
+subject_of_commands(CommandId first, CommandId end, bool has_dependencies)
 {
-	Snapshot	after = RegisterSnapshot(GetLatestSnapshot());
-	SnapshotData before = *after;
+	Snapshot	latest = RegisterSnapshot(GetLatestSnapshot());
+	SnapshotData before = *latest;
+	SnapshotData after = *latest;
 	Subject		subject = SUBJECT_NONE;
 
-	before.curcid = first_unchecked;
+	before.curcid = first;
+	after.curcid = end;
+	if (has_dependencies)
+		subject = subject_in_catalog(SharedDependRelationId, &before, &after);
 	for (int i = 0; i < lengthof(catalogs) && subject == SUBJECT_NONE; i++)
-		subject = subject_in_catalog(catalogs[i], &before, after);
-	UnregisterSnapshot(after);
+		subject = subject_in_catalog(catalogs[i], &before, &after);
+	UnregisterSnapshot(latest);
 	return subject;
 }
 
@@ -239,16 +256,20 @@ has_written_elsewhere(void)
 }
 
 static void
-check_changes(bool are_permitted)
+judge(Subject subject)
 {
-	Subject		subject;
-
-	CommandCounterIncrement();
-	subject = are_permitted ? SUBJECT_NONE : unchecked_subject();
 	if (subject != SUBJECT_NONE && instance_is_replicated())
 		refuse_in_instance(subject);
 	else if (subject != SUBJECT_NONE)
 		report(subject);
+}
+
+static void
+check_changes(bool are_permitted, bool has_dependencies)
+{
+	CommandCounterIncrement();
+	if (!are_permitted)
+		judge(subject_of_commands(first_unchecked, GetCurrentCommandId(false), has_dependencies));
 	first_unchecked = GetCurrentCommandId(false);
 }
 
@@ -302,6 +323,15 @@ awaits_copy_of_home(void)
 	return !am_apply_worker && in_home_database() && !database_is_replicated() && instance_is_replicated();
 }
 
+static bool
+copies_dependencies(const Node *statement)
+{
+	const CopyStmt *copy = (const CopyStmt *) statement;
+
+	return IsA(statement, CopyStmt) && copy->is_from &&
+		RangeVarGetRelid(copy->relation, NoLock, true) == SharedDependRelationId;
+}
+
 void
 other_databases_utility(UtilityCall *call)
 {
@@ -314,8 +344,38 @@ other_databases_utility(UtilityCall *call)
 	utility_goes_on(call);
 	if (new_role != NULL && (is_local || awaits_copy_of_home()))
 		label_local_role(new_role);
-	if (!controls_transaction && has_written_elsewhere() && may_have_written())
-		check_changes(is_permitted);
+	if (controls_transaction || !has_written_elsewhere())
+		return;
+	if (may_have_written() || copies_dependencies(statement))
+		check_changes(is_permitted, copies_dependencies(statement));
+}
+
+/*
+ * A query is judged before its changes become visible, because it may have removed the row or the label
+ * by which a replicated database is recognized.  Later, its rows would also pass as those of the next
+ * utility statement, which may be permitted.
+ */
+void
+other_databases_finish(QueryCall *call)
+{
+	CommandId	command = call->query->estate->es_output_cid;
+	bool		is_shared = false;
+	bool		has_dependencies = false;
+	ListCell   *cell;
+
+	query_goes_on(call);
+	foreach(cell, call->query->estate->es_opened_result_relations)
+	{
+		Relation	table = ((ResultRelInfo *) lfirst(cell))->ri_RelationDesc;
+
+		is_shared |= table->rd_rel->relisshared;
+		has_dependencies |= RelationGetRelid(table) == SharedDependRelationId;
+	}
+	if (!is_shared || !has_written_elsewhere())
+		return;
+	if (quorum_ddl != DDL_LOCAL)
+		judge(subject_of_commands(Min(first_unchecked, command), command + 1, has_dependencies));
+	first_unchecked = Max(first_unchecked, command + 1);
 }
 
 pg_attribute_hot void
@@ -328,7 +388,7 @@ other_databases_xact(XactEvent event)
 		return;
 	}
 	if (has_written_elsewhere() && may_have_written())
-		check_changes(quorum_ddl == DDL_LOCAL);
+		check_changes(quorum_ddl == DDL_LOCAL, false);
 	if (relies_on_state)
 		check_state_again(event == XACT_EVENT_PRE_COMMIT);
 }

@@ -87,14 +87,17 @@ is($n2->sql(q{SELECT datconnlimit, (SELECT count(*) FROM pg_seclabels WHERE prov
 	FROM pg_database WHERE datname = 'postgres'}), '52|10', 'the replica has the limit and the labels');
 is($n1->query("$load SECURITY LABEL ON TABLE t1 IS 'invalid'")->{sqlstate}, '42602', 'the origin checks a label');
 
-foreach my $change ('datconnlimit = 9', 'datistemplate = false', 'datacl = NULL', 'datdba = 10')
+foreach my $change ('datacl = NULL', 'datdba = 10', 'encoding = 0')
 {
 	like($n1->query("UPDATE pg_database SET $change WHERE datname = 'postgres'")->{stderr},
 		qr/0A000: .*system catalog "pg_database"/, "UPDATE pg_database SET $change is refused");
 }
-is($n1->query(q{BEGIN; ALTER DATABASE postgres CONNECTION LIMIT 52; UPDATE pg_database SET datallowconn = true WHERE datname = 'postgres';
+is($n1->query(q{BEGIN; UPDATE pg_database SET datallowconn = true, datconnlimit = 53 WHERE datname = 'postgres';
 	UPDATE pg_database SET datconnlimit = -1 WHERE datname = 'template1'; COMMIT})->{stderr},
 	'', 'but not for other columns and databases');
+$cluster->wait_applied;
+is($n2->sql(q{SELECT datconnlimit FROM pg_database WHERE datname = 'postgres'}), '53', 'the replica has the updated limit');
+$n1->sql('ALTER DATABASE postgres CONNECTION LIMIT 52');
 
 # ---- from another database
 sub elsewhere { my ($node, $sql) = @_; return $node->query($sql, dbname => 'template1'); }

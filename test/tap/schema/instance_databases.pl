@@ -166,7 +166,7 @@ $cluster->all_show_in('c', 'SHOW work_mem', '9MB', 'a renamed database has its s
 assert_equal('after ALTER DATABASE');
 is($leader->query($_, dbname => 'c')->{sqlstate}, '55006', "refused: $_")
   foreach 'ALTER DATABASE postgres RENAME TO x', 'DROP DATABASE postgres WITH (FORCE)', 'DROP DATABASE c';
-$leader->refuses('a direct update', q{UPDATE pg_database SET datistemplate = false WHERE datname = 'own'}, '0A000', qr/catalog/);
+$leader->refuses('a direct update', q{UPDATE pg_database SET datname = 'x' WHERE datname = 'own'}, '0A000', qr/catalog/);
 
 # ---- DROP DATABASE ----
 

@@ -39,6 +39,42 @@ $migration->run('RESET lock_timeout; CREATE FUNCTION f() RETURNS int RETURN 1');
 $cluster->all_show_in('a', q{SELECT to_regproc('f')}, 'f', 'its next statement is replicated all the same');
 $_->finish foreach $migration, $blocker;
 
+# ---- direct changes of shared catalogs
+
+my $OPTIONS = q{SELECT datallowconn, datistemplate, datconnlimit FROM pg_database WHERE datname = 'a'};
+is($leader->sql(q{UPDATE pg_database SET datallowconn = false, datistemplate = true, datconnlimit = 40
+	WHERE datname = 'a' RETURNING datname}, dbname => 'template1'), 'a', 'an UPDATE of pg_database succeeds');
+$cluster->all_show_in('postgres', $OPTIONS, 'f|t|40', 'and closes the database on all nodes');
+$leader->sql(q{BEGIN; WITH opened AS (UPDATE pg_database SET datallowconn = true, datistemplate = false WHERE datname = 'a') SELECT;
+	SAVEPOINT s; UPDATE pg_database SET datconnlimit = -1; ROLLBACK TO s; COMMIT});
+$cluster->all_show_in('postgres', $OPTIONS, 't|f|40', 'another opens it again, and one that is rolled back changes nothing');
+
+$leader->sql("$local CREATE DATABASE own", timeout => 120);
+my $of_a = q{(SELECT oid FROM pg_database WHERE datname = 'a')};
+my $app = q{'app'::regrole};
+foreach my $database ('a', 'own')
+{
+	foreach my $sql (
+		q{UPDATE pg_database SET encoding = 8 WHERE datname = 'a'},
+		q{UPDATE pg_database SET oid = 4242 WHERE datname = 'a'},
+		q{DELETE FROM pg_database WHERE datname = 'a'},
+		q{UPDATE pg_authid SET rolsuper = true WHERE rolname = 'app'},
+		q{BEGIN; UPDATE pg_authid SET rolsuper = true WHERE rolname = 'app';
+			ALTER DATABASE postgres REFRESH COLLATION VERSION; COMMIT},
+		qq{INSERT INTO pg_db_role_setting VALUES ($of_a, $app, '{work_mem=1MB}')},
+		qq{COPY pg_db_role_setting FROM STDIN;\n0\t0\t{work_mem=1MB}\n\\.\n},
+		qq{DELETE FROM pg_shdepend WHERE refobjid = $app},
+		qq{DELETE FROM pg_shseclabel WHERE objoid = $of_a})
+	{
+		is($leader->query($sql, dbname => $database)->{sqlstate}, '0A000', "refused in $database: " . $sql =~ s/\n.*//sr);
+	}
+}
+is($leader->query(q{UPDATE pg_database SET datconnlimit = 1 WHERE datname = 'a'}, dbname => 'own')->{sqlstate}, '0A000',
+	'a local database cannot replicate an UPDATE');
+is($leader->query(q{UPDATE pg_database SET datconnlimit = 9, datacl = NULL WHERE datname = 'own'}, dbname => $_)->{stderr}, '',
+	"the row of a local database can be updated in $_") foreach 'a', 'own';
+$leader->sql("$local DROP DATABASE own", timeout => 120);
+
 $follower->refuses('a follower refuses DROP DATABASE', 'DROP DATABASE a', '25006', qr/read-only/);
 
 $follower->sql("$local UPDATE pg_database SET datname = 'lost' WHERE datname = 'a'");

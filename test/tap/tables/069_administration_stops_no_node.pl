@@ -121,4 +121,14 @@ $third->sql(q{INSERT INTO t (v) VALUES ('behind')});
 cmp_ok($third->sql('SELECT pg_current_xact_id()'), '>', 4_294_967_296, 'the transaction ids of a node have begun anew');
 all_is_well('transaction ids');
 
+# Roles and databases are each node's own, however they are changed.
+my $limits = q{SELECT datconnlimit, rolconnlimit FROM pg_database, pg_authid WHERE datname = 'postgres' AND rolname = 'pg_monitor'};
+foreach my $database ('postgres', 'template1')
+{
+	$first->sql(q{UPDATE pg_database SET datconnlimit = datconnlimit + 50, datacl = datacl WHERE datname = 'postgres';
+		UPDATE pg_authid SET rolconnlimit = rolconnlimit + 1 WHERE rolname = 'pg_monitor'}, dbname => $database);
+}
+all_is_well('shared catalogs');
+is(join(' ', map { $_->sql($limits) } $first, $second), '99|1 -1|-1', 'an UPDATE of shared catalogs stays on its node');
+
 done_testing();
