@@ -172,7 +172,8 @@ quarantine(uint64 index, uint64 table_id)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("a replicated table is quarantined on this node: its rows differ from those of a majority of the nodes"),
 			 errdetail("Table number %llu, found by the check at log index %llu.", (unsigned long long) table_id, (unsigned long long) index),
-			 errhint("See quorum.tables and quorum.diverging_keys(), and call quorum.repair() on this node.")));
+			 errhint("The majority can be wrong. Review quorum.diverging_keys() and save the rows that you "
+					 "need, before quorum.repair() on this node replaces them with the majority's.")));
 }
 
 static void

@@ -212,6 +212,9 @@ find_obstacle(const Peers *peers)
 	if (peers->count < 2)
 		return "no third data node would keep its copy, and the donor may be the damaged one. "
 			"Call quorum.resync() if the donor's data is right";
+	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
+		return "it would replace the rows of a quarantined table, and the majority can be wrong. "
+			"Save those rows, and call quorum.resync()";
 	if (has_resynchronized_today())
 		return "there was one less than 24 hours ago. Find the cause, and call quorum.resync()";
 	return NULL;

@@ -284,7 +284,8 @@ check_table(const Sender *sender, const SentTable *table)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node's copy of table \"%s\" is known to differ from that of a majority", get_rel_name(table->relid)),
-				 errhint("Use another node as the donor until quorum.repair() has been called on this one.")));
+				 errhint("Use another node as the donor until quorum.repair() has been called on this one. "
+						 "The majority can be wrong, so review quorum.diverging_keys() first.")));
 	if (table->state == REPLICATED_TABLE_COPYING && table->origin_node == sender->own_node_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

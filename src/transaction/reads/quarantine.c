@@ -78,7 +78,8 @@ refuse_if_quarantined(Oid relid)
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("table %s is quarantined on this node: its rows differ from those of a majority of the nodes", name),
 			 errdetail("The difference was found by the check at log index %llu.", (unsigned long long) table->quarantined_index),
-			 errhint("Connect to another node until an administrator has called quorum.repair('%s') on this one.", name)));
+			 errhint("Connect to another node until an administrator has called quorum.repair('%s') on this one. "
+					 "The majority can be wrong, so review quorum.diverging_keys() first.", name)));
 }
 
 /*

@@ -98,7 +98,8 @@ report_quarantine(void)
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("this node takes no writes: its copy of a replicated table differs from that of a majority of the nodes"),
 			 quarantine[0] != '\0' ? errdetail_internal("%s", quarantine) : 0,
-			 errhint("Connect to another node until an administrator has called quorum.repair() for the table on this one.")));
+			 errhint("Connect to another node until an administrator has called quorum.repair() for the table on this one. "
+					 "The majority can be wrong, so review quorum.diverging_keys() first.")));
 }
 
 void

@@ -180,6 +180,22 @@ if ($monitoring)
 	$monitoring->stop;
 }
 
+# ---- a quarantined table may have the only correct rows
+
+$n1->sql(q{CREATE TABLE ledger (id int PRIMARY KEY, note text); INSERT INTO ledger VALUES (1, 'majority')});
+$cluster->wait_applied;
+$n3->damage_table('ledger', { majority => 'minority' });
+$n3->start;
+$cluster->wait_applied;
+$n1->sql(q{SELECT quorum.verify('ledger')}, timeout => 60);
+stop_apply($n3);
+says($n3, qr/^no automatic resync: .*quarantined table, and the majority can be wrong/, 'no resync replaces them unasked');
+$n3->sql(q{SET quorum.ddl = local; SET quorum.read_consistency = local;
+	UPDATE pg_enum SET enumlabel = 'glad' WHERE enumlabel = 'other'});
+wait_with_retries('apply to resume', sub { $n3->status('resync_status IS NULL') eq 't' }, $n3);
+$n1->sql('DROP TABLE ledger');
+wait_for_apply($n3);
+
 # ---- the other limits
 
 $n3->sql('SET quorum.ddl = local; CREATE VIEW moods AS SELECT m FROM person');
