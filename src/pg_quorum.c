@@ -73,6 +73,7 @@
 #include "replica/resync/dead_files.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "replica/verify/check_worker.h"
+#include "replica/verify/schema_checker.h"
 #include "schema/extensions/applied_tables.h"
 #include "schema/relations/view_changes.h"
 #include "schema/roles/other_databases.h"
@@ -132,6 +133,7 @@ static const SharedArea *const shared_areas[] = {
 	&acceptor_marks_area,
 	&check_job_area,
 	&database_visit_area,
+	&schema_checker_area,
 	&quarantine_count_area,
 	&pinned_table_area,
 	&rows_to_keep_area,

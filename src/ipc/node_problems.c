@@ -82,6 +82,12 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"Raise max_worker_processes by one for each database that is written, and restart the server.",
 		.keeps_rank = true
 	},
+	[PROBLEM_DEFINITIONS_DIFFER] = {
+		"definitions_differ", "has definitions that differ from the leader's",
+		"Run quorum.verify_schema() in that database, and decide which node is right: the majority can "
+		"be wrong. Then set the property again in a migration, or resync the nodes that are wrong.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems

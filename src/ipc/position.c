@@ -322,8 +322,7 @@ tell_catalog_changes(void)
 	if (count == 0)
 		return;
 	SendSharedInvalidMessages(messages, count);
-	if (own_index == 0)			/* a worker's commit */
-		read_round_note_catalog_change();
+	read_round_note_catalog_change(own_index == 0);
 }
 
 void

@@ -57,6 +57,7 @@ typedef struct ReadRounds
 	pg_atomic_uint64 no_quorum_since_ms;	/* 0: there is one */
 	pg_atomic_uint32 gathers_entries;	/* 1: the apply worker has not been told yet of some that are chosen.  Consensus worker writes */
 	pg_atomic_uint64 catalog_changes;
+	pg_atomic_uint64 all_catalog_changes;
 	Reader		readers[FLEXIBLE_ARRAY_MEMBER];
 } ReadRounds;
 
@@ -90,6 +91,7 @@ initialize_shared(void)
 	pg_atomic_init_u64(&rounds->no_quorum_since_ms, monotonic_ms());
 	pg_atomic_init_u32(&rounds->gathers_entries, 0);
 	pg_atomic_init_u64(&rounds->catalog_changes, 0);
+	pg_atomic_init_u64(&rounds->all_catalog_changes, 0);
 }
 
 const SharedArea read_round_area = {
@@ -263,10 +265,18 @@ read_round_catalog_changes(void)
 	return pg_atomic_read_u64(&rounds->catalog_changes);
 }
 
-void
-read_round_note_catalog_change(void)
+uint64
+read_round_all_catalog_changes(void)
 {
-	pg_atomic_fetch_add_u64(&rounds->catalog_changes, 1);
+	return pg_atomic_read_u64(&rounds->all_catalog_changes);
+}
+
+void
+read_round_note_catalog_change(bool is_of_worker)
+{
+	if (is_of_worker)
+		pg_atomic_fetch_add_u64(&rounds->catalog_changes, 1);
+	pg_atomic_fetch_add_u64(&rounds->all_catalog_changes, 1);
 }
 
 /* ---- consensus worker ---- */

@@ -62,7 +62,10 @@ extern void read_round_hurry(uint64 index);
 
 /* How many transactions with catalog changes the workers have committed (transaction/reads/replan.c). */
 extern uint64 read_round_catalog_changes(void);
-extern void read_round_note_catalog_change(void);
+
+/* The same with the replicated transactions of this node's sessions. */
+extern uint64 read_round_all_catalog_changes(void);
+extern void read_round_note_catalog_change(bool is_of_worker);
 
 /* ---- consensus worker ---- */
 

@@ -17,6 +17,7 @@ extern void fix_text_settings(void);
 /* The start of the application_name of every connection that the extension opens. */
 #define INTERNAL_APPLICATION_PREFIX "pg_quorum "
 #define DUMP_APPLICATION_NAME INTERNAL_APPLICATION_PREFIX "dump"
+#define SCHEMA_CHECK_APPLICATION_NAME INTERNAL_APPLICATION_PREFIX "schema check"
 
 /* Values of libpq's parameter "options": for a connection to a peer, and for pg_dump. */
 extern const char *fixed_settings_of_connection(void);

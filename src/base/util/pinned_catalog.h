@@ -13,7 +13,8 @@
  *	   file can read as empty.  So a file counts only if pinned_file_is_current() says so, either
  *	   under a lock before it is read, or afterwards.
  *
- * Process: the backends of a donor, and that of the pg_dump which it runs.
+ * Process: the backends of a donor, and that of the pg_dump which it runs; both ends of the periodic
+ * comparison of definitions.
  */
 #ifndef QUORUM_PINNED_CATALOG_H
 #define QUORUM_PINNED_CATALOG_H

@@ -56,6 +56,7 @@
 #include "replica/verify/link_expiry.h"
 #include "replica/verify/link_problems.h"
 #include "replica/verify/peer_password.h"
+#include "replica/verify/schema_schedule.h"
 #include "replica/verify/type_stability.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/visit_schedule.h"
@@ -530,6 +531,7 @@ check_loop(MemoryContext loop_context)
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
 		(void) try_to(schedule_visits);
+		(void) try_to(schema_schedule_run);
 		stored_due_ms = stored_config_apply();
 		due_ms = config_check_run();
 		due_ms = Min(due_ms, stored_due_ms);

@@ -33,8 +33,8 @@ static const ProblemKind kinds[] = {
 static char here[FINDING_COUNT][FINDING_BYTES];
 static Elsewhere elsewhere[FINDING_COUNT];
 
-static const char *
-describe(const char *name, const char *detail, int others)
+const char *
+finding_describe(const char *name, const char *detail, int others)
 {
 	return psprintf("database \"%s\": %s%s", name, detail,
 					others > 0 ? psprintf("; other databases: %d", others) : "");
@@ -47,10 +47,10 @@ publish(Finding finding)
 	const char *text = NULL;
 
 	if (here[finding][0] != '\0')
-		text = instance_is_replicated() ? describe(quorum_database, here[finding], other->count) :
-			here[finding];
+		text = instance_is_replicated() ?
+			finding_describe(quorum_database, here[finding], other->count) : here[finding];
 	else if (other->count > 0)
-		text = describe(NameStr(other->name), other->detail, other->count - 1);
+		text = finding_describe(NameStr(other->name), other->detail, other->count - 1);
 	if (finding == FINDING_STATE_DAMAGE)
 		state_damage_set_elsewhere(text);
 	else

@@ -19,4 +19,7 @@ extern const char *finding_get(Finding finding);
  */
 extern void finding_set_elsewhere(Finding finding, int count, const char *name, const char *detail);
 
+/* A problem's detail for the database of that name, when so many others have the problem too. */
+extern const char *finding_describe(const char *name, const char *detail, int others);
+
 #endif							/* QUORUM_FINDINGS_H */

@@ -16,16 +16,18 @@
 #include "funcapi.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/attempt.h"
+#include "base/util/fixed_settings.h"
 #include "base/util/pinned_catalog.h"
 #include "base/util/wait.h"
 #include "ipc/turn.h"
 #include "replica/verify/verify_schema.h"
-#include "schema/definitions/definition_compare.h"
+#include "schema/definitions/state_check.h"
 #include "schema/definitions/toast_check.h"
 #include "schema/types/type_oids.h"
 #include "transaction/capture/capture.h"
@@ -72,7 +74,7 @@ read_locked(const char *schema_name, const char *relation_name)
 
 	if (relation_name[0] == '\0')
 	{
-		if (!catalog_is_pinned())	/* as they are for a copy */
+		if (!catalog_is_pinned())	/* as they are for a copy and the periodic check */
 			hold_off_ddl(get_relname_relid("replicated_schema", get_namespace_oid("quorum", false)), ShareLock);
 		return definitions_of_schema(schema_name, NULL);
 	}
@@ -122,6 +124,10 @@ quorum_definition_lines(PG_FUNCTION_ARGS)
 
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
+
+	/* The periodic check has chosen its snapshot, and must not hold off DDL (schema_checker.c). */
+	if (strcmp(application_name, SCHEMA_CHECK_APPLICATION_NAME) == 0)
+		catalog_pin();
 	lines = read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)),
 							 (uint64) Max(PG_GETARG_INT64(2), 0));
 	foreach(cell, definitions_for_peers(lines))
@@ -136,6 +142,8 @@ quorum_definition_lines(PG_FUNCTION_ARGS)
 
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	}
+	if (catalog_is_pinned())
+		pinned_catalog_check_files();
 	return (Datum) 0;
 }
 
@@ -158,6 +166,17 @@ lasting_differences(const List *earlier, const List *later)
 			lasting = lappend(lasting, difference);
 	}
 	return lasting;
+}
+
+List *
+verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here, const NodeDefinitions *there)
+{
+	List	   *differences = definitions_compare_both_ways(here, there);
+
+	differences = list_concat(differences, toast_check_compare(peer));
+	differences = list_concat(differences, state_check_compare(peer, here, there));
+	definitions_sort(differences);
+	return differences;
 }
 
 static void
@@ -184,10 +203,8 @@ compare_in_rounds(Comparison *comparison)
 			comparison->outcome = "skipped";
 			break;
 		}
-		found = definitions_compare_both_ways(&here, there);
-		if (comparison->relation_name[0] == '\0')
-			found = list_concat(found, toast_check_compare(peer));
-		definitions_sort(found);
+		found = comparison->relation_name[0] == '\0' ? verify_all_definitions(peer, &here, there) :
+			definitions_compare_both_ways(&here, there);
 		comparison->differences = round == 0 ? found : lasting_differences(comparison->differences, found);
 		comparison->outcome = comparison->differences != NIL ? "differs" : "equal";
 	}

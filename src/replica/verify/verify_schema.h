@@ -1,6 +1,8 @@
 /*
  * verify_schema.h
- *	  Compares this node's definitions with those of the other nodes.  Process: client backends.
+ *	  Compares this node's definitions with those of the other nodes.
+ *
+ * Process: client backends, and the worker of schema_checker.h.
  */
 #ifndef QUORUM_VERIFY_SCHEMA_H
 #define QUORUM_VERIFY_SCHEMA_H
@@ -8,6 +10,11 @@
 #include "postgres.h"
 
 #include "base/node/shmem.h"
+#include "schema/definitions/definition_compare.h"
+
+/* Given all of both nodes' lines, returns each DefinitionDifference in the order of lines. */
+extern List *verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here,
+									const NodeDefinitions *there);
 
 /* For quorum.verify(): warns if the member defines a table of a replicated schema differently. */
 extern void verify_table_definition(Oid relid, const MemberState *member);

@@ -16,8 +16,11 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
+#include "utils/backend_status.h"
 
 #include "base/node/worker_type.h"
+#include "base/util/fixed_settings.h"
+#include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "ipc/database_turn.h"
 #include "ipc/proposal_queue.h"
@@ -59,6 +62,28 @@ terminate(const List *pids)
 
 	foreach(cell, pids)
 		(void) kill(lfirst_int(cell), SIGTERM);
+}
+
+/*
+ * Returns the PIDs of the clients.  Another node's periodic check of definitions is no client: it is
+ * terminated like a worker, and tries again later.
+ */
+static List *
+list_clients(Oid database)
+{
+	List	   *clients = list_processes(database, false);
+	List	   *checks = NIL;
+	ListCell   *cell;
+
+	if (clients == NIL)
+		return NIL;
+	pgstat_clear_backend_activity_snapshot();
+	foreach(cell, internal_query_oids("SELECT pid FROM pg_stat_get_activity(NULL)"
+									  " WHERE application_name = '" SCHEMA_CHECK_APPLICATION_NAME "'"))
+		if (list_member_int(clients, (int) lfirst_oid(cell)))
+			checks = lappend_int(checks, (int) lfirst_oid(cell));
+	terminate(checks);
+	return list_difference_int(clients, checks);
 }
 
 void
@@ -119,11 +144,11 @@ database_vacate(Oid database, LOCKMODE mode, bool force)
 
 	if (force)
 	{
-		clients = list_processes(database, false);
+		clients = list_clients(database);
 		check_may_terminate(clients);
 		terminate(clients);
 	}
-	while ((clients = list_processes(database, false)) != NIL)
+	while ((clients = list_clients(database)) != NIL)
 		if (!wait_until(deadline, POLL_MS, WAIT_TURN))
 			database_report_in_use(database, mode == ShareLock, list_length(clients), 0);
 

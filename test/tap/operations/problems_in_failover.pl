@@ -163,8 +163,8 @@ my @problems = (
 	} ],
 );
 
-# These do not count in a failover; settings_compared.pl and instance_duties.pl test them.
-my @kinds = grep { $_ ne 'other_settings_differ' && $_ ne 'too_few_workers' }
+# These do not count in a failover; settings_compared.pl, instance_duties.pl and periodic_comparison.pl test them.
+my @kinds = grep { !/^(?:other_settings_differ|too_few_workers|definitions_differ)$/ }
   slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
