@@ -31,6 +31,9 @@
 #define IS_AFTER 1
 #define IS_RENAMED 2
 
+/* A sub-ID of the type.  PostgreSQL's own lock on an enum would make ADD VALUE wait too. */
+#define LABELS_LOCK 0x514C
+
 /* ---- tables that use a type ---- */
 
 /* Adds the types that directly contain a type, and the relations that have a column of it. */
@@ -178,6 +181,20 @@ static bool
 has_label(Oid type, const char *label)
 {
 	return SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(type), CStringGetDatum(label));
+}
+
+static bool
+lock_if_enum(Oid type, void *mode)
+{
+	if (get_typtype(type) == TYPTYPE_ENUM)
+		LockDatabaseObject(TypeRelationId, type, LABELS_LOCK, *(LOCKMODE *) mode);
+	return false;
+}
+
+void
+type_labels_lock(Oid type, LOCKMODE mode)
+{
+	(void) type_contains(type, lock_if_enum, &mode);
 }
 
 void

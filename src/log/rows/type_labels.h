@@ -14,6 +14,7 @@
 
 #include "lib/stringinfo.h"
 #include "nodes/parsenodes.h"
+#include "storage/lockdefs.h"
 
 #include "log/entries/writeset.h"
 
@@ -24,6 +25,12 @@
 extern Oid	table_that_uses_type(Oid type);
 extern Oid	table_that_uses_types_of(Oid schema);
 extern List *tables_that_use_type(Oid type);	/* the OIDs of all of them */
+
+/*
+ * Until a new column is committed, a rename of its labels cannot find the table to lock it.  So the
+ * two lock the labels of all enums within the type: in SHARE mode for a column, EXCLUSIVE for a rename.
+ */
+extern void type_labels_lock(Oid type, LOCKMODE mode);
 
 /* Before a label is renamed: open transactions here that have written it must not commit afterwards. */
 extern void type_label_lock_users(Oid type);

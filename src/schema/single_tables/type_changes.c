@@ -162,8 +162,11 @@ lock_users_of_renamed_label(const AlterEnumStmt *statement)
 {
 	Oid			type = statement->oldVal != NULL ? type_of_names(statement->typeName) : InvalidOid;
 
-	if (OidIsValid(type) && owns_type(GetUserId(), type))
-		type_label_lock_users(type);
+	if (!OidIsValid(type) || !owns_type(GetUserId(), type))
+		return;
+	if (!am_apply_worker)
+		type_labels_lock(type, ExclusiveLock);
+	type_label_lock_users(type);
 }
 
 void

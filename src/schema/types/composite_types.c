@@ -14,7 +14,7 @@
  * Process: client backends, and the workers that replay their statements.
  *
  * Locks: SHARE on the replicated tables that store a changed type; ACCESS SHARE on the composite types of
- * new columns.
+ * new columns, and SHARE on their enum labels.
  */
 #include "postgres.h"
 
@@ -153,6 +153,9 @@ lock_types_of_columns(Oid relid)
 	relation = relation_open(relid, AccessShareLock);
 	foreach(cell, composites_of_columns(relation))
 		LockRelationOid(lfirst_oid(cell), AccessShareLock);
+	for (int i = 0; i < RelationGetNumberOfAttributes(relation); i++)
+		if (!TupleDescAttr(RelationGetDescr(relation), i)->attisdropped)
+			type_labels_lock(TupleDescAttr(RelationGetDescr(relation), i)->atttypid, ShareLock);
 	relation_close(relation, NoLock);
 }
 
