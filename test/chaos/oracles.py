@@ -40,6 +40,10 @@ _CATALOGS = {
         SELECT concat_ws(' ', rolname, rolconfig,
                          ARRAY(SELECT roleid::regrole::text FROM pg_auth_members WHERE member = r.oid ORDER BY 1))
         FROM pg_roles r""",
+    # Pairs are compared without a dump.
+    'column privileges': f"""
+        SELECT concat_ws(' ', attrelid::regclass, attname, unnest(attacl))
+        FROM pg_attribute JOIN ({_SHARED_RELATIONS}) c ON oid = attrelid WHERE NOT attisdropped""",
     # A failed REINDEX CONCURRENTLY leaves its invalid index on the node that ran it.
     'indexes': f"""
         SELECT concat_ws(' ', pg_get_indexdef(indexrelid), indisvalid, indisclustered, indisreplident)

@@ -127,6 +127,11 @@ SUBJECTS = {
         END$$;"""),
     'functions': Subject('', 'CREATE FUNCTION f0() RETURNS int RETURN 0;',
                          'DROP FUNCTION IF EXISTS f0, f1;'),
+    'bill': Subject('bill', """
+        CREATE TABLE bill (id int PRIMARY KEY, n int, v text);
+        INSERT INTO bill SELECT g, g FROM generate_series(0, 9) g;
+        CREATE FUNCTION rate(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 % 1000 + 7';""",
+        'DROP TABLE IF EXISTS aux.bill, spare.bill; DROP FUNCTION IF EXISTS rate(int), aux.rate, spare.rate;'),
     'hstore': Subject('', '', 'DROP EXTENSION IF EXISTS hstore CASCADE;'),
 }
 

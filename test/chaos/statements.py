@@ -297,6 +297,26 @@ DDL = {
         'ALTER TABLE {t} RENAME m TO n']),
     'rename-schema': Kind('scratch', [
         'ALTER SCHEMA aux RENAME TO auxx ; ALTER SCHEMA spare RENAME TO aux ; ALTER SCHEMA auxx RENAME TO spare']),
+    # What is created in aux hides the objects of the first three.
+    'shadow': Kind('bill', [
+        f'SET LOCAL search_path = aux, public ; {statement} ; SET LOCAL search_path = DEFAULT' for statement in (
+            'ALTER TABLE bill ALTER n TYPE int USING n % 1000 + {a} + 1',
+            'GRANT SELECT ON bill TO PUBLIC',
+            'ALTER FUNCTION rate(int) COST 1{x}')] + [
+        'CREATE TABLE IF NOT EXISTS aux.bill (id int PRIMARY KEY, n int, v text)',
+        'CREATE OR REPLACE FUNCTION aux.rate(int) RETURNS int RETURN 0',
+        'DROP TABLE IF EXISTS aux.bill ; DROP FUNCTION IF EXISTS aux.rate']),
+    'column-privilege': Kind('scratch', [
+        'GRANT SELECT (n) ON {s} TO PUBLIC',
+        'GRANT UPDATE (n, v) ON {s} TO o{z}',
+        'REVOKE ALL (id, n) ON {s} FROM PUBLIC, o{z}',
+        'REVOKE SELECT, UPDATE ON {s} FROM PUBLIC']),
+    # The planner inlines this function.
+    'replace-function': Kind('bill', [
+        'ALTER TABLE bill ALTER n TYPE int USING rate(n)',
+        'ALTER TABLE bill DROP IF EXISTS g, ADD g int GENERATED ALWAYS AS (rate(id)) STORED',
+        'ALTER TABLE bill DROP IF EXISTS d, ADD d int DEFAULT rate({a}), ALTER n TYPE int USING n + 0',
+        "CREATE OR REPLACE FUNCTION rate(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 % 1000 + {a}'"]),
     # Pairs have no other savepoints.
     'undone': Kind('sequences', [
         f'DO $$BEGIN {work}; RAISE division_by_zero; EXCEPTION WHEN data_exception THEN END$$' for work in (
