@@ -80,10 +80,29 @@ note_custom_settings(DdlRecord *record)
 		}
 }
 
-/* Leaves out the schemas that this node lacks.  Another node may have local ones of those names. */
+List *
+ddl_session_search_path(void)
+{
+	int			count = fetch_search_path_array(NULL, 0);
+	Oid		   *schemas = palloc(count * sizeof(Oid));
+	List	   *path = NIL;
+
+	/* Unlike fetch_search_path(), this never creates the temporary schema. */
+	count = Min(count, fetch_search_path_array(schemas, count));
+	for (int i = 0; i < count; i++)
+		path = lappend_oid(path, schemas[i]);
+	pfree(schemas);
+	return path;
+}
+
+/*
+ * Leaves out the schemas that this node lacks, or that the role may not use.  Another node may have
+ * local ones of those names, and the role may get the privilege before this transaction commits.
+ */
 static const char *
 existing_search_path(const char *setting, const char *role)
 {
+	List	   *searched = ddl_session_search_path();
 	List	   *names;
 	ListCell   *cell;
 	StringInfoData path;
@@ -96,7 +115,7 @@ existing_search_path(const char *setting, const char *role)
 	{
 		const char *name = strcmp(lfirst(cell), "$user") == 0 ? role : lfirst(cell);
 
-		if (OidIsValid(get_namespace_oid(name, true)))
+		if (list_member_oid(searched, get_namespace_oid(name, true)))
 			appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "", quote_identifier(name));
 	}
 	return path.data;

@@ -9,6 +9,9 @@
 
 #include "schema/common/ddl_statement.h"
 
+/* The OIDs of the schemas that the session searches, without its temporary one. */
+extern List *ddl_session_search_path(void);
+
 /* On the origin, before the statement runs, because code in it may change all of these. */
 extern void ddl_session_note(DdlRecord *record);
 

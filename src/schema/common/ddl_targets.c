@@ -9,17 +9,20 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
+#include "catalog/pg_attrdef.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_opfamily.h"
 #include "catalog/pg_parameter_acl.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
@@ -28,6 +31,7 @@
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
 #include "base/catalog/instance.h"
@@ -188,17 +192,29 @@ find_granted(const GrantStmt *grant, Node *name, ObjectAddress *address)
 	return OidIsValid(address->objectId);
 }
 
+List *
+ddl_granted_objects(const GrantStmt *grant)
+{
+	List	   *objects = NIL;
+	ListCell   *cell;
+
+	foreach(cell, grant->targtype != ACL_TARGET_DEFAULTS ? grant->objects : NIL)
+	{
+		ObjectAddress *address = palloc(sizeof(ObjectAddress));
+
+		if (find_granted(grant, lfirst(cell), address))
+			objects = lappend(objects, address);
+	}
+	return objects;
+}
+
 void
 ddl_target_granted(DdlStatement *statement)
 {
-	const GrantStmt *grant = castNode(GrantStmt, statement->node);
-	ObjectAddress address;
 	ListCell   *cell;
 
-	if (grant->targtype != ACL_TARGET_DEFAULTS)
-		foreach(cell, grant->objects)
-			if (find_granted(grant, lfirst(cell), &address))
-				note_own_or_builtin(&address);
+	foreach(cell, ddl_granted_objects(castNode(GrantStmt, statement->node)))
+		note_own_or_builtin(lfirst(cell));
 }
 
 /* ---- SET SCHEMA ---- */
@@ -423,6 +439,48 @@ ddl_note_new_owners(DdlStatement *statement)
 }
 
 /* ---- dependencies ---- */
+
+static List *
+scan_edges(Oid class_id, Oid object_id, bool is_referenced, Snapshot snapshot)
+{
+	ScanKeyData keys[2];
+
+	ScanKeyInit(&keys[0], is_referenced ? Anum_pg_depend_refclassid : Anum_pg_depend_classid,
+				BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class_id));
+	ScanKeyInit(&keys[1], is_referenced ? Anum_pg_depend_refobjid : Anum_pg_depend_objid,
+				BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
+	return catalog_scan(DependRelationId, is_referenced ? DependReferenceIndexId : DependDependerIndexId,
+						snapshot, 2, keys);
+}
+
+List *
+ddl_dependents_of(Oid class_id, Oid object_id)
+{
+	return scan_edges(class_id, object_id, true, NULL);
+}
+
+List *
+ddl_dependencies_of(const ObjectAddress *object, Snapshot snapshot)
+{
+	List	   *edges = scan_edges(object->classId, object->objectId, false, snapshot);
+	Oid			class_id = object->classId;
+	ListCell   *cell;
+
+	/* Defaults and the members of an operator family are noted under the OID of their owner. */
+	if (class_id == AttrDefaultRelationId)
+		class_id = RelationRelationId;
+	else if (class_id != OperatorFamilyRelationId)
+		return edges;
+	foreach(cell, ddl_dependents_of(class_id, object->objectId))
+	{
+		HeapTuple	row = lfirst(cell);
+		Form_pg_depend edge = (Form_pg_depend) GETSTRUCT(row);
+
+		if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)))
+			edges = list_concat(edges, scan_edges(edge->classid, edge->objid, false, snapshot));
+	}
+	return edges;
+}
 
 pg_noreturn static void
 refuse_dependency(const ObjectAddress *object, const ObjectAddress *needed)

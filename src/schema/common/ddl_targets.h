@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "catalog/objectaddress.h"
+#include "utils/snapshot.h"
 
 #include "schema/common/ddl_statement.h"
 
@@ -20,6 +21,9 @@ extern const RangeVar *ddl_new_relation(Node *statement);
 
 /* Finds and locks a named object.  Its objectId is InvalidOid if it does not exist. */
 extern ObjectAddress ddl_find_object(ObjectType type, Node *name, LOCKMODE mode);
+
+/* What GRANT or REVOKE names (ObjectAddress *).  For ALL ... IN SCHEMA these are the schemas. */
+extern List *ddl_granted_objects(const GrantStmt *grant);
 
 /* These add the objects to the effects that the server does not report. */
 extern void ddl_target_relation(DdlStatement *statement);
@@ -43,6 +47,12 @@ extern void ddl_note_new_owners(DdlStatement *statement);
 
 /* The extension that the statement creates, changes or drops, or NULL. */
 extern const char *ddl_extension_in(Node *statement);
+
+/* The rows of pg_depend that refer to an object, or to any of its columns. */
+extern List *ddl_dependents_of(Oid class_id, Oid object_id);
+
+/* The rows that say what an object among a statement's effects depends on.  The snapshot may be NULL. */
+extern List *ddl_dependencies_of(const ObjectAddress *object, Snapshot snapshot);
 
 /*
  * Refuses objects (ObjectAddress *) that depend on one which other nodes lack.  Returns false if one

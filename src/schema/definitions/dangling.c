@@ -12,31 +12,15 @@
 
 #include "access/htup_details.h"
 #include "access/xact.h"
-#include "catalog/pg_attrdef.h"
-#include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
-#include "catalog/pg_opfamily.h"
 #include "miscadmin.h"
-#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 
 #include "base/util/catalog_scan.h"
 #include "schema/common/ddl_effects.h"
+#include "schema/common/ddl_targets.h"
 #include "schema/definitions/dangling.h"
-
-/* The rows of pg_depend that refer to an object, or to any of its columns. */
-static List *
-edges_to(Oid class_id, Oid object_id)
-{
-	ScanKeyData keys[2];
-
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(class_id));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(object_id));
-	return catalog_scan(DependRelationId, DependReferenceIndexId, NULL, 2, keys);
-}
 
 static bool
 is_written_here(HeapTuple row)
@@ -79,42 +63,19 @@ check_edge(HeapTuple row)
 
 /* Only new dependencies count: for one that was dangling before, a retry would not help. */
 static void
-check_dependencies(const ObjectAddress *object)
+check_changed(const ObjectAddress *object)
 {
 	ListCell   *cell;
 
-	foreach(cell, catalog_scan_dependencies(object))
+	foreach(cell, ddl_dependencies_of(object, NULL))
 		if (is_written_here(lfirst(cell)))
 			check_edge(lfirst(cell));
 }
 
 static void
-check_changed(const ObjectAddress *object)
-{
-	Oid			class_id = object->classId;
-	ListCell   *cell;
-
-	check_dependencies(object);
-
-	/* Defaults and the members of an operator family are noted under the OID of their owner. */
-	if (class_id == AttrDefaultRelationId)
-		class_id = RelationRelationId;
-	else if (class_id != OperatorFamilyRelationId)
-		return;
-	foreach(cell, edges_to(class_id, object->objectId))
-	{
-		Form_pg_depend edge = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
-		ObjectAddress part = {edge->classid, edge->objid, 0};
-
-		if (is_written_here(lfirst(cell)))
-			check_dependencies(&part);
-	}
-}
-
-static void
 check_dropped(const ObjectAddress *object)
 {
-	List	   *edges = edges_to(object->classId, object->objectId);
+	List	   *edges = ddl_dependents_of(object->classId, object->objectId);
 
 	/* The DROP removed all that it could see.  If it was rolled back, the object exists. */
 	if (edges != NIL)

@@ -18,6 +18,7 @@
 #include "schema/definitions/dangling.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/definitions/used_names.h"
+#include "schema/definitions/used_privileges.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
@@ -64,8 +65,9 @@ definition_check_xact(XactEvent event)
 
 	/* No other DDL may commit from here on, or replicas could see other names than these. */
 	confirm_serialize_commits();
-	used_names_check();
 	dangling_check(objects, dropped);
+	used_names_check();
+	used_privileges_check();
 	if (objects == NIL || log_format_in_force() < LOG_FORMAT_DEFINITIONS)
 		return;
 	lines = definitions_changed(objects, &names);

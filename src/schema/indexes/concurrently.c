@@ -26,6 +26,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
 #include "schema/common/ddl_effects.h"
+#include "schema/definitions/named_objects.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "schema/locks/cluster_locks.h"
@@ -220,12 +221,11 @@ name_dropped_index(DdlStep step)
 static char *
 committed_name(Oid relid)
 {
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	Snapshot	snapshot = snapshot_without_own_changes();
 	HeapTuple	tuple;
 	Form_pg_class row;
 	char	   *schema;
 
-	snapshot->curcid = FirstCommandId;
 	tuple = catalog_scan_object(RelationRelationId, relid, snapshot);
 	UnregisterSnapshot(snapshot);
 	if (!HeapTupleIsValid(tuple))

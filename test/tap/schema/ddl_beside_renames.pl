@@ -46,8 +46,7 @@ foreach my $case (
 
 $migration->query('BEGIN; GRANT crew TO a');
 $leader->sql('ALTER ROLE a RENAME TO retired; CREATE ROLE a');
-is($migration->query('ALTER ROLE retired NOLOGIN'), '40001 E', 'a later change of the renamed role does not hide the rename');
-$migration->query('ROLLBACK');
+is($migration->query('ALTER ROLE retired NOLOGIN; COMMIT'), '40001 I', 'a later change of the renamed role does not hide the rename');
 
 $migration->query(q{BEGIN; GRANT crew TO a; COMMENT ON ROLE a IS 'bystander'; ALTER ROLE a RENAME TO own});
 $leader->sql('ALTER ROLE bystander RENAME TO other; ALTER SCHEMA green RENAME TO red');
@@ -64,6 +63,10 @@ $migration = WireClient->new($leader);
 is($migration->query('BEGIN; GRANT crew TO retired'), '00000 T', 'a GRANT in multi-primary mode');
 is($other->sqlstate(q{SET lock_timeout = '200ms'; ALTER ROLE retired RENAME TO gone}), '55P03', 'keeps another node from renaming');
 is($migration->query('COMMIT'), '00000 I', 'and commits');
+
+$migration->query('BEGIN; SET LOCAL search_path = public, blue; GRANT SELECT ON t TO retired');
+$leader->sql('CREATE TABLE public.t ()');
+is($migration->query('COMMIT'), '40001 I', 'DDL on the same node does not wait, and can hide a table');
 
 $cluster->wait_applied;
 SameDatabase::assert_same_schemas('after the renames', $cluster->nodes);
