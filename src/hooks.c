@@ -81,6 +81,7 @@
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/idle_abort.h"
 #include "transaction/sessions/login_triggers.h"
+#include "transaction/sessions/own_sessions.h"
 #include "transaction/sessions/stale_rows.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
@@ -413,6 +414,7 @@ login_hook(Port *port, int status)
 {
 	if (others_login != NULL)
 		others_login(port, status);
+	own_sessions_note_login(port, status);
 	writer_note_login(port, status);
 	consumer_note_login(port, status);
 }

@@ -54,7 +54,6 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/attempt.h"
-#include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
@@ -783,7 +782,6 @@ quorum_index_builder_main(Datum argument)
 		return;
 	worker_connect();
 	worker_on_cleanup(withdraw_table);
-	owner_rights_watch_process();
 
 	/*
 	 * ANALYZE and REINDEX run the owner's functions, whose writes would not be captured.  Both work

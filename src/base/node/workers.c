@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -25,6 +27,7 @@
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/owner_rights.h"
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 
@@ -124,6 +127,24 @@ clean_up_at_exit(int code, Datum argument)
 	worker_clean_up();
 }
 
+/*
+ * PostgreSQL gives a worker no value of session_authorization, so that of the database takes effect.
+ * It cannot be overridden earlier, because that needs the catalogs.
+ */
+static void
+keep_session_user(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	if (GetSessionUserId() == BOOTSTRAP_SUPERUSERID)
+		return;
+	StartTransactionCommand();
+	SetConfigOption("session_authorization", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false),
+					PGC_SUSET, PGC_S_OVERRIDE);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+}
+
 void
 worker_connect(void)
 {
@@ -132,6 +153,12 @@ worker_connect(void)
 	memcpy(&database, MyBgworkerEntry->bgw_extra, sizeof(database));
 	worker_failures_watch(false);
 
+	/* The database's encoding is not known yet, and only SQL_ASCII needs no conversion to any. */
+	SetConfigOption("client_encoding", "SQL_ASCII", PGC_SUSET, PGC_S_OVERRIDE);
+	fix_worker_settings();
+	owner_rights_watch_process();
+	database_settings_expect();
+
 	/* A database that forbids connections still has to follow the log. */
 	if (OidIsValid(database))
 		BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
@@ -139,8 +166,9 @@ worker_connect(void)
 		BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
 	workers_default_database = database;
 	before_shmem_exit(clean_up_at_exit, (Datum) 0);
-	fix_worker_settings();
+	database_settings_undo();
 	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_SUSET, PGC_S_OVERRIDE);
+	keep_session_user();
 	worker_failures_note_running();
 }
 

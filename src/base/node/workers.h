@@ -46,8 +46,9 @@ extern void worker_accept_signals(void);
 extern bool worker_reload_config(void);
 
 /*
- * Connects to the worker's database, and overrides the defaults of the server, database and role
- * that could affect the worker's statements.
+ * The only way for a worker into a database, which belongs to its owner.  The database's settings do
+ * not affect the worker (base/util/fixed_settings.h), and its functions run as their owners
+ * (base/util/owner_rights.h).
  */
 extern void worker_connect(void);
 

@@ -9,8 +9,10 @@
 
 #include "lib/stringinfo.h"
 #include "utils/guc.h"
+#include "utils/guc_tables.h"
 #include "utils/memutils.h"
 
+#include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 
 typedef struct FixedSetting
@@ -44,6 +46,7 @@ static const FixedSetting settings[] = {
 /* Every supported server lets every role set these, so a connection sends them when it logs in. */
 static const FixedSetting session_settings[] = {
 	{"role", "none"},
+	{"local_preload_libraries", ""},	/* one that is missing would end the login */
 	{"default_transaction_isolation", "read committed"},
 	{"default_transaction_read_only", "off"},
 	{"default_transaction_deferrable", "off"},
@@ -96,13 +99,95 @@ fix_worker_settings(void)
 	override_settings(worker_settings, lengthof(worker_settings));
 }
 
-/* Any client can use such an application_name, but gains nothing that SET would not give it. */
 void
 fix_settings_at_login(void)
 {
-	if (strncmp(application_name, INTERNAL_APPLICATION_PREFIX, strlen(INTERNAL_APPLICATION_PREFIX)) == 0)
-		override_settings(newer_session_settings, lengthof(newer_session_settings));
+	override_settings(newer_session_settings, lengthof(newer_session_settings));
 }
+
+/* ---- ALTER DATABASE ... SET ---- */
+
+/* A setting as it was before the server applied the database's defaults. */
+typedef struct EarlierSetting
+{
+	struct config_generic *setting;
+	char	   *value;
+	GucSource	source;
+} EarlierSetting;
+
+/* The database's own functions may depend on these, in an index for example.  Our statements do not. */
+static const char *const owners_settings[] = {
+	"backslash_quote", "default_text_search_config", "lc_numeric", "lc_time", "timezone_abbreviations"
+};
+
+static MemoryContext earlier_context = NULL;
+static List *earlier_settings = NIL;
+
+/* So are the settings of other extensions and of applications, whose names have a dot. */
+static bool
+is_left_to_owner(const char *name)
+{
+	for (int i = 0; i < lengthof(owners_settings); i++)
+		if (strcmp(name, owners_settings[i]) == 0)
+			return true;
+	return strchr(name, '.') != NULL && strncmp(name, "quorum.", strlen("quorum.")) != 0;
+}
+
+void
+database_settings_expect(void)
+{
+	int			count;
+	struct config_generic **settings_of_server;
+	MemoryContext old_context;
+
+	earlier_context = AllocSetContextCreate(TopMemoryContext, "quorum settings", ALLOCSET_DEFAULT_SIZES);
+	old_context = MemoryContextSwitchTo(earlier_context);
+	settings_of_server = all_settings(&count);
+	for (int i = 0; i < count; i++)
+	{
+		struct config_generic *setting = settings_of_server[i];
+		const char *value;
+		EarlierSetting *earlier;
+
+		/* Apart from the role, what RESET ALL leaves alone is no default of later transactions. */
+		if ((setting->flags & GUC_NO_RESET_ALL) != 0 && strcmp(setting->name, "role") != 0)
+			continue;
+		if (setting->context != PGC_USERSET || is_left_to_owner(setting->name) ||
+			(value = GetConfigOption(setting->name, false, false)) == NULL)
+			continue;
+		earlier = palloc(sizeof(EarlierSetting));
+		*earlier = (EarlierSetting) {setting, pstrdup(value), setting->source};
+		earlier_settings = lappend(earlier_settings, earlier);
+	}
+	MemoryContextSwitchTo(old_context);
+}
+
+void
+database_settings_undo(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, earlier_settings)
+	{
+		const EarlierSetting *earlier = lfirst(cell);
+
+		if (earlier->setting->source != PGC_S_DATABASE)
+			continue;
+
+		/*
+		 * Lower the source first, as the server does for a line that has left the configuration file,
+		 * so that later reloads take effect.  But not to PGC_S_DEFAULT: from version 16 on, the server
+		 * keeps all other settings in a list of its own.
+		 */
+		earlier->setting->source = earlier->setting->reset_source = PGC_S_DYNAMIC_DEFAULT;
+		(void) set_config_option(earlier->setting->name, earlier->value, PGC_SUSET,
+								 Max(earlier->source, PGC_S_DYNAMIC_DEFAULT), GUC_ACTION_SET, true, LOG, false);
+	}
+	MemoryContextDelete(earlier_context);
+	earlier_settings = NIL;
+}
+
+/* ---- options of connections ---- */
 
 /* The server splits options at spaces, which a backslash protects. */
 static void

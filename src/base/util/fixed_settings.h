@@ -23,8 +23,16 @@ extern void fix_text_settings(void);
 extern const char *fixed_settings_of_connection(void);
 extern const char *fixed_settings_of_dump(void);
 
-/* At the end of each login: completes the above, if the client is the extension itself. */
+/* Completes the above, at the end of the login of such a connection. */
 extern void fix_settings_at_login(void);
+
+/*
+ * Call the first before a process connects to a database, and the second afterwards.  That takes back
+ * whatever the database's owner can set with ALTER DATABASE, except what only its own functions use.
+ * A setting that acts during the login itself must be overridden before.
+ */
+extern void database_settings_expect(void);
+extern void database_settings_undo(void);
 
 /* Fixes the settings for the life of a background worker, even across reloads. */
 extern void fix_worker_settings(void);

@@ -19,5 +19,6 @@ typedef struct InternalIdentity
 
 extern void internal_identity_assume(InternalIdentity *saved);
 extern void internal_identity_restore(const InternalIdentity *saved);
+extern bool internal_identity_is_assumed(void);
 
 #endif							/* QUORUM_INTERNAL_IDENTITY_H */

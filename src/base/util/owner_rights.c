@@ -18,6 +18,7 @@
 #include "access/htup_details.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_language.h"
@@ -28,6 +29,7 @@
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "storage/latch.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -36,12 +38,14 @@
 #include "utils/syscache.h"
 
 #include "base/util/hook_call.h"
+#include "base/util/internal_identity.h"
 #include "base/util/owner_rights.h"
 
 
 fmgr_hook_type others_function_hook = NULL;
 
 static bool process_is_watched = false;
+static bool runs_command = false;	/* one of the extension's, for a privileged role */
 static Oid	watched_owner = InvalidOid; /* owner of the object being defined */
 static bool looks_into_functions = false;
 
@@ -53,20 +57,11 @@ static Oid	failed_function = InvalidOid;
 static bool
 is_watching(void)
 {
-	return process_is_watched || OidIsValid(watched_owner);
+	return process_is_watched || runs_command || OidIsValid(watched_owner) ||
+		internal_identity_is_assumed();
 }
 
 /* ---- switching to the owner ---- */
-
-static void
-become(OwnerRights *saved, Oid role)
-{
-	GetUserIdAndSecContext(&saved->user_id, &saved->security_context);
-	saved->read_only = XactReadOnly;
-	SetUserIdAndSecContext(role, saved->security_context | SECURITY_RESTRICTED_OPERATION |
-						   SECURITY_LOCAL_USERID_CHANGE);
-	XactReadOnly = true;
-}
 
 static void
 return_from(const OwnerRights *saved)
@@ -78,7 +73,11 @@ return_from(const OwnerRights *saved)
 void
 owner_rights_assume(OwnerRights *saved, Oid owner)
 {
-	become(saved, owner);
+	GetUserIdAndSecContext(&saved->user_id, &saved->security_context);
+	saved->read_only = XactReadOnly;
+	SetUserIdAndSecContext(owner, saved->security_context | SECURITY_RESTRICTED_OPERATION |
+						   SECURITY_LOCAL_USERID_CHANGE);
+	XactReadOnly = true;
 	saved->guc_nest_level = NewGUCNestLevel();
 }
 
@@ -94,8 +93,10 @@ owner_rights_restore(const OwnerRights *saved)
 typedef struct FunctionFacts
 {
 	Oid			owner;
+	Oid			schema;
 	Oid			language;
 	bool		is_security_definer;
+	bool		is_trigger;
 	bool		is_event_trigger;
 	bool		is_immutable;
 } FunctionFacts;
@@ -110,77 +111,166 @@ look_up_function(Oid function, FunctionFacts *facts)
 		return false;
 	form = (Form_pg_proc) GETSTRUCT(tuple);
 	facts->owner = form->proowner;
+	facts->schema = form->pronamespace;
 	facts->language = form->prolang;
 	facts->is_security_definer = form->prosecdef;
+	facts->is_trigger = form->prorettype == TRIGGEROID;
 	facts->is_event_trigger = form->prorettype == EVENT_TRIGGEROID;
 	facts->is_immutable = form->provolatile == PROVOLATILE_IMMUTABLE;
 	ReleaseSysCache(tuple);
 	return true;
 }
 
-/*
- * Only a superuser can create a C function, so calls of those need not be slowed down while rows
- * are applied.
- */
+/* In a database without the extension, the schema "quorum" may be any role's. */
 static bool
-is_to_be_caught(Oid function)
+is_command(const FunctionFacts *function)
 {
-	FunctionFacts facts;
-
-	if (function < FirstNormalObjectId || !look_up_function(function, &facts) || facts.is_security_definer)
-		return false;
-	if (looks_into_functions && facts.language == SQLlanguageId && !facts.is_immutable)
-		return false;
-	return OidIsValid(watched_owner) || (facts.language != ClanguageId && facts.language != INTERNALlanguageId);
+	return !function->is_trigger && function->schema == get_namespace_oid("quorum", true) &&
+		superuser_arg(function->owner);
 }
 
 bool
 owner_rights_claims(Oid function)
 {
-	return is_watching() && is_to_be_caught(function);
+	FunctionFacts facts;
+
+	if (function < FirstNormalObjectId || !look_up_function(function, &facts) || facts.is_security_definer)
+		return false;
+	if (!is_watching())
+		return facts.language == ClanguageId && is_command(&facts);
+	if (looks_into_functions && facts.language == SQLlanguageId && !facts.is_immutable)
+		return false;
+
+	/* Only a superuser can create a C function, so those need not slow down the apply of rows. */
+	return OidIsValid(watched_owner) || (facts.language != ClanguageId && facts.language != INTERNALlanguageId);
 }
 
-/* A call for which the role or watched_owner may have been changed. */
+bool
+role_administers_cluster(Oid role)
+{
+	return superuser_arg(role) || is_member_of_role(role, get_role_oid("quorum_admin", true)) ||
+		is_member_of_role(role, get_role_oid("quorum_peer", true));
+}
+
+/* What is different while one function runs. */
 typedef struct ChangedCall
 {
-	struct ChangedCall *outer;	/* the enclosing call of a recursive function */
-	int			depth;
-
+	PGFunction	function;
+	Oid			role;			/* InvalidOid: the current one */
 	Oid			watched_owner;
-	bool		has_other_role;
-	OwnerRights saved;
+	bool		runs_command;
 } ChangedCall;
 
 /* Kept in the function's fmgr cache, from the first call that is intercepted. */
 typedef struct FunctionState
 {
 	Datum		previous_state; /* of the previous fmgr hook */
+	PGFunction	address;		/* the server's own fn_addr */
 	int			depth;			/* calls in progress */
 	int			read_only_depth;	/* of the call that made the transaction read-only, or 0 */
-	ChangedCall *changed;
 } FunctionState;
 
+static ChangedCall next_call;
+
 /*
- * Chooses the role for a call made as a superuser.  A SECURITY DEFINER function switches roles
- * itself.  It and an event trigger were set up deliberately, so they run as their own owner and
+ * Takes the place of a function for one call.  The hook's events would not do: the server ends the
+ * nest level of a function's SET clauses before FHET_END, and with it any level begun at FHET_START.
+ * What the function has set, such as search_path, would then stay in force for our own statements.
+ */
+static Datum
+make_changed_call(PG_FUNCTION_ARGS)
+{
+	const ChangedCall call = next_call;
+	Oid			outer_owner = watched_owner;
+	bool		outer_command = runs_command;
+	OwnerRights saved = {0};
+	volatile Datum result = 0;
+
+	fcinfo->flinfo->fn_addr = call.function;
+	if (OidIsValid(call.role))
+		owner_rights_assume(&saved, call.role);
+	PG_TRY();
+	{
+		watched_owner = call.watched_owner;
+		runs_command = call.runs_command;
+		result = call.function(fcinfo);
+		if (OidIsValid(call.role))
+			AtEOXact_GUC(false, saved.guc_nest_level);
+	}
+	PG_FINALLY();
+	{
+		watched_owner = outer_owner;
+		runs_command = outer_command;
+		if (OidIsValid(call.role))
+			return_from(&saved);
+	}
+	PG_END_TRY();
+	return result;
+}
+
+/*
+ * Would a function run with privileges that nobody has chosen for it?  Outside a security context
+ * that is so even if the current role is no superuser.  It may be the peer role.  Or it may come from
+ * the function's own SET clause, and the function could then go back to the session's role.
+ */
+static bool
+has_our_privileges(void)
+{
+	Oid			user;
+	int			context;
+
+	GetUserIdAndSecContext(&user, &context);
+	return superuser() || (context == 0 && (process_is_watched || runs_command));
+}
+
+/*
+ * Chooses the role for a call that is watched.  A SECURITY DEFINER function has switched roles
+ * already.  It and an event trigger were set up deliberately, so they run as their own owner and
  * watched_owner is suspended.  Any other function runs as watched_owner if that is an ordinary
  * role, or else as its own owner.
  */
 static void
-change_call(ChangedCall *call, const FunctionFacts *function)
+choose_role(ChangedCall *call, const FunctionFacts *function)
 {
 	Oid			role = function->owner;
 
-	call->watched_owner = watched_owner;
-	call->has_other_role = !function->is_security_definer;
+	if (!has_our_privileges())
+	{
+		/* The server runs immutable functions unasked, and these must leave nothing behind either. */
+		if (function->is_security_definer && function->is_immutable && !InSecurityRestrictedOperation())
+			call->role = role;
+		return;
+	}
+
+	/* A superuser has created the trigger, and on the node of the command it may have to write. */
+	if (function->is_event_trigger && !process_is_watched && !OidIsValid(watched_owner))
+		return;
 	if (function->is_security_definer || function->is_event_trigger)
-		watched_owner = InvalidOid;
+		call->watched_owner = InvalidOid;
 	else if (OidIsValid(watched_owner) && !superuser_arg(watched_owner))
 		role = watched_owner;
-	if (call->has_other_role && !superuser_arg(role))
-		become(&call->saved, role);
+	if (!superuser_arg(role))
+		call->role = role;
+}
+
+static void
+change_call(const FunctionState *state, FmgrInfo *function)
+{
+	ChangedCall call = {state->address, InvalidOid, watched_owner, runs_command};
+	FunctionFacts facts;
+
+	function->fn_addr = state->address; /* the previous call may have failed before it began */
+	if (function->fn_oid < FirstNormalObjectId || !look_up_function(function->fn_oid, &facts))
+		return;
+	if (is_watching())
+		choose_role(&call, &facts);
 	else
-		call->has_other_role = false;
+		call.runs_command = is_command(&facts) && role_administers_cluster(GetUserId());
+	if (OidIsValid(call.role) || call.watched_owner != watched_owner || call.runs_command != runs_command)
+	{
+		next_call = call;
+		function->fn_addr = make_changed_call;
+	}
 }
 
 /*
@@ -197,40 +287,18 @@ must_become_read_only(Oid function)
 static void
 begin_call(FunctionState *state, FmgrInfo *function)
 {
-	FunctionFacts facts;
-	ChangedCall *call;
-
 	state->depth++;
 	if (must_become_read_only(function->fn_oid))
 	{
 		XactReadOnly = true;
 		state->read_only_depth = state->depth;
 	}
-	if (!is_watching() || !superuser() || function->fn_oid < FirstNormalObjectId ||
-		!look_up_function(function->fn_oid, &facts))
-		return;
-	call = MemoryContextAlloc(function->fn_mcxt, sizeof(ChangedCall));
-	call->outer = state->changed;
-	call->depth = state->depth;
-	change_call(call, &facts);
-	state->changed = call;
+	change_call(state, function);
 }
 
 static void
 end_call(FunctionState *state)
 {
-	ChangedCall *call = state->changed;
-
-	if (state->depth == 0)
-		return;					/* the call began before the state existed */
-	if (call != NULL && call->depth == state->depth)
-	{
-		if (call->has_other_role)
-			return_from(&call->saved);
-		watched_owner = call->watched_owner;
-		state->changed = call->outer;
-		pfree(call);
-	}
 	if (state->read_only_depth == state->depth)
 	{
 		XactReadOnly = false;
@@ -317,20 +385,19 @@ owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum 
 {
 	FunctionState *state = (FunctionState *) DatumGetPointer(*datum);
 
-	if (state == NULL && (event != FHET_START || !(is_watching() || others_function_hook)))
-		return;
 	if (state == NULL)
 	{
 		state = MemoryContextAllocZero(function->fn_mcxt, sizeof(FunctionState));
+		state->address = function->fn_addr;
 		*datum = PointerGetDatum(state);
 	}
 	if (process_is_watched && function->fn_oid >= FirstNormalObjectId)
 		note_call(event, function->fn_oid);
-	if (event == FHET_START)
-		begin_call(state, function);
 	if (others_function_hook)
 		others_function_hook(event, function, &state->previous_state);
-	if (event != FHET_START)
+	if (event == FHET_START)
+		begin_call(state, function);
+	else
 		end_call(state);
 }
 
@@ -420,4 +487,10 @@ void
 owner_rights_watch_process(void)
 {
 	process_is_watched = true;
+}
+
+void
+owner_rights_watch_session(void)
+{
+	runs_command = true;
 }

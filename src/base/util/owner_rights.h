@@ -10,7 +10,13 @@
  *	   each function that it calls runs as the owner: owner_rights_watch().
  *
  * Either way, the user code runs read-only in a security-restricted operation, so it can change
- * neither the role nor the database.
+ * neither the role nor the database, and what it sets is undone.
+ *
+ * PostgreSQL also runs such code unasked: it evaluates the constant parts of a partition key, an
+ * index or a domain's check as whoever loads them first.  No list of those places would stay
+ * complete.  So a function of an ordinary role runs as that role wherever the extension works with
+ * privileges: in its workers and connections, under the internal identity, and inside its SQL
+ * functions.
  */
 #ifndef QUORUM_OWNER_RIGHTS_H
 #define QUORUM_OWNER_RIGHTS_H
@@ -37,6 +43,12 @@ extern void owner_rights_restore(const OwnerRights *saved);
  * From now on, this process runs an ordinary role's functions as their owner, never as a superuser.
  */
 extern void owner_rights_watch_process(void);
+
+/* The same for the session of a peer or of quorumctl, in which event triggers run as usual. */
+extern void owner_rights_watch_session(void);
+
+/* Is the role a superuser, or a member of quorum_admin or quorum_peer? */
+extern bool role_administers_cluster(Oid role);
 
 /*
  * Runs the action as the current user, but the functions that it calls as the owner.  Built-in

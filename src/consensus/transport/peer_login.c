@@ -33,12 +33,14 @@ login_start(const TransportPeer *member, const Resolver *resolver, const Transpo
 	const char *keywords[] = {
 		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout",
 		"connect_timeout", "gssencmode", "dbname", "host", "hostaddr", "application_name",
-		"replication", "options", NULL
+		"replication", "options", "client_encoding", NULL
 	};
 	const char *values[] = {
 		"1", "3", "1", "3", "3000",
 		"2", "disable", member->conninfo, hosts, addresses, application_name,
-		kind == LINK_WALSENDER ? "database" : "false", fixed_settings_of_connection(), NULL
+		kind == LINK_WALSENDER ? "database" : "false", fixed_settings_of_connection(),
+		"SQL_ASCII",			/* the database's default may have no conversion to its encoding */
+		NULL
 	};
 	PGconn	   *connection;
 

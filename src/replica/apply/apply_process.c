@@ -51,7 +51,11 @@ apply_process_start(void)
 {
 	am_apply_worker = true;
 	if (IsParallelWorker())
+	{
+		/* The server has connected it, and given it the settings of the worker that started it. */
 		lock_checks_init_without_waits();
+		owner_rights_watch_process();
+	}
 	else
 	{
 		lock_checks_init();
@@ -59,7 +63,6 @@ apply_process_start(void)
 		worker_on_cleanup(forget_transaction);
 		fix_settings();
 	}
-	owner_rights_watch_process();
 	writeset_trust_domains();
 }
 

@@ -39,7 +39,6 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
-#include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -548,7 +547,6 @@ check_worker_connect(void)
 {
 	worker_connect();
 	SetConfigOption("default_transaction_isolation", "repeatable read", PGC_SUSET, PGC_S_OVERRIDE);
-	owner_rights_watch_process();
 	before_shmem_exit(at_exit, (Datum) 0);
 }
 

@@ -213,10 +213,16 @@ start_connecting(const char *conninfo, const char *user, const char *database)
 {
 	NodeIdentity identity;
 
+	/*
+	 * A member's conninfo names quorum.database.  Between that and another database there may be no
+	 * conversion of encodings.
+	 */
+	bool		is_same_database = (database == NULL) == in_home_database();
+	const char *encoding = is_same_database ? GetDatabaseEncodingName() : "SQL_ASCII";
+
 	/* libpq expands only the first dbname, and ignores a keyword whose value is NULL. */
 	const char *keywords[] = {"dbname", "application_name", "client_encoding", "options", "user", "dbname", NULL};
-	const char *values[] = {conninfo, NULL, GetDatabaseEncodingName(), fixed_settings_of_connection(),
-	user, database, NULL};
+	const char *values[] = {conninfo, NULL, encoding, fixed_settings_of_connection(), user, database, NULL};
 
 	shmem_get_identity(&identity);
 	values[1] = psprintf("pg_quorum %s admin", identity.node_id != 0 ? identity.node_name : "-");

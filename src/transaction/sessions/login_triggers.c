@@ -22,8 +22,8 @@
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
-#include "base/util/fixed_settings.h"
 #include "transaction/sessions/login_triggers.h"
+#include "transaction/sessions/own_sessions.h"
 #include "transaction/sessions/writer.h"
 
 static bool
@@ -51,7 +51,7 @@ login_triggers_xact(XactEvent event)
 	is_done = true;
 	if (MyProcPort == NULL)
 		return;
-	fix_settings_at_login();
+	own_sessions_end_login();
 	writer_end_login();
 	if (!login_triggers_will_fire() || !in_quorum_database())
 		return;
