@@ -42,11 +42,16 @@ has_empty_copy(const MemberState *member, const char *name)
 	const char *contents;
 	char	   *why_not = NULL;
 	PeerConnection *peer = peer_connect(member->conninfo, NULL, target, &why_not);
+	char		hex[2 * NAMEDATALEN];
 	bool		exists;
 
 	if (peer == NULL)
 		return false;
-	exists = peer_query(peer, "SELECT 1 FROM pg_catalog.pg_database WHERE datname = $1", 1, &name)->row_count > 0;
+
+	/* The name need not be valid in this database's encoding. */
+	hex[hex_encode(name, strlen(name), hex)] = '\0';
+	exists = peer_query(peer, "SELECT 1 FROM pg_catalog.pg_database WHERE encode(textsend(datname), 'hex') = $1",
+						1, (const char *[]) {hex})->row_count > 0;
 	peer_close(peer);
 	if (!exists)
 		return false;

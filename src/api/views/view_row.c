@@ -5,10 +5,10 @@
 #include "postgres.h"
 
 #include "funcapi.h"
-#include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 
 #include "api/views/view_row.h"
+#include "base/util/valid_text.h"
 
 void
 put(RowBuilder *row, Datum value)
@@ -38,17 +38,7 @@ put_text(RowBuilder *row, const char *text)
 void
 put_foreign_text(RowBuilder *row, const char *text)
 {
-	char	   *clean = pstrdup(text);
-	int			length = (int) strlen(clean);
-	int			valid = pg_encoding_verifymbstr(GetDatabaseEncoding(), clean, length);
-
-	if (length - valid < MAX_MULTIBYTE_CHAR_LEN)
-		clean[valid] = '\0';
-	else
-		for (char *byte = clean; *byte != '\0'; byte++)
-			if (IS_HIGHBIT_SET(*byte))
-				*byte = '?';
-	put_text(row, clean);
+	put_text(row, make_text_valid(pstrdup(text)));
 }
 
 void

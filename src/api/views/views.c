@@ -102,7 +102,7 @@ put_node_status(RowBuilder *row)
 		while (row->count < 10)
 			put_null(row);
 	}
-	put_text(row, last_error);
+	put_foreign_text(row, last_error);
 }
 
 Datum

@@ -10,6 +10,7 @@
 #include "mb/pg_wchar.h"
 
 #include "base/util/file_bytes.h"
+#include "base/util/valid_text.h"
 #include "log/entries/confirmation.h"
 
 #define SQLSTATE_BYTES 5
@@ -118,10 +119,12 @@ confirm_request_names(const ConfirmRequest *request, uint32 node_id)
 
 /* ---- answers ---- */
 
+/* The origin would reject an answer that is not valid in the database's encoding. */
 static void
 copy_clipped(char *target, const char *text)
 {
-	strlcpy(target, text, pg_mbcliplen(text, (int) strlen(text), CONFIRM_TEXT_BYTES - 1) + 1);
+	strlcpy(target, text, CONFIRM_TEXT_BYTES);
+	(void) make_text_valid(target);
 }
 
 void
@@ -133,13 +136,6 @@ confirm_answer_refuse(ConfirmAnswer *answer, int sqlerrcode, const char *message
 	copy_clipped(answer->hint, hint != NULL ? hint : "");
 }
 
-static void
-put_text(StringInfo buffer, const char *text)
-{
-	pq_sendint32(buffer, strlen(text));
-	appendStringInfoString(buffer, text);
-}
-
 void
 confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
 {
@@ -147,8 +143,8 @@ confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
 	if (answer->outcome != CONFIRM_REFUSED)
 		return;
 	appendStringInfoString(buffer, unpack_sql_state(answer->sqlerrcode));
-	put_text(buffer, answer->message);
-	put_text(buffer, answer->hint);
+	writeset_put_text(buffer, answer->message);
+	writeset_put_text(buffer, answer->hint);
 }
 
 /* The text goes to a client, so it must be valid in the database's encoding. */

@@ -12,6 +12,7 @@
 
 #include "commands/async.h"
 #include "libpq/pqformat.h"
+#include "mb/pg_wchar.h"
 #include "utils/fmgrprotos.h"
 
 #include "base/util/monotonic_clock.h"
@@ -57,6 +58,8 @@ notification_apply(WriteSetReader *reader)
 
 	if (channel[0] == '\0' || strlen(channel) >= NAMEDATALEN || strlen(payload) > LONGEST_PAYLOAD)
 		writeset_malformed("a notification has a wrong length");
+	(void) pg_verifymbstr(channel, (int) strlen(channel), false);
+	(void) pg_verifymbstr(payload, (int) strlen(payload), false);
 	if (notification_queue_is_full())
 		report_full_queue();
 	else

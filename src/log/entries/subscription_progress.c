@@ -32,8 +32,7 @@ subscription_progress_put(StringInfo buffer)
 	pq_sendbyte(buffer, WRITESET_SUBSCRIPTION);
 	pq_sendint64(buffer, 0);	/* no table */
 	pq_sendint64(buffer, replorigin_session_origin_lsn);
-	pq_sendint32(buffer, strlen(name));
-	appendBinaryStringInfo(buffer, name, strlen(name));
+	writeset_put_text(buffer, name);
 	return 1;
 }
 

@@ -160,6 +160,15 @@ writeset_set_nonce(char *payload, uint64 nonce)
 void
 writeset_put_text(StringInfo buffer, const char *text)
 {
+	/* What the reader of an earlier release would reject must not commit. */
+	if (log_format_is_known_before(LOG_FORMAT_RAW_NAMES) && !pg_verifymbstr(text, (int) strlen(text), true))
+		ereport(ERROR,
+				(errcode(ERRCODE_CHARACTER_NOT_IN_REPERTOIRE),
+				 errmsg("cannot replicate a name that is not valid in encoding \"%s\"",
+						GetDatabaseEncodingName()),
+				 errdetail("A role or database was named in a database with another encoding, and a "
+						   "member of the cluster runs a release that rejects such names."),
+				 errhint("Rename the role or database, or upgrade all members to 1.4.")));
 	pq_sendint32(buffer, strlen(text));
 	appendBinaryStringInfo(buffer, text, strlen(text));
 }
@@ -298,7 +307,6 @@ writeset_read_text(WriteSetReader *reader)
 
 	if (strlen(text) != length)
 		writeset_malformed("a text contains a zero byte");
-	(void) pg_verifymbstr(text, length, false);
 	return text;
 }
 

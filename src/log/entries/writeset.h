@@ -99,7 +99,10 @@ extern void writeset_put_certified_key(StringInfo buffer, uint64 hash, Certifier
 extern void writeset_put_pieces(StringInfo buffer, const WriteSetHeader *header);	/* with WRITESET_PIECES, between keys and changes */
 extern void writeset_finish(StringInfo buffer, uint64 base, uint8 flags, uint64 token, uint32 key_count, uint32 change_count);
 
-/* Control operations, each with its operation byte.  A text is u32 length and its bytes in the database's encoding. */
+/*
+ * Control operations, each with its operation byte.  A text is u32 length and its bytes, which need not be
+ * valid in the database's encoding: all databases share the names of roles and databases.
+ */
 extern void writeset_put_table_create(StringInfo buffer, uint64 table_id, const char *schema_name, const char *table_name,
 									  const char *ddl);
 extern void writeset_put_table_rows(StringInfo buffer, uint64 table_id, uint32 count);	/* then count times writeset_put_row */

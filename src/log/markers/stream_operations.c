@@ -39,17 +39,11 @@ put_bytes(StringInfo buffer, const char *bytes, Size length)
 	appendBinaryStringInfo(buffer, bytes, (int) length);
 }
 
-static void
-put_text(StringInfo buffer, const char *text)
-{
-	put_bytes(buffer, text, strlen(text));
-}
-
 void
 stream_put_message(StringInfo buffer, const Marker *message)
 {
 	put_head(buffer, KIND_MESSAGE);
-	put_text(buffer, message->prefix);
+	put_bytes(buffer, message->prefix, strlen(message->prefix));
 	put_bytes(buffer, message->content, message->content_size);
 }
 
@@ -68,8 +62,8 @@ stream_put_truncate(StringInfo buffer, const List *relids, uint8 flags)
 		pq_sendint64(buffer, table != NULL ? table->table_id : 0);
 		if (table != NULL)
 			continue;
-		put_text(buffer, get_namespace_name(get_rel_namespace(lfirst_oid(cell))));
-		put_text(buffer, get_rel_name(lfirst_oid(cell)));
+		writeset_put_text(buffer, get_namespace_name(get_rel_namespace(lfirst_oid(cell))));
+		writeset_put_text(buffer, get_rel_name(lfirst_oid(cell)));
 	}
 }
 
@@ -109,7 +103,7 @@ stream_log_truncate(const List *relids, uint8 flags)
 static void
 read_message(WriteSetReader *reader, bool applies)
 {
-	/* Not as a text: the server does not check the encoding of a prefix either. */
+	/* Not as a text, whose encoding earlier releases check.  The server does not check a prefix's. */
 	uint32		length = writeset_read_u32(reader);
 	char	   *prefix = pnstrdup(writeset_take(reader, length), length);
 	Marker		message = {.kind = MARKER_MESSAGE, .prefix = prefix};

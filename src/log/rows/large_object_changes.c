@@ -111,13 +111,6 @@ read_rows(Oid catalog_id, Oid index_id, AttrNumber column, Oid value, Snapshot s
 	return rows;
 }
 
-static void
-put_text(StringInfo bytes, const char *text)
-{
-	pq_sendint32(bytes, (uint32) strlen(text));
-	appendStringInfoString(bytes, text);
-}
-
 static char *
 text_column(HeapTuple row, int column, TupleDesc descriptor)
 {
@@ -137,8 +130,8 @@ put_role(LargeObjectEncoder *encoder, Oid role)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("a large object refers to role %u, which does not exist", role)));
-	put_text(&encoder->operation,
-			 NameStr(((Form_pg_authid) GETSTRUCT((HeapTuple) linitial(rows)))->rolname));
+	writeset_put_text(&encoder->operation,
+					  NameStr(((Form_pg_authid) GETSTRUCT((HeapTuple) linitial(rows)))->rolname));
 }
 
 static void
@@ -156,7 +149,7 @@ put_comment(LargeObjectEncoder *encoder, Oid object)
 		if (((Form_pg_description) GETSTRUCT(row))->classoid == LargeObjectRelationId)
 			comment = text_column(row, Anum_pg_description_description, descriptor);
 	}
-	put_text(&encoder->operation, comment);
+	writeset_put_text(&encoder->operation, comment);
 }
 
 static void
@@ -173,7 +166,7 @@ put_acl(LargeObjectEncoder *encoder, HeapTuple metadata, TupleDesc descriptor)
 		AclItem		item = ACL_DAT(acl)[i];
 
 		if (item.ai_grantee == ACL_ID_PUBLIC)
-			put_text(&encoder->operation, "");
+			writeset_put_text(&encoder->operation, "");
 		else
 			put_role(encoder, item.ai_grantee);
 		put_role(encoder, item.ai_grantor);
@@ -196,8 +189,8 @@ put_labels(LargeObjectEncoder *encoder, Oid object)
 	pq_sendint32(&encoder->operation, (uint32) list_length(rows));
 	foreach(cell, rows)
 	{
-		put_text(&encoder->operation, text_column(lfirst(cell), Anum_pg_seclabel_provider, descriptor));
-		put_text(&encoder->operation, text_column(lfirst(cell), Anum_pg_seclabel_label, descriptor));
+		writeset_put_text(&encoder->operation, text_column(lfirst(cell), Anum_pg_seclabel_provider, descriptor));
+		writeset_put_text(&encoder->operation, text_column(lfirst(cell), Anum_pg_seclabel_label, descriptor));
 	}
 }
 

@@ -141,13 +141,6 @@ table_that_uses_types_of(Oid schema)
 
 /* ---- encoding and applying ---- */
 
-static void
-put_text(StringInfo buffer, const char *text)
-{
-	pq_sendint32(buffer, text != NULL ? strlen(text) : 0);
-	appendStringInfoString(buffer, text != NULL ? text : "");
-}
-
 static char *
 name_of_type(Oid type, Oid *schema)
 {
@@ -171,10 +164,11 @@ type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement)
 	pq_sendbyte(buffer, WRITESET_TYPE_LABEL);
 	pq_sendint64(buffer, 0);	/* no table */
 	pq_sendbyte(buffer, (statement->newValIsAfter ? IS_AFTER : 0) | (statement->oldVal != NULL ? IS_RENAMED : 0));
-	put_text(buffer, get_namespace_name(schema));
-	put_text(buffer, name);
-	put_text(buffer, statement->newVal);
-	put_text(buffer, statement->oldVal != NULL ? statement->oldVal : statement->newValNeighbor);
+	writeset_put_text(buffer, get_namespace_name(schema));
+	writeset_put_text(buffer, name);
+	writeset_put_text(buffer, statement->newVal);
+	writeset_put_text(buffer, statement->oldVal != NULL ? statement->oldVal :
+					  statement->newValNeighbor != NULL ? statement->newValNeighbor : "");
 }
 
 static bool

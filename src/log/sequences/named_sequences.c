@@ -36,13 +36,6 @@
 
 /* ---- writing ---- */
 
-static void
-put_text(StringInfo buffer, const char *text)
-{
-	pq_sendint32(buffer, strlen(text));
-	appendBinaryStringInfo(buffer, text, (int) strlen(text));
-}
-
 /* Returns false if the sequence has been dropped. */
 static bool
 put_operation(StringInfo buffer, WriteSetOperation operation, Oid sequence, int64 value)
@@ -61,9 +54,9 @@ put_operation(StringInfo buffer, WriteSetOperation operation, Oid sequence, int6
 	{
 		pq_sendbyte(buffer, operation);
 		pq_sendint64(buffer, 0);
-		put_text(buffer, schema);
-		put_text(buffer, NameStr(form->relname));
-		put_text(buffer, owner);
+		writeset_put_text(buffer, schema);
+		writeset_put_text(buffer, NameStr(form->relname));
+		writeset_put_text(buffer, owner);
 		pq_sendint64(buffer, value);
 	}
 	ReleaseSysCache(tuple);

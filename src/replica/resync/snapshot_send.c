@@ -148,13 +148,6 @@ send_frame_begin(StringInfo frame, SnapshotFrameKind kind)
 }
 
 static void
-put_text(StringInfo frame, const char *text)
-{
-	pq_sendint32(frame, (uint32) strlen(text));
-	appendBinaryStringInfo(frame, text, (int) strlen(text));
-}
-
-static void
 transmit(FrameStream *stream, StringInfo frame)
 {
 	pg_crc32c	crc;
@@ -379,7 +372,7 @@ send_begin(Sender *sender)
 	pq_sendint64(&frame, sender->cluster_id);
 	pq_sendint32(&frame, sender->own_node_id);
 	pq_sendint64(&frame, sender->index);
-	put_text(&frame, GetDatabaseEncodingName());
+	writeset_put_text(&frame, GetDatabaseEncodingName());
 	pq_sendint32(&frame, (uint32) sender->table_count);
 	pq_sendint64(&frame, bytes_of_tables(sender));
 	send_frame(&sender->stream, &frame);
@@ -435,17 +428,17 @@ send_table(Sender *sender, const SentTable *table)
 
 	send_frame_begin(&frame, SNAPSHOT_FRAME_TABLE);
 	pq_sendint64(&frame, table->table_id);
-	put_text(&frame, get_namespace_name(get_rel_namespace(table->relid)));
-	put_text(&frame, get_rel_name(table->relid));
+	writeset_put_text(&frame, get_namespace_name(get_rel_namespace(table->relid)));
+	writeset_put_text(&frame, get_rel_name(table->relid));
 	pq_sendbyte(&frame, table->state);
 	pq_sendint32(&frame, table->origin_node);
 	pq_sendint64(&frame, table->activated_index);
 	pq_sendint64(&frame, table->row_count);
-	put_text(&frame, describe_table("table_shape", table->relid));
+	writeset_put_text(&frame, describe_table("table_shape", table->relid));
 
 	/* The script of a replicated schema has the definition already, and to make it is slow. */
-	put_text(&frame, schema_is_replicated(get_rel_namespace(table->relid)) ? "" :
-			 describe_table("table_definition", table->relid));
+	writeset_put_text(&frame, schema_is_replicated(get_rel_namespace(table->relid)) ? "" :
+					  describe_table("table_definition", table->relid));
 	send_frame(&sender->stream, &frame);
 }
 

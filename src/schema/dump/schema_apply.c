@@ -51,6 +51,7 @@
 #include "schema/relations/local_rows.h"
 #include "schema/relations/view_rows.h"
 #include "schema/replay/ddl_run.h"
+#include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
 #include "schema/roles/local_roles.h"
 #include "schema/statements/statement_kinds.h"
@@ -208,6 +209,7 @@ run_script_statement(ScriptRun *run, RawStmt *dumped, const DdlRecord *facts)
 		RawStmt    *statement = lfirst(cell);
 
 		if (adapt_script_statement(statement->stmt, facts) &&
+			!database_properties_store_setting(statement->stmt) &&
 			!column_order_create_child(statement, run->text, run->orders))
 			run_statement(statement, run->text, run->grantor);
 	}

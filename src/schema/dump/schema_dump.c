@@ -50,6 +50,7 @@
 
 #define LOCK_WAIT_TIMEOUT "10s"
 #define DATABASE_SCRIPT_MARK "-- definitions\n"	/* follows the objects without a schema */
+#define ENCODING_LINE "\nSET client_encoding = '%s';\n"
 #define RESTRICT "\\restrict "
 #define UNRESTRICT "\\unrestrict "
 
@@ -102,6 +103,7 @@ own_conninfo(const char *more_options)
 	append_parameter(&conninfo, "port", psprintf("%d", PostPortNumber));
 	append_parameter(&conninfo, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
 	append_parameter(&conninfo, "dbname", get_database_name(MyDatabaseId));
+	append_parameter(&conninfo, "client_encoding", "SQL_ASCII");	/* see with_own_encoding() */
 	append_parameter(&conninfo, "application_name", DUMP_APPLICATION_NAME);
 	append_parameter(&conninfo, "options", psprintf("%s%s", fixed_settings_of_dump(), more_options));
 	return conninfo.data;
@@ -114,9 +116,41 @@ append_program(StringInfo command, const char *program, const char *more_options
 	append_argument(command,
 					psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path),
 							 my_exec_path, program));
-	append_argument(command, psprintf("--encoding=%s", GetDatabaseEncodingName()));
 	append_argument(command, psprintf("--dbname=%s", own_conninfo(more_options)));
 	appendStringInfo(command, " --no-password --lock-wait-timeout=" LOCK_WAIT_TIMEOUT);
+}
+
+static bool
+are_valid_in(const List *names, int encoding)
+{
+	ListCell   *cell;
+
+	foreach(cell, names)
+		if (!pg_verify_mbstr(encoding, lfirst(cell), (int) strlen(lfirst(cell)), true))
+			return false;
+	return true;
+}
+
+/*
+ * pg_dumpall puts the names of roles into its queries, so it needs a database in whose encoding all
+ * of them are valid.  That is this one, unless roles were created in a database with another encoding.
+ */
+static const char *
+database_for_roles(void)
+{
+	List	   *roles = internal_query_texts("SELECT rolname FROM pg_authid", 0, NULL, NULL);
+	List	   *databases = internal_query_texts(
+		"SELECT datname, encoding FROM pg_database WHERE oid = $1 OR datallowconn AND datconnlimit <> -2"
+		" ORDER BY oid <> $1, datistemplate, oid", OID_PARAMETER(MyDatabaseId));
+
+	for (int i = 0; i < list_length(databases); i += 2)
+		if (are_valid_in(roles, pg_strtoint32(list_nth(databases, i + 1))))
+			return list_nth(databases, i);
+	ereport(ERROR,
+			(errcode(ERRCODE_CHARACTER_NOT_IN_REPERTOIRE),
+			 errmsg("could not dump the roles"),
+			 errdetail("No database has an encoding in which the names of all roles are valid."),
+			 errhint("Rename the roles, or create a database with encoding SQL_ASCII.")));
 }
 
 /* The output includes the password verifiers. */
@@ -124,9 +158,14 @@ static char *
 make_command_for_roles(void)
 {
 	StringInfoData command;
+	StringInfoData database;
 
+	/* pg_dumpall ignores the name in --dbname, and may read this one as a connection string. */
+	initStringInfo(&database);
+	appendStringInfoString(&database, "--database=");
+	append_parameter(&database, "dbname", database_for_roles());
 	append_program(&command, "pg_dumpall", "");
-	append_argument(&command, psprintf("--database=%s", get_database_name(MyDatabaseId)));
+	append_argument(&command, database.data);
 	appendStringInfoString(&command, " --roles-only");
 	return command.data;
 }
@@ -233,6 +272,23 @@ without_commands_of_psql(char *script)
 	return script;
 }
 
+/*
+ * The programs work in SQL_ASCII, which passes all bytes on.  In the database's encoding they would
+ * garble the name of a role that was created in a database with another one.  The script must name the
+ * database's encoding all the same, as those of earlier releases do.
+ */
+static char *
+with_own_encoding(char *script)
+{
+	const char *line = psprintf(ENCODING_LINE, "SQL_ASCII");
+	const char *found = strstr(script, line);
+
+	if (found == NULL)
+		return script;
+	return psprintf("%.*s" ENCODING_LINE "%s", (int) (found - script), script,
+					GetDatabaseEncodingName(), found + strlen(line));
+}
+
 static char *
 run_command(const char *command)
 {
@@ -267,7 +323,7 @@ run_command(const char *command)
 						 "socket as \"%s\", which needs a pg_hba.conf entry without a password, or a "
 						 "password file.",
 						 GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false))));
-	return without_commands_of_psql(script.data);
+	return with_own_encoding(without_commands_of_psql(script.data));
 }
 
 static bool

@@ -9,17 +9,22 @@
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_default_acl.h"
 #include "commands/dbcommands.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/varlena.h"
 
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/util/internal_query.h"
+#include "base/util/run_sql.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/common/schema_tables.h"
 #include "schema/roles/database_properties.h"
@@ -94,23 +99,58 @@ static const char privileges_query[] =
 	" WHERE grantee NOT IN " LOCAL_ROLES
 	" ORDER BY place)";
 
-/* An extension's script may have set the search path. */
+/* Pairs of what to alter, and "name=value". */
 static const char settings_query[] =
-	"SELECT format('ALTER DATABASE %I RESET search_path', current_database()) UNION ALL "
-	"SELECT format('ALTER %s SET %I TO %s',"
-	" CASE WHEN setdatabase = 0 THEN 'ROLE ALL' WHEN setrole = 0 THEN format('DATABASE %I', datname)"
-	"  ELSE format('ROLE %I IN DATABASE %I', pg_get_userbyid(setrole), datname) END, name,"
-	" CASE WHEN name IN ('search_path', 'temp_tablespaces', 'local_preload_libraries',"
-	"  'session_preload_libraries') THEN coalesce(("
-	/* FROM CURRENT stores a list as the user wrote it, so each element has to be quoted. */
-	"   SELECT string_agg(quote_literal(coalesce(replace(m[1], '\"\"', '\"'), lower(m[2] COLLATE \"C\"))),"
-	"    ', ' ORDER BY i)"
-	"   FROM regexp_matches(value, '\"((?:[^\"]|\"\")*)\"|([^\",[:space:]][^,[:space:]]*)', 'g')"
-	"    WITH ORDINALITY AS e (m, i)), quote_literal(''))"
-	"  ELSE quote_literal(value) END)"
-	" FROM " THIS_DATABASE " AS d, pg_db_role_setting, unnest(setconfig) AS c,"
-	"  split_part(c, '=', 1) AS name, substr(c, strpos(c, '=') + 1) AS value"
+	"SELECT CASE WHEN setdatabase = 0 THEN 'ROLE ALL' WHEN setrole = 0 THEN format('DATABASE %I', datname)"
+	"  ELSE format('ROLE %I IN DATABASE %I', pg_get_userbyid(setrole), datname) END, c"
+	" FROM " THIS_DATABASE " AS d, pg_db_role_setting, unnest(setconfig) AS c"
 	" WHERE (setdatabase = d.oid OR (setdatabase = 0 AND setrole = 0)) AND setrole NOT IN " LOCAL_ROLES;
+
+/* FROM CURRENT stores a list as the user wrote it, so each element has to be quoted. */
+static List *
+setting_elements(const char *name, char *value)
+{
+	List	   *elements = NIL;
+
+	if (strcmp(name, "search_path") == 0 || strcmp(name, "temp_tablespaces") == 0)
+		(void) SplitIdentifierString(value, ',', &elements);
+	else if (strcmp(name, "local_preload_libraries") == 0 || strcmp(name, "session_preload_libraries") == 0)
+		(void) SplitGUCList(value, ',', &elements);
+	else
+		return list_make1(value);
+	return elements != NIL ? elements : list_make1("");
+}
+
+/*
+ * A value may have been set from a database with another encoding.  SQL's string functions would
+ * reject or garble it, so it is taken apart here.
+ */
+static char *
+settings_script(void)
+{
+	List	   *found = internal_query_texts(settings_query, 0, NULL, NULL);
+	StringInfoData script;
+
+	/* An extension's script may have set the search path. */
+	initStringInfo(&script);
+	appendStringInfo(&script, "ALTER DATABASE %s RESET search_path;\n",
+					 quote_identifier(get_database_name(MyDatabaseId)));
+	for (int i = 0; i < list_length(found); i += 2)
+	{
+		char	   *setting = list_nth(found, i + 1);
+		char	   *name = pnstrdup(setting, strcspn(setting, "="));
+		char	   *value = setting + Min(strlen(name) + 1, strlen(setting));
+		List	   *elements = setting_elements(name, value);
+		ListCell   *cell;
+
+		appendStringInfo(&script, "ALTER %s SET %s TO", (char *) list_nth(found, i), quote_identifier(name));
+		foreach(cell, elements)
+			appendStringInfo(&script, "%s %s", foreach_current_index(cell) > 0 ? "," : "",
+							 quote_literal_cstr(lfirst(cell)));
+		appendStringInfoString(&script, ";\n");
+	}
+	return script.data;
+}
 
 static const char others_query[] =
 	"WITH d AS " THIS_DATABASE
@@ -130,7 +170,7 @@ database_properties_script(void)
 		database_capture_can_be_complete();
 
 	return psprintf("%s%s%s%s", script_of(owner_query), script_of(privileges_query),
-					script_of(settings_query), is_complete ? script_of(others_query) : "");
+					settings_script(), is_complete ? script_of(others_query) : "");
 }
 
 char *
@@ -141,6 +181,55 @@ database_properties_limit(void)
 }
 
 /* ---- the receiver ---- */
+
+/*
+ * PostgreSQL checks these two settings against the session that runs the statement, and not against
+ * the one that will use them.  So a value that the donor has stored may be refused here.
+ */
+static bool
+is_checked_against_session(const VariableSetStmt *setting)
+{
+	return setting->kind == VAR_SET_VALUE &&
+		(strcmp(setting->name, "client_encoding") == 0 || strcmp(setting->name, "transaction_isolation") == 0);
+}
+
+static void
+store_unchecked(Oid database, Oid role, VariableSetStmt *setting)
+{
+	Oid			types[] = {OIDOID, OIDOID, TEXTOID, TEXTOID};
+	VariableSetStmt current = {.type = T_VariableSetStmt, .kind = VAR_SET_CURRENT, .name = setting->name};
+	Datum		values[] = {
+		ObjectIdGetDatum(database), ObjectIdGetDatum(role),
+		CStringGetTextDatum(psprintf("%s=%s", setting->name, ExtractSetVariableArgs(&current))),
+		CStringGetTextDatum(psprintf("%s=%s", setting->name, ExtractSetVariableArgs(setting)))
+	};
+
+	/* Let the server create the entry with the session's value, which it accepts, and replace that. */
+	AlterSetting(database, role, &current);
+	CommandCounterIncrement();
+	(void) sql_execute("UPDATE pg_db_role_setting SET setconfig = array_replace(setconfig, $3, $4)"
+					   " WHERE setdatabase = $1 AND setrole = $2",
+					   (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT,
+					   .parameters = {lengthof(values), types, values}});
+	CommandCounterIncrement();
+}
+
+bool
+database_properties_store_setting(Node *statement)
+{
+	AlterDatabaseSetStmt *of_database = (AlterDatabaseSetStmt *) statement;
+	AlterRoleSetStmt *of_role = (AlterRoleSetStmt *) statement;
+
+	if (IsA(statement, AlterDatabaseSetStmt) && is_checked_against_session(of_database->setstmt))
+		store_unchecked(get_database_oid(of_database->dbname, false), InvalidOid, of_database->setstmt);
+	else if (IsA(statement, AlterRoleSetStmt) && is_checked_against_session(of_role->setstmt))
+		store_unchecked(of_role->database != NULL ? get_database_oid(of_role->database, false) : InvalidOid,
+						of_role->role != NULL ? get_rolespec_oid(of_role->role, false) : InvalidOid,
+						of_role->setstmt);
+	else
+		return false;
+	return true;
+}
 
 /* The beginning of a statement in which "own" lists these roles, and "d" is this database. */
 static char *

@@ -68,13 +68,6 @@ maintenance_can_be_logged(void)
 }
 
 static void
-put_text(StringInfo buffer, const char *text)
-{
-	pq_sendint32(buffer, strlen(text));
-	appendStringInfoString(buffer, text);
-}
-
-static void
 send_tables(void)
 {
 	StringInfoData operation;
@@ -90,8 +83,8 @@ send_tables(void)
 		resetStringInfo(&operation);
 		pq_sendbyte(&operation, WRITESET_ANALYZE);
 		pq_sendint64(&operation, 0);
-		put_text(&operation, get_namespace_name(get_rel_namespace(relid)));
-		put_text(&operation, get_rel_name(relid));
+		writeset_put_text(&operation, get_namespace_name(get_rel_namespace(relid)));
+		writeset_put_text(&operation, get_rel_name(relid));
 		capture_add_rows(operation.data, operation.len);
 	}
 	pfree(operation.data);
