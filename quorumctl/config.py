@@ -118,12 +118,19 @@ def _check_alter_system(node: Connection, name: str, value: Optional[str]) -> No
     _check_value(node, name, value)
 
 
+# pg_settings does not show what the database has set, because that is taken back for our sessions.
+SOURCE = """
+    SELECT CASE WHEN EXISTS (SELECT FROM pg_db_role_setting JOIN pg_database AS d ON d.oid = setdatabase,
+        unnest(setconfig) AS entry WHERE datname = current_database() AND setrole = 0 AND entry ^@ (name || '='))
+        THEN 'database' ELSE source END, pending_restart
+    FROM pg_settings WHERE lower(name) = %s"""
+
+
 def _finish(nodes: dict[str, Connection], name: str, is_complete: bool, report: Report) -> Exit:
     """The nodes are those that have loaded the change."""
     pending = []
     for key, node in nodes.items():
-        for source, is_pending in node.run("SELECT source, pending_restart FROM pg_settings"
-                                           " WHERE lower(name) = %s", name):
+        for source, is_pending in node.run(SOURCE, name):
             if source in ("command line", "database"):
                 report.warn(f"on {key}, the {source} overrides {name}")
             if is_pending:

@@ -1,5 +1,6 @@
 """Connections, in autocommit mode.  All errors of the driver become Failures."""
 
+import json
 import os
 import threading
 from typing import Any, Callable, Mapping, Optional
@@ -17,9 +18,11 @@ DEFAULTS = {"fallback_application_name": "quorumctl", "connect_timeout": "10",
 
 # Local reads never wait for a quorum.  With the connection check, the server cancels a long call
 # when this program is killed.  Only warnings arrive as notices, because their label is translated.
+# pg_quorum takes back the database's other settings, for a session whose application_name is ours.
 OPTIONS = ("search_path=pg_catalog", "quorum.read_consistency=local", "statement_timeout=0",
            "lock_timeout=0", "idle_session_timeout=0", "client_connection_check_interval=1000",
-           "default_transaction_isolation=read\\ committed", "client_min_messages=warning")
+           "default_transaction_isolation=read\\ committed", "client_min_messages=warning",
+           "local_preload_libraries=")
 
 # Classes of SQLSTATE that a second attempt would get again.
 REFUSALS = ("0A", "22", "2B", "42", "55")
@@ -44,21 +47,42 @@ def format_conninfo(conninfo: Mapping[str, str]) -> str:
     return str(psycopg2.extensions.make_dsn(**conninfo))
 
 
+def _decoded(value: Any) -> Any:
+    """A role or database that was named in a database with another encoding is no valid text."""
+    return value.decode(errors="replace") if isinstance(value, bytes) else value
+
+
+def _connect(parameters: Conninfo) -> Any:
+    """The driver takes only UTF-8, so any other name of a database goes through the environment."""
+    name = parameters.get("dbname", "").encode(errors="surrogateescape")
+    if _decoded(name).encode() == name:
+        return psycopg2.connect(**parameters)
+    before = os.environb.get(b"PGDATABASE", b"")
+    os.environb[b"PGDATABASE"] = name
+    try:
+        return psycopg2.connect(**{key: value for key, value in parameters.items() if key != "dbname"})
+    finally:
+        os.environb[b"PGDATABASE"] = before
+        if not before:
+            del os.environb[b"PGDATABASE"]
+
+
 class Connection:
-    def __init__(self, conninfo: Mapping[str, str], label: str) -> None:
+    def __init__(self, conninfo: Mapping[str, str], label: str, encoding: str = "UTF8") -> None:
         self.conninfo = dict(conninfo)
         self.label = label
         options = [conninfo.get("options", os.environ.get("PGOPTIONS", ""))]
         options += [f"-c {option}" for option in OPTIONS]
         try:
-            self._driver = psycopg2.connect(**{**DEFAULTS, **conninfo, "client_encoding": "UTF8",
-                                               "options": " ".join(options)})
+            self._driver = _connect({**DEFAULTS, **conninfo, "client_encoding": encoding,
+                                     "options": " ".join(options)})
         except psycopg2.Error as error:
             raise Unreachable(f"could not connect to {label}: {str(error).strip()}") from None
         except UnicodeDecodeError as error:  # before the login, a server writes in its own encoding
             raise Unreachable(f"could not connect to {label}: "
                               + error.object.decode(errors="replace").strip()) from None
         self._driver.autocommit = True
+        psycopg2.extensions.register_type(psycopg2.extensions.BYTES, self._driver)
 
     def __enter__(self) -> "Connection":
         return self
@@ -82,7 +106,10 @@ class Connection:
 
     @property
     def database(self) -> str:
-        return str(self._driver.info.dbname)
+        try:
+            return str(self._driver.info.dbname)
+        except UnicodeDecodeError:
+            return self.conninfo["dbname"]
 
     @property
     def major_version(self) -> int:
@@ -92,7 +119,7 @@ class Connection:
         try:
             with self._driver.cursor() as cursor:
                 cursor.execute(statement, parameters or None)
-                return list(cursor) if cursor.description else []
+                return [tuple(map(_decoded, row)) for row in cursor] if cursor.description else []
         except psycopg2.Error as error:
             raise self._failure(error) from None
 
@@ -102,7 +129,28 @@ class Connection:
 
     def rows(self, query: str, *parameters: object) -> list[Row]:
         """The server converts them to JSON, so they can be printed as that."""
-        return [row[0] for row in self.run(f"SELECT to_json(r) FROM ({query}) AS r", *parameters)]
+        return [json.loads(row) for row, in self.run(f"SELECT to_json(r)::text FROM ({query}) AS r", *parameters)]
+
+    def databases(self, condition: str, *parameters: object) -> dict[str, int]:
+        """The OIDs of those rows of pg_database, by name.
+
+        All databases share these names, so a name has the encoding of whichever database it was given
+        in.  Here it keeps its bytes, which a connection needs.  A statement may not be able to hold
+        them, so use the OID there.
+        """
+        return {bytes(name).decode(errors="surrogateescape"): oid for name, oid in self.run(
+            "SET LOCAL client_encoding = 'SQL_ASCII';"
+            f" SELECT textsend(datname), oid FROM pg_database WHERE {condition} ORDER BY datname", *parameters)}
+
+    def run_generated(self, query: str) -> None:
+        """Runs the statements that the query returns, without their names passing through this client."""
+        self.run("DO " + self.literal(
+            f"DECLARE statement text; BEGIN FOREACH statement IN ARRAY ARRAY({query}) LOOP"
+            " EXECUTE statement; END LOOP; END"))
+
+    def alter_database(self, oid: int, *actions: str) -> None:
+        self.run_generated("SELECT format('ALTER DATABASE %I %s', datname, action) FROM pg_database,"
+                           f" unnest(ARRAY[{', '.join(map(self.literal, actions))}]) AS action WHERE oid = {oid}")
 
     def setting(self, name: str) -> str:
         """In the setting's base unit; empty if the server does not have it."""

@@ -119,10 +119,8 @@ def check_unused(server: Server, local: Connection) -> None:
     if names:
         raise Refused(f"standbys or backups that follow this server would be cut off: {names}",
                       "Stop them, and create them again after the identifier has changed.")
-    for database, in local.run("SELECT DISTINCT datname FROM pg_subscription"
-                               " JOIN pg_database AS d ON d.oid = subdbid"
-                               " WHERE subenabled AND datallowconn"):
-        with server.connect(database) as subscriber:
+    for database in local.databases("datallowconn AND oid IN (SELECT subdbid FROM pg_subscription WHERE subenabled)"):
+        with server.connect(database, "SQL_ASCII") as subscriber:
             # The name of the slot that such a table uses on the publisher has the identifier in it.
             if subscriber.value("SELECT true FROM pg_subscription_rel WHERE srsubstate IN ('d', 'f')"):
                 raise Refused(f'a subscription in database "{database}" is copying a table',

@@ -200,9 +200,9 @@ class Join:
         with self.server.connect("postgres") as local:
             if standby.in_recovery(local):
                 return False
-            names = [name for name, in local.run("SELECT datname FROM pg_database WHERE NOT datistemplate")]
+            names = local.databases("NOT datistemplate")
         for name in names:
-            with self.server.connect(name) as local:
+            with self.server.connect(name, "SQL_ASCII") as local:
                 if local.value("SELECT true FROM pg_stat_user_tables WHERE schemaname <> 'quorum'"):
                     return False
         return True

@@ -73,17 +73,16 @@ class Departure:
         self.database: str = (self.note.get("database") or self.server.setting("quorum.database")
                               or "postgres")
 
-    def _connect(self, database: str) -> Connection:
-        local = self.server.connect_to_change(database)
+    def _connect(self, database: str, encoding: str = "UTF8") -> Connection:
+        local = self.server.connect_to_change(database, encoding)
         local.run("SET default_transaction_read_only = off")
         return local
 
     def _each_database(self) -> Iterator[Connection]:
         with self.server.connect(self.database) as local:
-            names = local.run("SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2"
-                              " AND NOT datname ^@ 'pg_quorum_dropped_' ORDER BY datname")
-        for name, in names:
-            with self._connect(name) as local:
+            names = local.databases("datallowconn AND datconnlimit <> -2 AND NOT datname ^@ 'pg_quorum_dropped_'")
+        for name in names:
+            with self._connect(name, "SQL_ASCII") as local:
                 yield local
 
     # ---- before anything changes ----
@@ -168,30 +167,27 @@ class Departure:
         """Local databases stay as they are, because they may be in use."""
         with self._connect(self.database) as local:
             local.run("SET quorum.ddl = 'local'")
-            names = [name for name, in local.run(
-                "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2"
-                f" AND (datname = current_database() OR {clusters.HAS_CLUSTERS_LABEL}) ORDER BY datname")]
+            names = local.databases("datallowconn AND datconnlimit <> -2"
+                                    f" AND (datname = current_database() OR {clusters.HAS_CLUSTERS_LABEL})")
             if not self.report.step(f"make {', '.join(names)} read-only"):
                 return
-            for name in map(local.identifier, names):
-                local.run(f"ALTER DATABASE {name} SET {READ_ONLY} = on;"
-                          f" ALTER DATABASE {name} SET {HAS_LEFT} = on")
+            for oid in names.values():
+                local.alter_database(oid, f"SET {READ_ONLY} = on", f"SET {HAS_LEFT} = on")
 
             # Older sessions do not have that setting.
-            local.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = ANY (%s)"
-                      " AND backend_type = 'client backend' AND pid <> pg_backend_pid()", names)
+            local.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datid = ANY (%s::oid[])"
+                      " AND backend_type = 'client backend' AND pid <> pg_backend_pid()", list(names.values()))
 
     def _read_only_databases(self) -> list[str]:
         """Returns those that are still read-only after --writable has had its effect."""
         with self._connect(self.database) as local:
-            names = [name for name, in local.run(
-                "SELECT datname FROM pg_db_role_setting JOIN pg_database AS d ON d.oid = setdatabase"
-                " WHERE %s = ANY (setconfig) ORDER BY datname", f"{HAS_LEFT}=on")]
+            names = local.databases("oid IN (SELECT setdatabase FROM pg_db_role_setting WHERE %s = ANY (setconfig))",
+                                    f"{HAS_LEFT}=on")
             if not (names and self.arguments.writable
                     and self.report.step(f"make {', '.join(names)} writable")):
-                return names
-            for name in map(local.identifier, names):
-                local.run(f"ALTER DATABASE {name} RESET {READ_ONLY}; ALTER DATABASE {name} RESET {HAS_LEFT}")
+                return list(names)
+            for oid in names.values():
+                local.alter_database(oid, f"RESET {READ_ONLY}", f"RESET {HAS_LEFT}")
             return []
 
     def _end_membership(self) -> None:
@@ -287,26 +283,25 @@ class Departure:
     def _drop_roles(self) -> list[str]:
         """Returns the peer roles that stay."""
         with self._connect(self.database) as local:
-            for statement, in local.run(ROLE_SETTINGS):
-                if self.report.step(f"run {statement}"):
-                    local.run(statement)
+            if any([self.report.step(f"run {statement}") for statement, in local.run(ROLE_SETTINGS)]):
+                local.run_generated(ROLE_SETTINGS)
             peers = {role: has_other_use for role, has_other_use in local.run(
                 "SELECT rolname::text, rolsuper OR EXISTS (SELECT FROM pg_shdepend WHERE refobjid = r.oid"
                 " AND deptype <> 'a') FROM pg_roles AS r WHERE rolname = ANY (%s)", self.note["roles"])}
-            databases = local.value("SELECT string_agg(quote_ident(datname), ', ') FROM pg_database"
-                                    " WHERE datacl IS NOT NULL AND datconnlimit <> -2")
             kept = [role for role, has_other_use in peers.items() if has_other_use]
             groups = [role for role in GROUPS if access.role_exists(local, role)]
             for role in [*sorted(peers.keys() - kept), *groups]:
                 if self.report.step(f"drop role {role}"):
                     name = local.identifier(role)
-                    statements = [f"DROP ROLE {name}"]
-                    if role in peers:
-                        statements.insert(0, f"DROP OWNED BY {name}")  # it only has privileges
-                    elif databases and role in ("quorum_peer", "quorum_admin"):
-                        statements.insert(0, f"REVOKE CONNECT ON DATABASE {databases} FROM {name}")
+                    statements = f"SELECT {local.literal(f'DROP ROLE {name}')}"
+                    if role in peers:  # it only has privileges
+                        statements = f"SELECT {local.literal(f'DROP OWNED BY {name}')} UNION ALL {statements}"
+                    elif role in ("quorum_peer", "quorum_admin"):
+                        statements = (f"SELECT format('REVOKE CONNECT ON DATABASE %I FROM {role}', datname)"
+                                      " FROM pg_database WHERE datacl IS NOT NULL AND datconnlimit <> -2"
+                                      f" UNION ALL {statements}")
                     try:
-                        local.run("; ".join(statements))  # one transaction
+                        local.run_generated(statements)  # one transaction
                     except Refused as refusal:
                         if refusal.sqlstate != HAS_DEPENDENTS:
                             raise

@@ -24,9 +24,8 @@ OF_THE_SERVER = """
 
 
 def _databases(server: Server, local: Connection, replicated: Optional[str]) -> list[str]:
-    return [local.value("SELECT format('database %%s (%%s)', %s::text,"
-                        " pg_size_pretty(pg_database_size(%s::name)))", name, name)
-            for name in other_databases.names(server, local, replicated or "")]
+    return [f"database {name} ({local.value('SELECT pg_size_pretty(pg_database_size(%s::oid))', oid)})"
+            for name, oid in other_databases.names(server, local, replicated or "").items()]
 
 
 def _ask_server(server: Server, replicated: Optional[str]) -> list[str]:

@@ -34,13 +34,13 @@ def is_unused(server: Server, name: str, allows_connections: bool) -> bool:
         return not local.value(OWN_TABLES)
 
 
-def names(server: Server, local: Connection, replicated: str) -> list[str]:
-    """With "" for the replicated database, the server is no member, and all databases count."""
+def names(server: Server, local: Connection, replicated: str) -> dict[str, int]:
+    """With their OIDs.  With "" for the replicated database, the server is no member, and all count."""
     # A connection limit of -2 marks what an interrupted DROP DATABASE has left.
-    return [name for name, allows_connections in local.run(
-        "SELECT datname, datallowconn FROM pg_database WHERE datname <> %s AND datconnlimit <> -2"
-        f" AND NOT (%s AND {clusters.HAS_CLUSTERS_LABEL}) ORDER BY datname",
-        replicated, bool(replicated)) if not is_unused(server, name, allows_connections)]
+    found = local.databases(f"datname <> %s AND datconnlimit <> -2 AND NOT (%s AND {clusters.HAS_CLUSTERS_LABEL})",
+                            replicated, bool(replicated))
+    are_open = local.databases("datallowconn")
+    return {name: oid for name, oid in found.items() if not is_unused(server, name, name in are_open)}
 
 
 def local_in_instance(node: Connection) -> list[str]:
@@ -71,12 +71,12 @@ def make_read_only(server: Server, replicated: str, report: Report) -> None:
             return
         report.step(f"make the copies of {', '.join(found)} read-only")
         local.run(f"SET {READ_ONLY} = off; SET quorum.ddl = 'local'")
-        for name in found:
-            local.run(f"ALTER DATABASE {local.identifier(name)} SET {READ_ONLY} = on")
+        for oid in found.values():
+            local.alter_database(oid, f"SET {READ_ONLY} = on")
 
         # Older sessions do not have that setting, and would become writable with the server.
-        local.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = ANY (%s)"
-                  " AND backend_type = 'client backend' AND pid <> pg_backend_pid()", found)
+        local.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = ANY (%s::oid[])"
+                  " AND backend_type = 'client backend' AND pid <> pg_backend_pid()", list(found.values()))
     report.warn("these databases are not replicated, so their copies here are read-only and are "
                 f"never updated: {', '.join(found)}. {HOW_TO_WRITE}")
 

@@ -86,8 +86,10 @@ def check_libraries(server: Server, donor: Connection, overrides: Mapping[str, s
         return
     directory = account.run([server.program("pg_config"), "--pkglibdir"]).strip()
     for name in names:
-        home = Path(directory, "plugins" if name == "local_preload_libraries" else "")
-        for library in settings.split(overrides.get(name, donor.setting(name))):
+        home, value = Path(directory), donor.setting(name)
+        if name == "local_preload_libraries":  # which our sessions override
+            home, value = home / "plugins", (settings.in_files(donor) or {}).get(name, "")
+        for library in settings.split(overrides.get(name, value)):
             path = home / library.strip('"').replace("$libdir", directory)
             if not path.exists() and not Path(f"{path}.so").exists():
                 raise Refused(f"library {library} of {name} is not installed on this machine",

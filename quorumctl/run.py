@@ -220,10 +220,10 @@ class Run:
             if clusters.retry(lambda: self._own_lineage(local)) != answer.lineage:
                 return ["commits from before the cluster was recovered or created again"]
             found = [f"database {name}" for name in other_databases.names(server, local, database)]
-            replicated = local.run("SELECT datname FROM pg_database WHERE datname = current_database()"
-                                   f" OR {clusters.HAS_CLUSTERS_LABEL} AND datconnlimit <> -2")
-        for name, in replicated:
-            with server.connect(name) as local:
+            replicated = local.databases("datname = current_database()"
+                                         f" OR {clusters.HAS_CLUSTERS_LABEL} AND datconnlimit <> -2")
+        for name in replicated:
+            with server.connect(name, "SQL_ASCII") as local:
                 found += [line for line, in local.run(old_data.UNREPLICATED)]
         return found
 

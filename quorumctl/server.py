@@ -23,6 +23,10 @@ LOCK_PATIENCE_SECONDS = 10
 ADVISORY_LOCK = int.from_bytes(b"quorumct", "big")
 PG_CTL_WAIT = ("--silent", "--wait", "--timeout=86400")
 
+# This server may not have loaded pg_quorum, which would take back what a database's owner has set.
+LOCAL_OPTIONS = ("role=none", "exit_on_error=off", "idle_in_transaction_session_timeout=0",
+                 "standard_conforming_strings=on", "quote_all_identifiers=off", "transform_null_equals=off")
+
 # Lines of postmaster.pid.
 PID, PORT, SOCKET_DIRECTORY, LISTEN_ADDRESS, STATUS = 0, 3, 4, 5, 7
 
@@ -270,8 +274,11 @@ class Server:
         """In one program, which starts the server again even if quorumctl is killed."""
         self._control("restart")
 
-    def connect(self, database: str) -> Connection:
-        """As a superuser.  Waits while the server starts or recovers."""
+    def connect(self, database: str, encoding: str = "UTF8") -> Connection:
+        """As a superuser.  Waits while the server starts or recovers.
+
+        SQL_ASCII works in every database, for statements that have nothing but ASCII.
+        """
         while (lines := self._pid_file()) and lines[STATUS] in ("", "starting"):
             time.sleep(POLL_SECONDS)
         if not lines:
@@ -282,14 +289,17 @@ class Server:
         else:
             host = lines[LISTEN_ADDRESS]
             host = "localhost" if host in ("*", "0.0.0.0", "::") else host
+        options = [os.environ.get("PGOPTIONS", ""), *(f"-c {option}" for option in LOCAL_OPTIONS)]
+
         # Every parameter is given, so that libpq's environment cannot lead elsewhere.
         return Connection({"host": host, "hostaddr": "", "port": lines[PORT], "dbname": database,
                            "user": self.superuser, "passfile": str(self.passfile),
-                           "target_session_attrs": "any"}, "this server")
+                           "target_session_attrs": "any", "options": " ".join(options)},
+                          "this server", encoding)
 
-    def connect_to_change(self, database: str) -> Connection:
+    def connect_to_change(self, database: str, encoding: str = "UTF8") -> Connection:
         """Also waits for the session of a killed run, whose last statement may yet commit."""
-        local = self.connect(database)
+        local = self.connect(database, encoding)
         local.run("SELECT pg_advisory_lock(%s)", ADVISORY_LOCK)
         return local
 

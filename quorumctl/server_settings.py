@@ -1,6 +1,6 @@
 """A server's settings as its configuration has them, and how a joining node takes them over."""
 
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from . import access, preflight, settings
 from .db import Connection
@@ -23,24 +23,12 @@ SETTINGS = """
 SELECT lower(name), current_setting(name), reset_val, boot_val, source, context, pending_restart
 FROM pg_settings"""
 
-FILE_SETTINGS = "SELECT lower(name), setting FROM pg_file_settings WHERE name IS NOT NULL ORDER BY seqno"
-
 
 class Setting(NamedTuple):
     value: str  # as SHOW prints it
     is_default: bool = False
     context: str = ""  # empty for a custom setting that no loaded library defines
     is_pending: bool = False
-
-
-def _in_files(node: Connection) -> Optional[dict[str, str]]:
-    """None if this role cannot read them, because the extension is older than version 1.3."""
-    if node.value("SELECT has_table_privilege('pg_file_settings', 'SELECT')"
-                  " AND has_function_privilege('pg_show_all_file_settings()', 'EXECUTE')"):
-        return {name: value for name, value in node.run(FILE_SETTINGS)}
-    if node.value("SELECT has_function_privilege(to_regprocedure('quorum.file_settings()'), 'EXECUTE')"):
-        return {name: value for name, value in node.run("SELECT * FROM quorum.file_settings()")}
-    return None
 
 
 def _as_shown(node: Connection, name: str, value: str) -> str:
@@ -56,7 +44,7 @@ def _as_shown(node: Connection, name: str, value: str) -> str:
 def read(node: Connection, report: Report) -> dict[str, Setting]:
     """Without what this client, its role or its database has set."""
     rows = node.run(SETTINGS)
-    in_files = _in_files(node)
+    in_files = settings.in_files(node)
     found = {name: Setting(value) for name, value in (in_files or {}).items() if "." in name}
     unknown = []
     for name, value, reset_value, default, source, context, is_pending in rows:

@@ -96,6 +96,17 @@ def listen_at(wanted: Settings, aliases: Iterable[Address]) -> None:
         wanted["listen_addresses"] = _with_listener(wanted["listen_addresses"], alias)
 
 
+def in_files(node: Connection) -> Optional[dict[str, str]]:
+    """None if this role cannot read them, because the extension is older than version 1.3."""
+    if node.value("SELECT has_table_privilege('pg_file_settings', 'SELECT')"
+                  " AND has_function_privilege('pg_show_all_file_settings()', 'EXECUTE')"):
+        return {name: value for name, value in node.run(
+            "SELECT lower(name), setting FROM pg_file_settings WHERE name IS NOT NULL ORDER BY seqno")}
+    if node.value("SELECT has_function_privilege(to_regprocedure('quorum.file_settings()'), 'EXECUTE')"):
+        return {name: value for name, value in node.run("SELECT * FROM quorum.file_settings()")}
+    return None
+
+
 def for_node(server: Server, database: str, node: Address, libraries: Iterable[str] = ()) -> Settings:
     wanted = {"shared_preload_libraries": with_libraries(server.setting("shared_preload_libraries"),
                                                          [*libraries, "pg_quorum"]),
