@@ -10,7 +10,7 @@ import time
 from typing import Optional
 
 from . import cluster as clusters
-from . import db, preflight, turns
+from . import db, preflight, settings, turns
 from . import server as servers
 from .cluster import Cluster
 from .db import Connection, Row
@@ -88,6 +88,16 @@ class Restart:
         # Not from the configuration, which may have errors.
         self.database = (db.parse_conninfo(self.server.identity("conninfo") or "", allow_password=True)
                          .get("dbname") or self.server.setting("quorum.database") or "postgres")
+
+    def _check_stays_member(self) -> None:
+        """Otherwise the server would come back as a second primary."""
+        libraries = self.server.setting("shared_preload_libraries")
+        if settings.with_libraries(libraries, ["pg_quorum"]) != libraries:
+            raise Refused(f"{self.name} would start without pg_quorum, and look like a primary",
+                          'Add pg_quorum to shared_preload_libraries again, or run "quorumctl leave".')
+        if (self.server.setting("quorum.database") or "postgres") != self.database:
+            raise Refused(f"{self.name} would start with another quorum.database, and look like a primary",
+                          f'Set quorum.database to "{self.database}" again.')
 
     def _objection(self, cluster: Cluster, nodes: turns.Members) -> Optional[str]:
         members = cluster.members()
@@ -194,6 +204,7 @@ class Restart:
         report = self.report
         report.result.update(node_name=self.name, restarted=False)
         if not self.server.is_running():
+            self._check_stays_member()
             if report.step("start the server"):
                 self.server.start()
                 report.result["restarted"] = True
@@ -201,6 +212,7 @@ class Restart:
         else:
             with self.server.connect(self.database) as local:
                 check_would_start(self.server, local)
+                self._check_stays_member()
                 if self.arguments.if_pending and not _is_pending(local):
                     report.say(f"No setting of {self.name} needs a restart.")
                     return Exit.OK

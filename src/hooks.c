@@ -40,6 +40,7 @@
 #include "cdc/slots/message_guard.h"
 #include "consensus/self_check.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/config/member_settings.h"
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_send_instance.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -131,6 +132,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	local_objects_utility,
 	local_rows_utility,			/* after ddl_capture_utility, which acts on the labels that it sets */
 	member_notice_utility,
+	member_settings_utility,
 	other_databases_utility,
 	foreign_utility,			/* checks after all changes have been captured */
 	notify_utility,

@@ -88,6 +88,10 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"be wrong. Then set the property again in a migration, or resync the nodes that are wrong.",
 		.keeps_rank = true
 	},
+	[PROBLEM_RESTART_WOULD_LEAVE] = {
+		"restart_would_leave", "would start again without its cluster, and look like a primary",
+		"Before that node restarts, restore pg_quorum in shared_preload_libraries, or quorum.database."
+	},
 };
 
 typedef struct SharedProblems

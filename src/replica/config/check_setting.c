@@ -421,7 +421,7 @@ quorum_check_setting(PG_FUNCTION_ARGS)
 
 /* ---- what the cluster may store ---- */
 
-static bool
+bool
 lists_this_library(const char *value)
 {
 	List	   *libraries = NIL;

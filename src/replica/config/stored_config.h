@@ -57,6 +57,9 @@ extern bool setting_can_be_stored(const ConfigItem *change);
  */
 extern bool check_next_start(ConfigItem *change, List *earlier, int elevel);
 
+/* Does this value of shared_preload_libraries load pg_quorum? */
+extern bool lists_this_library(const char *value);
+
 /* ---- login_rules.c ---- */
 
 /*

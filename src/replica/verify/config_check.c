@@ -24,6 +24,7 @@
 #include "ipc/config_digest.h"
 #include "ipc/node_problems.h"
 #include "log/markers/markers.h"
+#include "replica/config/member_settings.h"
 #include "replica/config/next_start.h"
 #include "replica/verify/config_check.h"
 #include "replica/verify/findings.h"
@@ -105,6 +106,12 @@ check_restart(void)
 				  " WHERE error IS NOT NULL AND type IS NULL");
 	node_problem_set_or_clear(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
 	files_are_valid = sql_text(&found, 0, 0) == NULL;
+}
+
+static void
+check_member_settings(void)
+{
+	node_problem_set_or_clear(PROBLEM_RESTART_WOULD_LEAVE, member_settings_find_wrong());
 }
 
 /* ---- the digest ---- */
@@ -347,6 +354,7 @@ config_check_run(void)
 		return ms_until(next_check);
 	next_check = deadline_in_ms(DIGEST_INTERVAL_MS);
 	try_step(check_restart);
+	try_step(check_member_settings);
 	if (files_are_valid && loaded_at != PgReloadTime)
 		try_step(read_files);
 	if (loaded_at == PgReloadTime)

@@ -48,6 +48,9 @@ with_lines('postgresql.conf', 'no setting at all',
 	sub { reported("n2 restart_would_fail postgresql.conf line $_[0]", 'a syntax error') });
 with_lines('pg_hba.conf', 'host all all nowhere',
 	sub { reported("n2 restart_would_fail pg_hba.conf line $_[0]", 'an invalid login rule') });
+with_lines('postgresql.conf', "$_->[0] = '$_->[1]'",
+	sub { reported("n2 restart_pending $_->[0]; n2 restart_would_leave $_->[0]", "a file that changes $_->[0]") })
+  foreach [ 'shared_preload_libraries', 'auto_explain' ], [ 'quorum.database', 'template1' ];
 
 # Neither a rule that cannot match nor a missing tablespace prevents a start.
 $n2->append_conf('pg_hba.conf', 'hostssl all all 127.0.0.1/32 trust');

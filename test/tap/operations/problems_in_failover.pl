@@ -155,6 +155,8 @@ my @problems = (
 		sub { run_locally(map { sprintf($move_library, $_) } 'not_installed', 'citext') } ],
 	[ 'restart_pending', 'shared_buffers', 'Restart the server', sub { set('shared_buffers = 48MB', 'reload') } ],
 	[ 'restart_would_fail', 'work_mem', 'Correct the errors', sub { set("work_mem = 'plenty'", 'reload') } ],
+	[ 'restart_would_leave', 'shared_preload_libraries', 'Before that node restarts, restore pg_quorum',
+		sub { set(q{shared_preload_libraries = ''}, 'reload') } ],
 	[ 'stored_config_differs', 'quorum.lock_grace_period', "Remove that node's own value", sub {
 		$leader->sql(q{SELECT quorum.set_server_setting('quorum.lock_grace_period', '3s')});
 		QuorumCluster::wait_until('the setting', sub { $sick->sql('SHOW quorum.lock_grace_period') eq '3s' });
@@ -214,6 +216,7 @@ foreach (@problems)
 	# While the postmaster of n2 hangs, the others may rightly say that they cannot log in to it.
 	# An expiry is urgent only while logins fail.
 	my $query = $rows . ($problem =~ /admits_no_client|credential_expired/ ? q{ WHERE problem <> 'cannot_relink'} : '');
+	$query .= q{ WHERE problem <> 'restart_pending'} if $problem eq 'restart_would_leave';
 	shown_by([ $leader, $healthy ], $query, $report, "$problem is reported with its remedy, and nothing else");
 
 	my ($successor, $log_start) = ($healthy->name, -s $sick->logfile);

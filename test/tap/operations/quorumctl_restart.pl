@@ -113,8 +113,17 @@ foreach my $line ('work_mem = much', "shared_preload_libraries = 'pg_quorum, abs
 	$n2->ctl_is(restart($n2), 3, qr/would not start again/, "no restart with $line");
 	truncate("$n2->{data}/postgresql.auto.conf", length($settings));
 }
+foreach my $line ("shared_preload_libraries = 'auto_explain'", "quorum.database = 'template1'")
+{
+	append_to_file("$n2->{data}/postgresql.auto.conf", "$line\n");
+	$n2->ctl_is(restart($n2), 3, qr/and look like a primary/, "no restart with $line");
+	truncate("$n2->{data}/postgresql.auto.conf", length($settings));
+}
 
 Lifecycle::stop($n2);
+append_to_file("$n2->{data}/postgresql.auto.conf", "shared_preload_libraries = ''\n");
+$n2->ctl_is(restart($n2), 3, qr/would start without pg_quorum/, 'nor is a stopped member started without the library');
+truncate("$n2->{data}/postgresql.auto.conf", length($settings));
 $before = started_at($n1);
 $n1->ctl_is(restart($n1), 3, qr/could not take over from n1\n.*n2/, 'no restart while another voter is down');
 is(started_at($n1), $before, 'the server runs on');
