@@ -86,3 +86,19 @@ $$;
 CREATE OR REPLACE VIEW quorum.settings WITH (security_barrier) AS
 	SELECT key, value, version FROM quorum.setting WHERE key <> '' AND quorum.may_use_name(key);
 COMMENT ON COLUMN quorum.setting.version IS 'grows with each change; for the empty key, the offset of new versions';
+
+/* ---- leaving and rejoining ---- */
+
+CREATE PROCEDURE quorum.rejoin_cluster(node_name text, conninfo text, via text, as_voter bool DEFAULT true)
+	AS 'MODULE_PATHNAME', 'quorum_rejoin_cluster' LANGUAGE C;
+COMMENT ON PROCEDURE quorum.rejoin_cluster(text, text, text, bool) IS
+	'replaces this node by a new member of the cluster at via; keeps the rows that match the cluster''s, '
+	'deletes all others, and refuses writes meanwhile';
+
+CREATE FUNCTION quorum.release_server() RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_release_server' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.release_server() IS
+	'lets a server that has left its cluster look like a primary again';
+
+REVOKE ALL ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.release_server() FROM PUBLIC;
+GRANT EXECUTE ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.release_server() TO quorum_admin;

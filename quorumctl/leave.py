@@ -28,6 +28,9 @@ from .report import Report
 # What the server no longer knows after step 2; see _write_note().
 NOTE = "quorumctl.leaving"
 
+# quorum.leave_cluster() writes this, and clients that look for the primary then pass the server over.
+FORMER_MEMBER = "pg_quorum/pgsql_tmp_former_member"
+
 # Beside READ_ONLY in a database's settings, it tells that this command has set that.
 HAS_LEFT = "quorumctl.has_left"
 
@@ -355,6 +358,8 @@ class Departure:
             self._end_membership()
         if self.note:
             self._leave_cluster()
+            if self.arguments.writable and not report.dry_run:
+                (server.data / FORMER_MEMBER).unlink(missing_ok=True)
             self._drop_extension()
             self._unload_library()
             self._delete_labels()

@@ -11,7 +11,7 @@
  * the linker groups them into few memory pages.  When many sessions share a processor, TLB misses
  * cost more than the work these functions do.
  *
- * Not here: shared memory (pg_quorum.c), the setting in_hot_standby
+ * Not here: shared memory (pg_quorum.c), the settings in_hot_standby and transaction_read_only
  * (transaction/sessions/writer.c), and the filter for a peer stream's log messages
  * (consensus/transport/peer_stream.c).
  */
@@ -84,6 +84,7 @@
 #include "transaction/sessions/login_triggers.h"
 #include "transaction/sessions/own_sessions.h"
 #include "transaction/sessions/stale_rows.h"
+#include "transaction/sessions/writer.h"
 
 static ProcessUtility_hook_type others_utility = NULL;
 static ExecutorStart_hook_type others_start = NULL;
@@ -464,6 +465,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	table_health_xact,
 	login_triggers_xact,		/* acts only in the transaction of the login */
 	idle_abort_xact,			/* a transaction that was aborted while idle must not be proposed */
+	writer_xact,
 	state_guard_xact,
 	database_guard_xact,
 	peer_role_guard_xact,

@@ -29,6 +29,7 @@
 #include "base/node/check_job.h"
 #include "base/node/config.h"
 #include "base/node/database_visit.h"
+#include "base/node/former_member.h"
 #include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
@@ -122,6 +123,7 @@ static const SharedArea *const shared_areas[] = {
 	&current_entry_area,
 	&conflicts_area,
 	&office_area,
+	&former_member_area,
 	&sequence_reserves_area,
 	&service_changes_area,
 	&keeper_area,

@@ -111,16 +111,15 @@ memory_write_note(void)
 
 /* ---- of this node ---- */
 
-/* The statements, for who is to write them: this node's name in them. */
+/* The statement, with this node's name in it. */
 static char *
 how_to_rejoin(void)
 {
 	NodeIdentity identity;
 
 	shmem_get_identity(&identity);
-	return psprintf("SELECT quorum.remove_node('%s') on a member; then here SELECT quorum.leave_cluster(force => true) "
-					"and SELECT quorum.join_cluster('%s', ..., keep_rows => true), which keeps the rows that still match",
-					identity.node_name, identity.node_name);
+	return psprintf("CALL quorum.rejoin_cluster('%s', ...) here, which keeps the rows that still match and "
+					"DELETES all others", identity.node_name);
 }
 
 /*

@@ -30,6 +30,7 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 
+#include "base/node/former_member.h"
 #include "base/util/wait_events.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
@@ -299,7 +300,7 @@ generation_stand_aside(void)
 	ereport(LOG,
 			(errmsg("%s", why),
 			 errhint("SELECT quorum.leave_cluster(force => true) makes it an ordinary instance, which keeps its rows. "
-					 "Compare them with the cluster's before they are given up: what only this side acknowledged is nowhere else.")));
+					 "Save what only this side has acknowledged before a rejoin: " REJOIN_HINT)));
 	for (;;)
 	{
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, quorum_wait(WAIT_CONSENSUS_MAIN));

@@ -22,6 +22,7 @@
 #include "base/catalog/oid_ranges.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
+#include "base/node/former_member.h"
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
 #include "base/node/snapshot_progress.h"
@@ -120,7 +121,7 @@ members_note_removed(void)
 	shmem_set_last_error(REMOVED_ERROR);
 	ereport(LOG,
 			(errmsg("this node was removed from the cluster"),
-			 errhint("SELECT quorum.leave_cluster() makes it an ordinary instance, which keeps its rows and can join again, with keep_rows => true.")));
+			 errhint("SELECT quorum.leave_cluster() makes it a standalone server that keeps its rows. " REJOIN_HINT)));
 }
 
 /* ---- what others say of this node ---- */

@@ -26,6 +26,7 @@
 #include "utils/memutils.h"
 
 #include "base/node/acceptor_mark.h"
+#include "base/node/former_member.h"
 #include "consensus/log_state_store.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
@@ -118,9 +119,7 @@ report_no_base(const char *detail)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("this node cannot start with what is left of its log"),
 			 errdetail("%s", detail),
-			 errhint("Join as a new node: call quorum.remove_node() on a member, then "
-					 "quorum.leave_cluster(force => true) and quorum.join_cluster(..., keep_rows => true) "
-					 "here.")));
+			 errhint(REJOIN_HINT)));
 }
 
 /* Certification's memory goes over to the delivery. */

@@ -76,6 +76,27 @@ office_end_session(OfficeSession *session, int pid)
 }
 
 void
+office_end_other_writers(void)
+{
+	for (int i = 0; i <= MaxBackends; i++)
+	{
+		OfficeSession *session = &OfficeShmem->sessions[i];
+		int			pid = (int) pg_atomic_read_u32(&session->pid);
+
+		if (pid != 0 && pid != MyProcPid && pg_atomic_read_u32(&session->may_write) != 0)
+			office_end_session(session, pid);
+	}
+}
+
+void
+office_admit_sessions(void)
+{
+	for (int i = 0; i <= MaxBackends; i++)
+		if (pg_atomic_read_u32(&OfficeShmem->sessions[i].pid) != 0)
+			pg_atomic_write_u32(&OfficeShmem->sessions[i].may_write, 1);
+}
+
+void
 office_void(uint64 office)
 {
 	if (office != OFFICE_NONE && pg_atomic_compare_exchange_u64(&OfficeShmem->held_index, &office, OFFICE_NONE))

@@ -102,6 +102,15 @@ extern uint64 office_now_ms(void);
 /* Terminates a session with 57P01.  Called by the consensus worker or the session itself. */
 extern void office_end_session(OfficeSession *session, int pid);
 
+/* Terminates the other sessions that may write, when the primary leaves its cluster by force. */
+extern void office_end_other_writers(void);
+
+/*
+ * Marks all sessions as writers, when the server founds a cluster.  Those that were passed over would
+ * otherwise count as a follower's, and be terminated for their advisory locks.
+ */
+extern void office_admit_sessions(void);
+
 /*
  * Ends the given term.  Call when abandoning a transaction of that term whose entry may have left
  * this node, before its locks are released.

@@ -16,6 +16,7 @@
 #include "libpq/pqformat.h"
 #include "storage/fd.h"
 
+#include "base/node/former_member.h"
 #include "base/util/file_bytes.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/rows_to_keep.h"
@@ -104,7 +105,7 @@ read_file(StringInfo bytes)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("file \"%s\" cannot be read", ROWS_TO_KEEP_PATH),
 				 errdetail("The file is damaged, or has a version that this build does not support."),
-				 errhint("Call quorum.remove_node() for this node on a member and quorum.leave_cluster(force => true) here, and let it join again.")));
+				 errhint(REJOIN_HINT)));
 	return true;
 }
 

@@ -23,11 +23,13 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/join.h"
 #include "api/cluster/join_check.h"
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
 #include "base/catalog/adoption_state.h"
+#include "base/node/former_member.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -131,7 +133,7 @@ refuse_new_adoption(PeerConnection *leader, uint64 adoption_index)
 /*
  * A connection to the leader: the one that `via` gives, or on from there, as the same role.
  */
-static PeerConnection *
+PeerConnection *
 connect_to_leader(const char *via)
 {
 	PeerConnection *peer = peer_connect(via, NULL, "the node specified by \"via\"", NULL);
@@ -180,8 +182,7 @@ refuse_other_history(PeerConnection *leader, uint32 node_id)
 			 errmsg("a node restored from a backup cannot join a cluster that was created from a backup "
 					"or by quorum.force_new_cluster()"),
 			 errdetail("The backup may contain transactions that are not in this cluster's log."),
-			 errhint("SELECT quorum.leave_cluster() makes its tables ordinary ones. Then quorum.join_cluster(..., keep_rows => true) keeps those rows "
-					 "that are the same in the cluster, and DELETES all others.")));
+			 errhint("Take a new copy of a member. Alternatively, " REJOIN_HINT)));
 }
 
 static void
@@ -442,11 +443,8 @@ report_kept_rows(void)
 }
 
 static void
-join(FunctionCallInfo fcinfo, const Wishes *wishes)
+join_as(const char *node_name, const char *conninfo, const char *via, const Wishes *wishes)
 {
-	char	   *node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
-	char	   *conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
-	char	   *via = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	IdentityFile identity;
 	Start		start = {0};
 	bool		is_unguarded;
@@ -489,6 +487,19 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 			(wishes->as_witness && wishes->as_voter ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
 			 : wishes->as_voter ? errmsg("node \"%s\" has caught up and votes", node_name)
 			 : errmsg("node \"%s\" has caught up, and is a learner that does not vote", node_name)));
+}
+
+void
+join_keeping_rows(const char *node_name, const char *conninfo, const char *via, bool as_voter)
+{
+	join_as(node_name, conninfo, via, &(Wishes) {.as_voter = as_voter, .keep_rows = true});
+}
+
+static void
+join(FunctionCallInfo fcinfo, const Wishes *wishes)
+{
+	join_as(text_to_cstring(PG_GETARG_TEXT_PP(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)),
+			text_to_cstring(PG_GETARG_TEXT_PP(2)), wishes);
 }
 
 Datum

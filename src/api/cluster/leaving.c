@@ -7,7 +7,7 @@
  *
  * What it does, in order, and what an interruption leaves
  *	 1. removes this node by the log, unless that was done: a removed node, or a member; call it again
- *	 2. renames the folder with identity and journal, and deletes it if nobody may need it: a node without an identity whose tables are still
+ *	 2. records that the others go on (base/node/former_member.h), renames the folder with identity and journal, and deletes it if nobody may need it: a node without an identity whose tables are still
  *		marked.  They cannot be written to; call it again, and it goes on with 3
  *	 3. restarts the workers, which find no identity and wait for one
  *	 4. drops the triggers, empties quorum.replicated_table, sets the position back, in the caller's transaction: all or nothing
@@ -26,17 +26,22 @@
 #include "storage/lmgr.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
 #include "base/catalog/adoption_state.h"
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/former_member.h"
+#include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
+#include "ipc/office.h"
 #include "ipc/position.h"
 #include "ipc/position_ring.h"
 #include "ipc/proposal_queue.h"
@@ -47,6 +52,7 @@
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"
+#include "transaction/sessions/passed_over.h"
 #include "transaction/sessions/writer.h"
 
 #define WORKER_TIMEOUT_MS 30000
@@ -54,6 +60,7 @@
 #define CALL_AGAIN "the node has left the cluster, but its tables are not ordinary yet; call quorum.leave_cluster() again"
 
 PG_FUNCTION_INFO_V1(quorum_leave_cluster);
+PG_FUNCTION_INFO_V1(quorum_release_server);
 
 /* Step 2 is not undone by a rollback, so what is decided by the end of the transaction must not have to wait for the user. */
 static void
@@ -98,6 +105,69 @@ leave_log(const NodeIdentity *identity)
 	return pg_atomic_read_u32(&QuorumShmem->removed) != REMOVED_LEFT_BEHIND;
 }
 
+/* ---- the record of the departure ---- */
+
+static List *visited_tables;
+
+static void
+note_table(Oid relid)
+{
+	visited_tables = lappend_oid(visited_tables, relid);
+}
+
+/*
+ * Describes what is replicated here.  After an earlier departure or a failed rejoin, the catalogs no
+ * longer show all of that, so the record of that time is carried over.
+ */
+static FormerMember *
+describe_departure(bool is_rejoining)
+{
+	FormerMember *record = palloc0(sizeof(FormerMember));
+	const FormerMember *earlier;
+	ListCell   *cell;
+
+	record->is_passed_over = pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER ||
+		database_is_passed_over();
+	record->is_rejoining = is_rejoining;
+	record->has_whole_databases = database_is_replicated();
+	record->databases = list_make1_oid(MyDatabaseId);
+	foreach(cell, tagged_databases())
+		record->databases = lappend_oid(record->databases, ((TaggedDatabase *) lfirst(cell))->oid);
+	visited_tables = NIL;
+	if (!record->has_whole_databases)
+		replicated_tables_visit(note_table);
+	record->tables = visited_tables;
+
+	earlier = former_member_get();
+	if (earlier != NULL)
+	{
+		record->has_whole_databases |= earlier->has_whole_databases;
+		record->databases = list_concat_unique_oid(record->databases, earlier->databases);
+		record->tables = list_concat_unique_oid(record->tables, earlier->tables);
+	}
+	return record;
+}
+
+/* Returns NULL if no client needs to be kept away.  A node that cannot tell assumes that others go on. */
+static FormerMember *
+record_for_leaving(const NodeIdentity *identity)
+{
+	FormerMember *record;
+
+	if (is_only_member(identity) && pg_atomic_read_u32(&QuorumShmem->removed) == 0)
+		return NULL;
+	record = describe_departure(false);
+	return record->is_passed_over ? record : NULL;
+}
+
+static void
+write_record(const FormerMember *record)
+{
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	former_member_write(record);
+	LWLockRelease(QuorumShmem->log_state_lock);
+}
+
 /* ---- files and workers ---- */
 
 /* An old copy of this very node may have left before. */
@@ -113,9 +183,10 @@ choose_name_aside(const NodeIdentity *identity, const char *parent, char *aside)
 
 /* From here on the instance has no identity.  The compactor may be about to put a file there. */
 static void
-rename_journal(const char *aside, const char *parent)
+rename_journal(const char *aside, const char *parent, const FormerMember *record)
 {
 	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	former_member_write(record);
 	if (rename(QUORUM_DIRECTORY, aside) != 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
@@ -128,7 +199,7 @@ rename_journal(const char *aside, const char *parent)
 }
 
 static void
-set_journal_aside(const NodeIdentity *identity, bool is_needed)
+set_journal_aside(const NodeIdentity *identity, bool is_needed, const FormerMember *record)
 {
 	char		aside[MAXPGPATH];
 	char		parent[MAXPGPATH];
@@ -136,7 +207,7 @@ set_journal_aside(const NodeIdentity *identity, bool is_needed)
 	strlcpy(parent, QUORUM_DIRECTORY, sizeof(parent));
 	get_parent_directory(parent);
 	choose_name_aside(identity, parent, aside);
-	rename_journal(aside, parent);
+	rename_journal(aside, parent, record);
 	if (!is_needed && rmtree(aside, true))
 		return;
 	ereport(NOTICE,
@@ -259,35 +330,46 @@ end_service_tables(void)
 	internal_query_run("UPDATE quorum.message SET sent = sent - (SELECT max(sent) FROM quorum.message), renewed = renewed - renewed");
 }
 
-Datum
-quorum_leave_cluster(PG_FUNCTION_ARGS)
+static bool
+has_something_to_leave(void)
 {
-	bool		force = PG_GETARG_BOOL(0);
+	return shmem_node_id() != 0 || has_identity_file() || database_has_remains() || copy_is_unfinished();
+}
+
+static void
+leave(bool force, bool to_rejoin)
+{
 	bool		others_go_on = false;
 	bool		had_journal;
 	Departure	departure = DEPARTURE_IN_DOUBT;
+	FormerMember *record = NULL;
 	NodeIdentity identity;
 
-	require_shared_state();
-	refuse_transaction_block();
-	writer_await_start();
 	shmem_get_identity(&identity);
-	if (identity.node_id == 0 && !has_identity_file() && !database_has_remains() && !copy_is_unfinished())
-		require_membership(&identity);
 	writer_outlive_change();
 	lock_membership();
 	had_journal = has_identity_file();
+	if (to_rejoin)
+		record = describe_departure(true);
+	else if (had_journal)
+		record = record_for_leaving(&identity);
 	if (had_journal && force)
-		set_journal_aside(&identity, true); /* the identity is all zeros if the journal cannot be read */
+		set_journal_aside(&identity, true, record); /* the identity is all zeros if the journal cannot be read */
 	else if (had_journal)
 	{
 		require_membership(&identity);
 		others_go_on = !is_only_member(&identity);
 		departure = others_go_on ? DEPARTURE_OTHERS_GO_ON : DEPARTURE_OF_LAST_MEMBER;
-		set_journal_aside(&identity, !leave_log(&identity));
+		set_journal_aside(&identity, !leave_log(&identity), record);
 	}
+	else if (record != NULL)
+		write_record(record);
 	if (had_journal || identity.node_id != 0)
 		restart_workers();
+
+	/* Clients that found the primary here must not go on to write to the ordinary tables. */
+	if (record != NULL && record->is_passed_over)
+		office_end_other_writers();
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
 	anchor_drop_with_cluster_slots();
 	subscriptions_stop();
@@ -302,8 +384,47 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 			end_service_tables();
 	}
 	empty_other_service_tables();
+}
+
+void
+leave_to_rejoin(void)
+{
+	if (has_something_to_leave())
+		leave(true, true);
+	else
+		write_record(describe_departure(true));
+}
+
+Datum
+quorum_leave_cluster(PG_FUNCTION_ARGS)
+{
+	NodeIdentity identity;
+
+	require_shared_state();
+	refuse_transaction_block();
+	writer_await_start();
+	if (!has_something_to_leave())
+		require_membership(&identity);
+	leave(PG_GETARG_BOOL(0), false);
 	ereport(NOTICE,
 			(errmsg("this server no longer belongs to a cluster"),
-			 errdetail("The replicated tables keep their rows and are now ordinary tables.")));
+			 errdetail("The replicated tables keep their rows and are now ordinary tables."),
+			 former_member_is_passed_over() ?
+			 errhint("Clients that look for the primary pass this server over. To end that, take it out "
+					 "of their host lists and call quorum.release_server().") : 0));
+	PG_RETURN_VOID();
+}
+
+Datum
+quorum_release_server(PG_FUNCTION_ARGS)
+{
+	require_shared_state();
+	lock_membership();
+	if (has_identity_file() || database_has_remains())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server has not left its cluster"),
+				 errhint("Call quorum.leave_cluster() first.")));
+	write_record(NULL);
 	PG_RETURN_VOID();
 }

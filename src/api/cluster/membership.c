@@ -34,6 +34,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "ipc/office.h"
 #include "transaction/remote/node_check.h"
 
 #define LEADERSHIP_TIMEOUT_MS 10000
@@ -203,6 +204,7 @@ create_first_node(const char *node_name, const char *conninfo, uint64 after_inde
 	identity.config_bytes = config.data;
 	identity.config_length = config.len;
 	adopt_identity(&identity);
+	office_admit_sessions();
 
 	wait_until_leader();
 	ereport(NOTICE, (errmsg("node \"%s\" is the first member and the leader of a new cluster", node_name)));

@@ -31,6 +31,7 @@
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
+#include "base/node/former_member.h"
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
@@ -43,10 +44,7 @@
 
 #define SLOT_PATIENCE_MS 10000
 
-#define START_OVER_HINT \
-	"Take a new copy of a member. Alternatively, call quorum.leave_cluster() here, which makes " \
-	"the tables ordinary ones. Then quorum.join_cluster(..., keep_rows => true) keeps the rows " \
-	"that match the cluster's, and DELETES all others."
+#define START_OVER_HINT "Take a new copy of a member. Alternatively, " REJOIN_HINT
 
 /* The leader's answer to quorum.log_lineage(). */
 typedef struct LeaderLog
@@ -115,7 +113,7 @@ warn_of_prepared_transactions(void)
 }
 
 void
-physical_copy_check_server(void)
+physical_copy_refuse_recovery(void)
 {
 	if (RecoveryInProgress())
 		ereport(ERROR,
@@ -123,6 +121,12 @@ physical_copy_check_server(void)
 				 errmsg("a server that is in recovery cannot join a cluster"),
 				 errhint("Call quorum.hold_log() on a member, and wait until this server has caught "
 						 "up. Then call pg_promote() here, and join.")));
+}
+
+void
+physical_copy_check_server(void)
+{
+	physical_copy_refuse_recovery();
 	if (identity_exists() || !database_has_remains())
 		return;
 	refuse_source_of_adoption();

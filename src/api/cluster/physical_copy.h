@@ -14,6 +14,9 @@
 /* For any join: refuses a standby, and checks what a copy has inherited besides the tables. */
 extern void physical_copy_check_server(void);
 
+/* The first of those checks alone. */
+extern void physical_copy_refuse_recovery(void);
+
 /* The tables contain every entry up to this index.  0: they are not those of any index. */
 extern uint64 physical_copy_position(void);
 

@@ -35,6 +35,7 @@ static const HomeFunction home_functions[] = {
 	/* Membership, and the state of the whole node */
 	{"create_cluster"}, {"create_cluster_from_backup"}, {"force_new_cluster"},
 	{"join_cluster"}, {"join_as_witness"}, {"leave_cluster"}, {"remove_node"}, {"alter_node"},
+	{"rejoin_cluster"}, {"release_server"},
 	{"promote_nodes"}, {"demote_node"}, {"transfer_leadership"}, {"set_writes"},
 	{"hold_log"}, {"release_log"}, {"resync"}, {"skip_entry"},
 	{"request_address"}, {"request_log_hold"}, {"request_membership"}, {"request_removal"},

@@ -23,6 +23,7 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/former_member.h"
 #include "base/util/relcache_callbacks.h"
 
 #define UNFINISHED_LABEL "unfinished copy"
@@ -153,8 +154,7 @@ refuse_unfinished_copy(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this database holds an unfinished copy of a cluster's tables"),
 				 errdetail("The data is from a node whose initial sync had not ended."),
-				 errhint("Use a backup of another node. Or call quorum.leave_cluster(), and then "
-						 "quorum.join_cluster(..., keep_rows => true).")));
+				 errhint("Use a backup of another node. Alternatively, " REJOIN_HINT)));
 }
 
 /* ---- the whole instance ---- */

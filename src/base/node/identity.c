@@ -32,6 +32,7 @@
 #include "storage/fd.h"
 #include "utils/wait_event.h"
 
+#include "base/node/former_member.h"
 #include "base/node/identity.h"
 #include "base/util/file_bytes.h"
 
@@ -148,7 +149,7 @@ report_malformed(int line_number, const char *why)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("the identity file of this node cannot be read"),
 			 errdetail("File \"%s\", line %d: %s.", IDENTITY_PATH, line_number, why),
-			 errhint("Rejoin this node as a new one.")));
+			 errhint(REJOIN_HINT)));
 }
 
 /* The next line must be "name = value"; copies the value. */

@@ -23,6 +23,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "base/node/former_member.h"
 #include "base/util/wait_events.h"
 #include "consensus/journal/journal_state.h"
 
@@ -58,7 +59,7 @@ journal_create(const char *directory, const JournalIdentity *identity)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the journal of this node is missing"),
 				 errdetail("Directory \"%s\" holds a chosen log or a log snapshot, but no journal segment.", directory),
-				 errhint("Rejoin this node as a new one.")));
+				 errhint(REJOIN_HINT)));
 	if (segment_prepare(&preparation, directory, &format, 1, JOURNAL_SEGMENT_BYTES, &failure) != SEGMENT_READY)
 		segment_report(&failure, ERROR);
 }

@@ -17,6 +17,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "base/node/former_member.h"
 #include "base/util/wait_events.h"
 #include "consensus/journal/journal_state.h"
 
@@ -66,7 +67,7 @@ report_corruption(const char *directory, const JournalRecovery *recovery)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("the journal of this node is corrupted"),
 			 errdetail("File \"%s\", offset %u: %s.", path, recovery->failed_at.offset, recovery->failed_why),
-			 errhint("Rejoin this node as a new one. Its journal is not changed.")));
+			 errhint("The journal is not changed. " REJOIN_HINT)));
 }
 
 /* Reads a segment file whole into *buffer, which grows as needed. */
@@ -93,7 +94,7 @@ read_segment(const char *directory, uint64 segment_number, uint8 **buffer, size_
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the journal of this node is corrupted"),
 				 errdetail("File \"%s\" has " UINT64_FORMAT " bytes, which no segment has.", path, file_bytes),
-				 errhint("Rejoin this node as a new one. Its journal is not changed.")));
+				 errhint("The journal is not changed. " REJOIN_HINT)));
 	if (file_bytes > *buffer_size)
 	{
 		pfree(*buffer);

@@ -46,6 +46,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "base/node/former_member.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "base/util/wait_events.h"
@@ -476,7 +477,7 @@ report_corrupted_payload(const LogItem *item, const char *why)
 			 errmsg("a value in the journal cannot be read"),
 			 errdetail("File \"%s\", offset %u, length %u: %s.", FilePathName(segment_file),
 					   item->offset, item->length, why),
-			 errhint("Rejoin this node as a new one.")));
+			 errhint(REJOIN_HINT)));
 }
 
 /*

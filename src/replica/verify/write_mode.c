@@ -11,6 +11,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "base/node/former_member.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
@@ -28,6 +29,7 @@ write_mode_record(void)
 
 	if (writes == OFFICE_WRITES_UNKNOWN || (writes == recorded && generation == recorded_generation))
 		return;
+	former_member_forget_if_member();
 	StartTransactionCommand();
 	XactReadOnly = false;		/* the table is local, so a follower writes it too */
 	PushActiveSnapshot(GetTransactionSnapshot());

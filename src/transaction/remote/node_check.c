@@ -20,6 +20,7 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
+#include "base/node/former_member.h"
 #include "base/node/identity.h"
 #include "base/node/log_format.h"
 #include "transaction/remote/node_check.h"
@@ -75,7 +76,7 @@ refuse_if_member(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node was removed from its cluster, and has not left it yet"),
-				 errhint("SELECT quorum.leave_cluster() makes it an ordinary instance. Then it can join as a new node, and keep its rows with keep_rows => true.")));
+				 errhint("SELECT quorum.leave_cluster() makes it a standalone server that keeps its rows. " REJOIN_HINT)));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("this node is already a member of a cluster"),

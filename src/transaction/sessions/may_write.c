@@ -8,6 +8,7 @@
  */
 #include "postgres.h"
 
+#include "base/node/former_member.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "ipc/failover_watch.h"
@@ -52,15 +53,14 @@ gate_report_no_writes(void)
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was left behind by the cluster: the transaction was not committed"),
 				 errdetail_internal("%s", shmem_last_error()),
-				 errhint("Connect to a member. To make this node a standalone server that keeps its rows "
-						 "and can rejoin with keep_rows => true, call quorum.leave_cluster(force => "
-						 "true).")));
+				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
+						 "call quorum.leave_cluster(force => true). " REJOIN_HINT)));
 	if (reason == REFUSAL_REMOVED)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("this node was removed from the cluster: the transaction was not committed"),
-				 errhint("Connect to a member. To make this node a standalone server that keeps its rows "
-						 "and can rejoin with keep_rows => true, call quorum.leave_cluster().")));
+				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
+						 "call quorum.leave_cluster(). " REJOIN_HINT)));
 	if (reason == REFUSAL_APPLY_STOPPED)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),

@@ -3,12 +3,15 @@
  *	  Shows sessions whether this node is the primary in single-primary mode, so that a driver can
  *	  find the primary in its list of hosts.  Runs in client backends.
  *
- * On other nodes, a session reports in_hot_standby = on, and default_transaction_read_only = on
+ * On other nodes, a session reports in_hot_standby = on, which libpq reads, and answers "on" to SHOW
+ * transaction_read_only, which other drivers ask.  It also has default_transaction_read_only = on,
  * unless its database, role or client overrides that.  The node looks like a standby, but tables
- * that are not replicated can still be written.  When the node becomes the primary, the session
- * reports that with its next ReadyForQuery, as after a promotion.  When the node stops being the
- * primary, the session is terminated (57P01) as in a shutdown.  Otherwise a pool would keep the
- * connection and get errors forever.
+ * that are not replicated can still be written.  A server that does not know the write mode may give
+ * the same two answers (passed_over.h), but its default stays as it is.
+ *
+ * When the node becomes the primary, the session reports that with its next ReadyForQuery, as after
+ * a promotion.  When the node stops being the primary, the session is terminated (57P01) as in a
+ * shutdown.  Otherwise a pool would keep the connection and get errors forever.
  *
  * A login waits while the primary is unknown, so a client that lost its connection finds the new
  * primary with a single connect().  Members of quorum_writer are refused with 57P03 wherever they
@@ -72,6 +75,7 @@
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "transaction/sessions/may_write.h"
+#include "transaction/sessions/passed_over.h"
 #include "transaction/sessions/stale_rows.h"
 #include "transaction/sessions/writer.h"
 
@@ -82,16 +86,20 @@
 #define DEFAULT_SOURCE PGC_S_ARGV
 #define WRITER_ROLE "quorum_writer"
 
-static GucShowHook previous_show_hook = NULL;
+static GucShowHook others_show_standby = NULL;
+static GucShowHook others_show_read_only = NULL;
 
 static OfficeSession *session = NULL;	/* NULL if this process is exempt */
 static bool awaits_tag = false;	/* exempt only as long as its database has no tag */
 static bool configured_read_only = false;	/* the default before we override it */
+static bool overrides_default = false;
+static bool reports_standby = false;	/* what the client was last sent */
 
 static LocalTransactionId seen_transaction = InvalidLocalTransactionId;
 static uint64 transaction_office = OFFICE_NONE;
 static bool writes_rows = false;
 static bool acts_as_client = false;
+static bool changes_cluster = false;	/* see writer_outlive_change() */
 
 /* ---- the state of the leader term ---- */
 
@@ -250,21 +258,51 @@ writer_report_change(void)
 
 /* ---- what the session reports ---- */
 
+static bool
+is_reader(void)
+{
+	return session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
+}
+
 static const char *
 show_in_hot_standby(void)
 {
-	if (session != NULL && pg_atomic_read_u32(&session->may_write) == 0)
+	if (is_reader())
 		return "on";
-	return previous_show_hook != NULL ? previous_show_hook() : RecoveryInProgress() ? "on" : "off";
+	return others_show_standby != NULL ? others_show_standby() : RecoveryInProgress() ? "on" : "off";
 }
 
-static void
-set_default(bool read_only)
+/* A standby answers "on" whatever the defaults are.  The transaction's real mode is not changed. */
+static const char *
+show_transaction_read_only(void)
 {
-	SetConfigOption("default_transaction_read_only", read_only ? "on" : "off", PGC_USERSET, DEFAULT_SOURCE);
+	if (is_reader())
+		return "on";
+	return others_show_read_only != NULL ? others_show_read_only() : XactReadOnly ? "on" : "off";
+}
 
-	/* This marks the setting as changed.  The reported value comes from show_in_hot_standby(). */
-	SetConfigOption("in_hot_standby", "false", PGC_INTERNAL, PGC_S_OVERRIDE);
+/*
+ * Brings the client's view up to date with may_write, and makes the session read-only by default or
+ * not.  A statement outside a block already has a snapshot, which may predate the change, so it keeps
+ * its mode.
+ */
+static void
+report_role(bool is_follower)
+{
+	if (overrides_default != is_follower)
+	{
+		overrides_default = is_follower;
+		SetConfigOption("default_transaction_read_only", is_follower || configured_read_only ? "on" : "off",
+						PGC_USERSET, DEFAULT_SOURCE);
+		if (!FirstSnapshotSet)
+			XactReadOnly = DefaultXactReadOnly; /* as StartTransaction() would have done */
+	}
+	if (reports_standby != is_reader())
+	{
+		/* This marks the setting as changed.  The reported value comes from show_in_hot_standby(). */
+		reports_standby = !reports_standby;
+		SetConfigOption("in_hot_standby", "false", PGC_INTERNAL, PGC_S_OVERRIDE);
+	}
 }
 
 /*
@@ -285,18 +323,25 @@ read_held_term(bool as_writer)
 	return held;
 }
 
-/*
- * Called when this node has become the primary, or the cluster has changed to multi-primary mode.
- * A statement outside a block already has a snapshot, which may predate the change, so it stays
- * read-only.
- */
-static void
-begin_to_write(void)
+/* Does the node look like a standby although it is no follower in single-primary mode? */
+static bool
+is_passed_over(void)
 {
-	pg_atomic_write_u32(&session->may_write, 1);
-	set_default(configured_read_only);
-	if (!FirstSnapshotSet)
-		XactReadOnly = DefaultXactReadOnly;	/* as StartTransaction() would have done */
+	/* Without access to the catalogs, as during authentication, the decision is left for later. */
+	if (!OidIsValid(MyDatabaseId) || !IsTransactionState())
+		return true;
+
+	/* The mode is read last, because the consensus worker may publish it at any moment. */
+	return database_is_passed_over() || has_one_writer();
+}
+
+/* For a session that is not marked as a writer, while the node is not in single-primary mode. */
+static void
+write_unless_passed_over(void)
+{
+	if (writer_is_each_node() || !is_passed_over())
+		pg_atomic_write_u32(&session->may_write, 1);
+	report_role(false);
 }
 
 /*
@@ -332,9 +377,9 @@ enter_session(void)
 	on_shmem_exit(leave_session, (Datum) 0);
 	configured_read_only = DefaultXactReadOnly;
 	if (!has_one_writer())
-		pg_atomic_write_u32(&session->may_write, 1);
-	else if (read_held_term(true) == OFFICE_NONE)
-		set_default(true);
+		write_unless_passed_over();
+	else
+		report_role(read_held_term(true) == OFFICE_NONE);
 }
 
 /*
@@ -345,7 +390,7 @@ static void
 enter_open_session(void)
 {
 	enter_session();
-	if (pg_atomic_read_u32(&session->may_write) != 0)
+	if (!is_reader())
 		return;
 	office_end_session(session, MyProcPid);
 	CHECK_FOR_INTERRUPTS();
@@ -355,27 +400,33 @@ enter_open_session(void)
 static void
 transaction_begins(void)
 {
-	bool		is_reader;
+	bool		was_reader;
 
 	if (unlikely(awaits_tag) && own_database_tag() != 0)
 		enter_open_session();
 	end_if_outdated();
-	is_reader = session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
+	was_reader = is_reader();
+	if (unlikely(reports_standby) && !was_reader)
+		report_role(false);		/* after office_admit_sessions() */
 	seen_transaction = LOCAL_XID(MyProc);
 	transaction_office = OFFICE_NONE;
 	if (!has_one_writer())
 	{
-		if (is_reader)
-			begin_to_write();
+		if (was_reader)
+			write_unless_passed_over();
 		return;
 	}
-	if (session != NULL && !is_reader && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
+	if (session != NULL && !was_reader && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
 		wait_for_election();	/* this node may be starting a new term */
-	transaction_office = read_held_term(!is_reader);
+	transaction_office = read_held_term(!was_reader);
 	if (transaction_office != OFFICE_NONE)
 		own_database_check_name();	/* the session may be from the time when this node was a follower */
-	if (is_reader && transaction_office != OFFICE_NONE)
-		begin_to_write();
+	if (was_reader)
+	{
+		if (transaction_office != OFFICE_NONE)
+			pg_atomic_write_u32(&session->may_write, 1);
+		report_role(transaction_office == OFFICE_NONE);
+	}
 
 	/* This follows the look at the term, because rows become stale before a term begins. */
 	stale_rows_remove(ERROR);
@@ -433,6 +484,16 @@ database_exists(const char *name)
 	return catalog_scan(DatabaseRelationId, InvalidOid, NULL, 1, &key) != NIL;
 }
 
+pg_noreturn static void
+refuse_login(void)
+{
+	ereport(FATAL,
+			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+			 errmsg("this node takes no writes now"),
+			 identity_exists() ? put_writer_address() :
+			 errdetail("This server has the data of a cluster, but is not a member of it.")));
+}
+
 /* A health check names a database that does not exist, and must be answered without waiting. */
 static void
 refuse_where_none_writes(const char *database)
@@ -440,10 +501,7 @@ refuse_where_none_writes(const char *database)
 	if (strcmp(database, quorum_database) == 0 || (instance_is_replicated() && database_exists(database)))
 		wait_for_election();
 	if ((has_one_writer() || write_mode_is_unknown()) && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
-		ereport(FATAL,
-				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("this node takes no writes now"),
-				 put_writer_address()));
+		refuse_login();
 }
 
 void
@@ -453,6 +511,8 @@ writer_note_login(Port *port, int status)
 		return;
 	if ((has_one_writer() || write_mode_is_unknown()) && has_role(port->user_name, WRITER_ROLE))
 		refuse_where_none_writes(port->database_name);
+	if (former_member_is_passed_over() && has_role(port->user_name, WRITER_ROLE))
+		refuse_login();
 	if (has_role(port->user_name, "quorum_peer") || has_role(port->user_name, "quorum_admin"))
 		return;
 	if (strcmp(port->database_name, quorum_database) == 0)
@@ -464,10 +524,14 @@ writer_note_login(Port *port, int status)
 void
 writer_end_login(void)
 {
+	if (awaits_tag && (own_database_tag() != 0 || database_was_replicated()))
+		enter_session();
+	else if (is_reader() && !has_one_writer())
+		write_unless_passed_over();
+	if (is_reader() && has_role(MyProcPort->user_name, WRITER_ROLE))
+		refuse_login();
 	if (own_database_tag() == 0)
 		return;
-	if (awaits_tag)
-		enter_session();
 
 	/* Now, when the session holds no lock that is in the way.  A failure is for the first statement. */
 	if (!am_walsender)
@@ -523,6 +587,14 @@ writer_utility(UtilityCall *call)
 }
 
 /* ---- commit ---- */
+
+pg_attribute_hot void
+writer_xact(XactEvent event)
+{
+	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && session != NULL &&
+		!changes_cluster)
+		refuse_write_during_rejoin();
+}
 
 void
 writer_check(void)
@@ -586,6 +658,7 @@ writer_is_each_node(void)
 void
 writer_outlive_change(void)
 {
+	changes_cluster = true;
 	if (session != NULL)
 		pg_atomic_write_u32(&session->in_gate, 1);
 }
@@ -594,6 +667,7 @@ pg_attribute_hot void
 writer_leave_gate(void)
 {
 	writes_rows = false;
+	changes_cluster = false;
 	if (session != NULL)
 		pg_atomic_write_u32(&session->in_gate, 0);
 }
@@ -619,7 +693,10 @@ void
 writer_init(void)
 {
 	struct config_bool *in_hot_standby = find_bool_setting("in_hot_standby");
+	struct config_bool *read_only = find_bool_setting("transaction_read_only");
 
-	previous_show_hook = in_hot_standby->show_hook;
+	others_show_standby = in_hot_standby->show_hook;
 	in_hot_standby->show_hook = show_in_hot_standby;
+	others_show_read_only = read_only->show_hook;
+	read_only->show_hook = show_transaction_read_only;
 }

@@ -8,9 +8,11 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "base/util/compat.h"
 
-/* Call in _PG_init().  Installs the show hook of in_hot_standby. */
+/* Call in _PG_init().  Installs the show hooks of in_hot_standby and transaction_read_only. */
 extern void writer_init(void);
 
 /* After a server start, waits up to three seconds until the node has read its journal and looked for a quorum. */
@@ -54,6 +56,9 @@ extern void writer_outlive_change(void);
 
 /* At the end of the session's first transaction, when the tag of its database can be read. */
 extern void writer_end_login(void);
+
+/* A step of the transaction callback: refuses a commit that a rejoin would undo. */
+extern void writer_xact(XactEvent event);
 
 /* At the end of the transaction. */
 extern void writer_leave_gate(void);

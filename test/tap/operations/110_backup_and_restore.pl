@@ -137,7 +137,7 @@ Manual::set_up($n5);
 $n5->sql('CREATE EXTENSION pg_quorum; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer, quorum_admin');
 statements($n5, $page->block(qr/'n5'/));
 restore($n6, $restore);
-my $rejoin = Manual->new('docs/RUNBOOK.md', '111_manual')->block(qr/keep_rows/);
+my $rejoin = Manual->new('docs/RUNBOOK.md', '111_manual')->block(qr/rejoin_cluster/);
 statements($n6, $rejoin =~ s/'n3', 'host=10\.0\.0\.3/'n6', 'host=10.0.0.6/r =~ s/10\.0\.0\.1/10.0.0.4/r);
 cmp_ok($n6->sql('SELECT rows_kept FROM quorum.snapshot_progress'), '>=', 1000, 'a machine that was restored keeps its rows');
 

@@ -29,7 +29,7 @@ $cluster->wait_for_leader;
 sub node_for
 {
 	my ($block) = @_;
-	return $n3 if $block =~ /leave_cluster|quorum\.repair/;
+	return $n3 if $block =~ /leave_cluster|rejoin_cluster|release_server|quorum\.repair/;
 	return $n1 if $block =~ /remove_node/;
 	return $cluster->wait_for_leader;
 }
@@ -58,7 +58,7 @@ sub prepare
 	$cluster->wait_for_leader->sql('CREATE SCHEMA app; CREATE TABLE app.orders (id int PRIMARY KEY, placed_at timestamptz)') if $block =~ /quorum\.ddl/;
 	$cluster->wait_for_leader->sql('CREATE SCHEMA cron; CREATE TABLE cron.job_run_details AS SELECT 1 AS runid')
 	  if $block =~ /keep_rows_local/;
-	if ($block =~ /keep_rows =>/)
+	if ($block =~ /rejoin_cluster/)
 	{
 		# A removed leader ends the sessions that it has, but must not end those that come later.
 		QuorumCluster::wait_until('n3 to be the primary', sub {

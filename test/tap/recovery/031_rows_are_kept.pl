@@ -124,9 +124,9 @@ $victim->start;
 $victim->{outside} = 1;
 QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ /has lost (?:entries|durable state)/ }, 60);
 my ($told) = $victim->sql('SELECT last_error FROM quorum.status') =~ /To rejoin: (.*)/;
-like($told, qr/SELECT quorum\.remove_node\('$name'\) on a member; then here SELECT quorum\.leave_cluster\(force => true\) and SELECT quorum\.join_cluster\('$name', \.\.\., keep_rows => true\)/,
-	'a node that forgot says by which statements it joins as new');
-like(log_since($victim, $log_position), qr/HINT:  .*SELECT quorum\.remove_node\('$name'\)/, 'the HINT in its log, too');
+like($told, qr/CALL quorum\.rejoin_cluster\('$name', \.\.\.\) here, .* DELETES all others/,
+	'a node that forgot says by which statement it joins as new');
+like(log_since($victim, $log_position), qr/HINT:  .*CALL quorum\.rejoin_cluster\('$name'/, 'the HINT in its log, too');
 
 # What it misses, has too much, and has otherwise when it comes back.
 $leader = $cluster->wait_for_leader;

@@ -40,17 +40,15 @@ foreach my $damage (sort keys %damages)
 	like($node->query(q{SELECT quorum.set_server_setting('work_mem', '5MB')}, timeout => 90)->{stderr},
 		qr/55000: this node has not started its part/, "$damage: an unknown log format is not blamed on an older member");
 	like($node->query('SELECT quorum.leave_cluster()')->{sqlstate}, qr/^(55000|25006)$/, "$damage: leaving needs force");
+	is($node->sql('SHOW in_hot_standby'), 'on', "$damage: the node looks like a standby");
 
-	$other->sql("SELECT quorum.remove_node('$name')", timeout => 90);
-	my $left = $node->query('SELECT quorum.leave_cluster(force => true)', timeout => 90);
-	ok($left->{ok}, "$damage: the node leaves") or die $left->{stderr};
-	my ($aside) = $left->{stderr} =~ /set aside in "([^"]+)"/;
+	my $call = $node->query(sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')},
+		$name, $node->peer_conninfo, $other->peer_conninfo(user => 'quorum_operator')), timeout => 120);
+	ok($call->{ok}, "$damage: it rejoins") or die $call->{stderr};
+	my ($aside) = $call->{stderr} =~ /set aside in "([^"]+)"/;
 	ok(-e $node->data_dir . "/$aside/identity", "$damage: its files are kept");
-	is($node->sql("SELECT damage FROM t WHERE damage LIKE '% $damage'"), "before $damage", "$damage: so are its rows");
-
-	$node->sql(sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)},
-		$name, $node->peer_conninfo, $other->peer_conninfo(user => 'quorum_operator')), timeout => 90);
-	$cluster->assert_same_digest('t', "$damage: it rejoins");
+	like($call->{stderr}, qr/ [1-9]\d* rows kept, 1 copied, 0 deleted/, "$damage: so are its rows");
+	$cluster->assert_same_digest('t', "$damage: it has caught up");
 	is($node->sql('SELECT last_error FROM quorum.status'), '', "$damage: the error is gone");
 }
 

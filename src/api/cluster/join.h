@@ -1,0 +1,17 @@
+/*
+ * join.h
+ *	  The second half of a rejoin.  Process: client backend.
+ */
+#ifndef QUORUM_JOIN_H
+#define QUORUM_JOIN_H
+
+#include "postgres.h"
+
+#include "transaction/remote/peer_query.h"
+
+extern PeerConnection *connect_to_leader(const char *via);
+
+/* Like quorum.join_cluster() with keep_rows. */
+extern void join_keeping_rows(const char *node_name, const char *conninfo, const char *via, bool as_voter);
+
+#endif							/* QUORUM_JOIN_H */

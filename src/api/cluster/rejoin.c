@@ -1,0 +1,181 @@
+/*
+ * rejoin.c
+ *	  quorum.rejoin_cluster(): a node gives up its membership and joins as a new member, in one call.
+ *
+ * Between leaving and the end of the initial sync, the tables are ordinary ones, and the sync deletes
+ * whatever the cluster lacks.  So the server must acknowledge no write to them in that time, also if
+ * the call fails halfway (base/node/former_member.h).
+ *
+ * The steps, and what an interruption leaves.  Calling the procedure again is always right.
+ *	 1. Checks; nothing has changed.
+ *	 2. The leader removes the old member, whose vote may be needed for that; a removed node.
+ *	 3. The node leaves, and commits; a server without an identity that refuses writes.
+ *	 4. It joins with keep_rows; once it has been admitted, that goes on in the background.
+ *
+ * Process: client backend.  Locks: see leaving.c and join.c.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "tcop/pquery.h"
+#include "utils/builtins.h"
+
+#include "api/cluster/join.h"
+#include "api/cluster/leaving.h"
+#include "api/cluster/membership.h"
+#include "api/cluster/physical_copy.h"
+#include "base/node/former_member.h"
+#include "base/node/shmem.h"
+#include "base/util/conninfo.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/writer.h"
+
+PG_FUNCTION_INFO_V1(quorum_rejoin_cluster);
+
+static void
+check_call(FunctionCallInfo fcinfo)
+{
+	if (fcinfo->context == NULL || !IsA(fcinfo->context, CallContext) ||
+		castNode(CallContext, fcinfo->context)->atomic)
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("quorum.rejoin_cluster() cannot run inside a transaction block")));
+	for (int i = 0; i < PG_NARGS(); i++)
+		if (PG_ARGISNULL(i))
+			ereport(ERROR,
+					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+					 errmsg("the arguments of quorum.rejoin_cluster() must not be null")));
+}
+
+static void
+check_role(PeerConnection *leader, const NodeIdentity *identity, const char *node_name)
+{
+	/* A witness whose identity file is damaged does not know that it is one. */
+	if (identity->is_witness ||
+		peer_query(leader, "SELECT FROM quorum.nodes WHERE node_name = $1 AND role = 'witness'", 1,
+				   &node_name)->row_count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a witness cannot rejoin as a data node"),
+				 errhint("Call quorum.leave_cluster(force => true), and then quorum.join_as_witness().")));
+	if (strcmp(peer_query(leader, "SELECT quorum.instance_id()", 0, NULL)->rows[0][0], own_instance_id()) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the leader cannot rejoin its own cluster"),
+				 errhint("Switch over with quorum.transfer_leadership() first.")));
+}
+
+/* The leader shows a conninfo with its keywords in libpq's order. */
+static bool
+is_same_conninfo(const char *one, const char *other)
+{
+	return strcmp(conninfo_for_display(one), conninfo_for_display(other)) == 0;
+}
+
+/*
+ * Returns the names of the members that this server replaces: the one that it has been, and the one
+ * that an interrupted call has added.  A node with a damaged identity file knows neither its ID nor
+ * its name, and is recognized by the arguments alone.
+ */
+static List *
+find_predecessors(PeerConnection *leader, const NodeIdentity *identity, const char *node_name,
+				  const char *conninfo)
+{
+	PeerResult *members = peer_query(leader, "SELECT node_id, node_name, conninfo FROM quorum.node_members()",
+									 0, NULL);
+	List	   *names = NIL;
+
+	for (int i = 0; i < members->row_count; i++)
+	{
+		char	  **row = members->rows[i];
+		bool		same_name = strcmp(row[1], node_name) == 0;
+		bool		same_conninfo = is_same_conninfo(row[2], conninfo);
+
+		if ((same_name && same_conninfo) ||
+			(strtoul(row[0], NULL, 10) == identity->node_id && strcmp(row[1], identity->node_name) == 0 &&
+			 is_same_conninfo(row[2], identity->conninfo)))
+			names = lappend(names, row[1]);
+		else if (same_name || same_conninfo)
+			ereport(ERROR,
+					(errcode(ERRCODE_DUPLICATE_OBJECT),
+					 errmsg("member \"%s\" has the same name or conninfo, but not both", row[1]),
+					 errhint("To replace that member, give both as quorum.nodes shows them, or call "
+							 "quorum.remove_node() first.")));
+	}
+	return names;
+}
+
+/* A wrong "via" must not take a node out of a cluster that works, and replace its data. */
+static void
+refuse_running_member(void)
+{
+	NodeStatus	status;
+
+	shmem_get_status(&status);
+	if (status.has_quorum && status.role != NODE_STOPPED && pg_atomic_read_u32(&QuorumShmem->removed) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node is a running member of another cluster"),
+				 errdetail("The cluster that \"via\" leads to does not list this node."),
+				 errhint("Correct \"via\". If the node has just been removed, retry the call.")));
+}
+
+static void
+remove_predecessors(const char *node_name, const char *conninfo, const char *via)
+{
+	PeerConnection *leader = connect_to_leader(via);
+	NodeIdentity identity;
+	List	   *names;
+	ListCell   *cell;
+
+	shmem_get_identity(&identity);
+	check_role(leader, &identity, node_name);
+	names = find_predecessors(leader, &identity, node_name, conninfo);
+	if (names == NIL)
+		refuse_running_member();
+	foreach(cell, names)
+	{
+		const char *name = lfirst(cell);
+
+		(void) peer_query_patiently(leader, "SELECT quorum.remove_node($1)", 1, &name);
+	}
+	peer_close(leader);
+}
+
+Datum
+quorum_rejoin_cluster(PG_FUNCTION_ARGS)
+{
+	char	   *node_name;
+	char	   *conninfo;
+	char	   *via;
+
+	require_shared_state();
+	check_call(fcinfo);
+	SPI_connect_ext(SPI_OPT_NONATOMIC); /* its memory context outlives the commit */
+	node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	via = text_to_cstring(PG_GETARG_TEXT_PP(2));
+	check_node_name(node_name);
+	check_conninfo(conninfo, "conninfo");
+	check_conninfo(via, "via");
+	physical_copy_refuse_recovery();
+	check_leads_to_instance(conninfo, "this node", own_instance_id());
+	require_workers();
+
+	EnsurePortalSnapshotExists();
+	writer_await_start();
+	writer_outlive_change();
+	remove_predecessors(node_name, conninfo, via);
+	leave_to_rejoin();
+	SPI_commit();
+
+	/* The join tries out the cluster's table definitions, whatever the session's default is. */
+	EnsurePortalSnapshotExists();
+	XactReadOnly = false;
+	join_keeping_rows(node_name, conninfo, via, PG_GETARG_BOOL(3));
+	former_member_forget_if_member();
+	SPI_finish();
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,149 @@
+/*
+ * former_member.c
+ *	  The file that records a departure from a cluster; see the header.
+ *
+ * It consists of 32-bit big-endian words: the version, the flags, the number of databases, their OIDs,
+ * the OIDs of the tables, and a CRC32C of all that.
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "libpq/pqformat.h"
+#include "storage/fd.h"
+#include "utils/memutils.h"
+
+#include "base/node/former_member.h"
+#include "base/node/identity.h"
+#include "base/node/shmem.h"
+#include "base/util/file_bytes.h"
+
+#define DIRECTORY "pg_quorum"
+#define PATH DIRECTORY "/pgsql_tmp_former_member"	/* quorumctl/leave.py has this name too */
+#define VERSION 1
+#define HEADER_WORDS 3
+#define WORD_BYTES 4
+#define MAX_BYTES (64 * 1024 * 1024)
+
+#define FLAG_PASSED_OVER 1
+#define FLAG_REJOINING 2
+#define FLAG_WHOLE_DATABASES 4
+
+static pg_atomic_uint64 *change_count = NULL;
+
+const SharedArea former_member_area = {
+	.name = "pg_quorum former member",
+	.pointer = &change_count,
+	.size = sizeof(pg_atomic_uint64)
+};
+
+static uint32
+word_at(const StringInfoData *bytes, int place)
+{
+	return get_uint32((const uint8 *) bytes->data + (Size) place * WORD_BYTES);
+}
+
+/* A damaged file still shows that the server has left, so all of its databases are passed over. */
+static void
+decode(const StringInfoData *bytes, FormerMember *record)
+{
+	int			crc_place = bytes->len / WORD_BYTES - 1;
+	uint32		flags;
+
+	if (bytes->len % WORD_BYTES != 0 || crc_place < HEADER_WORDS || word_at(bytes, 0) != VERSION ||
+		word_at(bytes, crc_place) != crc_of(bytes->data, bytes->len - WORD_BYTES))
+	{
+		record->is_passed_over = true;
+		return;
+	}
+	flags = word_at(bytes, 1);
+	record->is_passed_over = (flags & FLAG_PASSED_OVER) != 0;
+	record->is_rejoining = (flags & FLAG_REJOINING) != 0;
+	record->has_whole_databases = (flags & FLAG_WHOLE_DATABASES) != 0;
+	for (int i = HEADER_WORDS; i < crc_place; i++)
+	{
+		List	  **list = (uint32) (i - HEADER_WORDS) < word_at(bytes, 2) ? &record->databases :
+			&record->tables;
+
+		*list = lappend_oid(*list, word_at(bytes, i));
+	}
+}
+
+const FormerMember *
+former_member_get(void)
+{
+	static uint64 read_at = PG_UINT64_MAX;
+	static FormerMember record;
+	static bool exists = false;
+	uint64		count = pg_atomic_read_u64(change_count);
+	StringInfoData bytes;
+
+	if (count == read_at)
+		return exists ? &record : NULL;
+	list_free(record.databases);
+	list_free(record.tables);
+	memset(&record, 0, sizeof(record));
+	exists = file_read(PATH, MAX_BYTES, &bytes);
+	if (exists)
+	{
+		MemoryContext caller_context = MemoryContextSwitchTo(TopMemoryContext);
+
+		decode(&bytes, &record);
+		MemoryContextSwitchTo(caller_context);
+		pfree(bytes.data);
+	}
+	read_at = count;
+	return exists ? &record : NULL;
+}
+
+bool
+former_member_had_database(const FormerMember *record, Oid database)
+{
+	return record->databases == NIL || list_member_oid(record->databases, database);
+}
+
+static void
+write_file(const FormerMember *record)
+{
+	StringInfoData bytes;
+	ListCell   *cell;
+
+	initStringInfo(&bytes);
+	pq_sendint32(&bytes, VERSION);
+	pq_sendint32(&bytes, (record->is_passed_over ? FLAG_PASSED_OVER : 0) |
+				 (record->is_rejoining ? FLAG_REJOINING : 0) |
+				 (record->has_whole_databases ? FLAG_WHOLE_DATABASES : 0));
+	pq_sendint32(&bytes, list_length(record->databases));
+	foreach(cell, list_concat_copy(record->databases, record->tables))
+		pq_sendint32(&bytes, lfirst_oid(cell));
+	pq_sendint32(&bytes, crc_of(bytes.data, bytes.len));
+
+	/* A restored backup may lack the directory.  If that cannot be created, the write reports it. */
+	if (MakePGDirectory(DIRECTORY) == 0)
+		fsync_fname(".", true);
+	file_replace(PATH, PATH ".tmp", &bytes);
+}
+
+void
+former_member_write(const FormerMember *record)
+{
+	Assert(LWLockHeldByMeInMode(QuorumShmem->log_state_lock, LW_EXCLUSIVE));
+	if (record != NULL)
+		write_file(record);
+	else if (access(PATH, F_OK) == 0)
+		(void) durable_unlink(PATH, ERROR);
+	pg_atomic_fetch_add_u64(change_count, 1);
+}
+
+void
+former_member_forget_if_member(void)
+{
+	if (former_member_get() == NULL)
+		return;
+
+	/* A node that leaves writes the record and gives up its identity under one hold of the lock. */
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	if (identity_exists())
+		former_member_write(NULL);
+	LWLockRelease(QuorumShmem->log_state_lock);
+}

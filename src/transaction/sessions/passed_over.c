@@ -1,0 +1,157 @@
+/*
+ * passed_over.c
+ *	  Decides whether a server without a known write mode is passed over; see the header.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "base/catalog/instance.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
+#include "base/node/former_member.h"
+#include "base/node/identity.h"
+#include "base/node/member_config.h"
+#include "base/node/shmem.h"
+#include "base/util/own_locks.h"
+#include "ipc/office.h"
+#include "ipc/rows_to_keep.h"
+#include "transaction/sessions/passed_over.h"
+
+static bool
+mode_is_published(void)
+{
+	return pg_atomic_read_u32(&OfficeShmem->writes) != OFFICE_WRITES_UNKNOWN;
+}
+
+static const FormerMember *
+record_in_force(void)
+{
+	return mode_is_published() ? NULL : former_member_get();
+}
+
+static const FormerMember *
+record_of_database(void)
+{
+	const FormerMember *record = record_in_force();
+
+	return record != NULL && former_member_had_database(record, MyDatabaseId) ? record : NULL;
+}
+
+bool
+former_member_is_passed_over(void)
+{
+	const FormerMember *record = record_in_force();
+
+	return record != NULL && record->is_passed_over;
+}
+
+bool
+database_was_replicated(void)
+{
+	return record_of_database() != NULL;
+}
+
+/* The mode in quorum.write_mode (replica/verify/write_mode.h), or OFFICE_WRITES_UNKNOWN. */
+static uint32
+recorded_write_mode(void)
+{
+	Oid			relid = get_relname_relid("write_mode", get_namespace_oid("quorum", true));
+	uint32		mode = OFFICE_WRITES_UNKNOWN;
+	Relation	table;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	/* Without the extension, any role may have created a relation of that name. */
+	if (!OidIsValid(relid) || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)) ||
+		get_rel_relkind(relid) != RELKIND_RELATION || get_atttype(relid, 1) != TEXTOID)
+		return mode;
+
+	/* No query, because that would fix the snapshot of the client's transaction. */
+	table = table_open(relid, AccessShareLock);
+	scan = systable_beginscan(table, InvalidOid, false, NULL, 0, NULL);
+	row = systable_getnext(scan);
+	if (HeapTupleIsValid(row))
+	{
+		bool		is_null;
+		Datum		name = heap_getattr(row, 1, RelationGetDescr(table), &is_null);
+
+		if (!is_null)
+			mode = strcmp(TextDatumGetCString(name), "any") == 0 ? WRITES_ANY : WRITES_LEADER;
+	}
+	systable_endscan(scan);
+	table_close(table, AccessShareLock);
+	return mode;
+}
+
+/* A new node has recorded no mode yet, but knows the configuration that admitted it. */
+static uint32
+last_known_write_mode(void)
+{
+	NodeStatus	status;
+
+	shmem_get_status(&status);
+	return rows_to_keep_pending() && status.member_count > 0 ? (uint32) status.writes :
+		recorded_write_mode();
+}
+
+bool
+database_is_passed_over(void)
+{
+	if (mode_is_published())
+		return false;
+	if (former_member_is_passed_over() && database_was_replicated())
+		return true;
+
+	/* An instance is replicated only in single-primary mode. */
+	if (!in_home_database())
+		return own_database_tag() != 0;
+	if (identity_exists())
+		return last_known_write_mode() != WRITES_ANY;
+
+	/* A clone, a restored backup, or a member that has lost its directory: all refuse writes. */
+	return recorded_write_mode() == WRITES_LEADER &&
+		(replicated_schemas_exist() || replicated_tables_exist());
+}
+
+static bool
+wrote_one_of(const List *tables)
+{
+	ListCell   *cell;
+
+	foreach(cell, list_concat(own_locks_list(RowExclusiveLock), own_locks_list(AccessExclusiveLock)))
+		if (list_member_oid(tables, lfirst_oid(cell)))
+			return true;
+	return false;
+}
+
+void
+refuse_write_during_rejoin(void)
+{
+	const FormerMember *record;
+
+	/* An administrator may have to prepare the database before the rejoin can succeed. */
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || quorum_ddl == DDL_LOCAL)
+		return;
+	record = record_of_database();
+	if (record != NULL && record->is_rejoining &&
+		(record->has_whole_databases || wrote_one_of(record->tables)))
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("this server is rejoining a cluster: the transaction was not committed"),
+				 errdetail("The cluster's data is about to replace what the transaction has changed."),
+				 errhint("Connect to a member. If quorum.rejoin_cluster() has failed, call it again, "
+						 "or abandon the rejoin with quorum.release_server().")));
+}
