@@ -87,6 +87,23 @@ is_deeply([ sort keys %details ], [ $one, "$one and 1 more" ],
 	'comparisons finish beside it and beside index builds, and find only the real differences');
 $_->finish foreach $job, $migration;
 
+# ---- a follower that lags
+# Its snapshot lacks a table that the leader's has.  The new difference shows when a comparison is over.
+
+my $waiting = q{SELECT count(*) = 1 FROM pg_stat_activity WHERE application_name = 'pg_quorum schema check'
+	AND state = 'idle in transaction' AND query ~ 'chosen_index' AND datname = 'shop'
+	AND state_change < now() - interval '200ms'};
+%details = ();
+$cluster->wait_applied;
+$follower->without_apply(sub {
+	in_shop($leader, 'SET quorum.confirm_ddl = off; CREATE TABLE late ()');
+	$leader->poll_query_until('postgres', $waiting) or die 'no comparison waits for the follower';
+});
+set_on_follower('pg_class', 'relrowsecurity = true', q{relname = 'salary'});
+QuorumCluster::wait_until('the next comparison', sub { $details{ reported() } = 1; $details{"$one and 1 more"} }, 60);
+is_deeply([ grep { /late/ } keys %details ], [], 'DDL that a follower has yet to apply is no difference');
+set_on_follower('pg_class', 'relrowsecurity = false', q{relname = 'salary'});
+
 # ---- a switchover
 
 $cluster->switch_over($follower);
