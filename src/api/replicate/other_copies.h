@@ -12,9 +12,10 @@
 #include "nodes/pg_list.h"
 
 /*
- * Returns the IDs (int) of the nodes that may drop their database of that name: with may_discard
- * all, and otherwise those on which it is empty.  A node that cannot be reached keeps it under
- * another name.  Raises 55000 if a node has data there that it may not discard.
+ * Returns the IDs (int) of the nodes that may drop their database of that name: those on which it is
+ * empty, and with may_discard also the others.  A node that is not listed keeps it under another name.
+ * Raises 55000 if a node has data there that it may not discard, and, even with may_discard, if that
+ * data may be newer than this node's.
  */
 extern List *other_copies_to_discard(const char *name, bool may_discard);
 

@@ -1,0 +1,89 @@
+# Tier: extra
+# quorum.replicate_instance() never replaces a database that is in use with the copy that a join has left.
+use strict;
+use warnings;
+use lib 'test/lib';
+use Machine;
+use QuorumCluster;
+use Test::More;
+
+my ($n1, $n2, $n3) = my @machines = map { Machine->new($_) } qw(n1 n2 n3);
+my @databases = qw(frozen unmarked moved);
+my $LOCAL = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'};
+my $ADOPT = q{SELECT string_agg(database, ' ') FROM quorum.replicate_instance(discard => true) WHERE NOT replicated};
+
+sub alter { my ($machine, $sql) = @_; return $machine->run_or_die($machine->psql($LOCAL), '-c', $sql); }
+sub rows { my ($machine, $database) = @_; return $machine->sql('SELECT count(*) FROM page', $database); }
+
+sub init
+{
+	my ($machine, @more) = @_;
+	return [ 'init', $machine->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart',
+		'--peers', join(',', map { $_->address } @machines), @more ];
+}
+
+sub write_rows
+{
+	my ($machine, $database) = @_;
+	$machine->run_or_die($machine->psql('INSERT INTO page SELECT generate_series(1, 10)', $database),
+		'-c', 'SELECT pg_stat_force_next_flush()');
+	return;
+}
+
+sub switch_to
+{
+	my ($machine) = @_;
+	$machine->run_or_die($Machine::tool, 'switchover', $machine->server, $machine->name);
+	return;
+}
+
+$n1->create_server;
+foreach my $database (@databases)
+{
+	$n1->sql("CREATE DATABASE $database");
+	$n1->sql('CREATE TABLE page (id int)', $database);
+}
+$n1->ctl_is(init($n1), 0, qr/n1 is ready/, 'init for one database');
+$_->ctl_is([ $_->join_through($n1) ], 0, qr/make the copies of frozen, moved, unmarked read-only/, 'a join') foreach $n2, $n3;
+
+# Release 1.2 left its copies writable.  One application has since moved to n2.
+alter($n2, "ALTER DATABASE $_ RESET default_transaction_read_only") foreach qw(unmarked moved);
+write_rows($n1, $_) foreach qw(frozen unmarked);
+write_rows($n2, 'moved');
+switch_to($n2);
+
+# ---- on the node with the stale copies ----
+
+my $init = $n2->ctl(@{ init($n2, '--all-databases') })->{err};
+my %hints = $init =~ /database "(\w+)" stays local.*?HINT: +([^\n]*)/gs;
+like($hints{frozen}, qr/\AThe copy on node "n1" has been written\. This node's copy is read-only.* Switch over.* rename/,
+	'the hint says which copy was written');
+like($hints{unmarked}, qr/\AThe copy on node "n1" has been written\. .*no writes, and seems to be a clone/,
+	'also if the clone is not read-only');
+unlike($hints{$_}, qr/discard/, "it offers no deletion of $_") foreach qw(frozen unmarked);
+like($hints{moved}, qr/This node's copy has been written.* switch over.* rename.* DELETES/,
+	'where a deletion is possible, it comes last');
+
+is($n2->sql($ADOPT), 'frozen unmarked', 'discard replaces only the database whose current copy the leader has');
+is(rows($n1, $_), 10, "$_ has its rows") foreach qw(frozen unmarked);
+
+# ---- the written copy is out of sight, and then its statistics are gone ----
+
+$n1->kill9;
+my $result = $n2->run($n2->psql('SELECT quorum.replicate_instance()'));
+like($result->{err}, qr/"frozen" stays local: .* older than that of node "n1"/, 'a frozen copy waits for a node that is down');
+$n1->start;
+QuorumCluster::wait_until('n1 to follow', sub { $n1->run($n1->psql('SELECT quorum.is_ready()'))->{out} eq "t\n" }, 180);
+is($n2->sql($ADOPT), 'frozen unmarked', 'a crash of the node with the current copies changes nothing');
+
+# ---- the hint works ----
+
+switch_to($n1);
+is($n1->sql($ADOPT), '', 'after the switchover, all databases are replicated');
+my $index = $n1->sql('SELECT applied_index FROM quorum.status');
+foreach my $machine (@machines)
+{
+	$machine->sql("SELECT quorum.wait_for($index)");
+	is(join(' ', map { rows($machine, $_) } @databases), '10 10 10', $machine->name . ' has the current rows');
+}
+done_testing();
