@@ -32,6 +32,9 @@ RUN ln -s /usr/lib/postgresql/*/bin /usr/local/lib/postgresql-bin \
 	&& mkdir -p /docker-entrypoint-initdb.d \
 	&& install -d -o postgres -g postgres -m 3777 /var/run/postgresql
 
+# The first images of version 18 have a link there, on which no volume can be mounted.
+RUN if [ -L /var/lib/postgresql/data ]; then rm /var/lib/postgresql/data; fi
+
 # The official image has these already, and from version 18 on another PGDATA.
 ENV PGDATA=${PGDATA:-/var/lib/postgresql/data} LANG=${LANG:-C.UTF-8}
 ENV PATH=/usr/local/lib/postgresql-bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin

@@ -8,6 +8,8 @@ x-node: &node
     context: ..
     dockerfile: deploy/Dockerfile
   environment:
+    # The default of the base image is outside this volume from PostgreSQL 18 on.
+    PGDATA: /var/lib/postgresql/data
     POSTGRES_DB: app
     POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?choose a password for the superuser}
     QUORUM_PASSWORD: ${QUORUM_PASSWORD:?choose a password for the links between the nodes}
@@ -16,7 +18,6 @@ x-node: &node
   shm_size: 256m
   stop_grace_period: 2m
 
-# With a base of PostgreSQL 18 or later, mount the volumes at /var/lib/postgresql.
 services:
   n1:
     <<: *node

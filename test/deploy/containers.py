@@ -93,6 +93,14 @@ n1.start(POSTGRES_PASSWORD="another")
 n1.container.wait_for_output("set POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE, but not both")
 check("a variable beside its file is refused", n1.end(), 2)
 
+# ---- data that would not be on the volume ----
+
+n1.start(PGDATA="/srv/pgdata")
+n1.container.wait_for_output('"/srv/pgdata" is not on a volume')
+check("a data directory outside the volume is refused", n1.end(), 2)
+check("the compose file keeps the data on its volume, whatever the default of the base image is",
+      {node.service["environment"]["PGDATA"] == node.service["volumes"][0]["target"] for node in nodes}, {True})
+
 # ---- the first start, with the founder last, and with a name that resolves late ----
 
 n3.start(publish=False)
