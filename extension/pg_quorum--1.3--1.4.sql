@@ -21,6 +21,14 @@ ALTER FUNCTION quorum.check_setting(text, text) CALLED ON NULL INPUT;
 COMMENT ON FUNCTION quorum.check_setting(text, text)
 	IS 'internal: raises an error if this server would not start or admit logins with the value; NULL is a reset';
 
+/* ---- joins ---- */
+
+CREATE FUNCTION quorum.check_join(node_name text, conninfo text, via text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_check_join' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.check_join(text, text, text) IS
+	'internal: raises the error that a join would, as far as a standby can tell before its promotion';
+REVOKE ALL ON FUNCTION quorum.check_join(text, text, text) FROM PUBLIC;
+
 /* ---- key-value store ---- */
 
 /* The row of quorum.setting with the empty key holds an offset for new versions; see key_versions.c. */

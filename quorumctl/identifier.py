@@ -17,6 +17,7 @@ import re
 import secrets
 import struct
 from pathlib import Path
+from typing import Optional
 
 from . import cluster as clusters
 from . import files
@@ -84,14 +85,15 @@ def is_unfinished(data: Path) -> bool:
     return (data / UNFINISHED).exists()
 
 
-def replace(data: Path) -> int:
+def replace(data: Path, wanted: Optional[int] = None) -> int:
     """For a data directory whose server does not run.  After an interruption, call it again."""
     if (data / "postmaster.pid").exists() and not is_unfinished(data):
         raise Failure(f'the server in "{data}" has not shut down',
                       "Start it, and run this command again.")
     path = data / "global" / "pg_control"
     control = _read_control(path)
-    new = old = int(IDENTIFIER.unpack_from(control)[0])
+    old = int(IDENTIFIER.unpack_from(control)[0])
+    new = wanted or old
     while new == old:
         new = (2**30 + secrets.randbelow(2**30)) << 32 | old % 2**32  # a positive bigint
     control = IDENTIFIER.pack(new) + control[IDENTIFIER.size:]

@@ -6,6 +6,9 @@
   3. quorum.join_cluster(), as a learner.
   4. Its links to the voters, and the vote; see links.py and voters.py.
 
+A refusal leaves the server as it was; see undo.py.  So checks come before the steps that cannot be
+undone, above all before the promotion of a standby.
+
 A witness begins as an empty server, like a node that joins with --logical, and copies nothing.
 """
 
@@ -19,7 +22,7 @@ from typing import Optional
 
 from . import access, check, db, files, identifier, init, links, loopback, new_data, old_data
 from . import other_clusters, other_databases, preflight, server_settings, settings, staging
-from . import standby, voters
+from . import roll_call, standby, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -28,10 +31,12 @@ from .cluster import Cluster
 from .db import Connection, Row
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
 from .report import Report
+from .undo import Undo, is_refusal
 
 HOLD_RENEWAL_SECONDS = 600
 STALL_PATIENCE_SECONDS = 60
 EMPTY_SERVER_BYTES = 64 * 2**20
+MAX_MEMBERS = 16
 LOG_FORMAT_NEEDED = 4  # for quorum.hold_log() and quorum.promote_nodes()
 
 SUBSCRIPTION_WORKERS = "max_logical_replication_workers"
@@ -42,6 +47,11 @@ OWN_SUBSCRIPTIONS = """
     FROM pg_subscription JOIN pg_database AS d ON d.oid = subdbid
     WHERE subenabled AND NOT (datname = current_database()
                               AND subname IN (SELECT name FROM quorum.subscriptions))"""
+
+# See src/schema/databases/database_stage.c.
+OPEN_ADOPTION = """
+    SELECT datname FROM pg_shseclabel JOIN pg_database AS d ON d.oid = objoid AND d.tableoid = classoid
+    WHERE provider = 'pg_quorum' AND label ~ '^(adopting|receiving)'"""
 
 RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
 
@@ -60,6 +70,10 @@ def _parse_pairs(texts: list[str], option: str) -> dict[str, str]:
     if not all("=" in text for text in texts):
         raise UsageError(f"{option} takes two values with an equals sign between them")
     return {name: value for name, _, value in (text.partition("=") for text in texts)}
+
+
+def _deletion_hint(option: str) -> str:
+    return f"{option} DELETES this server's data; with --dry-run, it lists what the cluster lacks."
 
 
 class Join:
@@ -85,6 +99,8 @@ class Join:
         if self.server.data.exists():
             self.server.lock()
         self._held_at: Optional[float] = None
+        self._has_final_data = False
+        self._undo = Undo(self.server, report)
         self._log_in(via, password)
         for name, value in self.overrides.items():
             settings.check_change(name, value, self.login.database)
@@ -140,7 +156,8 @@ class Join:
 
     def _give_up_data(self) -> None:
         """--replace-data then starts again, and can still tell this data from the old data."""
-        staging.write_mark(self.server.data, {"identifier": self._mark().get("identifier")})
+        if self._mark() and not self.report.dry_run:
+            staging.write_mark(self.server.data, {"identifier": self._mark().get("identifier")})
 
     def _classify(self, members: list[Row]) -> Data:
         data = self.server.data
@@ -217,18 +234,19 @@ class Join:
                                  "if that cluster has lost its quorum, it may need this node")
         if current not in (None, self.name) and any(m["node_name"] == current for m in members):
             raise Refused(f'"{data}" belongs to node "{current}"',
-                          f"If it is a copy of that node's files, delete its directory pg_quorum. "
-                          f'Otherwise run "quorumctl remove {current}" first.')
+                          f'Check --name. If node "{current}" runs on another machine and this is a copy '
+                          "of its files, move the directory pg_quorum out of the copy. To give the node "
+                          f'another name, run "quorumctl remove {current}" first.')
         if current is not None and not arguments.rebuild:
             raise Refused(f'"{data}" belongs to a node "{current}" that is not a member of this '
-                          "cluster at this address", "--rebuild DELETES its data and joins again.")
+                          "cluster at this address", "Check --via and --host. " + _deletion_hint("--rebuild"))
         if found == Data.OTHER and not (arguments.replace_data or arguments.rebuild):
             wanted = "a running, empty server" if arguments.logical else "a copy of a member"
             raise Refused(f'"{data}" is neither empty nor {wanted}',
-                          "--replace-data DELETES what it contains.")
+                          "Check that this is the right directory. " + _deletion_hint("--replace-data"))
         if found == Data.OTHER and not (staging.is_begun(data) or (data / "PG_VERSION").exists()):
             raise Refused(f'"{data}" is not empty, and is not a data directory',
-                          "Name another directory, or empty this one and its pg_wal yourself.")
+                          "Name another directory, or move the files of this one and its pg_wal away.")
 
     def _check_options(self, found: Data, members: list[Row]) -> None:
         """An option that cannot take effect is an error, unless the result is as it asks anyway."""
@@ -236,7 +254,7 @@ class Join:
         if (found in (Data.USABLE, Data.MEMBER) and arguments.waldir
                 and arguments.waldir.resolve() != (server.data / "pg_wal").resolve()):
             raise Refused("--waldir cannot take effect, because this server keeps its data",
-                          "Stop it, move pg_wal there and leave a link. Or use --rebuild.")
+                          "Stop it, move pg_wal there and leave a link. " + _deletion_hint("--rebuild"))
         if found != Data.MEMBER:
             return
         if arguments.learner and self._is_voter(members):
@@ -255,7 +273,7 @@ class Join:
             with self.server.connect(self.login.database) as local:
                 if not clusters.is_witness(local):
                     raise Refused(f'node "{self.name}" is a data node',
-                                  "--rebuild DELETES its data, and makes it a witness.")
+                                  "Omit --witness, or replace the node. " + _deletion_hint("--rebuild"))
         if found == Data.MEMBER:
             needs_format = not arguments.learner and not self._is_voter(members)
         else:
@@ -268,12 +286,28 @@ class Join:
         if found != Data.MEMBER and clusters.capture_state(self.donor) == "adopting":
             raise Refused("the cluster has not finished adopting its database",
                           'Let "quorumctl init" finish, or run it again.')
+        if found != Data.MEMBER and (name := self.donor.value(OPEN_ADOPTION)):
+            raise Refused(f'the cluster has not finished adopting database "{name}"',
+                          "Run this command again when quorum.replicate_instance() has ended.", "55000")
 
         # A member of this name and address may be left from an interrupted run, and gives way.
         if found == Data.USABLE and any(member["node_name"] == self.name
                                         and not self._is_at_own_address(member) for member in members):
             raise Refused(f'the cluster already has a node named "{self.name}"',
                           f'Choose another name, or run "quorumctl remove {self.name}" first.')
+
+    def _check_place(self, members: list[Row]) -> None:
+        """A member of the same name gives way, so only the others count."""
+        others = [member for member in members if member["node_name"] != self.name]
+        if len(others) >= MAX_MEMBERS:
+            raise Failure(f"the cluster has the maximum of {MAX_MEMBERS} members", sqlstate="54000")
+        node = self.node
+        with contextlib.suppress(Failure, ValueError):  # a clone gets its configuration later
+            node = node.with_default_port(int(self.overrides.get("port") or self.server.setting("port")))
+        for member in others:
+            if clusters.address_of(member) == node:
+                raise Refused(f'node "{member["node_name"]}" has the address {node}',
+                              "Check --host and --name.", "42710")
 
     def _is_voter(self, members: list[Row]) -> bool:
         return any(member["node_name"] == self.name and member["is_voter"] for member in members)
@@ -315,6 +349,9 @@ class Join:
     def _hold_log(self) -> None:
         if self._held_at is None or time.monotonic() - self._held_at > HOLD_RENEWAL_SECONDS:
             if self._held_at is not None or self.report.step(f"keep the log for {self.name}"):
+                if not self.donor.value("SELECT true FROM quorum.log_holds WHERE node_name = %s", self.name):
+                    self._undo.add(lambda: self.cluster.on_leader(
+                        lambda leader: leader.run("SELECT quorum.release_log(%s)", self.name)))
                 self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.hold_log(%s)",
                                                                  self.name))
                 self._held_at = time.monotonic()
@@ -323,13 +360,17 @@ class Join:
         """What would otherwise fail only after the old data has made way."""
         server = self.server
         preflight.check_rate(self.arguments.max_rate)
-        preflight.check_settings(server, self.overrides)
-        preflight.check_libraries(server, self.donor, self.overrides, settings.LIBRARY_LISTS)
+        self._check_machine(members, tablespaces)
         preflight.check_locales(self.donor)
         for entry in staging.old_entries(server.data):
             if staging.is_mount_point(entry):
                 raise Refused(f'"{entry}" is a mount point, so it cannot be replaced',
                               "Stop the server, and move that volume's files into the data directory.")
+
+    def _check_machine(self, members: list[Row], tablespaces: list[Path]) -> None:
+        server = self.server
+        preflight.check_settings(server, self.overrides)
+        preflight.check_libraries(server, self.donor, self.overrides, settings.LIBRARY_LISTS)
         if server.config_file.exists():
             preflight.check_own_configuration(server, self.overrides, self.login.needs_tls)
             if access.missing_rules(server, self.login, [self.node, *self._peers(members)]):
@@ -337,6 +378,45 @@ class Join:
         preflight.check_writable([server.auto_conf, *tablespaces,
                                   *([server.passfile] if self.login.password else [])])
         networks_of([self.node, *self._peers(members)])  # for pg_hba.conf
+
+    def _check_is_copy(self, local: Connection) -> None:
+        """Needs no library.  Servers from one machine image look related until one looks inside."""
+        problem, sqlstate = "is not a copy of a member, or is older than the cluster", ""
+        if access.role_exists(local, self.login.role) and local.value(
+                "SELECT true FROM pg_database WHERE datname = %s", self.login.database):
+            with self.server.connect(self.login.database) as own:
+                if check.has_extension(own):
+                    # A copy from before extension 1.2 does not know its cluster.
+                    lineage = own.value("SELECT to_regclass('quorum.lineage')") and own.run(
+                        "SELECT cluster_id, branch FROM quorum.lineage WHERE cluster_id IS NOT NULL")
+                    theirs = roll_call.lineage_of(self.donor)
+                    if not lineage or None in theirs or lineage[0] == theirs:
+                        return
+                    problem = ("is a copy from another cluster, or from before a recovery, and may have "
+                               "transactions that this cluster lacks")
+                    sqlstate = "55000"
+        self._give_up_data()
+        option = "--rebuild" if standby.in_recovery(local) else "--replace-data"
+        raise Refused(f'"{self.server.data}" {problem}',
+                      "Check --via, and that this is the right directory. " + _deletion_hint(option), sqlstate)
+
+    def _check_kept_server(self, members: list[Row]) -> None:
+        """What can be told without a restart."""
+        self._check_place(members)
+        self._check_machine(members, [])
+        if self.arguments.logical or not self.server.is_running():
+            return
+        with self.server.connect("postgres") as local:
+            if standby.in_recovery(local):
+                # A standby that lags behind init is a copy all the same.  One that has stopped its
+                # replay may only need the settings that join gives it, so it is examined later.
+                if not standby.is_streaming(local):
+                    return
+                try:
+                    standby.finish_replay(self.cluster, local, True, self.report)
+                except Failure:
+                    return
+            self._check_is_copy(local)
 
     def _peers(self, members: list[Row]) -> list[Address]:
         return [*map(clusters.address_of, members), *access.expected_peers(self.donor, self.login.role)]
@@ -354,12 +434,12 @@ class Join:
         aside = staging.set_aside(data)
         if missing := preflight.missing_bytes(needed, present + aside):
             raise Refused(f"the disk lacks {missing // 2**20 + 1} MB for the new data, even without "
-                          "the old", "Make room. If the file system compresses, empty the directory.")
+                          "the old", "Make room. If the file system compresses, move the old data away.")
         if staging.has_data_aside(data):
             if not self._mark().get("identifier") and not staging.is_begun(data):
                 raise Refused(f'"{data / staging.OLD}" has the data from before an earlier join, '
                               f'but the data in "{data}" is not from that join',
-                              "Move that directory elsewhere, or delete it.")
+                              "Move that directory elsewhere. It may have the only copy of that data.")
             if not self._is_voter(members):
                 # The present data is then only that of a join which has failed.
                 return False, not preflight.missing_bytes(ample, present)
@@ -405,19 +485,23 @@ class Join:
             tablespaces = new_data.tablespace_directories(server, self.donor, self.mapping)
         wal = new_data.wal_directory(server, self.arguments.waldir)
         self._check_may_remove(members)
+        self._check_place(members)
         if server.is_running():
-            server.check_may_stop("Stop the container, empty its volume, and start it again.")
+            server.check_may_stop("Stop the container, and start it with a new volume. Keep the old "
+                                  "volume until you have what only this node stores.")
         keeps_present = keeps_aside = False
         if found == Data.OTHER:
             self._check_new_server(members, list(tablespaces.values()))
             keeps_present, keeps_aside = self._plan_room(members, tablespaces, wal)
             self._name_losses(members)
 
+        self._undo.begin()
         slot = self._retire_standby(members)
         if (any(member["node_name"] == self.name for member in members)
                 and report.step(f"remove the old node {self.name} from the cluster")):
             # The cluster refuses if it cannot do without that node.
             self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.remove_node(%s)", self.name))
+            self._undo.give_up("the old node has been removed from the cluster")
         if not is_logical:
             access.store_password(server, self.login, map(clusters.address_of, members), report)
             self._hold_log()
@@ -425,8 +509,11 @@ class Join:
             server.stop()
         if slot:
             standby.drop_slot(self.cluster, slot, report)
+            self._undo.give_up("the standby's replication slot has been dropped")
         if found == Data.OTHER:
             self._announce_deletion(keeps_present, keeps_aside)
+            if not keeps_present:
+                self._undo.give_up("the data that was in the directory has been deleted")
         if not report.step("create an empty server" if is_logical else
                            f"clone {self.cluster.entry_name} with pg_basebackup"):
             return
@@ -436,7 +523,7 @@ class Join:
         except (Failure, OSError, KeyboardInterrupt):
             if keeps_present:
                 staging.abandon(server.data)
-                report.warn(f'the old data in "{server.data}" is unchanged, and its server is stopped')
+                report.warn(f'the old data in "{server.data}" is unchanged, and its server was stopped')
             raise
         staging.complete(server.data)
 
@@ -460,6 +547,7 @@ class Join:
             self._check_may_replace(Data.OTHER, members)
             self._name_losses(members)
             self._announce_deletion(keeps_present=True, keeps_aside=True)
+            self._undo.begin()
 
     # ---- 2. the server ----
 
@@ -535,15 +623,29 @@ class Join:
             if standby.in_recovery(local):
                 if is_standby and not self._mark().get("slot"):
                     self._change_mark(slot=standby.find_slot(self.cluster, local, report))
-                standby.promote(self.cluster, local, is_standby, report)
+                standby.finish_replay(self.cluster, local, is_standby, report)
+            if not self.arguments.logical:
+                self._check_is_copy(local)
+            if standby.in_recovery(local):
+                self._check_before_promotion()
+                self._undo.give_up("the server has been promoted")
+                standby.promote(local, report)
             settings.write(server, {"primary_conninfo": "", "primary_slot_name": ""}, report)
             access.reload(local)
         if slot := self._mark().get("slot"):
             standby.drop_slot(self.cluster, slot, report)
         if not self.arguments.logical:
-            other_databases.make_read_only(server, self.login.database, report)
+            other_databases.make_read_only(server, self.login.database, self._undo, report)
             self._give_identifier()
         other_databases.open_server(server)
+
+    def _check_before_promotion(self) -> None:
+        conninfo = self._own_conninfo()
+        init.check_login(self.server, conninfo)
+        with self.server.connect(self.login.database) as local:
+            if local.value("SELECT to_regproc('quorum.check_join')"):  # since extension 1.4
+                clusters.retry(lambda: local.run("SELECT quorum.check_join(%s, %s, %s)", self.name,
+                                                 db.format_conninfo(conninfo), db.format_conninfo(self.via)))
 
     def _give_identifier(self) -> None:
         """A standby or a restored backup has needed its source's identifier until now."""
@@ -569,22 +671,24 @@ class Join:
                 options = " ".join(f"{name} {local.literal(value)}"
                                    for name, value in new_data.locale_of(self.donor).items())
                 local.run(f"CREATE DATABASE {local.identifier(database)} TEMPLATE template0 {options}")
+                self._undo.note_new_database(database)
         with self.server.connect_to_change(database) as local:
+            self._undo.note_extension_and_roles(local, self.login.role)
             local.run("CREATE EXTENSION IF NOT EXISTS pg_quorum")
             access.create_role(local, self.login, self.report)
 
     # ---- 3. the membership ----
 
+    def _own_conninfo(self) -> db.Conninfo:
+        conninfo = {name: value for name, value in self.via.items() if name != "hostaddr"}
+        return {**conninfo, "host": self.node.host, "port": str(self.node.port)}
+
     def _call_join(self) -> bool:
         """Returns False if the node is a member, but the outcome of the call is not known."""
-        conninfo = {name: value for name, value in self.via.items() if name != "hostaddr"}
-        conninfo.update(host=self.node.host, port=str(self.node.port))
+        conninfo = self._own_conninfo()
         with self.server.connect_to_change(self.login.database) as local, local.another() as watcher:
             if self.server.node_name is not None:
                 return False  # the call of an interrupted run has come first
-            if not check.has_extension(local) or not access.role_exists(local, self.login.role):
-                self._give_up_data()
-                raise Refused("this copy is older than the cluster", "--rebuild takes a new one.")
             init.check_login(self.server, conninfo)
             self.report.step(f"join the cluster as {self.name}")
             function = "join_as_witness" if self.arguments.witness else "join_cluster"
@@ -724,6 +828,42 @@ class Join:
                              "databases that are not replicated read-only")
         self.report.step(f"join the cluster as {self.name}")
 
+    def _take_steps(self, found: Data, members: list[Row]) -> None:
+        server, report = self.server, self.report
+        if found in (Data.NOTHING, Data.OTHER):
+            self._create_data(found, members)
+        elif found == Data.STAGED:
+            self._check_staged(members)
+        elif found == Data.USABLE:
+            self._check_kept_server(members)
+            self._undo.begin()
+        if report.dry_run and found != Data.MEMBER:
+            self._describe_the_rest(found)
+            return
+        if staging.is_ready(server.data):
+            if server.is_running() and report.step("stop the server"):
+                server.stop()  # the old one, which was started after an interruption
+            self._undo.has_moved_data_aside = staging.old_data_is_in_place(server.data)
+            staging.install(server.data)
+        self._has_final_data = True
+        self._become_member(found, members)
+
+    def _handle_failure(self, failure: Failure, found: Data) -> None:
+        server = self.server
+
+        # Until the final data is in place, an identity and a mark are those of the old data.
+        if self._has_final_data and server.node_name is not None:
+            if isinstance(failure, Refused) and self._mark():
+                self._change_mark(is_new=False)
+        elif is_refusal(failure) or found == Data.USABLE and self._undo.has_lost_server(failure):
+            self._undo.run()
+        if not self._has_final_data:
+            return
+        if self._mark().get("name") and not self._mark().get("is_new"):
+            failure.hint = f"{failure.hint} If this copy is unusable, {_deletion_hint('--rebuild')}".lstrip()
+        if staging.has_data_aside(server.data):
+            self.report.warn(f'the old data is kept in "{server.data / staging.OLD}"')
+
     def run(self) -> Exit:
         server, report = self.server, self.report
         members = self.cluster.current_members()
@@ -732,28 +872,13 @@ class Join:
         self._check_cluster(found, members)
         if found != Data.MEMBER:
             loopback.aliases(self.node, self._peers(members))  # refuses before any step
-        if found in (Data.NOTHING, Data.OTHER):
-            self._create_data(found, members)
-        elif found == Data.STAGED:
-            self._check_staged(members)
-        if report.dry_run and found != Data.MEMBER:
-            self._describe_the_rest(found)
-            return Exit.OK
-        if staging.is_ready(server.data):
-            if server.is_running() and report.step("stop the server"):
-                server.stop()  # the old one, which was started after an interruption
-            staging.install(server.data)
-
         try:
-            self._become_member(found, members)
+            self._take_steps(found, members)
         except Failure as failure:
-            if isinstance(failure, Refused) and server.node_name is not None and self._mark():
-                self._change_mark(is_new=False)
-            if self._mark().get("name") and not self._mark().get("is_new"):
-                failure.hint = f"{failure.hint} If this copy is unusable, --rebuild DELETES it.".lstrip()
-            if staging.has_data_aside(server.data):
-                report.warn(f'the old data is kept in "{server.data / staging.OLD}"')
+            self._handle_failure(failure, found)
             raise
+        if report.dry_run and found != Data.MEMBER:
+            return Exit.OK
         self._delete_set_aside()
 
         condition = None

@@ -5,12 +5,15 @@ cluster's host list would use one or the other, depending on which nodes are up.
 them read-only, which target_session_attrs=read-write respects.
 """
 
+from typing import Optional
+
 from . import cluster as clusters
 from . import files
 from .db import Connection
 from .errors import Failure
 from .report import Report
 from .server import Server
+from .undo import Undo
 
 READ_ONLY = "default_transaction_read_only"
 
@@ -64,15 +67,28 @@ def close_server(server: Server) -> None:
         files.change_settings(server.auto_conf, {READ_ONLY: "on", IS_TEMPORARY: "on"})
 
 
-def make_read_only(server: Server, replicated: str, report: Report) -> None:
+def _set_read_only(server: Server, values: dict[int, Optional[str]]) -> None:
+    """By the OID of the database.  None removes the setting."""
+    with server.connect("postgres") as local:
+        local.run(f"SET {READ_ONLY} = off; SET quorum.ddl = 'local'")
+        for oid, value in values.items():
+            local.alter_database(oid, f"RESET {READ_ONLY}" if value is None
+                                 else f"SET {READ_ONLY} = {local.literal(value)}")
+
+
+def make_read_only(server: Server, replicated: str, undo: Undo, report: Report) -> None:
+    """quorum.replicate_instance() recognizes a copy by this setting."""
     with server.connect("postgres") as local:
         found = names(server, local, replicated)
         if not found:
             return
         report.step(f"make the copies of {', '.join(found)} read-only")
-        local.run(f"SET {READ_ONLY} = off; SET quorum.ddl = 'local'")
-        for oid in found.values():
-            local.alter_database(oid, f"SET {READ_ONLY} = on")
+        before = {oid: local.value(
+            "SELECT split_part(entry, '=', 2) FROM pg_db_role_setting, unnest(setconfig) AS entry"
+            " WHERE setdatabase = %s AND setrole = 0 AND split_part(entry, '=', 1) = %s", oid, READ_ONLY)
+            for oid in found.values()}
+        undo.add(lambda: _set_read_only(server, before))
+        _set_read_only(server, dict.fromkeys(before, "on"))
 
         # Older sessions do not have that setting, and would become writable with the server.
         local.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = ANY (%s::oid[])"

@@ -212,6 +212,33 @@ def install(data: Path) -> None:
     files.sync_directory(data)
 
 
+def move_old_back(data: Path) -> None:
+    """Undoes an install() that has kept the old data, and deletes the new data."""
+    begin(data, [], keeps_old=False)
+
+    # While NEW exists, the next run would delete whatever is in the directory.
+    _delete(data / NEW)
+    files.sync_directory(data)
+    for aside in set_aside(data)[:-1]:
+        for entry in _entries(aside):
+            entry.rename(aside.parent / entry.name)
+        aside.rmdir()
+        files.sync_directory(aside.parent)
+    if (data / "pg_wal").is_symlink():
+        (data / "pg_wal").unlink()
+    elif (data / "pg_wal").exists():  # a mount point
+        (data / OLD / "pg_wal").unlink()
+
+    # No server may start before all of its files are back.
+    for entry in _entries(data / OLD):
+        if entry.name != "PG_VERSION":
+            entry.rename(data / entry.name)
+    files.sync_directory(data)
+    (data / OLD / "PG_VERSION").rename(data / "PG_VERSION")
+    (data / OLD).rmdir()
+    files.sync_directory(data)
+
+
 def delete_set_aside(data: Path) -> None:
     for path in set_aside(data):
         _delete(path)

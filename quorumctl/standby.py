@@ -207,15 +207,27 @@ def _catch_up(cluster: Cluster, local: Connection, report: Report) -> None:
         time.sleep(POLL_SECONDS)
 
 
-def promote(cluster: Cluster, local: Connection, is_standby: bool, report: Report) -> None:
+def is_streaming(local: Connection) -> bool:
+    return bool(local.value(RECEIVER + " AND NOT pg_is_wal_replay_paused()"))
+
+
+def finish_replay(cluster: Cluster, local: Connection, is_standby: bool, report: Report) -> None:
     if is_standby and local.setting("primary_conninfo"):
         _catch_up(cluster, local, report)
-    elif not is_standby:
-        # A restored backup ends its recovery by itself, or pauses at its target.
-        while local.value("SELECT CASE WHEN pg_is_in_recovery() THEN NOT pg_is_wal_replay_paused() END"):
-            report.progress(f"recovering, at {local.value('SELECT pg_last_wal_replay_lsn()')}")
-            time.sleep(POLL_SECONDS)
-    if in_recovery(local) and report.step("promote this server"):
+        return
+
+    # A restored backup ends its recovery by itself, or pauses at its target.  A standby that reads
+    # an archive waits for more.
+    while local.value("SELECT CASE WHEN pg_is_in_recovery() THEN NOT pg_is_wal_replay_paused() END"):
+        if is_standby and local.value("SELECT wait_event ^@ 'Recovery' FROM pg_stat_activity"
+                                      " WHERE backend_type = 'startup'"):
+            return
+        report.progress(f"recovering, at {local.value('SELECT pg_last_wal_replay_lsn()')}")
+        time.sleep(POLL_SECONDS)
+
+
+def promote(local: Connection, report: Report) -> None:
+    if report.step("promote this server"):
         local.run("SELECT pg_promote(wait => false)")
         while in_recovery(local):
             time.sleep(POLL_SECONDS)

@@ -17,7 +17,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'rejoin_cluster', 'release_server',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
-	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage',
+	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',
 	'check_setting', 'file_settings', 'set_server_setting', 'set_login_rule', 'check_config', 'request_config',
 	'wait_for', 'last_commit_index', 'outcome',

@@ -53,6 +53,7 @@
 
 #define JOIN_GOES_ON "the node goes on joining in the background; see quorum.status"
 
+PG_FUNCTION_INFO_V1(quorum_check_join);
 PG_FUNCTION_INFO_V1(quorum_join_cluster);
 PG_FUNCTION_INFO_V1(quorum_join_as_witness);
 
@@ -218,11 +219,11 @@ ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes 
 	pfree(config);
 }
 
-static void
-ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
+/* Changes neither side.  Returns whether this is a physical copy that catches up from the log. */
+static bool
+check_and_plan(PeerConnection *leader, const char *node_name, const Wishes *wishes, uint64 adoption_index,
+			   Start *start)
 {
-	PeerConnection *leader = connect_to_leader(via);
-	uint64		adoption_index = adoption_index_of(leader);
 	bool		replays_log = false;
 
 	if (wishes->as_witness)
@@ -234,12 +235,21 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 	}
 	start->log_state = NULL;
 	if (start->rows.index == 0 && database_has_remains())
-		start->log_state = physical_copy_fetch_log_state(leader, identity->node_name, wishes->keep_rows,
-														 &replays_log);
+		start->log_state = physical_copy_fetch_log_state(leader, node_name, wishes->keep_rows, &replays_log);
 	if (!wishes->as_witness)
 		check_types_before_join(leader, replays_log);
 	if (!wishes->as_witness && start->log_state == NULL)
 		check_locks_for_copy(leader, &start->rows);
+	return replays_log;
+}
+
+static void
+ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
+{
+	PeerConnection *leader = connect_to_leader(via);
+	uint64		adoption_index = adoption_index_of(leader);
+	bool		replays_log = check_and_plan(leader, identity->node_name, wishes, adoption_index, start);
+
 	if (replays_log && !start->has_advanced_sequences)
 	{
 		physical_copy_advance_sequences();
@@ -500,6 +510,28 @@ join(FunctionCallInfo fcinfo, const Wishes *wishes)
 {
 	join_as(text_to_cstring(PG_GETARG_TEXT_PP(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)),
 			text_to_cstring(PG_GETARG_TEXT_PP(2)), wishes);
+}
+
+/* The checks of a join that work in recovery.  A promotion cannot be undone, so they come before it. */
+Datum
+quorum_check_join(PG_FUNCTION_ARGS)
+{
+	char	   *node_name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	char	   *via = text_to_cstring(PG_GETARG_TEXT_PP(2));
+	PeerConnection *leader;
+
+	require_shared_state();
+	check_node_name(node_name);
+	check_conninfo(conninfo, "conninfo");
+	check_conninfo(via, "via");
+	refuse_if_member();
+	physical_copy_check_inheritance();
+	check_leads_to_instance(conninfo, "this node", own_instance_id());
+	leader = connect_to_leader(via);
+	(void) check_and_plan(leader, node_name, &(Wishes) {0}, adoption_index_of(leader), &(Start) {0});
+	peer_close(leader);
+	PG_RETURN_VOID();
 }
 
 Datum

@@ -14,6 +14,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
 
@@ -262,7 +263,7 @@ refuse_table(const char *schema_name, const char *table_name, const char *reason
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("local table \"%s.%s\" conflicts with a replicated table", schema_name, table_name),
 			 errdetail_internal("%s", reason),
-			 errhint("Drop, rename or empty the local table.")));
+			 errhint("Rename the local table, or drop it if you do not need its rows.")));
 }
 
 /* The local rows will be replaced by the cluster's, which the caller must allow with keep_rows. */
@@ -490,7 +491,8 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 		check_schemas(leader);
 		check_large_objects(leader);
 	}
-	check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
+	if (!RecoveryInProgress())	/* a standby cannot try to create tables */
+		check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
 	if (has_schemas && needs_copy)
 		begin_with_copy(leader, keep_rows, rows);
 	return has_lineage;

@@ -113,6 +113,13 @@ warn_of_prepared_transactions(void)
 }
 
 void
+physical_copy_check_inheritance(void)
+{
+	refuse_source_of_adoption();
+	refuse_subscriptions();
+}
+
+void
 physical_copy_refuse_recovery(void)
 {
 	if (RecoveryInProgress())
@@ -129,8 +136,7 @@ physical_copy_check_server(void)
 	physical_copy_refuse_recovery();
 	if (identity_exists() || !database_has_remains())
 		return;
-	refuse_source_of_adoption();
-	refuse_subscriptions();
+	physical_copy_check_inheritance();
 	warn_of_prepared_transactions();
 	if (SyncRepStandbyNames[0] == '\0')
 		return;

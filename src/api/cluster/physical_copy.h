@@ -17,6 +17,9 @@ extern void physical_copy_check_server(void);
 /* The first of those checks alone. */
 extern void physical_copy_refuse_recovery(void);
 
+/* Those that also apply to a standby: an unfinished adoption, an enabled subscription. */
+extern void physical_copy_check_inheritance(void);
+
 /* The tables contain every entry up to this index.  0: they are not those of any index. */
 extern uint64 physical_copy_position(void);
 

@@ -218,7 +218,9 @@ check_leads_to_instance(const char *conninfo, const char *target, const char *in
 	PeerConnection *peer = peer_connect(conninfo, NULL, target, NULL);
 	PeerResult *result;
 
-	check_is_quorum_node(peer, target, "quorum_peer");
+	/* A standby asks only about itself, before it is promoted to join. */
+	if (!RecoveryInProgress())
+		check_is_quorum_node(peer, target, "quorum_peer");
 	result = peer_query(peer, "SELECT quorum.instance_id()", 0, NULL);
 	peer_close(peer);
 	if (strcmp(result->rows[0][0], instance_id) != 0)

@@ -101,7 +101,7 @@ sub rows { my ($machine) = @_; return $machine->sql('SELECT count(*) FROM t'); }
 	$n2->ctl_is([ $n2->join_through($n1), '--voter' ], 3, qr/definitions do not match.*public\.t\.v/s, "a diverged copy fails at the $_ run")
 	  foreach 'first', 'second';
 
-	$_->ctl_is([ $_->join_through($n1), '--set', 'fsync=maybe' ], 2, qr/--rebuild DELETES/, 'the join of standby ' . $_->name . ' fails') foreach $n4, $n5;
+	$_->ctl_is([ $_->join_through($n1), '--set', 'fsync=maybe' ], 2, qr/\A[^\n]*requires a Boolean/, 'the join of standby ' . $_->name . ' is refused before any step') foreach $n4, $n5;
 	$n4->ctl_is([ $n4->join_through($n1), '--rebuild', '--dry-run' ], 0, qr/would drop slot n4.*would delete/s, 'a dry run of its rebuild');
 	$n4->ctl_is([ $n4->join_through($n1), '--rebuild' ], 0, qr/drop slot n4 on n1.*clone n1.*n4 is a learner until/s,
 		'--rebuild replaces it, and the diverged node is not the second learner');
