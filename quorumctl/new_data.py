@@ -41,7 +41,7 @@ def tablespace_directories(server: Server, donor: Connection,
         parent = Path(mapping.get(location, location)).resolve()
         if parent.exists() and any(entry not in ours for entry in parent.iterdir()):
             raise Refused(f'tablespace directory "{parent}" is not empty',
-                          "Empty it, or use --tablespace-mapping.")
+                          "Another server may be using it. Choose another directory with --tablespace-mapping.")
         directories[location] = parent / staging.NEW
     return directories
 
@@ -60,7 +60,7 @@ def wal_directory(server: Server, wanted: Optional[Path]) -> Optional[Path]:
         ours = [wal / "lost+found", *staging.set_aside(data), *staging.unfinished_tablespaces(data)]
         if wal.exists() and any(entry not in ours for entry in wal.iterdir()):
             raise Refused(f'WAL directory "{wal}" is not empty',
-                          "If no server uses it, empty it. Otherwise, choose another --waldir.")
+                          "Another server may be using it, even a stopped one. Choose another --waldir.")
     preflight.check_writable([wal / staging.NEW])
     return wal / staging.NEW
 

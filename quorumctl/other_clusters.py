@@ -86,8 +86,8 @@ def _own_members(server: Server) -> Iterator[Connection]:
         raise Refused(f'"{server.data}" belongs to node "{server.node_name}" of another cluster, '
                       "which may have a quorum: the server does not answer, and its password file "
                       "names no other member",
-                      "Check --via. Start the server and run this command again, or empty the "
-                      "directory yourself.")
+                      "Check --via. Start the server and run this command again. If that cluster no "
+                      "longer exists, move the directory's files away.")
     for peer in dict.fromkeys(peers):
         with contextlib.suppress(Failure), _connect(server, conninfo, peer) as node:
             if cluster_id(node) in (None, server.cluster_id):

@@ -166,7 +166,8 @@ class Recovery:
                         return member, int(re.split("[^0-9]", member["server_version"] or "0")[0])
             if going_on or own.status["role"] == "removed":
                 raise NotLost("the cluster has gone on without this node, and its leader does not answer",
-                              'Run this command on a member, or "quorumctl join --rebuild" here.')
+                              "Run this command again when the leader answers. It then lists what only "
+                              "this node has, which may include commits.")
 
             survivors = [each for each in survivors if each.status["role"] != "removed"]
             self._check_is_lost(cluster, nodes, survivors)
@@ -184,7 +185,8 @@ class Recovery:
                     node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
                 others = [each.name for each in survivors if each is not best]
                 self.report.say(f"{best.name} accepts writes, and has the only copy. " + (
-                    f"Run this command with --rebuild on {', '.join(others)}." if others else
+                    f"Run this command on {', '.join(others)} to see what only they have, and then with "
+                    "--rebuild, which DELETES their data." if others else
                     'Add nodes with "quorumctl join".'))
             return (None, 0) if best is own else (best.member, best.node.major_version)
 
@@ -229,7 +231,8 @@ class Recovery:
             server.start()
         if self.arguments.rebuild:
             server.check_may_stop("Omit --rebuild. If the cluster then goes on without this node, stop "
-                                  "the container, empty its volume, and start it again.")
+                                  "the container, and start it with a new volume. The old volume may have "
+                                  "commits that no other node has.")
         database = server.setting("quorum.database") or "postgres"
 
         def attempt() -> tuple[Optional[Row], int]:

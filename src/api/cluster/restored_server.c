@@ -45,7 +45,7 @@ set_inherited_node_aside(void)
 		ereport(FATAL,
 				(errcode_for_file_access(),
 				 errmsg("could not rename file \"%s\" to \"%s\": %m", QUORUM_DIRECTORY, aside),
-				 errhint("This is a restored backup. Delete directory \"%s\".", PARENT_DIRECTORY)));
+				 errhint("This is a restored backup. Move directory \"%s\" out of it.", PARENT_DIRECTORY)));
 
 	/* Recovery removes the backup label, after which nothing would tell a copy from its source. */
 	fsync_fname(PARENT_DIRECTORY, true);

@@ -119,7 +119,8 @@ check_member(const MemberState *member, const char *schema_name)
 				 schema_name[0] == '\0' ? errmsg("the database of node \"%s\" is not empty", member->node_name) :
 				 errmsg("schema \"%s\" of node \"%s\" is not empty", schema_name, member->node_name),
 				 errdetail("Existing objects include: %s.", answer->rows[0][0]),
-				 errhint("Drop the objects on that node. The node then receives all objects from this one.")));
+				 errhint("If that node has the current data, make the call there. Otherwise save what you "
+						 "need of its objects, and drop them there. It then receives this node's.")));
 }
 
 static void
@@ -426,8 +427,8 @@ begin_replication(char *name, bool may_discard)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg(database_is_replicated() ? "the database is already replicated" :
 						"some schemas of the database are already replicated"),
-				 errhint("Call quorum.unreplicate_schema() for any replicated schemas, drop their copies "
-						 "on the other nodes, and call this function again.")));
+				 errhint("Call quorum.unreplicate_schema() on this node for any replicated schemas, drop "
+						 "their copies on the other nodes, and call this function again.")));
 	record.is_complete = is_database && database_capture_can_be_complete();
 	if (record.is_complete)
 		extensions_check_supported();

@@ -64,7 +64,8 @@ schema_refuse_single_tables(const List *names)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s is already replicated individually", (char *) linitial(names)),
-				 errhint("Call quorum.unreplicate() for it, drop its copies on the other nodes, and call this function again.")));
+				 errhint("Call quorum.unreplicate() for it on this node, drop its copies on the other nodes, "
+						 "and call this function again.")));
 }
 
 /* They would run on the other nodes, too, where what they do has come by the log. */

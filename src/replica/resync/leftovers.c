@@ -97,5 +97,6 @@ leftovers_check(const char *answer)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("could not copy the roles and databases exactly"),
 				 errdetail("The donor does not have %s.", item),
-				 errhint("If the next attempt fails too, rebuild this node as a physical copy.")));
+				 errhint("If the next attempt fails too, save this node's local objects, and rebuild it as a "
+						 "physical copy, which DELETES them.")));
 }

@@ -289,7 +289,8 @@ verify_member_objects(const MemberState *member, Deadline deadline, TableSum *su
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("large objects differ from those of node \"%s\"", member->node_name),
 				 errdetail_internal("%s", detail.data),
-				 errhint("Call quorum.resync() on the node that does not match the majority.")));
+				 errhint("Find out which node is right, and save the large objects that only the other has. "
+						 "Then call quorum.resync() on that other node, which DELETES them.")));
 }
 
 /* A node that cannot be asked must not keep the others from being compared. */

@@ -206,7 +206,8 @@ check_exact_copy(const NodeDefinitions *donor)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("could not copy %s exactly", difference->line.object),
 					 errdetail_internal("%s", definition_difference_text(difference, "on the donor", "here")),
-					 errhint("Change or drop the object in the cluster, or rebuild this node as a physical copy.")));
+					 errhint("Change the object in the cluster, or save this node's local objects and rebuild it "
+							 "as a physical copy, which DELETES them.")));
 	}
 }
 

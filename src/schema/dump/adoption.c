@@ -207,7 +207,8 @@ adoption_apply(const SchemaRecord *record, uint32 origin_node)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node's data is from before the cluster adopted its database"),
 				 errdetail("The log does not contain the objects and rows that existed at the adoption."),
-				 errhint("Rebuild this node from a new base backup, or call quorum.resync().")));
+				 errhint("If another node has the adopted data, call quorum.resync() here, or rebuild this "
+						 "node from a new base backup. Both replace this node's data.")));
 
 	/* Other sessions have gone on since the origin's session failed, and may have run DDL. */
 	adoption_block_ddl();

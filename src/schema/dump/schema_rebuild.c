@@ -211,7 +211,8 @@ schema_rebuild_refuse_drop(const char *objects)
 	ereport(ERROR,
 			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
 			 errmsg("a resync would drop local objects: %s", objects),
-			 errhint("Save what is needed, and call quorum.resync(drop_local_objects => true).")));
+			 errhint("No other node has these objects. Save what you need of them, and call "
+						 "quorum.resync(drop_local_objects => true), which DELETES them.")));
 }
 
 static void

@@ -69,8 +69,8 @@ check_is_replicated(Oid relid, Oid user)
 				 errmsg("cannot alter type \"%s\", which replicated table \"%s\" uses",
 						get_rel_name(relid), get_rel_name(user)),
 				 errdetail("The types that a replicated table uses must be the same on all nodes."),
-				 errhint("Call quorum.unreplicate(), change the type on all nodes, drop the table on the "
-						 "other nodes, and call quorum.replicate() again.")));
+				 errhint("Call quorum.unreplicate() on this node, change the type on all nodes, drop the table "
+						 "on the other nodes, and call quorum.replicate() again.")));
 
 	/* Only a type of an extension can be outside the replicated schemas. */
 	if (!relation_has_replicated_schema(relid) && !(creating_extension && database_is_replicated()))

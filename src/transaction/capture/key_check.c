@@ -108,7 +108,7 @@ key_check_old_row(Relation table, TupleTableSlot *row)
 						RelationGetRelationName(index), RelationGetRelationName(table)),
 				 errdetail("The key does not identify a row that the statement changes, so the other "
 						   "nodes might change a different row."),
-				 errhint("Run REINDEX. If that finds duplicate keys, drop the primary key, delete the "
-						 "extra rows, and add the key again.")));
+				 errhint("Run REINDEX. If that finds duplicate keys, drop the primary key, merge the rows "
+						 "that share a key, and add the key again.")));
 	index_close(index, NoLock);
 }
