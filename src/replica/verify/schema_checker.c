@@ -25,7 +25,6 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
-#include "base/util/owner_rights.h"
 #include "base/util/pinned_catalog.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
@@ -207,7 +206,6 @@ quorum_schema_checker_main(Datum argument)
 
 	worker_accept_signals();
 	worker_connect();
-	owner_rights_watch_process();
 	SetConfigOption("default_transaction_isolation", "repeatable read", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("default_transaction_read_only", "on", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);

@@ -77,6 +77,33 @@ foreach my $node ($second, $third)
 }
 ok({ spied($second) }->{'index of one node'}, 'that of an index of this node alone, too');
 
+# ---- inside the extension's functions, whatever makes PostgreSQL call an owner's function there
+$first->sql(<<'SQL');
+CREATE FUNCTION quorum.calls(function regproc) RETURNS text LANGUAGE plpgsql SET search_path = pg_catalog AS $$
+DECLARE
+	result text;
+BEGIN
+	EXECUTE format('SELECT %s()', function) INTO result;
+	RETURN concat_ws(' ', result, current_user = session_user, current_setting('search_path'));
+END $$;
+SET ROLE mallory;
+CREATE FUNCTION open.who() RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT current_user';
+CREATE FUNCTION open.sets_path() RETURNS text IMMUTABLE LANGUAGE sql SET work_mem = '5MB'
+	AS $$SELECT set_config('search_path', 'open', false); SELECT current_user$$;
+CREATE FUNCTION open.definer() RETURNS text IMMUTABLE SECURITY DEFINER LANGUAGE sql AS 'SELECT open.sets_path()';
+CREATE FUNCTION open.resets_role() RETURNS text IMMUTABLE LANGUAGE sql SET role = mallory
+	AS $$SELECT set_config('role', 'none', true); SELECT current_user$$;
+SQL
+is($first->sql("SELECT quorum.calls('open.$_')"), 'mallory t pg_catalog', "$_() runs as its owner, and leaves nothing behind")
+  foreach qw(who sets_path definer);
+$first->refuses('a function that sets a role cannot go back to the caller', q{SELECT quorum.calls('open.resets_role')},
+	'42501', qr/cannot set parameter "role"/);
+is($first->sql(q{SELECT quorum.calls('open.who'), open.who() = session_user}), 'mallory t pg_catalog|t',
+	'the rest of the statement runs as usual');
+is($first->safe_psql('postgres', 'SELECT open.who()', connstr => $first->connstr('postgres') . " user=clerk application_name='pg_quorum n2'"),
+	'clerk', 'a client gains nothing by the application_name of a link');
+$first->sql('DROP FUNCTION quorum.calls');
+
 # ---- such_code_writes_nothing where others' entries are applied
 $second->sql(<<'SQL');
 SET ROLE mallory;
