@@ -4,8 +4,8 @@
  *
  * Clients still have the server in their host lists.  So in single-primary mode it must not look like
  * the primary until an operator releases it (P20).  And while quorum.rejoin_cluster() is unfinished,
- * it must not acknowledge a write that the initial sync would delete.  transaction/sessions/writer.c
- * enforces both.
+ * it must not acknowledge a write that the initial sync would delete, or serve its old rows.
+ * transaction/sessions/passed_over.c enforces both.
  *
  * The record is a file, because it must be in force before the journal is set aside, and a rollback
  * does not undo that.  Base backups skip the file.  It counts only while the write mode is unknown,

@@ -137,16 +137,21 @@ wrote_one_of(const List *tables)
 	return false;
 }
 
-void
+/* An administrator may have to prepare the database before the rejoin can succeed. */
+static const FormerMember *
+record_of_rejoin(void)
+{
+	const FormerMember *record = record_of_database();
+
+	return record != NULL && record->is_rejoining && quorum_ddl != DDL_LOCAL ? record : NULL;
+}
+
+pg_attribute_hot void
 refuse_write_during_rejoin(void)
 {
-	const FormerMember *record;
+	const FormerMember *record = record_of_rejoin();
 
-	/* An administrator may have to prepare the database before the rejoin can succeed. */
-	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || quorum_ddl == DDL_LOCAL)
-		return;
-	record = record_of_database();
-	if (record != NULL && record->is_rejoining &&
+	if (record != NULL && TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
 		(record->has_whole_databases || wrote_one_of(record->tables)))
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
@@ -154,4 +159,35 @@ refuse_write_during_rejoin(void)
 				 errdetail("The cluster's data is about to replace what the transaction has changed."),
 				 errhint("Connect to a member. If quorum.rejoin_cluster() has failed, call it again, "
 						 "or abandon the rejoin with quorum.release_server().")));
+}
+
+/* The catalogs and the extension's views stay readable, so that the rejoin can be watched. */
+static bool
+is_outdated(const FormerMember *record, Oid relid)
+{
+	if (relid < FirstNormalObjectId || get_rel_persistence(relid) == RELPERSISTENCE_TEMP ||
+		get_rel_namespace(relid) == get_namespace_oid("quorum", true))
+		return false;
+	if (!record->has_whole_databases)
+		return list_member_oid(record->tables, relid);
+
+	/* pg_dump queries sequences, and must be able to save what only this server has. */
+	return get_rel_relkind(relid) != RELKIND_VIEW && get_rel_relkind(relid) != RELKIND_SEQUENCE;
+}
+
+pg_attribute_hot void
+refuse_read_during_rejoin(const PlannedStmt *plan)
+{
+	const FormerMember *record = record_of_rejoin();
+	ListCell   *cell;
+
+	if (record == NULL || quorum_read_consistency != READ_LINEARIZABLE)
+		return;
+	foreach(cell, plan->rtable)
+		if (is_outdated(record, lfirst_node(RangeTblEntry, cell)->relid))
+			ereport(ERROR,
+					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+					 errmsg("this server is rejoining a cluster, and lacks its latest commits"),
+					 errhint("Connect to a member. SET quorum.read_consistency = 'local' reads what "
+							 "this server has.")));
 }

@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "nodes/plannodes.h"
+
 /* Must this session's database look like a standby's?  Call it inside a transaction. */
 extern bool database_is_passed_over(void);
 
@@ -25,5 +27,8 @@ extern bool database_was_replicated(void);
 
 /* Before a commit.  Raises 25006 if an unfinished rejoin would delete what the transaction wrote. */
 extern void refuse_write_during_rejoin(void);
+
+/* Before a query.  Raises 25006 if it would read rows that an unfinished rejoin has yet to update. */
+extern void refuse_read_during_rejoin(const PlannedStmt *plan);
 
 #endif							/* QUORUM_PASSED_OVER_H */

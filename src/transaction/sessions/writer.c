@@ -574,6 +574,8 @@ writer_start(QueryCall *call)
 	statement_begins();
 	if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		check_written_tables(call->query);
+	if (session != NULL && !changes_cluster)
+		refuse_read_during_rejoin(call->query->plannedstmt);
 	query_goes_on(call);
 }
 

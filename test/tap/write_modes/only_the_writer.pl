@@ -89,7 +89,7 @@ my ($node, $third) = $cluster->followers;
 $leader->sql('SELECT quorum.replicate_instance()', timeout => 180);
 $leader->sql($_, timeout => 120)
   foreach 'CREATE ROLE web LOGIN; CREATE ROLE pooler LOGIN IN ROLE quorum_writer', 'CREATE DATABASE shop OWNER web';
-$leader->sql('CREATE TABLE payment (id int PRIMARY KEY); ALTER TABLE payment OWNER TO web; INSERT INTO payment VALUES (1)',
+$leader->sql('CREATE TABLE payment (id serial PRIMARY KEY); ALTER TABLE payment OWNER TO web; INSERT INTO payment VALUES (1)',
 	dbname => $_, timeout => 120) foreach 'postgres', 'shop';
 $leader->sql('ALTER DATABASE shop SET default_transaction_read_only = off; ALTER ROLE web SET default_transaction_read_only = off');
 $cluster->wait_applied;
@@ -124,8 +124,16 @@ $node->refuses('a rejoin under the name of another member', rejoin_call($node, $
 interrupt_rejoin($node, $leader);
 $node->restart;
 attracts_nobody($node, 'nor does one whose rejoin was interrupted, after a restart');
-like(as_client($node, "dbname=$_", 'INSERT INTO payment VALUES (-1)'), qr/25006: this server is rejoining/,
-	"it refuses a direct write in $_") foreach 'postgres', 'shop';
+foreach my $database ('postgres', 'shop')
+{
+	my $local_reads = "dbname=$database options=-cquorum.read_consistency=local";
+	like(as_client($node, $local_reads, 'INSERT INTO payment VALUES (-1)'), qr/25006: .*rejoining.*not committed/,
+		"it refuses a direct write in $database");
+	like(as_client($node, "dbname=$database", 'TABLE payment'), qr/25006: .*lacks its latest commits/, 'and a read');
+	is(as_client($node, $local_reads, 'TABLE payment'), 1, 'unless old rows are asked for');
+}
+is($node->sql('SELECT node_name IS NULL FROM quorum.status'), 't', 'its status can be read');
+command_like([ 'pg_dump', $node->connstr('postgres') ], qr/^COPY public.payment .*\n1$/m, 'and its rows can be saved');
 $leader->sql('INSERT INTO payment VALUES (2)', dbname => $_) foreach 'postgres', 'shop';
 $node->sql(rejoin_call($node, $third), timeout => 180);
 $cluster->all_show_in($_, 'SELECT sum(id) FROM payment', 3, "a second call completes the rejoin of $_") foreach 'postgres', 'shop';
@@ -175,7 +183,8 @@ my $host_list = 'dbname=postgres target_session_attrs=read-write';
 
 interrupt_rejoin($node, $leader);
 is(as_client($node, $host_list, 'INSERT INTO own VALUES (1)'), '', 'local work goes on during a rejoin');
-$node->refuses("but not $_", $_, '25006', qr/rejoining/) foreach 'INSERT INTO marked VALUES (-1)', 'TRUNCATE marked';
+$node->refuses("but not $_", $_, '25006', qr/rejoining/) foreach 'INSERT INTO marked VALUES (-1)', 'TRUNCATE marked',
+  'TABLE marked';
 $node->sql(rejoin_call($node, $third), timeout => 120);
 $node->sql('INSERT INTO marked VALUES (2)');
 
