@@ -130,8 +130,8 @@ SUBJECTS = {
     'bill': Subject('bill', """
         CREATE TABLE bill (id int PRIMARY KEY, n int, v text);
         INSERT INTO bill SELECT g, g FROM generate_series(0, 9) g;
-        CREATE FUNCTION rate(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 % 1000 + 7';""",
-        'DROP TABLE IF EXISTS aux.bill, spare.bill; DROP FUNCTION IF EXISTS rate(int), aux.rate, spare.rate;'),
+        CREATE FUNCTION rate(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 % 1000 + 7';""", """
+        DROP TABLE IF EXISTS aux.bill, spare.bill; DROP FUNCTION IF EXISTS rate(int), aux.rate, spare.rate;"""),
     'hstore': Subject('', '', 'DROP EXTENSION IF EXISTS hstore CASCADE;'),
 }
 
