@@ -35,6 +35,8 @@ use OperatedCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+my $GUEST_RULE = 'host shop guest 127.0.0.0/8 scram-sha-256';
+
 # lines: about how many its longest command prints.  needs_data: in place of a witness, it takes a data node.
 my %procedures = (
 	'switchover' => { run => \&switch_over, lines => 1, needs_data => 1 },
@@ -193,7 +195,7 @@ sub change_login_rule
 {
 	my ($cluster, $machine) = @_;
 	$cluster->{has_guest} = !$cluster->{has_guest};
-	my $rule = $cluster->{has_guest} ? q{'host shop guest 127.0.0.0/8 scram-sha-256'} : 'NULL';
+	my $rule = $cluster->{has_guest} ? "'$GUEST_RULE'" : 'NULL';
 	return $machine->sql("SELECT quorum.set_login_rule('50 guest', $rule)");
 }
 
@@ -375,7 +377,14 @@ sub leave_and_return
 	my ($cluster, $machine) = @_;
 	$cluster->ctl($machine, [ 'leave', '--restart' ]);
 	$cluster->check_passed_over($machine, 'as a plain server');
-	return _join($cluster, $machine, '--replace-data');
+	_join($cluster, $machine, '--replace-data');
+
+	my $path = "$machine->{data}/pg_hba.conf";
+	my ($own_lines, $block) = split(/^(?=# BEGIN pg_quorum)/m, slurp_file($path), 2);
+	$own_lines =~ s/^\Q$GUEST_RULE\E.*\n//m or return;
+	KnownFaults::report('rule-outlives-removal', "$machine->{name} has a copy of the stored rule: $GUEST_RULE");
+	_write_file($path, $own_lines . ($block // ''));
+	return $machine->sql('SELECT pg_reload_conf()');
 }
 
 # ---- backups and disasters
