@@ -115,6 +115,11 @@ class Cluster:
             self.journal.trace(f'join of {node.name} via {via.name}: {error.sqlstate} {error}')
             return None if 'already' in str(error) and 'member' in str(error) else first_line(error)
 
+    def try_rejoin(self, node, via):
+        """Returns whether the call has succeeded."""
+        return node.attempt(f"CALL quorum.rejoin_cluster('{node.name}', '{node.peer_conninfo()}', "
+                            f"via => '{via.peer_conninfo('postgres')}')", 60) is not None
+
     def leader(self):
         for node in self.data_nodes:
             if self.layout.plain or node.attempt("SELECT role = 'leader' FROM quorum.status", 5) == [(True,)]:

@@ -290,6 +290,24 @@ def rejoin_from_backup(nemesis, node):
         nemesis.replace_node(node, make_server)
 
 
+@fault(changes_members=True, fits=lambda layout: not layout.plain and not layout.instance)
+def rejoin_in_place(nemesis, node):
+    """The clients stay connected, and the call is repeated whenever another fault has interrupted it."""
+    cluster = nemesis.cluster
+
+    def has_rejoined():
+        leader = nemesis.leader_other_than(node)
+        return cluster.leader() is node or leader and cluster.try_rejoin(node, leader)
+
+    def rejoin():
+        if not nemesis.insist(has_rejoined):
+            nemesis.journal.report('hang', f'{node.name} cannot rejoin', [], fatal=True)
+
+    if node in cluster.data_nodes and nemesis.leader_other_than(node) and nemesis.may_lose_data(node):
+        cluster.may_copy.add(node)
+        nemesis.start_job(rejoin)
+
+
 @fault()
 def peer_role(nemesis, node):
     """What quorumctl rotate-password does in SQL: a new password, and new links with that role."""
