@@ -68,7 +68,6 @@ struct StatementNames
 	List	   *names;			/* char *: the keys of that table */
 	Oid			role;
 	List	   *path;			/* OIDs of the effective search path */
-	List	   *schemas;		/* those, and all qualifiers */
 	List	   *found;			/* NamedObject *: what the statement could see when it began */
 	List	   *granted;		/* ObjectAddress *: GRANT neither locks nor reports its targets */
 	uint64		invalidations;	/* SharedInvalidMessageCounter at that time */
@@ -159,10 +158,7 @@ add_words_of_text(StatementNames *names, const char *text)
 		Oid			schema = word != NULL && qualifier != NULL ? get_namespace_oid(qualifier->name, true) : InvalidOid;
 
 		if (OidIsValid(schema))
-		{
 			word->qualifiers = list_append_unique_oid(word->qualifiers, schema);
-			names->schemas = list_append_unique_oid(names->schemas, schema);
-		}
 		if (word != NULL && qualifier == NULL)
 			word->is_unqualified = true;
 		if (token == '(' && previous != NULL)
@@ -193,11 +189,42 @@ word_of(const StatementNames *names, const NamedObject *object)
 	return hash_search(names->words, object->name, HASH_FIND, NULL);
 }
 
+/* All schemas in which the word is looked up. */
+static List *
+reach_of(const StatementNames *names, const Word *word)
+{
+	return list_concat_copy(word->qualifiers, word->is_unqualified ? names->path : NIL);
+}
+
+/*
+ * A scan tries each name in each schema.  So a qualified word gets a scan of its own: a statement can
+ * name the tables of thousands of schemas.
+ */
+static List *
+find_words(const StatementNames *names, Snapshot snapshot)
+{
+	List	   *on_path = NIL;
+	List	   *objects = NIL;
+	ListCell   *cell;
+
+	foreach(cell, names->names)
+	{
+		Word	   *word = hash_search(names->words, lfirst(cell), HASH_FIND, NULL);
+
+		if (word->qualifiers == NIL)
+			on_path = lappend(on_path, word->name);
+		else
+			objects = list_concat(objects, named_objects_find(InvalidOid, list_make1(word->name),
+															  reach_of(names, word), snapshot));
+	}
+	return list_concat(objects, named_objects_find(InvalidOid, on_path, names->path, snapshot));
+}
+
 static List *
 find_committed(const StatementNames *names)
 {
 	Snapshot	snapshot = snapshot_without_own_changes();
-	List	   *objects = named_objects_find(InvalidOid, names->names, names->schemas, snapshot);
+	List	   *objects = find_words(names, snapshot);
 
 	UnregisterSnapshot(snapshot);
 	return objects;
@@ -218,7 +245,6 @@ used_names_look_up(const DdlStatement *statement)
 	names->words = hash_create("quorum words", 64, &options, HASH_ELEM | HASH_STRINGS | HASH_CONTEXT);
 	names->role = GetUserId();
 	names->path = ddl_session_search_path();
-	names->schemas = list_copy(names->path);
 	add_words_of_text(names, statement->record.statement);
 	add_words_of_session(names, &statement->record);
 
@@ -232,8 +258,7 @@ used_names_look_up(const DdlStatement *statement)
 	}
 
 	/* A transaction without an ID has changed nothing yet. */
-	names->found = !TransactionIdIsValid(GetTopTransactionIdIfAny()) ? committed :
-		named_objects_find(InvalidOid, names->names, names->schemas, NULL);
+	names->found = !TransactionIdIsValid(GetTopTransactionIdIfAny()) ? committed : find_words(names, NULL);
 
 	/* The statement must not find older meanings in the caches. */
 	AcceptInvalidationMessages();
@@ -315,13 +340,6 @@ static bool
 is_role_or_schema(const NamedObject *object)
 {
 	return object->address.classId == AuthIdRelationId || object->address.classId == NamespaceRelationId;
-}
-
-/* All schemas in which the word is looked up. */
-static List *
-reach_of(const StatementNames *names, const Word *word)
-{
-	return list_concat_copy(word->qualifiers, word->is_unqualified ? names->path : NIL);
 }
 
 /* The schemas that are searched for the word before this one. */

@@ -121,6 +121,15 @@ foreach my $step (
 		$name, 'the list has the new name');
 }
 
+# ---- one statement that names many schemas
+$leader->sql(q{DO $$ BEGIN FOR i IN 1 .. 100 LOOP
+	EXECUTE format('CREATE SCHEMA tenant_%1$s; CREATE VIEW tenant_%1$s.bill AS SELECT 1', i); END LOOP; END $$},
+	timeout => 120);
+my $union = join(' UNION ALL ', map { "TABLE tenant_$_.bill" } 1 .. 100);
+my $scans = q{pg_stat_get_xact_numscans('pg_conversion_name_nsp_index'::regclass)};
+cmp_ok($leader->sql("BEGIN; CREATE VIEW all_bills AS $union; SELECT $scans; COMMIT"),
+	'<', 2000, 'not each of its words is looked up in each of them');
+
 # More tables than are kept in lists, and more rows than an entry has keys.
 $leader->sql('INSERT INTO parts SELECT i, 0 FROM generate_series(1, 26000) i', timeout => 120);
 $cluster->assert_same_digest('parts', 'a load is spread over all partitions');
