@@ -226,6 +226,16 @@ foreach my $database (@databases)
 		FROM old_plain}), '20|2|6', $_->name . " has the rows of $database") foreach @nodes;
 	is(as_admin($n3, $database, 'SELECT DISTINCT outcome FROM quorum.verify_schema()'), 'equal', 'and all have its definitions');
 }
+
+# The report of a difference shows that the periodic comparison has read all definitions, on both nodes.
+as_admin($n1, $_, q{SET quorum.ddl = 'local'}, 'SET default_transaction_read_only = off',
+	q{UPDATE pg_class SET relrowsecurity = true WHERE relname = 'japanese'}) foreach @databases;
+as_admin($n1, 'app', q{ALTER SYSTEM SET quorum.check_interval = '1s'}, 'SELECT pg_reload_conf()');
+QuorumCluster::wait_until('the periodic comparison of both databases', sub {
+	as_admin($n1, 'app', q{SELECT detail FROM quorum.problems WHERE problem = 'definitions_differ'}) =~
+	  /japanese \(row security\); other databases: 1$/ }, 120);
+as_admin($n1, 'app', 'ALTER SYSTEM RESET quorum.check_interval', 'SELECT pg_reload_conf()');
+
 is(as_admin($_, 'app', 'SELECT last_error FROM quorum.status'), '', $_->name . ' has no error') foreach @nodes;
 is(scalar(() = slurp_file($_->{log}, $library_loaded_at{ $_->name }) =~ /LOG:  parse tree:/g), 0,
 	"no worker or session has kept the owner's settings on " . $_->name) foreach @nodes;
