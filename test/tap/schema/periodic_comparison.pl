@@ -134,6 +134,12 @@ report_becomes(undef, '', 'a REVOKE ends the report');
 
 # ---- the comparison's session on the leader gives way to a database's owner
 
+# A table check of that database must not enter the log just before the drop, whose lock it would need.
+$cluster->on_each('ALTER SYSTEM SET quorum.check_interval = 0; SELECT pg_reload_conf()');
+in_shop($leader, q{SELECT quorum.verify('salary', '60s')});
+QuorumCluster::wait_until('the end of the table checks', sub {
+	join('', $cluster->on_each(q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'quorum visitor'})) eq '00' }, 60);
+
 my $comparison = WaitingSession->new($leader, dbname => 'shop');
 $comparison->run(q{SET application_name = 'pg_quorum schema check'});
 is($leader->query('SET ROLE app; DROP DATABASE shop WITH (FORCE)', timeout => 120)->{stderr}, '',
