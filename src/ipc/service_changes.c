@@ -119,7 +119,8 @@ payload_column(ServiceTable table, TupleTableSlot *old_row, TupleTableSlot *new_
 				strcmp(text_of(new_row, MESSAGE_STATE), "ready") == 0 ? MESSAGE_QUEUE : 0;
 		case SERVICE_SETTING:
 			*channel = "quorum.settings";
-			return SETTING_KEY;
+			/* The empty key is internal; see api/services/key_versions.c. */
+			return text_of(new_row != NULL ? new_row : old_row, SETTING_KEY)[0] != '\0' ? SETTING_KEY : 0;
 		default:
 			return 0;
 	}

@@ -15,9 +15,10 @@
 #include "postgres.h"
 
 #include "access/genam.h"
-#include "access/htup_details.h"
+#include "access/relscan.h"
 #include "access/stratnum.h"
 #include "access/table.h"
+#include "access/tableam.h"
 #include "fmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -30,7 +31,11 @@
 
 PG_FUNCTION_INFO_V1(quorum_next_key_version);
 
-/* Uses the latest snapshot: a REPEATABLE READ transaction can create a key deleted since it began. */
+/*
+ * Uses the latest snapshot: a REPEATABLE READ transaction can create a key deleted since it began.
+ * The scan itself must not use it.  Under SERIALIZABLE that would lock an index page, and transactions
+ * that create different keys would conflict.  SnapshotSelf could miss a row that is being updated.
+ */
 static int64
 read_offset(void)
 {
@@ -38,15 +43,14 @@ read_offset(void)
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	ScanKeyData key;
 	SysScanDesc scan;
-	HeapTuple	row;
 	bool		is_null;
 	int64		offset = 0;
 
 	ScanKeyInit(&key, SETTING_KEY, BTEqualStrategyNumber, F_TEXTEQ, CStringGetTextDatum(""));
-	scan = systable_beginscan(relation, primary_key_index(relation), true, snapshot, 1, &key);
-	row = systable_getnext(scan);
-	if (HeapTupleIsValid(row))
-		offset = DatumGetInt64(heap_getattr(row, SETTING_VERSION, RelationGetDescr(relation), &is_null));
+	scan = systable_beginscan(relation, primary_key_index(relation), true, SnapshotAny, 1, &key);
+	while (HeapTupleIsValid(systable_getnext(scan)))
+		if (table_tuple_satisfies_snapshot(relation, scan->slot, snapshot))
+			offset = DatumGetInt64(slot_getattr(scan->slot, SETTING_VERSION, &is_null));
 	systable_endscan(scan);
 	UnregisterSnapshot(snapshot);
 	table_close(relation, AccessShareLock);

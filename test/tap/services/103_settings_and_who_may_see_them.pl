@@ -61,6 +61,11 @@ cmp_ok($n2->sql(q{SELECT quorum.set('feature/cart', '1', 0)}), '>', $next, 'the 
 	$late->run(q{SELECT quorum.set('busy', NULL); COMMIT});
 	is($waiting->outcome, '00000', 'a session waits for a key that is then deleted');
 	cmp_ok($n2->sql(q{SELECT version FROM quorum.settings WHERE key = 'busy'}), '>', $old, 'and gives it a higher version');
+
+	# The offset that such a deletion raises is internal.
+	my $heard = $n1->sql(qq{LISTEN "quorum.settings"; BEGIN; $many_changes; SELECT quorum.set('busy', NULL); COMMIT});
+	is_deeply([ $heard =~ /notification "quorum.settings" (.*)received/g ], ['with payload "busy" '], 'listeners hear only of the key');
+	$n1->sql(q{SELECT quorum.set('busy', '1')});
 	$_->finish foreach $late, $waiting;
 }
 
@@ -155,4 +160,20 @@ is($n1->sql(as('clerk', q{SELECT quorum.get('pay/rate')})), 13, 'until the names
 
 $cluster->wait_applied;
 $cluster->assert_same_digest('quorum.setting');
+
+# ---- in single-primary mode, SERIALIZABLE has PostgreSQL's own precision
+{
+	$n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
+	$cluster->write_until_ok(q{SELECT quorum.set('first', '1')});
+	my @sessions = map { WaitingSession->new($cluster->wait_for_leader) } 0, 1;
+	$sessions[$_]->run(qq{BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT quorum.set('new $_', '1')}) foreach 0, 1;
+	$sessions[$_]->run(qq{SELECT quorum.set('newer $_', '1')}) foreach 0, 1;
+	foreach my $session (@sessions)
+	{
+		$session->send('COMMIT');
+		is($session->outcome, '00000', 'transactions that create different keys do not conflict');
+		$session->finish;
+	}
+}
+
 done_testing();
