@@ -71,6 +71,8 @@ static void
 check_restart(void)
 {
 	SqlResult	found = query("SELECT FROM pg_file_settings WHERE error IS NOT NULL");
+	const char *pending;
+	const char *fault;
 
 	if (found.row_count > 0)
 		found = query(
@@ -88,24 +90,23 @@ check_restart(void)
 		/* A start only warns of an extension's setting, and cannot look into the catalogs. */
 			"         AND (s.pending_restart OR f.name IS NULL OR f.name !~*"
 			"              '[.]|^(default_(text_search_config|table)|temp_tablespaces|transaction_)')) e");
-	node_problem_set_or_clear(PROBLEM_RESTART_PENDING, sql_text(&found, 0, 0));
+	pending = sql_text(&found, 0, 0);
+	fault = sql_text(&found, 0, 1);
+	node_problem_set_or_clear(PROBLEM_RESTART_PENDING, pending);
 	files_are_valid = false;
-	if (sql_text(&found, 0, 1) != NULL)
+	if (fault == NULL)
 	{
-		node_problem_set(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 1));
-		return;
-	}
-	if (sql_text(&found, 0, 0) != NULL && trial_start_fails())
-	{
-		node_problem_set(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
-		return;
+		/* A rule that has a type was parsed: its error only says that it cannot match. */
+		found = query("SELECT 'pg_hba.conf line ' || min(line_number) FROM pg_hba_file_rules"
+					  " WHERE error IS NOT NULL AND type IS NULL");
+		fault = sql_text(&found, 0, 0);
 	}
 
-	/* A rule that has a type was parsed: its error only says that it cannot match. */
-	found = query("SELECT 'pg_hba.conf line ' || min(line_number) FROM pg_hba_file_rules"
-				  " WHERE error IS NOT NULL AND type IS NULL");
-	node_problem_set_or_clear(PROBLEM_RESTART_WOULD_FAIL, sql_text(&found, 0, 0));
-	files_are_valid = sql_text(&found, 0, 0) == NULL;
+	/* A reload takes effect even if the trial fails or times out, so the digest must not depend on it. */
+	files_are_valid = fault == NULL;
+	if (files_are_valid && pending != NULL && trial_start_fails())
+		fault = pending;
+	node_problem_set_or_clear(PROBLEM_RESTART_WOULD_FAIL, fault);
 }
 
 static void
