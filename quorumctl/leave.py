@@ -318,10 +318,7 @@ class Departure:
         path = Path(server.setting("hba_file"))
         text = peer_rules.read(path)
 
-        # The stored rules become the server's own, because applications need them.
-        marks = (peer_rules.BEGIN_MARK, peer_rules.END_MARK, peer_rules.HEADING)
-        changed = "".join(line for line in peer_rules.lines_of(text) if not line.lstrip().startswith(marks))
-        changed = peer_rules.change(changed, roles, lambda line: "")
+        changed = peer_rules.without_peers(text, roles)
         if changed != text and report.step(f'remove the peers from "{path}"'):
             peer_rules.write(path, changed)
             with server.connect(self.database) as local:

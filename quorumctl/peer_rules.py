@@ -64,6 +64,24 @@ def change(text: str, roles: Iterable[str], edit: Callable[[str], str]) -> str:
     return "".join(lines)
 
 
+def without_peers(text: str, roles: Iterable[str]) -> str:
+    """For a server that leaves.  The other stored rules stay, because applications need them.
+
+    So do the marks around them.  If the server joins again, the cluster then replaces these rules, and
+    one that it has removed meanwhile does not stay in effect.
+    """
+    lines: list[str] = []
+    for line in lines_of(text):
+        mark = line.lstrip()
+        if mark.startswith(BEGIN_MARK):
+            lines.append(f"{mark.partition(':')[0].rstrip()}: the former cluster's rules; joining replaces them\n")
+        elif mark.startswith(END_MARK) and lines and lines[-1].startswith(BEGIN_MARK):
+            lines.pop()
+        elif not mark.startswith(HEADING) and not is_for_peers(line, roles):
+            lines.append(line)
+    return "".join(lines)
+
+
 def place_for_peers(lines: list[str], roles: Iterable[str]) -> int:
     """After the server's own rules, so that the peers' lines never override a stricter one.
 

@@ -377,14 +377,7 @@ sub leave_and_return
 	my ($cluster, $machine) = @_;
 	$cluster->ctl($machine, [ 'leave', '--restart' ]);
 	$cluster->check_passed_over($machine, 'as a plain server');
-	_join($cluster, $machine, '--replace-data');
-
-	my $path = "$machine->{data}/pg_hba.conf";
-	my ($own_lines, $block) = split(/^(?=# BEGIN pg_quorum)/m, slurp_file($path), 2);
-	$own_lines =~ s/^\Q$GUEST_RULE\E.*\n//m or return;
-	KnownFaults::report('rule-outlives-removal', "$machine->{name} has a copy of the stored rule: $GUEST_RULE");
-	_write_file($path, $own_lines . ($block // ''));
-	return $machine->sql('SELECT pg_reload_conf()');
+	return _join($cluster, $machine, '--replace-data');
 }
 
 # ---- backups and disasters

@@ -57,7 +57,7 @@
 
 #define WORKER_TIMEOUT_MS 30000
 #define STATUS_INTERVAL_MS 50
-#define CALL_AGAIN "the node has left the cluster, but its tables are not ordinary yet; call quorum.leave_cluster() again"
+#define CALL_AGAIN "the node has left the cluster, but its tables are not ordinary yet; repeat the call"
 
 PG_FUNCTION_INFO_V1(quorum_leave_cluster);
 PG_FUNCTION_INFO_V1(quorum_release_server);

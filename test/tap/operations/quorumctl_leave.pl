@@ -18,7 +18,7 @@ sub assert_plain
 	my $rules = $machine->sql('SELECT pg_read_file(current_setting($$hba_file$$))');
 	my @lines = (split(/\n/, "$dump\n$rules\n" . slurp_file("$machine->{data}/postgresql.auto.conf")),
 		$machine->sql('SHOW shared_preload_libraries'), map { s{.*/}{}r } glob("$machine->{data}/*"));
-	is(join("\n", grep { /quorum/ && !/has_left|^cluster_name|^# ALTER SYSTEM/ } @lines), '', 'nothing is left on ' . $machine->name);
+	is(join("\n", grep { /quorum/ && !/has_left|^# (BEGIN|END) pg_quorum|^cluster_name|^# ALTER SYSTEM/ } @lines), '', 'nothing is left on ' . $machine->name);
 	is($machine->sql('SELECT count(*) FROM pg_trigger', $_), 0, "no trigger in $_") foreach qw(app shop);
 	return;
 }
