@@ -13,8 +13,7 @@ from .errors import Failure, Refused, Unreachable, UsageError
 Row = dict[str, Any]
 Conninfo = dict[str, str]
 
-DEFAULTS = {"fallback_application_name": "quorumctl", "connect_timeout": "10",
-            "keepalives_idle": "10", "keepalives_interval": "2", "keepalives_count": "5"}
+DEFAULTS = {"connect_timeout": "10", "keepalives_idle": "10", "keepalives_interval": "2", "keepalives_count": "5"}
 
 # Local reads never wait for a quorum.  With the connection check, the server cancels a long call
 # when this program is killed.  Only warnings arrive as notices, because their label is translated.
@@ -67,6 +66,12 @@ def _connect(parameters: Conninfo) -> Any:
             del os.environb[b"PGDATABASE"]
 
 
+def _application_name(conninfo: Mapping[str, str]) -> str:
+    """The server protects a session from the database's owner only if its name begins with ours."""
+    name = conninfo.get("application_name", os.environ.get("PGAPPNAME", ""))
+    return name if name.startswith("quorumctl") else f"quorumctl {name}".rstrip()
+
+
 class Connection:
     def __init__(self, conninfo: Mapping[str, str], label: str, encoding: str = "UTF8") -> None:
         self.conninfo = dict(conninfo)
@@ -75,7 +80,7 @@ class Connection:
         options += [f"-c {option}" for option in OPTIONS]
         try:
             self._driver = _connect({**DEFAULTS, **conninfo, "client_encoding": encoding,
-                                     "options": " ".join(options)})
+                                     "application_name": _application_name(conninfo), "options": " ".join(options)})
         except psycopg2.Error as error:
             raise Unreachable(f"could not connect to {label}: {str(error).strip()}") from None
         except UnicodeDecodeError as error:  # before the login, a server writes in its own encoding

@@ -145,7 +145,7 @@ owner_rights_claims(Oid function)
 	return OidIsValid(watched_owner) || (facts.language != ClanguageId && facts.language != INTERNALlanguageId);
 }
 
-bool
+static bool
 role_administers_cluster(Oid role)
 {
 	return superuser_arg(role) || is_member_of_role(role, get_role_oid("quorum_admin", true)) ||

@@ -47,9 +47,6 @@ extern void owner_rights_watch_process(void);
 /* The same for the session of a peer or of quorumctl, in which event triggers run as usual. */
 extern void owner_rights_watch_session(void);
 
-/* Is the role a superuser, or a member of quorum_admin or quorum_peer? */
-extern bool role_administers_cluster(Oid role);
-
 /*
  * Runs the action as the current user, but the functions that it calls as the owner.  Built-in
  * functions that are not immutable are refused, since they would run as a superuser.  That can

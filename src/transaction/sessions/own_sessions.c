@@ -12,6 +12,7 @@
 
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 
 #include "base/util/fixed_settings.h"
 #include "base/util/owner_rights.h"
@@ -43,7 +44,7 @@ own_sessions_end_login(void)
 	database_settings_undo();
 	fix_settings_at_login();
 
-	/* For any other role, to run a function as its owner could be a gain. */
-	if (OidIsValid(MyDatabaseId) && role_administers_cluster(GetSessionUserId()))
+	/* That includes superusers.  Any other role could gain by running a function as its owner. */
+	if (OidIsValid(MyDatabaseId) && is_member_of_role(GetSessionUserId(), get_role_oid("quorum_peer", true)))
 		owner_rights_watch_session();
 }

@@ -174,4 +174,15 @@ ok($allowed->{ok}, 'what says where and how safely is taken') or diag($allowed->
 my %copied = spied($outside);
 is_deeply([ grep { $copied{$_} ne 'mallory' } sort keys %copied ], [], 'no code of mallory ran as somebody else on a node that joined');
 
+# ---- any client can call itself quorumctl
+$outside->sql(q{GRANT USAGE ON SCHEMA open TO operator; SET ROLE mallory;
+	CREATE FUNCTION open.who() RETURNS name LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END'});
+foreach my $case ([ 'operator', 'operator' ], [ $outside->sql('SELECT current_user'), 'mallory' ])
+{
+	my ($role, $runs_as) = @$case;
+	my $connstr = $outside->connstr('postgres') . " user=$role application_name=quorumctl";
+	is($outside->safe_psql('postgres', 'SELECT open.who()', connstr => $connstr), $runs_as,
+		"in such a session of $role, a function of mallory runs as $runs_as");
+}
+
 done_testing();
