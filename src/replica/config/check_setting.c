@@ -366,6 +366,14 @@ check_limits(List *before, List *after, int elevel)
 	return true;
 }
 
+/* A certificate and its key cannot change in one step.  The reasons are OpenSSL's, and not translated. */
+static bool
+is_half_of_key_pair(const char *name, const char *why_not)
+{
+	return (pg_strcasecmp(name, "ssl_cert_file") == 0 || pg_strcasecmp(name, "ssl_key_file") == 0) &&
+		(strstr(why_not, "key values mismatch") != NULL || strstr(why_not, "no certificate assigned") != NULL);
+}
+
 bool
 check_next_start(ConfigItem *change, List *earlier, int elevel)
 {
@@ -377,6 +385,15 @@ check_next_start(ConfigItem *change, List *earlier, int elevel)
 		return false;
 	if (!may_try(change) || (why_not = next_start_try(after)) == NULL)
 		return true;
+	if (is_half_of_key_pair(change->name, why_not))
+	{
+		ereport(WARNING,
+				(errcode(ERRCODE_WARNING),
+				 errmsg("the server's certificate and private key do not match after this change of %s", change->name),
+				 errdetail("The server keeps using the previous pair, but would not start again."),
+				 errhint("Change the other of ssl_cert_file and ssl_key_file before a restart.")));
+		return true;
+	}
 	if (next_start_try(before) != NULL)
 	{
 		/* The reason concerns another setting, which the caller may have no right to see. */

@@ -138,7 +138,7 @@ shows($_, q{SELECT count(*) FROM pg_file_settings WHERE name IN ('wal_level', 'q
 	$_->name . ' writes both') foreach $n1, $n2;
 
 # The settings of a machine are not stored.
-$n1->sql('GRANT ALTER SYSTEM ON PARAMETER ssl, ssl_key_file, shared_buffers, min_wal_size, listen_addresses,'
+$n1->sql('GRANT ALTER SYSTEM ON PARAMETER ssl, ssl_cert_file, ssl_key_file, shared_buffers, min_wal_size, listen_addresses,'
 	  . ' unix_socket_directories, dynamic_library_path, hba_file TO quorum_link');
 shows($n2, q{SELECT has_parameter_privilege('quorum_link', 'hba_file', 'ALTER SYSTEM')}, 't', 'n2 has the privileges');
 append_to_file("$n1->{home}/closed.conf", "local all all peer\n");
@@ -150,6 +150,10 @@ $n1->ctl_is([ 'config', $n1->server, @$_[ 0, 1 ] ], 3, qr/$_->[2]/s, "quorumctl 
   [ 'unix_socket_directories', '/nowhere', 'cannot write to directory' ],
   [ 'hba_file', "$n1->{home}/closed.conf", 'could lock out' ];
 is(slurp_file("$n1->{data}/postgresql.auto.conf"), $files, 'and writes nothing');
+system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=127.0.0.1),
+	'-keyout', "$n1->{home}/new.key", '-out', "$n1->{home}/new.crt");
+like($n1->run($n1->psql("SELECT quorum.check_setting('ssl_cert_file', '$n1->{home}/new.crt')"))->{err},
+	qr/\AWARNING: .* do not match/, 'a certificate can be changed before its key');
 $n1->sql(q{ALTER SYSTEM SET max_wal_size = '1GB'});
 append_to_file("$n1->{data}/postgresql.conf", "max_wal_size = 2MB\n");
 $n1->ctl_is([ 'config', $n1->server, 'max_wal_size', '--reset' ], 3, qr/must be at least twice/, 'nor does it reset to a bad value');
