@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/lmgr.h"
+#include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
 #include "api/cluster/leaving.h"
@@ -144,20 +145,29 @@ describe_departure(bool is_rejoining)
 		record->has_whole_databases |= earlier->has_whole_databases;
 		record->databases = list_concat_unique_oid(record->databases, earlier->databases);
 		record->tables = list_concat_unique_oid(record->tables, earlier->tables);
+
+		/* A table may have been created again since, under an OID that the record lacks. */
+		foreach(cell, earlier->tables)
+			record->has_whole_databases |= get_rel_name(lfirst_oid(cell)) == NULL;
+	}
+	else if (record->tables == NIL && !has_identity_file())
+	{
+		/* Released, or gone since before release 1.4: the rejoin may replace the rows of any table. */
+		record->has_whole_databases = true;
 	}
 	return record;
 }
 
-/* Returns NULL if no client needs to be kept away.  A node that cannot tell assumes that others go on. */
+/*
+ * Returns NULL for the last member.  A node that cannot tell assumes that others go on.  In multi-primary
+ * mode the record keeps no client away; it only tells a later rejoin which tables were replicated.
+ */
 static FormerMember *
 record_for_leaving(const NodeIdentity *identity)
 {
-	FormerMember *record;
-
 	if (is_only_member(identity) && pg_atomic_read_u32(&QuorumShmem->removed) == 0)
 		return NULL;
-	record = describe_departure(false);
-	return record->is_passed_over ? record : NULL;
+	return describe_departure(false);
 }
 
 static void

@@ -53,8 +53,11 @@ sub rejoin_call
 sub interrupt_rejoin
 {
 	my ($node, $leader) = @_;
-	$leader->sql(sprintf(q{SELECT quorum.remove_node('%s')}, $node->name), timeout => 90);
-	QuorumCluster::wait_until('the node to learn of it', sub { ($node->status('has_quorum') // '') eq 'f' });
+	if (!$node->{outside})
+	{
+		$leader->sql(sprintf(q{SELECT quorum.remove_node('%s')}, $node->name), timeout => 90);
+		QuorumCluster::wait_until('the node to learn of it', sub { ($node->status('has_quorum') // '') eq 'f' });
+	}
 	my $holder = WaitingSession->new($leader);
 	$holder->run(qq{$LOCAL BEGIN; COMMENT ON SCHEMA quorum IS 'held'});
 	my $caller = WaitingSession->new($node);
@@ -197,6 +200,24 @@ is($leader->sql('SELECT count(*) FROM quorum.nodes WHERE is_voter'), 3, 'which v
 $node->sql('SELECT quorum.leave_cluster()', timeout => 120);
 $node->{outside} = 1;
 is(as_client($node, $host_list, 'INSERT INTO own VALUES (3)'), '', 'a server that leaves needs no release');
+is(as_client($node, $host_list, 'INSERT INTO marked VALUES (-1)'), '', 'and its tables are ordinary');
+
+# The catalogs no longer say what was replicated.
+my $REJOINING = qr/25006: .*rejoining.*not committed/;
+my $LOCAL_READS = "$host_list options=-cquorum.read_consistency=local";
+interrupt_rejoin($node, $leader);
+like(as_client($node, $LOCAL_READS, 'INSERT INTO marked VALUES (-2)'), $REJOINING, 'a rejoin after a leave refuses writes');
+is(as_client($node, $host_list, 'INSERT INTO own VALUES (4)'), '', 'but not to local tables');
+$node->sql("$LOCAL DROP TABLE marked; CREATE TABLE marked (id int PRIMARY KEY); GRANT ALL ON marked TO web");
+interrupt_rejoin($node, $leader);
+like(as_client($node, $LOCAL_READS, 'INSERT INTO marked VALUES (-3)'), $REJOINING, 'also to a table that was created again');
+$node->sql('SELECT quorum.release_server()');
+is(as_client($node, $host_list, 'INSERT INTO marked VALUES (-4)'), '', 'a release abandons the rejoin');
+interrupt_rejoin($node, $leader);
+like(as_client($node, $LOCAL_READS, 'INSERT INTO marked VALUES (-5)'), $REJOINING, 'a rejoin after a release refuses writes');
+$node->sql(rejoin_call($node, $third), timeout => 120);
+is(as_client($node, $host_list, 'INSERT INTO own VALUES (5); SELECT sum(id) FROM marked'), 3, 'until it is complete');
+$node->sql('SELECT quorum.leave_cluster()', timeout => 120);
 
 $node->sql(sprintf(q{SELECT quorum.create_cluster('alone', '%s', 'leader')}, $node->peer_conninfo), timeout => 60);
 $third->refuses('a rejoin through another cluster', rejoin_call($third, $node), '55000', qr/running member of another cluster/);
