@@ -158,12 +158,14 @@ may_be_stale(const Copy *own, const Copy *other)
 	/* The first node never joined, so its database is read-only by its owner's choice. */
 	if (own->is_read_only)
 		return !(other->is_read_only && own->node_id == FIRST_NODE_ID);
-	if (other->is_read_only)
+
+	/* If ours may be its clone, the other's owner may just have stopped the writes before a move. */
+	if (other->is_read_only && !may_be_clone_of(own, other))
 		return false;
 
 	/*
-	 * Neither copy is marked, and no single sign is reliable: a crash clears the statistics, and the
-	 * application may have moved to the clone.  So it takes two of three.
+	 * No mark of a join decides it, and no single sign is reliable: a crash clears the statistics, and
+	 * the application may have moved to the clone.  So it takes two of three.
 	 */
 	return (int) !own->is_written + (int) other->is_written + (int) may_be_clone_of(own, other) >= 2;
 }
@@ -172,7 +174,8 @@ static const char *
 describe_use(const Copy *copy)
 {
 	if (copy->is_read_only)
-		return "is read-only, as \"quorumctl join\" leaves its copies";
+		return copy->node_id == FIRST_NODE_ID ? "has been made read-only" :
+			"is read-only, as \"quorumctl join\" leaves its copies";
 	if (copy->why_unknown != NULL)
 		return "could not be examined";
 	return copy->is_written ? "has been written" : "is writable, but its statistics show no writes";

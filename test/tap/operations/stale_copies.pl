@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 
 my ($n1, $n2, $n3) = my @machines = map { Machine->new($_) } qw(n1 n2 n3);
-my @databases = qw(frozen unmarked moved);
+my @databases = qw(frozen unmarked moved stopped);
 my $LOCAL = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'};
 my $ADOPT = q{SELECT string_agg(database, ' ') FROM quorum.replicate_instance(discard => true) WHERE NOT replicated};
 
@@ -44,12 +44,13 @@ foreach my $database (@databases)
 	$n1->sql('CREATE TABLE page (id int)', $database);
 }
 $n1->ctl_is(init($n1), 0, qr/n1 is ready/, 'init for one database');
-$_->ctl_is([ $_->join_through($n1) ], 0, qr/make the copies of frozen, moved, unmarked read-only/, 'a join') foreach $n2, $n3;
+$_->ctl_is([ $_->join_through($n1) ], 0, qr/make the copies of frozen, moved, stopped, unmarked read-only/, 'a join') foreach $n2, $n3;
 
 # Release 1.2 left its copies writable.  One application has since moved to n2.
-alter($n2, "ALTER DATABASE $_ RESET default_transaction_read_only") foreach qw(unmarked moved);
-write_rows($n1, $_) foreach qw(frozen unmarked);
+alter($n2, "ALTER DATABASE $_ RESET default_transaction_read_only") foreach qw(unmarked moved stopped);
+write_rows($n1, $_) foreach qw(frozen stopped unmarked);
 write_rows($n2, 'moved');
+alter($n1, 'ALTER DATABASE stopped SET default_transaction_read_only = on');
 switch_to($n2);
 
 # ---- on the node with the stale copies ----
@@ -60,12 +61,14 @@ like($hints{frozen}, qr/\AThe copy on node "n1" has been written\. This node's c
 	'the hint says which copy was written');
 like($hints{unmarked}, qr/\AThe copy on node "n1" has been written\. .*no writes, and seems to be a clone/,
 	'also if the clone is not read-only');
-unlike($hints{$_}, qr/discard/, "it offers no deletion of $_") foreach qw(frozen unmarked);
+like($hints{stopped}, qr/\AThe copy on node "n1" has been made read-only\. .*seems to be a clone/,
+	'a read-only original is not taken for the copy of a join');
+unlike($hints{$_}, qr/discard/, "it offers no deletion of $_") foreach qw(frozen stopped unmarked);
 like($hints{moved}, qr/This node's copy has been written.* switch over.* rename.* DELETES/,
 	'where a deletion is possible, it comes last');
 
-is($n2->sql($ADOPT), 'frozen unmarked', 'discard replaces only the database whose current copy the leader has');
-is(rows($n1, $_), 10, "$_ has its rows") foreach qw(frozen unmarked);
+is($n2->sql($ADOPT), 'frozen stopped unmarked', 'discard replaces only the database whose current copy the leader has');
+is(rows($n1, $_), 10, "$_ has its rows") foreach qw(frozen stopped unmarked);
 
 # ---- the written copy is out of sight, and then its statistics are gone ----
 
@@ -74,16 +77,17 @@ my $result = $n2->run($n2->psql('SELECT quorum.replicate_instance()'));
 like($result->{err}, qr/"frozen" stays local: .* older than that of node "n1"/, 'a frozen copy waits for a node that is down');
 $n1->start;
 QuorumCluster::wait_until('n1 to follow', sub { $n1->run($n1->psql('SELECT quorum.is_ready()'))->{out} eq "t\n" }, 180);
-is($n2->sql($ADOPT), 'frozen unmarked', 'a crash of the node with the current copies changes nothing');
+is($n2->sql($ADOPT), 'frozen stopped unmarked', 'a crash of the node with the current copies changes nothing');
 
 # ---- the hint works ----
 
 switch_to($n1);
+alter($n1, 'ALTER DATABASE stopped RESET default_transaction_read_only');
 is($n1->sql($ADOPT), '', 'after the switchover, all databases are replicated');
 my $index = $n1->sql('SELECT applied_index FROM quorum.status');
 foreach my $machine (@machines)
 {
 	$machine->sql("SELECT quorum.wait_for($index)");
-	is(join(' ', map { rows($machine, $_) } @databases), '10 10 10', $machine->name . ' has the current rows');
+	is(join(' ', map { rows($machine, $_) } @databases), '10 10 10 10', $machine->name . ' has the current rows');
 }
 done_testing();
