@@ -553,7 +553,7 @@ class Join:
 
     def _release_standby(self, local: Connection) -> None:
         standby.leave_synchronous_replication(self.cluster, local,
-                                              self.arguments.allow_fewer_copies, self.report)
+                                              self.arguments.allow_fewer_copies, self._undo, self.report)
 
     def _wanted_settings(self) -> settings.Settings:
         wanted = settings.for_joiner(self.server, self.donor, self.node)

@@ -1,5 +1,6 @@
 """From a physical standby, or a backup in recovery, to a promoted copy."""
 
+import functools
 import re
 import time
 from typing import Any, Optional
@@ -10,6 +11,7 @@ from .cluster import Cluster
 from .db import Connection, Row
 from .errors import Failure, Refused
 from .report import Report
+from .undo import Undo
 
 POLL_SECONDS = 0.1
 STREAMING_PATIENCE_SECONDS = 30
@@ -52,7 +54,7 @@ def _data_nodes(cluster: Cluster) -> list[Row]:
 
 
 def leave_synchronous_replication(cluster: Cluster, local: Connection, allow_fewer_copies: bool,
-                                  report: Report) -> None:
+                                  undo: Undo, report: Report) -> None:
     """Before the standby restarts or is promoted, no commit may wait for it.
 
     But first the voters must provide the copies that it did.
@@ -69,6 +71,8 @@ def leave_synchronous_replication(cluster: Cluster, local: Connection, allow_few
                 _provide_copies(cluster, copies, report)
             _warn_of_local_tables(primary, report)
             if report.step(f"clear synchronous_standby_names on {member['node_name']}"):
+                undo.add_after_restore(functools.partial(
+                    _restore_names, cluster, member, name, _restoring_statement(primary), report))
                 _clear_names(primary)
 
 
@@ -123,6 +127,32 @@ def _clear_names(primary: Connection) -> None:
                           "Remove the setting from its command line.")
 
     clusters.retry(check)
+
+
+def _restoring_statement(primary: Connection) -> str:
+    """A value from another file must not end up in postgresql.auto.conf, where it would hide later edits."""
+    value, source = primary.run("SELECT setting, sourcefile FROM pg_settings"
+                                " WHERE name = 'synchronous_standby_names'")[0]
+    if source and not source.endswith("/postgresql.auto.conf"):
+        return "ALTER SYSTEM RESET synchronous_standby_names"
+    return f"ALTER SYSTEM SET synchronous_standby_names = {primary.literal(value)}"
+
+
+def _restore_names(cluster: Cluster, member: Row, name: str, statement: str, report: Report) -> None:
+    """Only once the standby streams again, because until then every commit would wait."""
+    def restore() -> None:
+        with cluster.connect(member) as primary:
+            if (name,) not in primary.run(STANDBYS):
+                raise Failure("this standby does not stream from it")
+            primary.run(statement)
+            primary.run("SELECT pg_reload_conf()")
+
+    report.step(f"restore synchronous_standby_names on {member['node_name']}")
+    try:
+        clusters.retry(restore, STREAMING_PATIENCE_SECONDS)
+    except Failure as failure:
+        report.warn(f"commits on {member['node_name']} no longer wait for a synchronous standby: {failure}\n"
+                    f"Once the standby streams, run there: {statement}; SELECT pg_reload_conf();")
 
 
 def _not_replaying() -> Failure:

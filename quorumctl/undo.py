@@ -47,6 +47,7 @@ class Undo:
         self._old = copy.deepcopy(server)
         self._report = report
         self._actions: list[Callable[[], object]] = []
+        self._last_actions: list[Callable[[], object]] = []
         self._files: dict[Path, Optional[str]] = {}
         self._is_recording = False
         self._obstacle = ""
@@ -76,6 +77,10 @@ class Undo:
     def add(self, action: Callable[[], object]) -> None:
         """Actions run in reverse order, while the server still has the settings that join gave it."""
         self._actions.append(action)
+
+    def add_after_restore(self, action: Callable[[], object]) -> None:
+        """For an action that needs the server to run as it did before."""
+        self._last_actions.append(action)
 
     def note_new_database(self, name: str) -> None:
         def drop() -> None:
@@ -125,9 +130,10 @@ class Undo:
             return
         if self._obstacle:
             self._report.warn(f"the steps so far cannot be undone, because {self._obstacle}")
-        elif self._actions or self._changed_files() or _process(self._server) != self._process:
+        elif (self._actions or self._last_actions or self._changed_files()
+              or _process(self._server) != self._process):
             self._report.step("put the server back as it was")
-            for action in [*reversed(self._actions), self._restore]:
+            for action in [*reversed(self._actions), self._restore, *self._last_actions]:
                 try:
                     action()
                 except (Failure, OSError) as trouble:

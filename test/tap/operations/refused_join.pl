@@ -87,6 +87,14 @@ $standby->create_standby($n1);
 is_refused($standby, [ '--host', $n1->address ], qr/${BEFORE_ANY_STEP}"n1" has the address/, 'a standby with the address of a member');
 is_refused($standby, [ wrong_host($standby) ], qr/.*put the server back.*Check --host/s, 'a standby with a wrong address');
 
+my $SYNC_STATE = q{SELECT sync_state FROM pg_stat_replication WHERE application_name = 'standby'};
+$n1->sql($_) foreach q{ALTER SYSTEM SET synchronous_standby_names = 'FIRST 1 (standby)'}, 'SELECT pg_reload_conf()';
+QuorumCluster::wait_until('a synchronous standby', sub { $n1->sql($SYNC_STATE) eq 'sync' });
+is_refused($standby, [ '--allow-fewer-copies', wrong_host($standby) ],
+	qr/.*clear synchronous_standby_names.*put the server back.*restore synchronous_standby_names/s, 'a synchronous standby');
+is($n1->sql('SHOW synchronous_standby_names'), 'FIRST 1 (standby)', 'commits wait for it again');
+$n1->sql($_) foreach 'ALTER SYSTEM RESET synchronous_standby_names', 'SELECT pg_reload_conf()';
+
 my $before = state_of($standby);
 $standby->ctl_is([ $standby->join_through($n1), '--set', 'unix_socket_directories=/nonexistent' ], 1, qr/put the server back.*could not create lock file/s,
 	'a standby does not start with its new settings');
