@@ -78,7 +78,7 @@ END $$;
 ALTER PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text) OWNER TO quorum_link;
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pg_quorum n1 -> n2';
 SQL
-my $older_link = qr/link to node "n2" is up\n.*older version 6 /;
+my $older_link = qr/link to node "n2" is up\n.*older version 7 /;
 QuorumCluster::wait_until('a link with the older version', sub { log_of($first) =~ $older_link });
 QuorumCluster::wait_until('a link with the newest version', sub { $first->sql(
 	q{SELECT link_state, newest_log_format FROM quorum.nodes WHERE node_name = 'n2'}) eq 'up|6' });
