@@ -1,4 +1,4 @@
-# Tier: long
+# Tier: extra
 # The procedures of the runbook, in random order, on one ageing cluster under a writing client.
 #
 # SEED=n and ROUNDS=n choose the steps, or STEPS="tls:n1 replace:n2:kill=5" lists them; see test/lib/Procedures.pm.

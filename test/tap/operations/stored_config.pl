@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: extra
 # The cluster stores settings and login rules, and each data node writes them into its own files.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: extra
 # A node of a replicated instance copies all databases and the roles by itself: when the log has gone, after a crash in the
 # middle of that, on request, past an entry that fails, and when it joins by rows.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: extra
 # quorum.replicate_instance() and the database commands, also with crashes and a node that is down.
 use strict;
 use warnings;
