@@ -284,7 +284,7 @@ warn_if_hidden(const HbaText *file, const char *parsed_rules, const ConfigItem *
 		const ConfigItem *rule = rule_on_line(file, (int) sql_number(&hidden, i, 0));
 		const ConfigItem *earlier = rule_on_line(file, earlier_line);
 
-		if (rule == change || earlier == change)
+		if (rule != NULL && (rule == change || earlier == change))
 			ereport(WARNING,
 					(errcode(ERRCODE_WARNING),
 					 sql_text(&hidden, i, 2)[0] == 't' ?

@@ -390,6 +390,9 @@ keep_if_used(const StatementNames *names, const NamedObject *object, const Invol
 		object->address.classId == OperatorRelationId;
 	List	   *earlier = schemas_before(names, word, object->schema);
 
+	/* PostgreSQL records no dependencies on built-in objects.  They keep their names, but can be hidden. */
+	bool		is_hidable_builtin = is_builtin && !has_overloads && earlier != NIL;
+
 	/* Memberships, settings and qualifiers leave no trace in pg_depend, so any such word counts. */
 	if (is_role_or_schema(object))
 		keep_name(names, object, NIL);
@@ -398,11 +401,7 @@ keep_if_used(const StatementNames *names, const NamedObject *object, const Invol
 	else if (has_overloads && involved->is_needed)
 		keep_name(names, object, reach_of(names, word));
 	else if (involved->is_target || involved->is_needed || is_locked(&object->address) ||
-			 TransactionIdIsCurrentTransactionId(object->version))
-		keep_name(names, object, earlier);
-
-	/* PostgreSQL records no dependencies on built-in objects.  They keep their names, but can be hidden. */
-	else if (is_builtin && !has_overloads && earlier != NIL)
+			 TransactionIdIsCurrentTransactionId(object->version) || is_hidable_builtin)
 		keep_name(names, object, earlier);
 	else if (is_builtin && has_overloads && word->is_called && !word->has_builtin_call)
 	{
