@@ -71,11 +71,12 @@ my $before = configurations($first);
 $second->sql(<<'SQL');
 CREATE PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text) LANGUAGE plpgsql AS $$
 BEGIN
-	DROP PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text);
+	PERFORM public.drop_overload();
 	COMMIT;
 	RAISE protocol_violation;
 END $$;
-ALTER PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text) OWNER TO quorum_link;
+CREATE FUNCTION public.drop_overload() RETURNS void LANGUAGE sql SECURITY DEFINER
+	AS 'DROP PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text)';
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pg_quorum n1 -> n2';
 SQL
 my $older_link = qr/link to node "n2" is up\n.*older version 7 /;
