@@ -6,12 +6,14 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/relscan.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
+#include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -72,7 +74,6 @@ recorded_write_mode(void)
 	uint32		mode = OFFICE_WRITES_UNKNOWN;
 	Relation	table;
 	SysScanDesc scan;
-	HeapTuple	row;
 
 	/* Without the extension, any role may have created a relation of that name. */
 	if (!OidIsValid(relid) || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)) ||
@@ -82,11 +83,10 @@ recorded_write_mode(void)
 	/* No query, because that would fix the snapshot of the client's transaction. */
 	table = table_open(relid, AccessShareLock);
 	scan = systable_beginscan(table, InvalidOid, false, NULL, 0, NULL);
-	row = systable_getnext(scan);
-	if (HeapTupleIsValid(row))
+	if (HeapTupleIsValid(systable_getnext(scan)))
 	{
 		bool		is_null;
-		Datum		name = heap_getattr(row, 1, RelationGetDescr(table), &is_null);
+		Datum		name = slot_getattr(scan->slot, 1, &is_null);
 
 		if (!is_null)
 			mode = strcmp(TextDatumGetCString(name), "any") == 0 ? WRITES_ANY : WRITES_LEADER;
