@@ -18,6 +18,12 @@ log_format_in_force(void)
 	return LOG_FORMAT_NEWEST;
 }
 
+bool
+log_format_is_known_before(int format)
+{
+	return LOG_FORMAT_NEWEST < format;
+}
+
 void
 require_log_format(int format, const char *lack)
 {

@@ -136,6 +136,13 @@ confirm_answer_refuse(ConfirmAnswer *answer, int sqlerrcode, const char *message
 	copy_clipped(answer->hint, hint != NULL ? hint : "");
 }
 
+static void
+put_text(StringInfo buffer, const char *text)
+{
+	pq_sendint32(buffer, strlen(text));
+	appendStringInfoString(buffer, text);
+}
+
 void
 confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
 {
@@ -143,8 +150,8 @@ confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
 	if (answer->outcome != CONFIRM_REFUSED)
 		return;
 	appendStringInfoString(buffer, unpack_sql_state(answer->sqlerrcode));
-	writeset_put_text(buffer, answer->message);
-	writeset_put_text(buffer, answer->hint);
+	put_text(buffer, answer->message);
+	put_text(buffer, answer->hint);
 }
 
 /* The text goes to a client, so it must be valid in the database's encoding. */
