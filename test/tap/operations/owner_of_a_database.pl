@@ -151,7 +151,8 @@ SQL
 
 $n1->create_server;
 admit_all_roles($n1);
-append_to_file("$n1->{data}/postgresql.conf", "fsync = off\nquorum.election_timeout = 10s\n");
+append_to_file("$n1->{data}/postgresql.conf", "fsync = off\nquorum.election_timeout = 10s\n"
+	  . "wal_level = logical\nquorum.cluster_slots = on\n");
 $n1->run_or_die(qw(pg_ctl -s -w restart -D), $n1->{data}, '-l', $n1->{log});
 $n1->sql('CREATE ROLE tenant LOGIN CREATEDB; ALTER DATABASE app OWNER TO tenant');
 as_admin($n1, 'app', qq{CREATE ROLE "$JAPANESE_ROLE" LOGIN IN ROLE tenant});
@@ -213,6 +214,31 @@ foreach my $database (@databases)
 	  'TABLE quorum.unreplicated_objects', q{SELECT quorum.keep_rows_local('new_plain')}, q{SELECT quorum.replicate_rows('new_plain')};
 }
 as_admin($n1, 'app', q{SELECT quorum.try_lock('a', '1s'), quorum.send('q', '1'), quorum.set('k', '1')});
+as_admin($n1, 'app', q{SELECT pg_create_logical_replication_slot('changes', 'test_decoding')},
+	"CREATE SUBSCRIPTION idle CONNECTION 'host=$n1->{home} port=1' PUBLICATION p WITH (connect = false, slot_name = NONE)");
+QuorumCluster::wait_until('the slot to reach n2', sub { as_admin($n2, 'app',
+	q{SELECT bool_or(slot_name = 'changes') FROM quorum.slots}) eq 't' });
+as_admin($n1, 'app', 'DROP SUBSCRIPTION idle', q{SELECT pg_drop_replication_slot('changes')});
+
+# A repair needs a quarantined table, so a value changes on the disk of n2.
+as_tenant($n1, $ODD, q{UPDATE old_plain SET v = x'51515151'::int WHERE id = 4});
+my $file = as_tenant($n2, $ODD, q{SELECT pg_relation_filepath('old_plain') FROM old_plain WHERE id = 4});
+$n2->run_or_die(qw(pg_ctl -s -w stop -D), $n2->{data});
+$n2->run(qw(pg_checksums --disable --no-sync), $n2->{data});    # fails if they are off
+$n2->run_or_die(qw(perl -0777 -pi -e s/QQQQ/RRRR/), "$n2->{data}/$file");
+$n2->start;
+QuorumCluster::wait_until('the quarantine', sub {
+	as_admin($n1, $ODD, q{SELECT count(*) FROM quorum.verify('old_plain') WHERE NOT matches}) eq '1'
+	  && as_admin($n2, $ODD, q{SELECT state FROM quorum.tables WHERE table_name = 'old_plain'}) eq 'quarantined' });
+like(as_admin($n2, $ODD, q{SELECT key FROM quorum.diverging_keys('old_plain')}), qr/\b4\b/, 'the damaged row is found');
+is(as_admin($n2, $ODD, q{SELECT copied_rows FROM quorum.repair('old_plain')}), 1, 'and repaired');
+
+ctl($n1, 'allow', $n1->server, '127.0.0.2');
+ctl($n1, 'tls', $n1->server);
+append_to_file("$Machine::password_file.new", "another\n");
+my @rotate = ('--password-file', "$Machine::password_file.new");
+$_->ctl('rotate-password', $_->server, @rotate) foreach @nodes;    # the first round only distributes the password
+ctl($n1, 'rotate-password', $n1->server, @rotate);
 $n1->ctl_is([ 'config', $n1->server, 'lock_timeout', '1h' ], 0, qr/the database overrides lock_timeout/, 'quorumctl config');
 ctl($n2, 'resync', $n2->server, 'n2', '--donor', 'n3');
 admit_all_roles($n3);
@@ -239,7 +265,12 @@ as_admin($n1, 'app', 'ALTER SYSTEM RESET quorum.check_interval', 'SELECT pg_relo
 is(as_admin($_, 'app', 'SELECT last_error FROM quorum.status'), '', $_->name . ' has no error') foreach @nodes;
 is(scalar(() = slurp_file($_->{log}, $library_loaded_at{ $_->name }) =~ /LOG:  parse tree:/g), 0,
 	"no worker or session has kept the owner's settings on " . $_->name) foreach @nodes;
+ctl($n3, 'remove', $n3->server, 'n2');
 ctl($n2, 'leave', $n2->server, '--restart');
+$n1->kill9;
+QuorumCluster::wait_until('quorumctl recover, which is refused while there is a quorum', sub {
+	$n3->ctl('recover', $n3->server, '--log', $n3->{log}, '--accept-data-loss')->{status} == 0 }, 120);
+as_tenant($n3, $_, 'INSERT INTO old_plain (id) VALUES (101)') foreach @databases;
 
 # ---- what the logs show ----
 
