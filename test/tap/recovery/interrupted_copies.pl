@@ -73,7 +73,7 @@ foreach my $layout ('one database', 'all databases')
 	wait_at_gate($new);
 	is($new->sql("$local SELECT to_regrole('leaver')"), 'leaver', "$layout: the first attempt has committed the roles");
 	is($donor->query("SELECT quorum.$_", timeout => 180)->{stderr}, '', "$layout: the new node does not keep $_ from being stored")
-	  foreach q{set_server_setting('app.note', 'a')}, q{set_login_rule('nobody', 'local all nobody reject')};
+	  foreach q{set_server_setting('app.note', 'a')}, q{set_login_rule('nobody', 'host all nobody 192.0.2.0/24 reject')};
 	$new->sql("$local CREATE ROLE own_meanwhile; CHECKPOINT");
 	$new->sql(q{SET default_transaction_read_only = off; CREATE ROLE own_unasked; CHECKPOINT}) if $is_instance;
 	$new->kill9(all => 1);
