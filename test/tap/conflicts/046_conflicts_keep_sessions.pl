@@ -52,6 +52,13 @@ sub begin_case
 sub loses_row { ok(change("UPDATE t SET v = 'agreed' WHERE id = $id"), "$name: the entry is applied"); return; }
 sub answers { my ($answer, $expected, $to) = @_; is($answer, $expected, "$name: $to"); return; }
 
+sub wait_until_asleep
+{
+	QuorumCluster::wait_until("$name: pg_sleep()",
+		sub { $node->sql("SELECT wait_event FROM pg_stat_activity WHERE pid = $client->{pid}") eq 'PgSleep' });
+	return;
+}
+
 sub lives_on
 {
 	answers($client->query('ROLLBACK'), '00000 I', 'the session can go on') if $client->query('SELECT 1') !~ /I$/;
@@ -119,6 +126,7 @@ $client->query('RESET log_min_messages');
 begin_case('COMMIT and what follows it in one message');
 answers($client->query('BEGIN'), '00000 T', 'it has begun');
 $client->ask('COMMIT; BEGIN; ' . $lock->() . '; SELECT pg_sleep(60)');
+wait_until_asleep();
 loses_row();
 answers($client->answer, '40001 E', 'the statement');
 answers($client->query('INSERT INTO local VALUES (-1)'), '25P02 E', 'nothing runs before the end of the block');
@@ -130,6 +138,7 @@ $client->query('CREATE TABLE checked (id int); CREATE CONSTRAINT TRIGGER late AF
 begin_case('a deferred trigger');
 answers($client->query('BEGIN; INSERT INTO checked VALUES (1); ' . $lock->()), '00000 T', 'it has begun');
 $client->ask('COMMIT');
+wait_until_asleep();
 loses_row();
 answers($client->answer, '40001 I', 'COMMIT');
 lives_on();
@@ -201,6 +210,7 @@ foreach my $messages ('warning', 'panic')
 	begin_case("at a statement in a savepoint, log_min_messages = $messages");
 	answers($client->query('BEGIN; ' . $lock->() . '; SAVEPOINT s'), '00000 T', 'it has begun');
 	$client->ask('SELECT pg_sleep(60)');
+	wait_until_asleep();
 	loses_row();
 	answers($client->answer, '40001 E', 'the statement');
 	like($client->{error}{D}, qr/log index $log_index, .* for key \(id\)=\($id\) of table "t"/, "$name: it is told why");
@@ -210,6 +220,7 @@ foreach my $messages ('warning', 'panic')
 	begin_case("an exception block, log_min_messages = $messages");
 	answers($client->query('BEGIN; ' . $lock->()), '00000 T', 'it has begun');
 	$client->ask(q{DO $$ BEGIN PERFORM pg_sleep(60); EXCEPTION WHEN others OR query_canceled THEN PERFORM pg_sleep(60); END $$});
+	wait_until_asleep();
 	loses_row();
 	answers($client->answer, '40001 E', 'the statement');
 	lives_on();

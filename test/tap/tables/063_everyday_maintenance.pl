@@ -55,6 +55,7 @@ my $refused;    # with 40001 while that node has not got the change yet
 do { $refused = $second->query(q{INSERT INTO orders VALUES (-1, 'x')}) } while ($refused->{sqlstate} // '') eq '40001';
 is($refused->{sqlstate}, '25006', 'the copies that are left take no writes');
 like($refused->{stderr}, qr/copy left by quorum\.unreplicate\(\)/, 'and say why');
+$cluster->wait_applied;
 $_->sql('DROP TABLE orders') foreach $second, $third;
 $first->sql(q{SELECT quorum.replicate('orders')});
 $application->finish;
