@@ -110,3 +110,21 @@ COMMENT ON FUNCTION quorum.release_server() IS
 
 REVOKE ALL ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.release_server() FROM PUBLIC;
 GRANT EXECUTE ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.release_server() TO quorum_admin;
+
+/* ---- marked tables: DDL ---- */
+
+CREATE TABLE quorum.table_ddl
+(
+	change_id	bigint PRIMARY KEY,
+	place		bigint NOT NULL,
+	origin_node bigint NOT NULL,
+	statement	text NOT NULL,
+	log_format	integer NOT NULL,
+	record		bytea NOT NULL
+);
+COMMENT ON TABLE quorum.table_ddl IS 'internal: the DDL that marked tables have had, which a resync replays';
+COMMENT ON COLUMN quorum.table_ddl.change_id IS 'a random number, the same on all nodes';
+COMMENT ON COLUMN quorum.table_ddl.place IS 'the order in which this node has run the statements';
+COMMENT ON COLUMN quorum.table_ddl.origin_node IS 'the node on which a client ran the statement';
+COMMENT ON COLUMN quorum.table_ddl.log_format IS 'the log format that is needed to read the record';
+GRANT SELECT ON quorum.table_ddl TO quorum_peer;
