@@ -7,14 +7,18 @@ import traceback
 from dataclasses import dataclass, field, replace
 
 import schema
+from bystander import Bystander, ImpatientWriter
 from databases import Administrator
 from disturbances import RATES
 from faults import FAULTS, Nemesis
+from outages import HARMLESS, Outages
+from refusals import Refusals
 from servers import PATIENCE
 from statements import DATABASES, DDL, KINDS, MAINTENANCE, ROWS, STANDALONE
 from workload import Maintainer, Migrator, Reader, Writer
 
 FOCUS_SECONDS = 3
+CALM_SHARE = 0.2        # of the episodes lose all faults that could excuse an error of the bystander
 
 # PostgreSQL does not detect that VACUUM waits for the pin of a cursor whose session queues behind it for a lock.
 _END_PIN_DEADLOCK = """
@@ -84,6 +88,10 @@ class Plan:
         if layout.related_kinds:
             plan.rows, plan.ddl = (plan.rows + related(usable(ROWS), plan.rows, plan.ddl),
                                    plan.ddl + related(usable(DDL), plan.ddl, plan.rows))
+        if number('calm') < CALM_SHARE:
+            plan.faults, plan.disturbances = (
+                [name for name in names if name in HARMLESS or re.fullmatch(options.always, name)]
+                for names in (plan.faults, plan.disturbances))
         return replace(plan, faults=[], disturbances=[], is_healthy=True) if options.healthy else plan
 
 
@@ -93,6 +101,8 @@ class Episode:
         self.cluster, self.journal, self.ledger, self.logs = (oracles.cluster, oracles.journal, oracles.ledger,
                                                               oracles.logs)
         self.ended, self.ended_at = threading.Event(), None
+        self.faults_ended = threading.Event()
+        self.outages, self.refusals = Outages(self), Refusals(self)
 
     @property
     def is_running(self):
@@ -111,7 +121,7 @@ class Episode:
         return self.journal.is_fatal or self.ended.is_set() and time.monotonic() > self.ended_at + PATIENCE + 10
 
     def disturb(self, node, *more):
-        if self.is_running:
+        if not self.faults_ended.is_set():
             self.cluster.disturbances[node].set([*self.plan.disturbances, *more], self.plan.strength,
                                                 self.plan.sleep_doublings)
 
@@ -120,9 +130,11 @@ class Episode:
         actors = [Nemesis] + [Writer] * 4 + [Reader] * 2
         actors += [Migrator] * rng.choice([1, 2, 2]) * bool(self.plan.ddl) + [Maintainer] * bool(self.plan.maintenance)
         actors += [Administrator] * bool(self.plan.databases)
-        threads = [threading.Thread(name=f'{actor.__name__.lower()}{number}', daemon=True,
-                                    target=self._run_actor, args=(actor(self, rng.random()),))
-                   for number, actor in enumerate(actors)]
+        actors = [actor(self, rng.random()) for actor in [*actors, ImpatientWriter]]
+        bystanders = [Bystander(self, rng.random())]
+        threads = [threading.Thread(name=f'{type(actor).__name__.lower()}{number}', daemon=True,
+                                    target=self._run_actor, args=(actor,))
+                   for number, actor in enumerate([*actors, *bystanders, *self.outages.watchers])]
         began = time.monotonic()
         for thread in threads:
             thread.start()
@@ -134,11 +146,28 @@ class Episode:
                 self.logs.scan()
                 if self.plan.is_healthy:
                     self.oracles.sample_problems()
+            self._await_copies()
         finally:
+            self.faults_ended.set()
             self.ended_at = time.monotonic()
             self.ended.set()
         self.journal.counts['seconds of load'] += round(self.ended_at - began)
         self._wait_for(threads)
+        self.logs.scan()
+        for bystander in bystanders:
+            bystander.judge()
+
+    def _await_copies(self):
+        """The faults end, but the load goes on: a join, a resync or a repair must not need a quiet cluster."""
+        self.faults_ended.set()
+        deadline = time.monotonic() + PATIENCE
+        while (copies := self.outages.unfinished_copies()) and not self.journal.is_fatal:
+            if time.monotonic() > deadline:
+                return self.journal.report('hang', f'{copies[0].name} does not end while the load runs',
+                                           copies[0].node.name)
+            self._calm()
+            time.sleep(0.5)
+            self.logs.scan()
 
     def _run_actor(self, actor):
         try:

@@ -54,20 +54,22 @@ class Nemesis:
     def run(self):
         while self.episode.plan.faults:
             name = self.rng.choice(self.episode.plan.faults)
-            if self.episode.ended.wait(self.rng.random() * FAULTS[name].interval):
+            if self.episode.faults_ended.wait(self.rng.random() * FAULTS[name].interval):
                 break
             if FAULTS[name].changes_members and self.job and self.job.is_alive():
                 continue
             node = self.rng.choice(self.cluster.nodes)
             self.journal.trace(f'FAULT {name} {node.name}')
             self.journal.counts[name] += 1
-            FAULTS[name].strike(self, node)
+            with self.episode.outages.fault(name, node):
+                FAULTS[name].strike(self, node)
         if self.job:
             self.job.join()
 
     def start_job(self, function, *arguments):
         self.job = threading.Thread(name=function.__name__.strip('_'), target=function, args=arguments, daemon=True)
         self.job.start()
+        self.episode.outages.note_job(self.job)
 
     def insist(self, step):
         """Disturbances may defeat any number of attempts, so the time counts from the episode's end."""

@@ -9,6 +9,7 @@ import time
 import psycopg
 
 import schema
+from bystander import Receipts
 from databases import DatabaseLedger, check_database_ledger, check_leftovers, read_databases
 from servers import BIN, PATIENCE, stack_trace, wait_for
 
@@ -148,6 +149,7 @@ class Oracles:
     def __init__(self, cluster, ledger, logs):
         self.cluster, self.journal, self.ledger, self.logs = cluster, cluster.journal, ledger, logs
         self.database, self.database_ledger = cluster.database, DatabaseLedger()
+        self.receipts = Receipts(cluster)
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name
         self._describing_hang = threading.Lock()
@@ -155,8 +157,8 @@ class Oracles:
     def judge(self):
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
         steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
-                 self.check_databases, self.check_local_objects, self.check_locks, self.check_derived_state,
-                 self.check_no_problems]
+                 self.check_bystander, self.check_databases, self.check_local_objects, self.check_locks,
+                 self.check_derived_state, self.check_no_problems]
         for step in steps:
             if not self.journal.is_fatal:
                 self._repeat_after_errors(step)
@@ -232,6 +234,10 @@ class Oracles:
                 if row and outcome != 'unknown' and (row in present) != (outcome == 'acknowledged'):
                     self.journal.report('ledger', f"{outcome}, but {'present' if row in present else 'missing'}",
                                         (node.name, row), fatal=True)
+
+    def check_bystander(self):
+        if self.receipts.outcomes:
+            self.receipts.check()
 
     def check_databases(self):
         if self.cluster.layout.instance:

@@ -13,6 +13,7 @@ import psycopg
 
 import schema
 from oracles import differences, read_state
+from refusals import judge_refusal
 from servers import PATIENCE, wait_for
 from sessions import Failure, Session
 from statements import KINDS, STANDALONE, fill
@@ -141,7 +142,7 @@ class Pairs:
             connection.close()
         self.sessions, self.observers = [], {}
 
-    def _begin(self, session, statements, entry):
+    def _begin(self, session, statements, entry, is_alone=False):
         """Runs the statements, and returns a function that commits them.  Errors are part of the game."""
         row = None if entry.kind in STANDALONE else self.ledger.begin()
 
@@ -149,7 +150,9 @@ class Pairs:
             try:
                 action()
                 return True
-            except Failure:
+            except Failure as failure:
+                if is_alone:
+                    judge_refusal(self.oracles.logs, failure)
                 if session.in_transaction():
                     session.sql('ROLLBACK')
                 return False
@@ -168,10 +171,10 @@ class Pairs:
         """Or one after the other in one session, if one of them cannot run in a transaction block."""
         first, second = pair.statements()
         if pair.first.kind in STANDALONE or pair.second.kind in STANDALONE:
-            self._begin(self.sessions[0], first, pair.first)()
-            self._begin(self.sessions[0], second, pair.second)()
+            self._begin(self.sessions[0], first, pair.first, is_alone=True)()
+            self._begin(self.sessions[0], second, pair.second, is_alone=True)()
         else:
-            self._begin(self.sessions[0], first + second, pair.first)()
+            self._begin(self.sessions[0], first + second, pair.first, is_alone=True)()
 
     def interleaved(self, pair):
         """The first stays open until the second has committed, or waits for a lock."""

@@ -2,12 +2,13 @@
 import re
 import threading
 import time
+from datetime import datetime
 from pathlib import Path
 
 from servers import stack_trace
 
 _MESSAGE = re.compile(
-    r'^\S+ \S+ \S+ \[(?P<pid>\d+)\] <(?P<process>.*?)\|(?P<application>.*?)> '
+    r'^(?P<time>\S+ \S+) \S+ \[(?P<pid>\d+)\] <(?P<process>.*?)\|(?P<application>.*?)> '
     r'(?P<level>LOG|WARNING|ERROR|FATAL|PANIC):  (?P<sqlstate>\w{5}): (?P<text>.*)'
     r'(?:\n(?:\t.*|.*> (?:DETAIL|HINT|CONTEXT|LOCATION|STATEMENT|QUERY):.*))*', re.MULTILINE)
 
@@ -36,6 +37,8 @@ def summary_of(message):
         text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
     if re.search(r"STATEMENT:  SELECT nextval\('s\d'\)", message[0]):
         text += ' for a sequence that may be dropped'
+    if re.match(r'invalid page in block \d+ of relation "?\S+_fsm\b', message['text']):
+        text += ' of a free space map'
     return f"<{process}> {message['level']} {message['sqlstate']} {text}"
 
 
@@ -48,6 +51,14 @@ class ServerLogs:
         self.may_dump_core = set()  # their nodes
         self.failed_checkpoints = set()     # nodes whose checkpointer or recovery has found no space
         self.failed_starts = set()  # nodes on which a database worker has found none to start
+        self.elections = []         # (time, winner)
+        self.timeouts = []          # the times at which a node has changed its role or lost a link
+        self.last_refusals = {}     # by node name: the message with which it has last refused to confirm DDL
+
+    def leaders_during(self, began, ended):
+        elections = sorted(self.elections, key=lambda election: election[0])
+        return ([node for at, node in elections if at < began][-1:]
+                + [node for at, node in elections if began <= at <= ended])
 
     def scan(self):
         with self.lock:
@@ -68,8 +79,19 @@ class ServerLogs:
         for message in _MESSAGE.finditer(text):
             self._judge(node, message)
 
+    def _remember(self, node, message, summary):
+        """Keeps what the bystander and refusals.py need as evidence."""
+        if summary.startswith('<confirmation>'):
+            self.last_refusals[node.name] = message[0]
+        elif event := re.match(r'<quorum consensus> LOG \w+ (?:node "_" is now (\w+)|lost the link)', summary):
+            at = datetime.fromisoformat(message['time'] + '+00:00').timestamp()
+            self.timeouts.append(at)
+            if event[1] == 'leader':
+                self.elections.append((at, node))
+
     def _judge(self, node, message):
         summary, detail = summary_of(message), f'{node.name} {message[0]}'
+        self._remember(node, message, summary)
         aborted = re.search(r'\(PID (\d+)\) was terminated by signal 6:', message['text'])
         if aborted and aborted[1] in self.out_of_space:
             return

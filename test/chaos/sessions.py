@@ -30,7 +30,7 @@ class Session:
     def __init__(self, server, journal, user='app', protocol='simple', **options):
         self.server, self.journal, self.protocol = server, journal, protocol
         try:
-            self.connection = server.connect(user=user, application_name='chaos', **options)
+            self.connection = server.connect(user=user, **dict(application_name='chaos') | options)
         except psycopg.Error as error:
             raise Failure(None, first_line(error)) from None
         self.libpq = self.connection.pgconn

@@ -1,4 +1,5 @@
 """The clients of an episode, and the ledger of what they were told."""
+import functools
 import itertools
 import random
 import re
@@ -47,9 +48,11 @@ class Client:
         self.episode, self.plan, self.rng = episode, episode.plan, random.Random(seed)
         self.cluster, self.journal, self.ledger = episode.cluster, episode.journal, episode.ledger
         self.session = None
+        self.again = None       # repeats the last transaction
 
     def run(self):
         while self.episode.is_running:
+            self.episode.refusals.give_way()
             try:
                 if not self.session or not self.session.is_open():
                     self.connect()
@@ -58,6 +61,7 @@ class Client:
                     self.session.close()
             except Failure as failure:
                 self.recover(failure)
+                self.episode.refusals.repeat(self, failure)
             time.sleep(self.rng.random() * self.think_time)
         if self.session:
             self.session.close()
@@ -107,6 +111,7 @@ class Client:
     def transaction(self, groups):
         """Runs groups of statements.  A savepoint may undo a group, but never a part of one."""
         rng, session = self.rng, self.session
+        self.again = functools.partial(self.transaction, list(groups))
         row = self.ledger.begin() if rng.random() < 0.75 else None
         if row:
             groups.insert(rng.randrange(len(groups) + 1), [literal(f'INSERT INTO ledger VALUES ({row})')])
@@ -177,7 +182,8 @@ class Migrator(Client):
         rng = self.rng
         kind = self.choose_kind(self.plan.ddl)
         if kind in STANDALONE:
-            self.session.run(*self.draw(STANDALONE[kind].statements))
+            self.again = functools.partial(self.session.run, *self.draw(STANDALONE[kind].statements))
+            self.again()
         else:
             others = rng.choices([name for name in self.plan.ddl if name in DDL], k=rng.choice([0, 0, 1]))
             groups = [self.draw(DDL[name].statements) for name in [kind, *others]]
