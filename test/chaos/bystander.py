@@ -32,11 +32,15 @@ class Receipts(Ledger):
 
     def create(self):
         leader = self.cluster.wait_for_leader()
-        leader.sql('CREATE ROLE bystander LOGIN')
+        is_marked = self.cluster.layout.setup == 'marked'
+        if not is_marked:       # there, each server has the role and its schema from the start
+            leader.sql('CREATE ROLE bystander LOGIN')
         if self.cluster.layout.instance:
             leader.sql('CREATE DATABASE bystander OWNER bystander')
-        leader.sql('CREATE SCHEMA AUTHORIZATION bystander; SET ROLE bystander;' + _TABLES.format(name=self.name),
-                   dbname=self.database)
+        leader.sql('CREATE SCHEMA AUTHORIZATION bystander;' * (not is_marked) + 'SET ROLE bystander;'
+                   + _TABLES.format(name=self.name), dbname=self.database)
+        for table in [self.name, f'{self.name}_count'] * is_marked:
+            leader.sql(f"SELECT quorum.replicate('bystander.{table}')")
         for node in self.cluster.data_nodes:
             wait_for(lambda: node.attempt(f'TABLE bystander.{self.name}_count', dbname=self.database))
 

@@ -16,16 +16,20 @@ import traceback
 from dataclasses import replace
 from pathlib import Path
 
-from cluster import Cluster, Layout
+from cluster import Layout
 from disks import leave_mount_namespace
 from episodes import Episode, Plan
-from fixed_plans import FIXED_PLANS
+from fixed_plans import CHECK_SEEDS, FIXED_PLANS, FIXED_SETUPS
 from journal import Journal
+from marked_oracles import MarkedOracles
 from oracles import Oracles
 from pairs import Pairs, select_pairs
 from server_logs import ServerLogs
+from setups import CLUSTERS
 from streams import Consumer, Publisher
 from workload import Ledger
+
+SETUP_OF_SEED = ['server', 'marked', 'server', 'marked', 'other']       # by the seed modulo 5
 
 
 def parse_options():
@@ -38,6 +42,7 @@ def parse_options():
     parser.add_argument('--seconds', type=int, default=25, help='of load in an episode')
     parser.add_argument('--always', default='', help='pattern for kinds and faults that every episode has')
     parser.add_argument('--without', default='', help='pattern for those that none has')
+    parser.add_argument('--setup', choices=list(CLUSTERS), help='of every seed')
     parser.add_argument('--writes', choices=['leader', 'any'], help='the write mode to begin with')
     parser.add_argument('--plain', type=bool, default=False, help='one server without pg_quorum, as a control')
     parser.add_argument('--healthy', type=bool, default=False, help='no faults, and no node may report a problem')
@@ -46,10 +51,19 @@ def parse_options():
     parser.add_argument('--share', default='1/1', help='i/n: every n-th pair, from the i-th on')
     parser.add_argument('--until', help='stop after a seed with a finding that matches this pattern')
     options = parser.parse_args()
+    if options.setup and not fits_options(options.setup, options):
+        parser.error(f'the set-up "{options.setup}" contradicts another option')
     if options.fixed:
-        options.seed = options.seed or list(FIXED_PLANS)
-        options.fixed = not (options.always or options.without or options.plain or options.healthy or options.instance)
+        options.seed = options.seed or CHECK_SEEDS
+        options.fixed = not (options.always or options.without or options.plain or options.healthy or options.instance
+                             or options.setup or options.writes)
     return options
+
+
+def fits_options(setup, options):
+    return {'server': not (options.plain or options.pairs or options.writes == 'any'),
+            'marked': not (options.plain or options.pairs or options.writes == 'leader' or options.instance),
+            'other': True}[setup]
 
 
 def run_episodes(oracles, rng, options, cleanup):
@@ -79,7 +93,7 @@ def run_episodes(oracles, rng, options, cleanup):
 
 
 def choose_layout(seed, rng, options, can_mount):
-    """What depends on the seed's number leaves the choices of the seeds in `make check` alone."""
+    """What depends on the seed's number leaves the choices of the fixed seeds alone."""
     # For pairs, a second replica would only repeat the work of the first.
     layout = Layout(plain=True) if options.plain else Layout(witness=True) if options.pairs else Layout.draw(rng)
     layout.writes = options.writes or layout.writes
@@ -87,6 +101,12 @@ def choose_layout(seed, rng, options, can_mount):
     layout.own_disks = can_mount and seed % 2 == 1 and not layout.plain
     layout.function_index = seed % 3 == 0 and not options.pairs
     layout.open_cursors = layout.related_kinds = layout.repeats = seed % 2 == 1
+    setup = options.setup or options.fixed and FIXED_SETUPS.get(seed) or SETUP_OF_SEED[seed % 5]
+    if setup != 'other' and fits_options(setup, options):
+        layout = replace(layout, setup=setup, witness=False, slots=False, subscription=False, odd_names=seed % 7 < 3)
+        if setup == 'marked':
+            return replace(layout, writes='any', equal_copies=seed % 4 < 2)
+        return replace(layout, writes='leader', instance=True, encoding='LATIN1' if seed % 4 < 2 else 'UTF8')
     if not (options.plain or options.pairs or options.writes == 'any') and (options.instance or seed % 8 in (0, 7)):
         # Cluster slots and subscriptions exist only in quorum.database.
         layout = replace(layout, instance=True, writes='leader', slots=False, subscription=False,
@@ -103,8 +123,9 @@ def run_seed(seed, options, can_mount, pairs):
     journal.trace(str(layout))
 
     with contextlib.ExitStack() as cleanup:
-        cluster = cleanup.enter_context(contextlib.closing(Cluster(layout, directory, journal)))
-        oracles = Oracles(cluster, Ledger(), ServerLogs(cluster))
+        cluster = cleanup.enter_context(contextlib.closing(CLUSTERS[layout.setup](layout, directory, journal)))
+        oracles_class = MarkedOracles if layout.setup == 'marked' else Oracles
+        oracles = oracles_class(cluster, Ledger(), ServerLogs(cluster))
         try:
             cluster.create()
             oracles.check_recovery()

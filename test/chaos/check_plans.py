@@ -11,10 +11,11 @@ from statements import DATABASES, DDL, MAINTENANCE, ROWS, STANDALONE
 
 TABLES = {'rows': ROWS, 'ddl': DDL | STANDALONE, 'maintenance': MAINTENANCE, 'faults': FAULTS,
           'disturbances': RATES, 'databases': DATABASES}
+LAYOUTS = [Layout(instance=True), Layout(), Layout(setup='server', instance=True), Layout(setup='marked')]
 
 
 def draw(seed, without):
-    return Plan.draw(seed, Layout(instance=seed % 2 == 0), Namespace(always='', without=without, healthy=False))
+    return Plan.draw(seed, LAYOUTS[seed], Namespace(always='', without=without, healthy=False))
 
 
 def omit(plan, name):
@@ -23,7 +24,7 @@ def omit(plan, name):
 
 
 def main():
-    for seed in range(4):
+    for seed in range(len(LAYOUTS)):
         plan = draw(seed, '')
         for name in (name for table in TABLES.values() for name in table):
             expected, actual = omit(plan, name), draw(seed, name)

@@ -1,4 +1,4 @@
-"""The servers of one seed, set up as the README recommends, or in one of the other ways."""
+"""The servers of one seed.  setups.py builds the two set-ups that users run, and this file the others."""
 from dataclasses import dataclass
 
 import psycopg
@@ -12,9 +12,18 @@ from sessions import first_line
 
 PEER_ROLES = ['quorum_link', 'quorum_link_alt']
 
+# Both begin like the usual names, by which faults.py finds the clients' processes.
+ODD_DATABASE = 'app "é" host=\'x\\ %s'
+ODD_OWNER = 'app "Ö" o\'wner\\'
+
+
+def identifier(name):
+    return '"' + name.replace('"', '""') + '"'
+
 
 @dataclass
 class Layout:
+    setup: str = 'other'            # or 'server' or 'marked'
     plain: bool = False             # one server without pg_quorum, as a control
     writes: str = 'leader'
     witness: bool = False           # instead of the third data node
@@ -30,6 +39,9 @@ class Layout:
     open_cursors: bool = False      # readers keep a table open while they are idle
     related_kinds: bool = False     # an episode with rows of a subject has its DDL too, and the other way round
     repeats: bool = False           # a transaction may run the same statement twice
+    odd_names: bool = False         # of the application's owner and database
+    encoding: str = 'UTF8'          # of the application's database, if it has its own
+    equal_copies: bool = False      # all servers have the tables before they are marked, and not only the first
 
     @classmethod
     def draw(cls, rng):
@@ -63,7 +75,9 @@ class Cluster:
                       for name in (['n1'] if layout.plain else ['n1', 'n2', 'n3'])]
         self.data_nodes = self.nodes[:2] if layout.witness else self.nodes
         self.disturbances = {node: Disturbances(node) for node in self.nodes}
-        self.database = 'app' if layout.instance else 'postgres'    # the application's
+        # The application's database, and the ordinary role that owns its objects and runs its statements.
+        self.database = 'postgres' if not layout.instance else ODD_DATABASE if layout.odd_names else 'app'
+        self.owner = ODD_OWNER if layout.odd_names else 'app'
         self.writes = layout.writes
         self.was_multi_primary = layout.writes == 'any'
         self.may_copy = set(self.nodes)     # the nodes that were told to copy the tables
@@ -74,24 +88,32 @@ class Cluster:
         first = self.nodes[0]
         for node in self.nodes:
             self.install(node)
-        if self.layout.instance:
-            first.sql(f'CREATE DATABASE {self.database}')
-        first.sql('CREATE EXTENSION amcheck; CREATE ROLE app LOGIN CREATEROLE; GRANT ALL ON SCHEMA public TO PUBLIC;'
-                  f'GRANT ALL ON DATABASE {self.database} TO app; SET ROLE app;' + schema.create_script(),
-                  dbname=self.database)
-        if self.layout.function_index:
-            first.sql('CREATE INDEX ON ledger (twice(id::int))', dbname=self.database)
+        self.create_application(first)
         if self.layout.plain:
             return
         first.sql('GRANT quorum_client TO app')
-        first.sql("CREATE FUNCTION lose_row(regclass, tid) RETURNS void LANGUAGE c AS 'pg_quorum'",
-                  dbname=self.database)
         first.sql(f"SELECT quorum.create_cluster('n1', '{first.peer_conninfo()}', '{self.writes}')")
         first.sql('SELECT quorum.replicate_database()')
         if self.layout.instance:
             first.sql('SELECT quorum.replicate_instance()')
         for node in self.nodes[1:]:
             node.sql(self._join_statement(node, first))
+
+    def create_application(self, node, more=''):
+        """The owner runs the further statements in the transaction that creates the tables."""
+        owner, database = identifier(self.owner), identifier(self.database)
+        node.sql('CREATE ROLE app LOGIN CREATEROLE;'
+                 + f'CREATE ROLE {owner} LOGIN CREATEROLE IN ROLE app;' * self.layout.odd_names)
+        if self.layout.instance:
+            node.sql(f"CREATE DATABASE {database} TEMPLATE template0 ENCODING '{self.layout.encoding}'"
+                     + f' OWNER {owner}' * (self.layout.setup == 'server'))
+        node.sql(f'GRANT ALL ON DATABASE {database} TO app')
+        node.sql('CREATE EXTENSION amcheck; GRANT ALL ON SCHEMA public TO PUBLIC', dbname=self.database)
+        if not self.layout.plain:
+            node.sql("CREATE FUNCTION lose_row(regclass, tid) RETURNS void LANGUAGE c AS 'pg_quorum'",
+                     dbname=self.database)
+        index = 'CREATE INDEX ON ledger (twice(id::int));' * self.layout.function_index
+        node.sql(schema.create_script() + index + more, dbname=self.database, user=self.owner)
 
     def install(self, node):
         """Makes the node an empty server that can join."""
@@ -114,6 +136,10 @@ class Cluster:
         except psycopg.Error as error:
             self.journal.trace(f'join of {node.name} via {via.name}: {error.sqlstate} {error}')
             return None if 'already' in str(error) and 'member' in str(error) else first_line(error)
+
+    def finish_join(self, node):
+        """What remains to be done on a new member.  Returns whether that worked."""
+        return True
 
     def try_rejoin(self, node, via):
         """Returns whether the call has succeeded."""

@@ -14,8 +14,8 @@ from faults import FAULTS, Nemesis
 from outages import HARMLESS, Outages
 from refusals import Refusals
 from servers import PATIENCE
-from statements import DATABASES, DDL, KINDS, MAINTENANCE, ROWS, STANDALONE
-from workload import Maintainer, Migrator, Reader, Writer
+from statements import ALL_SETUPS, DATABASES, DDL, KINDS, MAINTENANCE, ROWS, STANDALONE
+from workload import Maintainer, Marker, Migrator, Reader, Writer
 
 FOCUS_SECONDS = 3
 CALM_SHARE = 0.2        # of the episodes lose all faults that could excuse an error of the bystander
@@ -41,6 +41,7 @@ class Plan:
     databases: list
     configures: bool            # the administrator changes the stored configuration
     all_ddl: list = field(repr=False)       # the kinds that it could have drawn
+    marks: bool = False         # a client marks tables that all servers have
     is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
@@ -59,8 +60,9 @@ class Plan:
             return chosen or sorted(numbers, key=numbers.get)[:least]
 
         def usable(kinds):
-            return [name for name, kind in kinds.items()
-                    if not (kind.needs_extension and layout.plain or kind.home_only and layout.instance)]
+            setups = ALL_SETUPS if kinds is ROWS or kinds is MAINTENANCE else 'server other'
+            return [name for name, kind in kinds.items() if layout.setup in (kind.setups or setups)
+                    and not (kind.needs_extension and layout.plain or kind.home_only and layout.instance)]
 
         def related(names, chosen, others):
             """The kinds that are not chosen yet, and have the same subjects as one of the others."""
@@ -69,7 +71,8 @@ class Plan:
                     and not re.fullmatch(options.without, name)]
 
         rows = some('rows', usable(ROWS), rng.choice([0.08, 0.15, 0.25, 0.6]), least=2)
-        tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()})) or ['kv']
+        tables = schema.tables_of(sorted({name for kind in rows for name in ROWS[kind].subjects.split()}))
+        tables = [table for table in tables if layout.setup != 'marked' or table in schema.MARKED] or ['kv']
         plan = cls(
             rows=rows,
             ddl=some('ddl', usable(DDL | STANDALONE), rng.choice([0.1, 0.2, 0.3, 0.7])),
@@ -84,6 +87,7 @@ class Plan:
             sleep_doublings=rng.choice([7, 9, 11]),
             databases=some('databases', DATABASES, 1) if layout.instance else [],
             configures=layout.instance and bool(some('administrator', ['configuration'], 0.3)),
+            marks=layout.setup == 'marked' and bool(some('marker', ['mark-copies'], 0.5)),
             all_ddl=[name for name in usable(DDL) if not re.fullmatch(options.without, name)])
         if layout.related_kinds:
             plan.rows, plan.ddl = (plan.rows + related(usable(ROWS), plan.rows, plan.ddl),
@@ -129,7 +133,7 @@ class Episode:
         self.journal.trace(f'EPISODE {self.journal.place} {self.plan}')
         actors = [Nemesis] + [Writer] * 4 + [Reader] * 2
         actors += [Migrator] * rng.choice([1, 2, 2]) * bool(self.plan.ddl) + [Maintainer] * bool(self.plan.maintenance)
-        actors += [Administrator] * bool(self.plan.databases)
+        actors += [Administrator] * bool(self.plan.databases) + [Marker] * self.plan.marks
         actors = [actor(self, rng.random()) for actor in [*actors, ImpatientWriter]]
         bystanders = [Bystander(self, rng.random())]
         threads = [threading.Thread(name=f'{type(actor).__name__.lower()}{number}', daemon=True,

@@ -27,7 +27,7 @@ class Fault:
 FAULTS = {}
 
 # They need more than an id, may be renamed, or have local rows.
-_MUST_KEEP_ROWS = {'acct', 'part', 'part1', 't0', 't1', 'own'}
+_MUST_KEEP_ROWS = {'acct', 'part', 'part1', 't0', 't1', 'bill', 'own'}
 
 _END_LOCK_HOLDER = """
     SET quorum.read_consistency = 'local';
@@ -36,6 +36,16 @@ _END_LOCK_HOLDER = """
           WHERE granted AND (database, relation) IN (SELECT database, relation FROM pg_locks WHERE NOT granted)
             AND (backend_type ^@ 'quorum ' OR application_name ^@ 'pg_quorum ')
           ORDER BY random() LIMIT 1) one"""
+
+
+# PostgreSQL does not try to compress a value whose first kilobyte has no repetition.
+_ADD_BALLAST = """
+    INSERT INTO ballast SELECT g, noise || repeat('x', 500000)
+    FROM generate_series(1, 8) g,
+         (SELECT string_agg(chr(65 + i / 26) || chr(97 + i % 26), '') noise FROM generate_series(0, 675) i) prefix
+    ON CONFLICT (id) DO UPDATE SET v = excluded.v || random()"""
+
+_SHORT_RETENTION = {'quorum.log_keep_size': '16MB', 'quorum.log_retention_size': '32MB'}
 
 
 def fault(interval=8, fits=lambda layout: not layout.plain, changes_members=False):
@@ -138,7 +148,8 @@ class Nemesis:
             errors.append(self.cluster.try_join(node, rng.choice(others)))
             return errors[-1] is None
 
-        if not (self.insist(lambda: make_server(rng.choice(others))) and self.insist(has_joined)):
+        if not (self.insist(lambda: make_server(rng.choice(others))) and self.insist(has_joined)
+                and self.insist(lambda: self.cluster.finish_join(node))):
             self.journal.report('hang', f'a node cannot join: {errors[-1:]}', errors, fatal=True)
 
 
@@ -199,6 +210,38 @@ def miss_release(nemesis, node):
     node.start()
 
 
+@fault(changes_members=True)
+def outlast_retention(nemesis, node):
+    """The node stays away until the others have removed the log that it needs, with migrations in it."""
+    cluster = nemesis.cluster
+    others = [other for other in cluster.nodes if other is not node]
+    if node not in cluster.data_nodes or not nemesis.may_lose_data(node):
+        return
+
+    def configure(values):
+        for other in others:
+            for statement in [*(f'ALTER SYSTEM SET {name} = {value}' for name, value in values.items()),
+                              'SELECT pg_reload_conf()']:
+                nemesis.insist(lambda: other.attempt(statement) is not None)
+
+    def ask_others(query):
+        return [(other.attempt(query, 5) or [(None,)])[0][0] or 0 for other in others]
+
+    def is_log_removed():
+        if leader := cluster.leader():
+            leader.attempt(_ADD_BALLAST, 20, cluster.database)
+        return min(ask_others('SELECT first_held_index FROM quorum.stats')) > needed_index
+
+    cluster.may_copy.add(node)
+    node.kill()
+    configure({name: f"'{value}'" for name, value in _SHORT_RETENTION.items()})
+    Release(nemesis.episode, nemesis.rng.random()).run()
+    needed_index = max(ask_others('SELECT chosen_index FROM quorum.status'))
+    nemesis.journal.counts['absences beyond the retention'] += bool(wait_for(is_log_removed, 30))
+    configure(dict.fromkeys(_SHORT_RETENTION, 'DEFAULT'))
+    node.start()
+
+
 @fault(changes_members=True, fits=lambda layout: layout.power_cuts)
 def power_cut(nemesis, node):
     nodes = nemesis.rng.choice([[node], nemesis.cluster.nodes])
@@ -252,7 +295,7 @@ def switchover(nemesis, node):
         leader.attempt(f"SELECT quorum.transfer_leadership('{node.name}')")
 
 
-@fault(changes_members=True, fits=lambda layout: not layout.plain and not layout.instance)
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'other' and not (layout.plain or layout.instance))
 def write_mode(nemesis, node):
     cluster = nemesis.cluster
     if leader := cluster.leader():
@@ -265,10 +308,32 @@ def write_mode(nemesis, node):
 def resync(nemesis, node):
     if node in nemesis.cluster.data_nodes and nemesis.leader_other_than(node) and nemesis.may_lose_data(node):
         nemesis.cluster.may_copy.add(node)
-        node.attempt('SELECT quorum.resync(drop_local_objects => true)')
+        node.attempt(f"SELECT quorum.resync(drop_local_objects => {nemesis.cluster.layout.setup == 'other'})")
 
 
-@fault(changes_members=True)
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'server')
+def rebuild(nemesis, node):
+    """quorumctl join --rebuild, which is repeated whenever another fault has interrupted it."""
+    cluster, rng, errors = nemesis.cluster, random.Random(nemesis.rng.random()), []
+    others = [other for other in cluster.nodes if other is not node]
+
+    def has_joined():
+        errors.append(cluster.join_clone(node, rng.choice(others), '--rebuild'))
+        return errors[-1] is None
+
+    def join():
+        if nemesis.insist(has_joined):
+            node.restart_recording()
+        else:
+            nemesis.journal.report('hang', f'a node cannot be rebuilt: {errors[-1][-200:]}', errors[-3:], fatal=True)
+
+    if nemesis.leader_other_than(node):
+        node.kill()
+        nemesis.episode.logs.scan()
+        nemesis.start_job(join)
+
+
+@fault(changes_members=True, fits=lambda layout: not layout.plain and layout.setup != 'server')
 def rejoin_empty(nemesis, node):
     def make_server(source):
         nemesis.cluster.install(node)
@@ -277,7 +342,7 @@ def rejoin_empty(nemesis, node):
     nemesis.replace_node(node, make_server)
 
 
-@fault(changes_members=True)
+@fault(changes_members=True, fits=lambda layout: not layout.plain and layout.setup == 'other')
 def rejoin_from_backup(nemesis, node):
     def make_server(source):
         if source.attempt(f"SELECT quorum.hold_log('{node.name}')") is None or not node.clone(source):
@@ -310,7 +375,7 @@ def rejoin_in_place(nemesis, node):
         nemesis.start_job(rejoin)
 
 
-@fault()
+@fault(fits=lambda layout: not layout.plain and layout.setup != 'server')
 def peer_role(nemesis, node):
     """What quorumctl rotate-password does in SQL: a new password, and new links with that role."""
     role = nemesis.rng.choice(PEER_ROLES)
@@ -328,8 +393,9 @@ def two_phase_commit(nemesis, node):
     kinds = [KINDS[name].statements for name in plan.rows + plan.ddl if name not in STANDALONE]
     kinds = rng.choice([[*kinds, READS], [KINDS['local-rows'].statements]])
     template = rng.choice([each for each in rng.choice(kinds) if not each.startswith('COPY')])
-    work = '; '.join(statement.text for statement in fill(template, draw_values(rng, plan.tables)))
-    if node.attempt(f"BEGIN READ WRITE; SET LOCAL ROLE app; {work}; PREPARE TRANSACTION 'p'", 2, database) is not None:
+    work = '; '.join(statement.text for statement in fill(template, draw_values(rng, plan.tables, node.name)))
+    if node.attempt(f"BEGIN READ WRITE; {work}; PREPARE TRANSACTION 'p'", 2, database,
+                    nemesis.cluster.owner) is not None:
         nemesis.journal.counts['prepared transactions'] += 1
         nemesis.pause(0.1, 1, 4)
 

@@ -1,13 +1,33 @@
-"""The seeds of `make check`.  Their plans are written out, so that no new entry of a table is added to them."""
+"""Seeds whose plans are written out, so that no new entry of a table is added to them."""
 from episodes import Plan
 
 
-def _plan(rows, ddl, maintenance, faults, disturbances, tables, **rest):
+def _plan(rows, ddl, maintenance, faults, disturbances, tables, all_ddl='', databases='', **rest):
     return Plan(rows.split(), ddl.split(), maintenance.split(), faults.split(), disturbances.split(), tables.split(),
-                databases=[], configures=False, all_ddl=[], **rest)
+                databases=databases.split(), configures=False, all_ddl=all_ddl.split(), **rest)
 
+
+# `make check` runs these, and the phase long-chaos all of them.
+CHECK_SEEDS = [100, 6, 2]
+
+FIXED_SETUPS = {100: 'server', 6: 'marked', 2: 'other', 4: 'other', 10: 'other'}
 
 FIXED_PLANS = {
+    # Odd names, and an application in LATIN1.
+    100: _plan(rows='bank upsert swap cascade move toast large-object sequence accents',
+               ddl='column index table owner accented-column',
+               maintenance='node-vacuum monitor',
+               faults='terminate kill restart switchover',
+               disturbances='sleep',
+               databases='create-database alter-database drop-database',
+               tables='kv part', savepoints=True, strength=1, sleep_doublings=7),
+    6: _plan(rows='bank upsert cascade toast keyless sequence site-rows',
+             ddl='column constraint marked-default marked-type marked-rename marked-cascade site-objects',
+             all_ddl='column marked-default marked-type marked-rename marked-cascade',
+             maintenance='monitor',
+             faults='terminate miss-release switchover',
+             disturbances='sleep',
+             tables='kv acct', savepoints=True, strength=1, sleep_doublings=7),
     # A witness, a cluster slot and a subscription.
     2: _plan(rows='bank merge swap cascade toast large wide sequence message prepared names coordination',
              ddl='owner rename alter-sequence concurrently',

@@ -20,7 +20,7 @@ _HIT_EVERY_NODE = {'power-cut', 'switchover', 'write-mode'}
 
 # A server without pg_quorum would suffer from these too.  No other fault may disturb work on local tables.
 _HIT_THE_SERVER = {'crash', 'kill', 'miss-release', 'power-cut', 'restart', 'full-disk', 'rejoin-empty',
-                   'rejoin-from-backup'}
+                   'rejoin-from-backup', 'outlast-retention', 'rebuild'}
 
 _IS_WELL = 'SELECT has_quorum AND voters = 3 AND voters_reachable = 3 AND last_error IS NULL FROM quorum.status'
 
@@ -71,7 +71,8 @@ class Outages:
             outage.job = job
 
     def unfinished_copies(self):
-        return [outage for outage in self.all if outage.ended == math.inf and (outage.job or outage.name == 'resync')]
+        return [outage for outage in self.all
+                if outage.ended == math.inf and (outage.job or outage.name in ('resync', 'outlast-retention'))]
 
     def during(self, began, ended):
         return [outage for outage in self.all if outage.began <= ended and began <= outage.ended]

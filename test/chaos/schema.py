@@ -22,10 +22,11 @@ LEDGER = 'CREATE TABLE ledger (id bigint PRIMARY KEY);'
 # No statement changes the definition of these.
 FIXED = LEDGER + """
     CREATE TABLE inbox (id bigint PRIMARY KEY, n int, v text);
+    CREATE TABLE ballast (id int PRIMARY KEY, v text);
     CREATE TABLE numbers (id bigserial, n int);
     CREATE TABLE audit (id bigserial PRIMARY KEY, v text);
     CREATE UNLOGGED TABLE unlogged (id int PRIMARY KEY, n int);
-    CREATE ROLE o0; CREATE ROLE o1; GRANT o0, o1 TO app;
+    CREATE ROLE o0; CREATE ROLE o1; GRANT o0, o1 TO CURRENT_USER;
     CREATE SCHEMA aux; CREATE SCHEMA spare; GRANT ALL ON SCHEMA aux, spare TO PUBLIC;
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
         $$BEGIN INSERT INTO public.audit (v) VALUES (TG_OP); RETURN NULL; END$$;
@@ -135,6 +136,9 @@ SUBJECTS = {
     'hstore': Subject('', '', 'DROP EXTENSION IF EXISTS hstore CASCADE;'),
 }
 
+# The tables that the set-up `marked` shares, parents first.  Each server keeps its own rows in the others.
+MARKED = 'ledger ballast numbers audit acct kv uq ud parent child doc big wide ser typed bill t0 t1'.split()
+
 # What statements with {old} expect of their table.  A long random run makes these by itself.
 PRECONDITIONS = """
     ALTER TABLE {t} ADD IF NOT EXISTS x0 int, ADD CONSTRAINT c0 CHECK (id <> -1) NOT VALID;
@@ -151,7 +155,8 @@ PREPARED = """
 
 
 def create_script():
-    return FIXED + ''.join(subject.create for subject in SUBJECTS.values())
+    """It gives the same rows on every server."""
+    return 'SELECT setseed(0);' + FIXED + ''.join(subject.create for subject in SUBJECTS.values())
 
 
 def tables_of(subjects):

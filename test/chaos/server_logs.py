@@ -5,6 +5,7 @@ import time
 from datetime import datetime
 from pathlib import Path
 
+from cluster import ODD_DATABASE, ODD_OWNER
 from servers import stack_trace
 
 _MESSAGE = re.compile(
@@ -73,7 +74,8 @@ class ServerLogs:
             data = log.read()
         data = data[:data.rfind(b'\n') + 1]
         self.offsets[node] += len(data)
-        text = data.decode(errors='replace')
+        # summary_of() could not tell where a name with quotes ends.
+        text = data.decode(errors='replace').replace(ODD_DATABASE, 'app').replace(ODD_OWNER, 'app')
         for trap in re.finditer(r'TRAP: (.*?)(, PID.*)?$', text, re.MULTILINE):
             self.journal.report('crash', trap[1], f'{node.name} {text[trap.start():trap.start() + 3000]}')
         for message in _MESSAGE.finditer(text):

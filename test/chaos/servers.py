@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 import psycopg
+from psycopg.conninfo import make_conninfo
 
 from sessions import first_line
 
@@ -66,7 +67,7 @@ class Server:
         self.name, self.directory, self.host, self.journal = name, directory, host, journal
         self.disk = disk
         self.data, self.log = (disk.directory if disk else directory) / name, directory / f'{name}.log'
-        self.settings, self.environment = settings, {}
+        self.settings, self.environment = settings, {'PGPASSFILE': str(directory / f'{name}.pgpass')}
         self.undo_log = directory / f'{name}.undo' if can_lose_power else None
         self.log.touch()
 
@@ -76,7 +77,7 @@ class Server:
             subprocess.run([BIN / 'initdb', '--no-sync', '--auth=trust', '--username=postgres',
                             '--encoding=UTF8', '--locale=C', template], check=True, stdout=subprocess.DEVNULL)
             with open(template / 'pg_hba.conf', 'a') as rules:
-                rules.write('host all all 10.213.0.0/24 trust\n')
+                rules.write('host all all 10.213.0.0/24 trust\nhost replication all 10.213.0.0/24 trust\n')
         shutil.rmtree(self.data, ignore_errors=True)
         shutil.copytree(template, self.data)
         self._configure()
@@ -99,16 +100,45 @@ class Server:
             file.write(f"{SETTINGS}{self.settings}\nlisten_addresses = '{self.host.address}'\n"
                        f"port = {self.host.port}\nunix_socket_directories = '{self.directory}'\n"
                        f"cluster_name = '{self.name}'\nfsync = {'on' if self.undo_log else 'off'}\n")
+        self._begin_undo_log()
+
+    def _begin_undo_log(self):
+        """What the stopped server has on its disk counts as durable."""
         if self.undo_log:
             self.undo_log.unlink(missing_ok=True)
             subprocess.run([PROGRAMS / 'power_loss', 'make', self.undo_log, '256'], check=True)
-            self.environment.update(LD_PRELOAD=str(PROGRAMS / 'power_loss_shim.so'),
-                                    POWER_LOSS_LOG=str(self.undo_log), POWER_LOSS_DATA=str(self.data))
+
+    def quorumctl(self, command, *arguments):
+        """Runs it as on the node's machine.  Returns None, or else its output.
+
+        A power cut cannot be simulated across a change of the data directory.  So the server must not be
+        recording, and restart_recording() must follow.
+        """
+        done = subprocess.run([*self.host.enter, PROGRAMS / 'quorumctl', command, '-D', self.data, '--bindir', BIN,
+                               '--username', 'postgres', '--log', self.log, '--name', self.name,
+                               '--host', self.address(), '--password-file', self.directory / 'peer.pw', *arguments],
+                              env=os.environ | self.environment, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors='replace')
+        for line in done.stdout.splitlines():
+            self.journal.trace(f'quorumctl {command} on {self.name}: {line}')
+        return f'exit code {done.returncode}: {done.stdout}' if done.returncode else None
+
+    def restart_recording(self):
+        if self.undo_log:
+            if not self.shut_down():
+                self.journal.report('hang', 'a fast shutdown does not end', self.name, fatal=True)
+            self._begin_undo_log()
+            self.start()
 
     # ---- processes
 
-    def start(self):
-        command = [*self.host.enter, 'env', *(f'{name}={value}' for name, value in self.environment.items()),
+    def start(self, recording=True):
+        """A server that can lose power records how to undo its writes."""
+        environment = self.environment
+        if self.undo_log and recording:
+            environment = environment | dict(LD_PRELOAD=PROGRAMS / 'power_loss_shim.so',
+                                             POWER_LOSS_LOG=self.undo_log, POWER_LOSS_DATA=self.data)
+        command = [*self.host.enter, 'env', *(f'{name}={value}' for name, value in environment.items()),
                    BIN / 'pg_ctl', '--core-files', '-D', self.data, '-l', self.log, '-w', 'start']
         if not wait_for(lambda: self.postmaster() or subprocess.run(command, capture_output=True).returncode == 0,
                         20):
@@ -157,8 +187,11 @@ class Server:
 
     # ---- connections
 
+    def address(self):
+        return f'{self.host.address}:{self.host.port}'
+
     def conninfo(self, dbname='postgres'):
-        return f'host={self.directory} port={self.host.port} dbname={dbname} user=postgres'
+        return make_conninfo(host=str(self.directory), port=self.host.port, dbname=dbname, user='postgres')
 
     def peer_conninfo(self, user='quorum_link'):
         return f'host={self.host.address} port={self.host.port} dbname=postgres user={user}'
@@ -167,18 +200,18 @@ class Server:
         options = dict(application_name='driver', connect_timeout=15) | options
         return psycopg.connect(self.conninfo(), autocommit=True, prepare_threshold=None, **options)
 
-    def sql(self, text, seconds=PATIENCE, dbname='postgres'):
+    def sql(self, text, seconds=PATIENCE, dbname='postgres', user='postgres'):
         """The rows of the last statement, or [] if it has none."""
-        with self.connect(dbname=dbname, options=f'-c statement_timeout={seconds}s') as connection:
+        with self.connect(dbname=dbname, user=user, options=f'-c statement_timeout={seconds}s') as connection:
             cursor = connection.execute(text)
             while cursor.nextset():
                 pass
             return cursor.fetchall() if cursor.description is not None else []
 
-    def attempt(self, text, seconds=20, dbname='postgres'):
+    def attempt(self, text, seconds=20, dbname='postgres', user='postgres'):
         """The same, but None after an error."""
         try:
-            return self.sql(text, seconds, dbname)
+            return self.sql(text, seconds, dbname, user)
         except psycopg.Error as error:
             self.journal.trace(f'{self.name} driver: {text} ! {error.sqlstate} {first_line(error)}')
             return None

@@ -122,7 +122,8 @@ class Session:
                                              result.error_message.decode(errors='replace').strip())
             else:
                 self.rows_changed = result.command_tuples
-                rows = [tuple((result.get_value(row, column) or b'').decode() for column in range(result.nfields))
+                rows = [tuple((result.get_value(row, column) or b'').decode(errors='replace')
+                              for column in range(result.nfields))
                         for row in range(min(result.ntuples, 5))]
         if failure or not self.is_open():
             raise failure or Failure(None, 'the connection was lost')

@@ -19,6 +19,11 @@ class Kind:
     statements: list
     needs_extension: bool = False       # so it is left out of the control run on a plain server
     home_only: bool = False             # it works only in quorum.database
+    setups: str = ''                    # that draw it.  By default all do, but `marked` draws no DDL
+    by_owner: bool = False              # maintenance that needs no superuser
+
+
+ALL_SETUPS = 'server marked other'
 
 
 ROWS = {
@@ -169,6 +174,17 @@ ROWS = {
     'renew': Kind('keyless', [
         f'{empty} ; INSERT INTO keyless (id, n) SELECT g % 20, {{x}} FROM generate_series(0, 59) g'
         for empty in ('TRUNCATE keyless', 'TRUNCATE keyless ; TRUNCATE keyless, audit')]),
+    'accents': Kind('kv', ["UPDATE kv SET v = chr(233) || 'ö' WHERE id = {a}"]),
+    # Each server's own rows, which refer to shared ones.  setups.py has these objects.
+    'site-rows': Kind('acct kv', [
+        'INSERT INTO site.orders (account) VALUES ({k})',
+        'DELETE FROM site.orders WHERE account = {k}',
+        'UPDATE site.kv SET v = {r} WHERE id = {a}'], setups='marked'),
+    'newly-marked-rows': Kind('bill', [
+        'INSERT INTO m{old} (id, n) VALUES ({a}, {b}) ON CONFLICT (id) DO UPDATE SET n = excluded.n',
+        'DELETE FROM m{old} WHERE id = {a}',
+        'UPDATE hen SET n = {r} WHERE id = {x}',
+        'UPDATE site.bill SET v = {r} WHERE id = {k}'], setups='marked'),
 }
 
 DDL = {
@@ -176,14 +192,14 @@ DDL = {
         'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int',
         'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int DEFAULT {a}',
         'ALTER TABLE {t} RENAME x{old} TO x{new}',
-        'ALTER TABLE {t} DROP IF EXISTS x{old}']),
+        'ALTER TABLE {t} DROP IF EXISTS x{old}'], setups=ALL_SETUPS),
     'rewrite': Kind('', [
         'ALTER TABLE {t} ADD IF NOT EXISTS x{new} int DEFAULT random() * 100',
         'ALTER TABLE {t} ADD IF NOT EXISTS x{new} serial',
         'ALTER TABLE {t} ALTER x{old} TYPE bigint',
         'ALTER TABLE {t} ALTER x{old} TYPE int USING {a}',
         'ALTER TABLE {t} DROP IF EXISTS x{old} CASCADE',
-        'ALTER TABLE {s} SET UNLOGGED ; ALTER TABLE {s} SET LOGGED']),
+        'ALTER TABLE {s} SET UNLOGGED ; ALTER TABLE {s} SET LOGGED'], setups=ALL_SETUPS),
     'index': Kind('', [
         'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (n)',
         'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (twice(n))',
@@ -195,20 +211,20 @@ DDL = {
         'CREATE UNIQUE INDEX IF NOT EXISTS {t}_i{new} ON {t} ((coalesce(n, id) % 64)) WHERE id < 8',
         'DROP INDEX IF EXISTS {t}_i{old} CASCADE',
         'ALTER TABLE {s} ADD CONSTRAINT c{new} UNIQUE (n)',
-        'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS c{old}']),
+        'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS c{old}'], setups=ALL_SETUPS),
     'constraint': Kind('', [
         'ALTER TABLE {t} ADD CONSTRAINT c{new} CHECK (id <> {a} + 3 * {b} + 60)',
         'ALTER TABLE {t} ADD CONSTRAINT c{new} CHECK (id <> {a}) NOT VALID',
         'ALTER TABLE {t} VALIDATE CONSTRAINT c{old}',
         'ALTER TABLE {s} ADD CONSTRAINT c{new} FOREIGN KEY (id) REFERENCES kv '
         'ON DELETE CASCADE ON UPDATE CASCADE',
-        'ALTER TABLE {t} DROP CONSTRAINT IF EXISTS c{old}']),
+        'ALTER TABLE {t} DROP CONSTRAINT IF EXISTS c{old}'], setups=ALL_SETUPS),
     'key': Kind('', [
         'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS {s}_pkey',
         'ALTER TABLE {s} DROP CONSTRAINT IF EXISTS {s}_pkey ; ALTER TABLE {s} ADD PRIMARY KEY (id)',
         'ALTER TABLE {t} REPLICA IDENTITY FULL',
         'ALTER TABLE {s} ALTER id TYPE bigint',
-        'ALTER TABLE {s} ALTER id TYPE int']),
+        'ALTER TABLE {s} ALTER id TYPE int'], setups=ALL_SETUPS),
     'table': Kind('scratch', [
         'DROP TABLE IF EXISTS {s} CASCADE ; CREATE TABLE {s} (id int PRIMARY KEY, n int, v text)',
         'DROP TABLE IF EXISTS {s} CASCADE ; CREATE TABLE {s} AS SELECT id, n, v FROM kv',
@@ -258,8 +274,8 @@ DDL = {
         'REVOKE SELECT ON {t} FROM PUBLIC']),
     'owner': Kind('scratch', [
         'ALTER TABLE {s} OWNER TO o{z}',
-        'REASSIGN OWNED BY o{z} TO app',
-        'REASSIGN OWNED BY o{z} TO app ; DROP OWNED BY o{z}',
+        'REASSIGN OWNED BY o{z} TO CURRENT_USER',
+        'REASSIGN OWNED BY o{z} TO CURRENT_USER ; DROP OWNED BY o{z}',
         'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO o{z}',
         'CREATE TABLE IF NOT EXISTS aux.n{new} (LIKE {t} INCLUDING ALL)',
         'DROP TABLE IF EXISTS aux.n{old} CASCADE',
@@ -280,7 +296,7 @@ DDL = {
         'ALTER TABLE ser ALTER id RESTART WITH {r}',
         'CREATE SEQUENCE IF NOT EXISTS s{new}',
         "SELECT nextval('s{old}')",
-        'DROP SEQUENCE IF EXISTS s{old}']),
+        'DROP SEQUENCE IF EXISTS s{old}'], setups=ALL_SETUPS),
     # PostgreSQL chooses among equal indexes and constraints by OID, whose order differs on a joined node.
     'twins': Kind('family part kv', [
         'CREATE UNIQUE INDEX IF NOT EXISTS parent_i{new} ON parent (id)',
@@ -323,7 +339,64 @@ DDL = {
             "PERFORM setval('loose', -1)",
             'ALTER TABLE {t} ADD IF NOT EXISTS y serial; UPDATE {t} SET n = {r} WHERE id = {a}',
             'TRUNCATE {t} CASCADE',
-            'DROP TABLE {t} CASCADE')]),
+            'DROP TABLE {t} CASCADE')], setups=ALL_SETUPS),
+    'accented-column': Kind('', [
+        '''ALTER TABLE {t} ADD IF NOT EXISTS "é" text DEFAULT 'ö{r}' ''',
+        'ALTER TABLE {t} DROP IF EXISTS "é"'], setups=ALL_SETUPS),
+
+    # On marked tables.  No local object that would block one of these statements outlives a transaction.
+    'marked-default': Kind('', [
+        'ALTER TABLE {t} ALTER n SET DEFAULT {a}',
+        'ALTER TABLE {t} ALTER n DROP DEFAULT',
+        'UPDATE {t} SET x{old} = 0 WHERE x{old} IS NULL ; '
+        'ALTER TABLE {t} ALTER x{old} SET DEFAULT {a}, ALTER x{old} SET NOT NULL',
+        'ALTER TABLE {t} ALTER x{old} DROP NOT NULL'], setups='marked'),
+    'marked-type': Kind('', [
+        'ALTER TABLE {t} ALTER n TYPE bigint',
+        'ALTER TABLE {t} ALTER n TYPE int',
+        'ALTER TABLE {t} ALTER n TYPE int USING (n + {r}) % 1000000'], setups='marked'),
+    'marked-rename': Kind('scratch', [
+        'ALTER TABLE t0 RENAME TO tx ; ALTER TABLE t1 RENAME TO t0 ; ALTER TABLE tx RENAME TO t1',
+        'ALTER TABLE bill RENAME TO invoice',
+        'ALTER TABLE invoice RENAME TO bill',
+        'ALTER TABLE m{old} RENAME TO m{new}',
+        'ALTER TABLE {t} RENAME v TO note ; ALTER TABLE {t} RENAME note TO v',
+        'ALTER TABLE {t} RENAME CONSTRAINT c{old} TO c{new}',
+        'ALTER INDEX IF EXISTS {t}_i{old} RENAME TO {t}_i{new}',
+        'ALTER TABLE {s} SET SCHEMA aux ; ALTER TABLE aux.{s} SET SCHEMA public'], setups='marked'),
+    'marked-cascade': Kind('', [
+        'ALTER TABLE {t} ADD IF NOT EXISTS w{z} int DEFAULT {a}',
+        'CREATE OR REPLACE VIEW site.local_{node}_{t}_w{z} AS SELECT w{z} FROM {t}',
+        'CREATE POLICY local_{node}_w{z} ON {s} USING (v IS NULL)',
+        'CREATE OR REPLACE VIEW site.local_{node}_{s} AS SELECT v FROM {s}',
+        'ALTER TABLE {t} DROP IF EXISTS w{z} CASCADE',
+        'DROP TABLE IF EXISTS m{old} CASCADE'], setups='marked'),
+    'mark-new': Kind('scratch', [
+        'DROP TABLE IF EXISTS {s} CASCADE ; CREATE TABLE {s} (id int PRIMARY KEY, n int, v text) ; '
+        "SELECT quorum.replicate('{s}')",
+        'CREATE TABLE m{new} (id serial PRIMARY KEY, n int, v text) ; '
+        "INSERT INTO m{new} (n) SELECT generate_series(0, {a}) ; SELECT quorum.replicate('m{new}')",
+        'CREATE TABLE m{new} (id int PRIMARY KEY, n int, v text, k int REFERENCES acct) ; '
+        "SELECT quorum.replicate('m{new}') ; INSERT INTO m{new} (id, k) VALUES ({a}, {k})",
+        'ALTER TABLE m{old} ADD x{new} int DEFAULT {a}',
+        'DROP TABLE IF EXISTS m{old} CASCADE'], setups='marked'),
+    'mark-cycle': Kind('', [
+        'CREATE TABLE hen (id int PRIMARY KEY, n int, egg int) ; '
+        'CREATE TABLE egg (id int PRIMARY KEY, hen int REFERENCES hen) ; '
+        'INSERT INTO hen SELECT g, g, g FROM generate_series(0, 3) g ; INSERT INTO egg SELECT id, id FROM hen ; '
+        "ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg ; SELECT quorum.replicate_tables('{{hen,egg}}')",
+        'ALTER TABLE egg ADD x{new} int DEFAULT {a}',
+        'DROP TABLE IF EXISTS hen, egg CASCADE'], setups='marked'),
+    # These stay on their node, also in a transaction with the others.
+    'site-objects': Kind('', [
+        'CREATE INDEX IF NOT EXISTS local_{node}_{t}_i{new} ON {t} (n)',
+        'CREATE INDEX IF NOT EXISTS local_{node}_{t}_i{new} ON {t} (x{old})',
+        'DROP INDEX IF EXISTS local_{node}_{t}_i{old}',
+        'CREATE OR REPLACE TRIGGER local_{node}_g AFTER UPDATE ON {t} FOR EACH ROW EXECUTE FUNCTION note()',
+        'DROP TRIGGER IF EXISTS local_{node}_g ON {t}',
+        'GRANT SELECT ON {t} TO o{z}',
+        'ALTER TABLE {t} SET (autovacuum_enabled = on)',
+        'REINDEX TABLE {t}'], setups='marked'),
 }
 
 # Statements that cannot run in a transaction block.
@@ -336,7 +409,13 @@ STANDALONE = {
         'DROP INDEX CONCURRENTLY IF EXISTS {t}_i{old}']),
     'reindex-concurrently': Kind('', [
         'REINDEX TABLE CONCURRENTLY {t}',
-        'REINDEX INDEX CONCURRENTLY {t}_i{old}']),
+        'REINDEX INDEX CONCURRENTLY {t}_i{old}'], setups=ALL_SETUPS),
+    # The name of a local index must not be taken for a shared one.
+    'marked-concurrently': Kind('', [
+        'CREATE INDEX CONCURRENTLY IF NOT EXISTS local_{node}_{t}_i{new} ON {t} (n)',
+        'CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS {t}_i{new} ON {t} (n, id)',
+        'CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS {t}_i{new} ON {t} ((coalesce(n, id) % 64)) WHERE id < 8',
+        'DROP INDEX CONCURRENTLY IF EXISTS {t}_i{old}'], setups='marked'),
     'detach-concurrently': Kind('part', [
         'ALTER TABLE part DETACH PARTITION part1 CONCURRENTLY',
         'ALTER TABLE part DETACH PARTITION part1 FINALIZE',
@@ -344,8 +423,8 @@ STANDALONE = {
         'ALTER TABLE part ATTACH PARTITION part1 FOR VALUES FROM (10) TO (20)']),
     'vacuum': Kind('', [
         'VACUUM FULL {t}', 'CLUSTER {t} USING {t}_pkey', 'VACUUM (FREEZE) {t}', 'ANALYZE {t}',
-        'VACUUM ANALYZE {t}']),
-    'procedure': Kind('kv', ['CALL steps({a})', 'DISCARD ALL']),
+        'VACUUM ANALYZE {t}'], setups=ALL_SETUPS),
+    'procedure': Kind('kv', ['CALL steps({a})', 'DISCARD ALL'], setups=ALL_SETUPS),
 }
 
 KINDS = ROWS | DDL | STANDALONE
@@ -356,10 +435,10 @@ _LOCAL = "SET LOCAL quorum.ddl = 'local'; "
 MAINTENANCE = {
     'node-vacuum': Kind('', [
         'VACUUM FULL {t}', 'REINDEX TABLE {t}', 'REINDEX TABLE CONCURRENTLY {t}', 'VACUUM {t}',
-        'ANALYZE {t}', 'CHECKPOINT']),
+        'ANALYZE {t}', 'CHECKPOINT'], by_owner=True),
     'second-try': Kind('', [
         'SET statement_timeout = 1{k} ; REINDEX TABLE CONCURRENTLY {t} ; RESET statement_timeout ; ' + rebuild
-        for rebuild in ('REINDEX TABLE CONCURRENTLY {t}', 'REINDEX TABLE {t}', 'VACUUM FULL {t}')]),
+        for rebuild in ('REINDEX TABLE CONCURRENTLY {t}', 'REINDEX TABLE {t}', 'VACUUM FULL {t}')], by_owner=True),
     'catalog-vacuum': Kind('', [
         'VACUUM FULL pg_largeobject', 'VACUUM pg_class', 'VACUUM (FREEZE) pg_attribute',
         'VACUUM FULL quorum.replicated_table', 'VACUUM'], needs_extension=True),
@@ -373,7 +452,7 @@ MAINTENANCE = {
         _LOCAL + 'DROP VIEW IF EXISTS local_{node}_v{old}',
         _LOCAL + 'CREATE TABLE IF NOT EXISTS local_{node}_t{new} AS SELECT id, v FROM {t}',
         _LOCAL + 'ALTER TABLE IF EXISTS local_{node}_t{old} ALTER id TYPE bigint USING id + 1',
-        _LOCAL + 'DROP TABLE IF EXISTS local_{node}_t{old}'], needs_extension=True),
+        _LOCAL + 'DROP TABLE IF EXISTS local_{node}_t{old}'], needs_extension=True, setups='other'),
     'slots': Kind('', [
         "SELECT pg_create_logical_replication_slot('s{z}', 'test_decoding')",
         "SELECT pg_drop_replication_slot('s{z}')"]),

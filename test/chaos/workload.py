@@ -1,4 +1,5 @@
 """The clients of an episode, and the ledger of what they were told."""
+import contextlib
 import functools
 import itertools
 import random
@@ -6,6 +7,7 @@ import re
 import time
 
 import schema
+from cluster import identifier
 from sessions import PROTOCOLS, Failure, Session
 from statements import DDL, KINDS, MAINTENANCE, READS, ROWS, STANDALONE, draw_values, fill, literal
 
@@ -42,7 +44,7 @@ class Ledger:
 
 class Client:
     """Repeats step() in a session, which it opens again on any node when it is lost."""
-    user, writes, think_time = 'app', True, 0.03
+    user, writes, think_time = None, True, 0.03     # by default, the application's owner
 
     def __init__(self, episode, seed):
         self.episode, self.plan, self.rng = episode, episode.plan, random.Random(seed)
@@ -68,8 +70,8 @@ class Client:
 
     def connect(self):
         rng = self.rng
-        self.session = Session(rng.choice(self.cluster.data_nodes), self.journal, self.user, rng.choice(PROTOCOLS),
-                               dbname=self.cluster.database,
+        self.session = Session(rng.choice(self.cluster.data_nodes), self.journal, self.user or self.cluster.owner,
+                               rng.choice(PROTOCOLS), dbname=self.cluster.database,
                                target_session_attrs='read-write' if self.writes else 'any')
         try:
             if self.writes:
@@ -149,8 +151,8 @@ class Client:
             # A rewrite of the table hides its rows from older snapshots.  Half a transfer must not commit.
             if statement.text.startswith('UPDATE acct') and self.session.rows_changed != 1:
                 self.session.sql('SELECT 1 / 0')
-            if 'INTO numbers' in statement.text or (
-                    "nextval('loose')" in statement.text and not self.cluster.was_multi_primary):
+            if 'INTO numbers' in statement.text or ("nextval('loose')" in statement.text and not (
+                    self.cluster.was_multi_primary or self.cluster.layout.setup == 'marked')):
                 numbers.append((statement.text, rows[0][0]))
         return numbers
 
@@ -211,12 +213,48 @@ class Release(Client):
             self.session.close()
 
 
+class Marker(Client):
+    """Creates a table and a view of it on each server that answers, and then marks the table."""
+    think_time = 3
+
+    def connect(self):
+        """Each step does that."""
+
+    def step(self):
+        rng, cluster = self.rng, self.cluster
+        table, rows, differ = f'copy{rng.randrange(10 ** 9)}', rng.choice([0, 5, 500]), rng.random() < 0.3
+        *others, origin = rng.sample(cluster.nodes, len(cluster.nodes))
+        for node in others:
+            with contextlib.suppress(Failure):
+                self.run_on(node, self.definition(table, rows + differ * rng.randrange(-2, 3)))
+        self.run_on(origin, self.definition(table, rows))
+        self.run_on(origin, f"SELECT quorum.replicate_tables('{{{table}}}', overwrite => true)" if differ
+                    else f"SELECT quorum.replicate('{table}')")
+        cluster.marked.add(table)
+        self.journal.counts['marked copies'] += 1
+        self.run_on(origin, f'INSERT INTO {table} VALUES (-1)')
+
+    @staticmethod
+    def definition(table, rows):
+        return (f'CREATE TABLE {table} (id int PRIMARY KEY, v text); CREATE VIEW site.{table} AS TABLE {table};'
+                f'INSERT INTO {table} SELECT g, md5(g::text) FROM generate_series(1, {rows}) g;'
+                f"INSERT INTO site.inventory VALUES ('view {table}')")
+
+    def run_on(self, node, text):
+        self.session = Session(node, self.journal, self.cluster.owner)
+        with contextlib.closing(self.session):
+            self.session.sql(text)
+
+
 class Maintainer(Client):
     user, writes, think_time = 'postgres', False, 1
 
     def step(self):
-        self.session.sql('SET default_transaction_read_only = off')
-        for statement in self.draw(MAINTENANCE[self.rng.choice(self.plan.maintenance)].statements):
+        kind = MAINTENANCE[self.rng.choice(self.plan.maintenance)]
+        self.session.sql('SET default_transaction_read_only = off; RESET ROLE')
+        if kind.by_owner and self.cluster.layout.setup != 'other':
+            self.session.sql(f'SET ROLE {identifier(self.cluster.owner)}')
+        for statement in self.draw(kind.statements):
             try:
                 self.session.run(statement)
             except Failure as failure:
@@ -234,7 +272,8 @@ class Reader(Client):
         is_local = rng.random() < 0.3 and not self.cluster.layout.plain
         level = rng.choice(['READ COMMITTED', 'READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE READ ONLY'])
         session.sql(f'BEGIN ISOLATION LEVEL {level}' + "; SET LOCAL quorum.read_consistency = 'local'" * is_local)
-        if row and not is_local and not session.run(*fill('SELECT 1 FROM ledger WHERE id = {r}', dict(r=row))):
+        ledger = rng.choice(['ledger', 'site.ledger']) if self.cluster.layout.setup == 'marked' else 'ledger'
+        if row and not is_local and not session.run(*fill(f'SELECT 1 FROM {ledger} WHERE id = {{r}}', dict(r=row))):
             self.journal.report('read', 'an acknowledged commit is not seen', (session.label, row, level))
 
         (total, count), = session.run(literal('SELECT sum(balance), count(*) FROM acct'))

@@ -1,0 +1,131 @@
+"""The two set-ups that users run: the whole server, and marked tables on independent servers."""
+import schema
+from cluster import Cluster, identifier
+
+# Each server has these before it joins, because a new member receives its donor's triggers with a table.
+_SITE = """
+    CREATE SCHEMA site;
+    CREATE TABLE site.inventory (object text PRIMARY KEY);
+    CREATE TABLE site.written (id bigint PRIMARY KEY);
+    CREATE TABLE site.orders (id serial PRIMARY KEY, account int);
+    INSERT INTO site.orders (account) SELECT generate_series(0, 9);
+    CREATE FUNCTION site.note_written() RETURNS trigger LANGUAGE plpgsql AS
+        $$BEGIN INSERT INTO site.written VALUES (NEW.id) ON CONFLICT DO NOTHING; RETURN NULL; END$$;
+    ALTER TABLE numbers ADD tag uuid PRIMARY KEY DEFAULT gen_random_uuid();
+"""
+
+# A view in the schema site has the name of its table.  No statement changes the columns that these use.
+VIEWS = {'ledger': 'id', 'acct': 'id, balance', 'kv': 'id, v', 'child': 'id, parent', 'big': 'id, v', 'bill': 'id, v'}
+
+# The objects that depend on marked tables.  A new member may have received some of them from its donor.
+_DEPENDENTS = """
+    ALTER TABLE site.orders ADD CONSTRAINT kept_{node} FOREIGN KEY (account) REFERENCES acct;
+    CREATE OR REPLACE TRIGGER kept_{node} AFTER INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION site.note_written();
+    CREATE INDEX IF NOT EXISTS kept_{node}_kv ON kv (v, id);
+    CREATE INDEX IF NOT EXISTS kept_{node}_wide ON wide (n);
+    ALTER TABLE kv ENABLE ROW LEVEL SECURITY;
+    DROP POLICY IF EXISTS kept_{node} ON kv;
+    CREATE POLICY kept_{node} ON kv USING (v IS DISTINCT FROM '{node}');
+    GRANT REFERENCES ON kv TO o0;
+    DO $$BEGIN
+        EXECUTE format('CREATE VIEW site.bill AS SELECT id, v FROM %s',
+                       coalesce(to_regclass('bill'), to_regclass('invoice')));
+    END$$;
+""" + ''.join(f'CREATE VIEW site.{table} AS SELECT {columns} FROM {table};'
+              for table, columns in VIEWS.items() if table != 'bill')
+
+# Describes the objects that a server must keep.  site.inventory has the lines from when they were created.
+KEPT_OBJECTS = """
+    SELECT 'view ' || relname FROM pg_class WHERE relnamespace = 'site'::regnamespace AND relkind = 'v' UNION ALL
+    SELECT concat_ws(' ', 'key', conname, confrelid::regclass, convalidated) FROM pg_constraint
+    WHERE conname ~ '^kept_' UNION ALL
+    SELECT concat_ws(' ', 'trigger', tgname, tgrelid::regclass, tgenabled) FROM pg_trigger
+    WHERE tgname ~ '^kept_' UNION ALL
+    SELECT concat_ws(' ', 'index', indexrelid::regclass, indrelid::regclass, indisvalid) FROM pg_index
+    WHERE indexrelid::regclass::text ~ '^kept_n._[a-z]+$' UNION ALL
+    SELECT concat_ws(' ', 'policy', polname, pg_get_expr(polqual, polrelid)) FROM pg_policy
+    WHERE polname ~ '^kept_' UNION ALL
+    SELECT concat_ws(' ', 'security', relrowsecurity, has_table_privilege('o0', oid, 'REFERENCES')) FROM pg_class
+    WHERE oid = 'public.kv'::regclass"""
+
+
+class WholeServer(Cluster):
+    """Built by the README's three commands, from a server that has the application's data."""
+
+    def create(self):
+        first, *others = self.nodes
+        for node in self.nodes:
+            node.initdb()
+        first.start(recording=False)
+        self.create_application(first)
+        first.sql('GRANT pg_checkpoint TO app')
+        self._must(first.quorumctl('init', '-d', 'postgres', '--peers', ','.join(node.address() for node in others),
+                                   '--restart', '--all-databases'))
+        first.sql('GRANT quorum_client TO app')
+        for node in others:
+            self._must(self.join_clone(node, first, '--replace-data'))
+        for node in reversed(self.nodes):
+            node.restart_recording()
+
+    @staticmethod
+    def _must(error):
+        if error:
+            raise RuntimeError(f'quorumctl has failed with {error}')
+
+    def join_clone(self, node, via, option):
+        """Returns None if the node is a voter or waits for a third one, or else the error."""
+        error = node.quorumctl('join', '--via', via.peer_conninfo(), option)
+        # This code says that the node has joined, while a fault has hit another.  The oracles judge the rest.
+        return None if error and error.startswith('exit code 6:') else error
+
+
+class MarkedTables(Cluster):
+    """Three servers with their own data, which share the tables of schema.MARKED."""
+
+    def __init__(self, layout, directory, journal):
+        super().__init__(layout, directory, journal)
+        self.marked = set(schema.MARKED)    # and those that the clients have marked
+        self.replaced = set()               # the nodes that have lost their own rows
+
+    def create(self):
+        first, *others = self.nodes
+        with_copies = self.nodes if self.layout.equal_copies else [first]
+        for node in self.nodes:
+            self._install(node, node in with_copies)
+        first.sql(f"SELECT quorum.create_cluster('n1', '{first.peer_conninfo()}', 'any')")
+        for node in others:
+            node.sql(self._join_statement(node, first))
+        if self.layout.equal_copies:
+            for node in self.nodes:
+                self._add_dependents(node)
+            first.sql(f"SELECT quorum.replicate_tables('{{{','.join(schema.MARKED)}}}')", user=self.owner)
+        else:
+            for table in schema.MARKED:
+                first.sql(f"SELECT quorum.replicate('{table}')", user=self.owner)
+            (index,), = first.sql('SELECT chosen_index FROM quorum.status')
+            for node in self.nodes:
+                node.sql(f'SELECT quorum.wait_for({index})')
+                self._add_dependents(node)
+
+    def _install(self, node, has_copies):
+        super().install(node)
+        self.create_application(node, _SITE + f"DROP TABLE {', '.join(schema.MARKED)};" * (not has_copies))
+        node.sql(f'GRANT quorum_client, quorum_admin, pg_checkpoint TO {identifier(self.owner)};'
+                 'CREATE ROLE bystander LOGIN; CREATE SCHEMA AUTHORIZATION bystander')
+
+    def install(self, node):
+        self.replaced.add(node)
+        self._install(node, has_copies=False)
+
+    def _dependents_script(self, node):
+        return _DEPENDENTS.format(node=node.name) + f'INSERT INTO site.inventory {KEPT_OBJECTS} ON CONFLICT DO NOTHING'
+
+    def _add_dependents(self, node):
+        node.sql(self._dependents_script(node), user=self.owner)
+
+    def finish_join(self, node):
+        return (node.attempt("SELECT FROM site.inventory WHERE object = 'view ledger'")
+                or node.attempt(self._dependents_script(node), user=self.owner) is not None)
+
+
+CLUSTERS = {'server': WholeServer, 'marked': MarkedTables, 'other': Cluster}
