@@ -18,6 +18,13 @@ _TABLES = """
     CREATE TABLE bystander.{name}_count (id int PRIMARY KEY, n int);
     INSERT INTO bystander.{name}_count VALUES (1, 0);"""
 
+# PostgreSQL does not say beforehand which tables such code will use, but it needs no quorum either.
+_LOCAL_CODE = """
+    CREATE FUNCTION bystander.keep() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RETURN NEW; END$$;
+    CREATE TRIGGER keep BEFORE INSERT ON bystander.site_receipt FOR EACH ROW EXECUTE FUNCTION bystander.keep();
+    CREATE FUNCTION bystander.has(bigint) RETURNS boolean LANGUAGE plpgsql AS
+        $$BEGIN RETURN EXISTS (SELECT FROM bystander.site_receipt WHERE id = $1); END$$;"""
+
 # The node is None if no server has accepted the connection.
 Attempt = collections.namedtuple('Attempt', 'node began ended failure')
 
@@ -45,7 +52,7 @@ class Receipts(Ledger):
             wait_for(lambda: node.attempt(f'TABLE bystander.{self.name}_count', dbname=self.database))
 
     def check(self):
-        for node in self.cluster.data_nodes:
+        for node in self.cluster.data_nodes if self.outcomes else []:
             self.check_node(node)
 
     def check_node(self, node):
@@ -59,12 +66,36 @@ class Receipts(Ledger):
                                         (node.name, wrong, count, len(rows)), fatal=True)
 
 
+class LocalReceipts(Receipts):
+    """The same for tables that only one server has, beside marked ones."""
+    _EXIST = "SELECT FROM pg_class WHERE relname = 'site_receipt'"
+
+    def __init__(self, cluster, node):
+        super().__init__(cluster)
+        self.node, self.name = node, 'site_receipt'
+
+    def create_if_missing(self, session):
+        if not session.sql(self._EXIST):
+            self._forget_if_replaced()
+            session.sql(_TABLES.format(name=self.name) + _LOCAL_CODE)
+
+    def _forget_if_replaced(self):
+        if self.node in self.cluster.replaced:
+            self.outcomes, self.last_acknowledged = {}, None
+
+    def check(self):
+        if not self.node.sql(self._EXIST):
+            self._forget_if_replaced()
+        if self.outcomes:
+            self.check_node(self.node)
+
+
 class Bystander:
     """Writes wherever the host list leads it, and reads the row back on any node."""
 
-    def __init__(self, episode, seed):
+    def __init__(self, episode, seed, receipts):
         self.episode, self.cluster, self.journal = episode, episode.cluster, episode.journal
-        self.rng, self.receipts = random.Random(seed), episode.oracles.receipts
+        self.rng, self.receipts = random.Random(seed), receipts
         self.sessions, self.attempts = {}, []
         self.well_at = {}       # by session: when it last worked.  A fault since then may have closed it.
 
@@ -126,13 +157,16 @@ class Bystander:
     def explain(self, attempt):
         return self.episode.outages.explain(attempt.node, attempt.began, attempt.ended)
 
+    def explain_overload(self, attempt):
+        return self.episode.outages.overload.explain(attempt.began, attempt.ended)
+
     def judge(self):
         """Only after the episode is it known how long each outage lasted, and which node led."""
         counts = self.journal.counts
         for attempt in self.attempts:
             if cause := self.explain(attempt):
                 counts['bystander attempts during a fault'] += 1
-            elif attempt.failure and (cause := self.episode.outages.overload.explain(attempt.began, attempt.ended)):
+            elif attempt.failure and (cause := self.explain_overload(attempt)):
                 counts['bystander errors from overload'] += 1
             else:
                 counts['bystander attempts without excuse'] += 1
@@ -144,6 +178,26 @@ class Bystander:
                 self.journal.trace(f'EXCUSED by {cause}: {where}')
             else:
                 self.journal.report('bystander', f'{self.receipts.name}: {first_line(attempt.failure)}', where)
+
+
+class LocalBystander(Bystander):
+    """Uses no marked table, so only a fault of its own server may disturb it.  The loss of the quorum may not."""
+
+    def step(self):
+        self.attempt('writer', self.receipts.node, self.work)
+
+    def work(self, session):
+        self.receipts.create_if_missing(session)
+        self.write(session)
+        self.read(session)
+        session.sql(f'DO $$BEGIN ASSERT bystander.has({self.receipts.last_acknowledged}); END$$')
+
+    def explain(self, attempt):
+        return self.episode.outages.explain_local(attempt.node, attempt.began, attempt.ended)
+
+    def explain_overload(self, attempt):
+        """Local work has no timeouts."""
+        return None
 
 
 class ImpatientWriter(Client):

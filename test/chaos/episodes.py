@@ -7,7 +7,7 @@ import traceback
 from dataclasses import dataclass, field, replace
 
 import schema
-from bystander import Bystander, ImpatientWriter
+from bystander import Bystander, ImpatientWriter, LocalBystander
 from databases import Administrator
 from disturbances import RATES
 from faults import FAULTS, Nemesis
@@ -135,7 +135,8 @@ class Episode:
         actors += [Migrator] * rng.choice([1, 2, 2]) * bool(self.plan.ddl) + [Maintainer] * bool(self.plan.maintenance)
         actors += [Administrator] * bool(self.plan.databases) + [Marker] * self.plan.marks
         actors = [actor(self, rng.random()) for actor in [*actors, ImpatientWriter]]
-        bystanders = [Bystander(self, rng.random())]
+        bystanders = [Bystander(self, rng.random(), self.oracles.receipts)]
+        bystanders += [LocalBystander(self, rng.random(), receipts) for receipts in self.oracles.local_receipts]
         threads = [threading.Thread(name=f'{type(actor).__name__.lower()}{number}', daemon=True,
                                     target=self._run_actor, args=(actor,))
                    for number, actor in enumerate([*actors, *bystanders, *self.outages.watchers])]

@@ -9,7 +9,7 @@ import time
 import psycopg
 
 import schema
-from bystander import Receipts
+from bystander import LocalReceipts, Receipts
 from databases import DatabaseLedger, check_database_ledger, check_leftovers, read_databases
 from servers import BIN, PATIENCE, stack_trace, wait_for
 
@@ -150,6 +150,8 @@ class Oracles:
         self.cluster, self.journal, self.ledger, self.logs = cluster, cluster.journal, ledger, logs
         self.database, self.database_ledger = cluster.database, DatabaseLedger()
         self.receipts = Receipts(cluster)
+        self.local_receipts = [LocalReceipts(cluster, node) for node in cluster.nodes
+                               if cluster.layout.setup == 'marked']
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name
         self._describing_hang = threading.Lock()
@@ -236,8 +238,8 @@ class Oracles:
                                         (node.name, row), fatal=True)
 
     def check_bystander(self):
-        if self.receipts.outcomes:
-            self.receipts.check()
+        for receipts in [self.receipts, *self.local_receipts]:
+            receipts.check()
 
     def check_databases(self):
         if self.cluster.layout.instance:
