@@ -50,11 +50,10 @@ class Overload:
             before, then = threads, now
 
     def _longest_loss(self, began, ended):
-        """A wait is reported after its end, so later samples count too."""
+        """Of any thread between these times.  The kernel reports a wait only at its end."""
         seconds = collections.Counter()
         for at, thread, lost in self.losses:
-            if began <= at <= ended + ELECTION_TIMEOUT / 2:
-                seconds[thread] += lost
+            seconds[thread] += max(0, min(at, ended) - max(at - lost, began))
         return max(seconds.values(), default=0)
 
     def explain(self, began, ended):
