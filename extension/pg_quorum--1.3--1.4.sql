@@ -126,5 +126,7 @@ COMMENT ON TABLE quorum.table_ddl IS 'internal: the DDL that marked tables have 
 COMMENT ON COLUMN quorum.table_ddl.change_id IS 'a random number, the same on all nodes';
 COMMENT ON COLUMN quorum.table_ddl.place IS 'the order in which this node has run the statements';
 COMMENT ON COLUMN quorum.table_ddl.origin_node IS 'the node on which a client ran the statement';
+COMMENT ON COLUMN quorum.table_ddl.statement IS 'the text of the statement';
+COMMENT ON COLUMN quorum.table_ddl.record IS 'the statement as it was in the log';
 COMMENT ON COLUMN quorum.table_ddl.log_format IS 'the log format that is needed to read the record';
 GRANT SELECT ON quorum.table_ddl TO quorum_peer;

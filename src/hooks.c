@@ -25,6 +25,7 @@
 #include "parser/analyze.h"
 
 #include "api/cluster/member_notice.h"
+#include "api/replicate/table_check.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/home_only.h"
 #include "base/catalog/instance.h"
@@ -454,6 +455,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	validity_xact,				/* must see what the step above has done to an index */
 	concurrent_replay_xact,
 	analyzed_tables_xact,
+	table_check_xact,
 	definition_check_xact,		/* describes the result, so it follows all that change catalogs */
 
 	large_objects_xact,			/* only forgets its state */

@@ -27,6 +27,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "api/replicate/table_check.h"
@@ -35,6 +36,7 @@
 #include "base/util/internal_query.h"
 #include "log/rows/object_names.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/single_tables/table_ddl.h"
 
 static void
 refuse(int sqlstate, Relation relation, const char *detail, const char *hint)
@@ -292,4 +294,45 @@ table_shape(Oid relation_id)
 	Datum		values[1] = {ObjectIdGetDatum(relation_id)};
 
 	return internal_query_value("SELECT quorum.table_shape($1::regclass)", 1, types, values);
+}
+
+/* ---- after DDL on a marked table ---- */
+
+static void
+explain_commit_check(void *table_name)
+{
+	errcontext("checking the new definition of replicated table \"%s\" at COMMIT", (char *) table_name);
+}
+
+/* The other properties are local, or guard.c does not let them change. */
+static void
+check_altered_table(Oid relid)
+{
+	Relation	relation = table_open(relid, AccessShareLock);
+	ErrorContextCallback on_error = {error_context_stack, explain_commit_check, get_rel_name(relid)};
+	ListCell   *cell;
+
+	error_context_stack = &on_error;
+	check_indexes(relation);
+	check_columns(relation);
+	foreach(cell, copyObject(RelationGetFKeyList(relation)))
+		if (replicated_table_by_relid(lfirst_node(ForeignKeyCacheInfo, cell)->confrelid) == NULL)
+			refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table references a table which is not replicated.", NULL);
+	error_context_stack = on_error.previous;
+	table_close(relation, NoLock);
+}
+
+/* Not after each statement, so that a migration can drop the primary key and add another. */
+pg_attribute_hot void
+table_check_xact(XactEvent event)
+{
+	ListCell   *cell;
+
+	if (event != XACT_EVENT_PRE_COMMIT || table_ddl_altered() == NIL)
+		return;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, table_ddl_altered())
+		if (relation_is_single_table(lfirst_oid(cell)))
+			check_altered_table(lfirst_oid(cell));
+	PopActiveSnapshot();
 }

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/pg_list.h"
 #include "utils/relcache.h"
 
@@ -47,5 +48,8 @@ extern char *table_differs_reason(const char *schema_name, const char *table_nam
  * table with that could be replicated; NULL if there is nothing.
  */
 extern char *table_unshared_property(Relation relation);
+
+/* Called by hooks.c.  A marked table that the transaction has altered must still be replicable. */
+extern void table_check_xact(XactEvent event);
 
 #endif							/* QUORUM_TABLE_CHECK_H */

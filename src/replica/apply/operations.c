@@ -21,6 +21,7 @@
 #include "schema/databases/database_changes.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/schema_apply.h"
+#include "schema/replay/ddl_checked.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/large_object_apply.h"
@@ -67,6 +68,7 @@ static void
 apply_definitions(const Operation *op)
 {
 	definition_check_apply(op->reader);
+	ddl_checked_validate_local_keys();	/* the origin adds this operation at COMMIT */
 }
 
 static void

@@ -17,6 +17,7 @@ typedef struct DdlStatement
 	Node	   *node;			/* on the origin a copy, because the server changes its own */
 	DdlRecord	record;
 	DdlEffects	effects;		/* known once the statement has run */
+	struct TableBefore *marked; /* table_ddl.c */
 	bool		stop;			/* set by an action: see ddl_run_actions() */
 
 	/* On the origin */

@@ -29,6 +29,7 @@
  */
 static List *noted = NIL;
 static List *noted_drops = NIL;
+static List *noted_kept_defaults = NIL; /* OIDs; see DdlEffects */
 static bool has_sent_rows = false;	/* valid if something is noted */
 
 /* ---- the origin ---- */
@@ -53,12 +54,14 @@ definition_check_xact(XactEvent event)
 {
 	List	   *objects = noted;
 	List	   *dropped = noted_drops;
+	List	   *kept_defaults = noted_kept_defaults;
 	List	   *names;
 	List	   *lines;
 	ListCell   *cell;
 
 	noted = NIL;
 	noted_drops = NIL;
+	noted_kept_defaults = NIL;
 	if (event != XACT_EVENT_PRE_COMMIT || (objects == NIL && dropped == NIL) ||
 		!capture_changes_schema())
 		return;
@@ -70,7 +73,7 @@ definition_check_xact(XactEvent event)
 	used_privileges_check();
 	if (objects == NIL || log_format_in_force() < LOG_FORMAT_DEFINITIONS)
 		return;
-	lines = definitions_changed(objects, &names);
+	lines = definitions_changed(objects, kept_defaults, &names);
 
 	/* A replica that adds a column to the emptied table may compute any value: no row uses it. */
 	foreach(cell, lines)
@@ -99,6 +102,10 @@ append_copies(List *list, const List *objects)
 void
 definition_check_note(const DdlEffects *effects, bool sends_rows)
 {
+	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
+
+	noted_kept_defaults = list_concat(noted_kept_defaults, effects->kept_defaults);
+	MemoryContextSwitchTo(old_context);
 	has_sent_rows = sends_rows || (noted != NIL && has_sent_rows);
 	noted = append_copies(noted, effects->touched);
 	noted = append_copies(noted, effects->touched_in_database);

@@ -65,7 +65,7 @@ typedef struct DefinitionName
  * The properties that the current transaction has changed in these objects (ObjectAddress *), or
  * in the tables that they are part of.  Sets *names to a list of DefinitionName.
  */
-extern List *definitions_changed(const List *objects, List **names);
+extern List *definitions_changed(const List *objects, const List *kept_defaults, List **names);
 
 /* All of a replicated schema; for an empty name, all that is replicated.  names may be NULL. */
 extern List *definitions_of_schema(const char *schema_name, List **names);

@@ -20,4 +20,7 @@ extern void ddl_checked_begin(DdlStatement *statement);
 /* After it: marks the constraints as valid, as they are on the origin. */
 extern void ddl_checked_end(DdlStatement *statement);
 
+/* After the last row of the transaction: validates the local foreign keys to tables that it has refilled. */
+extern void ddl_checked_validate_local_keys(void);
+
 #endif							/* QUORUM_DDL_CHECKED_H */

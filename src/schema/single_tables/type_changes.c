@@ -88,8 +88,8 @@ refuse_if_used(Oid table, const char *what)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot alter %s, which replicated table \"%s\" uses", what, get_rel_name(table)),
 				 errdetail("The types that a replicated table uses must be the same on all nodes."),
-				 errhint("Call quorum.unreplicate() on this node, change the type on all nodes, drop the table "
-						 "on the other nodes, and call quorum.replicate() again.")));
+				 errhint("Create a new type on every node, and convert the table's column to it with "
+						 "ALTER TABLE ... ALTER COLUMN ... TYPE.")));
 }
 
 static void

@@ -31,6 +31,7 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
@@ -69,8 +70,8 @@ check_is_replicated(Oid relid, Oid user)
 				 errmsg("cannot alter type \"%s\", which replicated table \"%s\" uses",
 						get_rel_name(relid), get_rel_name(user)),
 				 errdetail("The types that a replicated table uses must be the same on all nodes."),
-				 errhint("Call quorum.unreplicate() on this node, change the type on all nodes, drop the table "
-						 "on the other nodes, and call quorum.replicate() again.")));
+				 errhint("Create a new type on every node, and convert the table's column to it with "
+						 "ALTER TABLE ... ALTER COLUMN ... TYPE.")));
 
 	/* Only a type of an extension can be outside the replicated schemas. */
 	if (!relation_has_replicated_schema(relid) && !(creating_extension && database_is_replicated()))
@@ -148,7 +149,8 @@ lock_types_of_columns(Oid relid)
 	Relation	relation;
 	ListCell   *cell;
 
-	if (get_rel_relkind(relid) == RELKIND_INDEX || !relation_has_replicated_schema(relid))
+	if (get_rel_relkind(relid) == RELKIND_INDEX ||
+		!(relation_has_replicated_schema(relid) || relation_is_single_table(relid)))
 		return;
 	relation = relation_open(relid, AccessShareLock);
 	foreach(cell, composites_of_columns(relation))

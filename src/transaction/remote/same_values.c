@@ -218,3 +218,17 @@ different_key_collation_of(PeerConnection *peer, Oid relid)
 {
 	return catalog_difference_of(peer, KEY_COLLATIONS("= $1"), relid, difference_query);
 }
+
+char *
+key_collations_of(Oid relid)
+{
+	char	   *collations = internal_query_value(KEY_COLLATIONS("= $1"), OID_PARAMETER(relid));
+
+	return collations != NULL ? collations : "";
+}
+
+char *
+different_key_collation_here(const char *collations)
+{
+	return internal_query_value(difference_query, TEXT_PARAMETER(collations));
+}

@@ -28,4 +28,8 @@ extern void check_same_values(PeerConnection *peer, const char *joiner, bool pee
 extern char *different_key_collation_there(PeerConnection *peer);
 extern char *different_key_collation_of(PeerConnection *peer, Oid relid);
 
+/* The two halves of the last function, for a description that is sent through the log. */
+extern char *key_collations_of(Oid relid);
+extern char *different_key_collation_here(const char *collations);
+
 #endif							/* QUORUM_SAME_VALUES_H */

@@ -131,7 +131,7 @@ $cluster->wait_applied;
 $second->sql(q{CREATE OR REPLACE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RAISE EXCEPTION 'not today'; END$$});
 goes_everywhere('a function of a unique index that fails on one node', 'names', q{INSERT INTO names VALUES (1, 'Anna')});
 $second->refuses('that node takes no writes of the table', q{INSERT INTO names VALUES (2, 'Ben')}, '55000', qr/its unique index "plain_name" is invalid.*REINDEX INDEX/s);
-$second->refuses('nor can the index be dropped, which would let it write duplicates', 'DROP INDEX plain_name', '0A000', qr/cannot drop a unique index of replicated table "names"/);
+$second->refuses('nor can it drop the index alone, which would let it write duplicates', q{SET quorum.ddl = 'local'; DROP INDEX plain_name}, '0A000', qr/cannot drop a unique index of replicated table "names"/);
 $second->sql($plain);
 $second->sql('REINDEX INDEX plain_name');
 $second->refuses('with the right function and REINDEX it does, and the index counts', q{INSERT INTO names VALUES (2, 'ANNA')}, '23505', qr/plain_name/);

@@ -47,11 +47,11 @@ sub begin_to_wait
 my $replicating = WaitingSession->new($first);
 $replicating->run(q{BEGIN; SELECT quorum.replicate('place.thing')});
 my @later = (
-	[ $first, 'ALTER TABLE place.thing ADD COLUMN more int', '0A000' ],
-	[ $first, 'ALTER TABLE place.thing RENAME v TO w', '0A000' ],
-	[ $first, 'ALTER TABLE place.thing SET SCHEMA public', '0A000' ],
-	[ $first, 'CREATE UNIQUE INDEX ON place.thing (v)', '0A000' ],
-	[ $first, 'CREATE UNIQUE INDEX CONCURRENTLY ON place.thing (v)', '0A000' ],
+	[ $first, 'ALTER TABLE place.thing ADD COLUMN more int', '40001' ],
+	[ $first, 'ALTER TABLE place.thing RENAME v TO w', '40001' ],
+	[ $first, 'ALTER TABLE place.thing SET SCHEMA public', '40001' ],
+	[ $first, 'CREATE UNIQUE INDEX ON place.thing (v)', '40001' ],
+	[ $first, 'CREATE UNIQUE INDEX CONCURRENTLY ON place.thing (v)', '40001' ],
 	[ $first, 'REINDEX INDEX place.remains', '0A000' ],
 	[ $first, 'CREATE RULE none AS ON DELETE TO place.thing DO INSTEAD NOTHING', '0A000' ],
 	[ $first, 'CREATE TABLE child () INHERITS (place.thing)', '0A000' ],

@@ -32,13 +32,18 @@ $leader->sql(q{
 	ALTER EXTENSION tcn ADD TABLE single});
 foreach my $statement (
 	'ALTER TYPE single RENAME ATTRIBUTE v TO w', 'ALTER VIEW single RENAME COLUMN v TO w',
-	'ALTER INDEX single RENAME TO other', 'ALTER INDEX single_pkey RENAME TO other',
+	'ALTER INDEX single RENAME TO other',
 	'ALTER TABLE single_v_key RENAME TO other', 'ALTER EXTENSION tcn SET SCHEMA elsewhere')
 {
-	like($leader->query($statement)->{stderr}, qr/0A000: cannot .* replicated table "single"/, "refused: $statement");
+	like($leader->query("SET quorum.ddl = 'local'; $statement")->{stderr}, qr/0A000: cannot .* replicated table "single"/,
+		"refused on one node alone: $statement");
 }
 is($leader->query('ALTER INDEX plain RENAME TO other; REINDEX TABLE CONCURRENTLY single; VACUUM FULL single')->{stderr},
 	'', 'a node may still rename its own index, and rebuild the others');
+is(beside($follower, q{INSERT INTO single VALUES (1, 'named')}, 'ALTER TABLE named RENAME TO renamed'),
+	'40001', 'a name of a table that is renamed');
+$leader->sql('ALTER TABLE renamed RENAME TO named');
+$cluster->wait_applied;
 is( beside($follower, q{INSERT INTO single VALUES (1, 'named')},
 		q{SELECT quorum.unreplicate('named'); ALTER TABLE named RENAME TO gone}),
 	'40001', 'a name of a table that ceases to be replicated');

@@ -141,8 +141,8 @@ $leader->sql(q{COMMIT PREPARED 'p'});
 # ---- what_would_make_the_nodes_differ_is_refused ---------------------------------------------------------------------
 
 foreach my $sql (
-	'DROP INDEX t_u',
-	'DROP INDEX CONCURRENTLY t_u',
+	q{SET quorum.ddl = 'local'; DROP INDEX t_u},
+	q{SET quorum.ddl = 'local'; DROP INDEX CONCURRENTLY t_u},
 	'CREATE TABLE child () INHERITS (t)',
 	'ALTER TABLE child_by_hand INHERIT t')
 {

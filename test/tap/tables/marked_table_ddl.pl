@@ -1,0 +1,187 @@
+# Tier: extra
+# DDL on tables that quorum.replicate() has marked: the shared parts change on all nodes, the rest stays local.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.election_timeout = 10s\n");
+my ($n1, $n2, $n3) = $cluster->nodes;
+$cluster->wait_for_newest_log_format;
+
+# Runs statements in one transaction, as an ordinary owner.
+sub migrate
+{
+	my ($node, $sql) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $result = $node->query("SET ROLE app; BEGIN; $sql; COMMIT", timeout => 90);
+	return ok($result->{ok}, $sql =~ s/\s+/ /gr) || diag($result->{stderr});
+}
+
+sub mark
+{
+	my ($name, $columns, $rows) = @_;
+	$n1->sql("SET ROLE app; CREATE TABLE $name ($columns); INSERT INTO $name $rows");
+	$n1->sql("SELECT quorum.replicate('$name')");
+	return $cluster->wait_applied;
+}
+
+sub all_show
+{
+	my @arguments = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$cluster->wait_applied;
+	return $cluster->all_show(@arguments);
+}
+
+sub list { my ($query) = @_; return "SELECT string_agg(x::text, ' ' ORDER BY x::text COLLATE \"C\") FROM ($query) AS q(x)"; }
+sub indexes_of { my ($table) = @_; return list("SELECT indexname FROM pg_indexes WHERE tablename = '$table'"); }
+
+$_->sql(q{CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app; CREATE SCHEMA archive AUTHORIZATION app;
+	CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * $1'}) foreach $cluster->nodes;
+mark('author', q{id int PRIMARY KEY, name varchar(10) CHECK (name IN ('a', 'b', 'c'))}, q{VALUES (1, 'a'), (2, 'b')});
+mark('book', 'id int PRIMARY KEY, old text, price int', q{VALUES (1, 'x', 1), (2, 'y', 2)});
+
+# ---- what Django and Alembic send
+
+migrate($n1, q{ALTER TABLE book ADD COLUMN pages int DEFAULT 7 NOT NULL; ALTER TABLE book ALTER COLUMN pages DROP DEFAULT});
+migrate($n2, q{ALTER TABLE book ADD COLUMN author_id int NULL CONSTRAINT by_author REFERENCES author (id)
+	DEFERRABLE INITIALLY DEFERRED; SET CONSTRAINTS by_author IMMEDIATE; CREATE INDEX of_n2 ON book (author_id);
+	UPDATE book SET author_id = id; ALTER TABLE book ALTER COLUMN author_id SET NOT NULL});
+migrate($n3, q{SET CONSTRAINTS by_author IMMEDIATE; ALTER TABLE book DROP CONSTRAINT by_author;
+	ALTER TABLE book ALTER COLUMN author_id TYPE bigint USING author_id::bigint;
+	ALTER TABLE book ADD CONSTRAINT by_author FOREIGN KEY (author_id) REFERENCES author (id)});
+migrate($n1, 'ALTER TABLE book DROP COLUMN old CASCADE; ALTER TABLE author ALTER COLUMN name TYPE varchar(20)');
+migrate($n2, 'ALTER TABLE book ADD COLUMN number serial UNIQUE; ALTER TABLE book RENAME COLUMN pages TO length');
+migrate($n1, 'ALTER TABLE book DROP CONSTRAINT book_pkey; UPDATE book SET id = id + 10; ALTER TABLE book ADD PRIMARY KEY (id)');
+all_show(list('SELECT book FROM book'), '(11,1,7,1,1) (12,2,7,2,2)', 'all nodes have the migrated rows');
+$_->sql('INSERT INTO book SELECT max(id) + 1, 0, 0, 1 FROM book') foreach $cluster->nodes;
+all_show('SELECT count(DISTINCT number) FROM book', '5', 'each node continues the new sequence');
+$n1->sql('DELETE FROM book WHERE id > 12');
+is($n2->sqlstate('INSERT INTO book VALUES (20, 0, 0, 9)'), '23503', 'the foreign key holds on another node');
+
+# ---- unique indexes and names
+
+like($n1->query('CREATE UNIQUE INDEX CONCURRENTLY by_price ON book (price)')->{stderr}, qr/runs without CONCURRENTLY/,
+	'a unique index is accepted with CONCURRENTLY');
+is($n2->sqlstate('INSERT INTO book VALUES (20, 1, 0, 1)'), '23505', 'and holds on another node');
+is($n1->sqlstate('CREATE UNIQUE INDEX CONCURRENTLY failed ON book (length)'), '23505', 'one that cannot be built');
+migrate($n3, 'ALTER INDEX by_price RENAME TO priced; ALTER TABLE book RENAME CONSTRAINT book_number_key TO numbered');
+$cluster->wait_applied;
+is($n1->sql(indexes_of('book')), 'book_pkey numbered priced', 'leaves nothing behind, and names change on all nodes');
+is($n2->sql(indexes_of('book')), 'book_pkey numbered of_n2 priced', 'a plain index stays on its node');
+$n2->refuses('a shared and a local index in one DROP', 'DROP INDEX priced, of_n2', '0A000', qr/separate statement/);
+$n2->sql('DROP INDEX CONCURRENTLY priced');
+migrate($n2, 'ALTER TABLE book RENAME TO volume; ALTER TABLE volume SET SCHEMA archive; UPDATE archive.volume SET price = 5');
+all_show(list(q{SELECT schema_name || '.' || table_name FROM quorum.tables WHERE schema_name <> 'quorum'}),
+	'archive.volume public.author', 'a table is renamed and moved');
+migrate($n1, 'ALTER TABLE archive.volume SET SCHEMA public; ALTER TABLE volume RENAME TO book');
+
+# ---- a conversion runs once
+
+my $to_cents = 'ALTER TABLE book ALTER price TYPE bigint USING price * 100';
+migrate($n1, $to_cents);
+$n2->refuses('the same conversion on another node', $to_cents, '55000', qr/run on node "n1".*parentheses/s);
+all_show('SELECT max(price) FROM book', '500', 'the values were converted once');
+migrate($n2, 'ALTER TABLE book ALTER price TYPE bigint USING (price * 100)');
+all_show('SELECT max(price) FROM book', '50000', 'and again on purpose');
+migrate($n1, 'ALTER TABLE book ALTER COLUMN author_id TYPE bigint USING author_id::bigint');
+
+# ---- refusals
+
+$_->sql('CREATE TABLE own (id int PRIMARY KEY)') foreach $cluster->nodes;
+$n1->sql(q{CREATE TYPE only_here AS ENUM ('a'); CREATE TYPE mood AS ENUM ('a', 'b')});
+$_->sql(q{CREATE TYPE mood AS ENUM ('a'); CREATE VIEW lengths AS SELECT length FROM book}) foreach $n2, $n3;
+foreach my $case (
+	[ 'ADD e only_here', '42704', qr/create them on every node/ ],
+	[ 'ADD e mood', '55000', qr/has the labels/ ],
+	[ 'DROP length', '2BP01', qr/cannot apply this transaction/ ],
+	[ 'ADD o int REFERENCES own', '0A000', qr/which is not replicated/ ],
+	[ q{ADD r regclass DEFAULT 'own'}, '0A000', qr/cannot store "own"/ ],
+	[ 'DROP CONSTRAINT book_pkey', '55000', qr/has no primary key/ ],
+	[ 'ADD EXCLUDE (id WITH =)', '0A000', qr/exclusion constraint/ ],
+	[ 'ADD y int, SET (fillfactor = 60)', '0A000', qr/Use one ALTER TABLE for columns/ ],
+	[ 'SET UNLOGGED', '0A000', qr/cannot alter replicated table/ ])
+{
+	$n1->refuses($case->[0], "ALTER TABLE book $case->[0]", $case->[1], $case->[2]);
+}
+$n1->refuses('DROP TABLE without CASCADE', 'DROP TABLE book', '0A000', qr/DROP TABLE \.\.\. CASCADE/);
+$n1->refuses('a table of the extension', q{SELECT quorum.set('k', '1'); ALTER TABLE quorum.setting ADD x int}, '0A000',
+	qr/Only pg_quorum/);
+migrate($n1, 'ALTER TABLE book DROP length CASCADE');
+all_show(q{SELECT to_regclass('lengths') IS NULL}, 't', 'CASCADE drops the views of other nodes');
+
+if ($n1->has_icu)
+{
+	$_->sql(q{CREATE COLLATION loose (provider = icu, locale = 'und-u-ks-level2', deterministic = }
+		  . ($_ == $n1 ? 'false)' : 'true)')) foreach $cluster->nodes;
+	$n1->refuses('a key whose collation differs', 'CREATE UNIQUE INDEX ON author (name COLLATE loose)', '55000',
+		qr/Collation public.loose/);
+}
+
+$n1->sql('CREATE ROLE lonely; GRANT CREATE ON SCHEMA public TO lonely; ALTER TABLE author OWNER TO lonely');
+$n1->refuses('a serial column of an owner that other nodes lack', 'SET ROLE lonely; ALTER TABLE author ADD n serial',
+	'42704', qr/role "lonely" does not exist on this node/);
+$n1->sql('SET ROLE lonely; ALTER TABLE author ADD born date');
+$n1->sql('ALTER TABLE author OWNER TO app');
+
+# ---- local foreign keys, when the new rows come from the origin
+
+mark('parent', 'id int PRIMARY KEY', 'VALUES (1), (2)');
+$_->sql('CREATE TABLE child (id int REFERENCES parent); INSERT INTO child VALUES (1)') foreach $n2, $n3;
+$n1->refuses('a conversion that orphans local rows', 'ALTER TABLE parent ALTER id TYPE bigint USING twice(id)', '23503',
+	qr/child_id_fkey/);
+migrate($n1, 'ALTER TABLE parent ALTER id TYPE bigint USING twice(id) - 1');
+$cluster->wait_applied;
+is($n2->sql(q{SELECT convalidated FROM pg_constraint WHERE conname = 'child_id_fkey'}), 't', 'another keeps the key valid');
+
+# ---- copies as older releases took them over: other defaults, other names, and the leftover of a failed index
+
+$n1->sql('SET ROLE app; CREATE TABLE legacy (id int PRIMARY KEY, n int DEFAULT 1 CONSTRAINT positive CHECK (n > 0));
+	INSERT INTO legacy VALUES (1), (2)');
+$n1->query('CREATE UNIQUE INDEX CONCURRENTLY leftover ON legacy (n)');
+$n1->sql(q{SELECT quorum.replicate('legacy')});
+$cluster->wait_applied;
+migrate($n2, 'UPDATE legacy SET n = id');
+$cluster->wait_applied;
+$n3->sql(q{SET quorum.ddl = 'local'; ALTER TABLE legacy RENAME CONSTRAINT positive TO other});
+$n3->sql(q{CREATE TABLE model (n int DEFAULT 2);
+	UPDATE pg_attrdef SET adbin = (SELECT adbin FROM pg_attrdef WHERE adrelid = 'model'::regclass)
+	WHERE adrelid = 'legacy'::regclass});
+
+# A node that was down stops, and the same remedy works there.
+$n3->stop;
+migrate($n1, 'ALTER TABLE legacy ALTER n TYPE bigint');
+$n3->start;
+QuorumCluster::wait_until('n3 to report the names', sub { ($n3->status('last_error') // '') =~ /\+positive.*\+other/ });
+$n3->sql(q{SET quorum.ddl = 'local'; SET quorum.read_consistency = 'local';
+	ALTER TABLE legacy RENAME CONSTRAINT other TO positive});
+all_show(q{SELECT pg_typeof(n) FROM legacy LIMIT 1}, 'bigint', 'the node resumes after the rename');
+migrate($n1, 'ALTER TABLE legacy ALTER n TYPE numeric');
+is($n1->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'leftover'::regclass}), 'f',
+	'a rewrite leaves an invalid unique index invalid');
+$_->sql(q{SET quorum.ddl = 'local'; ALTER INDEX legacy_pkey RENAME TO other_key}) foreach $n2, $n3;
+$n1->refuses('an index with another name elsewhere', 'ALTER INDEX legacy_pkey RENAME TO legacy_key', '42704',
+	qr/has no unique index "legacy_pkey".*quorum.ddl = 'local'/s);
+$n1->sql(q{SET quorum.ddl = 'local'; ALTER INDEX legacy_pkey RENAME TO other_key});
+
+# ---- single-primary mode
+
+$cluster->set_writes('leader');
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+is($follower->sqlstate('SET default_transaction_read_only = off; ALTER TABLE author ADD x int'), '25006',
+	'only the leader may alter a table');
+migrate($leader, 'ALTER TABLE author ADD code int GENERATED BY DEFAULT AS IDENTITY UNIQUE');
+$cluster->switch_over($follower);
+is($follower->sql(q{INSERT INTO author (id) VALUES (3) RETURNING code > 2}), 't', 'the next leader continues its sequence');
+$cluster->assert_same_digest($_) foreach qw(author book parent legacy);
+
+migrate($follower, 'DROP TABLE IF EXISTS author, nothing, legacy CASCADE');
+all_show(list(q{SELECT relname FROM pg_class WHERE relname IN ('author', 'book', 'legacy')}), 'book',
+	'DROP TABLE ... CASCADE drops several tables on all nodes');
+all_show(list(q{SELECT table_name FROM quorum.tables WHERE schema_name <> 'quorum'}), 'book parent', 'and unmarks them');
+
+done_testing();
