@@ -25,6 +25,7 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/owner_rights.h"
 
@@ -180,9 +181,14 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
 		Form_pg_index index = (Form_pg_index) GETSTRUCT(tuple);
 		InvalidIndex *invalid = index->indisvalid ? NULL : describe(index, snapshot);
 
-		if (invalid != NULL &&
-			(is_name_of_remains(NameStr(invalid->name)) || (!only_remains && !awaits_rebuild(index))) &&
-			relation_has_replicated_schema(index->indrelid))
+		if (invalid == NULL)
+			continue;
+		if (is_name_of_remains(NameStr(invalid->name)))
+		{
+			if (relation_has_replicated_schema(index->indrelid) || relation_is_single_table(index->indrelid))
+				found = lappend(found, invalid);
+		}
+		else if (!only_remains && !awaits_rebuild(index) && relation_has_replicated_schema(index->indrelid))
 			found = lappend(found, invalid);
 	}
 	systable_endscan(scan);

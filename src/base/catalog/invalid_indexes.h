@@ -73,7 +73,7 @@ extern bool index_state_is_uncommitted(Oid index);
  */
 extern bool index_is_replaced(Relation table, Relation index);
 
-/* ---- lists of InvalidIndex, in replicated schemas ---- */
+/* ---- lists of InvalidIndex, in replicated schemas; remains also of marked tables ---- */
 
 /*
  * Those that were invalid before this command of the current transaction, unless they await a rebuild.

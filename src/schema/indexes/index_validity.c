@@ -9,7 +9,7 @@
  * index is marked invalid again, unless it is the repair of a plain index on one node.
  *
  * For REINDEX of a valid index, see repeated_reindex.c.  The index builder removes what it leaves
- * after a failure.
+ * after a failure.  Of a marked table, only the leftovers of REINDEX CONCURRENTLY are watched.
  *
  * Process: client backends, and the workers that replay their statements.
  *
@@ -28,6 +28,7 @@
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
@@ -143,7 +144,8 @@ look_at_indexes(const Watch *watch)
 
 		/* Writers certify a unique key once its index is maintained, but cache that by table. */
 		CacheInvalidateRelcacheByRelid(before->table);
-		if (!get_index_isvalid(index) || !relation_has_replicated_schema(index))
+		if (!get_index_isvalid(index) ||
+			!(relation_has_replicated_schema(index) || relation_is_single_table(before->table)))
 			continue;
 		if (!is_name_of_remains(NameStr(before->name)))
 			handle_valid(watch, before, index);
@@ -203,7 +205,7 @@ validity_utility(UtilityCall *call)
 	Watch	   *outer = current;
 
 	if (!can_make_valid(call->statement->utilityStmt) || call->context == PROCESS_UTILITY_SUBCOMMAND ||
-		!IsTransactionState() || !in_quorum_database() || !replicated_schemas_exist() ||
+		!IsTransactionState() || !in_quorum_database() || !(replicated_schemas_exist() || replicated_tables_exist()) ||
 		log_format_is_known_before(LOG_FORMAT_DDL_STEPS))
 	{
 		utility_goes_on(call);

@@ -167,6 +167,24 @@ $n1->refuses('an index with another name elsewhere', 'ALTER INDEX legacy_pkey RE
 	qr/has no unique index "legacy_pkey".*quorum.ddl = 'local'/s);
 $n1->sql(q{SET quorum.ddl = 'local'; ALTER INDEX legacy_pkey RENAME TO other_key});
 
+# ---- the leftover of a canceled REINDEX CONCURRENTLY would outlive its original, and reject rows on one node
+
+mark('rebuilt', 'id int PRIMARY KEY', 'VALUES (1)');
+my $fill = 'INSERT INTO rebuilt SELECT generate_series(2, 20000)';    # apply would empty a small table row by row
+foreach my $case ([ $n1, 'VACUUM FULL rebuilt' ], [ $n1, 'REINDEX TABLE rebuilt' ], [ $n1, 'TRUNCATE rebuilt' ],
+	[ $n2, 'TRUNCATE rebuilt', $fill ], [ $n2, 'ALTER TABLE rebuilt ALTER id TYPE bigint' ])
+{
+	my ($origin, $statement, $preparation) = @$case;
+	$origin->sql($preparation) if $preparation;
+	$cluster->wait_applied;
+	$n1->sql(q{DROP INDEX IF EXISTS rebuilt_pkey_ccnew; CREATE INDEX rebuilt_pkey_ccnew ON rebuilt (id);
+		UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'rebuilt_pkey_ccnew'::regclass});
+	$origin->sql($statement);
+	all_show(q{SELECT count(*) FROM pg_index WHERE indrelid = 'rebuilt'::regclass AND indisvalid}, 1,
+		"$statement on " . $origin->name . ' does not make a leftover valid');
+}
+$n1->sql('DROP TABLE rebuilt CASCADE');
+
 # ---- single-primary mode
 
 $cluster->set_writes('leader');
