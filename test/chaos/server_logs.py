@@ -38,6 +38,8 @@ def summary_of(message):
         text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
     if re.search(r"STATEMENT:  SELECT nextval\('s\d'\)", message[0]):
         text += ' for a sequence that may be dropped'
+    if re.search(r'STATEMENT:  ALTER TABLE t\d SET UNLOGGED', message[0]):
+        text += ' for SET UNLOGGED'
     if re.match(r'invalid page in block \d+ of relation "?\S+_fsm\b', message['text']):
         text += ' of a free space map'
     return f"<{process}> {message['level']} {message['sqlstate']} {text}"
