@@ -624,6 +624,25 @@ note_database_state(void)
 	worker_commit_transaction();
 }
 
+/*
+ * If all databases are replicated, each has the extension and a position.  A wrong quorum.database would
+ * then get the home database's entries.  Only a restart changes the setting, and clears the error.
+ */
+static bool
+is_right_database(void)
+{
+	bool		is_tagged;
+
+	StartTransactionCommand();
+	is_tagged = tagged_database_by_oid(MyDatabaseId) != NULL;
+	if (is_tagged)
+		show_error(psprintf("quorum.database is \"%s\", but the cluster was created in another database: this "
+							"node takes no part in the consensus. Correct the setting, and restart the server.",
+							quorum_database));
+	CommitTransactionCommand();
+	return !is_tagged;
+}
+
 /* Until this instance is a member of a cluster and the extension is there. */
 static void
 wait_until_ready(void)
@@ -637,7 +656,7 @@ wait_until_ready(void)
 		shmem_get_identity(&identity);
 		state.admission_index = identity.admission_index;
 		state.is_witness = identity.is_witness;
-		if (identity.node_id != 0 && extension_exists())
+		if (identity.node_id != 0 && extension_exists() && is_right_database())
 			return;
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, READY_POLL_MS, quorum_wait(WAIT_APPLY_MAIN));
 	}
