@@ -26,7 +26,7 @@ help:
 	@echo 'make installcheck    SQL tests against a running server that preloads pg_quorum'
 	@echo 'make deb             Debian packages, in build/deb/'
 	@echo 'make demo            three local nodes: a migration, a lock and a failover; make demo-stop ends them'
-	@echo 'make check           the test suite, about half an hour; ONLY="unit tap" selects from its phases:'
+	@echo 'make check           the test suite, about 15 minutes; ONLY="unit tap" selects from its phases:'
 	@test/run/phase --list quick | $(LIST)
 	@echo 'make check-long      the slow tests, hours; ONLY selects from:'
 	@test/run/phase --list long | $(LIST)

@@ -32,7 +32,7 @@ sub new
 {
 	my ($class, %options) = @_;
 	my $conf = "max_worker_processes = 16\nquorum.check_interval = 0\n" . ($options{conf} // '');
-	return $class->SUPER::new(nodes => 3, writes => 'leader', database => 1, %options, conf => $conf);
+	return $class->SUPER::new(nodes => 3, setup => 'tables', writes => 'leader', database => 1, %options, conf => $conf);
 }
 
 # Creates a database on each node, and tags it.  With replicate => 0 it is left at that, and has the extension only.

@@ -28,19 +28,23 @@ QuorumCluster - a pg_quorum cluster of real instances for one test
   $cluster->cleanup;                                 # done at the end of the test in any case
   done_testing();
 
-The set-up that the README recommends, and the usual assertions:
+There are two set-ups.  The whole server (WholeServer.pm) is the default in test/tap/consensus, recovery, schema and
+transactions:
 
-  my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1);
+  my $cluster = QuorumCluster->new(nodes => 3, setup => 'server');
   $cluster->all_show('SELECT count(*) FROM t', 1, 'all nodes have the row');
   $follower->refuses('a follower refuses DDL', 'CREATE TABLE u ()', '25006', qr/read-only/);
   $cluster->switch_over($follower);
 
-With QUORUM_SETUP=recommended in the environment, that set-up is the default of every cluster.  The recovery and
-consensus tests must pass in it too, or say why they cannot:
+Independent servers, which share only the tables that are marked, are the default elsewhere:
 
-  QuorumCluster::skip_all_in_recommended_setup('followers write');    # first
+  my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables');
+  $cluster->mark('t');                               # each node also builds on the table: LocalObjects.pm
+
+QUORUM_SETUP replaces the default.  So a test that names no set-up must pass in both:
+
   $leader->replicate('t');                           # quorum.replicate(), unless the table is replicated already
-  $cluster->writer($follower)->sql('INSERT ...');    # on the leader if $cluster->has_recommended_setup
+  $cluster->writer($follower)->sql('INSERT ...');    # on the leader if $cluster->is_whole_server
 
 With C<< namespaces => 1 >> each node lives in a network namespace of its own, and links can be cut:
 
@@ -90,6 +94,7 @@ use PostgreSQL::Test::Utils;
 use QuietTime;
 use Test::More;
 use Time::HiRes qw(time usleep);
+use WholeServer;
 
 our @ISA = ('PostgreSQL::Test::Cluster');
 
@@ -363,7 +368,7 @@ sub peer_conninfo
 {
 	my ($self, %params) = @_;
 	my $user = $params{user} || 'quorum_link';
-	my $dbname = $params{dbname} || $self->{database} || 'postgres';
+	my $dbname = $params{dbname} || $self->{home} || $self->{database} || 'postgres';
 	my $host = $self->{peer_name} || $self->{peer_address};
 	return "host=$host port=" . ($self->{peer_port} || $self->port) . " dbname=$dbname user=$user";
 }
@@ -383,6 +388,7 @@ sub connstr
 sub query
 {
 	my ($self, $sql, %params) = @_;
+	$params{dbname} //= $self->{home} if WholeServer::manages_cluster($sql);
 	if (!$self->{asks_as_walsender} && DirectQuery::can_run($sql))
 	{
 		my $asked = quiet_time();
@@ -464,7 +470,8 @@ sub status
 {
 	my ($self, @columns) = @_;
 	return () unless $self->is_awake;
-	my $result = $self->query('SELECT ' . join(', ', @columns) . ' FROM quorum.status', timeout => 10, repeated => 1);
+	my $result = $self->query('SELECT ' . join(', ', @columns) . ' FROM quorum.status', dbname => $self->{home},
+		timeout => 10, repeated => 1);
 	return () unless $result->{ok};
 	my @values = split(/\|/, $result->{rows}, -1);
 	return wantarray ? @values : $values[0];
@@ -492,6 +499,7 @@ use strict;
 use warnings;
 
 use IPC::Run;
+use LocalObjects;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use PowerLoss;
@@ -507,9 +515,10 @@ my @clusters;
 #  power_loss => 0		what the nodes write is watched, so that power_cut can lose what they have not synced
 #  install_path => ...	the server that they run, where it is not the one that is tested
 #  form => 1			create the cluster on the first and let the others join; 0: only start instances with the extension
-#  writes => 'any'		the write mode; 'leader' for single-primary mode
-#  database => 0		replicate the whole database
-#  setup => 'tables'	'recommended' makes 'leader' and 1 the defaults of these two; QUORUM_SETUP overrides it
+#  setup => ...			'server' or 'tables'; see default_setup()
+#  writes => ...		'any' or 'leader'; the default depends on the set-up
+#  database => ...		whether all of quorum.database is replicated; likewise
+#  all_databases => 0	makes 'server' replicate quorum.database alone, for what works only there
 #  conf => ''			more lines for postgresql.conf
 #  extension => ''		more words for CREATE EXTENSION, say, VERSION '1.0'
 sub new
@@ -518,25 +527,60 @@ sub new
 	my $names = $options{nodes} || 3;
 	$names = [ map { "n$_" } 1 .. $names ] unless ref $names;
 	my $self = bless { nodes => [], namespaces => $options{namespaces}, network => $options{network}, power_loss => $options{power_loss}, cuts => {} }, $class;
-	$self->{is_recommended} = ($ENV{QUORUM_SETUP} || $options{setup} || 'tables') eq 'recommended';
-	%options = (writes => 'leader', database => 1, %options) if $self->{is_recommended};
+	my $setup = $options{setup} // default_setup();
+	die "there is no set-up \"$setup\"" unless $setup =~ /^(?:server|tables)\z/;
+	if ($setup eq 'server')
+	{
+		# A test whose options rule out the whole server gets the rest of it.
+		%options = (writes => 'leader', database => 1, all_databases => 1, %options);
+		$self->{is_whole_server} = $options{writes} eq 'leader' && $options{database} && $options{all_databases}
+		  && !$options{extension} && !$options{install_path};
+		$self->{awaits_writer} = $options{writes} eq 'leader';
+	}
 	$self->{setup} = { %options{ 'writes', 'database' } };
 	push @clusters, $self;
 	QuorumNode::adopt_orphans();
 
 	$self->_make_hub if $self->{namespaces};
-	$self->add_instance($_, map { $_ => $options{$_} } 'conf', 'extension', 'install_path') foreach @$names;
-	$self->form if !defined $options{form} || $options{form};
+	my $forms = $options{form} // 1;
+	$self->{cloned_from} = $names->[0] if $forms && $self->{is_whole_server};
+	$self->add_instance($_, clone_of => $self->{cloned_from}, %options{qw(conf extension install_path)}) foreach @$names;
+	$self->form if $forms;
 	return $self;
 }
 
-sub has_recommended_setup { my ($self) = @_; return $self->{is_recommended}; }
-
-sub skip_all_in_recommended_setup
+# The set-up of a test that names none.
+sub default_setup
 {
-	my ($reason) = @_;
-	plan(skip_all => $reason) if ($ENV{QUORUM_SETUP} || '') eq 'recommended';
-	return;
+	return $ENV{QUORUM_SETUP} || ($0 =~ m{\btap/(?:consensus|recovery|schema|transactions)/} ? 'server' : 'tables');
+}
+
+sub is_whole_server { my ($self) = @_; return $self->{is_whole_server}; }
+
+sub replicates_database { my ($self) = @_; return $self->{setup}{database}; }
+
+sub node_conf
+{
+	my ($node) = @_;
+	return <<"CONF";
+shared_preload_libraries = 'pg_quorum'
+quorum.database = 'postgres'
+listen_addresses = '$node->{peer_address}'
+fsync = on
+restart_after_crash = on
+wal_level = replica
+max_wal_senders = 10
+shared_buffers = 32MB
+log_statement = none
+quorum.resync_after = 0
+CONF
+}
+
+sub extension_sql
+{
+	my ($more_words) = @_;
+	return 'CREATE EXTENSION pg_quorum ' . ($more_words // '') . '; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer;'
+	  . 'CREATE ROLE quorum_operator LOGIN IN ROLE quorum_admin';
 }
 
 # Makes and starts one more instance that has the extension and the link role, and is no member of the cluster yet.
@@ -549,25 +593,23 @@ sub add_instance
 	$self->_make_namespace($node) if $self->{namespaces};
 
 	my $has_extension = QuorumNode::template('with_extension') && !$options{extension} && !$options{install_path};
-	$node->init(template => $has_extension ? 'with_extension' : 'plain');
-	$node->append_conf('postgresql.conf', <<"CONF");
-shared_preload_libraries = 'pg_quorum'
-quorum.database = 'postgres'
-listen_addresses = '$node->{peer_address}'
-fsync = on
-restart_after_crash = on
-wal_level = replica
-max_wal_senders = 10
-shared_buffers = 32MB
-log_statement = none
-quorum.resync_after = 0
-CONF
+	if ($self->{is_whole_server})
+	{
+		my $original = $options{clone_of};
+		$node->{home} = $WholeServer::HOME;
+		$node->init(template => $original ? WholeServer::cluster_template($original) : WholeServer::empty_template());
+		WholeServer::remove_journal($node) if $original && $original ne $name;
+	}
+	else
+	{
+		$node->init(template => $has_extension ? 'with_extension' : 'plain');
+	}
+	$node->append_conf('postgresql.conf', node_conf($node) . ($node->{home} ? $WholeServer::CONF : ''));
 	$node->append_conf('postgresql.conf', $options{conf}) if $options{conf};
 	$node->append_conf('pg_hba.conf', 'host all all 10.213.0.0/16 trust') if $self->{namespaces};
 	$node->{power_loss} = PowerLoss->new(data_dir => $node->data_dir, log_dir => $node->basedir) if $self->{power_loss};
 	$node->start;
-	$node->sql('CREATE EXTENSION pg_quorum ' . ($options{extension} // '') . '; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer;'
-		. 'CREATE ROLE quorum_operator LOGIN IN ROLE quorum_admin') unless $has_extension;
+	$node->sql(extension_sql($options{extension})) unless $has_extension;
 	return $node;
 }
 
@@ -576,7 +618,20 @@ sub form
 {
 	my ($self) = @_;
 	my ($first, @others) = $self->nodes;
-	$first->sql("SELECT quorum.create_cluster('" . $first->name . "', '" . $first->peer_conninfo . "')");
+	my $arguments = "'" . $first->name . "', '" . $first->peer_conninfo . "'";
+	if ($self->{cloned_from})
+	{
+		$self->wait_for_leader(agreed_by => [$first]);
+		$first->sql("SELECT quorum.alter_node($arguments)", timeout => 60);
+	}
+	elsif ($self->{is_whole_server})
+	{
+		WholeServer::create_cluster($first, $first->name);
+	}
+	else
+	{
+		$first->sql("SELECT quorum.create_cluster($arguments)");
+	}
 	$self->wait_for_leader(agreed_by => [$first]);
 	$self->join_node($_, $first) foreach @others;
 	$self->wait_for_leader;
@@ -585,6 +640,7 @@ sub form
 	{
 		wait_until($node->name . ' to know all voters', sub { ($node->status('voters') // '') eq scalar($self->nodes) });
 	}
+	return if $self->{is_whole_server};
 	$self->set_writes($self->{setup}{writes}) if $self->{setup}{writes};
 	$self->replicate_database if $self->{setup}{database};
 	return;
@@ -600,6 +656,9 @@ sub join_node
 	delete $node->{outside};
 	return;
 }
+
+# Those that the set-up allows.
+sub write_modes { my ($self) = @_; return $self->{is_whole_server} ? ('leader') : ('any', 'leader'); }
 
 sub set_writes
 {
@@ -623,8 +682,23 @@ sub wait_for_index_builder
 sub replicate_database
 {
 	my ($self) = @_;
+	return if $self->{is_whole_server};
 	$self->wait_for_newest_log_format;
 	$self->wait_for_leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+	return;
+}
+
+# Marks tables that the leader has, and lets each node build on them.  In the whole server they are replicated already.
+sub mark
+{
+	my ($self, @tables) = @_;
+	return if $self->{is_whole_server};
+	$self->wait_for_leader->replicate(@tables);
+	$self->wait_applied;
+	foreach my $node ($self->awake_nodes)
+	{
+		LocalObjects::create($node, $_) foreach @tables;
+	}
 	return;
 }
 
@@ -678,7 +752,7 @@ sub leader
 }
 
 # Waits for a leader that all awake nodes (or those of `agreed_by`) name; not => $node: another one than that.
-# In the recommended set-up it also waits until that leader accepts writes, or says why it cannot.
+# In the whole server it also waits until that leader accepts writes, or says why it cannot.
 sub wait_for_leader
 {
 	my ($self, %params) = @_;
@@ -688,7 +762,7 @@ sub wait_for_leader
 		sub {
 			$leader = $self->leader or return 0;
 			return 0 if $params{not} && $leader == $self->node($params{not});
-			return 0 if $self->{is_recommended} && ($leader->status('quorum.is_writer() OR last_error IS NOT NULL') // '') ne 't';
+			return 0 if $self->{awaits_writer} && ($leader->status('quorum.is_writer() OR last_error IS NOT NULL') // '') ne 't';
 			my @asked = $params{agreed_by} ? map { $self->node($_) } @{ $params{agreed_by} } : $self->awake_nodes;
 			foreach my $node (@asked)
 			{
@@ -702,7 +776,7 @@ sub wait_for_leader
 }
 
 # Where a write goes that a test would like to run on this node.
-sub writer { my ($self, $node) = @_; return $self->{is_recommended} ? $self->wait_for_leader : $node; }
+sub writer { my ($self, $node) = @_; return $self->{awaits_writer} ? $self->wait_for_leader : $node; }
 
 sub followers
 {
@@ -990,7 +1064,9 @@ sub skip_final_comparison
 sub _compare_nodes
 {
 	my ($self) = @_;
-	FinalChecks::assert_equal_nodes($self) if !$self->{is_not_compared}++ && Test::More->builder->is_passing;
+	return if $self->{is_not_compared}++ || !Test::More->builder->is_passing;
+	FinalChecks::assert_equal_nodes($self);
+	LocalObjects::assert_intact($_) foreach grep { !$_->{is_not_compared} } $self->awake_nodes;
 	return;
 }
 

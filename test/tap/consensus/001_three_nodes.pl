@@ -10,9 +10,7 @@ use WaitingSession;
 use Test::More;
 use Time::HiRes qw(sleep);
 
-QuorumCluster::skip_all_in_recommended_setup('it replicates and unreplicates a single table, and writes on followers');
-
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my $leader = $cluster->wait_for_leader;
 my @followers = $cluster->followers;
 

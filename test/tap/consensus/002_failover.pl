@@ -67,7 +67,7 @@ foreach my $worker ('consensus', 'apply', 'lock watcher')
 }
 
 # ---- a_followers_transaction_outlives_the_leader_it_was_forwarded_to: it is sent to the next one, and takes effect once
-foreach my $round ($cluster->has_recommended_setup ? () : 1 .. 3)
+foreach my $round ($cluster->is_whole_server ? () : 1 .. 3)
 {
 	my $old = $cluster->wait_for_leader;
 	my ($follower) = $cluster->followers;

@@ -15,7 +15,7 @@ $leader->sql(q{INSERT INTO t VALUES (1, 'a')});
 $cluster->wait_applied;
 
 # A single primary that steps down ends its sessions.
-my $refusal = $cluster->has_recommended_setup ? qr/^(?:25006|57P01)$/ : qr/^25006$/;
+my $refusal = $cluster->is_whole_server ? qr/^(?:25006|57P01)$/ : qr/^25006$/;
 
 # Once with the leader as the one that is left, once with a follower.
 foreach my $survivor_role ('leader', 'follower')

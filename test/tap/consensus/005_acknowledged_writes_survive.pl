@@ -14,7 +14,7 @@ my $cluster = QuorumCluster->new(nodes => 3);
 my $load = FaultLoad->new($cluster, clients => 4);
 my $rounds = FaultRounds->new($cluster, $load, kinds => [ FaultRounds::kills(), FaultRounds::disasters(), FaultRounds::storms() ]);
 
-foreach my $writes (qw(any leader))
+foreach my $writes ($cluster->write_modes)
 {
 	$cluster->wait_for_leader->sql("SELECT quorum.set_writes('$writes')");
 	$cluster->wait_applied;

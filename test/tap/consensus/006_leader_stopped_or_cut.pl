@@ -62,7 +62,7 @@ sub take
 }
 
 # A single primary that steps down ends its sessions.
-my $outcomes = '00000|40001|25006|08007' . ($cluster->has_recommended_setup ? '|57P01' : '');
+my $outcomes = '00000|40001|25006|08007' . ($cluster->is_whole_server ? '|57P01' : '');
 
 my $id = 0;
 $load->start;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Any process of an instance dies, by kill -9 or by a request to end, on the leader and on a follower: the cluster recovers without a
 # hand, and loses nothing.
 use strict;

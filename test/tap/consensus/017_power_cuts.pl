@@ -57,7 +57,9 @@ note(join(', ', map { "$_ $counters{$_}" } sort keys %counters));
 	$follower->append_conf('postgresql.conf', "quorum.database = 'template1'\n");
 	$follower->start;
 	is($follower->sql(q{SELECT to_regclass('fresh') IS NOT NULL}), 't', 'a table that was replicated is there after a power cut');
-	$follower->append_conf('postgresql.conf', "quorum.database = 'postgres'\n");
+	ok(QuorumCluster::wait_until('the error', sub { ($follower->status('last_error') // '') =~ /created in another database/ }),
+		'a node with the wrong quorum.database says so, and applies nothing') if $cluster->is_whole_server;
+	$follower->append_conf('postgresql.conf', "quorum.database = '" . ($follower->{home} // 'postgres') . "'\n");
 	$follower->restart;
 	$cluster->wait_for_leader;
 	$cluster->wait_applied;

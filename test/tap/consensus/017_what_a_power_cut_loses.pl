@@ -1,3 +1,4 @@
+# Tier: extra
 # The tests' own power cuts: what was not synced is really lost, what was synced never, whoever wrote it and whoever synced it.
 # No server; 017_power_cuts.pl uses them on a cluster.
 use strict;

@@ -59,7 +59,7 @@ $load->wait_for_writes(20);
 $load->acknowledged;
 SKIP:
 {
-	skip('in single-primary mode the former leader refuses them', 1) if $cluster->has_recommended_setup;
+	skip('in single-primary mode the former leader refuses them', 1) if $cluster->is_whole_server;
 	is($load->sqlstates, 'none', 'no client saw an error in all that') or diag($load->texts);
 }
 

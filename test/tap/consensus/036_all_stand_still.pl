@@ -10,14 +10,12 @@ use WaitingSession;
 use Test::More;
 use Time::HiRes qw(usleep);
 
-QuorumCluster::skip_all_in_recommended_setup('a follower commits');
-
 # Four of these are waited for.
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.heartbeat_interval = '100ms'\nquorum.election_timeout = '1s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => "quorum.heartbeat_interval = '100ms'\nquorum.election_timeout = '1s'\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
-$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t')});
-$cluster->wait_applied;
+$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+$cluster->mark('t');
 
 my @sessions = map { WaitingSession->new($_) } $leader, $follower;
 $sessions[$_]->run("BEGIN; INSERT INTO t VALUES ($_, 'queued')") foreach 0, 1;

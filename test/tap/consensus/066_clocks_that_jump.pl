@@ -1,3 +1,4 @@
+# Tier: extra
 # The wall clock of a node jumps, as after a pause of its machine or by an operator's hand: nobody is told a false outcome, and nothing waits until the clock has caught up.
 use strict;
 use warnings;
@@ -10,11 +11,9 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
-QuorumCluster::skip_all_in_recommended_setup('followers commit');
-
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nquorum.commit_timeout = '60s'\n");
-$cluster->wait_for_leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT i, 0 FROM generate_series(1, 9) AS i; SELECT quorum.replicate('t')});
-$cluster->wait_applied;
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.check_interval = 0\nquorum.commit_timeout = '60s'\n");
+$cluster->wait_for_leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT i, 0 FROM generate_series(1, 9) AS i});
+$cluster->mark('t');
 
 # A follower starts again with a clock that the test sets.
 my ($node, $other) = $cluster->followers;

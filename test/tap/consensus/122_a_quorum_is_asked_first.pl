@@ -18,7 +18,8 @@ my $cluster = QuorumCluster->new(nodes => 3);
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{CREATE TABLE visit (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), client int); CREATE TABLE page (id int PRIMARY KEY, hits int)});
 $leader->replicate(qw(visit page));
-$leader->sql(q{INSERT INTO page VALUES (1, 0); SELECT quorum.set_writes('leader')});
+$leader->sql('INSERT INTO page VALUES (1, 0)');
+$leader->sql(q{SELECT quorum.set_writes('leader')});
 $cluster->wait_applied;
 
 my $folder = PostgreSQL::Test::Utils::tempdir();

@@ -10,9 +10,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-QuorumCluster::skip_all_in_recommended_setup('it tries both write modes in a replicated database');
-
-my $cluster = QuorumCluster->new(nodes => 3, conf => <<'CONF');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => <<'CONF');
 quorum.election_timeout = '10s'
 test.row_delay = 0
 CONF

@@ -1,4 +1,4 @@
-# Tier: check; also monitoring
+# Tier: extra; also monitoring
 # Cluster slots are copied to all nodes, follow their consumers, and are dropped everywhere.  Each way to
 # lose the stream gives the consumer an error that says what to do.  See also test/tap/decoding/slot_lifecycle.pl.
 use strict;

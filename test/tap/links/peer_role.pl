@@ -5,9 +5,7 @@ use lib 'test/lib';
 use QuorumCluster;
 use Test::More;
 
-QuorumCluster::skip_all_in_recommended_setup('it begins with roles that are not replicated');
-
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 

@@ -1,3 +1,4 @@
+# Tier: extra
 # Changes of the members that meet: what the one is told that comes second, and that nobody is refused for what passes by itself.
 #
 # The heartbeats are so far apart that a leader whose followers stand still goes on for a while as if they answered.

@@ -1,4 +1,4 @@
-# Tier: check; starts early
+# Tier: extra; starts early
 # Members come and go by the log: a removed node knows it, whether it was up, down or cut off; a node that leaves is an ordinary instance and can come
 # back as a new one; a learner never votes; all of it under load, from any node, and whoever leads.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: check; starts early
+# Tier: extra; starts early
 # Two nodes and a witness, which votes and holds no tables: each of the two may fail, and nothing is lost that was acknowledged, also where the one that is left had not
 # received it.
 use strict;

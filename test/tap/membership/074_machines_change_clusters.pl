@@ -1,3 +1,4 @@
+# Tier: extra
 # Machines leave their cluster and join another one, or the same again, by lot: all clusters stay healthy, and keep their rows.  Both replicate a table of the
 # same name, so that whatever a machine brings along would be in the way.  ROUNDS=n (6), SEED=n for the same lots again; `make rejoins` runs a hundred.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: check; starts early
+# Tier: extra; starts early
 # A physical copy joins from the log alone.  The cluster holds its log for that, within limits, and
 # refuses the copies from which its log does not lead on.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # What docs/BACKUP.md says works word for word: a cluster under load is backed up and restored to a given moment on new machines, which make a new cluster.  The
 # restored copies reach the machines of the first cluster, and leave them alone.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: check; also monitoring
+# Tier: extra; also monitoring
 # What goes wrong with one node is told alike by quorum.nodes on each that lives, within two seconds; nobody else is blamed, and it is over when the cause is gone.
 use strict;
 use warnings;

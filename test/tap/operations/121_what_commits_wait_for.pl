@@ -1,3 +1,4 @@
+# Tier: extra
 # Why is it slow?  Sums and counts, the log line of a slow COMMIT, the workers among the sessions, and monitoring/quorum-top tell; quorum.leader_priority decides who leads.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: check; starts early
+# Tier: extra; starts early
 # A login rule works or is reported, a removed one is gone, and no accepted setting keeps a node from
 # starting.  The cluster replicates all databases, and its pg_hba.conf has CRLF.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: check; also pg18
+# Tier: extra; also pg18
 # The extension shares its server: it leaves callback slots free, holds no transaction while idle,
 # and reports a worker that dies.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # `make installcheck` runs the regression tests on a running server, also a second time, and says
 # what is missing on a server that is not set up for them.
 use strict;

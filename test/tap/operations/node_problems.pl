@@ -12,7 +12,7 @@ use Test::More;
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
-$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->has_recommended_setup ? $n1 : $cluster->nodes;
+$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->is_whole_server ? $n1 : $cluster->nodes;
 my $monitoring = Monitoring->new($cluster);    # only with test/run/check-monitoring
 
 sub reported

@@ -11,9 +11,8 @@ use SmallDisk;
 use Test::More;
 
 plan(skip_all => 'a full disk needs mounts, and these root or sudo') unless SmallDisk::can_be_made();
-QuorumCluster::skip_all_in_recommended_setup('each node gets objects of its own');
 SmallDisk::leave_mount_namespace();
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\nwal_level = logical");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.election_timeout = '2s'\nwal_level = logical");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
 

@@ -9,9 +9,8 @@ use QuorumCluster;
 use SmallDisk;
 use Test::More;
 
-QuorumCluster::skip_all_in_recommended_setup('n3 gets objects of its own');
 SmallDisk::leave_mount_namespace() if SmallDisk::can_be_made();
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
 

@@ -15,7 +15,7 @@ use WaitingSession;
 use Test::More;
 
 my $MB = 1024 * 1024;
-my $cluster = QuorumCluster->new(nodes => 3, conf => <<'CONF');
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3, conf => <<'CONF');
 quorum.log_keep_size = '16MB'
 quorum.log_retention_size = '64MB'
 quorum.log_level = log
@@ -260,7 +260,7 @@ sub assert_same_verdicts
 }
 
 # ---- a_restart_begins_at_the_log_state_and_decides_as_before: a transaction that saw what is before the state comes after it
-foreach my $round ($cluster->has_recommended_setup ? () : (0, 1))    # it runs on a follower
+foreach my $round ($cluster->replicates_database ? () : (0, 1))    # it runs on a follower
 {
 	my $leader = $cluster->wait_for_leader;
 	my ($asks, $restarts) = ($cluster->followers)[ $round ? (1, 0) : (0, 1) ];

@@ -1,3 +1,4 @@
+# Tier: extra
 # Power cuts while the log is trimmed all the time: the log state, the tables, the chosen log and the journal fit together after each of them, whatever
 # part of what was not synced is lost.  What was acknowledged is there, and all nodes are the same.
 use strict;
@@ -12,7 +13,7 @@ use FaultLoad;
 use FaultRounds;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'recommended', power_loss => 1, conf => <<'CONF');
+my $cluster = QuorumCluster->new(nodes => 3, power_loss => 1, conf => <<'CONF');
 quorum.log_keep_size = '16MB'
 quorum.log_retention_size = '64MB'
 quorum.log_level = log

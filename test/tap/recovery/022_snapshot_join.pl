@@ -12,9 +12,7 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(usleep);
 
-QuorumCluster::skip_all_in_recommended_setup('it replicates and unreplicates single tables; initial_sync_in_steps.pl copies a database');
-
-my $cluster = QuorumCluster->new(nodes => [ 'n1', 'n2', 'n3' ], conf => <<'CONF');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => [ 'n1', 'n2', 'n3' ], conf => <<'CONF');
 quorum.log_keep_size = '16MB'
 quorum.log_retention_size = '32MB'
 max_wal_size = '4GB'

@@ -10,7 +10,7 @@ use WaitingSession;
 use Test::More;
 
 # No checks but those that are asked for, and no VACUUM: whether a page says that everybody sees its rows decides what becomes of a damaged one.
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nautovacuum = off\n");
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3, conf => "quorum.check_interval = 0\nautovacuum = off\n");
 my $leader = $cluster->wait_for_leader;
 $leader->sql(<<'SQL');
 CREATE TYPE mood AS ENUM ('sad', 'ok');
@@ -22,7 +22,7 @@ INSERT INTO account (id, owner, balance, opened, long_text)
 CREATE TABLE other (id int PRIMARY KEY, v text);
 INSERT INTO other SELECT i, 'other ' || i FROM generate_series(1, 100) AS i;
 SQL
-$_->sql(q{CREATE TYPE mood AS ENUM ('sad', 'ok')}) foreach grep { $_ != $leader && !$cluster->has_recommended_setup } $cluster->nodes;
+$_->sql(q{CREATE TYPE mood AS ENUM ('sad', 'ok')}) foreach grep { $_ != $leader && !$cluster->replicates_database } $cluster->nodes;
 $leader->replicate('account', 'other');
 $leader->sql(q{UPDATE account SET moods = '{sad,ok}' WHERE id % 7 = 0});
 $cluster->wait_applied;
@@ -307,7 +307,7 @@ is($second->sql(q{SET enable_seqscan = off; SELECT owner FROM account WHERE id =
 $cluster->writer($second)->sql(q{UPDATE account SET balance = 3 WHERE id = 321});
 
 # ---- no_false_alarm: while tables come, go and are truncated
-unless ($cluster->has_recommended_setup)
+unless ($cluster->replicates_database)
 {
 	my @sessions = map { $_->session } $n1, $n2;
 	$leader = $cluster->wait_for_leader;

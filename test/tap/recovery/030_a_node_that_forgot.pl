@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, power_loss => 1);
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3, power_loss => 1);
 my $next_id = 0;
 my $acknowledged = 0;
 
@@ -101,7 +101,7 @@ my $leader = $cluster->wait_for_leader;
 	unlink(glob(journal_directory($victim) . '/segment_*'), glob(journal_directory($victim) . '/chosen_index*'));
 	$victim->{power_loss}->settle;
 	$victim->start;
-	my $why = $cluster->has_recommended_setup ? qr/lost entries that are in the tables/ : qr/journal was recreated/;
+	my $why = $cluster->replicates_database ? qr/lost entries that are in the tables/ : qr/journal was recreated/;
 	my $noticed = eval {
 		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ $why }, 30);
 	};

@@ -12,9 +12,7 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(usleep);
 
-QuorumCluster::skip_all_in_recommended_setup('it keeps the rows of single tables; exact_copy.pl does so for a database');
-
-my $cluster = QuorumCluster->new(nodes => 3, conf => <<'CONF');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => <<'CONF');
 quorum.log_keep_size = '16MB'
 quorum.log_retention_size = '32MB'
 max_wal_size = '4GB'

@@ -1,3 +1,4 @@
+# Tier: extra
 # A node that comes with rows may come from a disk that has kept some of its writes and lost others.  Rows that are the same as the cluster's are kept
 # all the same; what of the files says more than the rows do is not believed: which pages need no look at their rows, and transactions that this
 # server has not begun yet.
@@ -10,7 +11,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'recommended', conf => "autovacuum = off\n");
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3, conf => "autovacuum = off\n");
 $cluster->wait_for_leader->sql('CREATE TABLE main (id int PRIMARY KEY, v text)');
 my $leader = $cluster->wait_for_leader;
 $leader->replicate('main');

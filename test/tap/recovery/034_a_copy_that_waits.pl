@@ -9,7 +9,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "max_prepared_transactions = 5\nquorum.copy_lock_timeout = '20s'\n");
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3, conf => "max_prepared_transactions = 5\nquorum.copy_lock_timeout = '20s'\n");
 $cluster->wait_for_leader->sql('CREATE TABLE main (id int PRIMARY KEY, v text)');
 $cluster->wait_for_leader->replicate('main');
 $cluster->wait_for_leader->sql(q{INSERT INTO main SELECT i, 'v' || i FROM generate_series(1, 2000) AS i}, timeout => 60);
@@ -94,7 +94,7 @@ delete $victim->{outside};
 $cluster->assert_same_digest('main', 'when the others are back it comes to its end');
 
 # ---- what is more than its columns and keys say is not taken
-unless ($cluster->has_recommended_setup)    # a copy of the database replaces these definitions
+unless ($cluster->replicates_database)    # a copy of the database replaces these definitions
 {
 	leave();
 	my $call = sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,

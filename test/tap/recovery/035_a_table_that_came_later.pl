@@ -8,9 +8,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-QuorumCluster::skip_all_in_recommended_setup('it needs a table that is replicated later');
-
-my $cluster = QuorumCluster->new(nodes => 3, conf => "max_prepared_transactions = 5\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "max_prepared_transactions = 5\n");
 $cluster->wait_for_leader->sql('CREATE TABLE main (id int PRIMARY KEY)');
 $cluster->wait_for_leader->sql(q{SELECT quorum.replicate('main')}, timeout => 60);
 $cluster->wait_for_leader->sql(q{INSERT INTO main VALUES (1)}, timeout => 60);

@@ -1,3 +1,4 @@
+# Tier: extra
 # An entry of the log that no node can apply: reads and writes are refused everywhere, nobody leads; quorum.skip_entry() says what is lost, and leads past it.
 use strict;
 use warnings;
@@ -8,9 +9,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-QuorumCluster::skip_all_in_recommended_setup('it needs two writers, and a type that each node has created by itself');
-
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.check_interval = 0\n");
 my ($first, $second, $third) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 $_->sql(q{CREATE TYPE mood AS ENUM ('sad', 'glad')}) foreach $cluster->nodes;

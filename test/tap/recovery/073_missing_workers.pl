@@ -1,4 +1,4 @@
-# Tier: check; also monitoring
+# Tier: extra; also monitoring
 # A node that lacks some of its workers, or the memory for links, says what is missing and what to set.
 use strict;
 use warnings;
@@ -8,11 +8,11 @@ use Monitoring;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => 'dynamic_shared_memory_type = mmap');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => 'dynamic_shared_memory_type = mmap');
 my ($n1, $n2) = $cluster->nodes;
 
 # With test/run/check-monitoring there is an alarm, too.
-$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->wait_for_leader, $cluster->has_recommended_setup ? () : $cluster->followers;
+$_->sql('CREATE ROLE watcher LOGIN IN ROLE pg_monitor') foreach $cluster->wait_for_leader, $cluster->is_whole_server ? () : $cluster->followers;
 my $monitoring = Monitoring->new($cluster);
 
 sub last_error { my ($node) = @_; return $node->sql(q{SELECT coalesce(last_error, '') FROM quorum.status}); }

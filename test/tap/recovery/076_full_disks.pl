@@ -53,7 +53,7 @@ sub goes_on
 
 # ---- tables
 SmallDisk::mount("$disks/tables", 40);
-foreach my $node ($cluster->has_recommended_setup ? $cluster->nodes : $victim)    # replicated DDL needs it everywhere
+foreach my $node ($cluster->is_whole_server ? $cluster->nodes : $victim)    # replicated DDL needs it everywhere
 {
 	my $location = $node == $victim ? "$disks/tables" : tempdir(CLEANUP => 1);
 	$node->sql("SET default_transaction_read_only = off; CREATE TABLESPACE small LOCATION '$location'");
@@ -64,7 +64,7 @@ goes_on('tables', "$disks/tables");
 $cluster->writer($victim)->sql('ALTER TABLE t SET TABLESPACE pg_default');
 
 # ---- temporary files, of a transaction that is written there, and of one that comes from elsewhere
-unless ($cluster->has_recommended_setup)
+unless ($cluster->is_whole_server)
 {
 	$victim->sql('ALTER SYSTEM SET temp_tablespaces = small');
 	$victim->reload;

@@ -1,4 +1,4 @@
-# Tier: check; also monitoring; starts early
+# Tier: extra; also monitoring; starts early
 # A replica that cannot apply an entry which another node has applied resynchronizes by itself, or says
 # why it does not.  While no replica can take over, the leader says so.
 use strict;
@@ -12,10 +12,8 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-QuorumCluster::skip_all_in_recommended_setup('it begins with single tables, and replicates the database later');
-
 FinalChecks::expect_automatic_resync();
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\nallow_in_place_tablespaces = on\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.check_interval = 0\nallow_in_place_tablespaces = on\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $n1->sql('ALTER SYSTEM SET quorum.leader_priority = 10; SELECT pg_reload_conf()');
 QuorumCluster::wait_until('n1 to lead', sub { $cluster->wait_for_leader == $n1 });

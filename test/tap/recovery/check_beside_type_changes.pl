@@ -23,7 +23,7 @@ foreach my $name (sort keys %changes)
 	$migration->run("BEGIN; $changes{$name}");
 	$verification->send("SELECT string_agg(outcome, ' ' ORDER BY outcome) FROM quorum.verify('$name')");
 	$leader->poll_query_until('postgres', qq{SELECT count(*) = 2 AND EXISTS
-			(SELECT FROM pg_stat_activity WHERE backend_type = 'quorum check' AND wait_event_type = 'Lock')
+			(SELECT FROM pg_stat_activity WHERE backend_type IN ('quorum check', 'quorum visitor') AND wait_event_type = 'Lock')
 		FROM quorum.check_result JOIN quorum.table_check USING (check_index) JOIN quorum.replicated_table USING (table_id)
 		WHERE relation = '$name'::regclass})
 	  or die 'the check of the leader does not wait';

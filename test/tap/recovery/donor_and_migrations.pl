@@ -1,3 +1,4 @@
+# Tier: extra
 # A donor keeps no migration waiting, and still sends exactly what its snapshot sees.  A new node
 # copies from a follower, and every node shows it as joining.
 use strict;
@@ -16,7 +17,7 @@ quorum.election_timeout = '10s'
 quorum.lock_grace_period = '1h'
 quorum.copy_lock_timeout = '2h'
 CONF
-my $cluster = QuorumCluster->new(nodes => 2, database => 1, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, database => 1, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 $leader->sql(<<'SQL', timeout => 120);

@@ -53,7 +53,7 @@ subtest 'pgmq' => sub {
 	}
 	else { skip_without('pgmq'); }
 	my @options = (install_path => $installation->path, conf => $conf);
-	my $cluster = QuorumCluster->new(nodes => ['q1'], @options);
+	my $cluster = QuorumCluster->new(setup => 'tables', nodes => ['q1'], @options);
 	my ($first) = $cluster->nodes;
 
 	# The script grants default privileges for the role that runs it, which is another one in a copy.
@@ -87,7 +87,7 @@ subtest 'pgmq' => sub {
 sub check_maintained_view
 {
 	my ($prefix, $create_view) = @_;
-	my $cluster = QuorumCluster->new(nodes => ["${prefix}1"], conf => $conf);
+	my $cluster = QuorumCluster->new(setup => 'tables', nodes => ["${prefix}1"], conf => $conf);
 	my ($first) = $cluster->nodes;
 	$first->sql("CREATE TABLE sale (id int PRIMARY KEY); INSERT INTO sale VALUES (1); $create_view");
 	is($first->sql(q{SELECT severity FROM quorum.adoption_check() WHERE object = 'public.sale'}), 'warning',
@@ -113,7 +113,7 @@ sub check_maintained_view
 	ok(!$empty->query(q{SET quorum.read_consistency = 'local'; TABLE total})->{ok}, 'and that node does not serve');
 	$_->stop foreach $cluster->nodes;
 
-	$cluster = QuorumCluster->new(nodes => [ "${prefix}4", "${prefix}5" ], conf => $conf);
+	$cluster = QuorumCluster->new(setup => 'tables', nodes => [ "${prefix}4", "${prefix}5" ], conf => $conf);
 	($first) = $cluster->nodes;
 	$first->sql("CREATE TABLE sale (id int PRIMARY KEY); $create_view");
 	like($first->query('SELECT quorum.replicate_database()', timeout => 120)->{stderr},

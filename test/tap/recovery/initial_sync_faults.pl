@@ -12,7 +12,7 @@ use SameDatabase;
 use Test::More;
 
 my $conf = "quorum.election_timeout = '5s'\nmax_worker_processes = 16\n";
-my $cluster = QuorumCluster->new(nodes => 1, conf => $conf, power_loss => 1);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1, conf => $conf, power_loss => 1);
 my $donor = $cluster->wait_for_leader;
 my $count = 60;
 

@@ -11,7 +11,7 @@ use Test::More;
 
 my $count = $ENV{TABLES} || 5000;
 my $conf = "quorum.election_timeout = '10s'\nmax_connections = 100\nmax_locks_per_transaction = 64\nfsync = off\n";
-my $cluster = QuorumCluster->new(nodes => 1, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1, conf => $conf);
 my $donor = $cluster->wait_for_leader;
 my $new = $cluster->add_instance('new', conf => $conf);
 $new->{outside} = 1;

@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 2, database => 1,
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 2, database => 1,
 	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 60s\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
@@ -36,7 +36,7 @@ sub terminate_apply_worker
 # ---- The apply worker holds session locks while another node's migration waits for a table.
 
 my ($reader, $migration) = map { WaitingSession->new($_) } $follower, $leader;
-unless ($cluster->has_recommended_setup)    # a single primary asks for no such locks
+if ($leader->status('writes') eq 'any')    # a single primary asks for no such locks
 {
 	$reader->run('BEGIN; SELECT count(*) FROM t');
 	$migration->send('ALTER TABLE t ADD a int');

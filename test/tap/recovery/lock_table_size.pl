@@ -9,10 +9,8 @@ use PhysicalCopies;
 use QuorumCluster;
 use Test::More;
 
-QuorumCluster::skip_all_in_recommended_setup('it adopts a database that has tables, and locks do not depend on the write mode');
-
 my $conf = "quorum.election_timeout = 10s\nquorum.commit_timeout = 120s\nfsync = off\n";
-my $cluster = QuorumCluster->new(nodes => 1, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 
 # 500 relations, which are 1,100 objects with their types, constraints, defaults and triggers.

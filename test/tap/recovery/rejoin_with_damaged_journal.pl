@@ -1,3 +1,4 @@
+# Tier: extra
 # The manual's steps to rejoin must work on a node whose consensus worker cannot read its files.
 use strict;
 use warnings;
@@ -6,7 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'recommended');
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3);
 $cluster->wait_for_leader->sql(q{CREATE TABLE t (damage text PRIMARY KEY)});
 $cluster->wait_for_leader->replicate('t');
 my ($node, $other) = $cluster->followers;

@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 # 1 MB holds 43,690 hashes, so the 100,000 rows below need three passes.
-my $cluster = QuorumCluster->new(nodes => 2, conf => <<'CONF');
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 2, conf => <<'CONF');
 maintenance_work_mem = '1MB'
 log_statement = all
 CONF

@@ -54,7 +54,7 @@ sub resync_after
 	# They could still send the entries that they have in memory.
 	$_->restart foreach $leader, $other;
 	$cluster->wait_for_leader;
-	$cluster->switch_over($leader) if $cluster->has_recommended_setup;
+	$cluster->switch_over($leader) if $leader->status('writes') eq 'leader';
 	QuorumCluster::wait_until('writes', sub { $leader->query('DELETE FROM spare.filler')->{ok} });
 	$leader->sql($statements);
 	$cluster->wait_applied($leader, $other);

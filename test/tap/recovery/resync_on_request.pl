@@ -15,7 +15,7 @@ my ($other, $replica) = $cluster->followers;
 QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
 like($replica->query('SELECT quorum.resync()')->{stderr}, qr/55000: .*there is nothing to copy/,
 	'a resync says so if nothing has ever been replicated')
-  unless $cluster->has_recommended_setup;
+  unless $cluster->is_whole_server;
 
 $leader->sql(q{CREATE TABLE t (id bigserial PRIMARY KEY, v text)});
 $leader->replicate('t');
@@ -52,7 +52,7 @@ my @writers = map {
 	$writer->{run} = IPC::Run::start([ 'psql', '-XAtq', '-f', $script, $_->connstr('postgres') ],
 		'<', '/dev/null', '>', \$writer->{output}, '2>', '/dev/null');
 	$writer
-} $cluster->has_recommended_setup ? $leader : $cluster->nodes;
+} $cluster->is_whole_server ? $leader : $cluster->nodes;
 
 sub wait_for_more_commits
 {

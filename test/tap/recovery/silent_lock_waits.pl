@@ -1,3 +1,4 @@
+# Tier: extra
 # The log can depend on a process that waits for a lock without a timer.  A session in its way must not
 # stop the node for ever, least of all one that is itself waiting for the log.
 use strict;

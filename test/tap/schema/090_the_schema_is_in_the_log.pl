@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13; starts early
+# Tier: extra; also pg18, debian13; starts early
 # A schema that is replicated: what is there, and each statement that changes it later, at its place among the rows.  The cases are in schema_cases.sql.
 use strict;
 use warnings;
@@ -11,7 +11,7 @@ use Test::More;
 use Time::HiRes ();
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, writes => 'leader');
 my ($n1) = $cluster->nodes;
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
 

@@ -11,7 +11,7 @@ use Time::HiRes qw(usleep);
 use WaitingSession;
 
 my $short_log = "quorum.log_keep_size = '16MB'\nquorum.log_retention_size = '32MB'\nmax_wal_size = '4GB'\n";
-my $cluster = QuorumCluster->new(nodes => 3, conf => $short_log);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => $short_log);
 $_->sql('CREATE ROLE migrator; CREATE ROLE reader') foreach ($cluster->nodes)[ 0, 1 ];
 my ($n1, $n2, $n3) = $cluster->nodes;    # n3 lacks a role, so its rights differ
 $n3->sql('CREATE ROLE reader');

@@ -8,7 +8,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, writes => 'leader');
 my ($n1, $n2, $n3) = $cluster->nodes;
 my $leader = $cluster->wait_for_leader;
 my $write_here = 'SET default_transaction_read_only = off;';

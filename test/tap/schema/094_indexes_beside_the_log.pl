@@ -16,7 +16,7 @@ $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
 my $leader = $cluster->wait_for_leader;
 my ($follower, $third) = $cluster->followers;
-$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+$cluster->replicate_database;
 my $fill = q{SELECT i, i, repeat('x', 1000) FROM generate_series(1, 10000) i};
 $leader->sql("CREATE TABLE large (i int PRIMARY KEY, v int, x text); INSERT INTO large $fill; CREATE TABLE other (i int); CREATE TABLE parts (i int, v int, x text) PARTITION BY RANGE (i);"
 	  . "CREATE TABLE part PARTITION OF parts DEFAULT; INSERT INTO parts $fill", timeout => 60);

@@ -14,7 +14,7 @@ use Time::HiRes qw(time);
 use WaitingSession;
 
 my $namespaces = ($ENV{QUORUM_NAMESPACES} || '') eq 'yes';
-my $cluster = QuorumCluster->new(nodes => 3, namespaces => $namespaces);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, namespaces => $namespaces);
 my ($n1, $n2, $n3) = $cluster->nodes;
 
 sub ok_on

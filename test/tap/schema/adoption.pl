@@ -11,7 +11,7 @@ use Test::More;
 use WireClient;
 
 my $conf = "quorum.election_timeout = 10s\nquorum.commit_timeout = 120s\nautovacuum = off";
-my $cluster = QuorumCluster->new(nodes => 1, form => 0, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1, form => 0, conf => $conf);
 my ($n1) = $cluster->nodes;
 my $TRIGGERS = q{SELECT count(*) FROM pg_trigger WHERE tgname ~ '^!quorum'};
 
@@ -141,7 +141,7 @@ $cluster->cleanup;
 
 # ---- The entry of an adoption takes effect on its origin, and on no other node.
 
-$cluster = QuorumCluster->new(nodes => [ 'first' ], conf => $conf);
+$cluster = QuorumCluster->new(setup => 'tables', nodes => [ 'first' ], conf => $conf);
 ($n1) = $cluster->nodes;
 $n1->sql('CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 

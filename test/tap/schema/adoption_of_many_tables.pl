@@ -16,7 +16,7 @@ use WireClient;
 sub node_with_tables
 {
 	my ($name, $count, $writes) = @_;
-	my $cluster = QuorumCluster->new(nodes => [$name], form => 0,
+	my $cluster = QuorumCluster->new(setup => 'tables', nodes => [$name], form => 0,
 		conf => "max_connections = 100\nshared_buffers = 128MB\nquorum.election_timeout = 10s");
 	my ($node) = $cluster->nodes;
 	$node->sql(qq{

@@ -7,7 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 1);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1);
 my $original = $cluster->wait_for_leader;
 $original->sql(q{CREATE SCHEMA s; CREATE EXTENSION hstore;
 	CREATE TYPE mood AS ENUM ('calm'); CREATE TABLE single (id int PRIMARY KEY, m mood);

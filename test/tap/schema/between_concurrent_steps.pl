@@ -1,3 +1,4 @@
+# Tier: extra
 # Other sessions can change names, owners and files while a CONCURRENTLY statement waits between its transactions.
 # PostgreSQL continues with the same objects, and so must every replica.
 use strict;
@@ -56,7 +57,7 @@ sub with_event_trigger
 		CREATE EVENT TRIGGER react ON ddl_command_end WHEN TAG IN ('$tag') EXECUTE FUNCTION app.react()};
 }
 
-foreach my $mode ('any', 'leader')
+foreach my $mode ($cluster->write_modes)
 {
 	$leader->sql("SELECT quorum.set_writes('$mode')", timeout => 60);
 	$leader = $cluster->wait_for_leader;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Rows are replicated by column position, so every node must have the columns in the same order.
 # pg_dump does not preserve that order for inheritance children.
 use strict;
@@ -9,7 +10,7 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 
 # ---- a single table, whose composite type each node has created itself

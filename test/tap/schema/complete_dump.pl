@@ -1,3 +1,4 @@
+# Tier: extra
 # All that pg_dumpall shows of the roles and of a replicated database is the same on all nodes: whether
 # it was there before replicate_database() or came later, after a join, and after a resync of a node
 # that has missed revocations.  Changes from another database are refused.
@@ -11,7 +12,7 @@ use SameDatabase;
 use Test::More;
 
 my $conf = "quorum.election_timeout = 10s\nfsync = off\nmax_prepared_transactions = 1\n";
-my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, writes => 'leader', conf => $conf);
 my ($n1, $n2) = ($cluster->wait_for_leader, $cluster->followers);
 
 # Only client sessions have the provider.

@@ -7,7 +7,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = '60s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.lock_grace_period = '60s'\n");
 my $leader = $cluster->wait_for_leader;
 
 # ---- a table that is replicated by itself: its types are each node's own, and must stay the same

@@ -1,3 +1,4 @@
+# Tier: extra
 # CONCURRENTLY blocks no more than on one server, and all nodes are left in the same state wherever such a statement ends.
 use strict;
 use warnings;
@@ -7,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.lock_grace_period = '200ms'\nquorum.confirm_ddl = on\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.lock_grace_period = '200ms'\nquorum.confirm_ddl = on\n");
 my $leader = $cluster->wait_for_leader;
 my ($other) = $cluster->followers;
 $leader->sql('CREATE TABLE t (id int PRIMARY KEY, a int); INSERT INTO t VALUES (1, 1), (2, 1)');

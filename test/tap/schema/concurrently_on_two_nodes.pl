@@ -10,7 +10,7 @@ use SameDatabase;
 use Test::More;
 use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3, database => 1, conf => "quorum.lock_grace_period = 300ms\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, database => 1, conf => "quorum.lock_grace_period = 300ms\n");
 my ($n1, $n2, $n3) = my @nodes = $cluster->nodes;
 
 sub begin_on

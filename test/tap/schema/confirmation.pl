@@ -11,6 +11,7 @@ use Test::More;
 use WaitingSession;
 
 my $cluster = QuorumCluster->new(
+	setup => 'tables',
 	nodes => 3,
 	conf => "allow_in_place_tablespaces = on\nquorum.lock_grace_period = 200ms\nquorum.election_timeout = 2s");
 my $writer = $cluster->wait_for_leader;

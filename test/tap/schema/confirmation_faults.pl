@@ -10,7 +10,7 @@ use Test::More;
 use WaitingSession;
 
 # With this grace period, an open transaction holds up a replica for as long as a case needs.
-my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1,
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 3, writes => 'leader', database => 1,
 	conf => "quorum.lock_grace_period = 1h\nquorum.election_timeout = 1s");
 my $writer = $cluster->wait_for_leader;
 my ($one, $other) = $cluster->followers;

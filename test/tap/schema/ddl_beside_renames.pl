@@ -57,16 +57,19 @@ is(scalar(() = $leader->query("CREATE TABLE $long ()")->{stderr} =~ /will be tru
 
 # ---- in multi-primary mode a rename on another node waits
 
-$cluster->set_writes('any');
-my ($other) = $cluster->followers;
-$migration = WireClient->new($leader);
-is($migration->query('BEGIN; GRANT crew TO retired'), '00000 T', 'a GRANT in multi-primary mode');
-is($other->sqlstate(q{SET lock_timeout = '200ms'; ALTER ROLE retired RENAME TO gone}), '55P03', 'keeps another node from renaming');
-is($migration->query('COMMIT'), '00000 I', 'and commits');
+unless ($cluster->is_whole_server)
+{
+	$cluster->set_writes('any');
+	my ($other) = $cluster->followers;
+	$migration = WireClient->new($leader);
+	is($migration->query('BEGIN; GRANT crew TO retired'), '00000 T', 'a GRANT in multi-primary mode');
+	is($other->sqlstate(q{SET lock_timeout = '200ms'; ALTER ROLE retired RENAME TO gone}), '55P03', 'keeps another node from renaming');
+	is($migration->query('COMMIT'), '00000 I', 'and commits');
 
-$migration->query('BEGIN; SET LOCAL search_path = public, blue; GRANT SELECT ON t TO retired');
-$leader->sql('CREATE TABLE public.t ()');
-is($migration->query('COMMIT'), '40001 I', 'DDL on the same node does not wait, and can hide a table');
+	$migration->query('BEGIN; SET LOCAL search_path = public, blue; GRANT SELECT ON t TO retired');
+	$leader->sql('CREATE TABLE public.t ()');
+	is($migration->query('COMMIT'), '40001 I', 'DDL on the same node does not wait, and can hide a table');
+}
 
 $cluster->wait_applied;
 SameDatabase::assert_same_schemas('after the renames', $cluster->nodes);

@@ -44,7 +44,7 @@ sub assert_equal_definitions
 sub start_cluster
 {
 	my ($from, $to, $way) = @_;
-	my $cluster = QuorumCluster->new(nodes => ["${from}_${way}_1"], install_path => $install_path{$from});
+	my $cluster = QuorumCluster->new(setup => 'tables', nodes => ["${from}_${way}_1"], install_path => $install_path{$from});
 	my ($first) = $cluster->nodes;
 	my $second = $cluster->add_instance("${to}_${way}_2", install_path => $install_path{$to});
 	$first->sql($database);

@@ -40,11 +40,14 @@ sub bound_of
 }
 
 # ---- partition keys whose values are OIDs
-$origin->sql(q{CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN moods AS mood[];
-	CREATE TABLE hashed (m mood) PARTITION BY HASH (m)});
-is_refused('SELECT quorum.replicate_database()', 'by hash on type mood', 'an existing hash on an enum');
-$origin->sql('DROP TABLE hashed');
-$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
+$origin->sql(q{CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN moods AS mood[]});
+unless ($cluster->is_whole_server)
+{
+	$origin->sql('CREATE TABLE hashed (m mood) PARTITION BY HASH (m)');
+	is_refused('SELECT quorum.replicate_database()', 'by hash on type mood', 'an existing hash on an enum');
+	$origin->sql('DROP TABLE hashed');
+	$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
+}
 is_refused('CREATE TABLE t (m mood) PARTITION BY HASH (m)', 'by hash on type mood', 'a hash on an enum');
 is_refused('CREATE TABLE t (i int, m moods) PARTITION BY HASH (i, m)', 'moods', 'a hash on enums in an array');
 is_refused('CREATE TABLE t (r regclass) PARTITION BY RANGE (r)', 'by range', 'a range of regclass');
@@ -85,7 +88,7 @@ $origin->sql(q{CREATE ROLE boss SUPERUSER; SET SESSION AUTHORIZATION boss; CREAT
 on_both(q{SELECT member::regrole FROM pg_auth_members WHERE roleid = 'staff'::regrole}, 'boss', 'SESSION_USER as a member');
 
 # ---- names that depend on local objects
-$replica->sql(q{SET quorum.ddl = 'local'; CREATE SCHEMA mine});
+$replica->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE SCHEMA mine});
 $origin->sql(q{SET search_path = mine, public; CREATE TABLE placed (id int)});
 on_both(q{SELECT to_regclass('public.placed')}, 'placed', 'a schema on the search path that only the replica has');
 $origin->sql(q{SET quorum.ddl = 'local'; CREATE INDEX ON placed (id); RESET quorum.ddl; CREATE INDEX ON placed (id)});

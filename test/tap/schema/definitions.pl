@@ -49,13 +49,17 @@ sub refused
 	return;
 }
 
-$n1->sql("$view; $undumpable");
-refused('SELECT quorum.replicate_database()', qr/"row security" of view public.odd is "t(?:rue)?" on the origin/,
-	'a script that gives another definition');
-$n1->sql('DROP VIEW odd');
-$n1->sql('SELECT quorum.replicate_database()', timeout => 120);
+unless ($cluster->is_whole_server)
+{
+	$n1->sql("$view; $undumpable");
+	refused('SELECT quorum.replicate_database()', qr/"row security" of view public.odd is "t(?:rue)?" on the origin/,
+		'a script that gives another definition');
+	$n1->sql('DROP VIEW odd');
+	$n1->sql('SELECT quorum.replicate_database()', timeout => 120);
+}
 $cluster->wait_applied;
-$n2->sql(q{SET quorum.ddl = 'local'; CREATE INDEX ON orders (note); CREATE TABLE notes (id int);
+$n2->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';
+	CREATE INDEX ON orders (note); CREATE TABLE notes (id int);
 	CREATE SCHEMA reports; CREATE FUNCTION reports.one() RETURNS int RETURN 1; CREATE ROLE analyst});
 $n1->query('CREATE INDEX CONCURRENTLY failed ON orders ((1 / (id - 1)))');
 is($n1->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}), 'f',
@@ -142,7 +146,7 @@ $n1->sql("$view; CREATE TABLE no_columns (); INSERT INTO no_columns DEFAULT VALU
 $cluster->wait_applied;
 $_->sql($undumpable) foreach $n1, $n2;    # either may be the donor
 my $n3 = $cluster->add_instance('n3');
-my $join = WaitingSession->new($n3);
+my $join = WaitingSession->new($n3, dbname => $n3->{home});
 $join->send(sprintf(q{SELECT quorum.join_cluster('n3', '%s', via => '%s')},
 	$n3->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')));
 if (QuorumCluster::is_long_run())    # the call gives up after 12 attempts

@@ -17,7 +17,7 @@ my $rounds = $ENV{ROUNDS} || 3;
 my $seconds = $ENV{LOAD_SECONDS} || 10;    # longer than a change takes
 my $folder = $PostgreSQL::Test::Utils::tmp_check;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "max_wal_size = '4GB'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "max_wal_size = '4GB'\n");
 my ($n1) = $cluster->nodes;
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });

@@ -9,7 +9,7 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => "quorum.election_timeout = '10s'\n");
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 

@@ -12,7 +12,7 @@ use Test::More;
 
 my $page = Manual->new('docs/REPLICATED.md', 'extension_failover');
 my $conf = $page->block(qr/^cron\.use_background_workers/m) =~ s/'app'/'postgres'/r . "quorum.election_timeout = '5s'\n";
-my $cluster = QuorumCluster->new(nodes => 3, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{SELECT quorum.set_writes('leader')});
 

@@ -13,7 +13,7 @@ use Test::More;
 
 my $installation = OwnInstallation->new;
 my @options = (install_path => $installation->path, conf => "quorum.election_timeout = '10s'\n");
-my $cluster = QuorumCluster->new(nodes => 2, @options);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, @options);
 my ($origin, $replica) = $cluster->nodes;
 
 sub install { return $installation->add_extension_file(@_); }

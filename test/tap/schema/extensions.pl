@@ -12,7 +12,7 @@ use SameExtensions;
 use Test::More;
 
 my $conf = $ENV{PRELOAD} ? "shared_preload_libraries = 'pg_quorum,$ENV{PRELOAD}'\n" : '';
-my $cluster = QuorumCluster->new(nodes => 3, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => $conf);
 my $origin = $cluster->wait_for_leader;
 $origin->sql('CREATE DATABASE plain');
 $origin->sql('SELECT quorum.replicate_database()', timeout => 120);

@@ -29,7 +29,7 @@ $n1->sql(q{CREATE TABLE lists (id int, list int[]); INSERT INTO lists VALUES (1,
 	UPDATE lists SET list[2] = 2 WHERE list[2] IS NULL});
 is($n1->sql(q{SELECT count(*) FILTER (WHERE matches) FROM quorum.verify('lists')}), 3,
 	'an array that once had a NULL has the same checksum on all nodes');
-$n2->sql('DELETE FROM lists WHERE list[2] = 2');
+$cluster->writer($n2)->sql('DELETE FROM lists WHERE list[2] = 2');
 is_on_all_nodes('TABLE lists', '1|{1,3}', 'and its row is found');
 
 $n1->sql(q{CREATE TYPE pair AS (a int, b text); CREATE TABLE pairs (p pair, ps pair[]);
@@ -38,7 +38,7 @@ $n1->sql('ALTER TYPE pair ADD ATTRIBUTE c int');
 $n1->sql('DELETE FROM pairs WHERE (p).a = 2');
 is_on_all_nodes('SELECT sum((p).a) FROM pairs', 8, 'a composite whose type has gained an attribute');
 $n1->sql('ALTER TYPE pair DROP ATTRIBUTE b');
-$n3->sql('UPDATE pairs SET p.a = 30 WHERE (p).a = 3');
+$cluster->writer($n3)->sql('UPDATE pairs SET p.a = 30 WHERE (p).a = 3');
 is_on_all_nodes('SELECT sum((p).a) FROM pairs', 35, 'and one whose type has lost an attribute');
 
 done_testing();

@@ -84,14 +84,17 @@ is_deeply([ map { $_->sql($marked) } $leader, $follower ], [ 't_w p2_pkey u_frag
 	'the follower goes on, with no mark on that table');
 $leader->sql('DROP TABLE u');
 
-$cluster->set_writes('any');
-QuorumCluster::wait_until('the follower to accept writes', sub { $follower->sql('SELECT quorum.is_writer()') eq 't' });
-$follower->sql('CLUSTER t USING t_pkey');
-$cluster->all_show($marked, 't_pkey p2_pkey', 'in multi-primary mode any node marks it');
-$leader->sql('BEGIN; CLUSTER t USING t_w; CLUSTER t; INSERT INTO t VALUES (2, 2, 2); COMMIT');
-$cluster->all_show($marked, 't_w p2_pkey', 'also in a transaction block');
-$leader->sql('CLUSTER t USING t_l');
-is_deeply([ map { $_->sql($marked) } $leader, $follower ], [ 't_l p2_pkey', 't_w p2_pkey' ],
-	'a local index is marked on its node');
+unless ($cluster->is_whole_server)
+{
+	$cluster->set_writes('any');
+	QuorumCluster::wait_until('the follower to accept writes', sub { $follower->sql('SELECT quorum.is_writer()') eq 't' });
+	$follower->sql('CLUSTER t USING t_pkey');
+	$cluster->all_show($marked, 't_pkey p2_pkey', 'in multi-primary mode any node marks it');
+	$leader->sql('BEGIN; CLUSTER t USING t_w; CLUSTER t; INSERT INTO t VALUES (2, 2, 2); COMMIT');
+	$cluster->all_show($marked, 't_w p2_pkey', 'also in a transaction block');
+	$leader->sql('CLUSTER t USING t_l');
+	is_deeply([ map { $_->sql($marked) } $leader, $follower ], [ 't_l p2_pkey', 't_w p2_pkey' ],
+		'a local index is marked on its node');
+}
 
 done_testing();

@@ -1,3 +1,4 @@
+# Tier: extra
 # Large objects in a replicated database have the same OID, contents, owner, privileges and comment
 # on all nodes: through the log, through a copy, and after a failover.
 use strict;
@@ -12,7 +13,7 @@ use WireClient;
 
 my ($INV_WRITE, $INV_READ) = (0x20000, 0x40000);
 
-my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader',
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, writes => 'leader',
 	conf => "quorum.election_timeout = '10s'\nmax_prepared_transactions = 1");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;

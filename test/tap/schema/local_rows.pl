@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 

@@ -8,7 +8,7 @@ use PowerLoss;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.election_timeout = '10s'");
+my $cluster = QuorumCluster->new(all_databases => 0, nodes => 2, conf => "quorum.election_timeout = '10s'");
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 
@@ -31,7 +31,7 @@ sub has_origins_rows
 $origin->sql(q{CREATE TABLE size (n int); INSERT INTO size VALUES (3);
 	CREATE VIEW drawn AS SELECT i, gen_random_uuid() AS u FROM size, generate_series(1, n) AS i;
 	CREATE MATERIALIZED VIEW earlier AS TABLE drawn; CREATE MATERIALIZED VIEW unfilled AS TABLE drawn WITH NO DATA});
-$origin->sql('SELECT quorum.replicate_database()', timeout => 120);
+$cluster->replicate_database unless $cluster->replicates_database;
 has_origins_rows($replica, 'earlier', 3, 'a view that existed before replication');
 is($replica->query('TABLE unfilled')->{sqlstate}, '55000', 'an unpopulated view stays so');
 
@@ -134,7 +134,8 @@ sub spoil
 {
 	my ($node) = @_;
 	$cluster->wait_applied;
-	$node->sql(qq{CREATE FUNCTION pg_temp.delete_row(regclass, tid) RETURNS void LANGUAGE c AS '$module';
+	$node->sql(qq{SET default_transaction_read_only = off;
+		CREATE FUNCTION pg_temp.delete_row(regclass, tid) RETURNS void LANGUAGE c AS '$module';
 		SELECT pg_temp.delete_row('big', (SELECT ctid FROM big WHERE id = 4000))});
 	return;
 }

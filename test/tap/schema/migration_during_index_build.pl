@@ -1,3 +1,4 @@
+# Tier: extra
 # Replicas may still be building an index when the next migration needs its table.  The build must
 # yield at once: clients queue behind the migration, and the build would wait for its snapshot.
 use strict;
@@ -15,11 +16,11 @@ my @replicas = $cluster->followers;
 # Only tables above 8 MB are indexed in the background.  This one has a page for each row.
 $leader->sql(q{CREATE TABLE other (id int); CREATE TABLE t (id int PRIMARY KEY, v int, filler text) WITH (fillfactor = 10);
 	INSERT INTO t SELECT i, i, repeat('x', 500) FROM generate_series(1, 1200) AS i});
-$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+$cluster->replicate_database;
 
 my $waiting_builder = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum index builder' AND wait_event_type = 'Lock'};
 
-foreach my $mode ('any', 'leader')
+foreach my $mode ($cluster->write_modes)
 {
 	$leader->sql("SELECT quorum.set_writes('$mode')", timeout => 60);
 	$cluster->wait_applied;

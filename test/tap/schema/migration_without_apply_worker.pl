@@ -1,3 +1,4 @@
+# Tier: extra
 # In multi-primary mode a node accepts writes while its apply worker restarts.  A migration must
 # lock its tables there all the same, or say that it has not.  A migration that has passed over a
 # node must not deadlock with one that begins there.
@@ -17,7 +18,7 @@ my $notice = qr/NOTICE: .*node "n2" is not applying the log: its writers do not 
 # The last case delays the start of workers.  This exempts the test's own connections.
 $ENV{PGOPTIONS} = '-c post_auth_delay=0';
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my ($n1, $n2) = $cluster->nodes;
 $n1->sql('CREATE SCHEMA app; CREATE TABLE app.t (id int PRIMARY KEY); CREATE TABLE app.other (id int)');
 $n1->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 60);

@@ -1,3 +1,4 @@
+# Tier: extra
 # Followers compare their definitions with the leader's every quorum.check_interval, and report a
 # difference in quorum.problems.  They repair nothing, and neither disturb DDL nor mistake it for one.
 use strict;

@@ -11,7 +11,7 @@ use QuorumCluster;
 use Test::More;
 
 my $released = OlderBuild->released('1.3');
-my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension,
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, form => 0, extension => $released->extension,
 	conf => "fsync = off\nquorum.election_timeout = 10s\nquorum.check_interval = 1s");
 my ($old, $n2, $n3) = $cluster->nodes;
 $released->install($old);

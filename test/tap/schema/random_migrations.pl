@@ -23,7 +23,7 @@ srand($seed);
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\ndeadlock_timeout = 100ms\nquorum.lock_grace_period = 300ms\n");
 my @nodes = $cluster->nodes;
-$nodes[0]->sql('SELECT quorum.replicate_database()', timeout => 120);
+$cluster->replicate_database;
 RandomMigrations::prepare($nodes[0]);
 $nodes[0]->sql('CREATE TABLE public.history (version text PRIMARY KEY); GRANT ALL ON public.history TO PUBLIC');
 $cluster->wait_applied;
@@ -173,7 +173,7 @@ sub check_outcomes
 
 foreach my $round (1 .. $rounds)
 {
-	my $mode = $round % 2 ? 'any' : 'leader';
+	my $mode = $round % 2 && !$cluster->is_whole_server ? 'any' : 'leader';
 	my $failover = $round <= 2 ? 'crash' : RandomLife::pick(sort keys %failovers);
 	my $name = "round $round, writes = $mode, $failover";
 	$cluster->wait_for_leader->sql("SELECT quorum.set_writes('$mode')", timeout => 60);

@@ -55,11 +55,14 @@ on_both('DROP EXTENSION citext', q{SELECT to_regproc('f') IS NULL, to_regclass('
 sub position_of { return "SELECT last_value, is_called FROM $_[0]"; }
 $origin->sql(q{CREATE SEQUENCE narrowed; CREATE SEQUENCE widened; CREATE SEQUENCE rewound;
 	CREATE TABLE numbered (id int GENERATED ALWAYS AS IDENTITY)});
-$replica->sql(q{SELECT setval('narrowed', 50), setval('widened', 7)});
-$cluster->wait_applied;
-on_both(q{BEGIN; SELECT setval('narrowed', 5); ALTER SEQUENCE narrowed MAXVALUE 20; COMMIT},
-	q{SELECT max_value, last_value <= 20 FROM pg_sequences WHERE sequencename = 'narrowed'}, '20|t');
-on_both('ALTER SEQUENCE widened MINVALUE -5', position_of('widened'), '7|t');
+unless ($cluster->is_whole_server)
+{
+	$replica->sql(q{SELECT setval('narrowed', 50), setval('widened', 7)});
+	$cluster->wait_applied;
+	on_both(q{BEGIN; SELECT setval('narrowed', 5); ALTER SEQUENCE narrowed MAXVALUE 20; COMMIT},
+		q{SELECT max_value, last_value <= 20 FROM pg_sequences WHERE sequencename = 'narrowed'}, '20|t');
+	on_both('ALTER SEQUENCE widened MINVALUE -5', position_of('widened'), '7|t');
+}
 
 $origin->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 QuorumCluster::wait_until('single-primary mode', sub { $replica->sql('SELECT quorum.is_writer()') eq 'f' });

@@ -1,3 +1,4 @@
+# Tier: extra
 # A linearizable read on a follower uses the definitions of every migration that was acknowledged
 # before it. First each kind of migration with each way to read, on a follower that lags; then a
 # workload with a checker. ROUNDS=n makes that longer, SEED=n repeats its choices.

@@ -62,8 +62,8 @@ foreach my $key ('type OIDs', 'object', 'objects listed', 'provider', 'quorum_mo
 }
 
 # ---- DROP IF EXISTS names objects that only the replica has
-$replica->sql(q{SET quorum.ddl = 'local'; CREATE TABLE mine (id int); CREATE SCHEMA reports;
-	CREATE FUNCTION reports.f() RETURNS int RETURN 1; CREATE SCHEMA archive});
+$replica->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE TABLE mine (id int);
+	CREATE SCHEMA reports; CREATE FUNCTION reports.f() RETURNS int RETURN 1; CREATE SCHEMA archive});
 $origin->sql('CREATE SCHEMA old; CREATE FUNCTION g(int, text[]) RETURNS int RETURN 1');
 $origin->sql('DROP TABLE IF EXISTS t1, mine; DROP SCHEMA IF EXISTS old, archive; DROP FUNCTION IF EXISTS g, reports.f');
 $cluster->all_show(q{SELECT to_regclass('t1'), to_regnamespace('old'), to_regproc('g')}, '||', 'replicated objects are dropped');
@@ -71,13 +71,16 @@ is($replica->sql(q{SELECT to_regclass('mine'), to_regnamespace('archive'), to_re
 	'mine|archive|reports.f', 'local objects of the replica are not');
 
 # ---- roles that the replica does not have
-$origin->sql('SELECT quorum.unreplicate_database()');
-$origin->sql(q{CREATE ROLE only_here; CREATE SCHEMA app});
-$origin->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 120);
-$origin->sql(q{CREATE TABLE app.t (id int); CREATE POLICY narrowed ON app.t USING (true);
-	ALTER POLICY narrowed ON app.t TO only_here USING (id = 1);
-	CREATE POLICY named ON app.t TO only_here USING (id = 2)});
-$cluster->all_show(q{SELECT string_agg(qual, ' ' ORDER BY qual), bool_or('public' = ANY (roles)) FROM pg_policies},
-	'(id = 1) (id = 2)|f', 'a policy for a missing role exists, and applies to no other role');
+unless ($cluster->is_whole_server)
+{
+	$origin->sql('SELECT quorum.unreplicate_database()');
+	$origin->sql(q{CREATE ROLE only_here; CREATE SCHEMA app});
+	$origin->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 120);
+	$origin->sql(q{CREATE TABLE app.t (id int); CREATE POLICY narrowed ON app.t USING (true);
+		ALTER POLICY narrowed ON app.t TO only_here USING (id = 1);
+		CREATE POLICY named ON app.t TO only_here USING (id = 2)});
+	$cluster->all_show(q{SELECT string_agg(qual, ' ' ORDER BY qual), bool_or('public' = ANY (roles)) FROM pg_policies},
+		'(id = 1) (id = 2)|f', 'a policy for a missing role exists, and applies to no other role');
+}
 
 done_testing();

@@ -10,7 +10,7 @@ use Test::More;
 
 my $conf = "shared_preload_libraries = 'pg_quorum, pg_stat_statements'\n"
   . "pg_stat_statements.track = all\n";
-my $cluster = QuorumCluster->new(nodes => 2, conf => $conf);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => $conf);
 my ($n1, $n2) = $cluster->nodes;
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 ($n1, $n2) = ($cluster->wait_for_leader, $cluster->followers);

@@ -1,3 +1,4 @@
+# Tier: extra
 # PostgreSQL 15.20 stamps a composite value with the version of its type, which is a WAL position.  So
 # equal values differ in their bytes: between nodes, and before and after a change of the type.
 use strict;

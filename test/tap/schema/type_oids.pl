@@ -74,7 +74,7 @@ sub same_oids
 
 $leader->sql('CREATE EXTENSION hstore;' . every_kind('before'));
 $leader->sql(q{ALTER TYPE before.mood ADD VALUE 'worse' BEFORE 'sad'});
-$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+$cluster->replicate_database;
 same_oids('types that existed before replicate_database()');
 
 $leader->sql('BEGIN;' . every_kind('later') . 'COMMIT');
@@ -94,11 +94,14 @@ $leader->sql('GRANT USAGE ON SCHEMA public TO PUBLIC; GRANT CREATE ON SCHEMA pub
 same_oids('a type keeps its owner');
 
 # In multi-primary mode each replica creates the types in a dry run first, and then again.
-$leader->sql(q{SELECT quorum.set_writes('any')});
-$leader->sql('BEGIN;' . every_kind('twice') . 'COMMIT', timeout => 120);
-$leader->sql(q{SELECT quorum.set_writes('leader')});
-switch_to($cluster, $leader);
-same_oids('after a dry run');
+unless ($cluster->is_whole_server)
+{
+	$leader->sql(q{SELECT quorum.set_writes('any')});
+	$leader->sql('BEGIN;' . every_kind('twice') . 'COMMIT', timeout => 120);
+	$leader->sql(q{SELECT quorum.set_writes('leader')});
+	switch_to($cluster, $leader);
+	same_oids('after a dry run');
+}
 unlike(slurp_file($second->logfile) . slurp_file($third->logfile), qr/cache lookup failed|does not have the same OIDs/,
 	'without errors from stale caches');
 
@@ -110,7 +113,8 @@ $session->query_safe($use);
 my $function = q{SELECT 'later.minus'::regproc::oid};
 my $old_function = $third->sql($function);
 $third->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; SET allow_system_table_mods = on;
-	UPDATE pg_proc SET procost = 7 WHERE proname = 'minus'; SELECT quorum.resync()}, timeout => 120);
+	UPDATE pg_proc SET procost = 7 WHERE proname = 'minus'});
+$third->sql('SELECT quorum.resync()', timeout => 120);
 QuorumCluster::wait_until('the resync', sub { ($third->query($function)->{rows} || $old_function) ne $old_function });
 same_oids('after a resync', $third);
 is($session->query($use), 600, 'a session goes on using a range type whose functions are new');
@@ -123,7 +127,7 @@ $leader->sql(q{INSERT INTO later.t (id, m) SELECT 1000 + i, m FROM unnest(enum_r
 same_oids('DDL on the next primary');
 is($third->sql(q{SET enable_sort = off; SELECT string_agg(id::text, ' ') FROM (SELECT id FROM later.t WHERE id > 1000 ORDER BY m) AS s}),
 	'1001 1002 1003 1004 1005 1006', 'labels from several nodes sort in their declared order');
-$cluster->assert_same_digest("$_.t") foreach 'before', 'later', 'twice';
+$cluster->assert_same_digest("$_.t") foreach 'before', 'later', $cluster->is_whole_server ? () : 'twice';
 is($leader->query('SELECT count(*) FROM quorum.verify_schema(); SELECT')->{stderr}, '', 'verify_schema() finds no difference');
 
 # A local type has the OID that the next replicated one gets.

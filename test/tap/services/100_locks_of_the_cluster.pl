@@ -1,4 +1,4 @@
-# Tier: check; starts early
+# Tier: extra; starts early
 # Locks with a name: one holder in the whole cluster, told at once, for a time or for the life of a session; and who waits gets them in the order of arrival.
 use strict;
 use warnings;

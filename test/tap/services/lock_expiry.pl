@@ -1,3 +1,4 @@
+# Tier: extra
 # Listeners hear of a lock that expires, on every node and across a failover, and never of one that
 # was renewed in time.  Reporting it writes nothing to the log.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # What administrators do to one server: they rebuild all of its tables, end all of its sessions, give roles and databases settings of their own, forbid DDL, let it run until its
 # transaction ids begin anew.  The cluster goes on, and so does that node.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # The work of a replica grows with the rows that are changed, and the work of a session with the
 # tables that it uses.  Neither may grow with what else is in the database.
 use strict;

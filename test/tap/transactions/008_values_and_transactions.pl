@@ -9,7 +9,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => 'max_prepared_transactions = 2');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => 'max_prepared_transactions = 2');
 my $leader = $cluster->wait_for_leader;
 my @followers = $cluster->followers;
 

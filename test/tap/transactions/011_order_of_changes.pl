@@ -15,7 +15,7 @@ my $leader = $cluster->wait_for_leader;
 sub on_all_nodes
 {
 	my ($sql) = @_;
-	$_->sql($sql) foreach $cluster->nodes;
+	$_->sql($sql) foreach $cluster->is_whole_server ? $leader : $cluster->nodes;
 	return;
 }
 
@@ -56,8 +56,8 @@ $leader->sql(q{
 	CREATE TRIGGER replace_row BEFORE INSERT ON latest FOR EACH ROW EXECUTE FUNCTION replace_row();
 	CREATE TABLE ring (id int PRIMARY KEY, n int);
 	INSERT INTO ring SELECT i, i FROM generate_series(1, 5) AS i;
-	CREATE TRIGGER touch_next AFTER UPDATE ON ring FOR EACH ROW EXECUTE FUNCTION touch_next();
-	SELECT quorum.replicate('period'); SELECT quorum.replicate('latest'); SELECT quorum.replicate('ring')});
+	CREATE TRIGGER touch_next AFTER UPDATE ON ring FOR EACH ROW EXECUTE FUNCTION touch_next()});
+$leader->replicate(qw(period latest ring));
 $leader->sql(q{
 	INSERT INTO period SELECT i % 3, i, true FROM generate_series(1, 20) AS i;
 	INSERT INTO latest VALUES (1, 1), (2, 2), (1, 3), (1, 4);
@@ -120,8 +120,8 @@ my $events = $leader->sql('SHOW debug_assertions') eq 'on' ? 'INSERT' : 'INSERT 
 $leader->sql(qq{
 	CREATE TABLE nested (id int PRIMARY KEY, u int UNIQUE, v int);
 	CREATE TRIGGER before_it BEFORE $events ON nested FOR EACH ROW EXECUTE FUNCTION anything();
-	CREATE TRIGGER after_it AFTER INSERT OR UPDATE ON nested FOR EACH ROW EXECUTE FUNCTION anything();
-	SELECT quorum.replicate('nested')});
+	CREATE TRIGGER after_it AFTER INSERT OR UPDATE ON nested FOR EACH ROW EXECUTE FUNCTION anything()});
+$leader->replicate('nested');
 my $done = 0;
 foreach my $seed (1 .. 8)
 {
@@ -133,11 +133,11 @@ none_has_stopped('no node missed a row, or met one that should not be there yet'
 $cluster->assert_same_digest('nested', 'statements within statements, 400 transactions');
 
 # ---- an_uncaptured_change_is_not_committed ------------------------------------------------------------------------
-$leader->sql(q{UPDATE pg_trigger SET tgenabled = 'D' WHERE tgname = '!quorum_capture' AND tgrelid = 'ring'::regclass});
+$leader->sql(q{SET quorum.ddl = 'local'; UPDATE pg_trigger SET tgenabled = 'D' WHERE tgname = '!quorum_capture' AND tgrelid = 'ring'::regclass});
 is($leader->query('UPDATE ring SET n = 0')->{sqlstate}, '55000', 'with the trigger disabled behind our back');
 is($leader->query('BEGIN; DELETE FROM latest WHERE id = 3; UPDATE ring SET n = 0; COMMIT')->{sqlstate}, '55000',
 	'and beside a change that is captured');
-$leader->sql(q{UPDATE pg_trigger SET tgenabled = 'A' WHERE tgname = '!quorum_capture' AND tgrelid = 'ring'::regclass});
+$leader->sql(q{SET quorum.ddl = 'local'; UPDATE pg_trigger SET tgenabled = 'A' WHERE tgname = '!quorum_capture' AND tgrelid = 'ring'::regclass});
 is($leader->query('BEGIN; UPDATE ring SET n = 1; SET LOCAL track_counts = off; UPDATE ring SET n = 2; COMMIT')->{sqlstate}, '55000',
 	'and while the server does not count');
 $cluster->assert_same_digest($_) foreach qw(latest ring);
@@ -145,9 +145,9 @@ $cluster->assert_same_digest($_) foreach qw(latest ring);
 # ---- a_new_leader_does_not_hand_out_numbers_again -----------------------------------------------------------------
 $leader->sql(q{
 	CREATE TABLE numbered (id bigserial PRIMARY KEY, other int GENERATED ALWAYS AS IDENTITY (START WITH -5 INCREMENT BY -2), v int);
-	INSERT INTO numbered (v) SELECT i FROM generate_series(1, 100) AS i;
-	SELECT quorum.replicate('numbered');
-	INSERT INTO numbered (v) VALUES (101), (102)});
+	INSERT INTO numbered (v) SELECT i FROM generate_series(1, 100) AS i});
+$leader->replicate('numbered');
+$leader->sql('INSERT INTO numbered (v) VALUES (101), (102)');
 $cluster->wait_applied;
 $leader->kill9;
 my $next = $cluster->wait_for_leader(not => $leader);

@@ -10,6 +10,7 @@ use WaitingSession;
 
 # Intervals that leave time to propose before the leader notices that it is alone.
 my $cluster = QuorumCluster->new(
+	setup => 'tables',
 	nodes => 3,
 	conf => "quorum.heartbeat_interval = '400ms'\nquorum.election_timeout = '1500ms'\nmax_prepared_transactions = 2");
 my $leader = $cluster->wait_for_leader;

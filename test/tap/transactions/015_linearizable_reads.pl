@@ -9,7 +9,7 @@ use WaitingSession;
 use Test::More;
 
 my $namespaces = ($ENV{QUORUM_NAMESPACES} || '') eq 'yes';
-my $cluster = QuorumCluster->new(nodes => 3, namespaces => $namespaces);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, namespaces => $namespaces);
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{
 	CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL);

@@ -1,3 +1,4 @@
+# Tier: extra
 # The leader answers reads without asking anybody.  It sees all the same what other nodes have acknowledged, and when it is cut off, or stands still, it never
 # shows less than what was acknowledged before the read began.
 use strict;
@@ -13,7 +14,7 @@ use WaitingSession;
 use WireClient;
 
 my $namespaces = ($ENV{QUORUM_NAMESPACES} || '') eq 'yes';
-my $cluster = QuorumCluster->new(nodes => 3, namespaces => $namespaces);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, namespaces => $namespaces);
 my $one = 'SELECT n FROM t WHERE id = 1';
 my $add = 'UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n';
 $cluster->wait_for_leader->sql(q{

@@ -1,3 +1,4 @@
+# Tier: extra
 # "Did my COMMIT happen?"  quorum.outcome() answers on every node, and what it answered stays true.
 use strict;
 use warnings;
@@ -12,13 +13,14 @@ my $namespaces = ($ENV{QUORUM_NAMESPACES} || '') eq 'yes';
 
 # Long intervals: a node whose messages are lost must believe for a while that all is well.
 my $cluster = QuorumCluster->new(
+	setup => 'tables',
 	nodes => 3,
 	namespaces => $namespaces,
 	conf => "quorum.heartbeat_interval = '400ms'\nquorum.election_timeout = '1500ms'\nquorum.commit_timeout = 0");
 my $leader = $cluster->wait_for_leader;
 my ($follower, $other) = $cluster->followers;
-$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); SELECT quorum.replicate('t')});
-$cluster->wait_applied;
+$leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text)});
+$cluster->mark('t');
 
 sub token_of
 {

@@ -9,7 +9,7 @@ use QuorumCluster;
 use WaitingSession;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my ($first, $second) = $cluster->followers;
 $second->append_conf('postgresql.conf', "max_prepared_transactions = 5\n");
 $second->restart;

@@ -14,7 +14,7 @@ use Test::More;
 QuorumCluster->skip_all_without_namespaces;
 
 # Long intervals: a node whose messages are lost must believe for a while that all is well.
-my $cluster = TokenLoad::cluster(nodes => 3, namespaces => 1,
+my $cluster = TokenLoad::cluster(setup => 'tables', nodes => 3, namespaces => 1,
 	conf => "quorum.heartbeat_interval = '400ms'\nquorum.election_timeout = '1500ms'\nquorum.commit_timeout = 0\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower, $other) = $cluster->followers;

@@ -12,7 +12,7 @@ use Time::HiRes qw(sleep);
 
 QuorumCluster::skip_all_before(17);
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my $leader = $cluster->wait_for_leader;
 $leader->sql('CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE logins (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), who name);
 	GRANT INSERT ON logins TO PUBLIC');

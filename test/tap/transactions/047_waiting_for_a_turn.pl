@@ -11,15 +11,14 @@ use WireClient;
 
 my $slots = 16;
 my $crowd = 400;
-my $cluster = QuorumCluster->new(nodes => 3,
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3,
 	conf => "quorum.max_pending_transactions = $slots\nquorum.commit_timeout = '60s'\nmax_connections = " . ($crowd + 50) . "\n");
 my $leader = $cluster->wait_for_leader;
 my ($node) = $cluster->followers;
 $leader->sql(qq{
 	CREATE TABLE t (id int PRIMARY KEY, v int);
-	INSERT INTO t SELECT i, 0 FROM generate_series(1, $crowd) AS i;
-	SELECT quorum.replicate('t')});
-$cluster->wait_applied;
+	INSERT INTO t SELECT i, 0 FROM generate_series(1, $crowd) AS i});
+$cluster->mark('t');
 
 # ---- many at once
 {

@@ -10,7 +10,7 @@ use Test::More;
 use WaitingSession;
 
 # Without a lease reads ask the consensus worker, which the cases hold up.
-my $cluster = QuorumCluster->new(nodes => 1, conf => "quorum.read_lease = 0\nquorum.commit_timeout = 60s");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1, conf => "quorum.read_lease = 0\nquorum.commit_timeout = 60s");
 my $node = $cluster->wait_for_leader;
 $node->sql(q{
 	CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL);

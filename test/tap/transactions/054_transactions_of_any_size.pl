@@ -10,7 +10,7 @@ use QuorumCluster;
 use WaitingSession;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 

@@ -1,3 +1,4 @@
+# Tier: extra
 # Other nodes perform a large transaction while its pieces come.  Then they have it a moment after its COMMIT, and whoever it would be in the way of goes first.
 use strict;
 use warnings;
@@ -9,7 +10,7 @@ use WaitingSession;
 use Test::More;
 use Time::HiRes qw(time);
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.log_level = 'log'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.log_level = 'log'\n");
 my $leader = $cluster->wait_for_leader;
 my ($near, $far) = $cluster->followers;
 my $performed_ahead = qr/streaming apply of a large transaction from node \d+ finished/;

@@ -9,7 +9,7 @@ use QuorumCluster;
 use WaitingSession;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.log_keep_size = '16MB'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.log_keep_size = '16MB'\n");
 my $leader = $cluster->wait_for_leader;
 my ($origin, $other) = $cluster->followers;
 my $next_id = 0;

@@ -10,7 +10,7 @@ use OlderBuild;
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => [ 'n1', 'n2' ], conf => "quorum.check_interval = 0\nwal_level = logical\nwal_writer_delay = 10s\nwal_writer_flush_after = 0\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => [ 'n1', 'n2' ], conf => "quorum.check_interval = 0\nwal_level = logical\nwal_writer_delay = 10s\nwal_writer_flush_after = 0\n");
 my ($first, $second) = $cluster->nodes;
 
 sub crash

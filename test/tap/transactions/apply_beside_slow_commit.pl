@@ -10,7 +10,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 2, conf => "quorum.check_interval = 0\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => "quorum.check_interval = 0\n");
 my ($first, $second) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 my $module = PowerLoss::build_module('slow_commit');

@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my ($node) = QuorumCluster->new(nodes => 1, form => 0)->nodes;
+my ($node) = QuorumCluster->new(setup => 'tables', nodes => 1, form => 0)->nodes;
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build_module('apply_large_object', '-Wl,-Bsymbolic', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",

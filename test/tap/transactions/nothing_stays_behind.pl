@@ -15,7 +15,7 @@ my $cluster = QuorumCluster->new(nodes => 2,
 my $leader = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 my $module = PowerLoss::build_module('bypass_triggers');
-$leader->sql('SELECT quorum.replicate_database()', timeout => 120);
+$cluster->replicate_database;
 $leader->sql(join(';', map { "CREATE FUNCTION bypass_$_ RETURNS void AS '$module' LANGUAGE c" }
 	  'insert(regclass, int)', 'delete(regclass, int)', 'truncate(regclass)', 'comment(regclass, text)',
 	  'create_table(text)', 'create_schema(text)') . q{;
@@ -167,8 +167,10 @@ is(on_replica(q{SELECT string_agg(v::text, ',' ORDER BY id) FROM raced}), '2,3,2
 $leader->sql('CREATE DATABASE source');
 $leader->sql('CREATE TABLE other (id int PRIMARY KEY, v int); CREATE PUBLICATION feed FOR TABLE other', dbname => 'source');
 $leader->sql(q{SELECT pg_create_logical_replication_slot('feed', 'pgoutput')}, dbname => 'source');
+$session->run('SET client_min_messages = error') if $cluster->is_whole_server;    # it does not follow the leader there
 commits(q{CREATE SUBSCRIPTION feed CONNECTION 'host=} . $leader->host . ' port=' . $leader->port
 	  . q{ dbname=source' PUBLICATION feed WITH (create_slot = false, copy_data = false)});
+$session->run('RESET client_min_messages');
 $leader->sql('BEGIN; INSERT INTO other VALUES (6, 6); TRUNCATE other; INSERT INTO other VALUES (7, 7); COMMIT', dbname => 'source');
 QuorumCluster::wait_until('the subscription', sub { on_replica(q{SELECT string_agg(id::text, ',') FROM other}) eq '7' });
 commits('DROP SUBSCRIPTION feed');

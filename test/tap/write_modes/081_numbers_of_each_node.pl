@@ -1,4 +1,4 @@
-# Tier: check; starts early
+# Tier: extra; starts early
 # Where each node takes writes, each draws numbers of its own from the sequences of replicated tables, without being asked: clients of all nodes insert at once, and none
 # gets an error.  So it is on tables that have rows, while members come and go, after setval() and TRUNCATE ... RESTART IDENTITY, and for each type of key.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # The sessions of a node that ceases to be the writer are ended.  A call that changes the cluster hears its answer first, and is not left half done.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Only the writer looks like the writer (P20): to an ordinary role in the second database of a
 # replicated instance, and in the first.  The local work of a server with marked tables goes on.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Transaction IDs do not go back on the primary of a replicated database, and skipping them is safe for
 # crash recovery and for a hot standby.  Wraparound limits are in test/tap/write_modes/transaction_id_limits.pl.
 use strict;
