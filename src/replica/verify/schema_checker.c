@@ -21,6 +21,7 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
+#include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -154,25 +155,26 @@ describe(const List *differences)
 			 first->line.property, others > 0 ? psprintf(" and %d more", others) : "");
 }
 
-/* A database that is being created or adopted may be replicated on only one of the nodes yet. */
 static void
 compare_snapshots(PeerConnection *peer)
 {
-	NodeDefinitions here = {PG_MAJORVERSION_NUM, NIL};
-	NodeDefinitions *there;
-	List	   *differences;
+	List	   *differences = NIL;
 
-	if (!replicated_schemas_exist())
-	{
-		result.is_compared = true;
-		return;
-	}
 	peer_set_query_timeout(peer, READ_TIMEOUT_MS);
-	there = definitions_ask(peer, "", "", 0);
-	if (there == NULL || there->lines == NIL)
-		return;
-	here.lines = definitions_of_schema("", NULL);
-	differences = verify_all_definitions(peer, &here, there);
+
+	/* A database that is being created or adopted may be replicated on only one of the nodes yet. */
+	if (replicated_schemas_exist())
+	{
+		NodeDefinitions *there = definitions_ask(peer, "", "", 0);
+		NodeDefinitions here = {PG_MAJORVERSION_NUM, NIL};
+
+		if (there == NULL || there->lines == NIL)
+			return;
+		here.lines = definitions_of_schema("", NULL);
+		differences = verify_all_definitions(peer, &here, there);
+	}
+	if (own_database_tag() == 0 && !database_is_replicated())
+		(void) verify_marked_tables(peer, &differences);
 	pinned_catalog_check_files();
 	if (differences != NIL)
 		describe(differences);

@@ -18,6 +18,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
@@ -95,9 +96,7 @@ list_databases(void)
 	ListCell   *cell;
 
 	worker_begin_transaction();
-
-	/* Tables that are replicated one by one have no common definition. */
-	if (replicated_schemas_exist() && note_database(MyDatabaseId))
+	if ((replicated_schemas_exist() || replicated_tables_exist()) && note_database(MyDatabaseId))
 		oids = lappend_oid(oids, MyDatabaseId);
 	foreach(cell, tagged_databases())
 	{

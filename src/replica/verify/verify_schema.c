@@ -7,6 +7,9 @@
  * is found with the same values in each of several rounds, before each of which the two nodes catch
  * up with each other.  Nothing enters the log, and nothing follows from a difference.
  *
+ * Marked tables are asked for separately.  They must stay out of the answer for "all that is
+ * replicated", which older releases and copies compare with their own.
+ *
  * Locks: SHARE on quorum.replicated_schema, or ACCESS SHARE on one relation, while reading.
  */
 #include "postgres.h"
@@ -21,10 +24,12 @@
 
 #include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/util/attempt.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/pinned_catalog.h"
 #include "base/util/wait.h"
+#include "ipc/read_round.h"
 #include "ipc/turn.h"
 #include "replica/verify/verify_schema.h"
 #include "schema/definitions/state_check.h"
@@ -34,9 +39,13 @@
 #include "transaction/remote/node_check.h"
 
 #define ROUNDS 3
+#define ROUNDS_BESIDE_DDL 12
 #define CATCH_UP_TIMEOUT_MS 10000
 #define LOCK_TIMEOUT_MS 3000
 #define LOCK_POLL_MS 20
+
+/* As a relation's name without a schema, it stands for all marked tables. */
+#define MARKED_TABLES "*"
 
 PG_FUNCTION_INFO_V1(quorum_definition_lines);
 PG_FUNCTION_INFO_V1(quorum_verify_schema);
@@ -47,6 +56,7 @@ typedef struct Comparison
 	const char *relation_name;
 	const MemberState *member;
 	const char *outcome;
+	bool		omits_marked_tables;	/* the member's release cannot describe them */
 	List	   *differences;	/* DefinitionDifference, with this node first */
 } Comparison;
 
@@ -67,6 +77,25 @@ hold_off_ddl(Oid relid, LOCKMODE mode)
 					 errhint("Try again when the migration has finished.")));
 }
 
+static List *marked_tables;
+
+/* The extension's own tables are left out, because it is updated node by node. */
+static void
+note_marked_table(Oid relid)
+{
+	if (relation_is_single_table(relid) && get_rel_namespace(relid) != get_namespace_oid("quorum", false))
+		marked_tables = lappend_oid(marked_tables, relid);
+}
+
+static List *
+list_marked_tables(void)
+{
+	marked_tables = NIL;
+	if (!database_is_replicated())
+		replicated_tables_visit(note_marked_table);
+	return marked_tables;
+}
+
 static List *
 read_locked(const char *schema_name, const char *relation_name)
 {
@@ -85,26 +114,20 @@ read_locked(const char *schema_name, const char *relation_name)
 	return definitions_of_relation(relid);
 }
 
+/* Reads the marked table, if one is given.  The subtransaction releases the locks. */
 static List *
-read_definitions(const char *schema_name, const char *relation_name, uint64 after_index)
+read_and_unlock(const char *schema_name, const char *relation_name, Oid marked_table)
 {
 	Attempt		attempt;
 	List	   *volatile lines = NIL;
 
-	if (!read_wait_until_applied(after_index, CATCH_UP_TIMEOUT_MS))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the node has not applied log index " UINT64_FORMAT " in time", after_index),
-				 errhint("See applied_index and last_error in quorum.status.")));
-	own_database_check_name();	/* the wait may have applied a rename */
-	if (!replicated_schemas_exist())
-		return NIL;
-
-	/* The subtransaction releases the locks, however long the caller's transaction lasts. */
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
-		lines = read_locked(schema_name, relation_name);
+		if (OidIsValid(marked_table) && !catalog_is_pinned())
+			hold_off_ddl(marked_table, AccessShareLock);
+		lines = OidIsValid(marked_table) ? definitions_of_marked_table(marked_table) :
+			read_locked(schema_name, relation_name);
 	}
 	PG_CATCH();
 	{
@@ -113,6 +136,42 @@ read_definitions(const char *schema_name, const char *relation_name, uint64 afte
 	PG_END_TRY();
 	attempt_take_back(&attempt);
 	return lines;
+}
+
+/*
+ * Locks one table at a time, so that local DDL neither waits nor is waited for.  The first line tells
+ * the answer of a node without marked tables from that of an older release, which is empty.
+ */
+static List *
+read_marked_tables(void)
+{
+	static DefinitionLine heading = {"marked tables", "included", "true", DEFINITION_GENERAL};
+	List	   *lines = list_make1(&heading);
+	ListCell   *cell;
+
+	foreach(cell, list_marked_tables())
+		lines = list_concat(lines, read_and_unlock(NULL, NULL, lfirst_oid(cell)));
+	definitions_sort(lines);
+	return lines;
+}
+
+static void
+catch_up(uint64 index)
+{
+	if (!read_wait_until_applied(index, CATCH_UP_TIMEOUT_MS))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the node has not applied log index " UINT64_FORMAT " in time", index),
+				 errhint("See applied_index and last_error in quorum.status.")));
+	own_database_check_name();	/* the wait may have applied a rename */
+}
+
+static List *
+read_definitions(const char *schema_name, const char *relation_name)
+{
+	if (schema_name[0] == '\0' && strcmp(relation_name, MARKED_TABLES) == 0)
+		return read_marked_tables();
+	return replicated_schemas_exist() ? read_and_unlock(schema_name, relation_name, InvalidOid) : NIL;
 }
 
 Datum
@@ -128,8 +187,8 @@ quorum_definition_lines(PG_FUNCTION_ARGS)
 	/* The periodic check has chosen its snapshot, and must not hold off DDL (schema_checker.c). */
 	if (strcmp(application_name, SCHEMA_CHECK_APPLICATION_NAME) == 0)
 		catalog_pin();
-	lines = read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)),
-							 (uint64) Max(PG_GETARG_INT64(2), 0));
+	catch_up((uint64) Max(PG_GETARG_INT64(2), 0));
+	lines = read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)));
 	foreach(cell, definitions_for_peers(lines))
 	{
 		const DefinitionLine *line = lfirst(cell);
@@ -179,34 +238,77 @@ verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here, const 
 	return differences;
 }
 
+bool
+verify_marked_tables(PeerConnection *peer, List **differences)
+{
+	NodeDefinitions here = {PG_MAJORVERSION_NUM, read_marked_tables()};
+	NodeDefinitions *there = definitions_ask(peer, "", MARKED_TABLES, catalog_is_pinned() ? 0 : turn_applied_index());
+
+	if (there == NULL || there->lines == NIL)
+		return false;
+	*differences = list_concat(*differences, definitions_compare_both_ways(&here, there));
+	definitions_sort(*differences);
+	return true;
+}
+
+static void
+catch_up_with(PeerConnection *peer)
+{
+	PeerResult *position = peer_query(peer, "SELECT coalesce(max(applied_index), 0) FROM quorum.status", 0, NULL);
+
+	catch_up(strtou64(position->rows[0][0], NULL, 10));
+}
+
+/* Returns false if the member's extension is too old for any comparison. */
+static bool
+compare_once(Comparison *comparison, PeerConnection *peer, List **found)
+{
+	NodeDefinitions here = {PG_MAJORVERSION_NUM, read_definitions(comparison->schema_name, comparison->relation_name)};
+	NodeDefinitions *there = definitions_ask(peer, comparison->schema_name, comparison->relation_name,
+											 turn_applied_index());
+
+	if (there == NULL)
+		return false;
+	if (comparison->relation_name[0] != '\0')
+		*found = definitions_compare_both_ways(&here, there);
+	else
+	{
+		*found = verify_all_definitions(peer, &here, there);
+		comparison->omits_marked_tables = !verify_marked_tables(peer, found);
+	}
+	return true;
+}
+
 static void
 compare_in_rounds(Comparison *comparison)
 {
 	PeerConnection *peer = peer_connect(comparison->member->conninfo, NULL,
 										psprintf("node \"%s\"", comparison->member->node_name), NULL);
+	bool		was_quiet = false;
 
 	(void) peer_query(peer, "SET quorum.read_consistency = 'local'", 0, NULL);
-	for (int round = 0; round < ROUNDS && (round == 0 || comparison->differences != NIL); round++)
+	catch_up_with(peer);
+	for (int round = 0; round < (was_quiet ? ROUNDS : ROUNDS_BESIDE_DDL); round++)
 	{
-		PeerResult *position = peer_query(peer, "SELECT coalesce(max(applied_index), 0) FROM quorum.status",
-										  0, NULL);
-		NodeDefinitions here = {PG_MAJORVERSION_NUM};
-		NodeDefinitions *there;
+		uint64		changes = read_round_all_catalog_changes();
 		List	   *found;
 
-		here.lines = read_definitions(comparison->schema_name, comparison->relation_name,
-									  strtou64(position->rows[0][0], NULL, 10));
-		there = definitions_ask(peer, comparison->schema_name, comparison->relation_name,
-								turn_applied_index());
-		if (there == NULL)
+		if (!compare_once(comparison, peer, &found))
 		{
 			comparison->outcome = "skipped";
 			break;
 		}
-		found = comparison->relation_name[0] == '\0' ? verify_all_definitions(peer, &here, there) :
-			definitions_compare_both_ways(&here, there);
 		comparison->differences = round == 0 ? found : lasting_differences(comparison->differences, found);
 		comparison->outcome = comparison->differences != NIL ? "differs" : "equal";
+		if (comparison->differences == NIL)
+			break;
+
+		/*
+		 * A job that keeps making and undoing one change can cause the same difference in a few
+		 * rounds.  So the rounds go on until no DDL has committed during one of them.
+		 */
+		catch_up_with(peer);
+		was_quiet |= read_round_all_catalog_changes() == changes;
 	}
 	if (comparison->relation_name[0] == '\0')
 		type_oids_compare(peer, comparison->member->node_name);
@@ -300,6 +402,10 @@ quorum_verify_schema(PG_FUNCTION_ARGS)
 		if (comparison.member->node_id == identity.node_id || comparison.member->is_witness)
 			continue;
 		compare_with_member(&comparison);
+		if (comparison.omits_marked_tables && list_marked_tables() != NIL)
+			ereport(NOTICE,
+					(errmsg("marked tables were not compared with node \"%s\"", comparison.member->node_name),
+					 errdetail("That node runs a release older than 1.4.")));
 		if (comparison.differences == NIL)
 			put_row(result, &comparison, NULL);
 		foreach(cell, comparison.differences)

@@ -16,6 +16,12 @@
 extern List *verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here,
 									const NodeDefinitions *there);
 
+/*
+ * Adds the differences in the shared parts of marked tables to that list.  Returns false if the peer
+ * runs a release older than 1.4, which cannot describe them.
+ */
+extern bool verify_marked_tables(PeerConnection *peer, List **differences);
+
 /* For quorum.verify(): warns if the member defines a table of a replicated schema differently. */
 extern void verify_table_definition(Oid relid, const MemberState *member);
 

@@ -317,6 +317,32 @@ print_maximum(const CatalogRow *row, const char *column)
 	return psprintf(INT64_FORMAT, type == INT2OID ? PG_INT16_MAX : type == INT4OID ? PG_INT32_MAX : PG_INT64_MAX);
 }
 
+/* Cuts each part that begins with `start`, up to the next closing parenthesis, to its first `kept` bytes. */
+static char *
+cut_parts(char *text, const char *start, int kept)
+{
+	char	   *first;
+	char	   *last;
+
+	while (text != NULL && (first = strstr(text, start)) != NULL && (last = strchr(first, ')')) != NULL)
+		memmove(first + kept, last + 1, strlen(last + 1) + 1);
+	return text;
+}
+
+/* Each node can rename the sequences of a marked table, or may have had to choose another name. */
+static char *
+print_shared_default(const CatalogRow *row, const char *column)
+{
+	return cut_parts(print_expression(row, column), "nextval('", (int) strlen("nextval"));
+}
+
+/* Storage parameters are local. */
+static char *
+print_shared_index(const CatalogRow *row, const char *column)
+{
+	return cut_parts(print_index(row, column), " WITH (", 0);
+}
+
 /* ---- sets ---- */
 
 static List *
@@ -519,6 +545,12 @@ is_local_index(const CatalogRow *row)
 	return false;
 }
 
+static bool
+is_unshared_index(const CatalogRow *row)
+{
+	return !FORM(pg_index, row)->indisunique || is_local_index(row);
+}
+
 /* That of a running pg_repack is internal too, and stays on its node. */
 static bool
 is_trigger_of_system(const CatalogRow *row)
@@ -642,6 +674,32 @@ const Catalog relation_parts[] = {
 				   PLAIN("cycle", "seqcycle")),
 		DETAILS_IN(SequenceRelidIndexId, "seqrelid", "seqrelid")},
 	{0}
+};
+
+/*
+ * Nothing is compared exactly: a node may have created the table from its printed definition, which
+ * changes the casts in some expressions.
+ */
+static const Catalog marked_table_parts[] = {
+	{AttributeRelationId,
+		PROPERTIES(PRINTED("position", "attnum", print_rank),
+				   PRINTED("type", NULL, print_column_type),
+				   PRINTED("collation", "attcollation", print_collation),
+				   PLAIN("not null", "attnotnull"),
+				   PLAIN("generated", "attgenerated"),
+				   PLAIN("identity", "attidentity")),
+		is_hidden_column, OBJECTS_IN(AttributeRelidNumIndexId, "attrelid", "attnum")},
+	{AttrDefaultRelationId, PROPERTIES(SQL("expression", "adbin", print_shared_default)),
+		OBJECTS_IN(AttrDefaultIndexId, "adrelid", "oid")},
+	{ConstraintRelationId, PROPERTIES(SQL("definition", NULL, print_constraint)),
+		is_implied_constraint, OBJECTS_IN(ConstraintRelidTypidNameIndexId, "conrelid", "oid")},
+	{IndexRelationId, PROPERTIES(SQL("definition", NULL, print_shared_index)),
+		is_unshared_index, OBJECTS_IN(IndexIndrelidIndexId, "indrelid", "indexrelid")},
+	{0}
+};
+
+const Catalog marked_table_catalog = {
+	RelationRelationId, PROPERTIES(PLAIN("name", "relname")), .parts = marked_table_parts
 };
 
 static const Catalog type_parts[] = {

@@ -65,6 +65,9 @@ extern const Catalog definition_catalogs[];
 /* The parts of a relation.  A composite type has them too. */
 extern const Catalog relation_parts[];
 
+/* What all nodes share of a table that quorum.replicate() has marked. */
+extern const Catalog marked_table_catalog;
+
 /* Returns false if the column is null.  *attribute, unless NULL, is set in either case. */
 extern bool catalog_row_value(const CatalogRow *row, const char *column, Datum *value,
 							  Form_pg_attribute *attribute);

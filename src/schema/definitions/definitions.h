@@ -73,6 +73,9 @@ extern List *definitions_of_schema(const char *schema_name, List **names);
 /* A relation with its columns, constraints, indexes, triggers, rules and policies. */
 extern List *definitions_of_relation(Oid relid);
 
+/* The shared parts of a marked table: its name, columns, defaults, constraints and unique indexes. */
+extern List *definitions_of_marked_table(Oid relid);
+
 /* This node's full description of the objects that another node's lines are about. */
 extern List *definitions_named(const List *names, const List *lines);
 
