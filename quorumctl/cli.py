@@ -78,14 +78,15 @@ def create_parser() -> argparse.ArgumentParser:
     flag(sub, "--restart", "restart the server if that is needed to load the library")
     scope = sub.add_mutually_exclusive_group()
     flag(scope, "--all-databases", "replicate every database of the server, also future ones")
-    flag(scope, "--no-adopt", "do not replicate the whole database")
+    flag(scope, "--no-adopt", "do not replicate the whole database; mark tables later")
 
     sub = command(join.join, "make this server a member, by cloning one if necessary", True)
     new_node(sub)
     sub.add_argument("--via", required=True, metavar="CONNINFO", help="the member to clone or ask")
     sub.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
                      help="a setting for this server")
-    flag(sub, "--logical", "copy rows instead of files, as for another major version")
+    flag(sub, "--logical", "copy rows instead of files: for another major version, or a server with its own data")
+    flag(sub, "--overwrite", "with --logical, DELETE the rows of replicated tables that the cluster lacks")
     flag(sub, "--replace-data", "DELETE the directory's data, unless it is a standby or backup")
     flag(sub, "--rebuild", "DELETE them in any case, and replace the member of this name")
     flag(sub, "--witness", "vote and store the log, but hold no tables")

@@ -4,7 +4,7 @@ import argparse
 from typing import Optional
 
 from . import cluster as clusters
-from . import files, server_settings, settings
+from . import files, independent, server_settings, settings
 from .cluster import Cluster
 from .db import Connection
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
@@ -156,6 +156,9 @@ def _change_each(cluster: Cluster, name: str, value: Optional[str], report: Repo
     # Nothing changes unless all nodes can be reached, permit it, and accept the value.
     members = cluster.members()
     nodes = {member["node_name"]: cluster.connect(member) for member in members}
+    if not name.startswith("quorum.") and any(map(independent.is_set_in, nodes.values())):
+        raise Refused(f"the nodes are independent servers, so each has its own value of {name}",
+                      "Use ALTER SYSTEM on each server that needs the change.")
     statements = {key: _statement(node, name, value) for key, node in nodes.items()}
     for node in nodes.values():
         _check_alter_system(node, name, value)

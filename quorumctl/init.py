@@ -7,8 +7,8 @@ import shlex
 from pathlib import Path
 from typing import Optional
 
-from . import access, account, address, check, cluster, db, files, loopback, other_clusters
-from . import other_databases, preflight, settings
+from . import access, account, address, check, cluster, db, files, independent, loopback
+from . import other_clusters, other_databases, preflight, settings
 from . import server as servers
 from .access import Login
 from .address import Address
@@ -83,14 +83,7 @@ def _wanted_settings(server: Server, local: Connection, node: Address, aliases: 
         return {}
     wanted = settings.for_node(server, local.database, node)
     settings.listen_at(wanted, aliases)
-    if local.setting("synchronous_standby_names") or local.value(
-            "SELECT true FROM pg_stat_replication UNION SELECT true FROM pg_replication_slots"
-            " WHERE slot_type = 'physical'"):
-        # A hot standby stops replaying when its primary has more of these than it has.
-        for name in settings.MINIMUM:
-            if (value := wanted.pop(name)) != server.setting(name):
-                report.warn(f"{name} stays at {server.setting(name)} because this server has "
-                            f"standbys; raise it to {value} after they have joined")
+    settings.spare_standbys(server, local, wanted, report)
     return wanted
 
 
@@ -213,15 +206,23 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         member = cluster.Cluster(local, {}).member(arguments.name)
         _refuse_other_link(member, node, arguments)
         conninfo = cluster.conninfo_of(member)
+        if (not arguments.no_adopt and cluster.capture_state(local) == "off"
+                and len(cluster.Cluster(local, {}).members()) > 1):
+            raise Refused("the database cannot be adopted, because the cluster has other members",
+                          "Add --no-adopt, or call quorum.replicate_database().", "55000")
     else:
         others = [peer for peer in dict.fromkeys(nodes) if peer != node]
         other_clusters.refuse_members(server, conninfo, others, given, report)
-    if not arguments.all_databases:
+    is_independent = arguments.no_adopt and (independent.is_set_on(server)
+                                             or server.node_name is None and arguments.writes == "any")
+    if not arguments.all_databases and not is_independent:
         other_databases.warn_before_joins(server, local, report)
     password = _password(server, local, node, given, conninfo["user"], path, report)
     login = Login(conninfo["user"], local.database, password, needs_tls(conninfo),
                   arguments.all_databases or cluster.replicates_instance(local))
     wanted = _wanted_settings(server, local, node, aliases, report)
+    if is_independent != independent.is_set_on(server):
+        wanted[independent.SETTING] = "on" if is_independent else "off"
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
     access.allow_logins(server, login, nodes + aliases, report)
@@ -268,6 +269,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
                               if (name, value) != ("user", access.PEER_ROLE)})
     report.result["via"] = via
     report.say(f"{arguments.name} is ready. Other machines join with --via {shlex.quote(via)}")
+    if is_independent:
+        report.say("A server that has data of its own keeps it by joining with --logical.")
     if path is None and login.password is not None:
         report.say(f'The password of {login.role} is in "{server.passfile}".')
     return Exit.OK

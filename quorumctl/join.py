@@ -9,6 +9,8 @@
 A refusal leaves the server as it was; see undo.py.  So checks come before the steps that cannot be
 undone, above all before the promotion of a standby.
 
+Where only some tables are replicated, --logical also takes a server with data of its own; see independent.py.
+
 A witness begins as an empty server, like a node that joins with --logical, and copies nothing.
 """
 
@@ -20,7 +22,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Optional
 
-from . import access, check, db, files, identifier, init, links, loopback, new_data, old_data
+from . import access, check, db, files, identifier, independent, init, links, loopback, new_data, old_data
 from . import other_clusters, other_databases, preflight, server_settings, settings, staging
 from . import roll_call, standby, voters
 from . import cluster as clusters
@@ -61,7 +63,7 @@ class Data(Enum):
 
     NOTHING = auto()
     STAGED = auto()  # new data that is complete, but not yet in its place
-    USABLE = auto()  # a physical copy of a member; with --logical, a server without the tables
+    USABLE = auto()  # a physical copy of a member; with --logical, an empty or independent server
     MEMBER = auto()
     OTHER = auto()
 
@@ -84,6 +86,8 @@ class Join:
         if arguments.witness and (arguments.logical or arguments.max_rate or arguments.tablespace_mapping):
             raise UsageError("a witness copies no data",
                              "Omit --logical, --max-rate and --tablespace-mapping.")
+        if arguments.overwrite and not arguments.logical:
+            raise UsageError("--overwrite needs --logical")
         arguments.logical |= arguments.witness
         self.node = init.own_address(arguments.host)
         self.overrides = {files.check_setting_name(name): value
@@ -100,6 +104,7 @@ class Join:
             self.server.lock()
         self._held_at: Optional[float] = None
         self._has_final_data = False
+        self._is_independent = False
         self._undo = Undo(self.server, report)
         self._log_in(via, password)
         for name, value in self.overrides.items():
@@ -180,8 +185,12 @@ class Join:
         if is_marked:
             return Data.USABLE
         if self.arguments.logical:
-            return Data.USABLE if self._is_empty_server() else Data.OTHER
-        return Data.USABLE if self._is_physical_copy(members) else Data.OTHER
+            is_kept = self._is_primary() and (self._may_have_own_data() and not self.arguments.replace_data
+                                              or not self._has_tables())
+            return Data.USABLE if is_kept else Data.OTHER
+
+        # After an interrupted logical join, a server from the members' machine image looks like a copy.
+        return Data.USABLE if not mark.get("is_logical") and self._is_physical_copy(members) else Data.OTHER
 
     def _is_own_node(self) -> bool:
         return (self.server.node_name == self.name
@@ -211,18 +220,34 @@ class Join:
                 continue
         return False
 
-    def _is_empty_server(self) -> bool:
+    def _is_primary(self) -> bool:
         if not self.server.is_running():
             return False
         with self.server.connect("postgres") as local:
-            if standby.in_recovery(local):
-                return False
+            return not standby.in_recovery(local)
+
+    def _has_tables(self) -> bool:
+        with self.server.connect("postgres") as local:
+            if local.databases("NOT datistemplate AND NOT datallowconn"):
+                return True
             names = local.databases("NOT datistemplate")
         for name in names:
             with self.server.connect(name, "SQL_ASCII") as local:
                 if local.value("SELECT true FROM pg_stat_user_tables WHERE schemaname <> 'quorum'"):
-                    return False
-        return True
+                    return True
+        return False
+
+    def _may_have_own_data(self) -> bool:
+        return self.arguments.logical and not self.arguments.witness and independent.can_join(self.donor)
+
+    def _keeps_own_configuration(self) -> bool:
+        """For a server that keeps its data.  An interrupted run may have left it stopped."""
+        return self._may_have_own_data() and not self._mark().get("is_new") and (
+            independent.is_set_in(self.donor) or independent.is_set_on(self.server)
+            or self.server.is_running() and self._has_tables())
+
+    def _how_to_keep_data(self) -> str:
+        return "" if self.arguments.witness else independent.how_to_join(self.donor)
 
     def _check_may_replace(self, found: Data, members: list[Row]) -> None:
         arguments, data = self.arguments, self.server.data
@@ -238,12 +263,16 @@ class Join:
                           "of its files, move the directory pg_quorum out of the copy. To give the node "
                           f'another name, run "quorumctl remove {current}" first.')
         if current is not None and not arguments.rebuild:
+            way_back = independent.HOW_TO_REJOIN if independent.is_set_on(self.server) else _deletion_hint("--rebuild")
             raise Refused(f'"{data}" belongs to a node "{current}" that is not a member of this '
-                          "cluster at this address", "Check --via and --host. " + _deletion_hint("--rebuild"))
+                          "cluster at this address", "Check --via and --host. " + way_back)
         if found == Data.OTHER and not (arguments.replace_data or arguments.rebuild):
             wanted = "a running, empty server" if arguments.logical else "a copy of a member"
             raise Refused(f'"{data}" is neither empty nor {wanted}',
-                          "Check that this is the right directory. " + _deletion_hint("--replace-data"))
+                          "Check that this is the right directory. " + self._how_to_keep_data()
+                          + _deletion_hint("--replace-data"))
+        if found == Data.OTHER and not staging.is_begun(data) and not self._mark().get("is_new"):
+            independent.refuse_deletion(self.server)
         if found == Data.OTHER and not (staging.is_begun(data) or (data / "PG_VERSION").exists()):
             raise Refused(f'"{data}" is not empty, and is not a data directory',
                           "Name another directory, or move the files of this one and its pg_wal away.")
@@ -255,6 +284,9 @@ class Join:
                 and arguments.waldir.resolve() != (server.data / "pg_wal").resolve()):
             raise Refused("--waldir cannot take effect, because this server keeps its data",
                           "Stop it, move pg_wal there and leave a link. " + _deletion_hint("--rebuild"))
+        if arguments.overwrite and not self._may_have_own_data():
+            raise Refused("--overwrite needs a cluster in multi-primary mode that does not replicate its "
+                          "whole database", "Omit the option.")
         if found != Data.MEMBER:
             return
         if arguments.learner and self._is_voter(members):
@@ -370,7 +402,9 @@ class Join:
     def _check_machine(self, members: list[Row], tablespaces: list[Path]) -> None:
         server = self.server
         preflight.check_settings(server, self.overrides)
-        preflight.check_libraries(server, self.donor, self.overrides, settings.LIBRARY_LISTS)
+        preflight.check_libraries(server, self.donor, self.overrides,
+                                  [name for name in settings.LIBRARY_LISTS
+                                   if name in self.overrides or not self._is_independent])
         if server.config_file.exists():
             preflight.check_own_configuration(server, self.overrides, self.login.needs_tls)
             if access.missing_rules(server, self.login, [self.node, *self._peers(members)]):
@@ -397,13 +431,18 @@ class Join:
                     sqlstate = "55000"
         self._give_up_data()
         option = "--rebuild" if standby.in_recovery(local) else "--replace-data"
-        raise Refused(f'"{self.server.data}" {problem}',
-                      "Check --via, and that this is the right directory. " + _deletion_hint(option), sqlstate)
+        raise Refused(f'"{self.server.data}" {problem}', "Check --via, and that this is the right directory. "
+                      + ("" if sqlstate else self._how_to_keep_data()) + _deletion_hint(option), sqlstate)
 
     def _check_kept_server(self, members: list[Row]) -> None:
         """What can be told without a restart."""
+        if not (self.arguments.logical or self._mark().get("is_new")) and independent.is_set_on(self.server):
+            raise Refused(f'"{self.server.data}" has an independent server, whose other databases would '
+                          "become read-only", "Start it as a primary, and use --logical.")
         self._check_place(members)
         self._check_machine(members, [])
+        if self._is_independent and self.server.is_running():
+            independent.check_server(self.server, self.donor, self.report)
         if self.arguments.logical or not self.server.is_running():
             return
         with self.server.connect("postgres") as local:
@@ -556,9 +595,14 @@ class Join:
                                               self.arguments.allow_fewer_copies, self._undo, self.report)
 
     def _wanted_settings(self) -> settings.Settings:
-        wanted = settings.for_joiner(self.server, self.donor, self.node)
+        if self._is_independent:
+            wanted = independent.wanted_settings(self.server, self.donor, self.node, self.report)
+        else:
+            wanted = settings.for_joiner(self.server, self.donor, self.node)
+            wanted["synchronous_standby_names"] = ""
+        if self.arguments.witness and independent.SETTING in wanted:
+            wanted[independent.SETTING] = "off"  # it has no data to protect
         wanted[voters.WANTS_VOTE] = "off"  # until the join has succeeded
-        wanted["synchronous_standby_names"] = ""
         if not self.arguments.logical:
             # A copy must not write to the original's archive, or consume its subscriptions.
             if self.server.setting("archive_mode") != "off" and "archive_mode" not in self.overrides:
@@ -614,7 +658,8 @@ class Join:
             server.start()
         with server.connect("postgres") as local:
             access.reload(local)
-            shared = server_settings.take_over(server, local, self.donor, wanted, report)
+            shared = {} if self._is_independent else server_settings.take_over(server, local, self.donor,
+                                                                               wanted, report)
             pending = settings.need_restart(local, {**shared, **wanted})
         if pending:
             report.step("restart the server")
@@ -676,6 +721,9 @@ class Join:
             self._undo.note_extension_and_roles(local, self.login.role)
             local.run("CREATE EXTENSION IF NOT EXISTS pg_quorum")
             access.create_role(local, self.login, self.report)
+            if self._is_independent:  # roles and their settings are not replicated
+                access.expect_peers(local, self.login.role, access.expected_peers(self.donor, self.login.role),
+                                    self.report)
 
     # ---- 3. the membership ----
 
@@ -692,11 +740,14 @@ class Join:
             init.check_login(self.server, conninfo)
             self.report.step(f"join the cluster as {self.name}")
             function = "join_as_witness" if self.arguments.witness else "join_cluster"
+            options = "as_voter => false" + (", keep_rows => true" if self.arguments.overwrite else "")
             try:
                 local.run_watched(lambda: clusters.show_progress(watcher, self.report),
-                                  f"SELECT quorum.{function}(%s, %s, %s, as_voter => false)",
+                                  f"SELECT quorum.{function}(%s, %s, %s, {options})",
                                   self.name, db.format_conninfo(conninfo), db.format_conninfo(self.via))
             except Failure as failure:
+                if self._is_independent:
+                    failure.hint = failure.hint.replace("quorum.join_cluster(..., keep_rows => true)", "--overwrite")
                 if self.server.node_name is not None:
                     if isinstance(failure, Unreachable):
                         return False
@@ -835,6 +886,7 @@ class Join:
         elif found == Data.STAGED:
             self._check_staged(members)
         elif found == Data.USABLE:
+            self._is_independent = self._keeps_own_configuration()
             self._check_kept_server(members)
             self._undo.begin()
         if report.dry_run and found != Data.MEMBER:
@@ -859,7 +911,7 @@ class Join:
             self._undo.run()
         if not self._has_final_data:
             return
-        if self._mark().get("name") and not self._mark().get("is_new"):
+        if self._mark().get("name") and not self._mark().get("is_new") and not independent.is_set_on(server):
             failure.hint = f"{failure.hint} If this copy is unusable, {_deletion_hint('--rebuild')}".lstrip()
         if staging.has_data_aside(server.data):
             self.report.warn(f'the old data is kept in "{server.data / staging.OLD}"')

@@ -16,7 +16,7 @@ import shutil
 from pathlib import Path
 from typing import Iterator, Optional
 
-from . import access, check, files, peer_rules, restart, settings, staging, standby
+from . import access, check, files, independent, peer_rules, restart, settings, staging, standby
 from . import cluster as clusters
 from . import server as servers
 from .address import Address
@@ -199,6 +199,9 @@ class Departure:
             members = cluster.members()
             is_removed = clusters.status_of(local)["role"] == "removed"
             is_last = not is_removed and [m["node_name"] for m in members] == [cluster.entry_name]
+            if not is_last and not self.arguments.writable and independent.is_set_in(local):
+                raise Refused(f'database "{self.database}" would become read-only, including its local tables',
+                              "Add --writable. Writes to the tables that were replicated then stay on this server.")
             if is_last:
                 self._check_last_copies(local)
                 if local.value("SELECT to_regclass('quorum.slots')"):

@@ -12,7 +12,7 @@ import socket
 from typing import NamedTuple, Optional
 
 from . import cluster as clusters
-from . import db, files, join, old_data, other_clusters, roll_call, staging, turns, voters
+from . import db, files, independent, join, old_data, other_clusters, roll_call, staging, turns, voters
 from . import server as servers
 from .cluster import Cluster
 from .db import Connection, Row
@@ -184,10 +184,11 @@ class Recovery:
                 with best.node.another() as node:
                     node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
                 others = [each.name for each in survivors if each is not best]
+                then = ("call quorum.rejoin_cluster() on them" if independent.is_set_on(self.server) else
+                        "with --rebuild, which DELETES their data")
                 self.report.say(f"{best.name} accepts writes, and has the only copy. " + (
-                    f"Run this command on {', '.join(others)} to see what only they have, and then with "
-                    "--rebuild, which DELETES their data." if others else
-                    'Add nodes with "quorumctl join".'))
+                    f"Run this command on {', '.join(others)} to see what only they have, and then {then}."
+                    if others else 'Add nodes with "quorumctl join".'))
             return (None, 0) if best is own else (best.member, best.node.major_version)
 
     def _join_options(self, local: Connection, leader: Row, major: int) -> list[str]:
@@ -225,6 +226,9 @@ class Recovery:
         if server.node_name is None:
             raise Refused(f'"{server.data}" is not a member of a cluster',
                           "Add --rebuild to finish its join." if self.plan.exists() else "")
+        if self.arguments.rebuild and independent.is_set_on(server):
+            raise Refused("--rebuild would delete the local data of an independent server",
+                          "Omit the option. The command then says how to continue.")
         if not server.is_running():
             if not report.step("start the server"):
                 return Exit.OK
@@ -253,6 +257,10 @@ class Recovery:
             if "survivor" not in report.result:
                 report.say(f"{server.node_name} is a member of a cluster that has a quorum.")
             return Exit.OK
+        if independent.is_set_on(server):
+            report.warn(f"the cluster goes on without {server.node_name}, whose replicated tables may have rows "
+                        f"that no other node has. Save those. {independent.HOW_TO_REJOIN}")
+            return Exit.OK if report.dry_run else Exit.DEGRADED
         if not self.arguments.rebuild:
             old_data.name_losses(server, database, report)
             report.warn(f"the cluster goes on without {server.node_name}. Save what only this server "

@@ -117,6 +117,23 @@ def for_node(server: Server, database: str, node: Address, libraries: Iterable[s
     return wanted
 
 
+def spare_standbys(server: Server, local: Connection, wanted: Settings, report: Report) -> None:
+    """A hot standby stops replaying when its primary has higher limits than it has."""
+    if local.setting("synchronous_standby_names") or local.value(
+            "SELECT true FROM pg_stat_replication UNION SELECT true FROM pg_replication_slots"
+            " WHERE slot_type = 'physical'"):
+        for name in MINIMUM:
+            if (value := wanted.pop(name)) != server.setting(name):
+                report.warn(f"{name} stays at {server.setting(name)} because this server has "
+                            f"standbys; raise it to {value} after they have joined or raised theirs")
+
+
+def of_pg_quorum(donor: Connection) -> Settings:
+    return {name: value for name, value in donor.run(
+        "SELECT name, setting FROM pg_settings WHERE name LIKE 'quorum.%'"
+        " AND source IN ('configuration file', 'command line')") if not is_per_node(name)}
+
+
 def for_joiner(server: Server, donor: Connection, node: Address) -> Settings:
     wanted = for_node(server, donor.database, node, split(donor.setting("shared_preload_libraries")))
     listeners = server.setting("listen_addresses")
@@ -129,10 +146,7 @@ def for_joiner(server: Server, donor: Connection, node: Address) -> Settings:
                                int(donor.setting(name))))
     if donor.setting("wal_level") == "logical":
         wanted["wal_level"] = "logical"
-    for name, value in donor.run("SELECT name, setting FROM pg_settings WHERE name LIKE 'quorum.%'"
-                                 " AND source IN ('configuration file', 'command line')"):
-        if not is_per_node(name):
-            wanted[name] = value
+    wanted.update(of_pg_quorum(donor))
     if node.port is not None:
         wanted["port"] = str(node.port)
     return wanted

@@ -9,6 +9,7 @@
 #include "lib/stringinfo.h"
 #include "storage/spin.h"
 
+#include "base/node/config.h"
 #include "base/util/wait.h"
 #include "ipc/config_digest.h"
 #include "ipc/known_nodes.h"
@@ -114,6 +115,8 @@ config_digest_differences(const ConfigDigest *other)
 	ConfigDigest own;
 	uint32		kinds = 0;
 
+	if (quorum_independent)
+		return 0;
 	config_digest_get(&own);
 	for (int i = 0; i < Min(own.count, other->count); i++)
 		if (item_differs(i, other, &own))
@@ -185,7 +188,7 @@ config_digest_compare(void)
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
 	leader_id = QuorumShmem->status.leader_id;
 	is_compared = QuorumShmem->identity.node_id != 0 && !QuorumShmem->identity.is_witness &&
-		QuorumShmem->identity.node_id != leader_id;
+		QuorumShmem->identity.node_id != leader_id && !quorum_independent;
 	LWLockRelease(QuorumShmem->lock);
 	config_digest_get(&own);
 	if (is_compared)

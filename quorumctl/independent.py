@@ -1,0 +1,82 @@
+"""Servers that have data and a configuration of their own, and share only some tables.
+
+The setting quorum.independent tells them from copies of one server.  quorumctl never replaces the data
+of such a server, and gives it no other settings than those of pg_quorum.
+"""
+
+import re
+
+from . import check, new_data, settings
+from . import cluster as clusters
+from .address import Address
+from .db import Connection
+from .errors import Failure, Refused
+from .report import Report
+from .server import Server
+
+SETTING = "quorum.independent"
+
+HOW_TO_REJOIN = ("To make it a member again, call quorum.rejoin_cluster() on it. That keeps its local data, "
+                 "and gives its replicated tables the cluster's rows.")
+
+
+def is_set_on(server: Server) -> bool:
+    try:
+        return bool(re.fullmatch("on|t.*|y.*|1", server.setting(SETTING), re.IGNORECASE))
+    except Failure:  # the configuration may be missing or broken
+        return False
+
+
+def is_set_in(node: Connection) -> bool:
+    return node.setting(SETTING) == "on"
+
+
+def can_join(donor: Connection) -> bool:
+    """In single-primary mode, a follower could not write to its own tables."""
+    return clusters.capture_state(donor) == "off" and clusters.status_of(donor)["writes"] == "any"
+
+
+def how_to_join(donor: Connection) -> str:
+    """The beginning of a hint for a server that has data of its own."""
+    if can_join(donor):
+        return "To join with its own data, start the server if it is stopped, and use --logical. "
+    if clusters.capture_state(donor) == "off":
+        return "To join with its own data, call quorum.set_writes('any') on a member, and use --logical. "
+    return ""
+
+
+def refuse_deletion(server: Server) -> None:
+    if is_set_on(server):
+        raise Refused(f'"{server.data}" has an independent server, whose local data no other node has',
+                      f"{HOW_TO_REJOIN} To DELETE the data, first take {SETTING} out of its configuration.")
+
+
+def _plain_locale(name: object) -> str:
+    """At least as lenient as the server's check, which follows."""
+    return re.sub("[^a-z0-9]", "", str(name).lower()).replace("posix", "c")
+
+
+def check_server(server: Server, donor: Connection, report: Report) -> None:
+    """The server is in use, so it should not be restarted only to be refused."""
+    with server.connect("postgres") as local:
+        if check.show(check.server_findings(local), report):
+            raise Refused("this server cannot become a node")
+        if not local.databases("datname = %s", donor.database):
+            return
+    with server.connect(donor.database) as local:
+        ours = new_data.locale_of(local)
+    for name, theirs in new_data.locale_of(donor).items():
+        if _plain_locale(ours.get(name)) != _plain_locale(theirs):
+            raise Refused(f'database "{donor.database}" has {name} "{ours.get(name)}" here, and "{theirs}" on '
+                          f"{donor.label}", "Restore it into a database with the cluster's encoding and locale.")
+
+
+def wanted_settings(server: Server, donor: Connection, node: Address, report: Report) -> settings.Settings:
+    wanted = {**settings.for_node(server, donor.database, node), **settings.of_pg_quorum(donor), SETTING: "on"}
+    if donor.setting("quorum.cluster_slots") == "on":
+        wanted["wal_level"] = "logical"
+    if not server.is_running():  # an interrupted run has decided on the limits
+        return {name: value for name, value in wanted.items() if name not in settings.MINIMUM}
+    with server.connect("postgres") as local:
+        settings.spare_standbys(server, local, wanted, report)
+    return wanted

@@ -1,0 +1,118 @@
+# Tier: long
+# quorumctl makes a cluster of three servers that each have their own data, roles, settings and login rules.
+# No command deletes those, blocks them, or passes them on to another server.
+use strict;
+use warnings;
+use lib 'test/lib';
+use Machine;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use RollingUpgrade 'wait_for';
+use Test::More;
+
+my ($n1, $n2, $n3) = my @machines = map { Machine->new($_) } qw(n1 n2 n3);
+
+foreach my $i (1 .. 3)
+{
+	my $machine = $machines[ $i - 1 ];
+	$machine->create_server;
+	$machine->sql($_) foreach "CREATE ROLE clerk$i", "CREATE DATABASE wiki OWNER clerk$i",
+	  "CREATE TABLE orders AS SELECT $i AS id; CREATE TABLE account (id int PRIMARY KEY)",
+	  'CREATE VIEW accounts AS TABLE account', "ALTER SYSTEM SET lock_timeout = '${i}min'",
+	  'ALTER SYSTEM SET max_connections = ' . (60 - 10 * $i), "ALTER SYSTEM SET synchronous_standby_names = 'spare$i'",
+	  'ALTER SYSTEM SET synchronous_commit = local';
+	$machine->sql("CREATE TABLE page AS SELECT $i AS id", 'wiki');
+	append_to_file("$machine->{data}/pg_hba.conf", "host wiki clerk$i 192.0.2.$i/32 scram-sha-256\n");
+}
+$n1->sql(q{ALTER SYSTEM SET shared_preload_libraries = 'auto_explain'});
+$n1->sql('ALTER SYSTEM RESET synchronous_standby_names');
+
+# Also shows that both databases accept writes.
+sub own_state
+{
+	my ($machine) = @_;
+	return join("\n", $machine->sql('UPDATE page SET id = id RETURNING id', 'wiki'),
+		$machine->sql('UPDATE orders SET id = id RETURNING id'), $machine->sql(q{
+			SELECT system_identifier, to_regclass('accounts'), ARRAY(SELECT rolname FROM pg_roles WHERE rolname ^@ 'clerk'),
+				ARRAY(SELECT address FROM pg_hba_file_rules WHERE database = '{wiki}'),
+				ARRAY(SELECT setting FROM pg_file_settings WHERE name ~ '^(lock_timeout|max_connections|synchronous)'
+					AND sourcefile ~ 'auto' ORDER BY name)
+			FROM pg_control_system()}));
+}
+
+my %before = map { $_->name => own_state($_) } @machines;
+
+sub keeps_its_own
+{
+	my ($machine, $when) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(own_state($machine), $before{ $machine->name }, $machine->name . " keeps what is its own $when");
+}
+
+sub is_refused
+{
+	my ($machine, $arguments, $pattern, $what) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return $machine->ctl_is($arguments, 3, qr/\Aquorumctl: error: .*$pattern/s, "$what is refused before any step");
+}
+
+# ---- init and join
+
+my @init = ('init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart', '--log', $n1->{log},
+	'--peers', join(',', map { $_->address } $n2, $n3));
+$n1->ctl_is([ @init, qw(--no-adopt --writes any) ], 0, qr/\A(?!.*read-only).*joining with --logical/s, 'init says how to join');
+is_refused($n2, [ $n2->join_through($n1) ], qr/with its own data.*use --logical/, 'a plain join');
+$n1->sql(q{SELECT quorum.set_writes('leader')});
+is_refused($n2, [ $n2->join_through($n1), '--logical' ], qr/set_writes\('any'\)/, 'a join in single-primary mode');
+$n1->sql(q{SELECT quorum.set_writes('any')});
+$n2->ctl_is([ $n2->join_through($n1), '--logical' ], 0, qr/n2 is a learner until/, 'join --logical');
+is($n2->sql('SHOW shared_preload_libraries'), 'pg_quorum', "the member's other libraries are not taken over");
+is_refused($n1, \@init, qr/Add --no-adopt/, 'an adoption');
+
+$n1->sql(q{INSERT INTO account VALUES (1)});
+$n1->sql(q{SELECT quorum.replicate('account')});
+$n3->sql($_, 'postgres') foreach 'ALTER DATABASE app RENAME TO real_app', q{CREATE DATABASE app ENCODING 'LATIN1' TEMPLATE template0};
+is_refused($n3, [ $n3->join_through($n2), '--logical' ], qr/encoding "LATIN1" here/, 'a database with another encoding');
+$n3->sql($_, 'postgres') foreach 'DROP DATABASE app', 'ALTER DATABASE real_app RENAME TO app';
+$n3->sql('INSERT INTO account VALUES (3)');
+$n3->ctl_is([ $n3->join_through($n2), '--logical' ], 3, qr/\A(?!.*(?:could not undo|--rebuild)).*has rows.*--overwrite/s,
+	'rows in a marked table are not replaced unasked');
+is($n3->sql('TABLE accounts'), 3, 'and are still there');
+$n3->ctl_is([ $n3->join_through($n2), qw(--logical --overwrite) ], 0, qr/n3 is a voter/, '--overwrite replaces them');
+$n3->sql('INSERT INTO account VALUES (2)');
+is($_->sql('SELECT sum(id) FROM accounts'), 3, $_->name . ' shares the marked table') foreach @machines;
+keeps_its_own($_, 'in the cluster') foreach @machines;
+
+# ---- other commands
+
+my $superuser = "host=$n1->{home} port=$n1->{port} dbname=app";
+is_refused($n1, [ 'config', '-d', $superuser, qw(max_worker_processes 20) ], qr/ALTER SYSTEM/, 'a setting for all servers');
+$n1->ctl_is([ 'config', $n1->server, qw(quorum.lock_grace_period 2s) ], 0, qr/on n3/, "pg_quorum's own settings can be changed");
+is_refused($n3, [ $n3->join_through($n1), '--rebuild' ], qr/rejoin_cluster/, 'a rebuild');
+is_refused($n3, [ 'recover', $n3->server, qw(--accept-data-loss --rebuild) ], qr/local data/, 'a rebuild after a recovery');
+is_refused($n3, [ 'leave', $n3->server, '--restart' ], qr/--writable/, 'leaving a read-only database behind');
+
+# A difference is reported once it has lasted, so n3's report shows that n2 has had the time too.
+$n1->ctl_is([ 'switchover', $n1->server, 'n1' ], 0, qr/n1 is the leader/, 'a switchover');
+$n3->sql($_) foreach 'ALTER SYSTEM SET quorum.independent = off', 'SELECT pg_reload_conf()';
+wait_for($n1, q{SELECT string_agg(node_name || ' ' || problem, ', ' ORDER BY node_name, problem) FROM quorum.problems
+	WHERE problem ~ 'differ|lower'}, 'n3 limit_is_lower, n3 login_rules_differ, n3 other_settings_differ, n3 settings_differ');
+$n3->sql($_) foreach 'ALTER SYSTEM SET quorum.independent = on', 'SELECT pg_reload_conf()';
+ok(wait_for($n1, q{SELECT count(*) FROM quorum.problems WHERE problem ~ 'differ|lower'}, 0),
+	'the settings and login rules of independent servers may differ');
+
+# ---- out of the cluster, and back
+
+$n1->ctl_is([ 'remove', $n1->server, 'n3' ], 0, qr/remove n3/, 'remove');
+wait_for($n3, 'SELECT role FROM quorum.status', 'removed');
+is_refused($n3, [ $n3->join_through($n1), '--logical' ], qr/rejoin_cluster/, 'the join of a removed node');
+$n3->sql(sprintf(q{CALL quorum.rejoin_cluster('n3', '%s', via => '%s')},
+	map { "host=127.0.0.1 port=$_->{port} dbname=app user=quorum_link $Machine::tls" } $n3, $n1));
+is($n1->voters, 'n1 n2 n3', 'it rejoins as the hint says');
+keeps_its_own($n3, 'through a rejoin');
+
+$n3->ctl_is([ 'leave', $n3->server, qw(--restart --writable --log), $n3->{log} ], 0, qr/plain server/, 'leave --writable');
+keeps_its_own($n3, 'after leaving');
+is($n3->sql('SELECT sum(id) FROM accounts'), 3, 'with the rows of the marked table');
+
+done_testing();
