@@ -62,6 +62,7 @@
 #include "schema/relations/new_table_rows.h"
 #include "schema/roles/other_databases.h"
 #include "schema/roles/peer_role_guard.h"
+#include "schema/single_tables/local_keys.h"
 #include "schema/types/type_oids.h"
 #include "schema/types/type_renumber.h"
 #include "transaction/capture/analyzed_tables.h"
@@ -321,6 +322,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	{
 		catalog_writes_note_access(access, class_id, object_id, argument);
 		local_indexes_note_access(access, class_id, object_id, sub_id, argument);
+		local_keys_note_access(access, class_id, object_id, argument);
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		large_objects_note_access(access, class_id, object_id);

@@ -92,6 +92,12 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"restart_would_leave", "would start again without its cluster, and look like a primary",
 		"Before that node restarts, restore pg_quorum in shared_preload_libraries, or quorum.database."
 	},
+	[PROBLEM_ORPHANED_ROWS] = {
+		"orphaned_rows", "has local rows whose foreign key references a missing replicated row",
+		"On that node, delete or correct the referencing rows, or insert the referenced rows again. "
+		"To prevent this, replicate the referencing table too.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems

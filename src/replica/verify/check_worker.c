@@ -54,6 +54,7 @@
 #include "replica/verify/index_problems.h"
 #include "replica/verify/link_expiry.h"
 #include "replica/verify/link_problems.h"
+#include "replica/verify/orphans.h"
 #include "replica/verify/peer_password.h"
 #include "replica/verify/schema_schedule.h"
 #include "replica/verify/type_stability.h"
@@ -150,12 +151,12 @@ typedef struct Summing
 } Summing;
 
 static void
-rest(Summing *summing)
+rest(Deadline *next_rest)
 {
-	if (!summing->gently || !deadline_has_passed(summing->next_rest))
+	if (!deadline_has_passed(*next_rest))
 		return;
 	(void) WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, GENTLE_WORK_MS, quorum_wait(WAIT_CHECK_MAIN));
-	summing->next_rest = deadline_in_ms(GENTLE_WORK_MS);
+	*next_rest = deadline_in_ms(GENTLE_WORK_MS);
 }
 
 static bool
@@ -166,7 +167,8 @@ sum_row(void *context, const TableRow *row)
 	table_sum_add(&summing->sum, row->hash);
 	if (++summing->rows % ROWS_PER_LOOK != 0)
 		return true;
-	rest(summing);
+	if (summing->gently)
+		rest(&summing->next_rest);
 
 	/* A check in the background can take hours, and this worker's other duties cannot wait. */
 	if (summing->gently && in_home_database() &&
@@ -191,6 +193,26 @@ sum_up(const CheckJob *job, Relation relation)
 	add_result(job->index, job->table_id, complete ? CHECK_DONE : CHECK_SKIPPED, &summing.sum);
 	if (complete && job->gently)
 		index_damage_search(relation);
+	if (in_home_database())
+		orphans_schedule(job->relid);
+}
+
+/* The search for orphans is gentle too, and yields to all other work. */
+static bool
+may_search_on(Relation relation)
+{
+	static Deadline next_rest = 0;
+	CheckJob	job;
+
+	rest(&next_rest);
+	return !check_job_get(&job) && !stored_config_has_changed() && !peer_password_may_be_outdated() &&
+		!somebody_waits_for(relation);
+}
+
+static void
+search_orphans(void)
+{
+	orphans_look(may_search_on);
 }
 
 /* For a node that compares: until it has imported the snapshot, and has a lock of its own. */
@@ -529,6 +551,7 @@ check_loop(MemoryContext loop_context)
 		(void) try_to(link_expiry_look);
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
+		(void) try_to(search_orphans);
 		(void) try_to(schedule_visits);
 		(void) try_to(schema_schedule_run);
 		stored_due_ms = stored_config_apply();
@@ -580,6 +603,8 @@ quorum_check_worker_main(Datum argument)
 	worker_note_started(WORKER_CHECK);
 	check_worker_connect();
 	started_at = GetCurrentTimestamp();
+	if (quorum_check_interval_s != 0)
+		orphans_schedule(InvalidOid);
 	check_worker_publish(MyLatch);
 	check_loop(AllocSetContextCreate(TopMemoryContext, "quorum check", ALLOCSET_DEFAULT_SIZES));
 }

@@ -165,8 +165,8 @@ my @problems = (
 	} ],
 );
 
-# These do not count in a failover; settings_compared.pl, instance_duties.pl and periodic_comparison.pl test them.
-my @kinds = grep { !/^(?:other_settings_differ|too_few_workers|definitions_differ)$/ }
+# These do not count in a failover; settings_compared.pl, instance_duties.pl, periodic_comparison.pl and local_work.pl test them.
+my @kinds = grep { !/^(?:other_settings_differ|too_few_workers|definitions_differ|orphaned_rows)$/ }
   slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
