@@ -92,6 +92,7 @@
 #include "transaction/commit/log_order.h"
 #include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
+#include "transaction/reads/late_barrier.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/conflicts.h"
@@ -118,6 +119,7 @@ static const SharedArea *const shared_areas[] = {
 	&bulk_flow_area,
 	&read_round_area,
 	&read_lease_area,
+	&late_barrier_area,
 	&token_memory_area,
 	&published_state_area,
 	&current_entry_area,

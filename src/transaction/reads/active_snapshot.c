@@ -98,12 +98,33 @@ renew_query_snapshot(QueryDesc *query)
 	UnregisterSnapshot(old);
 }
 
-/* The mark is a field that MVCC snapshots do not use: it is zero in a new snapshot, and copies inherit it. */
+/* The marks are in a field that MVCC snapshots do not use: it is zero in a new snapshot, and copies inherit it. */
+#define MARK_USED 0x01
+#define MARK_COVERED 0x02
+
+pg_attribute_hot static void
+mark(Snapshot snapshot, uint32 bit)
+{
+	if (snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
+		snapshot->speculativeToken |= bit;
+}
+
 pg_attribute_hot void
 snapshot_mark_used(Snapshot snapshot)
 {
-	if (snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
-		snapshot->speculativeToken = 1;
+	mark(snapshot, MARK_USED);
+}
+
+pg_attribute_hot void
+snapshot_mark_covered(Snapshot snapshot)
+{
+	mark(snapshot, MARK_COVERED);
+}
+
+bool
+snapshot_is_covered(Snapshot snapshot)
+{
+	return snapshot->snapshot_type == SNAPSHOT_MVCC && (snapshot->speculativeToken & MARK_COVERED) != 0;
 }
 
 bool

@@ -25,6 +25,10 @@ extern void renew_call_snapshot(void);	/* of a function that is called on the fa
 extern void snapshot_mark_used(Snapshot snapshot);
 extern bool snapshot_is_unused(Snapshot snapshot);
 
+/* A covered snapshot includes the read index of the statement that took it.  A cursor keeps it for later statements. */
+extern void snapshot_mark_covered(Snapshot snapshot);
+extern bool snapshot_is_covered(Snapshot snapshot);
+
 /* Called by hooks.c at the events of each transaction. */
 extern void active_snapshot_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 

@@ -31,6 +31,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/compat.h"
+#include "transaction/reads/late_barrier.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/replan.h"
 
@@ -115,12 +116,10 @@ run_once_more(QueryDesc *first)
 void
 point_write_repeat(QueryDesc *query)
 {
-	uint64		read_index;
-
 	if (query->estate->es_processed != 0)
 		return;
 	replan_note_wait();
-	if (!read_wait_for_quorum(READ_ACKNOWLEDGED, &read_index))
+	if (!statement_wait_for_quorum(READ_ACKNOWLEDGED))
 		report_no_linearizable_read();
 	query->estate->es_processed = run_once_more(query);
 }

@@ -10,10 +10,13 @@
  * is compared with what was acknowledged, and refused with 40001 if it is too old.  An imported snapshot and that of a replication
  * slot are used as they are, because the client has asked for that moment.
  *
+ * Where only single tables are replicated, a statement that names none of them waits only if it is expected to read one, and goes on without a quorum.  What
+ * runs inside of it, or after it in a transaction with one snapshot, is checked when it does read one (late_barrier.h).
+ *
  * The rule: a statement's plan and snapshot are both made after this node has applied its read index.  The plan is made again if definitions may have
  * changed (replan.c).  Snapshots are always the server's own, and none with a gap in the log is used (exact_snapshot.c).
  *
- * Must never run in the apply worker, in parallel workers, or for statements below the client's own.
+ * Must never wait in the apply worker.  Only the late barrier waits in parallel workers, or for statements below the client's own.
  *
  * Invariants
  *	 1. nesting_level is 0 iff no query, and no utility statement but those that merely start a query, runs in this backend.
@@ -26,12 +29,14 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
+#include "commands/extension.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
+#include "utils/fmgrprotos.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 
@@ -42,6 +47,7 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "base/util/run_sql.h"
 #include "ipc/exact_snapshot.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
@@ -52,6 +58,7 @@
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/first_snapshot.h"
 #include "transaction/reads/give_way.h"
+#include "transaction/reads/late_barrier.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/replan.h"
 
@@ -61,17 +68,40 @@
 static int	nesting_level = 0;
 static Portal calling_portal = NULL;	/* that of the utility statement which runs; it may be a CALL */
 static QueryDesc *unchecked_query = NULL;	/* began without a barrier (point_write.c), and may have to run again behind one */
-static LocalTransactionId covered_transaction = InvalidLocalTransactionId;	/* whose one snapshot is known to be recent enough */
+static bool alters_table = false;	/* the innermost utility statement is ALTER TABLE */
 
 /*
  * Without a portal there is no statement of the client: deferred triggers at the end of a transaction without COMMIT.  A background
  * worker has none for any of its statements.  A physical standby is no member: it shows what it has replayed, as any hot standby does.
  */
 pg_attribute_hot static bool
+has_statement(void)
+{
+	return ActivePortal != NULL || MyBackendType == B_BG_WORKER;
+}
+
+pg_attribute_hot static bool
+reads_are_linearizable(void)
+{
+	return quorum_read_consistency == READ_LINEARIZABLE && !am_apply_worker && IsTransactionState() && in_quorum_database() && !RecoveryInProgress();
+}
+
+pg_attribute_hot static bool
 may_need_barrier(void)
 {
-	return nesting_level == 0 && quorum_read_consistency == READ_LINEARIZABLE && !am_apply_worker && !IsParallelWorker() &&
-		(ActivePortal != NULL || MyBackendType == B_BG_WORKER) && IsTransactionState() && in_quorum_database() && !RecoveryInProgress();
+	return nesting_level == 0 && has_statement() && !IsParallelWorker() && reads_are_linearizable();
+}
+
+/*
+ * Inside a statement, or in a deferred trigger.  Without a portal and a trigger, the planner is
+ * evaluating a function.  The extension's own SQL waits by itself where it must.
+ */
+pg_attribute_hot static bool
+may_need_late_barrier(void)
+{
+	return (nesting_level > 0 || !has_statement()) && reads_are_linearizable() && barrier_is_deferred() &&
+		!sql_is_running() && !creating_extension &&
+		(has_statement() || DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0)) > 0);
 }
 
 /* Functions that the planner evaluates are part of the statement, and have waited with it. */
@@ -93,40 +123,15 @@ plan_again(QueryDesc *query)
 
 /* ---- the wait ---- */
 
-/* For a transaction that keeps the snapshot that it has. */
-static void
-check_snapshot(Snapshot snapshot)
-{
-	uint64		read_index;
-	uint64		position;
-
-	if (covered_transaction == LOCAL_XID(MyProc))
-		return;
-
-	/* No hook shows whether CREATE_REPLICATION_SLOT has set the snapshot; it requires this level. */
-	if (MyBackendType == B_WAL_SENDER && XactIsoLevel == XACT_REPEATABLE_READ)
-		return;
-	if (!read_wait_for_quorum(READ_CHOSEN, &read_index))
-		report_no_linearizable_read();
-	if (!position_is_current(snapshot, read_index, &position))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not read: the snapshot of the transaction is too old for a linearizable read"),
-				 errdetail("The snapshot is at log index %llu, but commits up to %llu were acknowledged "
-						   "before the statement began.",
-						   (unsigned long long) position, (unsigned long long) read_index),
-				 errhint("Retry with a newer snapshot.")));
-	covered_transaction = LOCAL_XID(MyProc);
-}
-
 /*
  * The first statement of a transaction with one snapshot.  Without a quorum one that reads nothing replicated goes on, and a later one that does asks
  * again.  One that stands alone and reads nothing replicated need not wait.
  */
 static void
-first_statement_barrier(QueryDesc *query, bool stands_alone)
+first_statement_barrier(QueryDesc *query, bool needs_wait)
 {
-	uint64		read_index;
+	int			patience_ms = quorum_commit_timeout_ms;
+	bool		is_current;
 
 	if (!replicated_data_exists() || RecoveryInProgress())
 	{
@@ -134,27 +139,25 @@ first_statement_barrier(QueryDesc *query, bool stands_alone)
 		return;
 	}
 	replan_note_wait();
-	if (!stands_alone && read_wait_for_quorum(READ_CHOSEN, &read_index))
-	{
-		if (query != NULL && replan_is_needed())
-			plan_again(query);
-		if (first_snapshot_renew(query, quorum_commit_timeout_ms))
-			covered_transaction = LOCAL_XID(MyProc);
-	}
-	else if (!turn_is_shared())
+	is_current = needs_wait && statement_wait_for_quorum(READ_CHOSEN);
+	if (is_current && query != NULL && replan_is_needed())
+		plan_again(query);
+	if (!is_current && query != NULL && !IsTransactionBlock() && query_read_scope(query) == READS_NOTHING)
+		patience_ms = STATUS_PATIENCE_MS;
+
+	/* The leader mostly knows for free that a new snapshot is recent enough for later statements. */
+	if (!needs_wait && barrier_is_deferred())
+		is_current = read_wait_is_needless();
+	if (!is_current && !turn_is_shared())
 		first_snapshot_settle();
-	else if (query != NULL && !IsTransactionBlock() && query_read_scope(query) == READS_NOTHING)
-		(void) first_snapshot_renew(query, STATUS_PATIENCE_MS);
-	else
-		(void) first_snapshot_renew(query, quorum_commit_timeout_ms);
+	else if (first_snapshot_renew(query, patience_ms) && is_current)
+		transaction_note_covered();
 }
 
 static void
 wait_before_snapshot(void)
 {
-	uint64		read_index;
-
-	if (!read_wait_for_quorum(READ_ACKNOWLEDGED, &read_index))
+	if (!statement_wait_for_quorum(READ_ACKNOWLEDGED))
 		report_no_linearizable_read();
 }
 
@@ -177,28 +180,37 @@ may_see_a_gap(const QueryDesc *query)
 		!exact_snapshot_is_newest(query->snapshot) && in_quorum_database() && replicated_tables_exist() && plan_reads_replicated_table(plan);
 }
 
+/* Without a quorum, a query that is only expected to read replicated tables goes on. */
 static void
-query_barrier(QueryDesc *query)
+query_barrier(QueryDesc *query, bool is_required)
 {
+	bool		has_waited;
+
 	replan_note_wait();
 	if (IsolationUsesXactSnapshot())
 	{
 		if (first_snapshot_is_open())
-			first_statement_barrier(query, false);
+			first_statement_barrier(query, true);
 		else if (replan_is_needed())	/* a utility statement around the query may have waited */
 			plan_again(query);
-		check_snapshot(query->snapshot);
+		if (is_required)
+			transaction_check_snapshot(query->snapshot);
 		return;
 	}
 	give_way_begin(query);
-	wait_before_snapshot();
+	has_waited = statement_wait_for_quorum(READ_ACKNOWLEDGED);
+	if (!has_waited && is_required)
+		report_no_linearizable_read();
 	if (give_way_end() || replan_is_needed())
 	{
 		renew_query_snapshot(query);	/* the planner may evaluate functions */
 		plan_again(query);
 	}
+	if (!has_waited)
+		return;
 	if (!exact_snapshot_is_newest(query->snapshot))
 		renew_query_snapshot(query);
+	snapshot_mark_covered(query->snapshot);
 }
 
 static void
@@ -206,7 +218,7 @@ utility_barrier(void)
 {
 	if (IsolationUsesXactSnapshot())
 	{
-		check_snapshot(GetTransactionSnapshot());
+		transaction_check_snapshot(GetTransactionSnapshot());
 		return;
 	}
 	wait_before_snapshot();
@@ -260,25 +272,46 @@ is_first_in_procedure(void)
 		first_snapshot_is_open() && replicated_tables_exist();
 }
 
+/*
+ * Must the first statement of a transaction with one snapshot wait, whatever it reads?  Later ones
+ * may read replicated tables.
+ */
+static bool
+first_statement_always_waits(void)
+{
+	return quorum_read_consistency == READ_LINEARIZABLE && !barrier_is_deferred();
+}
+
 /* ---- hooks ---- */
 
 pg_attribute_hot void
 barrier_start(QueryCall *call)
 {
+	bool		runs = (call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0;
 	ReadScope	scope = READS_NOTHING;
+	bool		expects_read = false;
 
-	if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && may_need_barrier())
+	if (nesting_level == 0 && has_statement())
+		statement_forget_barrier();
+	if (runs && may_need_barrier())
+	{
 		scope = query_read_scope(call->query);
+		expects_read = scope != READS_TABLES && barrier_is_deferred() && query_expects_late_read(call->query);
+	}
 	if (nesting_level == 0)
-		unchecked_query = scope == READS_WRITTEN_ROW && may_write_unchecked(call->query) ? call->query : NULL;
-	if (scope != READS_NOTHING && unchecked_query != call->query)
-		query_barrier(call->query);
+		unchecked_query = scope == READS_WRITTEN_ROW && !expects_read && may_write_unchecked(call->query) ? call->query : NULL;
+	if (expects_read || (scope != READS_NOTHING && unchecked_query != call->query))
+		query_barrier(call->query, scope != READS_NOTHING);
 	else if (is_first_statement())
-		first_statement_barrier(call->query, quorum_read_consistency != READ_LINEARIZABLE || !IsTransactionBlock());
+		first_statement_barrier(call->query, IsTransactionBlock() && first_statement_always_waits());
 	else if (is_first_in_procedure())
 		first_statement_in_procedure(call->query);
-	else if ((call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && may_see_a_gap(call->query))
+	else if (runs && may_see_a_gap(call->query))
 		renew_query_snapshot(call->query);
+
+	/* ALTER TABLE cannot wait for the log while it checks a foreign key against a table that it has locked. */
+	if (runs && may_need_late_barrier() && !(alters_table && plan_blocks_apply(call->query->plannedstmt)))
+		late_barrier_query(call->query);
 	if (first_snapshot_has_gap() && plan_reads_replicated_table(call->query->plannedstmt))
 		exact_snapshot_report_gap();
 	snapshot_mark_used(call->query->snapshot);
@@ -294,6 +327,8 @@ barrier_run(QueryCall *call)
 
 	if (nesting_level == 0)
 		unchecked_query = NULL; /* another query may come to be where this one was */
+	if (call->query->plannedstmt->parallelModeNeeded)
+		late_barrier_tell_workers(call->query);
 	nesting_level++;
 	PG_TRY();
 	{
@@ -323,25 +358,6 @@ barrier_finish(QueryCall *call)
 	PG_END_TRY();
 }
 
-/* Those that only start a query: the barrier is at its start. */
-static bool
-merely_starts_a_query(Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_ExplainStmt:
-		case T_CreateTableAsStmt:
-		case T_RefreshMatViewStmt:
-		case T_ExecuteStmt:
-		case T_DeclareCursorStmt:
-			return true;
-		case T_CopyStmt:
-			return !((CopyStmt *) statement)->is_from;
-		default:
-			return false;
-	}
-}
-
 static void
 run_query_in_utility(UtilityCall *call)
 {
@@ -361,6 +377,9 @@ run_query_in_utility(UtilityCall *call)
 static void
 run_nested_utility(UtilityCall *call)
 {
+	bool		outer_alters_table = alters_table;
+
+	alters_table = IsA(call->statement->utilityStmt, AlterTableStmt);
 	if (nesting_level == 0 && !IsA(call->statement->utilityStmt, TransactionStmt) && !IsA(call->statement->utilityStmt, VariableSetStmt))
 		give_way_note_statement();
 	if (nesting_level++ == 0)
@@ -371,6 +390,7 @@ run_nested_utility(UtilityCall *call)
 	}
 	PG_FINALLY();
 	{
+		alters_table = outer_alters_table;
 		if (--nesting_level == 0)
 			calling_portal = NULL;
 	}
@@ -381,28 +401,40 @@ void
 barrier_utility(UtilityCall *call)
 {
 	bool		is_import = imports_snapshot(call->statement->utilityStmt);
+	Node	   *statement = call->statement->utilityStmt;
+	bool		may_wait = may_need_barrier();
+	bool		expects_read;
+
+	/* The deferred triggers that COMMIT fires belong to the statements before it. */
+	if (nesting_level == 0 && has_statement() && !IsA(statement, TransactionStmt))
+		statement_forget_barrier();
+	if (!IsA(statement, TransactionStmt) && may_need_late_barrier())
+		late_barrier_utility(statement);
+	expects_read = may_wait && portal_snapshot_is_active() && barrier_is_deferred() && utility_expects_late_read(call);
 
 	/* Those without a snapshot (SET, SHOW, LOCK, SAVEPOINT) read nothing under it. */
 	if (is_first_statement() && portal_snapshot_is_active())
-		first_statement_barrier(NULL, quorum_read_consistency != READ_LINEARIZABLE);
-	if (may_need_barrier() && utility_needs_read_barrier(call->statement->utilityStmt))
+		first_statement_barrier(NULL, first_statement_always_waits() || expects_read || (may_wait && utility_needs_read_barrier(statement)));
+	if (may_wait && utility_needs_read_barrier(statement))
 	{
 		utility_barrier();
 		if (replan_is_needed())
 			replan_utility(call);
 	}
+	else if (expects_read && !IsolationUsesXactSnapshot() && statement_wait_for_quorum(READ_ACKNOWLEDGED))
+		renew_portal_snapshot();
 	else if (turn_is_shared() && !am_apply_worker && !IsolationUsesXactSnapshot() && IsTransactionState() && IsA(call->statement->utilityStmt, CopyStmt) &&
 			 portal_snapshot_is_active() && in_quorum_database() && utility_needs_read_barrier(call->statement->utilityStmt))
 		renew_portal_snapshot();
 	if (first_snapshot_has_gap() && IsA(call->statement->utilityStmt, CopyStmt) && utility_needs_read_barrier(call->statement->utilityStmt))
 		exact_snapshot_report_gap();
-	if (merely_starts_a_query(call->statement->utilityStmt))
+	if (utility_merely_starts_query(call->statement->utilityStmt))
 		run_query_in_utility(call);
 	else
 		run_nested_utility(call);
 	if (is_import)
 	{
-		covered_transaction = LOCAL_XID(MyProc);
+		transaction_note_covered();
 		first_snapshot_settle();
 	}
 }
@@ -414,7 +446,7 @@ large_object_barrier(void)
 		!database_capture_is_complete())
 		return;
 	if (IsolationUsesXactSnapshot())
-		check_snapshot(GetTransactionSnapshot());
+		transaction_check_snapshot(GetTransactionSnapshot());
 	else if (GetActiveSnapshot()->regd_count == 0)	/* else a query within the call has it */
 	{
 		wait_before_snapshot();
@@ -430,7 +462,7 @@ barrier_note_function(Oid function)
 		!IsTransactionState() || !ActiveSnapshotSet() || !in_quorum_database())
 		return;
 	if (first_snapshot_is_open())
-		first_statement_barrier(NULL, quorum_read_consistency != READ_LINEARIZABLE);
+		first_statement_barrier(NULL, first_statement_always_waits());
 	if (large_objects_function_looks_up(function))
 		large_object_barrier();
 }

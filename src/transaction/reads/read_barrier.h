@@ -26,6 +26,12 @@ typedef enum ReadScope
 /* Tables or large objects. */
 extern bool replicated_data_exists(void);
 
+/* Are only single tables replicated, so that a statement may start without a barrier (late_barrier.h)? */
+extern bool barrier_is_deferred(void);
+
+/* Is it a function of the server or this extension that needs no barrier?  The argument is its hash value in the system cache. */
+extern bool function_is_trusted(uint32 hash);
+
 /* The one place that decides what a query that is about to start has to see. */
 extern ReadScope query_read_scope(const QueryDesc *query);
 
@@ -34,6 +40,12 @@ extern bool plan_reads_replicated_table(const PlannedStmt *plan);
 
 /* The same for a utility statement; what it runs through the executor is looked at there. */
 extern bool utility_needs_read_barrier(Node *statement);
+
+/* Those that only start a query: the barrier is at its start. */
+extern bool utility_merely_starts_query(Node *statement);
+
+/* Does the plan use a replicated table that this transaction has locked against writes? */
+extern bool plan_blocks_apply(const PlannedStmt *plan);
 
 /* ---- point_write.c ---- */
 
@@ -62,7 +74,10 @@ typedef enum ReadExtent
  */
 extern bool read_wait_for_quorum(ReadExtent extent, uint64 *read_index);
 
-/* Called whenever that wait has succeeded.  _PG_init sets it. */
+/* Does the leader's lease show that this node has applied all that was acknowledged?  Never waits. */
+extern bool read_wait_is_needless(void);
+
+/* Called whenever read_wait_for_quorum() has succeeded.  _PG_init sets it. */
 extern void (*read_wait_before_snapshot) (void);
 
 /* Raises 25006 for the above. */

@@ -6,6 +6,8 @@
  * of the server itself, which read no replicated table: quorum.status has to answer when nothing else does, and the stream between the
  * nodes, a CALL, must not wait for the quorum that it makes.
  *
+ * Where the barrier is deferred, functions and triggers do not count unless the statement names a replicated table; late_barrier.c checks their queries.
+ *
  * What is looked at are plans: views, inlined functions and policies are expanded there, and functions that are called stand in their
  * list of dependencies.
  *
@@ -26,7 +28,9 @@
 #include "commands/extension.h"
 #include "commands/proclang.h"
 #include "commands/trigger.h"
+#include "miscadmin.h"
 #include "nodes/plannodes.h"
+#include "storage/lock.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -37,6 +41,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
 #include "transaction/reads/large_object_reads.h"
 #include "transaction/reads/read_barrier.h"
 
@@ -52,6 +57,13 @@ replicated_data_exists(void)
 	return replicated_tables_exist() || database_capture_is_complete();
 }
 
+/* A replicated schema has functions and definitions that the log may change, so no code there is known to be local. */
+pg_attribute_hot bool
+barrier_is_deferred(void)
+{
+	return quorum_defer_read_barrier && !replicated_schemas_exist() && !database_capture_is_complete() && replicated_tables_exist();
+}
+
 /* ---- functions ---- */
 
 /* Plans know the functions that they call by the hash value in the system cache alone. */
@@ -61,6 +73,7 @@ typedef struct TrustedFunctions
 	int			count;
 	int			capacity;
 	uint32	   *hashes;
+	List	   *services;		/* the hash values of those that is_service(), as OIDs */
 } TrustedFunctions;
 
 static TrustedFunctions trusted;
@@ -100,6 +113,16 @@ is_service(Oid function)
 }
 
 static void
+note_service(Oid function)
+{
+	uint32		hash = GetSysCacheHashValue1(PROCOID, ObjectIdGetDatum(function));
+	MemoryContext context = MemoryContextSwitchTo(CacheMemoryContext);
+
+	trusted.services = lappend_oid(trusted.services, hash);
+	MemoryContextSwitchTo(context);
+}
+
+static void
 trust_functions_of_extension(Oid extension)
 {
 	Relation	catalog = table_open(DependRelationId, AccessShareLock);
@@ -114,7 +137,11 @@ trust_functions_of_extension(Oid extension)
 	{
 		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
 
-		if (form->classid == ProcedureRelationId && form->deptype == DEPENDENCY_EXTENSION && !is_service(form->objid))
+		if (form->classid != ProcedureRelationId || form->deptype != DEPENDENCY_EXTENSION)
+			continue;
+		if (is_service(form->objid))
+			note_service(form->objid);
+		else
 			trust(form->objid);
 	}
 	systable_endscan(scan);
@@ -148,6 +175,8 @@ load_trusted_functions(void)
 		CacheRegisterSyscacheCallback(PROCOID, note_function_change, (Datum) 0);
 	registered = true;
 	trusted.count = 0;
+	list_free(trusted.services);
+	trusted.services = NIL;
 	trusted.is_valid = true;	/* a change meanwhile makes it invalid again */
 	PG_TRY();
 	{
@@ -165,8 +194,8 @@ load_trusted_functions(void)
 	PG_END_TRY();
 }
 
-static bool
-is_trusted(uint32 hash)
+bool
+function_is_trusted(uint32 hash)
 {
 	if (!trusted.is_valid)
 		load_trusted_functions();
@@ -177,7 +206,7 @@ is_trusted(uint32 hash)
 }
 
 static bool
-calls_user_function(const PlannedStmt *plan)
+calls_user_function(const PlannedStmt *plan, bool only_services)
 {
 	ListCell   *cell;
 
@@ -185,7 +214,8 @@ calls_user_function(const PlannedStmt *plan)
 	{
 		PlanInvalItem *item = lfirst_node(PlanInvalItem, cell);
 
-		if (item->cacheId == PROCOID && !is_trusted(item->hashValue))
+		if (item->cacheId == PROCOID && !function_is_trusted(item->hashValue) &&
+			(!only_services || list_member_oid(trusted.services, item->hashValue)))
 			return true;
 	}
 	return false;
@@ -245,15 +275,42 @@ depends_on_replicated_definition(const PlannedStmt *plan)
 	return has_only_views;
 }
 
-pg_attribute_hot bool
-plan_reads_replicated_table(const PlannedStmt *plan)
+pg_attribute_hot static bool
+plan_names_replicated_table(const PlannedStmt *plan)
 {
 	ListCell   *cell;
 
-	if (is_plain_insert(plan))
-		return insert_reads_replicated_table(plan);
 	foreach(cell, plan->relationOids)
 		if (is_replicated(lfirst_oid(cell)))
+			return true;
+	return false;
+}
+
+pg_attribute_hot bool
+plan_reads_replicated_table(const PlannedStmt *plan)
+{
+	return is_plain_insert(plan) ? insert_reads_replicated_table(plan) : plan_names_replicated_table(plan);
+}
+
+static bool
+is_locked_against_writes(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (LOCKMODE mode = ShareLock; mode <= AccessExclusiveLock; mode++)
+		if (lock_is_held(&tag, mode))
+			return true;
+	return false;
+}
+
+bool
+plan_blocks_apply(const PlannedStmt *plan)
+{
+	ListCell   *cell;
+
+	foreach(cell, plan->relationOids)
+		if (is_replicated(lfirst_oid(cell)) && is_locked_against_writes(lfirst_oid(cell)))
 			return true;
 	return false;
 }
@@ -314,7 +371,9 @@ query_read_scope(const QueryDesc *query)
 
 	if ((plan->relationOids == NIL && plan->invalItems == NIL) || !replicated_data_exists())
 		return READS_NOTHING;
-	if (calls_user_function(plan) || plan_fires_reading_trigger(plan) ||
+	if (barrier_is_deferred() && !plan_names_replicated_table(plan))
+		return calls_user_function(plan, true) ? READS_TABLES : READS_NOTHING;
+	if (calls_user_function(plan, false) || plan_fires_reading_trigger(plan) ||
 		plan_uses_replicated_large_objects(plan))
 		return READS_TABLES;
 	if (!plan_reads_replicated_table(plan))
@@ -334,6 +393,8 @@ copy_needs_read_barrier(const CopyStmt *statement)
 	relid = RangeVarGetRelid(statement->relation, statement->is_from ? RowExclusiveLock : NoLock, true);
 	if (!OidIsValid(relid))
 		return replicated_schemas_exist();	/* the wait may bring the table */
+	if (barrier_is_deferred() && !is_replicated(relid))
+		return false;
 	return statement->is_from ? fires_reading_trigger(relid, CMD_INSERT) : is_replicated(relid);
 }
 
@@ -345,6 +406,27 @@ call_needs_read_barrier(const CallStmt *statement)
 	return !OidIsValid(schema) || statement->funcexpr == NULL || get_func_namespace(statement->funcexpr->funcid) != schema;
 }
 
+/* A new key of a local table is checked under a lock that blocks apply, so the wait must come before that lock. */
+static bool
+validates_local_key(const AlterTableStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+		const Constraint *key = command->subtype == AT_AddConstraint ? (Constraint *) command->def : NULL;
+		Oid			referenced;
+
+		if (key == NULL || key->contype != CONSTR_FOREIGN || key->skip_validation)
+			continue;
+		referenced = RangeVarGetRelid(key->pktable, NoLock, true);
+		if (is_replicated(referenced) && !is_locked_against_writes(referenced))
+			return !is_replicated(RangeVarGetRelid(statement->relation, NoLock, true));
+	}
+	return false;
+}
+
 bool
 utility_needs_read_barrier(Node *statement)
 {
@@ -353,9 +435,29 @@ utility_needs_read_barrier(Node *statement)
 		case T_CopyStmt:
 			return replicated_tables_exist() && copy_needs_read_barrier((CopyStmt *) statement);
 		case T_CallStmt:
-			return replicated_data_exists() && call_needs_read_barrier((CallStmt *) statement);
+			return replicated_data_exists() && !barrier_is_deferred() && call_needs_read_barrier((CallStmt *) statement);
 		case T_DoStmt:
-			return replicated_data_exists();
+			return replicated_data_exists() && !barrier_is_deferred();
+		case T_AlterTableStmt:
+			return barrier_is_deferred() && validates_local_key((AlterTableStmt *) statement);
+		default:
+			return false;
+	}
+}
+
+bool
+utility_merely_starts_query(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_ExplainStmt:
+		case T_CreateTableAsStmt:
+		case T_RefreshMatViewStmt:
+		case T_ExecuteStmt:
+		case T_DeclareCursorStmt:
+			return true;
+		case T_CopyStmt:
+			return !((CopyStmt *) statement)->is_from;
 		default:
 			return false;
 	}

@@ -73,6 +73,14 @@ index_under_lease(ReadExtent extent, uint64 *index)
 	return true;
 }
 
+bool
+read_wait_is_needless(void)
+{
+	uint64		index;
+
+	return index_under_lease(READ_ACKNOWLEDGED, &index) && turn_applied_index() >= index;
+}
+
 /* What the reader has waited for may have given the name of its database to another one. */
 pg_attribute_hot static void
 begin_read(void)

@@ -1,0 +1,185 @@
+# Tier: extra
+# Beside marked tables, local work neither waits nor needs a quorum.  Code that reaches a marked table after all never reads
+# stale rows.  A local foreign key to a marked table draws a warning, and its orphans are reported.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables');
+my $leader = $cluster->wait_for_leader;
+$leader->sql(q{
+	CREATE TABLE marked (id int PRIMARY KEY, n int NOT NULL, code numeric, name text, UNIQUE (code, name));
+	INSERT INTO marked VALUES (1, 0, 1, 'a'), (2, 0, 2, 'b');
+	SELECT quorum.replicate('marked')});
+$cluster->wait_applied;
+my ($node) = $cluster->followers;
+
+my $one = 'SELECT n FROM marked WHERE id = 1';
+$node->sql(qq{
+	CREATE TABLE own (id serial PRIMARY KEY, n int);
+	INSERT INTO own (n) VALUES (0);
+	CREATE FUNCTION count_own() RETURNS bigint LANGUAGE plpgsql STABLE AS 'BEGIN RETURN (SELECT count(*) FROM own); END';
+	CREATE FUNCTION perhaps(reads bool) RETURNS int LANGUAGE plpgsql AS 'BEGIN IF reads THEN RETURN ($one); END IF; RETURN -1; END';
+	CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := count_own(); RETURN NEW; END';
+	CREATE TABLE stamped (n int, m bigint DEFAULT count_own());
+	CREATE TRIGGER stamp BEFORE INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp();
+	CREATE PROCEDURE commits() LANGUAGE plpgsql AS 'BEGIN INSERT INTO own (n) VALUES (1); COMMIT; PERFORM count_own(); END';
+
+	CREATE VIEW shown AS $one;
+	CREATE FUNCTION stable_read() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE
+		AS 'BEGIN PERFORM FROM own; RETURN (SELECT n FROM shown); END';
+	CREATE FUNCTION calls_stable() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN stable_read(); END';
+	CREATE VIEW through_stable AS SELECT stable_read() FROM own WHERE id = 1;
+	CREATE FUNCTION reads_view() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (TABLE through_stable); END';
+	CREATE FUNCTION locks_first() RETURNS int LANGUAGE plpgsql AS 'BEGIN LOCK marked; RETURN ($one); END';
+	CREATE TABLE checked (n int CHECK (n = stable_read()));
+	CREATE TABLE copied (n int);
+	CREATE FUNCTION copy_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO copied $one; RETURN NULL; END';
+	CREATE TABLE deferring (n int);
+	CREATE CONSTRAINT TRIGGER later AFTER INSERT ON deferring INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION copy_row();
+
+	-- No prediction sees through an operator in a function's body.
+	CREATE FUNCTION operand(int) RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN stable_read(); END';
+	CREATE OPERATOR ### (FUNCTION = operand, RIGHTARG = int);
+	CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN ### 1; END'});
+
+like($node->query('CREATE TABLE child (id int REFERENCES marked, note text)')->{stderr},
+	qr/WARNING:.*foreign key "child_id_fkey" of local table "child" references replicated table "marked"/,
+	'a local key to a marked table draws a warning');
+is($node->query('CREATE TABLE own_child (id int REFERENCES own)')->{stderr}, '', 'a key between local tables draws none');
+
+my $parallel = 'SET ' . (QuorumCluster::server_version() < 16 ? 'force_parallel_mode' : 'debug_parallel_query') . ' = on';
+my $written = 0;
+
+# The node lacks an acknowledged commit until resume(), so every read barrier waits.
+sub fall_behind
+{
+	$cluster->wait_applied($node);
+	kill('STOP', $node->worker_pid('apply'));
+	$written++;
+	$leader->sql("UPDATE marked SET n = $written WHERE id = 1; INSERT INTO marked VALUES (100 + $written, 0)");
+	return;
+}
+
+sub resume { kill('CONT', $node->worker_pid('apply')); return; }
+
+sub local_work_succeeds
+{
+	my ($state) = @_;
+	my @statements = (
+		'INSERT INTO stamped DEFAULT VALUES', 'SELECT count_own() FROM own', 'INSERT INTO own_child VALUES (1)',
+		q{DO 'BEGIN INSERT INTO stamped DEFAULT VALUES; END'}, q{COPY stamped (n) FROM '/dev/null'},
+		'DECLARE c CURSOR WITH HOLD FOR SELECT count_own(); FETCH c; CLOSE c', 'PREPARE p AS SELECT count_own(); EXECUTE p; DEALLOCATE p',
+		'CREATE TABLE scratch AS TABLE own; ALTER TABLE scratch ADD PRIMARY KEY (id), ADD m int DEFAULT count_own()',
+		'ANALYZE scratch; REINDEX TABLE scratch; CLUSTER scratch USING scratch_pkey; TRUNCATE scratch; DROP TABLE scratch',
+		q{CREATE TYPE mood AS ENUM ('a'); ALTER TYPE mood ADD VALUE 'b'; DROP TYPE mood; CREATE ROLE r; DROP ROLE r},
+		q{SELECT pg_advisory_xact_lock(1), lo_unlink(lo_create(0))});
+	my $alone = join('; ', @statements, 'CALL commits()', 'VACUUM', 'CREATE INDEX CONCURRENTLY i ON own (n); DROP INDEX CONCURRENTLY i');
+	my $blocks = join('; ', map { "BEGIN; $_; COMMIT" } @statements);
+	foreach my $level ('read committed', 'repeatable read', 'serializable')
+	{
+		my $result = $node->query("SET default_transaction_isolation = '$level'; $alone; $blocks", timeout => 60);
+		ok($result->{ok}, "$state: local work succeeds in $level") or diag($result->{stderr});
+	}
+	is($node->sql(q{UPDATE child SET note = 'x'; INSERT INTO child VALUES (NULL); SELECT perhaps(false)}, timeout => 60), -1,
+		"$state: so does code that could reach a marked table, but does not");
+	return;
+}
+
+# Runs the statements on a node that lacks the last write until they wait.  Returns the last row, or the SQLSTATE.
+sub run_behind
+{
+	my ($session, $sql) = @_;
+	fall_behind();
+	$session->send($sql =~ s/WRITTEN/$written/gr);
+	my $waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND "
+	  . $session->backend_pid . ' IN (pid, leader_pid)';
+	QuorumCluster::wait_until('the session to wait', sub { $session->is_done || $node->sql($waits) > 0 });
+	resume();
+	my $sqlstate = $session->outcome;
+	return $sqlstate eq '00000' ? (split /\n/, $session->output)[-2] : $sqlstate;
+}
+
+# ---- local_work_does_not_wait
+$node->sql('INSERT INTO child VALUES (1)');
+fall_behind();
+local_work_succeeds('on a lagging node');
+resume();
+
+# ---- code_that_reaches_a_marked_table_sees_the_last_write
+my $session = WaitingSession->new($node);
+my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
+foreach my $sql (
+	'SELECT perhaps(true) FROM own WHERE id = 1',
+	'SELECT stable_read() FROM own WHERE id = 1',
+	'SELECT calls_stable()',
+	'SELECT reads_view()',
+	'SELECT locks_first()',
+	'INSERT INTO checked VALUES (WRITTEN) RETURNING n',
+	'INSERT INTO child VALUES (100 + WRITTEN) RETURNING id - 100',
+	'BEGIN; INSERT INTO deferring VALUES (1); COMMIT; SELECT max(n) FROM copied',
+	'CREATE TABLE keyed AS SELECT 100 + WRITTEN AS id; ALTER TABLE keyed ADD FOREIGN KEY (id) REFERENCES marked; SELECT id - 100 FROM keyed',
+	"$parallel; SELECT stable_read(); RESET ALL",
+	"$repeatable; SELECT perhaps(true); COMMIT",
+	"$repeatable; INSERT INTO child VALUES (100 + WRITTEN) RETURNING id - 100; COMMIT",
+	"PREPARE q AS $one; $repeatable; EXECUTE q; COMMIT",
+	"$repeatable READ ONLY; SELECT count(*) FROM pg_class; $one; COMMIT",
+	"$repeatable; SELECT pg_export_snapshot(); $one; COMMIT",
+	"SET quorum.defer_read_barrier = off; $repeatable; SELECT FROM copied; $one; COMMIT; RESET ALL")
+{
+	is(run_behind($session, $sql), $written, $sql) or diag($session->error);
+}
+
+$session->run('BEGIN; DECLARE c CURSOR FOR SELECT stable_read()');
+$leader->sql('UPDATE marked SET n = -1 WHERE id = 1');
+is($session->run('FETCH c; COMMIT'), $written, 'a cursor keeps the moment of its DECLARE');
+
+# ---- unforeseen_read_under_an_old_snapshot_fails_once
+foreach my $sql (
+	'SELECT hidden() FROM own WHERE id = 1',
+	"$parallel; SELECT hidden()",
+	"$repeatable; SELECT FROM stamped WHERE n = WRITTEN; $one")
+{
+	foreach my $attempt ('first', 'second')
+	{
+		my $own_session = WaitingSession->new($node);
+		is(run_behind($own_session, $sql), $attempt eq 'first' ? '40001' : $written, "$attempt attempt: $sql");
+		$own_session->finish;
+	}
+}
+$cluster->wait_applied;
+is($node->sql("$repeatable; SELECT FROM deferring LIMIT 0; $one; COMMIT"), $written, 'a snapshot that lacks nothing is good enough');
+$session->finish;
+
+# ---- orphans_are_reported_until_they_are_gone
+my $problems = q{SELECT node_name, detail FROM quorum.problems WHERE problem = 'orphaned_rows'};
+$node->sql(q{
+	CREATE TABLE pair (name varchar(9), code int, FOREIGN KEY (name, code) REFERENCES marked (name, code)) PARTITION BY LIST (code);
+	CREATE TABLE pair_rest PARTITION OF pair DEFAULT;
+	INSERT INTO pair VALUES ('a', 1), ('b', 2), (NULL, 7)});
+$leader->sql(q{DELETE FROM marked WHERE id = 2; SELECT FROM quorum.verify('marked')});
+ok($leader->poll_query_until('postgres', "SELECT node_name, detail ~ '^pair_name_code_fkey on public.pair_rest\$' FROM ($problems) p",
+		$node->name . '|t'), 'a table check reports the key that has orphans, and no other');
+$node->sql('DELETE FROM pair WHERE code = 2');
+ok($leader->poll_query_until('postgres', "SELECT NOT EXISTS ($problems)"), 'the report ends when they are gone');
+
+# ---- local_work_needs_no_quorum
+$_->stop('immediate') foreach grep { $_ != $node } $cluster->nodes;
+QuorumCluster::wait_until('reads to fail', sub { !$node->query($one)->{ok} });
+local_work_succeeds('without a quorum');
+is($node->sql("$repeatable; SELECT perhaps(false); COMMIT"), -1, 'without a quorum: code that was expected to read goes on');
+foreach my $sql (
+	'SELECT perhaps(true)', 'SELECT stable_read()', 'SELECT hidden()', "$parallel; SELECT stable_read()",
+	'INSERT INTO child VALUES (1)', 'INSERT INTO deferring VALUES (1)', "DO 'BEGIN PERFORM FROM marked; END'",
+	q{DO 'BEGIN COPY marked TO ''/dev/null''; END'}, "$repeatable; SELECT FROM own; $one", "$repeatable; SELECT perhaps(true)",
+	q{SELECT quorum.get('key')})
+{
+	is($node->sqlstate($sql), '25006', "without a quorum: $sql");
+}
+
+done_testing();
