@@ -130,3 +130,23 @@ COMMENT ON COLUMN quorum.table_ddl.statement IS 'the text of the statement';
 COMMENT ON COLUMN quorum.table_ddl.record IS 'the statement as it was in the log';
 COMMENT ON COLUMN quorum.table_ddl.log_format IS 'the log format that is needed to read the record';
 GRANT SELECT ON quorum.table_ddl TO quorum_peer;
+
+/* ---- marked tables: marking ---- */
+
+CREATE FUNCTION quorum.replicate_tables(relations regclass[], overwrite boolean DEFAULT false) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_replicate_tables' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.replicate_tables(regclass[], boolean) IS
+	'replicates several tables at once; with overwrite, copies that have other rows get those of this node';
+
+-- Like quorum.check_replicate(), this gives quorum_peer nothing that the log would not.
+CREATE FUNCTION quorum.check_marking(origin_node int, lock_timeout_ms int, request bytea,
+									 OUT refusal text, OUT has_copy boolean, OUT row_count bigint, OUT buckets bytea,
+									 OUT sequences bytea, OUT referencing text, OUT access text) RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_check_marking' LANGUAGE C VOLATILE STRICT
+	SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION quorum.check_marking(int, int, bytea) IS
+	'internal: compares this node''s copies with the tables that another node marks, and locks them';
+
+REVOKE ALL ON FUNCTION quorum.replicate_tables(regclass[], boolean), quorum.check_marking(int, int, bytea) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.replicate_tables(regclass[], boolean) TO quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.check_marking(int, int, bytea) TO quorum_peer;

@@ -83,10 +83,17 @@ INSERT INTO twice VALUES (2) RETURNING 'an ordinary table' AS result;
 SELECT quorum.replicate('twice');
 SELECT table_name, state, row_count FROM quorum.tables WHERE table_name = 'twice';
 
--- a_table_made_in_the_same_transaction_is_refused
+-- several_tables_are_marked_in_the_transaction_that_creates_them
 BEGIN;
-CREATE TABLE fresh (id int PRIMARY KEY);
-SELECT quorum.replicate('fresh');
+CREATE TABLE hen (id int PRIMARY KEY, egg int);
+CREATE TABLE egg (id int PRIMARY KEY, hen int REFERENCES hen);
+ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg;
+INSERT INTO hen VALUES (1, NULL);
+SAVEPOINT alone;
+SELECT quorum.replicate('hen');
+ROLLBACK TO alone;
+SELECT quorum.replicate_tables('{egg,hen,egg}');
+SELECT table_name, state, row_count FROM quorum.tables WHERE table_name IN ('hen', 'egg') ORDER BY 1;
 ROLLBACK;
 
 -- rows_of_the_same_transaction_go_along

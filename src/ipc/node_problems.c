@@ -98,6 +98,10 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"To prevent this, replicate the referencing table too.",
 		.keeps_rank = true
 	},
+	[PROBLEM_COPY_DIFFERS] = {
+		"copy_differs", "has stopped, because its copy of a newly marked table has other rows",
+		"Save the rows that you need, and empty the table on that node. It then receives the cluster's rows."
+	},
 };
 
 typedef struct SharedProblems

@@ -63,7 +63,14 @@ extern void table_apply_operation(WriteSetReader *reader, WriteSetOperation oper
 								  bool is_origin, uint32 origin_node);
 
 /* For a copy of all tables (resync/): begins as if the log did, with a relation of that name, whose Oid is returned. */
-extern Oid	table_apply_create(uint64 table_id, char *schema_name, char *table_name, char *definition, uint32 origin_node);
+extern Oid	table_apply_create(uint64 table_id, char *schema_name, char *table_name, char *definition, uint32 origin_node,
+							   List **unfinished);
+
+/*
+ * Tables may refer to each other, so those that the call above has put on the list lack their foreign
+ * keys, policies and privileges.  This adds them; call it in the same transaction, when all exist.
+ */
+extern void table_apply_finish(const List *unfinished);
 extern void table_apply_forget(uint64 table_id, bool leaves_copy);	/* one that takes no writes.  Nothing happens if it is not known */
 
 /* Empties the table as TRUNCATE does, but on this node alone, whatever refers to the table, and without reading it.  Locks it ACCESS EXCLUSIVE. */

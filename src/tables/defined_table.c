@@ -2,7 +2,8 @@
  * defined_table.c
  *	  Is a table what a definition from another node would make?  See the header.
  *
- * Process: client backends (join_cluster, check_replicate), apply worker.  Must never change anything for good.
+ * Process: client backends (join_cluster, check_replicate), apply worker.  Must never change anything for good, but
+ * for the names in defined_table_align_names().
  *
  * Constraints do not fire where an entry is applied, and generated columns are stored as they come.  So a table with other constraints holds the same rows, but
  * accepts other writes where its clients are, and a row that one node has refused comes from another.  Nobody who replicates a table expects that.
@@ -25,12 +26,14 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
 #include "base/util/attempt.h"
+#include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/defined_table.h"
 #include "tables/table_definition.h"
@@ -47,6 +50,25 @@ static const char form_query[] =
 	"WHERE a.attrelid = $1 AND a.attgenerated <> '') AS lines), '')";
 
 static const char definition_query[] = "SELECT quorum.table_definition($1::pg_catalog.regclass)";
+
+/* A JSON object.  Its keys are "c" or "i" and the name of a constraint or index, its values their forms. */
+static const char names_query[] =
+	"SELECT jsonb_object_agg(name, form) FROM ("
+	"SELECT 'c' || conname, regexp_replace(pg_get_constraintdef(oid), ' NOT VALID$', '')"
+	" FROM pg_constraint WHERE conrelid = $1 AND contype IN ('c', 'f', 'p', 'u')"
+	" UNION ALL SELECT 'i' || relname, regexp_replace(pg_get_indexdef(c.oid), '^.*? USING ', '')"
+	" FROM pg_index JOIN pg_class AS c ON c.oid = indexrelid WHERE indrelid = $1 AND indisunique"
+	" AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = c.oid AND contype IN ('p', 'u'))"
+	") AS parts (name, form)";
+
+/* Pairs the names that only one of two such objects has by their forms, of which several may be equal. */
+#define ONLY_IN(one, other) \
+	"(SELECT *, row_number() OVER (PARTITION BY value ORDER BY key) FROM (SELECT * FROM jsonb_each_text(" \
+	one "::jsonb) EXCEPT SELECT * FROM jsonb_each_text(" other "::jsonb)) AS rest)"
+
+static const char renames_query[] =
+	"SELECT here.key, there.key FROM " ONLY_IN("$1", "$2") " AS here JOIN " ONLY_IN("$2", "$1") " AS there"
+	" USING (value, row_number)";
 
 #define UNIQUE_INDEX "UNIQUE INDEX "
 #define PREDICATE " WHERE "
@@ -128,21 +150,21 @@ query_text(const char *sql, Oid relid)
 	return text;
 }
 
-/* Moves the existing table aside and makes the other one. */
+/* Moves the existing table aside, makes the other one, and runs the query for that. */
 static char *
-make_in_its_place(Oid relid, const char *definition)
+make_in_its_place(Oid relid, const char *definition, const char *query)
 {
 	char	   *schema_name = get_namespace_name(get_rel_namespace(relid));
 	char	   *table_name = get_rel_name(relid);
 
 	run_sql("CREATE SCHEMA " ASIDE_SCHEMA);
 	run_sql(psprintf("ALTER TABLE %s SET SCHEMA " ASIDE_SCHEMA, quote_qualified_identifier(schema_name, table_name)));
-	table_definition_run(definition, schema_name, table_name);
-	return query_text(form_query, get_relname_relid(table_name, get_namespace_oid(schema_name, false)));
+	table_definition_run(definition, schema_name, table_name, DEFINITION_BASE | DEFINITION_FOREIGN_KEYS);
+	return query_text(query, get_relname_relid(table_name, get_namespace_oid(schema_name, false)));
 }
 
 static char *
-form_by_definition(Oid relid, const char *definition)
+form_by_definition(Oid relid, const char *definition, const char *query)
 {
 	Attempt		attempt;
 	char	   *volatile form = NULL;
@@ -150,7 +172,7 @@ form_by_definition(Oid relid, const char *definition)
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
-		form = make_in_its_place(relid, definition);
+		form = make_in_its_place(relid, definition, query);
 	}
 	PG_CATCH();
 	{
@@ -185,7 +207,53 @@ defined_table_difference(Oid relid, const char *definition)
 	found = defined_table_wrong_owner(relid, definition);
 	if (found != NULL)
 		return found;
-	expected = form_by_definition(relid, definition);
-	found = form_by_definition(relid, own_definition);
+	expected = form_by_definition(relid, definition, form_query);
+	found = form_by_definition(relid, own_definition, form_query);
 	return strcmp(expected, found) == 0 ? NULL : first_difference(expected, found);
+}
+
+bool
+defined_table_may_lose_rows(Oid relid, const char *definition)
+{
+	Oid			new_owner = get_role_oid(table_definition_owner(definition), true);
+
+	return new_owner == owner_of_relation(relid) || superuser_arg(new_owner);
+}
+
+/* `key` is one of names_query. */
+static void
+rename_part(Oid relid, const char *key, const char *old_name, const char *new_name)
+{
+	if (key[0] == 'c')
+		run_sql(psprintf("ALTER TABLE %s RENAME CONSTRAINT %s TO %s", qualified_name_of(relid),
+						 quote_identifier(old_name), quote_identifier(new_name)));
+	else
+		run_sql(psprintf("ALTER INDEX %s RENAME TO %s",
+						 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), old_name),
+						 quote_identifier(new_name)));
+}
+
+void
+defined_table_align_names(Oid relid, const char *definition)
+{
+	char	   *own_definition = query_text(definition_query, relid);
+	Oid			types[] = {TEXTOID, TEXTOID};
+	Datum		names[2];
+	SqlResult	renames;
+
+	if (strcmp(own_definition, definition) == 0)
+		return;
+	names[0] = CStringGetTextDatum(form_by_definition(relid, own_definition, names_query));
+	names[1] = CStringGetTextDatum(form_by_definition(relid, definition, names_query));
+	renames = sql_execute(renames_query, (SqlOptions) {.parameters = {2, types, names}});
+
+	/* One part may have the name that another is to get, so all take an interim name first. */
+	for (int pass = 0; pass < 2; pass++)
+		for (uint64 i = 0; i < renames.row_count; i++)
+		{
+			const char *key = sql_text(&renames, i, pass);
+			const char *interim = psprintf("quorum_renamed_%u_" UINT64_FORMAT, relid, i);
+
+			rename_part(relid, key, pass == 0 ? key + 1 : interim, pass == 0 ? interim : key + 1);
+		}
 }

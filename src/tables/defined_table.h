@@ -29,4 +29,16 @@ extern char *defined_table_difference(Oid relid, const char *definition);
 /* The same for its owner alone; takes no lock. */
 extern char *defined_table_wrong_owner(Oid relid, const char *definition);
 
+/*
+ * May the definition's owner replace the table's rows?  An ordinary role may take over a superuser's
+ * table only if that loses nothing.
+ */
+extern bool defined_table_may_lose_rows(Oid relid, const char *definition);
+
+/*
+ * Gives the constraints and unique indexes of a table without a difference the names that they have in
+ * the definition, so that DDL finds them on every node.  Runs and locks as the comparison does.
+ */
+extern void defined_table_align_names(Oid relid, const char *definition);
+
 #endif							/* QUORUM_DEFINED_TABLE_H */

@@ -27,6 +27,7 @@
 #include "catalog/pg_namespace.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
+#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "pgstat.h"
@@ -44,6 +45,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
+#include "base/node/workers.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/relation_name.h"
@@ -51,20 +53,14 @@
 #include "log/markers/marked_commits.h"
 #include "log/markers/stream_operations.h"
 #include "log/rows/type_labels.h"
+#include "log/rows/writeset_row.h"
 #include "log/sequences/number_shares.h"
 #include "tables/apply_internal.h"
 #include "tables/defined_table.h"
+#include "tables/existing_copy.h"
 #include "tables/table_definition.h"
 
 #define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
-
-typedef struct NewTable
-{
-	uint64		table_id;
-	char	   *schema_name;
-	char	   *table_name;
-	char	   *definition;
-} NewTable;
 
 static Oid
 find_table(const NewTable *new_table)
@@ -110,16 +106,16 @@ count_rows(Relation relation)
 	return count;
 }
 
-/* ---- TABLE_CREATE ---- */
+/* ---- TABLE_CREATE, TABLE_MARK ---- */
 
-/* NULL: it is as the definition would make it, and empty, unless the definition is its own. */
+/* NULL: it is as the definition would make it, and empty, unless it may have rows. */
 static char *
-unfit_reason(Oid relid, const NewTable *new_table, bool is_own)
+unfit_reason(Oid relid, const NewTable *new_table, bool may_have_rows)
 {
 	Relation	relation = relation_open(relid, AccessExclusiveLock);
 	bool		is_ordinary = relation->rd_rel->relkind == RELKIND_RELATION &&
 		relation->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT;
-	bool		is_empty = is_ordinary && (is_own || count_rows(relation) == 0);
+	bool		is_empty = is_ordinary && (may_have_rows || count_rows(relation) == 0);
 
 	relation_close(relation, NoLock);
 	return is_empty ? defined_table_difference(relid, new_table->definition) : pstrdup("The local relation has rows or is not an ordinary table.");
@@ -181,13 +177,27 @@ set_aside(Oid relid, const NewTable *new_table, const char *reason)
 			 errdetail_internal("%s", reason)));
 }
 
-/* One that is not of this module, and is as it should be. */
-static void
-adopt_existing_table(Oid relid, const NewTable *new_table, bool is_own)
+/*
+ * Makes a copy with the right definition ready for the origin's rows.  Returns why it must be set aside
+ * instead, or NULL.  Without a marking the copy is empty, unless it is the origin's own table.
+ */
+static char *
+prepare_rows(Oid relid, const NewTable *new_table, const Marking *marking, bool is_own)
 {
-	if (is_own)
-		table_apply_renew(relid);
-	table_definition_hand_over(relid, new_table->definition);
+	if (marking == NULL)
+	{
+		if (is_own)
+			table_apply_renew(relid);
+		return NULL;
+	}
+	if (existing_copy_take_rows(relid, new_table, is_own ||
+								(marking->overwrite && defined_table_may_lose_rows(relid, new_table->definition))))
+		return NULL;
+
+	/* A copy that unreplicate() has left takes no writes.  It is just old, and no reason to stop. */
+	if (!OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)))
+		existing_copy_report(new_table);
+	return pstrdup("The local table is an outdated copy that quorum.unreplicate() has left.");
 }
 
 /* Did another node begin to copy this table to here?  Then it is of this module's making, and holds nothing that is not there. */
@@ -267,9 +277,13 @@ clear_earlier_attempt(Oid relid, const NewTable *new_table)
 	forget_table(table, false);
 }
 
-/* is_origin: its session holds the table, and has the rows; is_own: it does not any more. */
+/*
+ * is_origin: its session holds the table, and has the rows; is_own: it does not any more.  A table that
+ * is created is added to *unfinished, for table_apply_finish().
+ */
 static void
-create_table(const NewTable *new_table, bool is_origin, bool is_own, uint32 origin_node)
+create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool is_own, uint32 origin_node,
+			 List **unfinished)
 {
 	Oid			relid = is_origin ? find_table(new_table) : hold_table(new_table);
 	bool		was_here;
@@ -284,14 +298,22 @@ create_table(const NewTable *new_table, bool is_origin, bool is_own, uint32 orig
 			replicated_table_note_copying(relid, new_table->table_id, origin_node, true);
 		return;
 	}
-	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own) : NULL;
+	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own || marking != NULL) : NULL;
+	if (OidIsValid(relid) && reason == NULL)
+		reason = prepare_rows(relid, new_table, marking, is_own);
 	if (reason != NULL)
 		set_aside(relid, new_table, reason);
 	was_here = OidIsValid(relid) && reason == NULL;
 	if (was_here)
-		adopt_existing_table(relid, new_table, is_own);
+	{
+		defined_table_align_names(relid, new_table->definition);
+		table_definition_hand_over(relid, new_table->definition);
+	}
 	else
-		table_definition_run(new_table->definition, new_table->schema_name, new_table->table_name);
+	{
+		table_definition_run(new_table->definition, new_table->schema_name, new_table->table_name, DEFINITION_BASE);
+		*unfinished = lappend(*unfinished, new_table);
+	}
 	relid = find_table(new_table);
 	if (!OidIsValid(relid))
 		ereport(ERROR,
@@ -302,30 +324,82 @@ create_table(const NewTable *new_table, bool is_origin, bool is_own, uint32 orig
 }
 
 Oid
-table_apply_create(uint64 table_id, char *schema_name, char *table_name, char *definition, uint32 origin_node)
+table_apply_create(uint64 table_id, char *schema_name, char *table_name, char *definition, uint32 origin_node,
+				   List **unfinished)
 {
-	NewTable	new_table = {table_id, schema_name, table_name, definition};
+	NewTable   *new_table = palloc(sizeof(NewTable));
 
+	*new_table = (NewTable) {table_id, schema_name, table_name, definition};
 	apply_note_table(schema_name, table_name);
-	create_table(&new_table, false, false, origin_node);
-	return find_table(&new_table);
+	create_table(new_table, NULL, false, false, origin_node, unfinished);
+	return find_table(new_table);
+}
+
+void
+table_apply_finish(const List *unfinished)
+{
+	ListCell   *cell;
+
+	foreach(cell, unfinished)
+	{
+		const NewTable *new_table = lfirst(cell);
+
+		apply_note_table(new_table->schema_name, new_table->table_name);
+		table_definition_run(new_table->definition, new_table->schema_name, new_table->table_name,
+							 DEFINITION_FOREIGN_KEYS | DEFINITION_LOCAL_PARTS);
+	}
 }
 
 static void
 read_and_create_table(WriteSetReader *reader, uint64 table_id, bool is_origin, uint32 origin_node)
 {
-	NewTable	new_table;
+	NewTable   *new_table = new_table_read(reader, table_id);
+	List	   *unfinished = NIL;
 
-	new_table.table_id = table_id;
-	new_table.schema_name = writeset_read_text(reader);
-	new_table.table_name = writeset_read_text(reader);
-	new_table.definition = writeset_read_text(reader);
-	if (strlen(new_table.schema_name) >= NAMEDATALEN || strlen(new_table.table_name) >= NAMEDATALEN)
+	apply_note_table(new_table->schema_name, new_table->table_name);
+	create_table(new_table, NULL, is_origin, !is_origin && origin_node == shmem_node_id(), origin_node, &unfinished);
+	table_apply_finish(unfinished);
+}
+
+/*
+ * The origin keeps an existing copy locked, and only the apply worker gets past that lock.  After this
+ * error it takes over the transaction, or its confirmation.
+ */
+static void
+leave_copy_to_apply_worker(const NewTable *new_table)
+{
+	Oid			relid = find_table(new_table);
+
+	if (am_ahead_worker && OidIsValid(relid) && !ConditionalLockRelationOid(relid, AccessExclusiveLock))
 		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("malformed write set: name is too long")));
-	apply_note_table(new_table.schema_name, new_table.table_name);
-	create_table(&new_table, is_origin, !is_origin && origin_node == shmem_node_id(), origin_node);
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("the existing copy of a table is left to the apply worker")));
+}
+
+static void
+mark_tables(WriteSetReader *reader, uint32 origin_node)
+{
+	Marking		marking = marking_read(reader);
+	List	   *unfinished = NIL;
+	ListCell   *cell;
+
+	/*
+	 * A node that joined later may replay this from the log, long after the table was unreplicated.  Its
+	 * own table of that name was not meant, so its rows are neither taken over nor overwritten.
+	 */
+	const Marking *for_copies = shmem_node_id() <= marking.newest_node ? &marking : NULL;
+
+	existing_copies_forget();
+	foreach(cell, marking.tables)
+		leave_copy_to_apply_worker(lfirst(cell));
+	foreach(cell, marking.tables)
+	{
+		NewTable   *new_table = lfirst(cell);
+
+		apply_note_table(new_table->schema_name, new_table->table_name);
+		create_table(new_table, for_copies, false, origin_node == shmem_node_id(), origin_node, &unfinished);
+	}
+	table_apply_finish(unfinished);
 }
 
 /* ---- TABLE_ROWS, TABLE_ACTIVATE, TABLE_FORGET ---- */
@@ -339,6 +413,13 @@ skip_copied_rows(WriteSetReader *reader)
 {
 	reader->data.cursor = reader->data.len; /* the only change of its entry */
 	reader->changes_read = reader->header.change_count;
+}
+
+static void
+skip_kept_rows(WriteSetReader *reader)
+{
+	for (uint32 count = writeset_read_u32(reader); count > 0; count--)
+		writeset_skip_row(reader);
 }
 
 static void
@@ -574,9 +655,14 @@ table_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint6
 		case WRITESET_TABLE_CREATE:
 			read_and_create_table(reader, table_id, is_origin, origin_node);
 			break;
+		case WRITESET_TABLE_MARK:
+			mark_tables(reader, origin_node);
+			break;
 		case WRITESET_TABLE_ROWS:
 			if (is_origin || replicated_table_by_id(table_id) == NULL)
 				skip_copied_rows(reader);
+			else if (existing_copy_has_rows(table_id))
+				skip_kept_rows(reader);
 			else
 				row_apply_copied_rows(reader, table_id);
 			break;

@@ -61,6 +61,7 @@ typedef struct TableCreation
 	List	   *statements;
 	RangeVar   *table;
 	const char *owner;
+	int			parts;			/* the DEFINITION_ flags of those to create */
 } TableCreation;
 
 /* ---- parsing the script ---- */
@@ -336,6 +337,33 @@ makes_table(Node *statement, const TableCreation *creation)
 	}
 }
 
+static int
+part_of_command(const AlterTableCmd *command)
+{
+	if (command->subtype == AT_AddConstraint && castNode(Constraint, command->def)->contype == CONSTR_FOREIGN)
+		return DEFINITION_FOREIGN_KEYS;
+	return command->subtype == AT_DisableTrig || command->subtype == AT_EnableRowSecurity ||
+		command->subtype == AT_ForceRowSecurity ? DEFINITION_LOCAL_PARTS : DEFINITION_BASE;
+}
+
+static int
+part_of(Node *statement)
+{
+	switch (nodeTag(statement))
+	{
+		case T_AlterTableStmt:
+			return part_of_command(linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds));
+		case T_IndexStmt:
+			return ((IndexStmt *) statement)->unique ? DEFINITION_BASE : DEFINITION_LOCAL_PARTS;
+		case T_CreateTrigStmt:
+		case T_CreatePolicyStmt:
+		case T_CommentStmt:
+			return DEFINITION_LOCAL_PARTS;
+		default:
+			return DEFINITION_BASE;
+	}
+}
+
 /* Foreign keys are checked on the node that writes the rows. */
 static void
 skip_check_of_foreign_keys(const AlterTableStmt *statement)
@@ -346,7 +374,7 @@ skip_check_of_foreign_keys(const AlterTableStmt *statement)
 	{
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
 
-		if (command->subtype == AT_AddConstraint && castNode(Constraint, command->def)->contype == CONSTR_FOREIGN)
+		if (part_of_command(command) == DEFINITION_FOREIGN_KEYS)
 			castNode(Constraint, command->def)->skip_validation = true;
 	}
 }
@@ -461,6 +489,8 @@ make_table(void *argument)
 			continue;
 		if (!makes_table(statement->node, creation))
 			refuse("it contains a statement that is not needed to create the table");
+		if ((part_of(statement->node) & creation->parts) == 0)
+			continue;
 		if (change_of_owner(statement) != NULL)
 			set_owner(creation->table, creation->owner);	/* before the indexes, which are built as the owner */
 		else
@@ -484,15 +514,17 @@ read_definition(TableCreation *creation, const char *definition, char *schema_na
 }
 
 void
-table_definition_run(const char *definition, const char *schema_name, const char *table_name)
+table_definition_run(const char *definition, const char *schema_name, const char *table_name, int parts)
 {
 	int			level = NewGUCNestLevel();
 	TableCreation		creation;
 
 	fix_text_settings();
 	read_definition(&creation, definition, pstrdup(schema_name), pstrdup(table_name));
+	creation.parts = parts;
 	owner_rights_watch(role_of_owner(creation.owner), make_table, &creation);
-	grant_privileges(&creation);
+	if (parts & DEFINITION_LOCAL_PARTS)
+		grant_privileges(&creation);
 	AtEOXact_GUC(true, level);
 }
 

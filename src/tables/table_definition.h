@@ -9,13 +9,19 @@
 
 #include "postgres.h"
 
+/* Tables that refer to each other are created in two passes, first the base of each. */
+#define DEFINITION_BASE 0x01	/* columns, sequences, owner, unique indexes and other constraints */
+#define DEFINITION_FOREIGN_KEYS 0x02
+#define DEFINITION_LOCAL_PARTS 0x04 /* plain indexes, triggers, row security, comments and privileges */
+
 /*
- * Creates the table.  Its owner and grantees are those on the origin, as far as these roles exist
- * here.  If the owner does not, the table belongs to quorum_nobody, which has no privileges.  No
- * code in the definition runs with more privileges than the owner has (owner_rights.h).  Raises an
+ * Creates these parts of the table.  Its owner and grantees are those on the origin, as far as these
+ * roles exist here.  If the owner does not, the table belongs to quorum_nobody, which has no privileges.
+ * No code in the definition runs with more privileges than the owner has (owner_rights.h).  Raises an
  * error if the definition does anything but create that table.
  */
-extern void table_definition_run(const char *definition, const char *schema_name, const char *table_name);
+extern void table_definition_run(const char *definition, const char *schema_name, const char *table_name,
+								 int parts);
 
 /* Returns the palloc'd name of the role that would own the table here. */
 extern char *table_definition_owner(const char *definition);

@@ -1,6 +1,6 @@
 -- Every object of the schema quorum exists, belongs to the extension, and says what it is.
 BEGIN;
-SELECT plan(22);
+SELECT plan(23);
 
 SELECT has_extension('pg_quorum');
 SELECT has_schema('quorum');
@@ -16,6 +16,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'rejoin_cluster', 'release_server',
+	'replicate_tables', 'check_marking',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',
@@ -35,6 +36,7 @@ SELECT function_returns('quorum', 'remove_node', ARRAY['text'], 'void');
 SELECT function_returns('quorum', 'leave_cluster', ARRAY['boolean'], 'void');
 SELECT function_returns('quorum', 'transfer_leadership', ARRAY['text'], 'void');
 SELECT function_returns('quorum', 'replicate', ARRAY['regclass'], 'void');
+SELECT function_returns('quorum', 'replicate_tables', ARRAY['regclass[]', 'boolean'], 'void');
 SELECT function_returns('quorum', 'unreplicate', ARRAY['regclass'], 'void');
 SELECT is_procedure('quorum', 'peer_stream', ARRAY['integer', 'text', 'integer', 'text', 'integer', 'text', 'text', 'text'],
 	'peer_stream() is a procedure, so that its CALL can leave the transaction');

@@ -1,6 +1,6 @@
 -- The SQLSTATE of each refusal: what programs rely on.
 BEGIN;
-SELECT plan(29);
+SELECT plan(34);
 
 CREATE FUNCTION pg_temp.own_conninfo() RETURNS text LANGUAGE sql AS 'SELECT conninfo FROM quorum.nodes';
 CREATE FUNCTION pg_temp.nobody() RETURNS text LANGUAGE sql AS $$SELECT 'port=1 host=' || current_setting('unix_socket_directories')$$;
@@ -46,7 +46,12 @@ SELECT throws_ok($$SELECT quorum.replicate('some_view')$$, '42809', NULL, 'a vie
 SELECT throws_ok($$SELECT quorum.replicate('pg_class')$$, '42809', NULL, 'a system table');
 SELECT throws_ok($$SELECT quorum.replicate('quorum.position')$$, '42809', NULL, 'a table of an extension');
 SELECT throws_ok($$SELECT quorum.replicate('has_key')$$, '0A000', NULL, 'a temporary table');
-SELECT throws_ok($$SELECT quorum.replicate('no_key')$$, '55000', NULL, 'a table of the same transaction');
+SELECT throws_ok($$SELECT quorum.replicate('no_key')$$, '55000', NULL, 'a table without a primary key');
+SELECT throws_ok($$SELECT quorum.replicate_tables('{no_key,NULL}')$$, '22004', NULL, 'a null among several tables');
+SELECT throws_ok($$SELECT quorum.replicate_tables('{no_key}', NULL)$$, '22004', NULL, 'a null for overwrite');
+SELECT throws_ok($$SELECT quorum.replicate_tables('{quorum.setting}', true)$$, '42809', NULL, 'overwriting a table of pg_quorum');
+SELECT throws_ok($$SELECT quorum.check_marking(1, 0, '\x0000000001ffffffff')$$, 'XX001', NULL, 'a truncated request of another node');
+SELECT lives_ok($$SELECT quorum.replicate_tables('{}')$$, 'no tables at all');
 SELECT throws_ok($$SELECT quorum.unreplicate('no_key')$$, '55000', NULL, 'unreplicating what is not replicated');
 SELECT ok(quorum.replicate(NULL) IS NULL, 'NULL is not a table');
 SELECT is((SELECT count(*) FROM quorum.tables), 0::bigint, 'no table was replicated');

@@ -1,12 +1,15 @@
 /*
  * replicate.c
- *	  quorum.replicate() and quorum.unreplicate().
+ *	  quorum.replicate(), quorum.replicate_tables() and quorum.unreplicate().
  *
  * Runs in a client backend of the node that takes writes.  Must never let a change of the table slip between its copy and the moment from
  * which on it is captured: the table is locked against changes from before the copy to the end of the transaction.
  *
  * What replicate() does: it checks, here and on every member that can be reached.  Then the table's definition, its rows and its activation are changes of the
  * caller's transaction like any others, and so are the triggers here.  An interruption leaves nothing.
+ *
+ * From log format 6 and extension 1.4 on, tables are marked together, and other nodes may have copies with rows (marking_check.h).  Before that, and for
+ * the extension's own tables, each table is marked by itself and its copies must be empty.
  *
  * Before log format 3, in order, and what an interruption leaves
  *	 1. the same checks; nothing
@@ -28,10 +31,12 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "api/replicate/marking_check.h"
 #include "api/replicate/table_check.h"
 #include "api/replicate/table_copy.h"
 #include "api/replicate/table_needs.h"
@@ -42,6 +47,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -49,15 +55,18 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/number_shares.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "tables/existing_copy.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
-#include "transaction/remote/same_types.h"
-#include "transaction/remote/same_values.h"
 #include "transaction/sessions/may_write.h"
 
+#define ADMISSION_WAIT_MS 5000
+#define ADMISSION_POLL_MS 50
+
 PG_FUNCTION_INFO_V1(quorum_replicate);
+PG_FUNCTION_INFO_V1(quorum_replicate_tables);
 PG_FUNCTION_INFO_V1(quorum_unreplicate);
 
 /* ---- checks ---- */
@@ -147,60 +156,30 @@ ask_why_not(PeerConnection *peer, const char **parameters)
 	return answer->row_count > 0 ? answer->rows[0][0] : NULL;
 }
 
-/*
- * Asks one member, once it has what this node has: say, a table that was replicated a moment ago and that this one refers to.  What the table needs there stays as it is until
- * it has been made.  An unreachable one will find out when the entry comes to it.
- */
+/* Asks a member about a table that is marked by itself.  What the table needs there stays as it is until it has been made. */
 static void
-check_member(const MemberState *member, Relation relation, const char *shape, const char *definition)
+check_member(const ReachedNode *node, Relation relation, const char *definition)
 {
-	char	   *why_not = NULL;
-	PeerConnection *peer = held_peer(member, &why_not);
-	const char *parameters[4];
-	char	   *difference;
-	char	   *other_type;
+	const char *parameters[] = {get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation),
+		table_shape(RelationGetRelid(relation)), definition};
+	char	   *why_not = ask_why_not(node->peer, parameters);
 
-	if (peer == NULL)
-	{
-		ereport(NOTICE,
-				(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", member->node_name),
-				 errdetail_internal("%s", why_not)));
-		return;
-	}
-	parameters[0] = psprintf(UINT64_FORMAT, turn_applied_index());
-	(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, parameters);
-	parameters[0] = get_namespace_name(RelationGetNamespace(relation));
-	parameters[1] = RelationGetRelationName(relation);
-	parameters[2] = shape;
-	parameters[3] = definition;
-	why_not = ask_why_not(peer, parameters);
 	if (why_not != NULL && capture_makes_table())
 	{
 		/* It may refer to a table that this transaction has begun to replicate before: the others get both at its commit. */
 		parameters[3] = without_foreign_keys(definition);
-		why_not = ask_why_not(peer, parameters);
+		why_not = ask_why_not(node->peer, parameters);
 	}
-	difference = different_key_collation_of(peer, RelationGetRelid(relation));
-	other_type = different_type_of(peer, RelationGetRelid(relation));
-	if (difference != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" compares the keys of table \"%s\" differently", member->node_name, RelationGetRelationName(relation)),
-				 errdetail_internal("%s", difference),
-				 errhint("Install the same ICU version on all nodes.")));
 	if (why_not != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot accept table \"%s\"", member->node_name, RelationGetRelationName(relation)),
+				 errmsg("node \"%s\" cannot accept table \"%s\"", node->name, RelationGetRelationName(relation)),
 				 errdetail_internal("%s", why_not),
-				 errhint("Fix the cause on that node, for example by dropping or renaming a conflicting table.")));
-	if (other_type != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot store all values of table \"%s\"", member->node_name, RelationGetRelationName(relation)),
-				 errdetail_internal("%s", other_type),
-				 errhint(TYPES_HINT)));
+				 errhint(CONFLICT_HINT)));
+	check_same_types(node, RelationGetRelid(relation));
 }
+
+/* ---- the other nodes ---- */
 
 /* It cannot answer soon.  That must not hold up the first use of one of our own tables. */
 static bool
@@ -213,18 +192,75 @@ is_not_applying(const MemberState *member)
 		 node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING);
 }
 
-static void
-check_members(Relation relation, uint32 own_node_id, const char *shape, const char *definition)
+/* A new member is admitted a moment before it learns of that.  Until then it cannot wait for the log. */
+static bool
+knows_its_membership(PeerConnection *peer)
+{
+	Deadline	deadline = deadline_in_ms(ADMISSION_WAIT_MS);
+
+	while (peer_query(peer, "SELECT 1 FROM quorum.status WHERE node_name IS NOT NULL", 0, NULL)->row_count == 0)
+		if (!wait_until(deadline, ADMISSION_POLL_MS, WAIT_MEMBERSHIP))
+			return false;
+	return true;
+}
+
+/*
+ * Returns NULL if the member cannot be asked; it checks the tables when it applies the entry.  Otherwise
+ * it has applied what this node has, such as a referenced table that was marked a moment ago.
+ */
+static ReachedNode *
+reach_member(const MemberState *member)
+{
+	char	   *why_not = NULL;
+	PeerConnection *peer = held_peer(member, &why_not);
+	const char *applied = psprintf(UINT64_FORMAT, turn_applied_index());
+	ReachedNode *node;
+
+	if (peer == NULL || !knows_its_membership(peer))
+	{
+		ereport(NOTICE,
+				(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", member->node_name),
+				 errdetail_internal("%s", peer == NULL ? why_not : "The server has not started its part in the cluster.")));
+		return NULL;
+	}
+	(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, &applied);
+	node = palloc(sizeof(ReachedNode));
+	*node = (ReachedNode) {pstrdup(member->node_name), peer};
+	return node;
+}
+
+static List *
+reach_members(bool for_our_table)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	bool		is_ours = RelationGetNamespace(relation) == get_namespace_oid("quorum", false);
+	List	   *nodes = NIL;
 
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != own_node_id && !status->members[i].is_witness &&
-			!(is_ours && is_not_applying(&status->members[i])))
-			check_member(&status->members[i], relation, shape, definition);
+	{
+		const MemberState *member = &status->members[i];
+		ReachedNode *node;
+
+		if (member->node_id == shmem_node_id() || member->is_witness || (for_our_table && is_not_applying(member)))
+			continue;
+		node = reach_member(member);
+		if (node != NULL)
+			nodes = lappend(nodes, node);
+	}
 	pfree(status);
+	return nodes;
+}
+
+/* The first of the nodes that lacks quorum.check_marking(), or NULL. */
+static const ReachedNode *
+node_with_old_extension(const List *nodes)
+{
+	ListCell   *cell;
+
+	foreach(cell, nodes)
+		if (!peer_extension_is_at_least(((ReachedNode *) lfirst(cell))->peer, "1.4"))
+			return lfirst(cell);
+	return NULL;
 }
 
 /* ---- replicate ---- */
@@ -320,41 +356,176 @@ note_as_copying(Oid relation_id, uint64 table_id, uint32 own_node_id)
 	replicated_table_note_copying(relation_id, table_id, own_node_id, true);
 }
 
-Datum
-quorum_replicate(PG_FUNCTION_ARGS)
+static bool
+is_our_table(Oid relation_id)
 {
-	Oid			relation_id = PG_GETARG_OID(0);
-	NodeIdentity identity;
-	Relation	relation;
-	char	   *definition;
-	uint64		table_id;
-	uint64		row_count;
-	uint64		base;
-	bool		is_captured = log_format_in_force() >= LOG_FORMAT_PIECES;
+	return get_rel_namespace(relation_id) == get_namespace_oid("quorum", false);
+}
 
-	require_membership(&identity);
-	gate_check_may_write();
-	check_caller_may_replicate(relation_id);
-	relation = open_table(relation_id, ShareRowExclusiveLock);
-	table_needs_hold(table_needs(relation_id));
-	table_id = replicated_table_draw_id(identity.node_id);
-	base = turn_applied_index();	/* before it is looked whether the name is free */
-	if (is_captured)
-		table_copy_reserve_name(relation, table_id);
-	check_not_replicated(relation, identity.node_id);
-	check_table_is_replicable(relation);
-	definition = table_definition(relation_id);
-	check_members(relation, identity.node_id, table_shape(relation_id), definition);
+/* Locks and checks the tables, and describes each by a NewTable. */
+static List *
+prepare_tables(const List *relation_ids, uint32 own_node_id)
+{
+	List	   *tables = NIL;
+	ListCell   *cell;
 
-	row_count = is_captured ? table_copy_capture(relation, table_id, definition) : copy_table(relation, table_id, definition, base);
-	relation_close(relation, NoLock);	/* locked, but not open: or else it could get no triggers */
-	if (is_captured)
-		note_as_copying(relation_id, table_id, identity.node_id);
+	foreach(cell, relation_ids)
+		check_caller_may_replicate(lfirst_oid(cell));
+	foreach(cell, relation_ids)
+	{
+		Relation	relation = open_table(lfirst_oid(cell), ShareRowExclusiveLock);
+		NewTable   *table = palloc0(sizeof(NewTable));
+
+		table_needs_hold(table_needs(lfirst_oid(cell)));
+		table->table_id = replicated_table_draw_id(own_node_id);
+		if (log_format_in_force() >= LOG_FORMAT_PIECES)
+			table_copy_reserve_name(relation, table->table_id);
+		check_not_replicated(relation, own_node_id);
+		check_table_is_replicable(relation, relation_ids);
+		table->schema_name = get_namespace_name(RelationGetNamespace(relation));
+		table->table_name = pstrdup(RelationGetRelationName(relation));
+		table->definition = table_definition(lfirst_oid(cell));
+		relation_close(relation, NoLock);
+		tables = lappend(tables, table);
+	}
+	return tables;
+}
+
+/* The table is locked, but not open: or else it could get no triggers. */
+static void
+activate(Oid relation_id, uint64 table_id, uint64 row_count)
+{
 	table_copy_activate(relation_id, table_id, row_count);
 	ereport(NOTICE,
 			(errmsg("table \"%s\" is replicated from the commit of this transaction on", get_rel_name(relation_id)),
 			 errdetail_plural("%llu row was copied.", "%llu rows were copied.", (unsigned long) row_count,
 							  (unsigned long long) row_count)));
+}
+
+static void
+mark_together(const List *nodes, Marking *marking, const List *relation_ids)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	ListCell   *id_cell;
+	ListCell   *cell;
+
+	shmem_get_status(status);
+	marking->newest_node = status->next_node_id - 1;
+	pfree(status);
+	forboth(id_cell, relation_ids, cell, marking->tables)
+		((NewTable *) lfirst(cell))->sum = *existing_copy_sums(lfirst_oid(id_cell), 0);
+	marking_ask_nodes(nodes, marking, relation_ids);
+	table_copy_capture_marking(marking);
+	forboth(id_cell, relation_ids, cell, marking->tables)
+	{
+		uint64		table_id = ((NewTable *) lfirst(cell))->table_id;
+		Relation	relation = relation_open(lfirst_oid(id_cell), NoLock);
+		uint64		row_count = table_copy_capture_rows(relation, table_id);
+
+		relation_close(relation, NoLock);
+		note_as_copying(lfirst_oid(id_cell), table_id, shmem_node_id());
+		activate(lfirst_oid(id_cell), table_id, row_count);
+	}
+}
+
+/* `base` was the applied index before it was looked whether the table's name is free. */
+static void
+mark_alone(const List *nodes, const NewTable *table, Oid relation_id, bool is_captured, uint64 base)
+{
+	Relation	relation = relation_open(relation_id, NoLock);
+	uint64		row_count;
+	ListCell   *cell;
+
+	check_visible_to_others(relation);
+	foreach(cell, nodes)
+		check_member(lfirst(cell), relation, table->definition);
+	row_count = is_captured ? table_copy_capture(relation, table->table_id, table->definition) :
+		copy_table(relation, table->table_id, table->definition, base);
+	relation_close(relation, NoLock);
+	if (is_captured)
+		note_as_copying(relation_id, table->table_id, shmem_node_id());
+	activate(relation_id, table->table_id, row_count);
+}
+
+Datum
+quorum_replicate(PG_FUNCTION_ARGS)
+{
+	Oid			relation_id = PG_GETARG_OID(0);
+	List	   *relation_ids = list_make1_oid(relation_id);
+	NodeIdentity identity;
+	Marking		marking = {.overwrite = false};
+	List	   *nodes;
+	uint64		base;
+	int			format;
+
+	require_membership(&identity);
+	gate_check_may_write();
+	format = log_format_in_force();
+	base = turn_applied_index();
+	marking.tables = prepare_tables(relation_ids, identity.node_id);
+	nodes = reach_members(is_our_table(relation_id));
+	if (format >= LOG_FORMAT_MARKING && !is_our_table(relation_id) &&
+		internal_query_value("SELECT to_regproc('quorum.check_marking')", 0, NULL, NULL) != NULL &&
+		node_with_old_extension(nodes) == NULL)
+		mark_together(nodes, &marking, relation_ids);
+	else
+		mark_alone(nodes, linitial(marking.tables), relation_id, format >= LOG_FORMAT_PIECES, base);
+	PG_RETURN_VOID();
+}
+
+/* In OID order: concurrent calls do not deadlock, and a table follows an older one whose sequence it uses. */
+static List *
+read_relation_ids(ArrayType *array)
+{
+	List	   *relation_ids = NIL;
+	Datum	   *elements;
+	int			count;
+
+	deconstruct_array(array, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, NULL, &count);
+	for (int i = 0; i < count; i++)
+	{
+		Oid			relation_id = DatumGetObjectId(elements[i]);
+
+		if (is_our_table(relation_id))
+			ereport(ERROR,
+					(errcode(ERRCODE_WRONG_OBJECT_TYPE),
+					 errmsg("table \"%s\" cannot be replicated", get_rel_name(relation_id)),
+					 errdetail("The table is in the schema of pg_quorum.")));
+		relation_ids = lappend_oid(relation_ids, relation_id);
+	}
+	list_sort(relation_ids, list_oid_cmp);
+	list_deduplicate_oid(relation_ids);
+	return relation_ids;
+}
+
+Datum
+quorum_replicate_tables(PG_FUNCTION_ARGS)
+{
+	NodeIdentity identity;
+	List	   *relation_ids;
+	Marking		marking;
+	List	   *nodes;
+	const ReachedNode *old_node;
+
+	if (PG_ARGISNULL(0) || PG_ARGISNULL(1) || array_contains_nulls(PG_GETARG_ARRAYTYPE_P(0)))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("arguments of quorum.replicate_tables() must not be or contain null")));
+	relation_ids = read_relation_ids(PG_GETARG_ARRAYTYPE_P(0));
+	require_membership(&identity);
+	gate_check_may_write();
+	require_log_format(LOG_FORMAT_MARKING, "does not support quorum.replicate_tables()");
+	if (relation_ids == NIL)
+		PG_RETURN_VOID();
+	marking = (Marking) {.overwrite = PG_GETARG_BOOL(1), .tables = prepare_tables(relation_ids, identity.node_id)};
+	nodes = reach_members(false);
+	old_node = node_with_old_extension(nodes);
+	if (old_node != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the extension on node \"%s\" is too old for quorum.replicate_tables()", old_node->name),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node.")));
+	mark_together(nodes, &marking, relation_ids);
 	PG_RETURN_VOID();
 }
 

@@ -34,9 +34,12 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
 #include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
 #include "log/rows/object_names.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/single_tables/table_ddl.h"
+
+#define SCHEMA_HINT "Keep it in a schema of its own, and call quorum.replicate_schema() for that schema."
 
 static void
 refuse(int sqlstate, Relation relation, const char *detail, const char *hint)
@@ -54,7 +57,7 @@ check_kind(Relation relation)
 	char		kind = relation->rd_rel->relkind;
 
 	if (kind == RELKIND_PARTITIONED_TABLE)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is partitioned.", "Use an ordinary table.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is partitioned.", SCHEMA_HINT);
 	if (kind != RELKIND_RELATION)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
@@ -62,7 +65,7 @@ check_kind(Relation relation)
 				 errdetail_relkind_not_supported(kind),
 				 errhint("Only ordinary tables can be replicated.")));
 	if (relation->rd_rel->relispartition)
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is a partition.", "Detach the partition first.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is a partition.", SCHEMA_HINT);
 	if (relation->rd_rel->relpersistence == RELPERSISTENCE_TEMP)
 		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is temporary.", "Use a permanent table.");
 	if (relation->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED)
@@ -72,11 +75,11 @@ check_kind(Relation relation)
 		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is a typed table (CREATE TABLE ... OF).",
 			   "Run ALTER TABLE ... NOT OF first.");
 	if (has_superclass(RelationGetRelid(relation)) || has_subclass(RelationGetRelid(relation)))
-		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is part of an inheritance tree.", "Use an ordinary table.");
+		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table is part of an inheritance tree.", SCHEMA_HINT);
 }
 
 /* The apply worker of this node looks the table up by its name, and sees what is committed. */
-static void
+void
 check_visible_to_others(Relation relation)
 {
 	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(RelationGetRelid(relation)));
@@ -241,50 +244,52 @@ check_rules_and_triggers(Relation relation)
 
 /* A referenced table must be the same on all nodes, or the key could be checked on one only. */
 static void
-check_foreign_keys(Relation relation)
+check_foreign_keys(Relation relation, const List *marked)
 {
 	List	   *foreign_keys = copyObject(RelationGetFKeyList(relation));	/* a query may free the original */
 	ListCell   *cell;
 	Oid			types[1] = {OIDOID};
 	Datum		values[1];
-	char	   *dependents;
+	StringInfoData dependents;
 
 	foreach(cell, foreign_keys)
 	{
 		ForeignKeyCacheInfo *foreign_key = lfirst_node(ForeignKeyCacheInfo, cell);
 
 		values[0] = ObjectIdGetDatum(foreign_key->confrelid);
-		if (foreign_key->confrelid == RelationGetRelid(relation) ||
+		if (list_member_oid(marked, foreign_key->confrelid) ||
 			internal_query_value("SELECT 1 FROM quorum.replicated_table WHERE relation = $1::regclass AND state = 'a'",
 								 1, types, values) != NULL)
 			continue;
 		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation,
 			   psprintf("The table references table \"%s\", which is not replicated.", get_rel_name(foreign_key->confrelid)),
-			   "Replicate the referenced table first.");
+			   "Replicate the referenced table first, or both with quorum.replicate_tables().");
 	}
 
-	values[0] = ObjectIdGetDatum(RelationGetRelid(relation));
-	dependents = internal_query_value("SELECT string_agg(DISTINCT conrelid::regclass::text, ', ') FROM pg_constraint "
-									  "WHERE confrelid = $1 AND contype = 'f' AND conrelid <> $1 AND NOT EXISTS "
-									  "(SELECT FROM quorum.replicated_table WHERE relation = conrelid)", 1, types, values);
-	if (dependents != NULL)
+	initStringInfo(&dependents);
+	foreach(cell, internal_query_oids(psprintf("SELECT conrelid FROM pg_constraint WHERE confrelid = %u AND contype = 'f' "
+											   "GROUP BY conrelid ORDER BY conrelid::regclass::text",
+											   RelationGetRelid(relation))))
+		if (!list_member_oid(marked, lfirst_oid(cell)) && replicated_table_by_relid(lfirst_oid(cell)) == NULL &&
+			get_rel_name(lfirst_oid(cell)) != NULL)
+			appendStringInfo(&dependents, "%s%s", dependents.len > 0 ? ", " : "", qualified_name_of(lfirst_oid(cell)));
+	if (dependents.len > 0)
 		ereport(WARNING,
 				(errmsg("table \"%s\" is referenced by tables that are not replicated", RelationGetRelationName(relation)),
-				 errdetail("Referencing tables: %s.", dependents),
+				 errdetail("Referencing tables: %s.", dependents.data),
 				 errhint("Replicate the referencing tables too. Otherwise their foreign keys are not "
 						 "checked against changes from other nodes.")));
 }
 
 void
-check_table_is_replicable(Relation relation)
+check_table_is_replicable(Relation relation, const List *marked)
 {
 	check_kind(relation);
 	check_ownership_by_system(relation);
-	check_visible_to_others(relation);
 	check_indexes(relation);
 	check_columns(relation);
 	check_rules_and_triggers(relation);
-	check_foreign_keys(relation);
+	check_foreign_keys(relation, marked);
 }
 
 char *

@@ -13,9 +13,14 @@
 
 /*
  * On the node where quorum.replicate() runs, with the table locked: raises a clear error (0A000, 42809 or 55000) if the table is of a
- * kind that the log cannot carry.  Whether it is replicated already is not asked here.
+ * kind that the log cannot carry.  Whether it is replicated already is not asked here.  `marked` has the OIDs of all tables of the call.
  */
-extern void check_table_is_replicable(Relation relation);
+extern void check_table_is_replicable(Relation relation, const List *marked);
+
+/* Raises 55000 if this transaction has created or changed the table, which needs LOG_FORMAT_MARKING. */
+extern void check_visible_to_others(Relation relation);
+
+#define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
 
 /* Columns and keys as a text that is the same on all nodes: quorum.table_shape().  palloc'd. */
 extern char *table_shape(Oid relation_id);
@@ -34,6 +39,12 @@ typedef struct IncomingTable
 	const char *shape;
 	const char *definition;
 } IncomingTable;
+
+/*
+ * Creates these parts of the table (table_definition.h), which the caller must roll back; or returns why
+ * it cannot.  Foreign keys need no trial, since the tables that they reference are replicated too.
+ */
+extern char *table_unmakeable_reason(const IncomingTable *table, int parts);
 
 /* Can they be made here, one beside the other?  NULL: yes; else why not, as a sentence, and *which.  All of it is rolled back.  `tables`: of IncomingTable. */
 extern char *tables_unmakeable_reason(List *tables, const IncomingTable **which);

@@ -15,6 +15,7 @@
 
 #include "common/hashfn.h"
 #include "executor/tuptable.h"
+#include "libpq/pqformat.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -198,6 +199,20 @@ table_copy_capture(Relation relation, uint64 table_id, const char *definition)
 	capture_add_control(control.data, control.len, table_id, RelationGetRelid(relation));
 	pfree(control.data);
 	return send_rows(relation, table_id, true);
+}
+
+void
+table_copy_capture_marking(const Marking *marking)
+{
+	StringInfoData operation;
+
+	initStringInfo(&operation);
+	pq_sendbyte(&operation, WRITESET_TABLE_MARK);
+	pq_sendint64(&operation, 0);
+	marking_put(&operation, marking);
+	capture_begin_table();
+	capture_add_rows(operation.data, operation.len);
+	pfree(operation.data);
 }
 
 void

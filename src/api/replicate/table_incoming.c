@@ -38,8 +38,6 @@
 #include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
 
-#define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
-
 PG_FUNCTION_INFO_V1(quorum_check_replicate);
 
 /* Straight from the heap: row-level security and missing privileges must not make it look empty. */
@@ -130,6 +128,8 @@ difference_as_superuser(Oid relation_id, const char *definition)
 	internal_query_run("SET LOCAL lock_timeout = '" LOCK_PATIENCE "'");
 	internal_identity_assume(&saved);
 	difference = defined_table_difference(relation_id, definition);
+	if (difference == NULL)
+		defined_table_align_names(relation_id, definition); /* a name may be taken */
 	internal_identity_restore(&saved);
 	return difference;
 }
@@ -166,18 +166,17 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 
 /* Only what makes that table is run, and none of it with more rights than its owner has. */
 static void
-run_definition(const IncomingTable *table)
+run_definition(const IncomingTable *table, int parts)
 {
 	InternalIdentity saved;
 
 	internal_identity_assume(&saved);
-	table_definition_run(table->definition, table->schema_name, table->table_name);
+	table_definition_run(table->definition, table->schema_name, table->table_name, parts);
 	internal_identity_restore(&saved);
 }
 
-/* Makes the table; returns why it could not be made, or is not what it should be: then it is not there. */
-static char *
-make_table(const IncomingTable *table)
+char *
+table_unmakeable_reason(const IncomingTable *table, int parts)
 {
 	Attempt		attempt;
 	char	   *volatile reason = NULL;
@@ -187,7 +186,7 @@ make_table(const IncomingTable *table)
 	{
 		char	   *made;
 
-		run_definition(table);
+		run_definition(table, parts);
 		made = table_shape(get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, false)));
 		if (made == NULL || !same_shape(table->shape, made))
 			reason = psprintf("The table's definition gives a different structure there. %s", first_difference(table->shape, made ? made : ""));
@@ -206,9 +205,9 @@ make_table(const IncomingTable *table)
 	return reason;
 }
 
-/* Those that a foreign key refers to come first, whatever the order in the list; so it is gone through until no more can be made. */
+/* One table may need the sequence of another, whatever the order in the list; so it is gone through until no more can be made. */
 static char *
-make_tables(List *tables, const IncomingTable **which)
+make_tables(List *tables, int parts, const IncomingTable **which)
 {
 	List	   *left = list_copy(tables);
 	char	   *reason = NULL;
@@ -220,7 +219,7 @@ make_tables(List *tables, const IncomingTable **which)
 
 		foreach(cell, left)
 		{
-			char	   *why_not = make_table(lfirst(cell));
+			char	   *why_not = table_unmakeable_reason(lfirst(cell), parts);
 
 			if (why_not == NULL)
 				continue;
@@ -247,7 +246,9 @@ tables_unmakeable_reason(List *tables, const IncomingTable **which)
 	if (tables == NIL)
 		return NULL;
 	attempt_begin(&attempt);
-	reason = make_tables(tables, which);	/* an error that gets out of it takes back all of the transaction */
+	reason = make_tables(tables, DEFINITION_BASE, which);	/* an error that gets out of it takes back all of the transaction */
+	if (reason == NULL)
+		reason = make_tables(tables, DEFINITION_LOCAL_PARTS, which);
 	attempt_take_back(&attempt);
 	return reason;
 }
@@ -260,7 +261,7 @@ try_definition(const IncomingTable *table, char **needs)
 	char	   *reason;
 
 	attempt_begin(&attempt);
-	reason = make_table(table);
+	reason = table_unmakeable_reason(table, DEFINITION_BASE | DEFINITION_LOCAL_PARTS);
 	if (reason == NULL)
 		*needs = table_needs(find_table(table->schema_name, table->table_name));
 	attempt_take_back(&attempt);

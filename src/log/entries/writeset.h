@@ -46,6 +46,7 @@ typedef enum WriteSetOperation
 	WRITESET_UPDATE = 'U',		/* u64 table_id, old key, new row */
 	WRITESET_DELETE = 'D',		/* u64 table_id, old key */
 	WRITESET_TABLE_CREATE = 'C',	/* u64 table_id, text schema, text name, text ddl: replicate() begins.  On the origin it only notes the table */
+	WRITESET_TABLE_MARK = 'k',	/* u64 0, and what marking.h says: in place of the above.  From log format 6 on */
 	WRITESET_TABLE_ROWS = 'R',	/* u64 table_id, u32 count, rows: copy of existing rows; the origin has them */
 	WRITESET_TABLE_ACTIVATE = 'A',	/* u64 table_id, u64 row count: from here on it is replicated */
 	WRITESET_TABLE_FORGET = 'F',	/* u64 table_id: unreplicate(); the table stays as an ordinary one */

@@ -42,6 +42,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
+#include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
 #include "base/util/relation_cache.h"
 #include "base/util/relcache_callbacks.h"
@@ -612,6 +613,39 @@ sequence_advance(Oid relid, uint16 column, int64 value)
 		if (!entry->is_known || !sequence_is_at_or_past(entry->known_value, least_for(value, form), form->seqincrement))
 			advance(entry, value, form);
 		ReleaseSysCache(tuple);
+	}
+}
+
+/*
+ * Writes the query for the highest value in live column $2 of table $1, if that is of an integer type.
+ * A value in the upper half of the range is taken for a sentinel: the sequence would be used up.
+ */
+static const char highest_value_query[] =
+	"SELECT format('SELECT max(%1$I) FROM ONLY %2$s WHERE %1$I < %3$s', attname, attrelid::regclass,"
+	" least(2::numeric ^ (8 * attlen - 2), $3 / 2)::int8) FROM (SELECT * FROM pg_attribute WHERE attrelid = $1"
+	" AND attnum > 0 AND NOT attisdropped ORDER BY attnum OFFSET $2 LIMIT 1) AS a"
+	" WHERE atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)";
+
+void
+sequences_advance_past_rows(Oid relid)
+{
+	SequencesOfTable table = *sequences_of(relid);	/* the queries may invalidate the entry */
+
+	for (int i = 0; i < table.count; i++)
+	{
+		uint16		column = table.sequences[i].column;
+		FormData_pg_sequence form;
+		const char *query;
+		const char *highest;
+
+		if (!sequence_definition(table.sequences[i].sequence, &form) || form.seqincrement < 0 || form.seqcycle)
+			continue;
+		query = internal_query_value(highest_value_query, 3, (Oid[]) {OIDOID, INT4OID, INT8OID},
+									 (Datum[]) {ObjectIdGetDatum(relid), Int32GetDatum(column),
+									 Int64GetDatum(form.seqmax)});
+		highest = query != NULL ? internal_query_value(query, 0, NULL, NULL) : NULL;
+		if (highest != NULL)
+			sequence_advance(relid, column, strtoi64(highest, NULL, 10));
 	}
 }
 

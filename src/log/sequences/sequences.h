@@ -60,6 +60,9 @@ extern uint32 sequences_put_values(StringInfo buffer, Oid relid);
 /* Moves the sequence of that column (live columns in order, from 0) past the value, if there is one and it is not there yet. */
 extern void sequence_advance(Oid relid, uint16 column, int64 value);
 
+/* Moves the table's ascending sequences past the values in their integer columns.  Reads the table. */
+extern void sequences_advance_past_rows(Oid relid);
+
 /* Applies another node's move, within the sequence's bounds here. */
 extern void sequence_move(Oid sequence, const SequenceMove *move);
 

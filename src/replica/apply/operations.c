@@ -221,6 +221,9 @@ static const OperationKind kinds[128] = {
 	/* log format 5 */
 	[WRITESET_DATABASE_COMMAND] = {apply_database, NULL, CONTROL},
 	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS | STREAMED},
+
+	/* log format 6 */
+	[WRITESET_TABLE_MARK] = {apply_table, NULL, CONTROL | STREAMED},
 };
 
 const OperationKind *

@@ -44,12 +44,14 @@
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
 #include "ipc/known_nodes.h"
+#include "ipc/node_problems.h"
 #include "ipc/position.h"
 #include "ipc/resync_state.h"
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
 #include "schema/databases/database_job.h"
+#include "tables/existing_copy.h"
 
 #define ANNOUNCE_MS (2 * REPORT_FRESH_MS)
 #define MOST_DOUBLINGS 6		/* of quorum.resync_after, between failed attempts */
@@ -109,6 +111,8 @@ why_incurable(const ErrorData *error, bool is_transient)
 	if ((contains(error->filename, "extension.c") && !is_about_name) ||
 		contains(error->filename, "dfmgr.c"))
 		return "a resync cannot install a missing package";
+	if (existing_copy_stops_apply(error))
+		return "it would replace rows that only this node has";
 	if (is_transient)
 		return "a resync cannot cure a shortage of resources, a lock conflict or a missing file";
 	if (contains(error->filename, "tablespace.c"))
@@ -254,6 +258,8 @@ resync_note_failure(uint64 index, const ErrorData *error, bool is_transient)
 	Peers		peers = survey_peers(index, 0);
 	const char *obstacle = why_incurable(error, is_transient);
 
+	if (!is_transient)
+		node_problem_set_or_clear(PROBLEM_COPY_DIFFERS, existing_copy_stops_apply(error) ? error->message : NULL);
 	if (index != failure.index)
 		failure = (Failure) {.index = index, .since_us = monotonic_us()};
 	if (obstacle == NULL)
@@ -282,6 +288,7 @@ void
 resync_forget_failure(void)
 {
 	memset(&failure, 0, sizeof(failure));
+	node_problem_clear(PROBLEM_COPY_DIFFERS);
 	resync_state_publish("", false);
 }
 

@@ -323,7 +323,7 @@ refers_to_later_one(const SentTable *table)
 	return false;
 }
 
-/* A table comes after those it refers to.  What refers in a circle is sent as it comes, and the client says what is wrong with it. */
+/* A table comes after those it refers to.  What refers in a circle is sent as it comes: the client adds foreign keys last. */
 static void
 order_tables(Sender *sender)
 {

@@ -1,6 +1,7 @@
 /*
  * held_tables.c
  *	  quorum.hold_tables(): locks tables here for a schema change on another node (cluster_locks.h).
+ *	  quorum.check_marking() locks the copies of tables that are being marked in the same way.
  *
  * Process: a session that the origin has opened. Its transaction lasts until this node has applied
  * the origin's. Transactions that already use the tables may finish within the grace period. After
@@ -48,6 +49,7 @@
 #include "ipc/pinned_table.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
+#include "schema/locks/held_tables.h"
 #include "schema/locks/remote_waits.h"
 #include "tables/index_builder.h"
 #include "transaction/capture/capture.h"
@@ -398,6 +400,50 @@ read_tables(ArrayType *array, int *count)
 	return tables;
 }
 
+/* Sets up the session for its lock waits.  Returns the nest level of the settings, for end_waits(). */
+static int
+begin_waits(int timeout_ms)
+{
+	int			level = NewGUCNestLevel();
+
+	set_for_now("lock_timeout", psprintf("%d", timeout_ms));
+	set_for_now("deadlock_timeout", NO_DEADLOCK_TIMEOUT);
+	watch_connection();
+	return level;
+}
+
+static void
+end_waits(int level)
+{
+	disable_timeout(CLIENT_CONNECTION_CHECK_TIMEOUT, false);
+	AtEOXact_GUC(true, level);
+}
+
+bool
+held_tables_block_writes(uint32 origin_id, int timeout_ms, const List *relids)
+{
+	HeldTable  *tables = palloc(list_length(relids) * sizeof(HeldTable));
+	int			count = 0;
+	int			level;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		const char *name = get_rel_name(lfirst_oid(cell));
+		const char *schema_name = get_namespace_name(get_rel_namespace(lfirst_oid(cell)));
+
+		if (name != NULL && schema_name != NULL)
+			tables[count++] = (HeldTable) {schema_name, name, ShareRowExclusiveLock, false};
+	}
+	if (!join_apply_worker())
+		return false;
+	watch_origin(origin_id);
+	level = begin_waits(timeout_ms);
+	lock_tables(tables, count);
+	end_waits(level);
+	return true;
+}
+
 /*
  * The arguments are the origin's node ID, its applied index, the tables, and its lock_timeout.
  *
@@ -417,10 +463,7 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 	watch_origin((uint32) PG_GETARG_INT32(0));
 	if (node_is_copying())
 		PG_RETURN_INT64(0);		/* the timer ends this session, so that none pile up */
-	level = NewGUCNestLevel();
-	set_for_now("lock_timeout", psprintf("%d", PG_GETARG_INT32(3)));
-	set_for_now("deadlock_timeout", NO_DEADLOCK_TIMEOUT);
-	watch_connection();
+	level = begin_waits(PG_GETARG_INT32(3));
 
 	/* Catch up with the origin if that is quick, so that the names mean the same tables here. */
 	(void) read_wait_until_applied((uint64) PG_GETARG_INT64(1), CATCH_UP_WAIT_MS);
@@ -432,7 +475,6 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 		(void) replicated_schemas_lock(RowExclusiveLock);
 		lock_tables(tables, count);
 	}
-	disable_timeout(CLIENT_CONNECTION_CHECK_TIMEOUT, false);
-	AtEOXact_GUC(true, level);
+	end_waits(level);
 	PG_RETURN_INT64((int64) turn_chosen_index());
 }

@@ -193,7 +193,7 @@ $cluster->wait_applied;
 $third->without_apply(sub {
 	$leader->sql(q{SELECT quorum.replicate('late'), quorum.replicate('late_too'), quorum.replicate('hidden.late')});
 	$third->sql('CREATE TABLE late (id int PRIMARY KEY, a int); INSERT INTO late VALUES (1, -1); CREATE TABLE other (a int); CREATE INDEX late_too ON other (a)');
-	$third->sql('CREATE ROLE stranger; CREATE SCHEMA hidden; CREATE TABLE hidden.late (id int PRIMARY KEY); INSERT INTO hidden.late VALUES (1)');
+	$third->sql('CREATE ROLE stranger; CREATE SCHEMA hidden; CREATE TABLE hidden.late (id bigint PRIMARY KEY); INSERT INTO hidden.late VALUES (1)');
 });
 $cluster->assert_same_digest('late', 'a table that somebody made before the log came to it stands in nobody\'s way');
 $cluster->assert_same_digest('late_too', 'nor does an index of that name');

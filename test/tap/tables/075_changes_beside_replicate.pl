@@ -101,7 +101,7 @@ my $dropping = WaitingSession->new($second);
 $dropping->run('BEGIN; DROP TYPE brief');
 my $waiting = WaitingSession->new($first);
 $waiting->send(q{SELECT quorum.replicate('letter')});
-QuorumCluster::wait_until('replicate() to wait for the other node', sub { $second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'check_replicate'}) > 0 });
+QuorumCluster::wait_until('replicate() to wait for the other node', sub { $second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'check_marking'}) > 0 });
 $dropping->run('COMMIT');
 is($waiting->outcome, '55000', 'a type that another node has just dropped is missed') or diag($waiting->error);
 like($waiting->error, qr/node "n2" cannot accept table "letter".*brief/s, 'by name');

@@ -1,0 +1,41 @@
+/*
+ * marking.h
+ *	  The operation WRITESET_TABLE_MARK, with which one or more tables begin to be replicated.
+ *
+ * Its body is u8 overwrite, u32 newest node and u32 number of tables.  Each table has u64 table_id, text
+ * schema, name and definition, and the checksum of its rows: u64 count, high and low.
+ * WRITESET_TABLE_ROWS and WRITESET_TABLE_ACTIVATE follow for each table, in the same transaction.
+ */
+#ifndef QUORUM_MARKING_H
+#define QUORUM_MARKING_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#include "log/entries/writeset.h"
+
+typedef struct NewTable
+{
+	uint64		table_id;
+	char	   *schema_name;
+	char	   *table_name;
+	char	   *definition;
+	TableSum	sum;			/* of the origin's rows; only in a Marking */
+} NewTable;
+
+typedef struct Marking
+{
+	bool		overwrite;		/* copies with other rows get the origin's */
+	uint32		newest_node;	/* the highest node ID that has been assigned so far */
+	List	   *tables;			/* NewTable */
+} Marking;
+
+/* These write and read only the body. */
+extern void marking_put(StringInfo buffer, const Marking *marking);
+extern Marking marking_read(WriteSetReader *reader);
+
+/* Reads the schema, name and definition, which are also the body of WRITESET_TABLE_CREATE. */
+extern NewTable *new_table_read(WriteSetReader *reader, uint64 table_id);
+
+#endif							/* QUORUM_MARKING_H */

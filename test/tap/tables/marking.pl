@@ -1,0 +1,193 @@
+# Tier: extra
+# Marking tables on servers as they are: existing copies, several tables at once, and nodes that are down.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.check_interval = 0\n");
+my ($n1, $n2, $n3) = $cluster->nodes;
+$cluster->wait_for_newest_log_format;
+
+sub everywhere
+{
+	my ($sql) = @_;
+	$_->sql($sql) foreach $n1, $n2, $n3;
+	return;
+}
+
+# Runs the statements on that node, and returns their messages.
+sub succeeds
+{
+	my ($node, $sql, $name) = @_;
+	my $result = $node->query($sql, timeout => 120);
+	ok($result->{ok}, $name) or diag($result->{stderr});
+	return $result->{stderr};
+}
+
+# ---- equal copies
+everywhere(<<'SQL');
+CREATE ROLE clerk;
+CREATE TABLE plan (id serial PRIMARY KEY, name text, cents int);
+INSERT INTO plan VALUES (1, 'free', 0), (500, 'pro', 900), (2147483647, 'none', 0);
+CREATE TABLE customer (plan int REFERENCES plan);
+INSERT INTO customer VALUES (500);
+CREATE VIEW offer AS SELECT name FROM plan;
+SQL
+$n1->sql(<<'SQL');
+ALTER TABLE plan ADD CONSTRAINT low CHECK (cents >= 0), ADD CONSTRAINT high CHECK (cents < 1000);
+CREATE UNIQUE INDEX plan_name ON plan (name);
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE TRIGGER audit AFTER INSERT ON plan EXECUTE FUNCTION audit();
+SQL
+$_->sql(<<'SQL') foreach $n2, $n3;
+ALTER TABLE plan ADD CONSTRAINT high CHECK (cents >= 0), ADD CONSTRAINT low CHECK (cents < 1000);
+CREATE UNIQUE INDEX ON plan (name);
+ALTER INDEX plan_pkey RENAME TO by_id;
+SQL
+$n3->sql('ALTER TABLE plan ENABLE ROW LEVEL SECURITY; CREATE POLICY cheap ON plan USING (cents = 0); GRANT SELECT ON plan TO clerk');
+my $versions = q{SELECT string_agg(xmin::text, ' ' ORDER BY id) FROM plan};
+my $before = $n2->sql($versions);
+my $messages = succeeds($n1, q{SELECT quorum.replicate('plan')}, 'equal copies are accepted');
+like($messages, qr/WARNING: .*access to table "plan" is different on node "n3".*GRANT SELECT TO clerk; policy cheap .*; row security/s,
+	'other privileges and policies draw a warning');
+unlike($messages, qr/different on node "n2"/, 'equal ones do not');
+$cluster->wait_applied;
+is($n2->sql($versions), $before, 'the rows stay as they are');
+is($n3->sql('SET ROLE clerk; SELECT count(*) FROM plan'), '2', 'so does a policy');
+$cluster->all_show(q{SELECT string_agg(conname || ' ' || pg_get_constraintdef(oid), ', ' ORDER BY conname) FROM pg_constraint
+	WHERE conrelid = 'plan'::regclass AND contype <> 'n'},
+	'high CHECK ((cents < 1000)), low CHECK ((cents >= 0)), plan_pkey PRIMARY KEY (id)', 'constraints have the same names');
+succeeds($n2, 'DROP INDEX plan_name', 'and DDL finds a unique index by its name');
+is($_->sql(q{INSERT INTO plan (name) VALUES ('new') RETURNING id BETWEEN 501 AND 2000}), 't',
+	$_->name . ' draws numbers after those in the rows') foreach $n3, $n2, $n1;
+$cluster->all_show('SELECT count(*) FROM offer', 6, 'views show the replicated rows');
+
+# ---- other rows
+everywhere(<<'SQL');
+CREATE TABLE price (id serial PRIMARY KEY, cents int);
+INSERT INTO price (cents) VALUES (10), (20), (30);
+CREATE TABLE sale (price int REFERENCES price);
+INSERT INTO sale VALUES (1);
+CREATE VIEW total AS SELECT sum(cents) FROM price;
+SQL
+$n2->sql('UPDATE price SET cents = 21 WHERE id = 2');
+$n3->sql(q{DELETE FROM price WHERE id = 3; SELECT setval('price_id_seq', 9000); INSERT INTO price (cents) VALUES (40)});
+$n1->refuses('other rows are counted for each node', q{SELECT quorum.replicate('price')}, '55000',
+	qr/node "n2": At least 1 row differs.*node "n3": At least 2 rows differ.*HINT: .*overwrite => true/s);
+is($n3->sql('TABLE total'), '70', 'and stay');
+$n1->sql('ALTER TABLE price OWNER TO clerk');
+$n1->refuses('an ordinary owner does not replace the rows of a superuser', q{SELECT quorum.replicate_tables('{price}', true)},
+	'55000', qr/belongs to a superuser/);
+$n1->sql('ALTER TABLE price OWNER TO CURRENT_USER');
+like(succeeds($n1, q{SELECT quorum.replicate_tables('{price}', overwrite => true)}, 'overwrite accepts other rows'),
+	qr/WARNING: .*on node "n3" are replaced.*Check the rows of public\.sale/s, 'and warns of local foreign keys');
+$cluster->all_show('TABLE total', 60, 'the rows are replaced in place');
+is($n2->sql('INSERT INTO price (cents) VALUES (0) RETURNING id > 9001'), 't', 'no node repeats a number that another has drawn');
+
+# ---- a write between the comparison and the commit
+everywhere('CREATE TABLE flag (id int PRIMARY KEY); INSERT INTO flag VALUES (1)');
+my ($marking, $writing) = map { WaitingSession->new($_) } $n1, $n2;
+$marking->run(q{BEGIN; SELECT quorum.replicate('flag')});
+$writing->send('INSERT INTO flag VALUES (2)');
+QuorumCluster::wait_until('the write to wait', sub {
+	$n2->sql('SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $writing->backend_pid) eq 'Lock';
+});
+$marking->run('COMMIT');
+is($writing->outcome, '00000', 'a write to a copy waits for the marking') or diag($writing->error);
+$_->finish foreach $marking, $writing;
+$cluster->all_show('SELECT count(*) FROM flag', 2, 'and is then replicated');
+
+# ---- a migration that creates, fills, marks and alters tables, and marks its version table
+everywhere(q{CREATE TABLE version (num text PRIMARY KEY); INSERT INTO version VALUES ('a')});
+succeeds($n1, <<'SQL', 'one transaction creates and marks tables with a cycle of foreign keys');
+BEGIN;
+SELECT * FROM version;
+CREATE TABLE team (id serial PRIMARY KEY, captain int);
+CREATE TABLE player (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, team int REFERENCES team);
+ALTER TABLE team ADD FOREIGN KEY (captain) REFERENCES player DEFERRABLE INITIALLY DEFERRED;
+CREATE POLICY manned ON team USING (EXISTS (SELECT FROM player WHERE player.team = team.id));
+INSERT INTO team (captain) VALUES (1);
+INSERT INTO player (team) VALUES (1);
+SELECT quorum.replicate_tables('{player,version,team}');
+INSERT INTO player (team) VALUES (1);
+ALTER TABLE player ADD name text;
+UPDATE version SET num = 'b';
+COMMIT;
+SQL
+$n3->sql(q{INSERT INTO player (team, name) VALUES (1, 'third')});
+my $migrated = q{SELECT num, (SELECT count(*) FROM player), (SELECT count(*) FROM pg_policy WHERE polname = 'manned'),
+	(SELECT count(*) FROM pg_constraint WHERE contype = 'f' AND conrelid IN ('team'::regclass, 'player'::regclass)) FROM version};
+$cluster->all_show($migrated, 'b|3|1|2', 'all nodes have its rows, policy and foreign keys');
+
+# ---- what other nodes lack
+$n1->sql(<<'SQL');
+CREATE SCHEMA kinds;
+CREATE TYPE kinds.mood AS ENUM ('glad');
+CREATE COLLATION plain FROM "C";
+CREATE EXTENSION citext;
+CREATE ROLE reader;
+CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE TABLE fine (id int PRIMARY KEY);
+CREATE TABLE needy (id int PRIMARY KEY DEFAULT one(), m kinds.mood[], t text COLLATE plain, c citext);
+CREATE POLICY readers ON needy TO reader USING (true);
+SQL
+$n3->sql('CREATE EXTENSION citext; CREATE ROLE reader');
+my $lacks = 'function public.one(), role reader, schema kinds, type kinds.mood.';
+$n1->refuses('one error lists all missing objects', q{SELECT quorum.replicate_tables('{fine,needy}')}, '55000',
+	qr/"n2".*lacks collation public\.plain, extension citext, \Q$lacks\E\n.*"n3".*lacks collation public\.plain, function/);
+is($n1->sql(q{SELECT count(*) FROM quorum.tables WHERE table_name = 'fine'}), '0', 'and none of the tables is marked');
+
+# ---- a node that is down
+foreach my $table (qw(same forced other))
+{
+	everywhere("CREATE TABLE $table (id int PRIMARY KEY); INSERT INTO $table VALUES (1); CREATE VIEW ${table}_ids AS TABLE $table");
+}
+$n3->sql('INSERT INTO forced VALUES (7); INSERT INTO other VALUES (7)');
+$cluster->switch_over($n1) if $cluster->wait_for_leader != $n1;
+$n3->stop;
+$n1->sql(q{SELECT quorum.replicate('same'); INSERT INTO same VALUES (2)});
+$n1->sql(q{SELECT quorum.replicate_tables('{forced}', overwrite => true)});
+$n1->sql(q{SELECT quorum.replicate('other'); INSERT INTO other VALUES (2)});
+$n3->start;
+my $problem = q{SELECT detail FROM quorum.problems WHERE node_name = 'n3' AND problem = 'copy_differs'};
+QuorumCluster::wait_until('the problem to be reported', sub { $n1->sql($problem) ne '' });
+like($n1->sql($problem), qr/"public\.other"/, 'a node that comes back with other rows stops and names the table');
+is($n3->sql(q{SET quorum.read_consistency = 'local';
+	SELECT (SELECT sum(id) FROM same_ids), (SELECT sum(id) FROM forced_ids), (SELECT sum(id) FROM other_ids)}),
+	'3|1|8', 'it has accepted equal rows and an overwrite, and keeps the other rows');
+$n3->sql(q{SET quorum.read_consistency = 'local'; DELETE FROM other});
+QuorumCluster::wait_until('the problem to go', sub { $n3->sql('SELECT last_error FROM quorum.status') . $n1->sql($problem) eq '' });
+$cluster->all_show('SELECT sum(id) FROM other_ids', 3, 'it resumes when the table is empty');
+
+# ---- in single-primary mode a streaming worker confirms DDL, but cannot get past the lock on a copy
+$cluster->set_writes('leader');
+$cluster->switch_over($n1) if $cluster->wait_for_leader != $n1;
+$_->sql('SET default_transaction_read_only = off; CREATE TABLE led (id int PRIMARY KEY); INSERT INTO led VALUES (1)') foreach $n1, $n2, $n3;
+succeeds($n1, q{BEGIN; SELECT quorum.replicate('led'); ALTER TABLE led ADD n int DEFAULT 5; COMMIT},
+	'the primary marks and alters a table that has copies');
+$cluster->all_show('TABLE led', '1|5', 'on all nodes');
+
+# ---- a member that has not learned of its admission
+my $n4 = $cluster->add_instance('n4');
+$n1->sql(sprintf(q{SELECT quorum.request_membership('early', '%s', '%s', false)}, $n4->peer_conninfo, $n4->sql('SELECT quorum.instance_id()')));
+like(succeeds($n1, q{SELECT quorum.replicate('fine')}, 'a member that was just admitted does not fail a marking'),
+	qr/NOTICE: .*node "early" cannot be reached/, 'it will receive the table later');
+$n1->sql(q{SELECT quorum.remove_node('early')});
+
+# ---- a node that joins with rows copies the tables instead of replaying the log
+$n4->sql(<<'SQL');
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE TABLE flag (id int CONSTRAINT by_id PRIMARY KEY);
+INSERT INTO flag VALUES (1), (2);
+SQL
+$n4->sql(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', keep_rows => true)},
+	$n4->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')), timeout => 120);
+$cluster->all_show($migrated, 'b|3|1|2', 'a new node gets tables that refer to each other');
+is($n4->sql(q{SELECT conname FROM pg_constraint WHERE conrelid = 'flag'::regclass AND contype = 'p'}), 'flag_pkey',
+	'and the names of the constraints for its copy');
+
+done_testing();
