@@ -111,6 +111,28 @@ $n3->sql(sprintf(q{CALL quorum.rejoin_cluster('n3', '%s', via => '%s')},
 is($n1->voters, 'n1 n2 n3', 'it rejoins as the hint says');
 keeps_its_own($n3, 'through a rejoin');
 
+# ---- a dead server is restored from its own backup
+
+$n2->run_or_die(qw(pg_basebackup --no-sync --checkpoint=fast -h), $n2->{home}, '-p', $n2->{port}, '-D', "$n2->{home}/backup");
+$n2->kill9;
+$n2->{data} = "$n2->{home}/backup";
+$n2->start;
+$n1->ctl_is([ 'remove', $n1->server, 'n2' ], 0, qr/remove n2/, 'the old member is removed');
+$n1->sql('INSERT INTO account VALUES (10)');
+is_refused($n2, [ $n2->join_through($n1) ], qr/use --logical/, 'the plain join of a backup');
+$n2->ctl_is([ $n2->join_through($n1), '--logical' ], 0, qr/n2 is a voter/, 'the backup joins with --logical');
+is($n2->sql('DELETE FROM account WHERE id = 10 RETURNING id'), 10, 'and has caught up');
+keeps_its_own($n2, 'after a restore');
+
+# ---- the nodes' password, which each server has for itself
+
+my $new_password = "$n1->{home}/new_password";
+append_to_file($new_password, "second\n");
+$_->ctl('rotate-password', $_->server, '--password-file', $new_password) foreach @machines, @machines;
+$n1->ctl_is([ 'rotate-password', $n1->server, '--password-file', $new_password ], 0, qr/no node accepts the old/, 'a rotation');
+
+# ---- leaving
+
 $n3->ctl_is([ 'leave', $n3->server, qw(--restart --writable --log), $n3->{log} ], 0, qr/plain server/, 'leave --writable');
 keeps_its_own($n3, 'after leaving');
 is($n3->sql('SELECT sum(id) FROM accounts'), 3, 'with the rows of the marked table');
