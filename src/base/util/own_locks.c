@@ -20,39 +20,55 @@
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
 
-static void
-visit_if_held(Oid relid, LOCKMODE mode, void (*visit) (Oid relid))
+typedef struct LockSearch
 {
+	LOCKMODE	mode;
+	bool		(*is_ruled_out) (Oid relid);	/* optional */
+	void		(*visit) (Oid relid);
+} LockSearch;
+
+static void
+visit_if_held(Oid relid, const LockSearch *search)
+{
+	LOCKMODE	mode = search->mode;
 	LOCKTAG		tag;
 
+	if (search->is_ruled_out != NULL && search->is_ruled_out(relid))
+		return;
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
 	for (LOCKMODE held = Max(mode, AccessShareLock); held <= (mode == NoLock ? MaxLockMode : mode); held++)
 		if (lock_is_held(&tag, held))
 		{
-			visit(relid);
+			search->visit(relid);
 			return;
 		}
 }
 
 static void
-visit_partition(int partition, LOCKMODE mode, void (*visit) (Oid relid))
+visit_partition(int partition, const LockSearch *search)
 {
 	LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
 	for (PROCLOCK *own = next_own_lock(partition, NULL); own != NULL; own = next_own_lock(partition, own))
 		if (own->tag.myLock->tag.locktag_type == LOCKTAG_RELATION)
-			visit_if_held(own->tag.myLock->tag.locktag_field2, mode, visit);
+			visit_if_held(own->tag.myLock->tag.locktag_field2, search);
 	LWLockRelease(LockHashPartitionLockByIndex(partition));
+}
+
+static void
+visit_all(const LockSearch *search)
+{
+	for (int slot = 0; slot < FAST_PATH_SLOTS; slot++)
+		if (OidIsValid(MyProc->fpRelId[slot]))
+			visit_if_held(MyProc->fpRelId[slot], search);
+	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
+		if (next_own_lock(partition, NULL) != NULL)	/* a lock added now came from a slot */
+			visit_partition(partition, search);
 }
 
 void
 own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid))
 {
-	for (int slot = 0; slot < FAST_PATH_SLOTS; slot++)
-		if (OidIsValid(MyProc->fpRelId[slot]))
-			visit_if_held(MyProc->fpRelId[slot], mode, visit);
-	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
-		if (next_own_lock(partition, NULL) != NULL)	/* a lock added now came from a slot */
-			visit_partition(partition, mode, visit);
+	visit_all(&(LockSearch) {mode, NULL, visit});
 }
 
 static List *listed;			/* the result of own_locks_list() */
@@ -66,8 +82,14 @@ add_to_list(Oid relid)
 List *
 own_locks_list(LOCKMODE mode)
 {
+	return own_locks_list_except(mode, NULL);
+}
+
+List *
+own_locks_list_except(LOCKMODE mode, bool (*is_ruled_out) (Oid relid))
+{
 	listed = NIL;
-	own_locks_visit(mode, add_to_list);
+	visit_all(&(LockSearch) {mode, is_ruled_out, add_to_list});
 	list_sort(listed, list_oid_cmp);
 	list_deduplicate_oid(listed);
 	return listed;

@@ -21,4 +21,7 @@ extern void own_locks_visit(LOCKMODE mode, void (*visit) (Oid relid));
 /* The same relations as a sorted list without duplicates. */
 extern List *own_locks_list(LOCKMODE mode);
 
+/* The same without those that `is_ruled_out`, which is cheaper than a lookup and restricted like `visit`. */
+extern List *own_locks_list_except(LOCKMODE mode, bool (*is_ruled_out) (Oid relid));
+
 #endif							/* QUORUM_OWN_LOCKS_H */

@@ -347,15 +347,41 @@ holds_lock(Oid relid, LOCKMODE mode)
 	return lock_is_held(&tag, mode);
 }
 
+/* Every COMMIT that has written asks about the same few tables and indexes, so they are remembered. */
+static struct
+{
+	Oid			relid;
+	uint64		version;		/* catalog_version; an OID can be used again */
+}			other_relations[251];
+
+static bool
+is_known_as_other(Oid relid)
+{
+	uint32		place = relid % lengthof(other_relations);
+
+	return relid < FirstUnpinnedObjectId ||
+		(other_relations[place].relid == relid && other_relations[place].version == catalog_version);
+}
+
 List *
 sequences_locked_here(void)
 {
-	List	   *locked = own_locks_list(RowExclusiveLock);
+	List	   *locked = own_locks_list_except(RowExclusiveLock, is_known_as_other);
 	ListCell   *cell;
 
 	foreach(cell, locked)
-		if (get_rel_relkind(lfirst_oid(cell)) != RELKIND_SEQUENCE)
-			locked = foreach_delete_current(locked, cell);
+	{
+		Oid			relid = lfirst_oid(cell);
+		uint32		place = relid % lengthof(other_relations);
+		uint64		version = catalog_version;	/* an invalidation may come during the lookup */
+
+		relcache_callback_add(note_catalog_change);
+		if (get_rel_relkind(relid) == RELKIND_SEQUENCE)
+			continue;
+		other_relations[place].relid = relid;
+		other_relations[place].version = version;
+		locked = foreach_delete_current(locked, cell);
+	}
 	return locked;
 }
 
