@@ -143,11 +143,6 @@ examine_definitions(const List *findings)
 			finding->refusal = table_unmakeable_reason(&finding->table, DEFINITION_LOCAL_PARTS);
 		if (finding->refusal != NULL)
 			continue;
-		if (OidIsValid(finding->copy))
-		{
-			internal_query_run("SET LOCAL lock_timeout = '" LOCK_PATIENCE "'");
-			table_definition_hand_over(finding->copy, finding->table.definition);
-		}
 		finding->needs = table_needs(find_relation(&finding->table));
 		finding->access = table_access(find_relation(&finding->table));
 	}

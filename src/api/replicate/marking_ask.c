@@ -263,8 +263,8 @@ warn_of_other_access(const Answer *answer)
 						answer->table->table_name, answer->node->name),
 				 errdetail("Only on this node: %s.\nOnly on that node: %s.",
 						   only_here != NULL ? only_here : "nothing", only_there != NULL ? only_there : "nothing"),
-				 errhint("Owners, privileges, row security and policies are not replicated. "
-						 "Set them on each node.")));
+				 errhint("Owners, privileges, row security and policies are not replicated: set them on each "
+						 "node. Only a copy with another owner gets this node's owner and privileges.")));
 }
 
 static void

@@ -20,8 +20,6 @@ extern void check_table_is_replicable(Relation relation, const List *marked);
 /* Raises 55000 if this transaction has created or changed the table, which needs LOG_FORMAT_MARKING. */
 extern void check_visible_to_others(Relation relation);
 
-#define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
-
 /* Columns and keys as a text that is the same on all nodes: quorum.table_shape().  palloc'd. */
 extern char *table_shape(Oid relation_id);
 

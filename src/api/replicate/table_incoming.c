@@ -38,6 +38,8 @@
 #include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
 
+#define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
+
 PG_FUNCTION_INFO_V1(quorum_check_replicate);
 
 /* Straight from the heap: row-level security and missing privileges must not make it look empty. */

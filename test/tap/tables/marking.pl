@@ -88,6 +88,14 @@ like(succeeds($n1, q{SELECT quorum.replicate_tables('{price}', overwrite => true
 $cluster->all_show('TABLE total', 60, 'the rows are replaced in place');
 is($n2->sql('INSERT INTO price (cents) VALUES (0) RETURNING id > 9001'), 't', 'no node repeats a number that another has drawn');
 
+# ---- a copy that changes hands
+everywhere('CREATE TABLE handed (id int PRIMARY KEY); INSERT INTO handed VALUES (1)');
+$n1->sql('ALTER TABLE handed OWNER TO clerk');
+$n2->sql('GRANT SELECT ON handed TO PUBLIC');
+like(succeeds($n1, q{SELECT quorum.replicate('handed')}, 'a copy of a superuser with equal rows is accepted'),
+	qr/on node "n2".*this node: owner clerk\.\nOnly on that node: GRANT SELECT TO PUBLIC; owner /s,
+	'with a warning of the privileges that it loses');
+
 # ---- a write between the comparison and the commit
 everywhere('CREATE TABLE flag (id int PRIMARY KEY); INSERT INTO flag VALUES (1)');
 my ($marking, $writing) = map { WaitingSession->new($_) } $n1, $n2;
