@@ -57,6 +57,8 @@ $first->sql('ALTER EXTENSION pg_quorum UPDATE');
 is($first->status('log_format'), 2, 'beside older builds the log keeps its format');
 my $older = q{SELECT string_agg(node_name, ', ' ORDER BY node_name) FROM quorum.nodes WHERE newest_log_format = 2};
 QuorumCluster::wait_until('quorum.nodes to tell whose they are', sub { $first->sql($older) eq 'n2, n3' });
+$_->sql('CREATE TABLE seeded (id int PRIMARY KEY); INSERT INTO seeded VALUES (1)') foreach $first, $second;
+$first->refuses('marking several tables', q{SELECT quorum.replicate_tables('{seeded}')}, '55000', qr/a member of the cluster runs a release/);
 is($first->sql(q{SELECT pg_get_function_result('quorum.node_status'::regproc)}), $node_status, 'a function of 1.0 is as it was');
 upgrade($second);
 is($first->status('log_format'), 2, 'as long as there is one');
@@ -89,6 +91,9 @@ like(log_of($first), qr/lost the link to node "n2": the node has been upgraded/,
 # ---- the_last_one_to_be_upgraded_ends_that
 upgrade($third);
 QuorumCluster::wait_until('the format to be raised', sub { ($first->status('log_format') // '') eq '6' });
+$first->refuses('marking several tables beside an old extension', q{SELECT quorum.replicate_tables('{seeded}')}, '55000',
+	qr/extension on node "n2" is too old/);
+$first->refuses('marking one still needs empty copies', q{SELECT quorum.replicate('seeded')}, '55000', qr/exists there with rows/);
 $_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $second, $third;
 foreach my $node ($cluster->nodes)
 {

@@ -126,6 +126,7 @@ ALTER TABLE player ADD name text;
 UPDATE version SET num = 'b';
 COMMIT;
 SQL
+$cluster->wait_applied;
 $n3->sql(q{INSERT INTO player (team, name) VALUES (1, 'third')});
 my $migrated = q{SELECT num, (SELECT count(*) FROM player), (SELECT count(*) FROM pg_policy WHERE polname = 'manned'),
 	(SELECT count(*) FROM pg_constraint WHERE contype = 'f' AND conrelid IN ('team'::regclass, 'player'::regclass)) FROM version};
