@@ -13,6 +13,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
+#include "base/util/internal_identity.h"
 #include "base/util/run_sql.h"
 #include "schema/single_tables/local_keys.h"
 
@@ -25,6 +26,10 @@ local_keys_note_access(ObjectAccessType access, Oid class_id, Oid object_id, voi
 	if (access != OAT_POST_CREATE || class_id != ConstraintRelationId || am_apply_worker ||
 		((ObjectAccessPostCreate *) argument)->is_internal || sql_is_running() ||
 		!replicated_tables_exist() || database_is_replicated())
+		return;
+
+	/* A table that another node is marking is created or compared here before it counts as replicated. */
+	if (internal_identity_is_assumed())
 		return;
 
 	/* The command that has written the row is still running. */
