@@ -115,21 +115,27 @@ GRANT EXECUTE ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.r
 
 CREATE TABLE quorum.table_ddl
 (
-	change_id	bigint PRIMARY KEY,
+	change_id	bigint NOT NULL,
+	table_id	bigint NOT NULL,
+	previous	bigint NOT NULL,
 	place		bigint NOT NULL,
 	origin_node bigint NOT NULL,
 	statement	text NOT NULL,
 	log_format	integer NOT NULL,
-	record		bytea NOT NULL
+	record		bytea NOT NULL,
+	PRIMARY KEY (table_id, place)
 );
-COMMENT ON TABLE quorum.table_ddl IS 'internal: the DDL that marked tables have had, which a resync replays';
-COMMENT ON COLUMN quorum.table_ddl.change_id IS 'a random number, the same on all nodes';
+CREATE INDEX ON quorum.table_ddl (place);
+COMMENT ON TABLE quorum.table_ddl IS 'internal: the markings and the DDL of marked tables, which a resync replays';
+COMMENT ON COLUMN quorum.table_ddl.change_id IS 'a random number, the same on all nodes; 0 for a marking';
+COMMENT ON COLUMN quorum.table_ddl.previous IS 'the change_id of the statement before it on that table, or 0';
 COMMENT ON COLUMN quorum.table_ddl.place IS 'the order in which this node has run the statements';
 COMMENT ON COLUMN quorum.table_ddl.origin_node IS 'the node on which a client ran the statement';
 COMMENT ON COLUMN quorum.table_ddl.statement IS 'the text of the statement';
 COMMENT ON COLUMN quorum.table_ddl.record IS 'the statement as it was in the log';
 COMMENT ON COLUMN quorum.table_ddl.log_format IS 'the log format that is needed to read the record';
 GRANT SELECT ON quorum.table_ddl TO quorum_peer;
+GRANT SELECT (change_id, table_id) ON quorum.table_ddl TO quorum_admin;	/* for the checks before a join */
 
 /* ---- marked tables: marking ---- */
 

@@ -102,6 +102,16 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"copy_differs", "has stopped, because its copy of a newly marked table has other rows",
 		"Save the rows that you need, and empty the table on that node. It then receives the cluster's rows."
 	},
+	[PROBLEM_LOCAL_OBJECT_BLOCKS] = {
+		"local_object_blocks", "waits because a local object blocks a replicated change",
+		"Drop or rename the object on that node, which then resumes by itself. Or call "
+		"quorum.resync(drop_local_objects => true) there, which DELETES it."
+	},
+	[PROBLEM_TABLE_SET_ASIDE] = {
+		"table_set_aside", "has set its own data aside for a replicated table",
+		"Copy what you need from the schema on that node, and drop it. Give a relation a name of your choice.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems

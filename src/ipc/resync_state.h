@@ -22,7 +22,7 @@ typedef struct ResyncRequest
 typedef struct ResyncResult
 {
 	int			sqlerrcode;		/* 0: success */
-	char		message[RESYNC_TEXT_BYTES];
+	char		message[RESYNC_TEXT_BYTES]; /* after a success, the local objects that were dropped */
 } ResyncResult;
 
 extern const SharedArea resync_state_area;

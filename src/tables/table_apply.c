@@ -58,6 +58,7 @@
 #include "tables/apply_internal.h"
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
+#include "tables/namesakes.h"
 #include "tables/table_definition.h"
 
 #define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
@@ -121,65 +122,9 @@ unfit_reason(Oid relid, const NewTable *new_table, bool may_have_rows)
 	return is_empty ? defined_table_difference(relid, new_table->definition) : pstrdup("The local relation has rows or is not an ordinary table.");
 }
 
-/* An index, or the sequence of a column: it can't leave the schema of its table. */
-static bool
-is_part_of_table(Oid relid)
-{
-	char		kind = get_rel_relkind(relid);
-	Oid			table;
-	int32		column;
-
-	return kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX ||
-		(kind == RELKIND_SEQUENCE &&
-		 (sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)));
-}
-
-/* Whoever could look into the one schema, and nobody else, may look into the other. */
-static void
-let_in_as_before(const char *schema, const char *earlier_schema)
-{
-	const char *grants = psprintf("SELECT string_agg(format('GRANT USAGE ON SCHEMA %s TO %%s', "
-								  "CASE grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END), ';') "
-								  "FROM pg_namespace, aclexplode(coalesce(nspacl, acldefault('n', nspowner))) WHERE nspname = %s AND privilege_type = 'USAGE'",
-								  schema, quote_literal_cstr(earlier_schema));
-	SqlResult	result = sql_execute(grants, (SqlOptions) {0});
-	const char *statements = sql_text(&result, 0, 0);
-
-	if (statements != NULL)
-		run_sql(statements);
-}
-
 /*
- * Somebody has made a table of that name here, while another node was about to replicate one.  It keeps its name, its rows and its owner, in a schema of its own: so
- * nobody can stop this node by making a table, nor lose one.
- */
-static void
-set_aside(Oid relid, const NewTable *new_table, const char *reason)
-{
-	const char *aside = psprintf("set_aside_%u", relid);
-	const char *name = quote_qualified_identifier(new_table->schema_name, new_table->table_name);
-	bool		is_renamed = is_part_of_table(relid);
-
-	if (is_renamed)
-		run_sql(psprintf("ALTER TABLE %s RENAME TO %s", name, aside));
-	else
-	{
-		run_sql(psprintf("CREATE SCHEMA IF NOT EXISTS %s", aside));	/* it may have been brought back from there */
-		let_in_as_before(aside, new_table->schema_name);
-		run_sql(psprintf("ALTER %s %s SET SCHEMA %s", get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE ? "TYPE" : "TABLE", name, aside));
-	}
-	ereport(WARNING,
-			(is_renamed ? errmsg("local relation \"%s.%s\" was renamed to %s because another node "
-								 "replicates a table of that name", new_table->schema_name,
-								 new_table->table_name, aside) :
-			 errmsg("local table \"%s.%s\" was moved to schema %s because another node replicates a table of that name", new_table->schema_name,
-					new_table->table_name, aside),
-			 errdetail_internal("%s", reason)));
-}
-
-/*
- * Makes a copy with the right definition ready for the origin's rows.  Returns why it must be set aside
- * instead, or NULL.  Without a marking the copy is empty, unless it is the origin's own table.
+ * Makes a copy with the right definition ready for the origin's rows.  Returns why it cannot take them
+ * as it is, or NULL.  Without a marking the copy is empty, unless it is the origin's own table.
  */
 static char *
 prepare_rows(Oid relid, const NewTable *new_table, const Marking *marking, bool is_own)
@@ -298,15 +243,15 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 			replicated_table_note_copying(relid, new_table->table_id, origin_node, true);
 		return;
 	}
+	namesakes_free_part_names(new_table->schema_name, new_table->definition, relid);
 	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own || marking != NULL) : NULL;
 	if (OidIsValid(relid) && reason == NULL)
 		reason = prepare_rows(relid, new_table, marking, is_own);
-	if (reason != NULL)
-		set_aside(relid, new_table, reason);
-	was_here = OidIsValid(relid) && reason == NULL;
+	was_here = OidIsValid(relid) && (reason == NULL || namesake_take_over(relid, new_table, reason, unfinished));
 	if (was_here)
 	{
-		defined_table_align_names(relid, new_table->definition);
+		if (!new_table->has_local_parts)
+			defined_table_align_names(relid, new_table->definition);
 		table_definition_hand_over(relid, new_table->definition);
 	}
 	else
@@ -346,7 +291,7 @@ table_apply_finish(const List *unfinished)
 
 		apply_note_table(new_table->schema_name, new_table->table_name);
 		table_definition_run(new_table->definition, new_table->schema_name, new_table->table_name,
-							 DEFINITION_FOREIGN_KEYS | DEFINITION_LOCAL_PARTS);
+							 DEFINITION_FOREIGN_KEYS | (new_table->has_local_parts ? 0 : DEFINITION_LOCAL_PARTS));
 	}
 }
 
@@ -449,6 +394,7 @@ activate_table(uint64 table_id, int64 row_count, uint64 log_index)
 				 errmsg("the copy of table \"%s\" has %lld rows instead of %lld",
 						RelationGetRelationName(relation), (long long) found_rows, (long long) row_count)));
 	table_close(relation, NoLock);
+	namesake_drop_spare_rows(relid);
 	replicated_table_activate_locally(relid, table_id, row_count);
 	(void) number_shares_begin(relid);
 	replicated_table_set_activated_index(table_id, log_index);

@@ -415,9 +415,8 @@ find_grantees(GrantStmt *grant)
 	return found != NIL;
 }
 
-/* Revokes what this server's ALTER DEFAULT PRIVILEGES granted on the table and its sequences. */
-static void
-revoke_default_privileges(const RangeVar *table)
+void
+table_revoke_privileges(const RangeVar *table)
 {
 	Oid			type = OIDOID;
 	Datum		relid = ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, false));
@@ -461,7 +460,6 @@ grant_privileges(const TableCreation *creation)
 {
 	ListCell   *cell;
 
-	revoke_default_privileges(creation->table);
 	foreach(cell, creation->statements)
 	{
 		Statement  *statement = lfirst(cell);
@@ -524,7 +522,10 @@ table_definition_run(const char *definition, const char *schema_name, const char
 	creation.parts = parts;
 	owner_rights_watch(role_of_owner(creation.owner), make_table, &creation);
 	if (parts & DEFINITION_LOCAL_PARTS)
+	{
+		table_revoke_privileges(creation.table);
 		grant_privileges(&creation);
+	}
 	AtEOXact_GUC(true, level);
 }
 
@@ -551,4 +552,55 @@ table_definition_hand_over(Oid relid, const char *definition)
 		grant_privileges(&creation);
 	}
 	AtEOXact_GUC(true, level);
+}
+
+/* An identity column names its sequence in an option. */
+static List *
+add_identity_sequence(List *names, const ColumnDef *column)
+{
+	ListCell   *constraint;
+	ListCell   *cell;
+
+	foreach(constraint, column->constraints)
+		foreach(cell, lfirst_node(Constraint, constraint)->options)
+		{
+			const DefElem *option = lfirst_node(DefElem, cell);
+
+			if (strcmp(option->defname, "sequence_name") == 0 && option->arg != NULL && IsA(option->arg, List))
+				names = lappend(names, strVal(llast((List *) option->arg)));
+		}
+	return names;
+}
+
+List *
+table_definition_part_names(const char *definition)
+{
+	List	   *statements = NIL;
+	List	   *names = NIL;
+	ListCell   *statement;
+	ListCell   *cell;
+
+	add_statements(&statements, definition, false);
+	foreach(statement, statements)
+	{
+		Node	   *node = ((Statement *) lfirst(statement))->node;
+
+		if (IsA(node, CreateSeqStmt))
+			names = lappend(names, ((CreateSeqStmt *) node)->sequence->relname);
+		if (IsA(node, IndexStmt) && ((IndexStmt *) node)->idxname != NULL)
+			names = lappend(names, ((IndexStmt *) node)->idxname);
+		foreach(cell, IsA(node, CreateStmt) ? ((CreateStmt *) node)->tableElts : NIL)
+			if (IsA(lfirst(cell), ColumnDef))
+				names = add_identity_sequence(names, lfirst(cell));
+		foreach(cell, IsA(node, AlterTableStmt) ? ((AlterTableStmt *) node)->cmds : NIL)
+		{
+			const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+			const Constraint *key = (Constraint *) command->def;
+
+			if (command->subtype == AT_AddConstraint && key->conname != NULL &&
+				(key->contype == CONSTR_PRIMARY || key->contype == CONSTR_UNIQUE))
+				names = lappend(names, key->conname);
+		}
+	}
+	return names;
 }

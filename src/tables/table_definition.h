@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "nodes/primnodes.h"
+
 /* Tables that refer to each other are created in two passes, first the base of each. */
 #define DEFINITION_BASE 0x01	/* columns, sequences, owner, unique indexes and other constraints */
 #define DEFINITION_FOREIGN_KEYS 0x02
@@ -26,6 +28,12 @@ extern void table_definition_run(const char *definition, const char *schema_name
 /* Returns the palloc'd name of the role that would own the table here. */
 extern char *table_definition_owner(const char *definition);
 
+/* The names (char *) of the indexes and sequences that the definition creates. */
+extern List *table_definition_part_names(const char *definition);
+
+/* Leaves a new table and its sequences to their owner, whatever ALTER DEFAULT PRIVILEGES has granted. */
+extern void table_revoke_privileges(const RangeVar *table);
+
 /* Owns the objects whose owner does not exist on this node.  Created on first use. */
 #define NOBODY_ROLE "quorum_nobody"
 extern Oid	role_of_nobody(void);
@@ -34,7 +42,7 @@ extern Oid	owner_of_relation(Oid relid);
 
 /*
  * Gives an existing table, which the caller has locked, the owner and privileges in the definition.
- * Does nothing if it already has that owner.
+ * Privileges that were granted on this node stay.  Does nothing if it already has that owner.
  */
 extern void table_definition_hand_over(Oid relid, const char *definition);
 

@@ -421,6 +421,23 @@ check_missing_tables(List *missing)
 }
 
 /*
+ * The log creates each marked table as it was at first.  If one has been altered, dropped or unreplicated since,
+ * that could collide with this server's own tables, or need a type that no longer exists.
+ */
+static uint64
+index_after_changed_tables(PeerConnection *leader)
+{
+	PeerResult *answer;
+
+	if (!peer_extension_is_at_least(leader, "1.4"))
+		return 0;
+	answer = peer_query(leader, "SELECT greatest(applied_index, (SELECT max(log_index) FROM quorum.position_ring))"
+						" FROM quorum.position WHERE EXISTS (SELECT FROM quorum.table_ddl WHERE change_id <> 0"
+						" OR table_id NOT IN (SELECT table_id FROM quorum.replicated_table))", 0, NULL);
+	return answer->row_count == 1 ? strtou64(answer->rows[0][0], NULL, 10) : 0;
+}
+
+/*
  * Rejects a local table that conflicts with a replicated one, because it would stop apply in the
  * middle of the log.  Records in *rows the tables whose rows are to be kept, and the log index of
  * the leader's tables.
@@ -495,6 +512,8 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 		check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
 	if (has_schemas && needs_copy)
 		begin_with_copy(leader, keep_rows, rows);
+	if (is_new && rows->index == 0)
+		rows->index = index_after_changed_tables(leader);
 	return has_lineage;
 }
 

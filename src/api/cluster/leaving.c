@@ -50,6 +50,7 @@
 #include "log/sequences/number_shares.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/databases/database_changes.h"
+#include "schema/single_tables/table_history.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"
@@ -307,6 +308,7 @@ forget_tables(void)
 	replicated_tables_visit(forget_table);
 	adoption_cancel();
 	adoption_set_index(0);
+	table_history_replace(NIL);
 	internal_query_run("DELETE FROM quorum.table_health");
 	internal_query_run("DELETE FROM quorum.check_result");
 	internal_query_run("DELETE FROM quorum.table_check");

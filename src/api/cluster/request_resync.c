@@ -88,16 +88,18 @@ quorum_resync(PG_FUNCTION_ARGS)
 	while (!resync_request_poll(&result))
 		wait_for_change(POLL_INTERVAL_MS, "the resync continues in the background");
 	InvalidateCatalogSnapshot();
+	result.message[pg_encoding_verifymbstr(GetDatabaseEncoding(), result.message, (int) strlen(result.message))] = '\0';
 	if (result.sqlerrcode != 0)
 		ereport(ERROR,
 				(errcode(result.sqlerrcode),
-				 errmsg("could not resynchronize this node: %.*s",
-						pg_encoding_verifymbstr(GetDatabaseEncoding(), result.message,
-												(int) strlen(result.message)),
-						result.message),
+				 errmsg("could not resynchronize this node: %s", result.message),
 				 instance_copy_is_unfinished() ?
 				 errdetail("The copy of the databases has begun. This node serves none of them until it has "
 						   "succeeded, and keeps trying.") :
 				 errdetail("The tables of this node are unchanged.")));
+	if (result.message[0] != '\0')
+		ereport(WARNING,
+				(errmsg("the resync dropped local objects: %s", result.message),
+				 errhint("Create them again on this node if they are still needed.")));
 	PG_RETURN_VOID();
 }

@@ -31,6 +31,7 @@
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/number_shares.h"
+#include "schema/single_tables/table_history.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/catalog_rows.h"
 #include "transaction/capture/certified_keys.h"
@@ -224,6 +225,7 @@ table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count)
 	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
 	replicated_table_activate_locally(relation_id, table_id, row_count);
 	(void) number_shares_begin(relation_id);
+	table_history_store_marking(table_id);
 	catalog_bracket_close(&bracket);
 	initStringInfo(&control);
 	writeset_put_table_activate(&control, table_id, row_count);

@@ -22,6 +22,7 @@ typedef struct NewTable
 	char	   *table_name;
 	char	   *definition;
 	TableSum	sum;			/* of the origin's rows; only in a Marking */
+	bool		has_local_parts;	/* not in the log: an existing table was altered, and keeps its own */
 } NewTable;
 
 typedef struct Marking

@@ -57,6 +57,7 @@
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "cdc/slots/slot_requests.h"
+#include "ipc/node_problems.h"
 #include "ipc/pinned_table.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
@@ -131,6 +132,8 @@ show_error(const char *message)
 {
 	shmem_set_error(ERROR_OF_APPLY, message);
 	state.error_shown = message != NULL;
+	if (message == NULL)
+		node_problem_clear(PROBLEM_LOCAL_OBJECT_BLOCKS);
 }
 
 static void
@@ -398,6 +401,7 @@ handle_error(const ErrorData *error, uint64 first_index, const TaskError *lent, 
 					 errdetail_internal("%s", text),
 					 errhint("Fix the cause. Apply is retried every %d seconds.", RETRY_LONGEST_MS / 1000)));
 		set_failed(true);
+		node_problem_set_or_clear(PROBLEM_LOCAL_OBJECT_BLOCKS, public_error_blocker(error));
 		resync_note_failure(first_index, error, false);
 	}
 }
@@ -456,7 +460,7 @@ copy_tables(void)
 
 	state.copies = true;
 	lock_checks_start();
-	copied = snapshot_copy(NULL);
+	copied = resync_catch_up();
 	state.copies = false;
 	shmem_wake_apply();			/* the log leads on from another index */
 	if (!copied)
@@ -538,7 +542,11 @@ handle_failed_copy(const ErrorData *error)
 	if (state.resyncs)			/* last_error goes on naming the entry */
 		resync_after_error(error->sqlerrcode, describe_error("", error));
 	else
+	{
 		show_error(describe_error("copying the tables from another node: ", error));
+		node_problem_set_or_clear(PROBLEM_LOCAL_OBJECT_BLOCKS, public_error_blocker(error));
+		resync_after_catch_up_error(error->sqlerrcode, describe_error("", error));
+	}
 	state.copies = state.resyncs = false;
 	schedule_retry();
 }

@@ -22,6 +22,7 @@
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/schema_apply.h"
 #include "schema/replay/ddl_checked.h"
+#include "schema/single_tables/table_history.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/large_object_apply.h"
@@ -40,6 +41,8 @@ static void
 apply_table(const Operation *op)
 {
 	table_apply_operation(op->reader, op->kind, op->table_id, op->index, op->has_table, op->origin);
+	if (op->kind == WRITESET_TABLE_ACTIVATE)
+		table_history_store_marking(op->table_id);
 }
 
 static void

@@ -124,6 +124,7 @@ detail_is_public(int sqlerrcode)
 	switch (ERRCODE_TO_CATEGORY(sqlerrcode))
 	{
 		case ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION:
+		case ERRCODE_DEPENDENT_PRIVILEGE_DESCRIPTORS_STILL_EXIST:
 		case ERRCODE_INSUFFICIENT_RESOURCES:
 		case ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE:
 		case ERRCODE_SYSTEM_ERROR:
@@ -171,4 +172,17 @@ public_error_log(const ErrorData *error, uint64 failed_index)
 		EmitErrorReport();
 	last_index = failed_index;
 	last_code = error->sqlerrcode;
+}
+
+const char *
+public_error_blocker(const ErrorData *error)
+{
+	if (OidIsValid(owner_rights_failed_function()))
+		return NULL;
+	if (error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
+		return error->detail != NULL ? error->detail : error->message;
+
+	/* Apply checks no foreign key but a local one.  The detail would show a row. */
+	return error->sqlerrcode == ERRCODE_DUPLICATE_TABLE || error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT ||
+		error->sqlerrcode == ERRCODE_FOREIGN_KEY_VIOLATION ? error->message : NULL;
 }

@@ -52,6 +52,7 @@
 #include "replica/resync/snapshot.h"
 #include "schema/databases/database_job.h"
 #include "tables/existing_copy.h"
+#include "tables/table_dependents.h"
 
 #define ANNOUNCE_MS (2 * REPORT_FRESH_MS)
 #define MOST_DOUBLINGS 6		/* of quorum.resync_after, between failed attempts */
@@ -427,14 +428,45 @@ resync_run(void)
 	/* One that only finishes an interrupted copy does not count for the limit of one a day. */
 	peers.donors.before_commit = runs_request || failure.index == 0 ? NULL : record_resync;
 	publish(runs_request ? "requested resync is running" : "automatic resync is running", false);
+	table_dependents_begin_attempt(peers.donors.may_drop_local_objects);
 	return snapshot_copy(&peers.donors);
+}
+
+/*
+ * Such a node does nothing else until it has copied the tables.  So the attempt also answers a request, which
+ * may be what lets it pass a local object.
+ */
+bool
+resync_catch_up(void)
+{
+	ResyncRequest request = {0};
+
+	runs_request = resync_request_is_pending();
+	if (runs_request)
+		request = resync_request_get();
+	table_dependents_begin_attempt(request.may_drop_local_objects);
+	if (!snapshot_copy(NULL))
+		return false;
+
+	/* Another donor may have been chosen than the one that was asked for. */
+	runs_request &= request.donor_id == 0;
+	resync_report_success();
+	return true;
+}
+
+void
+resync_after_catch_up_error(int sqlerrcode, const char *text)
+{
+	if (runs_request && !snapshot_tries_another_way())
+		resync_request_finish(sqlerrcode, text);
+	runs_request = false;
 }
 
 void
 resync_report_success(void)
 {
 	if (runs_request)
-		resync_request_finish(0, "");
+		resync_request_finish(0, table_dependents_dropped());
 	runs_request = false;
 	other_ways = 0;
 }

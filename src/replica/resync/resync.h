@@ -31,6 +31,10 @@ extern bool resync_run(void);
 extern void resync_report_success(void);
 extern void resync_after_error(int sqlerrcode, const char *text);
 
+/* The same for a node that lacks the log (snapshot_is_due()). */
+extern bool resync_catch_up(void);
+extern void resync_after_catch_up_error(int sqlerrcode, const char *text);
+
 /* Is a healthy donor in contact?  donor_id 0: any.  For any process. */
 extern bool resync_has_donor(uint32 donor_id);
 

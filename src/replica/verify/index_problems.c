@@ -26,11 +26,13 @@
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
+#include "ipc/node_problems.h"
 #include "ipc/turn.h"
 #include "replica/verify/findings.h"
 #include "replica/verify/index_problems.h"
 #include "tables/index_damage.h"
 #include "tables/index_notes.h"
+#include "tables/namesakes.h"
 
 /* Lists of OIDs. */
 typedef struct Findings
@@ -209,9 +211,11 @@ index_problems_look(void)
 		finding_set(FINDING_INDEX_MISSING, NULL);
 		finding_set(FINDING_INDEX_INVALID, NULL);
 		finding_set(FINDING_INDEX_UNCHECKED, NULL);
+		node_problem_clear(PROBLEM_TABLE_SET_ASIDE);
 		return;
 	}
 	worker_begin_transaction();
 	index_problems_find();
+	node_problem_set_or_clear(PROBLEM_TABLE_SET_ASIDE, namesakes_describe());
 	worker_commit_transaction();
 }

@@ -71,6 +71,7 @@ typedef struct LocalObject
 {
 	ObjectAddress address;
 	char	   *description;
+	bool		is_shared;		/* a part of a marked table, which the resync restores */
 } LocalObject;
 
 typedef struct Rebuild
@@ -166,13 +167,14 @@ list_local_objects(const char *schema_name)
 
 	for (int i = 0; i < list_length(found); i += 3)
 	{
-		LocalObject *local = palloc(sizeof(LocalObject));
+		LocalObject *local = palloc0(sizeof(LocalObject));
 
 		local->address = address_at(found, i);
 		local->address.objectSubId = atoi(list_nth(found, i + 2));
 		if (!is_local(&local->address, schema_name))
 			continue;
 		local->description = getObjectDescription(&local->address, true);
+		local->is_shared = local->description != NULL && ddl_is_shared_part(local->address.classId, local->address.objectId);
 		if (local->description != NULL)
 			locals = lappend(locals, local);
 	}
@@ -188,7 +190,7 @@ list_local_rows(void)
 
 	foreach(cell, local_rows_nonempty_tables())
 	{
-		LocalObject *local = palloc(sizeof(LocalObject));
+		LocalObject *local = palloc0(sizeof(LocalObject));
 
 		ObjectAddressSet(local->address, RelationRelationId, lfirst_oid(cell));
 		local->description = psprintf("rows of %s", getObjectDescription(&local->address, false));
@@ -226,7 +228,7 @@ report_dropped(const List *locals, bool is_allowed)
 	{
 		const LocalObject *local = lfirst(cell);
 
-		if (still_exists(&local->address))
+		if (local->is_shared || still_exists(&local->address))
 			continue;
 		if (!is_allowed)
 			appendStringInfo(&refused, "%s%s", refused.len > 0 ? ", " : "", local->description);

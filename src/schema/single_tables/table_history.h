@@ -1,10 +1,14 @@
 /*
  * table_history.h
- *	  The history of DDL on marked tables, in quorum.table_ddl.
+ *	  The history of marked tables, in quorum.table_ddl: their markings, and their DDL.
  *
- * Each node stores a statement's record in the transaction that runs the statement.  A resync replays
- * the donor's records that its own node lacks (replica/resync/missed_ddl.c).  It can thus alter a table
- * in place, and keep the local objects that depend on it.
+ * Each node adds a row in the transaction that marks or changes a table.  A resync replays the donor's rows
+ * that its own node has missed (replica/resync/missed_ddl.c), and then takes over the donor's history.
+ *
+ * The statements of one table form a chain: each row names the one before it.  The end of the chain is the
+ * version of this node's definition, so it is kept as long as the table is replicated.  Apart from that only
+ * the last TABLE_HISTORY_LENGTH changes are kept.  Markings are not in the chain, because a node whose
+ * extension was older than 1.4 has no row for them.
  */
 #ifndef QUORUM_TABLE_HISTORY_H
 #define QUORUM_TABLE_HISTORY_H
@@ -13,13 +17,44 @@
 
 #include "schema/common/ddl_record.h"
 
-/* False until this node's extension has been updated to 1.4. */
+#define TABLE_HISTORY_LENGTH 10000
+
+/* The columns of quorum.table_ddl, as this query returns them. */
+#define TABLE_HISTORY_COLUMNS 8
+#define TABLE_HISTORY_QUERY \
+	"SELECT change_id, table_id, previous, place, origin_node, statement, log_format," \
+	" pg_catalog.encode(record, 'hex') FROM quorum.table_ddl ORDER BY place, change_id"
+
+typedef struct HistoryRow
+{
+	uint64		change_id;		/* 0 for a marking */
+	uint64		table_id;
+	uint64		previous;		/* change_id of the table's statement before this one; 0 if none */
+	int64		place;
+	uint32		origin_node;
+	const char *statement;
+	int			log_format;
+	StringInfoData record;		/* a write set operation, followed by its CRC32C */
+} HistoryRow;
+
+/* False until this node's extension has been updated to 1.4.  The second function raises an error then. */
 extern bool table_history_exists(void);
+extern void table_history_require(void);
 
 extern void table_history_store(const DdlRecord *record, uint32 origin_node);
-extern bool table_history_has(uint64 change_id);
 
-/* Reads the columns log_format and record, the latter in hexadecimal.  They may come from a peer. */
-extern void table_history_read(int log_format, const char *hex, DdlRecord *record);
+/* After a table has become active.  Does nothing unless it is a marked table. */
+extern void table_history_store_marking(uint64 table_id);
+
+/* The change_id of the table's last statement on this node; 0 if none. */
+extern uint64 table_history_version(uint64 table_id);
+
+/* Makes the history that of another node (HistoryRow *); NIL empties it. */
+extern void table_history_replace(const List *rows);
+
+/* These validate what they read, because it comes from a peer.  The first takes a row of TABLE_HISTORY_QUERY. */
+extern HistoryRow *table_history_parse(char *const *columns);
+extern void table_history_read_statement(const HistoryRow *row, DdlRecord *record);
+extern char *table_history_read_marking(const HistoryRow *row, DdlTable *table);	/* returns the definition */
 
 #endif							/* QUORUM_TABLE_HISTORY_H */

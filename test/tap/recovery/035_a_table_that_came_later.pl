@@ -40,6 +40,6 @@ QuorumCluster::wait_until('the node to be a voter', sub {
 	$cluster->wait_for_leader->query("SELECT is_voter FROM quorum.nodes WHERE node_name = '$name'")->{rows} eq 't' }, 90);
 delete $victim->{outside};
 $cluster->assert_same_digest($_, "it has the cluster's: $_") foreach qw(main late);
-my ($aside) = slurp_file($victim->logfile) =~ /WARNING:  local table "public\.late" was moved to schema (\w+)/;
+my ($aside) = slurp_file($victim->logfile) =~ /WARNING:  the rows of local table public\.late were saved in (\w+)/;
 is($victim->sql("SELECT id FROM $aside.late"), '42', 'and its own, where the log says');
 done_testing();

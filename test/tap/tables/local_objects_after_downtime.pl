@@ -1,0 +1,198 @@
+# Tier: extra
+# A node that was down keeps the local objects of its marked tables, or names them in quorum.problems and waits.
+# It first catches up from the log, and then by a resync.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+# The test edits the history, to prune and to damage it.
+my $conf = "fsync = off\nallow_system_table_mods = on\nquorum.log_keep_size = 16MB\nquorum.log_retention_size = 32MB\n";
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => $conf);
+$cluster->wait_for_newest_log_format;
+my $first = $cluster->wait_for_leader;
+my ($second, $away) = $cluster->followers;
+
+sub migrate { my @statements = @_; $first->sql($_, timeout => 60) foreach @statements; return; }
+
+# The way to change a table up to release 1.3.
+sub mark_again
+{
+	my ($table, $change) = @_;
+	migrate("SELECT quorum.unreplicate('$table')", $change);
+	$cluster->wait_applied;
+	$second->sql("DROP TABLE $table");
+	$first->replicate($table);
+	return;
+}
+
+sub reports
+{
+	my ($problem, $expected, $name) = @_;
+	my $detail = '';
+	my $query = "SELECT detail FROM quorum.problems WHERE problem = '$problem' AND node_name = '" . $away->name . "'";
+	QuorumCluster::wait_until($name, sub { ($detail = $first->sql($query)) =~ $expected }, 60,
+		sub { "$detail; " . ($away->status('last_error') // '') });
+	return pass($name);
+}
+
+# A reload makes the node retry at once.
+sub unblock { my ($sql) = @_; $away->sql("SET default_transaction_read_only = off; $sql"); $away->reload; return; }
+
+sub catch_up
+{
+	my $chosen = $first->status('chosen_index');
+	QuorumCluster::wait_until('the node to catch up', sub { ($away->status('applied_index') || 0) >= $chosen }, 60,
+		sub { $away->status('last_error') // '' });
+	return;
+}
+
+sub shared_parts
+{
+	my ($node, $table) = @_;
+	return $node->sql(qq{SELECT quorum.table_shape('$table'),
+		(SELECT array_agg(conname || pg_get_constraintdef(oid) ORDER BY conname) FROM pg_constraint WHERE conrelid = '$table'::regclass),
+		(SELECT array_agg(pg_get_expr(adbin, adrelid) ORDER BY adnum) FROM pg_attrdef WHERE adrelid = '$table'::regclass)})
+	  . $node->digest($table);
+}
+
+sub same_table { my ($table, $name) = @_; return is(shared_parts($away, $table), shared_parts($first, $table), $name); }
+
+$_->sql('CREATE ROLE owner') foreach $cluster->nodes;
+migrate(<<'SQL');
+CREATE TABLE price (id int PRIMARY KEY, cents int, old int, size int DEFAULT 1 CHECK (size > 0));
+INSERT INTO price VALUES (1, 100);
+CREATE TABLE account (id int PRIMARY KEY, mail text, old int, n int); INSERT INTO account VALUES (1, 'a');
+CREATE TABLE gone (id int PRIMARY KEY); CREATE TABLE gap (id int PRIMARY KEY, v int);
+CREATE TABLE filler (id int PRIMARY KEY, t text); ALTER TABLE filler ALTER t SET STORAGE EXTERNAL;
+SQL
+$first->replicate(qw(price account gone gap filler));
+$cluster->wait_applied;
+$away->sql(<<'SQL');
+CREATE ROLE clerk; GRANT SELECT ON price TO clerk; CREATE POLICY cheap ON price USING (cents < 500);
+CREATE VIEW offer AS SELECT cents FROM price; CREATE INDEX by_cents ON price (cents);
+CREATE TABLE orders (price int REFERENCES price); INSERT INTO orders VALUES (1);
+CREATE VIEW mails AS SELECT mail FROM account; CREATE VIEW olds AS SELECT old FROM account;
+CREATE TABLE rate (id int PRIMARY KEY, v int); INSERT INTO rate VALUES (1, 7), (2, 8); CREATE VIEW rates AS TABLE rate;
+GRANT SELECT ON rate TO clerk;
+CREATE TABLE taken (name text PRIMARY KEY); INSERT INTO taken VALUES ('mine'); CREATE VIEW mine AS TABLE taken;
+SQL
+my $kept = q{SELECT (TABLE offer), to_regclass('by_cents'), has_table_privilege('clerk', 'price', 'SELECT'),
+	(SELECT polname FROM pg_policy WHERE polrelid = 'price'::regclass),
+	(SELECT confrelid::regclass FROM pg_constraint WHERE conrelid = 'orders'::regclass AND convalidated)};
+my $aside = q{SELECT string_agg(oid::regclass::text, ' ') FROM pg_class
+	WHERE relkind = 'r' AND relnamespace::regnamespace::text ~ '^set_aside' AND relname = };
+
+# ---- from the log
+$away->stop;
+mark_again('price', q{ALTER TABLE price DROP old, ALTER id TYPE bigint, ALTER size SET DEFAULT 2, ADD number serial UNIQUE,
+	DROP CONSTRAINT price_size_check, ADD CHECK (size > 0 AND size < 9), ADD twice int GENERATED ALWAYS AS (size * 2) STORED,
+	ADD own int GENERATED ALWAYS AS IDENTITY; ALTER INDEX price_pkey RENAME TO price_key; UPDATE price SET cents = 200});
+migrate('CREATE TABLE taken (id int PRIMARY KEY)', q{SELECT quorum.replicate('taken')}, 'ALTER TABLE account DROP old');
+$away->start;
+reports('local_object_blocks', qr/public.taken has its name, and has view public.mine/, 'another table of that name is not moved away from its view');
+unblock('ALTER TABLE taken RENAME TO my_table');
+reports('local_object_blocks', qr/view (public\.)?olds depends on column old/, 'a view that blocks DROP COLUMN is named');
+unblock('DROP VIEW olds');
+catch_up();
+reports('local_object_blocks', qr/^$/, 'the node resumes when the object is gone');
+same_table('price', 'a table that was marked again is altered in place');
+is($away->sql($kept), '200|by_cents|t|cheap|price', 'its view has the current rows, and its other local objects are kept');
+is($away->sql('SELECT cents FROM ' . $away->sql("$aside 'price'")), '100', 'its old rows are saved');
+is($away->sql('TABLE mine'), 'mine', 'the renamed table keeps its view');
+reports('table_set_aside', qr/schema set_aside_\d+/, 'saved rows are reported');
+
+$away->sql(q{CREATE TABLE busy AS SELECT 'mine' AS name; CREATE VIEW busies AS TABLE busy});
+$away->stop;
+migrate('CREATE TABLE busy (id int PRIMARY KEY)', q{SELECT quorum.replicate('busy')});
+$away->start;
+reports('local_object_blocks', qr/view public.busies/, 'the node waits again');
+like($away->query('SELECT quorum.resync(drop_local_objects => true)', timeout => 60)->{stderr},
+	qr/WARNING: .*dropped local objects: view public.busies$/m, 'drop_local_objects gets past that entry');
+is($away->sql('TABLE ' . $away->sql("$aside 'busy'")), 'mine', 'and keeps the rows of the local table');
+
+# ---- by a resync
+migrate('CREATE SCHEMA shared; CREATE FUNCTION shared.one() RETURNS int RETURN 1', q{SELECT quorum.replicate_schema('shared')},
+	'CREATE TABLE counted (id int PRIMARY KEY, n int DEFAULT shared.one())', q{SELECT quorum.replicate('counted')});
+migrate('ALTER TABLE account RENAME n TO m', 'ALTER TABLE account RENAME m TO n', 'ALTER TABLE account ADD extra int');
+$cluster->wait_applied;
+$away->sql(<<'SQL');
+CREATE VIEW numbers AS SELECT n FROM account; CREATE VIEW more_numbers AS TABLE numbers;
+CREATE VIEW gones AS TABLE gone; CREATE VIEW gaps AS SELECT v FROM gap;
+CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1); CREATE VIEW lates AS TABLE late;
+DELETE FROM quorum.table_ddl WHERE statement !~ 'ADD extra';
+SQL
+my $applied = $away->status('applied_index');
+$away->stop;
+migrate('CREATE TABLE plan (id int PRIMARY KEY); CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1)',
+	'CREATE TABLE rate (id int PRIMARY KEY, v int); INSERT INTO rate VALUES (1, 1); ALTER TABLE rate OWNER TO owner');
+$first->replicate(qw(plan late rate));
+migrate('ALTER TABLE account ADD plan int REFERENCES plan', 'ALTER TABLE plan RENAME TO tariff',
+	'ALTER TABLE account RENAME mail TO email', 'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE account RENAME TO customer',
+	'DROP TABLE gone CASCADE', 'ALTER TABLE gap ADD CHECK (v > 0)', 'ALTER TABLE gap RENAME TO bridge', 'INSERT INTO bridge VALUES (1, 5)');
+migrate('CREATE OR REPLACE FUNCTION shared.one() RETURNS int RETURN 2 - 1');
+mark_again('price', 'ALTER TABLE price ADD note text; UPDATE price SET cents = 300');
+$_->sql(q{DELETE FROM quorum.table_ddl WHERE statement ~ 'ADD CHECK'}) foreach $first, $second;
+QuorumCluster::wait_until('the log to be compacted', sub {
+	migrate(q{INSERT INTO filler SELECT i, repeat('x', 1000000) FROM generate_series(1, 4) AS i; DELETE FROM filler});
+	return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $applied + 1 } $first, $second;
+}, 120);
+
+# They could still send the entries that they have in memory.
+$_->restart foreach $first, $second;
+$cluster->wait_for_leader;
+$away->start;
+reports('local_object_blocks', qr/view (public\.)?numbers depends on column "n"/, 'a resync waits for a view that blocks a new type');
+$away->refuses('a plain resync() does not drop it', 'SELECT quorum.resync()', '2BP01', qr/numbers.*drop_local_objects/);
+my $result = $away->query('SELECT quorum.resync(drop_local_objects => true)', timeout => 60);
+ok($result->{ok}, 'drop_local_objects gets past it') or diag($result->{stderr});
+like($result->{stderr}, qr/dropped local objects: view public.numbers, view public.more_numbers, view public.gones$/m,
+	'and names what it has dropped');
+catch_up();
+same_table($_, "$_ has the donor's definition and rows") foreach qw(customer tariff price bridge late counted);
+is($away->sql('TABLE mails'), 'a', 'the view of a renamed column is kept');
+is($away->sql($kept), '300|by_cents|t|cheap|price', 'so are the local objects of a table that was marked again');
+is($away->sql('TABLE gaps'), '5', 'and of a table whose history has a gap');
+is($away->sql('TABLE rates'), '1|1', "the view of an own copy has the cluster's rows");
+is($away->sql('TABLE ' . $away->sql("$aside 'rate'")), "1|7\n2|8", 'and the rows that differed are saved');
+is($away->sql(q{SELECT tableowner, has_table_privilege('clerk', 'rate', 'SELECT') FROM pg_tables WHERE schemaname = 'public' AND tablename = 'rate'}),
+	'owner|t', 'a new owner does not revoke local privileges');
+is($away->sql("SELECT (TABLE lates), ($aside 'late')"), '1|', 'an equal copy is accepted');
+is($away->sql(q{SELECT to_regclass('gone')}), '', 'a dropped table is gone');
+reports('local_object_blocks', qr/^$/, 'the problem is cleared');
+
+# ---- the history
+my $history = 'SELECT array_agg((table_id, change_id, previous)::text ORDER BY table_id, place) FROM quorum.table_ddl';
+is($away->sql($history), $first->sql($history), "the node has the donor's history");
+$first = $cluster->wait_for_leader;
+($second, $away) = $cluster->followers;
+my $damage = q{UPDATE quorum.table_ddl SET record = set_byte(record, 20, get_byte(record, 20) # 1) WHERE statement ~ 'TO bridge'};
+my $resync = "SELECT quorum.resync('" . $first->name . "')";
+$first->sql($damage);
+$away->refuses('a damaged record is refused', $resync, 'XX001', qr/history of DDL is damaged/);
+$first->sql("$damage; UPDATE quorum.table_ddl SET log_format = log_format + 100");
+$away->refuses('so is one of a later release', $resync, '0A000', qr/unsupported format/);
+$first->sql('UPDATE quorum.table_ddl SET log_format = log_format - 100');
+
+my $new = $cluster->add_instance('n4', conf => $conf);
+$new->sql('CREATE TABLE bridge (id int PRIMARY KEY, v int CHECK (v > 0)); CREATE VIEW gaps AS SELECT v FROM bridge;
+	CREATE TABLE gone (id int PRIMARY KEY); CREATE TABLE account AS SELECT 42');
+$cluster->join_node($new, $first);
+migrate('ALTER TABLE bridge ADD w int');
+$cluster->wait_applied;
+is($new->sql('SELECT (TABLE gaps), (TABLE account), (SELECT count(*) FROM gone)'), '5|42|0', 'a server that joins keeps its own tables');
+is($new->sql($history), $first->sql($history), 'and continues the history');
+
+$new->sql(q{UPDATE quorum.table_ddl SET place = place + 10000 WHERE statement ~ 'ADD w'});
+migrate('ALTER TABLE bridge DROP w');
+$cluster->wait_applied;
+is($new->sql(q{SELECT string_agg(substring(statement FROM '\w+ \w+$'), ', ' ORDER BY place) FROM quorum.table_ddl}),
+	'TO tariff, TO customer, w int, DROP w', 'of old changes only the last one of each table is kept');
+$new->sql('SELECT quorum.leave_cluster()', timeout => 60);
+$new->{outside} = 1;
+is($new->sql('SELECT count(*) FROM quorum.table_ddl'), '0', 'a node that leaves forgets the history');
+
+done_testing();
