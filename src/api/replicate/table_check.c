@@ -5,7 +5,7 @@
  * Runs in the client backend that executes quorum.replicate(), with the table locked.  Must never accept a table of which some change
  * would not reach the log, or would not have the same effect on every node.
  *
- * Takes no locks beyond the caller's on the table, but ACCESS SHARE on catalogs.
+ * Takes no locks beyond the caller's on the table, but ACCESS SHARE on catalogs and on referenced tables.
  */
 #include "postgres.h"
 
@@ -23,6 +23,7 @@
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -38,6 +39,7 @@
 #include "log/rows/object_names.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/single_tables/table_ddl.h"
+#include "transaction/capture/certified_keys.h"
 
 #define SCHEMA_HINT "Keep it in a schema of its own, and call quorum.replicate_schema() for that schema."
 
@@ -248,23 +250,32 @@ check_foreign_keys(Relation relation, const List *marked)
 {
 	List	   *foreign_keys = copyObject(RelationGetFKeyList(relation));	/* a query may free the original */
 	ListCell   *cell;
-	Oid			types[1] = {OIDOID};
-	Datum		values[1];
-	StringInfoData dependents;
 
 	foreach(cell, foreign_keys)
 	{
 		ForeignKeyCacheInfo *foreign_key = lfirst_node(ForeignKeyCacheInfo, cell);
+		const ReplicatedTable *referenced;
 
-		values[0] = ObjectIdGetDatum(foreign_key->confrelid);
-		if (list_member_oid(marked, foreign_key->confrelid) ||
-			internal_query_value("SELECT 1 FROM quorum.replicated_table WHERE relation = $1::regclass AND state = 'a'",
-								 1, types, values) != NULL)
+		if (list_member_oid(marked, foreign_key->confrelid))
+			continue;
+
+		/* The definition names that table and its key, so DDL on it must conflict with this transaction. */
+		LockRelationOid(foreign_key->confrelid, AccessShareLock);
+		certified_keys_note_table(foreign_key->confrelid);
+		referenced = replicated_table_by_relid(foreign_key->confrelid);
+		if (referenced != NULL && referenced->state == REPLICATED_TABLE_ACTIVE)
 			continue;
 		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation,
 			   psprintf("The table references table \"%s\", which is not replicated.", get_rel_name(foreign_key->confrelid)),
 			   "Replicate the referenced table first, or both with quorum.replicate_tables().");
 	}
+}
+
+static void
+warn_of_local_references(Relation relation, const List *marked)
+{
+	StringInfoData dependents;
+	ListCell   *cell;
 
 	initStringInfo(&dependents);
 	foreach(cell, internal_query_oids(psprintf("SELECT conrelid FROM pg_constraint WHERE confrelid = %u AND contype = 'f' "
@@ -290,6 +301,7 @@ check_table_is_replicable(Relation relation, const List *marked)
 	check_columns(relation);
 	check_rules_and_triggers(relation);
 	check_foreign_keys(relation, marked);
+	warn_of_local_references(relation, marked);
 }
 
 char *
@@ -315,14 +327,11 @@ check_altered_table(Oid relid)
 {
 	Relation	relation = table_open(relid, AccessShareLock);
 	ErrorContextCallback on_error = {error_context_stack, explain_commit_check, get_rel_name(relid)};
-	ListCell   *cell;
 
 	error_context_stack = &on_error;
 	check_indexes(relation);
 	check_columns(relation);
-	foreach(cell, copyObject(RelationGetFKeyList(relation)))
-		if (replicated_table_by_relid(lfirst_node(ForeignKeyCacheInfo, cell)->confrelid) == NULL)
-			refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation, "The table references a table which is not replicated.", NULL);
+	check_foreign_keys(relation, NIL);
 	error_context_stack = on_error.previous;
 	table_close(relation, NoLock);
 }

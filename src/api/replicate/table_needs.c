@@ -5,8 +5,8 @@
  * PostgreSQL does not lock them: a concurrent CREATE TABLE and DROP TYPE can leave a table without
  * its type.
  *
- * Must never lock a replicated table, because the apply worker might have to wait for it.  That is
- * not needed either, since only the log changes such a table.
+ * Must never lock a replicated table, because the apply worker might have to wait for it.  The
+ * ones that foreign keys reference are locked and certified by table_check.c.
  *
  * Locks: SHARE on types, which blocks new enum labels; ACCESS SHARE on all other objects.
  */

@@ -684,6 +684,7 @@ static const Catalog marked_table_parts[] = {
 	{AttributeRelationId,
 		PROPERTIES(PRINTED("position", "attnum", print_rank),
 				   PRINTED("type", NULL, print_column_type),
+				   {"value in existing rows", "attmissingval", DEFINITION_FILL, .print = print_missing_value},
 				   PRINTED("collation", "attcollation", print_collation),
 				   PLAIN("not null", "attnotnull"),
 				   PLAIN("generated", "attgenerated"),

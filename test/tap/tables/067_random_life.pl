@@ -2,6 +2,7 @@
 # LIFE_SECONDS=n (10), SEED=n for the same lots again; `make random-life` runs ten minutes.
 use strict;
 use warnings;
+use Fcntl qw(:flock);
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use POSIX ();
@@ -49,9 +50,40 @@ sub note_answer
 	return;
 }
 
+# A local object that appears or vanishes between a migration's confirmation and its commit makes that node
+# wait for its administrator, as it does on a node that was down.  So migrations exclude other DDL here.
+# The lock lasts as long as the returned handle.
+sub lock_for_ddl
+{
+	my ($mode) = @_;
+	open(my $handle, '>>', "$PostgreSQL::Test::Utils::tmp_check/ddl.lock") or die "ddl.lock: $!";
+	flock($handle, $mode) or die "flock: $!";
+	return $handle;
+}
+
+sub run_statement
+{
+	my ($node, $session, $sql) = @_;
+	return $session->query($sql) if $sql !~ /^(?:ALTER|CREATE|DROP) /;
+	my $may_migrate = $sql =~ /^(?:ALTER TABLE|CREATE UNIQUE|DROP TABLE .* CASCADE)/;
+	my $lock = lock_for_ddl($may_migrate ? LOCK_EX : LOCK_SH);
+	my $answer = $session->query($sql);
+	if ($may_migrate && $answer =~ /^(?:00000|08007|57014)/)
+	{
+		foreach my $other (grep { $_ != $node } @nodes)
+		{
+			my $reader = WireClient->new($other);
+			$reader->query(q{SET statement_timeout = '10s'; TABLE secret.wages});    # waits until the node has applied it
+			$reader->close;
+		}
+	}
+	return $answer;
+}
+
 sub deploy
 {
 	my ($role) = @_;
+	my $lock = lock_for_ddl(LOCK_SH);
 	foreach my $node (@nodes)
 	{
 		my $session = WireClient->new($node, user => $role);
@@ -76,7 +108,7 @@ sub live
 		foreach (1 .. 1 + RandomLife::lot(15))
 		{
 			my $sql = $next_statement->($life);
-			my $answer = $session->query($sql);
+			my $answer = run_statement($node, $session, $sql);
 			note_answer($diary, $node, $sql, $answer, $session);
 			$answer = $session->query('ROLLBACK') if $answer !~ /I$/;
 			last if $answer =~ /lost$/ || time() >= $until;

@@ -6,8 +6,10 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
+use WireClient;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.election_timeout = 10s\n");
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
+	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 200ms\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 
@@ -136,6 +138,18 @@ $n1->refuses('a conversion that orphans local rows', 'ALTER TABLE parent ALTER i
 migrate($n1, 'ALTER TABLE parent ALTER id TYPE bigint USING twice(id) - 1');
 $cluster->wait_applied;
 is($n2->sql(q{SELECT convalidated FROM pg_constraint WHERE conname = 'child_id_fkey'}), 't', 'another keeps the key valid');
+
+# ---- marking and DDL
+
+migrate($n1, q{RESET ROLE; CREATE TABLE fresh (id serial PRIMARY KEY); SELECT quorum.replicate('fresh');
+	INSERT INTO fresh DEFAULT VALUES; ALTER TABLE fresh ADD n int DEFAULT 4; CREATE UNIQUE INDEX ON fresh (n)});
+all_show('TABLE fresh', '1|4', 'a table is created, marked and altered in one transaction');
+$n2->sql('CREATE TABLE late (id int PRIMARY KEY REFERENCES fresh)');
+my $marking = WireClient->new($n2);
+is($marking->query(q{BEGIN; SELECT quorum.replicate('late')}), '00000 T', 'a table with a foreign key is being marked');
+$n1->sql('ALTER TABLE fresh RENAME TO stale', timeout => 90);
+like($marking->query('COMMIT'), qr/^40001/, 'and fails if the referenced table is renamed meanwhile');
+$n1->sql('DROP TABLE stale CASCADE');
 
 # ---- copies as older releases took them over: other defaults, other names, and the leftover of a failed index
 
