@@ -25,7 +25,7 @@ help:
 	@echo 'make, make install   build and install the extension for PG_CONFIG=$(PG_CONFIG); also uninstall, clean'
 	@echo 'make installcheck    SQL tests against a running server that preloads pg_quorum'
 	@echo 'make deb             Debian packages, in build/deb/'
-	@echo 'make demo            three local nodes: a migration, a lock and a failover; make demo-stop ends them'
+	@echo 'make demo            both set-ups on local servers, with a lost majority and a failover; make demo-stop ends them'
 	@echo 'make check           the test suite, about 15 minutes; ONLY="unit tap" selects from its phases:'
 	@test/run/phase --list quick | $(LIST)
 	@echo 'make check-long      the slow tests, hours; ONLY selects from:'

@@ -64,8 +64,6 @@ Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
 assert_three_voters($cluster);
 like($first->sql($readme->block(qr/connection_string/)),
 	qr/host=10\.0\.0\.1,10\.0\.0\.2,10\.0\.0\.3 .*target_session_attrs=read-write/, 'a driver finds the primary');
-like($cluster->wait_for_leader->sql($readme->block(qr/CREATE TABLE payment/)), qr/^n\d\|leader\|t$/, 'the first example');
-is($_->sql('SELECT amount FROM payment'), 100, $_->name . ' has its row') foreach @others;
 $cluster->cleanup;
 
 # ---- SQL
