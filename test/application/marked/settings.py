@@ -1,0 +1,5 @@
+"""libpq's environment names the server.  The test appends the settings of docs/MARKED-TABLES.md."""
+SECRET_KEY = "test"
+INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "catalog", "billing"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres"}}
+DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
