@@ -8,6 +8,7 @@
  */
 #include "postgres.h"
 
+#include "access/parallel.h"
 #include "access/xact.h"
 #include "tcop/pquery.h"
 #include "utils/memutils.h"
@@ -121,10 +122,12 @@ snapshot_mark_covered(Snapshot snapshot)
 	mark(snapshot, MARK_COVERED);
 }
 
+/* RestoreSnapshot() leaves the field uninitialized, so it means nothing in a parallel worker. */
 bool
 snapshot_is_covered(Snapshot snapshot)
 {
-	return snapshot->snapshot_type == SNAPSHOT_MVCC && (snapshot->speculativeToken & MARK_COVERED) != 0;
+	return !IsParallelWorker() && snapshot->snapshot_type == SNAPSHOT_MVCC &&
+		(snapshot->speculativeToken & MARK_COVERED) != 0;
 }
 
 bool

@@ -117,6 +117,7 @@ begins_snapshot(void)
 pg_attribute_hot void
 statement_forget_barrier(void)
 {
+	read_scope_begin_statement();
 	has_waited = has_waited_late = false;
 	if (shape != 0 && begins_snapshot())
 		shape = 0;
@@ -307,8 +308,12 @@ late_barrier_query(QueryDesc *query)
 
 	if (query_read_scope(query) == READS_NOTHING)
 	{
-		/* This is the last chance to renew the snapshot for the STABLE functions that it calls. */
-		if (can_be_renewed(query) && plan_may_read_late(query->plannedstmt) && wait_once())
+		/*
+		 * This is the last chance to renew the snapshot for the STABLE functions that it calls.  A
+		 * plain INSERT waits too, because its caller may catch a unique violation.
+		 */
+		if (can_be_renewed(query) &&
+			(plan_names_replicated_table(query->plannedstmt) || plan_may_read_late(query->plannedstmt)) && wait_once())
 			renew_after_wait(query);
 		return;
 	}

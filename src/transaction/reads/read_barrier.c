@@ -274,12 +274,14 @@ is_first_in_procedure(void)
 
 /*
  * Must the first statement of a transaction with one snapshot wait, whatever it reads?  Later ones
- * may read replicated tables.
+ * may read replicated tables.  They get 40001 if it did not wait, which programs written for
+ * release 1.3 do not expect; so only servers with quorum.independent take that risk.
  */
 static bool
 first_statement_always_waits(void)
 {
-	return quorum_read_consistency == READ_LINEARIZABLE && !barrier_is_deferred();
+	return quorum_read_consistency == READ_LINEARIZABLE &&
+		(!barrier_is_deferred() || (IsTransactionBlock() && !quorum_independent));
 }
 
 /* ---- hooks ---- */

@@ -26,6 +26,8 @@ typedef enum ReadScope
 /* Tables or large objects. */
 extern bool replicated_data_exists(void);
 
+extern void read_scope_begin_statement(void);
+
 /* Are only single tables replicated, so that a statement may start without a barrier (late_barrier.h)? */
 extern bool barrier_is_deferred(void);
 
@@ -38,7 +40,10 @@ extern ReadScope query_read_scope(const QueryDesc *query);
 /* In itself, not in a function or trigger. */
 extern bool plan_reads_replicated_table(const PlannedStmt *plan);
 
-/* The same for a utility statement; what it runs through the executor is looked at there. */
+/* Also as the target of a plain INSERT. */
+extern bool plan_names_replicated_table(const PlannedStmt *plan);
+
+/* Does a utility statement read one?  What it runs through the executor is looked at there. */
 extern bool utility_needs_read_barrier(Node *statement);
 
 /* Those that only start a query: the barrier is at its start. */

@@ -195,6 +195,7 @@ function_may_read(Oid function, uint32 flags)
 	Form_pg_proc form;
 	char	   *source = NULL;
 	bool		is_null;
+	bool		runs_given_query;
 
 	if (function_is_trusted(GetSysCacheHashValue1(PROCOID, ObjectIdGetDatum(function))) ||
 		!HeapTupleIsValid(tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function))))
@@ -204,10 +205,13 @@ function_may_read(Oid function, uint32 flags)
 		flags |= FIXED_HERE;
 	if (form->prolang != ClanguageId && form->prolang != INTERNALlanguageId)
 		source = TextDatumGetCString(SysCacheGetAttr(PROCOID, tuple, Anum_pg_proc_prosrc, &is_null));
+
+	/* A guess that fits crosstab() and connectby(). */
+	runs_given_query = form->prolang == ClanguageId && form->proretset && form->provolatile == PROVOLATILE_STABLE;
 	ReleaseSysCache(tuple);
 
 	/* Aggregates, and bodies in standard SQL, have dependencies in place of a text. */
-	return (source != NULL && text_may_read(source, strlen(source), flags)) ||
+	return runs_given_query || (source != NULL && text_may_read(source, strlen(source), flags)) ||
 		dependency_may_read(ProcedureRelationId, function, flags);
 }
 

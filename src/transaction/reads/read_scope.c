@@ -57,11 +57,20 @@ replicated_data_exists(void)
 	return replicated_tables_exist() || database_capture_is_complete();
 }
 
+/* The setting at the statement's start.  If a function turns it off, it is too late to wait first. */
+static bool may_defer = true;
+
+pg_attribute_hot void
+read_scope_begin_statement(void)
+{
+	may_defer = quorum_defer_read_barrier;
+}
+
 /* A replicated schema has functions and definitions that the log may change, so no code there is known to be local. */
 pg_attribute_hot bool
 barrier_is_deferred(void)
 {
-	return quorum_defer_read_barrier && !replicated_schemas_exist() && !database_capture_is_complete() && replicated_tables_exist();
+	return may_defer && !replicated_schemas_exist() && !database_capture_is_complete() && replicated_tables_exist();
 }
 
 /* ---- functions ---- */
@@ -275,7 +284,7 @@ depends_on_replicated_definition(const PlannedStmt *plan)
 	return has_only_views;
 }
 
-pg_attribute_hot static bool
+pg_attribute_hot bool
 plan_names_replicated_table(const PlannedStmt *plan)
 {
 	ListCell   *cell;

@@ -37,6 +37,10 @@ $node->sql(qq{
 	CREATE VIEW through_stable AS SELECT stable_read() FROM own WHERE id = 1;
 	CREATE FUNCTION reads_view() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (TABLE through_stable); END';
 	CREATE FUNCTION locks_first() RETURNS int LANGUAGE plpgsql AS 'BEGIN LOCK marked; RETURN ($one); END';
+	CREATE FUNCTION undeferred() RETURNS int LANGUAGE plpgsql SET quorum.defer_read_barrier = off AS 'BEGIN RETURN ($one); END';
+	CREATE FUNCTION is_taken(wanted int) RETURNS bool LANGUAGE plpgsql
+		AS 'BEGIN INSERT INTO marked VALUES (wanted, 0); RETURN false; EXCEPTION WHEN unique_violation THEN RETURN true; END';
+	CREATE EXTENSION tablefunc;
 	CREATE TABLE checked (n int CHECK (n = stable_read()));
 	CREATE TABLE copied (n int);
 	CREATE FUNCTION copy_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO copied $one; RETURN NULL; END';
@@ -114,6 +118,15 @@ sub run_behind
 	return $sqlstate eq '00000' ? (split /\n/, $session->output)[-2] : $sqlstate;
 }
 
+# ---- transaction_with_one_snapshot_waits_first_as_in_earlier_releases
+my $session = WaitingSession->new($node);
+my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
+is(run_behind($session, "$repeatable; SELECT FROM own_child; $one; COMMIT"),
+	$written, 'without quorum.independent, a transaction that begins with a local table needs no retry');
+$session->finish;
+$node->sql('ALTER SYSTEM SET quorum.independent = on; SELECT pg_reload_conf()');
+QuorumCluster::wait_until('the setting to take effect', sub { $node->sql('SHOW quorum.independent') eq 'on' });
+
 # ---- local_work_does_not_wait
 $node->sql('INSERT INTO child VALUES (1)');
 fall_behind();
@@ -121,14 +134,16 @@ local_work_succeeds('on a lagging node');
 resume();
 
 # ---- code_that_reaches_a_marked_table_sees_the_last_write
-my $session = WaitingSession->new($node);
-my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
+$session = WaitingSession->new($node);
 foreach my $sql (
 	'SELECT perhaps(true) FROM own WHERE id = 1',
 	'SELECT stable_read() FROM own WHERE id = 1',
 	'SELECT calls_stable()',
 	'SELECT reads_view()',
 	'SELECT locks_first()',
+	'SELECT undeferred()',
+	q{SELECT n FROM crosstab('SELECT id, 1, n FROM marked WHERE id = 1') AS (id int, n int)},
+	'SELECT WRITTEN WHERE is_taken(100 + WRITTEN)',
 	'INSERT INTO checked VALUES (WRITTEN) RETURNING n',
 	'INSERT INTO child VALUES (100 + WRITTEN) RETURNING id - 100',
 	'BEGIN; INSERT INTO deferring VALUES (1); COMMIT; SELECT max(n) FROM copied',

@@ -221,8 +221,7 @@ is($follower->sql(q{SELECT count(*) > 0 FROM information_schema.columns WHERE ta
 
 # ---- first_statement_sees_what_came_after_BEGIN: and the later ones see no more
 #
-# `first` is the first statement with a snapshot.  If it reads nothing that is replicated, it waits only where the barrier is not
-# deferred; tables/local_work.pl tests the default.
+# `first` is the first statement with a snapshot; it may read nothing that is replicated.
 foreach my $case (
 	[ 'a read', $one ],
 	[ 'SELECT 1', 'SELECT 1' ],
@@ -237,7 +236,6 @@ foreach my $case (
 	foreach my $level ('REPEATABLE READ', 'SERIALIZABLE')
 	{
 		my $session = WaitingSession->new($follower);
-		$session->run('SET quorum.defer_read_barrier = off') unless $first =~ /\bt\b/;
 		$session->run("BEGIN ISOLATION LEVEL $level; SHOW transaction_isolation; SAVEPOINT s");
 		my $value = write_next();
 		$session->run($first);
