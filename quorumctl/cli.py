@@ -86,7 +86,7 @@ def create_parser() -> argparse.ArgumentParser:
     sub.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
                      help="a setting for this server")
     flag(sub, "--logical", "copy rows instead of files: for another major version, or a server with its own data")
-    flag(sub, "--overwrite", "with --logical, DELETE the rows of replicated tables that the cluster lacks")
+    flag(sub, "--overwrite", "with --logical, DELETE what the cluster lacks in replicated tables and schemas")
     flag(sub, "--replace-data", "DELETE the directory's data, unless it is a standby or backup")
     flag(sub, "--rebuild", "DELETE them in any case, and replace the member of this name")
     flag(sub, "--witness", "vote and store the log, but hold no tables")
