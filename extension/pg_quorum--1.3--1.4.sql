@@ -128,6 +128,7 @@ CREATE TABLE quorum.table_ddl
 CREATE INDEX ON quorum.table_ddl (place);
 COMMENT ON TABLE quorum.table_ddl IS 'internal: the markings and the DDL of marked tables, which a resync replays';
 COMMENT ON COLUMN quorum.table_ddl.change_id IS 'a random number, the same on all nodes; 0 for a marking';
+COMMENT ON COLUMN quorum.table_ddl.table_id IS 'the table; a statement on several has a row for each';
 COMMENT ON COLUMN quorum.table_ddl.previous IS 'the change_id of the statement before it on that table, or 0';
 COMMENT ON COLUMN quorum.table_ddl.place IS 'the order in which this node has run the statements';
 COMMENT ON COLUMN quorum.table_ddl.origin_node IS 'the node on which a client ran the statement';

@@ -146,6 +146,19 @@ namesakes_describe(void)
 
 /* ---- keeping in place ---- */
 
+static bool
+has_rows(Oid relid)
+{
+	return internal_query_value(psprintf("SELECT 1 FROM ONLY %s LIMIT 1", qualified_name_of(relid)), 0, NULL, NULL) != NULL;
+}
+
+bool
+namesake_is_in_use(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION &&
+		(OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) || has_rows(relid));
+}
+
 /* Only the table's owner can read the copy, because it has no policies. */
 static void
 save_rows(Oid relid)
@@ -155,13 +168,13 @@ save_rows(Oid relid)
 	RangeVar   *copy;
 	char	   *copy_name;
 
-	if (internal_query_value(psprintf("SELECT 1 FROM ONLY %s LIMIT 1", name), 0, NULL, NULL) == NULL)
+	if (!has_rows(relid))
 		return;
 	schema = create_schema_for(relid);
 	copy = makeRangeVar(schema, free_name_in(schema, relid), -1);
 	copy_name = quote_qualified_identifier(schema, copy->relname);
 	run_sql(psprintf("CREATE TABLE %s AS TABLE ONLY %s", copy_name, name));
-	table_revoke_privileges(copy);
+	(void) table_revoke_privileges(copy);
 	run_sql(psprintf("ALTER TABLE %s OWNER TO %s", copy_name,
 					 quote_identifier(GetUserNameFromId(owner_of_relation(relid), false))));
 	ereport(WARNING,

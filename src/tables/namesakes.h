@@ -33,6 +33,9 @@ extern bool namesake_take_over(Oid relid, NewTable *table, const char *reason, L
 /* The same for a table whose rows are not needed. */
 extern bool namesake_conform(Oid relid, NewTable *table, List **unfinished);
 
+/* Has the table rows, or was it replicated before?  The privileges of any other one were not given for these rows. */
+extern bool namesake_is_in_use(Oid relid);
+
 /* After the cluster's rows have arrived: drops the rows that were saved, if the table has all of them again. */
 extern void namesake_drop_spare_rows(Oid relid);
 

@@ -232,6 +232,7 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 {
 	Oid			relid = is_origin ? find_table(new_table) : hold_table(new_table);
 	bool		was_here;
+	bool		is_in_use;
 	char	   *reason;
 
 	if (OidIsValid(relid))
@@ -243,6 +244,7 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 			replicated_table_note_copying(relid, new_table->table_id, origin_node, true);
 		return;
 	}
+	is_in_use = OidIsValid(relid) && namesake_is_in_use(relid);
 	namesakes_free_part_names(new_table->schema_name, new_table->definition, relid);
 	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own || marking != NULL) : NULL;
 	if (OidIsValid(relid) && reason == NULL)
@@ -252,7 +254,7 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 	{
 		if (!new_table->has_local_parts)
 			defined_table_align_names(relid, new_table->definition);
-		table_definition_hand_over(relid, new_table->definition);
+		table_definition_hand_over(relid, new_table->definition, is_in_use);
 	}
 	else
 	{

@@ -12,8 +12,8 @@
 /*
  * Empties the table, which must not be replicated at that moment, and gives it the columns, defaults,
  * sequences, constraints and unique indexes of the definition (quorum.table_definition).  It has no
- * foreign keys afterwards.  Raises the error of table_dependents_refuse() if
- * a local object is in the way or would be lost.
+ * foreign keys afterwards.  Raises the error of table_dependents_refuse() if a local object is in the way
+ * or would be lost.
  */
 extern void table_conform(Oid relid, const char *definition);
 

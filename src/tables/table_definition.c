@@ -415,7 +415,7 @@ find_grantees(GrantStmt *grant)
 	return found != NIL;
 }
 
-void
+bool
 table_revoke_privileges(const RangeVar *table)
 {
 	Oid			type = OIDOID;
@@ -436,6 +436,7 @@ table_revoke_privileges(const RangeVar *table)
 						 (SqlOptions) {.row_limit = 1, .parameters = {1, &type, &relid}});
 	if (sql_text(&result, 0, 0) != NULL)
 		run_sql(sql_text(&result, 0, 0));
+	return sql_text(&result, 0, 0) != NULL;
 }
 
 static void
@@ -523,7 +524,7 @@ table_definition_run(const char *definition, const char *schema_name, const char
 	owner_rights_watch(role_of_owner(creation.owner), make_table, &creation);
 	if (parts & DEFINITION_LOCAL_PARTS)
 	{
-		table_revoke_privileges(creation.table);
+		(void) table_revoke_privileges(creation.table);
 		grant_privileges(&creation);
 	}
 	AtEOXact_GUC(true, level);
@@ -539,7 +540,7 @@ table_definition_owner(const char *definition)
 }
 
 void
-table_definition_hand_over(Oid relid, const char *definition)
+table_definition_hand_over(Oid relid, const char *definition, bool keeps_privileges)
 {
 	int			level = NewGUCNestLevel();
 	TableCreation		creation;
@@ -549,6 +550,11 @@ table_definition_hand_over(Oid relid, const char *definition)
 	if (role_of_owner(creation.owner) != owner_of_relation(relid))
 	{
 		set_owner(creation.table, creation.owner);
+		if (!keeps_privileges && table_revoke_privileges(creation.table))
+			ereport(WARNING,
+					(errmsg("empty local table \"%s\" gets the origin's owner and privileges in place of its own",
+							creation.table->relname),
+					 errhint("Grant the local privileges again if they are still needed.")));
 		grant_privileges(&creation);
 	}
 	AtEOXact_GUC(true, level);

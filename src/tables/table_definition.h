@@ -31,8 +31,8 @@ extern char *table_definition_owner(const char *definition);
 /* The names (char *) of the indexes and sequences that the definition creates. */
 extern List *table_definition_part_names(const char *definition);
 
-/* Leaves a new table and its sequences to their owner, whatever ALTER DEFAULT PRIVILEGES has granted. */
-extern void table_revoke_privileges(const RangeVar *table);
+/* Leaves a table and its sequences to their owner.  Returns false if no other role had privileges. */
+extern bool table_revoke_privileges(const RangeVar *table);
 
 /* Owns the objects whose owner does not exist on this node.  Created on first use. */
 #define NOBODY_ROLE "quorum_nobody"
@@ -42,8 +42,9 @@ extern Oid	owner_of_relation(Oid relid);
 
 /*
  * Gives an existing table, which the caller has locked, the owner and privileges in the definition.
- * Privileges that were granted on this node stay.  Does nothing if it already has that owner.
+ * Those that were granted on this node stay only with keeps_privileges.  Does nothing if the table
+ * already has that owner.
  */
-extern void table_definition_hand_over(Oid relid, const char *definition);
+extern void table_definition_hand_over(Oid relid, const char *definition, bool keeps_privileges);
 
 #endif							/* QUORUM_TABLE_DEFINITION_H */

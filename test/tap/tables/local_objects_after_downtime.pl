@@ -66,10 +66,11 @@ migrate(<<'SQL');
 CREATE TABLE price (id int PRIMARY KEY, cents int, old int, size int DEFAULT 1 CHECK (size > 0));
 INSERT INTO price VALUES (1, 100);
 CREATE TABLE account (id int PRIMARY KEY, mail text, old int, n int); INSERT INTO account VALUES (1, 'a');
+CREATE TABLE former (id int PRIMARY KEY); INSERT INTO former VALUES (1);
 CREATE TABLE gone (id int PRIMARY KEY); CREATE TABLE gap (id int PRIMARY KEY, v int);
 CREATE TABLE filler (id int PRIMARY KEY, t text); ALTER TABLE filler ALTER t SET STORAGE EXTERNAL;
 SQL
-$first->replicate(qw(price account gone gap filler));
+$first->replicate(qw(price account former gone gap filler));
 $cluster->wait_applied;
 $away->sql(<<'SQL');
 CREATE ROLE clerk; GRANT SELECT ON price TO clerk; CREATE POLICY cheap ON price USING (cents < 500);
@@ -134,6 +135,7 @@ migrate('ALTER TABLE account ADD plan int REFERENCES plan', 'ALTER TABLE plan RE
 	'ALTER TABLE account RENAME mail TO email', 'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE account RENAME TO customer',
 	'DROP TABLE gone CASCADE', 'ALTER TABLE gap ADD CHECK (v > 0)', 'ALTER TABLE gap RENAME TO bridge', 'INSERT INTO bridge VALUES (1, 5)');
 migrate('CREATE OR REPLACE FUNCTION shared.one() RETURNS int RETURN 2 - 1');
+migrate('ALTER TABLE former ADD v int DEFAULT 2', q{SELECT quorum.unreplicate('former')});
 mark_again('price', 'ALTER TABLE price ADD note text; UPDATE price SET cents = 300');
 $_->sql(q{DELETE FROM quorum.table_ddl WHERE statement ~ 'ADD CHECK'}) foreach $first, $second;
 QuorumCluster::wait_until('the log to be compacted', sub {
@@ -162,6 +164,7 @@ is($away->sql(q{SELECT tableowner, has_table_privilege('clerk', 'rate', 'SELECT'
 	'owner|t', 'a new owner does not revoke local privileges');
 is($away->sql("SELECT (TABLE lates), ($aside 'late')"), '1|', 'an equal copy is accepted');
 is($away->sql(q{SELECT to_regclass('gone')}), '', 'a dropped table is gone');
+is($away->sql('TABLE former'), '1|2', 'an unreplicated one is altered, and keeps its rows');
 reports('local_object_blocks', qr/^$/, 'the problem is cleared');
 
 # ---- the history
