@@ -46,7 +46,11 @@ sub follow
 	foreach my $paragraph (split(/\n\n/, $block))
 	{
 		my $node = $cluster->node($paragraph =~ s/^-- on (n\d)\n// ? $1 : die "no node is named in $paragraph");
-		$cluster->wait_applied if $cluster->awake_nodes > 1;
+		if ($cluster->awake_nodes > 1)
+		{
+			$cluster->wait_applied;
+			QuorumCluster::wait_until('the node to be ready', sub { $node->sql('SELECT quorum.is_ready()') eq 't' });
+		}
 		my $session = $node->session(extra_params => [ '-v', 'VERBOSITY=verbose' ]);
 		$session->query_safe('SET ROLE app');
 		run_statement($node, $session, /^(.*?);\s*(?:-- )?(.*)$/) foreach split(/\n/, $paragraph);
