@@ -75,6 +75,7 @@ def run_episodes(oracles, rng, options, cleanup):
         journal.place = f'episode {number}'
         cluster.may_copy.clear()
         cluster.damaged.clear()
+        cluster.blocked.clear()
         plan = options.fixed and FIXED_PLANS.get(journal.seed) or Plan.draw(rng.random(), cluster.layout, options)
         Episode(oracles, plan).run(random.Random(rng.random()), options.seconds)
         with publisher.writing if publisher else contextlib.nullcontext():

@@ -61,12 +61,16 @@ class Layout:
             lines += ['quorum.min_parallel_apply_backlog = 0', 'quorum.apply_workers = 2']
         if self.slots:
             lines += ['wal_level = logical', 'quorum.cluster_slots = on', 'quorum.slot_sync_interval = 1s']
+        if self.setup == 'marked':
+            lines += ['quorum.independent = on']
         if self.few_workers:
             lines += ['max_worker_processes = 9']
         return '\n'.join(lines)
 
 
 class Cluster:
+    join_options = ''
+
     def __init__(self, layout, directory, journal):
         self.layout, self.directory, self.journal = layout, directory, journal
         self.network = Network()
@@ -82,6 +86,7 @@ class Cluster:
         self.was_multi_primary = layout.writes == 'any'
         self.may_copy = set(self.nodes)     # the nodes that were told to copy the tables
         self.damaged = set()                # the nodes from which the test has taken a row
+        self.blocked = set()                # the nodes on which a local view has blocked a migration
         self.clones = set()                 # they have inherited the local objects of another node
 
     def create(self):
@@ -126,7 +131,7 @@ class Cluster:
     def _join_statement(self, node, via):
         function = 'join_cluster' if node in self.data_nodes else 'join_as_witness'
         return (f"SELECT quorum.{function}('{node.name}', '{node.peer_conninfo()}', "
-                f"via => '{via.peer_conninfo('postgres')}')")
+                f"via => '{via.peer_conninfo('postgres')}'{self.join_options})")
 
     def try_join(self, node, via):
         """Returns None if the node is a member now, or else the error."""

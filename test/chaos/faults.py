@@ -45,6 +45,8 @@ _ADD_BALLAST = """
          (SELECT string_agg(chr(65 + i / 26) || chr(97 + i % 26), '') noise FROM generate_series(0, 675) i) prefix
     ON CONFLICT (id) DO UPDATE SET v = excluded.v || random()"""
 
+_LOCAL_READ = "SET quorum.read_consistency = 'local';"
+
 _SHORT_RETENTION = {'quorum.log_keep_size': '16MB', 'quorum.log_retention_size': '32MB'}
 
 
@@ -240,6 +242,45 @@ def outlast_retention(nemesis, node):
     nemesis.journal.counts['absences beyond the retention'] += bool(wait_for(is_log_removed, 30))
     configure(dict.fromkeys(_SHORT_RETENTION, 'DEFAULT'))
     node.start()
+
+
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'marked')
+def block_migration(nemesis, node):
+    """While the node is down, a column that its view uses is dropped.  It must keep the view, say so and wait."""
+    cluster, view = nemesis.cluster, f'site.local_{node.name}_spare'
+    other = nemesis.rng.choice([each for each in cluster.nodes if each is not node])
+
+    def run(server, text):
+        return nemesis.insist(lambda: server.attempt(text) is not None)
+
+    def has_view():
+        return node.attempt(f"{_LOCAL_READ} SELECT to_regclass('{view}') IS NOT NULL", 5) != [(False,)]
+
+    def is_reported():
+        return node.attempt(f"SELECT FROM quorum.problems WHERE node_name = '{node.name}' "
+                            "AND problem = 'local_object_blocks'", 5)
+
+    def resync_past_it():
+        if not has_view():
+            return True
+        node.attempt('SELECT quorum.resync(drop_local_objects => true)')
+
+    cluster.blocked.add(node)
+    if not (run(other, 'ALTER TABLE ballast ADD IF NOT EXISTS spare int')
+            and run(node, f'SELECT FROM ballast LIMIT 0; CREATE OR REPLACE VIEW {view} AS SELECT spare FROM ballast')):
+        return nemesis.episode.oracles.hang('a column and a view of it cannot be added', node.name)
+    node.kill()
+    is_dropped = run(other, 'ALTER TABLE ballast DROP IF EXISTS spare')
+    node.start()
+    if not (is_dropped and nemesis.insist(lambda: is_reported() or not has_view())):
+        return nemesis.episode.oracles.hang('a view blocks a migration, and no problem is reported', node.name)
+    if not has_view():
+        nemesis.journal.report('local', 'a migration without CASCADE has dropped a view', node.name)
+    elif nemesis.rng.random() < 0.5:
+        run(node, f'{_LOCAL_READ} DROP VIEW IF EXISTS {view}')
+    else:
+        cluster.may_copy.add(node)
+        nemesis.start_job(lambda: nemesis.insist(resync_past_it))
 
 
 @fault(changes_members=True, fits=lambda layout: layout.power_cuts)

@@ -8,9 +8,9 @@ def _plan(rows, ddl, maintenance, faults, disturbances, tables, all_ddl='', data
 
 
 # `make check` runs these, and the phase long-chaos all of them.
-CHECK_SEEDS = [100, 6, 2]
+CHECK_SEEDS = [100, 8, 2]
 
-FIXED_SETUPS = {100: 'server', 6: 'marked', 2: 'other', 4: 'other', 10: 'other'}
+FIXED_SETUPS = {100: 'server', 8: 'marked', 2: 'other', 4: 'other', 10: 'other'}
 
 FIXED_PLANS = {
     # Odd names, and an application in LATIN1.
@@ -21,13 +21,14 @@ FIXED_PLANS = {
                disturbances='sleep',
                databases='create-database alter-database drop-database',
                tables='kv part', savepoints=True, strength=1, sleep_doublings=7),
-    6: _plan(rows='bank upsert cascade toast keyless sequence site-rows',
-             ddl='column constraint marked-default marked-type marked-rename marked-cascade site-objects',
+    # An odd name, and equal copies.
+    8: _plan(rows='bank upsert cascade toast keyless sequence site-rows newly-marked-rows',
+             ddl='column constraint marked-default marked-type marked-rename marked-cascade mark-new site-objects',
              all_ddl='column marked-default marked-type marked-rename marked-cascade',
              maintenance='monitor',
              faults='terminate miss-release switchover',
              disturbances='sleep',
-             tables='kv acct', savepoints=True, strength=1, sleep_doublings=7),
+             marks=True, tables='kv acct', savepoints=True, strength=1, sleep_doublings=7),
     # A witness, a cluster slot and a subscription.
     2: _plan(rows='bank merge swap cascade toast large wide sequence message prepared names coordination',
              ddl='owner rename alter-sequence concurrently',

@@ -47,6 +47,11 @@ _LOCAL_OBJECTS = """
                    UNION ALL SELECT conname, NULL FROM pg_constraint) objects
     WHERE relname ~ '^(local|kept)_n'"""
 
+# A resync saves the rows of a copy that differs, and reports that until they are dropped.  Nothing else may be there.
+_SAVED_COPIES = """
+    SELECT nspname FROM pg_namespace n JOIN pg_class ON relnamespace = n.oid
+    WHERE nspname ^@ 'set_aside_' GROUP BY 1 HAVING bool_and(relname ^@ 'copy')"""
+
 
 def read_shared_state(node):
     with node.connect(options=f'-c statement_timeout={PATIENCE}s') as connection:
@@ -79,6 +84,12 @@ class MarkedOracles(Oracles):
             if tables := self.cluster.marked - marked | {table for table, in node.sql(_UNMARKED)}:
                 self.journal.report('ledger', 'a table was marked, but is not replicated', (node.name, tables),
                                     fatal=True)
+
+    def check_no_problems(self):
+        for node in self.cluster.nodes:
+            for name, in node.sql(_SAVED_COPIES):
+                node.sql(f'DROP SCHEMA {name} CASCADE')
+        super().check_no_problems()
 
     def check_local_objects(self):
         for node in self.cluster.nodes:
