@@ -33,7 +33,7 @@ class Entry:
 
 def entries():
     return [Entry(f'{name}.{number}', name, template, kind.subjects.split())
-            for name, kind in KINDS.items()
+            for name, kind in KINDS.items() if kind.setups != 'marked'
             for number, template in enumerate(kind.statements, 1)]
 
 
