@@ -68,9 +68,10 @@ INSERT INTO price VALUES (1, 100);
 CREATE TABLE account (id int PRIMARY KEY, mail text, old int, n int); INSERT INTO account VALUES (1, 'a');
 CREATE TABLE former (id int PRIMARY KEY); INSERT INTO former VALUES (1);
 CREATE TABLE gone (id int PRIMARY KEY); CREATE TABLE gap (id int PRIMARY KEY, v int);
+CREATE TABLE shop (id int PRIMARY KEY);
 CREATE TABLE filler (id int PRIMARY KEY, t text); ALTER TABLE filler ALTER t SET STORAGE EXTERNAL;
 SQL
-$first->replicate(qw(price account former gone gap filler));
+$first->replicate(qw(price shop account former gone gap filler));
 $cluster->wait_applied;
 $away->sql(<<'SQL');
 CREATE ROLE clerk; GRANT SELECT ON price TO clerk; CREATE POLICY cheap ON price USING (cents < 500);
@@ -124,13 +125,16 @@ $away->sql(<<'SQL');
 CREATE VIEW numbers AS SELECT n FROM account; CREATE VIEW more_numbers AS TABLE numbers;
 CREATE VIEW gones AS TABLE gone; CREATE VIEW gaps AS SELECT v FROM gap;
 CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1); CREATE VIEW lates AS TABLE late;
+CREATE TABLE region (id int PRIMARY KEY, mine text); INSERT INTO region VALUES (9);
 DELETE FROM quorum.table_ddl WHERE statement !~ 'ADD extra';
 SQL
 my $applied = $away->status('applied_index');
 $away->stop;
 migrate('CREATE TABLE plan (id int PRIMARY KEY); CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1)',
 	'CREATE TABLE rate (id int PRIMARY KEY, v int); INSERT INTO rate VALUES (1, 1); ALTER TABLE rate OWNER TO owner');
-$first->replicate(qw(plan late rate));
+migrate('CREATE TABLE region (id int PRIMARY KEY)');
+$first->replicate(qw(plan late rate region));
+migrate('ALTER TABLE shop ADD region int REFERENCES region');
 migrate('ALTER TABLE account ADD plan int REFERENCES plan', 'ALTER TABLE plan RENAME TO tariff',
 	'ALTER TABLE account RENAME mail TO email', 'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE account RENAME TO customer',
 	'DROP TABLE gone CASCADE', 'ALTER TABLE gap ADD CHECK (v > 0)', 'ALTER TABLE gap RENAME TO bridge', 'INSERT INTO bridge VALUES (1, 5)');
@@ -155,6 +159,7 @@ like($result->{stderr}, qr/dropped local objects: view public.numbers, view publ
 	'and names what it has dropped');
 catch_up();
 same_table($_, "$_ has the donor's definition and rows") foreach qw(customer tariff price bridge late counted);
+same_table('shop', 'a new foreign key does not follow a local table that had the name of its parent');
 is($away->sql('TABLE mails'), 'a', 'the view of a renamed column is kept');
 is($away->sql($kept), '300|by_cents|t|cheap|price', 'so are the local objects of a table that was marked again');
 is($away->sql('TABLE gaps'), '5', 'and of a table whose history has a gap');
@@ -193,7 +198,7 @@ $new->sql(q{UPDATE quorum.table_ddl SET place = place + 10000 WHERE statement ~ 
 migrate('ALTER TABLE bridge DROP w');
 $cluster->wait_applied;
 is($new->sql(q{SELECT string_agg(substring(statement FROM '\w+ \w+$'), ', ' ORDER BY place) FROM quorum.table_ddl}),
-	'TO tariff, TO customer, w int, DROP w', 'of old changes only the last one of each table is kept');
+	'REFERENCES region, TO tariff, TO customer, w int, DROP w', 'of old changes only the last one of each table is kept');
 $new->sql('SELECT quorum.leave_cluster()', timeout => 60);
 $new->{outside} = 1;
 is($new->sql('SELECT count(*) FROM quorum.table_ddl'), '0', 'a node that leaves forgets the history');
