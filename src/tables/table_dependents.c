@@ -289,7 +289,7 @@ is_about_local_object(const ErrorData *error)
 {
 	static const char *const texts[] = {
 		"cannot alter type of a column used ", "uses its row type", "foreign key constraint \"%s\" cannot be implemented",
-		"has no default operator class", "does not accept data type"
+		"has no default operator class", "does not accept data type", "NOT VALID foreign key on partitioned"
 	};
 
 	for (int i = 0; i < lengthof(texts); i++)

@@ -22,6 +22,7 @@
 #include "schema/common/ddl_targets.h"
 #include "schema/common/exact_expressions.h"
 #include "schema/dump/script_details.h"
+#include "schema/single_tables/table_history.h"
 #include "schema/statements/ddl_replay.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -379,16 +380,19 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 	DdlRecord	statement;
 	SchemaRecord schema;
 
+	if (operation == WRITESET_DDL)
+	{
+		ddl_record_read(reader, &statement);
+		if (statement.marked_tables != NIL)
+			table_history_require();
+		schema_apply_lock();
+		ddl_replay_record(&statement, origin_node);
+		return;
+	}
 	schema_apply_lock();
 	if (operation == WRITESET_VIEW_ROWS)
 	{
 		view_rows_apply(reader);
-		return;
-	}
-	if (operation == WRITESET_DDL)
-	{
-		ddl_record_read(reader, &statement);
-		ddl_replay_record(&statement, origin_node);
 		return;
 	}
 	schema_record_read(reader, &schema);

@@ -81,6 +81,16 @@ all_show(list(q{SELECT schema_name || '.' || table_name FROM quorum.tables WHERE
 	'archive.volume public.author', 'a table is renamed and moved');
 migrate($n1, 'ALTER TABLE archive.volume SET SCHEMA public; ALTER TABLE volume RENAME TO book');
 
+mark('pair', 'id int PRIMARY KEY, a int, b int', 'VALUES (1, 1, 1)');
+my ($earlier, $later) = map { WireClient->new($n1) } 1 .. 2;
+$earlier->query('BEGIN; CREATE UNIQUE INDEX ON pair (a)');
+$later->ask('CREATE UNIQUE INDEX ON pair (b)');
+QuorumCluster::wait_until('the second index to wait',
+	sub { $n1->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'ON pair'}) > 0 });
+is($earlier->query('COMMIT') . ', ' . $later->answer, '00000 I, 00000 I', 'two sessions create unique indexes at once');
+all_show(indexes_of('pair'), 'pair_a_idx pair_b_idx pair_pkey', 'and all nodes have both');
+$n1->sql('DROP TABLE pair CASCADE');
+
 # ---- a conversion runs once
 
 my $to_cents = 'ALTER TABLE book ALTER price TYPE bigint USING price * 100';
@@ -138,6 +148,14 @@ $n1->refuses('a conversion that orphans local rows', 'ALTER TABLE parent ALTER i
 migrate($n1, 'ALTER TABLE parent ALTER id TYPE bigint USING twice(id) - 1');
 $cluster->wait_applied;
 is($n2->sql(q{SELECT convalidated FROM pg_constraint WHERE conname = 'child_id_fkey'}), 't', 'another keeps the key valid');
+
+if ($n1->sql('SHOW server_version_num') < 180000)
+{
+	$_->sql('CREATE TABLE split (id int REFERENCES parent) PARTITION BY LIST (id)') foreach $n2, $n3;
+	$n1->refuses('a conversion under the key of a local partitioned table',
+		'ALTER TABLE parent ALTER id TYPE int USING twice(id::int) / 2', '42809', qr/HINT: .*Drop the foreign key/);
+	$_->sql('DROP TABLE split') foreach $n2, $n3;
+}
 
 # ---- marking and DDL
 
