@@ -72,14 +72,17 @@ static const char renames_query[] =
 
 #define UNIQUE_INDEX "UNIQUE INDEX "
 #define PREDICATE " WHERE "
+#define UNVALIDATED_CHECK "CONSTRAINT CHECK "
 
-/* Up to its end, or to a predicate. */
+/* Up to its end, or to the condition of an index or a check constraint. */
 static size_t
 length_of_key(const char *line)
 {
 	size_t		length = strcspn(line, "\n");
 	const char *predicate = strncmp(line, UNIQUE_INDEX, strlen(UNIQUE_INDEX)) == 0 ? strstr(line, PREDICATE) : NULL;
 
+	if (strncmp(line, UNVALIDATED_CHECK, strlen(UNVALIDATED_CHECK)) == 0)
+		return strlen(UNVALIDATED_CHECK);
 	return predicate != NULL && predicate < line + length ? (size_t) (predicate - line) + strlen(PREDICATE) : length;
 }
 

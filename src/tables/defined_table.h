@@ -9,7 +9,8 @@
 
 /*
  * Of two texts that quorum.table_shape() gave, here and on another node: the same columns and keys?  Predicates of unique indexes are left out: their text may change
- * when Postgres reads what it wrote, as it does on each node that gets the table.
+ * when Postgres reads what it wrote, as it does on each node that gets the table.  So are the conditions of
+ * NOT VALID check constraints.  defined_table_difference() compares both.
  */
 extern bool same_shape(const char *expected, const char *found);
 
@@ -30,8 +31,7 @@ extern char *defined_table_difference(Oid relid, const char *definition);
 extern char *defined_table_wrong_owner(Oid relid, const char *definition);
 
 /*
- * May the definition's owner replace the table's rows?  An ordinary role may take over a superuser's
- * table only if that loses nothing.
+ * May the definition's owner replace the table's rows?  An ordinary role may not replace a superuser's.
  */
 extern bool defined_table_may_lose_rows(Oid relid, const char *definition);
 

@@ -135,9 +135,16 @@ prepare_rows(Oid relid, const NewTable *new_table, const Marking *marking, bool 
 			table_apply_renew(relid);
 		return NULL;
 	}
-	if (existing_copy_take_rows(relid, new_table, is_own ||
-								(marking->overwrite && defined_table_may_lose_rows(relid, new_table->definition))))
+	if (existing_copy_take_rows(relid, new_table, marking->overwrite && !is_own &&
+								defined_table_may_lose_rows(relid, new_table->definition)))
 		return NULL;
+
+	/*
+	 * The table was created or written after the check; on the origin, after the marking session ended
+	 * with an unknown outcome.  Any role can do that, so it must not stop the node.  The rows are saved.
+	 */
+	if (list_member_int(marking->checked_nodes, (int) shmem_node_id()))
+		return pstrdup("The local table has changed since it was compared.");
 
 	/* A copy that unreplicate() has left takes no writes.  It is just old, and no reason to stop. */
 	if (!OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)))

@@ -19,6 +19,7 @@
 #include "funcapi.h"
 #include "libpq/pqformat.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "api/replicate/marking_check.h"
@@ -34,6 +35,12 @@
 #include "tables/existing_copy.h"
 #include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
+
+/*
+ * Unless the origin has a lock_timeout.  Two nodes that create and mark the same table wait for each
+ * other here, and no server detects that deadlock.
+ */
+#define LOCK_TIMEOUT_MS 30000
 
 PG_FUNCTION_INFO_V1(quorum_check_marking);
 
@@ -114,8 +121,14 @@ examine_copy(Finding *finding)
 	char	   *refusal = table_unfit_reason(table->schema_name, table->table_name, table->shape,
 											 &finding->has_rows);
 
-	return refusal != NULL ? refusal :
-		table_differs_reason(table->schema_name, table->table_name, table->definition);
+	if (refusal == NULL)
+		refusal = table_differs_reason(table->schema_name, table->table_name, table->definition);
+
+	/* Also if the rows are equal: or else a role that can read or guess them would get to own the table. */
+	if (refusal == NULL && finding->has_rows && !defined_table_may_lose_rows(finding->copy, table->definition))
+		refusal = pstrdup("The table exists there with rows, and belongs to a superuser. "
+						  "It needs the same owner as on this node.");
+	return refusal;
 }
 
 /* Does what apply will do with the definitions, in the same order, and rolls it back. */
@@ -169,7 +182,7 @@ acceptable_copies(const List *findings)
 
 /* Returns the checksums of the copy's buckets, or NULL if it is empty or has the origin's rows. */
 static bytea *
-compare_rows(Finding *finding, uint64 *row_count)
+compare_rows(const Finding *finding, uint64 *row_count)
 {
 	const TableSum *sum = finding->has_rows ? existing_copy_sums(finding->copy, 0) : NULL;
 	StringInfoData bytes;
@@ -177,11 +190,6 @@ compare_rows(Finding *finding, uint64 *row_count)
 	*row_count = sum != NULL ? sum->row_count : 0;
 	if (*row_count == 0 || table_sum_equal(sum, &finding->origin_sum))
 		return NULL;
-	if (!defined_table_may_lose_rows(finding->copy, finding->table.definition))
-	{
-		finding->refusal = pstrdup("The table exists there with other rows, and belongs to a superuser.");
-		return NULL;
-	}
 	pq_begintypsend(&bytes);
 	bucket_sums_put(&bytes, existing_copy_sums(finding->copy, TABLE_ROWS_MAX_BUCKETS),
 					TABLE_ROWS_MAX_BUCKETS);
@@ -220,7 +228,7 @@ text_or_null(const char *text)
 }
 
 static void
-put_answer(ReturnSetInfo *result, Finding *finding, const List *copies)
+put_answer(ReturnSetInfo *result, const Finding *finding, const List *copies)
 {
 	Datum		values[ANSWER_COLUMNS] = {0};
 	bool		nulls[ANSWER_COLUMNS];
@@ -246,6 +254,8 @@ put_answer(ReturnSetInfo *result, Finding *finding, const List *copies)
 Datum
 quorum_check_marking(PG_FUNCTION_ARGS)
 {
+	int			timeout_ms = PG_GETARG_INT32(1);
+	int			level = NewGUCNestLevel();
 	List	   *findings;
 	List	   *copies;
 	ListCell   *cell;
@@ -253,11 +263,13 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
 	findings = read_request(PG_GETARG_BYTEA_PP(2));
+	(void) set_config_option("lock_timeout", psprintf("%d", timeout_ms > 0 ? timeout_ms : LOCK_TIMEOUT_MS),
+							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 
 	/* The first look only finds what to lock, which may change while this session waits for it. */
 	examine_definitions(findings);
 	copies = acceptable_copies(findings);
-	if (copies != NIL && !held_tables_block_writes((uint32) PG_GETARG_INT32(0), PG_GETARG_INT32(1), copies))
+	if (copies != NIL && !held_tables_block_writes((uint32) PG_GETARG_INT32(0), timeout_ms, copies))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare existing tables while the apply worker is not running"),
@@ -273,5 +285,6 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 			finding->refusal = pstrdup("The table was created or changed there during the comparison.");
 		put_answer((ReturnSetInfo *) fcinfo->resultinfo, finding, copies);
 	}
+	AtEOXact_GUC(true, level);
 	return (Datum) 0;
 }

@@ -29,6 +29,7 @@ typedef enum AnswerColumn
 /* A data node that can be reached, with a transaction that lasts as long as ours (held_peers.h). */
 typedef struct ReachedNode
 {
+	uint32		node_id;
 	const char *name;
 	PeerConnection *peer;
 } ReachedNode;

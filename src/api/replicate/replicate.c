@@ -225,7 +225,7 @@ reach_member(const MemberState *member)
 	}
 	(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, &applied);
 	node = palloc(sizeof(ReachedNode));
-	*node = (ReachedNode) {pstrdup(member->node_name), peer};
+	*node = (ReachedNode) {member->node_id, pstrdup(member->node_name), peer};
 	return node;
 }
 
@@ -412,6 +412,9 @@ mark_together(const List *nodes, Marking *marking, const List *relation_ids)
 	shmem_get_status(status);
 	marking->newest_node = status->next_node_id - 1;
 	pfree(status);
+	marking->checked_nodes = list_make1_int((int) shmem_node_id());
+	foreach(cell, nodes)
+		marking->checked_nodes = lappend_int(marking->checked_nodes, (int) ((ReachedNode *) lfirst(cell))->node_id);
 	forboth(id_cell, relation_ids, cell, marking->tables)
 		((NewTable *) lfirst(cell))->sum = *existing_copy_sums(lfirst_oid(id_cell), 0);
 	marking_ask_nodes(nodes, marking, relation_ids);

@@ -15,6 +15,9 @@ marking_put(StringInfo buffer, const Marking *marking)
 
 	pq_sendbyte(buffer, marking->overwrite);
 	pq_sendint32(buffer, marking->newest_node);
+	pq_sendint32(buffer, list_length(marking->checked_nodes));
+	foreach(cell, marking->checked_nodes)
+		pq_sendint32(buffer, (uint32) lfirst_int(cell));
 	pq_sendint32(buffer, list_length(marking->tables));
 	foreach(cell, marking->tables)
 	{
@@ -49,12 +52,13 @@ marking_read(WriteSetReader *reader)
 {
 	uint8		overwrite = writeset_read_u8(reader);
 	uint32		newest_node = writeset_read_u32(reader);
-	uint32		count = writeset_read_u32(reader);
 	Marking		marking = {.overwrite = overwrite == 1, .newest_node = newest_node};
 
 	if (overwrite > 1)
 		writeset_malformed("unknown option of a marking");
-	for (uint32 i = 0; i < count; i++)
+	for (uint32 count = writeset_read_u32(reader); count > 0; count--)
+		marking.checked_nodes = lappend_int(marking.checked_nodes, (int) writeset_read_u32(reader));
+	for (uint32 count = writeset_read_u32(reader); count > 0; count--)
 	{
 		NewTable   *table = new_table_read(reader, writeset_read_u64(reader));
 

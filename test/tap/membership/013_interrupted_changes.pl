@@ -107,6 +107,9 @@ $follower->without_apply(sub {
 });
 $session->finish;
 $cluster->assert_same_digest('decided', 'it is the same on all nodes, whatever was written where it comes from');
+my $aside = $follower->sql(q{SELECT 'set_aside_' || 'decided'::regclass::oid});
+is($follower->sql("SELECT count(*) FROM $aside.decided WHERE v = 'not replicated'"), '1', 'and that write is saved');
+$follower->sql("DROP SCHEMA $aside CASCADE");
 $leader->sql(q{INSERT INTO decided (v) VALUES ('next')});
 is($follower->sql(q{SELECT id > 100 FROM decided WHERE v = 'next'}), 't', 'and its sequence goes on behind its rows');
 

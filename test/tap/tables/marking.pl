@@ -92,7 +92,10 @@ is($n2->sql('INSERT INTO price (cents) VALUES (0) RETURNING id > 9001'), 't', 'n
 everywhere('CREATE TABLE handed (id int PRIMARY KEY); INSERT INTO handed VALUES (1)');
 $n1->sql('ALTER TABLE handed OWNER TO clerk');
 $n2->sql('GRANT SELECT ON handed TO PUBLIC');
-like(succeeds($n1, q{SELECT quorum.replicate('handed')}, 'a copy of a superuser with equal rows is accepted'),
+$n1->refuses('equal rows do not give a role the table of a superuser', q{SELECT quorum.replicate('handed')},
+	'55000', qr/belongs to a superuser/);
+$_->sql('DELETE FROM handed') foreach $n2, $n3;
+like(succeeds($n1, q{SELECT quorum.replicate('handed')}, 'an empty copy of a superuser is accepted'),
 	qr/on node "n2".*this node: owner clerk\.\nOnly on that node: GRANT SELECT TO PUBLIC; owner /s,
 	'with a warning of the privileges that it loses');
 
@@ -106,8 +109,38 @@ QuorumCluster::wait_until('the write to wait', sub {
 });
 $marking->run('COMMIT');
 is($writing->outcome, '00000', 'a write to a copy waits for the marking') or diag($writing->error);
-$_->finish foreach $marking, $writing;
 $cluster->all_show('SELECT count(*) FROM flag', 2, 'and is then replicated');
+
+# ---- a copy that is created after the comparison
+$n1->sql('CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1)');
+$marking->run(q{BEGIN; SELECT quorum.replicate('late')});
+my $late = $n2->sql(q{CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (7);
+	CREATE VIEW late_ids AS TABLE late; SELECT 'late'::regclass::oid});
+$marking->run('COMMIT');
+$cluster->all_show('TABLE late', 1, 'a copy that appears after the comparison does not stop its node');
+is($n2->sql("SELECT * FROM late_ids, set_aside_$late.late"), '1|7', 'it keeps its view, and its rows are saved');
+$n2->sql("DROP SCHEMA set_aside_$late CASCADE");
+
+# ---- the same migration is under way on another node
+$n1->sql('CREATE TABLE twice (id int PRIMARY KEY)');
+$writing->run('BEGIN; CREATE TABLE twice (id int PRIMARY KEY)');
+$n1->refuses('the wait for another node is limited', q{SET lock_timeout = '300ms'; SELECT quorum.replicate('twice')},
+	'55000', qr/node "n2".*lock timeout/s);
+$writing->run('ROLLBACK');
+$_->finish foreach $marking, $writing;
+
+# ---- conditions whose text changes when PostgreSQL parses it again; n3 has no copy
+my $reparsed = <<'SQL';
+CREATE TABLE reparsed (id int PRIMARY KEY, v varchar(9), x int);
+CREATE UNIQUE INDEX ON reparsed (x) WHERE v IN ('a', 'b');
+ALTER TABLE reparsed ADD CHECK (x BETWEEN 0 AND 9 AND id > 0) NOT VALID;
+SQL
+$n1->sql($reparsed);
+$n2->sql($reparsed =~ s/AND 9/AND 8/r);
+$n1->refuses('another condition in a NOT VALID constraint is refused', q{SELECT quorum.replicate('reparsed')},
+	'55000', qr/node "n2".*other constraints.*x <= 8/s);
+$n2->sql("DROP TABLE reparsed; $reparsed");
+succeeds($n1, q{SELECT quorum.replicate('reparsed')}, 'the same conditions are accepted, with and without a copy');
 
 # ---- a migration that creates, fills, marks and alters tables, and marks its version table
 everywhere(q{CREATE TABLE version (num text PRIMARY KEY); INSERT INTO version VALUES ('a')});
