@@ -74,7 +74,8 @@ existing_unfit_reason(Relation relation, const char *shape, bool *has_rows)
 	if (relation->rd_rel->relkind != RELKIND_RELATION || relation->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
 		return pstrdup("A relation of that name exists there and is not an ordinary table.");
 	if (table != NULL && table->state == REPLICATED_TABLE_ACTIVE)
-		return pstrdup("A table of that name is replicated there already.");
+		return pstrdup("A table of that name is replicated there already. If this transaction has dropped or "
+					   "renamed it, commit that first.");
 	if (table != NULL && is_unfinished_copy(table))
 		return NULL;
 	found = table_shape(RelationGetRelid(relation));
