@@ -398,7 +398,8 @@ def rejoin_from_backup(nemesis, node):
         nemesis.replace_node(node, make_server)
 
 
-@fault(changes_members=True, fits=lambda layout: not layout.plain and not layout.instance)
+# Marked tables must wait for the fix of rejoin-after-a-migration in known_faults.txt.
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'other' and not (layout.plain or layout.instance))
 def rejoin_in_place(nemesis, node):
     """The clients stay connected, and the call is repeated whenever another fault has interrupted it."""
     cluster = nemesis.cluster

@@ -111,7 +111,9 @@ class MarkedTables(Cluster):
     def _install(self, node, has_copies):
         super().install(node)
         self.create_application(node, _SITE + f"DROP TABLE {', '.join(schema.MARKED)};" * (not has_copies))
-        node.sql(f'GRANT quorum_client, quorum_admin, pg_checkpoint TO {identifier(self.owner)};'
+        # The owner is no member of quorum_admin, because those are exempt from some guards.
+        node.sql(f'GRANT quorum_client, pg_checkpoint TO {identifier(self.owner)};'
+                 'GRANT EXECUTE ON FUNCTION quorum.replicate, quorum.replicate_tables TO app;'
                  'CREATE ROLE bystander LOGIN; CREATE SCHEMA AUTHORIZATION bystander')
 
     def install(self, node):
