@@ -150,7 +150,7 @@ read_marked_tables(void)
 	ListCell   *cell;
 
 	foreach(cell, list_marked_tables())
-		lines = list_concat(lines, read_and_unlock(NULL, NULL, lfirst_oid(cell)));
+		lines = list_concat(lines, read_and_unlock("", "", lfirst_oid(cell)));
 	definitions_sort(lines);
 	return lines;
 }
