@@ -138,6 +138,13 @@ COMMENT ON COLUMN quorum.table_ddl.log_format IS 'the log format that is needed 
 GRANT SELECT ON quorum.table_ddl TO quorum_peer;
 GRANT SELECT (change_id, table_id) ON quorum.table_ddl TO quorum_admin;	/* for the checks before a join */
 
+CREATE FUNCTION quorum.hold_definition(relation regclass) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_hold_definition' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.hold_definition(regclass) IS
+	'internal: keeps a replicated table from being altered while a joining node reads its definition';
+REVOKE ALL ON FUNCTION quorum.hold_definition(regclass) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.hold_definition(regclass) TO quorum_admin;
+
 /* ---- marked tables: marking ---- */
 
 CREATE FUNCTION quorum.replicate_tables(relations regclass[], overwrite boolean DEFAULT false) RETURNS void

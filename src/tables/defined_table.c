@@ -49,6 +49,12 @@ static const char form_query[] =
 	"FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_attrdef AS d ON d.adrelid = a.attrelid AND d.adnum = a.attnum "
 	"WHERE a.attrelid = $1 AND a.attgenerated <> '') AS lines), '')";
 
+/* The names of sequences may differ between nodes. */
+static const char defaults_query[] =
+	"SELECT concat(string_agg(concat(attidentity, regexp_replace(pg_get_expr(adbin, adrelid), '^nextval\\(.*', 'nextval')),"
+	" E'\\n' ORDER BY attnum)) FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)"
+	" WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped";
+
 static const char definition_query[] = "SELECT quorum.table_definition($1::pg_catalog.regclass)";
 
 /* A JSON object.  Its keys are "c" or "i" and the name of a constraint or index, its values their forms. */
@@ -213,6 +219,16 @@ defined_table_difference(Oid relid, const char *definition)
 	expected = form_by_definition(relid, definition, form_query);
 	found = form_by_definition(relid, own_definition, form_query);
 	return strcmp(expected, found) == 0 ? NULL : first_difference(expected, found);
+}
+
+bool
+defined_table_has_defaults(Oid relid, const char *definition)
+{
+	char	   *own_definition = query_text(definition_query, relid);
+
+	return strcmp(own_definition, definition) == 0 ||
+		strcmp(form_by_definition(relid, definition, defaults_query),
+			   form_by_definition(relid, own_definition, defaults_query)) == 0;
 }
 
 bool

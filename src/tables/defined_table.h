@@ -27,7 +27,10 @@ extern char *first_difference(const char *expected, const char *found);
  */
 extern char *defined_table_difference(Oid relid, const char *definition);
 
-/* The same for its owner alone; takes no lock. */
+/* Are its defaults and identity columns those of the definition?  Runs and locks as the comparison does. */
+extern bool defined_table_has_defaults(Oid relid, const char *definition);
+
+/* The comparison for its owner alone; takes no lock. */
 extern char *defined_table_wrong_owner(Oid relid, const char *definition);
 
 /*

@@ -33,8 +33,6 @@
 #include "tables/table_definition.h"
 #include "tables/table_dependents.h"
 
-#define ASIDE_FORMAT "set_aside_%u"
-
 /* ---- setting aside ---- */
 
 /* The table of an index or of a column's sequence, which cannot leave that table's schema; else InvalidOid. */

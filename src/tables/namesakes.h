@@ -14,6 +14,8 @@
 
 #include "log/entries/marking.h"
 
+#define ASIDE_FORMAT "set_aside_%u"	/* with the OID of the relation */
+
 /* Frees the names of the definition's indexes and sequences, unless they are those of table `relid` already. */
 extern void namesakes_free_part_names(const char *schema_name, const char *definition, Oid relid);
 

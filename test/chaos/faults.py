@@ -398,8 +398,7 @@ def rejoin_from_backup(nemesis, node):
         nemesis.replace_node(node, make_server)
 
 
-# Marked tables must wait for the fix of rejoin-after-a-migration in known_faults.txt.
-@fault(changes_members=True, fits=lambda layout: layout.setup == 'other' and not (layout.plain or layout.instance))
+@fault(changes_members=True, fits=lambda layout: layout.setup != 'server' and not (layout.plain or layout.instance))
 def rejoin_in_place(nemesis, node):
     """The clients stay connected, and the call is repeated whenever another fault has interrupted it."""
     cluster = nemesis.cluster

@@ -15,8 +15,10 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "api/cluster/join_check.h"
 #include "api/cluster/membership.h"
@@ -24,9 +26,11 @@
 #include "api/replicate/table_check.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/former_member.h"
 #include "base/util/internal_query.h"
 #include "log/rows/large_object_changes.h"
 #include "schema/dump/copy_locks.h"
+#include "tables/defined_table.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 #include "transaction/remote/same_values.h"
@@ -287,15 +291,58 @@ check_table_with_rows(const char *schema_name, const char *table_name, bool is_a
 				 errhint("Retry after quorum.replicate() has finished in the cluster.")));
 }
 
-/* Returns NULL if the leader no longer has the table. */
-static char *
-definition_there(PeerConnection *leader, const char *table_id)
+/* Returns NULL if the leader no longer has the table.  The lock keeps migrations out while the catalogs are read. */
+static IncomingTable *
+describe_there(PeerConnection *leader, bool has_migrations, const char *table_id)
 {
-	PeerResult *answer =
-		peer_query(leader, "SELECT quorum.table_definition(relation) FROM quorum.replicated_table "
-						   "WHERE table_id = $1", 1, &table_id);
+	IncomingTable *table = palloc(sizeof(IncomingTable));
+	PeerResult *answer;
 
-	return answer->row_count == 1 ? answer->rows[0][0] : NULL;
+	(void) peer_query(leader, "BEGIN ISOLATION LEVEL READ COMMITTED", 0, NULL);
+	if (has_migrations)
+		(void) peer_query(leader, "SELECT quorum.hold_definition(relation) FROM quorum.replicated_table "
+						  "WHERE table_id = $1", 1, &table_id);
+	answer = peer_query(leader, "SELECT schema_name, table_name, quorum.table_shape(relation), "
+						"quorum.table_definition(relation) FROM quorum.replicated_table WHERE table_id = $1",
+						1, &table_id);
+	(void) peer_query(leader, "COMMIT", 0, NULL);
+	if (answer->row_count != 1 || answer->rows[0][2] == NULL || answer->rows[0][3] == NULL)
+		return NULL;
+	table->schema_name = answer->rows[0][0];
+	table->table_name = answer->rows[0][1];
+	table->shape = answer->rows[0][2];
+	table->definition = answer->rows[0][3];
+	return table;
+}
+
+/* A text that changes with each marking and each migration of a marked table. */
+static char *
+history_there(PeerConnection *leader)
+{
+	return peer_query(leader, "SELECT pg_catalog.concat(pg_catalog.count(change_id), ' ', pg_catalog.sum(change_id))"
+					  " FROM quorum.table_ddl", 0, NULL)->rows[0][0];
+}
+
+/* Tables that were described at different times may not fit together.  The join repeats its checks after 40001. */
+static void
+refuse_if_migrated(PeerConnection *leader, const char *history)
+{
+	if (history != NULL && strcmp(history, history_there(leader)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("a replicated table was altered while this node was being checked"),
+				 errhint("Repeat the call when the migration has finished.")));
+}
+
+/* Does this node rejoin with its old copy of the table?  The initial sync then alters that as needed. */
+static bool
+is_former_copy(const IncomingTable *table)
+{
+	const FormerMember *record = former_member_get();
+	Oid			relid = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+
+	return record != NULL && record->is_rejoining && list_member_oid(record->tables, relid) &&
+		strcmp(table->schema_name, "quorum") != 0 && defined_table_wrong_owner(relid, table->definition) == NULL;
 }
 
 /* Does the table, or a part such as a default or key, depend on a replicated schema in any way? */
@@ -386,38 +433,28 @@ check_named_objects(PeerConnection *leader, const char *schema_name, const char 
  * needs a replicated schema cannot be tried before that has arrived.
  */
 static char *
-differs_reason(PeerConnection *leader, char *const *row, List **missing)
+differs_reason(PeerConnection *leader, IncomingTable *table, const char *table_id, List **missing)
 {
-	char	   *definition = definition_there(leader, row[3]);
-	IncomingTable *table;
-
-	if (definition == NULL)
-		return NULL;
-	if (table_exists(row[0], row[1]))
-		return table_differs_reason(row[0], row[1], definition);
-	if (needs_replicated_schema(leader, row[3]))
-	{
-		check_named_objects(leader, row[0], row[1], row[3]);
-		return NULL;
-	}
-	table = palloc(sizeof(IncomingTable));
-	table->schema_name = row[0];
-	table->table_name = row[1];
-	table->shape = row[2];
-	table->definition = definition;
-	*missing = lappend(*missing, table);
+	if (table_exists(table->schema_name, table->table_name))
+		return table_differs_reason(table->schema_name, table->table_name, table->definition);
+	if (needs_replicated_schema(leader, table_id))
+		check_named_objects(leader, table->schema_name, table->table_name, table_id);
+	else
+		*missing = lappend(*missing, table);
 	return NULL;
 }
 
 /* A type, function or extension that is missing here would stop apply in the middle of the log. */
 static void
-check_missing_tables(List *missing)
+check_missing_tables(PeerConnection *leader, const char *history, List *missing)
 {
 	const IncomingTable *table;
 	char	   *reason = tables_unmakeable_reason(missing, &table);
 
-	if (reason != NULL)
-		refuse_missing_table(table->schema_name, table->table_name, reason);
+	if (reason == NULL)
+		return;
+	refuse_if_migrated(leader, history);
+	refuse_missing_table(table->schema_name, table->table_name, reason);
 }
 
 /*
@@ -448,9 +485,9 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 	/* Use the last entry that took effect: only that shows a later copy to be recent enough. */
 	const char *position = has_schemas ?
 		"greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring))" : "p.applied_index";
+	const char *history = peer_extension_is_at_least(leader, "1.4") ? history_there(leader) : NULL;
 	PeerResult *tables = peer_query(leader,
-									psprintf("SELECT r.schema_name, r.table_name, "
-											 "quorum.table_shape(r.relation), r.table_id, r.state = 'a', %s "
+									psprintf("SELECT r.table_id, r.state = 'a', %s "
 											 "FROM quorum.replicated_table AS r, quorum.position AS p%s", position,
 											 has_schemas ?
 											 " WHERE r.schema_name = 'quorum' "
@@ -458,29 +495,41 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 											 "AS s WHERE s.schema_name IN (r.schema_name, ''))" : ""),
 									0, NULL);
 	List	   *missing = NIL;
+	bool		has_former_copies = false;
 
 	rows->index = 0;
 	rows->table_count = 0;
 	rows->table_ids = palloc(Max(tables->row_count, 1) * sizeof(uint64));
 	for (int i = 0; i < tables->row_count; i++)
 	{
-		const char *schema_name = tables->rows[i][0];
-		const char *table_name = tables->rows[i][1];
-		bool		is_fit = tables->rows[i][2] == NULL || is_known_here(tables->rows[i][3]);
+		const char *table_id = tables->rows[i][0];
+		bool		is_active = tables->rows[i][1][0] == 't';
+		IncomingTable *table = is_known_here(table_id) ? NULL : describe_there(leader, history != NULL, table_id);
 		bool		has_rows = false;
-		const char *reason = is_fit ? NULL : table_unfit_reason(schema_name, table_name, tables->rows[i][2], &has_rows);
+		const char *reason;
 
-		if (reason == NULL && !is_fit)
-			reason = differs_reason(leader, tables->rows[i], &missing);
-		if (reason != NULL)
-			refuse_table(schema_name, table_name, reason);
+		if (table == NULL)
+			continue;
+		reason = table_unfit_reason(table->schema_name, table->table_name, table->shape, &has_rows);
+		if (reason == NULL)
+			reason = differs_reason(leader, table, table_id, &missing);
+		if (keep_rows && is_active && is_former_copy(table))
+			has_rows = has_former_copies = true;
+		else if (reason != NULL)
+		{
+			refuse_if_migrated(leader, history);
+			refuse_table(table->schema_name, table->table_name, reason);
+		}
 		if (!has_rows)
 			continue;
-		check_table_with_rows(schema_name, table_name, tables->rows[i][4][0] == 't', keep_rows);
-		rows->index = strtou64(tables->rows[i][5], NULL, 10);
-		rows->table_ids[rows->table_count++] = (uint64) strtoi64(tables->rows[i][3], NULL, 10);
+		check_table_with_rows(table->schema_name, table->table_name, is_active, keep_rows);
+		rows->index = strtou64(tables->rows[i][2], NULL, 10);
+		rows->table_ids[rows->table_count++] = (uint64) strtoi64(table_id, NULL, 10);
 	}
-	check_missing_tables(missing);
+
+	/* A new table may refer to a key that an old copy lacks, or need the name of one of its indexes. */
+	if (!has_former_copies)
+		check_missing_tables(leader, history, missing);
 }
 
 bool

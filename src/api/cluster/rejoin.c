@@ -17,18 +17,24 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "api/cluster/join.h"
 #include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/node/former_member.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
+#include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
+#include "tables/namesakes.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -122,10 +128,55 @@ refuse_running_member(void)
 				 errhint("Correct \"via\". If the node has just been removed, retry the call.")));
 }
 
-static void
-remove_predecessors(const char *node_name, const char *conninfo, const char *via)
+/*
+ * Returns statements for the renames of marked tables that this node has missed.  Leaving forgets the table
+ * IDs, and the join matches tables by name.
+ */
+static List *
+missed_renames(PeerConnection *leader)
 {
-	PeerConnection *leader = connect_to_leader(via);
+	PeerResult *tables = peer_query(leader, "SELECT table_id, schema_name, table_name FROM quorum.replicated_table",
+									0, NULL);
+	List	   *movers = NIL;
+	List	   *renames = NIL;
+	ListCell   *cell;
+
+	for (int i = 0; i < tables->row_count; i++)
+	{
+		char	  **row = tables->rows[i];
+		const ReplicatedTable *here = replicated_table_by_id((uint64) strtoi64(row[0], NULL, 10));
+		Oid			relid = here != NULL ? here->relid : InvalidOid;
+		Oid			namesake = get_relname_relid(row[2], get_namespace_oid(row[1], true));
+		const char *schema = quote_identifier(row[1]);
+
+		if (namesake == relid || get_rel_name(relid) == NULL || !relation_is_single_table(relid))
+			continue;
+		if (OidIsValid(namesake) && !relation_is_single_table(namesake))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("local relation %s has the new name of replicated table %s",
+							qualified_name_of(namesake), qualified_name_of(relid)),
+					 errhint("Rename the local relation, and call the procedure again.")));
+		movers = list_append_unique_oid(movers, relid);
+		if (OidIsValid(namesake))
+			movers = list_append_unique_oid(movers, namesake);
+		renames = lappend(renames, psprintf("CREATE SCHEMA IF NOT EXISTS %s", schema));
+		renames = lappend(renames, psprintf("ALTER TABLE %s." ASIDE_FORMAT " SET SCHEMA %s",
+											quote_identifier(get_namespace_name(get_rel_namespace(relid))), relid, schema));
+		renames = lappend(renames, psprintf("ALTER TABLE %s." ASIDE_FORMAT " RENAME TO %s",
+											schema, relid, quote_identifier(row[2])));
+	}
+
+	/* Tables may have swapped names, so all make room first.  One that the cluster no longer has stays aside. */
+	foreach(cell, movers)
+		renames = lcons(psprintf("ALTER TABLE %s RENAME TO " ASIDE_FORMAT, qualified_name_of(lfirst_oid(cell)),
+								 lfirst_oid(cell)), renames);
+	return renames;
+}
+
+static void
+remove_predecessors(PeerConnection *leader, const char *node_name, const char *conninfo)
+{
 	NodeIdentity identity;
 	List	   *names;
 	ListCell   *cell;
@@ -141,7 +192,6 @@ remove_predecessors(const char *node_name, const char *conninfo, const char *via
 
 		(void) peer_query_patiently(leader, "SELECT quorum.remove_node($1)", 1, &name);
 	}
-	peer_close(leader);
 }
 
 Datum
@@ -150,6 +200,9 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	char	   *node_name;
 	char	   *conninfo;
 	char	   *via;
+	PeerConnection *leader;
+	List	   *renames;
+	ListCell   *cell;
 
 	require_shared_state();
 	check_call(fcinfo);
@@ -167,8 +220,13 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	EnsurePortalSnapshotExists();
 	writer_await_start();
 	writer_outlive_change();
-	remove_predecessors(node_name, conninfo, via);
+	leader = connect_to_leader(via);
+	renames = missed_renames(leader);
+	remove_predecessors(leader, node_name, conninfo);
+	peer_close(leader);
 	leave_to_rejoin();
+	foreach(cell, renames)
+		internal_query_run(lfirst(cell));
 	SPI_commit();
 
 	/* The join tries out the cluster's table definitions, whatever the session's default is. */

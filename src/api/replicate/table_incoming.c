@@ -21,6 +21,7 @@
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -41,6 +42,7 @@
 #define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
 
 PG_FUNCTION_INFO_V1(quorum_check_replicate);
+PG_FUNCTION_INFO_V1(quorum_hold_definition);
 
 /* Straight from the heap: row-level security and missing privileges must not make it look empty. */
 static bool
@@ -310,4 +312,13 @@ quorum_check_replicate(PG_FUNCTION_ARGS)
 	if (reason == NULL)
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(cstring_to_text(reason));
+}
+
+/* LOCK TABLE would need a privilege on the table, which the role of a joining node may not have. */
+Datum
+quorum_hold_definition(PG_FUNCTION_ARGS)
+{
+	if (replicated_table_by_relid(PG_GETARG_OID(0)) != NULL)
+		LockRelationOid(PG_GETARG_OID(0), AccessShareLock);
+	PG_RETURN_VOID();
 }

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -185,10 +186,49 @@ $first->sql("$damage; UPDATE quorum.table_ddl SET log_format = log_format + 100"
 $away->refuses('so is one of a later release', $resync, '0A000', qr/unsupported format/);
 $first->sql('UPDATE quorum.table_ddl SET log_format = log_format - 100');
 
+# ---- by a rejoin
+migrate('CREATE TABLE item (id int PRIMARY KEY, v int, old int); INSERT INTO item VALUES (1, 1)',
+	'CREATE TABLE tag (id int PRIMARY KEY, v int DEFAULT 1); CREATE TABLE bin (id int PRIMARY KEY)');
+$first->replicate(qw(item tag bin));
+$cluster->wait_applied;
+$away->sql('CREATE VIEW items AS SELECT v FROM item; CREATE INDEX by_v ON item (v); CREATE VIEW bins AS TABLE bin;
+	CREATE TABLE box ()');
+$away->stop;
+$first->sql("SELECT quorum.remove_node('" . $away->name . "')", timeout => 60);
+migrate('ALTER TABLE item DROP old, ADD code int UNIQUE', 'UPDATE item SET v = 2', 'ALTER TABLE tag ALTER v SET DEFAULT 2',
+	'CREATE TABLE part (id int PRIMARY KEY, code int REFERENCES item (code))', q{SELECT quorum.replicate('part')},
+	'ALTER TABLE bin ADD FOREIGN KEY (id) REFERENCES part', 'INSERT INTO part VALUES (3); INSERT INTO bin VALUES (3)',
+	'ALTER TABLE tag RENAME TO box', 'ALTER TABLE bin RENAME TO tag');
+$away->start;
+my $rejoin = sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')},
+	$away->name, $away->peer_conninfo, $first->peer_conninfo(user => 'quorum_operator'));
+$away->refuses('a rejoin is refused if a new name is taken', $rejoin, '55000', qr/box has the new name of .*tag/);
+unblock('ALTER TABLE box RENAME TO my_box');
+$away->sql($rejoin, timeout => 60);
+migrate('ALTER TABLE item ADD later int');
+$cluster->wait_applied;
+same_table($_, "a rejoin gives $_ the migrations that it has missed") foreach qw(item tag part box);
+is($away->sql(q{SELECT (TABLE items), to_regclass('by_v'), (TABLE bins)}), '2|by_v|3', 'and keeps the local objects');
+
+# ---- a join beside a migration
 my $new = $cluster->add_instance('n4', conf => $conf);
 $new->sql('CREATE TABLE bridge (id int PRIMARY KEY, v int CHECK (v > 0)); CREATE VIEW gaps AS SELECT v FROM bridge;
 	CREATE TABLE gone (id int PRIMARY KEY); CREATE TABLE account AS SELECT 42');
+my $migration = IPC::Run::start([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-d', $first->connstr($first->sql('SELECT current_database()')),
+	'-c', <<'SQL' ]);
+ALTER TABLE item DROP code CASCADE;
+DO $$BEGIN
+	FOR i IN 1..1200 LOOP
+		IF EXISTS (SELECT FROM pg_locks WHERE relation IN ('item'::regclass, 'part'::regclass) AND NOT granted) THEN RETURN; END IF;
+		PERFORM pg_sleep(0.05);
+	END LOOP;
+	RAISE 'the join did not wait';
+END$$
+SQL
+QuorumCluster::wait_until('the migration', sub { $first->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}) });
 $cluster->join_node($new, $first);
+ok($migration->finish, 'a migration commits while a join waits for its table');
+is(shared_parts($new, 'item'), shared_parts($first, 'item'), 'and the new node gets the result');
 migrate('ALTER TABLE bridge ADD w int');
 $cluster->wait_applied;
 is($new->sql('SELECT (TABLE gaps), (TABLE account), (SELECT count(*) FROM gone)'), '5|42|0', 'a server that joins keeps its own tables');
@@ -198,7 +238,7 @@ $new->sql(q{UPDATE quorum.table_ddl SET place = place + 10000 WHERE statement ~ 
 migrate('ALTER TABLE bridge DROP w');
 $cluster->wait_applied;
 is($new->sql(q{SELECT string_agg(substring(statement FROM '\w+ \w+$'), ', ' ORDER BY place) FROM quorum.table_ddl}),
-	'REFERENCES region, TO tariff, TO customer, w int, DROP w', 'of old changes only the last one of each table is kept');
+	'REFERENCES region, TO tariff, TO customer, TO box, TO tag, code CASCADE, w int, DROP w', 'of old changes only the last one of each table is kept');
 $new->sql('SELECT quorum.leave_cluster()', timeout => 60);
 $new->{outside} = 1;
 is($new->sql('SELECT count(*) FROM quorum.table_ddl'), '0', 'a node that leaves forgets the history');
