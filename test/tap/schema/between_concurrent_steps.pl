@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, database => 1, conf => "quorum.confirm_ddl = on\n");
+my $cluster = QuorumCluster->new(nodes => 3, database => 1, conf => "quorum.confirm_ddl = on\nquorum.election_timeout = 10s\n");
 my $leader = $cluster->wait_for_leader;
 
 sub create_tables

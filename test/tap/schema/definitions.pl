@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 2);
+my $cluster = QuorumCluster->new(nodes => 2, conf => 'quorum.election_timeout = 2s');
 my ($n1, $n2) = $cluster->nodes;
 
 sub differences
@@ -86,6 +86,7 @@ $n2->stop;
 $n2->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'");
 $n2->start;
 $cluster->wait_for_leader;
+$cluster->switch_over($n1);    # either may have won the election
 $cluster->write_until_ok(q{UPDATE orders SET state = 'paid'});
 
 my $old_differences = <<'ROWS' =~ s/\n\z//r;

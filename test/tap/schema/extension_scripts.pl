@@ -8,7 +8,7 @@ use QuorumCluster;
 use SameExtensions;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, database => 1);
+my $cluster = QuorumCluster->new(nodes => 2, database => 1, conf => 'quorum.election_timeout = 10s');
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 

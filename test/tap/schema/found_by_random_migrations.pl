@@ -6,7 +6,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, database => 1);
+my $cluster = QuorumCluster->new(nodes => 3, database => 1, conf => 'quorum.election_timeout = 10s');
 my ($n1, $n2, $n3) = $cluster->nodes;
 
 sub is_on_all_nodes

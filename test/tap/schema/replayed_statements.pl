@@ -7,7 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 2, database => 1);
+my $cluster = QuorumCluster->new(nodes => 2, database => 1, conf => 'quorum.election_timeout = 10s');
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 
