@@ -18,6 +18,7 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "libpq/pqformat.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -108,10 +109,21 @@ read_request(const bytea *request)
 
 /* ---- definitions ---- */
 
+/* Locks it too: a local session could otherwise drop the table while its definition is being read. */
 static Oid
 find_relation(const IncomingTable *table)
 {
-	return get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+	for (;;)
+	{
+		Oid			relid = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+
+		if (!OidIsValid(relid))
+			return InvalidOid;
+		LockRelationOid(relid, AccessShareLock);
+		if (relid == get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true)))
+			return relid;
+		UnlockRelationOid(relid, AccessShareLock);
+	}
 }
 
 static char *
