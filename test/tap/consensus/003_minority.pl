@@ -17,6 +17,9 @@ $cluster->wait_applied;
 # A single primary that steps down ends its sessions.
 my $refusal = $cluster->is_whole_server ? qr/^(?:25006|57P01)$/ : qr/^25006$/;
 
+# In single-primary mode a write first waits up to three seconds for an election (ELECTION_PATIENCE_MS).
+my $limit = $cluster->is_whole_server ? 5 : 2;
+
 # Once with the leader as the one that is left, once with a follower.
 foreach my $survivor_role ('leader', 'follower')
 {
@@ -30,7 +33,7 @@ foreach my $survivor_role ('leader', 'follower')
 	{
 		my $result = $left->query(qq{INSERT INTO t VALUES (10 + $attempt, 'minority')}, timeout => 20);
 		like($result->{sqlstate}, $refusal, "a $survivor_role without the others refuses, attempt $attempt") or diag($result->{stderr});
-		cmp_ok($result->{seconds}, '<', 2, sprintf('it took %.2f s', $result->{seconds}));
+		cmp_ok($result->{seconds}, '<', $limit, sprintf('it took %.2f s', $result->{seconds}));
 	}
 
 	# ---- minority_reads_its_own_rows
