@@ -149,8 +149,10 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 	PG_TRY();
 	{
 		Oid			relation_id = find_table(schema_name, table_name);
-		char	   *difference = defined_table_wrong_owner(relation_id, definition);
+		char	   *difference;
 
+		LockRelationOid(relation_id, AccessShareLock);	/* if it was dropped, the next call fails */
+		difference = defined_table_wrong_owner(relation_id, definition);
 		if (difference != NULL)
 			reason = psprintf("The table exists there. %s", difference);
 		else if ((difference = difference_as_superuser(relation_id, definition)) != NULL)
