@@ -246,7 +246,8 @@ put_answer(ReturnSetInfo *result, const Finding *finding, const List *copies)
 	bool		nulls[ANSWER_COLUMNS];
 	uint64		row_count = 0;
 
-	if (finding->refusal == NULL && OidIsValid(finding->copy))
+	/* An empty copy that has appeared during the check is not locked, and must not be read. */
+	if (finding->refusal == NULL && list_member_oid(copies, finding->copy))
 	{
 		values[ANSWER_BUCKETS] = PointerGetDatum(compare_rows(finding, &row_count));
 		values[ANSWER_SEQUENCES] = PointerGetDatum(sequence_positions(finding->copy));

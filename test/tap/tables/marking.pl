@@ -121,6 +121,48 @@ $cluster->all_show('TABLE late', 1, 'a copy that appears after the comparison do
 is($n2->sql("SELECT * FROM late_ids, set_aside_$late.late"), '1|7', 'it keeps its view, and its rows are saved');
 $n2->sql("DROP SCHEMA set_aside_$late CASCADE");
 
+# ---- a copy is locked while its definition is read: a DROP between two of those reads would crash the server
+everywhere('CREATE TABLE examined (id int PRIMARY KEY)');
+$n2->sql(<<'SQL');
+ALTER TABLE examined ALTER id SET DEFAULT 1;
+CREATE FUNCTION report_lock() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+	RAISE LOG 'the copy is locked: %', EXISTS (SELECT FROM pg_locks WHERE relation = 'public.examined'::regclass);
+END$$;
+CREATE EVENT TRIGGER report_lock ON ddl_command_start WHEN TAG IN ('CREATE SCHEMA') EXECUTE FUNCTION report_lock();
+ALTER EVENT TRIGGER report_lock ENABLE ALWAYS;
+SQL
+$n1->sql(q{SELECT quorum.replicate('examined')});
+$cluster->wait_applied;
+$n2->sql('DROP FUNCTION report_lock CASCADE');
+like(join('', PostgreSQL::Test::Utils::slurp_file($n2->logfile) =~ /LOG: +the copy is locked: (\w)/g), qr/^t+$/,
+	'a copy with another definition is locked during the whole comparison');
+
+# ---- a copy that is dropped during the comparison
+everywhere('CREATE TABLE gone (id int PRIMARY KEY); INSERT INTO gone VALUES (1)');
+my $holding = WaitingSession->new($n2);
+
+sub wait_for_lock_queue
+{
+	my ($length) = @_;
+	return QuorumCluster::wait_until("$length sessions to wait for the copy", sub {
+		$n2->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'gone'::regclass AND NOT granted}) == $length });
+}
+
+# The DROP queues behind the comparison, so it gets the lock as soon as that lets go of it.
+$holding->run('BEGIN; LOCK gone');
+$marking->send(q{SELECT quorum.replicate('gone')});
+wait_for_lock_queue(1);
+$writing->run('BEGIN');
+$writing->send('DROP TABLE gone');
+wait_for_lock_queue(2);
+$holding->run('COMMIT');
+$holding->finish;
+is($writing->outcome, '00000', 'a copy can be dropped during the comparison');
+wait_for_lock_queue(1);
+$writing->run('COMMIT');
+is($marking->outcome, '00000', 'it then counts as missing') or diag($marking->error);
+$cluster->all_show('TABLE gone', 1, 'and its node gets the table');
+
 # ---- the same migration is under way on another node
 $n1->sql('CREATE TABLE twice (id int PRIMARY KEY)');
 $writing->run('BEGIN; CREATE TABLE twice (id int PRIMARY KEY)');
