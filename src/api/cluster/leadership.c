@@ -21,6 +21,7 @@
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
+#include "ipc/office.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -231,6 +232,21 @@ transfer_and_wait(uint32 old_leader_id, uint32 target_id)
 	}
 }
 
+/* A former primary attracts clients until it hears of its successor's term, and then terminates them. */
+static void
+wait_for_end_of_term(uint32 own_id)
+{
+	NodeStatus	status;
+
+	while (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE)
+	{
+		shmem_get_status(&status);
+		if (status.leader_id == own_id)
+			return;
+		wait_for_change(STATUS_INTERVAL_MS, TRANSFER_GOES_ON);
+	}
+}
+
 Datum
 quorum_transfer_leadership(PG_FUNCTION_ARGS)
 {
@@ -255,6 +271,7 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 	}
 	writer_outlive_change();
 	leader_id = transfer_and_wait(status.leader_id, target_id);
+	wait_for_end_of_term(identity.node_id);
 	shmem_get_status(&status);
 	ereport(NOTICE, (errmsg("node \"%s\" is now the leader", status_member(&status, leader_id) ? status_member(&status, leader_id)->node_name : "?")));
 	PG_RETURN_VOID();

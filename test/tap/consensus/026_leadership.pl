@@ -41,6 +41,7 @@ foreach my $turn (1 .. 6)
 	my $round = round_of($leader);
 	my $name = $target->name;
 	succeeds($caller->name . ' lets ' . $leader->name . " hand over to $name", $caller, "SELECT quorum.transfer_leadership('$name')");
+	is($leader->sql('SELECT quorum.is_writer()'), 'f', 'and is no longer the writer') if $caller == $leader && $cluster->is_whole_server;
 	is($caller->status('leader_name'), $name, 'which leads when the call returns');
 	my $new = $cluster->wait_for_leader;
 	is($new->name, $name, 'for the others too');
