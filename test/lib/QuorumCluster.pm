@@ -385,7 +385,20 @@ sub connstr
 # sqlstate is that of the first error, '' if there was none; a connection that fails or breaks gives '08006'.
 #
 # Several statements go to psql (a single one: see DirectQuery.pm) in a file: fed through a pipe they would break IPC::Run when psql ends because it can't connect.
+#
+# A former primary terminates its sessions once, a moment after it has stepped down.  A read that this interrupts is
+# repeated, as a client would do.
 sub query
+{
+	my ($self, $sql, %params) = @_;
+	my $result = $self->query_once($sql, %params);
+	return $result
+	  if $result->{stderr} !~ /57P01: .*not the cluster's writer any more/
+	  || $sql !~ /\A\s*(?:SET [^;]*;\s*)*(?:SELECT|SHOW|TABLE)\b[^;]*\z/;
+	return $self->query_once($sql, %params);
+}
+
+sub query_once
 {
 	my ($self, $sql, %params) = @_;
 	$params{dbname} //= $self->{home} if WholeServer::manages_cluster($sql);
@@ -605,6 +618,9 @@ sub add_instance
 		$node->init(template => $has_extension ? 'with_extension' : 'plain');
 	}
 	$node->append_conf('postgresql.conf', node_conf($node) . ($node->{home} ? $WholeServer::CONF : ''));
+
+	# On a busy machine, a stall of 400 ms would move the writes away from the node that the test has chosen.
+	$node->append_conf('postgresql.conf', 'quorum.election_timeout = 2s') if $self->{awaits_writer} && $0 !~ m{\btap/consensus/};
 	$node->append_conf('postgresql.conf', $options{conf}) if $options{conf};
 	$node->append_conf('pg_hba.conf', 'host all all 10.213.0.0/16 trust') if $self->{namespaces};
 	$node->{power_loss} = PowerLoss->new(data_dir => $node->data_dir, log_dir => $node->basedir) if $self->{power_loss};

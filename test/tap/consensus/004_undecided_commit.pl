@@ -44,18 +44,10 @@ sub put_together
 	return;
 }
 
-# In single-primary mode a node terminates its sessions once, when it learns that it has lost the leadership.
-sub ask
-{
-	my ($node, $sql) = @_;
-	my $result = $node->query($sql);
-	return $result->{ok} ? $result->{rows} : $node->sql($sql);
-}
-
 sub rows_with
 {
 	my ($node, $id) = @_;
-	return ask($node, "SET quorum.read_consistency = 'local'; SELECT count(*) FROM t WHERE id = $id");
+	return $node->sql("SET quorum.read_consistency = 'local'; SELECT count(*) FROM t WHERE id = $id");
 }
 
 # It is in the leader's own journal, and nobody knows of a majority: what a crash or a new leader may find.
@@ -80,13 +72,13 @@ my @events = (
 		name => 'pg_cancel_backend',
 		one_way_too => 1,
 		set => "SET quorum.commit_timeout = 0",
-		happens => sub { my ($leader, $session) = @_; ask($leader, 'SELECT pg_cancel_backend(' . $session->backend_pid . ')'); },
+		happens => sub { my ($leader, $session) = @_; $leader->sql('SELECT pg_cancel_backend(' . $session->backend_pid . ')'); },
 		answers => qr/^08007$/
 	},
 	{
 		name => 'pg_terminate_backend',
 		set => "SET quorum.commit_timeout = 0",
-		happens => sub { my ($leader, $session) = @_; ask($leader, 'SELECT pg_terminate_backend(' . $session->backend_pid . ')'); },
+		happens => sub { my ($leader, $session) = @_; $leader->sql('SELECT pg_terminate_backend(' . $session->backend_pid . ')'); },
 		answers => qr/^08007$/
 	},
 	{
