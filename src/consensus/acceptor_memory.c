@@ -30,6 +30,7 @@
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
 #include "ipc/database_positions.h"
+#include "ipc/node_problems.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
@@ -47,6 +48,7 @@ typedef struct Confirmation
 static Confirmation confirmations[QUORUM_MAX_MEMBERS];
 static int	confirmation_count = 0;
 static char *refusal = NULL;
+static char refuser_name[NAMEDATALEN];
 static List *mistaken = NIL;		/* ids of nodes that refused this one when they did not vote yet */
 
 static AcceptorMark noted[QUORUM_MAX_MEMBERS];	/* of status->peers[i], as last given to acceptor_mark_note */
@@ -146,6 +148,7 @@ memory_check_tables(const IdentityFile *identity)
 	/* An instance made from another node's backup joined with tables of before it was a member; it has promised nothing then. */
 	if (applied_index <= identity->config_slot)
 		return;
+	node_problem_set(PROBLEM_LOST_STATE, "the journal has lost entries that are in the tables");
 	shmem_set_last_error(psprintf("the journal has lost entries that are in the tables: this node takes "
 								  "no part in the consensus. To rejoin: %s.", how_to_rejoin()));
 	ereport(LOG,
@@ -215,13 +218,11 @@ is_mistaken(uint32 node_id)
 void
 memory_refused(uint32 node_id, const char *why)
 {
-	char		node_name[NAMEDATALEN];
-
 	if (refusal != NULL || is_mistaken(node_id))
 		return;
-	shmem_member_name(node_id, node_name, NAMEDATALEN);
+	shmem_member_name(node_id, refuser_name, NAMEDATALEN);
 	refusal = MemoryContextStrdup(TopMemoryContext,
-								  psprintf("this node has lost durable state, according to node \"%s\": %s", node_name, why));
+								  psprintf("this node has lost durable state, according to node \"%s\": %s", refuser_name, why));
 }
 
 static int
@@ -261,6 +262,7 @@ step_aside(void)
 	QuorumShmem->status.has_quorum = false;
 	QuorumShmem->status.leader_id = 0;
 	LWLockRelease(QuorumShmem->lock);
+	node_problem_set(PROBLEM_LOST_STATE, psprintf("node \"%s\" has seen a later state of its journal", refuser_name));
 	shmem_set_last_error(psprintf("%s To rejoin: %s.", refusal, how_to_rejoin()));
 	ereport(LOG,
 			(errcode(ERRCODE_DATA_CORRUPTED),

@@ -42,6 +42,7 @@
 #include "ipc/bulk_flow.h"
 #include "ipc/given_up.h"
 #include "ipc/lease_clock.h"
+#include "ipc/node_problems.h"
 #include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/read_round.h"
@@ -494,6 +495,7 @@ start(void)
 	pg_atomic_write_u32(&QuorumShmem->removed, 0);	/* found out anew */
 	create_core(&identity);
 	recovery_run(&identity);
+	node_problem_clear(PROBLEM_LOST_STATE);
 	addresses_load();
 	proposal_queue_reset_owner();
 	read_round_reset();
@@ -545,6 +547,8 @@ run(void)
 
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
+		if (worker.restoring && error->sqlerrcode == ERRCODE_DATA_CORRUPTED)
+			node_problem_set(PROBLEM_LOST_STATE, error->message);
 		shmem_set_last_error(psprintf(FAILURE_PREFIX "%s%s%s", error->message, error->detail ? ": " : "",
 									  error->detail ? error->detail : ""));
 		QuorumShmem->consensus_failed_at = monotonic_us();
@@ -569,7 +573,10 @@ quorum_consensus_worker_main(Datum argument)
 	LWLockRelease(QuorumShmem->lock);
 
 	if (!identity_exists())
+	{
 		members_forget_node();
+		node_problem_clear(PROBLEM_LOST_STATE);
+	}
 	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
 	QuorumShmem->consensus_pid = MyProcPid;
 	LWLockRelease(QuorumShmem->lock);

@@ -9,7 +9,7 @@
  * that second kind of hold without asking.
  *
  * Only the leader changes holds, by configuration entries.  But every node limits its own disk: it
- * ignores a hold for as long as that would keep more than quorum.log_hold_size, or fill the disk.
+ * ignores a hold for as long as that would keep more than its limit, or fill the disk (log_limits.c).
  *
  * Nothing that the consensus rests on depends on a hold.  Without one, a node copies the tables.
  *
@@ -17,13 +17,12 @@
  */
 #include "postgres.h"
 
-#include <sys/statvfs.h>
-
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "consensus/holding.h"
+#include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
 #include "ipc/known_nodes.h"
 #include "ipc/proposal_queue.h"
@@ -41,18 +40,10 @@ megabytes(int setting)
 
 /* ---- on every node ---- */
 
-/* A hold may not use the last of the disk for what quorum.log_retention_size would not keep. */
 static bool
 is_too_large(const LogHold *hold)
 {
-	uint64		bytes = trimming_bytes_from(hold->from_index);
-	uint64		retention = megabytes(quorum_log_retention_size_mb);
-	struct statvfs disk;
-
-	if (bytes > megabytes(quorum_log_hold_size_mb))
-		return true;
-	return bytes > retention && statvfs(QUORUM_DIRECTORY, &disk) == 0 &&
-		(uint64) disk.f_bavail * disk.f_frsize < retention;
+	return log_limits_exceeds_hold(trimming_bytes_from(hold->from_index));
 }
 
 HoldLimits
@@ -185,7 +176,7 @@ delivered_by(const PaxosStatus *status, uint32 node_id)
 	return 0;
 }
 
-/* The member follows the log, and quorum.log_retention_size is ample for what it still lacks. */
+/* The member follows the log, and the retention is ample for what it still lacks. */
 static bool
 has_caught_up(const PaxosStatus *status, uint32 node_id)
 {
@@ -194,7 +185,7 @@ has_caught_up(const PaxosStatus *status, uint32 node_id)
 	if (delivered == 0 || delivered + 1 < chosen_log_first_held())
 		return false;
 	return delivered + NEAR_END_ENTRIES >= status->chosen_slot ||
-		trimming_bytes_from(delivered + 1) <= megabytes(quorum_log_retention_size_mb) / 2;
+		trimming_bytes_from(delivered + 1) <= log_limits_retention_bytes() / 2;
 }
 
 void
@@ -256,7 +247,7 @@ report_lost(const LogHold *hold)
 			 errmsg("the log is no longer held for node \"%s\"", hold->node_name),
 			 hold->state == HOLD_EXPIRED ? errdetail("The hold has expired.") :
 			 errdetail("The log since index " UINT64_FORMAT " exceeds quorum.log_hold_size, or the "
-					   "free disk space has fallen below quorum.log_retention_size.", hold->from_index),
+					   "free disk space has fallen below the limit of the log retention.", hold->from_index),
 			 errhint("Raise the limit, call quorum.hold_log() again, and take a new copy.")));
 }
 

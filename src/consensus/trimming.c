@@ -6,7 +6,7 @@
  *
  * A segment of the journal goes, the oldest first, if each slot that has an acceptance in it is below the log state's index, and
  *	 - every member has delivered those slots, and quorum.log_keep_size is left without it; or
- *	 - the journal is longer than quorum.log_retention_size, or the segment older than quorum.log_retention_age and quorum.log_keep_size is left:
+ *	 - the journal is longer than the retention allows (log_limits.c), or the segment older than quorum.log_retention_age and quorum.log_keep_size is left:
  *	   a member that is away for longer will have to copy the tables.
  * Neither applies to what a log hold keeps (holding.c).
  * Who leads knows what each member has delivered, and tells the others.  Where no leader says so, a member
@@ -30,6 +30,7 @@
 #include "base/node/config.h"
 #include "consensus/compactor.h"
 #include "consensus/holding.h"
+#include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
@@ -208,7 +209,7 @@ look_at_segment(uint64 segment_number)
 static bool
 may_go(uint64 segment_number, PaxosSlot highest_slot, PaxosSlot of_all, uint64 *journal_bytes)
 {
-	uint64		retention_bytes = (uint64) quorum_log_retention_size_mb * BYTES_PER_MB;
+	uint64		retention_bytes = log_limits_retention_bytes();
 	uint64		kept_bytes = Min((uint64) quorum_log_keep_size_mb * BYTES_PER_MB, retention_bytes);
 	SegmentFile file = look_at_segment(segment_number);
 	bool		is_spare = *journal_bytes >= kept_bytes + file.bytes;
@@ -325,6 +326,7 @@ trimming_run(const PaxosStatus *status)
 	last_look_ms = now_ms;
 	(void) turn_is_recorded(turn_highest_committed());	/* nodes of the release before ask for quorum.position when they join */
 	holding_run(status);
+	log_limits_check_absent(status);
 	held = holding_limits();
 	want_log_state(state_index, held.newest_snapshot);
 	if (is_trimming && !journal_has_recycled(worker.journal))

@@ -53,7 +53,7 @@ why_unfit(const MemberState *member)
 
 	/* Release 1.0 sends no reports, so contact is all that is known of it. */
 	if (!known_nodes_find(member->node_id, &node) || !known_node_is_fresh(&node))
-		return member->reachable ? NULL : "is unreachable";
+		return member->link.node_has_stopped ? "has stopped" : member->reachable ? NULL : "is unreachable";
 	return node_verdict(&node.report).obstacle;
 }
 

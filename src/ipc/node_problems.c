@@ -112,6 +112,17 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"Copy what you need from the schema on that node, and drop it. Give a relation a name of your choice.",
 		.keeps_rank = true
 	},
+	[PROBLEM_RETENTION_HALF_USED] = {
+		"retention_half_used", "has used over half of the log that it keeps for an absent member",
+		"Start the absent member or remove it, or raise quorum.log_retention_size on all nodes. "
+		"Beyond the limit, that member needs a new copy of the data.",
+		.keeps_rank = true
+	},
+	[PROBLEM_LOST_STATE] = {
+		"lost_state", "has lost durable state, and is refused as a member",
+		"A restart does not help. Rebuild that node with \"quorumctl heal\" or \"quorumctl join --rebuild\".",
+		.hands_over = true
+	},
 };
 
 typedef struct SharedProblems

@@ -43,6 +43,8 @@ typedef enum ProblemKind
 	PROBLEM_COPY_DIFFERS,
 	PROBLEM_LOCAL_OBJECT_BLOCKS,
 	PROBLEM_TABLE_SET_ASIDE,
+	PROBLEM_RETENTION_HALF_USED,
+	PROBLEM_LOST_STATE,
 	PROBLEM_KIND_COUNT
 } ProblemKind;
 
@@ -57,6 +59,12 @@ typedef struct ProblemKindRow
 } ProblemKindRow;
 
 extern const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT];
+
+/*
+ * A node with PROBLEM_LOST_STATE sends no reports.  It refuses links with this text, followed by the
+ * problem's detail, and the other nodes pass that on as the error of their link.
+ */
+#define LOST_STATE_PREFIX "this node has lost durable state: "
 
 #define PROBLEM_BIT(kind) ((uint32) 1 << (kind))
 

@@ -443,8 +443,9 @@ sub roll_back_disk
 			grep { !/lost durable state/ } OperatedCluster::answer($machine, 'SELECT last_error FROM quorum.status');
 		});
 		my $leader = $cluster->leader;
-		my $shown = $leader->ctl('status', $leader->server)->{out};
-		KnownFaults::report('rolled-back-node-unreachable', $shown) if $shown !~ /durable state/;
+		OperatedCluster::await('the leader to name the cause', sub {
+			grep { !/has lost durable state.*join --rebuild/ } $leader->ctl('status', $leader->server)->{out};
+		});
 	}
 	_join($cluster, $machine, '--rebuild');
 	return _lower_limits($cluster);

@@ -10,6 +10,7 @@
 #include "funcapi.h"
 
 #include "api/views/view_row.h"
+#include "base/node/identity.h"
 #include "base/util/compat.h"
 #include "ipc/known_nodes.h"
 #include "transaction/remote/leader_request.h"
@@ -36,9 +37,45 @@ put_problems(ReturnSetInfo *result, const char *node_name, const NodeProblems *p
 	}
 }
 
+/* Returns the detail, if some node's link to this member is refused because the member has lost its state. */
+static const char *
+find_lost_state(const KnownNode *nodes, int count, uint32 node_id)
+{
+	for (int i = 0; i < count; i++)
+	{
+		if (!known_node_is_fresh(&nodes[i]))
+			continue;
+		for (int j = 0; j < nodes[i].report.link_count; j++)
+		{
+			const ReportedLink *link = &nodes[i].report.links[j];
+
+			if (link->node_id == node_id && link->node_has_stopped &&
+				strncmp(link->error, LOST_STATE_PREFIX, strlen(LOST_STATE_PREFIX)) == 0)
+				return link->error + strlen(LOST_STATE_PREFIX);
+		}
+	}
+	return NULL;
+}
+
+/* For a node that has stopped before it could publish the members, or even its own name. */
+static void
+put_own_lost_state(ReturnSetInfo *result)
+{
+	NodeProblems problems;
+	IdentityFile identity;
+
+	node_problems_get(&problems);
+	problems.kinds &= PROBLEM_BIT(PROBLEM_LOST_STATE);
+	if (problems.kinds == 0 || !identity_exists())
+		return;
+	identity_read(&identity);
+	put_problems(result, identity.node_name, &problems);
+}
+
 Datum
 quorum_node_problems(PG_FUNCTION_ARGS)
 {
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	KnownNode  *nodes = palloc(QUORUM_MAX_MEMBERS * sizeof(KnownNode));
 	int			count;
@@ -47,13 +84,23 @@ quorum_node_problems(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	shmem_get_status(status);
 	count = known_nodes_get(nodes);
-	for (int i = 0; i < count; i++)
+	if (status->member_count == 0)
+		put_own_lost_state(result);
+	for (int m = 0; m < status->member_count; m++)
 	{
-		const MemberState *member = status_member(status, nodes[i].report.node_id);
+		const MemberState *member = &status->members[m];
+		const char *lost = find_lost_state(nodes, count, member->node_id);
+		NodeProblems problems = {0};
 
-		if (member != NULL && known_node_is_fresh(&nodes[i]))
-			put_problems((ReturnSetInfo *) fcinfo->resultinfo, member->node_name,
-						 &nodes[i].report.problems);
+		for (int i = 0; i < count; i++)
+			if (nodes[i].report.node_id == member->node_id && known_node_is_fresh(&nodes[i]))
+				problems = nodes[i].report.problems;
+		if (lost != NULL && member->node_id != shmem_node_id())
+		{
+			problems.kinds |= PROBLEM_BIT(PROBLEM_LOST_STATE);
+			strlcpy(problems.details[PROBLEM_LOST_STATE], lost, PROBLEM_DETAIL_BYTES);
+		}
+		put_problems(result, member->node_name, &problems);
 	}
 	return (Datum) 0;
 }

@@ -20,6 +20,7 @@
 #include "base/node/shmem.h"
 #include "consensus/transport/stream_handshake.h"
 #include "consensus/transport/transport.h"
+#include "ipc/node_problems.h"
 
 static uint64
 parse_uint64(const char *text, int base, const char *argument_name)
@@ -80,11 +81,25 @@ handshake_read(FunctionCallInfo fcinfo, StreamHandshake *said)
 				 errmsg("invalid value for argument %s of quorum.peer_stream", "generation")));
 }
 
+/* Returns NULL unless this node has lost durable state. */
+static char *
+describe_lost_state(void)
+{
+	NodeProblems problems;
+
+	node_problems_get(&problems);
+	if ((problems.kinds & PROBLEM_BIT(PROBLEM_LOST_STATE)) == 0)
+		return NULL;
+	return psprintf(LOST_STATE_PREFIX "%s", problems.details[PROBLEM_LOST_STATE]);
+}
+
 int
 handshake_errdetail_of_worker(void)
 {
-	char	   *why = shmem_last_error();
+	char	   *why = describe_lost_state();
 
+	if (why == NULL)
+		why = shmem_last_error();
 	return why[0] != '\0' ? errdetail_internal("%s", why) : 0;
 }
 
@@ -275,4 +290,11 @@ handshake_check(const StreamHandshake *said)
 	handshake_check_identities(said);
 	check_log_format(said);
 	check_memory(said);
+
+	/* The worker of such a node takes up no stream, which would look like a server that hangs. */
+	if (describe_lost_state() != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node takes no part in the consensus"),
+				 handshake_errdetail_of_worker()));
 }

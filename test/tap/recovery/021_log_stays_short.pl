@@ -95,6 +95,7 @@ sub assert_takes_no_part
 	my ($role, $error) = split(/\|/, $node->sql('SELECT role, last_error FROM quorum.status'), 2);
 	is($role, 'stopped', "$name: the node takes no part");
 	like($error, $pattern, "and says why: $error");
+	is($node->sql(q{SELECT node_name FROM quorum.problems WHERE problem = 'lost_state'}), $node->name, 'also as a problem');
 	my $seconds = $cluster->write_until_ok('UPDATE small SET v = v + 1 WHERE id = 9');
 	cmp_ok($seconds, '<', 20, 'the others go on');
 	is($node->query(q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM small})->{sqlstate}, '', 'the instance itself runs');

@@ -62,6 +62,29 @@ sub is_refused
 	return;
 }
 
+# The node and the leader both name the problem.  "trouble" keeps to the values that released alerts know.
+sub is_reported
+{
+	my ($node, $name) = @_;
+	my $where = "WHERE node_name = '" . $node->name . "'";
+	my $problem = "SELECT cannot_serve, remedy ~ 'join --rebuild' FROM quorum.problems $where AND problem = 'lost_state'";
+	my $leader = $cluster->wait_for_leader(agreed_by => [ grep { $_ != $node } $cluster->nodes ]);
+	my $shown = "SELECT trouble, last_error ~ 'lost durable state', 'lost_state' = ANY (problems) FROM quorum.nodes $where";
+	is($node->sql($problem), 't|t', "$name: the node lists the problem, with its remedy");
+	ok(QuorumCluster::wait_until('the leader to name the cause', sub { $leader->sql($shown) eq 'stopped|t|t' }),
+		"$name: and so does the leader");
+	return;
+}
+
+sub nobody_has_lost_state
+{
+	my ($name) = @_;
+	ok(QuorumCluster::wait_until('the report to end', sub {
+		!grep { $_->sql(q{SELECT count(*) FROM quorum.problems WHERE problem = 'lost_state'}) } $cluster->nodes }),
+		"$name: no member is reported as lost");
+	return;
+}
+
 # The others do without it, and it gives no vote to one of them alone.
 sub gives_no_vote
 {
@@ -87,6 +110,7 @@ sub comes_back
 	$node->start;
 	my $follows = eval { $cluster->wait_applied; 1 };
 	ok($follows, "$name: with its own journal back it takes part again, without a hand") or diag($@);
+	nobody_has_lost_state($name);
 	return;
 }
 
@@ -106,6 +130,7 @@ my $leader = $cluster->wait_for_leader;
 		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ $why }, 30);
 	};
 	ok($noticed, 'a journal that was made anew: the node is refused and says so') or diag($victim->sql('SELECT role, last_error FROM quorum.status'));
+	is_reported($victim, 'a journal that was made anew');
 	$victim->stop('fast');
 	put_back($victim, $kept, journal_directory($victim));
 	comes_back($victim, 'a journal that was made anew');
@@ -146,6 +171,7 @@ write_rows(5);
 	put_back($victim, $backup, $victim->data_dir);
 	$victim->start;
 	is_refused($victim, 'an old copy', qr/start number \d+|had been durable up to/i);
+	is_reported($victim, 'an old copy');
 	gives_no_vote($victim, 'an old copy');
 
 	# The peers remember beyond their own crashes, also those that never led.
@@ -178,6 +204,7 @@ write_rows(5);
 	write_rows(3);
 	$cluster->wait_applied;
 	like($victim->status('role'), qr/^(?:follower|leader)$/, 'a copy beside its original: the original goes on');
+	nobody_has_lost_state('a copy beside its original');
 	$copy->stop('fast');
 	$cluster->assert_same_digest('t', 'a copy beside its original: all members are the same');
 }
@@ -210,6 +237,7 @@ write_rows(5);
 	write_rows(3);
 	$cluster->wait_applied;
 	like($victim->status('role'), qr/^(?:follower|leader)$/, 'a disk that lied: it takes part again');
+	nobody_has_lost_state('a disk that lied');
 }
 
 $cluster->assert_same_digest('t', 'all are the same in the end');
