@@ -21,6 +21,14 @@ ALTER FUNCTION quorum.check_setting(text, text) CALLED ON NULL INPUT;
 COMMENT ON FUNCTION quorum.check_setting(text, text)
 	IS 'internal: raises an error if this server would not start or admit logins with the value; NULL is a reset';
 
+/* ---- healing ---- */
+
+CREATE FUNCTION quorum.local_data(database oid) RETURNS text
+	AS 'MODULE_PATHNAME', 'quorum_local_data' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION quorum.local_data(oid)
+	IS 'internal: something in that database that only this node has, even if it allows no connections; or NULL';
+REVOKE ALL ON FUNCTION quorum.local_data(oid) FROM PUBLIC;
+
 /* ---- joins ---- */
 
 CREATE FUNCTION quorum.check_join(node_name text, conninfo text, via text) RETURNS void

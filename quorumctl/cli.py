@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import VERSION, access, check, config, identifier, init, join, leave, operations, probe
+from . import VERSION, access, check, config, heal, identifier, init, join, leave, operations, probe
 from . import recover, restart, rotate, run, status, tls, top
 from .errors import Exit, Failure
 from .report import Report
@@ -150,6 +150,11 @@ def create_parser() -> argparse.ArgumentParser:
     flag(sub, "--accept-data-loss", "go on, although committed transactions may be lost")
     flag(sub, "--rebuild", "if another node continues, DELETE this server's data and join again")
     sub.add_argument("--survivor", metavar="NODE", help="the node to continue (default: the most advanced)")
+
+    sub = command(heal.heal, "rebuild this node if it waits for a clone; run it every minute", True)
+    sub.set_defaults(parse=parser.parse_args)
+    sub.add_argument("--after", metavar="COMMAND",
+                     help="a shell command that renews the backups after a rebuild; required if the node archives")
 
     sub = command(leave.leave, "make this node a plain server, which keeps its data", True)
     flag(sub, "--restart", "restart the server to unload the library")

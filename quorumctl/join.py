@@ -509,6 +509,17 @@ class Join:
         if staging.set_aside(data) and self.report.step(f'discard the old data in "{data / staging.OLD}"'):
             staging.delete_set_aside(data)
 
+    def _check_may_stop(self) -> None:
+        self.server.check_may_stop("Stop the container, and start it with a new volume. Keep the old "
+                                   "volume until you have what only this node stores.")
+
+    def _remove_old_node(self) -> None:
+        """The cluster refuses if it cannot do without that node."""
+        self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.remove_node(%s)", self.name))
+
+    def _stop_old_server(self) -> None:
+        self.server.stop()
+
     def _create_data(self, found: Data, members: list[Row]) -> None:
         server, report, is_logical = self.server, self.report, self.arguments.logical
 
@@ -526,8 +537,7 @@ class Join:
         self._check_may_remove(members)
         self._check_place(members)
         if server.is_running():
-            server.check_may_stop("Stop the container, and start it with a new volume. Keep the old "
-                                  "volume until you have what only this node stores.")
+            self._check_may_stop()
         keeps_present = keeps_aside = False
         if found == Data.OTHER:
             self._check_new_server(members, list(tablespaces.values()))
@@ -538,14 +548,13 @@ class Join:
         slot = self._retire_standby(members)
         if (any(member["node_name"] == self.name for member in members)
                 and report.step(f"remove the old node {self.name} from the cluster")):
-            # The cluster refuses if it cannot do without that node.
-            self.cluster.on_leader(lambda leader: leader.run("SELECT quorum.remove_node(%s)", self.name))
+            self._remove_old_node()
             self._undo.give_up("the old node has been removed from the cluster")
         if not is_logical:
             access.store_password(server, self.login, map(clusters.address_of, members), report)
             self._hold_log()
         if server.is_running() and report.step("stop the server"):
-            server.stop()
+            self._stop_old_server()
         if slot:
             standby.drop_slot(self.cluster, slot, report)
             self._undo.give_up("the standby's replication slot has been dropped")
@@ -894,7 +903,7 @@ class Join:
             return
         if staging.is_ready(server.data):
             if server.is_running() and report.step("stop the server"):
-                server.stop()  # the old one, which was started after an interruption
+                self._stop_old_server()  # it was started after an interruption
             self._undo.has_moved_data_aside = staging.old_data_is_in_place(server.data)
             staging.install(server.data)
         self._has_final_data = True

@@ -1,10 +1,11 @@
-"""What would be lost with the data that "join" replaces."""
+"""What would be lost with the data that "join", "heal" or "run" replaces."""
 
 import re
 import struct
 from pathlib import Path
 from typing import Optional
 
+from . import cluster as clusters
 from . import other_databases, staging
 from .db import Connection
 from .errors import Failure
@@ -15,6 +16,21 @@ PG_DATABASE, FIRST_NORMAL_OID, NAME_BYTES = 1262, 16384, 64
 
 UNREPLICATED = ("SELECT kind || ' ' || object || ' (' || reason || ')'"
                 " FROM quorum.unreplicated_objects WHERE kind <> 'database' ORDER BY kind, object")
+
+# The same, without what a join creates again.  A failover empties unlogged tables anyway, but in
+# multi-primary mode their rows are local data.  A quarantined table may be right, and the majority wrong.
+IRREPLACEABLE = """
+    SELECT kind || ' ' || object || ' (' || reason || ')' FROM quorum.unreplicated_objects AS u
+    WHERE CASE WHEN reason = 'unlogged' THEN %s AND pg_relation_size(objid) > 0
+               WHEN kind = 'role' THEN objid NOT IN (SELECT member FROM pg_auth_members
+                                                     WHERE roleid = 'quorum_peer'::regrole)
+               WHEN (kind, object) = ('schema', 'public') THEN EXISTS (
+                   SELECT FROM pg_depend WHERE (refclassid, refobjid) = ('pg_namespace'::regclass, u.objid))
+               ELSE kind <> 'database' END
+    UNION ALL
+    SELECT 'the rows of quarantined table ' || relation FROM quorum.table_health
+    JOIN quorum.replicated_table USING (table_id) WHERE quarantined_index IS NOT NULL
+    ORDER BY 1"""
 OF_THE_SERVER = """
     SELECT 'role ' || rolname FROM pg_roles WHERE oid >= 16384
     UNION ALL SELECT 'tablespace ' || spcname FROM pg_tablespace WHERE oid >= 16384
@@ -26,6 +42,33 @@ OF_THE_SERVER = """
 def _databases(server: Server, local: Connection, replicated: Optional[str]) -> list[str]:
     return [f"database {name} ({local.value('SELECT pg_size_pretty(pg_database_size(%s::oid))', oid)})"
             for name, oid in other_databases.names(server, local, replicated or "").items()]
+
+
+def _in_closed_database(local: Connection, oid: int) -> list[str]:
+    if not local.value("SELECT to_regproc('quorum.local_data')"):  # since extension 1.4
+        return ["whatever is local"]
+    return [line for line, in local.run("SELECT quorum.local_data(%s)", oid) if line]
+
+
+def only_here(server: Server, local: Connection) -> list[str]:
+    """What a clone would not bring back to this member."""
+    found = [f"database {name}" for name in other_databases.names(server, local, local.database)]
+    if clusters.capture_state(local) != "complete" and not clusters.is_witness(local):
+        found.append(f"the parts of database {local.database} that are not replicated")
+    keeps_unlogged_rows = local.value("SELECT writes FROM quorum.write_mode") != "leader"
+    in_home = [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows)]
+    are_open = local.databases("datallowconn")
+    for name, oid in local.databases(f"datname <> current_database() AND {clusters.HAS_CLUSTERS_LABEL}"
+                                     " AND datconnlimit <> -2").items():
+        if name in are_open:
+            with server.connect(name, "SQL_ASCII") as other:
+                lines = [line for line, in other.run(IRREPLACEABLE, keeps_unlogged_rows)]
+        else:
+            lines = _in_closed_database(local, oid)
+
+        # Every database lists the objects of the whole server, such as roles.
+        found += [f"{line} in database {name}" for line in lines if line not in in_home]
+    return in_home + found
 
 
 def _ask_server(server: Server, replicated: Optional[str]) -> list[str]:

@@ -22,7 +22,7 @@ import time
 from typing import Optional
 
 from . import access, account, address, db, declared, files, init, new_data, old_data
-from . import other_databases, roll_call, settings, staging
+from . import roll_call, settings, staging
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -219,13 +219,7 @@ class Run:
         with server.connect(database) as local:
             if clusters.retry(lambda: self._own_lineage(local)) != answer.lineage:
                 return ["commits from before the cluster was recovered or created again"]
-            found = [f"database {name}" for name in other_databases.names(server, local, database)]
-            replicated = local.databases("datname = current_database()"
-                                         f" OR {clusters.HAS_CLUSTERS_LABEL} AND datconnlimit <> -2")
-        for name in replicated:
-            with server.connect(name, "SQL_ASCII") as local:
-                found += [line for line, in local.run(old_data.UNREPLICATED)]
-        return found
+            return old_data.only_here(server, local)
 
     @staticmethod
     def _own_lineage(local: db.Connection) -> tuple[int, ...]:

@@ -243,9 +243,12 @@ class Server:
             time.sleep(POLL_SECONDS)
         return bool(lines)
 
+    def is_process_1(self) -> bool:
+        return files.read(self.data / "postmaster.pid").startswith("1\n")
+
     def check_may_stop(self, hint: str) -> None:
         """A container ends with its process 1, and so would this command."""
-        if files.read(self.data / "postmaster.pid").startswith("1\n"):
+        if self.is_process_1():
             raise Refused("the server is the main process of a container", hint)
 
     def _control(self, action: str) -> None:

@@ -15,7 +15,7 @@ others stay where they are, because the server's configuration may refer to them
 
 The mark has the node's "name", "is_logical" for the kind of join, the "slot" that a standby leaves
 on its primary, the system "identifier" once that is its own, and "is_new" while the data
-is quorumctl's own work and not known to be unusable.
+is quorumctl's own work and not known to be unusable.  "is_healing" says that heal has created it.
 """
 
 import json

@@ -123,6 +123,15 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"A restart does not help. Rebuild that node with \"quorumctl heal\" or \"quorumctl join --rebuild\".",
 		.hands_over = true
 	},
+	[PROBLEM_NEEDS_CLONE] = {
+		"needs_clone", "needs a new copy of the data",
+		"Run \"quorumctl heal\" on that node, unless a timer does."
+	},
+	[PROBLEM_CLONE_REFUSED] = {
+		"clone_refused", "is not being cloned",
+		"Remove the cause, and run \"quorumctl heal\" on that node. Meanwhile it tries a logical copy, "
+		"unless it has lost durable state."
+	},
 };
 
 typedef struct SharedProblems

@@ -61,6 +61,7 @@
 #include "ipc/pinned_table.h"
 #include "ipc/position.h"
 #include "ipc/proposal_queue.h"
+#include "ipc/resync_state.h"
 #include "ipc/rows_to_keep.h"
 #include "ipc/turn.h"
 #include "log/entries/chosen_log.h"
@@ -80,6 +81,7 @@
 #include "replica/apply/rounds.h"
 #include "replica/apply/skipped_entry.h"
 #include "replica/apply/unlogged_tables.h"
+#include "replica/resync/clone_wait.h"
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
@@ -456,8 +458,18 @@ resync(void)
 static bool
 copy_tables(void)
 {
+	bool		is_joining = rows_to_keep_pending() || turn_applied_index() < state.admission_index;
 	bool		copied;
 
+	/* A witness copies only the log snapshot, and the other two have asked for a logical copy. */
+	if (state.is_witness || is_joining || resync_request_is_pending())
+		clone_wait_end();
+	else if (clone_is_awaited(CLONE_FOR_COMPACTED_LOG))
+	{
+		show_error("the log that this node needs is no longer kept: it waits for \"quorumctl heal\"");
+		schedule_retry();
+		return false;
+	}
 	state.copies = true;
 	lock_checks_start();
 	copied = resync_catch_up();

@@ -18,6 +18,8 @@
  * That does not hold for a replicated instance once its copy has begun to commit (instance_copy.h):
  * the apply worker then calls resync_run() until an attempt succeeds.
  *
+ * Under the first four conditions, a clone may take the place of the copy (clone_wait.h).
+ *
  * Two nodes must not start at once, and they know of each other only from reports that may be
  * REPORT_FRESH_MS old.  So a node first announces its resync for twice that time.  Then it starts unless
  * another node has started, or one with a lower id has announced too.  Of two nodes, the one that decides
@@ -47,6 +49,7 @@
 #include "ipc/node_problems.h"
 #include "ipc/position.h"
 #include "ipc/resync_state.h"
+#include "replica/resync/clone_wait.h"
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
@@ -58,7 +61,7 @@
 #define MOST_DOUBLINGS 6		/* of quorum.resync_after, between failed attempts */
 #define SECONDS_BETWEEN_RESYNCS (24 * 60 * 60)
 
-/* An empty file.  Its modification time is that of the last automatic resync. */
+/* An empty file.  Its modification time is that of the last automatic resync.  quorumctl/heal.py keeps it. */
 #define LAST_RESYNC_PATH QUORUM_DIRECTORY "/last_resync"
 
 /* Without the rows that are here, and then without the definitions. */
@@ -268,6 +271,7 @@ resync_note_failure(uint64 index, const ErrorData *error, bool is_transient)
 	if (obstacle != NULL || ms_until_attempt() > 0)
 	{
 		failure.announced_us = 0;
+		clone_wait_end();
 		if (obstacle != NULL)
 			publish(psprintf("no automatic resync: %s", obstacle), !is_transient);
 		else
@@ -282,13 +286,17 @@ resync_note_failure(uint64 index, const ErrorData *error, bool is_transient)
 		return;
 	}
 	failure.is_due = ms_since(failure.announced_us) >= ANNOUNCE_MS;
-	publish("automatic resync is about to start", true);
+	if (failure.is_due && clone_is_awaited(CLONE_FOR_FAILING_ENTRY))
+		failure.is_due = false;
+	else
+		publish("automatic resync is about to start", true);
 }
 
 void
 resync_forget_failure(void)
 {
 	memset(&failure, 0, sizeof(failure));
+	clone_wait_end();
 	node_problem_clear(PROBLEM_COPY_DIFFERS);
 	resync_state_publish("", false);
 }

@@ -49,6 +49,7 @@
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
 #include "replica/config/stored_config.h"
+#include "replica/resync/clone_wait.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/config_check.h"
 #include "replica/verify/index_problems.h"
@@ -548,6 +549,7 @@ check_loop(MemoryContext loop_context)
 		}
 		all_sent = try_to(write_mode_record) && all_sent;
 		(void) try_to(peer_password_look);
+		(void) try_to(clone_wait_look);
 		(void) try_to(link_expiry_look);
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);

@@ -1,0 +1,404 @@
+"""heal: "join --rebuild" for a node that waits for a clone.  A timer runs it, so each run resumes the last.
+
+  1. The server asks for a clone in quorum.status; see src/replica/resync/clone_wait.h.
+  2. heal checks the cluster, and that the node has nothing of its own.  If it refuses, it tells the server.
+  3. It writes a plan, and removes the node from the cluster.  The rest is an ordinary join, which must keep
+     the old data until the new node has caught up.
+  4. It runs the command of --after, and deletes the plan.
+
+The plan has what the old server can no longer be asked, but no stage: each run looks at the data directory
+and at the members.  If they show that an operator has dealt with the node, the plan is discarded.
+
+A server that is process 1 takes this command with it when it stops.  "run" then does the join, after the
+container has restarted.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import signal
+import time
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Optional
+
+from . import account, db, files, identifier, independent, old_data, other_clusters, roll_call, staging, voters
+from . import cluster as clusters
+from . import server as servers
+from .cluster import Cluster
+from .db import Connection, Row
+from .errors import Exit, Failure, Refused
+from .join import Data, Join
+from .report import Report
+from .server import Server
+from .status import problems_of
+
+PLAN = "pgsql_tmp_heal"  # base backups skip such a name
+
+# The server's files and texts; see clone_wait.c and resync.c in src/replica/resync/.
+REFUSAL = "pg_quorum/pgsql_tmp_journal/clone_refusal"
+LAST_RESYNC = "pg_quorum/pgsql_tmp_journal/last_resync"
+REQUESTS = ("waiting for a clone", "no clone: ")
+FAILING_ENTRY = "a log entry keeps failing"
+
+PATIENCE_SECONDS = 10
+
+# Each clone loads the donor, so one that keeps failing is repeated only now and then.
+PROMPT_ATTEMPTS, PAUSE_SECONDS = 3, 3600
+
+BY_HAND = 'To DELETE this server\'s data all the same, use "quorumctl join --rebuild".'
+
+
+class NotNow(Failure):
+    """The cluster is not fit for a rebuild, which may change in a moment."""
+
+    code = Exit.REFUSED
+
+
+class ContainerRestarts(Exception):
+    """The server was process 1, and has been told to stop."""
+
+
+@dataclass
+class Plan:
+    name: str
+    node_id: Optional[str]  # these two identify the old data
+    system_identifier: Optional[int]
+    cluster_id: Optional[int]
+    lineage: list[int]  # empty for a witness
+    conninfo: str
+    others: list[str]  # the connection strings of the other members
+    needed_index: int  # the donor must have applied it
+    major_version: int
+    is_witness: bool
+    is_learner: bool
+    is_process_1: bool
+    archive_mode: str
+    last_resync: Optional[float]  # the time of the last automatic resync, which may be this one
+    removed_id: Optional[str] = None  # the member that heal has removed last
+    failures: int = 0  # of runs that had begun a clone
+    failed_at: float = 0
+
+    @staticmethod
+    def read(server: Server) -> Optional["Plan"]:
+        text = files.read(server.data / PLAN)
+        try:
+            return Plan(**json.loads(text)) if text else None
+        except (ValueError, TypeError):
+            raise Refused(f'"{server.data / PLAN}" is damaged',
+                          'Delete it, and finish the rebuild with "quorumctl join --rebuild".') from None
+
+    def write(self, server: Server) -> None:
+        files.write(server.data / PLAN, json.dumps(asdict(self)))
+
+
+def _connect(server: Server) -> Connection:
+    return server.connect(server.setting("quorum.database") or "postgres")
+
+
+def _asks_for_clone(server: Server) -> bool:
+    if server.state() != "ready" or server.node_name is None:
+        return False
+    with _connect(server) as local:
+        return str(clusters.status_of(local).get("resync_status")).startswith(REQUESTS)
+
+
+def _is_healthy(member: Row) -> bool:
+    """In the leader's view.  Lesser troubles, such as lag or a broken link to this node, do not count."""
+    return bool(member["reachable"] and member["role"] not in (None, "stopped", "removed")
+                and member["trouble"] not in ("stopped", "not applying"))
+
+
+class Rebuild(Join):
+    """A join that deletes nothing unexamined, and records its first irreversible step."""
+
+    def __init__(self, arguments: argparse.Namespace, report: Report, plan: Plan) -> None:
+        super().__init__(arguments, report)
+        self.plan = plan
+        self.has_begun_clone = False
+
+    def _has_old_data(self) -> bool:
+        return self.server.identity("node_id") == self.plan.node_id
+
+    def _classify(self, members: list[Row]) -> Data:
+        found = super()._classify(members)
+
+        # The old data may still have the mark of the join that created it.
+        return Data.OTHER if found == Data.MEMBER and self._has_old_data() else found
+
+    def _check_may_stop(self) -> None:
+        if self.plan.is_process_1 and (self.plan.is_witness or self.plan.is_learner):
+            raise Refused('after the restart of the container, "run" would make this node a voter with data')
+
+    def _plan_room(self, members: list[Row], tablespaces: dict[str, Path],
+                   wal: Optional[Path]) -> tuple[bool, bool]:
+        keeps_present, keeps_aside = super()._plan_room(members, tablespaces, wal)
+        if not keeps_present and (self._has_old_data() or not keeps_aside):
+            raise Refused("the disk has no room to keep the old data beside a clone", "Make room. " + BY_HAND)
+        return keeps_present, keeps_aside
+
+    def _name_losses(self, members: list[Row]) -> None:
+        """On every run, because the old server may have been started and used since the last one."""
+        server = self.server
+        if staging.has_data_aside(server.data) and not self._has_old_data():
+            return  # the present data is only a clone that has failed
+        if not server.is_running():
+            if not self.report.step("start the old server, to examine its data"):
+                return
+            server.start()
+        with _connect(server) as local:
+            if found := old_data.only_here(server, local):
+                raise Refused("only this node has " + ", ".join(found), "Save it and drop it. " + BY_HAND)
+            identifier.check_unused(server, local)
+
+    def _remove_old_node(self) -> None:
+        # The checks have taken a while, in which the node may have recovered or another may have failed.
+        if self._has_old_data() and not _asks_for_clone(self.server):
+            raise NotNow("this node no longer waits for a clone")
+        _check_majority(self.cluster.current_members(), self.name)
+        self.plan.removed_id = self.server.identity("node_id")
+        self.plan.write(self.server)
+        super()._remove_old_node()
+
+    def _stop_old_server(self) -> None:
+        if self.plan.is_process_1:
+            os.kill(1, signal.SIGINT)
+            raise ContainerRestarts
+        super()._stop_old_server()
+
+    def _fill(self, copy: Path, tablespaces: dict[str, Path], wal: Optional[Path]) -> None:
+        """A copy of a donor that lags might be older than the log that is kept for this node."""
+        chosen = self.cluster.on_leader(clusters.status_of)["chosen_index"]
+
+        def check_donor() -> None:
+            if clusters.status_of(self.donor)["applied_index"] < chosen:
+                raise Failure(f"{self.donor.label} has not applied log index {chosen}")
+
+        clusters.retry(check_donor, voters.READY_PATIENCE_SECONDS)
+        self.has_begun_clone = True
+        super()._fill(copy, tablespaces, wal)
+        staging.write_mark(copy, {**(staging.read_mark(copy) or {}), "is_healing": True})
+
+    def _own_conninfo(self) -> db.Conninfo:
+        return db.parse_conninfo(self.plan.conninfo)
+
+
+def _check_majority(members: list[Row], name: str) -> None:
+    voting = [member for member in members if member["is_voter"]]
+    healthy = [member for member in voting if member["node_name"] != name and _is_healthy(member)]
+    if len(healthy) < voters.majority(len(voting)):
+        raise NotNow(f"only {len(healthy)} of the {len(voting)} voters are healthy", 'See "quorumctl status".')
+
+
+class Heal:
+    def __init__(self, arguments: argparse.Namespace, report: Report) -> None:
+        self.arguments = arguments
+        self.report = report
+
+        # As for a dry run, a missing data directory is not created.
+        self.server = servers.find(argparse.Namespace(**{**vars(arguments), "dry_run": True}), may_be_new=True)
+        self.credentials = {"passfile": str(self.server.passfile)}
+
+    # ---- the cluster ----
+
+    def _reach(self, conninfo: str, label: str) -> Connection:
+        return Connection({"hostaddr": "", "port": "5432", **db.parse_conninfo(conninfo), **self.credentials}, label)
+
+    def _members(self, conninfos: list[str], cluster_id: Optional[int]) -> list[Row]:
+        """As the leader knows them.  This node's own list may be months old."""
+        def attempt() -> list[Row]:
+            for conninfo in conninfos:
+                with contextlib.suppress(Failure), self._reach(conninfo, "a member") as node:
+                    if clusters.status_of(node)["has_quorum"] and other_clusters.cluster_id(node) in (None, cluster_id):
+                        return Cluster(node, self.credentials).current_members()
+            raise NotNow("no other member answers and has a quorum", "Start a majority of the voters.")
+
+        return clusters.retry(attempt, PATIENCE_SECONDS)
+
+    def _check_donor(self, member: Row, plan: Plan) -> None:
+        with self._reach(member["conninfo"], f'node "{member["node_name"]}"') as node:
+            lineage, status = list(roll_call.lineage_of(node)), clusters.status_of(node)
+            if other_clusters.cluster_id(node) != plan.cluster_id or plan.lineage not in ([], lineage):
+                raise Failure(f"{node.label} does not have this node's history")
+            if node.major_version != plan.major_version and not plan.is_witness:
+                raise Failure(f"{node.label} runs PostgreSQL {node.major_version}")
+            if status["last_error"]:  # which also shows a quarantined table
+                raise Failure(f"{node.label}: {status['last_error']}")
+            if not node.value("SELECT quorum.is_ready()") or status["applied_index"] < plan.needed_index:
+                raise Failure(f"{node.label} is behind")
+
+    def _find_donor(self, plan: Plan) -> Row:
+        members, reasons = self._members(plan.others, plan.cluster_id), []
+        _check_majority(members, plan.name)
+
+        # A follower bears the load, unless it has any trouble.
+        for member in sorted(members, key=lambda each: (
+                bool(each["trouble"]) or "definitions_differ" in (each.get("problems") or []), each["is_leader"])):
+            if member["node_name"] != plan.name and member["role"] != "witness" and _is_healthy(member):
+                try:
+                    self._check_donor(member, plan)
+                    return member
+                except Failure as failure:
+                    reasons.append(str(failure))
+        raise NotNow("\n".join(["no member can be cloned", *reasons]))
+
+    # ---- the plan ----
+
+    def _make_plan(self) -> Plan:
+        server, name = self.server, self.server.node_name or ""
+        independent.refuse_deletion(server)
+        with _connect(server) as local:
+            archive_mode = local.setting("archive_mode")
+            known = local.run("SELECT conninfo FROM quorum.nodes WHERE node_name <> %s", name)
+            members = self._members([conninfo for conninfo, in known], server.cluster_id)
+            own = next((member for member in members if member["node_name"] == name), None)
+            if own is None:
+                raise Refused(f'node "{name}" has been removed from the cluster', BY_HAND)
+
+            # A copy of a member's disk that runs elsewhere is refused too, and must not take its place.
+            started = "SELECT extract(epoch FROM pg_postmaster_start_time())"
+            with self._reach(own["conninfo"], "this node at its own address") as node:
+                if node.value(started) != local.value(started):
+                    raise Refused(f'another server has the address of node "{name}"', "Shut down this copy.")
+
+            # The first learner of a cluster gets its vote when a second one joins.
+            awaits_vote = (sum(member["is_voter"] for member in members) == 1
+                           and local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) == "on")
+            entry_fails = any((problem["node_name"], problem["detail"]) == (name, FAILING_ENTRY)
+                              for problem in problems_of(local))
+            last_resync = server.data / LAST_RESYNC
+            is_witness = clusters.is_witness(local)
+            return Plan(
+                name=name, node_id=server.identity("node_id"), system_identifier=server.system_identifier(),
+                cluster_id=server.cluster_id, lineage=[] if is_witness else list(roll_call.lineage_of(local)),
+                conninfo=own["conninfo"], others=[member["conninfo"] for member in members if member is not own],
+                needed_index=(clusters.status_of(local)["applied_index"] or 0) + entry_fails,
+                major_version=local.major_version, is_witness=is_witness,
+                is_learner=not (own["is_voter"] or awaits_vote), is_process_1=server.is_process_1(),
+                archive_mode=archive_mode,
+                last_resync=time.time() if entry_fails else
+                last_resync.stat().st_mtime if last_resync.exists() else None)
+
+    def _discard_plan(self, reason: str) -> None:
+        if self.report.step(f"give up the unfinished rebuild, because {reason}"):
+            (self.server.data / PLAN).unlink()
+        if staging.has_data_aside(self.server.data):
+            self.report.warn(f'the old data is kept in "{self.server.data / staging.OLD}"')
+
+    def _is_overtaken(self, plan: Plan) -> bool:
+        """Whether the members are not as heal has left them."""
+        node_id = self.server.identity("node_id")
+        own = next((member for member in self._members(plan.others, plan.cluster_id)
+                    if member["node_name"] == plan.name), None)
+        if own is None:
+            return node_id not in (None, plan.node_id, plan.removed_id)
+        if node_id == plan.node_id or clusters.address_of(own) != clusters.address_of(asdict(plan)):
+            return True
+
+        # A join that was interrupted may have left a member without a server.
+        return node_id is None and bool(own["reachable"])
+
+    # ---- the steps ----
+
+    def _rebuild(self, plan: Plan) -> None:
+        if plan.archive_mode != "off" and not self.arguments.after:
+            raise Refused("a clone cannot continue this node's WAL archive",
+                          "Name the command that renews the backups with --after.")
+        if plan.failures >= PROMPT_ATTEMPTS and 0 <= time.time() - plan.failed_at < PAUSE_SECONDS:
+            raise Failure(f"{plan.failures} clones have failed, so the next begins an hour after the last",
+                          'See the earlier messages. "quorumctl join --rebuild" tries at once.')
+        donor = clusters.retry(lambda: self._find_donor(plan), PATIENCE_SECONDS)
+        arguments = self.arguments.parse([
+            "join", "--rebuild", f"--name={plan.name}", f"--host={clusters.address_of(asdict(plan))}",
+            f"--via={donor['conninfo']}", f"--set=archive_mode={plan.archive_mode}",
+            *(["--witness"] if plan.is_witness else []), *(["--learner"] if plan.is_learner else []),
+            *(f"--{name}={value}" for name in ("cluster", "pgdata", "bindir", "log", "username")
+              if (value := getattr(self.arguments, name)))])
+        rebuild = Rebuild(arguments, self.report, plan)
+        try:
+            rebuild.run()
+        except (Failure, OSError):
+            if rebuild.has_begun_clone:
+                plan.failures, plan.failed_at = plan.failures + 1, time.time()
+                plan.write(self.server)
+            raise
+
+    def _finish(self, plan: Plan) -> None:
+        server, report = self.server, self.report
+        if plan.last_resync is not None and not report.dry_run and not (server.data / LAST_RESYNC).exists():
+            files.write(server.data / LAST_RESYNC, "")
+            os.utime(server.data / LAST_RESYNC, (plan.last_resync, plan.last_resync))
+        if not self.arguments.after and plan.archive_mode != "off":
+            raise Refused("this node has been rebuilt, but its backups have not been renewed", "Use --after.")
+        if self.arguments.after and report.step("run the command of --after"):
+            with account.supervised(["/bin/sh", "-c", self.arguments.after], server.owner.environment(),
+                                    server.lock_descriptor) as process:
+                for line in process.stdout or []:
+                    report.say(line.rstrip())
+                if process.wait() != 0:
+                    raise Failure("the command of --after has failed", "The next run repeats it.")
+        if not report.dry_run:
+            (server.data / PLAN).unlink()
+
+    def _resume(self, plan: Plan) -> bool:
+        """Returns False if the plan is obsolete."""
+        server, data = self.server, self.server.data
+        node_id, mark = server.identity("node_id"), staging.read_mark(data) or {}
+        if plan.is_process_1 and server.state() != "ready":
+            return True  # only "run" starts that server
+        is_being_moved = (staging.is_ready(data) and not staging.old_data_is_in_place(data)
+                          or staging.has_data_aside(data) and staging.is_begun(data))
+        if is_being_moved or node_id == plan.node_id or mark.get("is_healing"):
+            if not is_being_moved and self._is_overtaken(plan):
+                self._discard_plan("the members have changed")
+                return False
+            self._rebuild(plan)
+        elif mark:
+            self.report.say("Another command has begun to rebuild this node.")
+            return True
+        elif node_id is None or server.system_identifier() == plan.system_identifier:
+            self._discard_plan("this server has left the cluster, or has joined it again")
+            return False
+        elif _asks_for_clone(server):
+            self._discard_plan("this node needs another clone")
+            return False
+        elif server.state() != "ready":
+            return True
+        self._finish(plan)
+        return True
+
+    def _work(self) -> None:
+        plan = Plan.read(self.server)
+        if plan and self._resume(plan) or not _asks_for_clone(self.server):
+            return
+        plan = self._make_plan()
+        self._rebuild(plan)
+        self._finish(plan)
+
+    def run(self) -> Exit:
+        server, report = self.server, self.report
+
+        # Most runs end here, without the lock, which would get in the way of an operator's commands.
+        if not (server.data / PLAN).exists() and not _asks_for_clone(server):
+            report.result["needs_clone"] = False
+            return Exit.OK
+        report.result["needs_clone"] = True
+        try:
+            server.lock()
+        except Refused as refusal:
+            report.say(f"Nothing is done, because {refusal}.")
+            return Exit.OK
+        try:
+            self._work()
+        except ContainerRestarts:
+            report.say('The container restarts, and "run" then clones a member.')
+        except Failure as failure:
+            if server.node_name is not None and not report.dry_run:
+                files.write(server.data / REFUSAL, " ".join(str(failure).split()))
+            raise
+        return Exit.OK
+
+
+def heal(arguments: argparse.Namespace, report: Report) -> Exit:
+    return Heal(arguments, report).run()
