@@ -22,7 +22,7 @@
 #define VALID_MS (DIGEST_INTERVAL_MS + 3000)
 
 const DigestItem digest_items[] = {
-	{"pg_hba.conf", PROBLEM_LOGIN_RULES_DIFFER},
+	[DIGEST_LOGIN_RULES] = {"pg_hba.conf", PROBLEM_LOGIN_RULES_DIFFER},
 #define LIMIT(name) {name, PROBLEM_LIMIT_IS_LOWER},
 #define AFFECTS_RESULTS(name) {name, PROBLEM_SETTINGS_DIFFER},
 #include "../../quorumctl/machine_settings.def"
@@ -98,7 +98,13 @@ config_digest_get(ConfigDigest *digest)
 	valid_until = shared->valid_until;
 	SpinLockRelease(&shared->mutex);
 	if (deadline_has_passed(valid_until))
-		digest->count = 0;
+		digest->count = digest->meaning.count = 0;
+}
+
+static bool
+have_meanings(const ConfigDigest *node, const ConfigDigest *leader)
+{
+	return node->meaning.count > 0 && leader->meaning.count > 0;
 }
 
 static bool
@@ -106,7 +112,13 @@ item_differs(int i, const ConfigDigest *node, const ConfigDigest *leader)
 {
 	if (digest_items[i].kind == PROBLEM_LIMIT_IS_LOWER)
 		return node->values[i] < leader->values[i];
-	return node->values[i] != leader->values[i];
+	if (i >= Min(node->meaning.count, leader->meaning.count))
+		return node->values[i] != leader->values[i];
+
+	/* One name is one zone, even if the machines have different versions of the time zone database. */
+	if (strcmp(digest_items[i].name, "TimeZone") == 0 && node->values[i] == leader->values[i])
+		return false;
+	return node->meaning.values[i] != leader->meaning.values[i];
 }
 
 uint32
@@ -124,11 +136,147 @@ config_digest_differences(const ConfigDigest *other)
 	return kinds;
 }
 
+/* ---- naming the differences ---- */
+
+/* Adds a whole entry, or else ends the list with dots. */
 static void
 add_name(StringInfo names, const char *name)
 {
+	if (names->len >= 3 && strcmp(names->data + names->len - 3, DIGEST_REST) == 0)
+		return;
+	if (names->len + strlen(name) + sizeof(", , " DIGEST_REST) > PROBLEM_DETAIL_BYTES)
+		name = DIGEST_REST;
 	appendStringInfo(names, "%s%s", names->len > 0 ? ", " : "", name);
 }
+
+/* An entry of ConfigMeaning.settings. */
+typedef struct ListedSetting
+{
+	char		name[NAMEDATALEN * 2];
+	unsigned int meaning;
+	unsigned int text;
+	char		is_default;		/* '0' or '1' */
+	const char *shown;			/* empty: must not be shown */
+} ListedSetting;
+
+/* Reads the entry that begins there.  The leader's may be malformed. */
+static bool
+read_setting(const char *entry, ListedSetting *setting)
+{
+	int			length;
+
+	if (entry == NULL || sscanf(entry, " %127[^=]=%8x %8x %c%n", setting->name, &setting->meaning, &setting->text,
+								&setting->is_default, &length) != 4)
+		return false;
+	setting->shown = pnstrdup(entry + length, strcspn(entry + length, "\n"));
+	return true;
+}
+
+static bool
+find_setting(const ConfigMeaning *node, const char *name, ListedSetting *setting)
+{
+	return read_setting(strstr(node->settings, psprintf("\n%s=", name)), setting);
+}
+
+static void
+add_setting(StringInfo names, const char *name, const ConfigMeaning *own, const ConfigMeaning *leader)
+{
+	ListedSetting setting;
+	const char *ours = find_setting(own, name, &setting) ? setting.shown : "default";
+	const char *theirs = find_setting(leader, name, &setting) ? setting.shown : "default";
+
+	add_name(names, ours[0] == '\0' || theirs[0] == '\0' ? name :
+			 psprintf("%s = %s (leader: %s)", name, ours, theirs));
+}
+
+/*
+ * Adds the other settings that both nodes have set differently, and those that only one has changed.
+ * Another major version may lack a setting, or have that value as its default, so then only the first count.
+ */
+static void
+add_other_settings(StringInfo names, const ConfigMeaning *own, const ConfigMeaning *leader, bool is_same_version)
+{
+	for (int side = 0; side < 2; side++)
+	{
+		const ConfigMeaning *node = side == 0 ? leader : own;
+		const ConfigMeaning *other = side == 0 ? own : leader;
+
+		for (const char *at = strchr(node->settings, '\n'); at != NULL; at = strchr(at + 1, '\n'))
+		{
+			ListedSetting a;
+			ListedSetting b;
+			bool		differs;
+
+			if (!read_setting(at, &a) || !config_digest_is_other(a.name))
+				continue;
+
+			/* The texts count too, because only one node may have loaded the library that defines it. */
+			if (find_setting(other, a.name, &b))
+				differs = side == 0 && a.meaning != b.meaning && a.text != b.text &&
+					(is_same_version || (a.is_default == '0' && b.is_default == '0'));
+			else
+				differs = is_same_version && a.is_default == '0' && !other->lacks_settings;
+			if (differs)
+				add_setting(names, a.name, own, leader);
+		}
+	}
+	if (names->len == 0 && is_same_version && (own->lacks_settings || leader->lacks_settings) &&
+		own->others_checksum != leader->others_checksum)
+		add_name(names, DIGEST_REST);
+}
+
+static const DigestRule *
+find_rule(const ConfigMeaning *node, uint32 key)
+{
+	for (int i = 0; i < node->rule_count; i++)
+		if (node->rules[i].key == key)
+			return &node->rules[i];
+	return NULL;
+}
+
+static char *
+line_of(const DigestRule *rule)
+{
+	return psprintf("line %u%s", rule->line, rule->is_included ? " of an included file" : "");
+}
+
+/* Adds the lines of `node` that have an effect, and that `other` lacks at least in part. */
+static void
+add_lines(StringInfo names, const char *prefix, const ConfigMeaning *node, const ConfigMeaning *other)
+{
+	uint32		last_line = 0;
+
+	for (int i = 0; i < node->rule_count && other->rule_count < DIGEST_MAX_RULES; i++)
+	{
+		const DigestRule *rule = &node->rules[i];
+
+		if (rule->effect != 0 && rule->line != last_line && find_rule(other, rule->key) == NULL)
+		{
+			add_name(names, psprintf("%s %s", prefix, line_of(rule)));
+			last_line = rule->line;
+		}
+	}
+}
+
+/* Only superusers may read pg_hba.conf, so its lines are named by number. */
+static void
+add_login_rules(StringInfo names, const ConfigMeaning *own, const ConfigMeaning *leader)
+{
+	add_lines(names, "pg_hba.conf lacks the leader's", leader, own);
+	add_lines(names, "pg_hba.conf has the extra", own, leader);
+	for (int i = 0; i < own->rule_count && names->len == 0; i++)
+	{
+		const DigestRule *theirs = find_rule(leader, own->rules[i].key);
+
+		if (theirs != NULL && theirs->effect != own->rules[i].effect)
+			add_name(names, psprintf("pg_hba.conf %s differs from the leader's %s in its connection type or order",
+									 line_of(&own->rules[i]), line_of(theirs)));
+	}
+	if (names->len == 0)
+		add_name(names, "pg_hba.conf");
+}
+
+/* ---- the comparison ---- */
 
 /* Reports the names once there have been some for long enough, and empties them. */
 static void
@@ -146,12 +294,24 @@ static void
 compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *leader, StringInfo names)
 {
 	for (int i = 0; i < Min(own->count, leader->count); i++)
-		if (digest_items[i].kind == kind && item_differs(i, own, leader))
-			add_name(names, digest_items[i].name);
+	{
+		const char *name = digest_items[i].name;
+
+		if (digest_items[i].kind != kind || !item_differs(i, own, leader))
+			continue;
+		if (kind == PROBLEM_LIMIT_IS_LOWER)
+			add_name(names, psprintf("%s = %u (leader: %u)", name, own->values[i], leader->values[i]));
+		else if (!have_meanings(own, leader))
+			add_name(names, name);
+		else if (kind == PROBLEM_LOGIN_RULES_DIFFER)
+			add_login_rules(names, &own->meaning, &leader->meaning);
+		else
+			add_setting(names, name, &own->meaning, &leader->meaning);
+	}
 	note_differences(kind, names);
 }
 
-/* Adds the settings in `list` that `other` lacks, or those for which it has another checksum. */
+/* For a leader of release 1.3: adds the settings in `list` that `other` lacks, or those that differ. */
 static void
 compare_others(const char *list, const char *other, bool finds_missing, bool skips_rest, StringInfo names)
 {
@@ -206,13 +366,16 @@ config_digest_compare(void)
 	compare_kind(PROBLEM_SETTINGS_DIFFER, &own, &leader, &names);
 	compare_kind(PROBLEM_LIMIT_IS_LOWER, &own, &leader, &names);
 	compare_kind(PROBLEM_LOGIN_RULES_DIFFER, &own, &leader, &names);
-	compare_others(leader.others, own.others, false, !is_same_version, &names);
-
-	/* Another major version may lack a setting, or have that value as its default. */
-	if (leader.count > 0 && is_same_version)
+	if (have_meanings(&own, &leader))
+		add_other_settings(&names, &own.meaning, &leader.meaning, is_same_version);
+	else if (leader.count > 0)
 	{
-		compare_others(leader.others, own.others, true, false, &names);
-		compare_others(own.others, leader.others, true, false, &names);
+		compare_others(leader.others, own.others, false, !is_same_version, &names);
+		if (is_same_version)
+		{
+			compare_others(leader.others, own.others, true, false, &names);
+			compare_others(own.others, leader.others, true, false, &names);
+		}
 	}
 	note_differences(PROBLEM_OTHER_SETTINGS_DIFFER, &names);
 	pfree(names.data);

@@ -4,7 +4,11 @@
  *
  * All settings are compared, except those that belong to the machine (quorumctl/machine_settings.def).
  * The items, which affect a node's rank as a successor, are always sent.  Of the other settings, only
- * the leader sends those that do not have their default.  Values are sent as checksums.
+ * the leader sends those that are set.  Values are sent as checksums, and as text only if every role
+ * could SHOW them.
+ *
+ * Two nodes compare their ConfigMeanings.  Release 1.3 sends none, and knows only the other fields of
+ * ConfigDigest, whose checksums depend more on spelling.  So those must be computed as it does.
  *
  * Process: the check worker publishes the digest, and the compactor compares it with the leader's.
  * Locks: a spinlock of its own.
@@ -21,6 +25,12 @@
 #define DIGEST_MAX_ITEMS 48
 #define DIGEST_OTHERS_BYTES 2048
 #define DIGEST_REST "..."		/* as a name: all the settings that did not fit */
+#define DIGEST_SETTINGS_BYTES 3072
+#define DIGEST_MAX_RULES 96
+#define DIGEST_LOGIN_RULES 0	/* the index of that item */
+
+/* The name, checksums of the value's meaning and of its text, whether it is the default, and any text to show. */
+#define DIGEST_SETTING_FORMAT "\n%s=%08x %08x %d%s"
 
 typedef struct DigestItem
 {
@@ -33,11 +43,34 @@ typedef struct DigestItem
 extern const DigestItem digest_items[];
 extern const int digest_item_count;
 
+/* The part of a line of pg_hba.conf for one database, role and address family. */
+typedef struct DigestRule
+{
+	uint32		key;			/* a checksum of those and the method */
+	uint32		effect;			/* of its transports, and the conflicting rules before it; 0: it has none */
+	uint32		line;
+	bool		is_included;	/* the line is in another file */
+} DigestRule;
+
+typedef struct ConfigMeaning
+{
+	int			count;			/* 0: not known, or release 1.3 */
+	uint32		values[DIGEST_MAX_ITEMS];	/* in the order of digest_items, without the limits */
+
+	/* Only the leader sends the following, by which a follower names a difference. */
+	uint32		others_checksum;	/* of all settings that are neither items nor defaults */
+	bool		lacks_settings; /* not all of them fit into the list */
+	char		settings[DIGEST_SETTINGS_BYTES];	/* DIGEST_SETTING_FORMAT for each; the items come first */
+	int			rule_count;		/* if that is DIGEST_MAX_RULES, there may be more */
+	DigestRule	rules[DIGEST_MAX_RULES];
+} ConfigMeaning;
+
 typedef struct ConfigDigest
 {
 	int			count;			/* 0: not known at present */
 	uint32		values[DIGEST_MAX_ITEMS];	/* in the order of digest_items */
 	char		others[DIGEST_OTHERS_BYTES];	/* " name=checksum" for each, in lower case */
+	ConfigMeaning meaning;
 } ConfigDigest;
 
 extern const SharedArea config_digest_area;

@@ -41,7 +41,8 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_SETTINGS_DIFFER] = {
 		"settings_differ", "has settings that differ from the leader's",
-		"Give the settings the same values on all nodes, and reload the configuration."
+		"Give the settings the same values on all nodes, as with \"quorumctl config NAME VALUE\". "
+		"Remove any option for them from a server's command line."
 	},
 	[PROBLEM_LIMIT_IS_LOWER] = {
 		"limit_is_lower", "has a lower limit than the leader",
@@ -49,7 +50,8 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_LOGIN_RULES_DIFFER] = {
 		"login_rules_differ", "has login rules that differ from the leader's",
-		"Give pg_hba.conf the same rules for clients on all nodes, and reload the configuration."
+		"Give pg_hba.conf the same rules for clients on all nodes: store each line that should apply with "
+		"quorum.set_login_rule(), or copy it. Delete the others, and reload the configuration after an edit."
 	},
 	[PROBLEM_PACKAGE_MISSING] = {
 		"package_missing", "lacks an extension's library or a slot's output plugin",
@@ -65,7 +67,8 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_STORED_CONFIG_DIFFERS] = {
 		"stored_config_differs", "does not use a setting or login rule that the cluster stores",
-		"Remove that node's own value or line, or store the setting again. Its server log has any error."
+		"Remove that node's own value or line, and reload. If the setting needs a restart, store it again. "
+		"The node's server log has any error."
 	},
 	[PROBLEM_CREDENTIAL_EXPIRED] = {
 		"credential_expired", "has a password or certificate that has expired",
@@ -74,7 +77,8 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_OTHER_SETTINGS_DIFFER] = {
 		"other_settings_differ", "has further settings that differ from the leader's",
-		"Give the settings the same values on all nodes, unless the difference is intended.",
+		"Give the settings the same values on all nodes, as with \"quorumctl config NAME VALUE\", "
+		"unless the difference is intended. \"quorumctl config\" lists the values.",
 		.keeps_rank = true
 	},
 	[PROBLEM_TOO_FEW_WORKERS] = {

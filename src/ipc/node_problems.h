@@ -15,7 +15,7 @@
 
 #include "base/util/shared_area.h"
 
-#define PROBLEM_DETAIL_BYTES 128	/* with the terminating zero; longer texts are truncated */
+#define PROBLEM_DETAIL_BYTES 256	/* with the terminating zero; longer texts are truncated */
 
 /* The values are part of the wire format: add new ones at the end, with a row in problem_kinds. */
 typedef enum ProblemKind

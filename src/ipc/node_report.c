@@ -172,6 +172,54 @@ get_health(Cursor *cursor, NodeReport *report)
 }
 
 static void
+put_meaning(Cursor *cursor, const ConfigMeaning *meaning, bool is_leader)
+{
+	int			rule_count = is_leader ? meaning->rule_count : 0;
+
+	put(cursor, meaning->count, 1);
+	for (int i = 0; i < meaning->count; i++)
+		put(cursor, meaning->values[i], 4);
+	put(cursor, meaning->others_checksum, 4);
+	put(cursor, meaning->lacks_settings ? 1 : 0, 1);
+	put_sized_text(cursor, is_leader ? meaning->settings : "", 2);
+	put(cursor, rule_count, 1);
+	for (int i = 0; i < rule_count; i++)
+	{
+		put(cursor, meaning->rules[i].key, 4);
+		put(cursor, meaning->rules[i].effect, 4);
+		put(cursor, meaning->rules[i].line, 3);
+		put(cursor, meaning->rules[i].is_included ? 1 : 0, 1);
+	}
+}
+
+/* Skips the items and rules for which only a newer build has room. */
+static void
+get_meaning(Cursor *cursor, ConfigMeaning *meaning)
+{
+	for (int left = (int) get(cursor, 1); left > 0; left--)
+	{
+		uint32		value = (uint32) get(cursor, 4);
+
+		if (meaning->count < DIGEST_MAX_ITEMS)
+			meaning->values[meaning->count++] = value;
+	}
+	meaning->others_checksum = (uint32) get(cursor, 4);
+	meaning->lacks_settings = get(cursor, 1) != 0;
+	get_sized_text(cursor, meaning->settings, sizeof(meaning->settings), 2);
+	for (int left = (int) get(cursor, 1); left > 0; left--)
+	{
+		DigestRule	rule;
+
+		rule.key = (uint32) get(cursor, 4);
+		rule.effect = (uint32) get(cursor, 4);
+		rule.line = (uint32) get(cursor, 3);
+		rule.is_included = get(cursor, 1) != 0;
+		if (meaning->rule_count < DIGEST_MAX_RULES)
+			meaning->rules[meaning->rule_count++] = rule;
+	}
+}
+
+static void
 put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 {
 	put(cursor, report->node_id, 4);
@@ -207,6 +255,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put_health(cursor, report);
 	put(cursor, report->batch.work, 8);
 	put(cursor, report->batch.entry_bytes, 4);
+	put_meaning(cursor, &report->digest.meaning, report->role == NODE_LEADER);
 }
 
 static void
@@ -251,6 +300,9 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	get_health(cursor, report);
 	report->batch.work = get(cursor, 8);
 	report->batch.entry_bytes = (uint32) get(cursor, 4);
+	if (cursor->at == cursor->end)	/* release 1.3 ends here */
+		return;
+	get_meaning(cursor, &report->digest.meaning);
 }
 
 /* ---- frames ---- */

@@ -28,6 +28,7 @@
 #include "ipc/node_problems.h"
 #include "ipc/service_changes.h"
 #include "replica/config/next_start.h"
+#include "replica/config/setting_meaning.h"
 #include "replica/config/stored_config.h"
 #include "tables/table_definition.h"
 
@@ -53,6 +54,15 @@ static struct
 }			pass;
 
 static uint32 changes_seen = 0;
+
+const ConfigItem *
+config_item_find(List *settings, const char *name)
+{
+	for (int i = list_length(settings) - 1; i >= 0; i--)
+		if (pg_strcasecmp(((ConfigItem *) list_nth(settings, i))->name, name) == 0)
+			return list_nth(settings, i);
+	return NULL;
+}
 
 void
 stored_config_check_owner(void)
@@ -299,24 +309,41 @@ apply_settings(void)
 	LWLockRelease(AutoFileLock);
 }
 
+/* Reports the setting unless the node's own value means the same as the stored one. */
+static void
+compare_with_stored(const ConfigItem *item, List *options)
+{
+	const ConfigItem *option = config_item_find(options, item->name);
+	const char *own = option != NULL ? option->value : value_in_file(item->name);
+	const char *shown_own;
+	const char *shown_stored;
+
+	if (own == NULL)
+		own = next_start_value(next_start_settings(NIL), item->name);
+	if (own != NULL && (strcmp(own, item->value) == 0 ||
+						setting_meaning(item->name, own) == setting_meaning(item->name, item->value)))
+		return;
+	shown_own = own != NULL ? setting_for_display(item->name, own) : NULL;
+	shown_stored = setting_for_display(item->name, item->value);
+	note_difference(shown_own == NULL || shown_stored == NULL ? item->name :
+					psprintf("%s = %s%s (stored: %s)", item->name, shown_own,
+							 option != NULL ? " on the command line" : "", shown_stored));
+}
+
 static void
 find_differences(void)
 {
-	SqlResult	options = sql_execute("SELECT lower(name) FROM pg_settings WHERE source = 'command line'",
-									  (SqlOptions) {.flags = SQL_READ_ONLY});
+	List	   *options = command_line_settings();
 	ListCell   *cell;
 
 	foreach(cell, pass.settings)
 	{
 		const ConfigItem *item = lfirst(cell);
-		const char *local = value_in_file(item->name);
-		bool		differs = !was_received(item) ||
-			(item->value != NULL && (local == NULL || strcmp(local, item->value) != 0));
 
-		for (uint64 i = 0; i < options.row_count && item->value != NULL; i++)
-			differs |= strcmp(sql_text(&options, i, 0), item->name) == 0;
-		if (differs)
+		if (!was_received(item))
 			note_difference(item->name);
+		else if (item->value != NULL)
+			compare_with_stored(item, options);
 	}
 }
 

@@ -102,15 +102,11 @@ next_start_settings(List *changes)
 const char *
 next_start_value(List *settings, const char *name)
 {
+	const ConfigItem *item = config_item_find(settings, name);
 	SqlResult	found;
 
-	for (int i = list_length(settings) - 1; i >= 0; i--)
-	{
-		const ConfigItem *item = list_nth(settings, i);
-
-		if (pg_strcasecmp(item->name, name) == 0)
-			return item->value;
-	}
+	if (item != NULL)
+		return item->value;
 	found = query(psprintf("SELECT boot_val FROM pg_settings WHERE lower(name) = lower(%s)",
 						   quote_literal_cstr(name)));
 	return sql_text(&found, 0, 0);

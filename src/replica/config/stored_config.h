@@ -28,6 +28,9 @@ typedef struct ConfigItem
 
 /* ---- config_files.c ---- */
 
+/* The last of these ConfigItems that is for that setting, or NULL. */
+extern const ConfigItem *config_item_find(List *settings, const char *name);
+
 /* Raises an error unless a superuser owns the table.  Its owner can read it, and add triggers. */
 extern void stored_config_check_owner(void);
 

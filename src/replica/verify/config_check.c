@@ -5,6 +5,9 @@
  *
  * A problem's detail names settings and lines, never values: those can be secrets.
  *
+ * The checksums in this file are those that release 1.3 compares, and must not change.  Later releases
+ * compare what config_meaning.h adds.
+ *
  * Process: the check worker.  Locks: ACCESS SHARE on system catalogs.
  */
 #include "postgres.h"
@@ -27,6 +30,7 @@
 #include "replica/config/member_settings.h"
 #include "replica/config/next_start.h"
 #include "replica/verify/config_check.h"
+#include "replica/verify/config_meaning.h"
 #include "replica/verify/findings.h"
 
 #define STEP_TIMEOUT_MS 2000
@@ -128,17 +132,12 @@ checksum_of(const char *text)
  * Which those are changes with the members, without a reload.
  */
 static uint32
-checksum_of_login_rules(void)
+checksum_of_login_rules(const char *conninfos)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-	char	   *conninfos = "";
 	Oid			types[] = {TEXTOID, TEXTOID};
 	Datum		values[2];
 	SqlResult	rules;
 
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
-		conninfos = psprintf("%s %s", conninfos, status->members[i].conninfo);
 	values[0] = CStringGetTextDatum(conninfos);
 	values[1] = CStringGetTextDatum(login_rules);
 	rules = sql_execute(
@@ -294,16 +293,23 @@ read_files(void)
 			digest.values[i] = checksum_of_setting(item->name, &sources);
 	}
 	list_other_settings(&sources);
-	digest.count = digest_item_count;
+	settings_digest_fill(&digest.meaning);
+	digest.count = digest.meaning.count = digest_item_count;
 	loaded_at = PgReloadTime;
 }
 
 static void
 publish_digest(void)
 {
-	for (int i = 0; i < digest_item_count; i++)
-		if (digest_items[i].kind == PROBLEM_LOGIN_RULES_DIFFER)
-			digest.values[i] = checksum_of_login_rules();
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	char	   *conninfos = "";
+
+	shmem_get_status(status);
+	for (int i = 0; i < status->member_count; i++)
+		conninfos = psprintf("%s %s", conninfos, status->members[i].conninfo);
+	digest.values[DIGEST_LOGIN_RULES] = checksum_of_login_rules(conninfos);
+	if (!rules_digest_fill(&digest.meaning, login_rules, conninfos))
+		digest.meaning.values[DIGEST_LOGIN_RULES] = digest.values[DIGEST_LOGIN_RULES];
 	config_digest_publish(&digest);
 }
 

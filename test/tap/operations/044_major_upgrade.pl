@@ -79,7 +79,8 @@ sub compares_equal
 	my $pair = $follower->name . ' under ' . $leader->name;
 	$cluster->switch_over($leader);
 	$follower->sql(q{ALTER SYSTEM SET xmlbinary = hex; SELECT pg_reload_conf()});
-	reported($follower->name . ' settings_differ xmlbinary', "$pair: only a deliberate difference is reported");
+	reported($follower->name . " settings_differ xmlbinary = 'hex' (leader: 'base64')",
+		"$pair: only a deliberate difference is reported");
 	$follower->sql(q{ALTER SYSTEM RESET xmlbinary; SELECT pg_reload_conf()});
 	reported('', "$pair: and nothing without it");
 	return;

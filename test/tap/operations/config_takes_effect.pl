@@ -163,7 +163,7 @@ append_to_file("$n1->{data}/postgresql.auto.conf", "superuser_reserved_connectio
 $n1->sql('SELECT pg_reload_conf()');
 shows($n1, "SELECT detail ~ 'superuser_reserved_connections' FROM ($problem 'restart_would_fail') AS p", 't', 'a bad combination is a problem');
 $n1->sql($_) foreach q{ALTER SYSTEM SET TimeZone = 'Asia/Tokyo'}, 'SELECT pg_reload_conf()';
-shows($n1, q{SELECT detail FROM quorum.problems WHERE problem = 'settings_differ'}, 'TimeZone', 'settings are still compared');
+shows($n1, q{SELECT detail ~ '^TimeZone .*Asia/Tokyo' FROM quorum.problems WHERE problem = 'settings_differ'}, 't', 'settings are still compared');
 $n1->sql($_) foreach 'ALTER SYSTEM RESET TimeZone', 'SELECT pg_reload_conf()';
 like(setting('superuser_reserved_connections', undef), qr/\AWARNING: .* with or without this change/, 'one of two faults is cured');
 is(setting('max_locks_per_transaction', undef), '', 'and the other');

@@ -44,8 +44,9 @@ $n3->append_conf('postgresql.conf', "TIMEZONE = 'Etc/UTC'\nstatement_timeout = 6
 $n3->append_conf('pg_hba.conf', "host all quorum_link 192.0.2.1/32 scram-sha-256\nlocal all backup peer");
 $n1->reload;
 $_->restart foreach $n2, $n3;
-reported('problem, detail',
-	"n2 limit_is_lower max_locks_per_transaction\nn2 login_rules_differ pg_hba.conf\nn2 settings_differ DateStyle, search_path",
+reported(q{problem, regexp_replace(detail, ' = [^)]*\)| line \d+', '', 'g')},
+	"n2 limit_is_lower max_locks_per_transaction\nn2 login_rules_differ pg_hba.conf has the extra\n"
+	  . 'n2 settings_differ DateStyle, search_path',
 	'real differences are reported');
 unlike(slurp_file($n1->logfile), qr/has a higher quorum.leader_priority/, 'a priority does not outrun the report');
 

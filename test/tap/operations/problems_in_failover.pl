@@ -146,10 +146,11 @@ my @problems = (
 		$sick->sql("$locally UPDATE pg_collation SET collversion = 'old' WHERE collname = 'words'");
 		return sub { $leader->sql('REINDEX TABLE t; ALTER COLLATION words REFRESH VERSION') };
 	} ],
-	[ 'settings_differ', 'DateStyle', 'Give the settings the same values', sub { set("datestyle = 'iso, dmy'", 'reload') } ],
-	[ 'limit_is_lower', 'max_locks_per_transaction', 'Raise the setting',
+	[ 'settings_differ', q{DateStyle = 'iso, dmy' \(leader: '.*'\)}, 'Give the settings the same values',
+		sub { set("datestyle = 'iso, dmy'", 'reload') } ],
+	[ 'limit_is_lower', 'max_locks_per_transaction = 32 \(leader: 64\)', 'Raise the setting',
 		sub { set('max_locks_per_transaction = 32', 'restart') } ],
-	[ 'login_rules_differ', 'pg_hba.conf', 'Give pg_hba.conf the same rules',
+	[ 'login_rules_differ', 'pg_hba.conf has the extra line 1', 'Give pg_hba.conf the same rules',
 		sub { add_line('pg_hba.conf', 'host all app 192.0.2.0/24 scram-sha-256', 'reload', $sick) } ],
 	[ 'package_missing', 'the library of extension "citext" is not installed', 'Install the package',
 		sub { run_locally(map { sprintf($move_library, $_) } 'not_installed', 'citext') } ],
@@ -157,7 +158,7 @@ my @problems = (
 	[ 'restart_would_fail', 'work_mem', 'Correct the errors', sub { set("work_mem = 'plenty'", 'reload') } ],
 	[ 'restart_would_leave', 'shared_preload_libraries', 'Before that node restarts, restore pg_quorum',
 		sub { set(q{shared_preload_libraries = ''}, 'reload') } ],
-	[ 'stored_config_differs', 'quorum.lock_grace_period', "Remove that node's own value", sub {
+	[ 'stored_config_differs', q{quorum.lock_grace_period = '4s' \(stored: '3s'\)}, "Remove that node's own value", sub {
 		$leader->sql(q{SELECT quorum.set_server_setting('quorum.lock_grace_period', '3s')});
 		QuorumCluster::wait_until('the setting', sub { $sick->sql('SHOW quorum.lock_grace_period') eq '3s' });
 		$sick->sql(q{ALTER SYSTEM SET quorum.lock_grace_period = '4s'});

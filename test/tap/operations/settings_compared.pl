@@ -44,8 +44,9 @@ configure($n3, @shared, 'Deadlock_Timeout = 2000', 'jit = false', "quorum.commit
 $n3->sql('ALTER DATABASE postgres SET deadlock_timeout = 5000; ALTER DATABASE postgres SET random_page_cost = 2');
 $_->restart foreach $cluster->nodes;
 $cluster->switch_over($n1);
-reported('n2 other_settings_differ app.key, deadlock_timeout, jit, auto_explain.log_analyze, enable_seqscan',
-	'only real differences are reported, by name');
+reported(q{n2 other_settings_differ app.key, deadlock_timeout = '3s' (leader: '2s'), jit = default (leader: 'off'),}
+	  . q{ auto_explain.log_analyze = 'on' (leader: default), enable_seqscan = 'off' (leader: default)},
+	'only real differences are reported');
 
 my @many = map { "app.one_of_very_many_settings_$_ = 1" } 100 .. 199;
 configure($_, @many) foreach $cluster->nodes;

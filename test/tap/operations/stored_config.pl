@@ -136,7 +136,7 @@ shows($n3, 'SHOW app.note', 'urgent', 'to the change');
 
 # ---- A local value stays, and is reported.
 $n3->sql($_) foreach q{ALTER SYSTEM SET datestyle = 'iso, ymd'}, 'SELECT pg_reload_conf()';
-shows($n3, $problem, 'datestyle', 'a hidden setting is a problem');
+shows($n3, $problem, "datestyle = 'iso, ymd' (stored: 'iso, dmy')", 'a hidden setting is a problem');
 shows($n3, 'SHOW datestyle', 'ISO, YMD', 'ALTER SYSTEM wins');
 $n3->sql('ALTER SYSTEM RESET datestyle');
 shows($n3, 'SHOW datestyle', 'ISO, DMY', 'after a reset the stored value returns');
@@ -163,7 +163,7 @@ append_to_file(file_of($n3, 'postgresql.auto.conf'), "superuser_reserved_connect
 foreach my $action ('start', 'restart')
 {
 	$n3->$action;
-	shows($n3, $problem, 'superuser_reserved_connections', "the cure holds after a $action, and is reported");
+	shows($n3, $problem, "superuser_reserved_connections = '3' (stored: '15')", "the cure holds after a $action, and is reported");
 }
 $n2->sql(setting('superuser_reserved_connections', 3));
 shows($n3, $problem, '', 'until the cluster has a good value');
