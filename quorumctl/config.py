@@ -1,12 +1,13 @@
 """config: shows the settings that differ between nodes, or changes one on all of them."""
 
 import argparse
+import re
 from typing import Optional
 
 from . import cluster as clusters
 from . import files, independent, server_settings, settings
 from .cluster import Cluster
-from .db import Connection
+from .db import Connection, Row
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
 from .report import Report, table
 
@@ -19,10 +20,43 @@ QUOTED_LISTS = ("search_path", "temp_tablespaces", "unix_socket_directories", *s
 # Each node lists here the stored changes that it has loaded (src/replica/config/config_files.c).
 RECEIVED = "quorumctl.stored_changes"
 
+FORMAT_WITH_DEFAULTS = 6  # LOG_FORMAT_STORED_DEFAULTS
+
+UTC_NAMES = ("utc", "uct", "gmt", "universal", "zulu", "greenwich")
+BOOLEANS = {"true": "on", "yes": "on", "on": "on", "false": "off", "no": "off", "off": "off"}
+
+
+def _concerns_witness(name: str) -> bool:
+    """A witness serves no clients, and has no tables or slots."""
+    return name.startswith("quorum.") and name != "quorum.cluster_slots" or settings.is_per_node(name)
+
+
+def _meaning(name: str, setting: server_settings.Setting) -> object:
+    """SHOW gives numbers, booleans and enums one spelling, but not strings, or settings without a definition."""
+    value = setting.value
+    if name in settings.LIBRARY_LISTS:
+        return frozenset(item.removeprefix("$libdir/").removesuffix(".so") for item in _items(name, value))
+    if name in QUOTED_LISTS:
+        return tuple(item.strip('"') if item.startswith('"') else item.lower() for item in settings.split(value))
+    if name.endswith("timezone"):
+        return "utc" if value.lower().removeprefix("etc/") in UTC_NAMES else value
+    if name.startswith("lc_"):
+        return re.sub("^posix$", "c", value.lower().partition(".")[0])
+    return value if setting.context else BOOLEANS.get(value.lower(), value)
+
+
+def _differs(name: str, by_node: dict[str, server_settings.Setting], nodes: list[str]) -> bool:
+    found = [by_node[node] for node in nodes if node in by_node]
+
+    # Another major version may lack a built-in setting, or have another default.
+    if all(each.is_default and not each.is_pending for each in found):
+        return False
+    return (len({(_meaning(name, each), each.is_pending) for each in found}) > 1
+            or len(found) < len(nodes) and not all(each.context for each in found))
+
 
 def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Report) -> Exit:
-    values: dict[str, dict[str, str]] = {}
-    custom = set()
+    values: dict[str, dict[str, server_settings.Setting]] = {}
     names = []
     members = cluster.members()
     for member in members:
@@ -37,22 +71,18 @@ def _show(cluster: Cluster, name: Optional[str], per_node_too: bool, report: Rep
             continue
         names.append(member["node_name"])
         for setting, each in found.items():
-            values.setdefault(setting, {})[member["node_name"]] = (
-                each.value + (" (restart pending)" if each.is_pending else ""))
-            if not each.context:
-                custom.add(setting)
+            values.setdefault(setting, {})[member["node_name"]] = each
     if name is not None and names and name not in values:
         raise Refused(f'unrecognized configuration parameter "{name}"')
 
-    def differs(setting: str, by_node: dict[str, str]) -> bool:
-        # A built-in setting that a node lacks, as in another major version, is not a difference.
-        return len(set(by_node.values())) > 1 or setting in custom and len(by_node) < len(names)
-
-    shown = {setting: {node: "(hidden)" if setting in SECRET and value else value
-                       for node, value in by_node.items()}
+    data_nodes = [member["node_name"] for member in members
+                  if member["node_name"] in names and member["role"] != "witness"]
+    shown = {setting: {node: "(hidden)" if setting in SECRET and each.value
+                       else each.value + (" (restart pending)" if each.is_pending else "")
+                       for node, each in by_node.items()}
              for setting, by_node in sorted(values.items())
-             if setting == name or name is None and differs(setting, by_node)
-             and (per_node_too or not settings.is_per_node(setting))}
+             if setting == name or name is None and (per_node_too or not settings.is_per_node(setting))
+             and _differs(setting, by_node, names if per_node_too or _concerns_witness(setting) else data_nodes)}
     report.result["settings"] = shown
     if shown:
         report.say(*table([["SETTING", *names]] + [
@@ -112,10 +142,35 @@ def _check_alter_system(node: Connection, name: str, value: Optional[str]) -> No
     node.run("SELECT current_setting(%s)", name)
     if not node.value("SELECT has_parameter_privilege(%s, 'ALTER SYSTEM')"
                       " AND has_function_privilege('pg_reload_conf()', 'EXECUTE')", name):
+        place = "that node" if clusters.is_witness(node) else "the leader"
         raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
-                      "Connect with -d as a superuser, or on the leader run: "
+                      f"Connect with -d as a superuser, or on {place} run: "
                       f"GRANT ALTER SYSTEM ON PARAMETER {name} TO {node.identifier(node.user)}")
     _check_value(node, name, value)
+
+
+def _members_to_change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> list[Row]:
+    """A witness has its own roles and packages.  It is left out if it neither needs nor accepts the change."""
+    def is_left_out(member: Row) -> bool:
+        if _concerns_witness(name) or member["role"] not in ("witness", "learner"):
+            return False
+        is_witness = bool(member["role"] == "witness")
+        try:
+            with cluster.connect(member) as node:
+                is_witness = clusters.is_witness(node)
+                if is_witness:
+                    _check_alter_system(node, name, value)
+        except Failure:
+            return is_witness
+        return False
+
+    members = []
+    for member in cluster.members():
+        if is_left_out(member):
+            report.say(f"{member['node_name']} is a witness and serves no clients, so it keeps its own {name}.")
+        else:
+            members.append(member)
+    return members
 
 
 # pg_settings does not show what the database has set, because that is taken back for our sessions.
@@ -152,9 +207,8 @@ def _pass_on_warnings(nodes: dict[str, Connection], report: Report) -> None:
             report.warn(f"on {key}, {warning}")
 
 
-def _change_each(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
+def _change_each(cluster: Cluster, members: list[Row], name: str, value: Optional[str], report: Report) -> Exit:
     # Nothing changes unless all nodes can be reached, permit it, and accept the value.
-    members = cluster.members()
     nodes = {member["node_name"]: cluster.connect(member) for member in members}
     if not name.startswith("quorum.") and any(map(independent.is_set_in, nodes.values())):
         raise Refused(f"the nodes are independent servers, so each has its own value of {name}",
@@ -181,9 +235,15 @@ def _wait_for_change(node: Connection, change: int) -> None:
     clusters.retry(check)
 
 
-def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Optional[Exit]:
+def _warn_of_override(node: Connection, key: str, name: str, stored: Optional[str], report: Report) -> None:
+    if node.value("SELECT sourcefile ~ '/postgresql.auto.conf$' AND NOT pending_restart FROM pg_settings"
+                  " WHERE name = %s", name) and (own := (settings.in_files(node) or {}).get(name, stored)) != stored:
+        report.warn(f"{key} keeps its own {name}, {own}. To end that, run there: ALTER SYSTEM RESET {name}")
+
+
+def _change_stored(cluster: Cluster, members: list[Row], name: str, value: Optional[str],
+                   report: Report) -> Optional[Exit]:
     """None if a node's extension is too old for that, or the database is not replicated as a whole."""
-    members = cluster.members()
     nodes = {}
     unreachable = []
     for member in members:
@@ -223,6 +283,8 @@ def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Re
                 _reload(node)
             else:
                 _wait_for_change(node, change)
+                if settings.is_overridable(name):
+                    _warn_of_override(node, key, name, stored, report)
             changed[key] = node
         except Failure as failure:
             report.warn(str(failure))
@@ -230,10 +292,13 @@ def _change_stored(cluster: Cluster, name: str, value: Optional[str], report: Re
 
 
 def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
-    if settings.is_shared(name) and clusters.can_store_config(cluster.entry):
-        if (code := _change_stored(cluster, name, value, report)) is not None:
+    members = _members_to_change(cluster, name, value, report)
+    is_default = settings.is_overridable(name) and (
+        clusters.status_of(cluster.entry).get("log_format") or 0) >= FORMAT_WITH_DEFAULTS
+    if (settings.is_shared(name) or is_default) and clusters.can_store_config(cluster.entry):
+        if (code := _change_stored(cluster, members, name, value, report)) is not None:
             return code
-    return _change_each(cluster, name, value, report)
+    return _change_each(cluster, members, name, value, report)
 
 
 def config(arguments: argparse.Namespace, report: Report) -> Exit:

@@ -27,9 +27,12 @@ WILDCARDS = ("*", "0.0.0.0", "::")
 
 
 # The patterns of each kind of setting that belongs to the machine.
-PER_NODE, TUNING = (
+PER_NODE, TUNING, OVERRIDABLE = (
     re.findall(kind + r'\("(.+?)"\)', Path(__file__).with_name("machine_settings.def").read_text())
-    for kind in ("PER_NODE", "TUNING"))
+    for kind in ("PER_NODE", "TUNING", "OVERRIDABLE"))
+
+# With a line of this name, a node keeps its value when the cluster stores another default (config_files.c).
+DEFAULT_PREFIX = "quorumctl.default_"
 
 
 def is_per_node(name: str) -> bool:
@@ -39,6 +42,11 @@ def is_per_node(name: str) -> bool:
 def is_shared(name: str) -> bool:
     """Whether all nodes need the same value, so that a failover changes nothing for clients."""
     return not any(fnmatchcase(name, pattern) for pattern in PER_NODE + TUNING)
+
+
+def is_overridable(name: str) -> bool:
+    """Whether the cluster can store a default for this setting of the machine."""
+    return any(fnmatchcase(name, pattern) for pattern in OVERRIDABLE) and not is_per_node(name)
 
 
 def split(value: str) -> list[str]:
@@ -168,7 +176,9 @@ def write(server: Server, wanted: Mapping[str, str], report: Report) -> None:
     for name, value in changes.items():
         server.check_setting(name, value)
     if changes and report.step(f'set {", ".join(changes)} in "{server.auto_conf}"'):
-        files.change_settings(server.auto_conf, changes)
+        overrides = {DEFAULT_PREFIX + name.rpartition(".")[2]: "overridden"
+                     for name in changes if is_overridable(name)}
+        files.change_settings(server.auto_conf, {**changes, **overrides})
 
 
 def need_restart(local: Connection, wanted: Mapping[str, str]) -> list[str]:

@@ -31,10 +31,22 @@ const int	digest_item_count = lengthof(digest_items);
 
 StaticAssertDecl(lengthof(digest_items) <= DIGEST_MAX_ITEMS, "too many items for a ConfigDigest");
 
-static const char *const machine_patterns[] = {
+static const char *const per_node_patterns[] = {
 #define PER_NODE(pattern) pattern,
+#include "../../quorumctl/machine_settings.def"
+	NULL
+};
+
+static const char *const tuning_patterns[] = {
 #define TUNING(pattern) pattern,
 #include "../../quorumctl/machine_settings.def"
+	NULL
+};
+
+static const char *const overridable_patterns[] = {
+#define OVERRIDABLE(pattern) pattern,
+#include "../../quorumctl/machine_settings.def"
+	NULL
 };
 
 typedef struct SharedDigest
@@ -59,13 +71,25 @@ const SharedArea config_digest_area = {
 	.initialize = initialize_shared
 };
 
+static bool
+matches_any(const char *const *patterns, const char *name)
+{
+	for (; *patterns != NULL; patterns++)
+		if (fnmatch(*patterns, name, 0) == 0)
+			return true;
+	return false;
+}
+
 bool
 setting_belongs_to_machine(const char *name)
 {
-	for (int i = 0; i < lengthof(machine_patterns); i++)
-		if (fnmatch(machine_patterns[i], name, 0) == 0)
-			return true;
-	return false;
+	return matches_any(per_node_patterns, name) || matches_any(tuning_patterns, name);
+}
+
+bool
+setting_is_overridable(const char *name)
+{
+	return matches_any(overridable_patterns, name) && !matches_any(per_node_patterns, name);
 }
 
 bool

@@ -75,9 +75,10 @@ typedef struct ConfigDigest
 
 extern const SharedArea config_digest_area;
 
-/* For a name in lower case.  The second says whether the setting belongs in `others`. */
+/* For a name in lower case. */
 extern bool setting_belongs_to_machine(const char *name);
-extern bool config_digest_is_other(const char *name);
+extern bool setting_is_overridable(const char *name);	/* it does, but the cluster can store a default */
+extern bool config_digest_is_other(const char *name);	/* it is compared, but is no item */
 
 extern void config_digest_publish(const ConfigDigest *digest);
 extern void config_digest_get(ConfigDigest *digest);

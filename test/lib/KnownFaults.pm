@@ -5,7 +5,7 @@ KnownFaults - reports the faults that test/known_faults.txt lists
 
 =head1 SYNOPSIS
 
-  KnownFaults::report('config-with-witness', $output) if $output =~ /may not change/;
+  KnownFaults::report('name-of-the-fault', $output) if $output =~ /its symptom/;
 
 =head1 DESCRIPTION
 

@@ -141,16 +141,7 @@ sub _configure
 {
 	my ($cluster, $machine, $name, $value) = @_;
 	my ($status, $output) = $cluster->try_ctl($machine, [ 'config', $name, $value // '--reset' ]);
-	if ($cluster->{witness} && $output =~ /may not change $name on node "$cluster->{witness}{name}"/)
-	{
-		KnownFaults::report('config-with-witness', $output);
-		$cluster->{witness}->sql($_)
-		  foreach 'ALTER SYSTEM ' . (defined $value ? "SET $name = '$value'" : "RESET $name"), 'SELECT pg_reload_conf()';
-	}
-	elsif ($status != 0 && $status != 4)
-	{
-		die "quorumctl config exits with $status:\n$output";
-	}
+	die "quorumctl config exits with $status:\n$output" if $status != 0 && $status != 4;
 	return $status == 4;
 }
 

@@ -466,7 +466,7 @@ why_not_stored(const char *name, const char *value)
 	/* The parser of configuration files accepts less than SET does. */
 	if (fnmatch("[0-9.]*", name, 0) == 0 || fnmatch("*.*.*", name, 0) == 0)
 		return "A configuration file cannot hold that name.";
-	if (setting_belongs_to_machine(name))
+	if (setting_belongs_to_machine(name) && !setting_is_overridable(name))
 		return "It belongs to each machine. Use ALTER SYSTEM or quorumctl config.";
 	if ((GetConfigOptionFlags(name, true) & (GUC_DISALLOW_IN_FILE | GUC_DISALLOW_IN_AUTO_FILE)) != 0)
 		return "It cannot be set in a configuration file.";

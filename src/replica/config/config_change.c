@@ -25,6 +25,7 @@
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/log_format.h"
 #include "base/util/run_sql.h"
+#include "ipc/config_digest.h"
 #include "ipc/rows_to_keep.h"
 #include "replica/config/stored_config.h"
 #include "transaction/reads/read_barrier.h"
@@ -206,6 +207,8 @@ change(const char *kind, const char *name, const char *value)
 		refuse_caller();
 	require_membership(&identity);
 	require_log_format(LOG_FORMAT_STORED_CONFIG, "cannot store the configuration");
+	if (name != NULL && strcmp(kind, CONFIG_SETTING) == 0 && setting_is_overridable(name))
+		require_log_format(LOG_FORMAT_STORED_DEFAULTS, "cannot store a default for this setting");
 	(void) check_here(kind, name, value);
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)

@@ -6,6 +6,9 @@
  * changes that it has received, so one rename records both, and a base backup carries both.  A later
  * local value therefore stays, and is reported: that is how a node that does not start is cured.
  *
+ * For an overridable setting, such as work_mem, the stored value is only a default.  A local value is
+ * not reported, and outlasts later changes too.
+ *
  * Process: the check worker.  Locks: AutoFileLock, as ALTER SYSTEM.
  */
 #include "postgres.h"
@@ -25,6 +28,7 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
+#include "ipc/config_digest.h"
 #include "ipc/node_problems.h"
 #include "ipc/service_changes.h"
 #include "replica/config/next_start.h"
@@ -33,6 +37,7 @@
 #include "tables/table_definition.h"
 
 #define RECEIVED_SETTING "quorumctl.stored_changes"	/* each change_id, between commas */
+#define DEFAULT_PREFIX "quorumctl.default_"	/* see write_setting(); settings.py has it too */
 #define INTERVAL_MS 2000
 #define UNUSED_INTERVAL_MS 5000	/* while the cluster stores nothing */
 #define EDITOR_INTERVAL_MS 500	/* while somebody edits pg_hba.conf */
@@ -279,6 +284,36 @@ is_missing(const ConfigItem *item)
 	return !was_received(item) || (item->value != NULL && value_in_file(item->name) == NULL);
 }
 
+static char *
+checksum_text(const char *value)
+{
+	return psprintf("%08x", value != NULL ? crc_of(value, strlen(value)) : 0);
+}
+
+/*
+ * A second line has the checksum of the last default that this node has received.  A value that does not
+ * match it was set here since then, and stays.  The first default replaces any value, because that may
+ * come from the node that this one was cloned from, or from "quorumctl config" of release 1.3.
+ */
+static void
+write_setting(const ConfigItem *item)
+{
+	bool		is_overridden = false;
+
+	if (setting_is_overridable(item->name))
+	{
+		const char *dot = strchr(item->name, '.');
+		char	   *note = psprintf(DEFAULT_PREFIX "%s", dot != NULL ? dot + 1 : item->name);
+		const char *last_default = value_in_file(note);
+		const char *own = value_in_file(item->name);
+
+		is_overridden = own != NULL && last_default != NULL && strcmp(checksum_text(own), last_default) != 0;
+		set_line(note, checksum_text(item->value));
+	}
+	if (!is_overridden)
+		set_line(item->name, item->value);
+}
+
 static void
 apply_settings(void)
 {
@@ -294,7 +329,7 @@ apply_settings(void)
 		bool		is_due = list_member_ptr(pass.valid, item) && is_missing(item);
 
 		if (is_due)
-			set_line(item->name, item->value);
+			write_setting(item);
 		if (is_due || was_received(item))
 			appendStringInfo(&pass.received, "%s,", item->change_id);
 		is_changed |= is_due;
@@ -342,7 +377,7 @@ find_differences(void)
 
 		if (!was_received(item))
 			note_difference(item->name);
-		else if (item->value != NULL)
+		else if (item->value != NULL && !setting_is_overridable(item->name))
 			compare_with_stored(item, options);
 	}
 }

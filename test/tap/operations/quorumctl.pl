@@ -107,8 +107,8 @@ foreach my $node ($n1, $n2)
 }
 $n1->ctl_is([ 'config', $n1->server, 'ssl_key_file', 'new.key' ], 3, qr/node "n3": .*cannot read file "new.key"/, 'a file that the last node lacks is refused');
 is(files_of_n1(), $files, 'the first node has written nothing');
-$n1->ctl_is([ 'config', $n1->server, 'work_mem', '5MB' ], 3, qr/may not change work_mem on node "n2"/, 'a change needs the privilege on all nodes');
-is($n1->sql('SHOW work_mem'), '4MB', 'or no node has it');
+$n1->ctl_is([ 'config', $n1->server, 'temp_buffers', '5MB' ], 3, qr/may not change temp_buffers on node "n2"/, 'a change needs the privilege on all nodes');
+is($n1->sql('SHOW temp_buffers'), '8MB', 'or no node has it');
 $n1->ctl_is([ 'config', @remote, 'quorum.lock_grace_period', q{1'; DROP TABLE t; --} ], 3, qr/invalid value/, 'a value stays text');
 $n1->ctl_is([ 'config', @remote, 'quorum.lock_grace_period', '3s' ], 0, qr/on n3/, 'a setting for all nodes');
 is($_->sql('SHOW quorum.lock_grace_period'), '3s', $_->name . ' has it') foreach $n1, $n2, $n3;

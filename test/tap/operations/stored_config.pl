@@ -191,6 +191,28 @@ is($_->sql('SHOW search_path'), '"$user", "Shop"', $_->name . ' has the list') f
 ok(run_log([ @config, '--reset' ]), 'and --reset');
 is($_->sql('SHOW search_path'), '"$user", public', $_->name . ' has the default') foreach $n1, $n3, $witness;
 
+# Through the socket, quorumctl reaches the other nodes as the peer role, which has no privilege on the witness.
+my @local = ('quorumctl', 'config', '-d', $n2->connstr($n2->sql('SHOW quorum.database')));
+$n1->sql('GRANT pg_monitor TO quorum_link');
+command_like([ @local, 'lock_timeout', '9min' ], qr/^w is a witness/m, 'a witness that does not allow a change is left out');
+is(join(' ', map { $_->sql('SHOW lock_timeout') } $n1, $n3, $witness), '9min 9min 0', 'the data nodes have it');
+
+# ---- Some settings of the machine are stored as defaults.
+sub work_mem { return join(' ', map { $_->sql('SHOW work_mem') } $n1, $n2, $n3); }
+$n1->sql(q{ALTER SYSTEM SET work_mem = '5MB'});
+command_ok([ @local, 'work_mem', '6MB' ], 'quorumctl stores work_mem');
+is(work_mem(), '6MB 6MB 6MB', 'the first default replaces what was there');
+$n3->sql(q{ALTER SYSTEM SET work_mem = '7MB'});
+like(join('', run_command([ @local, 'work_mem', '8MB' ])), qr/n3 keeps its own work_mem, 7MB/, 'quorumctl names an override');
+is(work_mem(), '8MB 8MB 7MB', 'which outlasts a new default');
+command_ok([ @local, 'log_min_duration_statement', '1h' ], 'a logging setting is stored too');
+is($n3->sql('SHOW log_min_duration_statement') . $n3->sql($problem), '1h', 'an override is no problem');
+$n3->sql('ALTER SYSTEM RESET work_mem');
+shows($n3, 'SHOW work_mem', '8MB', 'without the override the default applies');
+command_ok([ @local, 'work_mem', '--reset' ], 'the default is removed');
+is(work_mem(), '4MB 4MB 4MB', 'from all nodes');
+$n2->refuses('the directory of the log', setting('log_directory', 'log'), '22023', qr/each machine/);
+
 foreach my $entry ($n1, $n2)
 {
 	my @read_only = ('quorumctl', 'config', '-d', $entry->peer_conninfo(user => $n2->sql('SELECT current_user')),

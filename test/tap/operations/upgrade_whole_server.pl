@@ -80,6 +80,19 @@ upgrade($n2);
 work_on($n3, 'the new extension leads');
 work_on($n1, 'release 1.3 leads two new libraries');
 is($n1->sql($VERSIONS), '5|1.3', 'the log format has not changed so far');
+like($n3->run($n3->psql(q{SELECT quorum.set_server_setting('work_mem', '5MB')}))->{err}, qr/cannot store a default/,
+	'so nothing is stored that release 1.3 would refuse');
+
+# A difference is reported once it has lasted, and by then any false one would be too.
+foreach my $pair ([ $n2, $n1 ], [ $n1, $n3 ])
+{
+	my ($follower, $leader) = @$pair;
+	switch_to($leader);
+	$follower->sql($_) foreach 'ALTER SYSTEM SET xmlbinary = hex', 'SELECT pg_reload_conf()';
+	wait_for($leader, q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.problems},
+		$follower->name . ' settings_differ xmlbinary');
+	$follower->sql($_) foreach 'ALTER SYSTEM RESET xmlbinary', 'SELECT pg_reload_conf()';
+}
 upgrade($n1);
 update_extension($_) foreach $n1, $n2;
 wait_for($_, $VERSIONS, '6|1.4') foreach @nodes;
