@@ -1,6 +1,6 @@
 """heal: "join --rebuild" for a node that waits for a clone.  A timer runs it, so each run resumes the last.
 
-  1. The server asks for a clone in quorum.status; see src/replica/resync/clone_wait.h.
+  1. The server asks for a clone in quorum.status; see src/ipc/clone_wait.h.
   2. heal checks the cluster, and that the node has nothing of its own.  If it refuses, it tells the server.
   3. It writes a plan, and removes the node from the cluster.  The rest is an ordinary join, which must keep
      the old data until the new node has caught up.
@@ -36,7 +36,7 @@ from .status import problems_of
 
 PLAN = "pgsql_tmp_heal"  # base backups skip such a name
 
-# The server's files and texts; see clone_wait.c and resync.c in src/replica/resync/.
+# The server's files and texts; see src/ipc/clone_wait.c and src/replica/resync/resync.c.
 REFUSAL = "pg_quorum/pgsql_tmp_journal/clone_refusal"
 LAST_RESYNC = "pg_quorum/pgsql_tmp_journal/last_resync"
 REQUESTS = ("waiting for a clone", "no clone: ")
@@ -180,6 +180,11 @@ class Rebuild(Join):
         super()._fill(copy, tablespaces, wal)
         staging.write_mark(copy, {**(staging.read_mark(copy) or {}), "is_healing": True})
 
+    def _give_up_data(self) -> None:
+        """The next run clones again, for example if the log was not kept for long enough."""
+        super()._give_up_data()
+        self._change_mark(is_healing=True)
+
     def _own_conninfo(self) -> db.Conninfo:
         return db.parse_conninfo(self.plan.conninfo)
 
@@ -250,8 +255,9 @@ class Heal:
         independent.refuse_deletion(server)
         with _connect(server) as local:
             archive_mode = local.setting("archive_mode")
-            known = local.run("SELECT conninfo FROM quorum.nodes WHERE node_name <> %s", name)
-            members = self._members([conninfo for conninfo, in known], server.cluster_id)
+            known = [row[0] for row in local.run("SELECT conninfo FROM quorum.nodes WHERE node_name <> %s", name)]
+            members = self._members(known or list(map(db.format_conninfo, other_clusters.stored_members(server))),
+                                    server.cluster_id)
             own = next((member for member in members if member["node_name"] == name), None)
             if own is None:
                 raise Refused(f'node "{name}" has been removed from the cluster', BY_HAND)
@@ -271,7 +277,7 @@ class Heal:
             is_witness = clusters.is_witness(local)
             return Plan(
                 name=name, node_id=server.identity("node_id"), system_identifier=server.system_identifier(),
-                cluster_id=server.cluster_id, lineage=[] if is_witness else list(roll_call.lineage_of(local)),
+                cluster_id=server.cluster_id, lineage=[] if is_witness else list(old_data.lineage(local)),
                 conninfo=own["conninfo"], others=[member["conninfo"] for member in members if member is not own],
                 needed_index=(clusters.status_of(local)["applied_index"] or 0) + entry_fails,
                 major_version=local.major_version, is_witness=is_witness,

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Optional
 
 from . import cluster as clusters
-from . import other_databases, staging
+from . import other_databases, roll_call, staging
 from .db import Connection
 from .errors import Failure
 from .report import Report
@@ -42,6 +42,14 @@ OF_THE_SERVER = """
 def _databases(server: Server, local: Connection, replicated: Optional[str]) -> list[str]:
     return [f"database {name} ({local.value('SELECT pg_size_pretty(pg_database_size(%s::oid))', oid)})"
             for name, oid in other_databases.names(server, local, replicated or "").items()]
+
+
+def lineage(local: Connection) -> tuple[int, ...]:
+    """As roll_call.lineage_of(), but also if the journal is damaged."""
+    for found in (roll_call.lineage_of(local), *local.run("SELECT cluster_id, branch FROM quorum.lineage")):
+        if None not in found:
+            return found
+    raise Failure("this node does not know which cluster its data is from")
 
 
 def _in_closed_database(local: Connection, oid: int) -> list[str]:

@@ -70,6 +70,14 @@ def cluster_id(node: Connection) -> Optional[int]:
     return None if value is None else int(value) % 2**64
 
 
+def stored_members(server: Server) -> list[Conninfo]:
+    """For a node that cannot read its journal: the members that its password file names."""
+    conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
+    role = conninfo.get("user", server.superuser)
+    return [{**conninfo, "user": each, "host": peer.host, "hostaddr": "", "port": str(peer.port)}
+            for each in (role, access.other_role(role)) for peer in access.stored_addresses(server.passfile, each)]
+
+
 def _own_members(server: Server) -> Iterator[Connection]:
     """This node, and the other members of its cluster that answer.  Refuses if none is known."""
     conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)

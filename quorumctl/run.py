@@ -217,15 +217,9 @@ class Run:
         """What this removed node may have, and the cluster of that peer does not."""
         server, database = self.server, self.arguments.dbname
         with server.connect(database) as local:
-            if clusters.retry(lambda: self._own_lineage(local)) != answer.lineage:
+            if clusters.retry(lambda: old_data.lineage(local)) != answer.lineage:
                 return ["commits from before the cluster was recovered or created again"]
             return old_data.only_here(server, local)
-
-    @staticmethod
-    def _own_lineage(local: db.Connection) -> tuple[int, ...]:
-        if None in (lineage := roll_call.lineage_of(local)):
-            raise Failure("this node has not read its journal")
-        return lineage
 
     def _rebuild_if_removed(self) -> None:
         answers = [answer for answer in self._ask(SECONDS_BEFORE_START) if answer.via]

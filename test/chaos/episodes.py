@@ -168,8 +168,8 @@ class Episode:
         deadline = time.monotonic() + PATIENCE
         while (copies := self.outages.unfinished_copies()) and not self.journal.is_fatal:
             if time.monotonic() > deadline:
-                return self.journal.report('hang', f'{copies[0].name} does not end while the load runs',
-                                           copies[0].node.name)
+                name = 'heal' if copies[0].job and copies[0].job.name == 'heal' else copies[0].name
+                return self.journal.report('hang', f'{name} does not end while the load runs', copies[0].node.name)
             self._calm()
             time.sleep(0.5)
             self.logs.scan()

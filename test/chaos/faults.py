@@ -241,7 +241,32 @@ def outlast_retention(nemesis, node):
     needed_index = max(ask_others('SELECT chosen_index FROM quorum.status'))
     nemesis.journal.counts['absences beyond the retention'] += bool(wait_for(is_log_removed, 30))
     configure(dict.fromkeys(_SHORT_RETENTION, 'DEFAULT'))
-    node.start()
+    if cluster.layout.setup == 'server':
+        with open(node.data / 'postgresql.auto.conf', 'a') as settings:
+            settings.write('quorum.resync_by_clone = on\n')
+        node.start(recording=False)
+        nemesis.start_job(_heal, nemesis, node)
+    else:
+        node.start()
+
+
+def _heal(nemesis, node):
+    """Calls quorumctl heal as a timer would.  While other faults make it refuse, the node tries a logical copy."""
+    errors = []
+
+    def is_back():
+        errors.append(node.quorumctl('heal'))
+        if 'only this node has' in (errors[-1] or ''):
+            nemesis.journal.report('local', 'heal finds local data on a node that has none', errors[-1])
+        return (errors[-1] is None and not (node.data / 'pgsql_tmp_heal').exists()
+                and node.attempt('SELECT FROM ledger LIMIT 1', 5, nemesis.cluster.database) is not None
+                and node.attempt('ALTER SYSTEM RESET quorum.resync_by_clone') is not None
+                and node.attempt('SELECT pg_reload_conf()'))
+
+    if nemesis.insist(is_back):
+        node.restart_recording()
+    else:
+        nemesis.journal.report('hang', 'a node does not heal', errors[-3:], fatal=True)
 
 
 @fault(changes_members=True, fits=lambda layout: layout.setup == 'marked')

@@ -114,9 +114,11 @@ class Server:
         A power cut cannot be simulated across a change of the data directory.  So the server must not be
         recording, and restart_recording() must follow.
         """
+        if command != 'heal':
+            arguments = ('--name', self.name, '--host', self.address(), '--password-file', self.directory / 'peer.pw',
+                         *arguments)
         done = subprocess.run([*self.host.enter, PROGRAMS / 'quorumctl', command, '-D', self.data, '--bindir', BIN,
-                               '--username', 'postgres', '--log', self.log, '--name', self.name,
-                               '--host', self.address(), '--password-file', self.directory / 'peer.pw', *arguments],
+                               '--username', 'postgres', '--log', self.log, *arguments],
                               env=os.environ | self.environment, stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors='replace')
         for line in done.stdout.splitlines():

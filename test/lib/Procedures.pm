@@ -27,6 +27,7 @@ use warnings;
 use Carp qw(croak);
 use Digest::SHA qw(sha256);
 use File::Path qw(remove_tree);
+use Healing;
 use KnownFaults;
 use Lifecycle;
 use List::Util qw(reduce);
@@ -52,6 +53,7 @@ my %procedures = (
 	'witness' => { run => \&add_or_retire_witness, lines => 12 },
 	'replace' => { run => \&replace, lines => 12 },
 	'rebuild' => { run => \&rebuild, lines => 12 },
+	'heal' => { run => \&heal, lines => 12 },
 	'resync' => { run => \&resync, lines => 1, needs_data => 1 },
 	'rejoin' => { run => \&rejoin, lines => 8, needs_data => 1 },
 	'leave' => { run => \&leave_and_return, lines => 10 },
@@ -310,6 +312,29 @@ sub resync
 	my ($cluster, $machine) = @_;
 	_switch_away_from($cluster, $machine);
 	return $cluster->ctl($machine, [ 'resync', $machine->name ]);
+}
+
+# A data node is away for longer than the log is kept.  That needs no clone on a witness, whose disk is rolled back.
+sub heal
+{
+	my ($cluster, $machine) = @_;
+	_switch_away_from($cluster, $machine);
+	my $leader = $cluster->leader;
+	Healing::configure($machine, 'quorum.resync_by_clone' => 'on');
+	if ($cluster->is_witness($machine))
+	{
+		Healing::lose_state($machine, $leader);
+	}
+	else
+	{
+		Healing::outlast_retention($machine, $leader, grep { $_ != $leader } $cluster->others($machine));
+	}
+	Healing::wait_for_status($machine, qr/^waiting for a clone$/);
+	$cluster->check_passed_over($machine, 'while it waits for a clone');
+	$cluster->ctl($machine, ['heal']);
+
+	# No timer calls heal in the other steps.
+	return Healing::configure($machine, 'quorum.resync_by_clone' => undef);
 }
 
 sub _databases

@@ -65,7 +65,7 @@ put_own_lost_state(ReturnSetInfo *result)
 	IdentityFile identity;
 
 	node_problems_get(&problems);
-	problems.kinds &= PROBLEM_BIT(PROBLEM_LOST_STATE);
+	problems.kinds &= PROBLEM_BIT(PROBLEM_LOST_STATE) | PROBLEM_BIT(PROBLEM_CLONE_REFUSED);
 	if (problems.kinds == 0 || !identity_exists())
 		return;
 	identity_read(&identity);

@@ -18,7 +18,7 @@
  * That does not hold for a replicated instance once its copy has begun to commit (instance_copy.h):
  * the apply worker then calls resync_run() until an attempt succeeds.
  *
- * Under the first four conditions, a clone may take the place of the copy (clone_wait.h).
+ * Under the first four conditions, a clone may take the place of the copy (ipc/clone_wait.h).
  *
  * Two nodes must not start at once, and they know of each other only from reports that may be
  * REPORT_FRESH_MS old.  So a node first announces its resync for twice that time.  Then it starts unless
@@ -45,11 +45,11 @@
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
+#include "ipc/clone_wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/node_problems.h"
 #include "ipc/position.h"
 #include "ipc/resync_state.h"
-#include "replica/resync/clone_wait.h"
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"

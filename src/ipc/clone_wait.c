@@ -15,9 +15,9 @@
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "base/util/monotonic_clock.h"
+#include "ipc/clone_wait.h"
 #include "ipc/node_problems.h"
 #include "ipc/resync_state.h"
-#include "replica/resync/clone_wait.h"
 
 #define REFUSAL_PATH QUORUM_DIRECTORY "/clone_refusal"
 
@@ -58,7 +58,7 @@ find_obstacle(void)
 bool
 clone_is_awaited(CloneCause cause)
 {
-	bool		is_announced = cause == CLONE_FOR_FAILING_ENTRY;	/* see resync.c */
+	bool		is_announced = cause == CLONE_FOR_FAILING_ENTRY;	/* see replica/resync/resync.c */
 	const char *obstacle;
 
 	if (!quorum_resync_by_clone || quorum_independent)
