@@ -103,4 +103,4 @@ def warn_of_problems(cluster: Cluster, members: list[Row], name: str, report: Re
 
 def _is_grave(problem: Row) -> bool:
     # Not cannot_relink: the report of a login rule that was just corrected lasts for some seconds.
-    return bool(problem["cannot_serve"]) or problem["problem"] == "credential_expired"
+    return bool(problem["cannot_serve"]) or problem["problem"] in ("cannot_write", "credential_expired")

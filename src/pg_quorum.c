@@ -45,6 +45,7 @@
 #include "consensus/consensus_worker.h"
 #include "consensus/published_state.h"
 #include "consensus/self_check.h"
+#include "consensus/wal_probe.h"
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "ipc/bulk_flow.h"
@@ -155,6 +156,7 @@ static const SharedArea *const shared_areas[] = {
 	&node_problems_area,
 	&config_digest_area,
 	&self_check_area,
+	&wal_probe_area,
 	&flow_control_area,
 	&database_state_area,
 	&instance_area,

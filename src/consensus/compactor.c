@@ -40,6 +40,7 @@
 #include "consensus/consensus_worker.h"
 #include "consensus/log_state_store.h"
 #include "consensus/self_check.h"
+#include "consensus/wal_probe.h"
 #include "ipc/database_turn.h"
 #include "ipc/lease_clock.h"
 #include "ipc/proposal_queue.h"
@@ -175,7 +176,9 @@ compact(void)
 
 	/* What is applied was inserted into the WAL before it was counted as applied, and so before it made the target. */
 	pg_memory_barrier();
+	wal_probe_set_waiting(true);
 	wal_flush_all();
+	wal_probe_set_waiting(false);
 
 	shmem_get_identity(&identity);
 	if (!has_state || is_of_earlier_log() || state.index < published_index())
@@ -280,6 +283,7 @@ static void
 forget_latch(int code, Datum argument)
 {
 	QuorumShmem->compactor_latch = NULL;
+	wal_probe_set_waiting(false);
 }
 
 void
@@ -299,6 +303,7 @@ quorum_compactor_main(Datum argument)
 	for (;;)
 	{
 		MemoryContextSwitchTo(context);
+		wal_probe_run_if_requested();
 		if (is_wanted())
 			compact_once();
 		save_clock();

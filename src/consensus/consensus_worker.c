@@ -304,6 +304,7 @@ publish(const PaxosStatus *status)
 	members_publish_status(status);
 	successors_control_flow(status);
 	successors_pass_on(status);
+	commit_watch_run(status);
 	successors_retreat(status);
 	handover_to_preferred(status);
 	note_running_well(now_ms);
@@ -358,7 +359,8 @@ time_to_deadline_ms(void)
 	deadline_ms = Min(deadline_ms, reports_deadline_ms());
 	if (worker.gathers_entries_since_ms != 0)
 		deadline_ms = Min(deadline_ms, apply_deadline_ms());
-	if ((worker.must_sync && !worker.is_syncing) || deadline_ms <= now_ms || read_round_is_wanted())
+	if (((worker.must_sync || syncing_probe_is_waiting()) && !worker.is_syncing) ||
+		deadline_ms <= now_ms || read_round_is_wanted())
 		return 0;
 	if (worker.gathers)
 		return worker.delivered_own ? 0 : 1;	/* what was in flight has landed: the next batch goes */
@@ -437,6 +439,7 @@ at_exit(int code, Datum argument)
 {
 	published_state_withdraw();
 	office_end();
+	commit_watch_end();
 	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, 0);
 	pg_atomic_write_u32(&QuorumShmem->may_write, 0);
 	lease_clock_run(false);

@@ -311,6 +311,7 @@ office_run(const PaxosStatus *status)
 	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
 	bool		leads = has_one_writer && status->role == PAXOS_LEADER && !is_removed;
 	bool		was_overdue = held != OFFICE_NONE && now_ms > pg_atomic_read_u64(&OfficeShmem->valid_until_ms);
+	bool		is_replaced = commit_watch_is_stalled() && status->role != PAXOS_LEADER && status->leader_id != 0;
 	bool		is_lost;
 
 	if (leads && status->has_quorum)
@@ -321,10 +322,11 @@ office_run(const PaxosStatus *status)
 
 	/*
 	 * An abandoned commit ends the term but keeps the sessions for the next one.  Without a quorum
-	 * no next term comes, so the timeout applies to them too.  A removed node never sees the next term.
+	 * no next term comes, so the timeout applies to them too.  A removed node never sees the next term,
+	 * and a stalled one may not, because delivery needs its journal.
 	 */
 	is_lost = (held != OFFICE_NONE && opened != held) ||
-		(has_sessions && (!has_one_writer || is_removed || now_ms - led_until_ms > longest_absence_ms()));
+		(has_sessions && (!has_one_writer || is_removed || is_replaced || now_ms - led_until_ms > longest_absence_ms()));
 	if (is_lost)
 	{
 		lose_office(has_one_writer);

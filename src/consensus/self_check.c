@@ -2,7 +2,9 @@
  * self_check.c
  *	  Notices that this node cannot write, or admits no client (ipc/node_problems.h).
  *
- * Both problems make a leader switch over, so each must be seen directly and several times in a row.
+ * A commit probe (commit_watch.c) would pass in both cases, since it extends no table and needs no
+ * login.  Both problems make a leader switch over, so each must be seen directly and several times in
+ * a row.  A tablespace is only reported: it may be one database's quota, and the others can go on.
  * Rounds are counted instead of time: a server that was suspended as a whole has seen nothing.
  *
  * Process: the compactor, which runs on witnesses too and takes no heavyweight lock.  Locks: none.
@@ -25,6 +27,7 @@
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "consensus/self_check.h"
+#include "consensus/wal_probe.h"
 #include "ipc/config_digest.h"
 #include "ipc/node_problems.h"
 
@@ -109,18 +112,29 @@ check_directory(const char *directory, bool was_unwritable, bool with_trial)
 	return with_trial ? try_to_write(directory) : NULL;
 }
 
+/* The directories that every commit needs. */
 static const char *
-check_directories(bool was_unwritable, bool with_trial)
+check_own_directories(bool was_unwritable, bool with_trial)
 {
 	static const char *const fixed[] = {".", "pg_wal", "pg_quorum"};
 	const char *why = NULL;
-	DIR		   *tablespaces;
-	struct dirent *entry;
 
+	wal_probe_set_waiting(true);
 	for (int i = 0; i < lengthof(fixed) && why == NULL; i++)
 		why = check_directory(fixed[i], was_unwritable, with_trial);
-	if (why != NULL || (tablespaces = opendir("pg_tblspc")) == NULL)
-		return why;
+	wal_probe_set_waiting(false);
+	return why;
+}
+
+static const char *
+check_tablespaces(bool was_unwritable, bool with_trial)
+{
+	const char *why = NULL;
+	DIR		   *tablespaces = opendir("pg_tblspc");
+	struct dirent *entry;
+
+	if (tablespaces == NULL)
+		return NULL;
 	while (why == NULL && (entry = readdir(tablespaces)) != NULL)
 		if (entry->d_name[0] != '.')
 			why = check_directory(psprintf("pg_tblspc/%s", entry->d_name), was_unwritable, with_trial);
@@ -128,20 +142,33 @@ check_directories(bool was_unwritable, bool with_trial)
 	return why;
 }
 
+/* Counts a round.  Returns why, if it has been seen often enough. */
+static const char *
+confirm(int *bad_rounds, const char *why)
+{
+	*bad_rounds = why == NULL ? 0 : Min(*bad_rounds + 1, UNWRITABLE_ROUNDS);
+	return *bad_rounds == UNWRITABLE_ROUNDS ? why : NULL;
+}
+
 static void
 check_storage(void)
 {
-	static int	bad_rounds = 0;
-	bool		with_trial = shared->storage_error_was_seen || bad_rounds > 0;
-	const char *why;
+	static int	own_rounds = 0;
+	static int	tablespace_rounds = 0;
+	bool		error_was_seen = shared->storage_error_was_seen;
+	const char *own;
+	const char *tablespace;
 
 	shared->storage_error_was_seen = false;
-	why = check_directories(bad_rounds == UNWRITABLE_ROUNDS, with_trial);
-	bad_rounds = why == NULL ? 0 : Min(bad_rounds + 1, UNWRITABLE_ROUNDS);
-	if (bad_rounds == UNWRITABLE_ROUNDS)
-		node_problem_set(PROBLEM_CANNOT_WRITE, why);
-	else
-		node_problem_clear(PROBLEM_CANNOT_WRITE);
+	own = check_own_directories(own_rounds == UNWRITABLE_ROUNDS, error_was_seen || own_rounds > 0);
+	own = confirm(&own_rounds, own);
+	tablespace = check_tablespaces(tablespace_rounds == UNWRITABLE_ROUNDS,
+								   error_was_seen || tablespace_rounds > 0);
+	tablespace = confirm(&tablespace_rounds, tablespace);
+
+	/* Both kinds have the same name, which a node reports only once. */
+	node_problem_set_or_clear(PROBLEM_TABLESPACE_UNWRITABLE, own == NULL ? tablespace : NULL);
+	node_problem_set_or_clear(PROBLEM_CANNOT_WRITE, own);
 }
 
 /* ---- admits no client ---- */

@@ -13,6 +13,7 @@
 #include "base/util/wait.h"
 #include "consensus/flow_rule.h"
 #include "consensus/reports.h"
+#include "consensus/stall_rule.h"
 #include "consensus/successor_rule.h"
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
@@ -25,7 +26,15 @@
 
 #define READ_HANGS_MS 3000		/* longer than the default of quorum.lock_grace_period */
 #define RETREAT_AFTER_MS 2000	/* disks tend to fill together: let the others notice theirs */
+#define RETREAT_UNPROVEN_MS 10000	/* to a node of an older release that gives no evidence */
 #define LOG_INTERVAL_MS 60000
+
+/* The problem that keeps this leader from serving. */
+typedef struct Obstacle
+{
+	int			kind;
+	uint64		lasted_ms;
+} Obstacle;
 
 typedef struct MemberFlow
 {
@@ -250,8 +259,29 @@ successors_streaming_pace(const PaxosStatus *status)
 
 /* ---- who leads ---- */
 
+/* Would the node do better than this leader, which has had that problem for so long? */
+static bool
+would_do_better(const NodeReport *report, const Obstacle *obstacle)
+{
+	if (report->proof != PROOF_UNSUPPORTED)
+		return report->proof == PROOF_GIVEN;
+
+	/* Before release 1.3, a node that had the same problem would not say so. */
+	if (obstacle->kind != PROBLEM_CANNOT_COMMIT)
+		return report->checks_itself;
+
+	/*
+	 * An older release runs no probe, so its journal is the only evidence.  Without recent syncs there
+	 * is none, and none may come, because the clients can be stuck before their COMMIT.
+	 */
+	if (report->journal_sync_us == 0)
+		return obstacle->lasted_ms >= RETREAT_UNPROVEN_MS;
+	return report->journal_sync_us <= PROBE_PROMPT_MS * 1000;
+}
+
+/* With an obstacle, the result has only the nodes that would do better. */
 static Succession
-look_at(const PaxosStatus *status, bool only_checked_nodes)
+look_at(const PaxosStatus *status, const Obstacle *obstacle)
 {
 	static Successor others[PAXOS_MAX_MEMBERS];
 	NodeProblems problems;
@@ -273,7 +303,8 @@ look_at(const PaxosStatus *status, bool only_checked_nodes)
 		NodeVerdict verdict;
 
 		if (!peer->link_up || !could_lead(member_config_find(&worker.config, peer->node_id)) ||
-			!find_report(peer->node_id, &node) || (only_checked_nodes && !node.report.checks_itself))
+			!find_report(peer->node_id, &node) ||
+			(obstacle != NULL && !would_do_better(&node.report, obstacle)))
 			continue;
 		verdict = node_verdict(&node.report);
 		others[now.other_count++] = (Successor) {
@@ -291,7 +322,7 @@ look_at(const PaxosStatus *status, bool only_checked_nodes)
 static Succession
 look_around(const PaxosStatus *status)
 {
-	return look_at(status, false);
+	return look_at(status, NULL);
 }
 
 /*
@@ -332,36 +363,77 @@ successors_switch_over(const PaxosStatus *status)
 	return (target_id != 0 && worker_transfer(target_id)) || worker_transfer(0);
 }
 
+/* An election needs the journals of a majority.  Without them, this leader at least serves reads. */
+static bool
+successor_could_be_elected(const PaxosStatus *status, const Obstacle *obstacle)
+{
+	uint32		count = 0;
+
+	if (!commit_watch_journal_is_slow())
+		return true;
+	for (uint32 p = 0; p < status->peer_count; p++)
+	{
+		KnownNode	node;
+
+		count += status->peers[p].is_voter && status->peers[p].link_up &&
+			known_nodes_find(status->peers[p].node_id, &node) && known_node_is_fresh(&node) &&
+			would_do_better(&node.report, obstacle);
+	}
+	return count >= status->quorum_size;
+}
+
 void
 successors_retreat(const PaxosStatus *status)
 {
 	static Retreat retreat;
 	static uint64 served_ms = 0;	/* when this node last could serve, or did not lead */
+	static bool has_tried = false;	/* to switch over, since then */
 	NodeProblems problems;
+	Obstacle	obstacle;
 	Succession	now;
 	uint32		target_id;
-	int			kind;
 	char		node_name[NAMEDATALEN];
 
 	node_problems_get(&problems);
-	kind = problems_find_obstacle(&problems);
-	if (kind < 0 || status->role != PAXOS_LEADER)
+	obstacle.kind = problems_find_obstacle(&problems);
+	if (obstacle.kind < 0 || status->role != PAXOS_LEADER)
+	{
 		served_ms = worker_now_ms();
-	if (kind < 0 || worker_now_ms() - served_ms < RETREAT_AFTER_MS || !status->leader_is_ready ||
-		status->config_is_pending || status->transfer_to != 0)
+		has_tried = false;
+		return;
+	}
+	obstacle.lasted_ms = worker_now_ms() - served_ms;
+	if (obstacle.lasted_ms < RETREAT_AFTER_MS || status->transfer_to != 0 ||
+		(!commit_watch_is_stalled() && (!status->leader_is_ready || status->config_is_pending)) ||
+		!successor_could_be_elected(status, &obstacle))
+		return;
+	now = look_at(status, &obstacle);
+	target_id = successor_rule_retreat(&retreat, &now);
+	if (target_id == 0)
 		return;
 
-	/* A node of an older release might have the same problem, and would not say so. */
-	now = look_at(status, true);
-	target_id = successor_rule_retreat(&retreat, &now);
-	if (target_id == 0 || !worker_transfer(target_id))
-		return;
-	shmem_member_name(target_id, node_name, sizeof(node_name));
-	ereport(LOG,
-			(errmsg("switching over to node \"%s\", because this node %s",
-					node_name, problem_kinds[kind].text),
-			 errdetail("The check found that %s.", problems.details[kind]),
-			 errhint("%s", problem_kinds[kind].remedy)));
+	/*
+	 * A switchover needs no write on this node.  But it cannot begin while the entries that this leader
+	 * has adopted, or a change of members, wait for its journal.  The others then elect a successor.
+	 */
+	if (!(has_tried && commit_watch_is_stalled()) && worker_transfer(target_id))
+	{
+		has_tried = true;
+		shmem_member_name(target_id, node_name, sizeof(node_name));
+		ereport(LOG,
+				(errmsg("switching over to node \"%s\", because this node %s",
+						node_name, problem_kinds[obstacle.kind].text),
+				 errdetail("The check found that %s.", problems.details[obstacle.kind]),
+				 errhint("%s", problem_kinds[obstacle.kind].remedy)));
+	}
+	else if (commit_watch_is_stalled())
+	{
+		paxos_set_may_lead(worker.core, false); /* until the new role is published */
+		ereport(LOG,
+				(errmsg("stepping down, because this node cannot commit and could not switch over"),
+				 errdetail("The check found that %s.", problems.details[PROBLEM_CANNOT_COMMIT]),
+				 errhint("%s", problem_kinds[PROBLEM_CANNOT_COMMIT].remedy)));
+	}
 }
 
 static bool

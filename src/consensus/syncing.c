@@ -29,6 +29,10 @@
 
 static int64 last_slow_us = 0;
 
+static bool probe_is_requested = false;
+static bool sync_serves_probe = false;	/* the sync in progress began after the request */
+static bool sync_is_empty = false;	/* it has no records, and counts in no statistics */
+
 /*
  * Records the duration of a sync.  The recent value rises at once and decays gradually, so that a
  * slow disk shows with its first slow sync and stays visible after it.
@@ -67,15 +71,19 @@ syncing_begin(void)
 {
 	int64		began_us;
 
-	if (!worker.must_sync || worker.is_syncing)
+	if ((!worker.must_sync && !probe_is_requested) || worker.is_syncing)
 		return;
 	began_us = monotonic_us();
+	sync_is_empty = probe_is_requested && journal_pad_if_empty(worker.journal);
 	if (!journal_begin_sync(worker.journal))
 		return;
+	sync_serves_probe = probe_is_requested;
+	probe_is_requested = false;
 	worker.must_sync = false;
 	worker.is_syncing = true;
 	worker.syncing_record = worker.last_record;
-	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) began_us);
+	if (!sync_is_empty)
+		pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) began_us);
 }
 
 void
@@ -84,8 +92,23 @@ syncing_end(void)
 	if (!journal_end_sync(worker.journal))
 		return;
 	worker.is_syncing = false;
+	sync_serves_probe = false;
+	if (sync_is_empty)
+		return;
 	note_duration();
 	tell_core(worker.syncing_record);
+}
+
+void
+syncing_request_probe(void)
+{
+	probe_is_requested = true;
+}
+
+bool
+syncing_probe_is_waiting(void)
+{
+	return probe_is_requested || sync_serves_probe;
 }
 
 /* ---- in the worker ---- */
@@ -112,7 +135,7 @@ others_can_do_without(const PaxosStatus *status)
 void
 syncing_at_once(const PaxosStatus *status)
 {
-	if (!worker.must_sync || worker.is_syncing || !others_can_do_without(status) ||
+	if (!worker.must_sync || worker.is_syncing || probe_is_requested || !others_can_do_without(status) ||
 		monotonic_us() - last_slow_us < WARY_US)
 		return;
 	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) monotonic_us());

@@ -101,6 +101,14 @@ extern void proposing_run(const PaxosStatus *status, bool may_write);
 extern void syncing_at_once(const PaxosStatus *status); /* where a moment's wait for the disk holds up nobody; else: */
 extern void syncing_begin(void);
 extern void syncing_end(void);
+extern void syncing_request_probe(void);	/* asks for a sync, even if nothing was appended */
+extern bool syncing_probe_is_waiting(void);
+
+/* ---- commit_watch.c ---- */
+extern void commit_watch_run(const PaxosStatus *status);
+extern bool commit_watch_is_stalled(void);
+extern bool commit_watch_journal_is_slow(void); /* as of the last probe */
+extern void commit_watch_end(void);
 
 /* ---- skipping.c ---- */
 extern void skip_on_request(const PaxosStatus *status);

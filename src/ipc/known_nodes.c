@@ -43,6 +43,7 @@ typedef struct KnownNodes
 	volatile int leader_priority;
 
 	volatile bool is_joining;	/* this node; survives a restart of the consensus worker */
+	volatile CommitProof proof; /* of this node */
 	pg_atomic_uint64 awaited_index; /* written under the lock */
 	SwitchoverWish wish;
 	int64		wished_at;
@@ -57,6 +58,7 @@ initialize_shared(void)
 {
 	known->lock = &(GetNamedLWLockTranche(TRANCHE))[0].lock;
 	pg_atomic_init_u64(&known->awaited_index, 0);
+	known->proof = PROOF_LACKING;
 	ConditionVariableInit(&known->report_came);
 }
 
@@ -93,6 +95,12 @@ bool
 known_nodes_self_is_joining(void)
 {
 	return known->is_joining;
+}
+
+void
+known_nodes_set_proof(CommitProof proof)
+{
+	known->proof = proof;
 }
 
 bool
@@ -193,6 +201,10 @@ own_trouble(const NodeReport *report, bool worker_has_failed)
 		return TROUBLE_IMPAIRED;	/* a quarantine sets last_error, but apply goes on */
 	if (report->last_error[0] != '\0')
 		return is_behind ? TROUBLE_NOT_APPLYING : TROUBLE_IMPAIRED;
+
+	/* A leader of an older release does not know this problem, and must not pass its role here. */
+	if ((report->problems.kinds & PROBLEM_BIT(PROBLEM_CANNOT_COMMIT)) != 0)
+		return TROUBLE_IMPAIRED;
 	return report->journal_sync_us >= SLOW_SYNC_US ? TROUBLE_SLOW_DISK : TROUBLE_NONE;
 }
 
@@ -289,13 +301,14 @@ make_own_report(NodeReport *report)
 	report->journal_syncs = pg_atomic_read_u64(&QuorumShmem->counters.journal_syncs);
 	report->journal_syncs_us = pg_atomic_read_u64(&QuorumShmem->counters.journal_sync_us);
 	strlcpy(report->version, QUORUM_VERSION, sizeof(report->version));
+	node_problems_get(&report->problems);
 	report->trouble = own_trouble(report, worker_has_failed);
 
 	/* A blocked confirmation is not a trouble of this node, which goes on applying the log. */
 	if (report->blocked_by == 0)
 		report->blocked_by = (uint32) open_requests_blocker();
 	report->checks_itself = true;
-	node_problems_get(&report->problems);
+	report->proof = known->proof;
 	config_digest_get(&report->digest);
 	LWLockAcquire(known->lock, LW_SHARED);
 	if (ms_since(known->wished_at) < WISH_MS)

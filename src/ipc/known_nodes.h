@@ -47,6 +47,7 @@ extern const SharedArea known_nodes_area;
 extern void known_nodes_set_priority(int leader_priority);	/* quorum.leader_priority of this node */
 extern void known_nodes_set_joining(bool is_joining);	/* this node; consensus/reports.c decides */
 extern bool known_nodes_self_is_joining(void);
+extern void known_nodes_set_proof(CommitProof proof);	/* of this node */
 extern void known_nodes_forget(void);	/* when this instance has left its cluster */
 
 extern bool known_node_is_fresh(const KnownNode *node);

@@ -8,10 +8,22 @@
 
 #include "ipc/node_problems.h"
 
+StaticAssertDecl(PROBLEM_KIND_COUNT <= 32, "a status report has 32 bits for the kinds of problem");
+
 const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	[PROBLEM_CANNOT_WRITE] = {
 		"cannot_write", "cannot write",
 		"Free some disk space on that node, or repair its storage.",
+		.hands_over = true
+	},
+	[PROBLEM_TABLESPACE_UNWRITABLE] = {
+		"cannot_write", "cannot write to a tablespace",
+		"Free some disk space in that tablespace, or repair its storage.",
+		.is_urgent = true
+	},
+	[PROBLEM_CANNOT_COMMIT] = {
+		"cannot_commit", "cannot commit",
+		"Check the storage of that node, its server log, and the age of its oldest transaction ID.",
 		.hands_over = true
 	},
 	[PROBLEM_ADMITS_NO_CLIENT] = {

@@ -256,6 +256,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->batch.work, 8);
 	put(cursor, report->batch.entry_bytes, 4);
 	put_meaning(cursor, &report->digest.meaning, report->role == NODE_LEADER);
+	put(cursor, report->proof, 1);
 }
 
 static void
@@ -303,6 +304,7 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	if (cursor->at == cursor->end)	/* release 1.3 ends here */
 		return;
 	get_meaning(cursor, &report->digest.meaning);
+	report->proof = (CommitProof) get_limited(cursor, PROOF_GIVEN);
 }
 
 /* ---- frames ---- */

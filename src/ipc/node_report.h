@@ -46,6 +46,17 @@ typedef enum CopyState
 	COPY_RUNNING
 } CopyState;
 
+/*
+ * Whether a node's probes have shown that it commits promptly (consensus/stall_rule.h).  It tries only
+ * while the leader cannot serve.  The values are part of the wire format.
+ */
+typedef enum CommitProof
+{
+	PROOF_UNSUPPORTED = 0,		/* release 1.3 or older */
+	PROOF_LACKING,
+	PROOF_GIVEN
+} CommitProof;
+
 /* A link from the reporting node to another. */
 typedef struct ReportedLink
 {
@@ -101,6 +112,8 @@ typedef struct NodeReport
 	ConfigDigest digest;
 	SwitchoverWish wish;
 	BatchProgress batch;
+
+	CommitProof proof;
 } NodeReport;
 
 static inline bool

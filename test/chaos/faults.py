@@ -45,6 +45,8 @@ _ADD_BALLAST = """
          (SELECT string_agg(chr(65 + i / 26) || chr(97 + i % 26), '') noise FROM generate_series(0, 675) i) prefix
     ON CONFLICT (id) DO UPDATE SET v = excluded.v || random()"""
 
+_SMALL_WRITE = "INSERT INTO ballast (id, v) VALUES (0, '') ON CONFLICT (id) DO UPDATE SET v = random()"
+
 _LOCAL_READ = "SET quorum.read_consistency = 'local';"
 
 _SHORT_RETENTION = {'quorum.log_keep_size': '16MB', 'quorum.log_retention_size': '32MB'}
@@ -339,6 +341,49 @@ def full_disk(nemesis, node):
     finally:
         node.disk.restore()
     wait_for(lambda: node.start() or node.attempt('SELECT', 5) is not None or nemesis.journal.is_fatal)
+
+
+def _stall_disk(nemesis, node, seconds):
+    """Delays each write or sync of the WAL, the journal or all files.  Writes must resume without that disk."""
+    cluster, began = nemesis.cluster, time.time()
+    others = [other for other in cluster.data_nodes if other is not node]
+    files = nemesis.rng.choice(['/pg_wal/', '/segment_', '/'])
+    call = nemesis.rng.choice(['write', 'sync']) if cluster.layout.power_cuts else 'write'
+
+    def successor_writes():
+        return any(other.attempt("SELECT role = 'leader' FROM quorum.status", 5) == [(True,)]
+                   and other.attempt(_SMALL_WRITE, 5, cluster.database) is not None for other in others)
+
+    def log_grows():
+        """Commits do not flush the WAL, so they succeed as long as its buffers have room."""
+        query = 'SELECT chosen_index FROM quorum.status'
+        before = others[0].attempt(query, 5)
+        return files == '/pg_wal/' and wait_for(lambda: others[0].attempt(query, 5) != before, 8)
+
+    def others_were_hit():
+        return any(outage.node is not node for outage in nemesis.episode.outages.during(began, time.time()))
+
+    leads = cluster.leader() is node
+    nemesis.journal.trace(f'FAULT delays each {call} of {files}')
+    with node.stalled_disk(seconds, call, files):
+        if not leads:
+            return nemesis.pause(3, 9)
+        if wait_for(successor_writes, 45):
+            nemesis.journal.counts['failovers from a stalled disk'] += 1
+            return nemesis.pause(0, 3)
+        is_excused = log_grows() or others_were_hit()
+    if not is_excused:
+        nemesis.journal.report('hang', "writes do not resume while the leader's disk stalls", (node.name, call, files))
+
+
+@fault(changes_members=True)
+def hanging_disk(nemesis, node):
+    _stall_disk(nemesis, node, 3600)
+
+
+@fault(changes_members=True)
+def crawling_disk(nemesis, node):
+    _stall_disk(nemesis, node, 4)
 
 
 @fault(fits=lambda layout: CAN_PARTITION and not layout.plain)

@@ -20,7 +20,8 @@ _HIT_EVERY_NODE = {'power-cut', 'switchover', 'write-mode'}
 
 # A server without pg_quorum would suffer from these too.  No other fault may disturb work on local tables.
 _HIT_THE_SERVER = {'crash', 'kill', 'miss-release', 'power-cut', 'restart', 'full-disk', 'rejoin-empty',
-                   'rejoin-from-backup', 'outlast-retention', 'block-migration', 'rebuild'}
+                   'rejoin-from-backup', 'outlast-retention', 'block-migration', 'rebuild', 'hanging-disk',
+                   'crawling-disk'}
 
 _IS_WELL = 'SELECT has_quorum AND voters = 3 AND voters_reachable = 3 AND last_error IS NULL FROM quorum.status'
 

@@ -1,4 +1,5 @@
 """One PostgreSQL server: its data directory, its processes and connections to it."""
+import contextlib
 import os
 import re
 import shutil
@@ -68,6 +69,7 @@ class Server:
         self.disk = disk
         self.data, self.log = (disk.directory if disk else directory) / name, directory / f'{name}.log'
         self.settings, self.environment = settings, {'PGPASSFILE': str(directory / f'{name}.pgpass')}
+        self.environment['LD_PRELOAD'] = str(PROGRAMS / 'stalling_disk.so')
         self.undo_log = directory / f'{name}.undo' if can_lose_power else None
         self.log.touch()
 
@@ -138,7 +140,7 @@ class Server:
         """A server that can lose power records how to undo its writes."""
         environment = self.environment
         if self.undo_log and recording:
-            environment = environment | dict(LD_PRELOAD=PROGRAMS / 'power_loss_shim.so',
+            environment = environment | dict(LD_PRELOAD=f"{environment['LD_PRELOAD']}:{PROGRAMS}/power_loss_shim.so",
                                              POWER_LOSS_LOG=self.undo_log, POWER_LOSS_DATA=self.data)
         command = [*self.host.enter, 'env', *(f'{name}={value}' for name, value in environment.items()),
                    BIN / 'pg_ctl', '--core-files', '-D', self.data, '-l', self.log, '-w', 'start']
@@ -168,6 +170,16 @@ class Server:
     def lose_unsynced_writes(self, rng):
         subprocess.run([PROGRAMS / 'power_loss', 'cut', self.undo_log, self.data, rng.choice(['none', 'random']),
                         str(rng.randrange(10 ** 6))], check=True, stdout=subprocess.DEVNULL)
+
+    @contextlib.contextmanager
+    def stalled_disk(self, seconds, call, files):
+        """See test/programs/stalling_disk.c."""
+        rule = Path(f'{self.data}.stall')
+        rule.write_text(f'{seconds * 1000} {call} {files}')
+        try:
+            yield
+        finally:
+            rule.unlink()
 
     def postmaster(self):
         try:

@@ -105,6 +105,9 @@ is_connected(const MemberState *member)
 static char *
 why_unfit(const MemberState *member, int64 began_us, uint64 chosen_index)
 {
+	static const ProblemKind storage_problems[] = {
+		PROBLEM_CANNOT_WRITE, PROBLEM_TABLESPACE_UNWRITABLE, PROBLEM_CANNOT_COMMIT
+	};
 	KnownNode	node;
 
 	if (!is_connected(member) || !known_nodes_find(member->node_id, &node) || node.said_at < began_us)
@@ -115,8 +118,9 @@ why_unfit(const MemberState *member, int64 began_us, uint64 chosen_index)
 		return pstrdup("The node has stopped applying the log.");
 
 	/* With any other problem its vote still adds redundancy, so the caller only gets a warning. */
-	if ((node.report.problems.kinds & PROBLEM_BIT(PROBLEM_CANNOT_WRITE)) != 0)
-		return psprintf("The node %s.", problem_kinds[PROBLEM_CANNOT_WRITE].text);
+	for (int i = 0; i < lengthof(storage_problems); i++)
+		if ((node.report.problems.kinds & PROBLEM_BIT(storage_problems[i])) != 0)
+			return psprintf("The node %s.", problem_kinds[storage_problems[i]].text);
 	if (member->applied_index < chosen_index || member->lag_ms >= CAUGHT_UP_MS)
 		return psprintf("The node has not caught up: it has applied the log up to index "
 						UINT64_FORMAT " of " UINT64_FORMAT ".",

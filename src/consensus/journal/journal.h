@@ -74,6 +74,13 @@ extern bool journal_end_sync(Journal *journal);
 extern bool journal_sync_little(Journal *journal);
 
 /*
+ * If nothing was appended since the last sync began, gives the next one a few zeros to write after the
+ * last record, and returns true.  That tests the disk without making the journal longer.  Call only
+ * while no sync is in progress, and call journal_begin_sync next.
+ */
+extern bool journal_pad_if_empty(Journal *journal);
+
+/*
  * Gives up the segments below first_segment with the next sync: one becomes the next segment, the others are removed.  The caller has made sure
  * that nothing in them is needed: no acceptance of a slot from first_slot on is there, and promise and configuration have been appended
  * again.  That the log is held from first_slot on only is durable before anything is gone, and may be said alone, with a

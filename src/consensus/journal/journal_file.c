@@ -312,6 +312,28 @@ journal_start_writer(Journal *journal)
 }
 
 bool
+journal_pad_if_empty(Journal *journal)
+{
+	JournalBatch *batch = journal->filling;
+	size_t		length = journal_record_bytes(0);	/* there is always room for a SEGMENT_END */
+
+	Assert(journal->syncing == NULL);
+	if (batch->used != 0)
+		return false;
+	reserve(batch, length);
+	memset(batch->bytes, 0, length);
+	batch->used = length;
+	batch->sealed = journal->durable;	/* so that seal() looks for no records */
+	batch->spans[batch->span_count++] = (JournalSpan) {
+		.segment_number = journal->append.segment_number,
+		.segment_bytes = journal->append_segment_bytes,
+		.offset = journal->append.offset,
+		.length = length
+	};
+	return true;
+}
+
+bool
 journal_begin_sync(Journal *journal)
 {
 	if (journal->syncing != NULL)

@@ -12,7 +12,10 @@ use Test::More;
 
 plan(skip_all => 'a full disk needs mounts, and these root or sudo') unless SmallDisk::can_be_made();
 SmallDisk::leave_mount_namespace();
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.election_timeout = '2s'\nwal_level = logical");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, form => 0,
+	conf => "quorum.election_timeout = '2s'\nwal_level = logical");
+SmallDisk::mount_for($_, 100) foreach $cluster->nodes;
+$cluster->form;
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
 
@@ -79,20 +82,13 @@ $n2->reload;
 reported('problem', '', 'all is cured');
 
 # ---- all disks fill together
-my $disks = tempdir(CLEANUP => 1);
-foreach my $node ($cluster->nodes)
-{
-	my $disk = "$disks/" . $node->name;
-	SmallDisk::mount($disk, 20, 'nr_inodes=50');
-	$node->sql("CREATE TABLESPACE small LOCATION '$disk'");
-}
 $n1->query(q{DO $$ BEGIN RAISE disk_full; END $$}) foreach 1 .. 5;
 my $ballot = $n1->status('ballot');
-my %ballast = map { $_ => SmallDisk::fill_directory("$disks/$_") } 'n2', 'n3';
+my %ballast = map { $_ => SmallDisk::fill($cluster->node($_)) } 'n2', 'n3';
 shows($n1, 'SELECT failover_problem FROM quorum.status', 'node "n2" cannot write, node "n3" cannot write',
 	'the leader says that no replica can take over');
 reported('problem', "n2 cannot_write\nn3 cannot_write", "a client's own error is no problem of the node");
-$ballast{n1} = SmallDisk::fill_directory("$disks/n1");
+$ballast{n1} = SmallDisk::fill($n1);
 reported('problem', "n1 cannot_write\nn2 cannot_write\nn3 cannot_write", 'all are full');
 sleep(4);    # twice the time after which a leader would switch over
 is($n1->status('ballot'), $ballot, 'the leader stays');
@@ -103,7 +99,7 @@ reported('problem', '', 'all is cured');
 
 # ---- the leader's disk is the first of them.  On a slow machine it may switch over once, but never back.
 my %log_start = map { $_->logfile => -s $_->logfile } $cluster->nodes;
-my @ballast = map { SmallDisk::fill_directory("$disks/$_") } 'n2', 'n1', 'n3';
+my @ballast = map { SmallDisk::fill($_) } $n2, $n1, $n3;
 reported('problem', "n1 cannot_write\nn2 cannot_write\nn3 cannot_write", 'all are full');
 sleep(10);    # twice the first pause between two switchovers
 my @elections = map { slurp_file($_, $log_start{$_}) =~ /is now leader/g } keys %log_start;
@@ -112,12 +108,18 @@ unlink(@ballast);
 reported('problem', '', 'all is cured');
 $cluster->switch_over($n2);
 
-# ---- there is free space, but no file can be created
+# ---- a tablespace has free space, but no file can be created there
+my $disk = tempdir(CLEANUP => 1) . '/small';
+SmallDisk::mount($disk, 20, 'nr_inodes=50');
+$n2->sql("CREATE TABLESPACE small LOCATION '$disk'");
+$ballot = $n2->status('ballot');
 my $files = 0;
-$files++ while open(my $file, '>', "$disks/n2/file$files");    ## no critic (ProhibitUnusedVariables)
+$files++ while open(my $file, '>', "$disk/file$files");    ## no critic (ProhibitUnusedVariables)
 is($n2->sqlstate('CREATE TABLE t (id int) TABLESPACE small'), '53100', 'a client fails');
-shows($n3, q{SELECT leader_name <> 'n2' FROM quorum.status}, 't', 'a trial write confirms it, and the leader switches over');
-unlink(glob("$disks/n2/file*"));
+reported('problem, cannot_serve', 'n2 cannot_write f', 'a trial write confirms it');
+sleep(4);    # twice the time after which a leader would switch over
+is($n2->status('ballot'), $ballot, 'the leader stays, because other databases can go on');
+unlink(glob("$disk/file*"));
 reported('problem', '', 'all is cured');
 
 # ---- only learners are left

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use File::Temp qw(tempdir);
+use List::Util qw(uniq);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use SmallDisk;
@@ -167,7 +168,8 @@ my @problems = (
 );
 
 # These do not count in a failover; settings_compared.pl, instance_duties.pl, periodic_comparison.pl and local_work.pl test them.
-my @kinds = grep { !/^(?:other_settings_differ|too_few_workers|definitions_differ|orphaned_rows)$/ }
+# consensus/stalled_leader.pl tests cannot_commit.  A tablespace has a kind of its own, with the name cannot_write.
+my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows)$/ }
   slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
