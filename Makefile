@@ -148,6 +148,26 @@ uninstall: uninstall-quorumctl
 uninstall-quorumctl:
 	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl' '$(DESTDIR)$(mandir)/man1/quorumctl.1'
 
+# The systemd units of "quorumctl heal" serve Debian's clusters.  A package activates them when it is installed.
+# The timer starts quorumctl every minute, so that is compiled too.
+UNITS = pg_quorum-heal@.service pg_quorum-heal@.timer
+UNIT_DIRECTORY = /usr/local/lib/systemd/system
+HAS_SYSTEMD = $(if $(DESTDIR),,$(and $(filter /usr/lib/postgresql/%,$(bindir)),$(wildcard /run/systemd/system), \
+	$(filter 0,$(shell id -u))))
+.PHONY: install-units uninstall-units
+install: install-units
+install-units: install-quorumctl
+	$(INSTALL_DATA) $(addprefix $(srcdir)/quorumctl/,$(UNITS)) '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(if $(HAS_SYSTEMD),$(MKDIR_P) $(UNIT_DIRECTORY) && \
+		$(INSTALL_DATA) $(addprefix $(srcdir)/quorumctl/,$(UNITS)) $(UNIT_DIRECTORY)/ && systemctl daemon-reload)
+	$(if $(HAS_SYSTEMD),python3 -m compileall -q '$(pkglibdir)/quorumctl' || true)
+
+# The installation for another major version may still need them.
+uninstall: uninstall-units
+uninstall-units: uninstall-quorumctl
+	$(if $(HAS_SYSTEMD),ls /usr/lib/postgresql/*/lib/quorumctl/*.timer >/dev/null 2>&1 || \
+		{ rm -f $(addprefix $(UNIT_DIRECTORY)/,$(UNITS)) && systemctl daemon-reload; })
+
 # Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
 WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
 .PHONY: install-plugin-links uninstall-plugin-links

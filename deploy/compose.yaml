@@ -14,6 +14,8 @@ x-node: &node
     POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?choose a password for the superuser}
     QUORUM_PASSWORD: ${QUORUM_PASSWORD:?choose a password for the links between the nodes}
     QUORUM_PEERS: n1,n2,n3
+    # A node that is too far behind for the log ends its container, and clones another after the restart.
+    QUORUM_HEAL: "on"
   restart: unless-stopped
   shm_size: 256m
   stop_grace_period: 2m

@@ -123,6 +123,7 @@ def create_parser() -> argparse.ArgumentParser:
 
     sub = command(probe.probe, "exit with 0 if this node is alive, ready or the writer, or else with 1",
                   True)
+    sub.set_defaults(parse=parser.parse_args)
     sub.add_argument("question", choices=probe.QUESTIONS)
 
     sub = command(init.allow, "let more machines connect to this node as peers", True)

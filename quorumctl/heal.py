@@ -97,7 +97,7 @@ def _connect(server: Server) -> Connection:
     return server.connect(server.setting("quorum.database") or "postgres")
 
 
-def _asks_for_clone(server: Server) -> bool:
+def asks_for_clone(server: Server) -> bool:
     if server.state() != "ready" or server.node_name is None:
         return False
     with _connect(server) as local:
@@ -154,7 +154,7 @@ class Rebuild(Join):
 
     def _remove_old_node(self) -> None:
         # The checks have taken a while, in which the node may have recovered or another may have failed.
-        if self._has_old_data() and not _asks_for_clone(self.server):
+        if self._has_old_data() and not asks_for_clone(self.server):
             raise NotNow("this node no longer waits for a clone")
         _check_majority(self.cluster.current_members(), self.name)
         self.plan.removed_id = self.server.identity("node_id")
@@ -366,7 +366,7 @@ class Heal:
         elif node_id is None or server.system_identifier() == plan.system_identifier:
             self._discard_plan("this server has left the cluster, or has joined it again")
             return False
-        elif _asks_for_clone(server):
+        elif asks_for_clone(server):
             self._discard_plan("this node needs another clone")
             return False
         elif server.state() != "ready":
@@ -376,7 +376,7 @@ class Heal:
 
     def _work(self) -> None:
         plan = Plan.read(self.server)
-        if plan and self._resume(plan) or not _asks_for_clone(self.server):
+        if plan and self._resume(plan) or not asks_for_clone(self.server):
             return
         plan = self._make_plan()
         self._rebuild(plan)
@@ -386,7 +386,7 @@ class Heal:
         server, report = self.server, self.report
 
         # Most runs end here, without the lock, which would get in the way of an operator's commands.
-        if not (server.data / PLAN).exists() and not _asks_for_clone(server):
+        if not (server.data / PLAN).exists() and not asks_for_clone(server):
             report.result["needs_clone"] = False
             return Exit.OK
         report.result["needs_clone"] = True

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Optional
 
 from . import access, account, address, check, cluster, db, files, independent, loopback
-from . import other_clusters, other_databases, preflight, settings
+from . import other_clusters, other_databases, preflight, settings, timer
 from . import server as servers
 from .access import Login
 from .address import Address
@@ -232,6 +232,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
 
     if not check.has_extension(local) and report.step("create extension pg_quorum"):
         local.run("CREATE EXTENSION pg_quorum")
+    if server.node_name is None and not arguments.no_adopt:  # beside marked tables, local data is the rule
+        timer.enable(server, True, report)
     if report.dry_run and server.node_name is None:
         report.step(f"set up role {login.role}")
         report.step(f"create a cluster with node {arguments.name}")

@@ -24,7 +24,7 @@ from typing import Optional
 
 from . import access, check, db, files, identifier, independent, init, links, loopback, new_data, old_data
 from . import other_clusters, other_databases, preflight, server_settings, settings, staging
-from . import roll_call, standby, voters
+from . import roll_call, standby, timer, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -941,6 +941,7 @@ class Join:
         if report.dry_run and found != Data.MEMBER:
             return Exit.OK
         self._delete_set_aside()
+        timer.enable_like(server, self.donor, report)
 
         condition = None
         if not self.arguments.learner:

@@ -16,7 +16,7 @@ import shutil
 from pathlib import Path
 from typing import Iterator, Optional
 
-from . import access, check, files, independent, peer_rules, restart, settings, staging, standby
+from . import access, check, files, independent, peer_rules, restart, settings, staging, standby, timer
 from . import cluster as clusters
 from . import server as servers
 from .address import Address
@@ -356,6 +356,7 @@ class Departure:
         self._check_dependents()
         if server.node_name is not None:
             self._end_membership()
+        timer.disable(server, report)
         if self.note:
             self._leave_cluster()
             if self.arguments.writable and not report.dry_run:

@@ -315,6 +315,7 @@ class DebianServer(Server):
         if not match:
             raise UsageError("--cluster takes a version and a name, such as 15/main")
         self._words = [match[1], match[2]]
+        self.instance = "-".join(self._words)  # of systemd's units
         try:
             info = json.loads(account.run(["pg_lsclusters", "--json", *self._words]))[0]
         except Failure as failure:

@@ -20,4 +20,5 @@ pg_quorum:
     #   pg_quorum_cluster       the name of Debian's cluster; by default, main
     #   pg_quorum_init_options  for quorumctl init, such as ['--tls', 'sslmode=verify-full ...']
     #   pg_quorum_join_options  for a host's first join, such as ['--waldir', '/wal/main'] or ['--witness']
+    #   pg_quorum_heal_after    renews the backups after a node that archives has rebuilt itself
     #   pg_quorum_replace_data  true DELETES the databases of a server that joins

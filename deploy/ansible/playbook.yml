@@ -67,6 +67,14 @@
       no_log: true
       diff: false
 
+    # init and join enable the timer of "quorumctl heal", whose service reads this file.
+    - name: Store the command that renews the backups after a rebuild
+      ansible.builtin.copy:
+        content: "AFTER={{ pg_quorum_heal_after | quote }}\n"
+        dest: /etc/default/pg_quorum-heal-{{ version }}-{{ cluster_name }}
+        mode: "0600"
+      when: pg_quorum_heal_after is defined
+
     # ---- what is there ----
 
     - name: Find the server

@@ -10,6 +10,10 @@ replicas: 3
 
 database: app
 
+# A node that is too far behind for the log restarts its container and clones another node.  Its volume needs
+# room for both copies.  For an existing cluster, put quorum.resync_by_clone into the settings below.
+heal: true
+
 # The files of /docker-entrypoint-initdb.d, by name.
 initScripts: {}
 

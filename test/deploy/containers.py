@@ -26,7 +26,8 @@ secrets.mkdir(mode=0o700)
 
 scripts = WORK / "scripts"
 scripts.mkdir()
-(scripts / "1.sql").write_text("CREATE TABLE written (n int PRIMARY KEY); CREATE TABLE scripts (name text)")
+(scripts / "1.sql").write_text("CREATE TABLE written (n int PRIMARY KEY); CREATE TABLE scripts (name text);"
+                               " CREATE TABLE filler (v text); ALTER TABLE filler ALTER v SET STORAGE external")
 (scripts / "2.sql.gz").write_bytes(gzip.compress(b"INSERT INTO scripts VALUES ('compressed')"))
 (scripts / "3.sh").write_text("docker_process_sql -c \"INSERT INTO scripts VALUES ('sourced')\"")
 (scripts / "4.sh").write_text("#!/bin/sh\ncreatedb --username \"$POSTGRES_USER\" second")
@@ -49,7 +50,8 @@ class Node:
             *network.options(self._space), f"--hostname={self.service['hostname']}",
             f"--volume={self.volume}:{self.service['volumes'][0]['target']}",
             f"--volume={secrets}:/run/secrets:ro", f"--volume={scripts}:/docker-entrypoint-initdb.d:ro"],
-            environment, ["-c", "shared_buffers=32MB", "--quorum.election-timeout=3s"])
+            environment, ["-c", "shared_buffers=32MB", "--quorum.election-timeout=3s",
+                          "-c", "quorum.log_retention_size=32MB", "-c", "quorum.log_keep_size=16MB"])
         if publish:
             network.publish(**{self.name: self.address})
 
@@ -168,3 +170,38 @@ n2.start()
 settle("after that loss while the others were down")
 check("no script has run again", "running /docker-entrypoint" in n1.container.output(), False)
 check("the other database has survived too", n1.sql("TABLE other", dbname="second"), [7])
+
+# ---- a node is away for longer than the others keep their log ----
+
+old_id = n3.sql("SELECT system_identifier FROM pg_control_system()")
+n3.end(kill=True)
+needed = n1.sql("SELECT chosen_index FROM quorum.status")[0] + 1
+
+
+def fill():
+    query({**LOGIN, "target_session_attrs": "read-write"}, f"{n1.address},{n2.address}",
+          "INSERT INTO filler SELECT repeat('x', 100000) FROM generate_series(1, 100)")
+
+
+def is_compacted():
+    fill()
+    return all(node.sql("SELECT first_held_index FROM quorum.stats")[0] > needed for node in (n1, n2))
+
+
+writer.check("without n3", [n1.address, n2.address])
+for _ in range(4):  # beyond the 32 MB of log that the others also have in memory
+    fill()
+wait_until("the log to be compacted", is_compacted)
+n3.start()
+n3.container.wait_for_output("run the server")
+wait_until("the health check to end the container",
+           lambda: n3.container.execute(*health_check) and n3.container.process.poll() is not None)
+check("with a clean shutdown", n3.end(), 0)
+n3.start()  # as its restart policy would
+settle("after an absence beyond the log")
+check("the node is a clone", n3.sql("SELECT system_identifier FROM pg_control_system()") != old_id)
+check("that has kept its old data until it had joined", "once the new data has joined" in n3.container.output())
+wait_until("the health check to finish the rebuild",
+           lambda: n3.is_healthy() and not [*n3.volume.glob("*heal*"), *n3.volume.glob("quorumctl.*")])
+check("it would heal again", n3.sql("SHOW quorum.resync_by_clone"), ["on"])
+check("and has not taken heal for a crashed backend", "terminating any other" in n3.container.output(), False)

@@ -4,79 +4,18 @@ import os
 import re
 import shutil
 import sys
-import threading
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import psycopg2
-
-from systemd_hosts import NETWORK, Site, run, wait_until
+from host_clients import Loop, Writer, check
+from systemd_hosts import NETWORK, TLS, Site, run, wait_until
 
 BASE, WORK, CGROUP, PACKAGE = (Path(word).absolute() for word in sys.argv[1:])
 UNIT = "postgresql@15-main"
-TLS = "/etc/pg_tls"
 
 site = Site(BASE, WORK, CGROUP, ["db1", "db2", "db3"])
 db1, db2, db3 = hosts = site.hosts
+on_each, leader, wait_for_health = site.on_each, site.leader, site.wait_for_health
 playbook_output = []
-
-
-def check(what, found, expected=True):
-    assert found == expected, f"not ok - {what}: got {found!r}, expected {expected!r}"
-    print(f"ok - {what}")
-
-
-def on_each(action, some=hosts):
-    """On all at once."""
-    with ThreadPoolExecutor() as pool:
-        return list(pool.map(action, some))
-
-
-class Loop(threading.Thread):
-    def __init__(self):
-        super().__init__(daemon=True)
-        self.ended = threading.Event()
-        self.start()
-
-    def run(self):
-        while not self.ended.wait(0.1):
-            self.once()
-
-    def end(self):
-        assert self.is_alive(), f"{type(self).__name__} has failed"
-        self.ended.set()
-        self.join()
-
-
-class Writer(Loop):
-    """Knows all hosts, and notes each row whose commit was acknowledged."""
-
-    def __init__(self):
-        self.acknowledged, self.last, self.connection = set(), 0, None
-        super().__init__()
-
-    def once(self):
-        self.last += 1
-        try:
-            if self.connection is None:
-                self.connection = psycopg2.connect(
-                    host=",".join(host.address for host in hosts), dbname="app", user="app", password="app",
-                    target_session_attrs="read-write", connect_timeout=2, tcp_user_timeout=5000,
-                    keepalives_idle=2, keepalives_interval=1)
-                self.connection.autocommit = True
-            self.connection.cursor().execute("INSERT INTO t VALUES (%s)", (self.last,))
-            self.acknowledged.add(self.last)
-        except psycopg2.Error:
-            self.connection = None
-
-    def check_rows(self, when, some=hosts):
-        before = len(self.acknowledged)
-        wait_until(f"writes {when}", lambda: len(self.acknowledged) > before + 3)
-        wanted = set(self.acknowledged)
-        for host in some:
-            wait_until(f"the acknowledged rows on {host.name} {when}",
-                       lambda: wanted <= set(map(int, host.sql("TABLE t", check=False).split())))
-        print(f"ok - writes go on {when}, and none of {len(wanted)} acknowledged rows is lost")
 
 
 class ProcessList(Loop):
@@ -106,16 +45,6 @@ def play():
     return result.returncode, sum(map(int, re.findall(r": ok=\d+ +changed=(\d+)", result.stdout)))
 
 
-def leader():
-    return wait_until("a leader", lambda: next(
-        (host for host in hosts if host.pid and host.sql("SELECT quorum.is_writer()", check=False) == "t"), None))
-
-
-def wait_for_health():
-    wait_until("healthy nodes", lambda: leader().sql(
-        "SELECT count(*) FROM quorum.nodes WHERE is_voter AND trouble IS NULL", check=False) == "3")
-
-
 def postmaster(host):
     return host.shell("head -1 /var/lib/postgresql/15/main/postmaster.pid")
 
@@ -123,13 +52,6 @@ def postmaster(host):
 def check_systemd(when, some=hosts):
     check(f"systemd manages the servers {when}",
           [host.shell(f"systemctl show --value -p MainPID {UNIT}") for host in some], list(map(postmaster, some)))
-
-
-def install_certificate(host):
-    host.shell(f"install -d {TLS}; cat >{TLS}/ca.crt", input=(WORK / "ca.crt").read_text())
-    pair = run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-               "-subj", f"/CN={host.name}", "-CA", WORK / "ca.crt", "-CAkey", WORK / "ca.key", "-keyout", "-")
-    host.shell(f"cat >{TLS}/node.pem; chown postgres {TLS}/node.pem; chmod 600 {TLS}/node.pem", input=pair.stdout)
 
 
 def set_up():
@@ -149,7 +71,8 @@ def set_up():
     db3.shell("install -d -o postgres /wal")
     shutil.copy("deploy/ansible/inventory.yml", WORK)
     (WORK / "host_vars").mkdir()
-    (WORK / "host_vars/db3.yml").write_text("pg_quorum_join_options: [--waldir, /wal/main]\n")
+    (WORK / "host_vars/db3.yml").write_text("pg_quorum_join_options: [--waldir, /wal/main]\n"
+                                            "pg_quorum_heal_after: echo a && echo b\n")
 
 
 def test_playbook(writer):
@@ -160,6 +83,9 @@ def test_playbook(writer):
     check("without that, it succeeds", play()[0], 0)
     check("all hosts vote", db3.sql("SELECT voters FROM quorum.status"), "3")
     check_systemd("after the playbook")
+    check("the nodes heal by themselves", on_each(lambda host: host.heals()), [("enabled", "active", "on")] * 3)
+    check("with the command for their backups",
+          db3.shell('. /etc/default/pg_quorum-heal-15-main; echo "$AFTER"'), "echo a && echo b")
     check("--waldir", db3.shell("readlink /var/lib/postgresql/15/main/pg_wal"), "/wal/main")
     db1.sql("INSERT INTO page VALUES (2)", "wiki")
     check("the other database is replicated", db3.sql("SELECT count(*) FROM page", "wiki"), "2")
@@ -206,9 +132,7 @@ def test_restart(writer):
 
 
 def test_tls(writer):
-    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-        "-subj", "/CN=CA", "-keyout", WORK / "ca.key", "-out", WORK / "ca.crt")
-    on_each(install_certificate)
+    site.install_certificates()
     for host in hosts:
         host.ctl("tls", "--cert", f"{TLS}/node.pem", "--key", f"{TLS}/node.pem", "--ca", f"{TLS}/ca.crt")
     check("after tls, all links verify certificates",
@@ -304,16 +228,12 @@ def keep_logs():
     results.mkdir(parents=True)
     for number, output in enumerate(playbook_output, 1):
         (results / f"playbook{number}.log").write_text(output)
-    for host in hosts:
-        if host.pid:
-            (results / f"{host.name}.log").write_text(
-                host.shell("journalctl --no-pager; cat /var/log/postgresql/* || true"))
-    print(f"The logs are in {results}/.")
+    site.keep_logs(results)
 
 
 def main():
     set_up()
-    writer = Writer()
+    writer = Writer(hosts)
     writer.check_rows("on the plain server", [db1])
     test_playbook(writer)
     test_reinstalled_host(writer)

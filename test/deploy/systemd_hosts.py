@@ -1,4 +1,4 @@
-"""Debian hosts with systemd and sshd, on a bridge.  For use inside test/run/check-ansible's namespaces."""
+"""Debian hosts with systemd and sshd, on a bridge.  For use inside the namespaces of with-hosts."""
 
 import json
 import os
@@ -6,10 +6,13 @@ import shutil
 import signal
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 PATIENCE_SECONDS = 180
 NETWORK = "10.0.0"
+TLS = "/etc/pg_tls"
+TIMER = "pg_quorum-heal@15-main.timer"
 
 
 def run(*command, check=True, **options):
@@ -21,8 +24,8 @@ def run(*command, check=True, **options):
     return result
 
 
-def wait_until(what, condition):
-    deadline = time.monotonic() + PATIENCE_SECONDS
+def wait_until(what, condition, seconds=PATIENCE_SECONDS):
+    deadline = time.monotonic() + seconds
     while not (value := condition()):
         if time.monotonic() > deadline:
             raise AssertionError(f"timed out waiting for {what}")
@@ -51,6 +54,39 @@ class Site:
                 f"link set {host.name} master site up\n")
             run("ip", "-netns", host.name, "-batch", "-", input="link set lo up\n"
                 f"address add {host.address}/24 dev eth0\nlink set eth0 up\n")
+
+    def on_each(self, action):
+        """On all hosts at once."""
+        with ThreadPoolExecutor() as pool:
+            return list(pool.map(action, self.hosts))
+
+    def leader(self):
+        return wait_until("a leader", lambda: next(
+            (host for host in self.hosts if host.pid and host.sql("SELECT quorum.is_writer()", check=False) == "t"),
+            None))
+
+    def wait_for_health(self):
+        wait_until("healthy nodes", lambda: self.leader().sql(
+            "SELECT count(*) FROM quorum.nodes WHERE is_voter AND trouble IS NULL", check=False) == "3")
+
+    def install_certificates(self):
+        """Gives each host ca.crt and node.pem, in the directory TLS."""
+        request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+        key, authority = self.directory / "ca.key", self.directory / "ca.crt"
+        run(*request, "-subj", "/CN=CA", "-keyout", key, "-out", authority)
+        for host in self.hosts:
+            host.shell(f"install -d {TLS}; cat >{TLS}/ca.crt", input=authority.read_text())
+            pair = run(*request, "-subj", f"/CN={host.name}", "-CA", authority, "-CAkey", key, "-keyout", "-")
+            host.shell(f"cat >{TLS}/node.pem; chown postgres {TLS}/node.pem; chmod 600 {TLS}/node.pem",
+                       input=pair.stdout)
+
+    def keep_logs(self, results):
+        results.mkdir(parents=True, exist_ok=True)
+        for host in self.hosts:
+            if host.pid:
+                (results / f"{host.name}.log").write_text(
+                    host.shell("journalctl --no-pager; cat /var/log/postgresql/* || true"))
+        print(f"The logs are in {results}/.")
 
 
 class Host:
@@ -121,6 +157,12 @@ class Host:
         assert result.returncode in codes, (
             f"{self.name}: quorumctl {arguments} exits with {result.returncode}:\n{result.stdout}{result.stderr}")
         return json.loads(result.stdout)
+
+    def heals(self):
+        """The states of the timer, and the setting that goes with it."""
+        return (*(self.run("systemctl", question, TIMER, check=False).stdout.strip()
+                  for question in ("is-enabled", "is-active")),
+                self.sql("SELECT current_setting('quorum.resync_by_clone', true)", "postgres"))
 
     def logs(self):
         return self.shell("journalctl --no-pager --all --output=verbose; cat /var/log/postgresql/* || true")

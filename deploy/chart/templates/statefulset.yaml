@@ -76,6 +76,9 @@ spec:
             - {name: QUORUM_PEERS, value: {{ include "hosts" (list . .Values.replicas) | quote }}}
             # A new pod must be able to join before the others have restarted with its name.
             - {name: QUORUM_ALLOW, value: "0.0.0.0/0,::/0,{{ include "hosts" (list . $most) }}"}
+            {{- if .Values.heal }}
+            - {name: QUORUM_HEAL, value: "on"}
+            {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: QUORUM_TLS, value: sslmode=verify-full sslrootcert=/etc/pg_tls/ca.crt}
             {{- end }}
