@@ -235,6 +235,13 @@ def has_password(local: Connection, role: str, password: str) -> bool:
                             role)) and not is_wrong_password(local, role, password)
 
 
+def keep_out_of_log(local: Connection) -> None:
+    """The server sees only a password's verifier, but that allows guessing."""
+    local.run("SET log_statement = none; SET log_min_error_statement = panic;"
+              " SET log_min_duration_statement = -1; SET log_min_duration_sample = -1;"
+              " SET log_transaction_sample_rate = 0")
+
+
 def create_role(local: Connection, login: Login, report: Report) -> None:
     """An existing peer role keeps its password.  Any other role of that name gains nothing."""
     role = local.identifier(login.role)

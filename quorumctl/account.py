@@ -40,7 +40,8 @@ class Account:
     def environment(self) -> dict[str, str]:
         """Without libpq's variables: a server would use PGPASSWORD for all its connections."""
         kept = {name: value for name, value in os.environ.items()
-                if not name.startswith("PG") or name.startswith("PG_") or name == "PGPASSFILE"}
+                if not name.startswith("PG") or name.startswith(("PG_", "PGBACKREST_"))
+                or name == "PGPASSFILE"}
         if os.getuid() == 0:
             kept.pop("PGPASSFILE", None)
             kept.update(HOME=self.home, USER=self.name, LOGNAME=self.name)

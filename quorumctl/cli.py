@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Callable
 
 from . import VERSION, access, check, config, heal, identifier, init, join, leave, operations, probe
-from . import recover, restart, rotate, run, status, tls, top
+from . import recover, restart, restore, rotate, run, status, tls, top
 from .errors import Exit, Failure
 from .report import Report
 
@@ -156,6 +156,23 @@ def create_parser() -> argparse.ArgumentParser:
     sub.set_defaults(parse=parser.parse_args)
     sub.add_argument("--after", metavar="COMMAND",
                      help="a shell command that renews the backups after a rebuild; required if the node archives")
+
+    sub = command(restore.restore, "make a restored backup the first node of a new cluster", True)
+    sub.add_argument("--name", required=True, type=_node_name, help="this node's name")
+    sub.add_argument("--host", required=True, metavar="HOST[:PORT]", help="where the other nodes reach this one")
+    sub.add_argument("--password-file", required=True, type=_path, metavar="FILE",
+                     help="the peer role's password from now on; a missing file gets a random one")
+    sub.add_argument("--peers", default="", metavar="HOST[:PORT],...", help="the machines that will join")
+    flag(sub, "--staging", "for tests: demand a new password, detach subscriptions, and run no pg_cron jobs")
+    sub.add_argument("--cert", type=_path, metavar="FILE", help="this server's certificate")
+    sub.add_argument("--key", type=_path, metavar="FILE", help="the certificate's private key")
+    sub.add_argument("--ca", type=_path, metavar="FILE",
+                     help="the CA by which the nodes verify it, under this path on every machine")
+    sub.add_argument("--tls", metavar="OPTIONS", help="libpq's options for the links")
+    sub.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting for this server")
+    sub.add_argument("-d", "--dbname", help="quorum.database, if the backup's configuration lacks it")
+    sub.add_argument("--peer-role", metavar="ROLE", help="the role that nodes connect as (default: as in the backup)")
+    sub.add_argument("--writes", choices=("leader", "any"), help="the write mode (default: as in the backup)")
 
     sub = command(leave.leave, "make this node a plain server, which keeps its data", True)
     flag(sub, "--restart", "restart the server to unload the library")

@@ -68,12 +68,6 @@ class Data(Enum):
     OTHER = auto()
 
 
-def _parse_pairs(texts: list[str], option: str) -> dict[str, str]:
-    if not all("=" in text for text in texts):
-        raise UsageError(f"{option} takes two values with an equals sign between them")
-    return {name: value for name, _, value in (text.partition("=") for text in texts)}
-
-
 def _deletion_hint(option: str) -> str:
     return f"{option} DELETES this server's data; with --dry-run, it lists what the cluster lacks."
 
@@ -90,11 +84,8 @@ class Join:
             raise UsageError("--overwrite needs --logical")
         arguments.logical |= arguments.witness
         self.node = init.own_address(arguments.host)
-        self.overrides = {files.check_setting_name(name): value
-                          for name, value in _parse_pairs(arguments.set, "--set").items()}
-        for name, value in self.overrides.items():
-            files.setting_line(name, value)  # refuses it before the clone
-        self.mapping = _parse_pairs(arguments.tablespace_mapping, "--tablespace-mapping")
+        self.overrides = settings.parse_overrides(arguments.set)
+        self.mapping = settings.parse_pairs(arguments.tablespace_mapping, "--tablespace-mapping")
         via = {"user": access.PEER_ROLE, **db.parse_conninfo(arguments.via)}
         if "host" not in via and "hostaddr" not in via:
             raise UsageError("--via must name a host")
@@ -617,6 +608,8 @@ class Join:
             if self.server.setting("archive_mode") != "off" and "archive_mode" not in self.overrides:
                 wanted["archive_mode"] = "off"
                 self.report.warn("archive_mode is turned off here: each node needs its own archive")
+                if self.arguments.rebuild or self.arguments.replace_data:
+                    wanted[settings.ARCHIVING_STOPPED] = self.name
 
             # In an old backup, even a subscription that follows the leader by now is an ordinary one.
             # So none may run until _allow_subscriptions() has looked at the copy itself.

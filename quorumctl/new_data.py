@@ -154,7 +154,7 @@ def _missing_include(line: str, server: Server, copy: Path) -> Optional[str]:
     return None if os.path.exists(base / target) else target
 
 
-def _without_missing_locales(lines: list[str], report: Report) -> list[str]:
+def without_missing_locales(lines: list[str], report: Report) -> list[str]:
     """With the donor's language for messages, say, the server would not start here."""
     kept = []
     for line in lines:
@@ -163,6 +163,19 @@ def _without_missing_locales(lines: list[str], report: Report) -> list[str]:
         else:
             kept.append(line)
     return kept
+
+
+def repair_config_file(server: Server, copy: Path, is_foreign: Callable[[str], bool], report: Report) -> None:
+    """Comments out the lines of the copy's postgresql.conf that fit only the original's machine."""
+    lines = files.read(copy / "postgresql.conf").splitlines(keepends=True)
+    missing = {line: path for line in lines if (path := _missing_include(line, server, copy))}
+    for path in missing.values():
+        report.warn(f'postgresql.conf includes "{path}", which this machine lacks, so that line '
+                    "is commented out. Settings in it that belong to the machine, such as "
+                    "shared_buffers, are not taken over.")
+    files.write(copy / "postgresql.conf", "".join(
+        "#" + line if is_foreign(line) or line in missing else line
+        for line in without_missing_locales(lines, report)))
 
 
 def adapt_configuration(server: Server, copy: Path, name: str, report: Report) -> None:
@@ -175,18 +188,10 @@ def adapt_configuration(server: Server, copy: Path, name: str, report: Report) -
         for unused in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
             (copy / unused).unlink(missing_ok=True)
     elif (copy / "postgresql.conf").exists():
-        lines = files.read(copy / "postgresql.conf").splitlines(keepends=True)
-        missing = {line: path for line in lines if (path := _missing_include(line, server, copy))}
-        for path in missing.values():
-            report.warn(f'postgresql.conf includes "{path}", which this machine lacks, so that line '
-                        "is commented out. Settings in it that belong to the machine, such as "
-                        "shared_buffers, are not taken over.")
-        files.write(copy / "postgresql.conf", "".join(
-            "#" + line if files.name_in_line(line) in LOCATIONS or line in missing else line
-            for line in _without_missing_locales(lines, report)))
+        repair_config_file(server, copy, lambda line: files.name_in_line(line) in LOCATIONS, report)
         inherited += [files.setting_line("cluster_name", name),
                       files.setting_line("quorum.leader_priority", "0")]
-    inherited = _without_missing_locales(inherited, report)
+    inherited = without_missing_locales(inherited, report)
 
     # Of several lines for one setting the last counts, but pg_file_settings would list them all.
     last = {files.name_in_line(line): line.rstrip("\n") + "\n" for line in inherited + own}
@@ -202,6 +207,10 @@ def complete_configuration(server: Server, donor: Connection) -> None:
         files.write(server.config_file, "".join(
             files.setting_line(name, value) for name, value in rows
             if not settings.is_per_node(name)))
+    complete_login_files(server)
+
+
+def complete_login_files(server: Server) -> None:
     contents: dict[str, str] = {"hba_file": "local  all  all  peer\n", "ident_file": ""}
     for setting, text in contents.items():
         path = Path(server.setting(setting))

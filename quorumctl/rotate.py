@@ -69,11 +69,7 @@ class Rotation:
 
         # A node that is not the writer may still change roles that are not replicated.
         self.local.run("SET default_transaction_read_only = off")
-
-        # The server sees only the verifier, but that allows guessing, so it is not logged either.
-        self.local.run("SET log_statement = none; SET log_min_error_statement = panic;"
-                       " SET log_min_duration_statement = -1; SET log_min_duration_sample = -1;"
-                       " SET log_transaction_sample_rate = 0")
+        access.keep_out_of_log(self.local)
 
     @staticmethod
     def _check_version(node: Connection) -> None:

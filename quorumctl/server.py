@@ -258,8 +258,11 @@ class Server:
                          self._directory, "--log", self._log,
                          "--options", shlex.join(self.options())], self.environment)
         except Failure as failure:
-            raise Failure("\n".join([str(failure), *last_lines(self._log)]),
-                          f'See "{self._log}".') from None
+            raise self.failure(str(failure)) from None
+
+    def failure(self, message: str) -> Failure:
+        """With the end of the server's log."""
+        return Failure("\n".join([message, *last_lines(self._log)]), f'See "{self._log}".')
 
     def start(self) -> None:
         try:
@@ -325,6 +328,7 @@ class DebianServer(Server):
         super().__init__(Path(info["pgdata"]).resolve(), owner, arguments)
         self.config_file = self._config_directory / "postgresql.conf"
         self._bindir = Path(f"/usr/lib/postgresql/{match[1]}/bin")
+        self._log = Path(info.get("logfile") or self._log)
 
     def _variables(self) -> dict[str, str]:
         """pg_ctlcluster gives the server only the variables of the cluster's environment file."""

@@ -8,7 +8,7 @@ from typing import Iterable, Mapping, Optional
 from . import files
 from .address import Address
 from .db import Connection
-from .errors import Refused
+from .errors import Refused, UsageError
 from .report import Report
 from .server import Server
 
@@ -24,6 +24,9 @@ CAPACITY = ("max_connections", "max_worker_processes", "max_wal_senders",
 LIBRARY_LISTS = ("shared_preload_libraries", "session_preload_libraries", "local_preload_libraries")
 
 WILDCARDS = ("*", "0.0.0.0", "::")
+
+# Names the node whose archiving quorumctl has turned off; see src/replica/verify/archive_check.c.
+ARCHIVING_STOPPED = "quorumctl.archiving_stopped"
 
 
 # The patterns of each kind of setting that belongs to the machine.
@@ -47,6 +50,20 @@ def is_shared(name: str) -> bool:
 def is_overridable(name: str) -> bool:
     """Whether the cluster can store a default for this setting of the machine."""
     return any(fnmatchcase(name, pattern) for pattern in OVERRIDABLE) and not is_per_node(name)
+
+
+def parse_pairs(texts: list[str], option: str) -> dict[str, str]:
+    if not all("=" in text for text in texts):
+        raise UsageError(f"{option} takes two values with an equals sign between them")
+    return {name: value for name, _, value in (text.partition("=") for text in texts)}
+
+
+def parse_overrides(texts: list[str]) -> Settings:
+    """The values of --set."""
+    overrides = {files.check_setting_name(name): value for name, value in parse_pairs(texts, "--set").items()}
+    for name, value in overrides.items():
+        files.setting_line(name, value)  # refuses it before the first step
+    return overrides
 
 
 def split(value: str) -> list[str]:

@@ -58,7 +58,7 @@ def _names_host(certificate: dict[str, Any], host: str) -> bool:
         for each, name in alternatives)
 
 
-def _check_files(certificate: Path, key: Path, authority: Optional[str], host: Optional[str]) -> bytes:
+def check_files(certificate: Path, key: Path, authority: Optional[str], host: Optional[str]) -> bytes:
     """Returns the certificate.  A server that has ignored a bad one at a reload would not restart."""
     try:
         for path in (certificate, key, Path(authority or key)):
@@ -137,7 +137,7 @@ class Tls:
             raise Refused(f"the server's command line sets {', '.join(overridden)}",
                           "Change it where the server is started.")
         authority = self.conninfo.get("sslrootcert", "system")
-        self.certificate = _check_files(
+        self.certificate = check_files(
             server.data / (arguments.cert or server.setting("ssl_cert_file")),
             server.data / (arguments.key or server.setting("ssl_key_file")),
             None if authority == "system" else str(server.data / authority),

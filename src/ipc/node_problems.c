@@ -148,6 +148,12 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"Remove the cause, and run \"quorumctl heal\" on that node. Meanwhile it tries a logical copy, "
 		"unless it has lost durable state."
 	},
+	[PROBLEM_NOT_ARCHIVING] = {
+		"not_archiving", "does not archive its WAL",
+		"Give that node an archive that accepts its WAL, turn archive_mode on, and take a full backup. "
+		"If it needs none, turn archive_mode off and reset quorumctl.archiving_stopped there.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems

@@ -39,7 +39,7 @@ use Test::More;
 my $PATIENCE_SECONDS = 90;
 
 # The commands that may start a server.
-my %takes_log = map { $_ => 1 } qw(heal join leave recover restart);
+my %takes_log = map { $_ => 1 } qw(heal join leave recover restart restore);
 
 sub new
 {

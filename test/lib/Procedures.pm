@@ -422,8 +422,7 @@ sub back_up
 	my $directory = $cluster->{backup}{directory} // PostgreSQL::Test::Utils::tempdir_short() . '/backup';
 	$cluster->{backup} = {
 		directory => $directory, rows => [ $cluster->acknowledged ], settings => { %{ $cluster->{settings} } },
-		has_guest => $cluster->{has_guest}, password => slurp_file($Machine::password_file),
-		passfile => slurp_file("$machine->{home}/.pgpass"), role => $cluster->conninfo_of($machine) =~ /user=(\w+)/ };
+		has_guest => $cluster->{has_guest} };
 
 	# A backup has the commits that its node has applied, and a read waits for those.
 	$machine->sql('SELECT count(*) FROM ledger', 'shop');
@@ -467,25 +466,11 @@ sub roll_back_disk
 	return _lower_limits($cluster);
 }
 
-sub _create_cluster_from_backup
-{
-	my ($cluster, $machine, $conninfo) = @_;
-	my $backup = $cluster->{backup};
-	my $call = "SELECT quorum.create_cluster_from_backup('$machine->{name}', '$conninfo')";
-	my $error = OperatedCluster::answer($machine, $call) or return;
-	die "$call: $error\n" if $backup->{password} eq slurp_file($Machine::password_file);
-	KnownFaults::report('restore-after-rotation', $error);
-	_write_file($Machine::password_file, $backup->{password});
-	_write_file("$machine->{home}/.pgpass", $backup->{passfile});
-	return $machine->sql($call =~ s/user=\w+/user=$backup->{role}/r);
-}
-
 # The whole cluster returns to the last backup, on the same machines.
 sub restore
 {
 	my ($cluster, $machine) = @_;
 	my $backup = $cluster->{backup};
-	my $conninfo = $cluster->conninfo_of($machine);
 	$cluster->stop_client;
 	Lifecycle::stop($_) foreach $cluster->machines;
 	$cluster->require_only(@{ $backup->{rows} });
@@ -493,10 +478,11 @@ sub restore
 	$cluster->{has_guest} = $backup->{has_guest};
 
 	_replace_data($machine, $backup->{directory});
-	append_to_file("$machine->{data}/postgresql.auto.conf",
-		join("\n", $machine->settings, $cluster->{authority} ? _certificate_settings($machine) : (), ''));
-	$machine->start;
-	_create_cluster_from_backup($cluster, $machine, $conninfo);
+	my @tls = $cluster->{authority}
+	  ? ('--cert', "$machine->{home}/server.crt", '--key', "$machine->{home}/server.key", '--ca', "$cluster->{authority}.crt") : ();
+	$cluster->ctl($machine, [ 'restore', '--name', $machine->name, '--host', $machine->address,
+			'--password-file', $Machine::password_file, '--peers', join(',', map { $_->address } $cluster->others($machine)),
+			'--set', "unix_socket_directories=$machine->{home}", @tls ]);
 	$cluster->start_client($machine);
 	foreach my $other ($cluster->others($machine))
 	{

@@ -70,8 +70,8 @@ refuse_remains(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this database has been part of a cluster before"),
 				 errdetail("The tables hold the effects of a log that this node no longer has."),
-				 errhint("To start a new cluster from a restored backup, call "
-						 "quorum.create_cluster_from_backup(). Otherwise call quorum.leave_cluster() "
+				 errhint("To start a new cluster from a restored backup, run \"quorumctl restore\", or "
+						 "call quorum.create_cluster_from_backup(). Otherwise call quorum.leave_cluster() "
 						 "first, which makes the tables ordinary ones.")));
 }
 

@@ -29,6 +29,7 @@
 #include "log/markers/markers.h"
 #include "replica/config/member_settings.h"
 #include "replica/config/next_start.h"
+#include "replica/verify/archive_check.h"
 #include "replica/verify/config_check.h"
 #include "replica/verify/config_meaning.h"
 #include "replica/verify/findings.h"
@@ -367,5 +368,6 @@ config_check_run(void)
 	if (loaded_at == PgReloadTime)
 		try_step(publish_digest);
 	try_step(config_check_packages);
+	try_step(archive_check_run);
 	return DIGEST_INTERVAL_MS;
 }

@@ -16,6 +16,7 @@
 #include "utils/builtins.h"
 #include "utils/syscache.h"
 
+#include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/conninfo.h"
@@ -121,6 +122,20 @@ ddl_hide_password(DdlStatement *statement)
 		statement->record.statement =
 			replace_password(statement->record.statement, password->location - statement->location,
 							 stored_password(create != NULL ? create->role : get_rolespec_name(alter->role)));
+}
+
+bool
+ddl_prepares_first_node(const Node *statement)
+{
+	const AlterRoleStmt *alter = (const AlterRoleStmt *) statement;
+	Oid			peers;
+
+	if (!IsA(statement, AlterRoleStmt) || list_length(alter->options) != 1 ||
+		find_option(alter->options, "password") == NULL || !superuser() || identity_exists() ||
+		identity_is_awaited())
+		return false;
+	peers = get_role_oid("quorum_peer", true);
+	return OidIsValid(peers) && is_member_of_role_nosuper(get_rolespec_oid(alter->role, false), peers);
 }
 
 /* ---- on another node ---- */

@@ -16,6 +16,12 @@ extern bool ddl_is_of_roles(Node *statement);
 /* On the origin, after CREATE or ALTER ROLE: replaces the password with the stored verifier. */
 extern void ddl_hide_password(DdlStatement *statement);
 
+/*
+ * Does a superuser change only the password of a peer role, on a server that is in no cluster?  That
+ * needs no log.  A backup may have an outdated password, and becomes a cluster only if its login works.
+ */
+extern bool ddl_prepares_first_node(const Node *statement);
+
 /* Does the statement give its role, which must exist, the password verifier that it has already? */
 extern bool ddl_sets_stored_password(const AlterRoleStmt *statement);
 

@@ -9,6 +9,7 @@ use IPC::Run;
 use Manual;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use Shell;
 use Test::More;
 
 QuorumCluster->skip_all_without_namespaces;
@@ -75,7 +76,6 @@ sub restore
 	my ($node, $command) = @_;
 	mkdir($node->data_dir, 0700) or die $node->data_dir . ": $!";
 	shell($node, $command);
-	start($node);
 	return;
 }
 
@@ -125,11 +125,11 @@ QuorumCluster::wait_until('the archive to have it', sub { ($n1->sql('SELECT last
 # ---- restored to that moment on new machines; the first cluster goes on, and can be reached -------------------------
 (my $restore = $page->block(qr/--type=time/)) =~ s/2026-12-24 10:00:00\+00/$moment/ or die 'the page names no moment';
 restore($n4, $restore);
-is($n4->sql('SELECT role, node_name IS NULL FROM quorum.status'), 'stopped|t', 'a restored copy belongs to nobody');
-my $refusal = $n4->query("INSERT INTO account (v) VALUES ('nobody has agreed')");
-is($refusal->{sqlstate}, '25006', 'and takes no writes to replicated tables');
-
-statements($n4, $page->block(qr/create_cluster_from_backup/));
+$n4->append_conf('postgresql.conf', "unix_socket_directories = '" . $n4->host . "'");
+{
+	local $ENV{PGBACKREST_CONFIG} = $n4->{pgbackrest_config};
+	Shell::run($n4, $page->block(qr/quorumctl restore/));
+}
 is($n4->sql(q{SELECT string_agg(v, ',') FROM account WHERE v <> 'old'}), 'before the moment', 'it has the rows of that moment');
 is($n4->sql(q{SELECT count(*) FROM account WHERE v = 'old'}), '1000', 'all of them');
 is($n4->sql(q{SELECT quorum.get('greeting')}), '"hello"', 'and settings');
@@ -138,6 +138,10 @@ Manual::set_up($n5);
 $n5->sql('CREATE EXTENSION pg_quorum; CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer, quorum_admin');
 statements($n5, $page->block(qr/'n5'/));
 restore($n6, $restore);
+start($n6);
+is($n6->sql('SELECT role, node_name IS NULL FROM quorum.status'), 'stopped|t', 'a restored copy belongs to nobody');
+my $refusal = $n6->query("INSERT INTO account (v) VALUES ('nobody has agreed')");
+is($refusal->{sqlstate}, '25006', 'and takes no writes to replicated tables');
 my $rejoin = Manual->new('docs/RUNBOOK.md', '111_manual')->block(qr/rejoin_cluster/);
 statements($n6, $rejoin =~ s/'n3', 'host=10\.0\.0\.3/'n6', 'host=10.0.0.6/r =~ s/10\.0\.0\.1/10.0.0.4/r);
 cmp_ok($n6->sql('SELECT rows_kept FROM quorum.snapshot_progress'), '>=', 1000, 'a machine that was restored keeps its rows');
@@ -176,6 +180,8 @@ PostgreSQL::Test::Utils::system_or_bail('cp', '-a', $n3->data_dir, $n6->data_dir
 shell($n6, $page->block(qr/^rm /m));
 start($n6);
 is($n6->sql('SELECT role, node_name IS NULL FROM quorum.status'), 'stopped|t', 'a copy of the whole disk without that folder is nobody, too');
+statements($n6, $page->block(qr/create_cluster_from_backup/) =~ s/10\.0\.0\.4/10.0.0.6/r);
+is($n6->sql('SELECT role FROM quorum.status'), 'leader', 'and becomes a cluster in SQL');
 
 $page->assert_all_used;
 done_testing();

@@ -105,29 +105,20 @@ sub lose
 	return;
 }
 
-# Restores on a new machine, and returns it when recovery has ended or failed.
+# Restores on a new machine, and returns it with the result of quorumctl.
 sub restore
 {
 	my ($repository, $moment) = @_;
 	my $copy = new_machine('copy', $repository);
 	shell($copy, $page->block(qr/--type=time/) =~ s/--target='\K[^']+/$moment->{time}/r);
-	append_to_file("$copy->{data}/postgresql.auto.conf", $copy->settings);
-	append_to_file("$copy->{home}/.pgpass", '127.0.0.1:*:*:quorum_link:' . slurp_file($Machine::password_file));
-	chmod(0600, "$copy->{home}/.pgpass");
-
-	# The exit status of pg_ctl depends on whether recovery fails before or after it allows reads.
-	$copy->run(qw(pg_ctl -s -w -t 180 start -D), $copy->{data}, '-l', $copy->{log});
-	QuorumCluster::wait_until('the end of recovery', sub {
-		!$copy->postmaster || $copy->run($copy->psql('SELECT pg_is_in_recovery()'))->{out} eq "f\n";
-	}, 180);
-	return $copy;
+	return ($copy, $copy->ctl('restore', $copy->as_node, '--log', $copy->{log}, '--set', "unix_socket_directories=$copy->{home}"));
 }
 
 sub assert_restores
 {
 	my ($repository, $moment, $what) = @_;
-	my $copy = restore($repository, $moment);
-	$copy->sql("SELECT quorum.create_cluster_from_backup('n4', 'host=127.0.0.1 port=$copy->{port} dbname=app user=quorum_link')");
+	my ($copy, $result) = restore($repository, $moment);
+	is($result->{status}, 0, 'quorumctl restore') or diag($result->{err});
 	is($copy->sql($all_events), $moment->{rows}, $what);
 	is($copy->sql(q{INSERT INTO event VALUES (0, 'new') RETURNING name}), 'new', 'and the new cluster accepts writes');
 	lose($copy);
@@ -176,9 +167,9 @@ my $after_rebuilding = archived_moment('n2 is lost', $n1, $n3);
 assert_restores('n1', $after_rebuilding, "the rebuilt node's repository has a moment after the second loss");
 assert_restores('n1', $before_loss, 'and still one from before its own loss');
 
-my $copy = restore('n1', $after_loss);
+my ($copy, $result) = restore('n1', $after_loss);
 ok(!$copy->postmaster, 'a moment in its gap gives no server with older rows');
-like(slurp_file($copy->{log}), qr/recovery ended before configured recovery target was reached/, 'but an error');
+like($result->{err}, qr/recovery ended before configured recovery target was reached/, 'but an error');
 
 # ---- Without archive_timeout, commits can wait in the current WAL file for any length of time.
 wait_for($n3, q{NOT EXISTS (SELECT FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready')});

@@ -169,7 +169,9 @@ my @problems = (
 
 # These do not count in a failover; settings_compared.pl, instance_duties.pl, periodic_comparison.pl and local_work.pl test them.
 # consensus/stalled_leader.pl tests cannot_commit.  A tablespace has a kind of its own, with the name cannot_write.
-my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows)$/ }
+# The tests of log retention, heal and restore have the last five.
+my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows
+	|retention_half_used|lost_state|needs_clone|clone_refused|not_archiving)$/x }
   slurp_file("$ENV{TESTDIR}/src/ipc/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
