@@ -119,6 +119,28 @@ COMMENT ON FUNCTION quorum.release_server() IS
 REVOKE ALL ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.release_server() FROM PUBLIC;
 GRANT EXECUTE ON ROUTINE quorum.rejoin_cluster(text, text, text, bool), quorum.release_server() TO quorum_admin;
 
+/* ---- login rules ---- */
+
+/*
+ * For "quorumctl join" and "switchover".  The views lose quotes and some options, so the text comes too.
+ * It may have an LDAP password, so the caller must be a role that may also take a base backup.
+ */
+CREATE FUNCTION quorum.login_files(setting text, OUT path text, OUT content bytea, OUT is_loaded bool,
+								   OUT entries jsonb) RETURNS SETOF record
+	LANGUAGE sql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT file, pg_read_binary_file(file), (pg_stat_file(file)).modification <= pg_conf_load_time(), jsonb_agg(entry)
+	FROM (SELECT to_jsonb(r) FROM pg_hba_file_rules AS r WHERE $1 = 'hba_file'
+		  UNION ALL SELECT to_jsonb(m) FROM pg_ident_file_mappings AS m WHERE $1 = 'ident_file') AS e(entry),
+		 coalesce(entry->>'file_name', current_setting($1)) AS file
+	WHERE (SELECT rolreplication OR rolsuper FROM pg_roles WHERE rolname = session_user)
+	GROUP BY file
+$$;
+COMMENT ON FUNCTION quorum.login_files(text)
+	IS 'internal: the text and the entries of hba_file or ident_file, and of each file that it includes';
+REVOKE ALL ON FUNCTION quorum.login_files(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.login_files(text) TO quorum_peer;
+
 /* ---- marked tables: DDL ---- */
 
 CREATE TABLE quorum.table_ddl

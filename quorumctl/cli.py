@@ -191,6 +191,7 @@ def create_parser() -> argparse.ArgumentParser:
 
     sub = command(operations.switchover, "make another node the leader")
     sub.add_argument("node", nargs="?", help="by default, the most up-to-date node")
+    flag(sub, "--force", "even if clients could not log in to the new leader")
 
     sub = command(operations.resync, "replace a node's replicated data with another node's")
     sub.add_argument("node")

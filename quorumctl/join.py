@@ -17,6 +17,7 @@ A witness begins as an empty server, like a node that joins with --logical, and 
 import argparse
 import contextlib
 import functools
+import re
 import time
 from enum import Enum, auto
 from pathlib import Path
@@ -24,7 +25,7 @@ from typing import Optional
 
 from . import access, check, db, files, identifier, independent, init, links, loopback, new_data, old_data
 from . import other_clusters, other_databases, preflight, server_settings, settings, staging
-from . import roll_call, standby, timer, voters
+from . import certificates, login_rules, roll_call, standby, timer, voters
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -54,6 +55,8 @@ OWN_SUBSCRIPTIONS = """
 OPEN_ADOPTION = """
     SELECT datname FROM pg_shseclabel JOIN pg_database AS d ON d.oid = objoid AND d.tableoid = classoid
     WHERE provider = 'pg_quorum' AND label ~ '^(adopting|receiving)'"""
+
+LOGIN_REJECTED = re.compile(r"password authentication failed|pg_hba\.conf")
 
 RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
 
@@ -115,27 +118,34 @@ class Join:
         ask = functools.cache(lambda: access.ask_for_password(via["user"]))
         failures = []
         for role in sorted(roles, key=lambda role: not known[role]):
+            credentials = {"password": secret} if (secret := known[role] or ask()) else {}
             try:
-                self._connect({**via, "user": role}, known[role] or ask())
-                return
+                entry_node = Connection({"hostaddr": "", "port": "5432", **via, "user": role, **credentials},
+                                        "the node of --via")
             except Unreachable as failure:
                 failures.append(failure)
-        raise failures[0]
+            else:
+                self._connect(entry_node, credentials)
+                return
 
-    def _connect(self, via: db.Conninfo, password: Optional[str]) -> None:
-        credentials = {"password": password} if password else {}
-        self.cluster = Cluster(Connection({"hostaddr": "", "port": "5432", **via, **credentials},
-                                          "the node of --via"), credentials)
+        # The role that is not in use is always rejected, which says nothing.
+        raise min(failures, key=lambda failure: bool(LOGIN_REJECTED.search(str(failure))))
+
+    def _connect(self, entry: Connection, credentials: db.Conninfo) -> None:
+        self.cluster = Cluster(entry, credentials)
         donor = self.cluster.member(self.cluster.entry_name)
         if self.name == donor["node_name"] or donor["role"] == "witness":
             raise Refused("--via must lead to another node that has the tables")
 
         # From here on, connect as the nodes do, with the cluster's TLS options.
+        for member in self.cluster.members():
+            if member["reachable"] and member["node_name"] != self.name:
+                certificates.check_authority(member)
         self.via = clusters.conninfo_of(donor)
         self.donor = Connection({"hostaddr": "", "port": "5432", **self.via, **credentials},
                                 f'node "{donor["node_name"]}"')
-        self.login = Login(self.donor.user, self.donor.database, password, init.needs_tls(self.via),
-                           clusters.replicates_instance(self.donor))
+        self.login = Login(self.donor.user, self.donor.database, credentials.get("password"),
+                           init.needs_tls(self.via), clusters.replicates_instance(self.donor))
         if self.donor.value("SELECT to_regclass('quorum.log_holds')") is None:
             raise Refused("the cluster's extension is older than version 1.2",
                           "Upgrade the cluster, or call quorum.join_cluster().")
@@ -390,6 +400,11 @@ class Join:
                 raise Refused(f'"{entry}" is a mount point, so it cannot be replaced',
                               "Stop the server, and move that volume's files into the data directory.")
 
+    def _choose_certificate(self, gets_clone: bool = False) -> None:
+        """The clients of an independent server may depend on its present one."""
+        self.overrides.update(certificates.settings_for(self.server, self.donor, self._own_conninfo(), self.overrides,
+                                                        gets_clone, may_replace=not self._is_independent))
+
     def _check_machine(self, members: list[Row], tablespaces: list[Path]) -> None:
         server = self.server
         preflight.check_settings(server, self.overrides)
@@ -431,6 +446,8 @@ class Join:
             raise Refused(f'"{self.server.data}" has an independent server, whose other databases would '
                           "become read-only", "Start it as a primary, and use --logical.")
         self._check_place(members)
+        if self.server.config_file.exists():
+            self._choose_certificate()
         self._check_machine(members, [])
         if self._is_independent and self.server.is_running():
             independent.check_server(self.server, self.donor, self.report)
@@ -527,6 +544,7 @@ class Join:
         wal = new_data.wal_directory(server, self.arguments.waldir)
         self._check_may_remove(members)
         self._check_place(members)
+        self._choose_certificate(gets_clone=not is_logical)
         if server.is_running():
             self._check_may_stop()
         keeps_present = keeps_aside = False
@@ -622,6 +640,7 @@ class Join:
     def _configure(self, members: list[Row]) -> settings.Settings:
         server = self.server
         new_data.complete_configuration(server, self.donor)
+        self._choose_certificate()
         wanted = self._wanted_settings()
         peers = self._peers(members)
         aliases = loopback.aliases(self.node, peers)
@@ -632,6 +651,8 @@ class Join:
         self.node = self.node.with_default_port(int(server.setting("port")))
         nodes = [self.node, *peers]
         access.store_password(server, self.login, nodes, self.report)
+        if not (self._is_independent or independent.is_set_in(self.donor)):
+            login_rules.take_over(server, self.cluster, self.login, self.arguments.witness, self.report)
         access.allow_logins(server, self.login, nodes + aliases, self.report)
         return wanted
 
@@ -949,6 +970,8 @@ class Join:
         report.say(f"{self.name} is a {'witness and a ' if self.arguments.witness else ''}"
                    f"{'voter' if is_voter else 'learner'}"
                    + (f" until {condition}." if condition else "."))
+        if not self.arguments.witness:
+            login_rules.warn_of_differences(server, self.cluster, self.login.database, report)
         is_unfit = voters.warn_of_problems(self.cluster, members, self.name, report)
         return Exit.DEGRADED if links.warn_of_missing_voters(members, report) or is_unfit else Exit.OK
 

@@ -16,7 +16,7 @@ import shutil
 from pathlib import Path
 from typing import Iterator, Optional
 
-from . import access, check, files, independent, peer_rules, restart, settings, staging, standby, timer
+from . import access, check, files, independent, peer_rules, restart, settings, staging, standby, successor, timer
 from . import cluster as clusters
 from . import server as servers
 from .address import Address
@@ -162,7 +162,7 @@ class Departure:
 
         self._write_note(cluster.entry, members)
         if clusters.status_of(cluster.entry)["role"] == "leader":
-            restart.switch_over(cluster.entry, name, self.report)
+            restart.switch_over(cluster.entry, name, self.report, successor.for_departure(cluster, self.report).name)
         if self.report.step(f"remove {name} from the cluster"):
             clusters.retry(attempt)
 

@@ -5,7 +5,7 @@ import contextlib
 import time
 
 from . import cluster as clusters
-from . import restart
+from . import restart, status, successor
 from .errors import Exit, Failure, Refused, Unreachable
 from .report import Report
 
@@ -20,6 +20,21 @@ def switchover(arguments: argparse.Namespace, report: Report) -> Exit:
         if not member["is_voter"] or member["role"] == "witness":
             raise Refused(f'node "{target}" is a {member["role"] or "learner"}, so it cannot lead')
     before = clusters.status_of(cluster.entry)["leader_name"]
+    problems = status.problems_of(cluster.entry)  # those that compare a node with the leader end with the switchover
+
+    def name_problems(name: str) -> None:
+        report.result["problems"] = [problem for problem in problems if problem["node_name"] == name != before]
+        for problem in report.result["problems"]:
+            report.warn(status.describe_problem(problem))
+
+    target, lockout = successor.choose(cluster, target)
+    if target is not None:
+        name_problems(target)
+    if lockout and not arguments.force:
+        raise Refused(lockout, "Correct that first; quorum.set_login_rule() gives all nodes a login rule. "
+                      "Or add --force.")
+    if lockout:
+        report.warn(lockout)
     if before != target and report.step(f"switch over from {before} to {target or 'another node'}"):
         # A former primary closes its connections, before or after it has answered.
         with contextlib.suppress(Unreachable):
@@ -36,6 +51,8 @@ def switchover(arguments: argparse.Namespace, report: Report) -> Exit:
 
     if not report.dry_run:
         report.result["leader"] = clusters.retry(new_leader, seconds=10)
+        if target is None:
+            name_problems(report.result["leader"])
         report.say(f"{report.result['leader']} is the leader.")
     return Exit.OK
 
@@ -80,7 +97,7 @@ def remove(arguments: argparse.Namespace, report: Report) -> Exit:
         running = [member["role"] for member in staying if member["reachable"]]
         if (clusters.status_of(cluster.entry)["leader_name"] == name
                 and len(running) > len(staying) // 2 and set(running) != {"witness"}):
-            restart.switch_over(cluster.entry, name, report)
+            restart.switch_over(cluster.entry, name, report, successor.for_departure(cluster, report).name)
             cluster.entry = cluster.entry.another()
         if report.step(f"remove {name} from the cluster"):
             try:

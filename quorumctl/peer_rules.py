@@ -3,7 +3,7 @@
 import ipaddress
 import re
 from pathlib import Path
-from typing import Callable, Iterable, Optional
+from typing import Callable, Iterable, Iterator, Optional
 
 from . import files
 
@@ -33,7 +33,7 @@ def lines_of(text: str) -> list[str]:
     return [line for line in re.findall(r"(?:\\\n|.)*\n?", text) if line]
 
 
-def _fields(line: str) -> list[str]:
+def fields_of(line: str) -> list[str]:
     found = re.findall(rf"{FIELD}|#.*", line.replace("\\\n", ""))
     return [field.replace('"', "") for field in found if not field.startswith("#")]
 
@@ -49,19 +49,25 @@ def is_for_peers(line: str, roles: Iterable[str]) -> bool:
 
 def with_tls(line: str) -> str:
     """A rule that rejects must go on rejecting connections without TLS."""
-    if "reject" in _fields(line)[4:6]:  # the address may have a separate mask
+    if "reject" in fields_of(line)[4:6]:  # the address may have a separate mask
         return line
     return re.sub(r"^(\s*host)(?=\s)", r"\1ssl", line)
 
 
+def blocks_of(lines: Iterable[str]) -> Iterator[str]:
+    """For each line, the mark that begins the block of stored rules which it is in, or nothing."""
+    block = ""
+    for line in lines:
+        if line.lstrip().startswith((BEGIN_MARK, END_MARK)):
+            block = line if line.lstrip().startswith(BEGIN_MARK) else ""
+        yield block
+
+
 def change(text: str, roles: Iterable[str], edit: Callable[[str], str]) -> str:
     """Leaves the stored rules alone."""
-    lines, is_stored = [], False
-    for line in lines_of(text):
-        mark = line.lstrip()
-        is_stored = mark.startswith(BEGIN_MARK) or is_stored and not mark.startswith(END_MARK)
-        lines.append(edit(line) if not is_stored and is_for_peers(line, roles) else line)
-    return "".join(lines)
+    lines = lines_of(text)
+    return "".join(edit(line) if not block and is_for_peers(line, roles) else line
+                   for line, block in zip(lines, blocks_of(lines)))
 
 
 def without_peers(text: str, roles: Iterable[str]) -> str:
@@ -89,7 +95,7 @@ def place_for_peers(lines: list[str], roles: Iterable[str]) -> int:
     """
     place, is_stored = len(lines), False
     for index, line in reversed(list(enumerate(lines))):
-        fields, mark = _fields(line), line.lstrip()
+        fields, mark = fields_of(line), line.lstrip()
         is_default = (fields[:3] in (["host", "all", "all"], ["host", "replication", "all"])
                       and len(fields) == 5 and fields[3] in EVERYWHERE and fields[4] == "reject"
                       or fields[1:4] == ["all", "all", "all"] and is_of_run(line))
@@ -119,7 +125,7 @@ def first_match(text: str, kind: str, database: str, role: str, network: str) ->
     """The number and the method of the first line that a peer's login certainly matches."""
     number = 1
     for line in lines_of(text):
-        fields = _fields(line)
+        fields = fields_of(line)
         if (len(fields) >= 5 and fields[0] in ("host", "hostssl" if kind == "hostssl" else "hostnossl")
                 and {"all", database} & set(fields[1].split(","))
                 and {"all", "+quorum_peer", role} & set(fields[2].split(","))

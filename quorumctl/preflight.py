@@ -36,10 +36,14 @@ def check_settings(server: Server, overrides: Mapping[str, str]) -> None:
                 raise UsageError(str(failure)) from None
             if (name.startswith("ssl_") and name.endswith("_file") and os.path.isabs(value)
                     and not os.access(value, os.R_OK, effective_ids=True)):
-                raise _unreadable(value, name)
+                raise unreadable(value, name)
 
 
-def _unreadable(path: object, name: str) -> Refused:
+def is_on(value: str) -> bool:
+    return bool(re.fullmatch("on|t.*|y.*|1", value, re.IGNORECASE))
+
+
+def unreadable(path: object, name: str) -> Refused:
     return Refused(f'the server cannot read "{path}", its {name}',
                    "Put the file there for the server's account, or change the setting (join: --set).")
 
@@ -50,7 +54,7 @@ def check_tls(server: Server, overrides: Mapping[str, str], is_needed: bool,
     def setting(name: str) -> str:
         return overrides[name] if name in overrides else server.setting(name)
 
-    if not re.fullmatch("on|t.*|y.*|1", setting("ssl"), re.IGNORECASE):
+    if not is_on(setting("ssl")):
         if is_needed:
             raise Refused("the cluster's links need TLS, and this server has ssl = off",
                           "Give it a certificate, and add --set ssl=on.")
@@ -61,7 +65,7 @@ def check_tls(server: Server, overrides: Mapping[str, str], is_needed: bool,
         if not value or gets_clone and not os.path.isabs(value) and not path.exists():
             continue
         if not os.access(path, os.R_OK, effective_ids=True):
-            raise _unreadable(path, name)
+            raise unreadable(path, name)
         status = path.stat()
         forbidden = {0: 0o037, server.owner.uid: 0o077}.get(status.st_uid, 0o777)
         if name == "ssl_key_file" and status.st_mode & forbidden:

@@ -10,7 +10,7 @@ import time
 from typing import Optional
 
 from . import cluster as clusters
-from . import db, preflight, settings, turns
+from . import db, preflight, settings, successor, turns
 from . import server as servers
 from .cluster import Cluster
 from .db import Connection, Row
@@ -43,11 +43,11 @@ def check_would_start(server: Server, local: Connection) -> None:
         raise Refused(f"the server would not start again: {failure}", "Correct that first.") from None
 
 
-def switch_over(local: Connection, name: str, report: Report) -> None:
-    if report.step(f"switch over from {name} to another node"):
+def switch_over(local: Connection, name: str, report: Report, target: Optional[str] = None) -> None:
+    if report.step(f"switch over from {name} to {target or 'another node'}"):
         # A former primary closes its connections, before or after it has answered.
         with contextlib.suppress(Unreachable):
-            local.run("SELECT quorum.transfer_leadership()")
+            local.run("SELECT quorum.transfer_leadership(%s)", target)
 
 
 def _is_pending(local: Connection) -> bool:
@@ -172,13 +172,18 @@ class Restart:
                         self.report.warn(objection)
                     if not self.report.dry_run:
                         local.run("CHECKPOINT")  # the shutdown then has little to write
+                    lockout = None
                     if is_leader and not objection:
-                        switch_over(local, self.name, self.report)
+                        target, lockout = successor.for_departure(cluster, self.report)
+                        switch_over(local, self.name, self.report, target)
                     if self.report.step(f"restart {self.name}"):
                         self.server.restart()
                         self.report.result["restarted"] = True
                         if status["has_quorum"] or not objection:
                             self._wait_until_back()
+                    if lockout:  # clients then miss only the time of the restart
+                        with self.server.connect(self.database) as restarted:
+                            switch_over(restarted, "the new leader", self.report, self.name)
                     return None
             self.report.progress("the leader waits for the other nodes to restart")
             turns.pause()

@@ -92,16 +92,23 @@ def check_files(certificate: Path, key: Path, authority: Optional[str], host: Op
                       "the certificate, and the CA must have issued it.") from None
 
 
-def _served_certificate(node: Address) -> Optional[bytes]:
+def _served_certificate(node: Address, authority: Optional[str] = None) -> Any:
+    """Decoded if there is a CA to verify it by, and otherwise in binary form."""
     try:
         with socket.create_connection((node.host, node.port or 5432), timeout=10) as plain:
             plain.sendall(SSL_REQUEST)
             if plain.recv(1) != b"S":
                 return None
-            with _client(None).wrap_socket(plain) as encrypted:
-                return encrypted.getpeercert(binary_form=True)
+            with _client(authority).wrap_socket(plain) as encrypted:
+                return encrypted.getpeercert(binary_form=not authority)
     except OSError:
         return None
+
+
+def serves_name(node: db.Connection, authority: str, host: str) -> bool:
+    """Whether that node's certificate is also valid for this host.  True if that cannot be found out."""
+    certificate = _served_certificate(Address(node.conninfo["host"], int(node.conninfo["port"])), authority)
+    return not certificate or _names_host(certificate, host)
 
 
 class Tls:
@@ -144,7 +151,7 @@ class Tls:
             self.conninfo.get("host") if self.conninfo["sslmode"] == "verify-full" else None)
 
     def _serves_certificate(self) -> bool:
-        return _served_certificate(clusters.address_of(self.own)) == self.certificate
+        return bool(_served_certificate(clusters.address_of(self.own)) == self.certificate)
 
     def _load_certificate(self) -> None:
         def check() -> None:

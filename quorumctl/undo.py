@@ -64,7 +64,7 @@ class Undo:
         paths = [old.auto_conf, old.config_file, old.passfile,
                  *(old.data / name for name in ("pg_hba.conf", "pg_ident.conf", "postmaster.opts", GUARDED))]
         with contextlib.suppress(Failure):  # the configuration may be missing or broken
-            paths.append(Path(old.setting("hba_file")))
+            paths += [Path(old.setting(name)) for name in ("hba_file", "ident_file")]
 
         # The mark of an earlier run keeps what this one learns, such as that its data is unusable.
         if staging.read_mark(old.data) is None:

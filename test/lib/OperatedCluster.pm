@@ -49,6 +49,7 @@ sub new
 	  $class;
 	Lifecycle::prepare($first);
 	$first->sql(q{ALTER TABLE ledger ALTER id TYPE bigint; CREATE ROLE guest LOGIN PASSWORD 'guest'}, 'shop');
+	append_to_file("$first->{data}/pg_hba.conf", "host shop partner 192.0.2.0/24 scram-sha-256\n");
 	Lifecycle::init($first, \@others, '--all-databases');
 	foreach my $machine (@others)
 	{
@@ -242,6 +243,8 @@ sub _wrong_configuration
 		push @wrong, "$name is $value instead of $self->{settings}{$name}" if $value ne $self->{settings}{$name};
 	}
 	push @wrong, 'the application cannot log in' unless _admits($machine, 'shop', 'any');
+	push @wrong, "the first server's own login rule is missing or repeated"
+	  if answer($machine, q{SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{partner}'}) ne '1';
 	push @wrong, $self->{has_guest} ? 'a stored login rule has no effect' : 'a removed login rule is in effect'
 	  if _admits($machine, 'guest', 'any') xor $self->{has_guest};
 	return map { "on $machine->{name}, $_" } @wrong;

@@ -259,22 +259,10 @@ sub rotate_password
 
 # ---- new and rebuilt nodes
 
-# Runs a command that joins the machine to the cluster.
-sub _join_by
-{
-	my ($cluster, $machine, @command) = @_;
-	my ($status, $output) = $cluster->try_ctl($machine, \@command);
-	return if $status == 0;
-	die "quorumctl $command[0] on $machine->{name} exits with $status:\n$output" if $output !~ /certificate verify failed/;
-	KnownFaults::report('join-ignores-certificate', $output);
-	append_to_file("$machine->{data}/postgresql.auto.conf", "$_\n") foreach _certificate_settings($machine);
-	return $cluster->ctl($machine, \@command);
-}
-
 sub _join
 {
 	my ($cluster, $machine, $option) = @_;
-	return _join_by($cluster, $machine, $cluster->join_command($machine), $option);
+	return $cluster->ctl($machine, [ $cluster->join_command($machine), $option ]);
 }
 
 # The new machine has the address and the certificate files of the old one, and a server as a package leaves it.
@@ -506,7 +494,7 @@ sub recover
 	$cluster->start_client($lost[0]);
 	OperatedCluster::await('the loss of the quorum',
 		sub { grep { $_ ne 'f' } OperatedCluster::answer($survivor, 'SELECT has_quorum FROM quorum.status') });
-	_join_by($cluster, $_, 'recover', '--accept-data-loss', '--rebuild') foreach $survivor, @lost;
+	$cluster->ctl($_, [ 'recover', '--accept-data-loss', '--rebuild' ]) foreach $survivor, @lost;
 	return;
 }
 

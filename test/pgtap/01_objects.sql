@@ -18,6 +18,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'rejoin_cluster', 'release_server', 'hold_definition',
 	'local_data',
 	'replicate_tables', 'check_marking',
+	'login_files',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',

@@ -24,7 +24,7 @@ SELECT is_empty(
 SELECT schema_privs_are('quorum', 'tap_nobody', ARRAY['USAGE'], 'PUBLIC may not create anything in the schema');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_peer')$$,
 	ARRAY['node_status', 'node_status_1_1', 'node_status_1_2', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'peer_stream', 'check_replicate', 'table_shape', 'instance_id',
-		  'check_marking',
+		  'check_marking', 'login_files',
 		  'request_removal', 'request_transfer', 'request_writes', 'request_address', 'try_link', 'check_config', 'request_config', 'request_voters', 'request_log_hold', 'record_slots', 'log_state', 'token_samples', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows', 'definition_lines', 'row_hashes', 'hold_schemas', 'schema_scripts', 'hold_tables'],
 	'quorum_peer streams and checks, and passes on to the leader what an admin asked another node for');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'databases', 'slots', 'capture_status', 'table_ddl'],
@@ -50,7 +50,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_client') EXCEPT SELECT pg_t
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_client') EXCEPT SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['locks', 'messages', 'settings'],
 	'and reads their views');
 SELECT set_eq($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef$$,
-	ARRAY['check_replicate', 'check_marking', 'file_settings', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
+	ARRAY['check_replicate', 'check_marking', 'file_settings', 'login_files', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
 SELECT is_empty($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef
 	AND (proconfig IS NULL OR NOT 'search_path=pg_catalog, pg_temp' = ANY (proconfig))$$, 'and find nothing that a caller has put into their way');
 SELECT is_empty($$SELECT rolname FROM pg_roles WHERE rolname IN ('quorum_admin', 'quorum_peer', 'quorum_client')

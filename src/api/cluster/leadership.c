@@ -247,6 +247,28 @@ wait_for_end_of_term(uint32 own_id)
 	}
 }
 
+/*
+ * Only a warning: the call also serves to get away from a leader that is worse.  The reports are from
+ * before the switchover, because a node that leads no longer differs from the leader.
+ */
+static void
+warn_of_lockout(const KnownNode *nodes, int count, const MemberState *target)
+{
+	for (int i = 0; i < count && target != NULL; i++)
+	{
+		if (nodes[i].report.node_id != target->node_id)
+			continue;
+		for (int kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
+			if ((nodes[i].report.problems.kinds & PROBLEM_BIT(kind)) != 0 &&
+				(problem_kinds[kind].hands_over || kind == PROBLEM_LOGIN_RULES_DIFFER))
+				ereport(WARNING,
+						(errcode(ERRCODE_WARNING),
+						 errmsg("clients may be unable to use node \"%s\" as the leader", target->node_name),
+						 errdetail("The node %s.", problem_kinds[kind].text),
+						 errhint("%s", problem_kinds[kind].remedy)));
+	}
+}
+
 Datum
 quorum_transfer_leadership(PG_FUNCTION_ARGS)
 {
@@ -255,6 +277,8 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 	NodeStatus	status;
 	uint32		target_id = 0;
 	uint32		leader_id;
+	KnownNode  *nodes = palloc(QUORUM_MAX_MEMBERS * sizeof(KnownNode));
+	int			count;
 
 	require_membership(&identity);
 	gate_check_may_write();
@@ -269,10 +293,15 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 		ereport(NOTICE, (errmsg("node \"%s\" is already the leader", node_name)));
 		PG_RETURN_VOID();
 	}
+	count = known_nodes_get(nodes);
+	if (target_id != 0)
+		warn_of_lockout(nodes, count, status_member(&status, target_id));
 	writer_outlive_change();
 	leader_id = transfer_and_wait(status.leader_id, target_id);
 	wait_for_end_of_term(identity.node_id);
 	shmem_get_status(&status);
+	if (target_id == 0)
+		warn_of_lockout(nodes, count, status_member(&status, leader_id));
 	ereport(NOTICE, (errmsg("node \"%s\" is now the leader", status_member(&status, leader_id) ? status_member(&status, leader_id)->node_name : "?")));
 	PG_RETURN_VOID();
 }

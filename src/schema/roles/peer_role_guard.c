@@ -10,7 +10,7 @@
  * refused, so a role that is disabled already prevents neither its repair nor other work.
  *
  * An expiry in the past gets only a warning.  Time alone has the same effect, and it is reported as a
- * problem in both cases (replica/verify/link_expiry.c).
+ * problem in both cases (replica/verify/link_expiry.c).  So does a new password that a witness lacks.
  *
  * Process: client backend, in any database.  Must never refuse what the log has decided.
  * Locks: ACCESS SHARE on the catalogs.
@@ -226,8 +226,39 @@ loses_other_database(const char *name, Snapshot before, Snapshot after)
 	return false;
 }
 
+static char *
+password_of(const char *name, Snapshot snapshot)
+{
+	HeapTuple	row = role_by_name(name, snapshot);
+	Datum		value;
+
+	return row != NULL && get_column(AuthIdRelationId, row, Anum_pg_authid_rolpassword, &value) ?
+		TextDatumGetCString(value) : NULL;
+}
+
+/* A witness applies nothing of the log, so only its password file can tell it; see peer_password.c. */
 static void
-check_role(const char *name, int links)
+warn_of_witnesses(const NodeStatus *status, const char *name, Snapshot before, Snapshot after)
+{
+	char	   *old_password = password_of(name, before);
+	char	   *new_password = password_of(name, after);
+
+	if (MyBackendType != B_BACKEND || shmem_is_witness() || old_password == NULL || new_password == NULL ||
+		strcmp(old_password, new_password) == 0)
+		return;
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].is_witness)
+			ereport(WARNING,
+					(errcode(ERRCODE_WARNING),
+					 errmsg("the new password of role \"%s\" does not reach witness \"%s\"",
+							name, status->members[i].node_name),
+					 errdetail("A witness has its own roles, and goes on accepting the old password."),
+					 errhint("Change the password on the witness too, and in the password file of every node. "
+							 "The command quorumctl rotate-password does all of that.")));
+}
+
+static void
+check_role(const NodeStatus *status, const char *name, int links)
 {
 	TimestampTz now = GetCurrentTimestamp();
 	Snapshot	after = RegisterSnapshot(GetLatestSnapshot());
@@ -239,6 +270,7 @@ check_role(const char *name, int links)
 		obstacles &= ~find_obstacles(name, links, now, &before);
 	if (loses_other_database(name, &before, after))
 		obstacles |= 1 << ROLE_LACKS_CONNECT;
+	warn_of_witnesses(status, name, &before, after);
 	UnregisterSnapshot(after);
 	if (obstacles == 1 << ROLE_HAS_EXPIRED)
 		ereport(WARNING,
@@ -290,7 +322,7 @@ peer_role_guard_xact(XactEvent event)
 
 		if (name == NULL || list_member(checked, makeString(name)))
 			continue;
-		check_role(name, Max(status->member_count - 1, 1));
+		check_role(status, name, Max(status->member_count - 1, 1));
 		checked = lappend(checked, makeString(name));
 	}
 	pfree(status);

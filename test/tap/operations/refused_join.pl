@@ -69,12 +69,12 @@ $twin->start;
 
 # ---- a clone in place of the old data ----
 
-# The certificate is for 127.0.0.1, so the node cannot log in to itself under this name.
-sub wrong_host { my ($machine) = @_; return ('--host', "localhost:$machine->{port}"); }
+# Only a login to the running server shows that it does not listen at its address.
+my @unreachable = ('--set', 'listen_addresses=');
 
 mkdir("$twin->{home}/space");
 $twin->sql($_) foreach "CREATE TABLESPACE space LOCATION '$twin->{home}/space'", 'ALTER TABLE origin SET TABLESPACE space';
-is_refused($twin, [ '--replace-data', '--waldir', "$twin->{home}/wal", wrong_host($twin) ],
+is_refused($twin, [ '--replace-data', '--waldir', "$twin->{home}/wal", @unreachable ],
 	qr/.*clone n1.*put the server back.*Check --host/s, 'a server that a clone was to replace');
 is($twin->sql('TABLE origin'), 'twin', 'it has its own rows, in its tablespace');
 is(join(' ', glob("$twin->{home}/wal/* $twin->{home}/space/quorumctl*")), '', 'and nothing of the clone is left');
@@ -85,12 +85,12 @@ stop($twin);
 $standby = Machine->new('standby');
 $standby->create_standby($n1);
 is_refused($standby, [ '--host', $n1->address ], qr/${BEFORE_ANY_STEP}"n1" has the address/, 'a standby with the address of a member');
-is_refused($standby, [ wrong_host($standby) ], qr/.*put the server back.*Check --host/s, 'a standby with a wrong address');
+is_refused($standby, [ @unreachable ], qr/.*put the server back.*Check --host/s, 'a standby that does not listen');
 
 my $SYNC_STATE = q{SELECT sync_state FROM pg_stat_replication WHERE application_name = 'standby'};
 $n1->sql($_) foreach q{ALTER SYSTEM SET synchronous_standby_names = 'FIRST 1 (standby)'}, 'SELECT pg_reload_conf()';
 QuorumCluster::wait_until('a synchronous standby', sub { $n1->sql($SYNC_STATE) eq 'sync' });
-is_refused($standby, [ '--allow-fewer-copies', wrong_host($standby) ],
+is_refused($standby, [ '--allow-fewer-copies', @unreachable ],
 	qr/.*clear synchronous_standby_names.*put the server back.*restore synchronous_standby_names/s, 'a synchronous standby');
 is($n1->sql('SHOW synchronous_standby_names'), 'FIRST 1 (standby)', 'commits wait for it again');
 $n1->sql($_) foreach 'ALTER SYSTEM RESET synchronous_standby_names', 'SELECT pg_reload_conf()';
@@ -119,6 +119,6 @@ $empty->sql('CREATE TYPE own AS ENUM ()');
 is_refused($empty, ['--logical'], qr/.*set up role.*put the server back.*is not empty/s, 'a server with an object of its own');
 is($empty->sql('SELECT string_agg(extname, $$ $$) FROM pg_extension'), 'plpgsql', 'the extension is gone too');
 $empty->sql('DROP DATABASE app', 'postgres');
-is_refused($empty, [ '--logical', wrong_host($empty) ], qr/.*create database app.*put the server back/s, 'a server without the database');
+is_refused($empty, [ '--logical', @unreachable ], qr/.*create database app.*put the server back/s, 'a server without the database');
 $empty->ctl_is([ $empty->join_through($n1), '--logical', '--learner' ], 0, qr/empty is a learner/, 'with the right options, it joins');
 done_testing();
