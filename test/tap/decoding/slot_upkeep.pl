@@ -9,6 +9,7 @@ use ClusterSlots;
 use Monitoring;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 ClusterSlots::skip_all_if_unsupported();
 
@@ -38,6 +39,24 @@ sub wait_for_copies
 	my $position = $node->sql(slot_column($slot, 'confirmed_flush_lsn'));
 	wait_for_result($_, slot_column($slot, 'confirmed_flush_lsn'), $position) foreach @nodes;
 	return;
+}
+
+# ---- reports
+
+# A worker's last report may still be running on the leader when its successor sends the first.
+{
+	my $report = q{SELECT quorum.record_slots(jsonb_build_object('node_id', 99, 'lineage', max(lineage), 'node_slots',
+		'[{"slot_name": "s", "kind": "l", "plugin": "p", "active": false, "first_index": 0, "retained_bytes": 0}]'::jsonb))
+		FROM quorum.node_slot};
+	wait_for_result($leader, 'SELECT count(*) > 0 FROM quorum.node_slot', 't');
+	my ($earlier, $later) = map { WaitingSession->new($leader) } 1, 2;
+	$earlier->run("BEGIN; $report");
+	$later->send($report);
+	wait_for_result($leader, 'SELECT cardinality(pg_blocking_pids(' . $later->backend_pid . '))', 1);
+	$earlier->run('COMMIT');
+	is($later->outcome, '00000', 'two reports of one node may overlap') or diag($later->error);
+	$_->finish foreach $earlier, $later;
+	$leader->sql('DELETE FROM quorum.node_slot WHERE node_id = 99');
 }
 
 # ---- copies
