@@ -11,6 +11,7 @@
 #include "miscadmin.h"
 
 #include "base/catalog/instance.h"
+#include "base/node/snapshot_progress.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
 #include "ipc/rows_to_keep.h"
@@ -19,6 +20,8 @@
 #define RANK_COUNT 16
 #define REPORTS_TIMEOUT_MS 5000
 #define REPORTS_POLL_MS 20
+#define LEAST_SILENCE_MS 5000
+#define SILENCE_CHECK_MS 250
 #define CHANGES_PER_DONOR 3		/* attempts that may fail for a changed table before another is asked */
 
 /* Since the last copy that succeeded. */
@@ -36,6 +39,36 @@ static const char *const donor_settings[] = {
 	"SET tcp_keepalives_interval = 10",
 	"SET tcp_keepalives_count = 3"
 };
+
+/*
+ * A node that lacks the log cannot vote until its copy ends, so the loss of its donor may have cost the
+ * cluster its majority.  It therefore does not wait for PEER_QUERY_TIMEOUT_MS.  But a long copy is
+ * not abandoned for a short hiccup: the donor must be silent for as long as the attempt ran before.
+ * The timer of lock_checks.c sets the latch, so this is called regularly during a wait.
+ */
+static bool
+donor_has_vanished(void)
+{
+	static Deadline next_check = 0;
+	uint32		donor_id = 0;
+	int64		attempt_ms;
+	KnownNode	node;
+
+	if (pg_atomic_read_u64(&QuorumShmem->snapshot_needed) == 0 || !interval_is_due(&next_check, SILENCE_CHECK_MS))
+		return false;
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	for (int i = 0; i < QuorumShmem->status.member_count; i++)
+		if (strcmp(QuorumShmem->status.members[i].node_name, SnapshotShmem->donor) == 0)
+			donor_id = QuorumShmem->status.members[i].node_id;
+	attempt_ms = (GetCurrentTimestamp() - SnapshotShmem->started_at) / 1000;
+	LWLockRelease(QuorumShmem->lock);
+	if (!known_nodes_find(donor_id, &node) || !known_node_is_lost(donor_id))
+		return false;
+
+	/* A donor that was silent before the attempt began was chosen as a last resort, so it is waited for. */
+	return ms_since(node.said_at) >= Max(LEAST_SILENCE_MS, attempt_ms / 2) &&
+		ms_since(node.said_at) < attempt_ms + REPORT_FRESH_MS;
+}
 
 /* NULL in the home database.  A copy in steps connects between its transactions. */
 static const char *
@@ -61,6 +94,7 @@ snapshot_connect(const char *conninfo, const char *node_name)
 	PeerConnection *peer = peer_connect_to(conninfo, NULL, name_of_tagged_database(),
 										   psprintf("donor node \"%s\"", node_name), NULL);
 
+	peer_give_up_when(donor_has_vanished);
 	for (int i = 0; i < lengthof(donor_settings); i++)
 		(void) peer_query(peer, donor_settings[i], 0, NULL);
 	return peer;
@@ -77,6 +111,14 @@ static bool
 find_report(uint32 node_id, KnownNode *node)
 {
 	return known_nodes_find(node_id, node) && known_node_is_fresh(node);
+}
+
+static bool
+is_down(const MemberState *member)
+{
+	KnownNode	node;
+
+	return member->link.state == LINK_DOWN && !find_report(member->node_id, &node);
 }
 
 /* Lower is better.  A new node knows the leader only from the reports. */
@@ -156,7 +198,9 @@ snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 		{
 			const MemberState *member = &status->members[i];
 
-			if (member->node_id != shmem_node_id() && may_be_donor(member, demand) && ranks[i] == rank)
+			/* Failed attempts go round the candidates.  One that is down would only cost a timeout. */
+			if (member->node_id != shmem_node_id() && may_be_donor(member, demand) && ranks[i] == rank &&
+				(count == 0 || !is_down(member)))
 				candidates[count++] = member;
 		}
 	if (count > 0)

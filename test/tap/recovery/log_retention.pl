@@ -1,6 +1,6 @@
 # Tier: long
 # The log is kept for an absent member: by default within a quarter of the disk, and otherwise up to the size that
-# the user has set.  The leader warns at half of the limit.
+# the user has set.  The leader warns at half of the limit.  Beyond the limit, the member copies the tables.
 use strict;
 use warnings;
 use FindBin;
@@ -73,7 +73,17 @@ ok(QuorumCluster::wait_until('compaction',
 	'without the setting, the journal shrinks to a quarter of the disk');
 cmp_ok(first_held(), '>', $next_index, 'although the absent member needs more');
 
+# The node cannot vote before its copy ends, so there is no majority while it waits for a donor that hangs.
 $away->start;
+my $donor_name;
+QuorumCluster::wait_until('the copy to begin', sub { $donor_name = $away->sql('SELECT donor_name FROM quorum.snapshot_progress') });
+my ($donor) = grep { $_->name eq $donor_name } $cluster->nodes;
+$donor->sigstop;
+ok(QuorumCluster::wait_until('the copy from the other node',
+		sub { $away->sql('SELECT phase FROM quorum.snapshot_progress') eq 'done' }, 55),
+	'a donor that hangs is abandoned before the timeout of a query');
+$cluster->write_until_ok(q{UPDATE big SET v = 'without the donor'});
+$donor->sigcont;
 $cluster->assert_same_digest('big', 'the member returns by a copy');
 warns(qr/^$/, 'its return ends the warning');
 done_testing();
