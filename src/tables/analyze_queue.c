@@ -1,14 +1,14 @@
 /*
  * analyze_queue.c
- *	  The queue of tables to analyze; see the header.
+ *	  The queues of tables to analyze and to vacuum; see the header.
  *
- * The queue is a directory with an empty file for each table, named by its OID.  So it survives a
+ * Each queue is a directory with an empty file for each table, named by its OID.  So it survives a
  * restart, and holds a table at most once however often it is requested.  The builder renames a file
  * before it begins, which keeps a request that arrives meanwhile, and removes it at the end, which
  * keeps the request if the builder has to give way to apply.  Nothing is synced: a power cut can
- * lose a request, which costs only the quality of plans.
+ * lose a request, which costs only the quality of plans, or some space.
  *
- * Locks: those of ANALYZE.
+ * Locks: those of ANALYZE and VACUUM.
  */
 #include "postgres.h"
 
@@ -18,7 +18,10 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "commands/vacuum.h"
+#include "common/pg_prng.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_node.h"
 #include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
@@ -30,6 +33,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
+#include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 #include "tables/analyze_queue.h"
 
@@ -38,26 +42,44 @@
 /* The builder looks for indexes to build, which are more urgent, after that many tables. */
 #define TABLES_AT_ONCE 16
 
-/* OIDs, in TopMemoryContext.  Those of an aborted transaction stay; analyzing them does no harm. */
-static List *uncommitted = NIL;
+/* After that long, other databases get their turn with the builder. */
+#define VACUUM_TURN_MS 1000
 
-void
-analyze_queue_add(Oid relid)
+typedef struct Queue
+{
+	const char *directory;
+	const char *command;
+
+	/* OIDs, in TopMemoryContext.  Those of an aborted transaction stay, which does no harm. */
+	List	   *uncommitted;
+} Queue;
+
+static Queue to_analyze = {"analyze", "ANALYZE"};
+static Queue to_vacuum = {"vacuum", "VACUUM"};
+
+static void
+add(Queue *queue, Oid relid)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
 
-	uncommitted = lappend_oid(uncommitted, relid);
+	queue->uncommitted = lappend_oid(queue->uncommitted, relid);
 	MemoryContextSwitchTo(old_context);
 }
 
 void
-analyze_queue_apply(WriteSetReader *reader)
+analyze_queue_add(Oid relid)
+{
+	add(&to_analyze, relid);
+}
+
+void
+analyze_queue_apply(WriteSetReader *reader, WriteSetOperation kind)
 {
 	Oid			schema = get_namespace_oid(writeset_read_text(reader), true);
 	Oid			relid = get_relname_relid(writeset_read_text(reader), schema);
 
 	if (OidIsValid(relid))
-		analyze_queue_add(relid);
+		add(kind == WRITESET_VACUUM ? &to_vacuum : &to_analyze, relid);
 }
 
 void
@@ -78,32 +100,32 @@ analyze_queue_add_parents(void)
 /* ---- the files ---- */
 
 static const char *
-queue_directory(void)
+queue_directory(const Queue *queue)
 {
 	static char path[MAXPGPATH];
 
-	return own_database_directory(path, "analyze");
+	return own_database_directory(path, queue->directory);
 }
 
 static char *
-make_path(char *path, Oid relid, const char *suffix)
+make_path(char *path, const Queue *queue, Oid relid, const char *suffix)
 {
-	snprintf(path, MAXPGPATH, "%s/%u%s", queue_directory(), relid, suffix);
+	snprintf(path, MAXPGPATH, "%s/%u%s", queue_directory(queue), relid, suffix);
 	return path;
 }
 
-bool
-analyze_queue_note_commit(void)
+static bool
+write_requests(Queue *queue)
 {
 	char		path[MAXPGPATH];
 	ListCell   *cell;
 
-	if (uncommitted == NIL)
+	if (queue->uncommitted == NIL)
 		return false;
-	(void) MakePGDirectory(queue_directory());	/* if that fails, so does the next step */
-	foreach(cell, uncommitted)
+	(void) MakePGDirectory(queue_directory(queue));	/* if that fails, so does the next step */
+	foreach(cell, queue->uncommitted)
 	{
-		int			file = BasicOpenFile(make_path(path, lfirst_oid(cell), ""), O_WRONLY | O_CREAT);
+		int			file = BasicOpenFile(make_path(path, queue, lfirst_oid(cell), ""), O_WRONLY | O_CREAT);
 
 		if (file >= 0)
 			close(file);
@@ -111,24 +133,32 @@ analyze_queue_note_commit(void)
 			ereport(WARNING,
 					(errcode_for_file_access(),
 					 errmsg("could not create file \"%s\": %m", path),
-					 errhint("Run ANALYZE on this node.")));
+					 errhint("Run %s on this node.", queue->command)));
 	}
-	list_free(uncommitted);
-	uncommitted = NIL;
+	list_free(queue->uncommitted);
+	queue->uncommitted = NIL;
 	return true;
+}
+
+bool
+analyze_queue_note_commit(void)
+{
+	bool		has_analyze = write_requests(&to_analyze);
+
+	return write_requests(&to_vacuum) || has_analyze;
 }
 
 /* Returns how many OIDs it has stored. */
 static int
-read_queue(Oid *relids, int most)
+read_queue(const Queue *queue, Oid *relids, int most)
 {
-	DIR		   *directory = AllocateDir(queue_directory());
+	DIR		   *directory = AllocateDir(queue_directory(queue));
 	struct dirent *file;
 	int			count = 0;
 
 	if (directory == NULL && errno == ENOENT)
 		return 0;
-	while (count < most && (file = ReadDirExtended(directory, queue_directory(), LOG)) != NULL)
+	while (count < most && (file = ReadDirExtended(directory, queue_directory(queue), LOG)) != NULL)
 	{
 		char	   *suffix;
 		Oid			relid = (Oid) strtoul(file->d_name, &suffix, 10);
@@ -145,7 +175,34 @@ analyze_queue_is_empty(void)
 {
 	Oid			relid;
 
-	return read_queue(&relid, 1) == 0;
+	return read_queue(&to_analyze, &relid, 1) == 0 && read_queue(&to_vacuum, &relid, 1) == 0;
+}
+
+/* Returns false if there is no new request, but only one that an earlier builder has begun. */
+static bool
+begin_request(const Queue *queue, Oid relid)
+{
+	char		path[MAXPGPATH];
+	char		begun[MAXPGPATH];
+
+	if (rename(make_path(path, queue, relid, ""), make_path(begun, queue, relid, BEGUN_SUFFIX)) == 0)
+		return true;
+	if (errno != ENOENT)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not rename file \"%s\" to \"%s\": %m", path, begun)));
+	return false;
+}
+
+static void
+end_request(const Queue *queue, Oid relid)
+{
+	char		begun[MAXPGPATH];
+
+	if (unlink(make_path(begun, queue, relid, BEGUN_SUFFIX)) != 0 && errno != ENOENT)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not remove file \"%s\": %m", begun)));
 }
 
 /* ---- the builder ---- */
@@ -167,6 +224,18 @@ analyze(Oid relid)
 }
 
 /* An expression or a foreign server may fail every time, so a failed table is not tried again. */
+static void
+log_failure(const char *activity, Oid relid)
+{
+	HOLD_INTERRUPTS();
+	errcontext("%s the table with OID %u", activity, relid);
+	EmitErrorReport();
+	worker_clean_up();
+	FlushErrorState();
+	owner_rights_forget_failed_function();
+	RESUME_INTERRUPTS();
+}
+
 void
 analyze_or_log(Oid relid)
 {
@@ -176,13 +245,7 @@ analyze_or_log(Oid relid)
 	}
 	PG_CATCH();
 	{
-		HOLD_INTERRUPTS();
-		errcontext("analyzing the table with OID %u", relid);
-		EmitErrorReport();
-		worker_clean_up();
-		FlushErrorState();
-		owner_rights_forget_failed_function();
-		RESUME_INTERRUPTS();
+		log_failure("analyzing", relid);
 	}
 	PG_END_TRY();
 	pgstat_report_activity(STATE_IDLE, NULL);
@@ -192,23 +255,85 @@ bool
 analyze_queue_work(void)
 {
 	Oid			relids[TABLES_AT_ONCE];
-	int			count = read_queue(relids, TABLES_AT_ONCE);
+	int			count = read_queue(&to_analyze, relids, TABLES_AT_ONCE);
 
 	for (int i = 0; i < count; i++)
 	{
-		char		path[MAXPGPATH];
-		char		begun[MAXPGPATH];
-
-		if (rename(make_path(path, relids[i], ""), make_path(begun, relids[i], BEGUN_SUFFIX)) != 0 &&
-			errno != ENOENT)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not rename file \"%s\" to \"%s\": %m", path, begun)));
+		(void) begin_request(&to_analyze, relids[i]);
 		analyze_or_log(relids[i]);
-		if (unlink(begun) != 0 && errno != ENOENT)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not remove file \"%s\": %m", begun)));
+		end_request(&to_analyze, relids[i]);
 	}
 	return count > 0;
+}
+
+/* VACUUM commits several times, and keeps what must outlast that in PortalContext. */
+static void
+vacuum_table(Oid relid, bool may_truncate)
+{
+	VacuumStmt *statement;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	MemoryContextSwitchTo(PortalContext);
+	pgstat_report_activity(STATE_RUNNING, psprintf("vacuuming the table with OID %u", relid));
+	statement = makeNode(VacuumStmt);
+	statement->is_vacuumcmd = true;
+	statement->rels = list_make1(makeVacuumRelation(NULL, relid, NIL));
+
+	/* Parallel workers would take the slots that apply needs. */
+	statement->options = list_make1(makeDefElem("parallel", (Node *) makeInteger(0), -1));
+	if (!may_truncate)
+		statement->options = lappend(statement->options, makeDefElem("truncate", (Node *) makeInteger(0), -1));
+	ExecVacuum(make_parsestate(NULL), statement, true);
+	CommitTransactionCommand();
+}
+
+static void
+vacuum_or_log(Oid relid, bool may_truncate)
+{
+	MemoryContext caller_context = CurrentMemoryContext;
+
+	PortalContext = AllocSetContextCreate(TopMemoryContext, "quorum vacuum", ALLOCSET_DEFAULT_SIZES);
+	PG_TRY();
+	{
+		vacuum_table(relid, may_truncate);
+	}
+	PG_CATCH();
+	{
+		log_failure("vacuuming", relid);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(caller_context);
+	MemoryContextDelete(PortalContext);
+	PortalContext = NULL;
+	pgstat_report_activity(STATE_IDLE, NULL);
+}
+
+bool
+analyze_queue_vacuum(void (*announce) (Oid relid))
+{
+	Deadline	deadline = deadline_in_ms(VACUUM_TURN_MS);
+	Oid			relids[TABLES_AT_ONCE];
+	int			count;
+
+	while ((count = read_queue(&to_vacuum, relids, TABLES_AT_ONCE)) > 0)
+	{
+		/* Choose at random, or a table that is requested again and again could starve the others. */
+		Oid			relid = relids[pg_prng_uint64_range(&pg_global_prng_state, 0, count - 1)];
+		bool		is_first_attempt;
+
+		if (deadline_has_passed(deadline))
+			return true;
+		is_first_attempt = begin_request(&to_vacuum, relid);
+
+		/*
+		 * Truncation takes an exclusive lock, so on a busy table apply would end every attempt at
+		 * that point.  A second attempt therefore leaves the empty pages in place.
+		 */
+		announce(relid);
+		vacuum_or_log(relid, is_first_attempt);
+		announce(InvalidOid);
+		end_request(&to_vacuum, relid);
+	}
+	return false;
 }

@@ -740,6 +740,10 @@ make_pass(MemoryContext context)
 			 repeat_reindex(NOTE_REBUILD_LOCKED, context));
 	MemoryContextSwitchTo(context);
 	reindex_queue_refresh_collations();
+
+	/* VACUUM is the least urgent, and may never run out of work.  So the rest waits for another pass. */
+	if (analyze_queue_vacuum(publish_table))
+		index_builder_start();
 	return drop_remains_concurrently(context) && all_dropped;
 }
 

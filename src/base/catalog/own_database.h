@@ -22,6 +22,12 @@ extern void own_database_check_name(void);
  */
 extern char *own_database_directory(char *path, const char *name);
 
+/*
+ * Gives a new database the files of its template, whose objects have the same OIDs.  So work that was
+ * pending in the template, such as ANALYZE, is done in both.  Failures are only logged.
+ */
+extern void database_directories_copy(Oid template, Oid copy);
+
 /* These need a transaction.  The second removes the directories of such databases. */
 extern bool database_is_no_longer_replicated(Oid database);
 extern void database_directories_prune(void);

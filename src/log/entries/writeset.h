@@ -67,6 +67,7 @@ typedef enum WriteSetOperation
 	WRITESET_NEXT_XID = 'x',	/* u64 next transaction ID of the primary, in place of a table_id.  From log format 4 on */
 	WRITESET_LARGE_OBJECT = 'B',	/* u64 its OID, and what log/rows/large_object_changes.h says.  From log format 4 on */
 	WRITESET_ANALYZE = 'a',		/* u64 0, text schema and name: a table to analyze.  From log format 4 on */
+	WRITESET_VACUUM = 'u',		/* u64 0, text schema and name: a table to vacuum.  From log format 6 on */
 	WRITESET_REINDEX = 'i',		/* u64 0, and what tables/reindex_queue.h says.  From log format 5 on */
 	WRITESET_DATABASE_COMMAND = 'd',	/* u64 tag, and what schema/databases/database_record.h says.  From log format 5 on */
 	WRITESET_STREAM = 'm',		/* u64 0, and what log/markers/stream_operations.h says.  From log format 4 on */

@@ -106,9 +106,9 @@ apply_token_owner(const Operation *op)
 }
 
 static void
-apply_analyze(const Operation *op)
+apply_maintenance(const Operation *op)
 {
-	analyze_queue_apply(op->reader);
+	analyze_queue_apply(op->reader, op->kind);
 }
 
 static void
@@ -218,7 +218,7 @@ static const OperationKind kinds[128] = {
 	[WRITESET_SEQUENCE_MOVE] = {apply_named_sequence, NULL, PASSES_ROWS},
 	[WRITESET_NEXT_XID] = {apply_next_xid, skip_nothing, PASSES_ROWS},
 	[WRITESET_LARGE_OBJECT] = {apply_large_object, NULL, PASSES_ROWS | STREAMED},
-	[WRITESET_ANALYZE] = {apply_analyze, skip_two_texts, PASSES_ROWS},
+	[WRITESET_ANALYZE] = {apply_maintenance, skip_two_texts, PASSES_ROWS},
 	[WRITESET_STREAM] = {apply_stream, stream_operation_skip, STREAMED},
 
 	/* log format 5 */
@@ -227,6 +227,7 @@ static const OperationKind kinds[128] = {
 
 	/* log format 6 */
 	[WRITESET_TABLE_MARK] = {apply_table, NULL, CONTROL | STREAMED},
+	[WRITESET_VACUUM] = {apply_maintenance, skip_two_texts, PASSES_ROWS},
 };
 
 const OperationKind *

@@ -23,6 +23,7 @@
 #include "storage/lmgr.h"
 
 #include "base/catalog/instance.h"
+#include "base/catalog/own_database.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/upkeep_request.h"
@@ -179,7 +180,7 @@ copy_template(const DatabaseRecord *record)
 								 makeDefElem("template", (Node *) makeString(get_database_name(template)), -1));
 	LockSharedObject(DatabaseRelationId, template, 0, ShareLock);
 	database_end_all_sessions(template);
-	(void) createdb(make_parsestate(NULL), statement);
+	database_directories_copy(template, createdb(make_parsestate(NULL), statement));
 	CommandCounterIncrement();
 
 	/*
@@ -202,6 +203,8 @@ create(const Change *change)
 		copy_template(record);
 	}
 	database = get_database_oid(record->name, false);
+	if (!change->is_replayed && record->template_tag != 0)
+		database_directories_copy(find_template(record), database);
 	database_set_tag(database, record->tag, true);
 	if (record->template_tag == 0 || database_stage(find_template(record)) == STAGE_NEEDS_EXTENSION)
 		database_set_stage(database, STAGE_NEEDS_EXTENSION);

@@ -1,18 +1,20 @@
 /*
  * analyzed_tables.c
- *	  Tells the other nodes which tables a client has analyzed, so that they analyze them too.
+ *	  Tells the other nodes which tables a client has analyzed or vacuumed, so that they do the same.
  *
  * Autovacuum runs on each node, but it never analyzes a partitioned table, and it waits for changed
  * rows before it looks at a new column, expression index or statistics object.  The statistics
  * themselves stay local: their format depends on the major version, and they contain OIDs.
+ * A table whose autovacuum is off, because a job vacuums it, would grow without end on the others.
  *
- * ANALYZE keeps SHARE UPDATE EXCLUSIVE on exactly the tables that it did not skip, so COMMIT finds
+ * Both keep SHARE UPDATE EXCLUSIVE on exactly the tables that they did not skip, so COMMIT finds
  * them among its own locks.  A statement with a transaction for each table sends all at its end.
  *
  * Process: client backend.  Locks: none of its own.
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "commands/defrem.h"
@@ -24,28 +26,50 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/node/log_format.h"
 #include "base/node/workers.h"
+#include "base/util/compat.h"
 #include "base/util/own_locks.h"
 #include "log/entries/writeset.h"
 #include "transaction/capture/analyzed_tables.h"
 #include "transaction/capture/capture.h"
 #include "transaction/sessions/writer.h"
 
-static bool is_analyzing = false;	/* the statement is running */
-static bool has_analyzed = false;	/* it has ended, in the current transaction */
+#define REPEAT_ANALYZE 1
+#define REPEAT_VACUUM 2
+
+static int	commands = 0;		/* of the statements that have ended in the current transaction */
+static bool is_running = false;	/* the statement is running */
 static List *tables = NIL;		/* OIDs, in TopMemoryContext */
 
 static bool
-analyzes(Node *statement)
+has_option(const VacuumStmt *statement, const char *name)
 {
+	bool		is_on = false;
 	ListCell   *cell;
 
-	if (!IsA(statement, VacuumStmt))
-		return false;
-	foreach(cell, ((VacuumStmt *) statement)->options)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, "analyze") == 0)
-			return defGetBoolean(lfirst(cell));
-	return !((VacuumStmt *) statement)->is_vacuumcmd;
+	foreach(cell, statement->options)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0)
+			is_on = defGetBoolean(lfirst(cell));
+	return is_on;
+}
+
+/* VACUUM is the way out of an impending wraparound, so it must not need a transaction ID then. */
+static bool
+vacuum_can_be_logged(void)
+{
+	return log_format_in_force() >= LOG_FORMAT_VACUUM &&
+		TransactionIdPrecedes(ReadNextTransactionId(), TransamVariables->xidWarnLimit);
+}
+
+/* Returns a mask of REPEAT_ANALYZE and REPEAT_VACUUM.  VACUUM FULL rewrites the files of one node only. */
+static int
+commands_to_repeat(const VacuumStmt *statement)
+{
+	if (!statement->is_vacuumcmd)
+		return REPEAT_ANALYZE;
+	return (has_option(statement, "analyze") ? REPEAT_ANALYZE : 0) |
+		(!has_option(statement, "full") && vacuum_can_be_logged() ? REPEAT_VACUUM : 0);
 }
 
 /* The other nodes would find an unlogged table, or one with local rows, empty or different. */
@@ -68,7 +92,7 @@ maintenance_can_be_logged(void)
 }
 
 static void
-send_tables(void)
+send_tables(WriteSetOperation kind)
 {
 	StringInfoData operation;
 	ListCell   *cell;
@@ -78,10 +102,11 @@ send_tables(void)
 	{
 		Oid			relid = lfirst_oid(cell);
 
-		if (!has_same_rows_everywhere(relid))
+		if (!has_same_rows_everywhere(relid) ||
+			(kind == WRITESET_VACUUM && !RELKIND_HAS_STORAGE(get_rel_relkind(relid))))
 			continue;
 		resetStringInfo(&operation);
-		pq_sendbyte(&operation, WRITESET_ANALYZE);
+		pq_sendbyte(&operation, kind);
 		pq_sendint64(&operation, 0);
 		writeset_put_text(&operation, get_namespace_name(get_rel_namespace(relid)));
 		writeset_put_text(&operation, get_rel_name(relid));
@@ -103,47 +128,53 @@ note_locked_tables(void)
 pg_attribute_hot void
 analyzed_tables_xact(XactEvent event)
 {
-	if (!is_analyzing && !has_analyzed && tables == NIL)
+	if (!is_running && commands == 0 && tables == NIL)
 		return;
 	if (event == XACT_EVENT_PRE_COMMIT)
 	{
 		note_locked_tables();
-		if (is_analyzing || !database_capture_is_complete() || !maintenance_can_be_logged())
+		if (is_running || !database_capture_is_complete() || !maintenance_can_be_logged())
 			return;
 
 		/* VACUUM ANALYZE has locked each table in two transactions. */
 		list_sort(tables, list_oid_cmp);
 		list_deduplicate_oid(tables);
-		send_tables();
+		if (commands & REPEAT_VACUUM)
+			send_tables(WRITESET_VACUUM);
+		if (commands & REPEAT_ANALYZE)
+			send_tables(WRITESET_ANALYZE);
 	}
-	else if (!is_analyzing && event != XACT_EVENT_PRE_PREPARE)
+	else if (!is_running && event != XACT_EVENT_PRE_PREPARE)
 	{
 		list_free(tables);
 		tables = NIL;
-		has_analyzed = false;
+		commands = 0;
 	}
 }
 
 void
 analyzed_tables_utility(UtilityCall *call)
 {
+	Node	   *node = call->statement->utilityStmt;
+	int			repeated = IsA(node, VacuumStmt) ? commands_to_repeat((VacuumStmt *) node) : 0;
+
 	/* An extension's script runs on each node. */
-	if (!analyzes(call->statement->utilityStmt) || is_analyzing || am_apply_worker ||
+	if (repeated == 0 || is_running || am_apply_worker ||
 		creating_extension || quorum_ddl == DDL_LOCAL || !in_quorum_database() ||
 		!database_capture_is_complete())
 	{
 		utility_goes_on(call);
 		return;
 	}
-	is_analyzing = true;
+	is_running = true;
 	PG_TRY();
 	{
 		utility_goes_on(call);
 	}
 	PG_FINALLY();
 	{
-		is_analyzing = false;
+		is_running = false;
 	}
 	PG_END_TRY();
-	has_analyzed = true;
+	commands |= repeated;
 }

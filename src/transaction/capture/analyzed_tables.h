@@ -1,6 +1,6 @@
 /*
  * analyzed_tables.h
- *	  Tells the other nodes which tables a client has analyzed.  Process: client backend.
+ *	  Tells the other nodes which tables a client has analyzed or vacuumed.  Process: client backend.
  */
 #ifndef QUORUM_ANALYZED_TABLES_H
 #define QUORUM_ANALYZED_TABLES_H
@@ -13,7 +13,7 @@
 
 extern void analyzed_tables_utility(UtilityCall *call);
 
-/* ANALYZE and REINDEX need no quorum, so they must not fail on a replica or a node that is cut off. */
+/* ANALYZE, VACUUM and REINDEX need no quorum, so they must not fail on a replica or a node that is cut off. */
 extern bool maintenance_can_be_logged(void);
 
 /* Called by hooks.c at the events of each transaction. */

@@ -115,6 +115,18 @@ $cluster->wait_applied;
 unlink($hold) or die "$hold: $!";
 becomes($follower, 'postgres', $analyzed, qr/^2$/, 'afterwards the home database has its turn');
 
+# ---- a copy of a template, whose ANALYZE waits on the follower because the builder is busy elsewhere
+PostgreSQL::Test::Utils::append_to_file($hold, '');
+in($leader, 'a', 'REINDEX INDEX CONCURRENTLY big_n');
+becomes($follower, 'b', 'SELECT database FROM quorum.progress', qr/^a$/, 'the builder is busy once more');
+$leader->sql('CREATE DATABASE model', timeout => 120);
+in($leader, 'model', $_) foreach 'CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT 1 AS id, 2 AS v', 'ANALYZE t';
+$leader->sql('CREATE DATABASE tenant TEMPLATE model', timeout => 120);
+$cluster->wait_applied;
+unlink($hold) or die "$hold: $!";
+becomes($follower, 'tenant', $analyzed, qr/^2$/, 'the copy of a template gets the statistics that were pending');
+$leader->sql("DROP DATABASE $_", timeout => 120) foreach 'model', 'tenant';
+
 # ---- packages
 my $library = "UPDATE pg_proc SET probin = '%s' WHERE oid = 'quorum.reset_stats'::regproc; SELECT pg_reload_conf()";
 in($follower, 'a', $locally . sprintf($library, '$libdir/no_such_library'));

@@ -1,4 +1,4 @@
-# After a failover the new primary has planner statistics, and its unlogged tables are empty.
+# After a failover the new primary has planner statistics and vacuumed tables, and its unlogged tables are empty.
 use strict;
 use warnings;
 use FindBin;
@@ -72,6 +72,41 @@ $second->restart;
 $holder->finish;
 like(analyzed_on($second), qr/skipped/, 'the request survives a restart');
 is($second->query('ANALYZE plain')->{stderr}, '', 'ANALYZE works on a replica');
+
+# ---- VACUUM
+switch_to($cluster, $first);
+my $vacuums = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_stat_user_tables
+	WHERE schemaname = 'public' AND vacuum_count > 0};
+
+sub vacuumed_on
+{
+	my ($node, $expected, $name) = @_;
+	my $found;
+	QuorumCluster::wait_until($name, sub { ($found = $node->sql($vacuums)) eq $expected }, 60, sub { $found });
+	return is($found, $expected, $name);
+}
+$first->sql(q{SET ROLE visitor; VACUUM undone; RESET ROLE; VACUUM FULL failing; VACUUM parted});
+vacuumed_on($second, 'part skipped vacuumed', 'a replica vacuums what the primary has vacuumed');
+
+# A cursor pins the page that the VACUUM has to freeze, so that it waits with its lock on the table.
+if (QuorumCluster::is_long_run())
+{
+	$first->sql(q{CREATE TABLE pinned AS SELECT 1 AS a; CREATE TABLE later (a int)});
+	$cluster->wait_applied;
+	$second->sql('ALTER SYSTEM SET vacuum_freeze_min_age = 0; ALTER SYSTEM SET vacuum_freeze_table_age = 0');
+	$second->reload;
+	QuorumCluster::wait_until('the settings', sub { $second->sql('SHOW vacuum_freeze_table_age') eq '0' });
+	$holder = WaitingSession->new($second);
+	$holder->run('BEGIN; DECLARE pin CURSOR FOR TABLE pinned; FETCH pin');
+	QuorumCluster::wait_until('VACUUM to wait for the pin', sub {
+		$first->sql('VACUUM pinned');
+		$second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'vacuuming' AND wait_event = 'BufferPin'}) });
+	$first->sql('CREATE STATISTICS of_pinned ON (a + 1) FROM pinned; INSERT INTO pinned VALUES (2); VACUUM later');
+	$cluster->wait_applied;
+	is($second->sql('SELECT count(*) FROM pinned'), 2, 'VACUUM gives way to DDL that needs its lock');
+	$holder->finish;
+	vacuumed_on($second, 'later part pinned skipped vacuumed', 'and is done afterwards');
+}
 
 # ---- unlogged tables
 switch_to($cluster, $first);
