@@ -56,7 +56,7 @@ sub wait_for_copies
 	$earlier->run('COMMIT');
 	is($later->outcome, '00000', 'two reports of one node may overlap') or diag($later->error);
 	$_->finish foreach $earlier, $later;
-	$leader->sql('DELETE FROM quorum.node_slot WHERE node_id = 99');
+	$leader->sql($report =~ s/\[.*\]/[]/r);    # an empty report removes the row
 }
 
 # ---- copies
