@@ -34,6 +34,7 @@
 #include "base/node/upkeep_request.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
 #include "cdc/decoding/consumer_connection.h"
 #include "cdc/decoding/plugin_wrapper.h"
@@ -390,6 +391,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
 	query = extension_members_before_planning(query, text);
+	own_sessions_before_planning(query);
 	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 	if (uses_large_objects)
 		plan_mark_large_objects(plan);
@@ -486,6 +488,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	database_state_xact,
 	upkeep_request_xact,
 	maintenance_scope_xact,
+	kept_files_xact,			/* takes a lock that must not be held during the wait for the quorum */
 	capture_xact,
 	catalog_rows_xact			/* resets the counts of written rows, which the others read */
 };

@@ -38,6 +38,7 @@
 #include "base/node/worker_failures.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
+#include "base/util/kept_files.h"
 #include "cdc/decoding/diversion.h"
 #include "cdc/decoding/plugin_wrapper.h"
 #include "cdc/slots/slot_requests.h"
@@ -167,6 +168,7 @@ static const SharedArea *const shared_areas[] = {
 	&unfinished_copy_area,
 	&diversion_area,
 	&dead_files_area,
+	&kept_files_area,
 	&complete_area,
 	&xid_floor_area,
 	&xact_status_area,

@@ -47,7 +47,9 @@ typedef struct CopyOrder
 {
 	char		donor_name[NAMEDATALEN];
 	char		conninfo[QUORUM_MAX_CONNINFO];
+	char		database[NAMEDATALEN];	/* its name on the donor */
 	uint32		snapshot_handle;
+	bool		is_trial;		/* change nothing, only raise the errors that can be foreseen */
 	bool		is_demanded;	/* by a resync, rather than by a lack of log */
 	bool		may_drop_local_objects;
 } CopyOrder;

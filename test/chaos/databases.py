@@ -54,6 +54,9 @@ class Administrator(Client):
         """Each step does that."""
 
     def step(self):
+        # The manual asks to pause such a job, because it makes a logical copy start again.
+        if self.episode.faults_ended.is_set() and self.episode.outages.unfinished_copies():
+            return None
         rng, expected = self.rng, self.ledger.expected
         present = [name for name in SHORT_LIVED if expected.get(name, ()) is not None]
         absent = [name for name in SHORT_LIVED if expected.get(name) is None]

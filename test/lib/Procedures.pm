@@ -368,11 +368,7 @@ sub rejoin
 	$method->($cluster, $machine, "'$machine->{name}', '$own', via => '$via'");
 
 	my %is_replicated = map { $_ => 1 } _databases($leader);
-	my @duplicates = grep { !$is_replicated{$_} } _databases($machine) or return;
-	KnownFaults::report('rejoin-duplicates-databases', "$machine->{name} has @duplicates");
-	$machine->run_or_die($machine->psql(q{SET quorum.ddl = 'local'; SET default_transaction_read_only = off}),
-		'-v', 'ON_ERROR_STOP=1',
-		map { ('-c', qq{ALTER DATABASE "$_" IS_TEMPLATE false}, '-c', qq{DROP DATABASE "$_" WITH (FORCE)}) } @duplicates);
+	is_deeply([ grep { !$is_replicated{$_} } _databases($machine) ], [], 'the rejoin leaves no duplicate databases');
 	return;
 }
 

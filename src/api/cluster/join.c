@@ -477,6 +477,8 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	is_unguarded = start.has_lineage && start.rows.index == 0 && physical_copy_warn_if_unguarded();
 	if (start.has_lineage)
 		database_files_note_unlisted();
+	if (!wishes->keep_rows)
+		former_member_forget_tags();
 	rows_to_keep_write(&identity, &start.rows);
 	physical_copy_install_log_state(start.log_state);
 	adopt_identity(&identity);

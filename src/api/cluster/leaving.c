@@ -50,6 +50,7 @@
 #include "log/sequences/number_shares.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/databases/database_changes.h"
+#include "schema/databases/database_stage.h"
 #include "schema/single_tables/table_history.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
@@ -117,6 +118,15 @@ note_table(Oid relid)
 	visited_tables = lappend_oid(visited_tables, relid);
 }
 
+static void
+note_database(FormerMember *record, Oid database, uint32 tag)
+{
+	if (list_member_oid(record->databases, database))
+		return;
+	record->databases = lappend_oid(record->databases, database);
+	record->tags = lappend_oid(record->tags, tag);
+}
+
 /*
  * Describes what is replicated here.  After an earlier departure or a failed rejoin, the catalogs no
  * longer show all of that, so the record of that time is carried over.
@@ -132,9 +142,15 @@ describe_departure(bool is_rejoining)
 		database_is_passed_over();
 	record->is_rejoining = is_rejoining;
 	record->has_whole_databases = database_is_replicated();
-	record->databases = list_make1_oid(MyDatabaseId);
+	note_database(record, MyDatabaseId, 0);
 	foreach(cell, tagged_databases())
-		record->databases = lappend_oid(record->databases, ((TaggedDatabase *) lfirst(cell))->oid);
+	{
+		const TaggedDatabase *database = lfirst(cell);
+		bool		is_clusters = !database->is_dropped && !database_adoption_is_open(database->oid) &&
+			database_stage(database->oid) != STAGE_RELEASED;
+
+		note_database(record, database->oid, is_clusters ? database->tag : 0);
+	}
 	visited_tables = NIL;
 	if (!record->has_whole_databases)
 		replicated_tables_visit(note_table);
@@ -144,7 +160,8 @@ describe_departure(bool is_rejoining)
 	if (earlier != NULL)
 	{
 		record->has_whole_databases |= earlier->has_whole_databases;
-		record->databases = list_concat_unique_oid(record->databases, earlier->databases);
+		for (int i = 0; i < list_length(earlier->tags); i++)
+			note_database(record, list_nth_oid(earlier->databases, i), list_nth_oid(earlier->tags, i));
 		record->tables = list_concat_unique_oid(record->tables, earlier->tables);
 
 		/* A table may have been created again since, under an OID that the record lacks. */

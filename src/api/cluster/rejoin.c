@@ -34,7 +34,9 @@
 #include "base/util/conninfo.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
+#include "replica/resync/missed_ddl.h"
 #include "tables/namesakes.h"
+#include "tables/table_dependents.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -174,6 +176,112 @@ missed_renames(PeerConnection *leader)
 	return renames;
 }
 
+/* A marked table that the cluster no longer has. */
+typedef struct MissedDrop
+{
+	Oid			relid;
+	bool		was_dropped;	/* otherwise it was unreplicated, or the history is too short to tell */
+	List	   *foreign_keys;	/* OIDs of those that marked tables have on it */
+} MissedDrop;
+
+/* If another table has the name of a dropped one, the initial sync makes it that table, with its local objects. */
+static List *
+obsolete_tables(PeerConnection *leader)
+{
+	List	   *tables = internal_query_texts("SELECT relation::oid, table_id, schema_name, table_name"
+											  " FROM quorum.replicated_table WHERE schema_name <> 'quorum'",
+											  0, NULL, NULL);
+	List	   *relids = NIL;
+
+	for (int i = 0; i < list_length(tables); i += 4)
+	{
+		Oid			relid = atooid(list_nth(tables, i));
+		const char *keys[] = {list_nth(tables, i + 1), list_nth(tables, i + 2), list_nth(tables, i + 3)};
+
+		if (get_rel_name(relid) != NULL && relation_is_single_table(relid) &&
+			peer_query(leader, "SELECT FROM quorum.replicated_table WHERE table_id = $1"
+					   " OR (schema_name = $2 AND table_name = $3)", 3, keys)->row_count == 0)
+			relids = lappend_oid(relids, relid);
+	}
+	return relids;
+}
+
+static List *
+missed_drops(PeerConnection *leader)
+{
+	List	   *relids = obsolete_tables(leader);
+	List	   *dropped = NIL;
+	List	   *drops = NIL;
+	PeerResult *address;
+	ListCell   *cell;
+
+	if (relids == NIL)
+		return NIL;
+
+	/* The role of "via" may not read the history, but that of the links may. */
+	address = peer_query(leader, "SELECT conninfo FROM quorum.nodes WHERE is_leader", 0, NULL);
+	if (address->row_count == 1 && address->rows[0][0] != NULL)
+	{
+		PeerConnection *peer = peer_connect(address->rows[0][0], NULL, "the leader", NULL);
+
+		dropped = missed_ddl_dropped_tables(peer);
+		peer_close(peer);
+	}
+	foreach(cell, relids)
+	{
+		MissedDrop *drop = palloc(sizeof(MissedDrop));
+
+		drop->relid = lfirst_oid(cell);
+		drop->was_dropped = list_member_oid(dropped, drop->relid);
+		drop->foreign_keys = internal_query_oids(
+			psprintf("SELECT oid FROM pg_constraint WHERE confrelid = %u"
+					 " AND conrelid IN (SELECT relation FROM quorum.replicated_table)", drop->relid));
+		drops = lappend(drops, drop);
+	}
+	return drops;
+}
+
+static void
+drop_table(void *argument)
+{
+	const MissedDrop *drop = argument;
+	ListCell   *cell;
+
+	foreach(cell, drop->foreign_keys)
+	{
+		const char *statement = internal_query_value(
+			"SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname)"
+			" FROM pg_constraint WHERE oid = $1", OID_PARAMETER(lfirst_oid(cell)));
+
+		if (statement != NULL)	/* it may have gone with another table */
+			internal_query_run(statement);
+	}
+	internal_query_run(psprintf("DROP TABLE %s", qualified_name_of(drop->relid)));
+}
+
+/* Without CASCADE, so that a table stays if a local view or foreign key needs it. */
+static void
+drop_tables(const List *drops)
+{
+	ListCell   *cell;
+
+	foreach(cell, drops)
+	{
+		MissedDrop *drop = lfirst(cell);
+		const char *name = qualified_name_of(drop->relid);
+		const ErrorData *error = drop->was_dropped ? table_try(drop_table, drop, true) : NULL;
+
+		if (drop->was_dropped && error == NULL)
+			ereport(NOTICE, (errmsg("dropped table %s, which the cluster has dropped", name)));
+		else
+			ereport(WARNING,
+					(errmsg("table %s is no longer replicated, and stays as a local table", name),
+					 error != NULL ? errdetail("The cluster has dropped the table, but here that fails: %s.",
+											   error->message) : 0,
+					 errhint("Drop the table when this server no longer needs it.")));
+	}
+}
+
 static void
 remove_predecessors(PeerConnection *leader, const char *node_name, const char *conninfo)
 {
@@ -202,6 +310,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	char	   *via;
 	PeerConnection *leader;
 	List	   *renames;
+	List	   *drops;
 	ListCell   *cell;
 
 	require_shared_state();
@@ -222,11 +331,13 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	writer_outlive_change();
 	leader = connect_to_leader(via);
 	renames = missed_renames(leader);
+	drops = missed_drops(leader);
 	remove_predecessors(leader, node_name, conninfo);
 	peer_close(leader);
 	leave_to_rejoin();
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));
+	drop_tables(drops);
 	SPI_commit();
 
 	/* The join tries out the cluster's table definitions, whatever the session's default is. */

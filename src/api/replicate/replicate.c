@@ -187,9 +187,12 @@ is_not_applying(const MemberState *member)
 {
 	KnownNode	node;
 
-	return known_nodes_find(member->node_id, &node) &&
-		(node.report.is_in_initial_sync || node.report.copy_state != COPY_NONE ||
-		 node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING);
+	/* A new member sends its first report only after its start, and does not vote before that. */
+	if (!known_nodes_find(member->node_id, &node))
+		return !member->is_voter;
+	return (!member->is_voter && report_says_joining(&node.report)) || node.report.is_in_initial_sync ||
+		node.report.copy_state != COPY_NONE ||
+		node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING;
 }
 
 /* A new member is admitted a moment before it learns of that.  Until then it cannot wait for the log. */

@@ -3,7 +3,7 @@
  *	  The file that records a departure from a cluster; see the header.
  *
  * It consists of 32-bit big-endian words: the version, the flags, the number of databases, their OIDs,
- * the OIDs of the tables, and a CRC32C of all that.
+ * their tags, the OIDs of the tables, and a CRC32C of all that.
  */
 #include "postgres.h"
 
@@ -62,8 +62,9 @@ decode(const StringInfoData *bytes, FormerMember *record)
 	record->has_whole_databases = (flags & FLAG_WHOLE_DATABASES) != 0;
 	for (int i = HEADER_WORDS; i < crc_place; i++)
 	{
-		List	  **list = (uint32) (i - HEADER_WORDS) < word_at(bytes, 2) ? &record->databases :
-			&record->tables;
+		uint64		place = i - HEADER_WORDS;
+		uint64		count = word_at(bytes, 2);
+		List	  **list = place < count ? &record->databases : place < 2 * count ? &record->tags : &record->tables;
 
 		*list = lappend_oid(*list, word_at(bytes, i));
 	}
@@ -81,6 +82,7 @@ former_member_get(void)
 	if (count == read_at)
 		return exists ? &record : NULL;
 	list_free(record.databases);
+	list_free(record.tags);
 	list_free(record.tables);
 	memset(&record, 0, sizeof(record));
 	exists = file_read(PATH, MAX_BYTES, &bytes);
@@ -114,7 +116,11 @@ write_file(const FormerMember *record)
 				 (record->is_rejoining ? FLAG_REJOINING : 0) |
 				 (record->has_whole_databases ? FLAG_WHOLE_DATABASES : 0));
 	pq_sendint32(&bytes, list_length(record->databases));
-	foreach(cell, list_concat_copy(record->databases, record->tables))
+	foreach(cell, record->databases)
+		pq_sendint32(&bytes, lfirst_oid(cell));
+	for (int i = 0; i < list_length(record->databases); i++)
+		pq_sendint32(&bytes, i < list_length(record->tags) ? list_nth_oid(record->tags, i) : 0);
+	foreach(cell, record->tables)
 		pq_sendint32(&bytes, lfirst_oid(cell));
 	pq_sendint32(&bytes, crc_of(bytes.data, bytes.len));
 
@@ -133,6 +139,21 @@ former_member_write(const FormerMember *record)
 	else if (access(PATH, F_OK) == 0)
 		(void) durable_unlink(PATH, ERROR);
 	pg_atomic_fetch_add_u64(change_count, 1);
+}
+
+void
+former_member_forget_tags(void)
+{
+	const FormerMember *earlier = former_member_get();
+	FormerMember record;
+
+	if (earlier == NULL)
+		return;
+	record = *earlier;
+	record.tags = NIL;
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
+	former_member_write(&record);
+	LWLockRelease(QuorumShmem->log_state_lock);
 }
 
 void

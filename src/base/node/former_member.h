@@ -33,6 +33,7 @@ typedef struct FormerMember
 	bool		is_rejoining;
 	bool		has_whole_databases;	/* otherwise only the tables below were replicated */
 	List	   *databases;		/* OIDs; NIL stands for all, if the file is damaged */
+	List	   *tags;			/* of those databases, as OIDs; 0 unless a join may take the database back */
 	List	   *tables;			/* OIDs in the home database */
 } FormerMember;
 
@@ -44,6 +45,9 @@ extern bool former_member_had_database(const FormerMember *record, Oid database)
 
 /* Replaces the record durably; NULL removes it.  The caller holds the lock. */
 extern void former_member_write(const FormerMember *record);
+
+/* For a join that may replace no rows: the databases stay local ones.  Takes the lock. */
+extern void former_member_forget_tags(void);
 
 /* Removes the record if the server has an identity again.  Takes the lock. */
 extern void former_member_forget_if_member(void);

@@ -20,11 +20,13 @@
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
+#include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "base/util/fixed_settings.h"
+#include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
 
 Snapshot	pinned_snapshot = NULL;
@@ -147,6 +149,31 @@ pinned_file_is_current(Oid relid)
 	return result;
 }
 
+static bool
+has_kept_file(const FormData_pg_class *pinned)
+{
+	return file_is_kept(&(RelationFile) {OidIsValid(pinned->reltablespace) ? pinned->reltablespace :
+						MyDatabaseTableSpace, MyDatabaseId, pinned->relfilenode});
+}
+
+bool
+pinned_file_is_readable(Oid relid)
+{
+	Relation	relation;
+	bool		result;
+
+	if (pinned_file_is_current(relid))
+		return true;
+	relation = RelationIdGetRelation(relid);
+	if (relation == NULL)
+		return false;
+
+	/* Under a historic snapshot, the server may open the current file of a table with user_catalog_table. */
+	result = !RelationIsUsedAsCatalogTable(relation) && has_kept_file(relation->rd_rel);
+	RelationClose(relation);
+	return result;
+}
+
 void
 pinned_catalog_check_files(void)
 {
@@ -164,7 +191,7 @@ pinned_catalog_check_files(void)
 
 		/* A mapped catalog is always read from its current file.  A removed index is an error. */
 		if (catalog->relkind == RELKIND_RELATION && OidIsValid(catalog->relfilenode) &&
-			!has_file(classes, current, catalog))
+			!has_file(classes, current, catalog) && !has_kept_file(catalog))
 			pinned_catalog_report_change(psprintf("Catalog \"%s\" was rewritten.", NameStr(catalog->relname)));
 	}
 	systable_endscan(scan);

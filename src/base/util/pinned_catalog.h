@@ -10,7 +10,7 @@
  * Two rules follow for such a transaction:
  *	1. It needs no lock between its statements, and gives all of them back.
  *	2. The pinned catalogs may name a file that TRUNCATE, a rewrite or DROP has removed, and such a
- *	   file can read as empty.  So a file counts only if pinned_file_is_current() says so, either
+ *	   file can read as empty.  So a file counts only if pinned_file_is_readable() says so, either
  *	   under a lock before it is read, or afterwards.
  *
  * Process: the backends of a donor, and that of the pg_dump which it runs; both ends of the periodic
@@ -52,8 +52,11 @@ extern bool snapshot_was_imported(void);
 /* The identifier, if the statement is SET TRANSACTION SNAPSHOT; otherwise NULL. */
 extern const char *snapshot_named_by(const Node *statement);
 
-/* Rule 2: does the relation still have the file that the pinned catalogs name? */
+/* Does the relation still have the file that the pinned catalogs name? */
 extern bool pinned_file_is_current(Oid relid);
+
+/* Rule 2: that, or the file is kept for this node's copies (kept_files.h). */
+extern bool pinned_file_is_readable(Oid relid);
 
 /* The same for the system catalogs themselves, which VACUUM FULL rewrites.  Raises 40001. */
 extern void pinned_catalog_check_files(void);

@@ -22,7 +22,6 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_tablespace.h"
-#include "catalog/storage.h"
 #include "common/relpath.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
@@ -36,6 +35,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/file_bytes.h"
+#include "base/util/kept_files.h"
 #include "base/util/worker_step.h"
 #include "replica/resync/dead_files.h"
 
@@ -190,17 +190,6 @@ is_used(const List *numbers, Oid number)
 		OidIsValid(RelationMapFilenumberToOid(number, false));
 }
 
-/* As DROP TABLE does it, so that buffers are discarded and standbys remove their files too. */
-static void
-remove_at_commit(const WrittenFile *file)
-{
-	RelationData relation = {.rd_backend = INVALID_PROC_NUMBER,
-							 .rd_locator = {file->tablespace, database, file->number}};
-
-	(void) GetTopTransactionId();
-	RelationDropStorage(&relation);
-}
-
 void
 dead_files_remove(void)
 {
@@ -219,7 +208,7 @@ dead_files_remove(void)
 
 		if (is_used(numbers, file->number))
 			continue;
-		remove_at_commit(file);
+		file_remove_at_commit(&(RelationFile) {file->tablespace, database, file->number});
 		count++;
 	}
 	worker_commit_transaction();

@@ -11,16 +11,20 @@
 #include "access/xact.h"
 
 #include "base/catalog/instance.h"
+#include "base/catalog/local_objects.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/config.h"
 #include "base/util/internal_query.h"
 #include "base/util/worker_step.h"
 #include "replica/resync/dead_files.h"
+#include "replica/resync/former_databases.h"
 #include "replica/resync/instance_copy.h"
 #include "schema/common/schema_tables.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_stage.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/schema_copy.h"
+#include "transaction/remote/catalog_difference.h"
 
 /* The first attempt, one without the rows that are here, and one without the definitions. */
 #define MOST_ATTEMPTS 3
@@ -120,17 +124,25 @@ sort_out_database(TaggedDatabase *here, const DatabaseRecord *there)
 	}
 }
 
-/* The copy runs pg_dump in the database.  The donor's accepts connections, or it would not be sent. */
+/* The scripts have the other properties of a database. */
 static void
-allow_connections(void *database)
+set_allow_connections(void *argument)
 {
-	internal_query_run(psprintf("UPDATE pg_database SET datallowconn = true"
-								" WHERE oid = %u AND NOT datallowconn", *(Oid *) database));
+	const DatabaseRecord *there = argument;
+	const char *allows = "true";
+
+	for (int i = 0; i < list_length(there->options); i += 2)
+		if (strcmp(list_nth(there->options, i), "allow_connections") == 0 &&
+			strcmp(list_nth(there->options, i + 1), "false") == 0)
+			allows = "false";
+	internal_query_run(psprintf("UPDATE pg_database SET datallowconn = %s WHERE oid = %u AND datallowconn <> %s",
+								allows, tagged_database_by_tag(there->tag)->oid, allows));
 	CommandCounterIncrement();
 }
 
-static void
-provide_database(const DatabaseRecord *there)
+/* Returns true if it has created the database. */
+static bool
+provide_database(DatabaseRecord *there)
 {
 	TaggedDatabase *here = tagged_database_by_tag(there->tag);
 
@@ -138,18 +150,26 @@ provide_database(const DatabaseRecord *there)
 	{
 		ereport(LOG, (errmsg("resync creates database \"%s\"", there->name)));
 		database_change_locally(there);
-		return;
+		return true;
 	}
 	if (strcmp(NameStr(here->name), there->name) != 0)
 		change(DATABASE_RENAME, there->tag, there->name);
-	schema_do_own_work(allow_connections, &here->oid);
+	schema_do_own_work(set_allow_connections, there);
+	return false;
 }
 
-static void
+/* Returns the donor's databases in the order in which they are to be copied. */
+static List *
 install_roles_and_databases(const SnapshotReceiver *receiver, const IncomingInstance *instance)
 {
+	List	   *tags = NIL;
+	List	   *order = NIL;
 	ListCell   *cell;
 
+	/* First, so that the owners of objects in those databases do not pass for this node's own roles. */
+	foreach(cell, instance->databases)
+		tags = lappend_oid(tags, ((const DatabaseRecord *) lfirst(cell))->tag);
+	former_databases_take_back(tags);
 	instance_mark_unfinished(receiver->demand == NULL || receiver->demand->may_drop_local_objects);
 	schema_copy_install_roles(receiver->schemas);
 	change(DATABASE_INSTANCE, 0, NULL);
@@ -159,9 +179,12 @@ install_roles_and_databases(const SnapshotReceiver *receiver, const IncomingInst
 
 		sort_out_database(here, find_record(instance->databases, here->tag));
 	}
+
+	/* The attempt fails if a database is dropped before its turn.  The newest are the likeliest to be. */
 	foreach(cell, instance->databases)
-		provide_database(lfirst(cell));
+		order = provide_database(lfirst(cell)) ? lcons(lfirst(cell), order) : lappend(order, lfirst(cell));
 	ForceSyncCommit();
+	return order;
 }
 
 /* ---- step 2 ---- */
@@ -180,18 +203,20 @@ find_database(uint32 tag)
 }
 
 static const DatabaseTask *
-try_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const DatabaseRecord *database)
+try_database(const SnapshotReceiver *receiver, const DatabaseRecord *database, bool is_trial)
 {
 	DatabaseTask *task = database_turn_new_task(TASK_COPY, find_database(database->tag), database->name);
 	LendOutcome outcome;
 
 	task->copy = (CopyOrder) {
-		.snapshot_handle = snapshot_handle,
+		.snapshot_handle = receiver->instance->snapshot_handle,
+		.is_trial = is_trial,
 		.is_demanded = receiver->demand != NULL,
 		.may_drop_local_objects = receiver->demand != NULL && receiver->demand->may_drop_local_objects
 	};
 	strlcpy(task->copy.donor_name, receiver->donor->node_name, sizeof(task->copy.donor_name));
 	strlcpy(task->copy.conninfo, receiver->donor->conninfo, sizeof(task->copy.conninfo));
+	strlcpy(task->copy.database, database->name, sizeof(task->copy.database));
 	outcome = lend_turn();
 	if (outcome == LEND_NO_SLOT)
 		ereport(ERROR,
@@ -208,11 +233,11 @@ try_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const Dat
 
 /* The worker remembers what not to keep, so it retries at once, while it is still running. */
 static uint64
-copy_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const DatabaseRecord *database)
+copy_database(const SnapshotReceiver *receiver, const DatabaseRecord *database, bool is_trial)
 {
 	for (int attempt = 1;; attempt++)
 	{
-		const DatabaseTask *task = try_database(receiver, snapshot_handle, database);
+		const DatabaseTask *task = try_database(receiver, database, is_trial);
 
 		if (task->error.sqlerrcode == 0)
 			return task->position;
@@ -222,32 +247,77 @@ copy_database(const SnapshotReceiver *receiver, uint32 snapshot_handle, const Da
 	}
 }
 
-/* After the first commit, a failure keeps this node out of service.  So find this one before. */
+/* ---- the checks before step 1 ---- */
+
+static const char extensions_query[] =
+	"SELECT string_agg(extname, E'\\n') FROM pg_extension WHERE extname <> 'pg_quorum' AND extnamespace NOT IN"
+	" (SELECT objoid FROM pg_seclabel WHERE provider = '" LOCAL_OBJECT_PROVIDER "'"
+	"  AND classoid = 'pg_namespace'::regclass)";
+
+/* The peer role can log in to the donor's database, and this server has its extensions. */
 static void
-check_logins(const SnapshotReceiver *receiver, const IncomingInstance *instance)
+check_donors_database(const Donor *home, const char *name)
 {
-	const char *target = psprintf("donor node \"%s\"", receiver->donor->node_name);
+	Donor	   *donor = memcpy(palloc(sizeof(Donor)), home, sizeof(Donor));
+	PeerConnection *peer;
+	const char *extensions;
+	const char *missing;
+
+	strlcpy(donor->database, name, sizeof(donor->database));
+	peer = snapshot_connect(donor);
+	extensions = peer_query(peer, extensions_query, 0, NULL)->rows[0][0];
+	peer_close(peer);
+	missing = extensions != NULL ? internal_query_value(missing_packages_query, TEXT_PARAMETER(extensions)) : NULL;
+	if (missing != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server does not have the package of extension %s", missing),
+				 errdetail("Database \"%s\" uses it.", name[0] != '\0' ? name : quorum_database),
+				 errhint("Install the package on this node.")));
+}
+
+void
+instance_copy_check(const SnapshotReceiver *receiver, const IncomingInstance *instance)
+{
+	List	   *existing = NIL;
 	ListCell   *cell;
 
+	/* The node is out of service already, and each moment gives the donor time to drop a database. */
+	if (is_pending)
+		return;
+	check_donors_database(receiver->donor, "");
 	foreach(cell, instance->databases)
-		peer_close(peer_connect_to(receiver->donor->conninfo, NULL,
-								   ((const DatabaseRecord *) lfirst(cell))->name, target, NULL));
+	{
+		DatabaseRecord *there = lfirst(cell);
+		const TaggedDatabase *here = tagged_database_by_tag(there->tag);
+
+		check_donors_database(receiver->donor, there->name);
+		if (here != NULL && !here->is_dropped && database_stage(here->oid) == STAGE_NONE)
+			existing = lappend(existing, there);
+	}
+	copy_transaction_commit();
+	dead_files_end_copy();
+	foreach(cell, existing)
+		(void) copy_database(receiver, lfirst(cell), true);
+	dead_files_begin_copy();
+	copy_transaction_begin();
 }
+
+/* ---- steps 1 and 2 ---- */
 
 void
 instance_copy_others(const SnapshotReceiver *receiver, IncomingInstance *instance)
 {
+	List	   *order = install_roles_and_databases(receiver, instance);
 	ListCell   *cell;
 
-	check_logins(receiver, instance);
-	install_roles_and_databases(receiver, instance);
 	may_drop_local_objects = instance_mark_allows_drops();
 	is_pending = true;			/* first, since a commit can raise an error after it has succeeded */
 	copy_transaction_commit();
 	dead_files_end_copy();
-	foreach(cell, instance->databases)
+	foreach(cell, order)
 	{
-		uint64		index = copy_database(receiver, instance->snapshot_handle, lfirst(cell));
+		uint64		index = copy_database(receiver, lfirst(cell), false);
 
 		instance->highest_index = Max(instance->highest_index, index);
 	}

@@ -34,6 +34,12 @@ typedef struct IncomingInstance
 /* Decodes the frame I, which was read last. */
 extern IncomingInstance *instance_copy_receive(SnapshotReceiver *receiver);
 
+/*
+ * Before step 1.  Changes nothing, and raises the errors of the later steps that can be foreseen.  Commits
+ * the current transaction, and returns in a new one.
+ */
+extern void instance_copy_check(const SnapshotReceiver *receiver, const IncomingInstance *instance);
+
 /* Steps 1 and 2.  Commits the current transaction, and returns in a new one. */
 extern void instance_copy_others(const SnapshotReceiver *receiver, IncomingInstance *instance);
 

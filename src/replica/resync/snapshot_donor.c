@@ -6,11 +6,9 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
-#include "commands/dbcommands.h"
 #include "miscadmin.h"
+#include "utils/timestamp.h"
 
-#include "base/catalog/instance.h"
 #include "base/node/snapshot_progress.h"
 #include "base/util/wait.h"
 #include "ipc/known_nodes.h"
@@ -70,29 +68,11 @@ donor_has_vanished(void)
 		ms_since(node.said_at) < attempt_ms + REPORT_FRESH_MS;
 }
 
-/* NULL in the home database.  A copy in steps connects between its transactions. */
-static const char *
-name_of_tagged_database(void)
-{
-	MemoryContext context = CurrentMemoryContext;
-	bool		needs_transaction = !IsTransactionState();
-	const char *name;
-
-	if (needs_transaction)
-		StartTransactionCommand();
-	MemoryContextSwitchTo(context);
-	name = own_database_tag() != 0 ? get_database_name(MyDatabaseId) : NULL;
-	if (needs_transaction)
-		CommitTransactionCommand();
-	MemoryContextSwitchTo(context);
-	return name;
-}
-
 PeerConnection *
-snapshot_connect(const char *conninfo, const char *node_name)
+snapshot_connect(const Donor *donor)
 {
-	PeerConnection *peer = peer_connect_to(conninfo, NULL, name_of_tagged_database(),
-										   psprintf("donor node \"%s\"", node_name), NULL);
+	PeerConnection *peer = peer_connect_to(donor->conninfo, NULL, donor->database[0] != '\0' ? donor->database : NULL,
+										   psprintf("donor node \"%s\"", donor->node_name), NULL);
 
 	peer_give_up_when(donor_has_vanished);
 	for (int i = 0; i < lengthof(donor_settings); i++)

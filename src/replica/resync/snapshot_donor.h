@@ -18,6 +18,7 @@ typedef struct Donor
 	uint32		node_id;
 	char		node_name[NAMEDATALEN];
 	char		conninfo[QUORUM_MAX_CONNINFO];
+	char		database[NAMEDATALEN];	/* its name on the donor; empty for the home database */
 } Donor;
 
 /* Prefers a follower.  Returns false if no other member can be a donor. */
@@ -27,6 +28,6 @@ extern bool snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand);
 extern void snapshot_donor_note_outcome(int sqlerrcode);
 
 /* A connection with the session settings that a copy needs. */
-extern PeerConnection *snapshot_connect(const char *conninfo, const char *node_name);
+extern PeerConnection *snapshot_connect(const Donor *donor);
 
 #endif							/* QUORUM_SNAPSHOT_DONOR_H */

@@ -9,8 +9,8 @@
  *
  * Invariants
  *	 1. Everything is read under the snapshot of one REPEATABLE READ transaction, and its index is that snapshot's (position.h).
- *	 2. So are the catalogs (base/util/pinned_catalog.h).  TRUNCATE, a rewrite and DROP are not MVCC-safe: a table that no longer has
- *		the snapshot's file is an error, and the client begins again.
+ *	 2. So are the catalogs (base/util/pinned_catalog.h).  TRUNCATE, a rewrite and DROP are not MVCC-safe, so the old files
+ *		are kept (base/util/kept_files.h).  One that has gone all the same is an error, and the client begins again.
  *	 3. A client that takes nothing for STALL_TIMEOUT_MS loses its connection: its snapshot would keep dead rows here for ever.
  *
  * Locks: ACCESS SHARE on one table at a time, never while we wait for the client.
@@ -232,7 +232,7 @@ send_check_own_files(void)
 	pinned_catalog_check_files();
 	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class"
 									   " WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r'", 0, NULL, NULL))
-		if (!pinned_file_is_current(atooid(lfirst(cell))))
+		if (!pinned_file_is_readable(atooid(lfirst(cell))))
 			send_report_rewritten(atooid(lfirst(cell)));
 }
 
@@ -264,15 +264,11 @@ list_tables(Sender *sender)
 	sql_result_free(&rows);
 }
 
-/* A table that is gone already would make the client begin again later, so say it now. */
 static void
 check_table(const Sender *sender, const SentTable *table)
 {
-	const ReplicatedTable *known;
+	const ReplicatedTable *known = replicated_table_by_id(table->table_id);
 
-	if (!pinned_file_is_current(table->relid))
-		send_report_rewritten(table->relid);
-	known = replicated_table_by_id(table->table_id);
 	if (known != NULL && known->quarantined_index != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -22,6 +22,7 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/instance.h"
+#include "base/node/log_format.h"
 #include "base/util/pinned_catalog.h"
 #include "ipc/exact_snapshot.h"
 #include "ipc/position.h"
@@ -150,10 +151,13 @@ is_to_be_copied(const TaggedDatabase *database, uint64 index)
 		return false;
 	if (is_gone || stage != STAGE_NONE)
 		pinned_catalog_report_change(psprintf("Database \"%s\" is being created, adopted or dropped.", name));
-	if (!allows_connections(database->oid))
+
+	/* The release that compares definitions periodically is also the first that can copy a closed database. */
+	if (!allows_connections(database->oid) && log_format_in_force() < LOG_FORMAT_SCHEMA_CHECK)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("database \"%s\" cannot be copied, because it does not accept connections", name),
+				 errdetail("A member of the cluster runs release 1.3 or older."),
 				 errhint("Set ALLOW_CONNECTIONS to true until the copy has ended.")));
 	return true;
 }

@@ -5,8 +5,8 @@
  * Process: a donor's backend, with pinned catalogs (base/util/pinned_catalog.h).
  *
  * The rows that the snapshot sees stay where they are, with the layout that the pinned catalogs
- * describe, until the table gets another file.  So the table is locked only while a few pages are
- * read, and each time the lock is taken again we check that the files are still the same.
+ * describe, until the file is deleted.  So the table is locked only while a few pages are read, and
+ * each time the lock is taken again we check that the files are still there.
  *
  * Invariants
  *	 1. Pages and TOAST values are read only under the locks, and after that check.
@@ -80,7 +80,7 @@ send_scan_unlock(FrameStream *stream)
 	stream->is_locked = false;
 }
 
-/* Invariant 1.  Returns false if a file has been replaced. */
+/* Invariant 1.  Returns false if a file has gone. */
 static bool
 lock_files(FrameStream *stream)
 {
@@ -92,7 +92,7 @@ lock_files(FrameStream *stream)
 	stream->is_locked = true;
 	stream->unlock_due = deadline_in_ms(LOCK_HOLD_MS);
 	foreach(cell, stream->relids)
-		if (!pinned_file_is_current(lfirst_oid(cell)))
+		if (!pinned_file_is_readable(lfirst_oid(cell)))
 			return false;
 
 	/* Vacuum may have cut off pages, which held no row of the snapshot. */

@@ -5,7 +5,7 @@
  * Process: a donor's backend.  This is the first statement of its transaction, and pins the
  * catalogs (base/util/pinned_catalog.h), so DDL need not be held off while they are dumped.
  *
- * Locks: none that outlast the call.
+ * Locks: that of base/util/kept_files.c, until the session ends.
  */
 #include "postgres.h"
 
@@ -14,8 +14,10 @@
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/log_format.h"
 #include "base/util/internal_query.h"
+#include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
 #include "replica/resync/snapshot_send_instance.h"
 #include "schema/dump/schema_dump.h"
@@ -28,6 +30,8 @@ Datum
 quorum_hold_schemas(PG_FUNCTION_ARGS)
 {
 	send_instance_prepare();
+	if (in_home_database())
+		kept_files_hold();
 	PG_RETURN_VOID();
 }
 
@@ -58,6 +62,7 @@ quorum_schema_scripts(PG_FUNCTION_ARGS)
 
 	InitMaterializedSRF(fcinfo, 0);
 	catalog_pin();
+	kept_files_note_snapshot();
 	foreach(cell, internal_query_texts("SELECT schema_name FROM quorum.replicated_schema ORDER BY 1", 0, NULL, NULL))
 	{
 		Datum		values[2] = {

@@ -4,9 +4,9 @@
  *
  * Runs in the backend and the transaction of quorum.send_tables().
  *
- * REFRESH replaces the view's file, so the rows of the snapshot may be gone.  If that were an error,
- * as for a table, a periodic refresh could keep a copy from ever ending.  So the current rows are sent
- * instead.  If those are newer than the snapshot, the log after the snapshot has the REFRESH or DROP,
+ * REFRESH replaces the view's file.  If the old one was not kept (base/util/kept_files.h), that is no
+ * error as it is for a table: the current rows are sent instead.
+ * If those are newer than the snapshot, the log after the snapshot has the REFRESH or DROP,
  * which replaces them on the receiver before that has caught up.  The rows go through a temporary
  * file, so that we can start over, and never wait for the receiver with a lock.
  *

@@ -71,8 +71,8 @@ typedef struct TableQueue
 
 /*
  * The tables that have failed in any attempt, the latest first.  They come first in later attempts,
- * right after the snapshot, so that a periodic TRUNCATE cannot starve the copy.  They are known by
- * name, because a table that is dropped and created again has another number.
+ * right after the snapshot, because a donor of release 1.3 or older keeps no truncated file.  They
+ * are known by name, because a table that is dropped and created again has another number.
  */
 static List *failed_names = NIL;	/* String *, in TopMemoryContext */
 
@@ -151,7 +151,7 @@ snapshot_work_for(dsm_handle handle)
 	snapshot_bound_lock_waits(true);
 
 	/* It takes no table before it has a connection.  If the donor has none to spare, the others do the work. */
-	receiver.peer = snapshot_connect(queue->donor.conninfo, queue->donor.node_name);
+	receiver.peer = snapshot_connect(&queue->donor);
 	job = take_job(queue);
 	PG_TRY();
 	{
@@ -335,7 +335,7 @@ try_to_connect(const Donor *donor)
 
 	PG_TRY();
 	{
-		peer = snapshot_connect(donor->conninfo, donor->node_name);
+		peer = snapshot_connect(donor);
 	}
 	PG_CATCH();
 	{

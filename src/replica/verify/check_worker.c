@@ -39,6 +39,7 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/kept_files.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -554,6 +555,7 @@ check_loop(MemoryContext loop_context)
 		(void) try_to(link_problems_look);
 		(void) try_to(index_problems_look);
 		(void) try_to(search_orphans);
+		(void) try_to(kept_files_remove);
 		(void) try_to(schedule_visits);
 		(void) try_to(schema_schedule_run);
 		stored_due_ms = stored_config_apply();

@@ -16,6 +16,7 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/attempt.h"
 #include "base/util/internal_query.h"
 #include "ipc/rows_to_keep.h"
 #include "schema/common/ddl_record.h"
@@ -129,18 +130,53 @@ has_other_column_order(const SchemaScript *theirs)
 	return relids != NIL;
 }
 
+static bool
+needs_rebuild(const SchemaRecord *record, const SchemaScript *theirs)
+{
+	char	   *own_script = schema_dump(record->schema_name, script_has_details(theirs->statements));
+	SchemaScript *ours = schema_script_parse(schema_dump_definitions(own_script));
+
+	return !schema_script_is_same(ours, theirs) || has_other_column_order(theirs) ||
+		toast_check_damaged(record->schema_name) != NIL || !schema_rebuild_may_keep();
+}
+
+void
+schema_copy_try(const List *schemas, const CopyLocks *locks)
+{
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		ListCell   *cell;
+
+		schema_apply_lock();
+		foreach(cell, schemas)
+		{
+			const SchemaRecord *record = lfirst(cell);
+
+			if (is_replicated_here(record->schema_name) &&
+				needs_rebuild(record, schema_script_parse(schema_dump_definitions(record->script))))
+				schema_rebuild_try(record, locks);
+		}
+	}
+	PG_CATCH();
+	{
+		ReThrowError(attempt_failed(&attempt));
+	}
+	PG_END_TRY();
+	attempt_take_back(&attempt);
+}
+
 /* Keeps the schema's tables if its definitions equal the donor's, and otherwise rebuilds it. */
 static void
 install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_objects)
 {
 	const char *definitions = schema_dump_definitions(record->script);
 	SchemaScript *theirs = schema_script_parse(definitions);
-	char	   *own_script = schema_dump(record->schema_name, script_has_details(theirs->statements));
-	SchemaScript *ours = schema_script_parse(schema_dump_definitions(own_script));
 	SchemaRecord others = *record;
 
-	if (!schema_script_is_same(ours, theirs) || has_other_column_order(theirs) ||
-		toast_check_damaged(record->schema_name) != NIL || !schema_rebuild_may_keep())
+	if (needs_rebuild(record, theirs))
 	{
 		schema_rebuild(record, locks, true, may_drop_local_objects);
 		return;

@@ -31,6 +31,12 @@ extern List *schema_copy_ask(PeerConnection *peer);
 extern void schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects);
 
 /*
+ * Changes nothing.  Raises the error that schema_copy_install() would raise for local objects that it may not
+ * drop.  That needs none of the donor's roles.
+ */
+extern void schema_copy_try(const List *schemas, const CopyLocks *locks);
+
+/*
  * Runs only the part of a complete database's script that concerns the roles and the properties of
  * the database.  It drops no role.
  */

@@ -77,6 +77,7 @@ typedef struct LocalObject
 typedef struct Rebuild
 {
 	const SchemaRecord *record;
+	bool		is_trial;		/* nothing is created */
 	SchemaScript *theirs;
 	SchemaScript *ours;			/* NULL: nothing is kept */
 	List	   *locals;			/* LocalObject * */
@@ -699,6 +700,8 @@ replace_definitions(Rebuild *rebuild)
 		schema_tables_forget(kept_tables, NIL);
 	}
 	drop_contents(rebuild);
+	if (rebuild->is_trial)
+		return;
 	foreach(cell, kept_tables)
 		schema_table_empty(lfirst_oid(cell));
 	if (rebuild->ours != NULL && copy_is_in_steps())
@@ -754,11 +757,10 @@ schema_rebuild_end_attempt(bool has_failed)
 	return keeps_nothing;
 }
 
-void
-schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
-			   bool may_drop_local_objects)
+static void
+rebuild_schema(Rebuild rebuild, const CopyLocks *locks, bool is_copy, bool may_drop_local_objects)
 {
-	Rebuild		rebuild = {.record = record};
+	const SchemaRecord *record = rebuild.record;
 
 	if (!copy_is_in_steps())
 		copy_locks_check_drop(locks, contents_query, record->schema_name);
@@ -778,4 +780,23 @@ schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
 		replace_definitions(&rebuild);
 	}
 	report_dropped(rebuild.locals, may_drop_local_objects);
+}
+
+void
+schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
+			   bool may_drop_local_objects)
+{
+	rebuild_schema((Rebuild) {.record = record}, locks, is_copy, may_drop_local_objects);
+}
+
+void
+schema_rebuild_try(const SchemaRecord *record, const CopyLocks *locks)
+{
+	rebuild_schema((Rebuild) {.record = record, .is_trial = true}, locks, true, false);
+}
+
+bool
+schema_rebuild_has_local_objects(void)
+{
+	return list_local_objects("") != NIL || list_local_rows() != NIL;
 }

@@ -21,6 +21,12 @@
 extern void schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
 						   bool may_drop_local_objects);
 
+/* For a copy of the donor's that may lose no local object: does only the dropping.  The caller rolls back. */
+extern void schema_rebuild_try(const SchemaRecord *record, const CopyLocks *locks);
+
+/* Could a rebuild of the whole database drop anything that only this node has? */
+extern bool schema_rebuild_has_local_objects(void);
+
 /* Ask before keeping any of this node's definitions.  False if the last attempt failed after it did so. */
 extern bool schema_rebuild_may_keep(void);
 

@@ -86,7 +86,7 @@ $cluster->wait_applied;
 @receivers = map { stall_receiver($_) } $leader, $follower;
 migrate('TRUNCATE bulk');
 $cluster->wait_applied;
-like(($_->())[1], qr/40001.*Table "public\.bulk" was truncated/s, 'TRUNCATE does not wait, and ends the copy')
+like(($_->())[1], qr/40001.*Table "public\.bulk" was truncated/s, 'a file that nobody holds is not taken for an empty one')
   foreach @receivers;
 
 # ---- changes between the snapshot and pg_dump ----
@@ -146,7 +146,35 @@ my ($sent, $errors) = run_command([ 'psql', '-XAtq', '-d', $leader->connstr('pos
 is($errors . $leader->sql('SELECT hue FROM hues'), 'scarlet', 'the label is renamed after the snapshot');
 like($sent, qr/crimson.*[0-9a-f]{12800}/s, 'the view is sent with the label of the snapshot, and its long value');
 
+# ---- the files that a donor keeps ----
+
+sub create_tables
+{
+	migrate(map { "CREATE TABLE $_ AS SELECT id, body FROM items; ALTER TABLE $_ ADD PRIMARY KEY (id)" } @_);
+	return;
+}
+
+sub file_of { return $leader->data_dir . '/' . $leader->sql("SELECT pg_relation_filepath('$_[0]')"); }
+
+create_tables('held');
+my $holder = $leader->session(timeout => 180);
+$holder->query("SELECT quorum.hold_schemas(); $begin; SELECT count(*) FROM quorum.schema_scripts()");
+my $old_file = file_of('held');
+migrate('TRUNCATE held', 'INSERT INTO held VALUES (1)');
+my $newer_file = file_of('held');
+migrate('DROP TABLE held');
+ok(-s $old_file, "a file of the donor's snapshot is kept");
+QuorumCluster::wait_until('a newer file to go', sub { !-s $newer_file });
+$leader->kill9(all => 1);
+eval { $holder->quit; 1 } or note('the session has ended with its server');
+$leader->start;
+ok(QuorumCluster::wait_until('the kept file to go', sub { !-s $old_file }, 120), 'and is removed after a crash');
+$leader = $cluster->wait_for_leader;
+($follower) = $cluster->followers;
+
 # ---- a join ----
+
+create_tables(qw(emptied dropped widened packed));
 
 # The lock stops the new node at CREATE TYPE: after the donor's snapshot, and before any row.
 $cluster->wait_applied;
@@ -175,14 +203,18 @@ migrate(
 	q{ALTER TYPE side RENAME VALUE 'left' TO 'port'}, q{ALTER TYPE side RENAME VALUE 'right' TO 'left'},
 	'ALTER TABLE items DROP obsolete, ADD added int DEFAULT 1', 'UPDATE items SET added = filled WHERE id < 5',
 	'ALTER TABLE items DROP filled', 'ALTER SEQUENCE items_id_seq RESTART 1000', 'ALTER TABLE items RENAME TO articles',
-	q{INSERT INTO articles (side) VALUES ('left')}, 'REFRESH MATERIALIZED VIEW total');
+	q{INSERT INTO articles (side) VALUES ('left')}, 'TRUNCATE emptied', 'INSERT INTO emptied VALUES (1)', 'DROP TABLE dropped',
+	'ALTER TABLE widened ALTER id TYPE bigint', 'REFRESH MATERIALIZED VIEW total');
 QuorumCluster::wait_until('the donor to apply the migrations', sub { $follower->query('TABLE total')->{rows} eq '21' }, 120);
+$follower->sql('SET default_transaction_read_only = off; VACUUM FULL packed, pg_trigger', timeout => 120);
 $brake->quit;
 $join->query('SELECT 1');
 unlike($join->{stderr}, qr/ERROR/, 'the node joins');
 $join->quit;
 is(scalar(() = slurp_file($new->logfile) =~ /copying the replicated tables from/g), 1, 'in one attempt');
-$cluster->assert_same_digest($_) foreach 'articles', 'total';
+$cluster->assert_same_digest($_) foreach qw(articles total emptied widened packed);
+QuorumCluster::wait_until('the donor to remove the files that it has kept',
+	sub { !(my @markers = glob($follower->data_dir . '/pg_quorum/pgsql_tmp_kept_files/*')) }, 120);
 is($new->sql('SELECT last_value >= 1000 FROM items_id_seq'), 't', 'the restarted sequence has arrived');
 QuorumCluster::wait_until('no node to be joining',
 	sub { $leader->sql('SELECT count(*) FROM quorum.nodes WHERE joining OR join_progress IS NOT NULL') eq '0' }, 120);

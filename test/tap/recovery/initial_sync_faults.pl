@@ -137,27 +137,13 @@ BEGIN; DROP TABLE staging; CREATE TABLE staging AS SELECT 3 AS id; COMMIT;
 REFRESH MATERIALIZED VIEW summary;
 SQL
 
-# Without a pause no attempt gets past the definitions, but the node says why.
 my $churn = start_load('churn', $replace);
 my ($node, $session) = begin_join('last');
-wait_for_stage($node, 'failed_attempts >= 2');
-like(PostgreSQL::Test::Utils::slurp_file($node->logfile), qr/Table "public\.(cache_.|staging)" was truncated/,
-	'constant TRUNCATE and DROP make the attempts fail');
-ok($churn->pumpable, 'and go on without an error themselves');
+wait_for_stage($node, 'false');
+ok($churn->pumpable, 'the copy ends beside constant TRUNCATE and DROP, which go on without an error');
 $churn->kill_kill(grace => 1);
-
-# Now once in each attempt, after a third of the tables.  Each failure moves a table to the front.
-my ($attempts, $last_start) = (0, '');
-while (1)
-{
-	wait_for_stage($node, "phase <> 'waiting to retry' AND tables_done > $count / 3 AND started_at::text <> '$last_start'");
-	(my $phase, $last_start) = split /\|/, $node->sql('SELECT phase, started_at FROM quorum.snapshot_progress');
-	last if $phase eq 'done';
-	++$attempts <= 5 or die 'the copy is starved';
-	$donor->sql($replace, timeout => 120);
-}
-cmp_ok($attempts, '>', 0, "the copy ends although the tables are replaced during each of its $attempts attempts");
-finish_join($node, $session, 'periodic TRUNCATE and DROP', $load);
+unlike(PostgreSQL::Test::Utils::slurp_file($node->logfile), qr/was truncated/, 'no attempt has failed for them');
+finish_join($node, $session, 'constant TRUNCATE and DROP', $load);
 
 $cluster->cleanup;
 done_testing();

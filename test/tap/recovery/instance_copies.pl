@@ -74,7 +74,7 @@ sub assert_equal
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$cluster->assert_same_databases("$name: the same databases and rows");
 	my $shared = q{SELECT rolname, rolsuper, rolcanlogin FROM pg_roles ORDER BY 1;
-		SELECT datname, encoding, pg_get_userbyid(datdba), datistemplate, datconnlimit, split_part(label, ' ', 2),
+		SELECT datname, encoding, pg_get_userbyid(datdba), datistemplate, datallowconn, datconnlimit, split_part(label, ' ', 2),
 			(SELECT setconfig FROM pg_db_role_setting WHERE setdatabase = d.oid)
 		FROM pg_database AS d JOIN pg_shseclabel ON objoid = d.oid
 		WHERE provider = 'pg_quorum_cluster' AND label NOT LIKE '% dropped' ORDER BY 1};
@@ -153,7 +153,8 @@ my $resync = start_resync(\$errors);
 wait_for_blocked_copy('early');
 is(join('', map { $_->sql(q{SELECT datname FROM pg_stat_activity WHERE query ~ '^sending the replicated' ORDER BY 1}) } $leader, $other),
 	"early\npostgres", 'the donor has two sessions');
-write_in('late', $_) foreach 'CREATE ROLE meanwhile', 'ALTER TABLE t OWNER TO meanwhile', q{UPDATE t SET v = 'new'}, 'DELETE FROM t WHERE id > 50';
+write_in('late', $_) foreach 'CREATE ROLE meanwhile', 'ALTER TABLE t OWNER TO meanwhile', q{UPDATE t SET v = 'new'}, 'DELETE FROM t WHERE id > 50',
+  'ALTER TABLE t ALTER id TYPE bigint', 'TRUNCATE events';
 write_in('postgres', 'ALTER ROLE meanwhile RENAME TO renamed');
 create_database('during');
 $cluster->wait_applied($leader, $other);
@@ -167,16 +168,29 @@ assert_equal('after quorum.resync()');
 like($leader->query(q{BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL ROLE newcomer; SET TRANSACTION SNAPSHOT 'pg_quorum-2-1'},
 	dbname => 'x')->{stderr}, qr/42501/, 'only a peer may import the snapshot of a copy');
 
-# ---- a donor that does not admit the peer role to one database ----
+# ---- a database that admits nobody, and hides its catalogs ----
 
-write_in('postgres', 'ALTER DATABASE late CONNECTION LIMIT 0');
+write_in('late', 'REVOKE SELECT ON pg_roles, pg_database, pg_class, pg_trigger, pg_depend, pg_seclabel, pg_extension FROM PUBLIC');
+write_in('postgres', 'ALTER DATABASE late CONNECTION LIMIT 0 ALLOW_CONNECTIONS false');
 $cluster->wait_applied;
 start_resync(\$errors)->finish;
-like($errors, qr/too many connections for database "late"/, 'quorum.resync() fails');
-write_in('postgres', 'ALTER DATABASE late CONNECTION LIMIT -1');
-$log_start = -s $replica->logfile;
-assert_equal('after a resync that could not begin');
-unlike(slurp_file($replica->logfile, $log_start), qr/copying the replicated tables/, 'for which the node needs no copy');
+is($errors, '', 'quorum.resync() copies a closed database');
+is($replica->sql(q{SELECT datallowconn, datconnlimit FROM pg_database WHERE datname = 'late'}), 'f|0', 'which stays closed');
+
+sub enter
+{
+	my ($database, $user, $name, $query) = @_;
+	my (undef, $error) = run_command([ 'psql', '-XAtq', '-d', $leader->connstr($database) . " user=$user application_name='$name'",
+		'-c', $query // 'SELECT FROM pg_roles' ]);
+	return $error;
+}
+is(enter('late', 'quorum_link', 'pg_quorum test'), '', "the peer role's own sessions get in");
+like(enter(@$_), qr/not currently accepting connections/, "but not @$_")
+  foreach [ 'late', 'newcomer', 'pg_quorum test' ], [ 'late', 'quorum_link', 'other' ], [ 'template0', 'quorum_link', 'pg_quorum test' ];
+like(enter('late', 'quorum_link', 'pg_quorum test', 'TABLE pg_authid'), qr/permission denied/, 'they read only what was public');
+write_in('postgres', 'ALTER DATABASE late CONNECTION LIMIT -1 ALLOW_CONNECTIONS true');
+like(enter('late', 'newcomer', 'pg_quorum test'), qr/permission denied for view pg_roles/, 'and other roles not even that');
+assert_equal('after that resync');
 
 # ---- an error in the copy of another database ----
 
@@ -190,11 +204,18 @@ $set_lock_timeout->('2min');
 write_in('late', 'INSERT INTO events VALUES (3)');    # the node applies this only after its next attempt
 assert_equal('after the cause of the error has gone');
 
-# ---- a requested resync that is interrupted goes on by itself, although the node has the log ----
+# ---- a local object that is in the way is found before the first change ----
 
 write_in('late', 'CREATE TABLE doomed (n int)');
 $cluster->wait_applied;
-in($replica, 'late', "$local CREATE VIEW in_the_way AS TABLE doomed");
+in($replica, 'late', "$local CREATE VIEW in_the_way AS TABLE doomed; SET session_replication_role = replica;"
+	. q{UPDATE pg_attribute SET attnotnull = true WHERE attrelid = 'doomed'::regclass AND attname = 'n'});
+start_resync(\$errors)->finish;
+like($errors, qr/database "late".*would drop local objects: .*in_the_way/, 'quorum.resync() is refused');
+is(in($replica, 'late', q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM in_the_way}), 0, 'and the node still serves');
+
+# ---- a requested resync that is interrupted goes on by itself, although the node has the log ----
+
 block_copy('late');
 $resync = start_resync(\$errors, 'drop_local_objects => true');
 wait_for_blocked_copy('late');
@@ -217,6 +238,24 @@ $log_start = -s $replica->logfile;
 write_in('x', q{INSERT INTO t (v) VALUES ('no bit string')});
 assert_equal('after an automatic resync');
 like(slurp_file($replica->logfile, $log_start), qr/stopped applying the log.*automatic resync is about to start/s, 'which followed a stop');
+
+# ---- a rejoin takes back the databases that the node had ----
+
+my $oids = q{SELECT oid FROM pg_database WHERE datname IN ('early', 'earlier', 'late', 'mine') ORDER BY 1};
+my $old_oids = $replica->sql($oids);
+$replica->stop;
+write_in('postgres', $_) foreach "SELECT quorum.remove_node('" . $replica->name . "')",
+  'ALTER DATABASE early RENAME TO earlier', 'DROP DATABASE during';
+write_in('earlier', 'DELETE FROM t WHERE id <= 3');
+$log_start = -s $replica->logfile;
+my $via = $cluster->wait_for_leader;
+$replica->start;
+$replica->sql(sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')}, $replica->name, $replica->peer_conninfo,
+	$via->peer_conninfo(user => 'quorum_operator')), timeout => 180);
+assert_equal('after a rejoin');
+is($replica->sql($oids), $old_oids, 'the databases are the old ones');
+is($replica->sql(q{SELECT datname FROM pg_database WHERE datname ~ '_local|during'}), 'born_local', 'none is left beside them');
+like(slurp_file($replica->logfile, $log_start), qr/table public.t: 97 rows kept, 0 copied, 3 deleted/, 'their rows are kept');
 
 # ---- a join by rows ----
 

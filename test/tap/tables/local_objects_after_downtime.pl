@@ -188,23 +188,31 @@ $first->sql('UPDATE quorum.table_ddl SET log_format = log_format - 100');
 
 # ---- by a rejoin
 migrate('CREATE TABLE item (id int PRIMARY KEY, v int, old int); INSERT INTO item VALUES (1, 1)',
-	'CREATE TABLE tag (id int PRIMARY KEY, v int DEFAULT 1); CREATE TABLE bin (id int PRIMARY KEY)');
-$first->replicate(qw(item tag bin));
+	'CREATE TABLE tag (id int PRIMARY KEY, v int DEFAULT 1); CREATE TABLE bin (id int PRIMARY KEY)',
+	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released));
+$first->replicate(qw(item tag bin obsolete viewed released));
+migrate('ALTER TABLE item ADD FOREIGN KEY (old) REFERENCES obsolete');
 $cluster->wait_applied;
 $away->sql('CREATE VIEW items AS SELECT v FROM item; CREATE INDEX by_v ON item (v); CREATE VIEW bins AS TABLE bin;
-	CREATE TABLE box ()');
+	CREATE TABLE box (); CREATE VIEW viewer AS TABLE viewed');
 $away->stop;
 $first->sql("SELECT quorum.remove_node('" . $away->name . "')", timeout => 60);
 migrate('ALTER TABLE item DROP old, ADD code int UNIQUE', 'UPDATE item SET v = 2', 'ALTER TABLE tag ALTER v SET DEFAULT 2',
 	'CREATE TABLE part (id int PRIMARY KEY, code int REFERENCES item (code))', q{SELECT quorum.replicate('part')},
 	'ALTER TABLE bin ADD FOREIGN KEY (id) REFERENCES part', 'INSERT INTO part VALUES (3); INSERT INTO bin VALUES (3)',
-	'ALTER TABLE tag RENAME TO box', 'ALTER TABLE bin RENAME TO tag');
+	'ALTER TABLE tag RENAME TO box', 'ALTER TABLE bin RENAME TO tag',
+	'DROP TABLE obsolete, viewed CASCADE', q{SELECT quorum.unreplicate('released')});
 $away->start;
 my $rejoin = sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')},
 	$away->name, $away->peer_conninfo, $first->peer_conninfo(user => 'quorum_operator'));
 $away->refuses('a rejoin is refused if a new name is taken', $rejoin, '55000', qr/box has the new name of .*tag/);
 unblock('ALTER TABLE box RENAME TO my_box');
-$away->sql($rejoin, timeout => 60);
+my $rejoined = $away->query($rejoin, timeout => 60);
+ok($rejoined->{ok}, 'the node rejoins') or diag($rejoined->{stderr});
+is_deeply([ sort $rejoined->{stderr} =~ /table public\.(\w+) is no longer replicated/g ], [qw(released viewed)],
+	'with a warning for each table that stays local');
+is($away->sql(q{SELECT to_regclass('obsolete'), to_regclass('viewer'), to_regclass('released')}), '|viewer|released',
+	'a dropped table goes, unless a local view needs it');
 migrate('ALTER TABLE item ADD later int');
 $cluster->wait_applied;
 same_table($_, "a rejoin gives $_ the migrations that it has missed") foreach qw(item tag part box);

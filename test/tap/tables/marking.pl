@@ -256,8 +256,10 @@ succeeds($n1, q{BEGIN; SELECT quorum.replicate('led'); ALTER TABLE led ADD n int
 $cluster->all_show('TABLE led', '1|5', 'on all nodes');
 
 # ---- a member that has not learned of its admission
-my $n4 = $cluster->add_instance('n4');
+my $n4 = $cluster->add_instance('n4', conf => "log_statement = all\n");
 $n1->sql(sprintf(q{SELECT quorum.request_membership('early', '%s', '%s', false)}, $n4->peer_conninfo, $n4->sql('SELECT quorum.instance_id()')));
+succeeds($n1, q{SELECT quorum.try_lock('first', '1s')}, 'the first use of locks works beside such a member');
+unlike(PostgreSQL::Test::Utils::slurp_file($n4->logfile), qr/FROM quorum.status WHERE node_name IS NOT NULL/, 'and does not wait for it');
 like(succeeds($n1, q{SELECT quorum.replicate('fine')}, 'a member that was just admitted does not fail a marking'),
 	qr/NOTICE: .*node "early" cannot be reached/, 'it will receive the table later');
 $n1->sql(q{SELECT quorum.remove_node('early')});
