@@ -5,8 +5,8 @@ import struct
 from pathlib import Path
 from typing import Optional
 
+from . import check, other_databases, roll_call, staging
 from . import cluster as clusters
-from . import other_databases, roll_call, staging
 from .db import Connection
 from .errors import Failure
 from .report import Report
@@ -52,6 +52,12 @@ def lineage(local: Connection) -> tuple[int, ...]:
     raise Failure("this node does not know which cluster its data is from")
 
 
+def _in_open_database(local: Connection, keeps_unlogged_rows: bool) -> list[str]:
+    if not check.has_extension(local):  # the node has stopped just after it created this database
+        return ["tables"] if local.value(other_databases.OWN_TABLES) else []
+    return [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows)]
+
+
 def _in_closed_database(local: Connection, oid: int) -> list[str]:
     if not local.value("SELECT to_regproc('quorum.local_data')"):  # since extension 1.4
         return ["whatever is local"]
@@ -64,13 +70,13 @@ def only_here(server: Server, local: Connection) -> list[str]:
     if clusters.capture_state(local) != "complete" and not clusters.is_witness(local):
         found.append(f"the parts of database {local.database} that are not replicated")
     keeps_unlogged_rows = local.value("SELECT writes FROM quorum.write_mode") != "leader"
-    in_home = [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows)]
+    in_home = _in_open_database(local, keeps_unlogged_rows)
     are_open = local.databases("datallowconn")
     for name, oid in local.databases(f"datname <> current_database() AND {clusters.HAS_CLUSTERS_LABEL}"
                                      " AND datconnlimit <> -2").items():
         if name in are_open:
             with server.connect(name, "SQL_ASCII") as other:
-                lines = [line for line, in other.run(IRREPLACEABLE, keeps_unlogged_rows)]
+                lines = _in_open_database(other, keeps_unlogged_rows)
         else:
             lines = _in_closed_database(local, oid)
 

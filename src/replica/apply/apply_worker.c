@@ -466,7 +466,7 @@ copy_tables(void)
 		clone_wait_end();
 	else if (clone_is_awaited(CLONE_FOR_COMPACTED_LOG))
 	{
-		show_error("the log that this node needs is no longer kept: it waits for \"quorumctl heal\"");
+		show_error("the log that this node needs is no longer kept; see resync_status in quorum.status");
 		schedule_retry();
 		return false;
 	}
