@@ -116,7 +116,7 @@ sub refusals
 
   SKIP:
 	{
-		skip('no mount namespaces', 1) unless $has_small_disks;
+		skip('no mount namespaces', 2) unless $has_small_disks;
 		my $ballast = SmallDisk::fill_directory("$n3->{home}/disk");
 		truncate($ballast, (-s $ballast) - 30 * 2**20) or die "$ballast: $!\n";
 		refuses(qr/no room to keep the old data/, 'the old data must be kept');
@@ -129,7 +129,8 @@ sub refusals
 	my @results = Lifecycle::at_once(map { [ $n3, Healing::command($n3) ] } 1 .. 2);
 	is(join(' ', map { $_->{exit_code} } @results), '0 0', 'two runs at once succeed');
 	is(scalar(grep { /^clone/ } map { @{ $_->{steps} } } @results), 1, 'and clone once');
-	return is_back('after the loss of durable state');
+	is_back('after the loss of durable state');
+	return $n1->sql('DROP DATABASE blank');
 }
 
 sub kills
