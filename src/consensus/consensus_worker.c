@@ -550,7 +550,7 @@ run(void)
 
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
-		if (worker.restoring && error->sqlerrcode == ERRCODE_DATA_CORRUPTED)
+		if (error->sqlerrcode == ERRCODE_DATA_CORRUPTED && (worker.restoring || !journal_exists(QUORUM_DIRECTORY)))
 			node_problem_set(PROBLEM_LOST_STATE, error->message);
 		shmem_set_last_error(psprintf(FAILURE_PREFIX "%s%s%s", error->message, error->detail ? ": " : "",
 									  error->detail ? error->detail : ""));
