@@ -241,9 +241,10 @@ def outlast_retention(nemesis, node):
     configure({name: f"'{value}'" for name, value in _SHORT_RETENTION.items()})
     Release(nemesis.episode, nemesis.rng.random()).run()
     needed_index = max(ask_others('SELECT chosen_index FROM quorum.status'))
-    nemesis.journal.counts['absences beyond the retention'] += bool(wait_for(is_log_removed, 30))
+    has_outlasted = bool(wait_for(is_log_removed, 30))
+    nemesis.journal.counts['absences beyond the retention'] += has_outlasted
     configure(dict.fromkeys(_SHORT_RETENTION, 'DEFAULT'))
-    if cluster.layout.setup == 'server':
+    if has_outlasted and cluster.layout.setup == 'server':
         with open(node.data / 'postgresql.auto.conf', 'a') as settings:
             settings.write('quorum.resync_by_clone = on\n')
         node.start(recording=False)
