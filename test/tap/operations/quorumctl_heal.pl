@@ -254,7 +254,7 @@ sub witness
 {
 	wait_for_cluster();
 	$n2->ctl_is([ $n2->join_through($n1), '--rebuild', '--witness' ], 0, qr/is a witness/, 'n2 becomes a witness');
-	$n1->sql(q{SELECT FROM pg_create_logical_replication_slot('feed', 'test_decoding')}, 'shop') if $has_slots;
+	$n1->sql(q{SELECT FROM pg_create_logical_replication_slot('feed', 'test_decoding')}) if $has_slots;
 	lose_state($n2);
 	like(Healing::until_done($n2), qr/^create an empty server.*n2 is a witness and a voter/ms, 'a witness is healed as one');
 
@@ -263,7 +263,7 @@ sub witness
 	is_back('in a cluster with a witness');
 	return unless $has_slots;
 	return ok(QuorumCluster::wait_until('the healed node to serve the slot', sub {
-		$n1->sql(q{SELECT count(*) FROM pg_logical_slot_get_changes('feed', NULL, NULL)}, 'shop');
+		$n1->sql(q{SELECT count(*) FROM pg_logical_slot_get_changes('feed', NULL, NULL)});
 		$n1->sql(q{SELECT can_serve FROM quorum.slots WHERE (slot_name, node_name) = ('feed', 'n3')}) eq 't' }),
 		'the healed node can serve a cluster slot');
 }
