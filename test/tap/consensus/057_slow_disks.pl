@@ -48,6 +48,9 @@ sub write_for_a_while
 	ok($result->{ok}, 'all disks stop for three seconds: who commits waits') or diag($result->{stderr});
 	is(elections(), $before, 'all disks stop for three seconds: no election');
 	is($cluster->wait_for_leader, $leader, 'all disks stop for three seconds: the leader stays');
+
+	# The leader has probed its journal meanwhile.  That sync is still a slow one, and this commit waits for it.
+	$leader->sql(q{INSERT INTO t (v) VALUES ('fast again')}, timeout => 60);
 }
 
 my ($follower, $other) = $cluster->followers;
