@@ -85,6 +85,7 @@ typedef struct BuilderShared
 	pg_atomic_uint32 was_tagged;	/* 1: the last builder ran in a tagged database */
 	pg_atomic_uint32 database;	/* of the table */
 	pg_atomic_uint32 table;		/* whose index it is building or dropping; or InvalidOid */
+	pg_atomic_uint32 vacuum_pid;	/* equals pid while the builder vacuums */
 } BuilderShared;
 
 static BuilderShared *shared = NULL;
@@ -99,6 +100,7 @@ initialize_shared(void)
 	pg_atomic_init_u32(&shared->was_tagged, 0);
 	pg_atomic_init_u32(&shared->database, InvalidOid);
 	pg_atomic_init_u32(&shared->table, InvalidOid);
+	pg_atomic_init_u32(&shared->vacuum_pid, 0);
 }
 
 const SharedArea index_builder_area = {
@@ -112,6 +114,12 @@ int
 index_builder_pid(void)
 {
 	return (int) pg_atomic_read_u32(&shared->pid);
+}
+
+bool
+index_builder_is_vacuuming(int pid)
+{
+	return pg_atomic_read_u32(&shared->vacuum_pid) == (uint32) pid;
 }
 
 /* The wait may end at any time, but the LOCK stays in shared memory.  At worst a build restarts needlessly. */
@@ -135,6 +143,13 @@ publish_table(Oid relid)
 {
 	pg_atomic_write_u32(&shared->database, MyDatabaseId);
 	pg_atomic_write_u32(&shared->table, relid);
+}
+
+static void
+publish_vacuum(Oid relid)
+{
+	publish_table(relid);
+	pg_atomic_write_u32(&shared->vacuum_pid, OidIsValid(relid) ? (uint32) MyProcPid : 0);
 }
 
 static void
@@ -562,6 +577,7 @@ become_builder(void)
 
 	if (!pg_atomic_compare_exchange_u32(&shared->pid, &nobody, (uint32) MyProcPid))
 		return false;
+	pg_atomic_write_u32(&shared->vacuum_pid, 0);
 	pg_atomic_write_u32(&shared->lacks_worker, 0);
 	pg_atomic_write_u32(&shared->was_tagged, DatumGetObjectId(MyBgworkerEntry->bgw_main_arg) != InvalidOid ? 1 : 0);
 	return true;
@@ -742,7 +758,7 @@ make_pass(MemoryContext context)
 	reindex_queue_refresh_collations();
 
 	/* VACUUM is the least urgent, and may never run out of work.  So the rest waits for another pass. */
-	if (analyze_queue_vacuum(publish_table))
+	if (analyze_queue_vacuum(publish_vacuum))
 		index_builder_start();
 	return drop_remains_concurrently(context) && all_dropped;
 }

@@ -40,6 +40,7 @@ extern const SharedArea index_builder_area;
 
 /* Not positive if the builder does not run. */
 extern int	index_builder_pid(void);
+extern bool index_builder_is_vacuuming(int pid);
 
 /*
  * For the timer of a process that locks tables for another node's DDL; safe in a signal handler.

@@ -23,7 +23,7 @@ CALM_SHARE = 0.2        # of the episodes lose all faults that could excuse an e
 # PostgreSQL does not detect that VACUUM waits for the pin of a cursor whose session queues behind it for a lock.
 _END_PIN_DEADLOCK = """
     SELECT pg_cancel_backend(pid) FROM pg_stat_activity
-    WHERE wait_event = 'BufferPin' AND query ^@ 'VACUUM'
+    WHERE wait_event = 'BufferPin' AND query ~* '^vacuum'
       AND pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity WHERE application_name = 'chaos')"""
 
 

@@ -203,6 +203,19 @@ index_builder_give_way(int pid)
 }
 
 /*
+ * A table refuses writes until its unique index is built.  A VACUUM can take hours, or wait without end
+ * for the page of an open cursor.  The next builder does the indexes first.
+ */
+static void
+hurry_index_builder(int pid)
+{
+	if (index_builder_is_vacuuming(pid))
+		(void) index_builder_give_way(pid);
+	else
+		free_maintenance(pid);
+}
+
+/*
  * A transaction that was proposed after the request waits for the dry run, and can no longer be
  * aborted with a known outcome.  So the dry run yields; its writer repeats the request.
  */
@@ -439,7 +452,7 @@ quorum_lock_watcher_main(Datum argument)
 		CHECK_FOR_INTERRUPTS();
 		builder_pid = index_builder_pid();
 		if (pg_atomic_exchange_u32(&QuorumShmem->index_is_missed, 0) != 0 && builder_pid > 0)
-			free_maintenance(builder_pid);
+			hurry_index_builder(builder_pid);
 		(void) worker_reload_config();
 		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
 		if (impatient_pid != 0)

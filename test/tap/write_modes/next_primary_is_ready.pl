@@ -96,16 +96,32 @@ if (QuorumCluster::is_long_run())
 	$second->sql('ALTER SYSTEM SET vacuum_freeze_min_age = 0; ALTER SYSTEM SET vacuum_freeze_table_age = 0');
 	$second->reload;
 	QuorumCluster::wait_until('the settings', sub { $second->sql('SHOW vacuum_freeze_table_age') eq '0' });
-	$holder = WaitingSession->new($second);
-	$holder->run('BEGIN; DECLARE pin CURSOR FOR TABLE pinned; FETCH pin');
-	QuorumCluster::wait_until('VACUUM to wait for the pin', sub {
-		$first->sql('VACUUM pinned');
-		$second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'vacuuming' AND wait_event = 'BufferPin'}) });
+	my $hold_up_vacuum = sub {
+		$holder = WaitingSession->new($second);
+		$holder->run('BEGIN; DECLARE pin CURSOR FOR TABLE pinned; FETCH pin');
+		QuorumCluster::wait_until('VACUUM to wait for the pin', sub {
+			$first->sql('VACUUM pinned');
+			$second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'vacuuming' AND wait_event = 'BufferPin'}) });
+	};
+	$hold_up_vacuum->();
 	$first->sql('CREATE STATISTICS of_pinned ON (a + 1) FROM pinned; INSERT INTO pinned VALUES (2); VACUUM later');
 	$cluster->wait_applied;
 	is($second->sql('SELECT count(*) FROM pinned'), 2, 'VACUUM gives way to DDL that needs its lock');
 	$holder->finish;
 	vacuumed_on($second, 'later part pinned skipped vacuumed', 'and is done afterwards');
+
+	$first->sql(q{CREATE TABLE large (id int PRIMARY KEY, n int, padding text);
+		INSERT INTO large SELECT i, i, repeat('x', 1000) FROM generate_series(1, 10000) AS i;
+		INSERT INTO pinned VALUES (3)}, timeout => 120);
+	$cluster->wait_applied;
+	$hold_up_vacuum->();
+	$first->sql('CREATE UNIQUE INDEX ON large (n)', timeout => 120);
+	$cluster->wait_applied;
+	switch_to($cluster, $second);
+	is($second->sqlstate('INSERT INTO large VALUES (0, 0)'), '40001', 'the new primary lacks a unique index');
+	ok(QuorumCluster::wait_until('the index', sub { $second->query('INSERT INTO large VALUES (0, 0)')->{ok} }, 60),
+		'VACUUM gives way to the index that a write needs');
+	$holder->finish;
 }
 
 # ---- unlogged tables
