@@ -49,7 +49,7 @@ def _differs(name: str, by_node: dict[str, server_settings.Setting], nodes: list
     found = [by_node[node] for node in nodes if node in by_node]
 
     # Another major version may lack a built-in setting, or have another default.
-    if all(each.is_default and not each.is_pending for each in found):
+    if not settings.is_per_node(name) and all(each.is_default and not each.is_pending for each in found):
         return False
     return (len({(_meaning(name, each), each.is_pending) for each in found}) > 1
             or len(found) < len(nodes) and not all(each.context for each in found))

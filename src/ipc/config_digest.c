@@ -8,6 +8,7 @@
 
 #include "lib/stringinfo.h"
 #include "storage/spin.h"
+#include "utils/formatting.h"
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
@@ -162,6 +163,16 @@ config_digest_differences(const ConfigDigest *other)
 
 /* ---- naming the differences ---- */
 
+/*
+ * In a rolling restart the followers get a new value first.  The leader reports that it has yet to
+ * restart, so theirs is no problem.  `pending` is the detail of that report.
+ */
+static bool
+is_pending(const char *pending, const char *name)
+{
+	return strstr(psprintf(", %s,", asc_tolower(pending, strlen(pending))), psprintf(", %s,", name)) != NULL;
+}
+
 /* Adds a whole entry, or else ends the list with dots. */
 static void
 add_name(StringInfo names, const char *name)
@@ -218,7 +229,8 @@ add_setting(StringInfo names, const char *name, const ConfigMeaning *own, const 
  * Another major version may lack a setting, or have that value as its default, so then only the first count.
  */
 static void
-add_other_settings(StringInfo names, const ConfigMeaning *own, const ConfigMeaning *leader, bool is_same_version)
+add_other_settings(StringInfo names, const ConfigMeaning *own, const ConfigMeaning *leader, const char *pending,
+				   bool is_same_version)
 {
 	for (int side = 0; side < 2; side++)
 	{
@@ -231,7 +243,7 @@ add_other_settings(StringInfo names, const ConfigMeaning *own, const ConfigMeani
 			ListedSetting b;
 			bool		differs;
 
-			if (!read_setting(at, &a) || !config_digest_is_other(a.name))
+			if (!read_setting(at, &a) || !config_digest_is_other(a.name) || is_pending(pending, a.name))
 				continue;
 
 			/* The texts count too, because only one node may have loaded the library that defines it. */
@@ -315,13 +327,14 @@ note_differences(ProblemKind kind, StringInfo names)
 
 /* Compares the items of one kind that both nodes know. */
 static void
-compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *leader, StringInfo names)
+compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *leader, const char *pending,
+			 StringInfo names)
 {
 	for (int i = 0; i < Min(own->count, leader->count); i++)
 	{
 		const char *name = digest_items[i].name;
 
-		if (digest_items[i].kind != kind || !item_differs(i, own, leader))
+		if (digest_items[i].kind != kind || !item_differs(i, own, leader) || is_pending(pending, name))
 			continue;
 		if (kind == PROBLEM_LIMIT_IS_LOWER)
 			add_name(names, psprintf("%s = %u (leader: %u)", name, own->values[i], leader->values[i]));
@@ -364,6 +377,7 @@ config_digest_compare(void)
 	KnownNode	node;
 	ConfigDigest own;
 	ConfigDigest leader = {0};
+	const char *pending = "";
 	uint32		leader_id;
 	bool		is_compared;
 	bool		is_same_version = true;
@@ -381,17 +395,18 @@ config_digest_compare(void)
 		if (!known_nodes_find(leader_id, &node) || !known_node_is_fresh(&node))
 			return;
 		leader = node.report.digest;
+		pending = node.report.problems.details[PROBLEM_RESTART_PENDING];
 		is_same_version = node.report.server_version / 10000 == PG_VERSION_NUM / 10000;
 		if (node.report.checks_itself &&
 			(own.count == 0 || leader.count == 0 || node.report.role != NODE_LEADER))
 			return;
 	}
 	initStringInfo(&names);
-	compare_kind(PROBLEM_SETTINGS_DIFFER, &own, &leader, &names);
-	compare_kind(PROBLEM_LIMIT_IS_LOWER, &own, &leader, &names);
-	compare_kind(PROBLEM_LOGIN_RULES_DIFFER, &own, &leader, &names);
+	compare_kind(PROBLEM_SETTINGS_DIFFER, &own, &leader, pending, &names);
+	compare_kind(PROBLEM_LIMIT_IS_LOWER, &own, &leader, pending, &names);
+	compare_kind(PROBLEM_LOGIN_RULES_DIFFER, &own, &leader, pending, &names);
 	if (have_meanings(&own, &leader))
-		add_other_settings(&names, &own.meaning, &leader.meaning, is_same_version);
+		add_other_settings(&names, &own.meaning, &leader.meaning, pending, is_same_version);
 	else if (leader.count > 0)
 	{
 		compare_others(leader.others, own.others, false, !is_same_version, &names);

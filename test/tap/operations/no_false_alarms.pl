@@ -118,4 +118,12 @@ reported($n2, 'stored_config_differs', q{bytea_output = 'escape' (stored: 'hex')
 $n2->sql($_) foreach 'ALTER SYSTEM RESET bytea_output', 'SELECT pg_reload_conf()';
 shows($n1, 'SELECT node_name, problem, detail FROM quorum.problems', '', 'removing the value ends the report');
 
+# ---- a rolling restart that has not reached the leader
+$_->append_conf('postgresql.conf', "max_locks_per_transaction = 32\ntrack_commit_timestamp = on") foreach $n1, $n2;
+$n1->reload;
+$n2->append_conf('postgresql.conf', "xmloption = document\ntrack_io_timing = on");    # the restart drops its options
+$n2->restart;
+shows($n1, 'SELECT node_name, problem FROM quorum.problems ORDER BY 1, 2', "n1|restart_pending\nn2|settings_differ",
+	'a follower that has restarted first has no lower limit or other setting');
+
 done_testing();
