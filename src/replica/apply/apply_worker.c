@@ -92,6 +92,7 @@
 #include "transaction/capture/xid_floor.h"
 
 #define READY_POLL_MS 1000
+#define IDLE_AFTER_MS 1000
 #define RETRY_FIRST_MS 10
 #define RETRY_LONGEST_MS 5000
 #define MOST_FAILURES 2			/* of one entry in a row, before the node stops applying */
@@ -517,10 +518,16 @@ stop_if_damaged(void)
 static bool
 go_on(void)
 {
+	static int64 had_work_us = 0;
 	bool		progressed;
 
 	/* Not only entries wait for locks, and whoever holds one may be waiting for this worker. */
-	lock_checks_start();
+	if (turn_applied_index() < turn_chosen_index())
+		had_work_us = monotonic_us();
+	if (ms_since(had_work_us) < IDLE_AFTER_MS)
+		lock_checks_start();
+	else
+		lock_checks_start_lazily();
 	database_turn_reclaim();
 	if (stop_if_damaged())
 		return false;

@@ -22,6 +22,7 @@
 #include "tables/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
+#define LAZY_FIRST_CHECK_MS 50
 #define LOOK_EVERY_CHECKS 100	/* so that quorum.nodes shows the blocker in the grace period */
 #define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
 #define WAKE_AFTER_CHECKS 1		/* wakes a blocker that waits for this entry (give_way.h) */
@@ -148,15 +149,30 @@ lock_checks_init(void)
 	register_timer(check_for_blocked_wait);
 }
 
-void
-lock_checks_start(void)
+static void
+start_timer(int first_ms)
 {
 	if (is_running)
 		return;
-	enable_timeout_every(timer,
-						 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOCK_CHECK_INTERVAL_MS),
+	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), first_ms),
 						 LOCK_CHECK_INTERVAL_MS);
 	is_running = true;
+}
+
+void
+lock_checks_start(void)
+{
+	start_timer(LOCK_CHECK_INTERVAL_MS);
+}
+
+/*
+ * PostgreSQL does not cancel the signal of a timeout that was disabled, and the signal sets the latch.
+ * So a process that starts the timer whenever it wakes is woken again at the time of the first check.
+ */
+void
+lock_checks_start_lazily(void)
+{
+	start_timer(LAZY_FIRST_CHECK_MS);
 }
 
 void
