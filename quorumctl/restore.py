@@ -19,7 +19,7 @@ import time
 from typing import Optional
 
 from . import access, account, address, check, db, files, heal, identifier, init, loopback, other_databases
-from . import restored_config, settings, staging, standby
+from . import restored_config, settings, staging, standby, timer
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
@@ -350,13 +350,13 @@ class Restore:
 
     def _describe(self) -> None:
         """A dry run cannot look into a server that has not recovered."""
-        for action in [*([] if self.is_member else [
-                "configure the server for this machine, with archiving off, and let it recover",
-                f'give the peer role the password in "{self.arguments.password_file}"',
-                f"create a cluster with node {self.arguments.name}"]),
-                "disable the subscriptions" + (", and detach them from their publishers" * self.arguments.staging),
-                "restart the server with a system identifier of its own"]:
-            self.report.step(action)
+        arguments, step = self.arguments, self.report.step
+        if not self.is_member:
+            step("configure the server for this machine, with archiving off, and let it recover")
+            step(f'give the peer role the password in "{arguments.password_file}"')
+            step(f"create a cluster with node {arguments.name}")
+        step("detach the subscriptions from their publishers" if arguments.staging else "disable the subscriptions")
+        step("restart the server with a system identifier of its own")
 
     def _take_steps(self) -> None:
         server, report = self.server, self.report
@@ -378,6 +378,7 @@ class Restore:
         self._start()
         self._wait_until_ready()
         other_databases.open_server(server)
+        timer.enable(server, False, report)  # the backup has the setting, but not the old machine's timer
         if self.arguments.staging:
             self._warn_of_foreign_servers()
         self._note(is_finished=True, cluster_id=server.cluster_id)
