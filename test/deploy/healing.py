@@ -199,7 +199,7 @@ def interrupt_each_step(host, when, interrupt):
             interrupt()
     steps = host.shell("cat /root/steps")
     check("those were all stages", [word for word in ("remove the old node", "stop the server", "pg_basebackup",
-                                                      "start the server", "join the cluster", "discard the old data")
+                                                      "join the cluster", "discard the old data", "a voter")
                                     if word not in steps], [])
     host.shell(f"rm -r {DROP_INS}.*.d; systemctl daemon-reload")
     clear_tables()

@@ -130,7 +130,7 @@ class Host:
 
         self.pid = int(wait_until(f"systemd on {self.name}", systemd))
         wait_until(f"{self.name} to boot", lambda: self.run(
-            "systemctl", "is-system-running", check=False).stdout.strip() in ("running", "degraded"))
+            "systemctl", "is-active", "multi-user.target", check=False).returncode == 0)
 
     def crash(self):
         os.kill(self.pid, signal.SIGKILL)
