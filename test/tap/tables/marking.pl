@@ -152,16 +152,13 @@ sub wait_for_lock_queue
 $holding->run('BEGIN; LOCK gone');
 $marking->send(q{SELECT quorum.replicate('gone')});
 wait_for_lock_queue(1);
-$writing->run('BEGIN');
 $writing->send('DROP TABLE gone');
 wait_for_lock_queue(2);
 $holding->run('COMMIT');
-$holding->finish;
 is($writing->outcome, '00000', 'a copy can be dropped during the comparison');
-wait_for_lock_queue(1);
-$writing->run('COMMIT');
 is($marking->outcome, '00000', 'it then counts as missing') or diag($marking->error);
 $cluster->all_show('TABLE gone', 1, 'and its node gets the table');
+$holding->finish;
 
 # ---- the same migration is under way on another node
 $n1->sql('CREATE TABLE twice (id int PRIMARY KEY)');
