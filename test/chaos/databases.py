@@ -54,7 +54,7 @@ class Administrator(Client):
         """Each step does that."""
 
     def step(self):
-        # The manual asks to pause such a job, because it makes a logical copy start again.
+        # Works around the known fault copy-starts-again, as the manual advises.
         if self.episode.faults_ended.is_set() and self.episode.outages.unfinished_copies():
             return None
         rng, expected = self.rng, self.ledger.expected
