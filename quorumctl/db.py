@@ -72,8 +72,19 @@ def _application_name(conninfo: Mapping[str, str]) -> str:
     return name if name.startswith("quorumctl") else f"quorumctl {name}".rstrip()
 
 
+def _check_loads_no_library(conninfo: Mapping[str, str], label: str) -> None:
+    """After Account.assume(), this process can become root again, and uses strings that the account can change.
+
+    With a colon, sslkey names an OpenSSL engine, which may be any library.  A service file can set sslkey.
+    """
+    if os.getuid() != os.geteuid() and (":" in conninfo.get("sslkey", "") or "service" in conninfo):
+        raise Refused(f"the connection string of {label} names a service or an OpenSSL engine, which root does not use",
+                      "Run quorumctl as the server's account.")
+
+
 class Connection:
     def __init__(self, conninfo: Mapping[str, str], label: str, encoding: str = "UTF8") -> None:
+        _check_loads_no_library(conninfo, label)
         self.conninfo = dict(conninfo)
         self.label = label
         options = [conninfo.get("options", os.environ.get("PGOPTIONS", ""))]

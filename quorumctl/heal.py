@@ -77,7 +77,7 @@ class Plan:
     archive_mode: str
     last_resync: Optional[float]  # the time of the last automatic resync, which may be this one
     removed_id: Optional[str] = None  # the member that heal has removed last
-    failures: int = 0  # of runs that had begun a clone
+    failures: int = 0  # of runs that had begun a clone, or had ended the container for one
     failed_at: float = 0
 
     @staticmethod
@@ -91,6 +91,10 @@ class Plan:
 
     def write(self, server: Server) -> None:
         files.write(server.data / PLAN, json.dumps(asdict(self)))
+
+    def count_failure(self, server: Server) -> None:
+        self.failures, self.failed_at = self.failures + 1, time.time()
+        self.write(server)
 
 
 def _connect(server: Server) -> Connection:
@@ -162,7 +166,9 @@ class Rebuild(Join):
         super()._remove_old_node()
 
     def _stop_old_server(self) -> None:
-        if self.plan.is_process_1:
+        if self.server.is_process_1():
+            self.plan.count_failure(self.server)  # unless "run" clones, the next health check is here again
+            account.give_up_root()  # from root, this signal would make systemd reboot the machine
             os.kill(1, signal.SIGINT)
             raise ContainerRestarts
         super()._stop_old_server()
@@ -326,8 +332,7 @@ class Heal:
             rebuild.run()
         except (Failure, OSError):
             if rebuild.has_begun_clone:
-                plan.failures, plan.failed_at = plan.failures + 1, time.time()
-                plan.write(self.server)
+                plan.count_failure(self.server)
             raise
 
     def _finish(self, plan: Plan) -> None:

@@ -325,6 +325,10 @@ class DebianServer(Server):
             raise Refused(str(failure), "pg_createcluster creates a cluster.") from None
         self._config_directory = Path(info["configdir"])
         owner = Account(int(info.get("owneruid") or self._config_directory.stat().st_uid))
+
+        # The rule of pg_ctlcluster.  Whoever may change data_directory must not choose the account that root assumes.
+        if os.getuid() == 0 and int(info.get("configuid") or 0) not in (0, owner.uid):
+            raise Refused("postgresql.conf belongs neither to root nor to the owner of the data directory")
         super().__init__(Path(info["pgdata"]).resolve(), owner, arguments)
         self.config_file = self._config_directory / "postgresql.conf"
         self._bindir = Path(f"/usr/lib/postgresql/{match[1]}/bin")
