@@ -24,6 +24,9 @@ WITNESS_NOTE = f"{peer_rules.HEADING}: as a witness, this server has not taken o
 
 HOW_TO_ADD = "Correct pg_hba.conf here, or store the rule with quorum.set_login_rule()."
 
+# Without the leader's revocation lists, a rule would admit certificates that the leader rejects.
+CLIENT_CERTIFICATES = ("ssl_ca_file", "ssl_crl_file", "ssl_crl_dir")
+
 NAMES = rf"{FIELD}(?:(?<=,)\s+{FIELD})*"
 PARTS = re.compile(rf"\s*(\w+)\s+({NAMES})\s+({NAMES})\s+(.*)")
 KEYWORD = re.compile(r"all|sameuser|samerole|samegroup|replication|[+/].*")
@@ -74,7 +77,8 @@ class TakeOver:
         uses_maps = any(_option(rule, "map") for rule in self.rules or [])
         self.maps = client_rules.read(leader, "ident_file") or [] if uses_maps else []
         self.has_tls = preflight.is_on(server.setting("ssl"))
-        self.has_authority = bool(server.setting("ssl_ca_file"))
+        self.lacks_for_certificates = [name for name in CLIENT_CERTIFICATES if not server.setting(name)
+                                       and (name == "ssl_ca_file" or leader.setting(name))]
         self.lacks_patterns = int(server.setting("server_version_num")) // 10000 < 16 <= leader.major_version
         self.hba_file, self.ident_file = Path(server.setting("hba_file")), Path(server.setting("ident_file"))
 
@@ -101,8 +105,9 @@ class TakeOver:
             raise CannotCopy("has an error")
         if parsed["type"] == "hostssl" and not self.has_tls:
             raise CannotCopy("needs TLS, and this server has ssl = off")
-        if _option(rule, "clientcert") and not self.has_authority:
-            raise CannotCopy("checks client certificates, and this server has no ssl_ca_file")
+        if _option(rule, "clientcert") and self.lacks_for_certificates:
+            raise CannotCopy("checks client certificates, and this server has no "
+                             + " and no ".join(self.lacks_for_certificates))
         if parsed["address"] == "samenet" and parsed["auth_method"] in ("trust", "ident"):
             raise CannotCopy("trusts all networks of its machine, which may be others here")
         if self.lacks_patterns and any(name.startswith("/") for name in parsed["database"] + parsed["user_name"]):

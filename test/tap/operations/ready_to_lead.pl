@@ -63,6 +63,7 @@ create_certificate($_->[0], $_->[1], '-CA', "$tls/ca.crt", '-CAkey', "$tls/ca.ke
 
 Lifecycle::prepare($n1);
 $n1->sql("ALTER SYSTEM SET ssl_ca_file = '$tls/ca.crt'");
+$n1->sql("ALTER SYSTEM SET ssl_crl_dir = '$tls'");
 append_to_file("$n1->{data}/banned", "eve\nmallory\n");
 append_to_file("$n1->{data}/pg_ident.conf", "staff ann clerk\nunused bob postgres\n");
 append_to_file("$n1->{data}/pg_hba.conf", <<"RULES");
@@ -95,7 +96,8 @@ while_missing("$tls/server.key",
 	sub { $n2->ctl_is($join, 3, qr/\A[^\n]*would not accept.*\Q$tls\E\/server\.key/s, 'so is a missing key') });
 $n2->ctl_is([ @$join, '--set', "ssl_cert_file=$tls/stranger.crt", '--set', "ssl_key_file=$tls/stranger.key" ],
 	3, qr/\A[^\n]*would not accept.*does not match host name/s, 'and a certificate for another host');
-$n2->ctl_is($join, 0, qr/only up to line 7 .*no ssl_ca_file.*would lock out clients/s, 'join names the rule that it cannot take over');
+$n2->ctl_is($join, 0, qr/only up to line 7 .*no ssl_ca_file and no ssl_crl_dir.*would lock out clients/s,
+	'join names the rule that it cannot take over');
 is($n2->sql('SHOW ssl_cert_file'), "$tls/server.crt", "the server uses the certificate under the donor's path");
 
 # ---- login rules
@@ -130,7 +132,8 @@ is($n1->sql('SELECT leader_name FROM quorum.status'), 'n1', 'and leads');
 
 # ---- rebuilds
 
-$n3->ctl_is(join_command($n3, '--rebuild', '--set', "ssl_ca_file=$tls/ca.crt"), 0, qr/n3 is a voter/, 'the witness becomes a data node');
+$n3->ctl_is(join_command($n3, '--rebuild', '--set', "ssl_ca_file=$tls/ca.crt", '--set', "ssl_crl_dir=$tls"),
+	0, qr/n3 is a voter/, 'the witness becomes a data node');
 is(remote_rules($n3), remote_rules($n1), 'and gets all rules');
 $n1->ctl_is(switchover('--dry-run'), 0, qr/would switch over from n1 to n3/, 'a switchover prefers it');
 
