@@ -5,11 +5,10 @@ nothing ran heal.  So the timer is enabled before the setting is turned on.
 """
 
 import os
-import re
 from pathlib import Path
 from typing import Optional
 
-from . import access, account, files, independent
+from . import access, account, files, independent, preflight
 from .db import Connection
 from .errors import Failure
 from .report import Report
@@ -53,16 +52,12 @@ def _start(unit: str, report: Report) -> bool:
         return False
 
 
-def _is_on(value: str) -> bool:
-    return bool(re.fullmatch("on|t.*|y.*|1", value, re.IGNORECASE))
-
-
 def enable(server: Server, by_default: bool, report: Report) -> None:
     """A value that the server's configuration has already is the operator's choice, and stays."""
     if not (unit := _unit(server)):
         return
     value = server.setting(SETTING)
-    if (_is_on(value) if value else by_default) and _start(unit, report):
+    if (preflight.is_on(value) if value else by_default) and _start(unit, report):
         if not value and report.step(f"turn on {SETTING}"):
             files.change_settings(server.auto_conf, {SETTING: "on"})
             with server.connect("postgres") as local:
