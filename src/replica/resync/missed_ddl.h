@@ -11,10 +11,7 @@
 
 #include "transaction/remote/peer_query.h"
 
-/*
- * The OIDs of this node's marked tables that a DROP TABLE in the peer's history has dropped, or has
- * only taken a foreign key from.  The connection needs the peer role.
- */
+/* The OIDs of this node's marked tables that a DROP TABLE in the peer's history names.  Needs the peer role. */
 extern List *missed_ddl_dropped_tables(PeerConnection *peer);
 
 #endif							/* QUORUM_MISSED_DDL_H */
