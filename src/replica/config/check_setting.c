@@ -175,16 +175,22 @@ check_directory(const char *name, const char *path)
 				 errhint("Correct the name, or create the directory on every node.")));
 }
 
-/* The server creates the last component itself. */
+/* The server creates the last component of log_directory itself, but no directory that log_filename names. */
 static void
 check_log_directory(List *settings)
 {
-	char	   *path = pstrdup(next_start_value(settings, "log_directory"));
+	const char *directory = next_start_value(settings, "log_directory");
+	char	   *path = pstrdup(directory);
+	char	   *subdirectory = pstrdup(next_start_value(settings, "log_filename"));
 
+	if (!next_start_number(settings, "logging_collector"))
+		return;
 	if (access(path, F_OK) != 0)
 		get_parent_directory(path);
-	if (next_start_number(settings, "logging_collector"))
-		check_directory("log_directory", path[0] != '\0' ? path : ".");
+	check_directory("log_directory", path[0] != '\0' ? path : ".");
+	get_parent_directory(subdirectory);
+	if (subdirectory[0] != '\0' && strchr(subdirectory, '%') == NULL)
+		check_directory("log_filename", psprintf("%s/%s", directory, subdirectory));
 }
 
 static bool
@@ -248,7 +254,8 @@ check_value(const ConfigItem *change)
 				 errhint("Correct the name, or put the file on every node.")));
 	if (pg_strcasecmp(name, "hba_file") == 0)
 		login_rules_check_file(value);
-	if (pg_strcasecmp(name, "log_directory") == 0 || pg_strcasecmp(name, "logging_collector") == 0)
+	if (pg_strcasecmp(name, "log_directory") == 0 || pg_strcasecmp(name, "log_filename") == 0 ||
+		pg_strcasecmp(name, "logging_collector") == 0)
 		check_log_directory(settings);
 	if (pg_strcasecmp(name, "unix_socket_directories") == 0)
 		foreach(cell, split_list(name, value))

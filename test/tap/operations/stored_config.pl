@@ -212,6 +212,10 @@ shows($n3, 'SHOW work_mem', '8MB', 'without the override the default applies');
 command_ok([ @local, 'work_mem', '--reset' ], 'the default is removed');
 is(work_mem(), '4MB 4MB 4MB', 'from all nodes');
 $n2->refuses('the directory of the log', setting('log_directory', 'log'), '22023', qr/each machine/);
+command_ok([ @local, 'log_filename', '/missing/server.log' ], 'without the collector, any log_filename is accepted');
+$n2->refuses('a collector that could not open its file', setting('logging_collector', 'on'), '22023',
+	qr/cannot write to directory .* of log_filename/);
+command_ok([ @local, 'log_filename', '--reset' ], 'the name is removed');
 
 foreach my $entry ($n1, $n2)
 {
