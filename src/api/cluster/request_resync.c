@@ -26,6 +26,8 @@ PG_FUNCTION_INFO_V1(quorum_resync);
 
 #define POLL_INTERVAL_MS 100
 #define DONOR_WAIT_MS 5000
+#define RETRY_FOR_MS 30000
+#define RETRY_INTERVAL_MS 500
 
 static uint32
 find_donor(const NodeStatus *status, uint32 own_id, const char *name)
@@ -57,6 +59,29 @@ wait_for_donor(uint32 donor_id)
 		wait_for_change(POLL_INTERVAL_MS, "the resync has not started");
 }
 
+/* A donor refuses at once while it finishes the creation of a database, for example.  That soon passes. */
+static void
+run_resync(const ResyncRequest *request, ResyncResult *result)
+{
+	Deadline	deadline = deadline_in_ms(RETRY_FOR_MS);
+
+	for (;;)
+	{
+		if (!resync_request_submit(request))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("a resync of this node has already been requested"),
+					 errhint("See quorum.snapshot_progress.")));
+		shmem_wake_apply();
+		while (!resync_request_poll(result))
+			wait_for_change(POLL_INTERVAL_MS, "the resync continues in the background");
+		if (result->sqlerrcode != ERRCODE_T_R_SERIALIZATION_FAILURE || instance_copy_is_unfinished() ||
+			deadline_has_passed(deadline))
+			return;
+		wait_for_change(RETRY_INTERVAL_MS, "the resync has not started");
+	}
+}
+
 Datum
 quorum_resync(PG_FUNCTION_ARGS)
 {
@@ -79,14 +104,7 @@ quorum_resync(PG_FUNCTION_ARGS)
 				 errdetail("A node serves no replicated tables during a resync."),
 				 errhint("Call quorum.transfer_leadership() first.")));
 	wait_for_donor(request.donor_id);
-	if (!resync_request_submit(&request))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("a resync of this node has already been requested"),
-				 errhint("See quorum.snapshot_progress.")));
-	shmem_wake_apply();
-	while (!resync_request_poll(&result))
-		wait_for_change(POLL_INTERVAL_MS, "the resync continues in the background");
+	run_resync(&request, &result);
 	InvalidateCatalogSnapshot();
 	result.message[pg_encoding_verifymbstr(GetDatabaseEncoding(), result.message, (int) strlen(result.message))] = '\0';
 	if (result.sqlerrcode != 0)

@@ -25,6 +25,13 @@ $cluster->wait_applied;
 QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
 is($replica->query('SELECT quorum.resync()')->{stderr}, '', 'a resync works when the last entry has changed no table');
 
+if ($cluster->is_whole_server)
+{
+	$leader->sql('CREATE DATABASE fresh', timeout => 120);
+	is($replica->query('SELECT quorum.resync()', timeout => 120)->{stderr}, '', 'and just after a CREATE DATABASE');
+	$leader->sql('DROP DATABASE fresh', timeout => 120);
+}
+
 is($leader->query('SELECT quorum.resync()')->{sqlstate}, '55000', 'the leader is not resynchronized');
 is($replica->query('SET ROLE quorum_link; SELECT quorum.resync()')->{sqlstate}, '42501', 'it takes quorum_admin');
 is($replica->query("SELECT quorum.resync('$_')")->{sqlstate}, '22023', "$_ is no donor") foreach 'nobody', $replica->name;
