@@ -152,7 +152,8 @@ $origin->sql(q{CREATE ROLE app; SELECT set_config('search_path', '$user,My-Schem
 $origin->sql(q{SET quorum.ddl = 'local'; CREATE MATERIALIZED VIEW mine AS SELECT 1});
 
 # The lock stops the new node after the donor's snapshot.  The rewrite then makes the donor send rows
-# that already have the changes which follow the snapshot in the log.
+# that already have the changes which follow the snapshot in the log, if it has not kept the old file.
+# A donor of release 1.3 never does, and here the file's marker is removed.
 my $new = $cluster->add_instance('n3', conf => "quorum.lock_grace_period = '1h'\nquorum.copy_lock_timeout = '2h'\n");
 my $brake = $new->session(timeout => 600);
 $brake->query_safe('BEGIN; LOCK pg_rewrite IN SHARE MODE');
@@ -164,6 +165,7 @@ QuorumCluster::wait_until('the copy to stop',
 $origin->sql($_) foreach change(2000), change(5);
 QuorumCluster::wait_until('the donor to have them', sub { $replica->sql(rows_of('big')) eq $origin->sql(rows_of('big')) });
 $_->sql('VACUUM FULL big') foreach $origin, $replica;
+unlink(glob($_->data_dir . '/pg_quorum/pgsql_tmp_kept_files/*')) foreach $origin, $replica;
 $brake->quit;
 $join->query('SELECT 1');
 unlike($join->{stderr}, qr/ERROR/, 'the node joins');
