@@ -152,8 +152,7 @@ is_to_be_copied(const TaggedDatabase *database, uint64 index)
 	if (is_gone || stage != STAGE_NONE)
 		pinned_catalog_report_change(psprintf("Database \"%s\" is being created, adopted or dropped.", name));
 
-	/* The release that compares definitions periodically is also the first that can copy a closed database. */
-	if (!allows_connections(database->oid) && log_format_in_force() < LOG_FORMAT_SCHEMA_CHECK)
+	if (!allows_connections(database->oid) && log_format_in_force() < LOG_FORMAT_CLOSED_DATABASES)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("database \"%s\" cannot be copied, because it does not accept connections", name),
