@@ -142,8 +142,7 @@ $leader->sql('INSERT INTO payment VALUES (2)', dbname => $_) foreach 'postgres',
 $node->sql(rejoin_call($node, $third), timeout => 180);
 $cluster->all_show_in($_, 'SELECT sum(id) FROM payment', 3, "a second call completes the rejoin of $_") foreach 'postgres', 'shop';
 $cluster->assert_same_databases;
-my $old_copy = $node->sql(q{SELECT datname FROM pg_database WHERE datname LIKE '%shop%' AND datname <> 'shop'});
-is($node->sql('SELECT sum(id) FROM payment', dbname => $old_copy), 1, "the old copy stays as $old_copy");
+is($node->sql(q{SELECT datname FROM pg_database WHERE datname LIKE '%shop%'}), 'shop', 'no old copy stays beside it');
 attracts_nobody($node, 'the node is a follower again');
 $cluster->switch_over($node);
 is(as_client($node, 'dbname=shop target_session_attrs=read-write', 'INSERT INTO payment VALUES (3)'), '', 'and can take over');
