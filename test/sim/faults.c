@@ -510,6 +510,20 @@ sim_fault_next(Sim *sim)
 	}
 }
 
+static bool
+believes_link_is_down(Sim *sim, SimNode *node, uint32_t peer)
+{
+	PaxosStatus status;
+
+	if (!node->alive)
+		return false;
+	sim_node_status(sim, node, &status);
+	for (uint32_t i = 0; i < status.peer_count; i++)
+		if (status.peers[i].node_id == peer)
+			return !status.peers[i].link_up;
+	return false;
+}
+
 /* A joiner is told the configuration that first named it, or the one in force by now, in which it may be a voter already. */
 static void
 join(Sim *sim, uint32_t id, PaxosSlot slot)
@@ -517,6 +531,11 @@ join(Sim *sim, uint32_t id, PaxosSlot slot)
 	if (sim_node_is_member(sim, id) && sim_chance(sim, SIM_MILLION / 2))
 		slot = sim->config.slot;
 	sim_node_create(sim, id, slot, sim_slot(sim, slot)->chosen_value);
+
+	/* sim_heal() has withdrawn the false hints only for the nodes that existed then. */
+	for (uint32_t other = 1; other <= SIM_MAX_NODES && !sim->faulty; other++)
+		if (believes_link_is_down(sim, &sim->nodes[other], id))
+			sim_link_up(sim, &sim->nodes[other], id);
 }
 
 /* A later step of a plot; what harms is left out once the network is healed. */
