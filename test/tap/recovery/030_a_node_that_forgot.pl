@@ -129,11 +129,11 @@ my $leader = $cluster->wait_for_leader;
 	my $noticed = eval {
 		QuorumCluster::wait_until('the node to be refused', sub { ($victim->status(q{coalesce(last_error, '')}) // '') =~ $why }, 30);
 	};
-	ok($noticed, 'a journal that was made anew: the node is refused and says so') or diag($victim->sql('SELECT role, last_error FROM quorum.status'));
-	is_reported($victim, 'a journal that was made anew');
+	ok($noticed, 'a recreated journal: the node is refused and says so') or diag($victim->sql('SELECT role, last_error FROM quorum.status'));
+	is_reported($victim, 'a recreated journal');
 	$victim->stop('fast');
 	put_back($victim, $kept, journal_directory($victim));
-	comes_back($victim, 'a journal that was made anew');
+	comes_back($victim, 'a recreated journal');
 }
 
 $leader = $cluster->wait_for_leader;
