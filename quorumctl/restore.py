@@ -121,6 +121,11 @@ class Restore:
             if staging.read_mark(data) is not None or staging.is_begun(data) or staging.is_ready(data):
                 raise Refused(f'"{data}" belongs to a node that is joining a cluster',
                               "Finish that join, or restore a backup into an empty directory.")
+
+        # A clone that has not started yet looks like a backup, and _forget_commands() would delete this.
+        if staging.has_data_aside(data):
+            raise Refused(f'"{data / staging.OLD}" holds the old data of a node that was being replaced',
+                          "Finish that join. If this is a restored backup, move that directory away or delete it.")
         if not self.database:
             raise Refused("the configuration does not name quorum.database",
                           "If this is the backup of a node, give that database with -d.")

@@ -90,6 +90,13 @@ my $postmaster = $publisher->postmaster;
 $publisher->ctl_is(restore($publisher, '-d', 'app'), 3, qr/not from a backup of a data node/, 'a plain server is refused');
 is($publisher->postmaster, $postmaster, 'without a restart');
 
+my $old_data = "$publisher->{data}/quorumctl.old";
+mkdir($old_data) or die "$old_data: $!";
+append_to_file("$old_data/PG_VERSION", "15\n");
+$publisher->ctl_is(restore($publisher, '-d', 'app'), 3, qr/holds the old data/, 'so is a directory with data that a join has kept');
+ok(-e "$old_data/PG_VERSION", 'which stays');
+remove_tree($old_data);
+
 # ---- a follower's backup, without the files that Debian keeps in /etc, and with the old machine's address
 
 sub fetch_backup
