@@ -38,6 +38,10 @@ use Test::More;
 # A node renews its report of a failed login once a minute.
 my $PATIENCE_SECONDS = 90;
 
+# The password "shop", hashed once instead of 4096 times.  Logins would otherwise take most of the test's CPU time.
+my $SHOP_SECRET =
+  'SCRAM-SHA-256$1:c2FsdA==$edKtHnVC+q/eT0WslMAmthA+4UtODVHEmEDCUcXYjDA=:oDVlWsv4wijTu/zSxPYQ/DXtkTvBEfkNPifZ/9G/8G0=';
+
 # The commands that may start a server.
 my %takes_log = map { $_ => 1 } qw(heal join leave recover restart restore);
 
@@ -49,6 +53,7 @@ sub new
 	  $class;
 	Lifecycle::prepare($first);
 	$first->sql(q{ALTER TABLE ledger ALTER id TYPE bigint; CREATE ROLE guest LOGIN PASSWORD 'guest'}, 'shop');
+	$first->sql("ALTER ROLE shop PASSWORD '$SHOP_SECRET'");
 	append_to_file("$first->{data}/pg_hba.conf", "host shop partner 192.0.2.0/24 scram-sha-256\n");
 	Lifecycle::init($first, \@others, '--all-databases');
 	foreach my $machine (@others)
@@ -151,7 +156,7 @@ sub start_client
 	$self->stop_client;
 	local $ENV{PGPASSWORD} = 'shop';
 	$self->{client} = SteadyWrites->start(nodes => [ grep { !$self->is_witness($_) } $first, $self->others($first) ],
-		database => 'shop', statement => 'INSERT INTO ledger VALUES ({id})', pause => 0.1, reconnect => 1);
+		database => 'shop', statement => 'INSERT INTO ledger VALUES ({id})', pause => 0.25, reconnect => 1);
 	return;
 }
 
