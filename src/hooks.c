@@ -41,6 +41,7 @@
 #include "cdc/decoding/publication_tables.h"
 #include "cdc/slots/message_guard.h"
 #include "consensus/self_check.h"
+#include "ipc/worker_slots.h"
 #include "replica/apply/unlogged_tables.h"
 #include "replica/config/member_settings.h"
 #include "replica/resync/snapshot.h"
@@ -110,6 +111,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	state_guard_utility,
 	stale_rows_utility,			/* around the steps that may run CREATE DATABASE */
 	database_guard_utility,
+	worker_slots_utility,		/* around the steps that run a statement in their own way */
 	database_commands_utility,	/* may commit, so the later steps must have finished */
 	quarantine_utility,			/* rejects a quarantined table before any wait */
 	barrier_utility,			/* the read barrier; the snapshot is taken after it */
@@ -259,7 +261,10 @@ run_hook(EXECUTOR_RUN_PARAMETERS)
 	const QueryCall call = {.query = query, .direction = direction, .count = count,
 							.execute_once = EXECUTOR_RUN_ONCE, .step = -1, .rest = run_rest};
 
-	run_rest(&call);
+	if (unlikely(query->plannedstmt->parallelModeNeeded))
+		worker_slots_run(&call);
+	else
+		run_rest(&call);
 	if (unlikely(catalog_is_pinned()))
 		pinned_catalog_after_run(query);
 }

@@ -67,6 +67,7 @@
 #include "ipc/rows_to_keep.h"
 #include "ipc/service_changes.h"
 #include "ipc/waiting_line.h"
+#include "ipc/worker_slots.h"
 #include "log/entries/token_memory.h"
 #include "log/markers/marked_commits.h"
 #include "log/sequences/number_shares.h"
@@ -274,6 +275,9 @@ _PG_init(void)
 	read_wait_before_snapshot = log_order_before_snapshot;
 	token_promise_on_use = services_note_use;
 	service_changes_on_locks = expiry_note_change;
+	worker_slots_count_streams = ahead_count;
+	worker_slots_evict_stream = ahead_evict_idle;
+	known_nodes_list_streams = ahead_list_streams;
 	idle_abort_init();
 	writer_init();
 	plugin_wrapper_init();

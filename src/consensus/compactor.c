@@ -41,10 +41,10 @@
 #include "consensus/log_state_store.h"
 #include "consensus/self_check.h"
 #include "consensus/wal_probe.h"
-#include "ipc/database_turn.h"
 #include "ipc/lease_clock.h"
 #include "ipc/proposal_queue.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "log/entries/chosen_log.h"
 
 #define TEMPORARY_PATH LOG_STATE_PATH ".tmp"
@@ -202,7 +202,7 @@ wait_for_latch(long timeout_ms)
 {
 	workers_remind_postmaster();
 	if (!upkeep_start_if_due())
-		(void) database_workers_evict();
+		(void) worker_slots_evict();
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, timeout_ms, quorum_wait(WAIT_COMPACTOR_MAIN));
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();

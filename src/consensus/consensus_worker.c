@@ -39,7 +39,6 @@
 #include "consensus/thrift_trial.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/bulk_flow.h"
 #include "ipc/given_up.h"
 #include "ipc/lease_clock.h"
 #include "ipc/node_problems.h"
@@ -401,7 +400,6 @@ one_turn(void)
 	}
 	paxos_set_performed(worker.core, pg_atomic_read_u64(&QuorumShmem->performed_ahead));
 	paxos_status(worker.core, worker_now_ms(), &status);
-	bulk_flow_note_performed(successors_streaming_pace(&status));
 	worker.leads = status.role == PAXOS_LEADER;
 	members_note_role(status.role);
 	members_weigh_rumour(&status);

@@ -115,13 +115,17 @@ send_report(uint32 node_id)
 		listener->sent_at = monotonic_us();
 }
 
-/* A session waits for the others to apply an entry: ask them often, with one question at a time. */
+/* A session waits for the others to apply an entry or its chunks: ask them often, with one question at a time. */
 static void
 ask_for_progress(uint64 now_ms)
 {
 	uint64		awaited_index = known_nodes_awaited_index();
 
-	if (awaited_index == 0 || now_ms < next_question_ms)
+	if (now_ms < next_question_ms)
+		return;
+	if (known_nodes_take_request())
+		awaited_index = PG_UINT64_MAX;
+	if (awaited_index == 0)
 		return;
 	next_question_ms = now_ms + QUESTION_INTERVAL_MS;
 	for (int i = 0; i < worker.config.member_count; i++)

@@ -17,7 +17,6 @@
 #include "consensus/successor_rule.h"
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
-#include "ipc/bulk_flow.h"
 #include "ipc/flow_control.h"
 #include "ipc/known_nodes.h"
 #include "ipc/node_verdict.h"
@@ -46,10 +45,6 @@ typedef struct MemberFlow
 static FlowLog flow_log;
 static MemberFlow member_flows[QUORUM_MAX_MEMBERS]; /* by position in worker.config */
 
-/* The successors that keep up, or all of them if none does. */
-static uint32 pace_setters[QUORUM_MAX_MEMBERS];
-static int	pace_setter_count = 0;
-
 /* ---- reports ---- */
 
 /* False: the node has not said lately how far it has applied. */
@@ -58,13 +53,6 @@ find_report(uint32 node_id, KnownNode *node)
 {
 	return known_nodes_find(node_id, node) && known_node_is_fresh(node) &&
 		node->report.has_applied_index;
-}
-
-static bool
-is_applying(const NodeReport *report)
-{
-	return report->trouble != TROUBLE_STOPPED && report->trouble != TROUBLE_NOT_APPLYING &&
-		report->copy_state != COPY_RUNNING;
 }
 
 static bool
@@ -107,7 +95,7 @@ follow_other(MemberFlow *flow, const MemberConfigItem *member)
 	KnownNode	node;
 	FlowReport	report;
 
-	if (!find_report(member->node_id, &node) || !is_applying(&node.report))
+	if (!find_report(member->node_id, &node) || !report_says_applying(&node.report))
 	{
 		*flow = (MemberFlow) {0};
 		return false;
@@ -181,20 +169,6 @@ log_throttling(void)
 			 errhint("See apply_backlog in quorum.nodes, and quorum.max_apply_lag.")));
 }
 
-/* A replica that lags may be streaming an older transaction, which must not delay the next one. */
-static void
-choose_pace_setters(const FlowReplica *const *replicas, const uint32 *replica_ids, int count)
-{
-	pace_setter_count = 0;
-	for (int i = 0; i < count; i++)
-		if (replicas[i]->last.lag_ms <= quorum_max_apply_lag_ms)
-			pace_setters[pace_setter_count++] = replica_ids[i];
-	if (pace_setter_count > 0)
-		return;
-	memcpy(pace_setters, replica_ids, count * sizeof(uint32));
-	pace_setter_count = count;
-}
-
 void
 successors_control_flow(const PaxosStatus *status)
 {
@@ -233,28 +207,9 @@ successors_control_flow(const PaxosStatus *status)
 	state.rate = limit.rate;
 	state.least_bytes = limit.least_bytes;
 	state.limiting_node_id = replica_ids[limiting];
-	state.streams_lag = bulk_flow_is_stalling() ||
-		flow_rule_streams_lag(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);
+	state.streams_lag = flow_rule_streams_lag(replicas, count, quorum_max_apply_lag_ms, worker.last_streamed_index);
 	flow_control_publish(&state);
-	choose_pace_setters(replicas, replica_ids, count);
 	log_throttling();
-}
-
-/* This uses the answers to heartbeats, which come more often than the nodes' reports. */
-uint64
-successors_streaming_pace(const PaxosStatus *status)
-{
-	uint64		best = 0;
-
-	/* In multi-primary mode a backlog would stop a node's own writers, so the slowest node counts. */
-	if (status->performed_slot == 0 || worker.config.writes != WRITES_LEADER ||
-		status->role != PAXOS_LEADER || quorum_max_apply_lag_ms == 0 || pace_setter_count == 0)
-		return status->performed_slot;
-	for (uint32 p = 0; p < status->peer_count; p++)
-		for (int i = 0; i < pace_setter_count; i++)
-			if (status->peers[p].node_id == pace_setters[i] && status->peers[p].link_up)
-				best = Max(best, status->peers[p].performed_slot);
-	return best;
 }
 
 /* ---- who leads ---- */

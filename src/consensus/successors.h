@@ -14,9 +14,6 @@
 extern void successors_note_chosen(const PaxosChosen *chosen, size_t count);
 extern void successors_control_flow(const PaxosStatus *status); /* several times a second */
 
-/* The index of the applied piece that senders of streamed transactions keep close to; 0: none. */
-extern uint64 successors_streaming_pace(const PaxosStatus *status);
-
 /* ---- who leads ---- */
 
 /* Does this node lead, or hear a leader?  successors_hold_back() must be asked when that changes. */

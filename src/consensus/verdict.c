@@ -40,6 +40,8 @@ piece_verdict(PieceGroups *pieces, int log_format, uint64 index, PaxosProposalId
 		if (head->kind == PIECE_REQUEST)
 			piece_groups_keep(pieces, group);
 	}
+	else if (head->kind == PIECE_COMMITTING && log_format >= LOG_FORMAT_KEEPALIVE)
+		piece_groups_keep(pieces, group);
 	else if (head->kind == PIECE_GIVEN_UP)
 		piece_groups_give_up(pieces, group);
 	else if (head->kind == PIECE_DATA && !piece_groups_add(pieces, group, index))

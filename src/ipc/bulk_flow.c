@@ -17,7 +17,6 @@
 
 #include "base/node/config.h"
 #include "base/util/compat.h"
-#include "base/util/monotonic_clock.h"
 #include "ipc/bulk_flow.h"
 #include "log/entries/piece.h"
 
@@ -28,9 +27,6 @@
 #define QUICK_US ((int64) quorum_election_timeout_ms * 1000 / 8)
 #define SLOW_US ((int64) quorum_election_timeout_ms * 1000 / 4)
 
-/* Then stop waiting: a lock may block that replica for long. */
-#define STANDSTILL_US INT64CONST(3000000)
-
 typedef struct BulkFlow
 {
 	slock_t		mutex;
@@ -38,10 +34,6 @@ typedef struct BulkFlow
 	int			waiting;		/* backends that hold no place and want one */
 	Size		piece_bytes;
 	int64		quickest_us;	/* recent minimum; rises a little with each slower chunk */
-	uint64		performed_index;	/* see bulk_flow_note_performed() */
-	int64		performed_since_us; /* when performed_index last changed */
-	uint64		load_first_index;	/* see bulk_flow_note_load() */
-	uint64		load_last_index;	/* 0: there is none */
 	pg_atomic_uint64 log_place;
 	pg_atomic_flag has_early_sender;
 	int			latch_count;
@@ -50,7 +42,6 @@ typedef struct BulkFlow
 
 static BulkFlow *flow = NULL;
 static bool is_waiting = false; /* this backend is counted in flow->waiting */
-static bool owns_load = false;	/* flow->load_last_index is this backend's */
 
 static Size
 shared_size(void)
@@ -152,49 +143,6 @@ bulk_flow_stop_waiting(void)
 		wake_all();				/* backends that hold a place may now take another */
 }
 
-/* ---- progress of the replicas ---- */
-
-/* The caller holds the mutex. */
-static bool
-is_in_other_load(uint64 index)
-{
-	return !owns_load && flow->load_first_index <= index && index < flow->load_last_index;
-}
-
-uint64
-bulk_flow_performed_index(bool wake_me)
-{
-	uint64		index;
-
-	SpinLockAcquire(&flow->mutex);
-	index = flow->performed_index;
-	if (index == 0 || monotonic_us() - flow->performed_since_us > STANDSTILL_US || is_in_other_load(index))
-		index = BULK_FLOW_NOBODY_PERFORMS;
-	if (wake_me)
-		put_latch(MyBackendId, MyLatch);
-	SpinLockRelease(&flow->mutex);
-	return index;
-}
-
-void
-bulk_flow_note_performed(uint64 index)
-{
-	if (*(volatile uint64 *) &flow->performed_index == index)
-		return;					/* no other process writes it */
-	SpinLockAcquire(&flow->mutex);
-	flow->performed_index = index;
-	flow->performed_since_us = monotonic_us();
-	SpinLockRelease(&flow->mutex);
-	wake_all();
-}
-
-bool
-bulk_flow_is_stalling(void)
-{
-	/* Only the caller writes these fields. */
-	return flow->performed_index != 0 && monotonic_us() - flow->performed_since_us > STANDSTILL_US / 2;
-}
-
 /* ---- chunks before COMMIT ---- */
 
 uint64
@@ -219,41 +167,6 @@ void
 bulk_flow_end_early(void)
 {
 	pg_atomic_clear_flag(&flow->has_early_sender);
-}
-
-void
-bulk_flow_note_load(uint64 first_index, uint64 last_index)
-{
-	SpinLockAcquire(&flow->mutex);
-	if (flow->load_last_index == 0)
-	{
-		flow->load_first_index = first_index;
-		flow->load_last_index = last_index;
-		owns_load = true;
-	}
-	SpinLockRelease(&flow->mutex);
-}
-
-void
-bulk_flow_forget_load(void)
-{
-	if (!owns_load)
-		return;
-	SpinLockAcquire(&flow->mutex);
-	flow->load_last_index = 0;
-	SpinLockRelease(&flow->mutex);
-	owns_load = false;
-}
-
-bool
-bulk_flow_is_in_other_load(uint64 reported_index)
-{
-	bool		result;
-
-	SpinLockAcquire(&flow->mutex);
-	result = is_in_other_load(reported_index);
-	SpinLockRelease(&flow->mutex);
-	return result;
 }
 
 /* ---- chunk size ---- */

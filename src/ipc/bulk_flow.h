@@ -7,9 +7,6 @@
  * one from its proposal until it is chosen.  A backend without a place has priority over those that
  * hold one.  The time that a chunk takes determines the size of the next ones.
  *
- * Other nodes apply the chunks as they arrive.  The progress of the replica that sets the pace
- * (consensus/successors.h) is kept here too, for the senders (transaction/commit/piece_pace.h).
- *
  * Process: client backends, consensus worker.  Locks: a private spinlock.
  */
 #ifndef QUORUM_BULK_FLOW_H
@@ -29,22 +26,6 @@ extern const SharedArea bulk_flow_area;
 extern Size bulk_flow_take(int held);
 extern void bulk_flow_stop_waiting(void);	/* safe during abort, and when not waiting */
 
-/*
- * Returns the log index up to which the replica that sets the pace has applied chunks, or
- * BULK_FLOW_NOBODY_PERFORMS if there is none, it has stalled, or bulk_flow_is_in_other_load().
- * With wake_me, the latch is set when the index changes.
- */
-#define BULK_FLOW_NOBODY_PERFORMS PG_UINT64_MAX
-extern uint64 bulk_flow_performed_index(bool wake_me);
-
-/* Consensus worker: how far the member that sets the pace has applied; 0: there is none. */
-extern void bulk_flow_note_performed(uint64 index);
-
-/*
- * Consensus worker: has that member been on one chunk so long that senders will soon stop waiting?
- */
-extern bool bulk_flow_is_stalling(void);
-
 /* How far the log has got, by the measure that ends groups of chunks (log/entries/piece_groups.h). */
 extern uint64 bulk_flow_log_place(void);
 extern void bulk_flow_note_log_place(uint64 place);
@@ -55,16 +36,6 @@ extern void bulk_flow_note_log_place(uint64 place);
  */
 extern bool bulk_flow_begin_early(void);
 extern void bulk_flow_end_early(void);
-
-/*
- * When such a transaction begins its COMMIT, a replica may start over on its early chunks, which lie
- * between these log indexes.  A node reports only its slowest worker.  So until the transaction ends,
- * a report in that range says nothing about the chunks of others, and they must not wait for it.
- * One load is noted at a time.
- */
-extern void bulk_flow_note_load(uint64 first_index, uint64 last_index);
-extern void bulk_flow_forget_load(void);	/* safe during abort, and if none was noted */
-extern bool bulk_flow_is_in_other_load(uint64 reported_index);
 
 /*
  * Releases a place.  took_us is the time from proposal to choice, or 0 if the chunk was abandoned.

@@ -27,6 +27,7 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "ipc/database_turn.h"
+#include "ipc/worker_slots.h"
 
 #define IDLE_MS 60000
 #define POLL_MS 1000			/* the latch is set for all that is waited for */
@@ -284,7 +285,7 @@ start_process(uint32 ticket)
 	worker.bgw_notify_pid = MyProcPid;
 	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
 	{
-		if (interval_is_due(&next_eviction, EVICTION_MS) && !database_workers_evict() &&
+		if (interval_is_due(&next_eviction, EVICTION_MS) && !worker_slots_evict() &&
 			++attempts == NO_SLOT_ATTEMPTS)
 			return NULL;
 		wait_a_moment(EXIT_POLL_MS, WAIT_APPLY_MAIN);

@@ -116,7 +116,7 @@ extern void database_workers_stop(Oid database);
 /* The caller is about to terminate that database's worker, which is then no fault of its task. */
 extern void database_workers_expect_exit(Oid database);
 
-/* Frees a slot of max_worker_processes, a moment later.  Returns false if no worker is idle. */
+/* For worker_slots_evict().  Returns false if no database worker is idle. */
 extern bool database_workers_evict(void);
 
 /* Was a worker evicted, or was there no slot for one, within the last minute? */

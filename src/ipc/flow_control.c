@@ -9,7 +9,6 @@
 #include "base/node/config.h"
 #include "base/util/wait.h"
 #include "ipc/doomed.h"
-#include "ipc/bulk_flow.h"
 #include "ipc/flow_control.h"
 #include "ipc/turn.h"
 
@@ -24,6 +23,7 @@ typedef struct FlowControl
 	FlowQueue	queue;
 	FlowState	state;
 	Deadline	active_until;
+	Deadline	stream_waits_until;
 
 	/* BatchProgress, and the applied index that it goes beyond.  These need no lock. */
 	pg_atomic_uint64 work_after_index;
@@ -124,16 +124,16 @@ remaining_wait_us(FlowTicket ticket)
 	return wait_us;
 }
 
-static int
-longest_wait_ms(void)
+int
+flow_control_longest_wait_ms(void)
 {
 	if (quorum_commit_timeout_ms == 0)
 		return FLOW_LONGEST_WAIT_MS;
 	return Min(quorum_commit_timeout_ms, FLOW_LONGEST_WAIT_MS);
 }
 
-static void
-count_wait(FlowPass *pass, int64 began_us)
+void
+flow_control_count_wait(FlowPass *pass, int64 began_us)
 {
 	int64		waited_us = monotonic_us() - began_us;
 
@@ -143,30 +143,19 @@ count_wait(FlowPass *pass, int64 began_us)
 	pass->waited_us += waited_us;
 }
 
-static uint64
-best_index(bool has_waited)
-{
-	Deadline	active_until = deadline_in_ms(ACTIVE_MS);
-	uint64		index;
-
-	SpinLockAcquire(&shared->mutex);
-	index = shared->state.best_index;
-	if (has_waited)
-		shared->active_until = active_until;
-	SpinLockRelease(&shared->mutex);
-	return index;
-}
-
 /* Postpones the deadline if the best replica has got beyond *reached. */
 static void
 note_progress(uint64 *reached, Deadline *deadline)
 {
-	uint64		now_reached = best_index(true);
+	uint64		now_reached;
 
+	SpinLockAcquire(&shared->mutex);
+	now_reached = shared->state.best_index;
+	SpinLockRelease(&shared->mutex);
 	if (now_reached <= *reached)
 		return;
 	*reached = now_reached;
-	*deadline = deadline_in_ms(longest_wait_ms());
+	*deadline = deadline_in_ms(flow_control_longest_wait_ms());
 }
 
 FlowPass
@@ -195,7 +184,7 @@ flow_control_wait(uint64 change_bytes)
 	 * abort and must go on to find that out.  When the time runs out it goes on as well: its commit
 	 * is as safe as any other, and an error would turn a slow replica into an outage.
 	 */
-	deadline = deadline_in_ms(longest_wait_ms());
+	deadline = deadline_in_ms(flow_control_longest_wait_ms());
 	while (wait_us > 0 && !proposal_own_doom(NULL) &&
 		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))
 	{
@@ -204,35 +193,32 @@ flow_control_wait(uint64 change_bytes)
 			note_progress(&reached, &deadline);
 		wait_us = remaining_wait_us(pass.ticket);
 	}
-	count_wait(&pass, began_us);
+	flow_control_count_wait(&pass, began_us);
 	return pass;
 }
 
-/* Gives up like flow_control_wait() does for a large commit. */
-void
-flow_control_wait_for_index(FlowPass *pass, uint64 index)
+bool
+flow_control_streams_wait(void)
 {
-	int64		began_us = monotonic_us();
-	uint64		reached = best_index(false);
-	Deadline	deadline = deadline_in_ms(longest_wait_ms());
+	return shared->streams_wait && !is_exempt;
+}
 
-	if (reached >= index || bulk_flow_is_in_other_load(reached))
-		return;
-	while (reached < index && !proposal_own_doom(NULL) && wait_until(deadline, POLL_MS, WAIT_FLOW_CONTROL))
-		note_progress(&reached, &deadline);
-	count_wait(pass, began_us);
+/* Waiting costs a round of reports, too much for a series that the replicas can follow. */
+void
+flow_control_note_stream(int64 began_us)
+{
+	if (ms_since(began_us) < quorum_max_apply_lag_ms || quorum_max_apply_lag_ms == 0)
+		shared->streams_wait = false;
 }
 
 void
-flow_control_wait_for_pieces(FlowPass *pass, uint64 last_piece_index, int64 began_us)
+flow_control_show_stream_wait(void)
 {
-	if (!shared->streams_wait || is_exempt)
-		return;
-	flow_control_wait_for_index(pass, last_piece_index);
+	Deadline	until = deadline_in_ms(ACTIVE_MS);
 
-	/* Waiting costs a report interval, too much for a series that the replicas can follow. */
-	if (monotonic_us() - began_us < quorum_max_apply_lag_ms * INT64CONST(1000) || quorum_max_apply_lag_ms == 0)
-		shared->streams_wait = false;
+	SpinLockAcquire(&shared->mutex);
+	shared->stream_waits_until = until;
+	SpinLockRelease(&shared->mutex);
 }
 
 void
@@ -257,9 +243,9 @@ flow_control_is_active(double *rate, uint32 *node_id)
 	SpinLockAcquire(&shared->mutex);
 	*rate = shared->state.rate;
 	*node_id = shared->state.limiting_node_id;
-	active_until = shared->active_until;
+	active_until = Max(*rate != 0 ? shared->active_until : 0, shared->stream_waits_until);
 	SpinLockRelease(&shared->mutex);
-	return (*rate != 0 || shared->streams_wait) && !deadline_has_passed(active_until);
+	return !deadline_has_passed(active_until);
 }
 
 int64

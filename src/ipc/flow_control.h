@@ -28,7 +28,7 @@ typedef struct FlowState
 	double		rate;			/* cost per second; 0: no limit */
 	uint64		least_bytes;	/* a commit with fewer bytes of changes is exempt from it */
 	uint32		limiting_node_id;
-	bool		streams_lag;	/* see flow_rule_streams_lag() and bulk_flow_is_stalling() */
+	bool		streams_lag;	/* see flow_rule_streams_lag() */
 	uint64		best_index;		/* see flow_rule_best_index() */
 	int64		current_until_us;	/* until then a read on this node would not wait for long */
 	int			node_count;
@@ -82,15 +82,22 @@ typedef struct FlowPass
  */
 extern FlowPass flow_control_wait(uint64 change_bytes);
 
-/*
- * After a streamed transaction has sent its pieces, which began at began_us.  If the replicas have
- * lately been too slow for such transactions, waits until one of them has applied the last piece.
- * What is not committed delays no failover.
- */
-extern void flow_control_wait_for_pieces(FlowPass *pass, uint64 last_piece_index, int64 began_us);
+/* After how long without progress a commit goes ahead. */
+extern int	flow_control_longest_wait_ms(void);
 
-/* The same wait, however the replicas have fared lately.  It costs up to a report interval. */
-extern void flow_control_wait_for_index(FlowPass *pass, uint64 index);
+/*
+ * The next four are for transaction/commit/stream_wait.c.  If the replicas have lately been too slow for
+ * streamed transactions, even a small one must wait until its chunks are applied.  That ends when one
+ * of them, whose first chunk was sent at began_us, has got through quickly.
+ */
+extern bool flow_control_streams_wait(void);
+extern void flow_control_note_stream(int64 began_us);
+
+/* Makes flow control show as active for a moment. */
+extern void flow_control_show_stream_wait(void);
+
+/* Adds a wait that ends now to the statistics. */
+extern void flow_control_count_wait(FlowPass *pass, int64 began_us);
 
 /* Charges for the rest of its log entry, such as the keys, once that has been encoded. */
 extern void flow_control_note_entry(const FlowPass *pass, uint64 entry_bytes, bool holds_changes);

@@ -44,6 +44,7 @@ typedef struct KnownNodes
 
 	volatile bool is_joining;	/* this node; survives a restart of the consensus worker */
 	volatile CommitProof proof; /* of this node */
+	volatile bool wants_reports;
 	pg_atomic_uint64 awaited_index; /* written under the lock */
 	SwitchoverWish wish;
 	int64		wished_at;
@@ -52,6 +53,8 @@ typedef struct KnownNodes
 } KnownNodes;
 
 static KnownNodes *known = NULL;
+
+int			(*known_nodes_list_streams) (ReportedStream *streams) = NULL;
 
 static void
 initialize_shared(void)
@@ -293,6 +296,8 @@ make_own_report(NodeReport *report)
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
 	pg_read_barrier();			/* streaming apply begins before the applied index passes its chunks */
 	report->streamed_index = pg_atomic_read_u64(&QuorumShmem->performed_ahead);
+	report->lists_streams = true;
+	report->stream_count = known_nodes_list_streams(report->streams);
 	report->batch = flow_control_batch_progress(report->applied_index);
 	report->awaited_index = known_nodes_awaited_index();
 	report->has_quarantine = pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0;
@@ -314,6 +319,23 @@ make_own_report(NodeReport *report)
 	if (ms_since(known->wished_at) < WISH_MS)
 		report->wish = known->wish;
 	LWLockRelease(known->lock);
+	return true;
+}
+
+void
+known_nodes_ask_for_reports(void)
+{
+	known->wants_reports = true;
+	shmem_wake_consensus();
+}
+
+/* A request that is lost in a race is repeated. */
+bool
+known_nodes_take_request(void)
+{
+	if (!known->wants_reports)
+		return false;
+	known->wants_reports = false;
 	return true;
 }
 

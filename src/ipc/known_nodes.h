@@ -50,6 +50,9 @@ extern bool known_nodes_self_is_joining(void);
 extern void known_nodes_set_proof(CommitProof proof);	/* of this node */
 extern void known_nodes_forget(void);	/* when this instance has left its cluster */
 
+/* Fills the streams of this node's report.  _PG_init() sets it. */
+extern int	(*known_nodes_list_streams) (ReportedStream *streams);
+
 extern bool known_node_is_fresh(const KnownNode *node);
 
 /*
@@ -85,6 +88,10 @@ extern void known_nodes_await_applied(uint64 index, int patience_ms);
 
 /* The highest index that a session waits for in that way; 0: none. */
 extern uint64 known_nodes_awaited_index(void);
+
+/* Has the consensus worker, which calls the second, ask all nodes for a report now. */
+extern void known_nodes_ask_for_reports(void);
+extern bool known_nodes_take_request(void);
 
 /* Asks the leader of that ballot for a switchover, in this node's next few reports. */
 extern void known_nodes_wish_switchover(SwitchoverWish wish);

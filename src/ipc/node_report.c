@@ -220,6 +220,38 @@ get_meaning(Cursor *cursor, ConfigMeaning *meaning)
 }
 
 static void
+put_streams(Cursor *cursor, const NodeReport *report)
+{
+	put(cursor, report->lists_streams ? 1 : 0, 1);
+	put(cursor, report->stream_count, 1);
+	for (int i = 0; i < report->stream_count; i++)
+	{
+		put(cursor, report->streams[i].group, 8);
+		put(cursor, report->streams[i].state, 1);
+		put(cursor, report->streams[i].chunks, 4);
+		put(cursor, report->streams[i].chunk_us, 4);
+	}
+}
+
+/* Skips the streams for which only a newer build has room. */
+static void
+get_streams(Cursor *cursor, NodeReport *report)
+{
+	report->lists_streams = get(cursor, 1) != 0;
+	for (int left = (int) get(cursor, 1); left > 0; left--)
+	{
+		ReportedStream stream;
+
+		stream.group = get(cursor, 8);
+		stream.state = (StreamState) get_limited(cursor, STREAM_WORKING);
+		stream.chunks = (uint32) get(cursor, 4);
+		stream.chunk_us = (uint32) get(cursor, 4);
+		if (report->stream_count < REPORT_MAX_STREAMS)
+			report->streams[report->stream_count++] = stream;
+	}
+}
+
+static void
 put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 {
 	put(cursor, report->node_id, 4);
@@ -257,6 +289,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->batch.entry_bytes, 4);
 	put_meaning(cursor, &report->digest.meaning, report->role == NODE_LEADER);
 	put(cursor, report->proof, 1);
+	put_streams(cursor, report);
 }
 
 static void
@@ -305,6 +338,7 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 		return;
 	get_meaning(cursor, &report->digest.meaning);
 	report->proof = (CommitProof) get_limited(cursor, PROOF_GIVEN);
+	get_streams(cursor, report);
 }
 
 /* ---- frames ---- */

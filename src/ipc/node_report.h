@@ -27,6 +27,8 @@
 #define REPORT_LINK_ERROR_BYTES 160
 #define REPORT_PROGRESS_BYTES 80
 
+#define REPORT_MAX_STREAMS 64	/* if a report has so many, others may be queued too */
+
 /* The worst problem that a node finds in itself.  The values are part of the wire format. */
 typedef enum NodeTrouble
 {
@@ -67,6 +69,23 @@ typedef struct ReportedLink
 	uint32		age_ms;			/* of the state */
 	char		error[REPORT_LINK_ERROR_BYTES];
 } ReportedLink;
+
+/* The values are part of the wire format. */
+typedef enum StreamState
+{
+	STREAM_QUEUED = 0,			/* it waits for a worker slot */
+	STREAM_BLOCKED,				/* its worker waits for a lock */
+	STREAM_WORKING
+} StreamState;
+
+/* Another node's open transaction that the reporting node applies (replica/apply/ahead.h). */
+typedef struct ReportedStream
+{
+	uint64		group;
+	StreamState state;
+	uint32		chunks;			/* applied so far */
+	uint32		chunk_us;		/* recent time for one */
+} ReportedStream;
 
 /* A switchover that a session asks for over the link, because it cannot log in to the leader. */
 typedef struct SwitchoverWish
@@ -114,7 +133,18 @@ typedef struct NodeReport
 	BatchProgress batch;
 
 	CommitProof proof;
+
+	bool		lists_streams;	/* false: release 1.3 or older, which has only streamed_index */
+	int			stream_count;
+	ReportedStream streams[REPORT_MAX_STREAMS];
 } NodeReport;
+
+static inline bool
+report_says_applying(const NodeReport *report)
+{
+	return report->trouble != TROUBLE_STOPPED && report->trouble != TROUBLE_NOT_APPLYING &&
+		report->copy_state != COPY_RUNNING;
+}
 
 static inline bool
 report_says_joining(const NodeReport *report)

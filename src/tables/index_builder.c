@@ -58,6 +58,7 @@
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
+#include "ipc/worker_slots.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/builder_queue.h"
@@ -190,7 +191,7 @@ start_next(void)
 		database = is_for_home ? InvalidOid : database;
 		worker_set_database(&worker, database);
 		worker.bgw_main_arg = ObjectIdGetDatum(database);
-		lacks_worker = !RegisterDynamicBackgroundWorker(&worker, NULL);
+		lacks_worker = !worker_slot_is_spare() || !RegisterDynamicBackgroundWorker(&worker, NULL);
 	}
 	pg_atomic_write_u32(&shared->lacks_worker, lacks_worker ? 1 : 0);
 	if (lacks_worker)

@@ -18,11 +18,11 @@
 #define NODE_COUNT_OFFSET (PIECE_HEAD_BYTES + PIECES_SIDE_BY_SIDE * 8)
 
 static void
-put_head(StringInfo buffer, PieceKind kind, uint64 group, uint32 number)
+put_head(StringInfo buffer, PieceKind kind, uint64 group, uint32 number, bool is_long)
 {
 	char		bytes[PIECE_HEAD_BYTES];
 
-	piece_encode_head(bytes, &(PieceHead) {.kind = kind, .group = group, .number = number});
+	piece_encode_head(bytes, &(PieceHead) {.kind = kind, .group = group, .number = number, .earlier_index = is_long});
 	appendBinaryStringInfo(buffer, bytes, sizeof(bytes));
 }
 
@@ -42,7 +42,7 @@ read_head(const LogItem *item, PieceKind kind, PieceHead *head)
 void
 confirm_request_encode(StringInfo buffer, const ConfirmRequest *request)
 {
-	put_head(buffer, PIECE_REQUEST, request->pieces.piece_group, request->pieces.piece_count);
+	put_head(buffer, PIECE_REQUEST, request->pieces.piece_group, request->pieces.piece_count, request->is_long);
 	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
 		pq_sendint64(buffer, request->pieces.newest_pieces[i]);
 	pq_sendbyte(buffer, (uint8) request->node_count);
@@ -100,6 +100,7 @@ confirm_request_read(const LogItem *item, ConfirmRequest *request)
 	memset(request, 0, sizeof(ConfirmRequest));
 	request->pieces.piece_group = head.group;
 	request->pieces.piece_count = head.number;
+	request->is_long = head.earlier_index != 0;
 	payload = chosen_log_read_payload(item);
 	is_valid = decode_request(item, (const uint8 *) payload, request);
 	pfree(payload);
@@ -146,7 +147,7 @@ put_text(StringInfo buffer, const char *text)
 void
 confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
 {
-	put_head(buffer, PIECE_ANSWER, answer->group, answer->outcome);
+	put_head(buffer, PIECE_ANSWER, answer->group, answer->outcome, false);
 	if (answer->outcome != CONFIRM_REFUSED)
 		return;
 	appendStringInfoString(buffer, unpack_sql_state(answer->sqlerrcode));

@@ -6,7 +6,8 @@
  * request names applies the changes without committing them, and answers.  Both entries are pieces
  * of the transaction's group, and neither has any effect: only the final entry decides.
  *
- * After the head of a piece (piece.h), whose last field is 0, they have these fields, big endian:
+ * The last field of the head of a piece (piece.h) is 0, or 1 in a request for long work.  After the
+ * head they have these fields, big endian:
  *
  *	 request	number: how many pieces of changes there are.  PIECES_SIDE_BY_SIDE times u64, the
  *				indexes of the newest of them, as in a final entry; u8 count; count times u32, the
@@ -34,6 +35,7 @@
 typedef struct ConfirmRequest
 {
 	WriteSetHeader pieces;		/* only piece_group, piece_count and newest_pieces */
+	bool		is_long;		/* it should rather wait for a streaming worker than delay the log */
 	int			node_count;
 	uint32		nodes[QUORUM_MAX_MEMBERS];
 } ConfirmRequest;

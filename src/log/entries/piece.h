@@ -40,7 +40,10 @@ typedef enum PieceKind
 	PIECE_REQUEST,				/* confirmation.h; these two from log format 4 on */
 	PIECE_ANSWER,
 
-	/* From log format 5 on: COMMIT has begun after early chunks.  earlier_index is that of chunk 0. */
+	/*
+	 * From log format 5 on: COMMIT has begun after early chunks.  earlier_index is that of chunk 0.  With
+	 * 0 there, it is a keepalive: COMMIT is still waiting for the replicas.
+	 */
 	PIECE_COMMITTING
 } PieceKind;
 

@@ -66,7 +66,7 @@ extern void piece_groups_pass(PieceGroups *groups, uint32_t origin, uint64_t inc
 /* Records a chunk.  Returns false, and ignores it, if it would open one group too many. */
 extern bool piece_groups_add(PieceGroups *groups, PieceGroupId id, uint64_t index);
 
-/* Records a request to confirm the group.  That may take long, so the distance counts from here. */
+/* Records a request or a keepalive.  The replicas may take long, so the distance counts from here. */
 extern void piece_groups_keep(PieceGroups *groups, PieceGroupId id);
 
 /* Records that the sender has canceled the group. */

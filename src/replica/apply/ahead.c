@@ -5,9 +5,10 @@
  * Runs in the apply worker, the lock watcher and the streaming apply workers.  Locks: the spinlock
  * of the worker slots; latches are set after it is released.
  *
- * A slot starts FREE.  It is STARTING once its process has been requested, WORKING while that
- * process applies chunks, and IN_TURN once the apply worker has handed it the final entry.  It is
- * IDLE while a process that has confirmed and committed DDL waits for the next transaction.
+ * A slot starts FREE, and is QUEUED until its transaction may have a worker.  It is STARTING once its
+ * process has been requested, WORKING while that process applies chunks, and IN_TURN once the apply
+ * worker has handed it the final entry.  It is IDLE while a process that has confirmed and committed
+ * DDL waits for the next transaction.  Only the apply worker takes a slot out of FREE and QUEUED.
  */
 #include "postgres.h"
 
@@ -18,6 +19,8 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
 #include "storage/spin.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
@@ -28,19 +31,26 @@
 #include "ipc/known_nodes.h"
 #include "ipc/office.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "log/entries/entry_database.h"
 #include "log/entries/piece.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/rounds.h"
 
-#define WORKER_SLOTS 3					/* a slot has a process only while there is work */
 #define START_TIMEOUT_MS 30000		/* in case the postmaster does not start the process */
 #define CHECK_INTERVAL_MS 1000
 #define LINGER_MS 10000				/* a new process costs more than a small DDL statement */
+#define EVICTION_MS 200				/* after this time, someone else has taken the freed slot */
+
+/* For how long a transaction stays in the queue; see patience_ms(). */
+#define SHORT_WAIT_MS 1000
+#define EXIT_WAIT_MS 5000
+#define LONG_WAIT_MS 60000
 
 typedef enum AheadState
 {
 	AHEAD_FREE = 0,
+	AHEAD_QUEUED,
 	AHEAD_STARTING,
 	AHEAD_WORKING,
 	AHEAD_IN_TURN,
@@ -50,21 +60,36 @@ typedef enum AheadState
 typedef struct WorkerSlot
 {
 	AheadState	state;
-	uint32		ticket;			/* identifies the last process requested */
-	Deadline	start_deadline;
+	uint64		ticket;			/* orders the queue, and identifies the process requested */
+	int64		since_us;		/* when it became QUEUED or STARTING */
 	AheadTask	task;
+	Oid			database;		/* InvalidOid: the home database */
+	bool		may_wait;		/* its writer would wait for a worker */
+	bool		is_logged;		/* that it waits */
+	bool		is_leaving;		/* its process was told to free its worker slot */
 	int			pid;
-	Latch	   *latch;
+	PGPROC	   *process;
+	uint32		chunks;			/* these two: see ahead_note_chunks */
+	uint32		chunk_us;
 	uint64		performed_index;	/* see ahead_note_performed */
 	uint64		entry_index;	/* the final entry, if IN_TURN */
 } WorkerSlot;
 
+/* The counts are also read without the mutex. */
 typedef struct AheadShared
 {
 	slock_t		mutex;
-	int			working;		/* slots neither FREE nor IDLE; also read without the mutex */
-	WorkerSlot	slots[WORKER_SLOTS];
+	volatile int working;		/* slots neither FREE nor IDLE */
+	volatile int queued;
+	volatile int used;			/* all slots from here on are FREE */
+	uint64		last_ticket;
+	WorkerSlot	slots[FLEXIBLE_ARRAY_MEMBER];
 } AheadShared;
+
+/* Enough for all workers, and for all sessions of a writer that is configured like this node. */
+#define SLOT_COUNT MaxBackends
+#define FOREACH_SLOT(slot) \
+	for (WorkerSlot *slot = shared->slots; slot < shared->slots + shared->used; slot++)
 
 static AheadShared *shared = NULL;
 static WorkerSlot *own = NULL;	/* in a streaming apply worker */
@@ -73,6 +98,12 @@ static WorkerSlot *own = NULL;	/* in a streaming apply worker */
 static volatile uint64 request_index = 0;
 
 static volatile bool insists = false;
+
+static Size
+shared_size(void)
+{
+	return add_size(offsetof(AheadShared, slots), mul_size(SLOT_COUNT, sizeof(WorkerSlot)));
+}
 
 static void
 initialize_shared(void)
@@ -83,45 +114,67 @@ initialize_shared(void)
 const SharedArea ahead_area = {
 	.name = "pg_quorum ahead",
 	.pointer = &shared,
-	.size = sizeof(AheadShared),
+	.get_size = shared_size,
 	.initialize = initialize_shared
 };
 
 static bool
 is_any_working(void)
 {
-	return *(volatile int *) &shared->working > 0;
+	return shared->working > 0;
 }
 
-/*
- * Publishes the slowest worker's progress, which paces the senders of chunks (ipc/bulk_flow.h).
- * The caller holds the mutex.
- */
+static bool
+has_task(const WorkerSlot *slot)
+{
+	return slot->state != AHEAD_FREE && slot->state != AHEAD_IDLE;
+}
+
+/* Publishes the slowest worker's progress; see ahead_note_performed().  The caller holds the mutex. */
 static void
 publish_progress(void)
 {
 	uint64		least = 0;
 
-	for (int i = 0; i < WORKER_SLOTS; i++)
-	{
-		const WorkerSlot *slot = &shared->slots[i];
-
+	FOREACH_SLOT(slot)
 		if ((slot->state == AHEAD_STARTING || slot->state == AHEAD_WORKING) && slot->performed_index != 0)
 			least = least == 0 ? slot->performed_index : Min(least, slot->performed_index);
-	}
 	pg_atomic_write_u64(&QuorumShmem->performed_ahead, least);
+}
+
+/* The caller holds the mutex. */
+static void
+set_state(WorkerSlot *slot, AheadState state)
+{
+	bool		had_task = has_task(slot);
+
+	shared->queued += (state == AHEAD_QUEUED) - (slot->state == AHEAD_QUEUED);
+	slot->state = state;
+	shared->working += (int) has_task(slot) - (int) had_task;
+	publish_progress();
 }
 
 /* The caller holds the mutex. */
 static void
 free_slot(WorkerSlot *slot)
 {
-	if (slot->state != AHEAD_IDLE)
-		shared->working--;
-	slot->state = AHEAD_FREE;
+	set_state(slot, AHEAD_FREE);
 	slot->pid = 0;
-	slot->latch = NULL;
-	publish_progress();
+	slot->process = NULL;
+	while (shared->used > 0 && shared->slots[shared->used - 1].state == AHEAD_FREE)
+		shared->used--;
+}
+
+/* Puts the task of `request` into a slot that has no process.  The caller holds the mutex. */
+static void
+enqueue(WorkerSlot *slot, WorkerSlot request, int64 now)
+{
+	*slot = (WorkerSlot) {
+		.state = slot->state, .ticket = request.ticket, .since_us = now, .task = request.task,
+		.database = request.database, .may_wait = request.may_wait,
+		.performed_index = request.task.is_for_request ? 0 : request.task.first_index
+	};
+	set_state(slot, AHEAD_QUEUED);
 }
 
 /* ---- apply worker ---- */
@@ -138,90 +191,238 @@ find_slot(const AheadTask *task, int64 now)
 {
 	WorkerSlot *found = NULL;
 
-	for (int i = 0; i < WORKER_SLOTS; i++)
+	FOREACH_SLOT(slot)
 	{
-		WorkerSlot *slot = &shared->slots[i];
-
-		if (slot->state == AHEAD_STARTING && now > slot->start_deadline)
+		if (slot->state == AHEAD_STARTING && now - slot->since_us > START_TIMEOUT_MS * INT64CONST(1000))
 			free_slot(slot);
-		if (slot->state != AHEAD_FREE && slot->state != AHEAD_IDLE && is_same_task(&slot->task, task))
+		if (has_task(slot) && is_same_task(&slot->task, task))
 			found = slot;
 	}
 	return found;
 }
 
-/* An idle process is better than a new one, but all are in the home database.  The caller holds the mutex. */
-static WorkerSlot *
-find_unused_slot(const AheadTask *task)
+/* Tells a worker without its final entry to exit, the newest first.  Returns false if there is none. */
+static bool
+end_a_worker(bool only_early)
 {
 	WorkerSlot *found = NULL;
-
-	for (int i = 0; i < WORKER_SLOTS; i++)
-	{
-		if (shared->slots[i].state == AHEAD_IDLE && task->database_tag == 0)
-			return &shared->slots[i];
-		if (shared->slots[i].state == AHEAD_FREE)
-			found = &shared->slots[i];
-	}
-	return found;
-}
-
-/*
- * Returns a slot whose process must be started.  Returns NULL if no slot is available, if the
- * transaction already has one, or if an idle process got the task; ahead_wake() wakes that one.
- */
-static WorkerSlot *
-take_slot(const AheadTask *task, uint32 *ticket)
-{
-	int64		now = monotonic_us();
-	WorkerSlot *taken;
-	bool		needs_process = false;
+	int			pid = 0;
 
 	SpinLockAcquire(&shared->mutex);
-
-	/* After an error, the apply worker can pass the same chunk again. */
-	taken = find_slot(task, now) == NULL ? find_unused_slot(task) : NULL;
-	if (taken != NULL)
+	FOREACH_SLOT(slot)
+		if (slot->state == AHEAD_WORKING && !slot->is_leaving && (slot->task.is_early || !only_early) &&
+			(found == NULL || slot->ticket > found->ticket))
+			found = slot;
+	if (found != NULL)
 	{
-		needs_process = taken->state == AHEAD_FREE;
-		taken->state = needs_process ? AHEAD_STARTING : AHEAD_WORKING;
-		taken->task = *task;
-		taken->start_deadline = now + (int64) START_TIMEOUT_MS * 1000;
-		taken->entry_index = 0;
-		taken->performed_index = task->is_for_request ? 0 : task->first_index;
-		publish_progress();
-		*ticket = ++taken->ticket;
-		shared->working++;
+		found->is_leaving = true;
+		pid = found->pid;
 	}
 	SpinLockRelease(&shared->mutex);
-	return needs_process ? taken : NULL;
+	return pid != 0 && kill(pid, SIGINT) == 0;
+}
+
+bool
+ahead_free_a_process(void)
+{
+	return ahead_evict_idle() || end_a_worker(false);
+}
+
+/* ---- the queue, in the apply worker ---- */
+
+static WorkerSlot *
+first_queued(void)
+{
+	WorkerSlot *first = NULL;
+
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if (slot->state == AHEAD_QUEUED && (first == NULL || slot->ticket < first->ticket))
+			first = slot;
+	SpinLockRelease(&shared->mutex);
+	return first;
+}
+
+/* An idle process in the same database is better than a new one.  ahead_wake() wakes it. */
+static bool
+give_to_idle_worker(WorkerSlot *queued)
+{
+	bool		is_given = false;
+
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if (!is_given && slot->state == AHEAD_IDLE && !slot->is_leaving &&
+			slot->task.database_tag == queued->task.database_tag)
+		{
+			queued->pid = slot->pid;
+			queued->process = slot->process;
+			*slot = *queued;
+			slot->state = AHEAD_IDLE;
+			set_state(slot, AHEAD_WORKING);
+			free_slot(queued);
+			is_given = true;
+		}
+	SpinLockRelease(&shared->mutex);
+	return is_given;
 }
 
 static void
-start_process(const AheadTask *task)
+change_state(WorkerSlot *slot, AheadState state, int64 since_us)
 {
+	SpinLockAcquire(&shared->mutex);
+	slot->since_us = since_us;
+	set_state(slot, state);
+	SpinLockRelease(&shared->mutex);
+}
+
+/* The apply worker must not wait for an evicted worker to exit, so the caller tries again later. */
+static bool
+start_process(WorkerSlot *slot)
+{
+	static Deadline next_eviction = 0;
+	int64		queued_us = slot->since_us;
 	BackgroundWorker worker;
-	uint32		ticket = 0;
+
+	worker_describe(&worker, STREAMING_WORKER_NAME, "quorum_ahead_worker_main", BGW_NEVER_RESTART);
+	worker_set_database(&worker, slot->database);
+	worker.bgw_main_arg = UInt32GetDatum((uint32) slot->ticket);
+	change_state(slot, AHEAD_STARTING, monotonic_us());
+	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+	{
+		next_eviction = 0;
+		return true;
+	}
+	change_state(slot, AHEAD_QUEUED, queued_us);
+	if (interval_is_due(&next_eviction, EVICTION_MS))
+		(void) worker_slots_evict();
+	return false;
+}
+
+/*
+ * Streaming workers end with their transactions, so these are waited for without a limit.  Other
+ * workers may depend on a session that never ends.  Without the queue, the apply worker does the work.
+ */
+static int
+patience_ms(const WorkerSlot *slot, bool may_grow)
+{
+	if (!slot->may_wait)
+		return SHORT_WAIT_MS;
+	return may_grow ? LONG_WAIT_MS : EXIT_WAIT_MS;
+}
+
+/* Call if the first transaction of the queue cannot start.  Returns false if it is to be dropped. */
+static bool
+keep_waiting(WorkerSlot *slot, int64 had_worker_us, bool may_grow)
+{
+	if (ms_since(slot->may_wait ? Max(slot->since_us, had_worker_us) : slot->since_us) >= patience_ms(slot, may_grow))
+		return false;
+	if (slot->is_logged || !slot->may_wait || ms_since(slot->since_us) < SHORT_WAIT_MS)
+		return true;
+	slot->is_logged = true;
+	ereport(LOG,
+			(errmsg("streaming apply of a transaction from node %u is waiting for a worker slot",
+					slot->task.origin),
+			 errhint("Raise max_worker_processes, and restart the server.")));
+
+	/* A transaction that has not begun its COMMIT may stay idle, or wait for the locks of this one. */
+	(void) end_a_worker(true);
+	return true;
+}
+
+/* A transaction that is still open when a new leader term begins cannot commit. */
+static bool
+is_of_ended_term(const AheadTask *task)
+{
+	uint64		term_index = pg_atomic_read_u64(&OfficeShmem->opened_index);
+
+	return task->first_index < term_index && term_index <= turn_applied_index();
+}
+
+/* Returns whether an idle worker has got a task. */
+static bool
+serve_queue(int slots, bool may_grow)
+{
+	static int64 had_worker_us = 0;
+	bool		must_wake = false;
+	WorkerSlot *slot;
+
+	while ((slot = first_queued()) != NULL)
+	{
+		int			busy = shared->working - shared->queued;
+
+		if (busy > 0)
+			had_worker_us = monotonic_us();
+		if (!is_of_ended_term(&slot->task))
+		{
+			bool		is_given = busy < slots && give_to_idle_worker(slot);
+
+			must_wake |= is_given;
+			if (is_given || (busy < slots && start_process(slot)))
+				continue;
+			if (keep_waiting(slot, had_worker_us, may_grow))
+				break;
+		}
+		SpinLockAcquire(&shared->mutex);
+		free_slot(slot);
+		SpinLockRelease(&shared->mutex);
+	}
+	return must_wake;
+}
+
+void
+ahead_start_queued(void)
+{
+	static Deadline next_attempt = 0;
+	bool		may_grow;
+	int			slots;
+
+	if (!ahead_has_queue() || !interval_is_due(&next_attempt, AHEAD_QUEUE_POLL_MS / 2))
+		return;
+	slots = worker_slots_for_streams(&may_grow);
+	if (serve_queue(slots, may_grow))
+		ahead_wake();
+}
+
+/* Returns NULL if all are in use.  The caller holds the mutex. */
+static WorkerSlot *
+find_free_slot(void)
+{
+	FOREACH_SLOT(slot)
+		if (slot->state == AHEAD_FREE)
+			return slot;
+	return shared->used < SLOT_COUNT ? &shared->slots[shared->used++] : NULL;
+}
+
+/* Gives the transaction a worker, or a place in the queue, or neither.  The caller calls ahead_wake(). */
+static void
+add_task(const AheadTask *task, bool may_wait)
+{
 	Oid			database = task->database_tag != 0 ? round_find_database(task->database_tag) : InvalidOid;
+	int64		now = monotonic_us();
+	bool		may_grow;
+	int			slots = worker_slots_for_streams(&may_grow);
 	WorkerSlot *slot;
 
 	/* Right after a crash, a tagged database may have the transaction already. */
 	if (task->database_tag != 0 && (!OidIsValid(database) || task->first_index < highest_position_at_start()))
 		return;
-	slot = take_slot(task, &ticket);
-	if (slot == NULL)
-		return;
-	worker_describe(&worker, "quorum ahead", "quorum_ahead_worker_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, database);
-	worker.bgw_main_arg = UInt32GetDatum(ticket * WORKER_SLOTS + (uint32) (slot - shared->slots));
-	if (RegisterDynamicBackgroundWorker(&worker, NULL))
-		return;
-
-	/* No background worker is free, so the apply worker will apply the transaction itself. */
 	SpinLockAcquire(&shared->mutex);
-	free_slot(slot);
+	slot = find_slot(task, now);
+
+	/* Its COMMIT has begun after early chunks, or the apply worker passes a chunk again after an error. */
+	if (slot != NULL)
+	{
+		slot->task.is_early &= task->is_early;
+		slot->may_wait |= may_wait;
+	}
+	else if ((shared->working < slots || (may_wait && (slots > 0 || may_grow))) && (slot = find_free_slot()) != NULL)
+		enqueue(slot, (WorkerSlot) {.ticket = ++shared->last_ticket, .task = *task, .database = database,
+									.may_wait = may_wait}, now);
 	SpinLockRelease(&shared->mutex);
+	(void) serve_queue(slots, may_grow);
 }
+
+/* ---- entries, in the apply worker ---- */
 
 /*
  * Starts a worker at the first chunk that refers to an earlier one, namely the transaction's first.
@@ -240,20 +441,20 @@ ahead_note_piece(const LogItem *item)
 	if (!piece_peek(bytes, sizeof(bytes), &head))
 		return;
 	if (head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
-		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
-									false, entry_database_tag(item), head.is_early});
+		add_task(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
+							   false, entry_database_tag(item), head.is_early}, !head.is_early);
 	if (head.kind == PIECE_COMMITTING && head.earlier_index > 0 && head.earlier_index < item->index &&
 		chosen_log_try_read_item(head.earlier_index, &first))
-		start_process(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
-									false, entry_database_tag(&first)});
+		add_task(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
+							   false, entry_database_tag(&first)}, true);
 	if (head.kind == PIECE_GIVEN_UP)
 		ahead_cancel(item, head.group); /* it may be in a long statement, not reading the log */
 }
 
 void
-ahead_start(const LogItem *request, uint64 group, uint32 tag)
+ahead_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait)
 {
-	start_process(&(AheadTask) {request->origin, request->incarnation, group, request->index, true, tag});
+	add_task(&(AheadTask) {request->origin, request->incarnation, group, request->index, true, tag}, may_wait);
 }
 
 bool
@@ -277,37 +478,29 @@ ahead_cancel(const LogItem *request, uint64 group)
 
 	SpinLockAcquire(&shared->mutex);
 	slot = find_slot(&(AheadTask) {request->origin, request->incarnation, group}, now);
-	if (slot != NULL && slot->state == AHEAD_STARTING)
+	if (slot != NULL && (slot->state == AHEAD_QUEUED || slot->state == AHEAD_STARTING))
 		free_slot(slot);
 	else if (slot != NULL && slot->state == AHEAD_WORKING)
+	{
 		pid = slot->pid;
+		slot->may_wait = false;
+	}
 	SpinLockRelease(&shared->mutex);
 	if (pid != 0)
 		(void) kill(pid, SIGINT);
 }
 
-bool
-ahead_free_a_process(void)
-{
-	WorkerSlot	found = {0};
-
-	SpinLockAcquire(&shared->mutex);
-	for (int i = 0; i < WORKER_SLOTS; i++)
-		if (shared->slots[i].state == AHEAD_IDLE || (shared->slots[i].state == AHEAD_WORKING && found.pid == 0))
-			found = shared->slots[i];
-	SpinLockRelease(&shared->mutex);
-	return found.pid != 0 && kill(found.pid, SIGINT) == 0;
-}
-
 void
 ahead_wake(void)
 {
-	for (int i = 0; is_any_working() && i < WORKER_SLOTS; i++)
+	if (!is_any_working())
+		return;
+	FOREACH_SLOT(slot)
 	{
-		Latch	   *latch = *(Latch *volatile *) &shared->slots[i].latch;
+		PGPROC	   *process = *(PGPROC *volatile *) &slot->process;
 
-		if (latch != NULL && *(volatile AheadState *) &shared->slots[i].state != AHEAD_IDLE)
-			SetLatch(latch);
+		if (process != NULL && *(volatile AheadState *) &slot->state != AHEAD_IDLE)
+			SetLatch(&process->procLatch);
 	}
 }
 
@@ -323,21 +516,18 @@ hand_over(const LogItem *item, uint64 group)
 	WorkerSlot *found = NULL;
 
 	SpinLockAcquire(&shared->mutex);
-	for (int i = 0; i < WORKER_SLOTS; i++)
+	FOREACH_SLOT(slot)
 	{
-		WorkerSlot *slot = &shared->slots[i];
-
-		if (slot->state == AHEAD_FREE || slot->state == AHEAD_IDLE || !is_same_task(&slot->task, &task))
+		if (!has_task(slot) || !is_same_task(&slot->task, &task))
 			continue;
-		if (slot->state == AHEAD_STARTING)
+		if (slot->state == AHEAD_QUEUED || slot->state == AHEAD_STARTING)
 		{
 			free_slot(slot);
 			continue;
 		}
-		slot->state = AHEAD_IN_TURN;
 		slot->entry_index = item->index;
+		set_state(slot, AHEAD_IN_TURN);
 		found = slot;
-		publish_progress();
 	}
 	SpinLockRelease(&shared->mutex);
 	return found;
@@ -382,6 +572,69 @@ ahead_finish(const LogItem *item)
 	return turn_applied_index() >= item->index;
 }
 
+/* ---- any process ---- */
+
+bool
+ahead_has_queue(void)
+{
+	return shared->queued > 0;
+}
+
+int
+ahead_count(void)
+{
+	return shared->working;
+}
+
+static ReportedStream
+describe_stream(const WorkerSlot *slot)
+{
+	const volatile PGPROC *process = slot->process;
+	StreamState state = process != NULL && process->waitLock != NULL ? STREAM_BLOCKED : STREAM_WORKING;
+
+	return (ReportedStream) {slot->task.group, slot->state == AHEAD_QUEUED ? STREAM_QUEUED : state,
+							 slot->chunks, slot->chunk_us};
+}
+
+int
+ahead_list_streams(ReportedStream *streams)
+{
+	int			count = 0;
+
+	if (!is_any_working())
+		return 0;
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if (count < REPORT_MAX_STREAMS && (slot->state == AHEAD_STARTING || slot->state == AHEAD_WORKING))
+			streams[count++] = describe_stream(slot);
+	FOREACH_SLOT(slot)
+		if (count < REPORT_MAX_STREAMS && slot->state == AHEAD_QUEUED)
+			streams[count++] = describe_stream(slot);
+	SpinLockRelease(&shared->mutex);
+	return count;
+}
+
+bool
+ahead_evict_idle(void)
+{
+	WorkerSlot *oldest = NULL;
+	PGPROC	   *process = NULL;
+
+	SpinLockAcquire(&shared->mutex);
+	FOREACH_SLOT(slot)
+		if (slot->state == AHEAD_IDLE && !slot->is_leaving && (oldest == NULL || slot->ticket < oldest->ticket))
+			oldest = slot;
+	if (oldest != NULL)
+	{
+		oldest->is_leaving = true;
+		process = oldest->process;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (process != NULL)
+		SetLatch(&process->procLatch);
+	return process != NULL;
+}
+
 /* ---- lock watcher ---- */
 
 bool
@@ -392,8 +645,8 @@ ahead_is_working(int pid)
 	if (!is_any_working())
 		return false;
 	SpinLockAcquire(&shared->mutex);
-	for (int i = 0; i < WORKER_SLOTS; i++)
-		found |= shared->slots[i].state == AHEAD_WORKING && shared->slots[i].pid == pid;
+	FOREACH_SLOT(slot)
+		found |= slot->state == AHEAD_WORKING && slot->pid == pid;
 	SpinLockRelease(&shared->mutex);
 	return found;
 }
@@ -415,7 +668,7 @@ ahead_next_in_turn(int *slot)
 	if (!is_any_working())
 		return 0;
 	SpinLockAcquire(&shared->mutex);
-	for (; *slot < WORKER_SLOTS && pid == 0; ++*slot)
+	for (; *slot < shared->used && pid == 0; ++*slot)
 		if (shared->slots[*slot].state == AHEAD_IN_TURN)
 			pid = shared->slots[*slot].pid;
 	SpinLockRelease(&shared->mutex);
@@ -424,14 +677,22 @@ ahead_next_in_turn(int *slot)
 
 /* ---- streaming apply workers ---- */
 
-/* Frees the slot on any exit.  The apply worker then checks whether the entry was applied. */
+/*
+ * Frees the slot on any exit.  The apply worker then checks whether the entry was applied.  A
+ * transaction that has only lost its worker slot keeps its place in the queue.
+ */
 static void
 leave(int code, Datum argument)
 {
+	int64		now = monotonic_us();
+
 	if (own == NULL)
 		return;
 	SpinLockAcquire(&shared->mutex);
-	free_slot(own);
+	if (own->state == AHEAD_WORKING && own->is_leaving && own->may_wait)
+		enqueue(own, *own, now);
+	else
+		free_slot(own);
 	SpinLockRelease(&shared->mutex);
 	own = NULL;
 	shmem_wake_apply();
@@ -440,18 +701,16 @@ leave(int code, Datum argument)
 bool
 ahead_begin(Datum argument, AheadTask *task)
 {
-	uint32		number = DatumGetUInt32(argument);
-	WorkerSlot *slot = &shared->slots[number % WORKER_SLOTS];
-
 	SpinLockAcquire(&shared->mutex);
-	if (slot->state == AHEAD_STARTING && slot->ticket * WORKER_SLOTS + number % WORKER_SLOTS == number)
-	{
-		slot->state = AHEAD_WORKING;
-		slot->pid = MyProcPid;
-		slot->latch = MyLatch;
-		*task = slot->task;
-		own = slot;
-	}
+	FOREACH_SLOT(slot)
+		if (slot->state == AHEAD_STARTING && (uint32) slot->ticket == DatumGetUInt32(argument))
+		{
+			set_state(slot, AHEAD_WORKING);
+			slot->pid = MyProcPid;
+			slot->process = MyProc;
+			*task = slot->task;
+			own = slot;
+		}
 	SpinLockRelease(&shared->mutex);
 	if (own == NULL)
 		return false;
@@ -463,18 +722,18 @@ ahead_begin(Datum argument, AheadTask *task)
 static bool
 take_next_task(AheadTask *task, bool is_last_check)
 {
-	bool		has_task;
+	bool		is_given;
 
 	SpinLockAcquire(&shared->mutex);
-	has_task = own->state != AHEAD_IDLE;
+	is_given = has_task(own);
 	*task = own->task;
-	if (!has_task && is_last_check)
+	if (!is_given && (is_last_check || own->is_leaving))
 	{
 		free_slot(own);
 		own = NULL;
 	}
 	SpinLockRelease(&shared->mutex);
-	return has_task;
+	return is_given;
 }
 
 bool
@@ -487,14 +746,17 @@ ahead_linger(AheadTask *task)
 		return false;
 	request_index = 0;
 	SpinLockAcquire(&shared->mutex);
-	own->state = AHEAD_IDLE;
-	shared->working--;
+	set_state(own, AHEAD_IDLE);
 	SpinLockRelease(&shared->mutex);
 	shmem_wake_apply();
 	pgstat_report_activity(STATE_IDLE, NULL);
 	while (!take_next_task(task, false))
+	{
+		if (own == NULL)
+			return false;		/* it was evicted */
 		if (!wait_until(deadline, worker_report_statistics(LINGER_MS), WAIT_APPLY_MAIN))
 			return take_next_task(task, true);
+	}
 	return true;
 }
 
@@ -529,6 +791,15 @@ ahead_is_outdated(void)
 {
 	return ahead_is_confirming() &&
 		(pg_atomic_read_u64(&OfficeShmem->opened_index) > request_index || known_node_is_lost(own->task.origin));
+}
+
+void
+ahead_note_chunks(uint32 count, uint32 chunk_us)
+{
+	SpinLockAcquire(&shared->mutex);
+	own->chunks = count;
+	own->chunk_us = chunk_us;
+	SpinLockRelease(&shared->mutex);
 }
 
 void

@@ -16,7 +16,12 @@
  *
  * Chunks may also arrive while the transaction still runs (transaction/commit/early_chunks.h).
  *
- * Shared memory: a few worker slots, protected by a spinlock.
+ * If there is no slot of max_worker_processes for it (ipc/worker_slots.h), a transaction waits in a
+ * queue.  Its writer sees that in this node's reports, and holds the final entry back
+ * (transaction/commit/stream_wait.h).  The queue is in log order, so that all replicas work on the same
+ * transactions.
+ *
+ * Shared memory: a slot for each transaction or idle worker, protected by a spinlock.
  */
 #ifndef QUORUM_AHEAD_H
 #define QUORUM_AHEAD_H
@@ -24,6 +29,7 @@
 #include "postgres.h"
 
 #include "base/util/shared_area.h"
+#include "ipc/node_report.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
 
@@ -34,12 +40,22 @@ extern const SharedArea ahead_area;
 /* Call before skipping a chunk. */
 extern void ahead_note_piece(const LogItem *item);
 
-/* These are for the transaction of a request for confirmation.  A start may fail for lack of a worker. */
-extern void ahead_start(const LogItem *request, uint64 group, uint32 tag);
+/*
+ * These are for the transaction of a request for confirmation.  Only one that may wait joins the queue
+ * if workers are scarce.  It counts as started while it is there.
+ */
+extern void ahead_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait);
 extern bool ahead_is_started(const LogItem *request, uint64 group);
 extern void ahead_cancel(const LogItem *request, uint64 group);
 
-/* Ends a worker that does not have its final entry, to free its slot.  Returns false if there is none. */
+/* Starts workers for the queue.  While there is a queue, call it at least this often. */
+#define AHEAD_QUEUE_POLL_MS 10
+extern void ahead_start_queued(void);
+
+/*
+ * Ends a worker that does not have its final entry, to free its slot.  Its transaction returns to the
+ * queue.  Returns false if there is none.
+ */
 extern bool ahead_free_a_process(void);
 
 /* Wakes the streaming apply workers after the applied index has advanced. */
@@ -50,6 +66,19 @@ extern void ahead_wake(void);
  * worker has applied it and advanced the applied index, or false if the caller must apply it.
  */
 extern bool ahead_finish(const LogItem *item);
+
+/* ---- any process ---- */
+
+extern bool ahead_has_queue(void);
+
+/* The transactions that have a worker or wait for one. */
+extern int	ahead_count(void);
+
+/* Describes up to REPORT_MAX_STREAMS of them, those with a worker first.  Returns the number. */
+extern int	ahead_list_streams(ReportedStream *streams);
+
+/* Tells an idle worker to exit.  Returns false if there is none. */
+extern bool ahead_evict_idle(void);
 
 /* ---- lock watcher ---- */
 
@@ -101,7 +130,12 @@ extern bool ahead_is_outdated(void);
 /* Returns the index of the final entry, or 0 if it has not been handed over yet. */
 extern uint64 ahead_entry_index(void);
 
+/* For the writer: so many chunks are applied, and lately each has taken so long. */
+#define AHEAD_ALL_CHUNKS PG_UINT32_MAX	/* the rest has to wait for the final entry */
+extern void ahead_note_chunks(uint32 count, uint32 chunk_us);
+
 /*
+ * For flow control, and for writers of release 1.3 or older, which know only the slowest worker.
  * Reports that chunks up to that index are applied. 0 means that this worker will not continue
  * before the final entry or the next early chunk, so no sender must wait for it.
  */

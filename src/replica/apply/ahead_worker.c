@@ -14,7 +14,8 @@
  * either refuses the transaction or has the primary ask again for a dry run.
  *
  * A transaction that has not begun its COMMIT may stay open for any time.  Until then the worker
- * exits if another process waits for it.
+ * exits if another process waits for it.  Later it exits if its transaction falls silent while others
+ * wait for a worker slot.
  *
  * Must never commit out of commit order, or commit anything but the entry's own changes.
  *
@@ -73,6 +74,7 @@
  * waiting for this worker's locks.
  */
 #define PATIENCE_MS 30000
+#define SILENCE_MS 5000			/* the limit while others wait for a worker slot */
 #define INITIAL_PIECES 64
 
 /* Before COMMIT: how often to look for processes that wait for this one, and how long to wait for a lock. */
@@ -94,6 +96,8 @@ typedef struct Ahead
 	ChangeStream stream;
 	MemoryContext context;		/* reset after each chunk */
 	Deadline	next_piece_due;
+	uint64		silence_index;	/* see yield_if_silent() */
+	int64		chunk_us;		/* moving average of the time for one chunk */
 	uint64		committing_index;
 	bool		is_confirming;	/* this node was asked to confirm the transaction */
 	bool		has_confirmed;
@@ -104,6 +108,8 @@ typedef struct Ahead
 
 static Ahead ahead;
 static ConfirmAnswer answer = {.outcome = CONFIRM_ASK_AGAIN};	/* sent if the process exits now */
+
+static void examine_new_entries(void);
 
 static void
 transaction_callback(XactEvent event, void *argument)
@@ -150,6 +156,22 @@ yield_if_in_the_way(void)
 		abandon("another process waits for its locks; it starts over at COMMIT");
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(ahead.context);
+}
+
+/*
+ * A writer that waits for the replicas shows in the log every second.  One that is silent is gone, or
+ * waits for a lock.  The holder of that lock may in turn wait for this worker's slot, and no deadlock
+ * detector sees that.  Silence counts only once this node has applied what was chosen by then.
+ */
+static void
+yield_if_silent(void)
+{
+	if (!ahead_has_queue() || ms_until(ahead.next_piece_due) > PATIENCE_MS - SILENCE_MS)
+		ahead.silence_index = 0;
+	else if (ahead.silence_index == 0)
+		ahead.silence_index = turn_chosen_index() + 1;
+	else if (ahead.next_index > ahead.silence_index)
+		abandon("its origin is silent, and another transaction needs the worker slot");
 }
 
 /* ---- applying changes ---- */
@@ -209,13 +231,22 @@ apply_buffered_changes(uint64 entry_index)
 			change_stream_put_back(&ahead.stream, &changes);
 			ahead.must_wait = true;
 			ahead_note_performed(0);
+			ahead_note_chunks(AHEAD_ALL_CHUNKS, 0);
 		}
 	}
 }
 
 static void
+note_speed(int64 took_us)
+{
+	ahead.chunk_us += ahead.performed == 1 ? took_us : (took_us - ahead.chunk_us) / 4;
+	ahead_note_chunks(ahead.performed, (uint32) Min(ahead.chunk_us, PG_UINT32_MAX));
+}
+
+static void
 apply_chunk(uint64 index, uint64 entry_index)
 {
+	int64		began_us = monotonic_us();
 	MemoryContext old_context = MemoryContextSwitchTo(ahead.context);
 	LogItem		item;
 
@@ -226,9 +257,12 @@ apply_chunk(uint64 index, uint64 entry_index)
 	ahead.performed++;
 	apply_buffered_changes(entry_index);
 	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS); /* time spent on a backlog is not waiting */
-	if (!ahead.must_wait && entry_index == 0)
+	if (ahead.must_wait)
+		return;
+	if (entry_index == 0)
 		ahead.performed_ahead++;
-	if (!ahead.must_wait && !ahead.is_confirming)
+	note_speed(monotonic_us() - began_us);
+	if (!ahead.is_confirming)
 		ahead_note_performed(index);
 }
 
@@ -262,6 +296,10 @@ apply_available_chunks(uint64 entry_index)
 		apply_chunk(ahead.indexes[ahead.performed], entry_index);
 		if (entry_index == 0)
 			entry_index = ahead_entry_index();
+
+		/* The backlog may take minutes, in which the transaction can end or begin its COMMIT. */
+		if (entry_index == 0 && !ahead.must_wait)
+			examine_new_entries();
 	}
 	row_apply_flush();
 	PopActiveSnapshot();
@@ -402,6 +440,13 @@ examine_entry(uint64 index)
 		note_request(&item);
 }
 
+static void
+examine_new_entries(void)
+{
+	while (ahead.next_index <= turn_applied_index())
+		examine_entry(ahead.next_index++);
+}
+
 /* ---- the final entry ---- */
 
 static void
@@ -484,11 +529,11 @@ run(void)
 	{
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		while (ahead.next_index <= turn_applied_index())
-			examine_entry(ahead.next_index++);
+		examine_new_entries();
 		if (deadline_has_passed(ahead.next_piece_due))
 			abandon("no further chunks arrived");
 		yield_if_in_the_way();
+		yield_if_silent();
 		if (ahead.task.is_early && !ahead.is_confirming && has_next_chunk())
 			ahead_note_performed(ahead.indexes[ahead.performed] - 1);
 		apply_available_chunks(0);

@@ -543,6 +543,7 @@ go_on(void)
 	number_shares_follow();
 	if (turn_applied_index() >= state.admission_index)
 		number_shares_end_join();
+	ahead_start_queued();
 	rounds_yield_to_index_builder();
 	index_builder_try_again();
 	record_position();
@@ -767,6 +768,8 @@ wait_timeout_ms(void)
 		return RETRY_FIRST_MS;
 	if (state.retry_delay_ms > 0)
 		return Max(0, -ms_since(state.retry_at)) + 1;
+	if (ahead_has_queue())
+		return AHEAD_QUEUE_POLL_MS;
 	if (xid_floor_timeout_ms() >= 0)
 		return subscriptions_timeout_ms(xid_floor_timeout_ms());
 	return subscriptions_timeout_ms(index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1);

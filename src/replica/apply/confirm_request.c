@@ -3,8 +3,8 @@
  *	  Serves the requests to confirm a transaction with DDL; see confirm_request.h.
  *
  * A streaming worker is the better way (ahead_worker.c): the DDL runs once, the log goes on, and
- * what was checked is what commits.  But it can be aborted, and there may be no worker slot.  The
- * fallback is a dry run by the apply worker, to which local transactions have to yield.
+ * what was checked is what commits.  But it can be aborted, and only long work waits for a worker
+ * slot.  The fallback is a dry run by the apply worker, to which local transactions have to yield.
  *
  * The writer repeats a request until it has the answer (transaction/commit/confirm.c), so a replica
  * only has to remember what it did about the latest transaction.
@@ -61,7 +61,7 @@ leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request, ui
 		return false;
 	}
 	if (streamed_group != group)
-		ahead_start(item, group, tag);
+		ahead_start(item, group, tag, request->is_long);
 	streamed_group = group;
 	return ahead_is_started(item, group);
 }

@@ -15,6 +15,7 @@
 #include "base/util/wait.h"
 #include "ipc/position.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "log/entries/entry_database.h"
 #include "replica/apply/ahead.h"
 #include "replica/apply/batch.h"
@@ -102,7 +103,7 @@ lend_turn(void)
 	lock_checks_stop();			/* the database worker has its own timer */
 	outcome = database_turn_lend();
 
-	/* A streaming worker waits for entries that cannot be applied without its slot. */
+	/* Some other worker has taken the slot that was left for apply (ipc/worker_slots.h). */
 	if (outcome == LEND_NO_SLOT && ahead_free_a_process())
 		outcome = database_turn_lend();
 	return outcome;
@@ -251,7 +252,7 @@ rounds_yield_to_index_builder(void)
 	static Deadline next_eviction = 0;
 
 	if (index_builder_lacks_worker() && interval_is_due(&next_eviction, INDEX_BUILDER_RESTART_MS))
-		(void) database_workers_evict();
+		(void) worker_slots_evict();
 }
 
 /* ---- the start ---- */

@@ -31,6 +31,7 @@
 #include "base/util/worker_step.h"
 #include "ipc/read_round.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "replica/verify/schema_checker.h"
 #include "replica/verify/verify_schema.h"
 #include "transaction/capture/capture.h"
@@ -243,7 +244,7 @@ schema_checker_start(Oid database)
 	worker.bgw_main_arg = UInt32GetDatum(++shared->number);
 	shared->result.is_compared = false;
 	SpinLockRelease(&shared->mutex);
-	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
+	return worker_slot_is_spare() && RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
 }
 
 SchemaCheckResult

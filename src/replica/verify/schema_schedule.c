@@ -24,9 +24,9 @@
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/database_turn.h"
 #include "ipc/known_nodes.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "replica/verify/findings.h"
 #include "replica/verify/schema_checker.h"
 #include "replica/verify/schema_schedule.h"
@@ -224,7 +224,7 @@ start_next(void)
 	handle = schema_checker_start(next->oid != MyDatabaseId ? next->oid : InvalidOid);
 	MemoryContextSwitchTo(old_context);
 	if (handle == NULL)
-		(void) database_workers_evict();
+		(void) worker_slots_evict();
 }
 
 void

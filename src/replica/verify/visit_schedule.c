@@ -25,6 +25,7 @@
 #include "ipc/database_turn.h"
 #include "ipc/node_problems.h"
 #include "ipc/turn.h"
+#include "ipc/worker_slots.h"
 #include "replica/verify/findings.h"
 #include "replica/verify/index_problems.h"
 #include "replica/verify/visit_schedule.h"
@@ -249,7 +250,7 @@ make_room(void)
 	static Deadline next_eviction = 0;
 
 	if (interval_is_due(&next_eviction, RETRY_MS))
-		(void) database_workers_evict();
+		(void) worker_slots_evict();
 }
 
 void

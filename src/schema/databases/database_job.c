@@ -14,7 +14,7 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/database_turn.h"
+#include "ipc/worker_slots.h"
 #include "schema/databases/database_job.h"
 
 #define TEXT_SIZE 1024
@@ -99,7 +99,7 @@ start_worker(const DatabaseJob *job, dsm_segment *segment)
 	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
 	{
 		/* An evicted worker needs a moment to exit. */
-		if (database_workers_evict())
+		if (worker_slots_evict())
 			deadline = Max(deadline, deadline_in_ms(2 * SLOT_POLL_MS));
 		if (!wait_until(deadline, SLOT_POLL_MS, WAIT_TURN))
 			return NULL;

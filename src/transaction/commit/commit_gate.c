@@ -71,6 +71,7 @@
 #include "transaction/commit/confirm.h"
 #include "transaction/commit/conflict_report.h"
 #include "transaction/commit/pieces.h"
+#include "transaction/commit/stream_wait.h"
 #include "transaction/commit/write_set.h"
 #include "transaction/reads/replan.h"
 #include "transaction/sessions/may_write.h"
@@ -541,19 +542,6 @@ relax_local_commit(void)
 	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
 }
 
-/*
- * A streaming worker may have to wait for the locks of a TRUNCATE, or start over after it gave up on
- * early chunks.  The reads on its node would then wait for the whole load, unless the final entry does.
- */
-static void
-wait_for_replicas(const WriteSetHeader *pieces, int64 began_us)
-{
-	if (pieces_began_long_ago() ||
-		(capture_truncates() && pieces->piece_count > PIECES_SIDE_BY_SIDE && writer_is_one()))
-		flow_control_wait_for_index(&gate.flow, pieces->newest_pieces[0]);
-	flow_control_wait_for_pieces(&gate.flow, pieces->newest_pieces[0], began_us);
-}
-
 /* What is too much for one entry, or needs confirmation, goes ahead in pieces; returns whether it did. */
 static bool
 send_ahead(WriteSetHeader *pieces)
@@ -567,8 +555,8 @@ send_ahead(WriteSetHeader *pieces)
 
 		gate_check_may_write();
 		pieces_send(pieces, needs_confirmation && capture_changes_schema());
-		if (!capture_changes_schema())
-			wait_for_replicas(pieces, began_us);
+		if (!needs_confirmation)
+			stream_wait(pieces, &gate.flow, began_us);
 	}
 	change_store_close_file();
 	if (needs_confirmation)

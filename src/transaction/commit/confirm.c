@@ -238,7 +238,7 @@ choose_replicas(Confirmation *confirmation, ReplicaState best)
 static void
 send_request(Confirmation *confirmation)
 {
-	ConfirmRequest request = {.pieces = *confirmation->pieces};
+	ConfirmRequest request = {.pieces = *confirmation->pieces, .is_long = pieces_are_long_work()};
 	StringInfoData bytes;
 
 	for (int i = 0; i < confirmation->status.member_count; i++)

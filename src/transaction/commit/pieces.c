@@ -15,6 +15,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "utils/memutils.h"
@@ -35,7 +36,6 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/change_store.h"
 #include "transaction/commit/conflict_report.h"
-#include "transaction/commit/piece_pace.h"
 #include "transaction/commit/pieces.h"
 #include "transaction/commit/write_set.h"
 #include "transaction/sessions/may_write.h"
@@ -46,7 +46,8 @@
 /* What fits into the chunks that can be in flight.  Less would cost extra round trips. */
 #define ROUND_BYTES (PIECES_SIDE_BY_SIDE * (LOG_ENTRY_MAX_BYTES - PIECE_HEAD_BYTES - DATABASE_TAG_BYTES))
 
-#define FEW_CHUNKS 16			/* too little work for COMMIT to wait for a replica's report */
+#define LONG_WORK_MS 250
+#define KEEPALIVE_MS 1000
 
 typedef struct RingEntry
 {
@@ -67,6 +68,8 @@ typedef struct Sender
 	int			request_slot;	/* NO_SLOT: no request is under way */
 	StringInfoData payload;
 	Deadline	next_client_check;
+	Deadline	next_keepalive;
+	uint64		last_place;		/* bulk_flow_log_place() when all chunks were sent */
 
 	/* early chunks */
 	bool		is_early;		/* COMMIT has not begun; see bulk_flow_begin_early() */
@@ -75,7 +78,6 @@ typedef struct Sender
 	uint64		early_end;		/* ... and to be sent for now */
 	uint64		first_index;	/* of chunk 0 */
 	uint64		first_place;	/* bulk_flow_log_place() before that */
-	int64		began_us;
 } Sender;
 
 static Sender sender;
@@ -96,7 +98,6 @@ begin_group(void)
 					(errcode(ERRCODE_INTERNAL_ERROR),
 					 errmsg("could not generate a random number for the transaction")));
 	sender.next_client_check = deadline_in_ms(CLIENT_CHECK_INTERVAL_MS);
-	piece_pace_begin();
 }
 
 /* ---- outcomes of the chunks in flight ---- */
@@ -173,7 +174,6 @@ poll_chunk(RingEntry *place)
 	place->log_index = log_index;
 	if (place->number == 0)
 		sender.first_index = log_index;
-	piece_pace_note_chosen(place->number, log_index);
 	proposal_release(place->slot);
 	free_place(place, place->is_full ? took_us : 0);
 }
@@ -249,7 +249,7 @@ send_next(bool *at_end)
 	Size		size;
 
 	*at_end = sender.is_early && sender.early_bytes == sender.early_end;
-	if (*at_end || sender.has_failed || place->slot != NO_SLOT || !piece_pace_allows(sender.piece_count))
+	if (*at_end || sender.has_failed || place->slot != NO_SLOT)
 		return false;
 	size = bulk_flow_take(sender.in_flight);
 	if (size == 0)
@@ -292,7 +292,6 @@ send_chunks(bool request_follows)
 	bool		at_end = false;
 
 	initStringInfo(&sender.payload);
-	piece_pace_resume();
 	for (;;)
 	{
 		ResetLatch(MyLatch);
@@ -336,7 +335,6 @@ cancel_group(void)
 	end_early();
 	if (sender.group == 0)
 		return;
-	bulk_flow_forget_load();
 	bulk_flow_stop_waiting();
 	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
 	{
@@ -398,7 +396,6 @@ begin_early(void)
 	if (!sender.is_early)
 		sender.group = 0;
 	sender.first_place = bulk_flow_log_place();
-	sender.began_us = monotonic_us();
 	change_store_read_begin(NULL);
 	return sender.is_early;
 }
@@ -435,11 +432,7 @@ pieces_send(WriteSetHeader *last, bool request_follows)
 
 	end_early();
 	if (write_set_read_begin(may_continue))
-	{
-		name_pieces(last);
-		bulk_flow_note_load(sender.first_index, last->newest_pieces[0]);
 		send_note(PIECE_COMMITTING, sender.first_index);
-	}
 	else
 	{
 		cancel_group();
@@ -447,6 +440,8 @@ pieces_send(WriteSetHeader *last, bool request_follows)
 	}
 	send_chunks(request_follows && log_format_in_force() >= LOG_FORMAT_EARLY_CHUNKS);
 	name_pieces(last);
+	sender.next_keepalive = deadline_in_ms(KEEPALIVE_MS);
+	sender.last_place = bulk_flow_log_place();
 }
 
 void
@@ -460,11 +455,21 @@ pieces_await(WriteSetHeader *last)
 	name_pieces(last);
 }
 
+/* This includes waits and idle time, which only make it wait for the replicas when it need not. */
 bool
-pieces_began_long_ago(void)
+pieces_are_long_work(void)
 {
-	return sender.early_bytes > (uint64) FEW_CHUNKS * LOG_ENTRY_MAX_BYTES &&
-		ms_since(sender.began_us) > quorum_max_apply_lag_ms;
+	return TimestampDifferenceExceeds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp(), LONG_WORK_MS);
+}
+
+bool
+pieces_keep_alive(void)
+{
+	int			format = log_format_in_force();
+
+	if (format >= LOG_FORMAT_EARLY_CHUNKS && interval_is_due(&sender.next_keepalive, KEEPALIVE_MS))
+		send_note(PIECE_COMMITTING, 0);
+	return format >= LOG_FORMAT_KEEPALIVE || bulk_flow_log_place() < sender.last_place + PIECE_GROUPS_DISTANCE / 2;
 }
 
 void
@@ -488,8 +493,6 @@ pg_attribute_hot void
 pieces_committed(void)
 {
 	Assert(!sender.is_early);
-	if (sender.group != 0)
-		bulk_flow_forget_load();
 	sender.group = 0;
 	is_past_early = false;
 }

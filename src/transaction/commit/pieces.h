@@ -21,8 +21,14 @@ extern void pieces_send_early(uint64 settled_bytes);
 /* Call before each statement.  Cancels early chunks that hold back too much of the log. */
 extern void pieces_cancel_if_too_old(void);
 
-/* After pieces_send(): were many chunks sent so long ago that replicas may have to apply them again? */
-extern bool pieces_began_long_ago(void);
+/* Has the transaction taken so long here that it should not delay the log on a replica? */
+extern bool pieces_are_long_work(void);
+
+/*
+ * Call often while waiting after pieces_send().  Tells the other nodes that the transaction is alive.
+ * Returns false if the wait must end, because an older log format would soon drop the chunks.
+ */
+extern bool pieces_keep_alive(void);
 
 /*
  * Sends the rest of the stream of write_set_read(), waits until all chunks are chosen, and fills

@@ -137,12 +137,9 @@ $session = WaitingSession->new($leader);
 $pid = $session->backend_pid;
 $session->run(q{SET quorum.commit_timeout = '5min'; BEGIN; } . $wide_load);
 $session->send('COMMIT');
-my $waits = 0;
 QuorumCluster::wait_until('the COMMIT to wait with all rows sent', sub {
 	die 'the COMMIT has ended' if $session->is_done;
-	$waits = $leader->sql(q{SELECT throttled_by IS NOT NULL AND NOT EXISTS (SELECT FROM quorum.nodes WHERE lag_entries > 0)
-		FROM quorum.status}) eq 't' ? $waits + 1 : 0;
-	return $waits >= 30;
+	return $leader->sql(q{SELECT throttled_by IS NOT NULL AND write_limit IS NULL FROM quorum.status}) eq 't';
 });
 $leader->sql("SELECT pg_cancel_backend($pid)");
 is($session->outcome, '57014', 'a load that the replicas are still streaming waits, and quorum.status names a replica');

@@ -40,7 +40,7 @@ $near->sql(q{SELECT quorum.replicate('whole')}, timeout => 120);
 $cluster->assert_same_digest('whole', 'a table of many rows begins to be replicated');
 is(count_in_log($far, $performed_ahead), 2, 'and was made ahead');
 
-# ---- a_node_that_performs_slowly_holds_its_clients_up_for_a_moment: the sender goes no faster than that
+# ---- a_node_that_performs_slowly_holds_its_clients_up_for_a_moment: COMMIT waits for it
 $leader->sql(q{CREATE TABLE indexed (id int PRIMARY KEY, v text); SELECT quorum.replicate('indexed')});
 $cluster->wait_applied;
 $far->sql('CREATE INDEX slow ON indexed (md5(repeat(v, 100)))');
