@@ -22,7 +22,8 @@ def write_settings(server: Server, given: Mapping[str, str], report: Report) -> 
 
     # A reset must not take away what every node needs.
     wanted = {name: str(max(int(server.setting(name)), minimum))
-              for name, minimum in settings.MINIMUM.items() if name in obsolete}
+              for name, minimum in {**settings.MINIMUM, "max_worker_processes": settings.AMPLE_WORKERS}.items()
+              if name in obsolete}
     if "shared_preload_libraries" in obsolete:
         wanted["shared_preload_libraries"] = settings.with_libraries(
             server.setting("shared_preload_libraries"), ["pg_quorum"])

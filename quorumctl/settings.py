@@ -17,6 +17,10 @@ Settings = dict[str, str]
 # The default of 8 workers is enough to run, but not for parallel apply.
 MINIMUM = {"max_worker_processes": 16, "max_wal_senders": 10}
 
+# For a new cluster: two workers for each of 30 written databases, and room for parallel apply, loads and queries.
+# A node that joins takes its donor's value, because the others would fall short of a leader that had more.
+AMPLE_WORKERS = 96
+
 # A node needs as much of these as the others.  With less of most, a standby does not run.
 CAPACITY = ("max_connections", "max_worker_processes", "max_wal_senders",
             "max_locks_per_transaction", "max_prepared_transactions", "max_replication_slots")
