@@ -143,7 +143,8 @@ class Bystander:
     def write(self, session):
         receipts, row = self.receipts, self.receipts.begin()
         # Within one database, any rename may fail a transaction that has stored a name.
-        source = "'pg_class'" if self.cluster.layout.instance and self.rng.random() < 0.2 else 'NULL'
+        stores_name = self.cluster.layout.instance and self.rng.random() < 0.2
+        source = f"'bystander.{receipts.name}'" if stores_name else 'NULL'
         session.sql(f'BEGIN; INSERT INTO bystander.{receipts.name} VALUES ({row}, {source})')
         session.sql(f'UPDATE bystander.{receipts.name}_count SET n = n + 1 WHERE id = 1')
         time.sleep(self.rng.random() * 0.3)     # so that a transaction is open for most of the time

@@ -92,17 +92,18 @@ memory_end(Memory *memory)
 
 /* Rows: what is requested; columns: what an earlier entry holds.  The first four are table 13.3 of the documentation. */
 static const char *const conflicts[CERTIFIER_MODE_COUNT] = {
-	/*						 KS S NU U  RS RX S X  R TR */
-	[CERTIFIER_KEY_SHARE] = "...#" "...." "..",
-	[CERTIFIER_SHARE] = "..##" "...." "..",
-	[CERTIFIER_NO_KEY_UPDATE] = ".###" "...." "..",
-	[CERTIFIER_UPDATE] = "####" "...." "..",
-	[CERTIFIER_TABLE_ROW_SHARE] = "...." "...#" "..",
-	[CERTIFIER_TABLE_ROW_EXCLUSIVE] = "...." "..##" "..",
-	[CERTIFIER_TABLE_SHARE] = "...." ".#.#" "..",
-	[CERTIFIER_TABLE_EXCLUSIVE] = "...." "####" "..",
-	[CERTIFIER_READ] = "..##" "...." "..",
-	[CERTIFIER_TABLE_READ] = "...." ".#.#" "..",
+	/*						 KS S NU U  RS RX S X  R TR NR */
+	[CERTIFIER_KEY_SHARE] = "...#" "...." "...",
+	[CERTIFIER_SHARE] = "..##" "...." "...",
+	[CERTIFIER_NO_KEY_UPDATE] = ".###" "...." "...",
+	[CERTIFIER_UPDATE] = "####" "...." "...",
+	[CERTIFIER_TABLE_ROW_SHARE] = "...." "...#" "...",
+	[CERTIFIER_TABLE_ROW_EXCLUSIVE] = "...." "..##" "...",
+	[CERTIFIER_TABLE_SHARE] = "...." ".#.#" "...",
+	[CERTIFIER_TABLE_EXCLUSIVE] = "...." "####" "...",
+	[CERTIFIER_READ] = "..##" "...." "...",
+	[CERTIFIER_TABLE_READ] = "...." ".#.#" "...",
+	[CERTIFIER_NAME_READ] = "...." ".#.#" "...",
 };
 
 typedef struct Put
@@ -132,7 +133,7 @@ puts_before(const TestLog *log, uint64_t index, Put *puts)
 		for (uint32_t i = 0; is_in_effect(entry) && i < entry->entry.key_count; i++)
 		{
 			const TestKey *key = &entry->keys[i];
-			bool		is_new = key->mode != CERTIFIER_READ && key->mode != CERTIFIER_TABLE_READ;
+			bool		is_new = key->mode < CERTIFIER_READ;
 
 			for (uint32_t put = first; put < count; put++)
 				if (put + log->key_capacity >= count && puts[put].hash == key->hash && puts[put].mode == key->mode)
@@ -188,7 +189,7 @@ is_unused_by_definition(const TestLog *log, const TestEntry *entry, uint64_t tab
 	if (entry->entry.user == 0 || entry->entry.index < log->users_from || base < log->users_from - 1)
 		return false;
 	for (uint32_t i = 0; i < entry->entry.key_count; i++)
-		if (entry->keys[i].mode >= CERTIFIER_READ)
+		if (entry->keys[i].mode == CERTIFIER_READ || entry->keys[i].mode == CERTIFIER_TABLE_READ)
 			return false;
 	for (uint64_t other = base + 1; other < entry->entry.index; other++)
 		if (is_in_effect(&log->entries[other]) && uses_table(&log->entries[other], table) &&
@@ -209,6 +210,12 @@ may_be_old_by_definition(const TestLog *log, const TestEntry *entry)
 		if (is_table_mode(key->mode) && !is_unused_by_definition(log, entry, key->hash, entry->entry.base))
 			return false;
 		has_table |= is_table_mode(key->mode);
+
+		/* No lock protects a name, so the entry's own user counts too. */
+		for (uint64_t other = entry->entry.base + key->base_offset + 1;
+			 key->mode == CERTIFIER_NAME_READ && other < entry->entry.index; other++)
+			if (is_in_effect(&log->entries[other]) && uses_table(&log->entries[other], key->hash))
+				return false;
 	}
 	return has_table;
 }

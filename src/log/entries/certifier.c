@@ -38,6 +38,7 @@ static const uint32_t conflicting_modes[CERTIFIER_MODE_COUNT] = {
 	BIT(CERTIFIER_TABLE_SHARE) | BIT(CERTIFIER_TABLE_EXCLUSIVE),
 	[CERTIFIER_READ] = BIT(CERTIFIER_NO_KEY_UPDATE) | BIT(CERTIFIER_UPDATE),
 	[CERTIFIER_TABLE_READ] = BIT(CERTIFIER_TABLE_ROW_EXCLUSIVE) | BIT(CERTIFIER_TABLE_EXCLUSIVE),
+	[CERTIFIER_NAME_READ] = BIT(CERTIFIER_TABLE_ROW_EXCLUSIVE) | BIT(CERTIFIER_TABLE_EXCLUSIVE),
 };
 
 static bool
@@ -349,7 +350,8 @@ is_cluster_key(uint64_t hash)
 static bool
 is_read_of_names(const Key *key)
 {
-	return key->hash == CERTIFIER_NAMES_KEY && key->mode == CERTIFIER_TABLE_READ;
+	return key->mode == CERTIFIER_NAME_READ ||
+		(key->hash == CERTIFIER_NAMES_KEY && key->mode == CERTIFIER_TABLE_READ);
 }
 
 /* By the locks of its node, which don't protect what was only read. */

@@ -51,6 +51,7 @@
 /*
  * Written by an entry that renames or drops an object, and read by one whose rows name an object
  * (transaction/capture/name_changes.c).  That is no read of data, and needs log format 5.
+ * CERTIFIER_NAME_READ treats any key in that way.
  */
 #define CERTIFIER_NAMES_KEY UINT64_C(0x6E616D6573303031)
 
@@ -66,6 +67,7 @@ typedef enum CertifierMode
 	CERTIFIER_TABLE_EXCLUSIVE,	/* TRUNCATE, LOCK TABLE from SHARE ROW EXCLUSIVE on, DDL, more rows than can be listed */
 	CERTIFIER_READ,				/* from here on: checked, but in nobody's way */
 	CERTIFIER_TABLE_READ,
+	CERTIFIER_NAME_READ,		/* from log format 6 on */
 	CERTIFIER_MODE_COUNT
 } CertifierMode;
 

@@ -405,12 +405,23 @@ value_names_only_here(Oid type, Datum value)
 	return holds_for_some_name(is_only_here, type, value);
 }
 
+static bool
+is_role(Oid type, Datum value)
+{
+	return type == ACLITEMOID || type == REGROLEOID;
+}
+
+bool
+value_names_role(Oid type, Datum value)
+{
+	return holds_for_some_name(is_role, type, value);
+}
+
 /* Of the objects that initdb creates, only the superuser and schema public can be renamed. */
 static bool
 is_changeable(Oid type, Datum value)
 {
-	return type == ACLITEMOID || type == REGROLEOID || type == REGNAMESPACEOID ||
-		DatumGetObjectId(value) >= FirstNormalObjectId;
+	return is_role(type, value) || type == REGNAMESPACEOID || DatumGetObjectId(value) >= FirstNormalObjectId;
 }
 
 bool

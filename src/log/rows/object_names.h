@@ -35,6 +35,9 @@ extern bool value_names_only_here(Oid type, Datum value);
 /* Does the value name anything that a replicated statement can rename or drop? */
 extern bool value_has_changeable_name(Oid type, Datum value);
 
+/* Does it name a role? */
+extern bool value_names_role(Oid type, Datum value);
+
 /* The type whose values name the objects of a catalog, or InvalidOid. */
 extern Oid	type_that_names(Oid class_id);
 

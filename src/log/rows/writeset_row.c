@@ -97,7 +97,7 @@ note_invalidation(void *entry, Oid relid)
 
 static RelationCache codecs = {"pg_quorum row codecs", sizeof(RelationCodec), note_invalidation};
 static bool domains_are_trusted = false;
-static void (*name_callback) (void) = NULL;
+static void (*name_callback) (bool of_role) = NULL;
 
 /* ---- how a type travels ---- */
 
@@ -582,7 +582,7 @@ writeset_put_row(StringInfo buffer, Relation relation, TupleTableSlot *slot)
 }
 
 void
-writeset_set_name_callback(void (*callback) (void))
+writeset_set_name_callback(void (*callback) (bool of_role))
 {
 	name_callback = callback;
 }
@@ -600,7 +600,7 @@ announce_name(const ColumnCodec *column, TupleTableSlot *slot, TupleTableSlot *o
 		slot_getallattrs(old_slot);
 	if (!slot->tts_isnull[i] && (old_slot == NULL || !is_unchanged(i, slot, old_slot)) &&
 		value_has_changeable_name(column->type, slot->tts_values[i]))
-		name_callback();
+		name_callback(value_names_role(column->type, slot->tts_values[i]));
 }
 
 void

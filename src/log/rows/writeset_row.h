@@ -58,7 +58,7 @@ extern void writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlo
 extern void writeset_put_old_key(StringInfo buffer, Relation relation, TupleTableSlot *slot);
 
 /* The callback runs before a new row or an old key is encoded with a name that can change. */
-extern void writeset_set_name_callback(void (*callback) (void));
+extern void writeset_set_name_callback(void (*callback) (bool of_role));
 
 /*
  * Hash a row, and assign a key to a bucket, for comparing two nodes' copies of a table.  Both skip

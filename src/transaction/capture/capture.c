@@ -370,7 +370,7 @@ capture_note_name_change(void)
  * Statements that began after the rename are nested deeper, and their rows follow it.
  */
 static void
-note_name(void)
+note_name(bool of_role)
 {
 	if (write_set.renamed_at_depth > 0 && changing_statements <= write_set.renamed_at_depth)
 		ereport(ERROR,
@@ -378,7 +378,7 @@ note_name(void)
 				 errmsg("cannot store the name of an object in a statement that also renames or drops an object"),
 				 errdetail("The other nodes would apply the row before the change, and might not find the name."),
 				 errhint("Rename or drop the object in a separate statement.")));
-	certified_keys_note_name();
+	certified_keys_note_name(of_role);
 }
 
 void

@@ -44,6 +44,7 @@
 #include "transaction/capture/row_keys.h"
 #include "transaction/capture/serializable.h"
 #include "transaction/sessions/shown_keys.h"
+#include "transaction/sessions/writer.h"
 
 #define INITIAL_KEYS 8			/* so the lists of a small transaction fit into the first block of its memory */
 #define VERSION_BITS 16
@@ -53,6 +54,10 @@
 #define FEW_LOCKS 32			/* the limit where table keys cause no conflicts */
 #define MOST_READS 4096
 #define RELEASED_MOST_KEYS 32768	/* of each, before log format 3 bounds an entry */
+
+/* See gather_names(). */
+#define DATABASE_NAMES_KEY UINT64CONST(0x6E616D6573303032)
+#define ROLE_NAMES_KEY UINT64CONST(0x6E616D6573303033)
 
 typedef struct KeyList
 {
@@ -74,6 +79,10 @@ static bool changes_schema = false;
 static int	name_level = 0;
 static int	name_change_level = 0;
 static uint64 name_base = 0;
+
+/* Whether a role is among those names.  Rolling back to a savepoint does not clear these. */
+static bool names_role = false;
+static bool changes_role = false;
 
 static uint32
 most_locks(void)
@@ -368,8 +377,9 @@ certified_keys_note_schema_change(void)
  * it includes commits that are still in progress, and no lock waits for those here.
  */
 void
-certified_keys_note_name(void)
+certified_keys_note_name(bool of_role)
 {
+	names_role |= of_role;
 	if (name_level != 0)
 		return;
 	name_level = GetCurrentTransactionNestLevel();
@@ -382,6 +392,12 @@ certified_keys_note_name_change(void)
 {
 	if (name_change_level == 0)
 		name_change_level = GetCurrentTransactionNestLevel();
+}
+
+void
+certified_keys_note_role_change(void)
+{
+	changes_role = true;
 }
 
 /* ---- savepoints ---- */
@@ -419,7 +435,7 @@ certified_keys_reset(void)
 	memset(&epochs, 0, sizeof(epochs));
 	memset(&encoded, 0, sizeof(encoded));
 	memset(&noted_tables, 0, sizeof(noted_tables));
-	all_noted = changes_schema = false;
+	all_noted = changes_schema = names_role = changes_role = false;
 	name_level = name_change_level = 0;
 }
 
@@ -630,14 +646,42 @@ gather_reads(void)
 	}
 }
 
-/* Releases before 1.3 would take the read for one of data.  They judge the write as this one does. */
+static void
+add_names_key(uint64 hash, CertifierMode mode)
+{
+	CertifiedKey *key = add_key(&encoded, hash, mode, 0, InvalidOid, InvalidOid);
+
+	if (mode != CERTIFIER_TABLE_ROW_EXCLUSIVE)
+		key->base = name_base;
+}
+
+/*
+ * There is a key for the names of each database, one for the roles, and the older one for all names.
+ * A change writes every key that covers it, in any log format, so a reader can choose.
+ */
 static void
 gather_names(void)
 {
-	if (name_level != 0 && log_format_in_force() >= LOG_FORMAT_NAMES_KEY)
-		add_key(&encoded, CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_READ, 0, InvalidOid, InvalidOid)->base = name_base;
-	if (name_change_level != 0)
-		(void) add_key(&encoded, CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0, InvalidOid, InvalidOid);
+	/*
+	 * Release 1.3 writes only the key for all names.  In single-primary mode that does not matter: a
+	 * change from another node belongs to another leader term, which fails this transaction anyway.
+	 * Only that mode has several databases.
+	 */
+	if (name_level != 0 && writer_is_one() && log_format_in_force() >= LOG_FORMAT_NAME_READS)
+	{
+		add_names_key(DATABASE_NAMES_KEY, CERTIFIER_NAME_READ);
+		if (names_role)
+			add_names_key(ROLE_NAMES_KEY, CERTIFIER_NAME_READ);
+	}
+	else if (name_level != 0 && log_format_in_force() >= LOG_FORMAT_NAMES_KEY)
+		add_names_key(CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_READ);
+
+	if (name_change_level == 0)
+		return;
+	add_names_key(CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE);
+	add_names_key(DATABASE_NAMES_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE);
+	if (changes_role)
+		add_names_key(ROLE_NAMES_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE);
 }
 
 /* The last, so that a conflict of rows is told first. */
@@ -670,7 +714,8 @@ static bool
 is_key_of_instance(uint64 hash)
 {
 	return hash == CERTIFIER_OFFICE_KEY || hash == CERTIFIER_LOG_ORDER_KEY ||
-		hash == CERTIFIER_RESUME_SSI_KEY || hash == CERTIFIER_NAMES_KEY || hash == SCHEMA_KEY;
+		hash == CERTIFIER_RESUME_SSI_KEY || hash == CERTIFIER_NAMES_KEY || hash == ROLE_NAMES_KEY ||
+		hash == SCHEMA_KEY;
 }
 
 uint64

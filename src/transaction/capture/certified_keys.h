@@ -72,8 +72,9 @@ extern uint64 certified_key_in_log(uint64 hash);
 extern void certified_keys_note_schema_change(void);
 
 /* See name_changes.c.  The first is called before a name is encoded. */
-extern void certified_keys_note_name(void);
+extern void certified_keys_note_name(bool of_role);
 extern void certified_keys_note_name_change(void);
+extern void certified_keys_note_role_change(void);	/* in addition, if the object is a role */
 
 /* The transaction may hold a lock of this replicated table, or of any of them. */
 extern void certified_keys_note_table(Oid relid);

@@ -5,8 +5,9 @@
  * A value of regclass, its relatives or aclitem is encoded as a name when its row is written, and
  * nothing locks the object.  If a rename got into the log before the row, the other nodes would
  * look up a name that means something else by then, or nothing.  So a write set that contains such a
- * name lists CERTIFIER_NAMES_KEY as read, and a change of a name writes that key.  The change always
- * wins: it neither waits for the transactions that store names nor fails because of them.
+ * name lists a key as read, and a change of a name writes that key (gather_names() in
+ * certified_keys.c).  The change always wins: it neither waits for the transactions that store names
+ * nor fails because of them.
  *
  * The catalog rows decide, not the kind of statement, so CASCADE, ALTER EXTENSION ... SET SCHEMA and
  * ADD CONSTRAINT ... USING INDEX need no cases of their own.
@@ -18,6 +19,7 @@
 #include "access/genam.h"
 #include "access/table.h"
 #include "catalog/objectaddress.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
 #include "utils/fmgroids.h"
@@ -32,6 +34,7 @@
 #include "base/util/hook_call.h"
 #include "log/rows/object_names.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/certified_keys.h"
 
 #define TRANSIENT_PREFIX "pg_temp_"
 
@@ -104,7 +107,11 @@ name_changes_note(Oid class_id, Oid object_id, int sub_id)
 	if (is_concerned(class_id, sub_id) &&
 		!value_names_only_here(type_that_names(class_id), ObjectIdGetDatum(object_id)) &&
 		!is_transient(class_id, object_id))
+	{
 		capture_note_name_change();
+		if (class_id == AuthIdRelationId)
+			certified_keys_note_role_change();
+	}
 }
 
 /* A second function or operator of a name makes a regproc or regoper of the first ambiguous. */

@@ -178,7 +178,7 @@ report_conflict(uint64 log_index, const CertifierVerdict *verdict)
 				 errmsg("could not serialize access due to concurrent transactions on another node"),
 				 errdetail("During COMMIT a serializable transaction began on a follower, or the write mode changed."),
 				 errhint("Retry the transaction.")));
-	if (key != NULL && key->hash == CERTIFIER_NAMES_KEY)
+	if (key != NULL && (key->hash == CERTIFIER_NAMES_KEY || key->mode == CERTIFIER_NAME_READ))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not commit: an object was renamed or dropped after the transaction had stored a name"),

@@ -39,6 +39,31 @@ $migration->run('RESET lock_timeout; CREATE FUNCTION f() RETURNS int RETURN 1');
 $cluster->all_show_in('a', q{SELECT to_regproc('f')}, 'f', 'its next statement is replicated all the same');
 $_->finish foreach $migration, $blocker;
 
+# ---- stored names
+
+# Returns the SQLSTATE of a transaction that stores the value, while the change commits in that database.
+sub stored_beside
+{
+	my ($own_database, $column, $value, $database, $change) = @_;
+	my $session = WaitingSession->new($leader, dbname => $own_database);
+	$session->run("BEGIN; INSERT INTO audit ($column) VALUES ('$value')");
+	$leader->sql($change, dbname => $database, timeout => 120);
+	$session->send('COMMIT');
+	my $outcome = $session->outcome;
+	$session->finish;
+	return $outcome;
+}
+
+$leader->sql('CREATE TABLE audit (source regclass, who regrole); CREATE TABLE x ()', dbname => $_) foreach 'postgres', 'a';
+is(stored_beside('postgres', source => 'audit', a => 'ALTER TABLE x RENAME TO y'), '00000',
+	'a rename does not fail a transaction that has stored a name in another database');
+is(stored_beside('a', source => 'audit', postgres => 'DROP TABLE x; CREATE ROLE gone; DROP ROLE gone'), '00000',
+	'nor does a drop in the home database, also of a role');
+is(stored_beside('a', source => 'y', a => 'DROP TABLE y'), '40001', 'within one database it does');
+$leader->sql('CREATE ROLE ada');
+is(stored_beside('a', who => 'ada', postgres => 'ALTER ROLE ada RENAME TO eve'), '40001',
+	'a stored role is protected from all databases');
+
 # ---- direct changes of shared catalogs
 
 my $OPTIONS = q{SELECT datallowconn, datistemplate, datconnlimit FROM pg_database WHERE datname = 'a'};
