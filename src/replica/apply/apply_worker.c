@@ -29,6 +29,7 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
@@ -92,7 +93,7 @@
 #include "transaction/capture/xid_floor.h"
 
 #define READY_POLL_MS 1000
-#define IDLE_AFTER_MS 1000
+#define LONGEST_SLEEP_MS 1000	/* not all that go_on() follows sets the latch */
 #define RETRY_FIRST_MS 10
 #define RETRY_LONGEST_MS 5000
 #define MOST_FAILURES 2			/* of one entry in a row, before the node stops applying */
@@ -518,16 +519,10 @@ stop_if_damaged(void)
 static bool
 go_on(void)
 {
-	static int64 had_work_us = 0;
 	bool		progressed;
 
 	/* Not only entries wait for locks, and whoever holds one may be waiting for this worker. */
-	if (turn_applied_index() < turn_chosen_index())
-		had_work_us = monotonic_us();
-	if (ms_since(had_work_us) < IDLE_AFTER_MS)
-		lock_checks_start();
-	else
-		lock_checks_start_lazily();
+	lock_checks_start();
 	database_turn_reclaim();
 	if (stop_if_damaged())
 		return false;
@@ -760,10 +755,12 @@ is_time_to_apply(void)
 	return state.retry_delay_ms == 0 || monotonic_us() >= state.retry_at || resync_is_due();
 }
 
-/* -1: until the latch is set. */
 static long
 wait_timeout_ms(void)
 {
+	/* A wait for a lock or for another process may have reset the latch. */
+	if (pg_atomic_read_u32(&QuorumShmem->apply_is_wanted) != 0 || ConfigReloadPending)
+		return 0;
 	if (resync_is_due())
 		return RETRY_FIRST_MS;
 	if (state.retry_delay_ms > 0)
@@ -772,7 +769,7 @@ wait_timeout_ms(void)
 		return AHEAD_QUEUE_POLL_MS;
 	if (xid_floor_timeout_ms() >= 0)
 		return subscriptions_timeout_ms(xid_floor_timeout_ms());
-	return subscriptions_timeout_ms(index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : -1);
+	return subscriptions_timeout_ms(index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : LONGEST_SLEEP_MS);
 }
 
 /*
@@ -805,8 +802,7 @@ apply_loop(void)
 		lock_checks_stop();
 		timeout_ms = worker_report_statistics(number_shares_timeout_ms(wait_timeout_ms()));
 		pgstat_report_activity(STATE_IDLE, NULL);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0),
-						 timeout_ms, quorum_wait(WAIT_APPLY_MAIN));
+		lock_checks_sleep(Min(timeout_ms, LONGEST_SLEEP_MS), quorum_wait(WAIT_APPLY_MAIN));
 	}
 }
 

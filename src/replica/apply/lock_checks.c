@@ -6,7 +6,10 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "miscadmin.h"
+#include "storage/latch.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "utils/timeout.h"
@@ -22,7 +25,6 @@
 #include "tables/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
-#define LAZY_FIRST_CHECK_MS 50
 #define LOOK_EVERY_CHECKS 100	/* so that quorum.nodes shows the blocker in the grace period */
 #define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
 #define WAKE_AFTER_CHECKS 1		/* wakes a blocker that waits for this entry (give_way.h) */
@@ -149,30 +151,14 @@ lock_checks_init(void)
 	register_timer(check_for_blocked_wait);
 }
 
-static void
-start_timer(int first_ms)
-{
-	if (is_running)
-		return;
-	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), first_ms),
-						 LOCK_CHECK_INTERVAL_MS);
-	is_running = true;
-}
-
 void
 lock_checks_start(void)
 {
-	start_timer(LOCK_CHECK_INTERVAL_MS);
-}
-
-/*
- * PostgreSQL does not cancel the signal of a timeout that was disabled, and the signal sets the latch.
- * So a process that starts the timer whenever it wakes is woken again at the time of the first check.
- */
-void
-lock_checks_start_lazily(void)
-{
-	start_timer(LAZY_FIRST_CHECK_MS);
+	if (is_running)
+		return;
+	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOCK_CHECK_INTERVAL_MS),
+						 LOCK_CHECK_INTERVAL_MS);
+	is_running = true;
 }
 
 void
@@ -181,4 +167,21 @@ lock_checks_stop(void)
 	if (is_running)
 		disable_timeout(timer, false);
 	is_running = false;
+}
+
+/*
+ * PostgreSQL does not cancel the signal of a timeout that was disabled, and its handler sets the latch.
+ * A process that starts the timer whenever it wakes would never sleep, so the signal is held back.
+ */
+void
+lock_checks_sleep(long timeout_ms, uint32 wait_event)
+{
+	sigset_t	alarm_only;
+
+	Assert(!is_running);
+	sigemptyset(&alarm_only);
+	sigaddset(&alarm_only, SIGALRM);
+	sigprocmask(SIG_BLOCK, &alarm_only, NULL);
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, wait_event);
+	sigprocmask(SIG_UNBLOCK, &alarm_only, NULL);
 }

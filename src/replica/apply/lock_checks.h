@@ -9,7 +9,9 @@
 extern void lock_checks_init(void); /* call before connecting to the database */
 extern void lock_checks_init_without_waits(void);	/* alternative: cancels such a wait instead */
 extern void lock_checks_start(void);	/* runs the timer while entries are applied */
-extern void lock_checks_start_lazily(void); /* the same, but the first check comes later */
 extern void lock_checks_stop(void);
+
+/* Waits for the latch, undisturbed by the timer, which must be stopped. */
+extern void lock_checks_sleep(long timeout_ms, uint32 wait_event);
 
 #endif							/* QUORUM_LOCK_CHECKS_H */
