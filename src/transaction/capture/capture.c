@@ -236,6 +236,7 @@ capture_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent
 {
 	int			nest_level = GetCurrentTransactionNestLevel();
 
+	written_tables_subxact(event, id, parent_id);
 	if (event == SUBXACT_EVENT_COMMIT_SUB || event == SUBXACT_EVENT_ABORT_SUB)
 		direct_writes_end_level(nest_level);
 	if (event == SUBXACT_EVENT_ABORT_SUB)

@@ -190,10 +190,13 @@ examine_new_tables(const PgStat_SubXactStatus *level)
 bool
 direct_writes_are_possible(void)
 {
+	/* The levels outside the last one that was examined have not been current since. */
+	int			outermost = list_length(examined);
+
 	if (has_written_member || ++statement_count <= STATEMENTS_WITHOUT_FILTER)
 		return true;
 	for (const PgStat_SubXactStatus *level = pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel());
-		 level != NULL; level = level->prev)
+		 level != NULL && level->nest_level >= outermost; level = level->prev)
 		examine_new_tables(level);
 	return has_written_member;
 }

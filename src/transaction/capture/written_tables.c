@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "utils/guc_tables.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
@@ -139,28 +140,66 @@ is_replicated_at(uint32 place, Oid relid)
 	return lookup->is_replicated;
 }
 
-/*
- * Adds all levels of a table when its innermost one is visited.  TRUNCATE resets the counts of its
- * own subtransaction at once, and those further out when it is released.  Leaving the latter out
- * from the start keeps RELEASE from changing the sum.
- */
-static void
-add_rows(RowCounts *counts, const PgStat_TableXactStatus *written)
+static RowCounts
+own_rows(const PgStat_TableXactStatus *written)
 {
-	if (written != written->parent->trans)
-		return;
+	return (RowCounts) {written->tuples_inserted, written->tuples_updated, written->tuples_deleted};
+}
+
+/*
+ * A table's rows at this level and further out.  TRUNCATE resets the counts of its own subtransaction
+ * at once, and those further out when it is released.  Leaving the latter out from the start keeps
+ * RELEASE from changing the sum.
+ */
+static RowCounts
+rows_up_to(const PgStat_TableXactStatus *written)
+{
+	RowCounts	counts = {0, 0, 0};
+
 	for (; written != NULL; written = written->truncdropped ? NULL : written->upper)
+		counts = row_counts_plus(counts, own_rows(written));
+	return counts;
+}
+
+/*
+ * Only the innermost subtransaction's counts change, and there may be thousands outside it.  So
+ * level_sums[n] keeps the sum up to nesting level n, for the first summed_levels of those outside.
+ */
+static RowCounts *level_sums = NULL;
+static int	level_capacity = 0;
+static int	summed_levels = 0;
+static uint64 summed_generation = 0;
+
+/* The parent of a new subtransaction has been the innermost one. */
+void
+written_tables_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
+{
+	if (event == SUBXACT_EVENT_START_SUB)
+		summed_levels = Min(summed_levels, GetCurrentTransactionNestLevel() - 2);
+}
+
+/* What one level adds to the sum of those outside it. */
+static RowCounts
+rows_of_level(const PgStat_SubXactStatus *level, uint32 *place)
+{
+	RowCounts	counts = {0, 0, 0};
+
+	for (const PgStat_TableXactStatus *written = level->first; written != NULL; written = written->next)
 	{
-		counts->inserted += written->tuples_inserted;
-		counts->updated += written->tuples_updated;
-		counts->deleted += written->tuples_deleted;
+		if (!is_replicated_at((*place)++, written_relid(written)))
+			continue;
+		counts = row_counts_plus(counts, own_rows(written));
+		if (written->truncdropped)
+			counts = row_counts_minus(counts, rows_up_to(written->upper));
 	}
+	return counts;
 }
 
 RowCounts
 written_row_counts(void)
 {
-	RowCounts	counts = {0, 0, 0};
+	int			current = GetCurrentTransactionNestLevel();
+	const PgStat_SubXactStatus *level = pgstat_get_xact_stack_level(current);
 	uint32		place = 0;
 
 	if (generation == 0)
@@ -168,10 +207,27 @@ written_row_counts(void)
 		relcache_callback_add(forget_lookups);
 		generation++;
 	}
-	FOREACH_WRITTEN(written)
-		if (is_replicated_at(place++, written_relid(written)))
-			add_rows(&counts, written);
-	return counts;
+	if (current >= level_capacity)
+	{
+		RowCounts  *larger = MemoryContextAllocZero(TopMemoryContext, (2 * current + 1) * sizeof(RowCounts));
+
+		if (level_sums != NULL)
+			pfree(level_sums);
+		level_sums = larger;
+		level_capacity = 2 * current + 1;
+		summed_levels = 0;
+	}
+	summed_levels = summed_generation == generation ? Min(summed_levels, current - 1) : 0;
+	summed_generation = generation;
+
+	/* The server's list runs outward, and lacks the levels that have written nothing. */
+	memset(&level_sums[summed_levels + 1], 0, (current - summed_levels) * sizeof(RowCounts));
+	for (; level != NULL && level->nest_level > summed_levels; level = level->prev)
+		level_sums[level->nest_level] = rows_of_level(level, &place);
+	for (int i = summed_levels + 1; i <= current; i++)
+		level_sums[i] = row_counts_plus(level_sums[i], level_sums[i - 1]);
+	summed_levels = current - 1;
+	return level_sums[current];
 }
 
 RowCounts
@@ -180,8 +236,8 @@ written_rows_of(Oid relid)
 	RowCounts	counts = {0, 0, 0};
 
 	FOREACH_WRITTEN(written)
-		if (written_relid(written) == relid)
-			add_rows(&counts, written);
+		if (written_relid(written) == relid && written == written->parent->trans)
+			counts = row_counts_plus(counts, rows_up_to(written));
 	return counts;
 }
 

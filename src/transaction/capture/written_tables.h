@@ -64,6 +64,8 @@ extern bool written_counts_are_reliable(void);
  */
 extern void check_no_uncaptured_writes(bool rows_are_captured);
 
+extern void written_tables_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
+
 /* Call in _PG_init. */
 extern void written_tables_init(void);
 
