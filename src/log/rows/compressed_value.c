@@ -12,6 +12,7 @@
 #include "access/toast_internals.h"
 #include "catalog/pg_type.h"
 #include "libpq/pqformat.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "base/util/compat.h"
@@ -36,6 +37,39 @@ type_may_be_compressed(Oid type)
 {
 	return type == JSONBOID || type == JSONOID || type == TEXTOID || type == VARCHAROID ||
 		type == BPCHAROID || type == BYTEAOID;
+}
+
+uint64
+toasted_bytes_to_send(TupleTableSlot *row, TupleTableSlot *old_row)
+{
+	uint64		bytes = 0;
+
+	slot_getallattrs(row);
+	if (old_row != NULL)
+		slot_getallattrs(old_row);
+	for (int i = 0; i < row->tts_tupleDescriptor->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(row->tts_tupleDescriptor, i);
+		Datum		value = row->tts_values[i];
+		Oid			type;
+
+		if (column->attisdropped || column->attlen != -1 || row->tts_isnull[i] ||
+			!VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(value)))
+			continue;
+
+		/* A value of the old size may be unchanged, and is then not sent. */
+		if (old_row != NULL && !old_row->tts_isnull[i] &&
+			toast_raw_datum_size(value) == toast_raw_datum_size(old_row->tts_values[i]))
+			continue;
+
+		/* Other types, and jsonb that is not compressed, are sent in a form that can be shorter. */
+		type = getBaseType(column->atttypid);
+		if (type == JSONBOID ?
+			toast_get_compression_id((struct varlena *) DatumGetPointer(value)) != TOAST_INVALID_COMPRESSION_ID :
+			type_may_be_compressed(type))
+			bytes += toast_datum_size(value);
+	}
+	return bytes;
 }
 
 struct varlena *

@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "executor/tuptable.h"
 #include "lib/stringinfo.h"
 
 /*
@@ -18,6 +19,12 @@
  * binary form.
  */
 extern bool type_may_be_compressed(Oid type);
+
+/*
+ * A lower bound of the row's encoded size, from the TOAST pointers of those types.  Fetches nothing.
+ * old_row is the row that it replaces, or NULL.
+ */
+extern uint64 toasted_bytes_to_send(TupleTableSlot *row, TupleTableSlot *old_row);
 
 /* Returns a palloc'd copy of the value, still compressed, or NULL if it is not stored compressed. */
 extern struct varlena *compressed_value_fetch(Datum value);

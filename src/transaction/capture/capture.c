@@ -44,6 +44,7 @@
 #include "ipc/service_changes.h"
 #include "log/entries/piece.h"
 #include "log/entries/writeset.h"
+#include "log/rows/compressed_value.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
@@ -266,16 +267,14 @@ size_limit_kb(bool in_pieces)
 }
 
 static void
-check_size(bool in_pieces)
+check_size(uint64 limit_kb, uint64 length)
 {
-	uint64		limit_kb = size_limit_kb(in_pieces);
-
-	if (limit_kb == 0 || change_store_length() <= limit_kb * 1024)
+	if (limit_kb == 0 || length <= limit_kb * 1024)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 			 errmsg("transaction is too large to be replicated"),
-			 errdetail("The write set exceeds " UINT64_FORMAT " kB; %s " UINT64_FORMAT " kB.", change_store_length() / 1024,
+			 errdetail("The write set exceeds " UINT64_FORMAT " kB; %s " UINT64_FORMAT " kB.", length / 1024,
 					   limit_kb == (uint64) quorum_max_transaction_kb ? "quorum.max_transaction_size is" :
 					   "until all members run this release the limit is", limit_kb),
 			 errhint("Split it into smaller transactions, or raise the limit.")));
@@ -290,7 +289,7 @@ end_change(uint32 places_before)
 
 	write_set.is_mixed |= !joins;
 	change_store_end_change(joins ? 0 : places_before, joins);
-	check_size(in_pieces);
+	check_size(size_limit_kb(in_pieces), change_store_length());
 	if (in_pieces && change_store_length() > MOST_BYTES_IN_MEMORY)
 		change_store_move_to_file();
 }
@@ -466,6 +465,23 @@ id_of_table(Relation relation)
 	return table == NULL || table->state != REPLICATED_TABLE_ACTIVE ? NOT_REPLICATED : table->table_id;
 }
 
+/* Encoding a value takes several times its size in memory, so a row that cannot fit is refused first. */
+static void
+check_room(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
+{
+	uint64		limit_kb = size_limit_kb(log_format_in_force() >= LOG_FORMAT_PIECES);
+	uint64		length;
+
+	if (limit_kb == 0)
+		return;
+	length = change_store_length();
+	if (new_row != NULL)
+		length += toasted_bytes_to_send(new_row, old_row);
+	if (old_row != NULL && !OidIsValid(primary_key_index(relation)))
+		length += toasted_bytes_to_send(old_row, NULL); /* the whole row is the key */
+	check_size(limit_kb, length);
+}
+
 /* An insertion has no old row, and a deletion no new one. */
 static void
 capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
@@ -488,6 +504,7 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 		/* Before COMMIT, a replica would lose its row locator whenever another transaction commits. */
 		write_set.changes_keyless |= !OidIsValid(primary_key_index(relation));
 	}
+	check_room(relation, old_row, new_row);
 	data = change_store_begin_change();
 	if (old_row == NULL)
 	{

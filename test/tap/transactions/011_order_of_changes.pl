@@ -132,6 +132,17 @@ cmp_ok($done, '>', 400, "enough of 1600 statements came through: $done");
 none_has_stopped('no node missed a row, or met one that should not be there yet');
 $cluster->assert_same_digest('nested', 'statements within statements, 400 transactions');
 
+# ---- savepoints_that_are_not_released -----------------------------------------------------------------------------
+# The sums of the outer levels are cached.  COMMIT fails, or the order is wrong, if one of them is outdated.
+my $steps = join('', map {
+		"SAVEPOINT s; SELECT one_round();"
+		  . ($_ % 5 == 0 ? 'ROLLBACK TO s; RELEASE s; RELEASE s; SELECT one_round();' : '')
+		  . ($_ % 17 == 0 ? 'TRUNCATE nested;' : '')
+} 1 .. 60);
+$leader->sql("SELECT setseed(0.5); BEGIN; $steps COMMIT");
+none_has_stopped('nor under dozens of open savepoints');
+$cluster->assert_same_digest('nested', 'with rollbacks and TRUNCATE among them');
+
 # ---- an_uncaptured_change_is_not_committed ------------------------------------------------------------------------
 $leader->sql(q{SET quorum.ddl = 'local'; UPDATE pg_trigger SET tgenabled = 'D' WHERE tgname = '!quorum_capture' AND tgrelid = 'ring'::regclass});
 is($leader->query('UPDATE ring SET n = 0')->{sqlstate}, '55000', 'with the trigger disabled behind our back');

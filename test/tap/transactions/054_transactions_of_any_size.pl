@@ -140,6 +140,18 @@ is($refused->{sqlstate}, '54000', 'more than quorum.max_transaction_size is refu
 like($refused->{stderr}, qr/quorum\.max_transaction_size is 1024 kB/, 'and the limit is told');
 is($leader->query(q{SET quorum.max_transaction_size = '5kB'})->{sqlstate}, '22023', 'a limit that leaves room for nothing is none');
 
+# ---- a_large_value_is_refused_before_it_is_copied
+# PostgreSQL itself copies the 100 MB in their compressed form, which has 1 MB.
+$leader->sql(q{CREATE TABLE source AS SELECT repeat('x', 100000000) AS v}, timeout => 120);
+my $PEAK_KB = q{SELECT substring(pg_read_file('/proc/self/status') FROM 'VmHWM:\s*(\d+)')};
+my $peak_kb = $leader->sql(qq{SET quorum.max_transaction_size = '64kB';
+	DO 'BEGIN INSERT INTO note (item, v) SELECT 1, v FROM source; RAISE ''accepted'';
+		EXCEPTION WHEN program_limit_exceeded THEN END'; $PEAK_KB});
+cmp_ok($peak_kb, '<', 80_000, 'a value over the limit is refused without being expanded');
+$leader->sql(q{INSERT INTO note (item, v) SELECT -1, string_agg(md5(i::text), '') FROM generate_series(1, 5000) AS i});
+is($leader->query(q{SET quorum.max_transaction_size = '64kB'; UPDATE note SET item = -2, v = v || '' WHERE item = -1})->{stderr},
+	'', 'one that an UPDATE leaves unchanged does not count');
+
 # ---- a_statement_that_is_cancelled_while_pieces_run
 my $before = verdicts('applied');
 my $session = WaitingSession->new($follower);
