@@ -105,7 +105,10 @@ survey(DatabaseTask *task)
 		task->position = Max(position.prefix, position.ring.highest);
 		task->last_own_commit = position.ring.highest;
 		task->has_answer = true;	/* also if one of the next steps fails */
-		table_health_publish(); /* before this node can be elected */
+
+		/* Before this node can be elected.  A new process needs long for its first query. */
+		if (replicated_tables_quarantined())
+			table_health_publish();
 		replicated_tables_mend_triggers();
 	}
 	task->has_answer = true;
