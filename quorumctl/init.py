@@ -82,8 +82,9 @@ def _wanted_settings(server: Server, local: Connection, node: Address, aliases: 
     if server.node_name is not None:
         return {}
     wanted = settings.for_node(server, local.database, node)
-    wanted["max_worker_processes"] = str(max(int(wanted["max_worker_processes"]), settings.AMPLE_WORKERS))
     settings.listen_at(wanted, aliases)
+    if settings.need_restart(local, wanted):  # a server that was prepared by hand is not restarted just for this
+        wanted["max_worker_processes"] = str(max(int(wanted["max_worker_processes"]), settings.AMPLE_WORKERS))
     settings.spare_standbys(server, local, wanted, report)
     return wanted
 

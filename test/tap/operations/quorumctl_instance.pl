@@ -29,6 +29,7 @@ $n1->run_or_die($n1->psql(q{SET quorum.ddl = 'local'}), '-c', 'CREATE DATABASE s
 $n1->ctl_is([ 'status', $n1->server ], 0, qr/local to n1, and do not fail over: scratch\.$/m, 'status names the local database');
 $n2->ctl_is([ $n2->join_through($n1) ], 0, qr/make the copies of scratch read-only/, 'a join by base backup names it too');
 $n3->ctl_is([ $n3->join_through($n1), '--logical' ], 0, qr/n3 is a voter/, 'a join by rows');
+is($_->sql('SHOW max_worker_processes'), 96, 'init sets ample worker slots, and a join takes them over') foreach $n1, $n2, $n3;
 foreach my $node ($n2, $n3)
 {
 	$node->ctl_is([ 'switchover', $node->server, $node->name ], 0, qr/leader/, 'a switchover to ' . $node->name);
