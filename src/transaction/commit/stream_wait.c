@@ -28,8 +28,8 @@
 #define LEFT_US INT64CONST(400000)
 #define LEFT_CHUNKS 64
 
-#define SILENT_MS 5000			/* a node with an older report is taken to be down */
-#define STANDSTILL_MS 3000		/* of a node that a failover does not depend on, or of its apply */
+#define SILENT_MS 10000			/* a node with an older report is taken to be down */
+#define STANDSTILL_MS 3000		/* of a node that a failover does not depend on */
 #define LONGEST_CHUNK_MS 300000 /* of a worker that waits for no lock */
 #define SHOWN_AFTER_MS 1500		/* a wait without progress then counts as flow control */
 #define SHORTEST_POLL_MS 5
@@ -127,7 +127,7 @@ follow(StreamWait *wait, const MemberState *member, Progress *progress)
 
 /* For how long a possible successor may make no progress. */
 static int
-patience_ms(const StreamWait *wait, Stage stage)
+patience_ms(Stage stage)
 {
 	if (stage == STAGE_WORKING)
 		return LONGEST_CHUNK_MS;
@@ -135,9 +135,7 @@ patience_ms(const StreamWait *wait, Stage stage)
 		return FLOW_LONGEST_WAIT_MS;
 
 	/* Only the final entry entitles a blocked worker to have its blockers aborted. */
-	if (stage == STAGE_BLOCKED || wait->needs_all)
-		return flow_control_longest_wait_ms();
-	return STANDSTILL_MS;
+	return flow_control_longest_wait_ms();
 }
 
 static bool
@@ -174,7 +172,7 @@ must_wait(StreamWait *wait)
 
 		/* A replica that lags would not take over, even if its worker has finished. */
 		has_done |= progress->stage == STAGE_DONE && is_current;
-		if (progress->stage == STAGE_DONE || idle_ms >= patience_ms(wait, progress->stage))
+		if (progress->stage == STAGE_DONE || idle_ms >= patience_ms(progress->stage))
 			continue;
 		if (progress->stage == STAGE_BEHIND && !is_current)
 			awaits_backlog = true;

@@ -28,7 +28,8 @@ $source->safe_psql('postgres', qq{
 PostgreSQL::Test::Utils::system_or_bail(qw(pg_dump -Fc -Z0 -f), "$folder/dump", '-d', $source->connstr('postgres'));
 $source->stop;
 
-my $cluster = QuorumCluster->new(setup => 'server', nodes => 3, conf => "quorum.log_level = log\nquorum.check_interval = 0\n");
+my $cluster = QuorumCluster->new(setup => 'server', nodes => 3,
+	conf => "quorum.log_level = log\nquorum.check_interval = 0\n");
 $cluster->wait_for_leader->sql('CREATE ROLE tenant LOGIN; CREATE TABLE beside (n int)');
 
 sub set_free_slots
@@ -52,7 +53,8 @@ sub fail_over
 	my @followers = $cluster->followers;
 	$leader->sql('CREATE DATABASE restored OWNER tenant', timeout => 120);
 	my @offsets = map { -s $_->logfile } @followers;
-	my $restore = IPC::Run::start([ qw(pg_restore -j 8 -v --no-owner -U tenant -d), $leader->connstr('restored'), "$folder/dump" ],
+	my $restore = IPC::Run::start(
+		[ qw(pg_restore -j 8 -v --no-owner -U tenant -d), $leader->connstr('restored'), "$folder/dump" ],
 		'2>', "$folder/progress");
 	my $finished = sub { my @names = slurp_file("$folder/progress") =~ /finished item \d+ $_[0] (\w+)/g; return @names };
 	QuorumCluster::wait_until("$count items", sub { $finished->($kind) >= $count }, 600);
@@ -61,17 +63,19 @@ sub fail_over
 
 	$leader->kill9(all => 1);
 	my $killed_at = time;
-	QuorumCluster::wait_until('a write', sub { grep { $_->query('INSERT INTO beside VALUES (1)', timeout => 300)->{ok} } @followers }, 300);
+	QuorumCluster::wait_until('a write',
+		sub { grep { $_->query('INSERT INTO beside VALUES (1)', timeout => 300)->{ok} } @followers }, 300);
 	note(sprintf('%s: writes resumed %.2f s after the leader was killed', $name, time - $killed_at));
 	$restore->finish;
 
 	$leader->start;
 	$cluster->wait_applied;
-	my %streamed = map { $_ => 1 }
-	  map { slurp_file($followers[$_]->logfile, $offsets[$_]) =~ /large transaction from node \d+ finished at log index (\d+)/g } 0, 1;
+	my $logs = join('', map { slurp_file($followers[$_]->logfile, $offsets[$_]) } 0, 1);
+	my %streamed = map { $_ => 1 } $logs =~ /large transaction from node \d+ finished at log index (\d+)/g;
 	cmp_ok(scalar(keys %streamed), '>=', scalar(@loaded), "$name: a replica has streamed each load that committed");
 	my $sum = 'SELECT ' . join(' + ', map { "(SELECT count(*) FROM $_)" } @loaded);
-	is($_->sql($sum, dbname => 'restored', timeout => 300), @loaded * $ROWS, "$name: " . $_->name . ' has their rows') foreach $cluster->nodes;
+	is($_->sql($sum, dbname => 'restored', timeout => 300), @loaded * $ROWS, "$name: " . $_->name . ' has their rows')
+	  foreach $cluster->nodes;
 	$cluster->wait_for_leader->sql('DROP DATABASE restored WITH (FORCE)', timeout => 300);
 	$cluster->wait_applied;
 	return;
