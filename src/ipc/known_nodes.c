@@ -26,6 +26,7 @@
 #include "ipc/turn.h"
 
 #define LOST_AFTER_MS 2000
+#define FORGET_REMOVED_AFTER_MS 5000	/* whoever waits for such a node has seen it fall silent by then */
 #define WISH_MS 1000
 #define COPY_FAILURES_TO_REPORT 3
 #define TRANCHE "pg_quorum known nodes"
@@ -104,6 +105,15 @@ void
 known_nodes_set_proof(CommitProof proof)
 {
 	known->proof = proof;
+}
+
+bool
+node_was_removed(const NodeStatus *status, uint32 node_id)
+{
+	for (int i = 0; i < status->member_count; i++)
+		if (status->members[i].node_id == node_id)
+			return false;
+	return node_id < status->next_node_id;
 }
 
 bool
@@ -625,16 +635,33 @@ grant_wish(SwitchoverWish wish)
 	shmem_wake_consensus();
 }
 
+/* Otherwise their reports would be relayed for ever, and in the end crowd out a member's.  The caller holds the lock. */
+static void
+forget_removed_nodes(const NodeStatus *status)
+{
+	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
+	{
+		KnownNode  *node = &known->nodes[i];
+
+		if (node->report.node_id != 0 && node_was_removed(status, node->report.node_id) &&
+			ms_since(node->said_at) > FORGET_REMOVED_AFTER_MS)
+			memset(node, 0, sizeof(KnownNode));
+	}
+}
+
 bool
 known_nodes_read(uint32 from, bool is_login, const uint8 *frame, size_t length)
 {
 	Sender		sender = {.node_id = from, .is_login = is_login, .own_node_id = QuorumShmem->identity.node_id};
+	NodeStatus	status;
 	bool		is_valid;
 
 	if (sender.own_node_id == 0)
 		return true;
+	shmem_get_status(&status);
 	LWLockAcquire(known->lock, LW_EXCLUSIVE);
 	is_valid = report_frame_read(frame, length, take_report, &sender);
+	forget_removed_nodes(&status);
 	LWLockRelease(known->lock);
 	if (sender.awaited_index != 0)
 		read_round_hurry(sender.awaited_index);

@@ -53,6 +53,12 @@ extern void known_nodes_forget(void);	/* when this instance has left its cluster
 /* Fills the streams of this node's report.  _PG_init() sets it. */
 extern int	(*known_nodes_list_streams) (ReportedStream *streams);
 
+/*
+ * Node ids rise and are never reused.  So an id that is no member's belongs to a removed node, unless
+ * it was given out in a configuration that has not reached this node yet.
+ */
+extern bool node_was_removed(const NodeStatus *status, uint32 node_id);
+
 extern bool known_node_is_fresh(const KnownNode *node);
 
 /*

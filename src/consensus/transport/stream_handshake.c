@@ -20,6 +20,7 @@
 #include "base/node/shmem.h"
 #include "consensus/transport/stream_handshake.h"
 #include "consensus/transport/transport.h"
+#include "ipc/known_nodes.h"
 #include "ipc/node_problems.h"
 
 static uint64
@@ -117,23 +118,6 @@ check_role(void)
 				 errhint("Use GRANT quorum_peer TO the role that the members' connection strings name.")));
 }
 
-/*
- * May a node with that id be the sender?  A member, surely.  A node that is not known here may have joined in a configuration
- * which has not reached this node yet (it is joining, or was down), and may be the very leader that is to teach it: it must be
- * let in.  Node ids are given out in rising order and never again, so such a node has an id that is not given out yet in the configuration
- * here; a lower id that is no member's belongs to a node that was removed.  What a stranger may say is the protocol's business.
- */
-static bool
-was_removed(const NodeStatus *status, uint32 node_id)
-{
-	for (int i = 0; i < status->member_count; i++)
-	{
-		if (status->members[i].node_id == node_id)
-			return false;
-	}
-	return node_id < status->next_node_id;
-}
-
 static void
 report_apart(const StreamHandshake *said, const NodeIdentity *identity)
 {
@@ -227,7 +211,9 @@ handshake_check_identities(const StreamHandshake *said)
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
 				 errmsg("peer stream of a node without a number")));
 	check_generation(said, identity);
-	if (was_removed(status, said->from_node_id))
+
+	/* A node that is not known here yet may be the very leader that is to teach this one, so it is let in. */
+	if (node_was_removed(status, said->from_node_id))
 		ereport(ERROR,
 				(errcode(TRANSPORT_SQLSTATE_REMOVED),
 				 errmsg("node \"%s\" with id %u was removed from the cluster", said->from_node_name, said->from_node_id),
