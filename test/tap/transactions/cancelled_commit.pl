@@ -9,8 +9,9 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-# The leader keeps its quorum while the followers' consensus workers are stopped.
-my $cluster = Instance->new(conf => "quorum.election_timeout = 10s\n");
+# The leader keeps its quorum while the followers' consensus workers are stopped, and it proposes for two more
+# heartbeat intervals.
+my $cluster = Instance->new(conf => "quorum.election_timeout = 10s\nquorum.heartbeat_interval = 500ms\n");
 my $leader = $cluster->wait_for_leader;
 $leader->sql('SELECT quorum.replicate_instance()', timeout => 120);
 $leader->sql($_, timeout => 120) foreach 'CREATE ROLE web IN ROLE quorum_client', 'CREATE DATABASE shop OWNER web';
@@ -29,11 +30,13 @@ sub propose
 	my ($preparation, $statement, $database) = @_;
 	my $client = WaitingSession->new($leader, dbname => $database // 'shop');
 	$bystander->run('BEGIN; INSERT INTO invoice VALUES (1)');
-	$client->run("SET ROLE web; $preparation");
+
+	# A linearizable read could have to wait for the stopped workers.
+	$client->run("SET ROLE web; SET quorum.read_consistency = local; $preparation");
 	$cluster->wait_applied;
-	kill('STOP', @workers);
 	my $accepted = 'SELECT n.accepted_index FROM quorum.nodes AS n JOIN quorum.status USING (node_name)';
 	my $before = $leader->sql($accepted);
+	kill('STOP', @workers);
 	$client->send($statement);
 	QuorumCluster::wait_until('the proposal', sub { $leader->sql($accepted) > $before });
 	return $client;

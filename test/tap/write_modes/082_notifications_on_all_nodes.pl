@@ -8,7 +8,7 @@ use QuorumCluster;
 use WaitingSession;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.heartbeat_interval = 400ms\nquorum.election_timeout = 2s");
 my $leader = $cluster->wait_for_leader;
 my ($node, $other) = $cluster->followers;
 $_->sql(q{

@@ -10,7 +10,7 @@ use WaitingSession;
 
 # The leader must keep its quorum during the five seconds for which a canceled COMMIT waits.
 my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader',
-	conf => "quorum.check_interval = 0\nquorum.election_timeout = 10s\n");
+	conf => "quorum.check_interval = 0\nquorum.election_timeout = 10s\nquorum.heartbeat_interval = 400ms\n");
 $cluster->wait_for_newest_log_format;
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
