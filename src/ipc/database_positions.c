@@ -18,6 +18,7 @@ typedef struct DatabasePositions
 {
 	pg_atomic_uint64 last_tagged_index;
 	pg_atomic_uint64 highest_at_start;
+	pg_atomic_uint64 long_rounds_until;
 	ItemPointerData hints[HINT_SETS][COMMIT_WINDOW + 1];
 } DatabasePositions;
 
@@ -28,6 +29,7 @@ initialize_shared(void)
 {
 	pg_atomic_init_u64(&shared->last_tagged_index, 0);
 	pg_atomic_init_u64(&shared->highest_at_start, 0);
+	pg_atomic_init_u64(&shared->long_rounds_until, 0);
 }
 
 const SharedArea database_positions_area = {
@@ -50,6 +52,21 @@ note_tagged_index(uint64 index)
 	if (index > last_tagged_index())
 		pg_atomic_write_u64(&shared->last_tagged_index, index);
 	pg_write_barrier();
+}
+
+void
+note_long_round(uint64 last_index)
+{
+	if (last_index > pg_atomic_read_u64(&shared->long_rounds_until))
+		pg_atomic_write_u64(&shared->long_rounds_until, last_index);
+	pg_write_barrier();
+}
+
+uint64
+round_span_at(uint64 index)
+{
+	pg_read_barrier();			/* the caller has found the index in a row */
+	return index <= pg_atomic_read_u64(&shared->long_rounds_until) ? LONG_ROUND_ENTRIES : ROUND_ENTRIES;
 }
 
 uint64

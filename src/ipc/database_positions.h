@@ -14,8 +14,15 @@
 
 #include "base/util/shared_area.h"
 
-/* No transaction of a tagged database applies two entries that are this far apart. */
-#define ROUND_MAX_ENTRIES 1024
+/* The most entries of a round (replica/apply/rounds.h): usually, and in a backlog of cheap ones. */
+#define ROUND_ENTRIES 1024
+#define LONG_ROUND_ENTRIES 16384
+
+/* The apply worker notes where a round of more than ROUND_ENTRIES ends, before it is applied. */
+extern void note_long_round(uint64 last_index);
+
+/* The transaction that has applied this entry in a tagged database applied none this far before it. */
+extern uint64 round_span_at(uint64 index);
 
 /*
  * The last entry of a tagged database that has been delivered since the server started, or 0.  The

@@ -30,6 +30,7 @@
 #include "ipc/worker_slots.h"
 
 #define IDLE_MS 60000
+#define COLD_MS 5000			/* a worker that has been idle this long is the first to be evicted */
 #define POLL_MS 1000			/* the latch is set for all that is waited for */
 #define EXIT_POLL_MS 10
 #define EVICTION_MS 500			/* after this time, someone else has taken the freed slot */
@@ -43,6 +44,7 @@ typedef struct WorkerSlot
 	Latch	   *latch;
 	bool		is_leaving;
 	bool		is_exit_expected;
+	bool		is_reused;		/* it has been given more than one task */
 	int64		used_at;		/* monotonic_us() */
 } WorkerSlot;
 
@@ -180,28 +182,55 @@ database_workers_lack_slots(void)
 	return !deadline_has_passed(until);
 }
 
-bool
-database_workers_evict(void)
+/*
+ * If more databases take turns than there are slots, the worker that has been idle longest is needed
+ * next, and to evict it would cost a process for every task.  So unless it is cold, the latest
+ * newcomer goes instead: most databases keep their workers, and the others share one slot.
+ */
+static bool
+evict(bool only_cold)
 {
-	WorkerSlot *oldest = NULL;
+	int64		cold_before = monotonic_us() - COLD_MS * INT64CONST(1000);
+	WorkerSlot *victim = NULL;
+	WorkerSlot *newcomer = NULL;
 	Latch	   *latch = NULL;
 
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (slot->pid != 0 && !slot->is_leaving && slot != shared->holder &&
-			(oldest == NULL || slot->used_at < oldest->used_at))
-			oldest = slot;
-	if (oldest != NULL)
 	{
-		oldest->is_leaving = true;
-		latch = oldest->latch;
+		if (slot->pid == 0 || slot->is_leaving || slot == shared->holder)
+			continue;
+		if (victim == NULL || slot->used_at < victim->used_at)
+			victim = slot;
+		if (!slot->is_reused && (newcomer == NULL || slot->used_at > newcomer->used_at))
+			newcomer = slot;
+	}
+	if (victim != NULL && victim->used_at >= cold_before)
+		victim = only_cold ? NULL : newcomer != NULL ? newcomer : victim;
+	if (victim != NULL)
+	{
+		victim->is_leaving = true;
+		latch = victim->latch;
 	}
 	SpinLockRelease(&shared->mutex);
-	if (latch == NULL)
+	if (latch != NULL)
+		SetLatch(latch);
+	return latch != NULL;
+}
+
+bool
+database_workers_evict(void)
+{
+	if (!evict(false))
 		return false;
-	SetLatch(latch);
 	note_lack_of_slots();
 	return true;
+}
+
+void
+database_workers_evict_cold(void)
+{
+	(void) evict(true);
 }
 
 int
@@ -233,7 +262,7 @@ database_turn_new_task(DatabaseTaskKind kind, Oid database, const char *name)
 	task->kind = kind;
 	task->database = database;
 	strlcpy(NameStr(task->database_name), name, NAMEDATALEN);
-	task->name_was_taken = task->has_answer = false;
+	task->name_was_taken = task->may_be_parallel = task->has_answer = false;
 	task->failed_index = task->position = task->last_own_commit = 0;
 	task->count = task->error.sqlerrcode = 0;
 	return task;
@@ -261,6 +290,7 @@ offer_task(void)
 	if (found != NULL)
 	{
 		found->used_at = now;
+		found->is_reused = found->pid != 0;
 		copy = *found;
 	}
 	shared->holder = found;

@@ -61,8 +61,9 @@ typedef struct DatabaseTask
 	NameData	database_name;
 	bool		name_was_taken; /* for apply_name_was_taken */
 	uint64		failed_index;	/* where apply has stopped, or 0 */
+	bool		may_be_parallel;
 	int			count;
-	uint64		indexes[ROUND_MAX_ENTRIES];
+	uint64		indexes[LONG_ROUND_ENTRIES];
 	CopyOrder	copy;
 
 	/* results */
@@ -118,6 +119,9 @@ extern void database_workers_expect_exit(Oid database);
 
 /* For worker_slots_evict().  Returns false if no database worker is idle. */
 extern bool database_workers_evict(void);
+
+/* The same for work that can do without the slot: only a worker that has been idle for seconds. */
+extern void database_workers_evict_cold(void);
 
 /* Was a worker evicted, or was there no slot for one, within the last minute? */
 extern bool database_workers_lack_slots(void);

@@ -420,6 +420,7 @@ pass_other_databases(Snapshot snapshot, uint64 prefix, const PositionRing *ring)
 {
 	uint64		applied_index = turn_applied_index();	/* before the rows are read */
 	uint64		unseen;
+	uint64		span;
 	uint64		limit;
 
 	if (prefix >= applied_index)
@@ -434,8 +435,9 @@ pass_other_databases(Snapshot snapshot, uint64 prefix, const PositionRing *ring)
 	}
 
 	/* A version of the position row stands for a batch, which in a tagged database is within a round. */
-	if (unseen == PG_UINT64_MAX || (own_database_tag() != 0 && unseen > ROUND_MAX_ENTRIES))
-		prefix = Max(prefix, Min(applied_index, unseen - ROUND_MAX_ENTRIES));
+	span = round_span_at(unseen);
+	if (unseen == PG_UINT64_MAX || (own_database_tag() != 0 && unseen > span))
+		prefix = Max(prefix, Min(applied_index, unseen - span));
 	limit = Min(applied_index, prefix + MOST_ENTRIES_PASSED);
 	while (prefix < limit && (position_ring_has(ring, prefix + 1) || takes_no_effect(prefix + 1, false)))
 		prefix++;

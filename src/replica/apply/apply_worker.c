@@ -248,16 +248,14 @@ may_be_round(uint64 first_index)
 static void
 perform_batch(uint64 first_index, uint64 chosen_index)
 {
-	bool		has_tagged = !state.is_witness && rounds_are_needed(first_index);
-
 	report_activity(first_index);
-	if (has_tagged)
+	if (!state.is_witness && rounds_are_needed(first_index))
 		chosen_index = round_apply(first_index, first_index <= state.one_by_one_until ? first_index : chosen_index,
-								   state.failed ? first_index : 0);
+								   state.failed ? first_index : 0, may_be_round(first_index));
 	lock_checks_start();
-	batch_begin(&batch, first_index, chosen_index, !has_tagged && may_be_round(first_index));
+	batch_begin(&batch, first_index, chosen_index - first_index + 1, may_be_round(first_index));
 	fill_batch(first_index, chosen_index);
-	batch_commit(&batch);
+	batch_commit(&batch, batch.last_index - first_index + 1);
 	ahead_wake();
 	(void) pgstat_report_stat(false);
 }

@@ -123,7 +123,7 @@ perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
 /* ---- the transaction ---- */
 
 void
-batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_parallel)
+batch_begin(Batch *batch, uint64 first_index, uint64 backlog, bool may_be_parallel)
 {
 	if (entry_context == NULL)
 	{
@@ -131,7 +131,7 @@ batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_par
 		flow_control_forget_work(); /* an earlier worker may have exited in this batch */
 	}
 	worker_begin_transaction();
-	parallel_apply_begin(first_index, last_index, may_be_parallel);
+	parallel_apply_begin(first_index, backlog, may_be_parallel);
 	*batch = (Batch) {.began_us = monotonic_us()};
 	batch->counts_from_us = batch->began_us;
 }
@@ -168,10 +168,10 @@ batch_is_full(const Batch *batch)
 }
 
 void
-batch_commit(Batch *batch)
+batch_commit(Batch *batch, uint64 entries)
 {
 	uint64		last_index = batch->last_index;
-	uint64		rows = parallel_apply_finish(last_index);
+	uint64		rows = parallel_apply_finish(last_index, entries);
 
 	apply_note_entry(last_index, 0);
 	position_update(last_index);

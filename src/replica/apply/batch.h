@@ -27,8 +27,8 @@ typedef struct Batch
 	bool		has_locator;	/* of a table without a key */
 } Batch;
 
-/* Starts the transaction.  Parallel apply, if it is allowed, may look as far as last_index. */
-extern void batch_begin(Batch *batch, uint64 first_index, uint64 last_index, bool may_be_parallel);
+/* Starts the transaction.  backlog: how many entries are waiting for this process. */
+extern void batch_begin(Batch *batch, uint64 first_index, uint64 backlog, bool may_be_parallel);
 
 /*
  * Applies an entry with verdict APPLY.  Returns false if it needs a transaction of its own, and
@@ -39,8 +39,11 @@ extern bool batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last);
 /* Has it reached its limit of bytes or time? */
 extern bool batch_is_full(const Batch *batch);
 
-/* Moves the position row to batch->last_index, commits, and clears the batch. */
-extern void batch_commit(Batch *batch);
+/*
+ * Moves the position row to batch->last_index, commits, and clears the batch.  entries: how many of
+ * the backlog it has taken.
+ */
+extern void batch_commit(Batch *batch, uint64 entries);
 
 /* Call after a rollback. */
 extern void batch_forget(void);

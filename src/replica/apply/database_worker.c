@@ -6,7 +6,7 @@
  *
  * Must never apply an entry that the database's position rows show, and never advances the applied
  * index.  It survives errors, because some remedies are the state of a process.  Whether and when an
- * entry is retried is the apply worker's decision.
+ * entry is retried is the apply worker's decision, except after a failure of parallel apply.
  *
  * Locks: none between tasks.
  */
@@ -33,6 +33,7 @@
 #include "replica/apply/dry_run.h"
 #include "replica/apply/key_compression.h"
 #include "replica/apply/lock_checks.h"
+#include "replica/apply/parallel_apply.h"
 #include "replica/apply/public_error.h"
 #include "replica/resync/snapshot.h"
 #include "schema/databases/database_extension.h"
@@ -59,7 +60,7 @@ apply_batch(const DatabaseTask *task, int place)
 	Position	position;
 	bool		is_last = false;
 
-	batch_begin(&batch, task->indexes[place], task->indexes[place], false);
+	batch_begin(&batch, task->indexes[place], task->count - place, task->may_be_parallel);
 	apply_note_entry(task->indexes[place], 0);
 	position_read(&position);
 	for (; place < task->count && !is_last; place++)
@@ -72,12 +73,15 @@ apply_batch(const DatabaseTask *task, int place)
 		if (!batch_apply_entry(&batch, &item, &is_last))
 			break;
 		batch.last_index = item.index;
-		is_last |= batch_is_full(&batch);
+		is_last |= parallel_apply_is_collecting() ? !parallel_apply_has_room(item.index + 1) : batch_is_full(&batch);
 	}
 	if (batch.last_index != 0)
-		batch_commit(&batch);
+		batch_commit(&batch, batch.applied_entries);
 	else
+	{
+		parallel_apply_stop();	/* the database had them all */
 		worker_commit_transaction();
+	}
 	apply_note_entry(0, 0);
 	return place;
 }
@@ -167,10 +171,12 @@ note_error(DatabaseTask *task, const ErrorData *error)
 	InvalidateSystemCaches();
 }
 
-static void
+/* Returns false if parallel apply has failed.  The next attempt applies those entries serially. */
+static bool
 try_task(DatabaseTask *task, MemoryContext context)
 {
 	ErrorContextCallback callback = {.previous = error_context_stack, .callback = error_context, .arg = task};
+	volatile bool was_parallel = false;
 
 	error_context_stack = &callback;
 	PG_TRY();
@@ -184,10 +190,15 @@ try_task(DatabaseTask *task, MemoryContext context)
 		HOLD_INTERRUPTS();
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
-		public_error_log(error, task->failed_index);
+		was_parallel = parallel_apply_is_round();
+		if (!was_parallel)
+			public_error_log(error, task->failed_index);
 		apply_process_clean_up(context);
 		batch_forget();
-		note_error(task, error);
+		if (was_parallel)
+			parallel_apply_after_error(error);
+		else
+			note_error(task, error);
 		apply_note_entry(0, 0);
 		owner_rights_forget_failed_function();
 		QueryCancelPending = false;
@@ -196,6 +207,7 @@ try_task(DatabaseTask *task, MemoryContext context)
 	PG_END_TRY();
 	error_context_stack = callback.previous;
 	lock_checks_stop();
+	return !was_parallel;
 }
 
 /* ---- the process ---- */
@@ -205,6 +217,17 @@ static void
 stop_timer(int code, Datum argument)
 {
 	lock_checks_stop();
+}
+
+static DatabaseTask *
+await_task(void)
+{
+	DatabaseTask *task;
+
+	lock_checks_mute(true);
+	task = database_turn_await();
+	lock_checks_mute(false);
+	return task;
 }
 
 void
@@ -221,13 +244,14 @@ quorum_database_worker_main(Datum argument)
 	RegisterXactCallback(transaction_callback, NULL);
 	worker_on_cleanup(apply_withdraw_transaction);
 	before_shmem_exit(stop_timer, (Datum) 0);
-	while ((task = database_turn_await()) != NULL)
+	while ((task = await_task()) != NULL)
 	{
 		MemoryContextSwitchTo(context);
 		if (worker_reload_config())
 			apply_let_lock_watcher_come_first();
 		pgstat_report_activity(STATE_RUNNING, "applying the log");
-		try_task(task, context);
+		while (!try_task(task, context))
+			CHECK_FOR_INTERRUPTS();
 		database_turn_return();
 		pgstat_report_activity(STATE_IDLE, NULL);
 		worker_assert_holds_nothing();

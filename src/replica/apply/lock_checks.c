@@ -133,6 +133,17 @@ cancel_blocked_wait(void)
 		cancel_statement();
 }
 
+void
+lock_checks_mute(bool is_muted)
+{
+	sigset_t	alarm_only;
+
+	Assert(!is_running);
+	sigemptyset(&alarm_only);
+	sigaddset(&alarm_only, SIGALRM);
+	sigprocmask(is_muted ? SIG_BLOCK : SIG_UNBLOCK, &alarm_only, NULL);
+}
+
 static void
 register_timer(timeout_handler_proc handler)
 {

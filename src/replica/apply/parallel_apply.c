@@ -10,6 +10,7 @@
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
+#include "ipc/database_turn.h"
 #include "log/markers/marked_commits.h"
 #include "replica/apply/lanes.h"
 #include "replica/apply/operations.h"
@@ -84,12 +85,18 @@ is_behind(uint64 entries)
 		(double) entries * serial.us / serial.entries >= quorum_min_parallel_apply_backlog_ms * 1000.0;
 }
 
+static int
+wanted_workers(void)
+{
+	return Min(quorum_apply_workers, max_parallel_workers);
+}
+
 /* The server does not tell how many slots are free, so count the workers that run. */
 static int
 available_workers(void)
 {
 	int			free_slots = max_worker_processes - RESERVED_WORKERS;
-	int			wanted = Min(quorum_apply_workers, max_parallel_workers);
+	int			wanted = wanted_workers();
 
 	for (uint32 i = 0; wanted > 1 && i < ProcGlobal->allProcCount; i++)
 	{
@@ -120,6 +127,8 @@ choose_workers(uint64 backlog)
 
 	/* One worker alone is slower than the apply worker, which only waits for it. */
 	workers = available_workers();
+	if (workers < wanted_workers() && wanted_workers() > 1)
+		database_workers_evict_cold();	/* for a later round */
 	if (workers > 1)
 		return workers;
 	pause_ends = deadline_in_ms(FIRST_PAUSE_MS);
@@ -138,11 +147,11 @@ changes_per_round(void)
 }
 
 void
-parallel_apply_begin(uint64 first_index, uint64 chosen_index, bool may_be_round)
+parallel_apply_begin(uint64 first_index, uint64 backlog, bool may_be_round)
 {
 	batch = (Batch) {.first_index = first_index, .last_index = first_index, .began_us = monotonic_us()};
 	if (VERSION_IS_TESTED && may_be_round && first_index > serial_until)
-		batch.workers = choose_workers(chosen_index - first_index + 1);
+		batch.workers = choose_workers(backlog);
 	if (batch.workers == 0)
 		return;
 	batch.max_changes = changes_per_round();
@@ -216,13 +225,13 @@ parallel_apply_has_room(uint64 index)
 /* ---- the end of a batch ---- */
 
 static void
-note_serial_batch(void)
+note_serial_batch(uint64 entries)
 {
 	rounds_in_a_row = 0;
 	if (batch.is_irregular)
 		return;
 	serial.us = serial.us / 2 + (double) (monotonic_us() - batch.began_us);
-	serial.entries = serial.entries / 2 + (double) (batch.last_index - batch.first_index + 1);
+	serial.entries = serial.entries / 2 + (double) entries;
 	serial.changes = serial.changes / 2 + (double) batch.changes;
 }
 
@@ -249,7 +258,7 @@ note_round(const LanesResult *result)
 }
 
 uint64
-parallel_apply_finish(uint64 last_index)
+parallel_apply_finish(uint64 last_index, uint64 entries)
 {
 	LanesResult result = {0};
 
@@ -262,7 +271,7 @@ parallel_apply_finish(uint64 last_index)
 		note_round(&result);
 	}
 	else
-		note_serial_batch();
+		note_serial_batch(entries);
 	batch.workers = 0;
 	return result.rows_of_workers;
 }

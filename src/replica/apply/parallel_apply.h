@@ -1,12 +1,13 @@
 /*
  * parallel_apply.h
- *	  Decides which batches of the apply worker are rounds (lanes.h), and how large they get.
+ *	  Decides which batches are rounds (lanes.h), and how large they get.
  *
  * Workers take milliseconds to start and use more CPU than one process.  So they are used only
  * while this node has a backlog, and only as long as they turn out to be faster.  Nothing depends
  * on them: after any error the same entries are applied serially, which finds the cause.
  *
- * Process: apply worker.  Each batch calls these functions in their order here.
+ * Process: the apply worker and the database workers, each of which measures its own database.  Here
+ * and in lanes.h, "the apply worker" stands for both.  Each batch calls these functions in their order.
  */
 #ifndef QUORUM_PARALLEL_APPLY_H
 #define QUORUM_PARALLEL_APPLY_H
@@ -15,8 +16,8 @@
 
 #include "log/entries/writeset.h"
 
-/* In the batch's transaction, before its first entry. */
-extern void parallel_apply_begin(uint64 first_index, uint64 chosen_index, bool may_be_round);
+/* In the batch's transaction, before its first entry.  The backlog is in entries. */
+extern void parallel_apply_begin(uint64 first_index, uint64 backlog, bool may_be_round);
 
 /*
  * For each operation, before its body is read.  Returns true if the round has taken it.  Otherwise
@@ -39,7 +40,7 @@ extern bool parallel_apply_has_room(uint64 index);
  * After the last entry: applies what the round has taken.  Returns the rows that other processes
  * changed.  If there are any, the transaction must not read replicated tables any more.
  */
-extern uint64 parallel_apply_finish(uint64 last_index);
+extern uint64 parallel_apply_finish(uint64 last_index, uint64 entries);
 
 /*
  * An error in a round need not belong to the entry at which it was raised, nor to any entry.  So the

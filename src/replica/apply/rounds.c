@@ -26,9 +26,11 @@
 #include "tables/index_builder.h"
 
 #define MOST_EXITS 3			/* of workers in a row, before that counts as the entry's fault */
+#define LONG_ROUND_MS 200		/* the applied index advances only when a round has ended */
 
 static uint64 done_until = 0;	/* the tagged databases have their entries up to here */
 static uint64 round_end = 0;
+static int	most_entries = ROUND_ENTRIES;	/* of the next round */
 static int	exits = 0;
 static TaskError error;
 static bool has_error = false;
@@ -187,7 +189,7 @@ plan_round(uint64 first_index, uint64 last_index, uint32 *tags)
 			break;
 		tags[count++] = item.verdict == LOG_VERDICT_APPLY ? entry_database_tag(&item) : 0;
 		bytes += item.length;
-		if (is_alone || count == ROUND_MAX_ENTRIES || bytes >= BATCH_MAX_BYTES)
+		if (is_alone || count == most_entries || bytes >= BATCH_MAX_BYTES)
 			break;
 	}
 	return count;
@@ -195,7 +197,7 @@ plan_round(uint64 first_index, uint64 last_index, uint32 *tags)
 
 /* Applies the entries that have the first one's tag, and clears their tags. */
 static void
-apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_index)
+apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_index, bool may_be_parallel)
 {
 	uint32		tag = tags[0];
 	TaggedDatabase database;
@@ -208,6 +210,7 @@ apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_ind
 	task = database_turn_new_task(TASK_APPLY, database.oid, NameStr(database.name));
 	task->name_was_taken = apply_name_was_taken;
 	task->failed_index = failed_index;
+	task->may_be_parallel = may_be_parallel;
 	for (int i = 0; i < count; i++)
 		if (tags[i] == tag)
 		{
@@ -218,10 +221,22 @@ apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_ind
 		lend(task);
 }
 
-uint64
-round_apply(uint64 first_index, uint64 last_index, uint64 failed_index)
+/* A usual round of cheap entries is over before parallel workers would have paid for their start. */
+static void
+choose_next_length(int count, int64 began_us)
 {
-	uint32		tags[ROUND_MAX_ENTRIES];
+	int64		in_time = (int64) count * LONG_ROUND_MS / Max(ms_since(began_us), 1);
+
+	most_entries = ROUND_ENTRIES;
+	if (count >= ROUND_ENTRIES && in_time > ROUND_ENTRIES)
+		most_entries = (int) Min(in_time, LONG_ROUND_ENTRIES);
+}
+
+uint64
+round_apply(uint64 first_index, uint64 last_index, uint64 failed_index, bool may_be_parallel)
+{
+	static uint32 tags[LONG_ROUND_ENTRIES];
+	int64		began_us = monotonic_us();
 	int			count;
 
 	/* The home database may need several transactions or attempts for one round. */
@@ -229,9 +244,12 @@ round_apply(uint64 first_index, uint64 last_index, uint64 failed_index)
 		return Min(done_until, last_index);
 	count = plan_round(first_index, last_index, tags);
 	round_end = first_index + count - 1;
+	if (count > ROUND_ENTRIES)
+		note_long_round(round_end);
 	for (int i = 0; i < count; i++)
 		if (tags[i] != 0)
-			apply_in_database(first_index + i, tags + i, count - i, failed_index);
+			apply_in_database(first_index + i, tags + i, count - i, failed_index, may_be_parallel);
+	choose_next_length(count, began_us);
 	done_until = round_end;
 	return round_end;
 }

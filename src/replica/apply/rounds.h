@@ -5,7 +5,8 @@
  * Rows of different databases commute.  So the apply worker takes a stretch of the chosen log, the
  * round, and gives each tagged database all of its entries as one task (ipc/database_turn.h).  Then it
  * applies those of the home database, moves the home position row past the round, and advances the
- * applied index.  An entry that may use shared catalogs is a round of its own.
+ * applied index.  An entry that may use shared catalogs is a round of its own.  Each database decides
+ * for itself whether its share is worth parallel apply (parallel_apply.h).
  *
  * After a crash or an error the round is repeated, and each database skips what its own position
  * rows show.
@@ -26,7 +27,7 @@ extern bool rounds_are_needed(uint64 first_index);
  * Has the tagged databases apply their entries of the round that begins at first_index and ends at
  * last_index at the latest.  Returns where it ends.  failed_index: where apply has stopped, or 0.
  */
-extern uint64 round_apply(uint64 first_index, uint64 last_index, uint64 failed_index);
+extern uint64 round_apply(uint64 first_index, uint64 last_index, uint64 failed_index, bool may_be_parallel);
 
 /* A streaming worker has committed this entry.  If that was in a tagged database, moves the home position. */
 extern void round_note_streamed(const LogItem *item);
