@@ -741,9 +741,7 @@ ahead_linger(AheadTask *task)
 {
 	Deadline	deadline = deadline_in_ms(LINGER_MS);
 
-	/* It could serve only its own database, and would keep that from being a template. */
-	if (task->database_tag != 0)
-		return false;
+	/* A command that needs this database vacant terminates us, like its database worker. */
 	request_index = 0;
 	SpinLockAcquire(&shared->mutex);
 	set_state(own, AHEAD_IDLE);
