@@ -18,6 +18,7 @@
 #include "common/pg_prng.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "port/pg_bitutils.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
@@ -53,6 +54,7 @@
 #define APPLY_BATCH_ENTRIES 64
 #define BUSY_ENTRIES 16			/* a follower of a writer that commits so many in APPLY_DELAY_MS gathers twice as long, … */
 #define BUSY_BATCH_ENTRIES 256	/* … or this many */
+#define MOST_APPLY_SHARES 4		/* with a longer delay, flow control would take the node to be behind */
 #define MOMENT_MS 10000			/* what is waited for sets the latch; this is for lost wakeups only */
 #define FAILURE_PREFIX "consensus worker: "
 #define FAILURE_SHOWN_MS 3000
@@ -318,10 +320,21 @@ follows_busy_writer(void)
 	return worker.config.writes == WRITES_LEADER && !worker.leads && worker.entries_to_apply >= BUSY_ENTRIES;
 }
 
+/* Each database needs a local transaction of its own, so each adds to how much is gathered. */
+static int
+apply_shares(void)
+{
+	int			databases = pg_popcount64(worker.databases_to_apply);
+
+	return worker.leads || databases == 0 ? 1 : Min(databases, MOST_APPLY_SHARES);
+}
+
 static uint64
 apply_deadline_ms(void)
 {
-	return worker.gathers_entries_since_ms + (follows_busy_writer() ? 2 * APPLY_DELAY_MS : APPLY_DELAY_MS);
+	int			shares = apply_shares();
+
+	return worker.gathers_entries_since_ms + (uint64) APPLY_DELAY_MS * Max(shares, follows_busy_writer() ? 2 : 1);
 }
 
 /*
@@ -340,10 +353,11 @@ wake_apply_worker(void)
 	now_ms = worker_now_ms();
 	if (worker.gathers_entries_since_ms == 0)
 		worker.gathers_entries_since_ms = now_ms;
-	if (!is_urgent && worker.entries_to_apply < (follows_busy_writer() ? BUSY_BATCH_ENTRIES : APPLY_BATCH_ENTRIES) && now_ms < apply_deadline_ms() &&
+	if (!is_urgent && now_ms < apply_deadline_ms() &&
+		worker.entries_to_apply / apply_shares() < (follows_busy_writer() ? BUSY_BATCH_ENTRIES : APPLY_BATCH_ENTRIES) &&
 		!read_round_gather_entries())
 		return;
-	worker.entries_to_apply = 0;
+	worker.entries_to_apply = worker.databases_to_apply = 0;
 	worker.gathers_entries_since_ms = 0;
 	read_round_gave_entries();
 	shmem_wake_apply();

@@ -177,6 +177,7 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 		return;
 	if (header.database_tag != 0)
 		note_tagged_index(chosen->slot);
+	worker.databases_to_apply |= UINT64CONST(1) << (header.database_tag % 64);
 	if (log_format >= LOG_FORMAT_NONCES && (header.flags & WRITESET_NONCE) != 0)
 		item->nonce = header.token;
 	if (header.piece_count > 0 && worker.last_ddl_index != chosen->slot)

@@ -6,7 +6,7 @@
 
 #include "ipc/flow_queue.h"
 
-#define SHORTEST_INTERVAL_MS 150	/* replicas gather entries for 50 ms, so less shows nothing */
+#define SHORTEST_INTERVAL_MS 150	/* replicas gather entries for up to 100 ms, so less shows nothing */
 #define CALM_REPORTS 8			/* after so many, a replica's speed is forgotten */
 #define CORRECTION_S 1.0		/* the backlog is steered to its target in about this time */
 #define LOWEST_TARGET_S 0.3		/* with less, it is not busy from one report to the next */

@@ -51,6 +51,7 @@ typedef struct ConsensusWorker
 	bool		gathers;		/* a batch is in flight and the next is gathered */
 	bool		delivered_own;	/* since the proposals were last looked at */
 	uint64		entries_to_apply;	/* delivered since the apply worker was last woken */
+	uint64		databases_to_apply; /* of those entries: a bit for each tag, modulo 64 */
 	uint64		gathers_entries_since_ms;	/* when the first of them was; 0: there is none */
 	bool		apply_is_urgent;	/* somebody here waits for what was delivered: it is to be woken at the end of this turn */
 
