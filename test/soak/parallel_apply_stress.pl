@@ -3,7 +3,8 @@
 # killed.  Every snapshot there and on its physical standby must be a prefix of the log, and in the
 # end all tables and indexes must be right.  The other replica has a logical slot.
 #
-# To add a major version, list it below and in VERSION_IS_TESTED, and run this with assertions.
+# To add a major version, list it below and in VERSION_IS_TESTED, and run this and
+# test/tap/tables/parallel_apply_page_locks.pl with assertions.
 # SEED=n repeats a run's choices; SOAK_SECONDS=n makes it longer.
 use strict;
 use warnings;
@@ -207,8 +208,8 @@ sub hold_apply
 sub interrupt_round
 {
 	my ($fault) = @_;
-	my $result = $replica->query(q{SELECT pid, leader_pid FROM pg_stat_activity
-		WHERE backend_type = 'parallel worker' AND backend_xmin IS NOT NULL AND leader_pid IS NOT NULL LIMIT 1});
+	my $result = $replica->query(q{SELECT w.pid, a.pid FROM pg_stat_activity w, pg_stat_activity a
+		WHERE w.backend_type = 'parallel worker' AND w.backend_xmin IS NOT NULL AND a.backend_type = 'quorum apply' LIMIT 1});
 	my ($worker, $apply) = split(/\|/, $result->{rows} // '') or return 0;
 	my ($signal, $victim) = split(' ', $fault);
 	kill($signal, $victim eq 'apply' ? $apply : $worker) or return 0;

@@ -2,17 +2,20 @@
  * lane_rules.c
  *	  Which tables parallel apply may hand to its workers; see lane_rules.h.
  *
- * Every rule is an allow-list.  A worker must run only the server's own code, because other code
- * may read tables.  That would make it look at the command IDs in rows of other workers, which
- * mean nothing outside the process that wrote them.
+ * Every rule is an allow-list.  A worker must run only the code of the server and of a few known
+ * extensions, because other code may read tables.  That would make it look at the command IDs in rows
+ * of other workers, which mean nothing outside the process that wrote them.
  */
 #include "postgres.h"
 
 #include "access/genam.h"
 #include "access/tableam.h"
 #include "access/transam.h"
+#include "catalog/dependency.h"
 #include "catalog/pg_am.h"
+#include "catalog/pg_opfamily.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "nodes/nodeFuncs.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
@@ -26,6 +29,19 @@
 #include "log/rows/type_parts.h"
 #include "replica/apply/lane_rules.h"
 
+/*
+ * The base types, operator families and index methods of pgvector and pg_trgm read no table.  Ask only
+ * about these kinds, which need a superuser: an extension's owner may add any object of its own to it.
+ */
+static bool
+is_of_known_extension(Oid catalog, Oid object)
+{
+	Oid			extension = getExtensionOfObject(catalog, object);
+
+	return OidIsValid(extension) &&
+		(extension == get_extension_oid("vector", true) || extension == get_extension_oid("pg_trgm", true));
+}
+
 /* ---- columns ---- */
 
 /* Containers are harmless in themselves: type_contains() goes on to what is in them. */
@@ -35,7 +51,8 @@ has_code_of_users(Oid type, void *context)
 	char		kind = get_typtype(type);
 
 	return type >= FirstNormalObjectId && kind != TYPTYPE_ENUM && kind != TYPTYPE_DOMAIN &&
-		kind != TYPTYPE_COMPOSITE && !type_is_array(type);
+		kind != TYPTYPE_COMPOSITE && !type_is_array(type) &&
+		!(kind == TYPTYPE_BASE && is_of_known_extension(TypeRelationId, type));
 }
 
 static bool
@@ -99,7 +116,8 @@ static bool
 index_has_code_of_users(Relation index)
 {
 	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
-		if (index->rd_opfamily[i] >= FirstNormalObjectId)
+		if (index->rd_opfamily[i] >= FirstNormalObjectId &&
+			!is_of_known_extension(OperatorFamilyRelationId, index->rd_opfamily[i]))
 			return true;
 	return index_calls_functions_of_users(index) ||
 		checks_domain((Node *) RelationGetIndexExpressions(index), NULL) ||
@@ -121,7 +139,7 @@ key_has_one_encoding(Relation table, Relation primary_key)
 }
 
 static LaneRule
-rule_of_index(Relation table, Relation index)
+rule_of_index(Relation table, Relation index, bool *uses_page_locks)
 {
 	/*
 	 * An index that is being built may become ready at any time, and then a worker would see other
@@ -139,10 +157,12 @@ rule_of_index(Relation table, Relation index)
 		case BRIN_AM_OID:
 			break;
 		case GIN_AM_OID:
-			/* A page lock guards its pending list, and does not conflict within a lock group. */
-			return LANES_ONE;
+			*uses_page_locks = true;	/* for merging the pending list */
+			break;
 		default:
-			return LANES_NONE;
+			if (!is_of_known_extension(AccessMethodRelationId, index->rd_rel->relam))
+				return LANES_NONE;
+			*uses_page_locks = true;	/* in HNSW, for the graph's entry point */
 	}
 	if (index->rd_index->indisexclusion ||
 		(index->rd_index->indisprimary && !key_has_one_encoding(table, index)))
@@ -162,13 +182,14 @@ table_suits_workers(Relation table)
 }
 
 LaneRule
-lane_rule_of(Relation table, int *unique_indexes)
+lane_rule_of(Relation table, int *unique_indexes, bool *uses_page_locks)
 {
 	LaneRule	rule = OidIsValid(primary_key_index(table)) ? LANES_BY_KEY : LANES_ONE;
 	OwnerRights saved;
 	ListCell   *cell;
 
 	*unique_indexes = 0;
+	*uses_page_locks = false;
 	if (!table_suits_workers(table))
 		return LANES_NONE;
 
@@ -177,7 +198,7 @@ lane_rule_of(Relation table, int *unique_indexes)
 	foreach(cell, RelationGetIndexList(table))
 	{
 		Relation	index = index_open(lfirst_oid(cell), RowExclusiveLock);
-		LaneRule	of_index = rule_of_index(table, index);
+		LaneRule	of_index = rule_of_index(table, index, uses_page_locks);
 
 		rule = Min(rule, of_index);
 		*unique_indexes += index->rd_index->indisunique && !index->rd_index->indisprimary;

@@ -20,8 +20,8 @@ typedef enum LaneRule
 /*
  * The caller holds ROW EXCLUSIVE on the table.  The answer holds until its transaction ends, and
  * the table's indexes and TOAST table stay locked as long.  *unique_indexes: how many the table has
- * beside its primary key.
+ * beside its primary key.  *uses_page_locks: insertions into one of its indexes may rely on those.
  */
-extern LaneRule lane_rule_of(Relation table, int *unique_indexes);
+extern LaneRule lane_rule_of(Relation table, int *unique_indexes, bool *uses_page_locks);
 
 #endif							/* QUORUM_LANE_RULES_H */

@@ -16,6 +16,8 @@
 #include "executor/tuptable.h"
 #include "libpq/libpq.h"
 #include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -142,6 +144,33 @@ put_message_as_worker(char type, const char *bytes, size_t length)
 }
 
 /*
+ * Page locks do not conflict within a lock group, but GIN and HNSW rely on them to keep two inserters
+ * apart.  So the worker leaves the group for good, with the steps that ProcKill() takes at its exit,
+ * and is then an ordinary session to the lock manager.  That is safe for these reasons:
+ *
+ *	- Each lock records its holder's group, so a process may change groups only while it holds none.
+ *	  We have only the lock on our virtual transaction ID, for which no member waits.  Another process
+ *	  may move that one into the lock table, and reads our group under fpInfoLock to do so.
+ *	- The deadlock detector and pg_blocking_pids() follow the group's fields under all partition locks.
+ *	- The leader outlives its workers, so we are not the last member, which must free its PGPROC.
+ *	- A group prevents a hidden deadlock, in which a worker waits for a session that waits for the
+ *	  leader.  Our timer cancels such a wait, and the holder of a page lock needs no lock of the leader.
+ */
+static void
+leave_lock_group(void)
+{
+	LWLock	   *group_lock = LockHashPartitionLockByProc(MyProc->lockGroupLeader);
+
+	Assert(hash_get_num_entries(GetLockMethodLocalHash()) == 0);
+	LWLockAcquire(&MyProc->fpInfoLock, LW_EXCLUSIVE);
+	LWLockAcquire(group_lock, LW_EXCLUSIVE);
+	dlist_delete(&MyProc->lockGroupLink);
+	MyProc->lockGroupLeader = NULL;
+	LWLockRelease(group_lock);
+	LWLockRelease(&MyProc->fpInfoLock);
+}
+
+/*
  * The server forbids writing in a parallel worker, because it has no way to share command IDs
  * between processes.  Lanes do not need to share them, so we switch off both of its guards.
  */
@@ -150,6 +179,8 @@ apply_lanes(void)
 {
 	static PQcommMethods methods;
 
+	if (shared->uses_page_locks)
+		leave_lock_group();
 	worker_number = ParallelWorkerNumber;
 	server_methods = PqCommMethods;
 	methods = *server_methods;

@@ -37,6 +37,7 @@ typedef struct UniqueRecheck
 typedef struct LanesShared
 {
 	bool		only_prefetch;
+	bool		uses_page_locks;
 	uint32		lane_count;
 	Lane		lanes[LANE_COUNT];	/* none is empty, and the longest come first */
 	pg_atomic_uint32 next_lane;

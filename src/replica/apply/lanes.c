@@ -75,6 +75,7 @@ typedef struct EntryEnd
 typedef struct Round
 {
 	bool		only_prefetch;
+	bool		uses_page_locks;
 	HTAB	   *tables;
 	StringInfoData bytes;		/* of all changes, in log order */
 	StringInfoData list;		/* a Change for each */
@@ -120,12 +121,14 @@ static LaneTable *
 find_table(uint64 table_id)
 {
 	bool		found;
+	bool		uses_page_locks;
 	LaneTable  *table = hash_search(current->tables, &table_id, HASH_ENTER, &found);
 
 	if (found)
 		return table;
 	table->relation = row_apply_open_table(table_id);
-	table->rule = lane_rule_of(table->relation, &table->unique_indexes);
+	table->rule = lane_rule_of(table->relation, &table->unique_indexes, &uses_page_locks);
+	current->uses_page_locks |= uses_page_locks && table->rule == LANES_BY_KEY;
 	table->has_key = OidIsValid(primary_key_index(table->relation));
 	current->locks += LOCKS_PER_TABLE + list_length(RelationGetIndexList(table->relation));
 
@@ -367,6 +370,7 @@ share_lanes(ParallelContext *context, const Lane *lanes, int lane_count)
 	(void) add_chunk(context, LANES_KEY_RECHECKS, rechecks_size);
 	shared = add_chunk(context, LANES_KEY_SHARED, sizeof(LanesShared));
 	shared->only_prefetch = current->only_prefetch;
+	shared->uses_page_locks = current->uses_page_locks;
 	shared->lane_count = lane_count;
 	memcpy(shared->lanes, lanes, sizeof(shared->lanes));
 	qsort(shared->lanes, LANE_COUNT, sizeof(Lane), longest_first);

@@ -13,6 +13,8 @@
  *		MVCC snapshot: workers run no code of users (lane_rules.c), and after them the apply worker
  *		only checks unique indexes, moves the position row and commits.
  *	 3. The apply worker holds every table lock that the workers take, because theirs end first.
+ *	 4. If several workers may insert into an index that relies on page locks, all have left the lock
+ *		group (lane_worker.c).
  *
  * With wal_level = logical, workers only read the pages that the changes need.  Then the apply
  * worker applies the changes in log order.

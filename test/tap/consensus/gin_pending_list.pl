@@ -4,11 +4,13 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 2, database => 1,
-	conf => "autovacuum = off\nquorum.election_timeout = 10s\ngin_pending_list_limit = 256kB\n");
+	conf => "autovacuum = off\nquorum.election_timeout = 10s\ngin_pending_list_limit = 256kB\n"
+	  . "quorum.apply_workers = 0\nquorum.min_parallel_apply_backlog = 0\nmax_worker_processes = 16\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 $leader->sql(q{
@@ -76,5 +78,22 @@ like(pending_pages($follower), qr/^[1-9]\d*\|\d+\|0$/, 'apply appends again');
 $leader->sql('BEGIN; ALTER TABLE t ADD c int;' . rows(6000) . 'COMMIT', timeout => 120);
 like(pending_pages($follower), qr/^([12]?\d|3[012])\|[0-8]\|0$/, 'after DDL, apply merges as the writer does');
 finds_all($count + 6500, 'and loses no row');
+
+# ---- parallel workers share a table with GIN indexes, also outside quorum.database
+SKIP:
+{
+	skip('parallel apply is off on this version', 2) unless QuorumCluster::server_version() =~ /^(15|17|18)$/;
+	$follower->append_conf('postgresql.conf', "quorum.apply_workers = 4\nquorum.log_level = log");
+	$follower->reload;
+	$count += 6500;
+
+	# The setting takes a moment to arrive, and the index builder may have the table locked.
+	ok(QuorumCluster::wait_until('a parallel round', sub {
+		$leader->sql(rows(500));
+		$count += 500;
+		$cluster->wait_applied;
+		return slurp_file($follower->logfile) =~ /parallel workers applied/ }), 'several workers insert');
+	finds_all($count, 'and lose no row');
+}
 
 done_testing();
