@@ -1,12 +1,13 @@
 # A server with many databases, of which some are busy: throughput against synchronous replication,
-# the time of a failover, and the processes of idle databases.  Run by `make bench BENCH=databases`.
+# the time of a failover, the processes of idle databases, and a replica's CPU time for a commit against
+# that with one database.  Run by `make bench BENCH=databases`.
 #
 #	bench_databases.pl <folder for data>
 #
 # Each busy database has one client, which updates random rows.
 #
-# Environment: BENCH_DATABASES (100), BENCH_BUSY (20), BENCH_REPEAT (3) rounds of BENCH_SECONDS (5),
-# BENCH_FAILOVERS (3) and BENCH_SETTINGS.
+# Environment: BENCH_DATABASES (100), BENCH_BUSY (30), BENCH_REPEAT (3) rounds of BENCH_SECONDS (5),
+# BENCH_RATES (100 1000) in commits per second, BENCH_FAILOVERS (3) and BENCH_SETTINGS.
 use strict;
 use warnings;
 use FindBin;
@@ -22,12 +23,11 @@ my $seconds = $ENV{BENCH_SECONDS} || 5;
 my $repeat = $ENV{BENCH_REPEAT} || 3;
 my $failovers = $ENV{BENCH_FAILOVERS} || 3;
 my @databases = map { "app_$_" } 1 .. $ENV{BENCH_DATABASES} || 100;
-my @busy = @databases[ 0 .. ($ENV{BENCH_BUSY} || 20) - 1 ];
+my @busy = @databases[ 0 .. ($ENV{BENCH_BUSY} || 30) - 1 ];
+my @paces = split(' ', $ENV{BENCH_RATES} // '100 1000');
 my ($workload) = grep { $_->{name} eq 'update' } Workloads::all(scale => 0.1, seconds => 1);
 my @systems = qw(sync instance);
 
-# As docs/REFERENCE.md advises: a worker slot for each busy database, besides the usual 16.
-$ENV{BENCH_SETTINGS} = 'max_worker_processes=' . (16 + @busy) . ' ' . ($ENV{BENCH_SETTINGS} // '');
 use_tls();
 make_system($_) foreach @systems;
 replicate_all('instance');
@@ -53,6 +53,17 @@ foreach my $round (1 .. $repeat)
 {
 	push @{ $rates{$_} }, throughput($_) foreach $round % 2 ? @systems : reverse @systems;
 }
+
+# CPU time at a fixed rate, in alternation, so that other work on the machine affects both alike.
+my %costs;
+my %targets = (one => [ ($busy[0]) x @busy ], all => \@busy);
+foreach my $pace (@paces)
+{
+	foreach my $round (1 .. $repeat)
+	{
+		push @{ $costs{$pace}{$_} }, replica_cost($pace, @{ $targets{$_} }) foreach $round % 2 ? qw(one all) : qw(all one);
+	}
+}
 my $idle_processes = idle_processes();
 my @times = map {
 	Failover::under_load('instance', sub { commands('instance', 3600) }, sub { sleep($seconds) })
@@ -64,6 +75,11 @@ print "| synchronous, commits/s | pg_quorum, commits/s | ratio | failover, s (lo
   . "| processes of idle databases |\n|--:|--:|--:|--:|--:|\n";
 printf "| %.0f | %.0f | %s | %.2f (%.2f) | %d |\n", (map { median(@{ $rates{$_} }) } @systems),
   ratio_within_rounds(@rates{qw(instance sync)}), median(@times), max(@times), $idle_processes;
+printf "\n| commits/s | a replica's CPU time for a commit in one database, us | in %d | ratio |\n|--:|--:|--:|--:|\n",
+  scalar(@busy);
+printf "| %d | %.0f | %.0f | %s |\n", $_, (map { median(@$_) } @{ $costs{$_} }{qw(one all)}),
+  ratio_within_rounds(@{ $costs{$_} }{qw(all one)})
+  foreach @paces;
 exit 0;
 
 sub commands
@@ -72,12 +88,30 @@ sub commands
 	return map { pgbench_command($head{$system}, 1, "-T $duration", $_) } @busy;
 }
 
+# Runs the pgbench commands side by side, and adds up one of their figures.
+sub total_of
+{
+	my ($figure, @commands) = @_;
+	my @clients = map { open(my $output, '-|', "$_ 2>&1") or die "pgbench: $!"; $output } @commands;
+	return sum0(map { parse_pgbench(join('', readline($_)))->{$figure} } @clients);
+}
+
 sub throughput
 {
 	my ($system) = @_;
 	wait_caught_up($system);
-	my @clients = map { open(my $output, '-|', "$_ 2>&1") or die "pgbench: $!"; $output } commands($system, $seconds);
-	return sum0(map { parse_pgbench(join('', readline($_)))->{tps} } @clients);
+	return total_of('tps', commands($system, $seconds));
+}
+
+# In microseconds, for all processes of a follower.  Each database in the list gets one client.
+sub replica_cost
+{
+	my ($pace, @targets) = @_;
+	wait_caught_up('instance');
+	my @followers = grep { $_ ne $head{instance} } @{ $members{instance} };
+	my @commands = map { pgbench_command($head{instance}, 1, "-T $seconds -R " . $pace / @targets, $_) } @targets;
+	my $result = measure_cpu('instance', sub { return { commits => total_of('transactions', @commands) } });
+	return 1e6 * sum0(@{ $result->{cpu_of} }{@followers}) / @followers / $result->{commits};
 }
 
 # On all nodes.  Autovacuum visits idle databases on any server.
