@@ -123,10 +123,10 @@ go_on_with_limit(const QueryCall *query, const UtilityCall *utility)
 	}
 	PG_TRY();
 	{
-		if (query != NULL)
-			query_goes_on(query);
-		else
+		if (utility != NULL)
 			utility_goes_on(utility);
+		else
+			query_goes_on(query);
 	}
 	PG_FINALLY();
 	{
