@@ -321,7 +321,7 @@ make_own_report(NodeReport *report)
 
 	/* A blocked confirmation is not a trouble of this node, which goes on applying the log. */
 	if (report->blocked_by == 0)
-		report->blocked_by = (uint32) open_requests_blocker();
+		report->blocked_by = (uint32) open_requests_blocker(&report->blocked_group);
 	report->checks_itself = true;
 	report->proof = known->proof;
 	config_digest_get(&report->digest);

@@ -289,6 +289,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->batch.entry_bytes, 4);
 	put_meaning(cursor, &report->digest.meaning, report->role == NODE_LEADER);
 	put(cursor, report->proof, 1);
+	put(cursor, report->blocked_group, 8);
 	put_streams(cursor, report);
 }
 
@@ -338,6 +339,7 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 		return;
 	get_meaning(cursor, &report->digest.meaning);
 	report->proof = (CommitProof) get_limited(cursor, PROOF_GIVEN);
+	report->blocked_group = get(cursor, 8);
 	get_streams(cursor, report);
 }
 

@@ -133,6 +133,7 @@ typedef struct NodeReport
 	BatchProgress batch;
 
 	CommitProof proof;
+	uint64		blocked_group;	/* if blocked_by blocks only one confirmation: its transaction; else 0 */
 
 	bool		lists_streams;	/* false: release 1.3 or older, which has only streamed_index */
 	int			stream_count;

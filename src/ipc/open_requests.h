@@ -4,11 +4,11 @@
  *
  * The consensus worker sees an entry before the apply worker reaches it.  So it can tell the apply
  * worker that a request is stale, which spares a replica that catches up from running DDL twice,
- * and ends a dry run whose transaction was canceled.  It also wakes the backend that waits for
+ * and ends a dry run whose transaction was canceled.  It also wakes the backends that wait for
  * answers.
  *
- * All of this is a hint: a writer repeats its request until it has its answers.  A node commits one
- * transaction with DDL at a time, so it has at most one open request and one waiting backend.
+ * All of this is a hint: a writer repeats its request until it has its answers.  So if too many are
+ * open, the one that was repeated least recently is forgotten.
  *
  * Locks: none of its own.
  */
@@ -39,25 +39,26 @@ extern void open_requests_note_accepted(uint32 origin, const char *payload, Size
 extern bool open_requests_has_confirmed(uint32 node_id, uint64 group);
 
 /* Safe in a signal handler. */
-extern bool open_requests_contain(uint32 origin, uint64 group);
+extern bool open_requests_contain(uint64 group);
 
 /* The final entry of the last transaction that asked for confirmation and committed; 0: none. */
 extern uint64 open_requests_last_commit_index(void);
 
-/* From now on, answers set the latch of this backend. */
+/* Between these calls, answers set the latch of this backend.  It should poll too. */
 extern void open_requests_await_answers(void);
+extern void open_requests_stop_waiting(void);
 
 /* A streaming worker calls these around its work on a request.  The second is always safe. */
-extern void open_requests_begin_confirming(void);
+extern void open_requests_begin_confirming(uint64 group);
 extern void open_requests_end_confirming(void);
 
 /*
- * Publishes the process whose lock that worker is waiting for, and returns whether there is one.
+ * Publishes the processes whose locks those workers are waiting for, and returns whether there is one.
  * For the lock watcher: this locks the whole lock manager, which the consensus worker must not do.
  */
 extern bool open_requests_look_for_blocker(void);
 
-/* The process that was found, or 0.  Takes no lock. */
-extern int	open_requests_blocker(void);
+/* One of those processes, chosen at random, and the group that it blocks; or 0.  Takes no lock. */
+extern int	open_requests_blocker(uint64 *group);
 
 #endif							/* QUORUM_OPEN_REQUESTS_H */

@@ -25,6 +25,7 @@
 #include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
+#include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -33,7 +34,6 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/owner_rights.h"
 #include "base/util/run_sql.h"
-#include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 #include "tables/analyze_queue.h"
 
@@ -41,9 +41,6 @@
 
 /* The builder looks for indexes to build, which are more urgent, after that many tables. */
 #define TABLES_AT_ONCE 16
-
-/* After that long, other databases get their turn with the builder. */
-#define VACUUM_TURN_MS 1000
 
 typedef struct Queue
 {
@@ -175,7 +172,15 @@ analyze_queue_is_empty(void)
 {
 	Oid			relid;
 
-	return read_queue(&to_analyze, &relid, 1) == 0 && read_queue(&to_vacuum, &relid, 1) == 0;
+	return read_queue(&to_analyze, &relid, 1) == 0 && !analyze_queue_has_vacuum();
+}
+
+bool
+analyze_queue_has_vacuum(void)
+{
+	Oid			relid;
+
+	return read_queue(&to_vacuum, &relid, 1) > 0;
 }
 
 /* Returns false if there is no new request, but only one that an earlier builder has begun. */
@@ -266,6 +271,23 @@ analyze_queue_work(void)
 	return count > 0;
 }
 
+/*
+ * Takes VACUUM's lock for the session, if it is free.  A process that queued behind our request would check
+ * for a deadlock only once, maybe before we have the lock, and so would never make us give way.
+ */
+static bool
+lock_for_vacuum(Oid relid)
+{
+	bool		is_locked;
+
+	StartTransactionCommand();
+	is_locked = ConditionalLockRelationOid(relid, ShareUpdateExclusiveLock);
+	if (is_locked)
+		LockRelationIdForSession(&(LockRelId) {relid, MyDatabaseId}, ShareUpdateExclusiveLock);
+	CommitTransactionCommand();
+	return is_locked;
+}
+
 /* VACUUM commits several times, and keeps what must outlast that in PortalContext. */
 static void
 vacuum_table(Oid relid, bool may_truncate)
@@ -286,6 +308,7 @@ vacuum_table(Oid relid, bool may_truncate)
 		statement->options = lappend(statement->options, makeDefElem("truncate", (Node *) makeInteger(0), -1));
 	ExecVacuum(make_parsestate(NULL), statement, true);
 	CommitTransactionCommand();
+	UnlockRelationIdForSession(&(LockRelId) {relid, MyDatabaseId}, ShareUpdateExclusiveLock);	/* or an abort does */
 }
 
 static void
@@ -312,28 +335,28 @@ vacuum_or_log(Oid relid, bool may_truncate)
 bool
 analyze_queue_vacuum(void (*announce) (Oid relid))
 {
-	Deadline	deadline = deadline_in_ms(VACUUM_TURN_MS);
 	Oid			relids[TABLES_AT_ONCE];
-	int			count;
+	int			count = read_queue(&to_vacuum, relids, TABLES_AT_ONCE);
 
-	while ((count = read_queue(&to_vacuum, relids, TABLES_AT_ONCE)) > 0)
+	/* Begin at random, or a table that is requested again and again could starve the others. */
+	uint64		first = pg_prng_uint32(&pg_global_prng_state);
+
+	for (int i = 0; i < count; i++)
 	{
-		/* Choose at random, or a table that is requested again and again could starve the others. */
-		Oid			relid = relids[pg_prng_uint64_range(&pg_global_prng_state, 0, count - 1)];
-		bool		is_first_attempt;
+		Oid			relid = relids[(first + i) % count];
 
-		if (deadline_has_passed(deadline))
-			return true;
-		is_first_attempt = begin_request(&to_vacuum, relid);
+		if (!lock_for_vacuum(relid))
+			continue;
 
 		/*
 		 * Truncation takes an exclusive lock, so on a busy table apply would end every attempt at
 		 * that point.  A second attempt therefore leaves the empty pages in place.
 		 */
 		announce(relid);
-		vacuum_or_log(relid, is_first_attempt);
+		vacuum_or_log(relid, begin_request(&to_vacuum, relid));
 		announce(InvalidOid);
 		end_request(&to_vacuum, relid);
+		return true;
 	}
 	return false;
 }

@@ -24,13 +24,14 @@ extern void analyze_queue_add_parents(void);
 extern bool analyze_queue_note_commit(void);
 
 extern bool analyze_queue_is_empty(void);	/* of both commands */
+extern bool analyze_queue_has_vacuum(void);
 
 /* In the index builder, outside of a transaction.  Analyzes some tables; false if there were none. */
 extern bool analyze_queue_work(void);
 
 /*
- * Likewise, vacuums tables for about a second, or for as long as the last one takes.  Returns true if
- * more are waiting.  `announce` is called with each table before it is locked, and then with InvalidOid.
+ * Likewise, vacuums one table.  Returns false if it found none that is not locked.  `announce` is called
+ * with the table, and afterwards with InvalidOid.
  */
 extern bool analyze_queue_vacuum(void (*announce) (Oid relid));
 

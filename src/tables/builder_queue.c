@@ -1,20 +1,22 @@
 /*
  * builder_queue.c
- *	  See builder_queue.h.  Locks: a private spinlock.
+ *	  See builder_queue.h.  Locks: a private spinlock, which the static functions expect to be held.
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "storage/spin.h"
 
 #include "base/node/database_visit.h"
 #include "base/util/wait.h"
 #include "tables/builder_queue.h"
 
-#define QUEUE_LENGTH 64
+#define QUEUE_LENGTH 128
+#define HOME_TASKS 2			/* always fit into the queue, since nobody visits that database */
 
 typedef struct Waiting
 {
-	Oid			database;
+	BuilderTask task;
 	Deadline	due;
 } Waiting;
 
@@ -22,7 +24,8 @@ typedef struct BuilderQueue
 {
 	slock_t		mutex;
 	int			count;
-	Waiting		items[QUEUE_LENGTH];
+	Waiting		items[QUEUE_LENGTH + HOME_TASKS];
+	Builder		builders[MOST_BUILDERS];
 } BuilderQueue;
 
 static BuilderQueue *queue = NULL;
@@ -40,59 +43,151 @@ const SharedArea builder_queue_area = {
 	.initialize = initialize_shared
 };
 
-/* Returns the count if the database is not there. */
+Builder *
+builder_at(int place)
+{
+	return &queue->builders[place];
+}
+
+static bool
+is_same(BuilderTask one, BuilderTask other)
+{
+	return one.database == other.database && one.vacuums == other.vacuums;
+}
+
+/* Returns the count if the task is not there. */
 static int
-place_of(Oid database)
+place_of(BuilderTask task)
 {
 	int			place = 0;
 
-	while (place < queue->count && queue->items[place].database != database)
+	while (place < queue->count && !is_same(queue->items[place].task, task))
 		place++;
 	return place;
 }
 
+static bool
+take_if_due(BuilderTask task, int64 now)
+{
+	int			place = place_of(task);
+
+	if (place == queue->count || queue->items[place].due > now)
+		return false;
+	memmove(&queue->items[place], &queue->items[place + 1], (--queue->count - place) * sizeof(Waiting));
+	return true;
+}
+
+static bool
+is_running(BuilderTask task)
+{
+	for (int i = 0; i < MOST_BUILDERS; i++)
+		if (queue->builders[i].pid != 0 && is_same(queue->builders[i].task, task))
+			return true;
+	return false;
+}
+
+/* A builder can be blocked for hours, so most worker slots are left to apply and to the clients. */
+static bool
+has_room(bool vacuums)
+{
+	int			running = 0;
+
+	for (int i = 0; i < MOST_BUILDERS; i++)
+		running += queue->builders[i].pid != 0 && queue->builders[i].task.vacuums == vacuums;
+	return running == 0 || running < Min(max_worker_processes / 4 - 1, MOST_BUILDERS / 2);
+}
+
 void
-builder_queue_add(Oid database, int delay_ms)
+builder_queue_add(BuilderTask task, int delay_ms)
 {
 	Deadline	due = deadline_in_ms(delay_ms);
+	bool		fits = true;
 	int			place;
 
 	SpinLockAcquire(&queue->mutex);
-	place = place_of(database);
+	place = place_of(task);
 	if (place < queue->count)
 		queue->items[place].due = Max(queue->items[place].due, due);
-	else if (place < QUEUE_LENGTH)
-		queue->items[queue->count++] = (Waiting) {database, due};
+	else if (place < QUEUE_LENGTH || !OidIsValid(task.database))
+		queue->items[queue->count++] = (Waiting) {task, due};
+	else
+		fits = false;
 	SpinLockRelease(&queue->mutex);
-	if (place == QUEUE_LENGTH)
-		visit_request(database);
+	if (!fits)
+		visit_request(task.database);
 }
 
-Oid
-builder_queue_next(void)
+static const Waiting *
+first_without_builder(bool vacuums, int64 now)
 {
-	int64		now = monotonic_us();
-	Oid			database = InvalidOid;
-
-	SpinLockAcquire(&queue->mutex);
-	for (int i = 0; i < queue->count && !OidIsValid(database); i++)
-		if (queue->items[i].due <= now)
-			database = queue->items[i].database;
-	SpinLockRelease(&queue->mutex);
-	return database;
+	for (const Waiting *item = queue->items; item < queue->items + queue->count; item++)
+		if (item->task.vacuums == vacuums && item->due <= now && !is_running(item->task))
+			return item;
+	return NULL;
 }
 
 bool
-builder_queue_remove(Oid database)
+builder_queue_next(BuilderTask *task)
 {
-	int			place;
-	bool		is_there;
+	int64		now = monotonic_us();
+	const Waiting *found;
 
 	SpinLockAcquire(&queue->mutex);
-	place = place_of(database);
-	is_there = place < queue->count;
-	if (is_there)
-		memmove(&queue->items[place], &queue->items[place + 1], (--queue->count - place) * sizeof(Waiting));
+	found = has_room(false) ? first_without_builder(false, now) : NULL;
+	if (found == NULL && has_room(true))
+		found = first_without_builder(true, now);
+	if (found != NULL)
+		*task = found->task;
 	SpinLockRelease(&queue->mutex);
-	return is_there;
+	return found != NULL;
+}
+
+bool
+builder_queue_has_room(void)
+{
+	bool		result;
+
+	SpinLockAcquire(&queue->mutex);
+	result = has_room(false);
+	SpinLockRelease(&queue->mutex);
+	return result;
+}
+
+Builder *
+builder_queue_begin(BuilderTask task)
+{
+	int64		now = monotonic_us();
+	Builder    *builder = NULL;
+
+	SpinLockAcquire(&queue->mutex);
+	if (!is_running(task) && has_room(task.vacuums) && take_if_due(task, now))
+	{
+		for (builder = queue->builders; builder->pid != 0; builder++)
+			;
+		builder->task = task;
+		builder->database = builder->table = InvalidOid;
+		builder->pid = MyProcPid;
+	}
+	SpinLockRelease(&queue->mutex);
+	return builder;
+}
+
+bool
+builder_queue_repeat(const Builder *builder)
+{
+	int64		now = monotonic_us();
+	bool		repeats;
+
+	SpinLockAcquire(&queue->mutex);
+	repeats = first_without_builder(builder->task.vacuums, now) == NULL && take_if_due(builder->task, now);
+	SpinLockRelease(&queue->mutex);
+	return repeats;
+}
+
+void
+builder_queue_end(Builder *builder)
+{
+	SpinLockAcquire(&queue->mutex);
+	builder->pid = 0;
+	SpinLockRelease(&queue->mutex);
 }

@@ -12,9 +12,9 @@
  * It also repeats the REINDEX of another node (reindex_queue.h).  If that fails, the old index stays
  * in use, and is marked as damaged.
  *
- * One builder runs at a time, in one database.  Tagged databases wait in builder_queue.h, and take
- * turns with the home database.  After a failure the postmaster restarts the builder of the home
- * database, while a tagged one returns to the queue, since it may be dropped meanwhile.
+ * Each database has its own builder, and a second process that only vacuums (builder_queue.h).  After a
+ * failure, the task returns to the queue.  The builder of the home database is also restarted by the
+ * postmaster, so that last_error shows the failure; another database may be dropped meanwhile.
  *
  * Locks: those of REINDEX CONCURRENTLY, which allow row changes.  If apply needs a stronger lock,
  * this process is terminated and starts over.  The old transactions that it waits for may continue
@@ -71,56 +71,55 @@
 
 #define RETRY_SECONDS 5
 #define REBUILDS_AT_ONCE 16		/* then it looks for unbuilt indexes, which are more urgent */
+#define VACUUM_TURN_MS 1000		/* then it makes room, if another database is waiting */
 #define MIN_MEMORY_KB 1024		/* the lowest maintenance_work_mem that all versions accept */
 #define LOCK_PATIENCE "1s"		/* of a plain REINDEX, behind which the table's users queue */
 
 static bool is_wanted = false;	/* by the current transaction */
 static List *refused = NIL;		/* unique indexes that this process could not build */
 
-typedef struct BuilderShared
-{
-	pg_atomic_uint32 pid;		/* 0: the builder does not run */
-	pg_atomic_uint32 wanted;	/* 1: the home database may have more than it has seen */
-	pg_atomic_uint32 returns;	/* 1: the server is about to restart that database's builder */
-	pg_atomic_uint32 lacks_worker;	/* 1: the last attempt to start a builder failed */
-	pg_atomic_uint32 was_tagged;	/* 1: the last builder ran in a tagged database */
-	pg_atomic_uint32 database;	/* of the table */
-	pg_atomic_uint32 table;		/* whose index it is building or dropping; or InvalidOid */
-	pg_atomic_uint32 vacuum_pid;	/* equals pid while the builder vacuums */
-} BuilderShared;
-
-static BuilderShared *shared = NULL;
+static Builder *own = NULL;		/* in a builder */
+static pg_atomic_uint32 *lacks_worker = NULL;	/* shared; 1: the last attempt to start a builder failed */
 
 static void
 initialize_shared(void)
 {
-	pg_atomic_init_u32(&shared->pid, 0);
-	pg_atomic_init_u32(&shared->wanted, 0);
-	pg_atomic_init_u32(&shared->returns, 0);
-	pg_atomic_init_u32(&shared->lacks_worker, 0);
-	pg_atomic_init_u32(&shared->was_tagged, 0);
-	pg_atomic_init_u32(&shared->database, InvalidOid);
-	pg_atomic_init_u32(&shared->table, InvalidOid);
-	pg_atomic_init_u32(&shared->vacuum_pid, 0);
+	pg_atomic_init_u32(lacks_worker, 0);
 }
 
 const SharedArea index_builder_area = {
 	.name = "pg_quorum index builder",
-	.pointer = &shared,
-	.size = sizeof(BuilderShared),
+	.pointer = &lacks_worker,
+	.size = sizeof(pg_atomic_uint32),
 	.initialize = initialize_shared
 };
 
-int
-index_builder_pid(void)
+bool
+is_index_builder(int pid)
 {
-	return (int) pg_atomic_read_u32(&shared->pid);
+	for (int i = 0; i < MOST_BUILDERS; i++)
+		if (pid != 0 && builder_at(i)->pid == pid)
+			return true;
+	return false;
 }
 
-bool
-index_builder_is_vacuuming(int pid)
+List *
+index_builder_pids(Oid database)
 {
-	return pg_atomic_read_u32(&shared->vacuum_pid) == (uint32) pid;
+	List	   *pids = NIL;
+
+	for (int i = 0; i < MOST_BUILDERS; i++)
+	{
+		const Builder *builder = builder_at(i);
+		int			pid = builder->pid;
+
+		if (pid == 0 || builder->task.vacuums)
+			continue;
+		if (builder->database == database)
+			return list_make1_int(pid);
+		pids = lappend_int(pids, pid);
+	}
+	return builder_queue_has_room() && !index_builder_lacks_worker() ? NIL : pids;
 }
 
 /* The wait may end at any time, but the LOCK stays in shared memory.  At worst a build restarts needlessly. */
@@ -128,36 +127,31 @@ bool
 index_builder_end_if_blocking(void)
 {
 	const LOCK *lock = *(LOCK *volatile *) &MyProc->waitLock;
-	int			pid = index_builder_pid();
+	bool		has_ended = false;
 
-	if (pid <= 0 || lock == NULL || lock->tag.locktag_type != LOCKTAG_RELATION ||
-		lock->tag.locktag_field1 != pg_atomic_read_u32(&shared->database) ||
-		lock->tag.locktag_field2 != pg_atomic_read_u32(&shared->table) ||
-		MyProc->waitLockMode < ShareUpdateExclusiveLock)
+	if (lock == NULL || lock->tag.locktag_type != LOCKTAG_RELATION || MyProc->waitLockMode < ShareUpdateExclusiveLock)
 		return false;
-	(void) kill(pid, SIGTERM);
-	return true;
+	for (int i = 0; i < MOST_BUILDERS; i++)
+	{
+		const Builder *builder = builder_at(i);
+		int			pid = builder->pid;
+
+		if (pid != 0 && builder->database == lock->tag.locktag_field1 && builder->table == lock->tag.locktag_field2)
+			has_ended |= kill(pid, SIGTERM) == 0;
+	}
+	return has_ended;
 }
 
 static void
 publish_table(Oid relid)
 {
-	pg_atomic_write_u32(&shared->database, MyDatabaseId);
-	pg_atomic_write_u32(&shared->table, relid);
-}
-
-static void
-publish_vacuum(Oid relid)
-{
-	publish_table(relid);
-	pg_atomic_write_u32(&shared->vacuum_pid, OidIsValid(relid) ? (uint32) MyProcPid : 0);
+	own->table = relid;
 }
 
 static void
 withdraw_table(void)
 {
-	if (index_builder_pid() == MyProcPid)	/* another builder may have taken over */
-		publish_table(InvalidOid);
+	publish_table(InvalidOid);
 }
 
 /* ---- apply worker ---- */
@@ -169,44 +163,33 @@ index_builder_want(void)
 }
 
 /*
- * One builder handles all indexes.  A streaming apply worker that calls this may itself occupy the
- * last worker slot.
+ * Starts one builder, which starts the next.  A streaming apply worker that calls this may itself occupy
+ * the last worker slot.
  */
 static void
 start_next(void)
 {
 	BackgroundWorker worker;
-	Oid			database;
-	bool		is_for_home;
-	bool		lacks_worker = false;
+	BuilderTask task;
+	bool		has_failed = false;
 
-	pg_memory_barrier();		/* the builder clears pid, then checks what is wanted */
-	database = builder_queue_next();
-	is_for_home = pg_atomic_read_u32(&shared->wanted) != 0 && pg_atomic_read_u32(&shared->returns) == 0 &&
-		(!OidIsValid(database) || pg_atomic_read_u32(&shared->was_tagged) != 0);
-	if (index_builder_pid() == 0 && (is_for_home || OidIsValid(database)))
+	if (builder_queue_next(&task))
 	{
 		worker_describe(&worker, "quorum index builder", "quorum_index_builder_main",
-						is_for_home ? RETRY_SECONDS : BGW_NEVER_RESTART);
-		database = is_for_home ? InvalidOid : database;
-		worker_set_database(&worker, database);
-		worker.bgw_main_arg = ObjectIdGetDatum(database);
-		lacks_worker = !worker_slot_is_spare() || !RegisterDynamicBackgroundWorker(&worker, NULL);
+						OidIsValid(task.database) || task.vacuums ? BGW_NEVER_RESTART : RETRY_SECONDS);
+		worker_set_database(&worker, task.database);
+		worker.bgw_main_arg = BoolGetDatum(task.vacuums);
+		has_failed = !worker_slot_is_spare() || !RegisterDynamicBackgroundWorker(&worker, NULL);
 	}
-	pg_atomic_write_u32(&shared->lacks_worker, lacks_worker ? 1 : 0);
-	if (lacks_worker)
+	pg_atomic_write_u32(lacks_worker, has_failed ? 1 : 0);
+	if (has_failed)
 		shmem_wake_apply();
 }
 
 void
 index_builder_start(void)
 {
-	Oid			database = own_tagged_database();
-
-	if (OidIsValid(database))
-		builder_queue_add(database, 0);
-	else
-		pg_atomic_write_u32(&shared->wanted, 1);
+	builder_queue_add((BuilderTask) {.database = own_tagged_database()}, 0);
 	start_next();
 }
 
@@ -222,7 +205,24 @@ index_builder_start_next(void)
 bool
 index_builder_lacks_worker(void)
 {
-	return pg_atomic_read_u32(&shared->lacks_worker) != 0;
+	return pg_atomic_read_u32(lacks_worker) != 0;
+}
+
+/* A VACUUM can take hours, or wait without end for the page of an open cursor.  It starts again later. */
+static void
+end_vacuum_for_build(void)
+{
+	BuilderTask next;
+
+	if (!builder_queue_next(&next) || next.vacuums)
+		return;
+	for (int i = 0; i < MOST_BUILDERS; i++)
+	{
+		int			pid = builder_at(i)->pid;
+
+		if (pid != 0 && builder_at(i)->task.vacuums && kill(pid, SIGTERM) == 0)
+			return;
+	}
 }
 
 void
@@ -231,10 +231,14 @@ index_builder_try_again(void)
 	static Deadline next_attempt = 0;
 	static int	failures = 0;
 
+	if (!index_builder_lacks_worker())
+		failures = 0;
 	if (!index_builder_lacks_worker() || !interval_is_due(&next_attempt, INDEX_BUILDER_RESTART_MS))
 		return;
 	start_next();
 	failures = index_builder_lacks_worker() ? failures + 1 : 0;
+	if (failures >= 2)
+		end_vacuum_for_build();
 	if (failures == 2)
 		ereport(WARNING,
 				(errmsg("no background worker is free to build an index"),
@@ -570,43 +574,18 @@ build(const IndexNote *request, MemoryContext context)
 
 /* ---- the process ---- */
 
-/* Returns false if another builder is running, which will see what is wanted when it ends. */
-static bool
-become_builder(void)
-{
-	uint32		nobody = 0;
-
-	if (!pg_atomic_compare_exchange_u32(&shared->pid, &nobody, (uint32) MyProcPid))
-		return false;
-	pg_atomic_write_u32(&shared->vacuum_pid, 0);
-	pg_atomic_write_u32(&shared->lacks_worker, 0);
-	pg_atomic_write_u32(&shared->was_tagged, DatumGetObjectId(MyBgworkerEntry->bgw_main_arg) != InvalidOid ? 1 : 0);
-	return true;
-}
-
-static void
-step_down(void)
-{
-	uint32		own_pid = (uint32) MyProcPid;
-
-	(void) pg_atomic_compare_exchange_u32(&shared->pid, &own_pid, 0);
-}
-
 /* A builder that could not connect is not retried: a visit does that, if the database still exists. */
 static void
 leave(int code, Datum argument)
 {
-	Oid			database = DatumGetObjectId(argument);
+	BuilderTask task = own->task;
 
-	if (code != 0 && !OidIsValid(database))
-		pg_atomic_write_u32(&shared->returns, 1);
-	else if (code != 0 && workers_default_database == database)
-		builder_queue_add(database, RETRY_SECONDS * 1000);
+	if (code != 0 && workers_default_database == task.database)
+		builder_queue_add(task, RETRY_SECONDS * 1000);
 	else if (code != 0)
-		visit_request(database);
-	step_down();
-	if (OidIsValid(database) || OidIsValid(builder_queue_next()))
-		start_next();
+		visit_request(task.database);
+	builder_queue_end(own);
+	start_next();
 }
 
 /* Clears the mark, or the next process in this backend slot would be waited for as maintenance. */
@@ -758,51 +737,66 @@ make_pass(MemoryContext context)
 	MemoryContextSwitchTo(context);
 	reindex_queue_refresh_collations();
 
-	/* VACUUM is the least urgent, and may never run out of work.  So the rest waits for another pass. */
-	if (analyze_queue_vacuum(publish_vacuum))
-		index_builder_start();
+	/* Not earlier, or it would have to give way to an ANALYZE of the same table. */
+	if (analyze_queue_has_vacuum())
+	{
+		builder_queue_add((BuilderTask) {.database = own->task.database, .vacuums = true}, 0);
+		start_next();
+	}
 	return drop_remains_concurrently(context) && all_dropped;
 }
 
-/* Makes passes while more is wanted, and no other database waits. */
+/* Returns false if all tables that are left are locked. */
 static bool
-work_in_home_database(MemoryContext context)
+make_vacuum_pass(void)
 {
-	bool		all_dropped;
+	Deadline	deadline = deadline_in_ms(VACUUM_TURN_MS);
 
-	do
-	{
-		(void) pg_atomic_exchange_u32(&shared->wanted, 0);
-		all_dropped = make_pass(context);
-		step_down();
-	} while (pg_atomic_read_u32(&shared->wanted) != 0 && !OidIsValid(builder_queue_next()) &&
-			 become_builder());
-	return all_dropped;
+	while (analyze_queue_has_vacuum() && !deadline_has_passed(deadline))
+		if (!analyze_queue_vacuum(publish_table))
+			return false;
+	if (analyze_queue_has_vacuum())
+		builder_queue_add(own->task, 0);
+	return true;
+}
+
+/*
+ * With this flag, a process that has waited deadlock_timeout for one of our locks sends us SIGINT.
+ * That covers local DDL and the index builder, which have no other way to end the VACUUM.
+ */
+static void
+give_way_like_autovacuum(void)
+{
+	pqsignal(SIGINT, die);
+	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
+	MyProc->statusFlags |= PROC_IS_AUTOVACUUM;
+	ProcGlobal->statusFlags[MyProc->pgxactoff] = MyProc->statusFlags;
+	LWLockRelease(ProcArrayLock);
 }
 
 void
 quorum_index_builder_main(Datum argument)
 {
-	Oid			database = DatumGetObjectId(argument);
+	BuilderTask task = {.database = worker_database(), .vacuums = DatumGetBool(argument)};
 	MemoryContext context;
-	bool		all_dropped;
+	bool		is_done;
 
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	if (!OidIsValid(database) && pg_atomic_read_u32(&shared->returns) != 0)
+	own = builder_queue_begin(task);
+	if (own == NULL)
 	{
-		/* If another database has the builder now, this one must get it afterwards. */
-		pg_atomic_write_u32(&shared->wanted, 1);
-		(void) pg_atomic_exchange_u32(&shared->returns, 0);
+		start_next();
+		return;
 	}
-	if (!become_builder())
-		return;
 	am_apply_worker = true;		/* what it drops is local, and not replicated */
-	before_shmem_exit(leave, argument);
-	if (OidIsValid(database) && !builder_queue_remove(database))
-		return;
+	before_shmem_exit(leave, (Datum) 0);
+	start_next();
 	worker_connect();
+	own->database = MyDatabaseId;
 	worker_on_cleanup(withdraw_table);
+	if (task.vacuums)
+		give_way_like_autovacuum();
 
 	/*
 	 * ANALYZE and REINDEX run the owner's functions, whose writes would not be captured.  Both work
@@ -812,13 +806,10 @@ quorum_index_builder_main(Datum argument)
 	context = AllocSetContextCreate(TopMemoryContext, "quorum index builder", ALLOCSET_DEFAULT_SIZES);
 	before_shmem_exit(end_maintenance, (Datum) 0);
 	maintenance_set(true);		/* an abort would make the build start over */
-	all_dropped = OidIsValid(database) ? make_pass(context) : work_in_home_database(context);
+	do
+		is_done = task.vacuums ? make_vacuum_pass() : make_pass(context);
+	while (builder_queue_repeat(own));
 	maintenance_set(false);
-	if (refused == NIL && all_dropped)
-		return;
-	if (OidIsValid(database) || become_builder())
+	if (refused != NIL || !is_done)
 		proc_exit(1);
-
-	/* The builder that has taken over may be in another database. */
-	index_builder_start();
 }

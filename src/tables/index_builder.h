@@ -4,12 +4,14 @@
  *	  worker only creates their definitions.  It also works off analyze_queue.h,
  *	  reindex_queue.h and pending_lists.h.
  *
- * Process: a background worker of its own, which ends when there is nothing left to build.
+ * Process: a background worker in each database, which ends when there is nothing left to build.
  */
 #ifndef QUORUM_INDEX_BUILDER_H
 #define QUORUM_INDEX_BUILDER_H
 
 #include "postgres.h"
+
+#include "nodes/pg_list.h"
 
 #include "base/util/shared_area.h"
 
@@ -26,7 +28,7 @@ extern void index_builder_start(void);
 /* For the visitor of a tagged database, in a transaction: has the builder do what is left to do. */
 extern void index_builder_visit(bool is_first);
 
-/* For the check worker of a replicated instance: starts the builder of a database that waits. */
+/* For the check worker: starts a builder whose delay has passed. */
 extern void index_builder_start_next(void);
 
 /* While the builder lacks a worker slot, the apply worker keeps trying to start it. */
@@ -38,9 +40,10 @@ extern PGDLLEXPORT void quorum_index_builder_main(Datum argument);
 
 extern const SharedArea index_builder_area;
 
-/* Not positive if the builder does not run. */
-extern int	index_builder_pid(void);
-extern bool index_builder_is_vacuuming(int pid);
+extern bool is_index_builder(int pid);
+
+/* The processes that an index of that database waits for: its builder, or else those that leave no room. */
+extern List *index_builder_pids(Oid database);
 
 /*
  * For the timer of a process that locks tables for another node's DDL; safe in a signal handler.

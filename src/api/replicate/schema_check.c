@@ -17,6 +17,7 @@
 #include "schema/common/ddl_targets.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/relations/partition_keys.h"
+#include "transaction/commit/ddl_commit_locks.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
@@ -48,6 +49,7 @@ schema_check_writer(void)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("schemas are replicated only when all members run this release")));
 	cluster_locks_take(NIL);
+	ddl_commit_changes_anything();	/* a script may create and change roles */
 }
 
 List *

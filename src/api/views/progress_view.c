@@ -126,7 +126,7 @@ put_sessions(ReturnSetInfo *result)
 		const PgBackendStatus *status = backend != NULL ? &backend->backendStatus : NULL;
 		Progress	progress = {0};
 
-		if (status != NULL && status->st_procpid == index_builder_pid() &&
+		if (status != NULL && is_index_builder(status->st_procpid) &&
 			status->st_progress_command == PROGRESS_COMMAND_CREATE_INDEX)
 			put_index_build(result, status);
 		if (status == NULL || !describe_command((LongCommand) status->st_progress_command, &progress))

@@ -192,7 +192,7 @@ typedef struct QuorumShared
 	pg_atomic_uint64 skip_request;	/* log index of an entry that is to take no effect; 0: none.  Backends write, consensus worker takes it */
 	pg_atomic_uint32 quarantined_tables;	/* how many of this node's replicated tables are known to differ; apply worker writes */
 	pg_atomic_uint32 watcher_only_looks;	/* WATCHER_*; 0: the lock watcher aborts who is in the way */
-	pg_atomic_uint32 index_is_missed;	/* 1: somebody could not write for want of an index that is being built; the lock watcher clears it */
+	pg_atomic_uint32 index_is_missed;	/* the database in which somebody could not write for want of an index that is being built; the lock watcher clears it */
 	pg_atomic_uint32 impatient_pid; /* a session that locks tables for another node's statement (schema/locks/held_tables.c) has waited for the grace period; 0: none.  The lock watcher clears it */
 
 	pg_atomic_uint64 journal_sync_began;	/* monotonic_us(); 0: none is under way.  Consensus worker writes these three */

@@ -103,6 +103,15 @@ worker_set_database(BackgroundWorker *worker, Oid database)
 	memcpy(worker->bgw_extra, &database, sizeof(database));
 }
 
+Oid
+worker_database(void)
+{
+	Oid			database;
+
+	memcpy(&database, MyBgworkerEntry->bgw_extra, sizeof(database));
+	return database;
+}
+
 void
 worker_accept_signals(void)
 {
@@ -148,9 +157,8 @@ keep_session_user(void)
 void
 worker_connect(void)
 {
-	Oid			database;
+	Oid			database = worker_database();
 
-	memcpy(&database, MyBgworkerEntry->bgw_extra, sizeof(database));
 	worker_failures_watch(false);
 
 	/* The database's encoding is not known yet, and only SQL_ASCII needs no conversion to any. */

@@ -35,6 +35,7 @@ extern void worker_describe(BackgroundWorker *worker, const char *name, const ch
 
 /* Chooses another database for a worker that has been described.  InvalidOid is quorum.database. */
 extern void worker_set_database(BackgroundWorker *worker, Oid database);
+extern Oid	worker_database(void);	/* what was set for this worker */
 
 /* This process's database if that is tagged (base/catalog/instance.h), otherwise InvalidOid. */
 extern Oid	workers_default_database;

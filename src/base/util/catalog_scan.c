@@ -12,6 +12,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
 #include "utils/fmgroids.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "base/util/catalog_scan.h"
@@ -72,4 +73,16 @@ relation_file_number(Oid relid)
 	file = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
 	ReleaseSysCache(tuple);
 	return file;
+}
+
+Snapshot
+snapshot_without_own_changes(void)
+{
+	Snapshot	snapshot;
+
+	/* Registering makes a copy.  As of its first command, a transaction has changed nothing. */
+	InvalidateCatalogSnapshot();
+	snapshot = RegisterSnapshot(GetCatalogSnapshot(RelationRelationId));
+	snapshot->curcid = FirstCommandId;
+	return snapshot;
 }

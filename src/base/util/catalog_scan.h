@@ -30,6 +30,12 @@ extern HeapTuple catalog_scan_object(Oid catalog, Oid object, Snapshot snapshot)
 /* The rows of pg_depend that say what an object, or any of its columns, depends on. */
 extern List *catalog_scan_dependencies(const ObjectAddress *object);
 
+/*
+ * A new, registered snapshot of what is committed now.  It shows the catalogs as if the current
+ * transaction had done nothing, which is the state in which a replica begins to replay it.
+ */
+extern Snapshot snapshot_without_own_changes(void);
+
 /* pg_class.relfilenode, or InvalidOid if the relation has been dropped. */
 extern Oid	relation_file_number(Oid relid);
 

@@ -83,6 +83,18 @@ short_lock_object(Oid class_id, Oid object_id, uint16 sub_id, LOCKMODE mode)
 	end_wait(began_us);
 }
 
+void
+short_lock_shared_object(Oid class_id, Oid object_id, uint16 sub_id, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+	int64		began_us;
+
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, class_id, object_id, sub_id);
+	began_us = begin_wait(&tag, mode);
+	LockSharedObject(class_id, object_id, sub_id, mode);
+	end_wait(began_us);
+}
+
 static bool
 deserves_retry(Backoff *backoff, const ErrorData *error)
 {

@@ -42,5 +42,6 @@ extern void short_locks_back_off(Backoff *backoff);
 /* For the action.  Outside an attempt they wait as any lock request does. */
 extern void short_lock_relations(List *relids, LOCKMODE mode);
 extern void short_lock_object(Oid class_id, Oid object_id, uint16 sub_id, LOCKMODE mode);
+extern void short_lock_shared_object(Oid class_id, Oid object_id, uint16 sub_id, LOCKMODE mode);
 
 #endif							/* QUORUM_SHORT_LOCKS_H */

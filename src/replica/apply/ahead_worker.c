@@ -367,7 +367,7 @@ begin_confirming(const LogItem *item, const ConfirmRequest *request)
 
 	/* The lock watcher aborts blockers, and the primary decides how long to wait. */
 	set_lock_timeout(0);
-	open_requests_begin_confirming();
+	open_requests_begin_confirming(ahead.task.group);
 	tentative_begin();
 }
 

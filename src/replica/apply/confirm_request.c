@@ -7,11 +7,13 @@
  * slot.  The fallback is a dry run by the apply worker, to which local transactions have to yield.
  *
  * The writer repeats a request until it has the answer (transaction/commit/confirm.c), so a replica
- * only has to remember what it did about the latest transaction.
+ * only has to remember what it did about the transactions that are still undecided.
  *
  * Locks: none of its own.
  */
 #include "postgres.h"
+
+#include "utils/memutils.h"
 
 #include "ipc/open_requests.h"
 #include "ipc/proposal_queue.h"
@@ -22,11 +24,45 @@
 #include "replica/apply/rounds.h"
 #include "transaction/sessions/writer.h"
 
-/* The result of the latest dry run. */
-static ConfirmAnswer last_answer;
+typedef struct Served
+{
+	uint64		group;
+	bool		was_streamed;	/* a streaming worker has had its chance */
+	bool		has_answer;
+	ConfirmAnswer answer;		/* the result of its dry run */
+} Served;
 
-/* The latest transaction for which a streaming worker has had its chance. */
-static uint64 streamed_group = 0;
+static List *served_requests = NIL; /* in TopMemoryContext */
+
+/* Finds or adds the transaction's item, and removes those of transactions that are decided. */
+static Served *
+served_of(uint64 group)
+{
+	MemoryContext old_context;
+	Served	   *served = NULL;
+	ListCell   *cell;
+
+	foreach(cell, served_requests)
+	{
+		Served	   *other = lfirst(cell);
+
+		if (other->group == group)
+			served = other;
+		else if (!open_requests_contain(other->group))
+		{
+			served_requests = foreach_delete_current(served_requests, cell);
+			pfree(other);
+		}
+	}
+	if (served != NULL)
+		return served;
+	old_context = MemoryContextSwitchTo(TopMemoryContext);
+	served = palloc0(sizeof(Served));
+	served->group = group;
+	served_requests = lappend(served_requests, served);
+	MemoryContextSwitchTo(old_context);
+	return served;
+}
 
 bool
 confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
@@ -34,7 +70,7 @@ confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
 	return confirm_request_read(item, request) &&
 		item->origin != QuorumShmem->identity.node_id && !QuorumShmem->identity.is_witness &&
 		confirm_request_names(request, QuorumShmem->identity.node_id) &&
-		open_requests_contain(item->origin, request->pieces.piece_group);
+		open_requests_contain(request->pieces.piece_group);
 }
 
 /*
@@ -51,7 +87,7 @@ confirm_request_is_for_streaming(const ConfirmRequest *request)
 
 /* Returns true if a streaming worker will find the request in the log. */
 static bool
-leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request, uint32 tag)
+leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request, uint32 tag, Served *served)
 {
 	uint64		group = request->pieces.piece_group;
 
@@ -60,9 +96,9 @@ leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request, ui
 		ahead_cancel(item, group);	/* it may hold the rows of a large transaction */
 		return false;
 	}
-	if (streamed_group != group)
+	if (!served->was_streamed)
 		ahead_start(item, group, tag, request->is_long);
-	streamed_group = group;
+	served->was_streamed = true;
 	return ahead_is_started(item, group);
 }
 
@@ -90,17 +126,17 @@ tag_of_request(const ConfirmRequest *request)
 void
 confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 {
-	if (last_answer.group != request->pieces.piece_group)
+	Served	   *served = served_of(request->pieces.piece_group);
+
+	if (!served->has_answer)
 	{
 		uint32		tag = tag_of_request(request);
-		ConfirmAnswer answer;
 
-		if (leave_to_streaming_worker(item, request, tag))
+		if (leave_to_streaming_worker(item, request, tag, served))
 			return;
-		if (tag == 0 ? !dry_run(item, request, &answer) :
-			!round_dry_run(tag, item, request->pieces.piece_group, &answer))
-			return;
-		last_answer = answer;
+		served->has_answer = tag == 0 ? dry_run(item, request, &served->answer) :
+			round_dry_run(tag, item, request->pieces.piece_group, &served->answer);
 	}
-	confirm_send_answer(&last_answer);
+	if (served->has_answer)
+		confirm_send_answer(&served->answer);
 }

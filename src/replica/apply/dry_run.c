@@ -46,7 +46,7 @@ is_obsolete(uint32 origin, uint64 group)
 	uint32		leader = *(volatile uint32 *) &QuorumShmem->status.leader_id;
 
 	/* A new leader begins its term only after it has applied the log, so look at the election. */
-	return !open_requests_contain(origin, group) || known_node_is_lost(origin) ||
+	return !open_requests_contain(group) || known_node_is_lost(origin) ||
 		(!writer_is_each_node() && leader != 0 && leader != origin);
 }
 

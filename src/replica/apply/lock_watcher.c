@@ -196,23 +196,22 @@ free_maintenance(int pid)
 static bool
 index_builder_give_way(int pid)
 {
-	if (pid <= 0 || pid != index_builder_pid())
+	if (!is_index_builder(pid))
 		return false;
 	(void) kill(pid, SIGTERM);
 	return true;
 }
 
-/*
- * A table refuses writes until its unique index is built.  A VACUUM can take hours, or wait without end
- * for the page of an open cursor.  The next builder does the indexes first.
- */
+/* A table refuses writes until its unique index is built. */
 static void
-hurry_index_builder(int pid)
+hurry_index_builder(void)
 {
-	if (index_builder_is_vacuuming(pid))
-		(void) index_builder_give_way(pid);
-	else
-		free_maintenance(pid);
+	Oid			database = pg_atomic_exchange_u32(&QuorumShmem->index_is_missed, InvalidOid);
+	List	   *pids = OidIsValid(database) ? index_builder_pids(database) : NIL;
+	ListCell   *cell;
+
+	foreach(cell, pids)
+		free_maintenance(lfirst_int(cell));
 }
 
 /*
@@ -443,16 +442,13 @@ quorum_lock_watcher_main(Datum argument)
 	for (;;)
 	{
 		uint32		only_looks;
-		int			builder_pid;
 		int			impatient_pid;
 		int			apply_pid;
 
 		wait_for_call(context);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		builder_pid = index_builder_pid();
-		if (pg_atomic_exchange_u32(&QuorumShmem->index_is_missed, 0) != 0 && builder_pid > 0)
-			hurry_index_builder(builder_pid);
+		hurry_index_builder();
 		(void) worker_reload_config();
 		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
 		if (impatient_pid != 0)

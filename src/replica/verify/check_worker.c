@@ -176,8 +176,7 @@ sum_row(void *context, const TableRow *row)
 	if (summing->gently && in_home_database() &&
 		(stored_config_has_changed() || peer_password_may_be_outdated()))
 		return false;
-	if (instance_is_replicated())
-		index_builder_start_next();
+	index_builder_start_next();
 	return !somebody_waits_for(summing->relation);
 }
 
@@ -557,6 +556,7 @@ check_loop(MemoryContext loop_context)
 		(void) try_to(search_orphans);
 		(void) try_to(kept_files_remove);
 		(void) try_to(schedule_visits);
+		index_builder_start_next();
 		(void) try_to(schema_schedule_run);
 		stored_due_ms = stored_config_apply();
 		due_ms = config_check_run();

@@ -29,7 +29,6 @@
 #include "replica/verify/findings.h"
 #include "replica/verify/index_problems.h"
 #include "replica/verify/visit_schedule.h"
-#include "tables/index_builder.h"
 
 #define LOOK_INTERVAL_MS (15 * 60 * 1000)
 #define UNSETTLED_INTERVAL_MS INDEX_PROBLEMS_INTERVAL_MS
@@ -336,7 +335,6 @@ visit_schedule_run(bool may_check, TimestampTz checks_since)
 	if (!is_visiting)
 		next_run = start_next_visit(may_check, checks_since);
 	publish_findings();
-	index_builder_start_next();
 }
 
 long

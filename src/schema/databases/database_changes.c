@@ -35,6 +35,7 @@
 #include "schema/databases/database_sessions.h"
 #include "schema/databases/database_stage.h"
 #include "tables/apply_internal.h"
+#include "transaction/commit/ddl_commit_locks.h"
 
 #define SUFFIX_ROOM 16
 
@@ -374,9 +375,27 @@ make_change(void *argument)
 	writeset_malformed("unknown change of a database");
 }
 
+/* The catalogs of the database in which the command runs play no part, so DDL there need not wait. */
+static void
+note_commit_scope(const DatabaseRecord *record)
+{
+	if (record->action == DATABASE_CREATE)
+	{
+		HeapTuple	row = catalog_scan_object(DatabaseRelationId, get_database_oid(record->name, false), NULL);
+
+		ddl_commit_uses_database(find_template(record));
+		ddl_commit_uses_role(((Form_pg_database) GETSTRUCT(row))->datdba);
+	}
+	else if (record->action == DATABASE_RENAME || record->action == DATABASE_DROP)
+		ddl_commit_changes_database(find_tagged(record->tag));
+	else
+		ddl_commit_changes_anything();
+}
+
 void
 database_change(const DatabaseRecord *record)
 {
+	note_commit_scope(record);
 	schema_do_own_work(make_change, &(Change) {.record = record, .is_own = true});
 	database_record_capture(record);
 }

@@ -47,7 +47,7 @@ list_processes(Oid database, bool wants_workers)
 
 		/* A free slot keeps the values of its last process. */
 		if (process == MyProc || process->databaseId != database || BackendPidGetProc(pid) != process ||
-			(process->statusFlags & PROC_IS_AUTOVACUUM) != 0)
+			((process->statusFlags & PROC_IS_AUTOVACUUM) != 0 && !wants_workers))
 			continue;
 		if (wants_workers == is_our_worker(pid))
 			pids = lappend_int(pids, pid);

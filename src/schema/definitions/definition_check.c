@@ -66,7 +66,7 @@ definition_check_xact(XactEvent event)
 		!capture_changes_schema())
 		return;
 
-	/* No other DDL may commit from here on, or replicas could see other names than these. */
+	/* No related DDL may commit from here on, or replicas could see other names than these. */
 	confirm_serialize_commits();
 	dangling_check(objects, dropped);
 	used_names_check();

@@ -74,18 +74,6 @@ static const NamedCatalog named_catalogs[] = {
 	{TypeRelationId, TypeNameNspIndexId}
 };
 
-Snapshot
-snapshot_without_own_changes(void)
-{
-	Snapshot	snapshot;
-
-	/* Registering makes a copy.  As of its first command, a transaction has changed nothing. */
-	InvalidateCatalogSnapshot();
-	snapshot = RegisterSnapshot(GetCatalogSnapshot(RelationRelationId));
-	snapshot->curcid = FirstCommandId;
-	return snapshot;
-}
-
 static bool
 takes_user_type(Oid catalog, HeapTuple row)
 {

@@ -24,12 +24,6 @@ typedef struct NamedObject
 } NamedObject;
 
 /*
- * A new, registered snapshot of what is committed now.  It shows the catalogs as if the current
- * transaction had done nothing, which is the state in which a replica begins to replay it.
- */
-extern Snapshot snapshot_without_own_changes(void);
-
-/*
  * The objects (NamedObject *) that have one of the names (char *), and are in one of the schemas or
  * in none.  InvalidOid stands for all catalogs, and a NULL snapshot for the current rows.
  */

@@ -46,6 +46,7 @@
 #include "schema/common/ddl_targets.h"
 #include "schema/definitions/named_objects.h"
 #include "schema/definitions/used_names.h"
+#include "transaction/commit/ddl_commit_locks.h"
 
 #define OPERATOR_CHARACTERS "+-*/<>=~!@#%^&|`?"
 
@@ -377,6 +378,8 @@ keep_name(const StatementNames *names, const NamedObject *object, const List *ri
 		get_typtype(object->address.objectId) == TYPTYPE_DOMAIN;
 	if (object->address.classId == NamespaceRelationId && list_member_oid(names->path, object->address.objectId))
 		name->searched_by = names->role;
+	if (object->address.classId == AuthIdRelationId)
+		ddl_commit_uses_role(object->address.objectId);
 	used = lappend(used, name);
 	MemoryContextSwitchTo(old_context);
 }

@@ -19,6 +19,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -42,6 +43,7 @@
 #include "tables/index_notes.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/written_tables.h"
+#include "transaction/commit/ddl_commit_locks.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -74,6 +76,8 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 	record.statement = pg_get_indexdef_string(index);
 	initStringInfo(&bytes);
 	ddl_record_put(&bytes, &record);
+	ddl_commit_changes_database(MyDatabaseId);
+	ddl_commit_uses_role(GetUserId());
 
 	/* After CREATE INDEX an event trigger may have used the index already, or given it this name. */
 	capture_add_at(watch->statement == T_IndexStmt && !is_renamed ? 0 : capture_place(), bytes.data, bytes.len);

@@ -231,7 +231,7 @@ build_key(UniqueKey *key, Relation relation, Relation index, MemoryContext conte
 static void
 refuse_writes_until_built(Oid index, Relation relation)
 {
-	pg_atomic_write_u32(&QuorumShmem->index_is_missed, 1);
+	pg_atomic_write_u32(&QuorumShmem->index_is_missed, MyDatabaseId);
 	shmem_wake_watcher();
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),

@@ -16,14 +16,11 @@
  * writer repeats the request every second, to the nodes that have not confirmed yet.  This also
  * tells the replicas that the transaction is still alive.
  *
- * Locks: the DDL commit lock, a heavyweight lock that is held to the end of the transaction.  It is
- * taken before the log locks of sequences (transaction/capture/sequence_commit.c).
+ * Locks: those of ddl_commit_locks.h, until the end of the transaction.
  */
 #include "postgres.h"
 
-#include "catalog/pg_database.h"
 #include "miscadmin.h"
-#include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "utils/timestamp.h"
 
@@ -39,11 +36,11 @@
 #include "log/entries/confirmation.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/confirm.h"
+#include "transaction/commit/ddl_commit_locks.h"
 #include "transaction/commit/pieces.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
-#define DDL_COMMIT_LOCK 0x5144	/* a sub-ID that PostgreSQL itself never locks */
 #define REPEAT_MS 1000
 #define POLL_MS 100				/* for the state of the replicas; answers set the latch */
 #define LAGGING_MS 2000
@@ -87,10 +84,16 @@ static uint64 first_statement_index = 0;
 
 static LocalTransactionId required_transaction = InvalidLocalTransactionId;
 
+/* Set when the transaction has got its commit locks. */
+static LocalTransactionId locked_transaction = InvalidLocalTransactionId;
+static bool lets_others_pass = false;
+static uint64 ddl_index_at_lock = 0;
+
 void
 confirm_require(void)
 {
 	required_transaction = LOCAL_XID(MyProc);
+	ddl_commit_changes_database(MyDatabaseId);
 }
 
 void
@@ -110,7 +113,8 @@ confirm_note_statement(void)
 static bool
 ran_beside_other_ddl(uint64 refusal_index)
 {
-	uint64		ddl_index = open_requests_last_commit_index();
+	/* What has passed the commit locks is unrelated. */
+	uint64		ddl_index = lets_others_pass ? ddl_index_at_lock : open_requests_last_commit_index();
 
 	return noted_transaction == LOCAL_XID(MyProc) &&
 		ddl_index > first_statement_index && ddl_index < refusal_index;
@@ -123,22 +127,18 @@ has_ddl(void)
 		log_format_in_force() >= LOG_FORMAT_CONFIRMATION;
 }
 
-/*
- * A replica confirms against the catalogs that it has at the request.  With this lock no other DDL
- * gets between the request and the final entry, so a replica that applies the entry later finds the
- * same catalogs.  In multi-primary mode, schema/locks/cluster_locks.c keeps other nodes out.
- * The lock covers all databases, since they share the roles and ipc/open_requests.h.
- */
 void
 confirm_serialize_commits(void)
 {
 	bool		is_timed;
 
-	if (!has_ddl())
+	if (!has_ddl() || locked_transaction == LOCAL_XID(MyProc))
 		return;
 	is_timed = statement_timeout_resume(GetCurrentTimestamp());
-	LockSharedObject(DatabaseRelationId, InvalidOid, DDL_COMMIT_LOCK, ExclusiveLock);
+	lets_others_pass = ddl_commit_lock();
 	statement_timeout_pause(is_timed);
+	locked_transaction = LOCAL_XID(MyProc);
+	ddl_index_at_lock = open_requests_last_commit_index();
 }
 
 /* ---- the replicas ---- */
@@ -401,7 +401,8 @@ report_lock_timeout(const MemberState *member, uint32 blocker_pid)
 
 /*
  * This transaction keeps its locks while a replica waits for one, so lock_timeout applies to that
- * wait too.  It is measured from report to report, so a wait that has ended cannot time out.
+ * wait too.  It is measured from report to report, so a wait that has ended cannot time out.  A report
+ * names only one of the confirmations that are blocked, so one about another says nothing of ours.
  */
 static void
 check_lock_timeout(Confirmation *confirmation)
@@ -416,6 +417,8 @@ check_lock_timeout(Confirmation *confirmation)
 			!known_nodes_find(member->node_id, &node) || node.report.blocked_by == 0 ||
 			node.said_at < confirmation->began_us)
 			wait->node_id = 0;
+		else if (node.report.blocked_group != 0 && node.report.blocked_group != confirmation->pieces->piece_group)
+			continue;
 		else if (wait->node_id != member->node_id || wait->blocker_pid != node.report.blocked_by)
 			*wait = (LockWait) {member->node_id, node.report.blocked_by, node.said_at};
 		else if (node.said_at - wait->since_us >= LockTimeout * INT64CONST(1000))
@@ -488,6 +491,7 @@ confirm_wait(WriteSetHeader *pieces)
 		pieces_check_client();
 		is_confirmed = advance(confirmation);
 	}
+	open_requests_stop_waiting();
 	statement_timeout_pause(is_timed);
 	pfree(confirmation);
 }

@@ -17,9 +17,8 @@ extern void confirm_note_statement(void);
 extern void confirm_require(void);
 
 /*
- * If the transaction has replicated DDL and the log format knows confirmation, waits until no other
- * such transaction is committing on this node, and keeps them out until this one has ended.  Does
- * so even with quorum.confirm_ddl off.
+ * If the transaction has replicated DDL and the log format knows confirmation, takes the locks of
+ * ddl_commit_locks.h, which keep related DDL from committing.  Does so even with quorum.confirm_ddl off.
  */
 extern void confirm_serialize_commits(void);
 

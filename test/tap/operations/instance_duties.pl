@@ -77,11 +77,12 @@ becomes($follower, 'b', $analyzed, qr/^2$/, 'a follower repeats ANALYZE');
 is(in($follower, 'a', $analyzed), '0', 'in that database only');
 
 # ---- the index builder; a function keeps it busy on the follower until the test lets it go
-in($leader, 'a', q{CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN
+my $slow = q{CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN
 	IF $1 = 1 THEN
 		WHILE pg_stat_file('hold', true) IS DISTINCT FROM NULL LOOP PERFORM pg_sleep(0.1); END LOOP;
 	END IF;
-	RETURN $1; END$$});
+	RETURN $1; END$$};
+in($leader, 'a', $slow);
 my $hold = $follower->data_dir . '/hold';
 PostgreSQL::Test::Utils::append_to_file($hold, '');
 in($leader, 'a', 'CREATE INDEX CONCURRENTLY big_n ON big (slow(n))');
@@ -111,16 +112,12 @@ PostgreSQL::Test::Utils::append_to_file($hold, '');
 in($leader, 'a', 'REINDEX INDEX CONCURRENTLY big_n');
 becomes($follower, 'b', 'SELECT database FROM quorum.progress', qr/^a$/, 'the builder is busy again');
 in($leader, 'postgres', $_) foreach 'CREATE TABLE t AS SELECT 1 AS id, 2 AS v', 'ANALYZE t';
-$cluster->wait_applied;
-unlink($hold) or die "$hold: $!";
-becomes($follower, 'postgres', $analyzed, qr/^2$/, 'afterwards the home database has its turn');
+becomes($follower, 'postgres', $analyzed, qr/^2$/, 'the home database does not wait for it');
 
-# ---- a copy of a template, whose ANALYZE waits on the follower because the builder is busy elsewhere
-PostgreSQL::Test::Utils::append_to_file($hold, '');
-in($leader, 'a', 'REINDEX INDEX CONCURRENTLY big_n');
-becomes($follower, 'b', 'SELECT database FROM quorum.progress', qr/^a$/, 'the builder is busy once more');
+# ---- a copy of a template, whose ANALYZE is held up on the follower too
 $leader->sql('CREATE DATABASE model', timeout => 120);
-in($leader, 'model', $_) foreach 'CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT 1 AS id, 2 AS v', 'ANALYZE t';
+in($leader, 'model', $_) foreach 'CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT 1 AS id, 2 AS v',
+  $slow, 'CREATE STATISTICS of_slow ON slow(id) FROM t', 'ANALYZE t';
 $leader->sql('CREATE DATABASE tenant TEMPLATE model', timeout => 120);
 $cluster->wait_applied;
 unlink($hold) or die "$hold: $!";

@@ -96,14 +96,22 @@ if (QuorumCluster::is_long_run())
 	$second->sql('ALTER SYSTEM SET vacuum_freeze_min_age = 0; ALTER SYSTEM SET vacuum_freeze_table_age = 0');
 	$second->reload;
 	QuorumCluster::wait_until('the settings', sub { $second->sql('SHOW vacuum_freeze_table_age') eq '0' });
-	my $hold_up_vacuum = sub {
-		$holder = WaitingSession->new($second);
-		$holder->run('BEGIN; DECLARE pin CURSOR FOR TABLE pinned; FETCH pin');
+	my $wait_for_pin = sub {
 		QuorumCluster::wait_until('VACUUM to wait for the pin', sub {
 			$first->sql('VACUUM pinned');
 			$second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'vacuuming' AND wait_event = 'BufferPin'}) });
 	};
+	my $hold_up_vacuum = sub {
+		$holder = WaitingSession->new($second);
+		$holder->run('BEGIN; DECLARE pin CURSOR FOR TABLE pinned; FETCH pin');
+		$wait_for_pin->();
+	};
 	$hold_up_vacuum->();
+	$first->sql('INSERT INTO later VALUES (1); ANALYZE later');
+	like(analyzed_on($second), qr/later/, 'ANALYZE does not wait for VACUUM');
+	ok($second->query(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CREATE INDEX own_index ON pinned (a)},
+		timeout => 60)->{ok}, 'VACUUM gives way to local DDL');
+	$wait_for_pin->();
 	$first->sql('CREATE STATISTICS of_pinned ON (a + 1) FROM pinned; INSERT INTO pinned VALUES (2); VACUUM later');
 	$cluster->wait_applied;
 	is($second->sql('SELECT count(*) FROM pinned'), 2, 'VACUUM gives way to DDL that needs its lock');
@@ -117,10 +125,13 @@ if (QuorumCluster::is_long_run())
 	$hold_up_vacuum->();
 	$first->sql('CREATE UNIQUE INDEX ON large (n)', timeout => 120);
 	$cluster->wait_applied;
+	ok(QuorumCluster::wait_until('the build to wait for the cursor', sub {
+		$second->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'building index' AND wait_event = 'virtualxid'}) }),
+		'an index build does not wait for VACUUM');
 	switch_to($cluster, $second);
 	is($second->sqlstate('INSERT INTO large VALUES (0, 0)'), '40001', 'the new primary lacks a unique index');
 	ok(QuorumCluster::wait_until('the index', sub { $second->query('INSERT INTO large VALUES (0, 0)')->{ok} }, 60),
-		'VACUUM gives way to the index that a write needs');
+		'the cursor gives way to the index that a write needs');
 	$holder->finish;
 }
 
