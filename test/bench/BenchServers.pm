@@ -18,8 +18,9 @@ C<find_leader> keeps that of pg_quorum. All settings are the same for all: Postg
 C<shared_buffers=1GB max_wal_size=8GB>. Servers that still run when the
 program ends are stopped at once. C<delay_links($ms)>: what the servers of systems that are made from then on send each other is under way for so long. It begins with
 BENCH_DELAY_MS (0). C<drop_system> stops the servers of a system and removes their data.
-The system C<slots> is a second cluster of pg_quorum, with quorum.cluster_slots. The system C<instance> is one that
-replicates all databases; the clients' database, postgres, is not its quorum.database.
+The system C<slots> is a second cluster of pg_quorum, with quorum.cluster_slots. The system C<instance> is the README's
+set-up: quorumctl creates it, and it replicates all databases. The clients' database, postgres, is not its quorum.database.
+A cluster's name with a release, such as C<instance-1.3>, is the same set-up with that release, which test/bench/bench installs.
 After C<use_tls>, new servers connect to each other with TLS and verify the certificate.
 
 =cut
@@ -38,7 +39,8 @@ use Time::HiRes qw(time usleep);
 
 our @EXPORT = qw($folder %instances %members %head use_folder make_system drop_system delay_links use_tls start sql sql_or_undef run_or_die find_leader find_leader_of wait_caught_up
   wait_until children_of processes_of bytes_sent parse_pgbench allow_connections measure_cpu machine_ticks median stop_follower report_return
-  selection select_workloads write_script pgbench_command load_tables is_cluster replicate_all ratio_within_rounds);
+  selection select_workloads write_script pgbench_command load_tables is_cluster replicate_all ratio_within_rounds
+  selected_systems title_of setup_of release_of print_row);
 
 our $folder;
 our %instances;       # name => { name, port, data, log, pid }
@@ -50,6 +52,29 @@ my $ticks = sysconf(_SC_CLK_TCK);
 my $delay_ms = $ENV{BENCH_DELAY_MS} || 0;
 my $tls_settings = '';
 my $tls_options = '';
+
+my %titles = (plain => 'plain', sync => 'synchronous', instance => 'pg_quorum', quorum => 'one database',
+	slots => 'cluster slots');
+
+sub setup_of { my ($system) = @_; return $system =~ s/-.*//r; }
+sub release_of { my ($system) = @_; return $system =~ /-(.*)/ ? $1 : ''; }
+sub title_of { my ($system) = @_; return join(' ', $titles{ setup_of($system) }, release_of($system) || ()); }
+
+# Those that BENCH_SYSTEMS names, or else the given ones.
+sub selected_systems
+{
+	my (@default) = @_;
+	my @systems = split ' ', $ENV{BENCH_SYSTEMS} // '';
+	foreach my $system (@systems)
+	{
+		die "bench: unknown \"$system\" in BENCH_SYSTEMS; choose from: @{[ sort keys %titles ]}\n"
+		  unless $titles{ setup_of($system) };
+		die "bench: $system: only a cluster of pg_quorum has a release\n"
+		  if release_of($system) && !is_cluster(setup_of($system));
+		die "bench: $system: replicating all databases needs release 1.3\n" if $system =~ /^instance-1\.[0-2]$/;
+	}
+	return @systems ? @systems : @default;
+}
 
 sub delay_links { ($delay_ms) = @_; return; }
 
@@ -69,6 +94,7 @@ sub use_folder
 	$| = 1;
 	$SIG{INT} = $SIG{TERM} = sub { exit 1 };
 	$ENV{PGOPTIONS} = "-c client_min_messages=warning";
+	$ENV{PGPASSFILE} = "$folder/pgpass";    # quorumctl must not write to the user's own
 	adopt_orphans();
 	return;
 }
@@ -114,16 +140,33 @@ sub start
 {
 	my ($instance) = @_;
 	close_observer($instance);
-	my $output = `pg_ctl -s -w -t 60 -D $instance->{data} -l $instance->{log} start 2>&1 </dev/null`;
+	my $server = $instance->{wrapper} // program($instance, 'postgres');
+	my $output = `pg_ctl -s -w -t 300 -p $server -D $instance->{data} -l $instance->{log} start 2>&1 </dev/null`;
 	die "bench: could not start $instance->{name}: $output" . `tail -n 20 $instance->{log}` if $?;
+	read_pid($instance);
+	return;
+}
+
+sub program
+{
+	my ($instance, $name) = @_;
+	my ($directory) = $instance->{release} ? "$FindBin::Bin/../../released/$instance->{release}/programs"
+	  : run_or_die('pg_config --bindir') =~ /(.*)/;
+	return "$directory/$name";
+}
+
+sub read_pid
+{
+	my ($instance) = @_;
 	($instance->{pid}) = slurp("$instance->{data}/postmaster.pid") =~ /^(\d+)/;
 	return;
 }
 
 sub make_instance
 {
-	my ($name, $lines, $home) = @_;
+	my ($name, $lines, $home, $release) = @_;
 	my $instance = new_instance($name);
+	$instance->{release} = $release;
 	run_or_die("initdb --auth=trust --username=postgres --encoding=UTF8 --locale=C -D $instance->{data}");
 	if ($home && $home ne 'postgres')
 	{
@@ -140,6 +183,8 @@ sub is_cluster { my ($system) = @_; return $system ne 'plain' && $system ne 'syn
 sub make_system
 {
 	my ($system) = @_;
+	my ($setup, $release) = (setup_of($system), release_of($system));
+	$members{$system} //= [ map { "${_}_$release" =~ tr/./_/r } @{ $members{$setup} } ];
 	if ($system eq 'plain')
 	{
 		make_instance('plain', '');
@@ -157,14 +202,18 @@ sub make_system
 		}
 		wait_until('the standbys', sub { sql('sync1', 'SELECT count(*) FROM pg_stat_replication WHERE state = $$streaming$$') == 2 });
 	}
+	elsif ($setup eq 'instance')
+	{
+		make_whole_server($system);
+	}
 	else
 	{
 		my ($first, @others) = @{ $members{$system} };
-		my $home = $system eq 'instance' ? 'home' : 'postgres';
-		my $settings = $system eq 'slots' ? "wal_level = logical\nquorum.cluster_slots = on\n" : '';
+		my $home = 'postgres';
+		my $settings = $setup eq 'slots' ? "wal_level = logical\nquorum.cluster_slots = on\n" : '';
 		foreach my $name ($first, @others)
 		{
-			make_instance($name, "shared_preload_libraries = 'pg_quorum'\nquorum.database = '$home'\n$settings", $home);
+			make_instance($name, "shared_preload_libraries = 'pg_quorum'\nquorum.database = '$home'\n$settings", $home, $release);
 			sql($name, 'CREATE EXTENSION pg_quorum', $home);
 			sql($name, 'CREATE ROLE quorum_link LOGIN REPLICATION IN ROLE quorum_peer');
 		}
@@ -177,16 +226,35 @@ sub make_system
 	return;
 }
 
-# Single-primary mode, and the whole database or server.
+# The README's three commands, so that the servers have the settings that a user gets.
+sub make_whole_server
+{
+	my ($system) = @_;
+	my ($first, @others) = map { make_instance($_, '', 'home', release_of($system)) } @{ $members{$system} };
+	my $address = sub { '127.0.0.1:' . peer_port($_[0]) };
+	my $quorumctl = sub {
+		my ($instance, $command, @options) = @_;
+		run_or_die(join(' ', program($instance, 'quorumctl'), $command, "-D $instance->{data} -U postgres",
+			"--name $instance->{name} --host", $address->($instance), "--password-file $folder/$system.pw", @options));
+		read_pid($instance);
+	};
+	$quorumctl->($first, 'init', '-d home --restart --all-databases --peers', join(',', map { $address->($_) } @others),
+		$tls_options ? "--tls '$tls_options'" : ());
+
+	# With delayed links, the port in --host is the proxy's.
+	$quorumctl->($_, 'join', "--replace-data --set port=$_->{port} --via '" . peer_conninfo($first->{name}, 'quorum_link') . "'")
+	  foreach @others;
+	wait_caught_up($system);
+	return;
+}
+
+# Single-primary mode, and the whole database.  The whole server has both from the start.
 sub replicate_all
 {
 	my ($system) = @_;
-	my $home = $instances{ $head{$system} }{home};
-	sql($head{$system}, "SELECT quorum.set_writes('leader')", $home);
-	sql($head{$system}, 'SELECT quorum.replicate_database()', $home);
-	return if $system ne 'instance';
-	my $problems = sql($head{$system}, 'SELECT problem FROM quorum.replicate_instance(discard => true) WHERE NOT replicated', $home);
-	die "bench: $problems\n" if $problems;
+	return if setup_of($system) eq 'instance';
+	sql($head{$system}, "SELECT quorum.set_writes('leader')");
+	sql($head{$system}, 'SELECT quorum.replicate_database()');
 	return;
 }
 
@@ -393,21 +461,22 @@ sub pgbench_command
 
 sub load_tables
 {
-	my ($system, $workload) = @_;
+	my ($system, $workload, $schema) = @_;
+	$schema //= 'bench';
 
 	# The checkpoint comes before the load.  After it, a short run would consist of little but
 	# full-page images, which synchronous replication has to send and pg_quorum does not.
 	wait_caught_up($system);
 	sql($_, 'CHECKPOINT') foreach @{ $members{$system} };
-	sql($head{$system}, 'CREATE SCHEMA bench');
+	sql($head{$system}, "CREATE SCHEMA $schema");
 	sql($head{$system}, "CREATE EXTENSION $workload->{extension}") if $workload->{extension};
 	sql($head{$system}, $_) foreach @{ $workload->{tables} };
 	wait_caught_up($system);
 
 	# Each node of pg_quorum vacuums for itself.  Empty tables are left alone: once they are known
 	# to be empty, foreign key checks are planned as sequential scans.
-	my $filled = sql($head{$system}, q{SELECT string_agg(relname, ', ') FROM pg_class
-		WHERE relnamespace = 'bench'::regnamespace AND relkind = 'r' AND pg_relation_size(oid) > 0});
+	my $filled = sql($head{$system}, qq{SELECT string_agg(relname, ', ') FROM pg_class
+		WHERE relnamespace = '$schema'::regnamespace AND relkind = 'r' AND pg_relation_size(oid) > 0});
 	return unless $filled;
 	sql($_, "VACUUM ANALYZE $filled") foreach is_cluster($system) ? @{ $members{$system} } : $head{$system};
 	wait_caught_up($system);
@@ -574,6 +643,8 @@ sub measure_cpu
 }
 
 # ---- numbers --------------------------------------------------------------------------------------------------------
+
+sub print_row { my (@cells) = @_; print '| ', join(' | ', @cells), " |\n"; return; }
 
 sub median
 {

@@ -1,5 +1,5 @@
 # Ordinary workloads on a plain server, on synchronous replication (ANY 1 of 2) and on pg_quorum
-# (single-primary mode, replicated database).  Run by `make bench`.
+# (the whole server, in a second database).  Run by `make bench`.
 #
 #	bench.pl <folder for data>
 #
@@ -29,9 +29,11 @@ my @links = split ' ', $ENV{BENCH_LINKS} // '0 1';
 my $tls = $ENV{BENCH_TLS} // 1;
 my $failovers = $ENV{BENCH_FAILOVERS} // 5;
 my $protocol = $ENV{BENCH_PROTOCOL} || 'prepared';
-my %name_of = (plain => 'plain', sync => 'synchronous', quorum => 'pg_quorum', slots => 'cluster slots',
-	instance => 'all databases');
-my @systems = $ENV{BENCH_SYSTEMS} ? selection('BENCH_SYSTEMS', qw(plain sync quorum slots instance)) : qw(plain sync quorum);
+my @systems = selected_systems(qw(plain sync instance));
+my %name_of = map { $_ => title_of($_) } @systems;
+
+# The cluster that is compared with the servers without pg_quorum, and whose failover is timed.
+my ($subject) = grep { is_cluster($_) } @systems;
 my @workloads = selected_workloads();
 
 my $began = time();
@@ -42,7 +44,6 @@ foreach my $delay (@links)
 {
 	# The plain server has no links, so it is measured only once.
 	my @measured = grep { $_ ne 'plain' || $delay == $links[0] } @systems or next;
-	my $has_quorum = grep { $_ eq 'quorum' } @measured;
 	delay_links($delay);
 	make_system($_) foreach @measured;
 	replicate_all($_) foreach grep { is_cluster($_) } @measured;
@@ -50,9 +51,9 @@ foreach my $delay (@links)
 	print $delay ? "### Links with a delay of $delay ms each way\n\n" : "### Loopback\n\n";
 	print_throughput(\@results, @measured);
 	print_costs(\@results, @measured);
-	print_confirmation_cost(\@results) if $has_quorum;
+	print_confirmation_cost(\@results) if $subject;
 	print map { "$_\n\n" } map { @{ $_->{notes} } } @results;
-	measure_failover() if $has_quorum && $failovers && $delay == $links[0];
+	measure_failover() if $subject && $failovers && $delay == $links[0];
 	drop_system($_) foreach @measured;
 }
 printf "The run took %.0f s.\n", time() - $began;
@@ -85,7 +86,7 @@ sub measure_workload
 		{
 			my $run = run_until_complete($system, $workload, $result->{notes});
 			push @{ $result->{runs}{$system} }, $run;
-			printf STDERR "%3.0f s  %-10s %2d clients  %-6s %7.0f/s  p99 %7.1f ms  primary %6.1f us\n",
+			printf STDERR "%3.0f s  %-10s %2d clients  %-12s %7.0f/s  p99 %7.1f ms  primary %6.1f us\n",
 			  time() - $began, @$workload{qw(name clients)}, $system, @$run{qw(rate p99 primary_cpu)};
 		}
 	}
@@ -190,7 +191,8 @@ sub print_throughput
 	my @names = @name_of{@measured};
 	my ($baseline) = grep { $results->[0]{runs}{$_} } qw(sync plain);
 	my @ratios = grep { $results->[0]{runs}{ $_->[0] } && $results->[0]{runs}{ $_->[1] } }
-	  ($baseline ? [ 'quorum', $baseline ] : ()), [qw(slots quorum)], [qw(instance quorum)];
+	  ($subject && $baseline ? [ $subject, $baseline ] : ()), [qw(slots quorum)], [qw(instance quorum)],
+	  map { [ setup_of($_), $_ ] } grep { release_of($_) } @measured;
 	print "Transactions per second, and p99 latency in ms:\n\n";
 	print_header(@names, (map { join(' / ', @name_of{@$_}) } @ratios),
 		'p99: ' . join(' / ', @names), 'failed', 'stolen');
@@ -235,7 +237,7 @@ sub print_costs
 sub print_confirmation_cost
 {
 	my ($results) = @_;
-	my %ms = map { $_->{name} => 1000 / median(values_of($_, 'quorum', 'rate')) } @$results;
+	my %ms = map { $_->{name} => 1000 / median(values_of($_, $subject, 'rate')) } @$results;
 	my ($with, $without) = @ms{qw(ddl ddl-unconfirmed)};
 	return unless $with && $without;
 	printf "A transaction with DDL takes %.1f ms with confirmation and %.1f ms without: %+.1f ms.\n\n",
@@ -250,8 +252,6 @@ sub print_header
 	print '|---|', '--:|' x (@columns + 1), "\n";
 	return;
 }
-
-sub print_row { my (@cells) = @_; print '| ', join(' | ', @cells), " |\n"; return; }
 
 # One figure of one system, from each round.
 sub values_of
@@ -286,10 +286,10 @@ sub ratio
 sub measure_failover
 {
 	my @times;
-	Failover::prepare('quorum');
+	Failover::prepare($subject);
 	foreach my $round (1 .. $failovers)
 	{
-		push @times, Failover::measure('quorum');
+		push @times, Failover::measure($subject);
 		printf STDERR "failover %2d: next acknowledged write after %.3f s\n", $round, $times[-1];
 	}
 	my @sorted = sort { $a <=> $b } @times;
