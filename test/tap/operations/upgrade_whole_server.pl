@@ -43,11 +43,16 @@ sub work_on
 	  "SELECT quorum.set_server_setting('statement_timeout', '${step}h')",
 	  "SELECT quorum.set_login_rule('60 tenant', 'host all $tenant 127.0.0.1/32 scram-sha-256')";
 	$leader->sql("SET ROLE $tenant; CREATE TABLE t AS SELECT $step AS n; ALTER TABLE t ADD PRIMARY KEY (n)", $tenant);
+
+	# The releases report the progress of a load differently.
+	$leader->sql($_, $tenant)
+	  foreach 'CREATE TABLE loaded (v text)', q{INSERT INTO loaded SELECT repeat('x', 1000) FROM generate_series(1, 5000)};
 	foreach my $node (@nodes)
 	{
 		wait_for($node, 'SHOW statement_timeout', "${step}h");
 		wait_for($node, $RULES, $tenant);
 		is($node->sql('TABLE t', $tenant), $step, "$when: " . $node->name . ' has the database, the setting and the rule');
+		is($node->sql('SELECT count(*) FROM loaded', $tenant), 5000, 'and the rows of a load');
 	}
 	$_->wait_for_more foreach @writes;
 	return;
