@@ -103,7 +103,7 @@ SKIP:
 		  =~ $worked or next;
 		push @counts, $follower->sql(sprintf($search, ''));
 	}
-	is_deeply([ grep { $_ != 500 } @counts ], [], 'no row is lost in ' . 20 * @counts . ' graphs that began empty');
+	is_deeply([ grep { $_ != 500 } @counts ], [], 'no row is lost in ' . (20 * @counts) . ' graphs that began empty');
 }
 
 # ---- under load
