@@ -800,7 +800,10 @@ apply_loop(void)
 		lock_checks_stop();
 		timeout_ms = worker_report_statistics(number_shares_timeout_ms(wait_timeout_ms()));
 		pgstat_report_activity(STATE_IDLE, NULL);
-		lock_checks_sleep(Min(timeout_ms, LONGEST_SLEEP_MS), quorum_wait(WAIT_APPLY_MAIN));
+		lock_checks_mute(true);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+						 Min(timeout_ms, LONGEST_SLEEP_MS), quorum_wait(WAIT_APPLY_MAIN));
+		lock_checks_mute(false);
 	}
 }
 

@@ -133,17 +133,6 @@ cancel_blocked_wait(void)
 		cancel_statement();
 }
 
-void
-lock_checks_mute(bool is_muted)
-{
-	sigset_t	alarm_only;
-
-	Assert(!is_running);
-	sigemptyset(&alarm_only);
-	sigaddset(&alarm_only, SIGALRM);
-	sigprocmask(is_muted ? SIG_BLOCK : SIG_UNBLOCK, &alarm_only, NULL);
-}
-
 static void
 register_timer(timeout_handler_proc handler)
 {
@@ -185,14 +174,12 @@ lock_checks_stop(void)
  * A process that starts the timer whenever it wakes would never sleep, so the signal is held back.
  */
 void
-lock_checks_sleep(long timeout_ms, uint32 wait_event)
+lock_checks_mute(bool is_muted)
 {
 	sigset_t	alarm_only;
 
 	Assert(!is_running);
 	sigemptyset(&alarm_only);
 	sigaddset(&alarm_only, SIGALRM);
-	sigprocmask(SIG_BLOCK, &alarm_only, NULL);
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, wait_event);
-	sigprocmask(SIG_UNBLOCK, &alarm_only, NULL);
+	sigprocmask(is_muted ? SIG_BLOCK : SIG_UNBLOCK, &alarm_only, NULL);
 }

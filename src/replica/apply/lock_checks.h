@@ -6,15 +6,12 @@
 #ifndef QUORUM_LOCK_CHECKS_H
 #define QUORUM_LOCK_CHECKS_H
 
-/* While the timer is stopped: holds back its last signal, which would end a sleep for nothing. */
-extern void lock_checks_mute(bool is_muted);
-
 extern void lock_checks_init(void); /* call before connecting to the database */
 extern void lock_checks_init_without_waits(void);	/* alternative: cancels such a wait instead */
 extern void lock_checks_start(void);	/* runs the timer while entries are applied */
 extern void lock_checks_stop(void);
 
-/* Waits for the latch, undisturbed by the timer, which must be stopped. */
-extern void lock_checks_sleep(long timeout_ms, uint32 wait_event);
+/* While the timer is stopped: holds back its last signal, which would end a sleep for nothing. */
+extern void lock_checks_mute(bool is_muted);
 
 #endif							/* QUORUM_LOCK_CHECKS_H */
