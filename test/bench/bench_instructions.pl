@@ -48,6 +48,7 @@ print '|---|---|', '--:|' x (@groups + 1), "\n";
 my %counts;
 foreach my $system (@systems)
 {
+	local $ENV{PGOPTIONS} = $session_options;    # without the search_path of the previous system's workload
 	make_system($system);
 	replicate_all($system);
 	foreach my $workload (@workloads)
