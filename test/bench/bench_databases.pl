@@ -25,6 +25,9 @@ my $failovers = $ENV{BENCH_FAILOVERS} || 3;
 my @databases = map { "app_$_" } 1 .. $ENV{BENCH_DATABASES} || 100;
 my @busy = @databases[ 0 .. ($ENV{BENCH_BUSY} || 30) - 1 ];
 my @paces = split(' ', $ENV{BENCH_RATES} // '100 1000');
+
+# pgbench spaces its transactions at random, and prints no result for a client that has run none.
+die "bench: BENCH_RATES and BENCH_SECONDS must give each client 15 commits\n" if grep { $_ * $seconds < 15 * @busy } @paces;
 my ($workload) = grep { $_->{name} eq 'update' } Workloads::all(scale => 0.1, seconds => 1);
 my @systems = qw(sync instance);
 
