@@ -150,7 +150,7 @@ short_locks_back_off(Backoff *backoff)
 {
 	Deadline	pause = deadline_in_ms(FIRST_PAUSE_MS << Min(backoff->failures, MOST_DOUBLINGS));
 
-	if (backoff->failures++ == 0)
+	if (backoff->failures++ == 0 && !backoff->is_quiet)
 		ereport(NOTICE,
 				(errmsg("waiting for other transactions to end"),
 				 errhint("pg_blocking_pids(%d) names their sessions.", MyProcPid)));

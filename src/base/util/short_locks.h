@@ -28,6 +28,7 @@ typedef struct Backoff
 	int64		began_us;
 	int			failures;
 	int			deadlocks;
+	bool		is_quiet;		/* the client gets no notice of the wait */
 } Backoff;
 
 /*

@@ -183,9 +183,9 @@ lock_scope(void *argument)
 bool
 ddl_commit_lock(void)
 {
-	Backoff		backoff = {0};
+	Backoff		backoff = {.is_quiet = true};
 	Scope		scope;
-	bool		changes_own_database;
+	Oid			database = InvalidOid;	/* the one that we queue for */
 
 	/*
 	 * With one replicated database there is little to gain, and a replica of release 1.3 follows only
@@ -199,21 +199,30 @@ ddl_commit_lock(void)
 	}
 	if (own_scope()->count == 0)
 		ddl_commit_changes_anything();
-	changes_own_database = has_lock(&noted, DatabaseRelationId, MyDatabaseId, ExclusiveLock);
+	if (has_lock(&noted, DatabaseRelationId, MyDatabaseId, ExclusiveLock))
+		database = MyDatabaseId;
 
 	/*
-	 * Whoever queues after us for our own database would have to wait for its holder anyway.  That is
-	 * not so for the other locks: by waiting in their queues, or with some of them held, we would make
+	 * Whoever queues after us for one database would have to wait for its holder anyway.  That is not
+	 * so for the other locks: by waiting in their queues, or with some of them held, we would make
 	 * unrelated DDL wait for a long confirmation.  So we try those only briefly, and wait with none.
 	 */
 	for (;;)
 	{
-		if (changes_own_database)
-			LockSharedObject(DatabaseRelationId, MyDatabaseId, DDL_COMMIT_LOCK, ExclusiveLock);
+		if (OidIsValid(database))
+			LockSharedObject(DatabaseRelationId, database, DDL_COMMIT_LOCK, ExclusiveLock);
 		if (short_locks_try(&backoff, lock_scope, &scope))
 			return !scope.is_everything;
-		if (changes_own_database)
-			UnlockSharedObject(DatabaseRelationId, MyDatabaseId, DDL_COMMIT_LOCK, ExclusiveLock);
+		if (OidIsValid(database))
+			UnlockSharedObject(DatabaseRelationId, database, DDL_COMMIT_LOCK, ExclusiveLock);
+
+		/* Queue for a database that was busy, or a stream of DDL there would never let us in. */
+		if (backoff.mode == ExclusiveLock && backoff.tag.locktag_field2 == DatabaseRelationId &&
+			backoff.tag.locktag_field3 != WHOLE_SERVER)
+		{
+			database = backoff.tag.locktag_field3;
+			backoff.mode = NoLock;
+		}
 		short_locks_back_off(&backoff);
 	}
 }

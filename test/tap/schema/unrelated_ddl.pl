@@ -73,6 +73,9 @@ my %related = (
 	'renaming any role' => start('other', 'ALTER ROLE readers RENAME TO viewers'));
 my %waits = map { $_ => $migration->backend_pid . ' = ANY (pg_blocking_pids(pid)) AND pid = ' . $related{$_}->backend_pid } keys %related;
 ok(wait_for_process($leader, $waits{$_}), "$_ waits") foreach sort keys %related;
+my $role_change = $related{'a change of a role with privileges in its database'}->backend_pid;
+ok(wait_for_process($leader, "pid = $role_change AND pid IN (SELECT pid FROM pg_locks WHERE locktype = 'object'
+	AND waitstart < now() - interval '500 ms')"), 'a change of a role keeps its place in the queue of that database');
 commits('other', 'SET ROLE migrator; ALTER TABLE t ADD n int', 'other DDL does not queue behind those');
 ok(!$migration->is_done, 'the migration is still waiting');
 $leader->sql('SELECT pg_cancel_backend(' . $related{'renaming any role'}->backend_pid . ')');
