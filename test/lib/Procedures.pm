@@ -382,12 +382,13 @@ sub leave_and_return
 
 # ---- backups and disasters
 
-# A rolled-back node learns that it is refused only if it can log in, and is still the same member.
+# A rolled-back node learns that it has lost state only if it can log in, and is still the same member.  A disk from
+# before a recovery is refused for that reason instead.
 sub _identity
 {
 	my ($cluster, $machine) = @_;
 	return join("\n", slurp_file("$machine->{data}/pg_quorum/pgsql_tmp_journal/identity"),
-		slurp_file($Machine::password_file), $cluster->{authority} // '');
+		slurp_file($Machine::password_file), $cluster->{authority} // '', $cluster->{recoveries} // 0);
 }
 
 sub _take_snapshot
@@ -490,6 +491,7 @@ sub recover
 	$cluster->start_client($lost[0]);
 	OperatedCluster::await('the loss of the quorum',
 		sub { grep { $_ ne 'f' } OperatedCluster::answer($survivor, 'SELECT has_quorum FROM quorum.status') });
+	$cluster->{recoveries}++;
 	$cluster->ctl($_, [ 'recover', '--accept-data-loss', '--rebuild' ]) foreach $survivor, @lost;
 	return;
 }
