@@ -217,6 +217,7 @@ tend_database(void)
 	{
 		database_end_all_sessions(database);
 		await_home_position(database);
+		database_stage_lock(database);
 		schema_do_own_work(drop_files, pstrdup(NameStr(tagged->name)));
 	}
 	else if (stage == STAGE_REPLACED)

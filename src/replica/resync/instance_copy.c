@@ -84,6 +84,8 @@ give_other_tag(void *argument)
 {
 	TaggedDatabase *database = argument;
 
+	if (database->is_dropped && !database_stage_lock_dropped(database->oid))
+		return;
 	database->tag = instance_new_tag();
 	database_set_tag(database->oid, database->tag, false);
 	if (database->is_dropped)

@@ -426,6 +426,8 @@ release_all(void *unused)
 	{
 		const TaggedDatabase *database = lfirst(cell);
 
+		if (database->is_dropped && !database_stage_lock_dropped(database->oid))
+			continue;
 		if (!database->is_dropped && database_adoption_is_open(database->oid))
 			cancel_adoption(&(DatabaseRecord) {.tag = database->tag});
 		if (tagged_database_by_oid(database->oid)->is_dropped)

@@ -83,6 +83,13 @@ database_stage_lock(Oid database)
 }
 
 bool
+database_stage_lock_dropped(Oid database)
+{
+	database_stage_lock(database);
+	return tagged_database_by_oid(database) != NULL;
+}
+
+bool
 database_adoption_is_open(Oid database)
 {
 	DatabaseStage stage = database_stage(database);

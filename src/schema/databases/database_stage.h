@@ -37,6 +37,9 @@ extern void database_set_stage(Oid database, DatabaseStage stage);
 /* Take this before acting on a stage.  It is held to the end of the transaction. */
 extern void database_stage_lock(Oid database);
 
+/* The same for a database that is marked as dropped.  Returns false if it has been deleted meanwhile. */
+extern bool database_stage_lock_dropped(Oid database);
+
 /* Is the stage STAGE_ADOPTING or STAGE_RECEIVING? */
 extern bool database_adoption_is_open(Oid database);
 

@@ -7,6 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use Instance;
 use Test::More;
 use Time::HiRes ();
+use WaitingSession;
 
 my $cluster = Instance->new(database => 0, conf => "fsync = off\nquorum.election_timeout = 3s");
 my $leader = $cluster->wait_for_leader;
@@ -274,7 +275,22 @@ $cluster->all_show_in('late', 'SELECT sum(id) FROM t', 3, 'the next call adopts 
 
 # ---- leaving ----
 
-$other->sql('SELECT quorum.leave_cluster()', timeout => 120);
+# The node is still deleting a dropped database, for which it needs a checkpoint.
+run('CREATE DATABASE brief');
+$cluster->wait_applied;
+wait_for_upkeep($other);
+my $checkpointer = $other->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'});
+kill('STOP', $checkpointer);
+END { kill('CONT', $checkpointer) if $checkpointer; }
+run('DROP DATABASE brief');
+await_true($other, q{SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event ~ '^Checkpoint(Start|Done)'});
+my $leaver = WaitingSession->new($other);
+my $leaver_pid = $leaver->backend_pid;
+$leaver->send('SELECT quorum.leave_cluster()');
+await_true($other, "SELECT count(*) > 0 FROM pg_locks WHERE pid = $leaver_pid AND NOT granted");
+kill('CONT', $checkpointer);
+is($leaver->outcome(120), '00000', 'a node leaves while it deletes a dropped database');
+$leaver->finish;
 wait_for_upkeep($other);
 is($other->sql(q{SELECT count(*) FROM pg_shseclabel WHERE classoid = 'pg_database'::regclass}), 0, 'a node that has left has no tags');
 is($other->sql('INSERT INTO t VALUES (4); CREATE DATABASE alone; DROP DATABASE f; SELECT sum(id) FROM t', dbname => 'late'), 7,
