@@ -157,7 +157,7 @@ foreach my $n (1 .. 3)
 in($leader, $_, large_insert(-5)) foreach qw(a b);
 $cluster->assert_same_databases('one worker slot serves all databases');
 
-# A streaming worker may have had the slot last, and exits after its transaction.  A small one needs a database worker.
+# A streaming worker may have had the slot last.  A small transaction needs a database worker.
 in($leader, 'b', 'INSERT INTO event VALUES (-4, 4)');
 $cluster->wait_applied;
 is(join(' ', grep { worker_of($follower, $_) } qw(a b)), 'b', 'with one worker at a time');
