@@ -62,7 +62,10 @@ note_setting(DdlRecord *record, const char *name, const char *value)
 	record->settings = lappend(record->settings, pstrdup(value));
 }
 
-/* Applications keep values in the session, and read them with current_setting('app.tenant'). */
+/*
+ * Applications keep values in the session, and read them with current_setting('app.tenant').  The
+ * database's defaults go along too, because a replica's worker may have connected before they were set.
+ */
 static void
 note_custom_settings(DdlRecord *record)
 {
@@ -70,7 +73,8 @@ note_custom_settings(DdlRecord *record)
 	struct config_generic **settings = all_settings(&count);
 
 	for (int i = 0; i < count; i++)
-		if (strchr(settings[i]->name, '.') != NULL && settings[i]->source >= PGC_S_CLIENT &&
+		if (strchr(settings[i]->name, '.') != NULL &&
+			(settings[i]->source >= PGC_S_CLIENT || settings[i]->source == PGC_S_DATABASE) &&
 			strncmp(settings[i]->name, "quorum.", strlen("quorum.")) != 0)
 		{
 			const char *value = GetConfigOption(settings[i]->name, true, false);

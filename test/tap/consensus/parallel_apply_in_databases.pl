@@ -105,10 +105,17 @@ sub worker_of_ddl
 
 ok(QuorumCluster::wait_until('a streaming worker to stay', sub { my $pid = worker_of_ddl(); $pid && $pid eq worker_of_ddl() }),
 	'one streaming worker serves a series of DDL in a second database');
+
+# That worker has the settings that the database had when it connected.
+as_owner(q{CREATE FUNCTION scaled(n int) RETURNS int IMMUTABLE RETURN n * coalesce(current_setting('app.factor', true), '1')::int});
+in('postgres', 'ALTER DATABASE app SET app.factor = 3');
+as_owner('CREATE UNIQUE INDEX ON u (scaled(id))');
+$cluster->all_show_in('app', 'SET enable_seqscan = off; SELECT id FROM u WHERE scaled(id) = 30', 10,
+	"it builds an index with the database's new settings");
 in('postgres', 'CREATE DATABASE copy TEMPLATE app');
 worker_of_ddl();
 in('postgres', 'DROP DATABASE app');
-$cluster->all_show_in('copy', 'SELECT count(*) FROM u', 100, 'and does not keep it from being copied or dropped');
+$cluster->all_show_in('copy', 'SELECT count(*) FROM u', 100, 'and does not keep the database from being copied or dropped');
 
 # ---- more databases than worker slots
 
