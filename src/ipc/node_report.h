@@ -74,7 +74,7 @@ typedef struct ReportedLink
 typedef enum StreamState
 {
 	STREAM_QUEUED = 0,			/* it waits for a worker slot */
-	STREAM_BLOCKED,				/* its worker waits for a lock */
+	STREAM_BLOCKED,				/* its worker is starting, or waits for a lock */
 	STREAM_WORKING
 } StreamState;
 

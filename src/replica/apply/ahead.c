@@ -25,6 +25,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
@@ -301,13 +302,16 @@ start_process(WorkerSlot *slot)
 /*
  * Streaming workers end with their transactions, so these are waited for without a limit.  Other
  * workers may depend on a session that never ends.  Without the queue, the apply worker does the work.
+ *
+ * Servers with one replicated database often have the default of eight slots.  A single index build or
+ * parallel query can then take the last one for hours, and each writer would keep its locks in vain.
  */
 static int
 patience_ms(const WorkerSlot *slot, bool may_grow)
 {
 	if (!slot->may_wait)
 		return SHORT_WAIT_MS;
-	return may_grow ? LONG_WAIT_MS : EXIT_WAIT_MS;
+	return may_grow && instance_is_replicated() ? LONG_WAIT_MS : EXIT_WAIT_MS;
 }
 
 /* Call if the first transaction of the queue cannot start.  Returns false if it is to be dropped. */
@@ -586,11 +590,12 @@ ahead_count(void)
 	return shared->working;
 }
 
+/* A worker that has not started counts as blocked, because the postmaster may hang. */
 static ReportedStream
 describe_stream(const WorkerSlot *slot)
 {
 	const volatile PGPROC *process = slot->process;
-	StreamState state = process != NULL && process->waitLock != NULL ? STREAM_BLOCKED : STREAM_WORKING;
+	StreamState state = process == NULL || process->waitLock != NULL ? STREAM_BLOCKED : STREAM_WORKING;
 
 	return (ReportedStream) {slot->task.group, slot->state == AHEAD_QUEUED ? STREAM_QUEUED : state,
 							 slot->chunks, slot->chunk_us};

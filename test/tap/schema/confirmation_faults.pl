@@ -194,6 +194,26 @@ $writer->sql(q{CREATE TABLE large (n int, filler text); INSERT INTO large SELECT
 $writer->sql('CREATE INDEX of_large ON large (n)');
 ok(QuorumCluster::wait_until('the index', sub { $one->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('of_large')}) eq 't' }),
 	'the index builder gets the slot of the streaming worker that committed the index');
+
+my $building = q{backend_type = 'quorum index builder'};
+my $old_snapshot = WaitingSession->new($one);
+$old_snapshot->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$writer->sql('CREATE INDEX held_up ON large (n DESC)');
+wait_for_blocked($one, $building, 1);
+ok($writer->query('BEGIN; CREATE TABLE beside_build (); SELECT pg_sleep(0.3); COMMIT', timeout => 50)->{ok},
+	'long DDL gets a dry run while an index build has the last slot');
+$old_snapshot->finish;
+QuorumCluster::wait_until('the build to end', sub {
+	$one->sql("SELECT bool_and(indisvalid) AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE $building) FROM pg_index") eq 't' });
+
+if (QuorumCluster::is_long_run())    # the writer waits for ten seconds
+{
+	my ($postmaster) = $one->processes;
+	kill('STOP', $postmaster);
+	my $load = $writer->query('INSERT INTO large SELECT * FROM large', timeout => 50);
+	kill('CONT', $postmaster);
+	ok($load->{ok}, 'a load commits although the postmaster of the replica starts no worker');
+}
 $one->append_conf('postgresql.conf', 'max_worker_processes = 6');
 $one->restart;
 QuorumCluster::wait_until('contact', sub { $writer->sql('SELECT bool_and(reachable) FROM quorum.nodes') eq 't' });
