@@ -17,7 +17,8 @@
 #include "transaction/capture/local_effects.h"
 
 static bool sends_messages = false;
-static bool changes_names = false;
+static bool renames_role = false;
+static bool renames_schema = false;
 static int	sequence_calls = 0;
 static int	setval_level = 0;	/* of the subtransaction that has the latest call */
 
@@ -35,15 +36,21 @@ local_effects_sequence_calls(void)
 }
 
 bool
-local_effects_change_names(void)
+local_effects_rename_role(void)
 {
-	return changes_names;
+	return renames_role;
+}
+
+bool
+local_effects_rename_schema(void)
+{
+	return renames_schema;
 }
 
 pg_attribute_hot void
 local_effects_forget(void)
 {
-	sends_messages = changes_names = false;
+	sends_messages = renames_role = renames_schema = false;
 	sequence_calls = setval_level = 0;
 }
 
@@ -100,6 +107,6 @@ local_effects_note_change(Oid class_id, Oid object_id)
 {
 	if (class_id == RelationRelationId && get_rel_relkind(object_id) == RELKIND_SEQUENCE)
 		sequence_calls |= SEQUENCE_CALL_ALTER;
-	if (class_id == NamespaceRelationId || class_id == AuthIdRelationId)
-		changes_names = true;
+	renames_role |= class_id == AuthIdRelationId && object_was_renamed(class_id, object_id, 0);
+	renames_schema |= class_id == NamespaceRelationId && object_was_renamed(class_id, object_id, 0);
 }

@@ -29,8 +29,9 @@ extern bool local_effects_need_flushed_commit(void);
 #define SEQUENCE_CALL_UNKNOWN 16	/* a function that is not built in */
 extern int	local_effects_sequence_calls(void);
 
-/* Has the transaction altered, and thus perhaps renamed, a schema or a role? */
-extern bool local_effects_change_names(void);
+/* Has the transaction renamed one, even in a subtransaction that was rolled back? */
+extern bool local_effects_rename_role(void);
+extern bool local_effects_rename_schema(void);
 
 /* At the end of each transaction. */
 extern void local_effects_forget(void);

@@ -40,7 +40,7 @@
  * sequence, it moves the other nodes on as soon as they have applied it.
  *
  * Locks: the log lock is a heavyweight lock on the sequence's row of pg_sequence.  These locks are
- * taken in OID order, after the one of ALL_SEQUENCES, and only during COMMIT.
+ * taken in OID order, after those of ALL_SEQUENCES, and only during COMMIT.
  */
 #include "postgres.h"
 
@@ -74,7 +74,7 @@
 /*
  * A move names the sequence's schema and owner, and would be ignored if a rename of either got into
  * the log before it.  So moves share this log lock, and a rename commits with it held exclusively.
- * The lock covers all databases, because a role can be renamed from any of them.
+ * There is one for the server, for renames of roles, and after it one for each database, for schemas.
  */
 #define ALL_SEQUENCES InvalidOid
 
@@ -205,12 +205,11 @@ add_marked(List *sequences)
 /* ---- the log lock ---- */
 
 static bool
-lock_log(Oid sequence, LOCKMODE mode, bool may_wait)
+lock_log(Oid database, Oid sequence, LOCKMODE mode, bool may_wait)
 {
 	LOCKTAG		tag;
 
-	SET_LOCKTAG_OBJECT(tag, sequence == ALL_SEQUENCES ? InvalidOid : MyDatabaseId, SequenceRelationId,
-					   sequence, 0);
+	SET_LOCKTAG_OBJECT(tag, database, SequenceRelationId, sequence, 0);
 	if (LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL)
 	{
 		bool		is_timed;
@@ -288,8 +287,9 @@ put_move(UsedSequence *used, bool is_exact)
 	StringInfoData operation;
 	MemoryContext old_context;
 
-	if (!lock_log(ALL_SEQUENCES, ShareLock, !used->is_marked) ||
-		!lock_log(used->relid, is_exact ? ExclusiveLock : ShareLock, !used->is_marked))
+	if (!lock_log(InvalidOid, ALL_SEQUENCES, ShareLock, !used->is_marked) ||
+		!lock_log(MyDatabaseId, ALL_SEQUENCES, ShareLock, !used->is_marked) ||
+		!lock_log(MyDatabaseId, used->relid, is_exact ? ExclusiveLock : ShareLock, !used->is_marked))
 	{
 		sequence_mark(used->relid, used->is_set);	/* for a later transaction */
 		return false;
@@ -428,8 +428,13 @@ replicate_all(const List *sequences, int calls, bool has_entry)
 void
 sequence_commit_lock_names(void)
 {
-	if (local_effects_change_names())
-		(void) lock_log(ALL_SEQUENCES, ExclusiveLock, true);
+	if (local_effects_rename_role())
+		(void) lock_log(InvalidOid, ALL_SEQUENCES, ExclusiveLock, true);
+	else if (local_effects_rename_schema())
+	{
+		(void) lock_log(InvalidOid, ALL_SEQUENCES, ShareLock, true);	/* for the order of the locks */
+		(void) lock_log(MyDatabaseId, ALL_SEQUENCES, ExclusiveLock, true);
+	}
 }
 
 pg_attribute_hot void

@@ -16,7 +16,7 @@
 extern void sequence_commit_prepare(void);
 
 /*
- * Before the final entry is proposed, if the transaction may have renamed a role or schema.  Other
+ * Before the final entry is proposed, if the transaction has renamed a role or schema.  Other
  * commits that move a sequence wait from here on, so call it after the confirmation of DDL.
  */
 extern void sequence_commit_lock_names(void);

@@ -17,11 +17,11 @@ my @followers = $cluster->followers;
 
 $leader->sql("$ReplicaGate::FUNCTION; CREATE ROLE tenant; GRANT CREATE ON SCHEMA public TO tenant");
 $leader->sql(q{SET ROLE tenant;
-	CREATE TABLE gated (n int, v text); CREATE INDEX ON gated (gate('load', n));
+	CREATE TABLE gated (n int, v text, id serial); CREATE INDEX ON gated (gate('load', n));
 	CREATE TABLE plain (n int, v text); CREATE TABLE shared AS SELECT 0 AS n; ALTER TABLE shared ADD PRIMARY KEY (n);
 	CREATE TABLE report WITH (parallel_workers = 8) AS SELECT generate_series(1, 5000) AS n});
 $leader->sql('CREATE DATABASE other', timeout => 120);
-$leader->sql('CREATE TABLE plain (n int, v text)', dbname => 'other');
+$leader->sql('CREATE TABLE plain (n int, v text); CREATE SCHEMA old_name', dbname => 'other');
 
 # 5 MB are more than 16 chunks, so COMMIT waits for a replica however quick the statement was.
 sub load { my ($table) = @_; return "INSERT INTO $table SELECT g, repeat('x', 1000) FROM generate_series(1, 5000) AS g"; }
@@ -78,7 +78,10 @@ my @loads = (start(load('gated')));
 ReplicaGate::wait_for_sleepers(1, @followers);
 $leader->sql(load('plain'), dbname => 'other', timeout => 60);
 log_goes_on('a load in another database commits beside a slow one');
-ok(!$loads[0]->is_done, 'which waits for the replicas');
+ok($leader->query('ALTER SCHEMA old_name RENAME TO new_name', dbname => 'other', timeout => 60)->{ok},
+	'so does the rename of a schema there');
+ok($leader->query(q{ALTER ROLE tenant PASSWORD 'new'}, timeout => 60)->{ok}, 'and a new password');
+ok(!$loads[0]->is_done, 'while the slow load waits for the replicas, with its move of a sequence');
 
 # ---- the transaction that has the last slot waits for a lock of the one that needs it
 my $late = start('BEGIN; UPDATE shared SET n = n + 1');

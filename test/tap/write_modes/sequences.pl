@@ -116,7 +116,7 @@ is(next_on($follower, 'ring'), 6, 'followers wrap around with a cycling sequence
 	kill('STOP', @workers);
 	$session->ask('COMMIT');
 	QuorumCluster::wait_until('the reserve to be proposed', sub {
-		$migration->value(qq{SELECT count(*) FROM pg_locks WHERE pid = $session->{pid} AND locktype = 'object'}) == 2;
+		$migration->value(qq{SELECT count(*) FROM pg_locks WHERE pid = $session->{pid} AND locktype = 'object'}) == 3;
 	});
 	my $outcome = $fresh->query(q{SELECT setval('moved', 1)});
 	my $rename = $fresh->query('ALTER SCHEMA spare RENAME TO renamed');
