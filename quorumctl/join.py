@@ -254,7 +254,7 @@ class Join:
         arguments, data = self.arguments, self.server.data
         current = None if staging.is_begun(data) else self.server.node_name
         if current is not None and other_clusters.cluster_id(self.donor) != self.server.cluster_id:
-            other_clusters.refuse_live_voter(self.server)
+            other_clusters.refuse_live_voter(self.server, members)
             if arguments.rebuild:
                 self.report.warn(f'"{data}" belongs to node "{current}" of another cluster; '
                                  "if that cluster has lost its quorum, it may need this node")

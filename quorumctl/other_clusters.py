@@ -7,7 +7,7 @@ from typing import Iterator, Optional
 from . import access, check, db
 from . import cluster as clusters
 from .address import Address
-from .db import Connection, Conninfo
+from .db import Connection, Conninfo, Row
 from .errors import Failure, Refused, Unreachable
 from .report import Report
 from .server import Server
@@ -62,7 +62,7 @@ def refuse_members(server: Server, conninfo: Conninfo, peers: list[Address],
 def cluster_id(node: Connection) -> Optional[int]:
     """Names and addresses prove nothing, because a set-up script gives the same ones again.
 
-    None before extension 1.2, and for a role without quorum_admin.
+    None before extension 1.2, on a witness, and for a role without quorum_admin.
     """
     if not node.value("SELECT has_function_privilege(to_regproc('quorum.log_lineage'), 'EXECUTE')"):
         return None
@@ -78,7 +78,7 @@ def stored_members(server: Server) -> list[Conninfo]:
             for each in (role, access.other_role(role)) for peer in access.stored_addresses(server.passfile, each)]
 
 
-def _own_members(server: Server) -> Iterator[Connection]:
+def _own_members(server: Server, foreign: list[Address]) -> Iterator[Connection]:
     """This node, and the other members of its cluster that answer.  Refuses if none is known."""
     conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
     own = Address(conninfo.get("host") or conninfo.get("hostaddr") or "",
@@ -96,15 +96,18 @@ def _own_members(server: Server) -> Iterator[Connection]:
                       "names no other member",
                       "Check --via. Start the server and run this command again. If that cluster no "
                       "longer exists, move the directory's files away.")
-    for peer in dict.fromkeys(peers):
+    for peer in dict.fromkeys(each for each in peers if each not in foreign):
         with contextlib.suppress(Failure), _connect(server, conninfo, peer) as node:
             if cluster_id(node) in (None, server.cluster_id):
                 yield node
 
 
-def refuse_live_voter(server: Server) -> None:
-    """For a data directory of another cluster than the one to join."""
-    for node in _own_members(server):
+def refuse_live_voter(server: Server, members: list[Row]) -> None:
+    """For a data directory of another cluster than the one to join, which has these members."""
+    # A witness does not name its cluster, but the one that it is linked with knows it.
+    witnesses = [clusters.address_of(member) for member in members
+                 if member["role"] == "witness" and member["reachable"]]
+    for node in _own_members(server, witnesses):
         try:
             # During an election, no node has a quorum although a majority is running.
             is_needed = node.value(
