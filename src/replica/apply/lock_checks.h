@@ -6,6 +6,8 @@
 #ifndef QUORUM_LOCK_CHECKS_H
 #define QUORUM_LOCK_CHECKS_H
 
+#include "postgres.h"
+
 extern void lock_checks_init(void); /* call before connecting to the database */
 extern void lock_checks_init_without_waits(void);	/* alternative: cancels such a wait instead */
 extern void lock_checks_start(void);	/* runs the timer while entries are applied */
