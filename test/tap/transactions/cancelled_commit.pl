@@ -25,9 +25,10 @@ my @workers = map { $_->worker_pid('consensus') } $cluster->followers;
 END { kill('CONT', @workers); }
 
 # Returns a session whose statement has been proposed, and gets no verdict until the workers continue.
+# A statement that first has to ask the quorum is held at the lock of $table until they are stopped.
 sub propose
 {
-	my ($preparation, $statement, $database) = @_;
+	my ($preparation, $statement, $database, $table) = @_;
 	my $client = WaitingSession->new($leader, dbname => $database // 'shop');
 	$bystander->run('BEGIN; INSERT INTO invoice VALUES (1)');
 
@@ -36,8 +37,22 @@ sub propose
 	$cluster->wait_applied;
 	my $accepted = 'SELECT n.accepted_index FROM quorum.nodes AS n JOIN quorum.status USING (node_name)';
 	my $before = $leader->sql($accepted);
-	kill('STOP', @workers);
-	$client->send($statement);
+	if ($table)
+	{
+		my $gate = WaitingSession->new($leader);
+		my $is_held = 'SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ' . $client->backend_pid;
+		$gate->run("BEGIN; LOCK TABLE $table IN SHARE MODE");
+		$client->send($statement);
+		QuorumCluster::wait_until('the statement to reach the lock', sub { $leader->sql($is_held) });
+		$before = $leader->sql($accepted);
+		kill('STOP', @workers);
+		$gate->run('ROLLBACK');
+	}
+	else
+	{
+		kill('STOP', @workers);
+		$client->send($statement);
+	}
 	QuorumCluster::wait_until('the proposal', sub { $leader->sql($accepted) > $before });
 	return $client;
 }
@@ -106,7 +121,7 @@ is($client->outcome, '57014', 'procedure: the cancel stops it after the commit')
 bystander_gets('00000', 'procedure: the bystander commits');
 
 # This call has a log entry of its own, which does not depend on the transaction's locks.
-$client = propose('BEGIN; INSERT INTO invoice VALUES (2)', q{SELECT quorum.try_lock('job')}, 'postgres');
+$client = propose('BEGIN; INSERT INTO invoice VALUES (2)', q{SELECT quorum.try_lock('job')}, 'postgres', 'quorum.lease');
 signal('pg_cancel_backend', $client);
 is($client->outcome, '08007', 'try_lock() is cancelled without a wait');
 kill('CONT', @workers);
