@@ -52,7 +52,7 @@ like(join("\n", @$lost), qr/\Adatabase crm .*\ndatabase wiki .*\nreplication slo
 	'lists what only this node has');
 $n2->ctl_is([ @rebuild, @$_[ 0, 1 ] ], $_->[2], qr/\Aquorumctl: error: .*$_->[3]/, "@$_[0, 1] is refused before any step")
   foreach [ '--set', 'fsync=maybe', 2, 'Boolean' ], [ '--max-rate', 'fast', 2, 'transfer rate' ],
-  [ '--set', "ssl_key_file=$n2->{home}/absent", 3, 'cannot read' ],
+  [ '--set', "ssl_key_file=$n2->{home}/absent", 3, 'certificate\n.*cannot read' ],
   [ '--set', 'shared_preload_libraries=pg_quorum,absent', 3, 'absent .* not installed' ];
 
 # ---- The first machine is reinstalled, and the set-up runs again.
