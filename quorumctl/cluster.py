@@ -77,10 +77,11 @@ def replicates_instance(node: Connection) -> bool:
 
 
 def is_witness(node: Connection) -> bool:
-    """The role shows that only of a voter.  check_config() is false on a witness alone."""
+    """The role shows that only of a voter.  Of the nodes that know their name, only a witness has no lineage."""
     try:
-        return bool(status_of(node)["role"] == "witness"
-                    or not node.value("SELECT quorum.check_config('setting', 'lock_timeout', '0')"))
+        status = status_of(node)
+        return bool(status["role"] == "witness" or (
+            status["node_name"] and node.value("SELECT cluster_id IS NULL FROM quorum.log_lineage(0)")))
     except Refused:
         return False
 
