@@ -80,8 +80,13 @@ def is_witness(node: Connection) -> bool:
     """The role shows that only of a voter.  Of the nodes that know their name, only a witness has no lineage."""
     try:
         status = status_of(node)
-        return bool(status["role"] == "witness" or (
-            status["node_name"] and node.value("SELECT cluster_id IS NULL FROM quorum.log_lineage(0)")))
+        if status["role"] == "witness" or status["node_name"] is None:
+            return bool(status["role"] == "witness")
+        if node.value("SELECT has_function_privilege(to_regproc('quorum.log_lineage'), 'EXECUTE')"):
+            return bool(node.value("SELECT cluster_id IS NULL FROM quorum.log_lineage(0)"))
+
+        # A mere peer, as in "quorumctl config", cannot tell a witness from a node that waits for its copy.
+        return not node.value("SELECT quorum.check_config('setting', 'lock_timeout', '0')")
     except Refused:
         return False
 
