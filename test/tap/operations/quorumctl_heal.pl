@@ -6,6 +6,7 @@ use warnings;
 use lib 'test/lib';
 use ClusterSlots ();
 use Healing;
+use IPC::Run;
 use Lifecycle;
 use Machine;
 use PostgreSQL::Test::Utils;
@@ -262,10 +263,12 @@ sub witness
 	like(Healing::until_done($n3), qr/^clone n1/m, 'beside a witness, the leader is the donor');
 	is_back('in a cluster with a witness');
 	return unless $has_slots;
-	return ok(QuorumCluster::wait_until('the healed node to serve the slot', sub {
-		$n1->sql(q{SELECT count(*) FROM pg_logical_slot_get_changes('feed', NULL, NULL)});
+	my $consumer = IPC::Run::start([ qw(pg_recvlogical --start --slot=feed --fsync-interval=1), "--file=$n1->{home}/changes",
+		qw(--status-interval=1 --no-loop -d app -h), $n1->{home}, '-p', $n1->port ]);
+	ok(QuorumCluster::wait_until('the healed node to serve the slot', sub {
 		$n1->sql(q{SELECT can_serve FROM quorum.slots WHERE (slot_name, node_name) = ('feed', 'n3')}) eq 't' }),
 		'the healed node can serve a cluster slot');
+	return $consumer->kill_kill;
 }
 
 my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks failing_entry damaged_journal operator witness');
