@@ -215,10 +215,14 @@ rename_journal(const char *aside, const char *parent, const FormerMember *record
 {
 	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
 	former_member_write(record);
+	pg_atomic_write_u32(&QuorumShmem->log_is_set_aside, 1);
 	if (rename(QUORUM_DIRECTORY, aside) != 0)
+	{
+		pg_atomic_write_u32(&QuorumShmem->log_is_set_aside, 0);
 		ereport(ERROR,
 				(errcode_for_file_access(),
 				 errmsg("could not rename file \"%s\" to \"%s\": %m", QUORUM_DIRECTORY, aside)));
+	}
 	pg_atomic_fetch_add_u64(&QuorumShmem->identity_generation, 1);
 	LWLockRelease(QuorumShmem->log_state_lock);
 	fsync_fname(parent, true);

@@ -79,6 +79,7 @@ void
 adopt_identity(const IdentityFile *identity)
 {
 	identity_write(identity);
+	pg_atomic_write_u32(&QuorumShmem->log_is_set_aside, 0);
 	pg_atomic_fetch_add_u64(&QuorumShmem->identity_generation, 1);
 	shmem_wake_consensus();
 }

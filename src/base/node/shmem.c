@@ -72,6 +72,7 @@ shmem_startup(void)
 		pg_atomic_init_u64(&QuorumShmem->session_polls_until_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->poll_lost_us, 0);
 		pg_atomic_init_u64(&QuorumShmem->identity_generation, 0);
+		pg_atomic_init_u32(&QuorumShmem->log_is_set_aside, 0);
 		pg_atomic_init_u32(&QuorumShmem->removed, 0);
 		pg_atomic_init_u64(&QuorumShmem->transfer_request, 0);
 		pg_atomic_init_u64(&QuorumShmem->skip_request, 0);

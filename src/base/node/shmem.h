@@ -187,6 +187,7 @@ typedef struct QuorumShared
 	pg_atomic_uint32 apply_is_dry_run;	/* 1: what it applies is not decided yet (replica/apply/dry_run.c) */
 	pg_atomic_uint32 apply_is_wanted;	/* since the apply worker has looked last how far the log is */
 	pg_atomic_uint64 identity_generation;	/* grows when create_cluster/join_cluster wrote an identity file, and leave_cluster took it away */
+	pg_atomic_uint32 log_is_set_aside;	/* 1: leave_cluster() has taken the log away, and the node has not joined since */
 	pg_atomic_uint32 removed;	/* 1: this node was removed from the cluster, 2: left behind by force_new_cluster(); consensus worker writes */
 	pg_atomic_uint64 transfer_request;	/* a backend of the leader wants it to hand over: see TRANSFER_* ; 0: nobody.  Consensus worker takes it */
 	pg_atomic_uint64 skip_request;	/* log index of an entry that is to take no effect; 0: none.  Backends write, consensus worker takes it */

@@ -30,7 +30,7 @@
  *	 3. A restarted worker writes items with the same verdict and value.  The place may be another copy of the same value; what
  *	    a reader already has stays valid, because the journal is only appended to, until the index is trimmed.
  *	 4. first_held_index is raised before anything below it is removed or overwritten.  So whoever fails to read an item or a value, and finds
- *	    its index still held, has found damage.
+ *	    its index still held, has found damage, unless the node has left its cluster.
  *
  * Locks: none.
  */
@@ -329,6 +329,17 @@ report_trimmed(uint64 index)
 			 errhint("How much of the log is kept depends on quorum.log_keep_size, quorum.log_retention_size and quorum.log_retention_age.")));
 }
 
+/* leave_cluster() renames the directory first, and ends the workers that read from it afterwards. */
+static void
+report_if_set_aside(void)
+{
+	pg_memory_barrier();
+	if (pg_atomic_read_u32(&QuorumShmem->log_is_set_aside) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("this node has left its cluster, and no longer has the log")));
+}
+
 /* False: there is no such file. */
 static bool
 open_index_for_read(uint64 first_index)
@@ -374,6 +385,8 @@ fill_cache(uint64 index)
 	if (length < 0 && errno == ENOENT && is_trimmed(index))
 		return;					/* fd.c had closed it meanwhile */
 	if (length < 0)
+		report_if_set_aside();
+	if (length < 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
 				 errmsg("could not read file \"%s\": %m", FilePathName(index_file))));
@@ -415,6 +428,7 @@ chosen_log_try_read_item(uint64 index, LogItem *item)
 	cached_count = 0;			/* the next attempt looks at the file again */
 	if (is_trimmed(index))
 		return false;
+	report_if_set_aside();
 	make_path(QUORUM_DIRECTORY, file_of(index), path);
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
@@ -460,6 +474,8 @@ open_segment_for_read(const LogItem *item)
 	segment_file = PathNameOpenFile(path, O_RDONLY | PG_BINARY);
 	if (segment_file < 0 && errno == ENOENT && is_trimmed(item->index))
 		report_trimmed(item->index);
+	if (segment_file < 0)
+		report_if_set_aside();
 	if (segment_file < 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
@@ -545,6 +561,8 @@ read_value(const LogItem *item, char *bytes, uint32 length)
 
 		if (part < 0 && errno == ENOENT && is_trimmed(item->index))
 			report_trimmed(item->index);
+		if (part < 0)
+			report_if_set_aside();
 		if (part < 0)
 			ereport(ERROR,
 					(errcode_for_file_access(),

@@ -1,0 +1,43 @@
+# Tier: long
+# A node that leaves with entries still to apply does not report its log as damaged, and can join again.
+use strict;
+use warnings;
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
+my $leader = $cluster->wait_for_leader;
+my ($leaver) = $cluster->followers;
+$_->sql('CREATE TABLE t (n int PRIMARY KEY)') foreach $cluster->nodes;
+$leader->replicate('t');
+$cluster->wait_applied;
+
+# leave_cluster() ends the apply worker only after the consensus worker, so it waits while that is stopped.
+my $session = WaitingSession->new($leaver);
+my $consensus = $leaver->worker_pid('consensus');
+my $logged = -s $leaver->logfile;
+$leaver->without_apply(
+	sub {
+		$leader->sql('INSERT INTO t VALUES (1)');
+
+		# By then the consensus worker has woken the apply worker.
+		my $lags = q{SELECT lag_time > '0.5 s' FROM quorum.nodes WHERE node_name IN (SELECT node_name FROM quorum.status)};
+		QuorumCluster::wait_until('the node to lag', sub { $leaver->sql($lags) eq 't' });
+		kill('STOP', $consensus);
+		$session->send('SELECT quorum.leave_cluster(force => true)');
+		QuorumCluster::wait_until('the log to be set aside',
+			sub { !-e $leaver->data_dir . '/pg_quorum/pgsql_tmp_journal' });
+	});
+$leaver->wait_for_log(qr/ERROR: /, $logged);
+kill('CONT', $consensus);
+is($session->outcome, '00000', 'the node leaves');
+my $log = PostgreSQL::Test::Utils::slurp_file($leaver->logfile, $logged);
+like($log, qr/this node has left its cluster, and no longer has the log/, 'the apply worker says why it cannot go on');
+unlike($log, qr/cannot be read|could not open file|has stopped applying/, 'and reports no damage');
+
+$leader->sql("SELECT quorum.remove_node('" . $leaver->name . "')");
+$cluster->join_node($leaver, $leader);
+$cluster->wait_applied;
+is($leaver->sql('TABLE t'), 1, 'it joins again');
+done_testing();
