@@ -47,12 +47,13 @@ typedef struct NamedCatalog
 {
 	Oid			relid;
 	Oid			name_index;
+	bool		has_many_namesakes; /* as when each tenant has a schema with the same objects */
 } NamedCatalog;
 
 static const NamedCatalog named_catalogs[] = {
 	{AccessMethodRelationId, AmNameIndexId},
 	{AuthIdRelationId, AuthIdRolnameIndexId},
-	{RelationRelationId, ClassNameNspIndexId},
+	{RelationRelationId, ClassNameNspIndexId, true},
 	{CollationRelationId, CollationNameEncNspIndexId},
 	{ConversionRelationId, ConversionNameNspIndexId},
 	{EventTriggerRelationId, EventTriggerNameIndexId},
@@ -64,14 +65,14 @@ static const NamedCatalog named_catalogs[] = {
 	{OperatorClassRelationId, OpclassAmNameNspIndexId},
 	{OperatorRelationId, OperatorNameNspIndexId},
 	{OperatorFamilyRelationId, OpfamilyAmNameNspIndexId},
-	{ProcedureRelationId, ProcedureNameArgsNspIndexId},
+	{ProcedureRelationId, ProcedureNameArgsNspIndexId, true},
 	{PublicationRelationId, PublicationNameIndexId},
 	{StatisticExtRelationId, StatisticExtNameIndexId},
 	{TSConfigRelationId, TSConfigNameNspIndexId},
 	{TSDictionaryRelationId, TSDictionaryNameNspIndexId},
 	{TSParserRelationId, TSParserNameNspIndexId},
 	{TSTemplateRelationId, TSTemplateNameNspIndexId},
-	{TypeRelationId, TypeNameNspIndexId}
+	{TypeRelationId, TypeNameNspIndexId, true}
 };
 
 static bool
@@ -118,9 +119,12 @@ object_of_row(Relation catalog, HeapTuple row)
 	return object;
 }
 
-/* WHERE name = ANY (names) AND schema = ANY (schemas).  Only an index scan understands such keys. */
+/*
+ * WHERE name = ANY (names) AND schema = ANY (schemas).  Only an index scan understands such keys.  It
+ * searches once for each pair of values, so for most catalogs it is faster to check the schema afterwards.
+ */
 static List *
-scan_catalog(const NamedCatalog *named, Datum names, Datum schemas, Snapshot snapshot)
+scan_catalog(const NamedCatalog *named, Datum names, Datum schema_array, const List *schemas, Snapshot snapshot)
 {
 	Relation	catalog = table_open(named->relid, AccessShareLock);
 	Relation	index = index_open(named->name_index, AccessShareLock);
@@ -133,10 +137,12 @@ scan_catalog(const NamedCatalog *named, Datum names, Datum schemas, Snapshot sna
 	ScanKeyEntryInitialize(&keys[0], SK_SEARCHARRAY, get_object_attnum_name(named->relid),
 						   BTEqualStrategyNumber, NAMEOID, C_COLLATION_OID, F_NAMEEQ, names);
 	ScanKeyEntryInitialize(&keys[1], SK_SEARCHARRAY, schema_column,
-						   BTEqualStrategyNumber, OIDOID, InvalidOid, F_OIDEQ, schemas);
-	scan = systable_beginscan_ordered(catalog, index, snapshot, schema_column != InvalidAttrNumber ? 2 : 1, keys);
+						   BTEqualStrategyNumber, OIDOID, InvalidOid, F_OIDEQ, schema_array);
+	scan = systable_beginscan_ordered(catalog, index, snapshot, named->has_many_namesakes ? 2 : 1, keys);
 	while (HeapTupleIsValid(row = systable_getnext_ordered(scan, ForwardScanDirection)))
-		objects = lappend(objects, object_of_row(catalog, row));
+		if (schema_column == InvalidAttrNumber ||
+			list_member_oid(schemas, DatumGetObjectId(value_of(catalog, row, schema_column))))
+			objects = lappend(objects, object_of_row(catalog, row));
 	systable_endscan_ordered(scan);
 	index_close(index, AccessShareLock);
 	table_close(catalog, AccessShareLock);
@@ -162,6 +168,6 @@ named_objects_find(Oid catalog, const List *names, const List *schemas, Snapshot
 	for (int i = 0; i < lengthof(named_catalogs); i++)
 		if (!OidIsValid(catalog) || catalog == named_catalogs[i].relid)
 			objects = list_concat(objects, scan_catalog(&named_catalogs[i], PointerGetDatum(name_array),
-														PointerGetDatum(schema_array), snapshot));
+														PointerGetDatum(schema_array), schemas, snapshot));
 	return objects;
 }
