@@ -393,11 +393,12 @@ members_promote_learners(const PaxosStatus *status)
 	for (uint32 p = 0; p < status->peer_count; p++)
 	{
 		const PaxosPeerStatus *peer = &status->peers[p];
-		MemberConfig config = worker.config;
+		MemberConfig config;
 
 		if (peer->is_voter || !peer->link_up || peer->delivered_slot == 0 ||
 			peer->delivered_slot + PROMOTION_LAG_ENTRIES < status->chosen_slot)
 			continue;
+		config = worker.config;
 		for (int i = 0; i < config.member_count; i++)
 			if (config.members[i].node_id == peer->node_id && config.members[i].as_voter)
 			{
