@@ -56,6 +56,10 @@ foreach my $system (@systems)
 		use_schema($workload);
 		load_tables($system, $workload, schema_of($workload));
 	}
+	run_or_die("pg_ctl -s -w -m fast -D $instances{$_}{data} stop") foreach @{ $members{$system} };
+
+	# The members of an older release get their names from this list, so it must be whole again for them.
+	local $members{$system} = [ @{ $members{$system} }[ 0, 1 ] ];
 	restart_under_valgrind($system);
 	foreach my $workload (@workloads)
 	{
@@ -89,8 +93,6 @@ sub cells
 sub restart_under_valgrind
 {
 	my ($system) = @_;
-	run_or_die("pg_ctl -s -w -m fast -D $instances{$_}{data} stop") foreach @{ $members{$system} };
-	pop @{ $members{$system} };
 	foreach my $instance (@instances{ @{ $members{$system} } })
 	{
 		$instance->{wrapper} = "$folder/$instance->{name}.sh";
