@@ -148,9 +148,9 @@ uninstall: uninstall-quorumctl
 uninstall-quorumctl:
 	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl' '$(DESTDIR)$(bindir)/quorumctl' '$(DESTDIR)$(mandir)/man1/quorumctl.1'
 
-# The systemd units of "quorumctl heal" serve Debian's clusters.  A package activates them when it is installed.
+# The systemd units of quorumctl serve Debian's clusters.  A package activates them when it is installed.
 # The timer starts quorumctl often, so that is compiled too.
-UNITS = pg_quorum-heal@.service pg_quorum-heal@.timer
+UNITS = pg_quorum-heal@.service pg_quorum-heal@.timer pg_quorum-health@.service
 UNIT_DIRECTORY = /usr/local/lib/systemd/system
 HAS_SYSTEMD = $(if $(DESTDIR),,$(and $(filter /usr/lib/postgresql/%,$(bindir)),$(wildcard /run/systemd/system), \
 	$(filter 0,$(shell id -u))))

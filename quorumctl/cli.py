@@ -124,7 +124,9 @@ def create_parser() -> argparse.ArgumentParser:
     sub = command(probe.probe, "exit with 0 if this node is alive, ready or the writer, or else with 1",
                   True)
     sub.set_defaults(parse=parser.parse_args)
-    sub.add_argument("question", choices=probe.QUESTIONS)
+    task = sub.add_mutually_exclusive_group(required=True)
+    task.add_argument("question", nargs="?", choices=probe.QUESTIONS)
+    task.add_argument("--listen", metavar="[ADDRESS]:PORT", help="keep answering Patroni's health URLs over HTTP")
 
     sub = command(init.allow, "let more machines connect to this node as peers", True)
     sub.add_argument("hosts", nargs="+", metavar="HOST[:PORT]")
@@ -222,6 +224,9 @@ def main() -> int:
     arguments = create_parser().parse_args()
     report = Report(arguments.json, arguments.dry_run)
     _warn_of_unused_options(arguments, report)
+    if getattr(arguments, "listen", None) is not None:
+        from . import health_endpoint  # only now, because asyncio would slow the start of every command
+        arguments.function = health_endpoint.serve
     failure = None
     try:
         code: Exit = arguments.function(arguments, report)
