@@ -1,6 +1,10 @@
-# Three nodes on one machine, on its ports 5441 to 5443:
+# Three nodes on one machine, on its ports 5441 to 5443.  Port 5440 reaches the writer, and 5450 a follower.
 #
-#	POSTGRES_PASSWORD=... QUORUM_PASSWORD=... docker compose -f deploy/compose.yaml up --wait
+#	(umask 077; printf '%s\n' POSTGRES_PASSWORD=... QUORUM_PASSWORD=... >deploy/.env)
+#	docker compose -f deploy/compose.yaml up --wait
+#
+# Every compose command reads that file.  The passwords have no default, because "up" would then replace
+# running nodes with containers that cannot start.
 name: pg_quorum
 
 x-node: &node
@@ -11,8 +15,9 @@ x-node: &node
     # The default of the base image is outside this volume from PostgreSQL 18 on.
     PGDATA: /var/lib/postgresql/data
     POSTGRES_DB: app
-    POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?choose a password for the superuser}
-    QUORUM_PASSWORD: ${QUORUM_PASSWORD:?choose a password for the links between the nodes}
+    POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?put a password for the superuser into deploy/.env}
+    QUORUM_PASSWORD: ${QUORUM_PASSWORD:?put a password for the links between the nodes into deploy/.env}
+    QUORUM_HEALTH_PORT: "8008"
     QUORUM_PEERS: n1,n2,n3
     # A node that is too far behind for the log ends its container, and clones another after the restart.
     QUORUM_HEAL: "on"
@@ -36,6 +41,15 @@ services:
     hostname: n3
     ports: ["127.0.0.1:5443:5432"]
     volumes: ["n3:/var/lib/postgresql/data"]
+  proxy:
+    image: docker.io/library/haproxy:3.0
+    environment:
+      QUORUM_FOLLOW_DNS: "on"
+    ports: ["127.0.0.1:5440:5000", "127.0.0.1:5450:5001"]
+    volumes: ["./haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro,z"]
+    restart: unless-stopped
+    # The image's own signal waits for all sessions to end.
+    stop_signal: SIGTERM
 
 volumes:
   n1:

@@ -7,7 +7,7 @@ WritingClients - programs that write row after row through changes of the writer
 
   my $clients = WritingClients->new({ psycopg2 => [ '/usr/bin/python3', 'write.py', $conninfo ] });
   $clients->all_write_since($moment);      # dies if one of them is not told of a row that it wrote later than that
-  $clients->tell_pauses('kill -9', $began, $ended);
+  $clients->tell_pauses('kill -9', $began, $ended);    # and returns the longest of each, by name
   $clients->finish;
   $clients->check_rows($leader);           # one test for each
 
@@ -68,14 +68,15 @@ sub all_write_since
 sub tell_pauses
 {
 	my ($self, $name, $began, $ended) = @_;
+	my %pauses;
 	foreach my $client (sort keys %$self)
 	{
-		my @times = grep { $_ > $began - 0.5 && $_ < $ended } successes($self->{$client});
-		my $pause = max(map { $times[$_] - $times[ $_ - 1 ] } 1 .. $#times);
+		my @times = ($began, grep { $_ > $began && $_ < $ended } successes($self->{$client}));
+		my $pause = $pauses{$client} = max(map { $times[$_] - $times[ $_ - 1 ] } 1 .. $#times);
 		my @errors = grep { /^([\d.]+) (?!\d+$)/ && $1 > $began && $1 < $ended } split(/\n/, $self->{$client}{output});
 		diag(sprintf('%-22s %-14s %5.2f s, %d errors, the first: %s', $name, $client, $pause, scalar(@errors), substr($errors[0] || '-', 0, 120)));
 	}
-	return;
+	return %pauses;
 }
 
 sub finish

@@ -1,10 +1,10 @@
 // As write.py, with node-postgres, which takes one host: so it tries each, with a role that is let in only where it can write.
 //
-// usage: node write.js HOST,HOST,... PORT,PORT,... USER
+// usage: node write.js HOST,HOST,... PORT,PORT,... USER [NAME]
 'use strict';
 const { Client } = require('pg');
 
-const [hosts, ports, user] = process.argv.slice(2);
+const [hosts, ports, user, name = 'node-postgres'] = process.argv.slice(2);
 const addresses = hosts.split(',').map((host, i) => ({ host, port: Number(ports.split(',')[i]) }));
 
 const tell = (text) => console.log((Number(process.hrtime.bigint()) / 1e9).toFixed(3), String(text).split(/\s+/).join(' '));
@@ -30,7 +30,7 @@ async function main() {
     try {
       client = await connect();
       for (;;) {
-        await client.query('INSERT INTO written VALUES ($1, $2)', ['node-postgres', number]).catch((error) => {
+        await client.query('INSERT INTO written VALUES ($1, $2)', [name, number]).catch((error) => {
           if (error.code !== '23505') throw error; // else the attempt before had done it
         });
         tell(number++);

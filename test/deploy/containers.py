@@ -85,7 +85,7 @@ def settle(when):
     check(f"{when}: there has been only one cluster", len(ids), 1)
 
 
-n1, n2, n3 = nodes = [Node(name) for name in sorted(services)]
+n1, n2, n3 = nodes = [Node(name) for name in sorted(services) if name != "proxy"]
 ids = set()
 writer = Writer(LOGIN, lambda: [node.address for node in nodes if node.address])
 
