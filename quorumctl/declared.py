@@ -4,7 +4,7 @@ What an earlier start has written, and the command line no longer has, is remove
 """
 
 from pathlib import Path
-from typing import Mapping
+from typing import Callable, Mapping
 
 from . import files, peer_rules, settings
 from .report import Report
@@ -13,8 +13,9 @@ from .server import Server
 NAMES = "quorumctl.declared_settings"
 
 
-def write_settings(server: Server, given: Mapping[str, str], report: Report) -> None:
-    obsolete = [name for name in settings.split(server.setting(NAMES)) if name not in given]
+def write_settings(server: Server, given: Mapping[str, str], report: Report,
+                   stays: Callable[[str], object] = lambda name: False) -> None:
+    obsolete = [name for name in settings.split(server.setting(NAMES)) if name not in given and not stays(name)]
     if obsolete:
         if not report.step(f'reset {", ".join(obsolete)} in "{server.auto_conf}"'):
             return
@@ -28,6 +29,21 @@ def write_settings(server: Server, given: Mapping[str, str], report: Report) -> 
         wanted["shared_preload_libraries"] = settings.with_libraries(
             server.setting("shared_preload_libraries"), ["pg_quorum"])
     settings.write(server, {**wanted, **given, NAMES: ",".join(given)}, report)
+
+
+def suspended(line: str) -> str:
+    """A rule of --login-rule then admits nobody, but keeps its place for write_login_rules()."""
+    fields = peer_rules.fields_of(line)
+    if not fields or not peer_rules.is_of_run(line):
+        return line
+    if fields[1:4] == ["all", "all", "all"]:  # the peers' lines are placed before such a rule
+        return f"{fields[0]} all all all reject{peer_rules.RUN_SUFFIX}\n"
+    return "# " + line
+
+
+def suspend_login_rules(path: Path) -> None:
+    if path.exists():
+        peer_rules.write(path, "".join(map(suspended, peer_rules.lines_of(peer_rules.read(path)))))
 
 
 def write_login_rules(server: Server, rules: list[str], report: Report) -> None:

@@ -40,7 +40,7 @@ def _includes_file(text: str) -> bool:
     return bool(re.search(r"(^|[\s,])@", re.sub(r'"[^"]*"|#.*', "_", text)))
 
 
-def _without_files(rule: Rule) -> str:
+def without_files(rule: Rule) -> str:
     """The line, with the names in place of each @file."""
     if not _includes_file(rule.text):
         return rule.text
@@ -112,7 +112,7 @@ class TakeOver:
             raise CannotCopy("trusts all networks of its machine, which may be others here")
         if self.lacks_patterns and any(name.startswith("/") for name in parsed["database"] + parsed["user_name"]):
             raise CannotCopy("has a regular expression, which needs PostgreSQL 16")
-        line = _without_files(rule)
+        line = without_files(rule)
         needs_tls = self.login.needs_tls and not rule.block and peer_rules.is_for_peers(line, self.peers)
         return peer_rules.with_tls(line) if needs_tls else line
 

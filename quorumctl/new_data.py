@@ -1,6 +1,7 @@
 """A new data directory for a joining node: a base backup of the donor, or an empty server."""
 
 import os
+import pwd
 import re
 import shutil
 from pathlib import Path
@@ -132,13 +133,26 @@ def locale_of(donor: Connection) -> Row:
     return {name: value for name, value in options.items() if value}
 
 
+def _with_account_name(server: Server, directory: Path) -> dict[str, str]:
+    """The environment for initdb, which needs a name for its uid.  A container may run under any uid."""
+    owner = server.owner
+    try:
+        pwd.getpwuid(owner.uid)
+        return server.environment
+    except KeyError:
+        files.write(directory / "passwd", f"{owner.name}:x:{owner.uid}:{owner.gid}::/:/bin/false\n")
+        files.write(directory / "group", f"{owner.name}:x:{owner.gid}:\n")
+        return {**server.environment, "LD_PRELOAD": "libnss_wrapper.so",
+                "NSS_WRAPPER_PASSWD": str(directory / "passwd"), "NSS_WRAPPER_GROUP": str(directory / "group")}
+
+
 def initdb(server: Server, donor: Connection, target: Path, more: list[str]) -> None:
     options = [f"--{name.replace('_', '-')}={value}" for name, value in locale_of(donor).items()]
     if donor.setting("data_checksums") == "on":
         options.append("--data-checksums")
     command = [server.program("initdb"), "--pgdata", target, "--username", server.superuser,
                "--auth-local=peer", "--auth-host=scram-sha-256", *options, *more]
-    with account.supervised(command, server.environment, server.lock_descriptor) as process:
+    with account.supervised(command, _with_account_name(server, target.parent), server.lock_descriptor) as process:
         output, _ = process.communicate()
         if process.returncode != 0:
             raise Failure("\n".join(["initdb failed", *output.splitlines()[-5:]]))

@@ -51,13 +51,17 @@ class NoBackup(Refused):
     """The server turns out to be something else."""
 
 
+class RecoveryFailed(Failure):
+    """Most often, the archive ends before the recovery target."""
+
+
 def _has(local: Connection, table: str) -> bool:
     """A backup may have an older version of the extension."""
     return local.value("SELECT to_regclass(%s)", table) is not None
 
 
 class Restore:
-    def __init__(self, arguments: argparse.Namespace, report: Report) -> None:
+    def __init__(self, arguments: argparse.Namespace, report: Report, password: Optional[str] = None) -> None:
         self.arguments = arguments
         self.report = report
         self.node = init.own_address(arguments.host)
@@ -65,7 +69,7 @@ class Restore:
         self.overrides = settings.parse_overrides(arguments.set)
         self.tls = restored_config.link_options(arguments)
         path = arguments.password_file
-        self.password: Optional[str] = access.read_password_file(path) if path.exists() else None
+        self.password = password or (access.read_password_file(path) if path.exists() else None)
         self.server = server = servers.find(arguments)
         server.lock()
 
@@ -89,18 +93,41 @@ class Restore:
 
     # ---- before anything changes ----
 
+    def _is_alone_here(self) -> bool:
+        """Whether this node is the only member, at the given address.  Only a running server knows that."""
+        def is_here(member: Row) -> bool:
+            known = clusters.address_of(member)
+            return known == self.node.with_default_port(known.port or 5432)
+
+        def read_members() -> list[Row]:
+            with server.connect(self.database) as local:
+                if members := local.rows("SELECT conninfo FROM quorum.nodes"):
+                    return members
+            raise Failure("this node does not know the members of its cluster")
+
+        server = self.server
+        was_running = server.is_running()
+        if not was_running:
+            # A copy of these files on another machine would start as a second primary.
+            if not is_here({"conninfo": server.identity("conninfo")}):
+                return False
+            if not self.report.step("start the server"):
+                return True
+            server.start()
+        members = clusters.retry(read_members)
+        is_alone = len(members) == 1 and is_here(members[0])
+        if not is_alone and not was_running:
+            server.stop()
+        return is_alone
+
     def _check_is_own_work(self) -> None:
         """The same command may be repeated, until another node has joined."""
         server = self.server
         is_same = (self.note.get("name"), self.note.get("is_staging")) == (self.arguments.name, self.arguments.staging)
         if is_same and server.node_name == self.arguments.name and not self.note.get("is_finished"):
             return
-        if is_same and self.note.get("cluster_id") == server.cluster_id and server.is_running():
-            with server.connect(self.database) as local:
-                members = clusters.Cluster(local, {}).members()
-            known = clusters.address_of(members[0])
-            if len(members) == 1 and known == self.node.with_default_port(known.port or 5432):
-                return
+        if is_same and self.note.get("cluster_id") == server.cluster_id and self._is_alone_here():
+            return
         raise Refused(f'"{server.data}" belongs to node "{server.node_name}" of a cluster',
                       "Restore a backup into an empty directory. If this is a disk snapshot or another copy of "
                       "that node's files, delete the directory pg_quorum in the copy.")
@@ -194,7 +221,16 @@ class Restore:
                                           self.overrides, report)
         restored_config.set_up_tls(server, self.arguments, self.node, self.overrides, init.needs_tls(self.tls), report)
         restored_config.isolate(server, report)
-        self._start()
+        if self.is_fresh and self.overrides.get("archive_mode", "off") != "off":
+            restored_config.begin_new_timeline(server, report)
+        try:
+            self._start()
+        except Failure as failure:
+            if not (server.data / "recovery.signal").exists():
+                raise
+            raise RecoveryFailed(f"the backup has not been recovered, and no cluster was created: {failure}",
+                                 f"{failure.hint} If the archive ends before the recovery target, empty the "
+                                 "directory, and restore the backup again with an earlier target or none.") from None
         try:
             self._check_is_backup()
         except NoBackup:
@@ -289,6 +325,10 @@ class Restore:
             for warning in local.take_warnings():
                 self.report.warn(warning)
 
+    def _check_quorum(self) -> None:
+        with self.server.connect(self.database) as local:
+            clusters.check_quorum(local)
+
     def _wait_until_ready(self) -> db.Conninfo:
         """Returns this node's connection string."""
         def attempt() -> db.Conninfo:
@@ -379,6 +419,7 @@ class Restore:
         server.stop()
         if server.system_identifier() == self.note["identifier"]:
             identifier.renew(server, report)
+        restored_config.keep_old_wal_out_of_archive(server)
         restored_config.end_isolation(server, self.note["lines"], self.arguments.staging, self.overrides, report)
         self._start()
         self._wait_until_ready()
@@ -396,6 +437,10 @@ class Restore:
                 self._describe()
                 return Exit.OK
             self._take_steps()
+        elif not self.server.is_running():  # in a dry run
+            return Exit.OK
+        else:
+            clusters.retry(self._check_quorum)
         with self.server.connect(self.database) as local:
             conninfo = clusters.conninfo_of(clusters.Cluster(local, {}).member(arguments.name))
             if not arguments.staging and local.setting("archive_mode") == "off":

@@ -13,7 +13,7 @@ import socket
 from pathlib import Path
 from typing import Mapping
 
-from . import account, db, files, init, loopback, new_data, peer_rules, preflight, settings, tls, voters
+from . import account, db, files, identifier, init, loopback, new_data, peer_rules, preflight, settings, tls, voters
 from .address import Address
 from .errors import Failure, Refused, UsageError
 from .report import Report
@@ -132,6 +132,24 @@ def adapt(server: Server, arguments: argparse.Namespace, database: str, node: Ad
         else:
             signal.unlink()
     return node
+
+
+def begin_new_timeline(server: Server, report: Report) -> None:
+    """Crash recovery would stay on the original's timeline, and so write WAL files that its archive has too."""
+    signal = server.data / "recovery.signal"
+    if not signal.exists():
+        settings.write(server, {"restore_command": "exit 1"}, report)  # only the backup's own WAL is replayed
+        files.write(signal, "")
+
+
+def keep_old_wal_out_of_archive(server: Server) -> None:
+    """Files of earlier timelines now have the new system identifier, and must not replace the original's."""
+    wal = server.data / "pg_wal"
+    names = sorted(path.name for path in wal.iterdir() if identifier.SEGMENT_NAME.fullmatch(path.name))
+    for name in names:
+        if name[:8] != names[-1][:8]:
+            files.write(wal / "archive_status" / f"{name}.done", "")
+            (wal / "archive_status" / f"{name}.ready").unlink(missing_ok=True)
 
 
 def _temporary(server: Server) -> settings.Settings:

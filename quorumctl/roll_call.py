@@ -27,10 +27,11 @@ MAX_PACKET_BYTES = 10000
 # In place of the protocol version, these ask for TLS and for GSSAPI encryption.
 PROTOCOL_3, ENCRYPTION_REQUESTS = 3 << 16, (80877103, 80877104)
 NOTICE = "pg_quorum node {} has no data yet; its peers are {}"
+BACKUP_NOTICE = "{} has a restored backup, and waits for its peers"
 
 # Says which part of the set-up a node has yet to finish; see run.py.
 UNFINISHED = "quorumctl.unfinished"
-CREATING = "create"
+CREATING, RESTORING = "create", "restore"
 
 
 @dataclass
@@ -42,6 +43,7 @@ class Answer:
     lineage: tuple[int, ...] = ()
     members: list[str] = field(default_factory=list)
     declared_settings: list[str] = field(default_factory=list)
+    major_version: int = 0
 
 
 def lineage_of(node: Connection) -> tuple[int, ...]:
@@ -49,8 +51,8 @@ def lineage_of(node: Connection) -> tuple[int, ...]:
     return node.run("SELECT cluster_id, branch FROM quorum.log_lineage(0)")[0]
 
 
-def _notice(node: Address, peers: list[Address]) -> str:
-    return NOTICE.format(node, ",".join(map(str, peers)))
+def _notice(node: Address, peers: list[Address], has_backup: bool = False) -> str:
+    return BACKUP_NOTICE.format(node) if has_backup else NOTICE.format(node, ",".join(map(str, peers)))
 
 
 # ---- answering ----
@@ -88,9 +90,10 @@ class _Listener(socketserver.ThreadingTCPServer):
 
 
 @contextlib.contextmanager
-def answering_as_empty(node: Address, peers: list[Address]) -> Iterator[None]:
+def answering(node: Address, peers: list[Address], has_backup: bool = False) -> Iterator[None]:
+    """That this node has no data, or else only a backup, which no peer takes for the former."""
     try:
-        listener = _Listener(node.port or 0, _notice(node, peers))
+        listener = _Listener(node.port or 0, _notice(node, peers, has_backup))
     except OSError as error:
         raise Failure(f"could not listen on port {node.port}: {error.strerror}",
                       "Stop the server that uses it, or name another port in --host.") from None
@@ -118,11 +121,11 @@ def _greeting(peer: Address) -> str:
 
 def _describe(peer: Address, node: Connection, via: Conninfo) -> Answer:
     if (not check.has_extension(node) or not check.library_is_loaded(node)
-            or node.value("SELECT current_setting(%s, true)", UNFINISHED) == CREATING):
+            or node.value("SELECT current_setting(%s, true)", UNFINISHED) in (CREATING, RESTORING)):
         return Answer(peer, "is being set up")
     if not node.value("SELECT quorum.is_ready()") or clusters.status_of(node)["role"] == "witness":
         return Answer(peer, "has data, but has no quorum, is behind, or is a witness")
-    return Answer(peer, "is a member", via=via, lineage=lineage_of(node),
+    return Answer(peer, "is a member", via=via, lineage=lineage_of(node), major_version=node.major_version,
                   members=[name for name, in node.run("SELECT node_name FROM quorum.nodes")],
                   declared_settings=settings.split(
                       node.value("SELECT current_setting(%s, true)", declared.NAMES) or ""))
@@ -149,6 +152,8 @@ def _ask(peer: Address, peers: list[Address], options: Conninfo, password: str) 
             return Answer(peer, f"does not answer: {error}")
         if greeting == _notice(peer, peers):
             return Answer(peer, "has no data", is_empty=True)
+        if greeting == _notice(peer, peers, has_backup=True):
+            return Answer(peer, "has a restored backup")
         if greeting.startswith(NOTICE.partition("{")[0]):
             return Answer(peer, f"is another node, or has other --peers: {greeting}")
     return Answer(peer, f"admits no login: {failures[0]}")
@@ -179,9 +184,9 @@ def has_no_data(peer: Address) -> bool:
         return False
 
 
-def leads_here(node: Address, peers: list[Address]) -> bool:
-    """While this node answers as empty.  A new container's name may not be in the DNS yet."""
+def leads_here(node: Address, peers: list[Address], has_backup: bool) -> bool:
+    """While this node is answering().  A new container's name may not be in the DNS yet."""
     try:
-        return _greeting(node) == _notice(node, peers)
+        return _greeting(node) == _notice(node, peers, has_backup)
     except (OSError, UnicodeError):
         return False

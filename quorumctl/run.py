@@ -4,9 +4,13 @@
   a member                 anything, or nothing             starts it
   a removed member         its cluster has a quorum         clones, if the cluster has all its data
   nothing                  a member has a quorum            clones it, in place of the old member
+  nothing                  only an older major version      joins logically; see major_upgrade.py
   nothing, or a server     all say that they have no data   creates the cluster, on the first peer
+  a restored backup        all say that they have no data   makes it a new cluster, on any peer
   a standby or backup      a member has a quorum            joins with it
   anything else            anything else                    waits, and says for what
+
+Only one node can get that answer from all others, because a node does not give it while it acts on it.
 
 During the set-up, pg_ctl runs the server, and the setting UNFINISHED records how far it has come.
 Clients get their login rules only afterwards, so that no commit depends on a single volume.
@@ -19,20 +23,21 @@ import os
 import signal
 import sys
 import time
-from typing import Optional
+from typing import Callable, Optional
 
-from . import access, account, address, db, declared, files, init, new_data, old_data
-from . import roll_call, settings, staging
+from . import access, account, address, db, declared, files, init, major_upgrade, new_data, old_data
+from . import restore, restored_config, roll_call, settings, staging
 from . import cluster as clusters
 from . import server as servers
 from .access import Login
 from .errors import Exit, Failure, Refused, Unreachable, UsageError
 from .report import Report
-from .roll_call import CREATING, UNFINISHED, Answer
+from .roll_call import CREATING, RESTORING, UNFINISHED, Answer
 from .server import Server
 
 # The other values of UNFINISHED: the founder waits for voters; the data is a clone that run has
 # made, and may make again; the data was there before, and must be kept.
+# src/schema/roles/ddl_roles.c knows CLONING too.
 FORMING, CLONING, JOINING = "form", "clone", "join"
 
 # In the environment of a server, it says that a killed run has left that server behind.
@@ -91,11 +96,22 @@ class Run:
         data = self.server.data
         return staging.is_begun(data) or staging.is_empty(data)
 
+    def _is_new_backup(self) -> bool:
+        """One that has never been started.  Its identity and its stage, if any, are those of its source."""
+        data = self.server.data
+        return not self._is_empty() and (data / "backup_label").exists() and staging.read_mark(data) is None
+
     def _is_member(self) -> bool:
-        return not self._is_empty() and self.server.node_name is not None
+        return not self._is_empty() and not self._is_new_backup() and self.server.node_name is not None
 
     def _stage(self) -> str:
         if self._is_empty():
+            return ""
+
+        # The server cannot read a backup's configuration before restore has repaired it.
+        if files.setting_line(UNFINISHED, RESTORING) in files.read(self.server.auto_conf):
+            return RESTORING
+        if self._is_new_backup():
             return ""
         mark = staging.read_mark(self.server.data)
         if mark and mark.get("is_new"):
@@ -120,14 +136,15 @@ class Run:
 
     # ---- the steps ----
 
-    def _call(self, command: str, *options: str) -> None:
+    def _call(self, command: str, *options: str,
+              function: Optional[Callable[[argparse.Namespace, Report], Exit]] = None) -> None:
         """Another command, for this node.  It finds the password in the server's password file."""
         arguments = self.arguments.parse([
             command, f"--pgdata={self.server.data}", f"--name={self.arguments.name}",
             f"--host={self.node}", *options])
         for name in ("bindir", "log", "username"):
             setattr(arguments, name, getattr(self.arguments, name))
-        arguments.function(arguments, self.report)
+        (function or arguments.function)(arguments, self.report)
 
     def _store_password(self, role: str) -> None:
         """A member keeps its own password, which rotate-password may have changed."""
@@ -172,6 +189,11 @@ class Run:
         staging.complete(server.data)
         staging.install(server.data)
 
+    def _cluster_options(self) -> list[str]:
+        peers = [*self.peers, *(each for each in self.allowed if each.is_network)]
+        return [f"--dbname={self.arguments.dbname}", f"--peers={','.join(map(str, peers))}",
+                f"--tls={self.arguments.tls or ''}"]
+
     def _create_cluster(self) -> None:
         server, arguments = self.server, self.arguments
         if self._is_empty():
@@ -183,13 +205,39 @@ class Run:
             if not local.value("SELECT true FROM pg_database WHERE datname = %s", arguments.dbname):
                 self.report.step(f"create database {arguments.dbname}")
                 local.run(f"CREATE DATABASE {local.identifier(arguments.dbname)}")
-        peers = [*self.peers, *(each for each in self.allowed if each.is_network)]
-        self._call("init", f"--dbname={arguments.dbname}", f"--peers={','.join(map(str, peers))}",
-                   f"--tls={arguments.tls or ''}", "--writes=leader", "--restart",
+        self._call("init", *self._cluster_options(), "--writes=leader", "--restart",
                    *([] if arguments.one_database else ["--all-databases"]))
         self._set_stage(FORMING)
 
-    def _join(self, donor: Answer, may_delete: bool) -> None:
+    def _restore(self) -> None:
+        server = self.server
+        if self._is_new_backup():
+            if (database := restored_config.database_of(server)) not in ("", self.arguments.dbname):
+                raise UsageError(f'the backup has quorum.database "{database}", not "{self.arguments.dbname}"',
+                                 "Give that name with -d, or as POSTGRES_DB in the image.")
+            files.change_settings(server.auto_conf, {UNFINISHED: RESTORING})
+            declared.suspend_login_rules(server.data / "pg_hba.conf")
+
+            # The old command line must not decide about TLS or archiving.  No server starts with this
+            # archive_mode, which restore turns off first.  The recovery settings are the backup tool's.
+            if declared.NAMES in files.read(server.auto_conf):
+                declared.write_settings(server, self.settings, self.report, stays=restored_config.RECOVERY.fullmatch)
+        self._call("restore", *self._cluster_options(), f"--peer-role={access.PEER_ROLE}",
+                   f"--password-file={self.arguments.password_file}",  # which may be a pipe that has been read
+                   *(f"--set={name}={value}" for name, value in self.settings.items()),
+                   function=lambda arguments, report: restore.Restore(arguments, report, self.password).run())
+        self._set_stage(FORMING)
+
+    def _join(self, donors: list[Answer], may_delete: bool) -> None:
+        donor, is_logical = donors[0], False
+        if may_delete:
+            donor, is_logical = major_upgrade.choose_donor(self.server, donors)
+
+            # A logical join that has begun goes on, even if another node could be cloned by now.
+            mark = {} if self._is_empty() else staging.read_mark(self.server.data) or {}
+            is_logical |= bool(mark.get("is_logical") and mark.get("is_new"))
+        if not self.report.step(f"join through {donor.peer}" + (", logically" if is_logical else "")):
+            return
         self._store_password(donor.via["user"])
         stage = self._stage()
         given = {**self.settings, UNFINISHED: CLONING if may_delete or stage == CLONING else JOINING}
@@ -200,8 +248,9 @@ class Run:
             # What the copy inherits from the donor's command line is then reset at the next start.
             given[declared.NAMES] = ",".join(dict.fromkeys([*self.settings, *donor.declared_settings]))
         self._call("join", f"--via={db.format_conninfo(donor.via)}",
-                   *(["--rebuild"] if may_delete else []),
-                   *(f"--set={name}={value}" for name, value in given.items()))
+                   *(["--rebuild"] if may_delete else []), *(["--logical"] if is_logical else []),
+                   *(f"--set={name}={value}" for name, value in given.items()),
+                   function=(lambda *both: major_upgrade.UpgradeJoin(*both).run()) if is_logical else None)
 
     def _is_formed(self, stage: str) -> bool:
         """The first learner gets its vote from the join of the second, and must stay up for it."""
@@ -230,6 +279,7 @@ class Run:
         self._start()
         try:
             found = self._only_here(answers[0])
+            answers = [answer for answer in answers if answer.lineage == answers[0].lineage]
         except Failure as failure:
             found = [f"anything, because {failure}"]
         if found:
@@ -238,39 +288,47 @@ class Run:
                 *(f"    {line}" for line in found),
                 "Save what you need, and empty its data directory. It then joins again."]))
         else:
-            self._join(answers[0], may_delete=True)
+            self._join(answers, may_delete=True)
 
     # ---- all of it ----
 
-    def _wait_for_peers(self, stage: str) -> Optional[Answer]:
-        """Returns the member to join through, or None if this node is to create the cluster."""
-        may_create = self.node == self.peers[0] and stage in ("", CREATING)
+    def _wait_for_peers(self, stage: str, has_backup: bool) -> list[Answer]:
+        """Returns the members to join through, or none if this node is to create the cluster."""
+        may_create = has_backup or self.node == self.peers[0] and stage in ("", CREATING)
         while True:
             answers = self._ask()
             if donors := [answer for answer in answers if answer.via]:
-                return donors[0]
+                return donors
             if may_create and all(answer.is_empty for answer in answers):
-                return None
+                return []
             reason = "its peers: " + "; ".join(f"{each.peer} {each.text}" for each in answers)
+            if has_backup:
+                reason += ". The backup here becomes a cluster only if all of them answer that they have no data"
             if self.report.dry_run:
                 raise Unreachable(f"this node would wait for {reason}")
             self._wait(reason)
 
     def _enter_cluster(self, stage: str) -> None:
-        is_empty = self._is_empty()
+        is_empty, has_backup = self._is_empty(), stage == RESTORING or self._is_new_backup()
         with contextlib.ExitStack() as stack:
-            if is_empty and not self.report.dry_run:
-                stack.enter_context(roll_call.answering_as_empty(self.node, self.peers))
-                while not roll_call.leads_here(self.node, self.peers):
+            if (is_empty or has_backup and not self.server.is_running()) and not self.report.dry_run:
+                stack.enter_context(roll_call.answering(self.node, self.peers, has_backup))
+                while not roll_call.leads_here(self.node, self.peers, has_backup):
                     self._wait(f"the address {self.node} to lead to this node")
-            donor = self._wait_for_peers(stage)
-        if donor is None:
+            donors = self._wait_for_peers(stage, has_backup)
+        if not donors and has_backup:
+            if self.report.step("make the backup a new cluster, since no peer has data"):
+                self._restore()
+        elif not donors:
             if self.report.step("create the cluster, since no peer has data"):
                 self._create_cluster()
-        elif self.report.step(f"join through {donor.peer}"):
+        elif stage == RESTORING:
+            raise Refused(f"{donors[0].peer} is a member of a cluster, but this node has begun to restore a backup",
+                          "To join that cluster, empty this data directory. To restore the backup, empty the others.")
+        else:
             # A clone that is a member and has no mark has joined, and only lacks its vote.
             has_joined = self._is_member() and not staging.read_mark(self.server.data)
-            self._join(donor, may_delete=is_empty or stage == CLONING and not has_joined)
+            self._join(donors, may_delete=is_empty or stage == CLONING and not has_joined)
 
     def _advance(self) -> bool:
         """Takes one step.  Returns whether the set-up is finished."""
@@ -279,6 +337,8 @@ class Run:
             if not self.report.step("move the new data into place"):
                 return True
             staging.install(server.data)
+        if not self._is_empty():
+            major_upgrade.check_data(server)
         stage = self._stage()
         if self._is_member():
             if server.node_name != self.arguments.name:
@@ -288,6 +348,9 @@ class Run:
                 return not self._stage()
             if self.report.dry_run:
                 return not self.report.step("finish the set-up")
+            if stage == RESTORING:
+                self._restore()
+                return False
 
             # The others may need its vote before they can let it finish.
             self._start()
@@ -312,7 +375,7 @@ class Run:
                 continue
             except Failure as failure:
                 # The cluster's refusals pass too, for example when a third voter returns.
-                if (self.report.dry_run or isinstance(failure, UsageError)
+                if (self.report.dry_run or isinstance(failure, (UsageError, restore.RecoveryFailed))
                         or isinstance(failure, Refused) and not failure.sqlstate):
                     raise
                 self.report.warn(f"{failure}\n{failure.hint}".strip() + f"\nTrying again in {pause} s.")

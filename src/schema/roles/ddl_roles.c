@@ -14,6 +14,7 @@
 #include "parser/scanner.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/syscache.h"
 
 #include "base/node/identity.h"
@@ -173,6 +174,18 @@ ddl_is_login_of_peers(const char *role)
 	return login != NULL && strcmp(login, role) == 0;
 }
 
+/*
+ * "quorumctl run" has created this server in place of a clone (quorumctl/major_upgrade.py).  Its
+ * superuser has no password of its own, and clients expect the cluster's.
+ */
+static bool
+stands_for_clone(void)
+{
+	const char *stage = GetConfigOption("quorumctl.unfinished", true, false);
+
+	return stage != NULL && strcmp(stage, "clone") == 0;
+}
+
 void
 ddl_keep_own_password(Node *statement)
 {
@@ -183,7 +196,7 @@ ddl_keep_own_password(Node *statement)
 		return;
 	password = find_option(alter->options, "password");
 	if (password != NULL &&
-		(get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID ||
+		((get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID && !stands_for_clone()) ||
 		 ddl_is_login_of_peers(get_rolespec_name(alter->role))))
 		alter->options = list_delete_ptr(alter->options, password);
 }

@@ -36,7 +36,7 @@ import socket, sys
 from quorumctl import address, recover, roll_call
 node = address.Address("127.0.0.1", int(sys.argv[1]))
 member = {"conninfo": f"host={node.host} port={node.port}"}
-with roll_call.answering_as_empty(node, [node]):
+with roll_call.answering(node, [node]):
     print(recover.may_be_running(member))
 with socket.create_server((node.host, node.port)):
     print(recover.may_be_running(member))

@@ -146,6 +146,11 @@ is($r1->sql('SELECT slot_name FROM quorum.subscriptions'), 'following', 'the sub
 $postmaster = $r1->postmaster;
 $r1->ctl_is($command, 0, qr/r1 is ready/, 'the command can be repeated');
 is($r1->postmaster, $postmaster, 'without a restart');
+Lifecycle::stop($r1);
+$r1->ctl_is([ @$command, '--host', $r2->address ], 3, qr/belongs to node "r1"/, 'a stopped copy of it is refused elsewhere');
+$r1->ctl_is([ @$command, '--dry-run' ], 0, qr/would start the server/, 'but can be repeated on the stopped server');
+is($r1->postmaster, undef, 'neither has started it');
+$r1->ctl_is($command, 0, qr/r1 is ready/, 'the command does');
 
 $r2->ctl_is([ 'join', $r2->as_node, '--via', $via, '--log', $r2->{log}, '--set', "unix_socket_directories=$r2->{home}" ],
 	0, qr/r2 is a learner/, 'another machine joins with the present password');
@@ -154,6 +159,8 @@ is($r2->sql('SELECT count(*) FROM ledger', 'shop'), 3, 'and receives the writes 
 wait_for($r1, q{string_agg(node_name || ' ' || problem, ', ') = 'r1 not_archiving' FROM quorum.problems});
 $r1->ctl_is($command, 3, qr/belongs to node "r1"/, 'now the node is refused like any member');
 Lifecycle::stop($_) foreach $r2, $r1;
+$r1->ctl_is($command, 3, qr/belongs to node "r1"/, 'also when it is stopped');
+is($r1->postmaster, undef, 'which it remains');
 
 SKIP:
 {
