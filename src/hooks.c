@@ -201,6 +201,7 @@ static void (*const run_steps[]) (QueryCall *call) = {
 static void (*const finish_steps[]) (QueryCall *call) = {
 	state_guard_finish,
 	barrier_finish,				/* triggers fire now: their queries are part of this one */
+	database_guard_finish,
 	other_databases_finish,
 	catalog_writes_finish,
 	foreign_finish,

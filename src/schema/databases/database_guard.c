@@ -56,6 +56,15 @@ database_guard_utility(UtilityCall *call)
 	utility_goes_on(call);
 }
 
+/* Otherwise a change of a shared catalog would get an error that does not tell the client to retry. */
+pg_attribute_hot void
+database_guard_finish(QueryCall *call)
+{
+	if (call->query->estate->es_opened_result_relations != NIL && awaits_replication())
+		refuse_write();
+	query_goes_on(call);
+}
+
 pg_attribute_hot void
 database_guard_xact(XactEvent event)
 {

@@ -14,6 +14,7 @@
 #include "base/util/hook_call.h"
 
 extern void database_guard_utility(UtilityCall *call);
+extern void database_guard_finish(QueryCall *call);
 extern void database_guard_xact(XactEvent event);
 
 #endif							/* QUORUM_DATABASE_GUARD_H */

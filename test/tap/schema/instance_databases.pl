@@ -254,6 +254,8 @@ sub begin_adoption
 my $caller = begin_adoption();
 $cluster->wait_applied;
 is($follower->query("$WRITABLE CREATE TABLE u ()", dbname => 'late')->{sqlstate}, '25006', 'an empty copy takes no writes');
+like($follower->query("$WRITABLE UPDATE pg_database SET datconnlimit = 5 WHERE datname = 'latin'", dbname => 'late')->{stderr},
+	qr/25006: database "late" does not accept writes yet/, 'nor changes of shared catalogs, with the same error');
 run(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = 'SELECT quorum.replicate_instance()'});
 $caller->finish;
 wait_for_upkeep($cluster->nodes);
