@@ -151,7 +151,9 @@ set_session_limits(const PeerStream *stream)
 		SetConfigOption("tcp_keepalives_count", "5", PGC_USERSET, PGC_S_SESSION);
 	}
 	snprintf(activity, sizeof(activity), "peer stream from %s", stream->said.from_node_name);
-	pgstat_report_activity(STATE_RUNNING, activity);
+
+	/* Monitors would report an active session as a query that never ends. */
+	pgstat_report_activity(STATE_IDLE, activity);
 	set_ps_display(activity);
 }
 
@@ -307,6 +309,9 @@ check_still_wanted(PeerStream *stream)
 	/* This backend never gets idle, where others do this. */
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
+
+	/* Renews state_change, so that a job that terminates long-idle sessions spares the link. */
+	pgstat_report_activity(STATE_IDLE, NULL);
 
 	if (!is_current(stream))
 		leave_with(ERRCODE_ADMIN_SHUTDOWN,

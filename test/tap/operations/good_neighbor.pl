@@ -39,14 +39,16 @@ $leader->sql(q{SELECT pg_drop_replication_slot('s')});
 
 # ---- no transaction while idle
 my $in_transaction = q{SELECT count(*) FROM pg_stat_activity
-	WHERE pid <> pg_backend_pid() AND (xact_start IS NOT NULL OR pid IN (SELECT pid FROM pg_locks))};
+	WHERE pid <> pg_backend_pid() AND (xact_start IS NOT NULL OR state <> 'idle' OR pid IN (SELECT pid FROM pg_locks))};
 
 sub link_holds_no_transaction
 {
 	my ($kind) = @_;
 	eventually($follower, "SELECT backend_type, ssl FROM pg_stat_activity JOIN pg_stat_ssl USING (pid) WHERE $is_link",
 		qr/^\Q$kind\E$/, "the link is of the kind $kind");
-	eventually($follower, $in_transaction, qr/^0$/, "$kind: no link and no worker is in a transaction");
+	eventually($follower, $in_transaction, qr/^0$/, "$kind: no link and no worker is active or in a transaction");
+	eventually($follower, "SELECT state_change > query_start + interval '0.5 s' FROM pg_stat_activity WHERE $is_link",
+		qr/^t$/, "$kind: nor does the link look abandoned");
 	return;
 }
 
@@ -54,7 +56,7 @@ sub reconnect { return $follower->sql("SELECT pg_terminate_backend(pid) FROM pg_
 
 $leader->sql(q{SELECT quorum.try_lock('starts the services worker')});
 eventually($leader, q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'quorum keeper'}, qr/^1$/, 'the services worker runs');
-eventually($leader, $in_transaction, qr/^0$/, 'and nothing on its node is in a transaction');
+eventually($leader, $in_transaction, qr/^0$/, 'and nothing on its node is active or in a transaction');
 link_holds_no_transaction('walsender|f');
 
 $leader->sql('ALTER ROLE quorum_link NOREPLICATION');
