@@ -86,6 +86,7 @@ def _wanted_settings(server: Server, local: Connection, node: Address, aliases: 
     if settings.need_restart(local, wanted):  # a server that was prepared by hand is not restarted just for this
         wanted["max_worker_processes"] = str(max(int(wanted["max_worker_processes"]), settings.AMPLE_WORKERS))
     settings.spare_standbys(server, local, wanted, report)
+    wanted.update({name: value for name, value in settings.FOR_NEW_CLUSTERS.items() if not server.setting(name)})
     return wanted
 
 

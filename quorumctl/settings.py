@@ -32,6 +32,9 @@ WILDCARDS = ("*", "0.0.0.0", "::")
 # Names the node whose archiving quorumctl has turned off; see src/replica/verify/archive_check.c.
 ARCHIVING_STOPPED = "quorumctl.archiving_stopped"
 
+# These are off by default, because they could surprise a program that was written for an earlier release.
+FOR_NEW_CLUSTERS = {"quorum.report_recovery": "on"}
+
 
 # The patterns of each kind of setting that belongs to the machine.
 PER_NODE, TUNING, OVERRIDABLE = (

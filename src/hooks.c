@@ -87,6 +87,7 @@
 #include "transaction/sessions/idle_abort.h"
 #include "transaction/sessions/login_triggers.h"
 #include "transaction/sessions/own_sessions.h"
+#include "transaction/sessions/recovery_functions.h"
 #include "transaction/sessions/stale_rows.h"
 #include "transaction/sessions/writer.h"
 
@@ -397,6 +398,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
 	query = extension_members_before_planning(query, text);
+	query = recovery_functions_before_planning(query);
 	own_sessions_before_planning(query);
 	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
 	if (uses_large_objects)
@@ -408,7 +410,7 @@ static bool
 claims_hook(Oid function)
 {
 	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) ||
-		notifications_claims(function) ||
+		notifications_claims(function) || recovery_functions_claims(function) ||
 		logical_messages_claims(function) || xact_status_claims(function);
 }
 

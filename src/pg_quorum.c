@@ -101,6 +101,7 @@
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/idle_abort.h"
 #include "transaction/sessions/login_triggers.h"
+#include "transaction/sessions/recovery_functions.h"
 #include "transaction/sessions/session_signal.h"
 #include "transaction/sessions/stale_rows.h"
 #include "transaction/sessions/writer.h"
@@ -280,6 +281,7 @@ _PG_init(void)
 	known_nodes_list_streams = ahead_list_streams;
 	idle_abort_init();
 	writer_init();
+	recovery_functions_init();
 	plugin_wrapper_init();
 	published_state_init();
 	socket_handover_init();

@@ -160,7 +160,7 @@ class Oracles:
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
         steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
                  self.check_bystander, self.check_databases, self.check_local_objects, self.check_locks,
-                 self.check_derived_state, self.check_no_problems]
+                 self.check_derived_state, self.check_one_primary, self.check_no_problems]
         for step in steps:
             if not self.journal.is_fatal:
                 self._repeat_after_errors(step)
@@ -273,6 +273,17 @@ class Oracles:
         self.check_recovery()
         for line in re.findall(b'reconciliation at startup found.*', node.log.read_bytes()[start:]):
             self.journal.report('derived', line.decode(), node.name)
+
+    def check_one_primary(self):
+        """P20, on the cluster that quorumctl has created."""
+        query = "SELECT pg_is_in_recovery(), current_setting('in_hot_standby')::bool, NOT quorum.is_writer()"
+
+        def answers():
+            return sorted(node.sql(query)[0] for node in self.cluster.data_nodes)
+
+        expected = [(False,) * 3, (True,) * 3, (True,) * 3]
+        if self.cluster.layout.setup == 'server' and not wait_for(lambda: answers() == expected):
+            self.journal.report('primary', 'not only the writer looks like the primary', answers())
 
     def _problems(self):
         """The rows of quorum.problems on any node."""

@@ -16,12 +16,9 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaccess.h"
-#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
@@ -40,6 +37,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/hook_call.h"
+#include "base/util/sql_functions.h"
 #include "log/entries/notification.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/foreign_tables.h"
@@ -267,36 +265,6 @@ Oid
 notifications_replacement(Oid function)
 {
 	return function == F_PG_NOTIFY ? find_own_function() : InvalidOid;
-}
-
-/* A SQL-standard body is stored as a parse tree, which names the called function by OID. */
-static bool
-body_may_call(HeapTuple function, const char *name, Oid called)
-{
-	bool		is_null;
-	Datum		source = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosrc, &is_null);
-	Datum		body;
-
-	if (!is_null && strcasestr(TextDatumGetCString(source), name) != NULL)
-		return true;
-	body = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosqlbody, &is_null);
-	return !is_null && strstr(TextDatumGetCString(body), psprintf(":funcid %u ", called)) != NULL;
-}
-
-bool
-sql_function_may_call(Oid function, const char *name, Oid called)
-{
-	HeapTuple	tuple;
-	bool		is_needed;
-
-	if (function < FirstNormalObjectId || !IsTransactionState())
-		return false;
-	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-	if (!HeapTupleIsValid(tuple))
-		return false;
-	is_needed = ((Form_pg_proc) GETSTRUCT(tuple))->prolang == SQLlanguageId && body_may_call(tuple, name, called);
-	ReleaseSysCache(tuple);
-	return is_needed;
 }
 
 /* For needs_fmgr_hook: the planner does not inline a function that the hook claims. */

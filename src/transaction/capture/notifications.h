@@ -24,9 +24,6 @@ extern void notifications_check_room(void);
 /* The function that the planner is to call instead of this one, or InvalidOid. */
 extern Oid	notifications_replacement(Oid function);
 
-/* Is it a user's function in SQL whose body has that name, or a call of that function? */
-extern bool sql_function_may_call(Oid function, const char *name, Oid called);
-
 /* At the end of each transaction. */
 extern void notifications_forget(void);
 

@@ -264,10 +264,26 @@ is_reader(void)
 	return session != NULL && pg_atomic_read_u32(&session->may_write) == 0;
 }
 
+bool
+writer_reports_standby(void)
+{
+	VirtualTransactionId leader;
+	OfficeSession *slot;
+
+	if (!IsParallelWorker() || OfficeShmem == NULL || MyProc->lockGroupLeader == NULL)
+		return is_reader();
+
+	/* A parallel worker answers for its session, which has not taken its slot if it is exempt. */
+	GET_VXID_FROM_PGPROC(leader, *MyProc->lockGroupLeader);
+	slot = &OfficeShmem->sessions[VXID_BACKEND_ID(leader)];
+	return pg_atomic_read_u32(&slot->pid) == (uint32) MyProc->lockGroupLeader->pid &&
+		pg_atomic_read_u32(&slot->may_write) == 0;
+}
+
 static const char *
 show_in_hot_standby(void)
 {
-	if (is_reader())
+	if (writer_reports_standby())
 		return "on";
 	return others_show_standby != NULL ? others_show_standby() : RecoveryInProgress() ? "on" : "off";
 }
@@ -276,7 +292,7 @@ show_in_hot_standby(void)
 static const char *
 show_transaction_read_only(void)
 {
-	if (is_reader())
+	if (writer_reports_standby())
 		return "on";
 	return others_show_read_only != NULL ? others_show_read_only() : XactReadOnly ? "on" : "off";
 }

@@ -15,6 +15,9 @@
 /* Call in _PG_init().  Installs the show hooks of in_hot_standby and transaction_read_only. */
 extern void writer_init(void);
 
+/* Does this session report in_hot_standby = on because its node is not the primary? */
+extern bool writer_reports_standby(void);
+
 /* After a server start, waits up to three seconds until the node has read its journal and looked for a quorum. */
 extern void writer_await_start(void);
 

@@ -62,6 +62,11 @@ Shell::run($first, $moving->block(qr/quorumctl check/), status => 4);
 my %command_on = Shell::by_machine($readme->block(qr/quorumctl init/));
 Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
 assert_three_voters($cluster);
+foreach my $database ('app', 'postgres')
+{
+	is(join('', map { $_->sql('SELECT pg_is_in_recovery()', dbname => $database) } $cluster->wait_for_leader, $cluster->followers),
+		'ftt', "the followers of a new cluster seem to be in recovery, in database $database");
+}
 like($first->sql($readme->block(qr/connection_string/)),
 	qr/host=10\.0\.0\.1,10\.0\.0\.2,10\.0\.0\.3 .*target_session_attrs=read-write/, 'a driver finds the primary');
 $cluster->cleanup;

@@ -96,6 +96,48 @@ $n1->sql('TRUNCATE invoice');
 	is($follower->query('LISTEN x')->{sqlstate}, '25006', 'LISTEN is for the leader');
 }
 
+# ---- with quorum.report_recovery, pg_is_in_recovery() agrees with in_hot_standby
+my $REPORT = 'SET quorum.report_recovery = on';
+my $IN_RECOVERY = 'SELECT pg_is_in_recovery(), in_sql(), in_atomic(), in_plpgsql(), * FROM in_view';
+{
+	my $leader = $cluster->wait_for_leader;
+	my ($follower) = $cluster->followers;
+	$_->sql(q{SET default_transaction_read_only = off;
+		CREATE FUNCTION in_sql() RETURNS bool LANGUAGE sql AS 'SELECT pg_is_in_recovery()';
+		CREATE FUNCTION in_atomic() RETURNS bool RETURN pg_is_in_recovery();
+		CREATE FUNCTION in_plpgsql() RETURNS bool PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN pg_is_in_recovery(); END';
+		CREATE VIEW in_view AS SELECT * FROM pg_is_in_recovery() AS answer}) foreach $cluster->nodes;
+	is($leader->sql("$REPORT; $IN_RECOVERY"), 'f|f|f|f|f', 'the leader is not in recovery');
+	is($follower->sql("PREPARE p AS $IN_RECOVERY; EXECUTE p; $REPORT; EXECUTE p; RESET ALL; EXECUTE p"),
+		"f|f|f|f|f\nt|t|t|t|t\nf|f|f|f|f", 'a follower is, while the setting is on, also in functions, views and cached plans');
+
+	my $parallel = QuorumCluster::server_version() < 16 ? 'force_parallel_mode' : 'debug_parallel_query';
+	my $in_worker = "$REPORT; SET $parallel = on; SELECT pg_is_in_recovery(), in_plpgsql(), current_setting('in_hot_standby')";
+	is($follower->sql($in_worker), 't|t|on', 'and in a parallel worker');
+	is($leader->sql($in_worker), 'f|f|off', "but not in the leader's");
+	is($follower->sql("\\c postgres quorum_operator\n$in_worker"), 'f|f|off', 'nor for a member of quorum_admin');
+
+	is($follower->sql("$REPORT; SELECT pg_current_wal_lsn() <= pg_last_wal_replay_lsn(),
+			pg_current_wal_lsn() <= pg_last_wal_receive_lsn(), pg_is_wal_replay_paused(), pg_get_wal_replay_pause_state()"),
+		't|t|f|not paused', 'a follower has replayed all of its own WAL');
+	is($leader->sql("$REPORT; SELECT pg_last_wal_receive_lsn() IS NULL"), 't', 'the leader receives none');
+	is($follower->sql("$REPORT; SET application_name = '$_'; SELECT pg_is_in_recovery()"), 'f', "$_ gets the true state")
+	  foreach 'pgBackRest [backup]', 'barman', 'quorumctl';
+
+	# On a standby, pg_dump omits the contents of unlogged relations without a warning.
+	$follower->sql(q{SET default_transaction_read_only = off; CREATE UNLOGGED TABLE cache (id serial);
+		INSERT INTO cache SELECT FROM generate_series(1, 2); ALTER TABLE cache OWNER TO application});
+	foreach my $name ('pg_dump', 'nightly')
+	{
+		my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
+		system_or_bail('pg_dump', '--no-sync', '-j2', '-Fd', '-f', $dump, '-t', 'cache', '-d',
+			$follower->connstr('postgres') . " user=application application_name=$name options=-cquorum.report_recovery=on");
+		command_like([ 'pg_restore', '-f', '-', $dump ], qr/^1\n2\n.*cache_id_seq', 2, true/ms,
+			"pg_dump, named $name, saves a follower's unlogged table and sequence");
+	}
+	$follower->sql('SET default_transaction_read_only = off; DROP TABLE cache');
+}
+
 # ---- the log rejects what an earlier leader's session still sends
 like(late_commit('leader'), qr/^(?:40001|57P01)$/, 'one writer: the late transaction is rejected');
 is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invoice'), '1|1', 'there is the other one, once');
@@ -130,6 +172,8 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	my $reader = WaitingSession->new($new);
 	my $holder = WaitingSession->new($new);
 	$holder->run('SELECT pg_advisory_lock(7)');
+	$reader->run("$REPORT; PREPARE p AS $IN_RECOVERY");
+	is($reader->run('EXECUTE p'), 't|t|t|t|t', 'a session of a follower is in recovery');
 	$old->sql("SELECT quorum.transfer_leadership('" . $new->name . "')");
 	QuorumCluster::wait_until('the new writer', sub { $new->sql('SELECT quorum.is_writer()') eq 't' });
 	$writer->send('SELECT 1');
@@ -137,7 +181,7 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	like($writer->error, qr/not the cluster's writer any more/, 'and is told why');
 	$holder->send('SELECT 1');
 	like($holder->outcome, qr/^(?:57P01|lost)$/, 'and one that took an advisory lock where it kept nobody out');
-	$reader->run('SELECT 1');
+	is($reader->run('EXECUTE p'), 'f|f|f|f|f', 'recovery ends in the session of the new leader');
 	$reader->run(q{INSERT INTO invoice SELECT 'of a reader', max(no) + 1 FROM invoice});
 	$_->finish foreach $writer, $reader, $holder;
 }

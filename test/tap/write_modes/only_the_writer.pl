@@ -23,16 +23,18 @@ sub as_client
 	return $output;
 }
 
-# The three ways to find the primary: that of libpq, that of pgx and JDBC, and that of a pooler.
+# The four ways to find the primary: those of libpq, of pgx and JDBC, of Pgpool-II, and of a pooler.
 sub attracts
 {
 	my ($node, $database) = @_;
 	my $read_only = as_client($node, "dbname=$database", 'SHOW transaction_read_only');
+	my $in_recovery = as_client($node, "dbname=$database options=-cquorum.report_recovery=on", 'SELECT pg_is_in_recovery()');
 	my $libpq = as_client($node, "dbname=$database target_session_attrs=read-write", 'SELECT 1');
 	my $pooler = as_client($node, "dbname=$database user=pooler", 'SELECT 1');
 	return join(' ',
 		$libpq eq '1' ? 'libpq' : $libpq =~ /session is read-only/ ? () : $libpq,
 		$read_only eq 'off' ? 'pgx' : $read_only eq 'on' ? () : $read_only,
+		$in_recovery eq 'f' ? 'pgpool' : $in_recovery eq 't' ? () : $in_recovery,
 		$pooler eq '1' ? 'pooler' : $pooler =~ /takes no writes now/ ? () : $pooler);
 }
 
@@ -99,7 +101,7 @@ $leader->sql('ALTER DATABASE shop SET default_transaction_read_only = off; ALTER
 $cluster->wait_applied;
 $node->sql("$LOCAL CREATE DATABASE own", timeout => 120);
 
-is(attracts($leader, $_), 'libpq pgx pooler', "the leader attracts every client of $_") foreach 'postgres', 'shop';
+is(attracts($leader, $_), 'libpq pgx pgpool pooler', "the leader attracts every client of $_") foreach 'postgres', 'shop';
 attracts_nobody($node, 'a follower attracts none, although the defaults are read-write');
 is(as_client($node, 'dbname=own', 'SHOW transaction_read_only'), 'off', 'its local database is writable');
 is(as_client($leader, 'dbname=shop', 'BEGIN READ ONLY; SHOW transaction_read_only'), 'on', 'the leader shows the real mode');
@@ -169,7 +171,7 @@ is($direct->run('SHOW in_hot_standby'), 'on', 'a direct session is passed over t
 $node->sql('SELECT quorum.release_server()');
 is($direct->run('SHOW in_hot_standby'), 'off', 'until the server is released');
 $direct->finish;
-is(attracts($node, $_), 'libpq pgx pooler', "then it attracts every client of $_") foreach 'postgres', 'shop';
+is(attracts($node, $_), 'libpq pgx pgpool pooler', "then it attracts every client of $_") foreach 'postgres', 'shop';
 $cluster->skip_final_comparison('the others have not elected a leader yet');
 $cluster->cleanup;
 
@@ -229,6 +231,7 @@ $node->stop('fast');
 rename($node->data_dir . '/pg_quorum', $node->data_dir . '/elsewhere') or die "rename: $!";
 $node->start;
 like(as_client($node, $host_list, 'SELECT 1'), qr/session is read-only/, 'a primary that has lost its directory is passed over');
+is($node->sql('SET quorum.report_recovery = on; SELECT pg_is_in_recovery()'), 't', 'also by Pgpool-II');
 my $founder = WaitingSession->new($node);
 $founder->run('SELECT pg_advisory_lock(1)');
 $founder->run(sprintf(q{SELECT quorum.create_cluster_from_backup('alone', '%s')}, $node->peer_conninfo));
