@@ -29,6 +29,7 @@ COPY monitoring/queries.yaml /usr/share/pg_quorum/
 COPY deploy/image/ /usr/local/bin/
 RUN ln -s /usr/lib/postgresql/*/bin /usr/local/lib/postgresql-bin \
 	&& python3 -m compileall -q /usr/lib/postgresql/*/lib/quorumctl \
+	&& rm -f /usr/local/bin/docker-en*-initdb.sh \
 	&& mkdir -p /docker-entrypoint-initdb.d \
 	&& install -d -o postgres -g postgres -m 3777 /var/run/postgresql
 

@@ -34,7 +34,7 @@ def write_settings(server: Server, given: Mapping[str, str], report: Report,
 def suspended(line: str) -> str:
     """A rule of --login-rule then admits nobody, but keeps its place for write_login_rules()."""
     fields = peer_rules.fields_of(line)
-    if not fields or not peer_rules.is_of_run(line):
+    if not fields or not peer_rules.is_of_run(line) or peer_rules.is_kept(line):
         return line
     if fields[1:4] == ["all", "all", "all"]:  # the peers' lines are placed before such a rule
         return f"{fields[0]} all all all reject{peer_rules.RUN_SUFFIX}\n"
@@ -54,7 +54,8 @@ def write_login_rules(server: Server, rules: list[str], report: Report) -> None:
     path = Path(server.setting("hba_file"))
     lines = [line.removesuffix("\n") for line in peer_rules.lines_of(peer_rules.read(path))]
     places = [index for index, line in enumerate(lines) if peer_rules.is_of_run(line)]
-    wanted = [rule + peer_rules.RUN_SUFFIX for rule in rules]
+    wanted = [*(line.rstrip() for line in lines if peer_rules.is_kept(line)),
+              *(rule + peer_rules.RUN_SUFFIX for rule in rules)]
     if [lines[index].rstrip() for index in places] != wanted and report.step(
             f'write the rules of --login-rule to "{path}"'):
         place = places[0] if places else len(lines)

@@ -9,8 +9,8 @@
 The plan has what the old server can no longer be asked, but no stage: each run looks at the data directory
 and at the members.  If they show that an operator has dealt with the node, the plan is discarded.
 
-A server that is process 1 takes this command with it when it stops.  "run" then does the join, after the
-container has restarted.
+A server that is a container's main process takes this command with it when it stops.  "run" then does the
+join, after the container has restarted.
 """
 
 import argparse
@@ -57,7 +57,7 @@ class NotNow(Failure):
 
 
 class ContainerRestarts(Exception):
-    """The server was process 1, and has been told to stop."""
+    """The server was the container's main process, and has been told to stop."""
 
 
 @dataclass
@@ -73,7 +73,7 @@ class Plan:
     major_version: int
     is_witness: bool
     is_learner: bool
-    is_process_1: bool
+    is_main_process: bool
     archive_mode: str
     last_resync: Optional[float]  # the time of the last automatic resync, which may be this one
     removed_id: Optional[str] = None  # the member that heal has removed last
@@ -101,11 +101,15 @@ def _connect(server: Server) -> Connection:
     return server.connect(server.setting("quorum.database") or "postgres")
 
 
+def is_asked_for(local: Connection) -> bool:
+    return str(clusters.status_of(local).get("resync_status")).startswith(REQUESTS)
+
+
 def asks_for_clone(server: Server) -> bool:
     if server.state() != "ready" or server.node_name is None:
         return False
     with _connect(server) as local:
-        return str(clusters.status_of(local).get("resync_status")).startswith(REQUESTS)
+        return is_asked_for(local)
 
 
 def _is_healthy(member: Row) -> bool:
@@ -132,7 +136,7 @@ class Rebuild(Join):
         return Data.OTHER if found == Data.MEMBER and self._has_old_data() else found
 
     def _check_may_stop(self) -> None:
-        if self.plan.is_process_1 and (self.plan.is_witness or self.plan.is_learner):
+        if self.plan.is_main_process and (self.plan.is_witness or self.plan.is_learner):
             raise Refused('after the restart of the container, "run" would make this node a voter with data')
 
     def _plan_room(self, members: list[Row], tablespaces: dict[str, Path],
@@ -166,10 +170,11 @@ class Rebuild(Join):
         super()._remove_old_node()
 
     def _stop_old_server(self) -> None:
-        if self.server.is_process_1():
-            self.plan.count_failure(self.server)  # unless "run" clones, the next health check is here again
-            account.give_up_root()  # from root, this signal would make systemd reboot the machine
-            os.kill(1, signal.SIGINT)
+        if self.server.is_main_process():
+            self.plan.count_failure(self.server)  # unless "run" clones, the next heal is here again
+            account.give_up_root()  # the pid file is not root's, and may name any process
+            self.report.say('The container restarts, and "run" then clones a member.')
+            self.server.send_signal(signal.SIGINT)
             raise ContainerRestarts
         super()._stop_old_server()
 
@@ -287,7 +292,7 @@ class Heal:
                 conninfo=own["conninfo"], others=[member["conninfo"] for member in members if member is not own],
                 needed_index=(clusters.status_of(local)["applied_index"] or 0) + entry_fails,
                 major_version=local.major_version, is_witness=is_witness,
-                is_learner=not (own["is_voter"] or awaits_vote), is_process_1=server.is_process_1(),
+                is_learner=not (own["is_voter"] or awaits_vote), is_main_process=server.is_main_process(),
                 archive_mode=archive_mode,
                 last_resync=time.time() if entry_fails else
                 last_resync.stat().st_mtime if last_resync.exists() else None)
@@ -356,7 +361,7 @@ class Heal:
         """Returns False if the plan is obsolete."""
         server, data = self.server, self.server.data
         node_id, mark = server.identity("node_id"), staging.read_mark(data) or {}
-        if plan.is_process_1 and server.state() != "ready":
+        if plan.is_main_process and server.state() != "ready":
             return True  # only "run" starts that server
         is_being_moved = (staging.is_ready(data) and not staging.old_data_is_in_place(data)
                           or staging.has_data_aside(data) and staging.is_begun(data))
@@ -403,7 +408,7 @@ class Heal:
         try:
             self._work()
         except ContainerRestarts:
-            report.say('The container restarts, and "run" then clones a member.')
+            pass
         except Failure as failure:
             if server.node_name is not None and not report.dry_run:
                 files.write(server.data / REFUSAL, " ".join(str(failure).split()))

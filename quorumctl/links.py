@@ -8,9 +8,12 @@ from typing import Optional
 
 from . import cluster as clusters
 from .cluster import Cluster
-from .db import Row
+from .db import Connection, Row
 from .errors import Failure, Unreachable
 from .report import Report
+
+# For this long after a start, a voter that refuses the links may only have an old address of this node.
+SECONDS_FOR_NAME_SERVERS = 60
 
 
 def _missing(source: Row, target: Row, why: Optional[str]) -> Failure:
@@ -58,6 +61,37 @@ def require(cluster: Cluster, names: list[str], report: Report) -> None:
 
     if not report.dry_run:
         clusters.retry(check)
+
+
+def awaited_after_start(local: Connection) -> Optional[str]:
+    """The link without which the loss of another voter would stop the cluster.  Voters that are down do not count.
+
+    This node's own view is enough: it has the reports of the voters that it reaches, with all of their links.
+    """
+    own, is_new = local.run("SELECT node_name, now() < pg_postmaster_start_time() + make_interval(secs => %s)"
+                            " FROM quorum.status", SECONDS_FOR_NAME_SERVERS)[0]
+    members = {row["node_name"]: row for row in local.rows("SELECT * FROM quorum.nodes")}
+    voters = {name: member for name, member in members.items() if member["is_voter"]}
+    if own not in voters:
+        return None
+    running = {name for name, voter in voters.items() if name != own and not (
+        voter["trouble"] in ("unreachable", "stopped") or voter["role"] == "removed" or voter.get("joining")
+        or voter["trouble"] == "refused" and voter["role"] is None and not is_new)}
+    missing = {}
+    for name in sorted(running):
+        if voters[name]["role"] is None or voters[name]["reported_at"] is None:
+            missing[name] = f'this node has no link to node "{name}"'
+    for name in [*sorted(running), own] if running else []:
+        # The view shows the worst of all links to a node.  One that is still connecting has no error.
+        if voters[name]["link_state"] != "up":
+            source = (voters[name]["link_error"] or "").partition(": ")[0]
+            if source not in members:
+                missing.update(dict.fromkeys(running if name == own else [name], f'a link to node "{name}" is not up'))
+            elif source in running or source == own:
+                missing[source if name == own else name] = f'node "{source}" has no link to node "{name}"'
+
+    # With this node and without the next one, as many remain as there are others with links.
+    return None if len(running) - len(missing) > len(voters) // 2 else next(iter(missing.values()), None)
 
 
 def warn_of_missing_voters(members: list[Row], report: Report) -> bool:

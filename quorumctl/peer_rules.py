@@ -15,6 +15,9 @@ BEGIN_MARK, END_MARK = "# BEGIN pg_quorum", "# END pg_quorum"
 HEADING = "# Nodes of pg_quorum"
 RUN_SUFFIX = "  # quorumctl run"
 
+# Has the place of a rule of "run", which does not change it.  deploy/image/docker-entrypoint.sh writes this.
+KEPT_SUFFIX = "  # kept" + RUN_SUFFIX
+
 EVERYWHERE = ("all", "0.0.0.0/0", "::/0")
 
 
@@ -40,6 +43,10 @@ def fields_of(line: str) -> list[str]:
 
 def is_of_run(line: str) -> bool:
     return line.rstrip().endswith(RUN_SUFFIX)
+
+
+def is_kept(line: str) -> bool:
+    return line.rstrip().endswith(KEPT_SUFFIX)
 
 
 def is_for_peers(line: str, roles: Iterable[str]) -> bool:

@@ -1,24 +1,24 @@
 """probe: a health check of this node alone, for a container runtime or a load balancer.
 
-A container has no timer, so there "probe ready" also starts heal when the node needs it.
+In the image, deploy/image/pg-quorum-monitor gives these answers without a new process and login for each.
 """
 
 import argparse
-import contextlib
 import fcntl
 import os
-import time
+import socket
+import struct
 from typing import Optional
 
-from . import heal
 from . import server as servers
-from .errors import Exit, Failure, Unreachable
+from .db import Connection
+from .errors import Exit, Failure
 from .report import Report
-from .roll_call import UNFINISHED
+from .roll_call import ENCRYPTION_REQUESTS, UNFINISHED
 from .server import Server
 
 QUESTIONS = ("alive", "ready", "writer")
-SECONDS_AFTER_REFUSAL = 60
+TIMEOUT_SECONDS = 10
 
 
 def _is_being_set_up(server: Server) -> bool:
@@ -33,50 +33,49 @@ def _is_being_set_up(server: Server) -> bool:
         os.close(descriptor)
 
 
-def _obstacle(server: Server, question: str) -> Optional[str]:
+def _hangs(server: Server) -> bool:
+    """The postmaster starts a process that answers a request for TLS.  That takes no login, and no free slot."""
+    host, port = server.endpoint()
+    try:
+        with (socket.socket(socket.AF_UNIX) if host.startswith(("/", "@"))
+              else socket.create_connection((host, int(port)), TIMEOUT_SECONDS)) as link:
+            if link.family == socket.AF_UNIX:
+                link.settimeout(TIMEOUT_SECONDS)
+                link.connect(("\0" + host[1:] if host.startswith("@") else host) + f"/.s.PGSQL.{port}")
+            link.sendall(struct.pack("!II", 8, ENCRYPTION_REQUESTS[0]))
+            link.recv(1)
+    except OSError as error:
+        return isinstance(error, (socket.timeout, BlockingIOError))  # the latter if its queue is full
+    return False
+
+
+def obstacle_to_life(server: Server) -> Optional[str]:
+    """A restart cures neither the lack of a quorum, nor a long recovery, nor a full server."""
     state = server.state()
-    if question == "alive":
-        # A restart cures neither the lack of a quorum, nor a long recovery, nor a full server.
-        if state not in (None, "ready") or server.data.exists() and _is_being_set_up(server):
-            return None
-        try:
-            server.connect("postgres").close()
-        except Unreachable as failure:
-            if state is None or "timeout expired" in str(failure):
-                raise
+    if state not in (None, "ready") or server.data.exists() and _is_being_set_up(server):
         return None
-    if state != "ready":
+    return f"the server has not answered for {TIMEOUT_SECONDS} s" if _hangs(server) else None
+
+
+def obstacle_in_session(server: Server, local: Connection, question: str) -> Optional[str]:
+    if local.value("SELECT current_setting(%s, true)", UNFINISHED) or not server.node_name:
+        return "its set-up is not finished"
+    if question == "writer":
+        return None if local.value("SELECT quorum.is_writer()") else "it accepts no writes"
+    return None if local.value("SELECT quorum.is_ready()") else "it has no quorum, or is behind"
+
+
+def _obstacle(server: Server, question: str) -> Optional[str]:
+    if question == "alive":
+        return obstacle_to_life(server)
+    if (state := server.state()) != "ready":
         return f"the server is {state or 'not running'}"
     with server.connect(server.setting("quorum.database") or "postgres") as local:
-        if local.value("SELECT current_setting(%s, true)", UNFINISHED) or not server.node_name:
-            return "its set-up is not finished"
-        if question == "writer":
-            return None if local.value("SELECT quorum.is_writer()") else "it accepts no writes"
-        return None if local.value("SELECT quorum.is_ready()") else "it has no quorum, or is behind"
+        return obstacle_in_session(server, local, question)
 
 
-def _needs_heal(server: Server, is_ready: bool) -> bool:
-    """For a node that is well, this costs no connection."""
-    with contextlib.suppress(FileNotFoundError):
-        if 0 <= time.time() - (server.data / heal.REFUSAL).stat().st_mtime < SECONDS_AFTER_REFUSAL:
-            return False
-    return (((server.data / heal.PLAN).exists() or not is_ready and heal.asks_for_clone(server))
-            and not _is_being_set_up(server))
-
-
-def _start_heal(arguments: argparse.Namespace) -> None:
-    """In the background, beyond the health check's time limit.  The server shows a refusal in quorum.status."""
-    if os.fork() != 0:
-        return
-    try:
-        os.setsid()
-        null = os.open(os.devnull, os.O_RDWR)
-        for descriptor in range(3):
-            os.dup2(null, descriptor)
-        heal.heal(argparse.Namespace(**vars(arguments), after=None), Report(False, False))
-    finally:
-        # The postmaster inherits this process, and would take another exit code for the crash of a backend.
-        os._exit(0)
+def answer(question: str, obstacle: Optional[str]) -> str:
+    return question if obstacle is None else f"not {question}: {obstacle}"
 
 
 def probe(arguments: argparse.Namespace, report: Report) -> Exit:
@@ -87,10 +86,6 @@ def probe(arguments: argparse.Namespace, report: Report) -> Exit:
         obstacle = _obstacle(server, question)
     except Failure as failure:
         obstacle = str(failure)
-    if question == "ready" and not report.dry_run:
-        with contextlib.suppress(Failure, OSError):  # the answer does not depend on this
-            if server.is_process_1() and _needs_heal(server, obstacle is None):
-                _start_heal(arguments)
     report.result.update({question: obstacle is None, "reason": obstacle})
-    report.say(question if obstacle is None else f"not {question}: {obstacle}")
+    report.say(answer(question, obstacle))
     return Exit.OK if obstacle is None else Exit.FAILED

@@ -243,13 +243,19 @@ class Server:
             time.sleep(POLL_SECONDS)
         return bool(lines)
 
-    def is_process_1(self) -> bool:
-        return files.read(self.data / "postmaster.pid").startswith("1\n")
+    def is_main_process(self) -> bool:
+        """Whether a container ends with this server, which is its process 1 or the child of the image's supervisor."""
+        lines = self._pid_file()
+        return bool(lines) and lines[PID] in ("1", self._current_environment().get("QUORUMCTL_SUPERVISED_PID"))
 
     def check_may_stop(self, hint: str) -> None:
-        """A container ends with its process 1, and so would this command."""
-        if self.is_process_1():
+        """This command would end with the container."""
+        if self.is_main_process():
             raise Refused("the server is the main process of a container", hint)
+
+    def send_signal(self, number: int) -> None:
+        if lines := self._pid_file():
+            os.kill(int(lines[PID]), number)
 
     def _control(self, action: str) -> None:
         self._log.parent.mkdir(mode=0o700, exist_ok=True)
@@ -280,11 +286,8 @@ class Server:
         """In one program, which starts the server again even if quorumctl is killed."""
         self._control("restart")
 
-    def connect(self, database: str, encoding: str = "UTF8") -> Connection:
-        """As a superuser.  Waits while the server starts or recovers.
-
-        SQL_ASCII works in every database, for statements that have nothing but ASCII.
-        """
+    def endpoint(self) -> tuple[str, str]:
+        """The host and the port for a local connection, in libpq's form.  Waits while the server starts or recovers."""
         while (lines := self._pid_file()) and lines[STATUS] in ("", "starting"):
             time.sleep(POLL_SECONDS)
         if not lines:
@@ -295,12 +298,21 @@ class Server:
         else:
             host = lines[LISTEN_ADDRESS]
             host = "localhost" if host in ("*", "0.0.0.0", "::") else host
+        return host, lines[PORT]
+
+    def connect(self, database: str, encoding: str = "UTF8", as_walsender: bool = False) -> Connection:
+        """As a superuser.  Waits while the server starts or recovers.
+
+        SQL_ASCII works in every database, for statements that have nothing but ASCII.
+        """
+        host, port = self.endpoint()
         options = [os.environ.get("PGOPTIONS", ""), *(f"-c {option}" for option in LOCAL_OPTIONS)]
 
         # Every parameter is given, so that libpq's environment cannot lead elsewhere.
-        return Connection({"host": host, "hostaddr": "", "port": lines[PORT], "dbname": database,
+        return Connection({"host": host, "hostaddr": "", "port": port, "dbname": database,
                            "user": self.superuser, "passfile": str(self.passfile),
-                           "target_session_attrs": "any", "options": " ".join(options)},
+                           "target_session_attrs": "any", "options": " ".join(options),
+                           **({"replication": "database"} if as_walsender else {})},
                           "this server", encoding)
 
     def connect_to_change(self, database: str, encoding: str = "UTF8") -> Connection:

@@ -8,7 +8,8 @@ import json
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
-from podman_lab import IMAGE, WORK, Container, Network, Writer, check, query, run, wait_until
+import one_container
+from podman_lab import IMAGE, SUBNET, WORK, Container, Network, Writer, check, query, run, wait_until
 
 LOGIN = {"dbname": "app", "user": "owner", "password": "it's: a $ecret"}
 PEER_PASSWORD = "peers:\\ secret"
@@ -17,6 +18,7 @@ services = json.loads(run("env", "POSTGRES_PASSWORD=unused", "QUORUM_PASSWORD=un
                           "--file=deploy/compose.yaml", "config", "--format=json"))["services"]
 health_check = json.loads(run("podman", "image", "inspect", IMAGE))[0]["Healthcheck"]["Test"][1:]
 network = Network()
+one_container.test_all(network)
 
 # As Docker's secrets may be, these are readable only by root.
 secrets = WORK / "secrets"
@@ -61,6 +63,9 @@ class Node:
         if withdraw:
             network.publish(**{self.name: None})
         return code
+
+    def route(self, action, address):
+        run("ip", "-n", self._space, "route", action, "blackhole", address)
 
     def is_healthy(self):
         assert self.container.process.poll() is None, f"{self.name} has ended:\n{self.container.output()}"
@@ -126,14 +131,38 @@ check("each script has run once", n3.sql("TABLE scripts"), ["compressed", "sourc
 check("on one node", ["running /docker-entrypoint" in node.container.output() for node in nodes],
       [True, False, False])
 check("the server's options count", n2.sql("SHOW shared_buffers"), ["32MB"])
-check("the server is process 1, and not root's",
+check("process 1 is the supervisor, and not root's",
       n2.container.execute("sh", "-c", "stat --format=%U /proc/1; cat /proc/1/comm").stdout.split(),
-      ["postgres", "postgres"])
+      ["postgres", "pg-quorum-super"])
 differences = n2.container.execute("pg-quorum-entrypoint", "quorumctl", "config")
 check("quorumctl reaches the other nodes from a container", (differences.returncode, differences.stderr), (0, ""))
 leader, = (node for node in nodes
            if node.container.execute("pg-quorum-entrypoint", "quorumctl", "probe", "writer").returncode == 0)
 leader.sql("CREATE TABLE other AS SELECT 7", dbname="second")
+
+# ---- a rolling update, in which the other follower cannot reach the new container at first ----
+
+restarted, other = (node for node in nodes if node is not leader)
+late_address = f"{SUBNET}.200"
+restarted.end()
+check("the others stay healthy while a node is down", [leader.is_healthy(), other.is_healthy()], [True, True])
+other.route("add", late_address)
+restarted.start(late_address)
+restarted.container.wait_for_output("not ready yet")
+check("a node with a quorum is not healthy while the followers could not take over",
+      (restarted.sql("SELECT quorum.is_ready()"), restarted.is_healthy()), ([True], False))
+check("which does not affect the others", [leader.is_healthy(), other.is_healthy()], [True, True])
+other.route("delete", late_address)
+wait_until("the new container to be healthy", restarted.is_healthy)
+check("it is healthy once they could", other.sql(
+    f"SELECT reachable FROM quorum.nodes WHERE node_name = '{restarted.name}'"), [True])
+
+other.end(kill=True, withdraw=False)
+restarted.end()
+restarted.start()
+wait_until("a node to be healthy after a restart while another is down", restarted.is_healthy)
+other.start()
+settle("after a rolling update")
 
 # ---- a restart of all, with new addresses ----
 
@@ -193,15 +222,14 @@ for _ in range(4):  # beyond the 32 MB of log that the others also have in memor
     fill()
 wait_until("the log to be compacted", is_compacted)
 n3.start()
-n3.container.wait_for_output("run the server")
-wait_until("the health check to end the container",
-           lambda: n3.container.execute(*health_check) and n3.container.process.poll() is not None)
+n3.container.wait_for_output('The container restarts, and "run" then clones a member')
+wait_until("heal to end the container", lambda: n3.container.process.poll() is not None)
 check("with a clean shutdown", n3.end(), 0)
 n3.start()  # as its restart policy would
 settle("after an absence beyond the log")
 check("the node is a clone", n3.sql("SELECT system_identifier FROM pg_control_system()") != old_id)
 check("that has kept its old data until it had joined", "once the new data has joined" in n3.container.output())
-wait_until("the health check to finish the rebuild",
+wait_until("heal to finish the rebuild",
            lambda: n3.is_healthy() and not [*n3.volume.glob("*heal*"), *n3.volume.glob("quorumctl.*")])
 check("it would heal again", n3.sql("SHOW quorum.resync_by_clone"), ["on"])
 check("and has not taken heal for a crashed backend", "terminating any other" in n3.container.output(), False)

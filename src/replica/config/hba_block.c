@@ -182,7 +182,7 @@ in_block_order(List *rules)
 static bool
 is_default_of_run(const char *line)
 {
-	const char *comment = strchr(line, '#');
+	const char *comment = strrchr(line, '#');
 
 	return comment != NULL && strcmp(comment, RUN_SUFFIX) == 0 &&
 		field_is(line, 1, "all") && field_is(line, 2, "all") &&
