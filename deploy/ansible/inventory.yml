@@ -22,3 +22,5 @@ pg_quorum:
     #   pg_quorum_join_options  for a host's first join, such as ['--waldir', '/wal/main'] or ['--witness']
     #   pg_quorum_heal_after    renews the backups after a node that archives has rebuilt itself
     #   pg_quorum_replace_data  true DELETES the databases of a server that joins
+    #   pg_quorum_proxy         true REPLACES the configuration of HAProxy, which it installs: port 5000
+    #                           of the host then reaches the writer, and 5001 a follower.  Set it for all hosts.

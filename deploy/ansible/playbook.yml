@@ -210,3 +210,62 @@
       until: health.rc == 0
       retries: 30
       delay: 2
+
+    # ---- one address for clients ----
+
+    - name: Set up HAProxy on each host
+      when: pg_quorum_proxy | default(false) | bool
+      block:
+        - name: Start the health endpoint
+          ansible.builtin.systemd:
+            name: pg_quorum-health@{{ version }}-{{ cluster_name }}
+            enabled: true
+            state: started
+
+        - name: Install HAProxy
+          ansible.builtin.apt:
+            name: haproxy
+            update_cache: true
+            cache_valid_time: 3600
+
+        # A join may have changed the port.
+        - name: Find the server again
+          ansible.builtin.command:
+            argv: [pg_lsclusters, --json, "{{ version }}", "{{ cluster_name }}"]
+          register: listed
+          changed_when: false
+
+        # On Debian, a host's own name means loopback.  Clients of the proxy would then get in by the
+        # rules of pg_hba.conf for local connections.  So each name is resolved on another host.
+        - name: Find the address of the next host
+          ansible.builtin.command:
+            argv: [getent, ahosts, "{{ next_node.host | regex_replace(with_port, '\\1\\2') }}"]
+          vars:
+            next_node: "{{ nodes[(groups.pg_quorum.index(inventory_hostname) + 1) % nodes | length] }}"
+            with_port: '^(?:\[(.*)\](?::[0-9]+)?|([^:]*):[0-9]+)$'
+          register: next_address
+          changed_when: false
+
+        - name: Configure HAProxy
+          ansible.builtin.copy:
+            content: >-
+              {{ lookup('file', playbook_dir + '/../haproxy/haproxy.cfg', rstrip=false)
+                 | regex_replace('(?m)(^    server .*\n)+', servers) }}
+            dest: /etc/haproxy/haproxy.cfg
+            mode: "0644"
+            backup: true
+            validate: /usr/sbin/haproxy -c -f %s
+          vars:
+            servers: |
+              {% for host in groups.pg_quorum %}
+                  server {{ hostvars[host].pg_quorum_node.name }} {{
+                    hostvars[groups.pg_quorum[loop.index0 - 1]].next_address.stdout.split()[0] }}:{{
+                    (hostvars[host].listed.stdout | from_json)[0].port }}
+              {% endfor %}
+          register: proxy_configuration
+
+        - name: Start HAProxy, or reload it
+          ansible.builtin.systemd:
+            name: haproxy
+            enabled: true
+            state: "{{ 'reloaded' if proxy_configuration is changed else 'started' }}"

@@ -1,10 +1,13 @@
 """The life of a cluster on three hosts with systemd, under a writing client.  See test/run/check-ansible."""
 
+import contextlib
 import os
 import re
 import shutil
 import sys
 from pathlib import Path
+
+import psycopg2
 
 from host_clients import Loop, Writer, check
 from systemd_hosts import NETWORK, TLS, Site, run, wait_until
@@ -114,6 +117,41 @@ def test_reinstalled_host(writer):
     writer.check_rows("after its return")
 
 
+def test_proxy(writer):
+    """Each host's HAProxy comes from a repository on its disk."""
+    archive = WORK / "packages"
+    shutil.copytree("build/haproxy", archive)
+    (archive / "Packages").write_text(run("dpkg-scanpackages", ".", cwd=archive).stdout)
+    for host in hosts:
+        shutil.copytree(archive, f"/proc/{host.pid}/root/srv/packages")
+        host.shell("echo 'deb [trusted=yes] file:/srv/packages ./' >/etc/apt/sources.list; apt-get update")
+    (WORK / "group_vars").mkdir()
+    (WORK / "group_vars/all.yml").write_text("pg_quorum_proxy: true\n")
+    check("the playbook adds proxies to a cluster", play()[0], 0)
+    leader().sql(f"SELECT quorum.set_login_rule('proxies', 'host app app {NETWORK}.0/24 scram-sha-256')")
+
+    def ask(host, port):
+        """Whether the server is the writer, and the address by which it knows the client."""
+        try:
+            with contextlib.closing(psycopg2.connect(host=host.address, port=port, dbname="app", user="app",
+                                                     password="app", connect_timeout=10)) as connection:
+                cursor = connection.cursor()
+                cursor.execute("SELECT current_setting('in_hot_standby') = 'off', host(inet_client_addr())")
+                return cursor.fetchone()
+        except psycopg2.Error:
+            return None
+
+    for when in ("at first", "after a switchover"):
+        for host in hosts:
+            wait_until(f"the proxy of {host.name} {when}",
+                       lambda: [ask(host, 5000), ask(host, 5001)] == [(True, host.address), (False, host.address)])
+        print(f"ok - {when}, each proxy reaches the writer and a follower, and none through loopback")
+        db1.ctl("switchover")
+    check("the endpoint is not root's", db1.shell(
+        "ps -o ruser= -p $(systemctl show --value -p MainPID pg_quorum-health@15-main)"), "postgres")
+    writer.check_rows("with proxies")
+
+
 def test_probe():
     for question, count in (("alive", 3), ("ready", 3), ("writer", 1)):
         check(f"probe finds {count} {question}",
@@ -210,6 +248,8 @@ def test_leave(writer):
     check_systemd("after leave")
     last.shell(f"dpkg --purge postgresql-15-pg-quorum; systemctl restart {UNIT}")
     writer.check_rows("without the package", [last])
+    check("nothing of the endpoint is left", last.shell(
+        "pgrep -f 'probe --cluste[r]' || true; find /etc/systemd /lib/systemd -name 'pg_quorum-health*'"), "")
 
 
 def test_new_hosts():
@@ -218,6 +258,7 @@ def test_new_hosts():
         host.crash()
     on_each(lambda host: host.install())
     (WORK / "host_vars/db3.yml").write_text("pg_quorum_join_options: [--witness]\n")
+    shutil.rmtree(WORK / "group_vars")
     check("the playbook runs on new hosts", play()[0], 0)
     check("which vote", db3.sql("SELECT role, voters FROM quorum.status"), "witness|3")
     check("and a second run changes nothing", play(), (0, 0))
@@ -238,6 +279,7 @@ def main():
     test_playbook(writer)
     test_reinstalled_host(writer)
     test_probe()
+    test_proxy(writer)  # the endpoints then run beside all other commands
     for test in (test_restart, test_tls, test_run, test_witness, test_recover, test_leave):
         test(writer)
     writer.end()
