@@ -106,9 +106,11 @@ ok(QuorumCluster::wait_until('a lag between the limits', sub {
 	is(status_of(send_bytes('GET /' . 'x' x 9000)), 431, 'a long line');
 	is(status_of(send_bytes("GET / HTTP/1.1\r\n" . "A: b\r\n" x 1500)), 431, 'many headers');
 
+	my $began = time();
 	my @idle = map { send_bytes('') } 1 .. 300;
 	ok(await_200($leader, '/primary'), 'idle connections do not lock out a check');
-	like(status_of($idle[0]), qr/^(?:closed|408)$/, 'the oldest of them is ended');
+	my $may_have_timed_out = time() - $began >= 5;
+	like(status_of($idle[0]), $may_have_timed_out ? qr/^(?:closed|408)$/ : qr/^closed$/, 'the oldest of them is closed');
 }
 my $slow = send_bytes("GET / HTTP/1.1\r\n");
 
